@@ -27,7 +27,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// flags are our own, besides the framework's.
+// flags contains the flags that this program adds to the cloud-controller-manager framework.
 type flags struct {
 	namespace     string
 	observeOnly   bool
@@ -46,7 +46,8 @@ func (f *flags) set() *pflag.FlagSet {
 	return fs
 }
 
-// newCommand returns the whole command line. The controller manager ends with ctx.
+// newCommand returns the root command with all its subcommands. The controller manager stops when
+// ctx is cancelled.
 func newCommand(ctx context.Context) (*cobra.Command, error) {
 	o, err := newOptions()
 	if err != nil {
@@ -56,7 +57,7 @@ func newCommand(ctx context.Context) (*cobra.Command, error) {
 	controllers := cloudprovider.Controllers()
 	var p *cloudprovider.Provider
 	initialize := func(c *appconfig.CompletedConfig) cloud.Interface {
-		// By now --controllers has been checked against all of them.
+		// The framework has already validated --controllers against the full list.
 		maps.DeleteFunc(controllers, cloudprovider.Disabled(c))
 		p = cloudprovider.New(c, cloudprovider.Options{
 			Namespace: f.namespace, ObserveOnly: f.observeOnly, Pod: os.Getenv("POD_NAME"), AnnouncerPort: f.announcerPort,
@@ -94,8 +95,7 @@ func newCommand(ctx context.Context) (*cobra.Command, error) {
 	return cmd, nil
 }
 
-// newOptions returns the framework's options with our defaults, which the
-// command line may change.
+// newOptions returns the framework's options with our defaults, which flags may override.
 func newOptions() (*options.CloudControllerManagerOptions, error) {
 	o, err := options.NewCloudControllerManagerOptions()
 	if err != nil {
@@ -103,19 +103,20 @@ func newOptions() (*options.CloudControllerManagerOptions, error) {
 	}
 	o.KubeCloudShared.CloudProvider.Name = cloudprovider.Name
 	o.Generic.LeaderElection.ResourceName = config.LeaseName
-	// A burst of Services is written within two seconds.
+	// These limits let the controller write a burst of Services within two seconds.
 	o.Generic.ClientConnection.QPS = 100
 	o.Generic.ClientConnection.Burst = 200
 	o.ServiceController.ConcurrentServiceSyncs = 8
 	// A thousand Nodes that join at once are initialized within a minute.
 	o.NodeController.ConcurrentNodeSyncs = 8
-	// A client of /metrics presents a token, which the API server reviews.
-	// Client certificates would need RBAC permission to read another ConfigMap.
+	// Clients of /metrics authenticate with a token, which the API server reviews. Client
+	// certificates would need RBAC permission to read another ConfigMap.
 	o.Authentication.SkipInClusterLookup = true
 	return o, nil
 }
 
-// prepare checks the command line, and fills in what follows from it.
+// prepare validates the flags and sets the options that derive from them: the Lease's namespace,
+// whether to run leader election, and the kubeconfigs.
 func prepare(cmd *cobra.Command, o *options.CloudControllerManagerOptions, f *flags) error {
 	if err := checkProvider(o.KubeCloudShared.CloudProvider.Name); err != nil {
 		return err
@@ -134,7 +135,7 @@ func prepare(cmd *cobra.Command, o *options.CloudControllerManagerOptions, f *fl
 	if f.observeOnly {
 		o.Generic.LeaderElection.LeaderElect = false // a dry run must not take the Lease from the active controller
 	}
-	// Outside of a cluster the one kubeconfig serves for reviews too.
+	// Outside a cluster, token and access reviews use the main kubeconfig too.
 	for _, file := range []*string{&o.Authentication.RemoteKubeConfigFile, &o.Authorization.RemoteKubeConfigFile} {
 		if *file == "" {
 			*file = o.Generic.ClientConnection.Kubeconfig
@@ -146,7 +147,7 @@ func prepare(cmd *cobra.Command, o *options.CloudControllerManagerOptions, f *fl
 	return nil
 }
 
-// checkProvider refuses every --cloud-provider but ours.
+// checkProvider returns an error unless name, the value of --cloud-provider, is "baremetal".
 func checkProvider(name string) error {
 	switch {
 	case name == cloudprovider.Name:
@@ -158,8 +159,8 @@ func checkProvider(name string) error {
 	return fmt.Errorf("--cloud-provider=%s: the only provider here is %s, which is the default", name, cloudprovider.Name)
 }
 
-// checkControllers refuses to run controllers without the one that reads the
-// document: they would wait for it for ever.
+// checkControllers returns an error if wanted, the value of --controllers, disables the
+// configuration controller. The other controllers would wait for a configuration forever.
 func checkControllers(wanted []string) error {
 	if controllerapp.IsControllerEnabled(configsync.ControllerName, app.ControllersDisabledByDefault, wanted) {
 		return nil
@@ -167,8 +168,8 @@ func checkControllers(wanted []string) error {
 	return fmt.Errorf("--controllers=%s: without %s the other controllers wait for a configuration for ever: add it", strings.Join(wanted, ","), configsync.ControllerName)
 }
 
-// checkFile refuses to start with a document that cannot be used: unlike a
-// running process, one that starts has no last good document.
+// checkFile returns an error if the --cloud-config file at path is unreadable, is invalid or uses
+// host parts. That is fatal at startup, when there is no last good configuration to fall back on.
 func checkFile(path string) error {
 	document, err := os.ReadFile(path)
 	if err != nil {

@@ -44,12 +44,12 @@ Examples:
   ccm-baremetal check-config config.yaml
 `
 
-// setHelp makes the help show what is ours first, and the framework's many
-// flags after that.
+// setHelp makes --help show our introduction, subcommands and own flags before the framework's long
+// list of flags.
 func setHelp(cmd *cobra.Command, own *pflag.FlagSet) {
 	cmd.Use = "ccm-baremetal"
 	cmd.Short = "Cloud controller manager for bare metal"
-	cmd.SilenceUsage = true // two hundred lines would hide the error
+	cmd.SilenceUsage = true // two hundred lines of usage would hide the error
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w; see %s --help", err, c.CommandPath())
 	})

@@ -9,10 +9,9 @@ import (
 	"k8s.io/client-go/tools/clientcmd/api"
 )
 
-// podKubeconfig names a kubeconfig that says how a pod reaches the API server.
-// Without one the framework finds that out by itself, and warns that it might not
-// work. It is "" outside of a cluster, and where no such file can be made: then
-// the framework has its way.
+// podKubeconfig returns the path of a generated kubeconfig with the pod's in-cluster credentials.
+// Without a kubeconfig the framework uses the same credentials, but warns that they might not work.
+// It returns "" outside a cluster or on error, which leaves the framework to its default.
 func podKubeconfig() string {
 	c, err := rest.InClusterConfig()
 	if err != nil {
@@ -25,9 +24,8 @@ func podKubeconfig() string {
 	return name
 }
 
-// kubeconfigOf writes down how c reaches the API server, and returns the name
-// of the file. It is in memory, as a pod may have nowhere to write, and names the
-// files with certificate and token, which are replaced now and then.
+// kubeconfigOf writes a kubeconfig for c and returns its path. The file is a memfd, because a pod
+// may have no writable directory. It refers to the CA and token by path, because they are rotated.
 func kubeconfigOf(c *rest.Config) (string, error) {
 	const name = "pod"
 	text, err := clientcmd.Write(api.Config{
@@ -39,7 +37,7 @@ func kubeconfigOf(c *rest.Config) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("write a kubeconfig: %w", err)
 	}
-	file, err := unix.MemfdCreate("kubeconfig", unix.MFD_CLOEXEC) // open as long as the process lives
+	file, err := unix.MemfdCreate("kubeconfig", unix.MFD_CLOEXEC) // stays open until the process exits
 	if err != nil {
 		return "", fmt.Errorf("make a file in memory: %w", err)
 	}

@@ -1,8 +1,8 @@
-// Command ccm-baremetal is a cloud controller manager for clusters on bare
-// metal. It gives Services of type LoadBalancer addresses from pools.
+// Command ccm-baremetal is a cloud controller manager for bare-metal clusters. It allocates IPs
+// from pools to Services of type LoadBalancer.
 //
-// This package reads the command line and the environment, and sets up the framework. Package
-// cloudprovider builds the controllers. Read command.go first.
+// This package parses the flags and the environment, and sets up the k8s.io/cloud-provider
+// framework. Package cloudprovider builds the controllers. Read command.go first.
 package main
 
 import (
@@ -33,7 +33,7 @@ func main() {
 	os.Exit(exit.Code(err))
 }
 
-// run executes the command line until it is done or ctx ends.
+// run executes the command given by args until it finishes or ctx is cancelled.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	cmd, err := newCommand(ctx)
 	if err != nil {

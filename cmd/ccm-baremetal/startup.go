@@ -26,22 +26,24 @@ const (
 	probeTimeout    = 2 * time.Second
 	probeInterval   = 100 * time.Millisecond
 
-	// started is the answer that passes the probe. Any other answer is the reason to fail it.
+	// started is the response that passes the startup probe. Any other response is an error
+	// message.
 	started = "ok"
 )
 
-// A startup answers the startup probe, which fails until the API server has answered this
-// process once. Otherwise a rollout would replace working replicas by ones that cannot reach it.
-// A later outage changes nothing, because it hits all replicas alike.
+// A startup serves the startup probe, which fails until this process has completed one request to
+// the API server. Otherwise a rollout could replace working replicas with replicas that cannot
+// reach the API server. Later outages are ignored, because they affect all replicas alike.
 //
-// The probe cannot use the HTTPS port: replicas on one host share it, and an old one would answer
-// for the new one.
+// The probe cannot use the HTTPS port: replicas on one host share that port, so an old replica
+// could respond in place of the new one.
 type startup struct {
 	mu     sync.Mutex
 	answer string
 }
 
-// runStartup contacts the API server and answers the probe until ctx ends.
+// runStartup serves the startup probe until ctx is cancelled. The probe passes once a request to
+// the API server has succeeded.
 func runStartup(ctx context.Context, c *appconfig.CompletedConfig) {
 	s := &startup{answer: "the API server has not answered yet"}
 	go s.await(ctx, firstRequest(c))
@@ -49,13 +51,14 @@ func runStartup(ctx context.Context, c *appconfig.CompletedConfig) {
 	if err == nil {
 		err = s.serve(ctx, socket)
 	}
-	if err != nil { // as for a second process outside of containers, which nobody probes
+	if err != nil { // e.g. a second process outside a container, which is never probed
 		klog.InfoS("the startup probe gets no answer", "err", err)
 	}
 }
 
-// firstRequest returns a request that succeeds if this replica could do its work. Reading the
-// Lease also tries the credentials and the namespace, because the version is public.
+// firstRequest returns a function that checks whether this replica can use the API server. With
+// leader election it reads the Lease, which also verifies the credentials and the namespace.
+// Otherwise it reads the public /version endpoint.
 func firstRequest(c *appconfig.CompletedConfig) func(context.Context) error {
 	election := c.ComponentConfig.Generic.LeaderElection
 	if election.LeaderElect {
@@ -76,7 +79,8 @@ func firstRequest(c *appconfig.CompletedConfig) func(context.Context) error {
 	}
 }
 
-// await repeats a request until it succeeds or ctx ends.
+// await retries request until it succeeds or ctx is cancelled, and records each result for the
+// startup probe.
 func (s *startup) await(ctx context.Context, request func(context.Context) error) {
 	var logged time.Time
 	_ = wait.PollUntilContextCancel(ctx, contactInterval, true, func(ctx context.Context) (bool, error) {
@@ -108,9 +112,9 @@ func (s *startup) currentAnswer() string {
 	return s.answer
 }
 
-// probeSocket names an abstract Unix socket, which needs no volume and ends with its process.
-// Such names belong to the host's network. The mount namespace tells the containers there apart,
-// and the kubelet runs a probe's command in that of the container.
+// probeSocket returns the name of the startup probe's abstract Unix socket, which needs no volume
+// and disappears with its process. All containers on the host network share abstract names, so the
+// name includes the mount namespace. The kubelet runs an exec probe in that same namespace.
 func probeSocket() (string, error) {
 	namespace, err := os.Readlink("/proc/self/ns/mnt")
 	if err != nil {
@@ -119,7 +123,8 @@ func probeSocket() (string, error) {
 	return "@ccm-baremetal/" + namespace, nil
 }
 
-// serve writes the answer to each connection until ctx ends. It reads nothing.
+// serve listens on the Unix socket and writes the current startup state to each client, until ctx
+// is cancelled. It reads nothing from clients.
 func (s *startup) serve(ctx context.Context, socket string) error {
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
@@ -135,15 +140,15 @@ func (s *startup) serve(ctx context.Context, socket string) error {
 		if err != nil {
 			return err
 		}
-		// If one of these fails, so does that probe.
+		// An error here only fails this one probe.
 		_ = conn.SetWriteDeadline(time.Now().Add(probeTimeout))
 		_, _ = io.WriteString(conn, s.currentAnswer())
 		_ = conn.Close()
 	}
 }
 
-// probe returns why the controller behind a socket has not started, nil if it has. It waits a
-// moment for that, or the kubelet would warn of each healthy start.
+// probe returns nil if the controller listening on socket has started, and otherwise the reason why
+// not. It retries for probeTimeout, so that the kubelet does not warn about every healthy start.
 func probe(socket string) error {
 	deadline := time.Now().Add(probeTimeout)
 	for {
@@ -155,7 +160,7 @@ func probe(socket string) error {
 	}
 }
 
-// ask is one try of probe.
+// ask reads the startup state from socket once, and returns nil if the controller has started.
 func ask(socket string) error {
 	conn, err := net.DialTimeout("unix", socket, probeTimeout)
 	if err != nil {
@@ -181,7 +186,7 @@ while a new one cannot use the API server.
 
 Exit code: 0 if it has answered; otherwise 1, and the reason is printed.`
 
-// newProbeCommand returns the command probe.
+// newProbeCommand returns the "probe" subcommand, which the kubelet runs as the startup probe.
 func newProbeCommand() *cobra.Command {
 	return inspect.Quiet(&cobra.Command{
 		Use:   "probe",

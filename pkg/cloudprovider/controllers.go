@@ -42,24 +42,25 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/watchdog"
 )
 
-// component names us towards the API server: user agent and source of events.
+// component is the controller's user agent and the source of its events.
 const component = "ccm-baremetal"
 
-// Options are what a Provider needs besides the framework's configuration.
+// Options contains the settings of a Provider that are not in the framework's configuration.
 type Options struct {
-	Namespace string // of the ConfigMaps and the Secret
+	Namespace string // where the ConfigMaps and the gossip Secret are
 
-	// ObserveOnly lets nothing be written: what would be is counted and logged.
+	// ObserveOnly enables a dry run: writes are counted and logged instead of sent.
 	ObserveOnly bool
 
-	Pod           string // the name of this process's pod; empty: it has none
-	AnnouncerPort uint16 // where announcers serve HTTP
+	Pod           string // the name of this process's pod; empty outside a pod
+	AnnouncerPort uint16 // the announcers' HTTP port
 }
 
-// New builds the provider out of the framework's configuration. It registers
-// metrics: call it once. All clients that are made of c from then on write only
-// while this process leads, if it takes part in the election of a leader; and
-// no client of c writes anything if the provider only observes.
+// New builds the provider from the framework's configuration. It registers metrics, so call it only
+// once.
+//
+// New also modifies c. With leader election, clients created from c afterwards can write only while
+// this process is the leader. With o.ObserveOnly they cannot write at all.
 func New(c *appconfig.CompletedConfig, o Options) *Provider {
 	log := newLogger()
 	unfenced := rest.AddUserAgent(rest.CopyConfig(c.Kubeconfig), component)
@@ -113,14 +114,15 @@ func New(c *appconfig.CompletedConfig, o Options) *Provider {
 	return p
 }
 
-// fenceWrites makes all later clients of c write only while this process leads. It
-// returns nil if there is no election.
+// fenceWrites makes all clients later created from c fail their writes unless this process is the
+// leader. The result can release the Lease, using the unrestricted config unfenced. It is nil if
+// leader election is off.
 func fenceWrites(c *appconfig.CompletedConfig, unfenced *rest.Config) *leadership {
 	e := c.ComponentConfig.Generic.LeaderElection
 	if !e.LeaderElect {
 		return nil
 	}
-	leases := kubernetes.NewForConfigOrDie(unfenced).CoordinationV1().Leases(e.ResourceNamespace) // the framework has made a client of it already
+	leases := kubernetes.NewForConfigOrDie(unfenced).CoordinationV1().Leases(e.ResourceNamespace) // the framework has already used this config
 	lead := &leadership{fence.New(e.RenewDeadline.Duration), leases, e.ResourceName}
 	c.Kubeconfig.Wrap(lead.fence.Wrap)
 	return lead
@@ -128,9 +130,9 @@ func fenceWrites(c *appconfig.CompletedConfig, unfenced *rest.Config) *leadershi
 
 func newLogger() *slog.Logger { return slog.New(logr.ToSlogHandler(klog.Background())) }
 
-// registerInformers replaces the shared informers of Nodes and Namespaces with those of package
-// informer, which catch up soon after an outage. It must be called before anybody asks the
-// factory for them.
+// registerInformers makes the factory use package informer for Nodes and Namespaces, so that they
+// catch up quickly after an API server outage. It must be called before anything else requests
+// these informers.
 func registerInformers(shared informers.SharedInformerFactory, log *slog.Logger) {
 	shared.InformerFor(&v1.Node{}, func(client kubernetes.Interface, resync time.Duration) cache.SharedIndexInformer {
 		return informer.New(client.CoreV1().Nodes(), &v1.Node{}, informer.Options{Client: client, Resync: resync, Log: log})
@@ -140,7 +142,7 @@ func registerInformers(shared informers.SharedInformerFactory, log *slog.Logger)
 	})
 }
 
-// allNodes returns what lists the Nodes. That waits until all are known.
+// allNodes returns a function that waits for the Node informer to sync and then lists all Nodes.
 func allNodes(shared informers.SharedInformerFactory) func(context.Context) ([]*v1.Node, error) {
 	nodes := shared.Core().V1().Nodes()
 	return func(ctx context.Context) ([]*v1.Node, error) {
@@ -151,23 +153,24 @@ func allNodes(shared informers.SharedInformerFactory) func(context.Context) ([]*
 	}
 }
 
-// snapshotReader returns a function that lists the cluster once.
+// snapshotReader returns a function that lists the cluster's Services, Nodes and Namespaces
+// directly from the API server.
 func snapshotReader(client kubernetes.Interface) func(context.Context) (balancer.Snapshot, error) {
 	return func(ctx context.Context) (balancer.Snapshot, error) { return inventory.Read(ctx, client) }
 }
 
-// enableDryRun blocks the writes of all clients. It also replaces the client for events, which
-// the framework has made already.
+// enableDryRun blocks the writes of all clients created from c. It also replaces c.Client, which
+// the framework has already created and uses for events.
 func enableDryRun(c *appconfig.CompletedConfig, log *slog.Logger) {
 	filter := dryrun.New(log)
 	c.Kubeconfig.Wrap(filter.Wrap)
-	c.Client = kubernetes.NewForConfigOrDie(rest.AddUserAgent(rest.CopyConfig(c.Kubeconfig), component)) // the framework has made one of it already
+	c.Client = kubernetes.NewForConfigOrDie(rest.AddUserAgent(rest.CopyConfig(c.Kubeconfig), component)) // the framework has already used this config
 	legacyregistry.CustomMustRegister(&dryRunCollector{filter: filter})
 	log.Info("only observing: nothing is written, and another controller stays in charge")
 }
 
-// serverAddress returns the address in the URL under which this process reaches the
-// API server, if it is an address: it must not be given out.
+// serverAddress returns the IP in the API server URL server, which must never be allocated to a
+// Service. It returns nil if the URL's host is not an IP.
 func serverAddress(server string) []netip.Addr {
 	if !strings.Contains(server, "://") {
 		server = "https://" + server
@@ -183,9 +186,9 @@ func serverAddress(server string) []netip.Addr {
 	return []netip.Addr{a.Unmap()}
 }
 
-// Controllers returns what runs on the leader, by the names under which the
-// framework knows it. Its route controller is left out, as nothing here makes
-// routes.
+// Controllers returns the constructors of the controllers that the framework starts on the leader,
+// keyed by their --controllers name. It omits the route controller, because this provider creates
+// no routes.
 func Controllers() map[string]app.ControllerInitFuncConstructor {
 	return map[string]app.ControllerInitFuncConstructor{
 		names.ServiceLBController: start(func(ctx context.Context, p *Provider) (controller.Interface, error) {
@@ -193,7 +196,7 @@ func Controllers() map[string]app.ControllerInitFuncConstructor {
 				return nil, err
 			}
 			go p.service.Run(ctx)
-			go p.watchdog.Run(ctx) // it knows Services from the controller, and so comes and goes with it
+			go p.watchdog.Run(ctx) // it depends on the service controller's list of Services
 			return p.service, nil
 		}),
 		names.CloudNodeController: {
@@ -219,7 +222,8 @@ func Controllers() map[string]app.ControllerInitFuncConstructor {
 			go p.gossipKey.Run(ctx)
 			return p.gossipKey, nil
 		}),
-		// RunReplica runs these two. They are here for --controllers.
+		// RunReplica runs these two. They are listed here so that --controllers accepts their
+		// names.
 		deadnode.ControllerName: start(func(context.Context, *Provider) (controller.Interface, error) { return nil, nil }),
 		antiaffinity.ControllerName: start(func(_ context.Context, p *Provider) (controller.Interface, error) {
 			if p.replica.spreader != nil {
@@ -239,20 +243,18 @@ func Aliases() map[string]string {
 	}
 }
 
-// Disabled returns a function that tells whether --controllers leaves a
-// controller out. The framework would warn about each of those, although it
-// was told so.
+// Disabled returns a predicate that reports whether --controllers disables the named controller.
+// Callers remove such controllers, because the framework would log a warning for each.
 func Disabled(c *appconfig.CompletedConfig) func(name string, _ app.ControllerInitFuncConstructor) bool {
 	return func(name string, _ app.ControllerInitFuncConstructor) bool { return !enabled(c, name) }
 }
 
-// enabled tells whether --controllers lets a controller run.
+// enabled reports whether --controllers enables the named controller.
 func enabled(c *appconfig.CompletedConfig, name string) bool {
 	return controllerapp.IsControllerEnabled(name, app.ControllersDisabledByDefault, c.ComponentConfig.Generic.Controllers)
 }
 
-// start adapts a function to the three stages in which the framework starts a
-// controller.
+// start wraps run, which starts one controller, in the constructor type that the framework expects.
 func start(run func(context.Context, *Provider) (controller.Interface, error)) app.ControllerInitFuncConstructor {
 	return app.ControllerInitFuncConstructor{
 		InitContext: app.ControllerInitContext{ClientName: component},

@@ -6,22 +6,22 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/dryrun"
 )
 
-// withheldWrites describes the metric of a process that only observes.
-// Changing its name or a label is an API change.
+// withheldWrites describes the metric that counts writes blocked by a dry run. Changing its name or
+// a label is an API change.
 var withheldWrites = metrics.NewDesc("ccm_baremetal_withheld_writes_total",
 	"Writes skipped in a dry run; absent otherwise.", []string{"verb", "resource"}, nil, metrics.ALPHA, "")
 
-// A dryRunCollector renders the writes that a dry run has withheld.
+// A dryRunCollector exports the number of writes that a dry run has blocked.
 type dryRunCollector struct {
 	metrics.BaseStableCollector
 
 	filter *dryrun.Filter
 }
 
-// DescribeWithStability names the metric.
+// DescribeWithStability implements metrics.StableCollector.
 func (d *dryRunCollector) DescribeWithStability(ch chan<- *metrics.Desc) { ch <- withheldWrites }
 
-// CollectWithStability reads the counts.
+// CollectWithStability sends the number of blocked writes for each verb and resource to ch.
 func (d *dryRunCollector) CollectWithStability(ch chan<- metrics.Metric) {
 	for _, c := range d.filter.Withheld() {
 		ch <- metrics.NewLazyConstMetric(withheldWrites, metrics.CounterValue, float64(c.N), c.Verb, c.Resource)

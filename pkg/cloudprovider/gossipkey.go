@@ -16,7 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// The Secret with the keys of the gossip, as package config names it.
+// The name and data key of the Secret that contains the gossip key.
 const (
 	GossipSecret    = config.GossipSecret
 	GossipSecretKey = config.GossipSecretKey
@@ -26,27 +26,28 @@ const (
 	gossipKeyController = "gossip-key-controller"
 	gossipKeyBytes      = 32
 
-	// gossipKeyInterval is how often the Secret is looked for.
+	// gossipKeyInterval is how often the controller checks that the Secret exists.
 	gossipKeyInterval = 30 * time.Second
 )
 
-// A gossipKey creates the Secret whenever there is none. It needs only permission to create
-// Secrets. Running announcers take a new key as a rotation.
+// A gossipKey is the controller that creates the gossip Secret whenever it is missing. It needs
+// only permission to create Secrets. Running announcers treat a new key as a key rotation.
 type gossipKey struct {
 	client    kubernetes.Interface
 	namespace string
 	log       *slog.Logger
 
-	// exists tells whether the Secret is known to be there. A controller that may not read
-	// it never knows, and finds out by trying to create it.
+	// exists reports whether the Secret is known to exist. Without read permission it always
+	// returns false, and the controller finds out by trying to create the Secret.
 	exists func() bool
 }
 
-// Name returns the name under which the framework knows the controller.
+// Name returns the controller's name for --controllers.
 func (g *gossipKey) Name() string { return gossipKeyController }
 
-// Run makes sure that the Secret exists, until ctx ends. It retries after errors, because the
-// API server or the RBAC rules may come later. In a dry run it tries once.
+// Run recreates the gossip Secret whenever it is missing, until ctx is cancelled. It retries after
+// errors, because the API server or the RBAC rules may not be ready yet. In a dry run it tries
+// once.
 func (g *gossipKey) Run(ctx context.Context) {
 	logged := ""
 	retry := time.Second
@@ -74,7 +75,7 @@ func (g *gossipKey) Run(ctx context.Context) {
 	}
 }
 
-// ensure creates the Secret unless there is one.
+// ensure creates the gossip Secret with a random key, unless the Secret exists.
 func (g *gossipKey) ensure(ctx context.Context) error {
 	if g.exists() {
 		return nil

@@ -17,20 +17,20 @@ import (
 const (
 	resignTimeout = 3 * time.Second
 
-	// standbyConnectionTimeout is how long a standby keeps a connection to a shared port. It is
-	// no usual scrape interval, so the end does not meet a request.
+	// standbyConnectionTimeout is how long a standby keeps a connection on a shared port open. It
+	// differs from the usual scrape intervals, so that the close does not coincide with a request.
 	standbyConnectionTimeout = 7 * time.Second
 )
 
-// leadership is this process's part in the election, which the framework runs.
+// leadership tracks this process's state in the leader election, which the framework runs.
 type leadership struct {
 	fence  *fence.Fence
 	leases coordination.LeaseInterface // its requests bypass the fence
 	name   string
 }
 
-// Resign ends all writes and gives the Lease back if this process holds it, so a standby
-// need not wait for it to expire. The framework never does that.
+// Resign blocks all further writes and releases the Lease if this process holds it, so that a
+// standby need not wait for it to expire. The framework never releases the Lease itself.
 //
 // The fence closes first, so no write can follow the release.
 func (p *Provider) Resign(ctx context.Context) {
@@ -55,8 +55,8 @@ func (l *leadership) resign(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("get lease %s: %w", l.name, err)
 	}
-	// The framework keeps its identity to itself. A Lease that was read while the fence
-	// still vouches for it is ours, and the update is bound to that version.
+	// The framework does not expose its holder identity. But a Lease that was read within the renew
+	// deadline is still ours, and the update is conditional on its resourceVersion.
 	host, err := os.Hostname()
 	if err != nil {
 		return err
@@ -73,9 +73,9 @@ func (l *leadership) resign(ctx context.Context) error {
 	return nil
 }
 
-// PreferLeader wraps the listener of a port that replicas on one host share. The kernel
-// gives a connection to either, and Prometheus keeps it for ever. So a standby hangs up
-// after a while, until the scraper has found the leader.
+// PreferLeader wraps the listener of a port that replicas on one host share, so that a standby
+// closes each connection after a few seconds. The kernel hands a connection to either replica, and
+// Prometheus would keep it forever. This way Prometheus reconnects until it reaches the leader.
 func (p *Provider) PreferLeader(l net.Listener) net.Listener {
 	if p.leadership == nil {
 		return l
@@ -88,7 +88,8 @@ type standbyListener struct {
 	leads func() bool
 }
 
-// Accept returns the next connection.
+// Accept returns the next connection. On a standby, the connection is closed after
+// standbyConnectionTimeout unless the replica has become the leader by then.
 func (l standbyListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err == nil && !l.leads() {

@@ -18,13 +18,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/instances"
 )
 
-// firstConfigTimeout is how long the framework's controller waits for the first
-// configuration. It looks at the addresses of all Nodes when it starts, and
-// then not for minutes: without a configuration it would see nothing.
+// firstConfigTimeout is how long the start of the framework's node controller is delayed while
+// there is no configuration. That controller checks all Node addresses at startup and then not for
+// minutes, and without a configuration the first check would do nothing.
 const firstConfigTimeout = 10 * time.Second
 
-// nodeController starts the framework's controller that initializes Nodes. That
-// watches only Nodes, so we wake it when the configuration or a host changes.
+// nodeController returns the function that starts the framework's controller for initializing
+// Nodes. That controller watches only Nodes, so we also trigger it when the configuration or a
+// BareMetalHost changes.
 func nodeController(_ app.ControllerInitContext, c *appconfig.CompletedConfig, cloud cloudprovider.Interface) app.InitFunc {
 	return func(ctx context.Context, cc controllerapp.ControllerContext) (controller.Interface, bool, error) {
 		p := cloud.(*Provider)
@@ -48,8 +49,8 @@ func nodeController(_ app.ControllerInitContext, c *appconfig.CompletedConfig, c
 	}
 }
 
-// lifecycleController starts the framework's controller that asks about Nodes
-// that are not Ready.
+// lifecycleController returns the function that starts the framework's node lifecycle controller,
+// which checks whether the machines of NotReady Nodes are shut down or gone.
 func lifecycleController(i app.ControllerInitContext, c *appconfig.CompletedConfig, cloud cloudprovider.Interface) app.InitFunc {
 	start := app.StartCloudNodeLifecycleControllerWrapper(i, c, cloud)
 	return func(ctx context.Context, cc controllerapp.ControllerContext) (controller.Interface, bool, error) {
@@ -60,8 +61,7 @@ func lifecycleController(i app.ControllerInitContext, c *appconfig.CompletedConf
 	}
 }
 
-// resyncInformer is an informer of Nodes whose handlers can be made to look at Nodes
-// that have not changed.
+// resyncInformer is a Node informer that can redeliver unchanged Nodes to its handlers on demand.
 type resyncInformer struct {
 	coreinformers.NodeInformer
 
@@ -69,7 +69,8 @@ type resyncInformer struct {
 	handlers []cache.ResourceEventHandler
 }
 
-// Informer returns an informer that remembers its handlers.
+// Informer returns the shared informer, wrapped so that added event handlers are recorded for
+// resync.
 func (i *resyncInformer) Informer() cache.SharedIndexInformer {
 	return handlerRecorder{i.NodeInformer.Informer(), i}
 }
@@ -79,7 +80,7 @@ type handlerRecorder struct {
 	owner *resyncInformer
 }
 
-// AddEventHandler adds a handler, and remembers it.
+// AddEventHandler adds handler to the informer and records it for resync.
 func (h handlerRecorder) AddEventHandler(handler cache.ResourceEventHandler) (cache.ResourceEventHandlerRegistration, error) {
 	h.owner.mu.Lock()
 	h.owner.handlers = append(h.owner.handlers, handler)
@@ -87,7 +88,7 @@ func (h handlerRecorder) AddEventHandler(handler cache.ResourceEventHandler) (ca
 	return h.SharedIndexInformer.AddEventHandler(handler)
 }
 
-// resync has the handlers look at the Nodes that wait to be initialized.
+// resync sends the handlers a synthetic update for each Node that is not initialized yet.
 func (i *resyncInformer) resync() {
 	i.mu.Lock()
 	handlers := i.handlers

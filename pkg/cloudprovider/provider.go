@@ -1,31 +1,30 @@
 // Package cloudprovider is the cloud provider "baremetal". It implements the interface of the
-// cloud-controller-manager framework, and adds its own controllers for load balancers and for
-// Nodes. The configuration, Services and Nodes go in. The status of Services, the accepted
-// configuration and the metadata of Nodes come out. It chooses addresses, and never announces
-// one.
+// cloud-controller-manager framework, and adds its own controllers for load balancers and Nodes. It
+// reads the configuration, Services and Nodes, and writes Service statuses, the accepted
+// configuration and Node metadata. It allocates IPs but never announces them.
 //
-// This package wires the others together. Read controllers.go first.
+// This package wires its subpackages together. Read controllers.go first.
 //
 // These run on the leader:
 //
 //   - configsync validates the user's configuration and activates it. For pools with host
-//     parts, subnetsurvey asks the announcers for their subnets.
-//   - service writes the status of Services. It asks balancer, which translates API objects
+//     parts, subnetsurvey queries the announcers for their subnets.
+//   - service writes the status of Services. It calls balancer, which translates API objects
 //     for ipam, the allocator.
-//   - instances answers the framework's questions about the machines of Nodes.
-//   - watchdog says on the Services that no announcer is ready.
+//   - instances implements InstancesV2, which describes the machines behind Nodes.
+//   - watchdog sets a condition on Services when no announcer is ready.
 //
 // These run on every replica (replica.go):
 //
 //   - deadnode marks the pods of dead nodes as not ready.
-//   - antiaffinity moves a standby off the node of another replica.
+//   - antiaffinity moves a standby off a node that it shares with another replica.
 //
 // A former leader writes nothing. Patches carry the resourceVersion, and package fence blocks
-// writes once the Lease's renew deadline has passed. Only the marks on a dead node's pods and a
-// standby's own eviction bypass the fence. Both name the pod's UID.
+// writes once the Lease's renew deadline has passed. Only two writes bypass the fence: marking a
+// dead node's pods, and a standby's own eviction. Both have the pod's UID as a precondition.
 //
-// Package informer makes the informers, which recover within two seconds of an outage of the API
-// server. Package inventory lists a cluster once, for callers without informers.
+// Package informer provides informers that recover within two seconds after an API server outage.
+// Package inventory lists a cluster once, for callers without informers.
 package cloudprovider
 
 import (
@@ -47,8 +46,7 @@ import (
 // API change.
 const Name = "baremetal"
 
-// A Provider implements cloudprovider.Interface, and holds the controllers
-// that run on the leader.
+// A Provider implements cloudprovider.Interface and contains the controllers.
 type Provider struct {
 	service    *service.Controller
 	instances  *instances.Instances
@@ -58,21 +56,22 @@ type Provider struct {
 	watchdog   *watchdog.Watchdog
 	replica    *replica
 
-	leadership *leadership // nil without an election
+	leadership *leadership // nil if leader election is off
 
-	// readSnapshot lists the cluster for Impact. It is set only if --controllers leaves out the
-	// service controller, which would otherwise know what Services hold.
+	// readSnapshot lists the cluster for Impact. It is set only if --controllers disables the
+	// service controller, which otherwise supplies the current allocations.
 	readSnapshot func(context.Context) (balancer.Snapshot, error)
 
-	instancesOnce sync.Once // the first controller that is for Nodes starts what they share
+	instancesOnce sync.Once // see startInstances
 }
 
 var _ cloudprovider.Interface = (*Provider)(nil)
 
-// Initialize does nothing: what runs is one of the Controllers.
+// Initialize does nothing. All background work is started through Controllers and RunReplica.
 func (p *Provider) Initialize(cloudprovider.ControllerClientBuilder, <-chan struct{}) {}
 
-// LoadBalancer returns the Balancer that our own service controller decides by.
+// LoadBalancer returns a cloudprovider.LoadBalancer that shares its allocator with our service
+// controller.
 func (p *Provider) LoadBalancer() (cloudprovider.LoadBalancer, bool) {
 	return p.service.Balancer(), true
 }
@@ -80,7 +79,7 @@ func (p *Provider) LoadBalancer() (cloudprovider.LoadBalancer, bool) {
 // Instances is not supported.
 func (p *Provider) Instances() (cloudprovider.Instances, bool) { return nil, false }
 
-// InstancesV2 returns what answers for the machines of Nodes.
+// InstancesV2 returns the implementation that describes the machines behind Nodes.
 func (p *Provider) InstancesV2() (cloudprovider.InstancesV2, bool) {
 	return p.instances.ForFramework(), true
 }
@@ -97,22 +96,22 @@ func (p *Provider) Routes() (cloudprovider.Routes, bool) { return nil, false }
 // ProviderName returns Name.
 func (p *Provider) ProviderName() string { return Name }
 
-// HasClusterID returns true: nothing has to be tagged.
+// HasClusterID returns true, because there are no cloud resources to tag with a cluster ID.
 func (p *Provider) HasClusterID() bool { return true }
 
-// Resume tells which configuration was active before this process: see service.Controller. Nodes
-// wait for Apply.
+// Resume passes the previous leader's configuration to the service controller, as the baseline for
+// Impact. It does not activate c, and the Node controllers still wait for Apply.
 func (p *Provider) Resume(c config.Config) { p.service.Resume(c) }
 
-// Apply activates a configuration, for Services and for Nodes. It returns at once.
+// Apply activates c for Services and Nodes. It does not block.
 func (p *Provider) Apply(c config.Config) {
 	p.service.Apply(c)
 	p.instances.Apply(c)
 }
 
-// Impact tells which addresses in use a configuration would take away: see
-// service.Controller. Where that does not run, it goes by what the Services say
-// that they were given: announcers obey the document all the same.
+// Impact returns one sentence for each allocated IP that c would remove, change or stop announcing,
+// and the total number of IPs in use. If the service controller is disabled, Impact uses the
+// allocations in the Services' conditions, because announcers still apply the configuration.
 func (p *Provider) Impact(ctx context.Context, c config.Config) (lost []string, inUse int, err error) {
 	if p.readSnapshot == nil {
 		return p.service.Impact(ctx, c)
@@ -125,7 +124,8 @@ func (p *Provider) Impact(ctx context.Context, c config.Config) (lost []string, 
 	return impact.Guarded(), impact.InUse, nil
 }
 
-// startInstances starts what all controllers of Nodes share. Only the first call does anything.
+// startInstances starts the Instances that all Node controllers share. Only the first call has any
+// effect.
 func (p *Provider) startInstances(ctx context.Context) (err error) {
 	p.instancesOnce.Do(func() {
 		err = p.instances.Watch()

@@ -26,19 +26,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A replica is what runs in every process, whether it leads or not. Its clients pass
-// no fence. The framework starts its informers only on the leader, so a replica has
-// its own.
+// A replica contains the controllers that run in every process, leader or not. Their clients bypass
+// the fence. A replica has its own informers, because the framework starts the shared informers
+// only on the leader.
 type replica struct {
 	tasks    []func(context.Context)
-	spreader *antiaffinity.Spreader // nil: it does not run
-	keys     func() [][]byte        // of the gossip; nil: the Secret is not watched
+	spreader *antiaffinity.Spreader // nil if disabled
+	keys     func() [][]byte        // returns the gossip keys; nil if the Secret is not watched
 }
 
-// hasGossipKey tells whether the gossip's Secret is watched, and has a key.
+// hasGossipKey reports whether the gossip Secret is being watched and contains a key.
 func (r *replica) hasGossipKey() bool { return r.keys != nil && len(r.keys()) > 0 }
 
-// RunReplica runs the controllers that need no Lease, until ctx ends.
+// RunReplica runs the controllers that do not need leadership, until ctx is cancelled.
 func (p *Provider) RunReplica(ctx context.Context) {
 	var tasks sync.WaitGroup
 	for _, task := range p.replica.tasks {
@@ -47,8 +47,8 @@ func (p *Provider) RunReplica(ctx context.Context) {
 	tasks.Wait()
 }
 
-// newReplica builds the controllers that need no Lease. unfenced is a client configuration that
-// the fence has not wrapped.
+// newReplica builds the controllers that do not need leadership. unfenced is a client config that
+// can write without holding the Lease.
 func newReplica(c *appconfig.CompletedConfig, unfenced *rest.Config, o Options, events record.EventRecorder) *replica {
 	r := &replica{}
 	marks := enabled(c, deadnode.ControllerName) && enabled(c, names.ServiceLBController)
@@ -57,7 +57,7 @@ func newReplica(c *appconfig.CompletedConfig, unfenced *rest.Config, o Options, 
 		return r
 	}
 	log := newLogger()
-	client := kubernetes.NewForConfigOrDie(unfenced) // the framework has made one of it already
+	client := kubernetes.NewForConfigOrDie(unfenced) // the framework has already used this config
 	nodes := r.followNodes(client, log)
 	if spreads {
 		r.spreader = antiaffinity.New(antiaffinity.Options{Client: client, Namespace: o.Namespace, Pod: o.Pod, Nodes: nodes, Log: log})
@@ -83,10 +83,11 @@ func newReplica(c *appconfig.CompletedConfig, unfenced *rest.Config, o Options, 
 	return r
 }
 
-// followNodes returns what lists the Nodes, none before all are known.
+// followNodes adds a Node informer to r's tasks and returns a function that lists its Nodes. That
+// function returns nil until the informer has synced.
 func (r *replica) followNodes(client kubernetes.Interface, log *slog.Logger) func() []*v1.Node {
 	informer := informer.New(client.CoreV1().Nodes(), &v1.Node{}, informer.Options{Client: client, Log: log})
-	_ = informer.SetTransform(trimNode) // fails only after the start
+	_ = informer.SetTransform(trimNode) // fails only on a running informer
 	r.tasks = append(r.tasks, informer.RunWithContext)
 	return func() []*v1.Node { return synced[*v1.Node](informer) }
 }
@@ -102,7 +103,8 @@ func trimNode(obj any) (any, error) {
 	return obj, nil
 }
 
-// followKeys returns what gives the gossip keys, none while there is no Secret.
+// followKeys adds an informer for the gossip Secret to r's tasks and returns a function that lists
+// the keys. That function returns nil while there is no Secret.
 func (r *replica) followKeys(client kubernetes.Interface, namespace string, log *slog.Logger) func() [][]byte {
 	informer := informer.New(client.CoreV1().Secrets(namespace), &v1.Secret{}, informer.Options{Client: client, Log: log,
 		Narrow: func(o *metav1.ListOptions) {
@@ -117,7 +119,7 @@ func (r *replica) followKeys(client kubernetes.Interface, namespace string, log 
 	}
 }
 
-// synced returns the objects of an informer, none before it has all.
+// synced returns the informer's objects, or nil if it has not synced yet.
 func synced[T any](informer cache.SharedIndexInformer) []T {
 	if !informer.HasSynced() {
 		return nil

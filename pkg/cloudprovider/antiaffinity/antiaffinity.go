@@ -1,9 +1,8 @@
-// Package antiaffinity moves a standby replica of the controller off a node that it shares
-// with another replica. The scheduler only prefers to spread them, and never looks
-// again. A replica evicts no pod but its own.
+// Package antiaffinity moves a standby replica of the controller off a node that it shares with
+// another replica. The scheduler only prefers to spread replicas, and never revisits its choice. A
+// replica evicts only its own pod.
 //
-// The replicas' pods and the Nodes go in, and at most one eviction comes out. Read assess.go
-// first.
+// The decision depends on the replicas' pods and the Nodes. Read assess.go first.
 package antiaffinity
 
 import (
@@ -32,11 +31,11 @@ const (
 	requestTimeout = 10 * time.Second
 )
 
-// Options are what a Spreader is made of. All are required.
+// Options configures a Spreader. All fields are required.
 type Options struct {
-	Client         kubernetes.Interface // must write without the leader's Lease
-	Namespace, Pod string               // of this process
-	Nodes          func() []*v1.Node    // none while they are unknown
+	Client         kubernetes.Interface // must be able to write without holding the Lease
+	Namespace, Pod string               // this process's own pod
+	Nodes          func() []*v1.Node    // returns nil until the Nodes are known
 	Log            *slog.Logger
 }
 
@@ -46,14 +45,15 @@ type Spreader struct {
 	leading atomic.Bool
 }
 
-// New returns a Spreader, which Run sets to work.
+// New returns a Spreader. Call Run to start it.
 func New(o Options) *Spreader { return &Spreader{o: o} }
 
-// Lead says that this process leads. It then stays where it is: its end would stop
-// allocations for a moment.
+// Lead records that this process has become the leader. A leader never evicts itself, because that
+// would briefly stop allocation.
 func (s *Spreader) Lead() { s.leading.Store(true) }
 
-// Run looks at the replicas until this one leads or ctx ends.
+// Run periodically checks whether this replica should evict itself, until it becomes the leader or
+// ctx is cancelled.
 func (s *Spreader) Run(ctx context.Context) {
 	var h history
 	logged := ""
@@ -76,7 +76,8 @@ func (s *Spreader) Run(ctx context.Context) {
 	}
 }
 
-// check assesses this replica once, and evicts its pod if a move is due.
+// check updates h and evicts this replica's pod if it has shared its node with another replica for
+// long enough while a free node was available.
 func (s *Spreader) check(ctx context.Context, h *history) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

@@ -12,30 +12,32 @@ import (
 )
 
 const (
-	// minEvictionDelay is how long a move must have been possible. It outlasts a change of leader.
+	// minEvictionDelay is how long a replica must be movable before it evicts itself. It is longer
+	// than a change of leader takes.
 	minEvictionDelay = 20 * time.Second
 
 	maxEvictionDelay = time.Hour
 )
 
-// A state is how one replica stands to the others.
+// A state describes a replica's placement relative to the other replicas.
 type state int
 
 const (
-	alone     state = iota // on its node
+	alone     state = iota // no other replica runs on its node
 	unsettled              // a rollout or a drain is under way, or a replica is not ready
-	stuck                  // it shares its node, and no other would take it
-	movable                // it shares its node, and another would take it
+	stuck                  // it shares its node, and no other node can run it
+	movable                // it shares its node, and another node can run it
 )
 
-// An assessment is the state of a replica, and how much younger it is than the oldest
-// one on its node.
+// An assessment is the state of a replica, and how much younger it is than the oldest replica on
+// its node.
 type assessment struct {
 	state     state
 	youngerBy time.Duration
 }
 
-// assess tells whether a replica shares its node, and whether it could move.
+// assess determines whether self shares its node with another replica, and whether it could move to
+// a free node.
 func assess(self *v1.Pod, replicas []v1.Pod, nodes []*v1.Node) assessment {
 	a := assessment{state: alone}
 	occupied := map[string]bool{} // the nodes that run a replica
@@ -63,7 +65,8 @@ func assess(self *v1.Pod, replicas []v1.Pod, nodes []*v1.Node) assessment {
 	return a
 }
 
-// sameOwner is false for a pod without a controller: nothing would replace it.
+// sameOwner reports whether a and b have the same controller. It returns false for a pod without a
+// controller, which would not be replaced after an eviction.
 func sameOwner(a, b *v1.Pod) bool {
 	x, y := metav1.GetControllerOfNoCopy(a), metav1.GetControllerOfNoCopy(b)
 	return x != nil && y != nil && x.UID == y.UID
@@ -73,7 +76,8 @@ func podReady(p *v1.Pod) bool {
 	return slices.ContainsFunc(p.Status.Conditions, func(c v1.PodCondition) bool { return c.Type == v1.PodReady && c.Status == v1.ConditionTrue })
 }
 
-// canSchedule checks what the scheduler checks, except resources and affinity to other pods.
+// canSchedule reports whether the scheduler could place p on n, ignoring resources and inter-pod
+// affinity.
 func canSchedule(n *v1.Node, p *v1.Pod) bool {
 	ready := slices.ContainsFunc(n.Status.Conditions, func(c v1.NodeCondition) bool { return c.Type == v1.NodeReady && c.Status == v1.ConditionTrue })
 	_, tainted := schedulingcorev1.FindMatchingUntoleratedTaint(logr.Discard(), n.Spec.Taints, p.Spec.Tolerations, nil, true)
@@ -81,17 +85,17 @@ func canSchedule(n *v1.Node, p *v1.Pod) bool {
 	return ready && !n.Spec.Unschedulable && !tainted && selected && err == nil
 }
 
-// A history is what a replica has seen since it started.
+// A history summarizes a replica's assessments since it started.
 type history struct {
-	movableSince time.Time // zero: it is not movable
+	movableSince time.Time // zero if the replica is not movable
 	wasStuck     bool
 }
 
-// step takes in an assessment, and tells whether the replica should go now.
+// step records an assessment and reports whether the replica should evict itself now.
 //
-// The scheduler may put the successor on the same node, for a reason that canSchedule does
-// not see. So a replica that was movable from its start waits for as long as it is
-// younger than its neighbour, which doubles the wait with each attempt.
+// The scheduler may put the replacement pod on the same node, for a reason that canSchedule
+// ignores. So a replica that was never stuck waits for as long as its age differs from the other
+// replica's, which doubles the wait with each attempt.
 func (h *history) step(now time.Time, a assessment) bool {
 	h.wasStuck = h.wasStuck || a.state == stuck
 	if a.state != movable {

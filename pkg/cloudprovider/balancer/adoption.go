@@ -10,9 +10,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// AdoptionImpact tells what becomes of the addresses that Services show, whoever gave
-// them, when a configuration is the first of ours in a cluster: InUse counts
-// them, Effects are those that would not stay. It changes nothing.
+// AdoptionImpact predicts the effect of a first installation with configuration c on the ingress
+// IPs that Services already have, whichever controller allocated them. InUse counts these IPs, and
+// Effects lists the IPs that would be lost, moved or not announced. It changes nothing.
 func (s Snapshot) AdoptionImpact(c config.Config, now time.Time) Impact {
 	b := s.balancer(c)
 	b.mu.Lock()
@@ -36,13 +36,13 @@ func (s Snapshot) AdoptionImpact(c config.Config, now time.Time) Impact {
 	return newImpact(len(inUse), effects, silent)
 }
 
-// leftAlone returns the addresses that stay in the status of a Service and that
-// nobody of ours announces, because they are in no pool.
+// leftAlone returns an Unannounced effect for each IP in shown, the ingress of svc, if we would not
+// adopt that ingress, for example because an IP is in no pool. Otherwise it returns nil.
 func (b *Balancer) leftAlone(svc *v1.Service, shown []netip.Addr, now time.Time) []Effect {
-	if ours, _ := b.Ours(svc); !ours { // the error is that of a Balancer without Restore
+	if ours, _ := b.Ours(svc); !ours { // fails only before Restore
 		return nil
 	}
-	answer, _ := b.Decide(svc, now) // the same
+	answer, _ := b.Decide(svc, now) // fails only before Restore
 	if !answer.Foreign {
 		return nil
 	}

@@ -18,45 +18,43 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// ErrNotReady says that nothing can be decided yet, because there is no
-// configuration or because it is not known yet what the Services hold.
+// ErrNotReady is returned until there is a configuration and the existing allocations have been
+// restored.
 var ErrNotReady = errors.New("not ready: no configuration yet, or not all Services have been read")
 
-// An Answer is what was decided about a Service.
+// An Answer is the allocator's decision for a Service, with additional text for events.
 type Answer struct {
 	ipam.Decision
-	// Duplicate says, if an address in the Service's status turned out to
-	// belong to another Service, which and to whom; else it is empty.
+	// Duplicate names an IP in the Service's status that is allocated to other Services, and names
+	// these Services. It is empty if there is no such IP.
 	Duplicate string
 
-	// Declined has a sentence for each address in the status that is replaced because another
-	// machine uses it.
+	// Declined has a sentence for each IP in the status that is replaced because another host uses
+	// it.
 	Declined []string
 }
 
-// A Balancer decides which addresses Services have. It works in memory: no
-// method waits for the API server. It
-// answers ErrNotReady until Configure and Restore have been called. Its
-// methods may be called concurrently.
+// A Balancer allocates IPs to Services. It works in memory and never calls the API server. Its
+// methods return ErrNotReady until Configure and Restore have been called. It is safe for
+// concurrent use.
 type Balancer struct {
 	labels func(namespace string) map[string]string
 
 	mu       sync.Mutex
 	alloc    *ipam.Allocator
-	config   config.Config          // the active one
-	uids     map[ipam.Key]types.UID // of each Service that the allocator may know
+	config   config.Config          // the active configuration
+	uids     map[ipam.Key]types.UID // the UID of each Service that the allocator may track
 	restored bool
 }
 
-// New returns a Balancer that asks labels for the labels of a
-// namespace; labels must not block and may return nil.
+// New returns a Balancer that calls labels to get a namespace's labels. labels must not block, and
+// may return nil.
 func New(labels func(namespace string) map[string]string) *Balancer {
 	return &Balancer{labels: labels, alloc: ipam.New(), uids: map[ipam.Key]types.UID{}}
 }
 
-// Configure activates a configuration. What it means for a Service shows
-// in the next Decide. What the cluster excludes is replaced by what the
-// configuration does.
+// Configure activates c, which takes effect for each Service at its next Decide. It overrides
+// cluster.Excluded and cluster.Routers with the values from c.
 func (b *Balancer) Configure(c config.Config, cluster ipam.Cluster) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -65,9 +63,8 @@ func (b *Balancer) Configure(c config.Config, cluster ipam.Cluster) {
 	b.alloc.Configure(c.Pools, cluster)
 }
 
-// Restore registers what Services hold, all at once, and returns how many
-// hold something. It must be given every Service that there is, once, after
-// the first Configure.
+// Restore loads the existing allocations from the Services' statuses and returns how many Services
+// have an IP. Call it once, with all Services, after the first Configure.
 func (b *Balancer) Restore(services []*v1.Service) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -85,8 +82,8 @@ func (b *Balancer) Restore(services []*v1.Service) int {
 	return len(requests)
 }
 
-// Expect keeps the addresses that a new Service requests from those that are decided
-// about before it.
+// Expect registers the IPs that a new Service requests, so that automatic allocation avoids them
+// while the Service is still queued.
 func (b *Balancer) Expect(svc *v1.Service) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -95,10 +92,9 @@ func (b *Balancer) Expect(svc *v1.Service) {
 	}
 }
 
-// heldRequest returns what a Service holds, if it may count as holding anything. A
-// Service that carries our condition counts also if it is not ours any more:
-// until it is cleaned up, its address is not free. It must be called with the
-// lock held.
+// heldRequest returns the allocator request for svc, and reports whether its status has IPs to
+// restore. That includes a Service that we no longer manage but that still has the Allocated
+// condition, because its IP is not free until it is cleaned up. b.mu must be held.
 func (b *Balancer) heldRequest(svc *v1.Service) (r ipam.Request, holds bool) {
 	if !IsManaged(svc, b.config.Services) && Allocated(svc) == nil {
 		return r, false
@@ -107,7 +103,8 @@ func (b *Balancer) heldRequest(svc *v1.Service) (r ipam.Request, holds bool) {
 	return r, len(r.Held)+len(r.Given) > 0
 }
 
-// request must be called with the lock held.
+// request returns the allocator request for svc, including any IPs requested through
+// spec.externalIPs. b.mu must be held.
 func (b *Balancer) request(svc *v1.Service) ipam.Request {
 	r := RequestOf(svc, b.labels(svc.Namespace), b.config.Services.Compatibility)
 	if len(r.Addresses)+len(r.Pools) == 0 && IsManaged(svc, b.config.Services) {
@@ -120,7 +117,8 @@ func (b *Balancer) request(svc *v1.Service) ipam.Request {
 	return r
 }
 
-// Ours tells whether a Service is one that we give addresses to.
+// Ours reports whether this controller manages svc under the active configuration. It returns
+// ErrNotReady before Restore.
 func (b *Balancer) Ours(svc *v1.Service) (bool, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -130,7 +128,8 @@ func (b *Balancer) Ours(svc *v1.Service) (bool, error) {
 	return IsManaged(svc, b.config.Services), nil
 }
 
-// Decide answers a Service of ours, and remembers the answer.
+// Decide allocates IPs for a managed Service and records the allocation. It returns ErrNotReady
+// before Restore.
 func (b *Balancer) Decide(svc *v1.Service, now time.Time) (Answer, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -140,8 +139,8 @@ func (b *Balancer) Decide(svc *v1.Service, now time.Time) (Answer, error) {
 	return b.decide(svc, now), nil
 }
 
-// Reserve chooses the addresses of a Service, if it is ours, and keeps them for its next
-// Decide. Restore must have been called.
+// Reserve allocates IPs for svc ahead of its next Decide, unless svc is unmanaged or being deleted.
+// Restore must have been called.
 func (b *Balancer) Reserve(svc *v1.Service, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -150,11 +149,11 @@ func (b *Balancer) Reserve(svc *v1.Service, now time.Time) {
 	}
 }
 
-// decide must be called with the lock held.
+// decide allocates IPs for svc and records the allocation. b.mu must be held.
 func (b *Balancer) decide(svc *v1.Service, now time.Time) Answer {
 	key := KeyOf(svc)
 	if uid, known := b.uids[key]; known && uid != svc.UID {
-		b.alloc.Release(key, now) // its namesake is gone
+		b.alloc.Release(key, now) // the Service was recreated under the same name
 	}
 	b.uids[key] = svc.UID
 	if host := foreignHost(svc); host != "" {
@@ -188,8 +187,9 @@ func foreignHostDecision(key ipam.Key, host string) ipam.Decision {
 	return ipam.Decision{Foreign: true, Reason: ipam.ForeignAddress, Message: message}
 }
 
-// foreignHost returns a host name in the status that another load balancer
-// wrote there: we never do, and replace one only where we had our own before.
+// foreignHost returns the hostname that another load balancer wrote to the ingress of svc, or "".
+// We never write hostnames. It also returns "" if our Allocated condition is True, because we then
+// overwrite the hostname.
 func foreignHost(svc *v1.Service) string {
 	if c := Allocated(svc); c != nil && c.Status == metav1.ConditionTrue {
 		return ""
@@ -202,14 +202,14 @@ func foreignHost(svc *v1.Service) string {
 	return ""
 }
 
-// A duplicate is an address that a Service shows and others hold.
+// A duplicate is an IP that is in one Service's status but allocated to other Services.
 type duplicate struct {
 	address netip.Addr
 	holders []ipam.Key
 }
 
-// duplicate must be called with the lock held, before the decision: only then
-// is it known whose the address was.
+// duplicate returns the first IP in r's status that is allocated only to other Services, or the
+// zero value. Call it with b.mu held and before the decision, which may change the allocation.
 func (b *Balancer) duplicate(r ipam.Request) duplicate {
 	mine := b.alloc.Assigned(r.Key)
 	for _, a := range r.Held {
@@ -220,8 +220,8 @@ func (b *Balancer) duplicate(r ipam.Request) duplicate {
 	return duplicate{}
 }
 
-// remainsAfter tells whether the duplicate is still one after the decision: the Service
-// may have turned out to share the address.
+// remainsAfter reports whether the IP still belongs only to other Services after the decision. The
+// decision may have let the Service share it.
 func (d duplicate) remainsAfter(decided ipam.Decision) bool {
 	return d.address.IsValid() && !slices.Contains(decided.Addresses, d.address)
 }
@@ -230,7 +230,7 @@ func (d duplicate) String() string {
 	return fmt.Sprintf("%s is held by %s", d.address, joinKeys(d.holders))
 }
 
-// Release forgets a Service: what it held is free.
+// Release forgets a Service and frees its IPs.
 func (b *Balancer) Release(key ipam.Key, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -238,8 +238,8 @@ func (b *Balancer) Release(key ipam.Key, now time.Time) {
 	delete(b.uids, key)
 }
 
-// Revert takes an answer back that could not be written: the Service holds
-// what its status shows and nothing else, until it is decided about again.
+// Revert undoes a decision that could not be written. Until its next Decide, svc has only the IPs
+// in its status.
 func (b *Balancer) Revert(svc *v1.Service, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -249,23 +249,23 @@ func (b *Balancer) Revert(svc *v1.Service, now time.Time) {
 	}
 }
 
-// Assigned returns what a Service holds, nil if nothing.
+// Assigned returns the IPs allocated to a Service, or nil.
 func (b *Balancer) Assigned(key ipam.Key) []netip.Addr {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.alloc.Assigned(key)
 }
 
-// EarlierHolders returns the Services of other namespaces that had an address before a Service
-// joined it.
+// EarlierHolders returns the Services in other namespaces that had the shared IP a before the
+// Service named by key got it.
 func (b *Balancer) EarlierHolders(key ipam.Key, a netip.Addr) []ipam.Key {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.alloc.EarlierHolders(key, a)
 }
 
-// Holds tells whether a Service has an address from us. What others wrote into
-// a status and is left alone does not count.
+// Holds reports whether we have allocated a to any Service. An IP that another controller wrote,
+// and that we have not adopted, does not count. It returns ErrNotReady before Restore.
 func (b *Balancer) Holds(a netip.Addr) (bool, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -275,15 +275,15 @@ func (b *Balancer) Holds(a netip.Addr) (bool, error) {
 	return len(b.alloc.Holders(a)) > 0, nil
 }
 
-// Wake returns the waiting Services whose answer may have changed since the
-// last call, oldest first. What they get is kept for them.
+// Wake retries the Services that are waiting for IPs, and returns the Services whose decision may
+// have changed since the last call, oldest first. Their new IPs stay reserved for them.
 func (b *Balancer) Wake() []ipam.Key {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.alloc.Wake()
 }
 
-// State is what there is to show of a Balancer.
+// State contains a Balancer's figures for metrics.
 type State struct {
 	Usage   []ipam.Usage
 	Waiting map[ipam.Reason]int
@@ -291,15 +291,15 @@ type State struct {
 	WaitingForRoom map[string]int // see ipam.Allocator.WaitingForRoom
 }
 
-// State returns the state of pools and waiting Services.
+// State returns the usage of each pool and the numbers of Services waiting for an IP.
 func (b *Balancer) State(now time.Time) State {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return State{Usage: b.alloc.Usage(now), Waiting: b.alloc.Waiting(), WaitingForRoom: b.alloc.WaitingForRoom()}
 }
 
-// Known tells whether svc is the very Service that the allocator knows by its
-// name, and an error if nothing is known yet.
+// Known reports whether the allocator tracks svc with the same UID, as opposed to an earlier
+// Service of that name or none. It returns ErrNotReady before Restore.
 func (b *Balancer) Known(svc *v1.Service) (bool, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -310,7 +310,8 @@ func (b *Balancer) Known(svc *v1.Service) (bool, error) {
 	return ok && uid == svc.UID, nil
 }
 
-// LeftToOthers tells whether there are addresses, and others announce them all.
+// LeftToOthers reports whether addresses is non-empty and all its IPs are announced by other
+// software, because their pools set announcedByOthers.
 func (b *Balancer) LeftToOthers(addresses []netip.Addr) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -10,19 +10,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Traces are what we have left on a Service.
+// Traces lists everything that ccm-baremetal has left on a Service, for cleanup.
 type Traces struct {
-	Conditions []string     // types of conditions of ours, the announcers' included
-	Finalizer  bool         // the upstream service controller's, on a Service that is ours; see IsForeign
-	Given      []netip.Addr // addresses in the status that our condition confirms
-	Foreign    []netip.Addr // other addresses in the status, of a Service with a condition of ours
+	Conditions []string     // the types of the controller's and announcers' conditions
+	Finalizer  bool         // our Service has a leftover upstream finalizer; see IsForeign
+	Given      []netip.Addr // ingress IPs that the Allocated condition confirms
+	Foreign    []netip.Addr // other ingress IPs, if the Service has one of our conditions
 
 	svc *v1.Service
 }
 
-// TracesOn finds out what we have left on a Service. Only our own conditions
-// and, for a finalizer, our own class say that a Service is ours: what somebody
-// else serves is not touched.
+// TracesOn returns the conditions, finalizer and IPs that a cleanup could remove from svc. A
+// Service counts as ours only if it has one of our conditions or, for the finalizer, our
+// loadBalancerClass. So Services of other load balancers are not touched.
 func TracesOn(svc *v1.Service, rules config.Services) Traces {
 	t := Traces{svc: svc}
 	for _, c := range svc.Status.Conditions {
@@ -46,8 +46,8 @@ func TracesOn(svc *v1.Service, rules config.Services) Traces {
 	return t
 }
 
-// Confirms tells whether our condition says that an address is ours, in the
-// way announcers understand it.
+// Confirms reports whether the Allocated condition of svc is True and lists a. Announcers apply the
+// same check before they announce an IP.
 func Confirms(svc *v1.Service, a netip.Addr) bool {
 	return slices.Contains(ConfirmedBy(Allocated(svc)), a)
 }
@@ -55,12 +55,12 @@ func Confirms(svc *v1.Service, a netip.Addr) bool {
 // Service returns the Service, which must not be modified.
 func (t Traces) Service() *v1.Service { return t.svc }
 
-// Any tells whether there is anything to remove.
+// Any reports whether there is a condition or finalizer to remove.
 func (t Traces) Any() bool { return len(t.Conditions) > 0 || t.Finalizer }
 
-// Removal returns the strategic merge patch of the status subresource that
-// removes all traces, and the addresses that we gave only if release is set. It
-// fails with a conflict if the Service has changed meanwhile.
+// Removal returns a strategic merge patch for the status subresource that removes our conditions
+// and the leftover finalizer. If release is set, it also removes the IPs that we allocated. The
+// patch fails with a conflict if the Service has changed since it was read.
 func (t Traces) Removal(release bool) ([]byte, error) {
 	p := Patch{DropFinalizer: t.Finalizer}
 	for _, name := range t.Conditions {

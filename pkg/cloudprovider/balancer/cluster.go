@@ -11,9 +11,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-// ClusterOf collects the addresses that must never be given out: those of Nodes
-// (an address that two Nodes claim is the one's whose name sorts first), and
-// those under which the API server is reached.
+// ClusterOf collects the IPs that must never be allocated: the Nodes' IPs, the API server endpoints
+// in slice, and reserved. If two Nodes have the same IP, it is attributed to the name that sorts
+// first.
 func ClusterOf(nodes []*v1.Node, slice *discovery.EndpointSlice, reserved []netip.Addr) ipam.Cluster {
 	c := ipam.Cluster{NodeAddresses: map[netip.Addr]string{}}
 	for _, n := range nodes {
@@ -45,6 +45,6 @@ func endpoints(slice *discovery.EndpointSlice) []netip.Addr {
 	return out
 }
 
-// APIServerSlice is the EndpointSlice, in the namespace default, with the
-// addresses of the API server.
+// APIServerSlice is the name of the EndpointSlice in the default namespace that lists the API
+// server's IPs.
 const APIServerSlice = "kubernetes"

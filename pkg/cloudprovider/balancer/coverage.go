@@ -9,13 +9,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A NoNodeReason says why no Node is selected to announce something. Changing a value is an API change.
+// A NoNodeReason explains why no Node is selected to announce an IP or pool. Changing a value is an
+// API change.
 type NoNodeReason string
 
-// The reasons.
+// The values of NoNodeReason.
 const (
-	NotSelected  NoNodeReason = "NotSelected"  // by the selectors of advertisements and peers
-	ExcludeLabel NoNodeReason = "ExcludeLabel" // some are, and all of them have that label
+	NotSelected  NoNodeReason = "NotSelected"  // the selectors of advertisements and peers match no Node
+	ExcludeLabel NoNodeReason = "ExcludeLabel" // every matching Node has the exclude label
 )
 
 // Explain returns the reason as a clause about an address or a pool.
@@ -26,8 +27,8 @@ func (r NoNodeReason) Explain() string {
 	return "no advertisement for it selects a Node"
 }
 
-// NobodyAnnounces returns why no Node would announce any pool of a configuration. It is empty if
-// one would, if others announce all pools, or if there are no Nodes to judge by.
+// NobodyAnnounces returns the reason why no Node would announce any pool of c. It returns "" if
+// some Node would, if other software announces all pools, or if the snapshot has no Nodes.
 func (s Snapshot) NobodyAnnounces(c config.Config) NoNodeReason {
 	covered := newCoverage(c, s.Nodes)
 	switch {
@@ -39,13 +40,12 @@ func (s Snapshot) NobodyAnnounces(c config.Config) NoNodeReason {
 	return NotSelected
 }
 
-// A coverage knows which addresses a configuration has announced by some
-// Node. It looks at what configuration and labels say and at nothing that
-// passes, such as taints or the health of a Node: else the same document would
-// be refused today and accepted tomorrow.
+// A coverage determines which IPs some Node is selected to announce. It uses only the configuration
+// and labels, and ignores transient state such as taints or Node health. Otherwise the same
+// configuration could be refused today and accepted tomorrow.
 type coverage struct {
 	config         config.Config
-	advertisements []config.Advertisement // those that select a Node
+	advertisements []config.Advertisement // only advertisements that select a Node
 }
 
 func newCoverage(c config.Config, nodes []*v1.Node) coverage {
@@ -60,35 +60,37 @@ func newCoverage(c config.Config, nodes []*v1.Node) coverage {
 	return a
 }
 
-// withoutLabel returns what would be announced if the configuration ignored the exclude label.
+// withoutLabel recomputes the coverage as if no Node had the exclude-from-external-load-balancers
+// label.
 func (c coverage) withoutLabel(nodes []*v1.Node) coverage {
 	ignoring := c.config
 	ignoring.ExcludeLabel = config.IgnoreLabel
 	return newCoverage(ignoring, nodes)
 }
 
-// hasPool tells whether any pool is announced.
+// hasPool reports whether some Node is selected to announce at least one pool.
 func (c coverage) hasPool() bool {
 	return slices.ContainsFunc(c.advertisements, func(ad config.Advertisement) bool {
 		return slices.ContainsFunc(c.config.Pools, func(p config.Pool) bool { return ad.CoversPool(p.Name) })
 	})
 }
 
-// announces tells whether an advertisement may be announced by a Node.
+// announces reports whether n is eligible for ad: it matches the node selector, does not run
+// Windows, and is not excluded by rule.
 func announces(n *v1.Node, ad config.Advertisement, rule config.ExcludeLabel) bool {
 	return n.Labels[v1.LabelOSStable] != "windows" && !rule.Excludes(n.Labels) && ad.NodeSelector.Matches(n.Labels)
 }
 
-// advertises tells whether a Node has a session that an advertisement is for.
+// advertises reports whether ad is a BGP advertisement and one of its peers selects n.
 func advertises(n *v1.Node, ad config.Advertisement, peers []config.Peer) bool {
 	return ad.BGP != nil && slices.ContainsFunc(peers, func(p config.Peer) bool {
 		return p.NodeSelector.Matches(n.Labels) && (len(ad.BGP.Peers) == 0 || slices.Contains(ad.BGP.Peers, p.Name))
 	})
 }
 
-// has tells whether an address that these Services hold is announced. One
-// Service is enough: where not all can be announced together, the announcers
-// settle for some. An address in no pool is announced by all advertisements.
+// has reports whether some Node is selected to announce address for at least one of the given
+// Services, which share it. One is enough, because announcers serve a subset if they cannot serve
+// all. An IP outside all pools matches every advertisement's pool list.
 func (c coverage) has(address netip.Addr, holders []*v1.Service) bool {
 	pool, _ := c.config.PoolOf(address)
 	return slices.ContainsFunc(c.advertisements, func(ad config.Advertisement) bool {

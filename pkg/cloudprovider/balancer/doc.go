@@ -1,8 +1,7 @@
-// Package balancer decides which addresses Services have, and what a configuration
-// would do to them. It translates API objects for package ipam and touches nothing,
-// so the controller and the plugin come to the same answers.
+// Package balancer allocates IPs to Service objects, and predicts how a configuration change would
+// affect them. It translates API objects for package ipam and does no I/O, so the controller and
+// the plugin get the same results.
 //
-// A configuration, Services and Nodes go in. Answers, patches and the Impact of a configuration
-// come out. Read balancer.go first. request.go translates a Service, impact.go has the
-// mass-change guard, and snapshot.go serves callers that list a cluster once.
+// Read balancer.go first. request.go translates a Service, patch.go builds status patches,
+// impact.go has the mass-change guard, and snapshot.go serves callers that list a cluster once.
 package balancer

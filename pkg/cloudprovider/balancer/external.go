@@ -23,11 +23,10 @@ func ExternalIPs(svc *v1.Service) []netip.Addr {
 	return slices.Compact(out)
 }
 
-// requestedExternalIPs returns what a Service asks for by spec.externalIPs, which is
-// how controllers of the Gateway API pass addresses on: those that lie in a pool.
-// The field has other uses, so a Service that holds only other addresses of a
-// family keeps those, unless it has an address count. It must be called with the
-// lock held.
+// requestedExternalIPs returns the entries of spec.externalIPs that count as requests because they
+// lie in a pool. Gateway API controllers request IPs this way. The field has other uses too, so it
+// is ignored for a family in which the Service has only other IPs, unless the Service sets an
+// address count. b.mu must be held.
 func (b *Balancer) requestedExternalIPs(svc *v1.Service, r ipam.Request) []netip.Addr {
 	has := slices.Clone(r.Held)
 	for _, c := range r.Given {
@@ -38,7 +37,8 @@ func (b *Balancer) requestedExternalIPs(svc *v1.Service, r ipam.Request) []netip
 	var out []netip.Addr
 	for _, f := range r.Families {
 		inFamily := func(a netip.Addr) bool { return a.Is4() == (f == ipam.IPv4) }
-		// One of several that has left the pools stays requested, or the Service would shrink.
+		// An allocated IP that is no longer in a pool stays requested, or the Service would lose
+		// it.
 		requested := slices.DeleteFunc(ExternalIPs(svc), func(a netip.Addr) bool { return !inFamily(a) || !inPool(a) && !holds(a) })
 		keepsOthers := r.Count == 0 && slices.ContainsFunc(has, inFamily) && !slices.ContainsFunc(requested, holds)
 		if !keepsOthers && slices.ContainsFunc(requested, inPool) {
@@ -48,8 +48,8 @@ func (b *Balancer) requestedExternalIPs(svc *v1.Service, r ipam.Request) []netip
 	return out
 }
 
-// ExternalIPConflicts returns a sentence for each of some external IPs of a Service that is, or
-// may become, the address of another Service. Those that are in use come first.
+// ExternalIPConflicts checks addresses, which are external IPs of svc. It returns a warning for
+// each IP that is allocated to another Service, and then for each free pool IP that might be later.
 func (b *Balancer) ExternalIPConflicts(svc *v1.Service, addresses []netip.Addr) []string {
 	if len(addresses) == 0 {
 		return nil

@@ -14,41 +14,39 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Fate is what a configuration would do to an address in use. Changing a value
-// is an API change.
+// Fate is the kind of effect that a configuration would have on an IP in use. Changing a value is
+// an API change.
 type Fate string
 
-// The fates.
+// The values of Fate.
 const (
-	Lost        Fate = "Lost"        // the Service would have no other address in its place
-	Moved       Fate = "Moved"       // the Service would have another one
-	Unannounced Fate = "Unannounced" // the Service would keep it, but no Node would be selected to announce it
+	Lost        Fate = "Lost"        // the Service would lose the IP without replacement
+	Moved       Fate = "Moved"       // the Service would get another IP
+	Unannounced Fate = "Unannounced" // the Service would keep the IP, but no Node would announce it
 )
 
-// An Effect is what a configuration would do to one address of one Service.
+// An Effect describes how a configuration would affect one IP of one Service.
 type Effect struct {
 	Service ipam.Key
 	Address netip.Addr
 	Fate    Fate
-	To      netip.Addr // what it moves to; else not valid
-	Message string     // one sentence with all of that, and why
+	To      netip.Addr // the new IP; valid only for Moved
+	Message string     // one sentence that describes the effect and its cause
 
-	Renumbered bool // it moves because its pool has a new subnet
+	Renumbered bool // the IP changes because its pool has a new subnet
 }
 
-// An Impact is what a configuration would do to the addresses in use.
+// An Impact describes how a configuration would affect the IPs in use.
 type Impact struct {
-	InUse   int      // addresses that Services hold; a shared one counts once
+	InUse   int      // the number of allocated IPs; a shared IP counts once
 	Effects []Effect // sorted by address, then by Service; one for each pair
 
-	// Silent are the addresses that no Node would be selected to announce,
-	// sorted like Effects: those among the Effects, and those for which that is
-	// so already. Addresses that others announce are not among them.
+	// Silent lists all IPs that no Node would be selected to announce, including IPs for which that
+	// is already the case. It is sorted like Effects, and omits pools with announcedByOthers.
 	Silent []Effect
 }
 
-// Addresses returns one sentence for each address that is affected, in the
-// order of the addresses.
+// Addresses returns one sentence for each affected IP, sorted by IP.
 func (i Impact) Addresses() []string {
 	var out []string
 	for n, e := range i.Effects {
@@ -59,14 +57,15 @@ func (i Impact) Addresses() []string {
 	return out
 }
 
-// Guarded is Addresses for MassChange. It leaves out those that follow their pool to a new subnet.
+// Guarded returns one sentence for each affected IP that counts towards the MassChange limit. IPs
+// that only follow their pool to a new subnet do not count.
 func (i Impact) Guarded() []string {
 	i.Effects = slices.DeleteFunc(slices.Clone(i.Effects), func(e Effect) bool { return e.Renumbered })
 	return i.Addresses()
 }
 
-// newImpact sorts effects. Of several on one address of one Service the first
-// counts.
+// newImpact builds an Impact with both lists sorted. If effects has several entries for the same IP
+// and Service, it keeps the first.
 func newImpact(inUse int, effects, silent []Effect) Impact {
 	same := func(a, b Effect) int {
 		return cmp.Or(a.Address.Compare(b.Address), cmp.Compare(a.Service, b.Service))
@@ -77,9 +76,8 @@ func newImpact(inUse int, effects, silent []Effect) Impact {
 	return Impact{InUse: inUse, Effects: effects, Silent: silent}
 }
 
-// Impact tells what a configuration would do to the addresses in use, compared
-// with the active one. The Services are those that may hold one. It changes
-// nothing.
+// Impact predicts how replacing the active configuration with c would affect the IPs in use.
+// services must include every Service that may have an IP. It changes nothing.
 func (b *Balancer) Impact(c config.Config, services []*v1.Service, nodes []*v1.Node) Impact {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -104,7 +102,7 @@ func (b *Balancer) Impact(c config.Config, services []*v1.Service, nodes []*v1.N
 		if uncoveredBefore[holding{e.Service, e.Address}] {
 			continue
 		}
-		if c.OthersAnnounce(e.Address) { // nothing shows that they do
+		if c.OthersAnnounce(e.Address) { // counts, because nothing proves that others announce it
 			e.Message = fmt.Sprintf("%s keeps %s, and we stop announcing it: its pool has announcedByOthers", e.Service, e.Address)
 		}
 		effects = append(effects, e)
@@ -128,14 +126,14 @@ func unmanagedEffects(key ipam.Key, addresses []netip.Addr) []Effect {
 	return out
 }
 
-// silent returns the uncovered addresses that are not left to others either. It must be
-// called with the lock held.
+// silent returns an Effect for each allocated IP that nothing would announce under c: no Node is
+// selected, and its pool does not set announcedByOthers. b.mu must be held.
 func (b *Balancer) silent(c config.Config, services []*v1.Service, nodes []*v1.Node) []Effect {
 	return slices.DeleteFunc(b.uncovered(c, services, nodes), func(e Effect) bool { return c.OthersAnnounce(e.Address) })
 }
 
-// uncovered returns the addresses that no Node is selected to announce under a
-// configuration. It must be called with the lock held.
+// uncovered returns an Effect for each Service and allocated IP that no Node is selected to
+// announce under c. b.mu must be held.
 func (b *Balancer) uncovered(c config.Config, services []*v1.Service, nodes []*v1.Node) []Effect {
 	covered := newCoverage(c, nodes)
 	coveredWithoutLabel := covered.withoutLabel(nodes)
@@ -170,9 +168,9 @@ func losesAnnouncement(key ipam.Key, a netip.Addr, reason NoNodeReason) Effect {
 		Message: fmt.Sprintf("%s keeps %s, and nobody announces it: %s", key, a, reason.Explain())}
 }
 
-// FirstImpact is Impact where no configuration is active: it compares with
-// what the Services say that they were given. Nothing is known of what was
-// announced. The Balancer must be a new one, and is of no use afterwards.
+// FirstImpact predicts the effect of c when no configuration is active. The baseline is the IPs in
+// the Services' Allocated conditions; which of them were announced is unknown. b must be new, and
+// must not be used afterwards.
 func (b *Balancer) FirstImpact(c config.Config, snapshot Snapshot, now time.Time) Impact {
 	services := snapshot.Services
 	b.Configure(c, snapshot.Cluster)
@@ -195,13 +193,14 @@ func (b *Balancer) FirstImpact(c config.Config, snapshot Snapshot, now time.Time
 	return newImpact(len(inUse), effects, silent)
 }
 
-// firstEffects decides about one Service and compares with what it was given.
+// firstEffects runs the allocator for svc and returns an Effect for each of its current IPs, given,
+// that it would not keep.
 func (b *Balancer) firstEffects(svc *v1.Service, given []netip.Addr, now time.Time) []Effect {
 	key := KeyOf(svc)
-	if ours, _ := b.Ours(svc); !ours { // the error is that of a Balancer without Restore
+	if ours, _ := b.Ours(svc); !ours { // fails only before Restore
 		return unmanagedEffects(key, given)
 	}
-	answer, _ := b.Decide(svc, now) // the same
+	answer, _ := b.Decide(svc, now) // fails only before Restore
 	var out []Effect
 	for _, a := range given {
 		if slices.Contains(answer.Addresses, a) {
@@ -217,8 +216,8 @@ func (b *Balancer) firstEffects(svc *v1.Service, given []netip.Addr, now time.Ti
 	return out
 }
 
-// givenTo returns the addresses that a Service of type LoadBalancer was given
-// by us, as its condition says, nil if none.
+// givenTo returns the IPs that the Allocated condition of svc confirms. It returns nil if svc is
+// not of type LoadBalancer or is being deleted.
 func givenTo(svc *v1.Service) []netip.Addr {
 	if svc.Spec.Type != v1.ServiceTypeLoadBalancer || svc.DeletionTimestamp != nil {
 		return nil
@@ -226,14 +225,13 @@ func givenTo(svc *v1.Service) []netip.Addr {
 	return ConfirmedBy(Allocated(svc))
 }
 
-// MassChange is why a document is refused that would take away, move or leave
-// to no Node more than a fifth, and more than five, of the addresses in use,
-// unless it allows that itself; nil if it is not refused. Lost has one sentence
-// for each such address.
+// MassChange returns an error if a configuration would remove, change or stop announcing more than
+// five IPs and more than a fifth of the inUse IPs. lost has one sentence for each affected IP.
+// allowed, the value of services.allowMassChange, disables the check.
 //
-// The guard is deterministic: it looks at selectors and labels, never at taints or health (see
-// coverage). Without an accepted configuration, the conditions of the Services are the baseline
-// (see FirstImpact).
+// The guard is deterministic: it depends on selectors and labels, never on taints or health (see
+// coverage). Without an accepted configuration, the Services' conditions are the baseline (see
+// FirstImpact).
 func MassChange(lost []string, inUse int, allowed bool) error {
 	if allowed || len(lost) <= 5 || 5*len(lost) <= inUse {
 		return nil

@@ -10,23 +10,23 @@ import (
 
 // A Patch collects changes to the status of a Service. The zero value changes nothing.
 //
-// It becomes a strategic merge patch, whose field manager owns only the conditions that
-// it sets and, if it sets it, the ingress. Apply would do the same, but had to be forced
-// over hand-made edits, and cannot remove a finalizer in the same request.
+// It is encoded as a strategic merge patch, so the field manager owns only the conditions and
+// ingress that it sets. Server-side apply would do the same, but would need force to override
+// manual edits, and cannot remove a finalizer in the same request.
 type Patch struct {
 	DropFinalizer bool
 
-	loadBalancer map[string]any // nil: unchanged
+	loadBalancer map[string]any // nil if unchanged
 	conditions   []any
 }
 
-// SetIngress replaces the addresses in the status.
+// SetIngress makes the patch replace status.loadBalancer.ingress.
 func (p *Patch) SetIngress(ingress []v1.LoadBalancerIngress) {
 	p.loadBalancer = map[string]any{"ingress": ingress}
 }
 
-// ChangeCondition replaces a condition, unless it says the same already. Nil stands for
-// no condition.
+// ChangeCondition makes the patch replace old with wanted, unless their status, reason and message
+// are equal. A nil old adds the condition, and a nil wanted removes it.
 func (p *Patch) ChangeCondition(old, wanted *metav1.Condition) {
 	switch {
 	case sameCondition(old, wanted):
@@ -37,14 +37,14 @@ func (p *Patch) ChangeCondition(old, wanted *metav1.Condition) {
 	}
 }
 
-// RemoveCondition removes the condition of a type, which has to be there.
+// RemoveCondition makes the patch remove the condition of type kind, which must exist.
 func (p *Patch) RemoveCondition(kind string) {
 	p.conditions = append(p.conditions, map[string]string{"$patch": "delete", "type": kind})
 }
 
-// For returns the patch of a Service's status subresource, nil if nothing changes. It
-// carries the resourceVersion, so a writer with an old view, such as a leader that was
-// frozen, gets a conflict.
+// For encodes the patch for the status subresource of svc, or returns nil if nothing changes. The
+// patch carries the resourceVersion, so a writer with stale data, such as a leader that was frozen,
+// gets a conflict.
 func (p *Patch) For(svc *v1.Service) ([]byte, error) {
 	status := map[string]any{}
 	if p.loadBalancer != nil {

@@ -20,16 +20,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Prefix begins the names of our annotations and conditions.
+// Prefix is the prefix of our annotation names and condition types.
 const Prefix = "ccm-baremetal.io/"
 
-// KeyOf returns the name of a Service as the allocator knows it.
+// KeyOf returns the allocator's key for svc: namespace/name.
 func KeyOf(svc *v1.Service) ipam.Key {
 	return ipam.Key(svc.Namespace + "/" + svc.Name)
 }
 
-// IsManaged tells whether a Service is one that we give addresses to, as far
-// as its type, its class and its annotations say; it may be on its way out.
+// IsManaged reports whether this controller allocates IPs for svc, based on its type, class and
+// ignore annotation. It does not check whether svc is being deleted.
 func IsManaged(svc *v1.Service, rules config.Services) bool {
 	if svc.Spec.Type != v1.ServiceTypeLoadBalancer {
 		return false
@@ -55,8 +55,9 @@ func ignored(svc *v1.Service) (bool, error) {
 	return ignore, nil
 }
 
-// RequestOf translates a Service into what it asks of the allocator. Whatever
-// cannot be understood is said in Invalid, all of it at once.
+// RequestOf translates svc into an allocator request. namespace contains the labels of its
+// namespace, and dialects selects which other products' annotations are read. Parse errors are
+// collected in the result's Invalid field.
 func RequestOf(svc *v1.Service, namespace map[string]string, dialects []config.Dialect) ipam.Request {
 	addresses := lbrequest.Addresses(svc.Annotations, svc.Spec.LoadBalancerIP, dialects)
 	pools, key := lbrequest.Pools(svc.Annotations, dialects), lbrequest.SharingKey(svc.Annotations, dialects)
@@ -109,8 +110,8 @@ func joinErrors(errs ...error) string {
 	return strings.ReplaceAll(err.Error(), "\n", "; ")
 }
 
-// families defaults to IPv4 alone, which only matters for objects that no
-// real API server has filled in.
+// families returns the IP families of svc. It defaults to IPv4, which only matters for objects that
+// no real API server has defaulted.
 func families(svc *v1.Service) []ipam.Family {
 	if len(svc.Spec.IPFamilies) == 0 {
 		return []ipam.Family{ipam.IPv4}
@@ -141,7 +142,7 @@ func ports(svc *v1.Service) []ipam.Port {
 	return out
 }
 
-// Held returns the addresses in a Service's status, in its order.
+// Held returns the IPs in status.loadBalancer.ingress, in order.
 func Held(svc *v1.Service) []netip.Addr {
 	var out []netip.Addr
 	for _, entry := range svc.Status.LoadBalancer.Ingress {
@@ -152,12 +153,13 @@ func Held(svc *v1.Service) []netip.Addr {
 	return out
 }
 
-// Allocated returns our condition on a Service, nil if it has none.
+// Allocated returns the Allocated condition of svc, or nil.
 func Allocated(svc *v1.Service) *metav1.Condition {
 	return meta.FindStatusCondition(svc.Status.Conditions, config.ConditionAllocated)
 }
 
-// ConfirmedBy returns the addresses that our condition confirms: none if it is nil or not True.
+// ConfirmedBy returns the IPs that the Allocated condition c lists as allocated. It returns nil if
+// c is nil or not True.
 func ConfirmedBy(c *metav1.Condition) []netip.Addr {
 	if c == nil || c.Status != metav1.ConditionTrue {
 		return nil
@@ -169,7 +171,7 @@ func ConfirmedBy(c *metav1.Condition) []netip.Addr {
 	return out
 }
 
-// Announced returns the announcers' condition, nil if there is none.
+// Announced returns the Announced condition of svc, or nil.
 func Announced(svc *v1.Service) *metav1.Condition {
 	return meta.FindStatusCondition(svc.Status.Conditions, config.ConditionAnnounced)
 }

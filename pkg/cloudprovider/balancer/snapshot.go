@@ -14,8 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A Snapshot is a cluster as it was listed once. It is enough to work out all that a running
-// controller would know.
+// A Snapshot contains a cluster's objects from a one-off list. It is enough to reconstruct the
+// allocations of a running controller.
 type Snapshot struct {
 	Services   []*v1.Service // oldest first
 	Nodes      []*v1.Node
@@ -23,7 +23,8 @@ type Snapshot struct {
 	Cluster    ipam.Cluster
 }
 
-// NewSnapshot returns the Survey of a cluster's objects. The slice is APIServerSlice, or nil.
+// NewSnapshot builds a Snapshot from listed objects. slice is the API server's EndpointSlice, or
+// nil.
 func NewSnapshot(services []v1.Service, nodes []v1.Node, namespaces []v1.Namespace, slice *discovery.EndpointSlice) Snapshot {
 	s := Snapshot{Namespaces: map[string]map[string]string{}}
 	for i := range services {
@@ -40,7 +41,7 @@ func NewSnapshot(services []v1.Service, nodes []v1.Node, namespaces []v1.Namespa
 	return s
 }
 
-// balancer returns a new Balancer that knows what the Services hold.
+// balancer returns a new Balancer, configured with c and loaded with the snapshot's allocations.
 func (s Snapshot) balancer(c config.Config) *Balancer {
 	b := New(s.labels)
 	b.Configure(c, s.Cluster)
@@ -50,70 +51,70 @@ func (s Snapshot) balancer(c config.Config) *Balancer {
 
 func (s Snapshot) labels(namespace string) map[string]string { return s.Namespaces[namespace] }
 
-// Impact tells what a configuration would do to the addresses in use; before
-// is the active one, nil if there is none.
+// Impact predicts how c would affect the IPs in use. before is the active configuration, or nil if
+// there is none.
 func (s Snapshot) Impact(before *config.Config, c config.Config, now time.Time) Impact {
 	if before == nil {
 		return New(s.labels).FirstImpact(c, s, now)
 	}
 	b := s.balancer(*before)
-	for _, svc := range s.Services { // so that it is known who waits
+	for _, svc := range s.Services { // find out which Services are waiting
 		if !wantsAddresses(svc, before.Services) {
 			continue
 		}
-		answer, _ := b.Decide(svc, now) // the error is that of a Balancer without Restore
+		answer, _ := b.Decide(svc, now) // fails only before Restore
 		if len(Held(svc)) == 0 && len(answer.Addresses) > 0 {
-			b.Release(KeyOf(svc), now) // it was not given anything yet that it could lose
+			b.Release(KeyOf(svc), now) // the Service has no IP to lose yet
 			b.Expect(svc)
 		}
 	}
 	return b.Impact(c, s.Services, s.Nodes)
 }
 
-// wantsAddresses tells whether a Service is ours and is not being deleted.
+// wantsAddresses reports whether svc is managed by this controller and is not being deleted.
 func wantsAddresses(svc *v1.Service, rules config.Services) bool {
 	return svc.DeletionTimestamp == nil && IsManaged(svc, rules)
 }
 
-// Allocations is who has and who waits for which addresses.
+// Allocations lists pool usage, allocated IPs and the Services waiting for IPs.
 type Allocations struct {
-	Pools   []PoolUse // in the order of the document, IPv4 first
-	Holders []Holder  // by address, then by Service
+	Pools   []PoolUse // in configuration order, IPv4 first
+	Holders []Holder  // sorted by address, then by Service
 	Waiting []Waiter  // oldest first
 }
 
-// PoolUse is the state of one family of a pool.
+// PoolUse is the usage of one IP family of a pool.
 type PoolUse struct {
 	ipam.Usage
 	State   config.PoolState
-	Free    uint64 // what could be given out now
-	Waiting int    // Services that wait for room in the pool
+	Free    uint64 // IPs that could be allocated now
+	Waiting int    // Services waiting for a free IP in the pool
 }
 
-// Holder is a Service that has an address from us.
+// Holder is one IP together with a Service that it is allocated to.
 type Holder struct {
 	Address netip.Addr
-	Pool    string // empty: in no pool
+	Pool    string // empty if the IP is in no pool
 	Service ipam.Key
 	Since   time.Time
 	Reason  ipam.Reason
 }
 
-// Waiter is a Service of ours that does not have all that it asks for.
+// Waiter is a managed Service whose request is not fully met.
 type Waiter struct {
 	Service ipam.Key
 	Created time.Time
 	Reason  ipam.Reason
 	Message string
-	Pools   []string // that would serve it if they had room, sorted
+	Pools   []string // the pools that would serve it if they had room, sorted
 }
 
-// Pending is the reason of a Waiter that the controller has not looked at yet.
-// Changing it is an API change.
+// Pending is the reason of a Waiter that the controller has not processed yet. Changing it is an
+// API change.
 const Pending ipam.Reason = "Pending"
 
-// Allocations works out who has and who waits for addresses. Why a Service
-// waits is what its condition says; if it has none, what a controller would say.
+// Allocations returns pool usage, allocated IPs and waiting Services under c. The reason for a wait
+// comes from the Service's Allocated condition, or is predicted if the condition is missing.
 func (s Snapshot) Allocations(c config.Config, now time.Time) Allocations {
 	b := s.balancer(c)
 	out := Allocations{Holders: s.holders(b.alloc.Holdings())}
@@ -121,7 +122,7 @@ func (s Snapshot) Allocations(c config.Config, now time.Time) Allocations {
 	answers := map[ipam.Key]Answer{}
 	for _, svc := range s.Services {
 		if wantsAddresses(svc, c.Services) {
-			answers[KeyOf(svc)], _ = b.Decide(svc, now) // the error is that of a Balancer without Restore
+			answers[KeyOf(svc)], _ = b.Decide(svc, now) // fails only before Restore
 		}
 	}
 	b.Wake()
@@ -150,7 +151,8 @@ func (s Snapshot) Allocations(c config.Config, now time.Time) Allocations {
 	return out
 }
 
-// holders adds to what is held since when and on what grounds.
+// holders expands holdings to one entry per IP and Service, and adds the time and reason from each
+// Service's Allocated condition.
 func (s Snapshot) holders(holdings []ipam.Holding) []Holder {
 	byKey := make(map[ipam.Key]*v1.Service, len(s.Services))
 	for _, svc := range s.Services {
@@ -169,7 +171,8 @@ func (s Snapshot) holders(holdings []ipam.Holding) []Holder {
 	return out
 }
 
-// waiter tells whether a Service waits, and for what.
+// waiter reports whether svc is still waiting for some or all of its IPs, and returns the reason.
+// answer is the allocator's predicted decision.
 func waiter(svc *v1.Service, answer Answer) (Waiter, bool) {
 	w := Waiter{Service: KeyOf(svc), Created: svc.CreationTimestamp.Time}
 	switch c := Allocated(svc); {
@@ -188,7 +191,7 @@ func waiter(svc *v1.Service, answer Answer) (Waiter, bool) {
 	return w, true
 }
 
-// ByAge orders Services, the oldest first.
+// ByAge orders Services by creation time, oldest first, and then by key.
 func ByAge(a, b *v1.Service) int {
 	if order := a.CreationTimestamp.Time.Compare(b.CreationTimestamp.Time); order != 0 {
 		return order

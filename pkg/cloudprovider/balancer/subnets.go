@@ -7,7 +7,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/subnet"
 )
 
-// SubnetNodes returns the Nodes for a subnet.Survey, before their announcers have answered.
+// SubnetNodes converts nodes to entries for a subnet.Survey, with only their names and InternalIPs
+// filled in.
 func SubnetNodes(nodes []*v1.Node) []subnet.Node {
 	out := make([]subnet.Node, len(nodes))
 	for i, n := range nodes {

@@ -14,9 +14,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Unannounced returns those of a Service's addresses that announcers must not take from another
-// machine, unless they have announced them by now: see condition.MarkUnannounced. An address gets
-// the mark when it is new to the Service, and no other Service holds it.
+// Unannounced returns the IPs of svc that qualify for the "not announced yet" mark, which stops
+// announcers from taking an IP from another host (see condition.MarkUnannounced). An automatically
+// chosen IP qualifies if it is already marked, or is new to svc and not shared. The caller removes
+// the IPs that have been announced since.
 func (b *Balancer) Unannounced(svc *v1.Service) []netip.Addr {
 	var marked []netip.Addr
 	if c := Allocated(svc); c != nil {
@@ -40,14 +41,16 @@ func (b *Balancer) Unannounced(svc *v1.Service) []netip.Addr {
 	return out
 }
 
-// DeclineAnnotation returns the address in config.AnnotationDecline, and whether it has one.
+// DeclineAnnotation returns the IP in the config.AnnotationDecline annotation of svc, and reports
+// whether there is a valid one.
 func DeclineAnnotation(svc *v1.Service) (netip.Addr, bool) {
 	address, err := netip.ParseAddr(strings.TrimSpace(svc.Annotations[config.AnnotationDecline]))
 	return address, err == nil
 }
 
-// declined returns the address that a Service declines, if announcers report it as withheld. So an
-// annotation that was left behind never moves an address that works.
+// declined returns the IP in the decline annotation of svc, but only if the Announced message
+// reports that IP as withheld (left to another host). Otherwise it returns the zero Addr, so a
+// leftover annotation never replaces a working IP.
 func declined(svc *v1.Service, announced string) netip.Addr {
 	address, ok := DeclineAnnotation(svc)
 	if !ok || !slices.Contains(condition.WithheldIn(announced), address) {
@@ -56,8 +59,8 @@ func declined(svc *v1.Service, announced string) netip.Addr {
 	return address
 }
 
-// inUse returns the addresses of a Service that are left to other machines, and by which no client
-// can have reached the Service.
+// inUse returns the IPs of svc that may be replaced automatically: another host uses them, and no
+// client can have reached the Service through them.
 func inUse(svc *v1.Service, c config.Config) []netip.Addr {
 	allocated, announced := Allocated(svc), Announced(svc)
 	if allocated == nil || announced == nil {
@@ -69,7 +72,8 @@ func inUse(svc *v1.Service, c config.Config) []netip.Addr {
 	})
 }
 
-// describeDeclined returns Answer.Declined for a Service that is to have these addresses.
+// describeDeclined returns an event message for each ingress IP of svc that another host uses and
+// that is replaced in addresses, the Service's new IPs.
 func describeDeclined(svc *v1.Service, addresses []netip.Addr) []string {
 	announced := Announced(svc)
 	if announced == nil {

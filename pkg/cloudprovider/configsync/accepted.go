@@ -14,22 +14,22 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Accepted follows the configuration as announcers do, for a replica that may not
-// lead. It judges nothing and writes nothing.
+// Accepted tracks the accepted configuration, as announcers do, for a replica that may not be the
+// leader. It is read-only, and does not apply the mass-change guard.
 type Accepted struct {
 	Client    kubernetes.Interface
 	Namespace string
-	File      string // read instead of the accepted ConfigMap, unless empty
+	File      string // if set, read instead of the accepted ConfigMap
 	Log       *slog.Logger
 
-	document []byte // the last one seen; belongs to Run
+	document []byte // the last YAML read; used only by Run
 	config   atomic.Pointer[config.Config]
 }
 
 // Config returns the last valid configuration, or nil if there was none.
 func (a *Accepted) Config() *config.Config { return a.config.Load() }
 
-// Run follows the configuration until ctx ends.
+// Run keeps the result of Config up to date until ctx is cancelled.
 func (a *Accepted) Run(ctx context.Context) {
 	if a.File != "" {
 		a.followFile(ctx)
@@ -62,7 +62,8 @@ func (a *Accepted) followFile(ctx context.Context) {
 	}
 }
 
-// load ignores an invalid document. The leader's Reconciler reports it.
+// load parses document and makes it the current configuration. It silently ignores an invalid
+// configuration, which the leader's Reconciler reports.
 func (a *Accepted) load(document []byte) {
 	if bytes.Equal(document, a.document) {
 		return

@@ -26,37 +26,37 @@ import (
 // Reasons of events on the user's ConfigMap. Changing one is an API change.
 const (
 	reasonAccepted = "ConfigurationAccepted" // the configuration is active
-	reasonRefused  = "ConfigurationRefused"  // the message says why
+	reasonRefused  = "ConfigurationRefused"  // the message gives the reason
 )
 
-// After an error a source tries again after a pause that doubles between these.
+// Bounds of the exponential backoff after an error.
 const (
 	minRetryDelay = time.Second
 	maxRetryDelay = 30 * time.Second
 )
 
-// validationTimeout is how long it may take to find out what Services hold, before
-// the last good document goes on without the user's.
+// validationTimeout limits how long checking the user's configuration may wait for the cluster's
+// state. After that, the last good configuration is used until a retry succeeds.
 const validationTimeout = 2 * time.Minute
 
-// A ConfigMap is the Source in a cluster. It needs permission to get, list and
-// watch both ConfigMaps by name, to create one, and to update the accepted one.
+// A ConfigMap is the Source used inside a cluster. It needs permission to get, list and watch the
+// user's and the accepted ConfigMap by name, and to create and update the accepted ConfigMap.
 type ConfigMap struct {
 	Client    kubernetes.Interface
 	Namespace string
 	Events    record.EventRecorder
-	Subnets   Surveyor // asked only while a pool has host parts
+	Subnets   Surveyor // used only while a pool has host parts
 }
 
 var _ Source = (*ConfigMap)(nil)
 
-// Missing names the ConfigMap to create.
+// Missing returns the "no configuration" message, which names the ConfigMap to create.
 func (m *ConfigMap) Missing() string {
 	return fmt.Sprintf("no configuration: there is no valid one in ConfigMap %s/%s, key %s", m.Namespace, config.UserConfigMap, config.ConfigMapKey)
 }
 
-// Run follows both ConfigMaps: the user's for what is wanted, the accepted one
-// so that it is put back if somebody changes it.
+// Run passes each change of the user's ConfigMap to k, until ctx is cancelled. It also watches the
+// accepted ConfigMap, and reverts edits to it.
 func (m *ConfigMap) Run(ctx context.Context, k *Reconciler) {
 	kick := make(chan struct{}, 1)
 	user, accepted := m.follow(ctx, config.UserConfigMap, kick, k.log), m.follow(ctx, config.AcceptedConfigMap, kick, k.log)
@@ -80,7 +80,8 @@ func (m *ConfigMap) Run(ctx context.Context, k *Reconciler) {
 	}
 }
 
-// wait follows the subnets until the next pass is due. It returns false when ctx ends.
+// wait blocks until either channel fires, and meanwhile polls the nodes' subnets if a pool depends
+// on them. It returns false if ctx is cancelled.
 func (f *follower) wait(ctx context.Context, kick <-chan struct{}, retry <-chan time.Time) bool {
 	failing := false
 	for {
@@ -101,7 +102,8 @@ func (f *follower) wait(ctx context.Context, kick <-chan struct{}, retry <-chan 
 	}
 }
 
-// follow watches one ConfigMap and no other.
+// follow starts and returns an informer for the named ConfigMap. Every change causes a non-blocking
+// send on the channel.
 func (m *ConfigMap) follow(ctx context.Context, name string, kick chan<- struct{}, log *slog.Logger) cache.SharedIndexInformer {
 	informer := informer.New(m.Client.CoreV1().ConfigMaps(m.Namespace), &v1.ConfigMap{}, informer.Options{Client: m.Client, Log: log,
 		Narrow: func(o *metav1.ListOptions) {
@@ -113,7 +115,7 @@ func (m *ConfigMap) follow(ctx context.Context, name string, kick chan<- struct{
 		default:
 		}
 	}
-	// The only error is that of an informer that was stopped already.
+	// AddEventHandler fails only on a stopped informer.
 	_, _ = informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc:    func(any) { notify() },
 		UpdateFunc: func(any, any) { notify() },
@@ -123,23 +125,24 @@ func (m *ConfigMap) follow(ctx context.Context, name string, kick chan<- struct{
 	return informer
 }
 
-// A follower is one run of a ConfigMap.
+// A follower contains the state of one call to ConfigMap.Run.
 type follower struct {
 	*ConfigMap
 	reconciler *Reconciler
-	user       cache.Store // holds the user's ConfigMap, if there is one
+	user       cache.Store // contains the user's ConfigMap, if it exists
 
 	resumed        bool
-	accepted       *v1.ConfigMap // as the API server said last; nil: there is none
-	refused        *string       // the document that was refused last, so that it is told once
-	massChangeHash string        // the hash of that document if it would change too much; empty: none
-	loggedMissing  bool          // the log says that there is no configuration
+	accepted       *v1.ConfigMap // as last returned by the API server; nil if it does not exist
+	refused        *string       // the YAML last refused, so that it is reported only once
+	massChangeHash string        // its hash, if it was refused as a mass change
+	loggedMissing  bool          // the lack of a configuration has been logged
 
 	subnetWarnings map[string]bool // the messages of the last survey, so that each is emitted once
 }
 
-// pass reconciles the active configuration and the accepted ConfigMap with the user's. It reads
-// the accepted one from the API server, because a watch that lags would cause a second write.
+// pass reconciles the active configuration and the accepted ConfigMap with the user's ConfigMap. It
+// reads the accepted ConfigMap directly from the API server, because a stale cache would cause a
+// second write.
 func (f *follower) pass(ctx context.Context) error {
 	var err error
 	if f.accepted, err = f.getAccepted(ctx); err != nil {
@@ -155,7 +158,7 @@ func (f *follower) pass(ctx context.Context) error {
 	} else {
 		f.forgetRefusal()
 	}
-	f.reconciler.applyResumed() // even after an error: the last good configuration goes on
+	f.reconciler.applyResumed() // even after an error, use the last good configuration
 	if err != nil {
 		return err
 	}
@@ -169,14 +172,15 @@ func (f *follower) pass(ctx context.Context) error {
 	return nil
 }
 
-// userConfigMap returns nil if there is none.
+// userConfigMap returns the user's ConfigMap from the informer cache, or nil if it does not exist.
 func (f *follower) userConfigMap() *v1.ConfigMap {
 	obj, _, _ := f.user.GetByKey(f.Namespace + "/" + config.UserConfigMap) // reads from memory
 	user, _ := obj.(*v1.ConfigMap)
 	return user
 }
 
-// getAccepted returns the accepted ConfigMap, nil if there is none.
+// getAccepted fetches the accepted ConfigMap (the last good configuration), or returns nil if it
+// does not exist.
 func (f *follower) getAccepted(ctx context.Context) (*v1.ConfigMap, error) {
 	m, err := f.Client.CoreV1().ConfigMaps(f.Namespace).Get(ctx, config.AcceptedConfigMap, metav1.GetOptions{})
 	switch {
@@ -188,7 +192,8 @@ func (f *follower) getAccepted(ctx context.Context) (*v1.ConfigMap, error) {
 	return m, nil
 }
 
-// resume starts from what was accepted before, without judging it again.
+// resume loads the previously accepted configuration as the Reconciler's starting point, without
+// repeating the mass-change check.
 func (f *follower) resume() {
 	f.resumed = true
 	if f.accepted == nil {
@@ -207,14 +212,16 @@ func (f *follower) resume() {
 	f.reconciler.resume(subnet.Restore(c, document, f.accepted.Data[config.SubnetsKey]))
 }
 
-// forgetRefusal handles a deleted user's ConfigMap. The active configuration is then no longer
-// stale.
+// forgetRefusal clears any recorded refusal after the user's ConfigMap was deleted, so that the
+// active configuration no longer counts as stale.
 func (f *follower) forgetRefusal() {
 	f.refused, f.massChangeHash = nil, ""
 	f.reconciler.markCurrent()
 }
 
-// consider offers the user's document, once if it is refused.
+// consider tries to activate the configuration in the user's ConfigMap, and reports the result as
+// an event. A refused configuration is not retried until it is edited. Only transient failures are
+// returned as errors.
 func (f *follower) consider(ctx context.Context, user *v1.ConfigMap) error {
 	document, ok := user.Data[config.ConfigMapKey]
 	switch {
@@ -247,7 +254,7 @@ func (f *follower) consider(ctx context.Context, user *v1.ConfigMap) error {
 	return err
 }
 
-// hash returns the hash of a document, empty if it has errors.
+// hash returns the hash of the configuration in document, or "" if it is invalid.
 func hash(document string) string {
 	c, err := config.Load([]byte(document))
 	if err != nil {
@@ -256,15 +263,16 @@ func hash(document string) string {
 	return c.Hash
 }
 
-// accept stores a document that is about to become active.
+// accept writes a configuration that is about to become active to the accepted ConfigMap, and
+// clears any recorded refusal.
 func (f *follower) accept(ctx context.Context, r subnet.Resolution) error {
 	f.massChangeHash = ""
 	return f.store(ctx, r)
 }
 
-// store keeps a document for the next start, and for the announcers, and
-// whether the user's was refused for changing too much. It writes only if that
-// is not what is stored.
+// store writes r to the accepted ConfigMap, for the announcers and the next leader. It also records
+// whether the user's configuration was refused as a mass change. It skips the write if nothing
+// would change.
 func (f *follower) store(ctx context.Context, r subnet.Resolution) error {
 	client := f.Client.CoreV1().ConfigMaps(f.Namespace)
 	before := f.accepted
@@ -279,7 +287,7 @@ func (f *follower) store(ctx context.Context, r subnet.Resolution) error {
 	}
 	if errors.Is(err, dryrun.ErrWithheld) {
 		f.accepted = before
-		return nil // a dry run stores nothing, and goes on as if it had
+		return nil // a dry run continues as if the write had succeeded
 	}
 	if err != nil {
 		return fmt.Errorf("store the accepted configuration in configmap %s: %w", config.AcceptedConfigMap, err)
@@ -287,7 +295,7 @@ func (f *follower) store(ctx context.Context, r subnet.Resolution) error {
 	return nil
 }
 
-// isStored tells whether the accepted ConfigMap has all that record would write.
+// isStored reports whether the accepted ConfigMap already contains r and the current refusal hash.
 func (f *follower) isStored(r subnet.Resolution) bool {
 	data := f.accepted.Data
 	sameData := data[config.ConfigMapKey] == string(r.Accepted) && data[config.SubnetsKey] == r.Stored()

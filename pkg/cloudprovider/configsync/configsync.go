@@ -1,18 +1,19 @@
-// Package configsync decides which configuration is active. It reads the user's ConfigMap, or a
-// file, validates it, checks it against the addresses that Services hold, and applies it to a
-// Target. It reports a refusal, and the last good configuration stays active. Read configsync.go
-// first, then configmap.go.
+// Package configsync decides which configuration is active. It reads the user's ConfigMap or a
+// file, validates the configuration, checks its effect on allocated IPs, and applies it to a
+// Target. If it refuses a configuration, it reports why, and the last good configuration stays
+// active. Read configsync.go first, then configmap.go.
 //
-// It stores what it accepted in a second ConfigMap. Announcers read only that one, and a
-// restarted controller starts from it, so neither depends on unchecked input. A new leader
-// checks the user's ConfigMap before it allocates, because a Service would keep an address given
-// under outdated rules.
+// The last good configuration is stored in a second ConfigMap, the accepted ConfigMap. Announcers
+// read only that copy, and a restarted controller starts from it, so neither depends on unchecked
+// input. A new leader checks the user's ConfigMap before it allocates, because a Service would keep
+// an IP allocated under outdated rules.
 //
-// The refusal of a mass change is stored on the accepted ConfigMap. It holds across restarts and
-// leaders until the user edits the ConfigMap, because at another moment the change might look
-// harmless.
+// The refusal of a mass change is recorded on the accepted ConfigMap. It persists across restarts
+// and leaders until the user edits the configuration, because the same change might look harmless
+// at another moment.
 //
-// Host parts are stored with their addresses resolved. subnets.go keeps those up to date.
+// Host parts (address suffixes that follow the nodes' subnet) are stored as resolved addresses.
+// subnets.go keeps these addresses up to date.
 package configsync
 
 import (
@@ -35,71 +36,70 @@ import (
 // and health checks. Changing it is an API change.
 const ControllerName = "configuration-controller"
 
-// A Target is what a document configures.
+// A Target is the component that configurations are applied to.
 type Target interface {
-	// Resume tells, before the first Apply, which configuration was active before this process.
-	// Impact compares with it. Nothing else may be decided by it, because the user may want
-	// another one by now. Resume must not block.
+	// Resume supplies the previous leader's configuration, before the first Apply. It is only the
+	// baseline for Impact: nothing may be allocated under it, because the user may have changed the
+	// configuration since. Resume must not block.
 	Resume(c config.Config)
 	// Apply activates a configuration. It must not block.
 	Apply(c config.Config)
-	// Impact tells which addresses in use a configuration would take away,
-	// move or leave to no Node, one sentence for each, and how many are in use.
-	// It may wait until that is known. Without an active configuration it goes
-	// by what the Services say that they were given.
+	// Impact returns one sentence for each allocated IP that c would remove, change or stop
+	// announcing, and the total number of IPs in use. It may block until the allocations are known.
+	// Without an active configuration, the baseline is the Services' Allocated conditions.
 	Impact(ctx context.Context, c config.Config) (lost []string, inUse int, err error)
 }
 
-// A Source is where a Reconciler gets documents from.
+// A Source supplies configurations to a Reconciler.
 type Source interface {
-	// Run offers documents to the reconciler until ctx ends.
+	// Run passes each new configuration to k until ctx is cancelled.
 	Run(ctx context.Context, k *Reconciler)
-	// Missing says, in one sentence, what to do when there is no document at all.
+	// Missing returns the message to show while there is no valid configuration.
 	Missing() string
 }
 
-// A Refusal is why a document does not count.
+// A Refusal is the error for a configuration that is invalid or would change too many IPs.
 type Refusal struct {
 	Err error
 
-	// Hash is set for a valid document that would change too much. It is empty for a document
-	// with errors.
+	// Hash identifies a valid configuration that was refused as a mass change. It is empty for an
+	// invalid configuration.
 	Hash string
 }
 
-// Error gives all that is wrong with the document.
+// Error lists all problems with the configuration.
 func (r *Refusal) Error() string { return r.Err.Error() }
 
-// Unwrap returns what is wrong with the document.
+// Unwrap returns r.Err.
 func (r *Refusal) Unwrap() error { return r.Err }
 
-// A Reconciler validates the documents of a Source, and applies them to a Target. Its
-// methods may be called concurrently.
+// A Reconciler validates configurations from a Source and applies them to a Target. It is safe for
+// concurrent use.
 type Reconciler struct {
 	source Source
 	target Target
 	log    *slog.Logger
 
 	mu      sync.Mutex
-	current subnet.Resolution // the active or the resumed configuration; zero: none
+	current subnet.Resolution // the active or resumed configuration; zero if there is none
 	resumed bool              // current is from the last leader, and has not been applied yet
-	stale   bool              // the user's newest document was refused
+	stale   bool              // the user's latest configuration was refused
 }
 
-// NewReconciler returns a Reconciler that has no document yet.
+// NewReconciler returns a Reconciler without a configuration. Call Run to start it.
 func NewReconciler(source Source, target Target, log *slog.Logger) *Reconciler {
 	return &Reconciler{source: source, target: target, log: log}
 }
 
-// Name returns the name under which the framework knows the Reconciler.
+// Name returns the controller's name for --controllers.
 func (rec *Reconciler) Name() string { return ControllerName }
 
-// Run follows the source until ctx ends.
+// Run validates and applies configurations from the source until ctx is cancelled.
 func (rec *Reconciler) Run(ctx context.Context) { rec.source.Run(ctx, rec) }
 
-// HealthChecker returns a check that fails while there is no configuration.
-// It is meant for readiness; a restart helps nobody, so a liveness probe should
-// leave it out: /healthz?exclude=configuration-controller.
+// HealthChecker returns a check that fails while there is no configuration. It is meant for
+// readiness. A restart would not help, so a liveness probe should use
+// /healthz?exclude=configuration-controller.
 func (rec *Reconciler) HealthChecker() healthz.UnnamedHealthChecker { return (*healthCheck)(rec) }
 
 type healthCheck Reconciler
@@ -112,14 +112,15 @@ func (c *healthCheck) Check(*http.Request) error {
 	return nil
 }
 
-// active returns the active configuration, or else the resumed one. It is zero if there is none.
+// active returns the active configuration or, before one is applied, the previous leader's. It
+// returns the zero value if there is neither.
 func (rec *Reconciler) active() subnet.Resolution {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	return rec.current
 }
 
-// activeDocument returns the user's document behind active, nil if there is none.
+// activeDocument returns the user's YAML for the active configuration, or nil if there is none.
 func (rec *Reconciler) activeDocument() []byte {
 	r := rec.active()
 	if r.Config.Origin != nil {
@@ -128,16 +129,16 @@ func (rec *Reconciler) activeDocument() []byte {
 	return r.Accepted
 }
 
-// A store is a Source that keeps a configuration for the next start. Only with one can pools
-// have host parts.
+// A store persists accepted configurations and looks up the nodes' subnets. Pools with host parts
+// require a store.
 type store interface {
 	completeSurvey(ctx context.Context) (subnet.Survey, error)
 	accept(ctx context.Context, r subnet.Resolution) error
 }
 
-// offer checks a document and activates it. The error is a *Refusal if
-// the document is to blame; any other means that it should be offered again.
-// Before the document counts, the store (if not nil) keeps it.
+// offer validates the configuration in document, persists it if store is not nil, and then
+// activates it. It returns a *Refusal if the configuration is at fault. Any other error is
+// transient, and the caller should retry.
 func (rec *Reconciler) offer(ctx context.Context, document []byte, store store) error {
 	document = config.UnquoteNumbers(document) // earlier releases must be able to load the stored copy
 	if current := rec.activeDocument(); current != nil && bytes.Equal(document, current) {
@@ -160,7 +161,8 @@ func (rec *Reconciler) offer(ctx context.Context, document []byte, store store) 
 	return nil
 }
 
-// resolve reads a document, and puts its host parts into the subnets of the nodes.
+// resolve parses the configuration in document, and turns its host parts (address suffixes) into
+// full addresses in the nodes' subnets. It returns a *Refusal if the configuration is invalid.
 func (rec *Reconciler) resolve(ctx context.Context, document []byte, store store) (subnet.Resolution, error) {
 	c, err := config.Load(document)
 	if err != nil {
@@ -183,7 +185,8 @@ func (rec *Reconciler) resolve(ctx context.Context, document []byte, store store
 	return r, nil
 }
 
-// checkMassChange tells whether a configuration may replace the active one.
+// checkMassChange returns a *Refusal if c would disrupt too many allocated IPs, and another error
+// if the effect of c cannot be determined.
 func (rec *Reconciler) checkMassChange(ctx context.Context, c config.Config) error {
 	lost, inUse, err := rec.target.Impact(ctx, c)
 	if err != nil {
@@ -195,8 +198,8 @@ func (rec *Reconciler) checkMassChange(ctx context.Context, c config.Config) err
 	return nil
 }
 
-// resume starts from the configuration that was active before this process. applyResumed
-// activates it again, unless a newer one is accepted first.
+// resume records r, the previous leader's configuration, without activating it. applyResumed
+// activates it later, unless a newer configuration is accepted first.
 func (rec *Reconciler) resume(r subnet.Resolution) {
 	rec.target.Resume(r.Config)
 	rec.mu.Lock()
@@ -205,7 +208,8 @@ func (rec *Reconciler) resume(r subnet.Resolution) {
 	rec.mu.Unlock()
 }
 
-// applyResumed activates the resumed configuration, unless another one has been activated since.
+// applyResumed activates the previous leader's configuration, unless a configuration has been
+// activated since resume.
 func (rec *Reconciler) applyResumed() {
 	rec.mu.Lock()
 	c, resumed := rec.current.Config, rec.resumed
@@ -217,7 +221,7 @@ func (rec *Reconciler) applyResumed() {
 	}
 }
 
-// apply activates a new document.
+// apply activates a newly accepted configuration and clears the stale flag.
 func (rec *Reconciler) apply(r subnet.Resolution) {
 	rec.target.Apply(r.Config)
 	rec.mu.Lock()
@@ -229,7 +233,8 @@ func (rec *Reconciler) apply(r subnet.Resolution) {
 	rec.log.Info("configuration active", "hash", r.Config.Hash, "was", was)
 }
 
-// update activates other subnets or verdicts, for the same document of the user.
+// update activates r, in which only the pools' subnet states have changed and the user's
+// configuration has not. Unlike apply, it keeps the stale flag.
 func (rec *Reconciler) update(r subnet.Resolution) {
 	rec.target.Apply(r.Config)
 	rec.mu.Lock()
@@ -237,7 +242,8 @@ func (rec *Reconciler) update(r subnet.Resolution) {
 	rec.mu.Unlock()
 }
 
-// markCurrent records that the active document is the one that the user wants.
+// markCurrent clears the stale flag, because the user no longer wants a configuration other than
+// the active one.
 func (rec *Reconciler) markCurrent() {
 	rec.mu.Lock()
 	was := rec.stale
@@ -248,7 +254,8 @@ func (rec *Reconciler) markCurrent() {
 	}
 }
 
-// markRefused records that the user's document was refused, so the active one is stale.
+// markRefused logs why the user's configuration was refused, and marks the active configuration as
+// stale.
 func (rec *Reconciler) markRefused(err error) {
 	rec.mu.Lock()
 	rec.stale = true

@@ -8,24 +8,24 @@ import (
 	"time"
 )
 
-// pollInterval is how often a file is read again. Its content is compared, not its
-// time: a mounted ConfigMap changes by a swapped symbolic link.
+// pollInterval is how often the configuration file is reread. Changes are detected by content
+// rather than modification time, because a mounted ConfigMap is updated by swapping a symlink.
 const pollInterval = 2 * time.Second
 
-// A File is the Source outside of a cluster. It is the truth for this process
-// alone: what it says is stored nowhere.
+// A File is the Source used outside a cluster. It configures only this process, and is not copied
+// to the accepted ConfigMap.
 type File struct {
 	Path string
 }
 
 var _ Source = (*File)(nil)
 
-// Missing names the file.
+// Missing returns the "no configuration" message, which names the file.
 func (f *File) Missing() string {
 	return fmt.Sprintf("no configuration: there is no valid one in %s", f.Path)
 }
 
-// Run reads the file again and again.
+// Run polls the file and passes each change to k, until ctx is cancelled.
 func (f *File) Run(ctx context.Context, k *Reconciler) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -40,8 +40,8 @@ func (f *File) Run(ctx context.Context, k *Reconciler) {
 	}
 }
 
-// pass offers the file's document if it says, or fails with, something else
-// than last time; it returns what it says.
+// pass reads the file and reports its content, or the read error, to k if that differs from last.
+// It returns the value to pass as last next time.
 func (f *File) pass(ctx context.Context, k *Reconciler, last string) string {
 	document, err := os.ReadFile(f.Path)
 	if err != nil {

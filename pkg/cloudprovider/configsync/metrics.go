@@ -6,7 +6,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/subnet"
 )
 
-// A collector renders the state of a Reconciler at scrape.
+// A collector exports a Reconciler's state as metrics.
 type collector struct {
 	metrics.BaseStableCollector
 
@@ -14,8 +14,8 @@ type collector struct {
 	stale, info, waiting *metrics.Desc
 }
 
-// Collector returns what renders the Reconciler's metrics; the caller registers
-// it, once. Changing a name is an API change.
+// Collector returns the Reconciler's metrics collector, which the caller must register once.
+// Changing a metric name is an API change.
 func (rec *Reconciler) Collector() metrics.StableCollector {
 	return &collector{
 		reconciler: rec,
@@ -28,14 +28,14 @@ func (rec *Reconciler) Collector() metrics.StableCollector {
 	}
 }
 
-// DescribeWithStability names the metrics.
+// DescribeWithStability implements metrics.StableCollector.
 func (c *collector) DescribeWithStability(ch chan<- *metrics.Desc) {
 	ch <- c.stale
 	ch <- c.info
 	ch <- c.waiting
 }
 
-// CollectWithStability reads the state.
+// CollectWithStability sends the current metric values to ch.
 func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
 	c.reconciler.mu.Lock()
 	stale, hash := c.reconciler.stale, c.reconciler.current.Config.Hash

@@ -11,23 +11,23 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/subnet"
 )
 
-// surveyInterval is the pause between two surveys of the nodes' subnets. There are none
-// unless a pool has host parts.
+// surveyInterval is how often the announcers are polled for their nodes' subnets. They are polled
+// only if a pool has host parts.
 const surveyInterval = 2 * time.Second
 
 // Reasons of events on the user's ConfigMap. Changing one is an API change.
 const (
 	reasonSubnetChanged = "SubnetChanged" // a pool with host parts has a new subnet
-	reasonSubnetWaiting = "SubnetWaiting" // a pool with host parts has no subnet, or cannot tell which one to follow
+	reasonSubnetWaiting = "SubnetWaiting" // a pool with host parts has no subnet, or the choice of subnet is ambiguous
 )
 
-// A Surveyor asks the announcers for the subnets of their nodes.
+// A Surveyor queries the announcers for their nodes' subnets.
 type Surveyor interface {
 	Survey(ctx context.Context) (subnet.Survey, error)
 }
 
-// completeSurvey returns a survey to judge a new document by. It waits while some announcers
-// answer and others may be about to.
+// completeSurvey queries the announcers for their subnets, in order to check a new configuration.
+// It retries while only some announcers respond and the others may still be starting.
 func (f *follower) completeSurvey(ctx context.Context) (subnet.Survey, error) {
 	for {
 		survey, err := f.Subnets.Survey(ctx)
@@ -42,7 +42,8 @@ func (f *follower) completeSurvey(ctx context.Context) (subnet.Survey, error) {
 	}
 }
 
-// surveyDue returns a channel that tells when to follow the subnets, nil for never.
+// surveyDue returns a channel that fires when the nodes' subnets should be polled again, or nil if
+// no pool depends on them.
 func (f *follower) surveyDue() <-chan time.Time {
 	if len(f.reconciler.active().States) == 0 {
 		return nil
@@ -50,9 +51,9 @@ func (f *follower) surveyDue() <-chan time.Time {
 	return time.After(surveyInterval)
 }
 
-// followSubnets makes one survey, and applies the result. A subnet is stored before a Service
-// moves, so a new leader never takes a Service back to the former subnet. The mass-change guard
-// does not apply.
+// followSubnets polls the nodes' subnets once, and updates the pools that follow a subnet. A new
+// subnet is stored before any Service is renumbered, so a new leader never moves a Service back.
+// The mass-change guard does not apply.
 func (f *follower) followSubnets(ctx context.Context) error {
 	survey, err := f.Subnets.Survey(ctx)
 	if err != nil {
@@ -77,8 +78,9 @@ func (f *follower) followSubnets(ctx context.Context) error {
 	return nil
 }
 
-// warnOfWaiting emits a Warning for each pool that waits for a new reason. A pool that has a subnet
-// gets none for missing reports, which every restart of the announcers causes.
+// warnOfWaiting emits a Warning event for each pool that cannot determine its subnet, unless the
+// message is unchanged. It does not warn about missing announcer reports if the pool already has a
+// subnet, because every announcer restart causes that.
 func (f *follower) warnOfWaiting(states []subnet.State) {
 	user := f.userConfigMap()
 	if user == nil {
@@ -99,7 +101,8 @@ func (f *follower) warnOfWaiting(states []subnet.State) {
 	f.subnetWarnings = warned
 }
 
-// logChange logs a change of one state. A new subnet also gets an event.
+// logChange logs the change of a pool's subnet state from before to s. It also emits an event if
+// the subnet itself has changed.
 func (f *follower) logChange(before, s subnet.State) {
 	log := f.reconciler.log.With("pool", s.Pool, "family", s.Family)
 	switch {

@@ -12,13 +12,13 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// NewClient returns Options.Client and Options.CloseIdle. The dead machine may have run
-// an API server, and a connection to that one hangs for 45 s. So this client shares
-// no connection with others.
+// NewClient returns an API client with its own connections, and a function that closes the idle
+// ones, for Options.Client and Options.CloseIdle. A shared connection might lead to an API server
+// on the dead node, and would hang for 45 s.
 func NewClient(c *rest.Config) (kubernetes.Interface, func(), error) {
 	c = rest.CopyConfig(c)
 	c.Dial = redial((&net.Dialer{}).DialContext)
-	c.QPS, c.Burst = 200, 500 // a full node takes three requests a pod at most
+	c.QPS, c.Burst = 200, 500 // enough for a full node at three requests per pod
 	httpClient, err := rest.HTTPClientFor(c)
 	if err != nil {
 		return nil, nil, fmt.Errorf("make a transport: %w", err)
@@ -33,8 +33,8 @@ func NewClient(c *rest.Config) (kubernetes.Interface, func(), error) {
 // A DialFunc opens a connection, like net.Dialer's DialContext.
 type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// redial gives up a silent attempt early and makes another. Behind the Service
-// "kubernetes", each attempt may reach another API server.
+// redial wraps dial so that it retries after short, increasing timeouts. Through the "kubernetes"
+// Service, each attempt may reach a different API server.
 func redial(dial DialFunc) DialFunc {
 	const step, attempts = 100 * time.Millisecond, 10
 	return func(ctx context.Context, network, address string) (conn net.Conn, err error) {

@@ -14,33 +14,34 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/deadnode/decide"
 )
 
-// evidence is what announcers report and probes have found. It may be used concurrently.
+// evidence stores the announcers' reports and this process's probe results. It is safe for
+// concurrent use.
 type evidence struct {
 	mu        sync.Mutex
-	reports   map[string]nodereport.Report // by the node of the announcer
+	reports   map[string]nodereport.Report // by the reporting announcer's node
 	machines  map[string]machine
 	apiFailed time.Time // see decide.Snapshot
 }
 
-// A machine is what this process remembers about a node.
+// A machine contains this process's observations of one node.
 type machine struct {
 	probes, programs decide.Probes // see decide.Node
-	port             port          // the one that answered last
-	lease            lease         // of the open report
-	closed           time.Time     // reports up to then have their verdict
+	port             port          // the port that responded last
+	lease            lease         // Lease reads for the open report
+	closed           time.Time     // reports up to this time have a final verdict
 }
 
-// A port is one that answered a probe.
+// A port is a TCP port that accepted or refused a probe.
 type port struct {
 	address   netip.AddrPort
-	announcer bool // it is the announcer's, and accepted the connection
+	announcer bool // it is the announcer's port, and accepted the connection
 }
 
 func newEvidence() *evidence {
 	return &evidence{reports: map[string]nodereport.Report{}, machines: map[string]machine{}}
 }
 
-// snapshot returns the evidence about nodes, sorted by name.
+// snapshot returns the reports, probe results and Lease reads for nodes, sorted by name.
 func (e *evidence) snapshot(nodes []*v1.Node) decide.Snapshot {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -57,7 +58,9 @@ func (e *evidence) snapshot(nodes []*v1.Node) decide.Snapshot {
 	return decide.Snapshot{APIFailed: e.apiFailed, Nodes: out}
 }
 
-// bestReport returns the latest of the best kind about a node. The time is zero if there is none.
+// bestReport picks the strongest announcer report that node is dead, preferring the most recent
+// among equals. It returns the reported time of death and the kind of report. since is zero if
+// there is no report.
 func (e *evidence) bestReport(node string) (since time.Time, best decide.ReportKind) {
 	for _, r := range e.reports {
 		f, found := r.Dead[node]
@@ -101,7 +104,7 @@ func (e *evidence) update(node string, change func(*machine)) {
 	e.machines[node] = m
 }
 
-// recordProbe takes in a probe of a node that began and ended at these times.
+// recordProbe records the result of a TCP probe of node that ran from began to ended.
 func (e *evidence) recordProbe(node string, r result, began, ended time.Time) {
 	e.update(node, func(m *machine) {
 		if r.outcome >= refused && began.After(m.probes.Answered) {
@@ -112,7 +115,8 @@ func (e *evidence) recordProbe(node string, r result, began, ended time.Time) {
 	})
 }
 
-// countProbe counts a miss, or resets the count after an answer.
+// countProbe updates p with one probe: a response resets the miss count, and no response increments
+// it.
 func countProbe(p *decide.Probes, answered bool, began, ended time.Time) {
 	switch {
 	case !began.After(p.Answered): // a later probe has overtaken this one
@@ -130,14 +134,14 @@ func (e *evidence) recordAPIFailure(now time.Time) {
 	e.apiFailed = now
 }
 
-// close notes that all reports about a node up to now have their verdict.
+// close marks all dead-node reports about node up to now as handled, and discards its Lease reads.
 func (e *evidence) close(node string, now time.Time) {
 	e.update(node, func(m *machine) { m.closed, m.lease = now, lease{} })
 }
 
 func (e *evidence) isClosed(n decide.Node) bool { return !n.Reported.After(e.machine(n.Name).closed) }
 
-// keepOnly forgets the machines of other nodes.
+// keepOnly discards the observations of every node that is not a key of nodes.
 func (e *evidence) keepOnly(nodes map[string]time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -156,7 +160,7 @@ func (e *evidence) dropReport(from string) {
 	delete(e.reports, from)
 }
 
-// reporterCount returns how many announcers report.
+// reporterCount returns the number of announcers from which there is a current report.
 func (e *evidence) reporterCount() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()

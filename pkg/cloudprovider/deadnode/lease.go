@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	leaseTimeout = 2 * time.Second // bounds one reading of a Lease
+	leaseTimeout = 2 * time.Second // for one read of a Lease
 
 	// Where the evidence is weak, the Leases of a suspect and of up to maxOtherLeases nodes
 	// that seem alive are read every leaseInterval.
@@ -21,18 +21,19 @@ const (
 	maxOtherLeases = 3
 )
 
-// A lease is what has been read of Leases since the report about a node. Two versions of a
-// Lease show a renewal without trusting the node's clock.
+// A lease records the node Leases read since a node was reported dead. Comparing resourceVersions
+// detects a renewal without relying on the node's clock.
 type lease struct {
-	firstRead time.Time // when the suspect's Lease was first read; zero: not yet
-	version   string    // at that time; empty: there is no Lease
+	firstRead time.Time // when the suspect's Lease was first read; zero if not yet
+	version   string    // its resourceVersion then; empty if it did not exist
 
 	lastRead     time.Time         // when followLeases last read the Leases
-	others       map[string]string // the versions of other nodes' Leases; belongs to Run
+	others       map[string]string // resourceVersions of other nodes' Leases; used only by Run
 	otherRenewed bool              // one of others has changed, so renewing a Lease was possible
 }
 
-// readFirstLeases reads the Lease of each suspect once after its report.
+// readFirstLeases records the resourceVersion of each suspect node's Lease, once per report, as the
+// baseline for detecting renewals.
 func (m *Marker) readFirstLeases(ctx context.Context, suspects []decide.Node) error {
 	for _, n := range suspects {
 		if !n.LeaseRead.Before(n.Reported) {
@@ -49,7 +50,8 @@ func (m *Marker) readFirstLeases(ctx context.Context, suspects []decide.Node) er
 	return nil
 }
 
-// compareLeases reads the Leases again, and tells which were renewed since readFirstLeases.
+// compareLeases rereads the suspects' Leases and returns, by node name, whether each was renewed
+// since readFirstLeases.
 func (m *Marker) compareLeases(ctx context.Context, suspects []decide.Node) (map[string]decide.Lease, error) {
 	states := map[string]decide.Lease{}
 	for _, n := range suspects {
@@ -65,7 +67,9 @@ func (m *Marker) compareLeases(ctx context.Context, suspects []decide.Node) (map
 	return states, nil
 }
 
-// followLeases looks for a renewal by a suspect, which closes its report, and by other nodes.
+// followLeases polls node Leases, at most once per leaseInterval. If suspect has renewed its Lease,
+// its dead-node report is closed. Otherwise followLeases records whether another node has renewed,
+// which proves that renewal was possible.
 func (m *Marker) followLeases(ctx context.Context, s decide.Snapshot, suspect string) error {
 	l := m.evidence.machine(suspect).lease
 	if l.firstRead.IsZero() || time.Since(l.lastRead) < leaseInterval {
@@ -96,7 +100,7 @@ func (m *Marker) followLeases(ctx context.Context, s decide.Snapshot, suspect st
 	return nil
 }
 
-// readLease returns the version of a node's Lease.
+// readLease returns the resourceVersion of a node's Lease, or "" if the Lease does not exist.
 func (m *Marker) readLease(ctx context.Context, node string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaseTimeout)
 	defer cancel()

@@ -24,8 +24,8 @@ import (
 // errPodChanged means that a precondition failed. Usually the other replica was faster.
 var errPodChanged = errors.New("the pod has changed since it was read")
 
-// mark sets Ready to False on those pods of a dead node that decide allows. It goes
-// on past an error.
+// mark sets Ready to False on each pod of a dead node for which decide.ForPod allows it. down is
+// the set of nodes that seem dead. An error for one pod does not stop the others.
 func (m *Marker) mark(ctx context.Context, node string, pods []*pod, down map[string]bool) error {
 	ctx, cancel := context.WithTimeout(ctx, requestsTimeout)
 	defer cancel()
@@ -63,7 +63,8 @@ func (m *Marker) mark(ctx context.Context, node string, pods []*pod, down map[st
 	return cmp.Or(failure, conflict)
 }
 
-// markPod writes only to the very pod and version that was judged, so it needs no Lease.
+// markPod sets p's Ready condition to False. The patch is conditional on p's UID and
+// resourceVersion, so it is safe without leadership.
 func (m *Marker) markPod(ctx context.Context, p *v1.Pod) error {
 	patch, err := json.Marshal(map[string]any{
 		"metadata": map[string]any{"uid": p.UID, "resourceVersion": p.ResourceVersion},
@@ -79,8 +80,9 @@ func (m *Marker) markPod(ctx context.Context, p *v1.Pod) error {
 	return err
 }
 
-// logMarks logs and counts what one attempt did, and raises an event on the Node. An attempt
-// that marked nothing is only logged, and only if it is the last.
+// logMarks logs and counts the pods that one attempt marked not ready, and emits an event on the
+// Node. spared lists the pods left ready. An attempt that marked nothing emits no event, and is
+// logged only if last is set, meaning that no retry follows.
 func (m *Marker) logMarks(node string, marked, spared []string, last bool) {
 	if len(marked) == 0 && !last {
 		return

@@ -1,15 +1,14 @@
-// Package deadnode takes the pods of a dead machine out of our Services: it sets their Ready
-// condition to False, as Kubernetes does after its grace period. Reports of announcers and its
-// own probes go in, and patches of pods come out. Read Run first.
+// Package deadnode removes the pods of a dead node from our Services by setting their Ready
+// condition to False, as Kubernetes does after its grace period. Read Run first.
 //
-// It needs two independent findings. Announcers report the node dead (reporters.go), and this
-// process finds its ports silent or closed (probe.go). Where that evidence is weak, as with two
-// Nodes, the node's Lease must also lapse (lease.go). Package decide has the rules. A wrong mark
-// lasts until the kubelet's next sync, about ten seconds.
+// It requires two independent signals: announcers report the node as dead (reporters.go), and this
+// process's TCP probes time out or are refused (probe.go). Where that evidence is weak, as with two
+// Nodes, the node must also stop renewing its Lease (lease.go). Package decide has the rules. A
+// wrong mark lasts until the kubelet's next sync, about ten seconds.
 //
-// Every replica runs it, because the leader may be on the dead machine. Its writes therefore
-// bypass the fence, and name the pod's UID. It keeps no cache of pods or Services: it reads them
-// while it waits for the probes.
+// Every replica runs this controller, because the leader may be on the dead node. Its writes
+// therefore bypass the fence, and have the pod's UID as a precondition. It caches no pods or
+// Services, and instead lists them while it waits for the probes.
 package deadnode
 
 import (
@@ -37,29 +36,28 @@ const (
 	// readAhead is how long before a mark is due the pods and Services are read.
 	readAhead = 1500 * time.Millisecond
 
-	// The pause after an error doubles between these.
+	// Bounds of the exponential backoff after an error.
 	minRetryDelay = 100 * time.Millisecond
 	maxRetryDelay = 5 * time.Second
 )
 
-// Options are what a Marker is made of. All are required, and no function but Dial
-// may block.
+// Options configures a Marker. All fields are required, and no function except Dial may block.
 type Options struct {
-	Client    kubernetes.Interface // must write without the leader's Lease
+	Client    kubernetes.Interface // must be able to write without holding the Lease
 	CloseIdle func()               // closes the idle connections of Client
 	Events    record.EventRecorder
 
-	Nodes  func() []*v1.Node     // all of them, or none while they are unknown
-	Config func() *config.Config // nil while it is unknown
-	Keys   func() [][]byte       // of the gossip
+	Nodes  func() []*v1.Node     // returns all Nodes, or nil until they are known
+	Config func() *config.Config // returns nil until the configuration is known
+	Keys   func() [][]byte       // returns the gossip keys
 
-	Dial          DialFunc // to machines
+	Dial          DialFunc // connects to nodes
 	AnnouncerPort uint16
 
 	Log *slog.Logger
 }
 
-// A Marker watches for dead machines and marks their pods.
+// A Marker detects dead nodes and marks their pods not ready.
 type Marker struct {
 	o        Options
 	evidence *evidence
@@ -69,7 +67,7 @@ type Marker struct {
 	wakePass   chan struct{} // wakes Run: there is new evidence
 }
 
-// New returns a Marker, which Run sets to work.
+// New returns a Marker. Call Run to start it.
 func New(o Options) *Marker {
 	return &Marker{
 		o: o, evidence: newEvidence(),
@@ -77,7 +75,8 @@ func New(o Options) *Marker {
 	}
 }
 
-// Run works until ctx ends.
+// Run collects announcer reports, probes nodes and marks the pods of dead nodes not ready, until
+// ctx is cancelled.
 func (m *Marker) Run(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
@@ -94,13 +93,13 @@ func (m *Marker) Run(ctx context.Context) {
 	}
 }
 
-// passUntilDone repeats a pass until it succeeds. The loop ends even if the errors last, because
-// every report expires.
+// passUntilDone retries a reconcile pass with backoff until it succeeds or ctx is cancelled. The
+// loop terminates even if errors persist, because every dead-node report expires.
 func (m *Marker) passUntilDone(ctx context.Context) {
 	logged := false
 	for pause := minRetryDelay; ; pause = min(2*pause, maxRetryDelay) {
 		err := m.pass(ctx)
-		m.o.CloseIdle() // the next machine to die may be that of this API server
+		m.o.CloseIdle() // this API server's node may be the next to die
 		if err == nil || ctx.Err() != nil {
 			return
 		}
@@ -115,7 +114,8 @@ func (m *Marker) passUntilDone(ctx context.Context) {
 	}
 }
 
-// pass closes the reports that have a verdict, and acts on those that are due soon.
+// pass evaluates all open dead-node reports. It closes the reports with a final verdict, reads
+// Leases for the rest, and calls confirmAndMark for the nodes whose waiting time is nearly over.
 func (m *Marker) pass(ctx context.Context) error {
 	s, verdicts := m.judge(nil)
 	// Suspects are the nodes whose report stays open. The weak ones wait for their Lease to
@@ -150,10 +150,10 @@ func (m *Marker) pass(ctx context.Context) error {
 	return m.confirmAndMark(ctx, due)
 }
 
-// confirmAndMark reads the pods of suspects, waits for the rest of the evidence, and marks
-// the pods of those that are dead.
+// confirmAndMark lists the pods on the suspect nodes, waits for the remaining probes and rechecks
+// the Leases. It then marks the pods of each node that is confirmed dead as not ready.
 func (m *Marker) confirmAndMark(ctx context.Context, suspects []decide.Node) error {
-	defer wake(m.wakePass) // for the reports that came meanwhile
+	defer wake(m.wakePass) // handle the reports that arrived meanwhile
 	scope := config.OwnServices
 	if c := m.o.Config(); c != nil {
 		scope = c.Nodes.MarkPodsOf
@@ -182,8 +182,8 @@ func (m *Marker) confirmAndMark(ctx context.Context, suspects []decide.Node) err
 	return errors.Join(errs...)
 }
 
-// awaitProbes returns the suspects that the probes have confirmed. It waits only
-// for as long as the pods that were read count as current.
+// awaitProbes waits for the TCP probes of suspects to be conclusive, and returns the suspects that
+// they confirm as dead. The wait is limited so that the pods listed beforehand do not become stale.
 func (m *Marker) awaitProbes(ctx context.Context, suspects []decide.Node) []decide.Node {
 	ctx, cancel := context.WithTimeout(ctx, readAhead+2*probeTimeout)
 	defer cancel()
@@ -202,7 +202,8 @@ func (m *Marker) awaitProbes(ctx context.Context, suspects []decide.Node) []deci
 	}
 }
 
-// judge returns the evidence, and the verdicts of the reports that are not closed.
+// judge returns the current evidence and a verdict for each node with an open dead-node report.
+// leases is the result of compareLeases, or nil if the Leases have not been rechecked.
 func (m *Marker) judge(leases map[string]decide.Lease) (decide.Snapshot, map[string]decide.Verdict) {
 	nodes, wait := m.watched()
 	s := m.evidence.snapshot(nodes)
@@ -219,8 +220,8 @@ func (m *Marker) judge(leases map[string]decide.Lease) (decide.Snapshot, map[str
 	return s, verdicts
 }
 
-// watched returns the Nodes, and for how long a machine must be silent.
-// There are none if marking is off, or if no pod could run on another node.
+// watched returns the Nodes to monitor, and how long a node must be unreachable before its pods are
+// marked. It returns no Nodes if marking is off or the cluster has fewer than two.
 func (m *Marker) watched() ([]*v1.Node, time.Duration) {
 	c, nodes := m.o.Config(), m.o.Nodes()
 	if c == nil || c.Nodes.DeadAfter == 0 || len(nodes) < 2 {
@@ -229,7 +230,8 @@ func (m *Marker) watched() ([]*v1.Node, time.Duration) {
 	return nodes, c.Nodes.DeadAfter
 }
 
-// close ends the work on a report. A pod that its kubelet makes ready again stays so.
+// close finishes the dead-node report for node with the final verdict v. The report is not acted on
+// again, so a pod that its kubelet sets back to ready stays ready.
 func (m *Marker) close(node string, v decide.Verdict) {
 	m.evidence.close(node, time.Now())
 	m.counts.addVerdict(v)
@@ -245,7 +247,7 @@ func wake(c chan<- struct{}) {
 	}
 }
 
-// sleep reports false if ctx ended first.
+// sleep waits for d, and returns false if ctx is cancelled first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil

@@ -8,7 +8,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/deadnode/decide"
 )
 
-// counts is what a Marker has done. The zero value is ready for concurrent use.
+// counts contains a Marker's metric counters. The zero value is ready for concurrent use.
 type counts struct {
 	mu       sync.Mutex
 	marked   int
@@ -30,7 +30,8 @@ func (c *counts) addVerdict(v decide.Verdict) {
 	c.verdicts[v]++
 }
 
-// read always has all final verdicts, so that the first of each shows as an increase.
+// read returns the number of marked pods and the count for each final verdict. It includes zero
+// counts, so that Prometheus sees the first occurrence as an increase.
 func (c *counts) read() (marked int, verdicts map[decide.Verdict]int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -48,8 +49,8 @@ type collector struct {
 	marked, verdicts, reporters, watched *metrics.Desc
 }
 
-// Collector returns what renders the Marker's metrics; the caller registers it,
-// once. Changing a name is an API change.
+// Collector returns the Marker's metrics collector, which the caller must register once. Changing a
+// metric name is an API change.
 func (m *Marker) Collector() metrics.StableCollector {
 	return &collector{
 		marker: m,
@@ -64,7 +65,7 @@ func (m *Marker) Collector() metrics.StableCollector {
 	}
 }
 
-// DescribeWithStability names the metrics.
+// DescribeWithStability implements metrics.StableCollector.
 func (c *collector) DescribeWithStability(ch chan<- *metrics.Desc) {
 	ch <- c.marked
 	ch <- c.verdicts
@@ -72,7 +73,7 @@ func (c *collector) DescribeWithStability(ch chan<- *metrics.Desc) {
 	ch <- c.watched
 }
 
-// CollectWithStability reads the counts.
+// CollectWithStability sends the current metric values to ch.
 func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
 	marked, verdicts := c.marker.counts.read()
 	ch <- metrics.NewLazyConstMetric(c.marked, metrics.CounterValue, float64(marked))

@@ -20,17 +20,17 @@ const (
 	probeTimeout = 250 * time.Millisecond
 
 	scanInterval          = time.Second      // how soon a new Node gets its first probe
-	baselineInterval      = 20 * time.Second // of a machine that answers
-	baselineRetryInterval = 5 * time.Second  // of one that does not
+	baselineInterval      = 20 * time.Second // between probes of a node that responds
+	baselineRetryInterval = 5 * time.Second  // between probes of a node that does not
 	baselineWorkers       = 32
 
-	// maxProbedAddresses is how many addresses of a Node are tried. A round waits for its
-	// slowest Node, and each silent address takes two probeTimeouts.
+	// maxProbedAddresses limits how many IPs of a Node are probed. A round waits for its slowest
+	// Node, and each unreachable IP takes two probeTimeouts.
 	maxProbedAddresses = 4
 )
 
-// probeBaseline probes all Ready nodes now and then. The silence of a port is evidence only if
-// the port has answered before.
+// probeBaseline periodically sends TCP probes to all Ready nodes, until ctx is cancelled. An
+// unreachable port is evidence of a dead node only if the port has responded before.
 func (m *Marker) probeBaseline(ctx context.Context) {
 	var last map[string]time.Time // when each node was probed
 	for ok := true; ok; ok = sleep(ctx, scanInterval) {
@@ -55,8 +55,8 @@ func (m *Marker) probeBaseline(ctx context.Context) {
 	}
 }
 
-// portsOf returns where a machine may answer. The kubelet's port comes last, because
-// a kubelet logs each probe.
+// portsOf returns the probe targets for n: the announcer's and the kubelet's port on its
+// InternalIPs. The kubelet comes last, because it logs each probe.
 func (m *Marker) portsOf(n *v1.Node) []netip.AddrPort {
 	var addresses []netip.Addr
 	for _, a := range n.Status.Addresses {
@@ -75,7 +75,8 @@ func (m *Marker) portsOf(n *v1.Node) []netip.AddrPort {
 	return ports
 }
 
-// watchSuspects probes the machines with an open report, and the controls, in rounds.
+// watchSuspects runs probe rounds whenever a node is reported dead, for as long as the report has
+// no final verdict. It returns when ctx is cancelled.
 func (m *Marker) watchSuspects(ctx context.Context) {
 	for {
 		select {
@@ -88,7 +89,9 @@ func (m *Marker) watchSuspects(ctx context.Context) {
 	}
 }
 
-// probeRound takes probeTimeout, and has Run look at the results. It reports false if there was nothing to probe.
+// probeRound probes each node that is reported dead, and some healthy nodes for comparison, and
+// then wakes Run. A round lasts probeTimeout. It returns false if there was nothing to probe or ctx
+// is cancelled.
 func (m *Marker) probeRound(ctx context.Context) bool {
 	s, verdicts := m.judge(nil)
 	suspects := slices.DeleteFunc(slices.Clone(s.Nodes), func(n decide.Node) bool { v, open := verdicts[n.Name]; return !open || v.Final() })
@@ -105,9 +108,9 @@ func (m *Marker) probeRound(ctx context.Context) bool {
 	return sleep(ctx, probeTimeout-time.Since(began))
 }
 
-// portsToWatch returns the port of a machine that answered last. If the report allows for a
-// kernel that refuses connections, it returns both ports at that address. If none has ever
-// answered, it returns all.
+// portsToWatch returns the ports to probe on n in a probe round. Normally that is the port that
+// responded last. If the report allows that n's kernel is still up, it is both the announcer's and
+// the kubelet's port on that IP. If no port has ever responded, it is all of n's ports.
 func (m *Marker) portsToWatch(n decide.Node) []netip.AddrPort {
 	last := m.evidence.machine(n.Name).port.address
 	if last.IsValid() && n.Report == decide.Silent {
@@ -121,11 +124,11 @@ func (m *Marker) portsToWatch(n decide.Node) []netip.AddrPort {
 	return slices.DeleteFunc(m.portsOf(nodes[i]), func(p netip.AddrPort) bool { return last.IsValid() && p.Addr() != last.Addr() })
 }
 
-// An outcome is what came of a connection. A greater one says more.
+// An outcome is the result of a TCP connection attempt. A greater value is more informative.
 type outcome int
 
 const (
-	unsent outcome = iota // an error of this host, such as a missing route
+	unsent outcome = iota // a local error, such as a missing route
 	silent
 	refused
 	accepted
@@ -137,7 +140,8 @@ type result struct {
 	port    port
 }
 
-// probeAny tries ports of a machine until one accepts or refuses a connection.
+// probeAny probes ports in order until one accepts or refuses a connection, and records the result
+// for node.
 func (m *Marker) probeAny(ctx context.Context, node string, ports ...netip.AddrPort) {
 	began, results := time.Now(), make([]result, len(ports))
 	for i, address := range ports {
@@ -149,7 +153,7 @@ func (m *Marker) probeAny(ctx context.Context, node string, ports ...netip.AddrP
 	m.record(node, began, results)
 }
 
-// probeAll tries ports of a machine at once.
+// probeAll probes all ports concurrently, and records the most informative result for node.
 func (m *Marker) probeAll(ctx context.Context, node string, ports []netip.AddrPort) {
 	began, results := time.Now(), make([]result, len(ports))
 	var tries sync.WaitGroup
@@ -160,7 +164,8 @@ func (m *Marker) probeAll(ctx context.Context, node string, ports []netip.AddrPo
 	m.record(node, began, results)
 }
 
-// record notes the result that says most, and among equals the first.
+// record stores the first result with the greatest outcome as one probe of node. It stores nothing
+// if no probe could be sent.
 func (m *Marker) record(node string, began time.Time, results []result) {
 	var best result
 	for _, r := range results {
@@ -192,7 +197,7 @@ func (m *Marker) connect(ctx context.Context, address netip.AddrPort) error {
 	defer cancel()
 	conn, err := m.o.Dial(ctx, "tcp", address.String())
 	if err == nil {
-		_ = conn.Close() // the machine has answered, whatever this says
+		_ = conn.Close() // the node has responded, even if Close fails
 	}
 	return err
 }

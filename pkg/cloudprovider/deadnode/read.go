@@ -30,13 +30,14 @@ const (
 	namesPerSelector = 100
 )
 
-// A pod is a ready pod on a suspect.
+// A pod is a ready pod on a node that is reported dead.
 type pod struct {
 	decide.Pod
 	object *v1.Pod
 }
 
-// readPods returns the ready pods on nodes with their Services, by node.
+// readPods lists the ready pods on nodes, each with the Services that select it, keyed by node
+// name.
 func readPods(ctx context.Context, client kubernetes.Interface, nodes []decide.Node, scope config.MarkScope) (map[string][]*pod, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestsTimeout)
 	defer cancel()
@@ -72,13 +73,15 @@ func serving(p *v1.Pod) bool {
 	})
 }
 
-// replicated checks the group too: other projects have kinds with these names.
+// replicated reports whether a ReplicaSet or DaemonSet controls p. It also checks the API group,
+// because other projects use the same kind names.
 func replicated(p *v1.Pod) bool {
 	owner := metav1.GetControllerOfNoCopy(p)
 	return owner != nil && owner.APIVersion == appsv1.SchemeGroupVersion.String() && (owner.Kind == "ReplicaSet" || owner.Kind == "DaemonSet")
 }
 
-// addServices tells the pods of one namespace which Services select them.
+// addServices adds to each pod the Services in namespace that select it, with the nodes of their
+// ready endpoints. It adds nothing if none of these Services is in scope or opts in to marking.
 func addServices(ctx context.Context, client kubernetes.Interface, namespace string, pods []*pod, scope config.MarkScope) error {
 	services, selected := map[string]decide.Service{}, map[string][]*pod{}
 	err := eachService(ctx, client, namespace, func(svc *v1.Service) {
@@ -108,7 +111,7 @@ func addServices(ctx context.Context, client kubernetes.Interface, namespace str
 	return err
 }
 
-// eachService reads in pages, so that memory does not grow with the namespace.
+// eachService calls visit for every Service in namespace. It lists in pages to bound memory use.
 func eachService(ctx context.Context, client kubernetes.Interface, namespace string, visit func(*v1.Service)) error {
 	for o := (metav1.ListOptions{Limit: servicesPerPage}); ; {
 		page, err := client.CoreV1().Services(namespace).List(ctx, o)
@@ -125,13 +128,15 @@ func eachService(ctx context.Context, client kubernetes.Interface, namespace str
 	}
 }
 
-// covered tells whether a Service is in the scope, and a mark would keep its requests from the pod.
+// covered reports whether svc is in scope and would stop sending traffic to a pod that is marked
+// not ready.
 func covered(svc *v1.Service, scope config.MarkScope) bool {
 	ours := svc.Spec.Type == v1.ServiceTypeLoadBalancer && meta.IsStatusConditionTrue(svc.Status.Conditions, config.ConditionAllocated)
 	return (ours || scope == config.AllServices) && !svc.Spec.PublishNotReadyAddresses
 }
 
-// choiceOf takes a value that it does not understand for a no.
+// choiceOf returns whether svc opts in to or out of marking dead pods, by its annotation. Any value
+// other than "true" opts out.
 func choiceOf(svc *v1.Service) decide.Choice {
 	switch value, set := svc.Annotations[config.AnnotationMarkDeadPods]; {
 	case !set:
@@ -142,7 +147,7 @@ func choiceOf(svc *v1.Service) decide.Choice {
 	return decide.OptOut
 }
 
-// readEndpoints returns the nodes of the ready endpoints of Services, by Service.
+// readEndpoints returns, for each named Service, the nodes on which it has ready endpoints.
 func readEndpoints(ctx context.Context, client kubernetes.Interface, namespace string, services []string) (map[string][]string, error) {
 	readyOn := map[string][]string{}
 	for names := range slices.Chunk(services, namesPerSelector) {

@@ -14,28 +14,29 @@ import (
 )
 
 const (
-	// maxReporters is how many announcers a replica listens to. One report is enough,
-	// but its announcer may be away or on the dead machine.
+	// maxReporters is how many announcers a replica polls. One report is enough, but any single
+	// announcer may be restarting or on the dead node.
 	maxReporters = 3
 
-	// outageWarningDelay is how long no announcer may report before the log says so.
+	// outageWarningDelay is how long all announcers must be unreachable before a warning is logged.
 	outageWarningDelay = time.Minute
 )
 
-// A candidate is an announcer that may be asked.
+// A candidate is an announcer that can be polled for dead-node reports.
 type candidate struct {
 	node    string
 	address netip.AddrPort
-	failed  time.Time // when it last did; zero: never
+	failed  time.Time // when polling it last failed; zero if never
 }
 
-// A pollResult says why the polling of an announcer has ended.
+// A pollResult is the reason why polling an announcer stopped.
 type pollResult struct {
 	node string
 	err  error
 }
 
-// pollReporters keeps long polls open to maxReporters announcers, and replaces those that fail.
+// pollReporters long-polls up to maxReporters announcers for dead-node reports, until ctx is
+// cancelled. It replaces an announcer whose poll fails.
 func (m *Marker) pollReporters(ctx context.Context) {
 	transport := &http.Transport{DialContext: m.o.Dial, IdleConnTimeout: time.Minute}
 	defer transport.CloseIdleConnections()
@@ -66,8 +67,9 @@ func (m *Marker) pollReporters(ctx context.Context) {
 	}
 }
 
-// candidates returns the announcers on Ready nodes: first those whose port is open,
-// and among equals the one that failed longest ago.
+// candidates returns the announcers on Ready nodes, in the order in which to poll them. Announcers
+// whose port is open come first. Within each group they are sorted by their last failure in failed,
+// oldest first.
 func (m *Marker) candidates(failed map[string]time.Time) []candidate {
 	nodes, _ := m.watched()
 	var open, others []candidate
@@ -89,8 +91,8 @@ func (m *Marker) candidates(failed map[string]time.Time) []candidate {
 	return append(open, others...)
 }
 
-// poll records the reports of an announcer until it fails. It returns nil if
-// marking is turned off.
+// poll long-polls one announcer and records its dead-node reports until a request fails. It returns
+// nil if marking is turned off.
 func (m *Marker) poll(ctx context.Context, client nodereport.Client, c candidate) error {
 	defer m.evidence.dropReport(c.node)
 	var report nodereport.Report
@@ -108,7 +110,7 @@ func (m *Marker) poll(ctx context.Context, client nodereport.Client, c candidate
 	return nil
 }
 
-// An outage logs when no announcer reports, and when one does again.
+// An outage logs when reports from all announcers stop, and when they resume.
 type outage struct {
 	lastHealthy time.Time
 	last        pollResult

@@ -26,29 +26,29 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/dryrun"
 )
 
-// ErrNotLeading is why a write was not made: the Lease was not renewed lately,
-// so that somebody else may lead.
+// ErrNotLeading is returned for a write that was blocked because the Lease was not renewed in time,
+// so another replica may be the leader.
 var ErrNotLeading = errors.New("leadership may be lost")
 
-// A Fence lets writes pass while the Lease is held. All methods may be called
-// concurrently.
+// A Fence allows API writes only while this process holds the Lease. It is safe for concurrent use.
 type Fence struct {
 	deadline time.Duration
 	now      func() time.Time
 
 	mu       sync.Mutex
-	renewed  time.Time      // when the request of the last renewal was made; zero: none yet
+	renewed  time.Time      // when the last successful renewal was sent; zero if none yet
 	closed   bool           // Close was called; the fence never opens again
-	inFlight sync.WaitGroup // writes and renewals that have no answer yet
+	inFlight sync.WaitGroup // writes and renewals awaiting a response
 }
 
-// New returns a closed fence: the first renewal opens it. After deadline
-// without a renewal it closes. That has to be shorter than the Lease lasts.
+// New returns a Fence that blocks writes until the first Lease renewal, and again whenever deadline
+// passes without a renewal. deadline must be shorter than the Lease duration.
 func New(deadline time.Duration) *Fence {
 	return &Fence{deadline: deadline, now: time.Now}
 }
 
-// Wrap puts the fence before a transport.
+// Wrap returns a transport that forwards requests to next, observes Lease renewals, and blocks
+// writes unless the Lease is held.
 func (f *Fence) Wrap(next http.RoundTripper) http.RoundTripper {
 	return &transport{fence: f, next: next}
 }
@@ -78,7 +78,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// WrappedRoundTripper lets the client library find the transport below.
+// WrappedRoundTripper returns the underlying transport, for client-go.
 func (t *transport) WrappedRoundTripper() http.RoundTripper { return t.next }
 
 func (f *Fence) renew(began time.Time) {
@@ -87,7 +87,8 @@ func (f *Fence) renew(began time.Time) {
 	f.renewed = began
 }
 
-// admit counts a request as in flight, unless it returns an error.
+// admit returns an error if the fence blocks a request of kind k. Otherwise it counts the request
+// as in flight, and the caller must call inFlight.Done.
 func (f *Fence) admit(k kind) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -101,15 +102,15 @@ func (f *Fence) admit(k kind) error {
 	return nil
 }
 
-// Leads tells whether the Lease was renewed lately.
+// Leads reports whether this process has renewed the Lease within the renew deadline.
 func (f *Fence) Leads() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.check() == nil
 }
 
-// Close lets no write and no renewal pass any more. It returns once all that have
-// passed are answered, or with the error of ctx.
+// Close permanently blocks all writes and Lease renewals. It waits for the requests in flight, and
+// returns ctx.Err() if ctx is cancelled first.
 func (f *Fence) Close(ctx context.Context) error {
 	f.mu.Lock()
 	f.closed = true
@@ -127,7 +128,8 @@ func (f *Fence) Close(ctx context.Context) error {
 	}
 }
 
-// check says why the Lease may be lost. The caller holds the mutex.
+// check returns an error that wraps ErrNotLeading unless the Lease was renewed within the deadline.
+// f.mu must be held.
 func (f *Fence) check() error {
 	if f.renewed.IsZero() {
 		return fmt.Errorf("the lease was never renewed: %w", ErrNotLeading)
@@ -144,12 +146,12 @@ func elapsed(from, to time.Time) time.Duration {
 	return max(to.Sub(from), to.Round(0).Sub(from.Round(0)))
 }
 
-// A kind of request.
+// A kind classifies an API request for the fence.
 type kind int
 
 const (
 	other   kind = iota // harmless even if two leaders send it
-	renewal             // of the Lease
+	renewal             // a write to the Lease
 	write
 )
 

@@ -1,11 +1,9 @@
-// Package informer makes informers that catch up within two seconds after an outage of
-// the API server. Those of client-go back off for up to a minute, which cannot be
-// configured. So a reflector with a short backoff feeds them, and they never see an
-// error.
+// Package informer provides informers that catch up within two seconds after an API server outage.
+// client-go's informers back off for up to a minute, which is not configurable. So here a separate
+// reflector with a short backoff feeds each informer, which never sees an error.
 //
-// A typed client goes in, and a cache.SharedIndexInformer comes out. An outage may have been a
-// restore of etcd, which a resumed watch would never show, so the reflector lists again after
-// each one. Read New in informer.go first.
+// An outage may have been an etcd restore, which a resumed watch would not reveal, so the reflector
+// relists after every outage. Read New first.
 package informer
 
 import (
@@ -27,22 +25,23 @@ import (
 // measures the timeout by its own clock.
 const timeoutTolerance = time.Second
 
-// A Kind is a client for one kind of object, as client-go has it.
+// A Kind is a typed client-go client for one kind of object.
 type Kind[L runtime.Object] interface {
 	List(context.Context, metav1.ListOptions) (L, error)
 	Watch(context.Context, metav1.ListOptions) (watch.Interface, error)
 }
 
-// Options are what an informer may be given besides its kind.
+// Options configures an informer.
 type Options struct {
-	Client any                         // that the kind is from; it tells whether it can stream lists
-	Narrow func(o *metav1.ListOptions) // which objects, and how they are read; nil: all
-	Resync time.Duration               // 0: never
-	Log    *slog.Logger                // is told when the kind cannot be read, and when it can again
+	Client any                         // the kind's clientset, checked for streaming list support
+	Narrow func(o *metav1.ListOptions) // modifies each list and watch request; may be nil
+	Resync time.Duration               // 0 disables resyncs
+	Log    *slog.Logger                // logs when listing fails and when it recovers
 }
 
-// New returns an informer of the objects of a kind, of which example is one. It
-// has the index by namespace that listers need.
+// New returns an informer that lists and watches through kind, and recovers quickly from API server
+// outages. example is an object of the watched type. The informer has the namespace index that
+// listers need.
 func New[L runtime.Object](kind Kind[L], example runtime.Object, o Options) cache.SharedIndexInformer {
 	narrow := func(lo metav1.ListOptions) metav1.ListOptions {
 		if o.Narrow != nil {
@@ -61,7 +60,7 @@ func New[L runtime.Object](kind Kind[L], example runtime.Object, o Options) cach
 			return kind.List(ctx, narrow(lo))
 		},
 	}
-	var timeout time.Time // of the last watch since the list
+	var timeout time.Time // when the latest watch should time out; zero after a list
 	source := cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, lo metav1.ListOptions) (runtime.Object, error) {
 			timeout = time.Time{}
@@ -69,7 +68,8 @@ func New[L runtime.Object](kind Kind[L], example runtime.Object, o Options) cach
 		},
 		WatchFuncWithContext: func(ctx context.Context, lo metav1.ListOptions) (watch.Interface, error) {
 			if lo.SendInitialEvents == nil && time.Now().Before(timeout) {
-				// That outage may have been a restore of etcd, which a resumed watch would miss.
+				// The watch broke early. The cause may be an etcd restore, which a resumed watch
+				// would miss.
 				return nil, forceRelist(lo, errors.New("the watch has ended before its timeout"))
 			}
 			began := time.Now()
@@ -85,13 +85,15 @@ func New[L runtime.Object](kind Kind[L], example runtime.Object, o Options) cach
 		example, o.Resync, cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc})
 }
 
-// plainListWatch is what an informer reads from. It has no use for streamed lists.
+// plainListWatch is a ListWatch that does not support streaming lists.
 type plainListWatch struct{ *cache.ListWatch }
 
-// IsWatchListSemanticsUnSupported is how client-go asks for that.
+// IsWatchListSemanticsUnSupported returns true, which makes client-go use a plain list instead of a
+// streaming list.
 func (plainListWatch) IsWatchListSemanticsUnSupported() bool { return true }
 
-// A forwardingStore is the store of a reflector, and passes on what that finds out.
+// A forwardingStore is the store of the inner reflector. It forwards the reflector's objects and
+// changes to the informer, through list and watch.
 type forwardingStore struct {
 	source    cache.ListerWatcher
 	example   runtime.Object
@@ -101,11 +103,12 @@ type forwardingStore struct {
 	objects map[string]runtime.Object // by key
 	version string
 	known   bool
-	listed  chan struct{} // closed when objects are known
-	next    *stream       // of what has changed since the last list; nil: nobody has asked yet
+	listed  chan struct{} // closed after the reflector's first list
+	next    *stream       // the changes since the informer's last list; nil before its first
 }
 
-// list returns all objects. It waits until they are known.
+// list returns all stored objects and opens a new stream for watch. The first call starts the
+// reflector and waits for its initial list.
 func (s *forwardingStore) list(ctx context.Context, _ metav1.ListOptions) (runtime.Object, error) {
 	s.startOnce.Do(func() {
 		go cache.NewReflectorWithOptions(s.source, s.example, s, cache.ReflectorOptions{
@@ -127,26 +130,29 @@ func (s *forwardingStore) list(ctx context.Context, _ metav1.ListOptions) (runti
 	return out, nil
 }
 
-// watch returns what has changed since the last list. It ends with ctx only.
+// watch returns the stream of changes since the last call to list. The stream never fails or times
+// out.
 func (s *forwardingStore) watch(context.Context, metav1.ListOptions) (watch.Interface, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.next, nil
 }
 
-// Add implements cache.ReflectorStore, as do the following methods.
+// Add stores a new object and forwards the event to the informer. Like the following methods, it
+// implements cache.ReflectorStore.
 func (s *forwardingStore) Add(obj any) error { return s.record(watch.Added, obj) }
 
-// Update notes a changed object.
+// Update stores a changed object and forwards the event to the informer.
 func (s *forwardingStore) Update(obj any) error { return s.record(watch.Modified, obj) }
 
-// Delete notes that an object is gone.
+// Delete removes an object and forwards the event to the informer.
 func (s *forwardingStore) Delete(obj any) error { return s.record(watch.Deleted, obj) }
 
 // Resync does nothing: informers do that themselves.
 func (s *forwardingStore) Resync() error { return nil }
 
-// Replace notes all objects that there are, and passes on what is new.
+// Replace replaces the store's contents with list, and forwards the differences to the informer as
+// watch events.
 func (s *forwardingStore) Replace(list []any, version string) error {
 	now := make(map[string]runtime.Object, len(list))
 	for _, obj := range list {
@@ -160,7 +166,7 @@ func (s *forwardingStore) Replace(list []any, version string) error {
 	before, first := s.objects, !s.known
 	for key, o := range now {
 		if was := before[key]; was != nil && versionOf(was) == versionOf(o) {
-			now[key] = was // the informer keeps this one
+			now[key] = was // share the informer's copy
 		}
 	}
 	s.objects = now
@@ -196,12 +202,12 @@ func (s *forwardingStore) record(change watch.EventType, obj any) error {
 	return nil
 }
 
-// difference returns how one state of the objects becomes another one.
+// difference returns the watch events that turn the objects in before into the objects in now.
 func difference(before, now map[string]runtime.Object) []watch.Event {
 	var out []watch.Event
 	for key, o := range before {
 		if now[key] == nil {
-			// Others read o from the informer, whose transform writes to what it gets.
+			// Copy o, because the informer's transform modifies it while others may be reading it.
 			out = append(out, watch.Event{Type: watch.Deleted, Object: o.DeepCopyObject()})
 		}
 	}
@@ -216,7 +222,7 @@ func difference(before, now map[string]runtime.Object) []watch.Event {
 	return out
 }
 
-// versionOf returns what differs between two states of an object.
+// versionOf returns o's UID and resourceVersion, which together identify one version of an object.
 func versionOf(o runtime.Object) string {
 	m, err := meta.Accessor(o)
 	if err != nil {

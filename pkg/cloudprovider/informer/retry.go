@@ -13,21 +13,21 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 )
 
-// Pauses double between these, and are up to half as long again.
+// Bounds of the exponential backoff, before up to 50 % of jitter is added.
 const (
 	minRetryDelay       = 100 * time.Millisecond
 	maxRetryDelay       = 500 * time.Millisecond
 	maxDeniedRetryDelay = 30 * time.Second // replaces maxRetryDelay if the API server refuses the request
 )
 
-// retryingLister reads lists until it has one, and logs an outage once.
+// retryingLister retries a list until it succeeds, and logs each outage once.
 type retryingLister struct {
 	list func(context.Context, metav1.ListOptions) (runtime.Object, error)
 	log  *slog.Logger
 }
 
-// read returns a list. The error is one that another list would help against,
-// or that of ctx.
+// read lists with backoff until it succeeds. It fails only if ctx is cancelled or the requested
+// resourceVersion is unavailable, which the reflector fixes by relisting.
 func (l *retryingLister) read(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 	lastErr := ""
 	for pause := minRetryDelay; ; pause *= 2 {
@@ -59,14 +59,14 @@ func forceRelist(o metav1.ListOptions, err error) error {
 		return err
 	case o.SendInitialEvents == nil:
 		return apierrors.NewResourceExpired(err.Error())
-	case utilnet.IsConnectionRefused(err): // the one after which it would try to stream the list again
+	case utilnet.IsConnectionRefused(err): // unwrapped, or the reflector would retry the streaming list
 		return errors.New(err.Error())
 	}
 	return err
 }
 
-// outdated tells whether a state was asked for that the API server has not, or
-// has not any more.
+// outdated reports whether err means that the requested resourceVersion is too old or too new for
+// the API server.
 func outdated(err error) bool {
 	return apierrors.IsResourceExpired(err) || apierrors.IsGone(err) || apierrors.HasStatusCause(err, metav1.CauseTypeResourceVersionTooLarge)
 }

@@ -7,10 +7,10 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 )
 
-// A stream is a watch within this process. Who sends waits for who reads.
+// A stream is an in-process watch. It is unbuffered, so the sender waits for the reader.
 type stream struct {
 	events chan watch.Event
-	ended  context.Context // of the informer
+	ended  context.Context // the informer's context
 	stop   chan struct{}   // closed by the reader
 	once   sync.Once
 }
@@ -21,14 +21,14 @@ func newStream(ctx context.Context) *stream {
 	return &stream{events: make(chan watch.Event), ended: ctx, stop: make(chan struct{})}
 }
 
-// ResultChan returns what is sent.
+// ResultChan returns the channel of watch events.
 func (s *stream) ResultChan() <-chan watch.Event { return s.events }
 
-// Stop says that nobody reads any more.
+// Stop ends the watch. Later events are dropped.
 func (s *stream) Stop() { s.once.Do(func() { close(s.stop) }) }
 
-// send passes an event on. Without a reader it is dropped: there is none before
-// the first list, or after the end, and a new one begins with a list. s may be nil.
+// send blocks until the reader receives e. It drops e if s is nil or stopped, which is safe because
+// the next reader starts with a list.
 func (s *stream) send(e watch.Event) {
 	if s == nil {
 		return

@@ -27,7 +27,7 @@ var freezingAnnotations = []struct{ annotation, state string }{
 	{"baremetalhost.metal3.io/detached", "detached"},
 }
 
-// bareMetalHost is what we read of a metal3.io/v1alpha1 BareMetalHost.
+// bareMetalHost contains the fields that we read from a metal3.io/v1alpha1 BareMetalHost.
 type bareMetalHost struct {
 	Spec struct {
 		ConsumerRef *struct {
@@ -47,7 +47,7 @@ type bareMetalHost struct {
 	} `json:"status"`
 }
 
-// hardwareData is what we read of a metal3.io/v1alpha1 HardwareData.
+// hardwareData contains the fields that we read from a metal3.io/v1alpha1 HardwareData.
 type hardwareData struct {
 	Spec struct {
 		Hardware *hardware `json:"hardware"`
@@ -63,7 +63,7 @@ type hardware struct {
 	} `json:"nics"`
 }
 
-// HostFrom reads a BareMetalHost.
+// HostFrom converts an unstructured BareMetalHost to a decide.Host.
 func HostFrom(object *unstructured.Unstructured) (decide.Host, error) {
 	var read bareMetalHost
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(object.Object, &read); err != nil {
@@ -99,7 +99,8 @@ func frozen(annotations map[string]string, operational string) string {
 	return ""
 }
 
-// addTo adds what inspection has found; h may be nil.
+// addTo sets host's product name and IPs from the hardware inspection results. It does nothing if h
+// is nil.
 func (h *hardware) addTo(host *decide.Host) {
 	if h == nil {
 		return
@@ -113,15 +114,15 @@ func (h *hardware) addTo(host *decide.Host) {
 	}
 }
 
-// A cachedObject is an object as it is kept in memory: the informer wants to know its
-// name.
+// A cachedObject is the trimmed form of an object in the informer cache. It keeps the ObjectMeta
+// that the informer needs for its key.
 type cachedObject struct {
 	metav1.ObjectMeta
-	host     decide.Host // of a BareMetalHost
-	hardware *hardware   // of a HardwareData
+	host     decide.Host // set for a BareMetalHost
+	hardware *hardware   // set for a HardwareData
 }
 
-// same tells whether the fields that we read are equal.
+// same reports whether o and other have equal host and hardware data.
 func (o *cachedObject) same(other *cachedObject) bool {
 	return reflect.DeepEqual(o.host, other.host) && reflect.DeepEqual(o.hardware, other.hardware)
 }
@@ -130,7 +131,7 @@ func (o *cachedObject) same(other *cachedObject) bool {
 func trimHost(obj any) (any, error) {
 	u, ok := obj.(*unstructured.Unstructured)
 	if !ok {
-		return obj, nil // a tombstone, or reduced already
+		return obj, nil // a tombstone, or already trimmed
 	}
 	host, err := HostFrom(u)
 	return &cachedObject{ObjectMeta: identity(u), host: host}, err

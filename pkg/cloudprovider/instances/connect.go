@@ -16,22 +16,21 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// connect returns a client of the management cluster.
+// A connect function returns a client for the management cluster.
 type connect func(context.Context, config.Metal3) (dynamic.Interface, error)
 
-// A connector makes clients of a management cluster.
+// A connector creates clients for the Metal3 management cluster.
 type connector struct {
 	client    kubernetes.Interface
 	own       *rest.Config
 	namespace string
 }
 
-// kubeconfigKeys are where a kubeconfig may be in its Secret: Cluster API uses
-// the first.
+// kubeconfigKeys are the Secret keys that may contain the kubeconfig. Cluster API uses the first.
 var kubeconfigKeys = []string{"value", "kubeconfig"}
 
-// connect returns a client of the management cluster. The Secret is read each
-// time, because tokens in it are replaced.
+// connect returns a client for the management cluster, or for the local cluster if m names no
+// kubeconfig Secret. It rereads the Secret each time, because its token may be rotated.
 func (c *connector) connect(ctx context.Context, m config.Metal3) (dynamic.Interface, error) {
 	if m.KubeconfigSecret == "" {
 		return dynamic.NewForConfig(dynamic.ConfigFor(c.own))
@@ -48,8 +47,9 @@ func (c *connector) connect(ctx context.Context, m config.Metal3) (dynamic.Inter
 	return nil, fmt.Errorf("secret %s/%s has no key %s", c.namespace, m.KubeconfigSecret, kubeconfigKeys[0])
 }
 
-// fromKubeconfig refuses programs and files, or the Secret's author could run and
-// read them as the controller. It looks first, because ClientConfig already opens the files.
+// fromKubeconfig returns a client for the kubeconfig in text. It rejects credential plugins and
+// file references, which would let the Secret's author run programs and read files as the
+// controller. That check comes first, because ClientConfig already opens the files.
 func fromKubeconfig(text []byte) (dynamic.Interface, error) {
 	kubeconfig, err := clientcmd.Load(text)
 	if err != nil {
@@ -65,8 +65,9 @@ func fromKubeconfig(text []byte) (dynamic.Interface, error) {
 	return dynamic.NewForConfig(dynamic.ConfigFor(c))
 }
 
-// usesProgramOrFile looks at the current context. Without one, client-go takes the user and the
-// cluster that have no name.
+// usesProgramOrFile reports whether k's current context uses a credential plugin or refers to a
+// file. Without a current context it checks the unnamed user and cluster, which client-go would
+// use.
 func usesProgramOrFile(k *clientcmdapi.Config) bool {
 	current := cmp.Or(k.Contexts[k.CurrentContext], clientcmdapi.NewContext())
 	user := cmp.Or(k.AuthInfos[current.AuthInfo], clientcmdapi.NewAuthInfo())

@@ -1,15 +1,15 @@
-// Package instances tells the framework about the machines behind Nodes: it
-// implements InstancesV2 in memory, keeps labels of Nodes in step after the
-// framework has set them once, and follows the BareMetalHosts of a management
-// cluster.
+// Package instances describes the machines behind Nodes to the cloud provider framework. It
+// implements InstancesV2 from in-memory state, keeps Node labels up to date after the framework has
+// set them once, and watches the BareMetalHosts of a Metal3 management cluster.
 //
-// Package decide makes the decisions. This one gathers their facts and acts on
-// them. It returns an error for what it does not know.
+// Package decide makes the decisions. This package gathers their inputs and acts on the results.
+// When information is missing, it returns an error instead of guessing.
 //
 // The framework's own controllers manage the Nodes, through InstancesV2. This package adds the
-// updates of labels, and reacts to new configurations and hosts. If a Node's addresses are right
-// it reports none, or the framework would patch some Nodes every five minutes.
+// label updates, and reacts to changes in the configuration and the hosts. It reports no addresses
+// for a Node whose addresses are correct; otherwise the framework would patch some Nodes every five
+// minutes.
 //
-// Read instances.go first. metadata.go initializes a Node, existence.go decides about its
-// deletion, and metal3.go watches the management cluster.
+// Read instances.go first. metadata.go initializes a Node, existence.go decides whether to delete
+// it, and metal3.go watches the management cluster.
 package instances

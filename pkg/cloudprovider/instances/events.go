@@ -10,12 +10,12 @@ import (
 const (
 	reasonPossibleDeletion = "PossibleNodeDeletion"  // the machine seems to be gone
 	reasonDeletionHeld     = "NodeDeletionHeld"      // the machine is gone, but a safety limit keeps the Node
-	reasonLabelsRefused    = "NodeLabelsNotWritten"  // the API server refused them
+	reasonLabelsRefused    = "NodeLabelsNotWritten"  // the API server refused the labels
 	reasonReplaced         = "NodeAddressesReplaced" // the kubelet overwrites the addresses that we set
 )
 
-// emit raises an event on a Node, unless the last one of that reason said the
-// same.
+// emit emits and logs an event of type kind on node, unless the last event with this reason had the
+// same message.
 func (i *Instances) emit(node *v1.Node, kind, reason, message string) {
 	message = sanitize.EventLine(message)
 	i.mu.Lock()

@@ -11,9 +11,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// InstanceExists returns false to have the framework delete a NotReady Node at
-// once. That needs nodes.deleteGone, lasting evidence, and a fresh read of the
-// hosts, for which it blocks.
+// InstanceExists reports whether node's machine exists. On false without an error, the framework
+// deletes the NotReady Node at once. So that result requires nodes.deleteGone, persistent evidence
+// and a fresh list of the BareMetalHosts, for which the call blocks.
 func (i *Instances) InstanceExists(ctx context.Context, node *v1.Node) (bool, error) {
 	c, err := i.activeConfig()
 	if err != nil {
@@ -27,7 +27,8 @@ func (i *Instances) InstanceExists(ctx context.Context, node *v1.Node) (bool, er
 	return i.clear(node, answer)
 }
 
-// clear answers for a Node whose machine does not seem to be gone.
+// clear resets the suspicion that node's machine is gone, and returns the result for
+// InstanceExists: true if the verdict is Exists, and an error if it is Unknown.
 func (i *Instances) clear(node *v1.Node, answer decide.Answer) (exists bool, err error) {
 	i.clearSuspicion(node)
 	if answer.Verdict == decide.Exists {
@@ -36,8 +37,8 @@ func (i *Instances) clear(node *v1.Node, answer decide.Answer) (exists bool, err
 	return false, fmt.Errorf("node %s: cannot tell whether its machine exists: %s: %s", node.Name, answer.Reason, answer.Message)
 }
 
-// existence tells whether a Node's machine exists. Without a providerID, only the
-// inventory can report it as gone.
+// existence determines from cached data whether node's machine exists. If the Node has no
+// providerID, only nodes.inventory can declare the machine gone.
 func (i *Instances) existence(c config.Config, node *v1.Node) decide.Answer {
 	m, err := i.machineOf(c, node)
 	switch {
@@ -55,7 +56,7 @@ func (i *Instances) existence(c config.Config, node *v1.Node) decide.Answer {
 	return decide.Existence(m.id, m.host, c.Nodes.Metal3.OnMissingHost)
 }
 
-// hosted tells whether the Node's own providerID names a BareMetalHost.
+// hosted reports whether Metal3 is configured and node's spec.providerID refers to a BareMetalHost.
 func (m machine) hosted(c config.Config, node *v1.Node) bool {
 	if c.Nodes.Source != config.SourceMetal3 || node.Spec.ProviderID == "" {
 		return false
@@ -73,8 +74,8 @@ func (i *Instances) clearSuspicion(node *v1.Node) {
 	delete(m.lastEvents, reasonDeletionHeld)
 }
 
-// suspect handles a Node whose machine seems to be gone. It reports the machine as
-// existing until all conditions for a deletion hold.
+// suspect records that node's machine seems gone, and returns the result for InstanceExists. It
+// returns false without an error only when all conditions for deleting the Node are met.
 func (i *Instances) suspect(ctx context.Context, c config.Nodes, node *v1.Node, answer decide.Answer) (exists bool, err error) {
 	now := time.Now()
 	facts, all := factsOf(node), i.allNodeFacts()
@@ -105,8 +106,9 @@ func (i *Instances) suspect(ctx context.Context, c config.Nodes, node *v1.Node, 
 	return false, nil
 }
 
-// confirmGone lists the hosts again before a Node is deleted, because an unnoticed
-// outage may have left the cache stale. The inventory needs no confirmation.
+// confirmGone rechecks the Gone verdict seen against a fresh list of BareMetalHosts, and returns
+// the new verdict. An unnoticed outage may have left the cache stale. A verdict from
+// nodes.inventory needs no recheck.
 func (i *Instances) confirmGone(ctx context.Context, c config.Metal3, node *v1.Node, seen decide.Answer) decide.Answer {
 	if seen.Reason == decide.ReasonDecommissioned {
 		return seen
@@ -130,7 +132,7 @@ func deletionMessage(c config.Nodes, answer decide.Answer) string {
 	return message + fmt.Sprintf("the Node will be deleted if this lasts for %s and it stays NotReady", c.GoneAfter)
 }
 
-// InstanceShutdown tells whether the Node's host has been off for nodes.offAfter.
+// InstanceShutdown reports whether node's BareMetalHost has been powered off for nodes.offAfter.
 func (i *Instances) InstanceShutdown(_ context.Context, node *v1.Node) (bool, error) {
 	c, err := i.activeConfig()
 	if err != nil {
@@ -152,8 +154,8 @@ func (i *Instances) InstanceShutdown(_ context.Context, node *v1.Node) (bool, er
 	return i.offLongEnough(node, off, c.Nodes.OffAfter), nil
 }
 
-// offLongEnough remembers since when a machine has been seen to be off, and
-// tells whether that was long enough ago.
+// offLongEnough records whether node's machine is off now, and reports whether it has been off
+// continuously for the duration after.
 func (i *Instances) offLongEnough(node *v1.Node, off bool, after time.Duration) bool {
 	now := time.Now()
 	i.mu.Lock()

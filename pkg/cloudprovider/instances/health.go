@@ -18,15 +18,15 @@ import (
 // Reasons of events on the accepted ConfigMap. Changing one is an API change.
 const (
 	reasonSourceDown = "Metal3Unavailable" // the controller cannot read the BareMetalHosts
-	reasonSourceUp   = "Metal3Available"   // it reads them again
+	reasonSourceUp   = "Metal3Available"   // the controller can read the BareMetalHosts again
 )
 
 const (
-	healthSampleInterval = 5 * time.Second // how often the state in memory is looked at
+	healthSampleInterval = 5 * time.Second // how often the in-memory state is sampled
 	healthVerifyInterval = time.Minute     // how often an unchanged state is compared with the stored one
 )
 
-// stateAfter returns the state after a failed attempt to read the hosts.
+// stateAfter classifies an error from reading the BareMetalHosts as a SourceState.
 func stateAfter(err error) decide.SourceState {
 	switch {
 	case errors.Is(err, errKubeconfig):
@@ -39,8 +39,9 @@ func stateAfter(err error) decide.SourceState {
 	return decide.SourceUnreachable
 }
 
-// health returns the state of the source. It is empty if none is configured, before
-// the first read, and between a lost session and the result of the next attempt.
+// health returns the state of the connection to the management cluster. It returns "" if Metal3 is
+// not configured, before the first read, and between a lost session and the result of the next
+// attempt.
 func (m *metal3) health() decide.SourceState {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -55,8 +56,9 @@ func (m *metal3) health() decide.SourceState {
 	return decide.SourceAvailable
 }
 
-// publishHealth keeps the state of the source on the accepted ConfigMap until ctx
-// ends. status and doctor read it there: events expire, and metrics need a token.
+// publishHealth keeps the state of the Metal3 connection in an annotation on the accepted
+// ConfigMap, until ctx is cancelled. The status and doctor commands read it there, because events
+// expire and metrics need a token.
 func (i *Instances) publishHealth(ctx context.Context) {
 	var last decide.SourceState
 	var verified time.Time
@@ -79,7 +81,8 @@ func (i *Instances) publishHealth(ctx context.Context) {
 	}
 }
 
-// storeHealth writes the state and raises an event, unless that state is stored.
+// storeHealth writes state to the annotation on the accepted ConfigMap, and emits an event for a
+// failure or a recovery. It does nothing if the annotation already has that value.
 func (i *Instances) storeHealth(ctx context.Context, state decide.SourceState) error {
 	client := i.client.CoreV1().ConfigMaps(i.namespace)
 	m, err := client.Get(ctx, config.AcceptedConfigMap, metav1.GetOptions{})

@@ -6,7 +6,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/instances/decide"
 )
 
-// Indices of the kept BareMetalHosts.
+// Index names in the BareMetalHost cache.
 const (
 	byUID      = "uid"
 	byConsumer = "consumer"
@@ -23,21 +23,21 @@ func index(of func(decide.Host) string) cache.IndexFunc {
 	return func(obj any) ([]string, error) { return []string{of(obj.(*cachedObject).host)}, nil }
 }
 
-// A hostCache holds the BareMetalHosts as they were last known. The zero value holds none. It
-// implements decide.Hosts.
+// A hostCache contains the last known BareMetalHosts, and implements decide.Hosts. The zero value
+// is empty.
 type hostCache struct {
 	hosts, hardware cache.Indexer
 }
 
 var _ decide.Hosts = hostCache{}
 
-// ByUID returns the hosts with a UID.
+// ByUID returns the hosts with the given UID.
 func (h hostCache) ByUID(uid string) []decide.Host { return h.find(byUID, uid) }
 
-// ByConsumer returns the hosts whose consumer has that name.
+// ByConsumer returns the hosts whose consumerRef has the given name.
 func (h hostCache) ByConsumer(name string) []decide.Host { return h.find(byConsumer, name) }
 
-// ByName returns the hosts of a name.
+// ByName returns the hosts with the given name.
 func (h hostCache) ByName(name string) []decide.Host { return h.find(byName, name) }
 
 func (h hostCache) find(index, value string) []decide.Host {
@@ -52,7 +52,7 @@ func (h hostCache) find(index, value string) []decide.Host {
 	return out
 }
 
-// named returns the host that a providerID names, nil if there is none.
+// named returns the host that id refers to, or nil if there is none.
 func (h hostCache) named(id decide.ProviderID) *decide.Host {
 	if id.Form == decide.FormUID {
 		if found := h.ByUID(id.UID); len(found) == 1 {
@@ -71,7 +71,8 @@ func (h hostCache) named(id decide.ProviderID) *decide.Host {
 	return &host
 }
 
-// withHardware returns a host together with its HardwareData, which has its name.
+// withHardware returns the cached host obj, merged with the HardwareData of the same name if that
+// exists.
 func (h hostCache) withHardware(obj any) decide.Host {
 	host := obj.(*cachedObject).host
 	if h.hardware == nil {
@@ -83,7 +84,6 @@ func (h hostCache) withHardware(obj any) decide.Host {
 	return host
 }
 
-// len counts the hosts.
 func (h hostCache) len() int {
 	if h.hosts == nil {
 		return 0

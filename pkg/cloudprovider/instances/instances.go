@@ -26,31 +26,30 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// ErrNotReady says that nothing is known yet, because there is no
-// configuration.
+// ErrNotReady is returned until a configuration is active.
 var ErrNotReady = errors.New("not ready: no configuration yet")
 
-// Holders knows which addresses Services hold.
+// Holders looks up whether IPs are allocated to Services.
 type Holders interface {
-	// Holds tells whether a Service holds an address. It does not wait: the
-	// error says that this is not known, or not yet.
+	// Holds reports whether the IP is allocated to a Service. It does not block, and returns an
+	// error while the allocations are unknown.
 	Holds(netip.Addr) (bool, error)
 }
 
-// Options are what Instances are made of. All are required.
+// Options configures Instances. All fields are required.
 type Options struct {
 	Client    kubernetes.Interface
-	Config    *rest.Config // of the cluster, for hosts that are in this very one
-	Namespace string       // of the accepted ConfigMap, and of the Secret with a kubeconfig
+	Config    *rest.Config // the local cluster, used if it contains the BareMetalHosts itself
+	Namespace string       // where the accepted ConfigMap and the kubeconfig Secret are
 	Shared    informers.SharedInformerFactory
 	Services  Holders
 	Events    record.EventRecorder
 	Log       *slog.Logger
 }
 
-// Instances answers for the machines of Nodes. It implements
-// cloudprovider.InstancesV2; its methods may be called concurrently and do not
-// wait for a network, but for InstanceExists before a Node is deleted.
+// Instances implements cloudprovider.InstancesV2 for bare-metal machines. It is safe for concurrent
+// use. The interface's methods do no network I/O, except InstanceExists just before a Node is
+// deleted.
 type Instances struct {
 	client   kubernetes.Interface
 	shared   cache.SharedIndexInformer
@@ -60,32 +59,32 @@ type Instances struct {
 	log      *slog.Logger
 	hosts    *metal3
 
-	namespace string // of the accepted ConfigMap
+	namespace string // where the accepted ConfigMap is
 	counts    counts
 
 	configured chan struct{} // closed when a configuration is active
 
 	mu        sync.Mutex
-	config    *config.Config // nil before the first
+	config    *config.Config // nil until the first Apply
 	listeners []func()
 	states    map[types.UID]*nodeState // by Node
 	breaker   decide.Breaker
 }
 
-// A nodeState is what must be remembered of a Node between two questions.
+// A nodeState is the state kept for a Node between calls from the framework.
 type nodeState struct {
 	gone, off    decide.Suspicion
-	lastEvents   map[string]string // by reason: the message of the last event
-	unknown      map[string]string // by question: why there is no answer; empty: there is one
+	lastEvents   map[string]string // the last event message, by reason
+	unknown      map[string]string // the last error, by check; empty if the check succeeded
 	deletionHeld bool              // the machine is gone, but the Breaker keeps the Node
 
-	given    []decide.Address // the addresses that the framework was told to set last
-	replaced bool             // they were set, and are others again
+	given    []decide.Address // the addresses last returned to the framework
+	replaced bool             // these addresses were set and then overwritten
 }
 
 var _ cloudprovider.InstancesV2 = (*Instances)(nil)
 
-// New returns Instances. Watch and Run set them to work, in this order.
+// New returns an Instances. Call Watch and then Run to start it.
 func New(o Options) *Instances {
 	nodes := o.Shared.Core().V1().Nodes()
 	i := &Instances{
@@ -105,8 +104,7 @@ func New(o Options) *Instances {
 	return i
 }
 
-// Watch subscribes to the informer of Nodes. It must be called before that
-// starts.
+// Watch adds event handlers to the Node informer. It must be called before the informer starts.
 func (i *Instances) Watch() error {
 	_, err := i.shared.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		UpdateFunc: func(was, is any) { i.compareAddresses(was.(*v1.Node), is.(*v1.Node)) },
@@ -125,8 +123,8 @@ func (i *Instances) Watch() error {
 	return nil
 }
 
-// Run follows the BareMetalHosts that the configuration names, and publishes
-// whether it can, until ctx ends.
+// Run watches the configured BareMetalHosts and publishes whether they are readable, until ctx is
+// cancelled.
 func (i *Instances) Run(ctx context.Context) {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { i.publishHealth(ctx) })
@@ -134,7 +132,7 @@ func (i *Instances) Run(ctx context.Context) {
 	tasks.Wait()
 }
 
-// Apply activates a configuration. It returns at once.
+// Apply activates c. It does not block.
 func (i *Instances) Apply(c config.Config) {
 	i.mu.Lock()
 	if i.config == nil {
@@ -146,7 +144,7 @@ func (i *Instances) Apply(c config.Config) {
 	i.changed()
 }
 
-// Await waits until a configuration is active, the timeout passes or ctx ends.
+// Await waits until a configuration is active, timeout expires or ctx is cancelled.
 func (i *Instances) Await(ctx context.Context, timeout time.Duration) {
 	select {
 	case <-i.configured:
@@ -155,8 +153,8 @@ func (i *Instances) Await(ctx context.Context, timeout time.Duration) {
 	}
 }
 
-// OnChange has f called whenever answers may have changed for a reason other
-// than the Node itself. f must not block.
+// OnChange registers f to be called whenever the configuration or the BareMetalHosts may have
+// changed. f must not block.
 func (i *Instances) OnChange(f func()) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -182,8 +180,7 @@ func (i *Instances) activeConfig() (config.Config, error) {
 	return *i.config, nil
 }
 
-// stateOf returns what is remembered of a Node. It must be called with the lock
-// held.
+// stateOf returns the state kept for node, creating it if necessary. i.mu must be held.
 func (i *Instances) stateOf(node *v1.Node) *nodeState {
 	m := i.states[node.UID]
 	if m == nil {
@@ -193,14 +190,14 @@ func (i *Instances) stateOf(node *v1.Node) *nodeState {
 	return m
 }
 
-// forget drops what is remembered of a Node that is no more.
+// forget discards the state of a deleted Node.
 func (i *Instances) forget(node *v1.Node) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	delete(i.states, node.UID)
 }
 
-// allNodeFacts returns what counts of all Nodes.
+// allNodeFacts returns, for every Node, the fields that the deletion rules use.
 func (i *Instances) allNodeFacts() []decide.NodeFacts {
 	nodes, _ := i.nodes.List(labels.Everything()) // reads from memory
 	facts := make([]decide.NodeFacts, len(nodes))
@@ -210,7 +207,7 @@ func (i *Instances) allNodeFacts() []decide.NodeFacts {
 	return facts
 }
 
-// factsOf takes from a Node what counts when it is to be deleted.
+// factsOf extracts the fields of node that the deletion rules use.
 func factsOf(node *v1.Node) decide.NodeFacts {
 	_, control := node.Labels["node-role.kubernetes.io/control-plane"]
 	f := decide.NodeFacts{
@@ -227,8 +224,8 @@ func factsOf(node *v1.Node) decide.NodeFacts {
 	return f
 }
 
-// Uninitialized tells whether a Node waits for its cloud provider: it has the
-// taint that the kubelet registers it with.
+// Uninitialized reports whether node still has the taint that the kubelet sets until a cloud
+// provider initializes the Node.
 func Uninitialized(node *v1.Node) bool {
 	return slices.ContainsFunc(node.Spec.Taints, func(t v1.Taint) bool { return t.Key == cloudapi.TaintExternalCloudProvider })
 }

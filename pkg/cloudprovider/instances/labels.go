@@ -24,38 +24,36 @@ import (
 // Changing it is an API change.
 const LabelController = "node-label-controller"
 
-// AnnotationLabels on a Node lists the labels that are there because the
-// inventory or a host says so, so that they can be removed again. Changing it
-// is an API change.
+// AnnotationLabels is the Node annotation that lists the labels set from the inventory or a
+// BareMetalHost, so that they can be removed later. Changing it is an API change.
 const AnnotationLabels = "ccm-baremetal.io/node-labels" // the labels set from the inventory or a host
 
-// After a failed write, it is tried again after a pause that doubles between
-// these.
+// Bounds of the exponential backoff after a failed write.
 const (
 	minLabelRetryDelay = 100 * time.Millisecond
 	maxLabelRetryDelay = 5 * time.Minute
 )
 
-// A Labeller keeps the labels of initialized Nodes in step with what is known
-// about their machines: the framework sets them once and never again.
+// A Labeller keeps the labels of initialized Nodes in sync with the inventory and the
+// BareMetalHosts. The framework sets labels only once.
 type Labeller struct {
 	instances *Instances
 	queue     workqueue.TypedRateLimitingInterface[string] // names of Nodes
 	synced    cache.InformerSynced
 }
 
-// NewLabeller returns a Labeller. Watch and Run set it to work, in this order.
+// NewLabeller returns a Labeller. Call Watch and then Run to start it.
 func NewLabeller(i *Instances) *Labeller {
 	return &Labeller{instances: i, queue: workqueue.NewTypedRateLimitingQueueWithConfig(
 		workqueue.NewTypedItemExponentialFailureRateLimiter[string](minLabelRetryDelay, maxLabelRetryDelay),
 		workqueue.TypedRateLimitingQueueConfig[string]{Name: "node_labels"})}
 }
 
-// Name returns the name under which the framework knows the controller.
+// Name returns the controller's name for --controllers.
 func (l *Labeller) Name() string { return LabelController }
 
-// Watch subscribes to Nodes, and to what is known about machines. It must be
-// called before the informer of Nodes starts.
+// Watch subscribes to changes in Nodes, the configuration and BareMetalHosts. It must be called
+// before the Node informer starts.
 func (l *Labeller) Watch() error {
 	enqueue := func(obj any) { l.queue.Add(obj.(*v1.Node).Name) }
 	registration, err := l.instances.shared.AddEventHandler(cache.ResourceEventHandlerFuncs{
@@ -78,7 +76,7 @@ func (l *Labeller) enqueueAll() {
 	}
 }
 
-// Run works until ctx ends.
+// Run reconciles the labels of queued Nodes until ctx is cancelled.
 func (l *Labeller) Run(ctx context.Context) {
 	defer l.queue.ShutDown()
 	if !cache.WaitForCacheSync(ctx.Done(), l.synced) {
@@ -98,7 +96,7 @@ func (l *Labeller) Run(ctx context.Context) {
 	}
 }
 
-// reconcile brings one Node into step.
+// reconcile updates the labels of the named Node, and requeues the Node if the write fails.
 func (l *Labeller) reconcile(ctx context.Context, name string) {
 	node, err := l.instances.nodes.Get(name)
 	if err != nil {
@@ -121,8 +119,8 @@ func (l *Labeller) reconcile(ctx context.Context, name string) {
 	}
 }
 
-// labelChange tells what to change about the labels of a Node, and whether
-// there is anything. Without trusted data it changes nothing.
+// labelChange returns the label changes that node needs, and reports whether there are any. It
+// returns none while the data about its machine is missing or may be stale.
 func (i *Instances) labelChange(node *v1.Node) (decide.LabelChange, bool) {
 	c, err := i.activeConfig()
 	if err != nil || Uninitialized(node) {
@@ -142,7 +140,7 @@ func (i *Instances) labelChange(node *v1.Node) (decide.LabelChange, bool) {
 	return change, changed
 }
 
-// ownedLabels returns the labels of a Node that we set before, sorted.
+// ownedLabels returns the sorted keys of the labels that we previously set on node.
 func ownedLabels(node *v1.Node) []string {
 	text := node.Annotations[AnnotationLabels]
 	if text == "" {
@@ -151,8 +149,8 @@ func ownedLabels(node *v1.Node) []string {
 	return strings.Split(text, ",")
 }
 
-// write patches labels and annotation at once. The UID makes sure that the Node
-// is still the one that was looked at, and not a namesake.
+// write applies c to node's labels and updates AnnotationLabels in a single patch. The UID
+// precondition guards against a Node that was recreated under the same name.
 func (l *Labeller) write(ctx context.Context, node *v1.Node, c decide.LabelChange) error {
 	set := map[string]any{}
 	for key, value := range c.Set {
@@ -178,7 +176,7 @@ func (l *Labeller) write(ctx context.Context, node *v1.Node, c decide.LabelChang
 	return nil
 }
 
-// orNull is null, which removes a key, for an empty text.
+// orNull returns text, or nil if text is empty. In a merge patch, null removes the key.
 func orNull(text string) any {
 	if text == "" {
 		return nil

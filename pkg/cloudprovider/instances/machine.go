@@ -10,18 +10,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A machine is what is known about the machine of a Node.
+// A machine combines the available information about a Node's machine.
 type machine struct {
-	entry      *config.Machine // of the inventory; nil: none
+	entry      *config.Machine // its entry in nodes.inventory, or nil
 	id         decide.ProviderID
-	providerID string       // what the Node's providerID is or, if it has none, will be; empty: not known yet
-	host       *decide.Host // nil: none, or not known
-	hostErr    error        // why the host is not known, or must not be believed
+	providerID string       // the Node's current or future providerID; empty if not known yet
+	host       *decide.Host // nil if there is none or it is unknown
+	hostErr    error        // why host is unknown or may be stale
 	foreign    bool         // another provider manages the Node
 }
 
-// machineOf finds out what is known about the machine of a Node. The error is
-// that of a providerID that cannot be read.
+// machineOf looks up node's inventory entry, providerID and BareMetalHost. It fails only if the
+// providerID is malformed.
 func (i *Instances) machineOf(c config.Config, node *v1.Node) (machine, error) {
 	m := machine{entry: decide.EntryOf(c.Nodes.Inventory, node.Name, node.Labels), providerID: node.Spec.ProviderID}
 	if m.providerID == "" && m.entry != nil {
@@ -41,10 +41,11 @@ func (i *Instances) machineOf(c config.Config, node *v1.Node) (machine, error) {
 	return m, nil
 }
 
-// findHost finds the host of a Node, and the providerID that follows from it.
+// findHost looks up node's BareMetalHost and stores it, or the error, in m. If m has no providerID
+// yet, it derives one from the host.
 func (i *Instances) findHost(c config.Metal3, node *v1.Node, m *machine) {
 	if m.id.Form == decide.FormOurs || m.id.Form == decide.FormForeign {
-		return // it has no host
+		return // these forms refer to no BareMetalHost
 	}
 	var hosts hostCache
 	hosts, m.hostErr = i.hosts.known(c)
@@ -65,7 +66,8 @@ func (i *Instances) findHost(c config.Metal3, node *v1.Node, m *machine) {
 	m.providerID = id
 }
 
-// joinErrors adds an error to another one, or to none, in one line.
+// joinErrors appends err to before, which may be nil. Unlike errors.Join, it keeps the message on
+// one line.
 func joinErrors(before, err error) error {
 	if before == nil {
 		return err
@@ -73,7 +75,7 @@ func joinErrors(before, err error) error {
 	return fmt.Errorf("%w; %w", before, err)
 }
 
-// describe tells what the machine is.
+// describe returns the zone, region, instance type and labels that node should have.
 func (m machine) describe(c config.Config, node *v1.Node) decide.Description {
 	return decide.Describe(m.entry, m.host, node.Labels, c.Nodes.Metal3)
 }

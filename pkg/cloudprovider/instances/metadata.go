@@ -57,8 +57,8 @@ func (i *Instances) metadata(c config.Config, node *v1.Node) (*cloudprovider.Ins
 	if err != nil {
 		return nil, err
 	}
-	// The Node's own zone, region and type are left out. The framework would write them to the beta
-	// labels too, and from then on copy those over each correction.
+	// The Node's own zone, region and type are left out. The framework would also write them to the
+	// beta labels, and then use the beta labels to overwrite every later correction.
 	d := m.describe(c, node)
 	return &cloudprovider.InstanceMetadata{
 		ProviderID:       m.providerID,
@@ -70,11 +70,11 @@ func (i *Instances) metadata(c config.Config, node *v1.Node) (*cloudprovider.Ins
 	}, nil
 }
 
-// errNoAddress says what to do about a Node without any address.
+// errNoAddress is returned for a Node without any address.
 var errNoAddress = errors.New("the Node has no address: start its kubelet with --node-ip (dual-stack k3s and RKE2: --kubelet-arg=node-ip=IPV4,IPV6), or list its addresses in nodes.inventory")
 
-// addressesOf returns the addresses that a Node should have; none if it is
-// initialized and has them.
+// addressesOf returns the addresses that the framework should set on node, or nil if it should
+// leave them unchanged.
 func (i *Instances) addressesOf(c config.Config, node *v1.Node, m machine) ([]v1.NodeAddress, error) {
 	facts := decide.AddressFacts{Current: ipsOf(node.Status.Addresses)}
 	facts.Held = i.heldOf(facts.Current)
@@ -99,11 +99,11 @@ func (i *Instances) addressesOf(c config.Config, node *v1.Node, m machine) ([]v1
 	if final, err := merged(node, want); err == nil && !i.shouldSetAddresses(node, final, len(facts.Held) > 0) {
 		return nil, nil
 	}
-	return want, nil // with an error, the framework will say the same
+	return want, nil // if merged failed, the framework reports the same error
 }
 
-// heldOf returns those of a Node's addresses that Services hold. While that is not
-// known it returns none, so the Node keeps its addresses.
+// heldOf returns the IPs in addresses that are allocated to Services. It returns nil while the
+// allocations are unknown, so that the Node keeps its addresses.
 func (i *Instances) heldOf(addresses []decide.Address) []netip.Addr {
 	var out []netip.Addr
 	for _, a := range addresses {
@@ -134,7 +134,7 @@ func providedIPs(node *v1.Node) ([]netip.Addr, error) {
 	return out, nil
 }
 
-// ipsOf returns the addresses among entries of a Node's status.
+// ipsOf returns the valid InternalIP and ExternalIP addresses in entries.
 func ipsOf(entries []v1.NodeAddress) []decide.Address {
 	var out []decide.Address
 	for _, entry := range entries {
@@ -146,8 +146,8 @@ func ipsOf(entries []v1.NodeAddress) []decide.Address {
 	return out
 }
 
-// namesOf returns the names in the status of a Node, which are not ours to
-// change.
+// namesOf returns the hostname and DNS entries in node's status.addresses, which we leave
+// unchanged.
 func namesOf(node *v1.Node) []v1.NodeAddress {
 	return slices.DeleteFunc(slices.Clone(node.Status.Addresses), func(a v1.NodeAddress) bool { return !isName(a) })
 }
@@ -156,8 +156,8 @@ func isName(a v1.NodeAddress) bool {
 	return a.Type != v1.NodeInternalIP && a.Type != v1.NodeExternalIP
 }
 
-// merged returns what the framework makes of addresses: it puts what the
-// kubelet was given first and drops others of the same type.
+// merged returns the IPs that the framework would set on node if we returned want. The framework
+// puts the kubelet's --node-ip first, and drops other addresses of the same type.
 func merged(node *v1.Node, want []v1.NodeAddress) ([]decide.Address, error) {
 	if text, ok := node.Annotations[cloudapi.AnnotationAlphaProvidedIPAddr]; ok {
 		var err error
@@ -168,10 +168,10 @@ func merged(node *v1.Node, want []v1.NodeAddress) ([]decide.Address, error) {
 	return ipsOf(want), nil
 }
 
-// shouldSetAddresses tells whether the framework should set a Node's addresses. It
-// should not if the Node has them, because it takes two addresses of one type for a
-// change each time. Nor should it if the kubelet would only overwrite them, unless
-// the Node has a Service's address.
+// shouldSetAddresses reports whether the framework should set node's addresses to want, and if so
+// records them. It returns false if an initialized Node already has them, because the framework
+// always treats two addresses of one type as a change. It also returns false if the kubelet would
+// only overwrite them, unless the Node currently lists a Service IP.
 func (i *Instances) shouldSetAddresses(node *v1.Node, want []decide.Address, hasServiceAddress bool) bool {
 	uninitialized := Uninitialized(node)
 	if !uninitialized && slices.Equal(ipsOf(node.Status.Addresses), want) {
@@ -186,13 +186,14 @@ func (i *Instances) shouldSetAddresses(node *v1.Node, want []decide.Address, has
 	m.given = want
 	m.replaced = false
 	if hasServiceAddress {
-		m.given = nil // the kubelet may well find it again
+		m.given = nil // the kubelet may pick up the Service IP again
 	}
 	return true
 }
 
-// compareAddresses notices that a Node had the addresses that it was given and
-// has others now. A kubelet does that if no cloud provider is to set them.
+// compareAddresses detects, from a Node update, that the addresses we set were overwritten, and
+// emits a warning if any were removed. A kubelet does that when it runs without
+// --cloud-provider=external.
 func (i *Instances) compareAddresses(was, is *v1.Node) {
 	before, after := ipsOf(was.Status.Addresses), ipsOf(is.Status.Addresses)
 	const provided = cloudapi.AnnotationAlphaProvidedIPAddr

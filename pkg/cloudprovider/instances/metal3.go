@@ -19,8 +19,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// errUnavailable says that the hosts are not known. It says no more, because
-// it ends up in events, which must not differ with the number of a port.
+// errUnavailable is returned while the BareMetalHosts cannot be read. It omits the cause because it
+// appears in events, whose text must not vary with details such as a port number.
 var errUnavailable = errors.New("cannot read the BareMetalHosts; kubectl baremetal doctor says why")
 
 var (
@@ -33,35 +33,35 @@ var (
 // in a new cluster the kubeconfig may arrive after the configuration.
 const firstReadTimeout = 15 * time.Second
 
-// Times of a session with a management cluster.
+// Timing of a session with the management cluster.
 const (
-	probeInterval = 10 * time.Second // how often it is asked whether it is still there
-	probeTimeout  = 5 * time.Second  // and how long it may take to answer
-	syncTimeout   = time.Minute      // how long the first lists may take
+	probeInterval = 10 * time.Second // between checks that the cluster is reachable
+	probeTimeout  = 5 * time.Second  // for one such check
+	syncTimeout   = time.Minute      // for the initial lists
 	minRetryDelay = time.Second      // after the end of a session
 	maxRetryDelay = 30 * time.Second
 )
 
-// metal3 follows the BareMetalHosts of one namespace of a management cluster.
-// It trusts its cache during a session, which begins with a full list. Between
-// sessions it keeps the cache, but returns an error with it.
+// metal3 watches the BareMetalHosts in one namespace of a management cluster. A session is a full
+// list followed by a healthy watch, and the cache is trusted only during a session. Between
+// sessions the cache is kept, but returned with an error.
 type metal3 struct {
 	connect connect
 	changed func() // must not block
 	log     *slog.Logger
 
 	mu       sync.Mutex
-	want     *config.Metal3 // nil: none
+	want     *config.Metal3 // nil if Metal3 is not configured
 	restart  chan struct{}  // closed when want has changed
-	from     config.Metal3  // where hosts are from
+	from     config.Metal3  // the source of the cached hosts
 	hosts    hostCache
 	trusted  bool // a session runs, so hosts is current
-	sessions int  // how many have begun; see epoch
+	sessions int  // how many sessions have begun; see epoch
 
 	firstReadDeadline time.Time          // the end of firstReadTimeout; zero after a read
-	failure           decide.SourceState // of the last attempt; empty: it succeeded
+	failure           decide.SourceState // why the last attempt failed; empty if it succeeded
 
-	// read reads all hosts from the management cluster of the session.
+	// read lists all hosts with the current session's client.
 	read func(context.Context) (hostCache, error)
 }
 
@@ -69,7 +69,8 @@ func newMetal3(connect connect, changed func(), log *slog.Logger) *metal3 {
 	return &metal3{connect: connect, changed: changed, log: log, restart: make(chan struct{})}
 }
 
-// configure says where the hosts are.
+// configure sets the management cluster and namespace to watch, and restarts the session if they
+// have changed.
 func (m *metal3) configure(n config.Nodes) {
 	var want *config.Metal3
 	if n.Source == config.SourceMetal3 {
@@ -91,7 +92,8 @@ func (m *metal3) configure(n config.Nodes) {
 	}
 }
 
-// endFirstRead wakes the Nodes that have waited in vain.
+// endFirstRead runs when firstReadTimeout expires. If the hosts have still not been read, it
+// notifies the listeners so that new Nodes stop waiting.
 func (m *metal3) endFirstRead() {
 	m.mu.Lock()
 	waited := !m.firstReadDeadline.IsZero()
@@ -101,18 +103,20 @@ func (m *metal3) endFirstRead() {
 	}
 }
 
-// awaitsFirstRead tells whether new Nodes should still wait for the hosts.
+// awaitsFirstRead reports whether new Nodes should keep waiting for the first list of
+// BareMetalHosts.
 func (m *metal3) awaitsFirstRead() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return time.Now().Before(m.firstReadDeadline)
 }
 
-// sourceKey returns the keys that decide which hosts are read.
+// sourceKey returns the settings that identify which hosts are watched: the kubeconfig Secret and
+// the namespace.
 func sourceKey(m config.Metal3) [2]string { return [2]string{m.KubeconfigSecret, m.Namespace} }
 
-// known returns the hosts as they are known. The error says that they must not
-// be believed, for the time being.
+// known returns the cached hosts for the source c. It also returns errUnavailable if the cache may
+// be stale or has not been filled from c.
 func (m *metal3) known(c config.Metal3) (hostCache, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -125,8 +129,8 @@ func (m *metal3) known(c config.Metal3) (hostCache, error) {
 	return m.hosts, nil
 }
 
-// relist reads the hosts once more, without their HardwareData. The error says
-// that they are not known.
+// relist lists the hosts directly from the management cluster, without their HardwareData. It
+// returns errUnavailable if there is no session or the list fails.
 func (m *metal3) relist(ctx context.Context, c config.Metal3) (hostCache, error) {
 	if _, err := m.known(c); err != nil {
 		return hostCache{}, err
@@ -142,21 +146,23 @@ func (m *metal3) relist(ctx context.Context, c config.Metal3) (hostCache, error)
 	return found, nil
 }
 
-// epoch counts the sessions. Observations from different sessions have a gap between them.
+// epoch returns the number of watch sessions so far. If it differs between two observations, the
+// management cluster was not watched continuously between them.
 func (m *metal3) epoch() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.sessions
 }
 
-// state returns what there is to show.
+// state returns, for metrics, whether Metal3 is configured, whether the watch is healthy, and the
+// number of cached hosts.
 func (m *metal3) state() (wanted, up bool, hosts int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.want != nil, m.trusted, m.hosts.len()
 }
 
-// Run holds sessions until ctx ends.
+// Run watches the configured hosts, reconnecting with backoff, until ctx is cancelled.
 func (m *metal3) Run(ctx context.Context) {
 	pause, lastErr := minRetryDelay, ""
 	for ctx.Err() == nil {
@@ -186,8 +192,8 @@ func (m *metal3) Run(ctx context.Context) {
 	}
 }
 
-// session reads the hosts and follows them until something goes wrong. Any
-// trouble ends it, so that what the next one begins with is a list.
+// session lists and watches the hosts until restart is closed, ctx is cancelled or any error
+// occurs. It never resumes after an error, so recovery always starts with a fresh list.
 func (m *metal3) session(ctx context.Context, want config.Metal3, restart <-chan struct{}) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -195,11 +201,11 @@ func (m *metal3) session(ctx context.Context, want config.Metal3, restart <-chan
 	if err != nil {
 		return m.failed(fmt.Errorf("%w: %w", errKubeconfig, err))
 	}
-	// A management cluster without HardwareData, or one that does not show it,
-	// has the same in the status of the hosts.
+	// Errors are ignored: if HardwareData is missing or unreadable, the hosts' status has the same
+	// information.
 	hardware := m.follow(ctx, client, want.Namespace, watchedResource{hardwareResource, trimHardware, nil, func(error) {}})
 	read := hostCache{hardware: hardware.GetIndexer()}
-	go func() { // nobody waits for it, so it may come after the hosts
+	go func() { // the HardwareData may sync after the hosts
 		if cache.WaitForCacheSync(ctx.Done(), hardware.HasSynced) {
 			m.changed()
 		}
@@ -227,7 +233,7 @@ func (m *metal3) session(ctx context.Context, want config.Metal3, restart <-chan
 	}
 }
 
-// watchedResource is a resource and what to do with it.
+// watchedResource contains the informer settings for one resource.
 type watchedResource struct {
 	resource schema.GroupVersionResource
 	keep     cache.TransformFunc
@@ -235,10 +241,11 @@ type watchedResource struct {
 	onError  func(error)
 }
 
-// follow keeps the objects of a resource until ctx ends.
+// follow starts and returns an informer for f in namespace, which runs until ctx is cancelled. It
+// calls m.changed on each relevant change.
 func (m *metal3) follow(ctx context.Context, client dynamic.Interface, namespace string, f watchedResource) cache.SharedIndexInformer {
 	informer := dynamicinformer.NewFilteredDynamicInformer(client, f.resource, namespace, 0, f.indexers, nil).Informer()
-	// The setters fail only when the informer runs already.
+	// The setters fail only on a running informer.
 	_ = informer.SetTransform(f.keep)
 	_ = informer.SetWatchErrorHandler(func(_ *cache.Reflector, err error) {
 		if !apierrors.IsResourceExpired(err) && !apierrors.IsGone(err) {
@@ -262,7 +269,7 @@ func (m *metal3) follow(ctx context.Context, client dynamic.Interface, namespace
 	return informer
 }
 
-// sync waits until all hosts have been read.
+// sync waits up to syncTimeout for the informer's initial list.
 func (m *metal3) sync(ctx context.Context, informer cache.SharedIndexInformer) error {
 	limited, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
@@ -275,7 +282,8 @@ func (m *metal3) sync(ctx context.Context, informer cache.SharedIndexInformer) e
 	return fmt.Errorf("list the BareMetalHosts: no answer within %s", syncTimeout)
 }
 
-// begin starts a session: the cache has synced, and is trusted until end.
+// begin starts a session by installing found, the synced cache for the source from, and marking it
+// as trusted until end is called. read must list the hosts without the cache.
 func (m *metal3) begin(from config.Metal3, found hostCache, read func(context.Context) (hostCache, error)) {
 	m.mu.Lock()
 	m.from = from
@@ -304,7 +312,7 @@ func (m *metal3) end() {
 	m.trusted = false
 }
 
-// list reads all hosts of a namespace.
+// list fetches all BareMetalHosts in namespace into a new cache.
 func list(ctx context.Context, client dynamic.Interface, namespace string) (hostCache, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -318,13 +326,13 @@ func list(ctx context.Context, client dynamic.Interface, namespace string) (host
 		if err != nil {
 			return hostCache{}, err
 		}
-		_ = all.Add(host) // fails for what has no name only
+		_ = all.Add(host) // fails only for an object without metadata
 	}
 	return hostCache{hosts: all}, nil
 }
 
-// probe asks for one host, to see whether there is an answer: a watch that hangs
-// says nothing, as one does when nothing changes.
+// probe checks that the management cluster responds, by listing one host. That is needed because a
+// hung watch looks the same as an idle watch.
 func probe(ctx context.Context, client dynamic.Interface, namespace string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

@@ -8,7 +8,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/instances/decide"
 )
 
-// counts are the things that only counting can tell.
+// counts contains the metric counters, which cannot be derived from the current state.
 type counts struct {
 	mu       sync.Mutex
 	verdicts map[decide.Verdict]int
@@ -34,8 +34,8 @@ func metric(name, help string, labels ...string) *metrics.Desc {
 	return metrics.NewDesc("ccm_baremetal_"+name, help, labels, nil, metrics.ALPHA, "")
 }
 
-// A collector renders the state of Instances at scrape. Changing the name or a
-// label of a metric is an API change.
+// A collector exports the state of Instances as metrics. Changing a metric's name or labels is an
+// API change.
 type collector struct {
 	metrics.BaseStableCollector
 
@@ -44,7 +44,7 @@ type collector struct {
 	verdicts, suspects, held, labels, up, hosts *metrics.Desc
 }
 
-// Collector returns what renders the metrics; the caller registers it, once.
+// Collector returns the metrics collector, which the caller must register once.
 func (i *Instances) Collector() metrics.StableCollector {
 	return &collector{
 		instances: i,
@@ -57,14 +57,14 @@ func (i *Instances) Collector() metrics.StableCollector {
 	}
 }
 
-// DescribeWithStability names the metrics.
+// DescribeWithStability implements metrics.StableCollector.
 func (c *collector) DescribeWithStability(ch chan<- *metrics.Desc) {
 	for _, d := range []*metrics.Desc{c.verdicts, c.suspects, c.held, c.labels, c.up, c.hosts} {
 		ch <- d
 	}
 }
 
-// CollectWithStability reads the state.
+// CollectWithStability sends the current metric values to ch.
 func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
 	gauge := func(d *metrics.Desc, value int) {
 		ch <- metrics.NewLazyConstMetric(d, metrics.GaugeValue, float64(value))
@@ -85,8 +85,8 @@ func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
 	ch <- metrics.NewLazyConstMetric(c.labels, metrics.CounterValue, float64(counts.labels))
 }
 
-// countSuspects counts the Nodes whose machine seems to be gone, and those among
-// them that are kept to be on the safe side.
+// countSuspects returns the number of Nodes whose machine seems gone, and how many of them have
+// their deletion blocked by a safety limit.
 func (i *Instances) countSuspects() (suspects, held int) {
 	i.mu.Lock()
 	defer i.mu.Unlock()

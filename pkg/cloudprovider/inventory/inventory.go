@@ -23,7 +23,8 @@ type Client interface {
 	DiscoveryV1() discoveryclient.DiscoveryV1Interface
 }
 
-// Read lists a cluster. It writes nothing, and needs no permission that the controller lacks.
+// Read lists the cluster's Services, Nodes, Namespaces and API server endpoints. It writes nothing,
+// and needs no permissions beyond the controller's.
 func Read(ctx context.Context, client Client) (balancer.Snapshot, error) {
 	services, err := client.CoreV1().Services(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -36,7 +37,8 @@ func Read(ctx context.Context, client Client) (balancer.Snapshot, error) {
 	return Complete(ctx, client, services.Items, nodes.Items)
 }
 
-// Complete is Read for a caller that has listed all Services and Nodes already.
+// Complete is like Read, but uses the given Services and Nodes and lists only the remaining
+// objects.
 func Complete(ctx context.Context, client Client, services []v1.Service, nodes []v1.Node) (balancer.Snapshot, error) {
 	namespaces, err := client.CoreV1().Namespaces().List(ctx, metav1.ListOptions{})
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// announcedByOthers returns the condition Announced for addresses that others announce.
+// announcedByOthers returns the Announced condition, with status Unknown, for IPs that other
+// software announces.
 func announcedByOthers(svc *v1.Service, addresses []netip.Addr, now time.Time) *metav1.Condition {
 	var parts []string
 	for _, a := range addresses {
@@ -29,8 +30,9 @@ func announcedByOthers(svc *v1.Service, addresses []netip.Addr, now time.Time) *
 	return c
 }
 
-// setAnnouncedByOthers makes a status say that others announce the addresses of a decision, or
-// takes that back. Any other condition Announced is left to the announcers.
+// setAnnouncedByOthers sets the Announced condition in want if other software announces all IPs in
+// answer, and removes that condition once it no longer applies. It leaves any other Announced
+// condition to the announcers.
 //
 // The controller writes this condition because such a cluster may run no announcer.
 func (c *Controller) setAnnouncedByOthers(svc *v1.Service, answer balancer.Answer, want *status, now time.Time) {

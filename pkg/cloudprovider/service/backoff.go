@@ -7,26 +7,25 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-// The backoff for repairs of a status that others keep changing.
+// Backoff settings for repairing a status that another writer keeps changing.
 const (
 	minRepairDelay         = time.Second
 	maxRepairDelay         = 5 * time.Minute
-	repairResetPeriod      = 10 * time.Minute // without a repair: the next one counts as the first
+	repairResetPeriod      = 10 * time.Minute // the backoff resets after this long without a repair
 	repairWarningThreshold = 3                // repairs in a row that raise a warning
 )
 
-// repairBackoff slows down repeated repairs. A repair writes a status again that
-// somebody else has changed. The first is made at once, the next ones after
-// pauses that double. So two controllers that compete for a status do not flood
-// the API server.
+// repairBackoff rate-limits repairs, which are rewrites of a status that another writer has
+// changed. The first repair is immediate, and later repairs back off exponentially, so two
+// controllers competing for a status do not flood the API server.
 type repairBackoff struct {
 	mu      sync.Mutex
 	written map[ipam.Key]*repairs
 }
 
-// repairs is the history of one Service.
+// repairs is the repair history of one Service.
 type repairs struct {
-	want   string // what was written or accepted last
+	want   string // the status last written or accepted
 	last   time.Time
 	inARow int
 }
@@ -35,7 +34,8 @@ func newRepairBackoff() *repairBackoff {
 	return &repairBackoff{written: map[ipam.Key]*repairs{}}
 }
 
-// delay returns how long a write of want has to wait.
+// delay returns how long to wait before writing the status want to a Service. It is 0 unless the
+// same status had to be rewritten recently.
 func (b *repairBackoff) delay(key ipam.Key, want string, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -50,7 +50,8 @@ func (b *repairBackoff) delay(key ipam.Key, want string, now time.Time) time.Dur
 	return max(0, r.last.Add(pause).Sub(now))
 }
 
-// wrote records a write, and returns how many in a row were repairs.
+// wrote records a write of the status want, and returns how many times in a row that same status
+// has been rewritten.
 func (b *repairBackoff) wrote(key ipam.Key, want string, now time.Time) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -67,8 +68,8 @@ func (b *repairBackoff) wrote(key ipam.Key, want string, now time.Time) int {
 	return r.inARow
 }
 
-// accepted records a status that needs no write. If somebody else has changed it, as rebalance
-// does, then a later write of the former status is no repair.
+// accepted records a status that needs no write. If another writer has changed it legitimately, as
+// the rebalance command does, a later write of the previous status does not count as a repair.
 func (b *repairBackoff) accepted(key ipam.Key, status string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -77,7 +78,7 @@ func (b *repairBackoff) accepted(key ipam.Key, status string) {
 	}
 }
 
-// forget drops the history of a Service that is gone.
+// forget discards the repair history of a deleted Service.
 func (b *repairBackoff) forget(key ipam.Key) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

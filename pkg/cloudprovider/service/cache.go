@@ -12,9 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-// mutationCache shows each Service as it is known best: as the informer has it, or, as
-// long as the informer lags behind, as the API server itself said last. So a
-// pass between our write and its appearance does not write again.
+// mutationCache overlays the informer's Services with newer versions from API responses. That keeps
+// a reconcile pass from repeating a write that the informer has not seen yet.
 type mutationCache struct {
 	lister corelisters.ServiceLister
 
@@ -26,11 +25,11 @@ func newMutationCache(lister corelisters.ServiceLister) *mutationCache {
 	return &mutationCache{lister: lister, newer: map[ipam.Key]*v1.Service{}}
 }
 
-// get returns a Service, nil if the informer knows none: no single answer tells
-// that one is gone. It must not be modified.
+// get returns the newest known version of a Service, which must not be modified. It returns nil if
+// the informer does not have the Service; only the informer decides that a Service is gone.
 func (c *mutationCache) get(key ipam.Key) *v1.Service {
 	namespace, name, _ := strings.Cut(string(key), "/")
-	// The lister reads from memory; its only error is that there is none.
+	// The lister reads from memory, so its only error is NotFound.
 	listed, err := c.lister.Services(namespace).Get(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,14 +44,14 @@ func (c *mutationCache) get(key ipam.Key) *v1.Service {
 	return newer
 }
 
-// older tells whether a is an older state of an object than b. Versions that
-// cannot be compared count as not older: then the informer is believed.
+// older reports whether a has a lower resourceVersion than b. It returns false if the versions
+// cannot be compared, so that the informer's copy wins.
 func older(a, b *v1.Service) bool {
 	order, err := resourceversion.CompareResourceVersion(a.ResourceVersion, b.ResourceVersion)
 	return err == nil && order < 0
 }
 
-// put records what the API server answered.
+// put caches a Service from an API response until the informer catches up.
 func (c *mutationCache) put(svc *v1.Service) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

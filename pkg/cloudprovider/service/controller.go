@@ -32,85 +32,84 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// resyncKey is the key, in the queue of Services, of everything that is not a
-// Service: configuration and Nodes. No Service has an empty name.
+// resyncKey is the queue key for changes to the configuration or the Nodes. It cannot collide with
+// a Service, whose key is never empty.
 const resyncKey ipam.Key = ""
 
-// A failed write is tried again after a pause that doubles between these.
+// Bounds of the exponential backoff after a failed write.
 const (
 	minRetryDelay       = 20 * time.Millisecond
 	maxRetryDelay       = time.Minute
 	maxOutageRetryDelay = time.Second // replaces maxRetryDelay while the API server is unreachable
 )
 
-// Options are what a Controller is made of. All but Reserved are required.
+// Options configures a Controller. All fields except Reserved are required.
 type Options struct {
 	Client   kubernetes.Interface
 	Shared   informers.SharedInformerFactory // for Nodes and Namespaces; the caller starts it after Watch
 	Events   record.EventRecorder
 	Log      *slog.Logger
-	Workers  int          // writes at a time
-	Reserved []netip.Addr // never to be given out, besides what the cluster itself shows
+	Workers  int          // the number of concurrent writes
+	Reserved []netip.Addr // never allocated, in addition to Node IPs and API server endpoints
 }
 
-// A Controller keeps the status of every Service as its Balancer decides.
+// A Controller allocates IPs with a Balancer and writes them to the status of Services.
 type Controller struct {
 	balancer *balancer.Balancer
-	homes    *placement.Table // only for the goroutine that decides
+	homes    *placement.Table // used only by the decideAll goroutine
 	client   kubernetes.Interface
 	events   record.EventRecorder
 	log      *slog.Logger
 	workers  int
 	reserved []netip.Addr
 
-	own             []cache.SharedIndexInformer // those that Run starts
+	own             []cache.SharedIndexInformer // the informers that Run starts
 	watched         []watched
-	serviceInformer cache.SharedIndexInformer // of Services
+	serviceInformer cache.SharedIndexInformer
 	services        corelisters.ServiceLister
 	namespaces      corelisters.NamespaceLister
 	nodes           corelisters.NodeLister
 	slices          discoverylisters.EndpointSliceLister
 
 	queue           workqueue.TypedRateLimitingInterface[ipam.Key]
-	retry           workqueue.TypedRateLimiter[ipam.Key] // of the queue
+	retry           workqueue.TypedRateLimiter[ipam.Key] // the queue's rate limiter
 	writes          chan write
 	latest          *mutationCache
 	repairBackoff   *repairBackoff
 	reassignLimiter *reassignLimiter
 	waitingSince    *waitingSince
-	writeWarnings   *warningLimiter // of writes
+	writeWarnings   *warningLimiter // for failed writes
 
-	serviceWarnings *warningLimiter // of Services that have not what they ask for
+	serviceWarnings *warningLimiter // for unmet requests
 	counts          counts
 
-	assumptions map[ipam.Key]assumption // only for the goroutine that decides
+	assumptions map[ipam.Key]assumption // used only by the decideAll goroutine
 
-	latency *metrics.Histogram // from wanting an address to having it
+	latency *metrics.Histogram // how long Services wait for their first IP
 
-	listed     chan struct{} // closed when everything has been listed once
-	configured chan struct{} // closed when there is a configuration, be it a resumed one
-	restored   chan struct{} // closed when it is known what the Services hold
-	applied    chan struct{} // closed when a configuration is active, so that decisions may begin
+	listed     chan struct{} // closed when all informers have synced
+	configured chan struct{} // closed by the first Resume or Apply
+	restored   chan struct{} // closed when the existing allocations are loaded
+	applied    chan struct{} // closed by the first Apply, after which allocation may begin
 
 	markApplied func() // closes applied, once
 
 	mu      sync.Mutex
-	config  *config.Config        // nil before the first
-	refused map[ipam.Key]struct{} // writes that the API server refused, to be taken back
+	config  *config.Config        // nil until the first Resume or Apply
+	refused map[ipam.Key]struct{} // Services whose write was rejected, and whose decision must be reverted
 }
 
-// watched is an informer and what its events do.
+// watched pairs an informer with its event handler.
 type watched struct {
 	informer cache.SharedIndexInformer
 	handler  cache.ResourceEventHandler
 	synced   cache.InformerSynced
 }
 
-// New returns a Controller. Watch and Run set it to work, in this order.
+// New returns a Controller. Call Watch and then Run to start it.
 func New(o Options) *Controller {
-	// The shared factory's first list may come from a cache of the API server
-	// that lags behind: good enough for Nodes, but a Service that is missing in
-	// it would lose its address to another one.
+	// The shared factory's first list may come from a stale API server cache. That is good enough
+	// for Nodes, but a Service missing from the list could lose its IP to another Service.
 	services := informer.New(o.Client.CoreV1().Services(metav1.NamespaceAll), &v1.Service{}, informer.Options{Client: o.Client, Narrow: consistent, Log: o.Log})
 	apiserver := informer.New(o.Client.DiscoveryV1().EndpointSlices(metav1.NamespaceDefault), &discovery.EndpointSlice{},
 		informer.Options{Client: o.Client, Narrow: named(balancer.APIServerSlice), Log: o.Log})
@@ -155,7 +154,8 @@ func New(o Options) *Controller {
 	return c
 }
 
-// consistent makes the first list of an informer one that is read from a quorum.
+// consistent turns an informer's first list into a quorum read, by clearing the resourceVersion
+// "0".
 func consistent(o *metav1.ListOptions) {
 	if o.ResourceVersion == "0" {
 		o.ResourceVersion = ""
@@ -168,7 +168,7 @@ func named(name string) func(*metav1.ListOptions) {
 	}
 }
 
-// trim drops what takes memory and is never looked at.
+// trim is an informer transform that drops managedFields to save memory.
 func trim(obj any) (any, error) {
 	if m, err := meta.Accessor(obj); err == nil {
 		m.SetManagedFields(nil)
@@ -176,10 +176,10 @@ func trim(obj any) (any, error) {
 	return obj, nil
 }
 
-// Name returns the name under which the framework knows the controller.
+// Name returns the controller's name for --controllers.
 func (c *Controller) Name() string { return names.ServiceLBController }
 
-// Balancer returns the one place where this controller's decisions come from.
+// Balancer returns the controller's allocator, wrapped as a cloudprovider.LoadBalancer.
 func (c *Controller) Balancer() LoadBalancer { return LoadBalancer{c.balancer} }
 
 // Watch subscribes to the informers. It must be called before they start.
@@ -200,19 +200,19 @@ func (c *Controller) Watch() error {
 	return nil
 }
 
-// Resume tells, before the first Apply, which configuration was active
-// before this process. What the Services hold is registered under it, and
-// Impact compares with it; nothing is decided by it. It returns at once.
+// Resume supplies the previous leader's configuration, before the first Apply. It is used to
+// restore existing allocations and as the baseline for Impact, but never to allocate. Resume does
+// not block.
 func (c *Controller) Resume(cfg config.Config) { c.setConfig(cfg) }
 
-// Apply activates a configuration. It returns at once.
+// Apply activates cfg and queues a resync of all Services. It does not block.
 func (c *Controller) Apply(cfg config.Config) {
 	c.setConfig(cfg)
 	c.markApplied()
 	c.queue.Add(resyncKey)
 }
 
-// setConfig records the configuration.
+// setConfig stores cfg, and closes c.configured on the first call.
 func (c *Controller) setConfig(cfg config.Config) {
 	c.mu.Lock()
 	first := c.config == nil
@@ -223,10 +223,9 @@ func (c *Controller) setConfig(cfg config.Config) {
 	}
 }
 
-// Impact tells which addresses in use a configuration would take away, move
-// or leave to no Node, one sentence for each, and how many are in use. It waits
-// until it is known what the Services hold. Where no configuration is active,
-// it goes by what their conditions say that they were given.
+// Impact returns one sentence for each allocated IP that cfg would remove, change or stop
+// announcing, and the total number of IPs in use. It blocks until the allocations are known.
+// Without an active configuration, the baseline is the Services' Allocated conditions.
 func (c *Controller) Impact(ctx context.Context, cfg config.Config) (lost []string, inUse int, err error) {
 	c.mu.Lock()
 	known, first := c.restored, c.config == nil
@@ -249,9 +248,8 @@ func (c *Controller) Impact(ctx context.Context, cfg config.Config) (lost []stri
 	return impact.Guarded(), impact.InUse, nil
 }
 
-// Run works until ctx ends. Before anything is decided, the Services and all
-// else have been listed, everything that Services hold is registered, and a
-// configuration is active.
+// Run reconciles Services until ctx is cancelled. It allocates nothing until the informers have
+// synced, the existing allocations are restored and a configuration is active.
 func (c *Controller) Run(ctx context.Context) {
 	defer c.queue.ShutDown()
 	for _, informer := range c.own {
@@ -274,7 +272,7 @@ func (c *Controller) Run(ctx context.Context) {
 		return
 	case <-c.applied:
 	}
-	c.configure() // what was resumed may have been replaced
+	c.configure() // Apply may have replaced the resumed configuration
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	for range max(1, c.workers) {
@@ -285,8 +283,9 @@ func (c *Controller) Run(ctx context.Context) {
 	c.queue.ShutDown()
 }
 
-// restore registers what the Services hold, and queues them all. Informer events are dropped
-// until then, so it lists a second time to catch what changed since the first list.
+// restore loads the existing allocations and homes from the Services, and queues all Services.
+// Informer events are dropped until then, so it lists a second time to catch changes since the
+// first list.
 func (c *Controller) restore() {
 	c.configure()
 	before := c.list()
@@ -303,7 +302,7 @@ func (c *Controller) restore() {
 	}
 }
 
-// configure hands configuration and cluster to the balancer and the homes.
+// configure passes the current configuration and Nodes to the balancer and the placement table.
 func (c *Controller) configure() {
 	c.mu.Lock()
 	cfg := *c.config
@@ -312,7 +311,7 @@ func (c *Controller) configure() {
 	c.homes.Configure(cfg, c.homesNodes(cfg))
 }
 
-// cluster returns what must never be given out.
+// cluster returns the Node and API server IPs, which must never be allocated.
 func (c *Controller) cluster() ipam.Cluster {
 	// Listers read from memory; without the slice there is nothing to reserve.
 	nodes, _ := c.nodes.List(labels.Everything())
@@ -320,7 +319,7 @@ func (c *Controller) cluster() ipam.Cluster {
 	return balancer.ClusterOf(nodes, slice, c.reserved)
 }
 
-// list returns the Services that concern us, oldest first.
+// list returns the cached Services that may need reconciling, oldest first.
 func (c *Controller) list() []*v1.Service {
 	all, _ := c.services.List(labels.Everything()) // reads from memory
 	all = slices.DeleteFunc(all, func(svc *v1.Service) bool { return !c.concerns(svc) })
@@ -328,9 +327,9 @@ func (c *Controller) list() []*v1.Service {
 	return all
 }
 
-// Confirmed returns the Services of ours that have an address from us for our
-// announcers, oldest first; none as long as it is not known what Services hold. They
-// must not be modified.
+// Confirmed returns the managed Services that have an allocated IP which our announcers should
+// announce, oldest first. It returns nil until the allocations are restored. The Services must not
+// be modified.
 func (c *Controller) Confirmed() []*v1.Service {
 	if !c.isRestored() {
 		return nil
@@ -342,7 +341,8 @@ func (c *Controller) Confirmed() []*v1.Service {
 	})
 }
 
-// concerns tells whether there can be anything to do about a Service.
+// concerns reports whether svc may need reconciling: it is a LoadBalancer, or still has one of our
+// conditions or an allocation.
 func (c *Controller) concerns(svc *v1.Service) bool {
 	return svc.Spec.Type == v1.ServiceTypeLoadBalancer || balancer.Allocated(svc) != nil || balancer.Announced(svc) != nil ||
 		balancer.Placed(svc) != nil || c.balancer.Assigned(balancer.KeyOf(svc)) != nil
@@ -351,7 +351,7 @@ func (c *Controller) concerns(svc *v1.Service) bool {
 func (c *Controller) namespaceLabels(name string) map[string]string {
 	ns, err := c.namespaces.Get(name)
 	if err != nil {
-		return nil // not seen yet; when it is, its Services are looked at again
+		return nil // not cached yet; its Services are requeued when it arrives
 	}
 	return ns.Labels
 }

@@ -1,20 +1,21 @@
-// Package service gives Services of type LoadBalancer their addresses. One pass per
-// Service computes the wanted status, and one patch writes it if it differs. It
-// writes nothing else of a Service, and nothing at rest.
+// Package service allocates IPs to Services of type LoadBalancer. For each Service it computes the
+// desired status, and writes it with one patch if it differs. It changes nothing else in a Service,
+// and writes nothing in a steady state.
 //
-// A single goroutine makes all decisions, so they have an order and the oldest
-// waiting Service is served first. Only the writes run concurrently. Package balancer
-// decides for both our controller and the upstream one.
+// A single goroutine makes all decisions, so they are ordered and the oldest waiting Service is
+// served first. Only the writes run concurrently. Package balancer makes the decisions, both for
+// this controller and for the upstream service controller.
 //
-// Services, Nodes, Namespaces and the configuration go in. Patches of the status and events come
-// out. Read reconcile.go first, then write.go.
+// The inputs are Services, Nodes, Namespaces and the configuration. The outputs are status patches
+// and events. Read reconcile.go first, then write.go.
 //
-// The controller runs as service-lb-controller, in place of the upstream one. That one ignores
-// loadBalancerClass, cannot wake waiting Services and never repairs a status. It also needs a
-// finalizer and four writes per Service. Our LoadBalancer (upstream.go) still works under it.
+// The controller runs as service-lb-controller, replacing the upstream controller, which ignores
+// loadBalancerClass, cannot wake waiting Services and never repairs a status. The upstream
+// controller also needs a finalizer and four writes per Service. Our LoadBalancer (upstream.go)
+// still works with it.
 //
-// A new leader restores before it decides: it registers all held addresses from one consistent
-// list, and then waits until the user's configuration has been checked. A decision counts as
-// held until the informer shows it. Only the watch frees the address of a deleted Service,
+// Before a new leader allocates anything, it restores all allocations from one consistent list, and
+// then waits until the user's configuration has been checked. An allocation counts from the
+// decision on, before the informer shows it. Only a watch event frees the IP of a deleted Service,
 // because a 404 may come from a proxy.
 package service

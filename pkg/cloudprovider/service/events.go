@@ -14,17 +14,17 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-// Reasons of events on Services, besides those of the Allocated condition.
-// Changing one is an API change.
+// Reasons of events on Services, in addition to the Allocated condition's reasons. Changing one is
+// an API change.
 const (
-	reasonReleased      = "Released"             // not ours any more
-	reasonDuplicate     = "DuplicateAddress"     // another Service holds the address that this one shows
+	reasonReleased      = "Released"             // ccm-baremetal no longer manages the Service
+	reasonDuplicate     = "DuplicateAddress"     // an address in its status is allocated to another Service
 	reasonSharingEnded  = "SharingEnded"         // it has left a shared address, because it no longer matches the other Services
 	reasonJoined        = "OtherNamespaceJoined" // a Service of another namespace has the same sharing key, and now shares its address
 	reasonRenumbered    = "Renumbered"           // its pool has a new subnet, and the message names the old and the new address
-	reasonDeclined      = "AddressDeclined"      // another machine uses its new address, so it gets the next free one; the message names the MAC
-	reasonRangesIgnored = "SourceRangesIgnored"  // its source ranges may not shut anybody out
-	reasonUnknown       = "UnknownAnnotation"    // an annotation under our prefix that means nothing
+	reasonDeclined      = "AddressDeclined"      // another host uses its new address, so it gets the next free one; the message names the MAC
+	reasonRangesIgnored = "SourceRangesIgnored"  // its source ranges may not be enforced
+	reasonUnknown       = "UnknownAnnotation"    // an annotation with our prefix is unknown or has an invalid value
 	reasonExternalIP    = "ExternalIPConflict"   // an external IP of one Service is, or may become, the address of another
 )
 
@@ -33,14 +33,14 @@ type event struct {
 	kind, reason, message string
 }
 
-// firstFew cuts a list of things to report, so that one Service cannot crowd out the events of others.
+// firstFew truncates list to 20 items, so that one Service cannot crowd out the events of others.
 func firstFew[T any](list []T) []T {
 	const maxReported = 20
 	return list[:min(len(list), maxReported)]
 }
 
-// eventsFor returns the events for a change of a Service's status: none if only
-// the wording changes.
+// eventsFor returns the events to emit when the status of svc changes to want, based on the
+// allocator's answer. A mere change of wording causes none.
 func eventsFor(svc *v1.Service, want status, answer balancer.Answer) []event {
 	var out []event
 	if answer.Duplicate != "" {
@@ -71,20 +71,21 @@ func eventsFor(svc *v1.Service, want status, answer balancer.Answer) []event {
 	return out
 }
 
-// eventOf returns the event that reports an answer.
+// eventOf returns the event for an allocation result: Normal if it is a plain success, and
+// otherwise a Warning.
 func eventOf(a balancer.Answer) event {
 	out := event{v1.EventTypeWarning, string(a.Reason), sanitize.Event(a.Message)}
 	switch {
 	case a.Reason == ipam.Allocated && a.Unmet == "":
 		out.kind = v1.EventTypeNormal
 	case a.Reason == ipam.Allocated:
-		out.reason = string(a.Unmet) // it has an address, but not what it asks for
+		out.reason = string(a.Unmet) // the Service has an IP, but its request is not fully met
 	}
 	return out
 }
 
-// warningOf returns the event to repeat while the problem lasts, nil if there is
-// none. A Service that another controller serves has none.
+// warningOf returns the Warning event to repeat while an allocation problem persists. It returns
+// nil if there is no problem, or if another controller serves the Service.
 func warningOf(a balancer.Answer) *event {
 	if e := eventOf(a); e.kind == v1.EventTypeWarning && a.Reason != ipam.ForeignAddress {
 		return &e
@@ -92,7 +93,8 @@ func warningOf(a balancer.Answer) *event {
 	return nil
 }
 
-// releasedEvents returns the events for a Service that is not ours any more.
+// releasedEvents returns the Released event for a Service that we no longer manage, or nil if it
+// has no Allocated condition.
 func releasedEvents(svc *v1.Service) []event {
 	if balancer.Allocated(svc) == nil {
 		return nil
@@ -100,8 +102,8 @@ func releasedEvents(svc *v1.Service) []event {
 	return []event{{v1.EventTypeNormal, reasonReleased, "ccm-baremetal no longer manages this Service"}}
 }
 
-// hasMessageParts tells whether a condition, nil or not, has all these parts in its
-// message.
+// hasMessageParts reports whether c is not nil and its message contains all the given
+// semicolon-separated parts.
 func hasMessageParts(c *metav1.Condition, parts ...string) bool {
 	if c == nil {
 		return false
@@ -110,7 +112,7 @@ func hasMessageParts(c *metav1.Condition, parts ...string) bool {
 	return !slices.ContainsFunc(parts, func(part string) bool { return !slices.Contains(present, part) })
 }
 
-// String names the addresses and the condition, for logs and for comparison.
+// String summarizes the ingress and conditions, for logs and for comparison.
 func (s status) String() string {
 	addresses := make([]string, 0, len(s.ingress))
 	for _, entry := range s.ingress {

@@ -28,9 +28,9 @@ func externalIPIndex() cache.Indexers {
 	}}
 }
 
-// externalIPEvents returns the events about the external IPs that a Service has got: was
-// is how it was before, nil if it is new. kube-proxy sends what arrives for an
-// external IP to its Service, whoever was given that address.
+// externalIPEvents returns warnings for newly added spec.externalIPs that are, or may be, allocated
+// to another Service. was and is are the old and new Service, and was is nil on creation.
+// kube-proxy sends traffic for an external IP to its Service, regardless of our allocation.
 func externalIPEvents(b *balancer.Balancer, was, is *v1.Service) []event {
 	before := []netip.Addr(nil)
 	if was != nil {
@@ -47,12 +47,12 @@ func externalIPEvents(b *balancer.Balancer, was, is *v1.Service) []event {
 	return out
 }
 
-// externalConflicts returns the events about addresses that a Service is about to
-// get and that are external IPs of others.
+// externalConflicts returns a warning for each IP in given, newly allocated to svc, that another
+// Service lists in spec.externalIPs. index is the Service informer's indexer.
 func externalConflicts(svc *v1.Service, given []netip.Addr, index cache.Indexer) []event {
 	var out []event
 	for _, a := range given {
-		users, _ := index.IndexKeys(byExternalIP, a.String()) // the only error is that there is no such index
+		users, _ := index.IndexKeys(byExternalIP, a.String()) // fails only for an unknown index
 		users = slices.DeleteFunc(users, func(key string) bool { return key == string(balancer.KeyOf(svc)) })
 		if len(users) > 0 {
 			slices.Sort(users)

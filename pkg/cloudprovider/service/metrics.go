@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-// counts are the things that only counting can tell.
+// counts contains the metric counters, which cannot be derived from the current state.
 type counts struct {
 	duplicates, repairs, restored atomic.Int64
 
@@ -56,7 +56,7 @@ func metric(name, help string, labels ...string) *metrics.Desc {
 	return metrics.NewDesc("ccm_baremetal_"+name, help, labels, nil, metrics.ALPHA, "")
 }
 
-// A collector renders the state of a controller at scrape.
+// A collector exports a Controller's state as metrics.
 type collector struct {
 	metrics.BaseStableCollector
 
@@ -65,8 +65,8 @@ type collector struct {
 	size, used, cooling, refused, waiting, moving, decisions, patches, duplicates, repairs, restored *metrics.Desc
 }
 
-// newLatency counts in buckets that tell a quick answer from one that had to
-// wait for the API server, or for an address.
+// newLatency returns the allocation latency histogram. Its buckets distinguish immediate
+// allocations from waits for the API server or for a free IP.
 func newLatency() *metrics.Histogram {
 	return metrics.NewHistogram(&metrics.HistogramOpts{
 		Name:           "ccm_baremetal_allocation_latency_seconds",
@@ -76,12 +76,11 @@ func newLatency() *metrics.Histogram {
 	})
 }
 
-// Latency returns what counts how long Services wait for their first address;
-// the caller registers it, once.
+// Latency returns the histogram of how long Services wait for their first IP. The caller must
+// register it once.
 func (c *Controller) Latency() metrics.Registerable { return c.latency }
 
-// Collector returns what renders the controller's metrics; the caller
-// registers it, once.
+// Collector returns the controller's metrics collector, which the caller must register once.
 func (c *Controller) Collector() metrics.StableCollector {
 	return &collector{
 		controller: c,
@@ -99,14 +98,14 @@ func (c *Controller) Collector() metrics.StableCollector {
 	}
 }
 
-// DescribeWithStability names the metrics.
+// DescribeWithStability implements metrics.StableCollector.
 func (c *collector) DescribeWithStability(ch chan<- *metrics.Desc) {
 	for _, d := range []*metrics.Desc{c.size, c.used, c.cooling, c.refused, c.waiting, c.moving, c.decisions, c.patches, c.duplicates, c.repairs, c.restored} {
 		ch <- d
 	}
 }
 
-// CollectWithStability reads the state.
+// CollectWithStability sends the current metric values to ch.
 func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
 	gauge := func(d *metrics.Desc, value float64, labels ...string) {
 		ch <- metrics.NewLazyConstMetric(d, metrics.GaugeValue, value, labels...)

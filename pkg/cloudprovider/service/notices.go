@@ -14,8 +14,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// notices returns what does not work as a Service's owner expects, although it gets its
-// addresses. Each is a part of the condition's message, and a Warning when it appears.
+// notices returns warnings about settings of svc that do not block allocation but have no effect:
+// unenforced source ranges and unknown annotations. addresses are the Service's IPs. Each warning
+// becomes part of the Allocated message, and an event when it first appears.
 func notices(svc *v1.Service, addresses []netip.Addr) []event {
 	var out []event
 	if open := openDespiteRanges(svc, addresses); open != "" {
@@ -30,7 +31,8 @@ func notices(svc *v1.Service, addresses []netip.Addr) []event {
 	return out
 }
 
-// annotationHint says what was most likely meant by an annotation that is not understood.
+// annotationHint returns a message suffix for an unknown or invalid annotation, with its valid
+// values or a "did you mean" suggestion. It returns "" if it has no hint.
 func annotationHint(annotation string) string {
 	choices := []string{config.AnnotationMarkDeadPods, config.AnnotationEgress, config.AnnotationStayWithPod}
 	if slices.Contains(choices, annotation) {
@@ -49,9 +51,9 @@ func annotationHint(annotation string) string {
 	return ""
 }
 
-// openDespiteRanges says why a Service's source ranges may not shut anybody out, or
-// returns "". kube-proxy reads only the field, and in iptables mode it accepts the traffic
-// to an external IP before it looks at the ranges.
+// openDespiteRanges returns a warning if the source ranges of svc may not be enforced on addresses,
+// and otherwise "". kube-proxy ignores the source ranges annotation, and in iptables mode it
+// accepts traffic to an external IP before it checks the ranges.
 func openDespiteRanges(svc *v1.Service, addresses []netip.Addr) string {
 	if len(svc.Spec.LoadBalancerSourceRanges) == 0 {
 		if strings.TrimSpace(svc.Annotations[v1.AnnotationLoadBalancerSourceRangesKey]) == "" {
@@ -69,8 +71,8 @@ func openDespiteRanges(svc *v1.Service, addresses []netip.Addr) string {
 	return ""
 }
 
-// unknownAnnotations returns the annotations under our prefix that mean
-// nothing, sorted: most likely somebody mistyped a name, or a choice's value.
+// unknownAnnotations returns the sorted names of the annotations with our prefix that have no
+// effect, most likely because of a typo in the name or value.
 func unknownAnnotations(svc *v1.Service) []string {
 	known := append(lbrequest.AnnotationNames(nil), config.AnnotationIgnore)
 	for _, name := range []string{config.AnnotationMarkDeadPods, config.AnnotationEgress, config.AnnotationStayWithPod} {

@@ -18,13 +18,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// place returns the condition Placed that goes with a decision, nil for none.
+// place chooses a home (assigned node) for each IP in d, and returns the Placed condition that
+// stores the homes, or nil if there are none. It requeues other Services whose shared IP gets a new
+// home.
 //
-// A home is an address's sticky owner. An even spread that moves nothing needs memory, so the
-// controller stores a home with each new address. After a failover it copies the owner from
-// Announced, because choosing again would move the address twice. It chooses only for a drained
-// node, whose announcer waits for that before it says that it drains. Package placement has the
-// rules.
+// Spreading IPs evenly without moving any requires state, so the controller stores a home with each
+// new IP. After a failover it copies the new owner from Announced, because choosing again would
+// move the IP twice. It chooses again only for a drained node, whose announcer waits for the new
+// homes before it reports that it is draining. Package placement has the rules.
 func (c *Controller) place(svc *v1.Service, d ipam.Decision, now time.Time) *metav1.Condition {
 	s := homesService(svc)
 	if d.Reason.OK() {
@@ -37,7 +38,7 @@ func (c *Controller) place(svc *v1.Service, d ipam.Decision, now time.Time) *met
 	return balancer.PlacedCondition(svc, all, now)
 }
 
-// homesService translates a Service, but for the addresses that it is given.
+// homesService converts svc for package placement. The caller fills in Addresses.
 func homesService(svc *v1.Service) placement.Service {
 	s := placement.Service{Key: string(balancer.KeyOf(svc)), Created: svc.CreationTimestamp.Time, Labels: svc.Labels, Held: balancer.Held(svc)}
 	if c := balancer.Placed(svc); c != nil {
@@ -49,7 +50,7 @@ func homesService(svc *v1.Service) placement.Service {
 	return s
 }
 
-// homesNodes translates all Nodes.
+// homesNodes converts all cached Nodes for package placement.
 func (c *Controller) homesNodes(cfg config.Config) []placement.Node {
 	nodes, _ := c.nodes.List(labels.Everything()) // reads from memory
 	out := make([]placement.Node, len(nodes))
@@ -59,8 +60,8 @@ func (c *Controller) homesNodes(cfg config.Config) []placement.Node {
 	return out
 }
 
-// allocationInput returns the part of a Node that addresses and homes depend on, whatever the
-// configuration. A change of anything else, such as a taint for disk pressure, needs no new pass.
+// allocationInput returns the fields of n that allocation and placement can depend on, under any
+// configuration. A change to anything else, such as a disk pressure taint, needs no resync.
 func allocationInput(n *v1.Node) plan.Node {
 	node := kubenode.Convert(n)
 	slices.SortFunc(node.Addresses, netip.Addr.Compare)

@@ -7,24 +7,24 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-// reassignLimiter spaces the moves that nobody has asked for, those by the rule of a
-// pool: each breaks the connections of a Service and has its clients learn a
-// new address. A Service takes a turn when it is known where it moves to, and
-// keeps it until it has moved or need not move any more, or the interval is
-// another one.
+// reassignLimiter spaces out the IP changes that onMismatch: reassign causes, because each breaks a
+// Service's connections and makes its clients find a new IP. A Service is given a turn once its new
+// IP is known. It keeps the turn until it has moved, no longer needs to move, or the interval
+// changes.
 type reassignLimiter struct {
 	mu       sync.Mutex
 	interval time.Duration
-	at       map[ipam.Key]time.Time // when the turn of a Service is
-	last     time.Time              // the latest turn that was given
-	done     time.Time              // the latest one that was taken
+	at       map[ipam.Key]time.Time // the time of each Service's turn
+	last     time.Time              // the latest turn scheduled
+	done     time.Time              // the latest turn used
 }
 
 func newReassignLimiter() *reassignLimiter {
 	return &reassignLimiter{at: map[ipam.Key]time.Time{}}
 }
 
-// delay returns how long a Service has to wait for its turn.
+// delay returns how long a Service must wait before its IP is reassigned. The first call schedules
+// its turn, at least interval after the previous Service's.
 func (l *reassignLimiter) delay(key ipam.Key, interval time.Duration, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -47,17 +47,17 @@ func (l *reassignLimiter) delay(key ipam.Key, interval time.Duration, now time.T
 	return 0
 }
 
-// forget takes back the turn of a Service that has moved, or need not move.
+// forget cancels the turn of a Service that has been reassigned, or no longer needs to be.
 func (l *reassignLimiter) forget(key ipam.Key) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.at, key)
 	if len(l.at) == 0 {
-		l.last = l.done // nobody waits any more for those who gave up
+		l.last = l.done // cancelled turns must not delay later Services
 	}
 }
 
-// waiting returns how many Services wait for their turn.
+// waiting returns the number of Services whose reassignment is scheduled after now.
 func (l *reassignLimiter) waiting(now time.Time) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()

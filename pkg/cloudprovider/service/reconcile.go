@@ -12,26 +12,26 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-// A write is one patch that has to be made, and what to tell when it is.
+// A write is a pending status patch, with the events to emit once it succeeds.
 type write struct {
 	svc    *v1.Service
 	want   status
 	patch  []byte
 	events []event
 
-	warning *event // what is wrong with the Service, repeated while it lasts; nil: nothing
+	warning *event // repeated while the Service's problem persists; nil if there is none
 
-	reassigned bool // it moves by the rule of a pool, and has to wait for its turn
+	reassigned bool // caused by onMismatch: reassign, so it must wait for its turn
 }
 
-// decideAll looks at one queued key after the other, until the queue shuts
-// down. It alone makes decisions, so that they have an order.
+// decideAll processes queued keys one at a time and passes the resulting patches to the writers,
+// until the queue shuts down. It is the only goroutine that allocates, so decisions are ordered.
 //
-// A batch is what the queue holds when the last batch ends. After each one it
-// queues the waiting Services whose answer has changed.
+// A batch consists of the keys that are queued when the previous batch ends. After each batch,
+// decideAll queues the waiting Services whose decision has changed.
 func (c *Controller) decideAll(ctx context.Context) {
 	defer close(c.writes)
-	left := 0 // keys of this batch
+	left := 0 // keys left in this batch
 	for {
 		key, shutdown := c.queue.Get()
 		if shutdown {
@@ -52,15 +52,15 @@ func (c *Controller) decideAll(ctx context.Context) {
 			continue
 		}
 		select {
-		case c.writes <- *w: // the writer says Done
+		case c.writes <- *w: // the writer calls Done
 		case <-ctx.Done():
 			c.queue.Done(key)
 		}
 	}
 }
 
-// processKey deals with one key of the queue. It returns a write that has to be made,
-// nil if none.
+// processKey handles one queue key: a resync, a deleted Service or a Service to reconcile. It
+// returns the write to send, or nil.
 func (c *Controller) processKey(key ipam.Key, now time.Time) *write {
 	if key == resyncKey {
 		c.resync(now)
@@ -89,11 +89,11 @@ func (c *Controller) processKey(key ipam.Key, now time.Time) *write {
 	return c.reconcile(svc, now)
 }
 
-// resync applies the configuration and the Nodes, and queues all Services.
+// resync applies the current configuration and Nodes, and queues all Services.
 //
-// It first has the balancer choose their addresses in one pass, oldest Service first, because
-// Impact and check-config predict moves in that order. The queue cannot keep the order: a
-// Service may be in it already, or be held back until its last write ends.
+// It first allocates for all Services in one pass, oldest first, because Impact and check-config
+// predict moves in that order. The queue cannot guarantee that order: a Service may be queued
+// already, or be delayed until its last write finishes.
 func (c *Controller) resync(now time.Time) {
 	c.configure()
 	for _, listed := range c.list() {
@@ -105,7 +105,9 @@ func (c *Controller) resync(now time.Time) {
 	}
 }
 
-// reconcile decides about one Service. No write is needed most of the time.
+// reconcile computes the desired status of svc and returns the write to send. It returns nil if the
+// status is up to date, which is the usual case, or if the write is delayed and svc has been
+// requeued.
 func (c *Controller) reconcile(svc *v1.Service, now time.Time) *write {
 	key := balancer.KeyOf(svc)
 	w, stays := c.decide(svc, now)
@@ -153,8 +155,8 @@ func (c *Controller) repeatWarning(w write, now time.Time) {
 	c.queue.AddAfter(key, next)
 }
 
-// writeDelay returns how long a write has to wait: because it moves a Service by
-// the rule of a pool, or because it repeats what somebody else has undone.
+// writeDelay returns how long to delay w. Writes are rate-limited if they reassign an IP because of
+// onMismatch, or repeat a status that another writer has undone.
 func (c *Controller) writeDelay(key ipam.Key, w write, now time.Time) time.Duration {
 	pause := c.repairBackoff.delay(key, w.want.String(), now)
 	if w.reassigned {
@@ -166,8 +168,8 @@ func (c *Controller) writeDelay(key ipam.Key, w write, now time.Time) time.Durat
 	return pause
 }
 
-// decide returns what the status of a Service is to become, and whether the
-// Service may hold an address at all.
+// decide returns the desired status and events for svc, as a write without its patch. stays is
+// false if the Service's allocation should be released.
 func (c *Controller) decide(svc *v1.Service, now time.Time) (w write, stays bool) {
 	key := balancer.KeyOf(svc)
 	ours, err := c.balancer.Ours(svc)
@@ -208,7 +210,8 @@ func (c *Controller) decide(svc *v1.Service, now time.Time) (w write, stays bool
 	return write{svc: svc, want: want, events: eventsFor(svc, want, answer), warning: warningOf(answer), reassigned: answer.Reassigned}, true
 }
 
-// takeRefused tells, once, whether the last write of a Service was refused.
+// takeRefused reports whether the API server rejected the last write for a Service, and clears that
+// flag.
 func (c *Controller) takeRefused(key ipam.Key) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

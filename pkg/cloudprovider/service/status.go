@@ -15,27 +15,26 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// ConditionAllocated is the type of the condition in which a Service's status
-// says whether it has its address, and why not.
+// ConditionAllocated is the type of the condition that shows whether a Service has its address, and
+// if not, why.
 const ConditionAllocated = config.ConditionAllocated
 
 // maxMessageBytes bounds the condition's message. The API allows 32,768 bytes, but nobody reads
 // that much, and the announcers' condition needs room too.
 const maxMessageBytes = 8 << 10
 
-// A status is what we want of a Service: its ingress, our conditions (nil:
-// none), and that the announcers' condition or a left-over finalizer of the
-// upstream service controller go.
+// A status is the desired state of a Service: its ingress, its Allocated and Placed conditions (nil
+// removes them), and whether to remove the Announced condition or a leftover upstream finalizer.
 type status struct {
 	ingress       []v1.LoadBalancerIngress
 	condition     *metav1.Condition
 	placed        *metav1.Condition
-	announced     *metav1.Condition // only if others announce it; nil: as it is
+	announced     *metav1.Condition // set only for announcedByOthers; nil leaves it unchanged
 	dropAnnounced bool
 	dropFinalizer bool
 }
 
-// grantedStatus is the status of a Service of ours.
+// grantedStatus returns the desired status of a managed Service for the allocation decision d.
 func grantedStatus(svc *v1.Service, d ipam.Decision, now time.Time) status {
 	allocated := allocatedCondition(svc, d, now)
 	return status{
@@ -45,23 +44,23 @@ func grantedStatus(svc *v1.Service, d ipam.Decision, now time.Time) status {
 	}
 }
 
-// currentStatus is the status that a Service has.
+// currentStatus returns the status that svc already has, which results in no patch.
 func currentStatus(svc *v1.Service) status {
 	return status{ingress: svc.Status.LoadBalancer.Ingress, condition: balancer.Allocated(svc), placed: balancer.Placed(svc)}
 }
 
-// deletingStatus is the status of a Service of ours that is being deleted: as it
-// is, so that it keeps its address until it is gone, but held up by nobody.
+// deletingStatus returns the desired status of a managed Service that is being deleted. The Service
+// keeps its IP until it is gone, but loses a leftover finalizer that would block the deletion.
 func deletingStatus(svc *v1.Service) status {
 	s := currentStatus(svc)
 	s.dropFinalizer = balancer.HasFinalizer(svc)
 	return s
 }
 
-// unmanagedStatus is the status of a Service that is not ours any more: without our
-// condition, and without the ingress if that is what we gave it. The announcers'
-// condition goes too, also if it comes later than ours has gone: to announcers
-// the Service does not exist any more, so nobody else would take it back.
+// unmanagedStatus returns the desired status of a Service that we no longer manage. It drops our
+// conditions, and also the ingress if that contains only IPs in given, which we allocated. It drops
+// Announced even if that arrives after Allocated is gone, because announcers now ignore the Service
+// and would never remove it.
 func unmanagedStatus(svc *v1.Service, given []netip.Addr) status {
 	s := status{ingress: svc.Status.LoadBalancer.Ingress, dropAnnounced: balancer.Announced(svc) != nil}
 	c := balancer.Allocated(svc)
@@ -79,7 +78,8 @@ func unmanagedStatus(svc *v1.Service, given []netip.Addr) status {
 	return s
 }
 
-// ingress writes a decision down. What others wrote is left as it is.
+// ingress returns the ingress entries for d. It returns the current entries if they already match,
+// or belong to another controller.
 func ingress(svc *v1.Service, d ipam.Decision) []v1.LoadBalancerIngress {
 	current := svc.Status.LoadBalancer.Ingress
 	if d.Foreign || shows(current, d.Addresses) {
@@ -93,9 +93,9 @@ func ingress(svc *v1.Service, d ipam.Decision) []v1.LoadBalancerIngress {
 	return out
 }
 
-// shows tells whether an ingress is just what we would write for addresses.
-// No mode is as good as VIP: an API server that does not know the field drops
-// it, and to insist would mean to write for ever.
+// shows reports whether current is exactly the ingress that we would write for addresses. A missing
+// ipMode counts as VIP: an API server without that field drops it, and we would rewrite the status
+// forever.
 func shows(current []v1.LoadBalancerIngress, addresses []netip.Addr) bool {
 	return slices.EqualFunc(current, addresses, func(entry v1.LoadBalancerIngress, a netip.Addr) bool {
 		vip := entry.IPMode == nil || *entry.IPMode == v1.LoadBalancerIPModeVIP
@@ -103,10 +103,10 @@ func shows(current []v1.LoadBalancerIngress, addresses []netip.Addr) bool {
 	})
 }
 
-// allocatedCondition returns the condition Allocated for a decision. The transition time stays while
-// the status does and an address is kept. It tells since when a Service holds its addresses,
-// which decides who keeps an address that two Services show. There is no observedGeneration,
-// which would cost a write for every change of the spec.
+// allocatedCondition returns the Allocated condition for d. Its transition time changes only when
+// its status changes or all IPs are replaced. That time shows how long a Service has had its IPs,
+// which decides between two Services that list the same IP. observedGeneration is omitted, because
+// it would cost a write for every spec change.
 func allocatedCondition(svc *v1.Service, d ipam.Decision, now time.Time) *metav1.Condition {
 	c := metav1.Condition{
 		Type:               ConditionAllocated,
@@ -121,7 +121,7 @@ func allocatedCondition(svc *v1.Service, d ipam.Decision, now time.Time) *metav1
 	for _, notice := range notices(svc, d.Addresses) {
 		c.Message = condition.WithRemark(c.Message, notice.message)
 	}
-	c.Message = sanitize.Cut(c.Message, maxMessageBytes) // what it confirms comes first
+	c.Message = sanitize.Cut(c.Message, maxMessageBytes) // the confirmed IPs come first, and are never cut
 	old := balancer.Allocated(svc)
 	kept := c.Status == metav1.ConditionFalse || slices.ContainsFunc(balancer.Held(svc), func(a netip.Addr) bool {
 		return slices.Contains(d.Addresses, a)
@@ -132,7 +132,8 @@ func allocatedCondition(svc *v1.Service, d ipam.Decision, now time.Time) *metav1
 	return &c
 }
 
-// sameIngress compares entry by entry; a mode of VIP is the default.
+// sameIngress reports whether two ingress lists have equal entries in the same order. A missing
+// ipMode counts as VIP, and only the number of ports is compared.
 func sameIngress(a, b []v1.LoadBalancerIngress) bool {
 	return slices.EqualFunc(a, b, func(x, y v1.LoadBalancerIngress) bool {
 		return x.IP == y.IP && x.Hostname == y.Hostname && mode(x) == mode(y) && len(x.Ports) == len(y.Ports)
@@ -146,8 +147,8 @@ func mode(entry v1.LoadBalancerIngress) v1.LoadBalancerIPMode {
 	return *entry.IPMode
 }
 
-// patch returns the patch of the status subresource that makes want out of svc; nil if
-// nothing has to change.
+// patch returns the status patch that brings svc to the state want, or nil if nothing needs to
+// change.
 func patch(svc *v1.Service, want status) ([]byte, error) {
 	p := balancer.Patch{DropFinalizer: want.dropFinalizer}
 	if !sameIngress(svc.Status.LoadBalancer.Ingress, want.ingress) {

@@ -11,18 +11,21 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 )
 
-// correctionPeriod is how long the owner of an address gets to correct the condition Announced.
-// One node writes it for all addresses of a Service, and assumes that the other owners announce
-// theirs. An owner that withholds its address says so within about 10 s.
+// correctionPeriod is how long an IP's owner has to correct the Announced condition. One node
+// writes the condition for all IPs of a Service, and assumes that the other owners announce theirs.
+// An owner that withholds its IP because of a conflict reports that within about 10 s.
 const correctionPeriod = 30 * time.Second
 
-// assumption is a report that marked addresses are announced, while it may still be corrected.
+// assumption records since when the Announced condition has listed some marked IPs as announced,
+// while their owners may still correct it.
 type assumption struct {
 	addresses []netip.Addr
 	since     time.Time
 }
 
-// unannounced returns the addresses that the condition Allocated of a Service is to mark.
+// unannounced returns the IPs of svc that its Allocated condition should mark as not announced yet.
+// An IP loses the mark once the Announced condition lists it as announced. If the IPs have
+// different owners, that is delayed by correctionPeriod, and svc is requeued.
 func (c *Controller) unannounced(svc *v1.Service, now time.Time) []netip.Addr {
 	key := balancer.KeyOf(svc)
 	assumed := c.assumptions[key]
@@ -56,8 +59,8 @@ func (c *Controller) unannounced(svc *v1.Service, now time.Time) []netip.Addr {
 	return others
 }
 
-// haveOneOwner tells whether the node that wrote the condition Announced knows of all addresses
-// at first hand.
+// haveOneOwner reports whether an Announced message names the same announcing node for all
+// addresses. If so, that node wrote the message, and assumed nothing about other nodes.
 func haveOneOwner(addresses []netip.Addr, message string) bool {
 	reports := condition.OwnersIn(message)
 	return !slices.ContainsFunc(addresses, func(a netip.Addr) bool {

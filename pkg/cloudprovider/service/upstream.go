@@ -12,20 +12,21 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-// A LoadBalancer answers the upstream service controller with a Balancer's decisions.
+// A LoadBalancer adapts a Balancer to cloudprovider.LoadBalancer, for the upstream service
+// controller.
 type LoadBalancer struct{ *balancer.Balancer }
 
 var _ cloudprovider.LoadBalancer = LoadBalancer{}
 
-// How long the upstream controller is to wait before it asks again: it cannot
-// be told that an address became free.
+// Retry delays for the upstream controller, which must poll because it cannot be notified when an
+// IP becomes free.
 const (
 	refusedRetryDelay  = time.Minute
 	notReadyRetryDelay = 5 * time.Second
 )
 
-// GetLoadBalancer returns what a Service holds. A Service that holds nothing,
-// or a namesake of one that does, has no load balancer.
+// GetLoadBalancer returns the IPs allocated to svc. It returns false if there are none, or if they
+// belong to an earlier Service of the same name.
 func (b LoadBalancer) GetLoadBalancer(_ context.Context, _ string, svc *v1.Service) (*v1.LoadBalancerStatus, bool, error) {
 	known, err := b.Known(svc)
 	if err != nil || !known {
@@ -43,10 +44,9 @@ func (b LoadBalancer) GetLoadBalancerName(_ context.Context, _ string, svc *v1.S
 	return cloudprovider.DefaultLoadBalancerName(svc)
 }
 
-// EnsureLoadBalancer decides about a Service and returns the status it is to
-// have. It returns cloudprovider.ImplementedElsewhere for a Service that is
-// not ours, and an error that contains a *Refusal and an *api.RetryError for
-// one that has to wait, whose status is then to stay as it is.
+// EnsureLoadBalancer allocates IPs for svc and returns its desired status. It returns
+// cloudprovider.ImplementedElsewhere if we do not manage svc. If svc has to wait, the error wraps a
+// *Refusal and an *api.RetryError, and the status should stay unchanged.
 func (b LoadBalancer) EnsureLoadBalancer(_ context.Context, _ string, svc *v1.Service, _ []*v1.Node) (*v1.LoadBalancerStatus, error) {
 	ours, err := b.Ours(svc)
 	if err != nil {
@@ -62,20 +62,20 @@ func (b LoadBalancer) EnsureLoadBalancer(_ context.Context, _ string, svc *v1.Se
 	if !answer.Reason.OK() {
 		return nil, retryLater(&Refusal{Reason: answer.Reason, Message: answer.Message}, refusedRetryDelay)
 	}
-	if wait := time.Until(answer.PartsAt); wait > 0 { // nothing else would make the controller ask again
+	if wait := time.Until(answer.PartsAt); wait > 0 { // nothing else would make the upstream controller retry
 		return nil, retryLater(&Refusal{Reason: answer.Unmet, Message: answer.Message}, wait)
 	}
 	return &v1.LoadBalancerStatus{Ingress: ingress(svc, answer.Decision)}, nil
 }
 
-// UpdateLoadBalancer does nothing: an address does not depend on the Nodes.
-// By this answer the upstream controller emits no event for each Service at
-// each change of a Node.
+// UpdateLoadBalancer does nothing, because a Service's IP does not depend on the Nodes. It returns
+// cloudprovider.ImplementedElsewhere, so that the upstream controller does not emit an event for
+// every Service on every Node change.
 func (b LoadBalancer) UpdateLoadBalancer(context.Context, string, *v1.Service, []*v1.Node) error {
 	return cloudprovider.ImplementedElsewhere
 }
 
-// EnsureLoadBalancerDeleted releases what a Service holds. It is idempotent.
+// EnsureLoadBalancerDeleted frees the IPs of svc. It is idempotent.
 func (b LoadBalancer) EnsureLoadBalancerDeleted(_ context.Context, _ string, svc *v1.Service) error {
 	known, err := b.Known(svc)
 	if err != nil || !known {
@@ -85,7 +85,7 @@ func (b LoadBalancer) EnsureLoadBalancerDeleted(_ context.Context, _ string, svc
 	return nil
 }
 
-// retry is an error that also says when to try again.
+// retry is an error with a retry delay.
 type retry struct {
 	cause error
 	after *api.RetryError
@@ -98,13 +98,13 @@ func retryLater(cause error, after time.Duration) error {
 func (r *retry) Error() string   { return r.cause.Error() }
 func (r *retry) Unwrap() []error { return []error{r.cause, r.after} }
 
-// A Refusal is why a Service gets no address, or not what it asks for.
+// A Refusal is the error for a Service whose allocation request cannot be met.
 type Refusal struct {
 	Reason  ipam.Reason
 	Message string
 }
 
-// Error gives reason and message.
+// Error returns the reason and the message.
 func (r *Refusal) Error() string {
 	return string(r.Reason) + ": " + r.Message
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-// waitingSince remembers since when Services without an address have wanted one.
+// waitingSince records when each Service started waiting for an IP, for the latency metric.
 type waitingSince struct {
 	mu    sync.Mutex
 	since map[ipam.Key]time.Time
@@ -20,9 +20,8 @@ func newWaitingSince() *waitingSince {
 	return &waitingSince{since: map[ipam.Key]time.Time{}}
 }
 
-// createdAt returns when a Service that is seen for the first time was created. Its
-// time stamp has whole seconds only, and clocks differ: a Service that was
-// created within this second counts as created when it is seen.
+// createdAt estimates when a newly seen Service was created. Its timestamp has only whole seconds
+// and clocks differ, so the estimate is the end of that second, or now if that is earlier.
 func createdAt(svc *v1.Service, now time.Time) time.Time {
 	if end := svc.CreationTimestamp.Add(time.Second); end.Before(now) {
 		return end
@@ -30,8 +29,8 @@ func createdAt(svc *v1.Service, now time.Time) time.Time {
 	return now
 }
 
-// start records that a Service wants an address, unless it has one or has
-// wanted one before.
+// start records since as the time when svc started waiting for an IP. It does nothing if svc is not
+// a LoadBalancer, has an ingress, or is already recorded.
 func (s *waitingSince) start(svc *v1.Service, since time.Time) {
 	if svc.Spec.Type != v1.ServiceTypeLoadBalancer || len(svc.Status.LoadBalancer.Ingress) > 0 {
 		return
@@ -43,7 +42,7 @@ func (s *waitingSince) start(svc *v1.Service, since time.Time) {
 	}
 }
 
-// take returns since when a Service has wanted an address, once.
+// take removes and returns the time when a Service started waiting for an IP.
 func (s *waitingSince) take(key ipam.Key) (since time.Time, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-// warningRepeatInterval is when a warning is repeated. The API server keeps an event
-// for an hour.
+// warningRepeatInterval is how often a warning event is repeated. The API server keeps events for
+// an hour.
 const warningRepeatInterval = 45 * time.Minute
 
 // warningLimiter remembers the last warning about each Service, so that a lasting
@@ -25,7 +25,8 @@ type lastWarning struct {
 
 func newWarningLimiter() *warningLimiter { return &warningLimiter{last: map[ipam.Key]lastWarning{}} }
 
-// allow tells whether a warning is new or due again, and records it if so.
+// allow reports whether a Service's warning, identified by what, is new or due to be repeated, and
+// if so records it as emitted.
 func (l *warningLimiter) allow(key ipam.Key, what string, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -36,9 +37,10 @@ func (l *warningLimiter) allow(key ipam.Key, what string, now time.Time) bool {
 	return true
 }
 
-// repeatDue tells whether a problem is due to be reported again, notes that it is,
-// and returns the time until the next report. If a former leader reported it,
-// only the report at since, when the condition changed, is certain.
+// repeatDue reports whether a Service's warning, identified by what, is due to be repeated, and if
+// so records it as emitted. next is the time until the following repetition. If this process has
+// not emitted the warning, it assumes that a former leader did at since, the condition's transition
+// time.
 func (l *warningLimiter) repeatDue(key ipam.Key, what string, since, now time.Time) (due bool, next time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -14,8 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-// isRestored tells whether restore has registered what the Services hold. Informer events are
-// dropped before that, because restore queues everything anyway.
+// isRestored reports whether the existing allocations have been loaded. Informer events are dropped
+// until then, because restore queues all Services anyway.
 func (c *Controller) isRestored() bool {
 	select {
 	case <-c.restored:
@@ -42,13 +42,13 @@ func (c *Controller) onService() cache.ResourceEventHandler {
 		},
 		UpdateFunc: func(was, is any) {
 			if before, after := was.(*v1.Service), is.(*v1.Service); c.isRestored() {
-				c.waitingSince.start(after, time.Now()) // of another type before, or without its address
+				c.waitingSince.start(after, time.Now()) // it may have become a LoadBalancer, or lost its IP
 				c.emit(after, externalIPEvents(c.balancer, before, after))
 			}
 			enqueue(is)
 		},
 		DeleteFunc: func(obj any) {
-			// The last state may be unknown, then obj is a tombstone.
+			// obj may be a tombstone.
 			if key, err := cache.DeletionHandlingMetaNamespaceKeyFunc(obj); err == nil && c.isRestored() {
 				c.queue.Add(ipam.Key(key))
 			}
@@ -56,7 +56,6 @@ func (c *Controller) onService() cache.ResourceEventHandler {
 	}
 }
 
-// emit emits events about a Service.
 func (c *Controller) emit(svc *v1.Service, events []event) {
 	for _, e := range events {
 		c.events.Event(svc, e.kind, e.reason, e.message)

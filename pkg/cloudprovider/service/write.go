@@ -21,17 +21,17 @@ import (
 
 const writeTimeout = 10 * time.Second
 
-// An outcome is what became of a write.
+// An outcome classifies the result of a status write.
 type outcome string
 
 // The outcomes, as they appear in the metric. Changing one is an API change.
 const (
 	written     outcome = "ok"
 	conflict    outcome = "conflict"    // the Service has changed meanwhile
-	gone        outcome = "gone"        // the API server says that there is no such Service
+	gone        outcome = "gone"        // the API server returned NotFound
 	refused     outcome = "refused"     // RBAC forbids it, or the API server finds it invalid
-	unreachable outcome = "unreachable" // whether it was made is not known
-	withheld    outcome = "withheld"    // this process only observes
+	unreachable outcome = "unreachable" // the write may or may not have been applied
+	withheld    outcome = "withheld"    // blocked by a dry run
 )
 
 func outcomes() []outcome {
@@ -55,7 +55,7 @@ func outcomeOf(err error) outcome {
 	return unreachable
 }
 
-// writeAll makes the writes it is given.
+// writeAll is the worker loop that sends the patches from c.writes, until that channel is closed.
 func (c *Controller) writeAll(ctx context.Context) {
 	for w := range c.writes {
 		c.write(ctx, w)
@@ -63,7 +63,7 @@ func (c *Controller) writeAll(ctx context.Context) {
 	}
 }
 
-// write sends one patch, and queues the Service again unless that succeeded.
+// write sends one status patch, and requeues the Service if that fails.
 func (c *Controller) write(ctx context.Context, w write) {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
@@ -72,7 +72,7 @@ func (c *Controller) write(ctx context.Context, w write) {
 		w.patch, metav1.PatchOptions{FieldManager: config.ControllerManager}, "status")
 	o := outcomeOf(err)
 	if o == gone && c.refresh(ctx, w.svc) {
-		o = refused // by a webhook or a proxy that answers so
+		o = refused // the Service exists, so the 404 came from a webhook or proxy
 	}
 	c.counts.patch(o)
 	switch o {
@@ -80,7 +80,7 @@ func (c *Controller) write(ctx context.Context, w write) {
 		c.wrote(w, fresh)
 		return
 	case withheld:
-		c.queue.Forget(key) // what was decided stays kept for it, as if it had been written
+		c.queue.Forget(key) // the allocation stays, as if it had been written
 		return
 	case conflict:
 		c.refresh(ctx, w.svc)
@@ -88,8 +88,7 @@ func (c *Controller) write(ctx context.Context, w write) {
 	case refused:
 		c.refuse(key)
 	case gone:
-		// A Service counts as gone when the informer says so, and not before:
-		// an answer that is wrong must cost nobody an address.
+		// Only the informer decides that a Service is gone, so a wrong 404 never frees an IP.
 		c.queue.AddRateLimited(key)
 	case unreachable:
 		c.queue.AddAfter(key, min(c.retry.When(key), maxOutageRetryDelay))
@@ -97,8 +96,8 @@ func (c *Controller) write(ctx context.Context, w write) {
 	c.reportWriteError(w.svc, o, err)
 }
 
-// reportWriteError logs why a status was not written, and emits an event if it was refused or
-// keeps failing. It repeats the same error only now and then.
+// reportWriteError logs a failed status write, and emits an event if the write was rejected or
+// keeps failing. It reports the same error at most once per warningRepeatInterval.
 func (c *Controller) reportWriteError(svc *v1.Service, o outcome, err error) {
 	key := balancer.KeyOf(svc)
 	what, event := string(o), ""
@@ -119,13 +118,14 @@ func (c *Controller) reportWriteError(svc *v1.Service, o outcome, err error) {
 	}
 }
 
-// mayBeWebhook tells whether a write has failed as it does while an admission webhook is down. One
-// that hangs takes 10 s by default, which is our writeTimeout.
+// mayBeWebhook reports whether err is an internal error or a timeout, as when an admission webhook
+// is down. A hanging webhook times out after 10 s by default, which equals writeTimeout.
 func mayBeWebhook(err error) bool {
 	return apierrors.IsInternalError(err) || apierrors.IsTimeout(err) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// wrote records a write that was made, and tells what is new.
+// wrote handles a successful write: it caches fresh, the patched Service, emits the events, and
+// updates the metrics and the repair backoff.
 func (c *Controller) wrote(w write, fresh *v1.Service) {
 	key := balancer.KeyOf(w.svc)
 	fresh.SetManagedFields(nil)
@@ -133,7 +133,7 @@ func (c *Controller) wrote(w write, fresh *v1.Service) {
 	c.queue.Forget(key)
 	c.writeWarnings.forget(key)
 	if w.want.condition == nil {
-		c.queue.Add(key) // it holds nothing any more, and is to be forgotten
+		c.queue.Add(key) // the next pass releases its IPs
 	}
 	for _, e := range w.events {
 		if e.reason == reasonDuplicate {
@@ -143,7 +143,7 @@ func (c *Controller) wrote(w write, fresh *v1.Service) {
 	c.emit(w.svc, w.events)
 	c.warnEarlierHolders(w)
 	if w.warning != nil && slices.Contains(w.events, *w.warning) {
-		c.serviceWarnings.allow(key, w.warning.reason, time.Now()) // starts the wait for its repetition
+		c.serviceWarnings.allow(key, w.warning.reason, time.Now()) // starts the repeat interval
 	}
 	c.observeAllocated(w)
 	if n := c.repairBackoff.wrote(key, w.want.String(), time.Now()); n > 0 {
@@ -156,7 +156,8 @@ func (c *Controller) wrote(w write, fresh *v1.Service) {
 	c.log.Info("service status written", "service", key, "status", w.want.String())
 }
 
-// warnEarlierHolders tells the Services of other namespaces that a Service has joined their address.
+// warnEarlierHolders emits a warning on each Service in another namespace whose IP the Service in w
+// has just started to share.
 func (c *Controller) warnEarlierHolders(w write) {
 	joiner := balancer.KeyOf(w.svc)
 	for _, a := range w.newAddresses() {
@@ -169,7 +170,7 @@ func (c *Controller) warnEarlierHolders(w write) {
 	}
 }
 
-// observeAllocated ends the wait of a Service that has addresses after a write.
+// observeAllocated records the allocation latency if w gave a waiting Service its first IP.
 func (c *Controller) observeAllocated(w write) {
 	if w.want.condition == nil || w.want.condition.Status != metav1.ConditionTrue {
 		return
@@ -179,14 +180,14 @@ func (c *Controller) observeAllocated(w write) {
 	}
 }
 
-// newAddresses returns the addresses that a write gives to a Service that did not have them.
+// newAddresses returns the allocated IPs that w adds to the Service's ingress.
 func (w write) newAddresses() []netip.Addr {
 	before := balancer.Held(w.svc)
 	return slices.DeleteFunc(balancer.ConfirmedBy(w.want.condition), func(a netip.Addr) bool { return slices.Contains(before, a) })
 }
 
-// refresh looks at a Service that has changed, so that the next pass need not
-// wait for the informer, and tells whether it is there for certain.
+// refresh fetches svc from the API server and caches it, so that the next reconcile pass need not
+// wait for the informer. It reports whether the Service definitely still exists with the same UID.
 func (c *Controller) refresh(ctx context.Context, svc *v1.Service) bool {
 	fresh, err := c.client.CoreV1().Services(svc.Namespace).Get(ctx, svc.Name, metav1.GetOptions{})
 	switch {
@@ -202,7 +203,8 @@ func (c *Controller) refresh(ctx context.Context, svc *v1.Service) bool {
 	return false
 }
 
-// refuse has the answer taken back by the goroutine that decides.
+// refuse records that the API server rejected a Service's status, and requeues the Service so that
+// the decideAll goroutine reverts its allocation.
 func (c *Controller) refuse(key ipam.Key) {
 	c.mu.Lock()
 	c.refused[key] = struct{}{}

@@ -1,6 +1,6 @@
-// Package subnetsurvey asks the announcers of all Nodes which subnets their interfaces have. The
-// Nodes and the gossip keys go in, and a subnet.Survey comes out. It decides nothing, and does
-// nothing until it is asked.
+// Package subnetsurvey queries the announcers on all Nodes for the subnets of their interfaces,
+// verifies the responses with the gossip keys, and returns a subnet.Survey. It makes no decisions,
+// and does no background work.
 package subnetsurvey
 
 import (
@@ -29,45 +29,48 @@ import (
 )
 
 const (
-	// concurrency is how many announcers are asked at a time.
+	// concurrency is how many announcers are queried at a time.
 	concurrency = 128
 
-	// nodeTimeout is shared by the addresses of a node. A dead node delays each survey by
-	// this much, and a move by up to twice as much.
+	// nodeTimeout is divided among a node's IPs. A dead node delays each survey by this much, and a
+	// renumbering by up to twice as much.
 	nodeTimeout = 2 * time.Second
 
-	// startupTimeout is how long after the first answer the other announcers are waited for.
-	// Some Nodes may never have one.
+	// startupTimeout is how long to wait for the other announcers after the first response. Some
+	// Nodes may never run an announcer.
 	startupTimeout = 10 * time.Second
 
-	// silentSubnetTimeout is the same for Nodes in a subnet from which nobody has answered, whose
-	// reports could make a first choice ambiguous. It leaves time to pull an image.
+	// silentSubnetTimeout replaces startupTimeout for Nodes in a subnet from which no announcer has
+	// responded, because their reports could make the first choice of a subnet ambiguous. It leaves
+	// time to pull an image.
 	silentSubnetTimeout = 5 * time.Minute
 
-	// keyInterval is the least time between two reads of the gossip Secret.
+	// keyInterval is the minimum time between two reads of the gossip Secret.
 	keyInterval = 5 * time.Second
 	keyTimeout  = 5 * time.Second
 )
 
-// A Collector makes surveys, one at a time. All exported fields are required.
+// A Collector queries announcers for their subnets. All exported fields are required. It is not
+// safe for concurrent use.
 type Collector struct {
 	Client        kubernetes.Interface
 	Namespace     string
-	Nodes         func(context.Context) ([]*v1.Node, error) // all of them, or an error
+	Nodes         func(context.Context) ([]*v1.Node, error) // returns all Nodes, or an error
 	Transport     http.RoundTripper
 	AnnouncerPort uint16
 	Log           *slog.Logger
 
 	keys        [][]byte
-	keysRead    time.Time // when that was last tried
+	keysRead    time.Time // the last attempt to read the keys
 	keysRefused bool      // an announcer had other keys in the last survey
 	keyProblem  string    // why there are no keys
 
-	firstAnswer time.Time // since when some announcer answers; zero: none does
-	problem     string    // of the last survey, so that it is logged once
+	firstAnswer time.Time // since when at least one announcer has responded; zero if none does
+	problem     string    // the last survey's problem, so that it is logged once
 }
 
-// Survey asks all announcers once.
+// Survey queries every announcer once for its node's subnets. Unreachable announcers are reported
+// in the result. It returns an error only if the Nodes cannot be listed or ctx is cancelled.
 func (c *Collector) Survey(ctx context.Context) (subnet.Survey, error) {
 	nodes, err := c.Nodes(ctx)
 	if err != nil {
@@ -102,7 +105,8 @@ func (c *Collector) Survey(ctx context.Context) (subnet.Survey, error) {
 	return survey, nil
 }
 
-// askAll fills in the reports, and returns an error or nil for each node.
+// askAll queries the announcers concurrently and stores their subnets in nodes. It returns one
+// error, possibly nil, per node.
 func (c *Collector) askAll(ctx context.Context, nodes []subnet.Node) []error {
 	client := nodereport.Client{Transport: c.Transport, Keys: func() [][]byte { return c.keys }}
 	errs := make([]error, len(nodes))
@@ -118,7 +122,8 @@ func (c *Collector) askAll(ctx context.Context, nodes []subnet.Node) []error {
 	return errs
 }
 
-// ask tries the node's addresses until one answers.
+// ask queries n's announcer on each of the node's IPs until one responds, and stores the subnets in
+// n.
 func (c *Collector) ask(ctx context.Context, client nodereport.Client, n *subnet.Node) error {
 	err := errors.New("it has no InternalIP")
 	for _, address := range n.Addresses {
@@ -133,8 +138,8 @@ func (c *Collector) ask(ctx context.Context, client nodereport.Client, n *subnet
 	return fmt.Errorf("node %s: %w", n.Name, err)
 }
 
-// explain says why nobody has answered. The text is stored, so it quotes no error that
-// changes with each attempt.
+// explain returns the message for a survey in which no announcer responded. The message is stored,
+// so it does not quote err, which may change with each attempt.
 func (c *Collector) explain(err error) string {
 	switch {
 	case errors.Is(err, nodereport.ErrTooOld):

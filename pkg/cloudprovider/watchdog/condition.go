@@ -15,11 +15,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// fieldManager owns, in a Service's managedFields, what is written here.
+// fieldManager identifies this package's writes in a Service's managedFields.
 const fieldManager = "ccm-baremetal-watchdog"
 
-// markNext marks one Service if it is time to, and returns how long to rest
-// then.
+// markNext sets the NoAnnouncer condition on the next Service, if the outage has lasted long
+// enough. It returns how long to wait before the next call.
 func (w *Watchdog) markNext(ctx context.Context) (time.Duration, error) {
 	if w.timeUntilDue(time.Now()) > 0 {
 		return 0, nil
@@ -38,13 +38,13 @@ func (w *Watchdog) markNext(ctx context.Context) (time.Duration, error) {
 	w.pending = w.pending[1:]
 	rest := writeInterval
 	if len(w.pending) == 0 {
-		rest = scanInterval // until the write can be seen
+		rest = scanInterval // give the informer time to see the write
 	}
 	return rest, w.writeCondition(ctx, svc)
 }
 
-// unmarked returns the Services that were not reported and do not say already
-// what there is to say.
+// unmarked returns the Services that lack the NoAnnouncer condition and have not been given it
+// during this outage.
 func (w *Watchdog) unmarked() []*v1.Service {
 	var out []*v1.Service
 	for _, svc := range w.o.Services() {
@@ -55,7 +55,8 @@ func (w *Watchdog) unmarked() []*v1.Service {
 	return out
 }
 
-// condition is what Services are to say.
+// condition returns the Announced condition, with reason NoAnnouncer, that Services get during an
+// outage.
 func (w *Watchdog) condition() metav1.Condition {
 	return metav1.Condition{
 		Type:   config.ConditionAnnounced,
@@ -75,9 +76,9 @@ func announced(svc *v1.Service) *metav1.Condition {
 	return meta.FindStatusCondition(svc.Status.Conditions, config.ConditionAnnounced)
 }
 
-// writeCondition writes the condition of a Service. What has changed meanwhile is looked
-// at again; what the API server refuses it would refuse again. Any other error
-// means that nothing is seen any more either.
+// writeCondition sets the NoAnnouncer condition on svc. After a conflict, the next scan retries the
+// Service. A rejected write is logged and not retried. Any other error is returned, because it
+// suggests that the DaemonSet watch is broken too.
 func (w *Watchdog) writeCondition(ctx context.Context, svc *v1.Service) error {
 	body, err := patch(svc, w.condition(), time.Now())
 	if err != nil {
@@ -100,9 +101,8 @@ func (w *Watchdog) writeCondition(ctx context.Context, svc *v1.Service) error {
 	return nil
 }
 
-// patch returns the strategic merge patch of the status subresource that sets
-// a condition, and nothing else. It carries the resourceVersion: an announcer
-// that has written meanwhile is not to be contradicted.
+// patch returns a strategic merge patch for the status subresource that sets only the condition
+// want. It carries the resourceVersion, so it never overwrites a newer write by an announcer.
 func patch(svc *v1.Service, want metav1.Condition, now time.Time) ([]byte, error) {
 	want.LastTransitionTime = metav1.NewTime(now.Truncate(time.Second))
 	if was := announced(svc); was != nil && was.Status == want.Status {

@@ -1,12 +1,12 @@
-// Package watchdog sets the condition Announced of Services to Unknown when no
-// announcer has been ready for a minute, because no announcer is left to do it.
+// Package watchdog sets the Announced condition of Services to Unknown when no announcer has been
+// ready for a minute, because no announcer is left to update it.
 //
-// It reads the status of the announcers' DaemonSet. A missing DaemonSet or an
-// unreachable API server is not an outage, and causes no write. It marks each Service
-// once per outage: a later write comes from a live announcer, which knows better.
+// It reads the status of the announcers' DaemonSet. A missing DaemonSet or an unreachable API
+// server is not an outage, and causes no write. It marks each Service only once per outage, because
+// any later write comes from a live announcer and is more accurate.
 //
-// NoAnnouncer is only a guess. So it is written at most ten times a second and with the
-// resourceVersion, and a live but unready announcer has the last word. Read outage.go first.
+// The reason NoAnnouncer is only a guess. So it is written at most ten times a second and with the
+// resourceVersion, and a live but unready announcer can override it. Read outage.go first.
 package watchdog
 
 import (
@@ -28,51 +28,51 @@ import (
 )
 
 const (
-	requestTimeout = 10 * time.Second // a single request
-	watchTimeout   = 10 * time.Minute // then the DaemonSet is read anew
+	requestTimeout = 10 * time.Second // for a single request
+	watchTimeout   = 10 * time.Minute // after which the DaemonSet is listed again
 
-	// A pause lies before each new reading, which doubles while reading fails.
+	// Bounds of the delay before each relist, which doubles after each failure.
 	minRetryDelay = time.Second
 	maxRetryDelay = time.Minute
 
-	// During an outage, writeInterval separates two writes, and scanInterval two searches for
-	// Services that have got an address since. Neither timer runs at other times.
+	// During an outage, writeInterval is the time between writes, and scanInterval the time between
+	// scans for Services that have since got an IP. Neither timer runs at other times.
 	writeInterval = 100 * time.Millisecond
 	scanInterval  = 2 * time.Second
 )
 
-// Options are what a Watchdog is made of. All are required.
+// Options configures a Watchdog. All fields are required.
 type Options struct {
 	Client    kubernetes.Interface
-	Namespace string // of the DaemonSet
+	Namespace string // the DaemonSet's namespace
 
-	// Services returns the Services that ought to be announced, in the order
-	// in which they are to be written. It must not block; what it returns is
-	// not modified.
+	// Services returns the Services that should be announced, in the order in which to mark them.
+	// It must not block. The Watchdog does not modify the result.
 	Services func() []*v1.Service
 
 	Log *slog.Logger
 }
 
-// A Watchdog looks after the announcers. Its state belongs to Run.
+// A Watchdog marks Services when no announcer is ready. Only Run may access its state.
 type Watchdog struct {
 	o Options
 
 	outage  outage
-	marked  map[types.UID]bool // Services that were reported, in this outage
-	pending []*v1.Service      // those to be reported next
+	marked  map[types.UID]bool // Services already marked during this outage
+	pending []*v1.Service      // Services to mark next
 
-	loggedOutage  bool   // the log says that there is an outage
-	loggedMissing bool   // the log says that there is no DaemonSet
+	loggedOutage  bool   // the outage has been logged
+	loggedMissing bool   // the missing DaemonSet has been logged
 	loggedError   string // the error that was logged last
 }
 
-// New returns a Watchdog, which Run sets to work.
+// New returns a Watchdog. Call Run to start it.
 func New(o Options) *Watchdog {
 	return &Watchdog{o: o, marked: map[types.UID]bool{}}
 }
 
-// Run watches until ctx ends.
+// Run watches the announcers' DaemonSet and marks Services while no announcer is ready, until ctx
+// is cancelled.
 func (w *Watchdog) Run(ctx context.Context) {
 	pause := minRetryDelay
 	for ctx.Err() == nil {
@@ -89,8 +89,9 @@ func (w *Watchdog) Run(ctx context.Context) {
 	}
 }
 
-// observe reads the DaemonSet and watches it until the watch ends, which is no
-// interruption if it can be read again. An error is one.
+// observe lists and then watches the DaemonSet. It returns nil when the watch ends, which keeps the
+// outage timer running. It returns an error if a request fails, and the caller then resets the
+// timer.
 func (w *Watchdog) observe(ctx context.Context) error {
 	list, err := w.list(ctx)
 	if err != nil {
@@ -131,9 +132,10 @@ func (w *Watchdog) listOptions() metav1.ListOptions {
 
 func (w *Watchdog) name() string { return "daemonset " + w.o.Namespace + "/" + config.AnnouncerName }
 
-// follow lets events in, and marks Services when it is time to, until the watch ends.
+// follow processes DaemonSet events and, during an outage, marks Services, until the watch ends or
+// ctx is cancelled.
 func (w *Watchdog) follow(ctx context.Context, events <-chan watch.Event) error {
-	var rest time.Duration // since the last turn; what has happened meanwhile comes first
+	var rest time.Duration // the delay that markNext returned; events are handled meanwhile
 	for {
 		timer := time.NewTimer(max(rest, w.timeUntilDue(time.Now())))
 		select {
@@ -155,7 +157,8 @@ func (w *Watchdog) follow(ctx context.Context, events <-chan watch.Event) error 
 	}
 }
 
-// timeUntilDue returns how long there is nothing to do.
+// timeUntilDue returns the time left until the current outage must be reported, or watchTimeout if
+// there is no outage.
 func (w *Watchdog) timeUntilDue(now time.Time) time.Duration {
 	at, inOutage := w.outage.due()
 	if !inOutage {
@@ -174,7 +177,7 @@ func (w *Watchdog) handleEvent(e watch.Event) {
 	}
 }
 
-// onDaemonSet takes in the state of the DaemonSet.
+// onDaemonSet starts, continues or ends the outage according to the DaemonSet's pod counts.
 func (w *Watchdog) onDaemonSet(set *appsv1.DaemonSet, now time.Time) {
 	w.loggedMissing = false
 	w.outage = w.outage.next(podCounts{wanted: set.Status.DesiredNumberScheduled, ready: set.Status.NumberReady}, now)
@@ -189,7 +192,8 @@ func (w *Watchdog) onDaemonSet(set *appsv1.DaemonSet, now time.Time) {
 	clear(w.marked)
 }
 
-// onMissing takes in that there is no DaemonSet: announcers may run in another way.
+// onMissing logs a missing DaemonSet once and resets the outage timer, because announcers may be
+// deployed in another way.
 func (w *Watchdog) onMissing() {
 	if !w.loggedMissing {
 		w.o.Log.Info("daemonset not found, announcer readiness is unknown", "namespace", w.o.Namespace, "daemonset", config.AnnouncerName)
@@ -198,7 +202,8 @@ func (w *Watchdog) onMissing() {
 	w.resetOutage()
 }
 
-// onReadError takes in that nothing can be seen.
+// onReadError resets the outage timer after an API error, and logs err unless it repeats the last
+// error.
 func (w *Watchdog) onReadError(err error) {
 	w.resetOutage()
 	if errors.Is(err, context.Canceled) || err.Error() == w.loggedError {
@@ -208,8 +213,8 @@ func (w *Watchdog) onReadError(err error) {
 	w.o.Log.Warn("cannot watch the announcers, will retry", "err", err)
 }
 
-// resetOutage stops timing the outage, because its state is unknown. The Services stay noted as
-// marked, since the next outage may be the same one.
+// resetOutage stops timing the outage, because the announcers' state is unknown. It keeps the set
+// of marked Services, since the same outage may still be going on.
 func (w *Watchdog) resetOutage() {
 	w.outage = outage{}
 	w.pending = nil

@@ -1,6 +1,6 @@
-// Package decide says which machines are dead, and which of their pods may be marked not ready.
-// It is pure. A Snapshot of reports, probes and Leases goes in, and a Verdict for each reported
-// node comes out. Read machines.go first; pods.go decides about each pod.
+// Package decide determines which nodes are dead, and which of their pods may be marked not ready.
+// It does no I/O: it turns a Snapshot of reports, probes and Leases into a Verdict for each
+// reported node. Read machines.go first; pods.go has the rules for pods.
 package decide
 
 import (
@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// missThreshold is how many probes in a row a port must miss. Counting them keeps a
-	// controller that stalls from accusing anybody.
+	// missThreshold is how many consecutive probes must fail. Counting probes, and not only time,
+	// keeps a stalled controller from declaring a node dead.
 	missThreshold = 3
 
 	// maxProbeAge is how old the result of a probe may be when pods are marked.
 	maxProbeAge = time.Second
 
-	// reachedPeriod is how long an answer shows that the controller can reach a port.
+	// reachedPeriod is how long a response counts as proof that the controller can reach a port.
 	reachedPeriod = 2 * time.Minute
 
-	// reportTimeout is how long a report stays open after it is due, or after an outage of the
-	// API server. By then Kubernetes has judged the Node itself. No outage extends it beyond
+	// reportTimeout is how long a report stays open after it is due, or after an API server outage.
+	// By then Kubernetes has detected a dead Node itself. No outage extends it beyond
 	// maxReportTimeout.
 	reportTimeout    = time.Minute
 	maxReportTimeout = time.Hour
@@ -30,44 +30,45 @@ const (
 	// A kubelet renews it every 10 s.
 	leaseLapsePeriod = 12 * time.Second
 
-	// maxControls is how many other machines are probed together with a suspect.
+	// maxControls is how many healthy nodes are probed for comparison with a suspect.
 	maxControls = 5
 )
 
-// A Snapshot is all evidence at one moment. Its times are by one clock.
+// A Snapshot is all evidence at one moment. All its times come from the same clock.
 type Snapshot struct {
 	Now       time.Time
-	Wait      time.Duration // for how long a machine must be silent
-	APIFailed time.Time     // when the API server last failed to answer
-	Nodes     []Node        // all of the cluster, by name
+	Wait      time.Duration // how long a node must be unreachable
+	APIFailed time.Time     // when an API request last failed
+	Nodes     []Node        // all nodes, sorted by name
 }
 
-// A Node is the evidence about one machine. A zero time means never.
+// A Node is the evidence about one node. A zero time means never.
 type Node struct {
 	Name     string
-	Ready    bool      // by its Node object
-	Reported time.Time // since when it is dead, by the best report; zero: there is none
+	Ready    bool      // according to the Node object
+	Reported time.Time // the time of death in the strongest report; zero if there is none
 	Report   ReportKind
 
-	Machine  Probes // a connection that is accepted or refused is an answer
-	Programs Probes // only one that its announcer or its kubelet accepts is
+	Machine  Probes // an accepted or refused connection counts as a response
+	Programs Probes // only a connection that the announcer or kubelet accepts counts
 
 	Lease        Lease
-	LeaseRead    time.Time // when it was first read after the report
+	LeaseRead    time.Time // when the Lease was first read after the report
 	OtherRenewed bool      // another node has renewed its Lease since then
 }
 
-// ReportKind says what announcers have found.
+// ReportKind classifies an announcer's report of a dead node.
 type ReportKind int
 
-// The reports, from the best to the weakest.
+// The kinds of report, from strongest to weakest.
 const (
-	Silent ReportKind = iota // the machine answers nothing, by several announcers
-	Gone                     // nothing of Kubernetes answers on it, though its kernel may
-	Alone                    // the same, by an announcer that may be cut off itself
+	Silent ReportKind = iota // several announcers get no response at all from the node
+	Gone                     // no Kubernetes component or pod responds, though the kernel may
+	Alone                    // like Gone, but from an announcer that may be cut off itself
 )
 
-// probes returns those that can contradict the report.
+// probes returns the probe results that could disprove n's report. Any TCP response disproves a
+// Silent report; the other kinds require an accepted connection.
 func (n Node) probes() Probes {
 	if n.Report == Silent {
 		return n.Machine
@@ -75,14 +76,14 @@ func (n Node) probes() Probes {
 	return n.Programs
 }
 
-// Probes are the results of the controller's connections to a port of a machine.
+// Probes summarizes the controller's TCP probes of a node.
 type Probes struct {
-	Answered time.Time // when the last one began that got an answer
-	Misses   int       // how many got no answer since
-	Missed   time.Time // when the last of those ended
+	Answered time.Time // when the last successful probe began
+	Misses   int       // how many probes have failed since
+	Missed   time.Time // when the last failed probe ended
 }
 
-// Lease says what happened to a node's Lease since the report.
+// Lease records whether a node has renewed its Lease since the report.
 type Lease int
 
 // The states of a Lease.
@@ -92,14 +93,14 @@ const (
 	LeaseRenewed
 )
 
-// A Verdict is the judgement of a report. It is the value of a metric's label, so
+// A Verdict is the result of evaluating a dead-node report. Verdicts are metric label values, so
 // changing one is an API change.
 type Verdict string
 
 // Verdicts that further evidence will change.
 const (
-	Waiting    Verdict = "Waiting"    // the port has not been silent for long enough
-	CutOff     Verdict = "CutOff"     // other machines do not answer the controller either
+	Waiting    Verdict = "Waiting"    // the port has not been unreachable for long enough
+	CutOff     Verdict = "CutOff"     // the controller cannot reach other nodes either
 	AwaitLease Verdict = "AwaitLease" // the evidence is weak, so the Lease must stay unchanged for longer
 	CheckLease Verdict = "CheckLease" // only the Lease is left to check
 )
@@ -107,14 +108,15 @@ const (
 // Final verdicts.
 const (
 	Dead        Verdict = "Dead"
-	PortAnswers Verdict = "PortAnswers"  // after the report
-	Renewed     Verdict = "LeaseRenewed" // after the report
+	PortAnswers Verdict = "PortAnswers"  // a probe succeeded after the report
+	Renewed     Verdict = "LeaseRenewed" // the node renewed its Lease after the report
 	NotReady    Verdict = "NodeNotReady" // Kubernetes marks the pods itself
 	Expired     Verdict = "Expired"      // no other verdict came in time
 
-	// These end a wait for the Lease that led to nothing, and say why the evidence was weak.
-	NeverReached Verdict = "NeverReached" // the port did not answer lately, so its silence means little
-	TooManyDead  Verdict = "TooManyDead"  // half of the nodes or more, to the controller or the announcer
+	// These two end an inconclusive wait for the Lease, and give the reason why the evidence was
+	// weak.
+	NeverReached Verdict = "NeverReached" // the port was unreachable before, so failed probes prove little
+	TooManyDead  Verdict = "TooManyDead"  // the controller or announcer sees at least half of the nodes as dead
 )
 
 // FinalVerdicts returns the verdicts that close a report.
@@ -122,10 +124,10 @@ func FinalVerdicts() []Verdict {
 	return []Verdict{Dead, PortAnswers, Renewed, NotReady, Expired, NeverReached, TooManyDead}
 }
 
-// Final tells whether a verdict closes the report.
+// Final reports whether v closes the dead-node report, as opposed to awaiting more evidence.
 func (v Verdict) Final() bool { return slices.Contains(FinalVerdicts(), v) }
 
-// Machines returns a verdict for each node that announcers report.
+// Machines returns a verdict for each node that announcers report as dead, keyed by node name.
 func Machines(s Snapshot) map[string]Verdict {
 	verdicts := map[string]Verdict{}
 	tooMany := 2*len(s.Down()) >= len(s.Nodes)
@@ -138,7 +140,8 @@ func Machines(s Snapshot) map[string]Verdict {
 	return verdicts
 }
 
-// weakness returns why a report and a silent port are not enough, or nothing if they are.
+// weakness returns the reason why a report and failed probes are not enough to declare n dead, or
+// "" if they are enough. tooMany means that at least half of the nodes seem dead.
 func weakness(n Node, tooMany bool) Verdict {
 	switch {
 	case n.Reported.Sub(n.Machine.Answered) > reachedPeriod:
@@ -149,14 +152,14 @@ func weakness(n Node, tooMany bool) Verdict {
 	return ""
 }
 
-// judge returns the verdict on one reported node. weak is the result of weakness, and cutOff
-// says that the controller does not reach the other machines either. The first case that fits
+// judge returns the verdict for a node that is reported dead. weak is the result of weakness, and
+// cutOff means that the controller cannot reach the other nodes either. The first matching case
 // wins.
 func (s Snapshot) judge(n Node, weak Verdict, cutOff bool) Verdict {
 	due := n.Reported.Add(s.Wait)
 	p := n.probes()
 	overdue := s.Now.Sub(due)
-	// No pod can be marked while the API server is away, so an outage extends the timeout.
+	// No pod can be marked while the API server is down, so an outage extends the timeout.
 	timedOut := overdue > reportTimeout && s.Now.Sub(s.APIFailed) > reportTimeout
 	// The port has missed enough probes, and the last miss is recent and not before due.
 	probesConfirm := p.Misses >= missThreshold && !p.Missed.Before(due) && s.Now.Sub(p.Missed) <= maxProbeAge
@@ -164,7 +167,7 @@ func (s Snapshot) judge(n Node, weak Verdict, cutOff bool) Verdict {
 	switch {
 	case n.Report == Silent && p.Answered.After(n.Reported):
 		return PortAnswers
-	case p.Answered.After(due): // an announcer's port is open for a moment after its good-bye
+	case p.Answered.After(due): // an announcer's port stays open briefly after it leaves the gossip
 		return PortAnswers
 	case n.Lease == LeaseRenewed:
 		return Renewed
@@ -186,16 +189,16 @@ func (s Snapshot) judge(n Node, weak Verdict, cutOff bool) Verdict {
 	return CheckLease
 }
 
-// leaseLapsed tells whether a node has had leaseLapsePeriod to renew its Lease, and another node
-// has shown that this was possible.
+// leaseLapsed reports whether n has had leaseLapsePeriod to renew its Lease, and another node's
+// renewal proves that it could have.
 func (s Snapshot) leaseLapsed(n Node) bool {
 	watchedLongEnough := !n.LeaseRead.Before(n.Reported) && s.Now.Sub(n.LeaseRead) >= leaseLapsePeriod
 	couldRenew := n.OtherRenewed && s.Now.Sub(s.APIFailed) >= leaseLapsePeriod
 	return watchedLongEnough && couldRenew
 }
 
-// Down returns the nodes that seem dead to anybody: Kubernetes, announcers or the
-// controller.
+// Down returns the set of nodes that seem dead to Kubernetes, to an announcer or to the
+// controller's probes.
 func (s Snapshot) Down() map[string]bool {
 	down := map[string]bool{}
 	for _, n := range s.Nodes {
@@ -213,18 +216,18 @@ func (s Snapshot) down(n Node) bool {
 	return !n.Ready || reportStands || stoppedAnswering
 }
 
-// reached tells whether the machine has answered a probe within reachedPeriod.
+// reached reports whether n has responded to a probe within reachedPeriod.
 func (s Snapshot) reached(n Node) bool { return s.Now.Sub(n.Machine.Answered) <= reachedPeriod }
 
-// Controls returns the nodes to probe together with suspects. Their answers show
-// that the controller's own network works.
+// Controls returns up to maxControls healthy nodes to probe along with the nodes reported dead.
+// Their responses show that the controller's own network works.
 func (s Snapshot) Controls() []Node {
 	controls := slices.DeleteFunc(slices.Clone(s.Nodes), func(n Node) bool { return s.down(n) || !s.reached(n) })
 	return controls[:min(len(controls), maxControls)]
 }
 
-// reachesMost tells whether more than half of the controls answer now. One is not
-// enough: it may be the controller's own machine.
+// reachesMost reports whether more than half of controls, and at least two, currently respond to
+// probes. One is not enough, because it may be the controller's own node.
 func (s Snapshot) reachesMost(controls []Node) bool {
 	answering := 0
 	for _, n := range controls {

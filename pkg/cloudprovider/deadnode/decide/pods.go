@@ -2,47 +2,48 @@ package decide
 
 import "slices"
 
-// A Pod is a ready pod on a dead machine.
+// A Pod is a ready pod on a dead node.
 type Pod struct {
 	Replicated bool      // a ReplicaSet or a DaemonSet controls it
-	Services   []Service // all that select it, ours or not
+	Services   []Service // every Service that selects it, ours or not
 }
 
-// A Service is what a mark would affect.
+// A Service is a Service that would lose an endpoint if a pod were marked not ready.
 type Service struct {
 	Name    string
-	Covered bool // nodes.markPodsOf includes it: by default, it has an address of ours
+	Covered bool // nodes.markPodsOf includes it; by default, we allocated its IP
 	Choice  Choice
 	ReadyOn []string // the nodes of its ready endpoints
 }
 
-// WantsMarks tells whether the Service is a reason to mark pods.
+// WantsMarks reports whether s is a reason to mark its pods on dead nodes not ready, because the
+// configuration covers it or it opts in.
 func (s Service) WantsMarks() bool { return s.Covered || s.Choice == OptIn }
 
-// Choice is what a Service says about marking its pods.
+// Choice is a Service's annotated preference for marking its pods not ready.
 type Choice int
 
-// The choices.
+// The values of Choice.
 const (
-	Default Choice = iota // pods of ReplicaSets and DaemonSets, if the Service is covered
-	OptIn                 // all pods; counts on any Service
-	OptOut                // none; counts on any Service
+	Default Choice = iota // mark pods of ReplicaSets and DaemonSets, if the Service is covered
+	OptIn                 // mark all pods; valid on any Service
+	OptOut                // mark no pods; valid on any Service
 )
 
-// An Action says whether a pod is marked, or why not.
+// An Action is either Mark or the reason why a pod is left ready.
 type Action string
 
-// The actions.
+// The values of Action.
 const (
 	Mark          Action = "Mark"
 	NotServed     Action = "NotServed"     // none of its Services is covered or opts in
 	OptedOut      Action = "OptedOut"      // one of its Services forbids it
-	NotReplicated Action = "NotReplicated" // and none of its Services opts in
+	NotReplicated Action = "NotReplicated" // no ReplicaSet or DaemonSet controls it, and no Service opts in
 	LastEndpoint  Action = "LastEndpoint"  // one of its Services has no ready endpoint on a living node
 )
 
-// ForPod decides about a pod, given the nodes that seem dead. It also returns the
-// name of the Service that prevents a mark, if one does.
+// ForPod decides whether to mark p not ready, given the set of nodes that seem dead. It also
+// returns the name of the Service that prevents the mark, if any.
 func ForPod(p Pod, down map[string]bool) (Action, string) {
 	if !slices.ContainsFunc(p.Services, Service.WantsMarks) {
 		return NotServed, ""

@@ -12,7 +12,7 @@ import (
 // AddressType is the type of a Node's address.
 type AddressType string
 
-// The types, by the names that Node.status.addresses uses.
+// The address types, as in Node.status.addresses.
 const (
 	InternalIP AddressType = "InternalIP"
 	ExternalIP AddressType = "ExternalIP"
@@ -24,19 +24,18 @@ type Address struct {
 	Addr netip.Addr
 }
 
-// AddressFacts is what is known about the addresses of a Node.
+// AddressFacts contains the inputs for choosing a Node's addresses.
 type AddressFacts struct {
-	Provided []netip.Addr // the kubelet was given them, in this order
-	Known    []netip.Addr // the inventory or the host has them
-	Current  []Address    // the Node has them
-	Held     []netip.Addr // Services hold them, for certain
+	Provided []netip.Addr // from the kubelet's --node-ip, in order
+	Known    []netip.Addr // from the inventory or the BareMetalHost
+	Current  []Address    // from the Node's status
+	Held     []netip.Addr // the IPs in Current that are known to be allocated to Services
 }
 
-// Addresses returns the addresses that a Node should have, most important
-// first and each once. Those that the kubelet was given come first, whatever
-// else is known, and in their order. Without known addresses the Node keeps
-// those that it has. Excluded addresses are left out; of those in pools a Node
-// gets none, but keeps what is its own.
+// Addresses returns the distinct addresses that a Node should have, most important first. The
+// kubelet's --node-ip addresses always come first, in order. They are followed by f.Known or, if
+// none of these is usable, by the Node's current addresses. Excluded addresses are omitted. A Node
+// never gains an IP from a pool, but keeps one that it already has unless it is a Service IP.
 func Addresses(f AddressFacts, c config.Config) []Address {
 	var out []Address
 	add := func(a Address) {
@@ -62,10 +61,10 @@ func Addresses(f AddressFacts, c config.Config) []Address {
 	return out
 }
 
-// possible tells whether an address that the kubelet was not given can be the
-// Node's. One of a pool that the Node has is its own, as no Node's address is
-// ever given out, and it would be if the Node lost it; unless a Service holds
-// it: then the kubelet found it on a link and took it for the Node's.
+// possible reports whether addr, which is not from --node-ip, may be listed as a Node address. An
+// excluded IP may not. A pool IP may only if the Node already has it, because dropping it would
+// make it available to Services. The exception is an IP that is allocated to a Service: the kubelet
+// found it on an interface and mistook it for the Node's.
 func (f AddressFacts) possible(addr netip.Addr, c config.Config) bool {
 	if Excluded(addr, c) {
 		return false
@@ -77,16 +76,16 @@ func (f AddressFacts) possible(addr netip.Addr, c config.Config) bool {
 	return has && !slices.Contains(f.Held, addr)
 }
 
-// Excluded tells whether an address can never be a Node's: the configuration
-// says so, or it is of a special purpose.
+// Excluded reports whether addr can never be a Node address, because it is in
+// nodes.excludeAddresses or in a special-purpose range.
 func Excluded(addr netip.Addr, c config.Config) bool {
 	return config.SpecialPurpose(addr) != "" ||
 		slices.ContainsFunc(c.Nodes.Exclude, func(r netipx.IPRange) bool { return r.Contains(addr) })
 }
 
-// kindOf returns the type of a known address, and false if it is filtered out.
-// Next to addresses that the kubelet was given, no other one can be an
-// InternalIP: the framework drops those.
+// kindOf classifies addr as InternalIP or ExternalIP by the CIDRs in n. It returns false if CIDRs
+// are configured and none matches. Without CIDRs, addr is an InternalIP unless the kubelet has
+// --node-ip (provided), because the framework then drops all other InternalIPs.
 func kindOf(addr netip.Addr, provided bool, n config.Nodes) (AddressType, bool) {
 	in := func(prefixes []netip.Prefix) bool {
 		return slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(addr) })

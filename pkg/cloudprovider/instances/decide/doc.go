@@ -1,9 +1,8 @@
-// Package decide holds what is decided about Nodes and their machines, as
-// functions of values: whether a machine exists, is off or is gone, which
-// addresses and labels its Node has, and when a Node may be deleted.
+// Package decide has the rules for Nodes and their machines, as pure functions: whether a machine
+// exists, is off or is gone, which addresses and labels its Node gets, and when a Node may be
+// deleted.
 //
-// What is not known for certain keeps the Node: only a verdict of Gone, seen
-// again and again, ever leads to a deletion.
+// Any uncertainty keeps the Node. Only a repeated verdict of Gone leads to a deletion.
 //
 // Read exists.go first, then gone.go.
 package decide

@@ -6,45 +6,45 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Verdict is what is known about the existence of a machine.
+// Verdict is the result of checking whether a machine exists.
 type Verdict string
 
-// The verdicts.
+// The values of Verdict.
 const (
-	Exists  Verdict = "exists"  // or nothing speaks against it
-	Gone    Verdict = "gone"    // there is evidence that it is gone
-	Unknown Verdict = "unknown" // whoever knows cannot be asked, or must not be believed
+	Exists  Verdict = "exists"  // there is no evidence that the machine is gone
+	Gone    Verdict = "gone"    // there is evidence that the machine is gone
+	Unknown Verdict = "unknown" // the source is unreachable, or its data is unreliable
 )
 
-// Reason is why a verdict is what it is.
+// Reason explains a Verdict.
 type Reason string
 
-// The reasons. Changing one is an API change.
+// The values of Reason. Changing one is an API change.
 const (
-	ReasonStatic         Reason = "Static"              // nothing but the document could say that it is gone
-	ReasonForeign        Reason = "ForeignProviderID"   // the Node is another provider's
+	ReasonStatic         Reason = "Static"              // only the configuration could declare the machine gone
+	ReasonForeign        Reason = "ForeignProviderID"   // the Node belongs to another provider
 	ReasonInUse          Reason = "HostInUse"           // the host is in use by the machine
-	ReasonUnsettled      Reason = "HostUnsettled"       // the host is on its way somewhere, as after a move of the management cluster
+	ReasonUnsettled      Reason = "HostUnsettled"       // the host is in transition, as after a move of the management cluster
 	ReasonMissing        Reason = "HostMissing"         // there is no such host
-	ReasonDecommissioned Reason = "Decommissioned"      // the document says so
+	ReasonDecommissioned Reason = "Decommissioned"      // the inventory marks the machine as decommissioned
 	ReasonDeprovisioned  Reason = "HostDeprovisioned"   // the host is being wiped, or waits to be used again
 	ReasonTaken          Reason = "HostTaken"           // the host is in use by another machine
 	ReasonFrozen         Reason = "HostFrozen"          // the host is paused or detached
-	ReasonMismatch       Reason = "HostMismatch"        // the host is not the one that the providerID means
-	ReasonMalformed      Reason = "ProviderIDMalformed" // the providerID cannot be read
-	ReasonUnavailable    Reason = "SourceUnavailable"   // the management cluster cannot be asked
+	ReasonMismatch       Reason = "HostMismatch"        // the host's UID does not match the providerID
+	ReasonMalformed      Reason = "ProviderIDMalformed" // the providerID cannot be parsed
+	ReasonUnavailable    Reason = "SourceUnavailable"   // the management cluster cannot be read
 )
 
-// An Answer is a verdict and why it is that one.
+// An Answer is a verdict with its explanation.
 type Answer struct {
 	Verdict Verdict
 	Reason  Reason
 	Message string
 }
 
-// Existence tells whether the machine of a providerID exists, by its host; nil
-// means that there is no such host. The providerID is in one of the forms of
-// Metal3, and whoever was asked for the host knows all of them.
+// Existence determines whether the machine with the Metal3 providerID id exists, from the state of
+// its BareMetalHost. A nil host means that a complete list contained no such host, and missing is
+// the policy for that case.
 func Existence(id ProviderID, host *Host, missing config.OnMissingHost) Answer {
 	switch {
 	case host == nil && id.Form == FormUID:
@@ -70,7 +70,9 @@ func usedBy(id ProviderID, c Consumer) bool {
 	return c == Consumer{KindMachine, id.Namespace, id.Machine} || c == Consumer{}
 }
 
-// usedByOther answers for a host that is in use by something else.
+// usedByOther returns the verdict for a host whose consumer is not the Node's machine: Gone if it
+// is another Metal3Machine or a Cluster, and otherwise Exists. name is the host's name for the
+// message.
 func usedByOther(name string, host *Host) Answer {
 	message := fmt.Sprintf("%s is in use by %s", name, host.Consumer)
 	if host.Consumer.Kind == KindMachine || host.Consumer.Kind == KindCluster {
@@ -79,8 +81,9 @@ func usedByOther(name string, host *Host) Answer {
 	return Answer{Exists, ReasonUnsettled, message}
 }
 
-// byState answers by what the host is doing. A host that nobody uses and that
-// runs nevertheless is one that is about to be wiped, or to be adopted.
+// byState returns the existence verdict for host's provisioning state. name is the host's name for
+// the message. A provisioned host without a consumer still exists: it is about to be wiped or
+// adopted.
 func byState(name string, host *Host) Answer {
 	message := fmt.Sprintf("%s, in use by %s, is %s", name, host.Consumer, host.State)
 	switch host.State {
@@ -101,8 +104,7 @@ func byState(name string, host *Host) Answer {
 	return Answer{Unknown, ReasonUnsettled, message + ", which is an unknown state"}
 }
 
-// Off tells whether a host's machine is off, as far as that can be believed;
-// why says what speaks against it if not.
+// Off reports whether host is reliably known to be powered off. If not, why gives the reason.
 func Off(host Host) (off bool, why string) {
 	switch {
 	case host.Frozen != "":

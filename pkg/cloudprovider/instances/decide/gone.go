@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// A Suspicion is what has been seen of a Node whose machine seems to be gone.
-// The zero Suspicion is none.
+// A Suspicion tracks consecutive observations that a machine is gone or off. The zero value has no
+// observations.
 type Suspicion struct {
-	Since time.Time // the first time
-	Times int       // how often
-	Epoch int       // of the source that said it
+	Since time.Time // the first observation
+	Times int       // the number of observations
+	Epoch int       // the source's session in which they were made
 }
 
-// Again adds a sighting. Another epoch means that the source was out of reach
-// in between: what was seen before does not count.
+// Again returns s with one more observation. A different epoch means that the source was
+// unreachable in between, so the count restarts.
 func (s Suspicion) Again(now time.Time, epoch int) Suspicion {
 	if s.Times == 0 || s.Epoch != epoch {
 		s = Suspicion{Since: now, Epoch: epoch}
@@ -23,18 +23,19 @@ func (s Suspicion) Again(now time.Time, epoch int) Suspicion {
 	return s
 }
 
-// NodeFacts is what counts of a Node when it is to be deleted.
+// NodeFacts contains the fields of a Node that the deletion rules use.
 type NodeFacts struct {
 	UID          string
 	Created      time.Time
 	Initialized  bool
 	Ready        bool
-	ReadyChanged time.Time // when it became Ready, or ceased to be; zero: never known
+	ReadyChanged time.Time // the Ready condition's last transition; zero if unknown
 	ControlPlane bool
 }
 
-// Confirmed tells whether a suspicion has held for so long, and was seen so
-// often, that the Node may be deleted; why says what is missing if not.
+// Confirmed reports whether n may be deleted: it is initialized, has been NotReady with its machine
+// gone for the duration after, and at least sightings checks have found the machine gone. If not,
+// why names the unmet condition.
 func (s Suspicion) Confirmed(n NodeFacts, now time.Time, after time.Duration, sightings int) (ok bool, why string) {
 	changed := n.ReadyChanged
 	if changed.IsZero() {
@@ -57,20 +58,21 @@ func (s Suspicion) Confirmed(n NodeFacts, now time.Time, after time.Duration, si
 	return true, ""
 }
 
-// Limits of a Breaker: in a window, a tenth of the Nodes and at least one.
+// A Breaker allows deleting a tenth of the Nodes, and at least one, per deletionWindow.
 const (
 	deletionWindow   = 10 * time.Minute
 	nodesPerDeletion = 10
 )
 
-// A Breaker stops mass deletions. The zero Breaker has allowed nothing yet. It
-// is not safe for concurrent use.
+// A Breaker prevents mass deletion of Nodes. The zero value is ready to use. It is not safe for
+// concurrent use.
 type Breaker struct {
-	allowed map[string]time.Time // by UID of the Node
+	allowed map[string]time.Time // when each deletion was allowed, by Node UID
 }
 
-// Allow tells whether one more Node may be deleted, given all that there are;
-// why says what forbids it. A Node that was allowed is not counted again.
+// Allow reports whether n may be deleted without exceeding the rate limit or endangering the
+// control plane, and if so counts the deletion. If not, why gives the reason. all lists every Node.
+// A repeated call for an allowed Node is not counted again.
 func (b *Breaker) Allow(n NodeFacts, all []NodeFacts, now time.Time) (ok bool, why string) {
 	for uid, at := range b.allowed {
 		if now.Sub(at) >= deletionWindow {
@@ -108,8 +110,9 @@ func contains(all []NodeFacts, uid string) bool {
 	return false
 }
 
-// checkQuorum says why a Node of the control plane must not be deleted: so few of
-// the others work that it may be needed to bring the cluster back.
+// checkQuorum returns the reason why n must not be deleted, or "" if it may be. A control-plane
+// Node is kept unless the other Ready control-plane Nodes form a majority, because it may be needed
+// to recover the cluster.
 func checkQuorum(n NodeFacts, all []NodeFacts) string {
 	if !n.ControlPlane {
 		return ""

@@ -10,14 +10,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Kinds of what a BareMetalHost is in use by.
+// Kinds of object that can be a BareMetalHost's consumer.
 const (
 	KindMachine = "Metal3Machine"
-	KindCluster = "Cluster"   // kept for the next machine of that cluster
-	KindClaim   = "HostClaim" // of whoever uses hosts without Cluster API
+	KindCluster = "Cluster"   // the host is kept for that cluster's next machine
+	KindClaim   = "HostClaim" // the host is used without Cluster API
 )
 
-// A Host is what counts of a BareMetalHost and its HardwareData.
+// A Host contains the relevant fields of a BareMetalHost and its HardwareData.
 type Host struct {
 	Namespace, Name, UID string
 	Labels               map[string]string
@@ -26,17 +26,17 @@ type Host struct {
 	Registered           bool   // status.provisioning.ID is set
 	PoweredOn            bool
 	Operational          string       // status.operationalStatus
-	Frozen               string       // why nothing that it says may be held against its machine; empty: it may
-	Product              string       // as the vendor calls it
-	Addresses            []netip.Addr // as inspection saw them
+	Frozen               string       // "paused" or "detached" if the status may be stale; else empty
+	Product              string       // the vendor's product name
+	Addresses            []netip.Addr // found by hardware inspection
 }
 
-// Consumer is whom a host is in use by. The zero Consumer is nobody.
+// Consumer is the object that uses a host. The zero value means that the host is unused.
 type Consumer struct {
 	Kind, Namespace, Name string
 }
 
-// String names a consumer for a message.
+// String returns "Kind namespace/name", or "nobody" for the zero value.
 func (c Consumer) String() string {
 	if c == (Consumer{}) {
 		return "nobody"
@@ -44,24 +44,23 @@ func (c Consumer) String() string {
 	return c.Kind + " " + c.Namespace + "/" + c.Name
 }
 
-// Hosts finds hosts. The answers are in no order.
+// Hosts looks up BareMetalHosts. Results are unordered.
 type Hosts interface {
 	ByUID(uid string) []Host
 	ByConsumer(name string) []Host // the name of a Metal3Machine or a HostClaim
 	ByName(name string) []Host
 }
 
-// ErrNoHost says that no host is a Node's.
+// ErrNoHost is returned if no host matches a Node.
 var ErrNoHost = errors.New("no BareMetalHost matches the Node's label " + LabelHostUID +
 	", and no Metal3Machine or HostClaim with the Node's name uses one; set nodes.metal3.matchHostNames to match host names too")
 
-// LabelHostUID is the label of Nodes by which CAPM3 finds the one of a host.
+// LabelHostUID is the Node label by which CAPM3 finds a host's Node.
 const LabelHostUID = "metal3.io/uuid"
 
-// HostOf returns the host of a Node that has no providerID: by the label that
-// names the host's UID, else by the Metal3Machine or the HostClaim of the
-// Node's name, else, if names is set, by the host of the Node's name. More than
-// one is an error, and so is none: ErrNoHost.
+// HostOf finds the host of a Node that has no providerID. It tries the host UID in the Node's
+// labels, then a Metal3Machine or HostClaim with the Node's name, and then, if names is set, a host
+// with the Node's name. It returns an error if several hosts match, and ErrNoHost if none does.
 func HostOf(node string, labels map[string]string, hosts Hosts, names bool) (Host, error) {
 	if uid := labels[LabelHostUID]; uid != "" {
 		if found := hosts.ByUID(uid); len(found) > 0 {
@@ -94,8 +93,8 @@ func exactlyOne(found []Host, what string) (Host, error) {
 	return Host{}, fmt.Errorf("%d BareMetalHosts have %s: %s", len(found), what, strings.Join(names, ", "))
 }
 
-// EntryOf returns the entry of the inventory that is for a Node: the first
-// that has its name, or selects its labels. It returns nil if there is none.
+// EntryOf returns the first inventory entry that matches the Node's name or selects its labels, or
+// nil.
 func EntryOf(inventory []config.Machine, node string, labels map[string]string) *config.Machine {
 	for i, m := range inventory {
 		if m.Name == node || m.Name == "" && m.Selector.Matches(labels) {

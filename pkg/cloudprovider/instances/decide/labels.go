@@ -10,25 +10,24 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Keys of the labels that say what a machine is: each in its present and in
-// its former spelling, which the framework keeps equal. Of two that differ it
-// believes the former.
+// The zone, region and instance type labels, each with its stable and its deprecated beta key. The
+// framework keeps the two equal, and the beta label wins if they differ.
 var (
 	zoneKeys   = []string{"topology.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/zone"}
 	regionKeys = []string{"topology.kubernetes.io/region", "failure-domain.beta.kubernetes.io/region"}
 	typeKeys   = []string{"node.kubernetes.io/instance-type", "beta.kubernetes.io/instance-type"}
 )
 
-// A Description is what a machine is. An empty field means that nobody says.
+// A Description contains a machine's topology, instance type and labels. An empty field is
+// unspecified.
 type Description struct {
 	Zone, Region, InstanceType string
 	Labels                     map[string]string
 }
 
-// Describe puts together what is known about the machine of a Node: what the
-// inventory says, else the host's labels. The product name of the host is
-// taken if the Node has no instance type of its own. Both entry and host may
-// be nil.
+// Describe merges the inventory entry and the host's labels into a Description, with the entry
+// taking precedence. Both may be nil. The host's product name is the fallback for the instance
+// type, unless labels, the Node's current labels, already contain a type.
 func Describe(entry *config.Machine, host *Host, labels map[string]string, m config.Metal3) Description {
 	var d Description
 	if host != nil {
@@ -81,8 +80,8 @@ func firstNonEmpty(texts ...string) string {
 
 var notInLabels = regexp.MustCompile(`[^A-Za-z0-9_.-]+`)
 
-// LabelValue makes a text the value of a label: what cannot be in one becomes
-// a dash, and it is cut to 63 characters. Nothing may be left.
+// LabelValue converts text to a valid label value by replacing invalid characters with dashes and
+// truncating it to 63 characters. The result may be empty.
 func LabelValue(text string) string {
 	const maxLength, ends = 63, "-_."
 	value := strings.Trim(notInLabels.ReplaceAllString(text, "-"), ends)
@@ -92,18 +91,16 @@ func LabelValue(text string) string {
 	return value
 }
 
-// A LabelChange brings the labels of a Node into step. The zero LabelChange
-// changes nothing.
+// A LabelChange is an update to a Node's labels. The zero value changes nothing.
 type LabelChange struct {
 	Set    map[string]string
 	Remove []string // sorted
-	Owned  []string // sorted: the labels, besides zone, region and type, that are ours afterwards
+	Owned  []string // the sorted keys that we manage afterwards, except zone, region and type
 }
 
-// Labels tells what to change about the labels of a Node so that they say what
-// its machine is. Owned are the labels that we set before: those that nobody
-// speaks of any more are removed. Zone, region and type that nobody speaks of
-// stay as they are.
+// Labels returns the change that makes a Node's current labels match d. owned lists the keys that
+// we set earlier, which are removed if d no longer has them. Zone, region and instance type are
+// never removed.
 func Labels(current map[string]string, owned []string, d Description) LabelChange {
 	var c LabelChange
 	set := func(key, value string) {
@@ -140,8 +137,7 @@ func Labels(current map[string]string, owned []string, d Description) LabelChang
 	return c
 }
 
-// KeepAll returns the change without the removals. The labels that we set before
-// stay ours.
+// KeepAll returns c without its removals. The keys in owned, which we set earlier, remain in Owned.
 func (c LabelChange) KeepAll(owned []string) LabelChange {
 	c.Remove = nil
 	c.Owned = append(slices.Clone(c.Owned), owned...)

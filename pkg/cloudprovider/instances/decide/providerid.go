@@ -6,41 +6,40 @@ import (
 	"strings"
 )
 
-// Form is one of the ways in which a providerID names a machine.
+// Form is the format of a providerID.
 type Form string
 
-// The forms.
+// The values of Form.
 const (
 	FormNone      Form = ""              // there is no providerID
 	FormOurs      Form = "baremetal"     // baremetal://ID, which we write
 	FormMachine   Form = "machine"       // metal3://NAMESPACE/HOST/METAL3MACHINE, which CAPM3 and we write
-	FormHost      Form = "host"          // metal3://NAMESPACE/HOST, of 2019
-	FormUID       Form = "uid"           // metal3://UID of the host, of CAPM3 before 2022
+	FormHost      Form = "host"          // metal3://NAMESPACE/HOST, the format of 2019
+	FormUID       Form = "uid"           // metal3://HOST-UID, written by CAPM3 before 2022
 	FormOpenShift Form = "baremetalhost" // baremetalhost:///NAMESPACE/HOST or .../HOST/UID
-	FormForeign   Form = "foreign"       // of another provider
+	FormForeign   Form = "foreign"       // another provider's format
 )
 
-// Schemes of the providerIDs that are ours to read.
+// The providerID schemes that we parse.
 const (
 	schemeOurs      = "baremetal://"
 	schemeMetal3    = "metal3://"
 	schemeOpenShift = "baremetalhost:///"
 )
 
-// A ProviderID is what Node.spec.providerID says. Which fields are set depends
-// on the form. It is for looking machines up: the text itself is never
-// rewritten, so there is no way back from here.
+// A ProviderID is a parsed Node.spec.providerID. Which fields are set depends on Form. It is used
+// only for lookups, and has no conversion back to text because a providerID is never rewritten.
 type ProviderID struct {
 	Form      Form
-	ID        string // of FormOurs
+	ID        string // set for FormOurs
 	Namespace string
 	Host      string
 	Machine   string // the Metal3Machine
-	UID       string // of the host
+	UID       string // the host's UID
 }
 
-// ParseProviderID reads a providerID. The scheme is taken exactly as written.
-// An error means that the scheme is one of ours and what follows is not.
+// ParseProviderID parses a providerID. The scheme is case-sensitive, and an unknown scheme yields
+// FormForeign. It returns an error if the scheme is known but the rest is malformed.
 func ParseProviderID(text string) (ProviderID, error) {
 	switch {
 	case text == "":
@@ -85,7 +84,8 @@ func parseOpenShift(text string) (ProviderID, error) {
 	return id, nil
 }
 
-// splitParts splits what follows the scheme, of which no part may be empty.
+// splitParts splits the text after scheme at slashes. It returns an error unless there are between
+// least and most parts, all non-empty.
 func splitParts(text, scheme string, least, most int) ([]string, error) {
 	parts := strings.Split(strings.TrimPrefix(text, scheme), "/")
 	if len(parts) < least || len(parts) > most || slices.Contains(parts, "") {
@@ -94,13 +94,14 @@ func splitParts(text, scheme string, least, most int) ([]string, error) {
 	return parts, nil
 }
 
-// OwnProviderID is the providerID of a machine that nothing else names.
+// OwnProviderID returns baremetal://NODE, the default for a Node that gets no providerID from
+// another source.
 func OwnProviderID(node string) string { return schemeOurs + node }
 
-// MachineProviderID is the providerID of the machine of a host: exactly as
-// CAPM3 writes it, if a Metal3Machine uses the host. Without Cluster API it is
-// metal3://NAMESPACE/HOST, once the host is provisioned: before that, a
-// Metal3Machine may still come.
+// MachineProviderID returns the providerID for the Node on h, or false if it is not known yet. If a
+// Metal3Machine uses h, the ID is exactly as CAPM3 writes it. Otherwise it is
+// metal3://NAMESPACE/HOST, but only once h is provisioned, because a Metal3Machine may claim h
+// until then.
 func MachineProviderID(h Host) (id string, ok bool) {
 	switch h.Consumer.Kind {
 	case KindMachine:

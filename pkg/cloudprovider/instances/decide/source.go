@@ -1,14 +1,13 @@
 package decide
 
-// AnnotationSource holds the SourceState on the accepted ConfigMap. Changing it is
-// an API change.
+// AnnotationSource stores the SourceState on the accepted ConfigMap. Changing it is an API change.
 const AnnotationSource = "ccm-baremetal.io/metal3" // whether the controller can read the BareMetalHosts
 
-// SourceState says whether the controller can read the BareMetalHosts. The empty
-// state means that it does not know yet.
+// SourceState describes whether the controller can read the BareMetalHosts. The empty value means
+// not known yet.
 type SourceState string
 
-// The states. Changing a value is an API change.
+// The values of SourceState. Changing one is an API change.
 const (
 	SourceAvailable    SourceState = "Available"
 	SourceEmpty        SourceState = "NoHosts"
@@ -18,8 +17,8 @@ const (
 	SourceUnreachable  SourceState = "Unreachable"
 )
 
-// Explain returns the state as a sentence, and what to do about it. The advice is
-// empty for SourceAvailable alone.
+// Explain returns a description of s for the user, and advice on fixing it. The advice is empty
+// only for SourceAvailable.
 func (s SourceState) Explain() (seen, advice string) {
 	const afterMove = "after clusterctl move, point the kubeconfig at the new management cluster"
 	switch s {
