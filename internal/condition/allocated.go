@@ -7,29 +7,30 @@ import (
 	"strings"
 )
 
-// In the message of Allocated, a part that begins with an address confirms that the Service was
-// given this address. Announcers announce no other one, and a controller that starts takes no
-// other one for given. So a status that somebody has edited confirms nothing.
+// In an Allocated message, a part that begins with an IP confirms that the controller allocated
+// this IP to the Service. Announcers announce only confirmed IPs, and a starting controller treats
+// only confirmed IPs as its own allocations. So editing the ingress in a status confirms nothing.
 const (
 	fromPool = " from pool "
 	joinedAs = ", joined another namespace as number "
 
-	// KeptIfRoutedVia begins the Note of a Confirmation that KeptNextHopsIn reads.
+	// KeptIfRoutedVia starts a Confirmation's Note if the Service keeps the IP even though nodes
+	// use it as a next hop. See KeptNextHopsIn.
 	KeptIfRoutedVia = "kept if nodes route via it"
 )
 
-// A Confirmation is an address that a Service was given.
+// A Confirmation records, in an Allocated message, that an IP is allocated to the Service.
 type Confirmation struct {
 	Address netip.Addr
-	Pool    string // the pool it was given from; empty: not known
-	Note    string // what else there is to say of it, if anything; only KeptIfRoutedVia is read
+	Pool    string // the pool that Address came from; empty if unknown
+	Note    string // optional free text; programs parse only KeptIfRoutedVia
 
-	// Joined is positive if another namespace had the address when the Service got it. Of two
-	// Services on an address, the one with the higher number came later.
+	// Joined is positive if a Service in another namespace already had the IP when this Service got
+	// it. Among Services that share an IP, a higher number means a later arrival.
 	Joined int
 }
 
-// String returns for example `192.0.2.10 from pool "public", kept though pool
+// String formats c as a message part, such as `192.0.2.10 from pool "public", kept though pool
 // "public" is disabled`.
 func (c Confirmation) String() string {
 	out := c.Address.String()
@@ -45,8 +46,8 @@ func (c Confirmation) String() string {
 	return out
 }
 
-// Allocated returns a message that confirms these addresses and no others, whatever the remarks
-// are: they may quote what users have written.
+// Allocated builds the message of the Allocated condition from the confirmed IPs and free-text
+// notes. The notes may quote user input, so they are escaped and can never confirm an IP.
 func Allocated(confirmed []Confirmation, remarks ...string) string {
 	parts := make([]string, 0, len(confirmed)+len(remarks))
 	for _, c := range confirmed {
@@ -58,10 +59,12 @@ func Allocated(confirmed []Confirmation, remarks ...string) string {
 	return Join(parts...)
 }
 
-// WithRemark adds a remark to a message of Allocated. The remark confirms nothing.
+// WithRemark appends text to an Allocated message as a note, escaped so that it cannot confirm an
+// IP.
 func WithRemark(message, text string) string { return Join(message, remark(text)) }
 
-// remark turns a text into one part that does not begin with an address.
+// remark escapes text so that it forms a single message part and does not begin with an IP, which
+// would be parsed as a Confirmation.
 func remark(text string) string {
 	text = onePart(text)
 	if _, confirms := confirmation(text); confirms {
@@ -70,10 +73,11 @@ func remark(text string) string {
 	return text
 }
 
-// onePart removes the separators of parts from a text.
+// onePart replaces the separators in text with commas, so that text forms a single message part.
 func onePart(text string) string { return strings.ReplaceAll(text, separator, ", ") }
 
-// Confirmed returns what a message of Allocated confirms, in its order and without notes.
+// Confirmed parses an Allocated message and returns its Confirmations in order. Their Note is left
+// empty.
 func Confirmed(message string) []Confirmation {
 	var out []Confirmation
 	for part := range strings.SplitSeq(message, separator) {
@@ -84,8 +88,8 @@ func Confirmed(message string) []Confirmation {
 	return out
 }
 
-// KeptNextHopsIn returns the addresses that stay with a Service although nodes route via
-// them, by a message of Allocated.
+// KeptNextHopsIn returns the IPs that, according to an Allocated message, the Service keeps even
+// though nodes use them as next hops.
 func KeptNextHopsIn(message string) []netip.Addr {
 	var out []netip.Addr
 	for part := range strings.SplitSeq(message, separator) {
@@ -96,8 +100,8 @@ func KeptNextHopsIn(message string) []netip.Addr {
 	return out
 }
 
-// confirmation reads a part. A zone or an IPv4 address in the form of an IPv6
-// address is never part of an address that we give.
+// confirmation parses one part of an Allocated message, and reports whether it is a Confirmation.
+// It rejects zoned and IPv4-mapped addresses, which the controller never allocates.
 func confirmation(part string) (Confirmation, bool) {
 	text, rest, _ := strings.Cut(part, " ")
 	text, noted := strings.CutSuffix(text, ",")
@@ -113,7 +117,7 @@ func confirmation(part string) (Confirmation, bool) {
 	}
 	if before, after, ok := strings.Cut(part, joinedAs); ok && before == c.String() {
 		number, _, _ := strings.Cut(after, ",")
-		joined, _ := strconv.ParseUint(number, 10, 30) // 0 stands for unknown
+		joined, _ := strconv.ParseUint(number, 10, 30) // 0 means unknown
 		c.Joined = int(joined)
 	}
 	return c, true

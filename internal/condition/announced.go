@@ -7,9 +7,10 @@ import (
 	"strings"
 )
 
-// The message of Announced has a part for each address, and a second one if BGP advertises it.
+// An Announced message has one part for each IP, and a second part if BGP advertises the IP.
 
-// InNoSubnet is the note on an address that is announced on the link of a default route.
+// InNoSubnet is the note for an IP that is outside the subnets of all candidate nodes, and so is
+// announced on the interface of a default route.
 const InNoSubnet = " (in no candidate's subnet: clients need a route to it)"
 
 const (
@@ -32,22 +33,21 @@ var (
 	advertisedPart = regexp.MustCompile(` advertises? (\S+)` + toRouters + `$`)
 )
 
-// Ownership is what the condition Announced says of an address that a node
-// announces by layer 2.
+// Ownership is the part of an Announced message that names the node announcing an IP on layer 2.
 type Ownership struct {
 	Address netip.Addr
 	Owner   string
-	Links   []string // of the owner
+	Links   []string // the owner's interfaces that announce the IP
 
-	// HomeUnsuitable is why the announcers pass over Home. If it is empty, Home is
-	// not mentioned.
+	// Home is the IP's assigned node, and HomeUnsuitable is the reason why the announcers did not
+	// elect it. If the reason is empty, the message does not mention Home.
 	Home, HomeUnsuitable string
 
 	NoSubnet bool   // see InNoSubnet
-	StandIn  string // the node that answers for the owner, if any
+	StandIn  string // the node that does proxy ARP for the owner, if any
 }
 
-// String returns the part of the message that OwnersIn reads.
+// String formats o as the message part that OwnersIn parses.
 func (o Ownership) String() string {
 	text := announcing + o.Place()
 	if o.HomeUnsuitable != "" {
@@ -62,26 +62,28 @@ func (o Ownership) String() string {
 	return text
 }
 
-// Place returns the address, its owner and the links: "192.0.2.1 from n1, eth0".
+// Place formats the IP, its owner and the interfaces, as in "192.0.2.1 from n1, eth0".
 func (o Ownership) Place() string {
 	return fmt.Sprintf("%s from %s", o.Address, strings.Join(append([]string{o.Owner}, o.Links...), ", "))
 }
 
-// UnsuitableHome returns the note that asks the controller for another home.
+// UnsuitableHome returns the note for an Announced message that explains why an IP is not announced
+// from its home (assigned node). The controller reacts by assigning another home.
 func UnsuitableHome(home, why string) string { return notFromHome + home + ": " + why + ")" }
 
-// PassesOverHome reports whether a message of Announced has such a note.
+// PassesOverHome reports whether an Announced message contains an UnsuitableHome note, meaning that
+// some IP is not announced from its assigned node.
 func PassesOverHome(message string) bool { return strings.Contains(message, notFromHome) }
 
-// An OwnerReport is what the controller reads of an Ownership.
+// An OwnerReport contains the fields of an Ownership that OwnersIn parses from a message.
 type OwnerReport struct {
-	Owner      string // the node that announces it
-	Unsuitable string // a home that the announcers pass over; empty: none
+	Owner      string // the node that announces the IP
+	Unsuitable string // the IP's home, if the announcers found it unsuitable
 	NoSubnet   bool   // see InNoSubnet
 }
 
-// OwnersIn reads the message of Announced. Addresses that
-// no node announces by layer 2 have no entry.
+// OwnersIn parses an Announced message and returns the announcing node for each IP. IPs that are
+// not announced on layer 2 have no entry.
 func OwnersIn(message string) map[netip.Addr]OwnerReport {
 	reports := map[netip.Addr]OwnerReport{}
 	for part := range strings.SplitSeq(message, separator) {
@@ -94,18 +96,18 @@ func OwnersIn(message string) map[netip.Addr]OwnerReport {
 	return reports
 }
 
-// SameButStandIns reports whether two messages of Announced differ
-// at most in their stand-ins.
+// SameButStandIns reports whether two Announced messages are equal, ignoring the notes on stand-ins
+// (nodes that do proxy ARP for an owner).
 func SameButStandIns(a, b string) bool {
 	return standInNote.ReplaceAllString(a, "") == standInNote.ReplaceAllString(b, "")
 }
 
-// NextHopReport returns the part of the message that NextHopsIn reads. It names no
-// node, so that all announcers write the same.
+// NextHopReport returns the Announced message part for an IP that is not announced because a node
+// uses it as a next hop. It names no node, so all announcers write the same text. NextHopsIn parses
+// it.
 func NextHopReport(address netip.Addr) string { return notAnnouncing + address.String() + isNextHop }
 
-// NextHopsIn returns the addresses that a message of Announced reports as
-// next hops of nodes.
+// NextHopsIn returns the IPs that an Announced message reports as next hops in a node's routes.
 func NextHopsIn(message string) []netip.Addr {
 	var out []netip.Addr
 	for part := range strings.SplitSeq(message, separator) {
@@ -116,20 +118,22 @@ func NextHopsIn(message string) []netip.Addr {
 	return out
 }
 
-// OverruledReport returns the part of the message for a Service that the owner of a shared
-// address cannot serve. The owner was elected for the deciding Service.
+// OverruledReport returns the Announced message part for a Service that cannot be served on a
+// shared IP, because the node owner was elected for another Service, named by deciding.
 func OverruledReport(address netip.Addr, owner, deciding string) string {
 	return fmt.Sprintf("%s%s: no node can serve all Services that share it, and %s announces it for %s", notServing, address, owner, deciding)
 }
 
-// OverruledIn reports whether a message of Announced has such a part.
+// OverruledIn reports whether an Announced message contains an OverruledReport, meaning that the
+// node announcing a shared IP cannot serve this Service.
 func OverruledIn(message string) bool { return strings.Contains(message, notServing) }
 
-// maxExactCount is up to how many advertising nodes the condition gives their number. With
-// an exact number, each node that comes or goes would rewrite every Service.
+// maxExactCount is the largest number of advertising nodes that a message states exactly. Without
+// this cap, every node that joins or leaves would cause a write to every Service.
 const maxExactCount = 3
 
-// Advertised returns the part of the message for an address that some nodes advertise by BGP.
+// Advertised returns the Announced message part for an IP that the given number of nodes advertise
+// by BGP.
 func Advertised(address netip.Addr, nodes int) string {
 	who := fmt.Sprintf("%d nodes advertise", nodes)
 	switch {
@@ -141,13 +145,14 @@ func Advertised(address netip.Addr, nodes int) string {
 	return who + " " + address.String() + toRouters
 }
 
-// LeftToOthers returns the part of the message for an address in a pool with announcedByOthers.
+// LeftToOthers returns the Announced message part for an IP that other software announces, because
+// its pool sets announcedByOthers.
 func LeftToOthers(address netip.Addr) string {
 	return "others announce " + address.String() + " (not checked)"
 }
 
-// RoutedVia returns the part of the message that names the nodes which route via
-// an established address.
+// RoutedVia returns the Announced message part for an IP that stays with its Service although the
+// given nodes use it as a next hop. It names at most three nodes.
 func RoutedVia(address netip.Addr, nodes []string) string {
 	const mostNamed = 3
 	names := strings.Join(nodes[:min(len(nodes), mostNamed)], ", ")
@@ -157,14 +162,15 @@ func RoutedVia(address netip.Addr, nodes []string) string {
 	return fmt.Sprint(address, staysWith, names)
 }
 
-// Evidence is what a message of Announced says about the use of a Service's addresses.
+// Evidence classifies a Service's IPs by how its Announced message describes them.
 type Evidence struct {
 	Served    []netip.Addr // announced by layer 2 or BGP
-	Contested []netip.Addr // a host outside of the cluster claims them
-	Kept      []netip.Addr // a node routes via them, and has found them established
+	Contested []netip.Addr // claimed by a host outside the cluster
+	Kept      []netip.Addr // used as a next hop, but served for long enough to stay
 }
 
-// EvidenceIn reads a message of Announced.
+// EvidenceIn parses an Announced message and returns which IPs are served, claimed by another host,
+// or kept despite being a next hop.
 func EvidenceIn(message string) Evidence {
 	var e Evidence
 	for part := range strings.SplitSeq(message, separator) {
@@ -186,8 +192,8 @@ func EvidenceIn(message string) Evidence {
 	return e
 }
 
-// TakenIn returns the addresses that nodes announce by a message of Announced, with a conflict
-// or without.
+// TakenIn returns the IPs that some node announces according to an Announced message, including IPs
+// that are announced despite an address conflict.
 func TakenIn(message string) []netip.Addr {
 	return append(EvidenceIn(message).Served, addressesInConflict(message, false)...)
 }

@@ -1,12 +1,12 @@
-// Package condition writes and parses the messages of a Service's conditions: Allocated, Placed
-// and Announced.
+// Package condition formats and parses the messages of a Service's Allocated, Placed and Announced
+// conditions.
 //
-// These messages are stored data. During an upgrade and after a rollback, other releases parse
-// them, and a reworded message can silence an address. So every text that a program looks for is
-// in this package, and testdata/released.txt has it as each release wrote it.
+// These messages are stored data. Other releases parse them during an upgrade and after a rollback,
+// so rewording a message can stop an IP from being announced. Every text that a program parses is
+// therefore in this package, and testdata/released.txt records how each release wrote it.
 //
-// A message consists of parts. Readers skip the parts that they do not know, so the parts that
-// are only for people are written elsewhere, and may change.
+// A message consists of parts separated by semicolons. Parsers skip parts that they do not
+// recognize, so parts meant only for people are written elsewhere, and may change.
 package condition
 
 import (
@@ -16,13 +16,13 @@ import (
 
 const separator = "; "
 
-// Join makes a message of parts.
+// Join joins parts into a condition message.
 func Join(parts ...string) string { return strings.Join(parts, separator) }
 
-// Parts returns the parts of a message.
+// Parts splits a condition message into its parts.
 func Parts(message string) []string { return strings.Split(message, separator) }
 
-// appendAddress appends text if it is an address.
+// appendAddress parses text as an IP and appends it to list. It ignores invalid text.
 func appendAddress(list []netip.Addr, text string) []netip.Addr {
 	address, err := netip.ParseAddr(text)
 	if err != nil {

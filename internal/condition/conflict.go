@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// The message of Announced names each address conflict in a part. Only the owner of an address
-// sees the conflict. Everybody else reads it there.
+// An Announced message has one part for each address conflict. Only the node that owns the IP can
+// detect the conflict, so all other programs read it from the message.
 const (
 	withheld    = "withheld: "
 	foreignHost = "a foreign station"
@@ -22,20 +22,20 @@ const (
 
 var conflictPart = regexp.MustCompile(`^(\S+) of (\S+): (` + withheld + `)?(.*), (\S*)` + claimsItOn + `\S+$`)
 
-// A Conflict is another host that answers for an address.
+// A Conflict describes another host that responds to ARP or NDP for a Service IP.
 type Conflict struct {
 	Address netip.Addr
-	Owner   string // the node that sees the conflict
-	Link    string // of the owner
-	MAC     string // of the other host
+	Owner   string // the node that detected the conflict
+	Link    string // the owner's interface
+	MAC     string // the other host's MAC
 
-	Node        string // that the MAC belongs to; empty if it is none of this cluster
-	ByAnnouncer bool   // that node's announcer answers, and not its kernel
-	ByProgram   bool   // another program on that node announces the address
-	Withheld    bool   // no node has ever announced the address, so it is left to the other host
+	Node        string // the node with that MAC; empty for a host outside the cluster
+	ByAnnouncer bool   // Node's announcer responds, not its kernel
+	ByProgram   bool   // another program on Node announces the IP
+	Withheld    bool   // no node has ever announced the IP, so it is left to the other host
 }
 
-// String returns the part of the message that ConflictsIn reads.
+// String formats c as the message part that ConflictsIn parses.
 func (c Conflict) String() string {
 	whose := foreignHost
 	switch {
@@ -53,8 +53,8 @@ func (c Conflict) String() string {
 	return fmt.Sprintf("%s of %s: %s, %s%s%s", c.Address, c.Owner, whose, c.MAC, claimsItOn, c.Link)
 }
 
-// ForPeople rewords the conflicts in a message of Announced for a screen. The stored words stay,
-// because other releases read them.
+// ForPeople rewords the conflicts in an Announced message for display. The stored wording cannot
+// change, because other releases parse it.
 func ForPeople(message string) string {
 	return strings.NewReplacer(
 		foreignHost, "another machine",
@@ -62,9 +62,9 @@ func ForPeople(message string) string {
 	).Replace(message)
 }
 
-// A ConflictReport is what other programs read of a Conflict.
+// A ConflictReport contains the fields of a Conflict that ConflictsIn parses from a message.
 type ConflictReport struct {
-	Text     string // the whole part
+	Text     string // the whole message part
 	Owner    string
 	MAC      string
 	Withheld bool
@@ -74,7 +74,7 @@ type ConflictReport struct {
 	ProgramNode string
 }
 
-// conflicts yields the conflicts in a message of Announced, in its order.
+// conflicts yields the address conflicts in an Announced message, in order.
 func conflicts(message string) iter.Seq2[netip.Addr, ConflictReport] {
 	return func(yield func(netip.Addr, ConflictReport) bool) {
 		for part := range strings.SplitSeq(message, separator) {
@@ -97,15 +97,16 @@ func conflicts(message string) iter.Seq2[netip.Addr, ConflictReport] {
 	}
 }
 
-// ConflictsIn returns the conflicts in a message of Announced, by address.
+// ConflictsIn returns the address conflicts in an Announced message, keyed by IP.
 func ConflictsIn(message string) map[netip.Addr]ConflictReport {
-	if !strings.Contains(message, claimsItOn) { // each pass asks for each Service
+	if !strings.Contains(message, claimsItOn) { // fast path: called for every Service in every pass
 		return nil
 	}
 	return maps.Collect(conflicts(message))
 }
 
-// WithheldIn returns the addresses that are left to other hosts by a message of Announced.
+// WithheldIn returns the IPs that, according to an Announced message, are not announced because
+// another host already uses them.
 func WithheldIn(message string) []netip.Addr { return addressesInConflict(message, true) }
 
 func addressesInConflict(message string, areWithheld bool) []netip.Addr {

@@ -7,17 +7,17 @@ import (
 
 const atHome = " has its home on "
 
-// A Home is the node that announces an address by layer 2 whenever no other
-// candidate is better.
+// A Home is the assigned node of an IP. That node announces the IP on layer 2 unless another
+// candidate ranks higher.
 type Home struct {
 	Address netip.Addr
 	Node    string
 }
 
-// String returns the home's part of the message of Placed.
+// String formats h as a part of a Placed message.
 func (h Home) String() string { return h.Address.String() + atHome + h.Node }
 
-// HomesIn reads a message of Placed.
+// HomesIn parses a Placed message and returns each IP with its assigned node.
 func HomesIn(message string) []Home {
 	var homes []Home
 	for part := range strings.SplitSeq(message, separator) {

@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// The remarks in a message of Allocated that programs read.
+// Prefixes of the notes in an Allocated message that programs parse.
 const (
 	sharingEndsAt   = "sharing ends at "
 	notAnnouncedYet = "not announced yet: "
 	notUnderstood   = "not understood: "
 )
 
-// RemarksIn returns what a message of Allocated has to tell a person besides the addresses.
+// RemarksIn returns the parts of an Allocated message that are notes for the user: everything
+// except the confirmed IPs and the "not announced yet" mark.
 func RemarksIn(message string) []string {
 	return slices.DeleteFunc(Parts(message), func(part string) bool {
 		_, confirms := confirmation(part)
@@ -22,7 +23,8 @@ func RemarksIn(message string) []string {
 	})
 }
 
-// afterPrefix returns the rest of the first part that begins with a prefix, or "".
+// afterPrefix finds the first part of message that begins with prefix and returns the rest of that
+// part, or "" if there is no such part.
 func afterPrefix(message, prefix string) string {
 	for part := range strings.SplitSeq(message, separator) {
 		if rest, ok := strings.CutPrefix(part, prefix); ok {
@@ -32,13 +34,15 @@ func afterPrefix(message, prefix string) string {
 	return ""
 }
 
-// SharingEnds returns the remark on a Service that no longer fits those it shares an
-// address with. A new leader reads the time back with SharingEndsIn.
+// SharingEnds returns the Allocated note for a Service that no longer matches the other Services on
+// its shared IP. The note gives the reason and the time when sharing ends, which a new leader
+// parses with SharingEndsIn.
 func SharingEnds(at time.Time, why string) string {
 	return sharingEndsAt + at.UTC().Format(time.RFC3339) + " unless the Services match again: " + why
 }
 
-// SharingEndsIn returns the time of that remark, or the zero time if the message has none.
+// SharingEndsIn returns the time when a Service must stop sharing its IP, according to its
+// Allocated message. It returns the zero time if the message has no SharingEnds note.
 func SharingEndsIn(message string) time.Time {
 	text, _, _ := strings.Cut(afterPrefix(message, sharingEndsAt), " ")
 	if text == "" {
@@ -48,8 +52,8 @@ func SharingEndsIn(message string) time.Time {
 	return at
 }
 
-// MarkUnannounced adds to a message of Allocated that no node has announced these addresses yet.
-// Package unannounced says what follows from that. Releases before v0.5.0 skip the mark.
+// MarkUnannounced appends a note to an Allocated message that lists addresses as not yet announced
+// by any node. Package unannounced describes the effect. Releases before v0.5.0 ignore the note.
 func MarkUnannounced(message string, addresses []netip.Addr) string {
 	if len(addresses) == 0 {
 		return message
@@ -61,7 +65,8 @@ func MarkUnannounced(message string, addresses []netip.Addr) string {
 	return WithRemark(message, notAnnouncedYet+strings.Join(texts, ", "))
 }
 
-// UnannouncedIn returns the addresses that MarkUnannounced has marked in a message.
+// UnannouncedIn returns the IPs that an Allocated message lists as not announced yet. See
+// MarkUnannounced.
 func UnannouncedIn(message string) []netip.Addr {
 	list := afterPrefix(message, notAnnouncedYet)
 	if list == "" {
@@ -74,10 +79,12 @@ func UnannouncedIn(message string) []netip.Addr {
 	return out
 }
 
-// NotUnderstood returns the remark on annotations that have no effect.
+// NotUnderstood returns the Allocated note that lists unknown or invalid annotations, which have no
+// effect.
 func NotUnderstood(annotations []string) string {
 	return notUnderstood + strings.Join(annotations, ", ")
 }
 
-// NotUnderstoodIn returns the list of annotations in that remark, or "" if the message has none.
+// NotUnderstoodIn returns the comma-separated annotations in the NotUnderstood note of an Allocated
+// message, or "" if there is no such note.
 func NotUnderstoodIn(message string) string { return afterPrefix(message, notUnderstood) }

@@ -1,14 +1,13 @@
-// Package dryrun lets a program run its real code on a cluster without changing the cluster. API
-// requests go in, and only the reads reach the API server.
+// Package dryrun lets a program run its real code against a cluster without changing the cluster.
 //
-// A Filter wraps the API transport. It passes reads, and reviews of tokens and permissions. It
-// withholds every other request, counts it, and logs it once until its content changes. The
-// caller gets ErrWithheld, a transport error, so it does not treat the write as refused by the
-// API server. Only events appear to succeed.
+// A Filter wraps the API transport. It lets reads, token reviews and access reviews through. It
+// blocks every other request, counts it, and logs it once until its content changes. The caller
+// gets ErrWithheld as a transport error, so it does not treat the write as rejected by the API
+// server. Only writes of events appear to succeed.
 //
 // The filter is one half of --observe-only. In a dry run the controller also takes no Lease, and
-// treats pool addresses in a status as adopted. The announcer's speakers open no sockets, it
-// leaves the node's record alone, and it gossips under a label of its own.
+// treats pool addresses in a status as adopted. The announcer's speakers open no sockets, and the
+// announcer leaves the node's state file alone and gossips under a separate label.
 package dryrun
 
 import (
@@ -26,40 +25,39 @@ import (
 	"sync"
 )
 
-// ErrWithheld is why a write was not made: the program only observes.
+// ErrWithheld is returned for a write that a dry run has blocked.
 var ErrWithheld = errors.New("only observing")
 
 const (
-	maxBodyBytes   = 64 << 10 // how much of a withheld body is read
+	maxBodyBytes   = 64 << 10 // how much of a blocked request's body is read
 	maxLoggedBytes = 1 << 10  // how much of that body is logged
 
-	// maxRemembered bounds lastLogged. When it is full it is cleared, and writes are logged
-	// anew.
+	// maxRemembered bounds lastLogged. A full map is cleared, so writes are logged again.
 	maxRemembered = 10_000
 )
 
-// A Filter withholds writes. Its methods may be called concurrently.
+// A Filter blocks writes to the API server. It is safe for concurrent use.
 type Filter struct {
 	log *slog.Logger
 
 	mu         sync.Mutex
-	lastLogged map[string]string // what was last withheld, by method and path
-	counts     map[Count]uint64  // with N = 0
+	lastLogged map[string]string // the last blocked body, by method and path
+	counts     map[Count]uint64  // the keys have N = 0
 }
 
-// A Count says how often one kind of write was withheld.
+// A Count is the number of blocked writes for one verb and resource.
 type Count struct {
 	Verb     string // create, update, patch or delete
-	Resource string // as in services/status
+	Resource string // for example services/status
 	N        uint64
 }
 
-// New returns a Rehearsal that has withheld nothing yet.
+// New returns a Filter that logs blocked writes to log.
 func New(log *slog.Logger) *Filter {
 	return &Filter{log: log, lastLogged: map[string]string{}, counts: map[Count]uint64{}}
 }
 
-// Withheld returns what was withheld since the start, sorted by resource and verb.
+// Withheld returns the counts of all writes blocked so far, sorted by resource and verb.
 func (f *Filter) Withheld() []Count {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -74,7 +72,7 @@ func (f *Filter) Withheld() []Count {
 	return out
 }
 
-// Wrap returns a transport that filters the requests to next.
+// Wrap returns a transport that forwards read-only requests to next and blocks writes.
 func (f *Filter) Wrap(next http.RoundTripper) http.RoundTripper {
 	return &transport{filter: f, next: next}
 }
@@ -84,7 +82,8 @@ type transport struct {
 	next   http.RoundTripper
 }
 
-// RoundTrip lets r pass, or withholds it. It never blocks on what is withheld.
+// RoundTrip forwards a read-only request. For a write it returns at once without sending: with a
+// fake success for an event, and otherwise with ErrWithheld.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if isReadOnly(r) {
 		return t.next.RoundTrip(r)
@@ -99,8 +98,8 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 
 const events = "events"
 
-// fakeEventResponse answers as if an event had been written: nobody decides by what becomes
-// of one, and the client library would try it a dozen times.
+// fakeEventResponse returns a 200 response, as if the event in r had been written. No decision
+// depends on the result, and client-go would retry a failure a dozen times.
 func fakeEventResponse(r *http.Request) *http.Response {
 	const event = `{"apiVersion":"v1","kind":"Event"}`
 	return &http.Response{
@@ -112,10 +111,11 @@ func fakeEventResponse(r *http.Request) *http.Response {
 	}
 }
 
-// WrappedRoundTripper lets the client library find the transport below.
+// WrappedRoundTripper returns the underlying transport, for client-go.
 func (t *transport) WrappedRoundTripper() http.RoundTripper { return t.next }
 
-// isReadOnly tells whether a request changes nothing.
+// isReadOnly reports whether r leaves the cluster unchanged: it is a read, a token review or an
+// access review.
 func isReadOnly(r *http.Request) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions:
@@ -125,18 +125,19 @@ func isReadOnly(r *http.Request) bool {
 		strings.Contains(r.URL.Path, "/apis/authorization.k8s.io/")
 }
 
-// readBody reads the body and closes it, as a RoundTripper must.
+// readBody returns up to maxBodyBytes of r's body. It closes the body, as a RoundTripper must.
 func readBody(r *http.Request) []byte {
 	if r.Body == nil {
 		return nil
 	}
-	body, _ := io.ReadAll(io.LimitReader(r.Body, maxBodyBytes)) // what cannot be read is not shown
+	body, _ := io.ReadAll(io.LimitReader(r.Body, maxBodyBytes)) // the body is only used for logging
 	_ = r.Body.Close()
 	return body
 }
 
-// withhold counts a write, and logs it if it is not the one that was withheld
-// before. Events have new names all the time, and are not remembered.
+// withhold counts a blocked write, and logs it unless it repeats the last write with the same
+// method and path. Events always have new names, so they are logged at debug level and not
+// deduplicated.
 func (f *Filter) withhold(request *http.Request, body []byte) {
 	resource := ResourceOf(request.URL.Path)
 	count := Count{Verb: verbOf(request.Method), Resource: resource}
@@ -162,10 +163,12 @@ func (f *Filter) withhold(request *http.Request, body []byte) {
 	f.log.Log(context.Background(), level, "only observing, would "+count.Verb, "resource", resource, "path", request.URL.Path, "body", shown)
 }
 
-// volatile is what differs each time although the same is meant.
+// volatile matches the timestamps and resourceVersions that differ between otherwise identical
+// writes.
 var volatile = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z|"(renewTime|resourceVersion)":"[^"]*"`)
 
-// loggableBody returns of a body what may be logged: text, and nothing of a Secret.
+// loggableBody returns body as truncated text for the log. It returns a placeholder for Secrets and
+// for bodies that are not JSON.
 func loggableBody(r *http.Request, resource string, body []byte) string {
 	switch {
 	case len(body) == 0:
@@ -192,11 +195,11 @@ func verbOf(method string) string {
 	return strings.ToLower(method)
 }
 
-// ResourceOf returns the resource that the path of a request is about, and its
-// subresource: services/status, for example, or "other" if it is about none.
+// ResourceOf returns the resource and subresource in an API request path, such as
+// "services/status". It returns "other" if the path names no resource.
 func ResourceOf(path string) string {
 	parts := strings.Split(strings.Trim(path, "/"), "/")
-	skip := map[string]int{"api": 2, "apis": 3}[parts[0]] // and version, with or without a group
+	skip := map[string]int{"api": 2, "apis": 3}[parts[0]] // api/VERSION or apis/GROUP/VERSION
 	if skip == 0 || len(parts) <= skip {
 		return "other"
 	}

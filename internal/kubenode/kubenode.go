@@ -14,10 +14,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Convert returns what decisions depend on. A heartbeat changes none of it. The result shares
-// its labels with the Node.
+// Convert extracts the fields of n that decisions depend on. A kubelet heartbeat changes none of
+// them. The result shares its label map with n.
 func Convert(n *corev1.Node) plan.Node {
-	// A value that is no boolean counts as false.
+	// An invalid value counts as false.
 	drain, _ := strconv.ParseBool(strings.TrimSpace(n.Annotations[config.AnnotationDrain]))
 	return plan.Node{
 		Name:               n.Name,
@@ -32,8 +32,8 @@ func Convert(n *corev1.Node) plan.Node {
 	}
 }
 
-// Addresses returns the Node's IP addresses of some types, in the order of its status. IPv4 is
-// never in its IPv6 form, and zones are dropped, because they mean something on one host only.
+// Addresses returns n's IPs of the given types, in status order. It unmaps IPv4-mapped addresses,
+// and drops zones because they are only meaningful on one host.
 func Addresses(n *corev1.Node, types ...corev1.NodeAddressType) []netip.Addr {
 	var addresses []netip.Addr
 	for _, entry := range n.Status.Addresses {
@@ -57,7 +57,7 @@ func Condition(n *corev1.Node, kind corev1.NodeConditionType) corev1.ConditionSt
 	return corev1.ConditionUnknown
 }
 
-// taintKeys returns each key once, sorted.
+// taintKeys returns the sorted, distinct keys of n's taints.
 func taintKeys(n *corev1.Node) []string {
 	var keys []string
 	for _, taint := range n.Spec.Taints {

@@ -6,25 +6,25 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Our own annotations by which a Service requests something. Changing a name is an API change.
+// Our annotations for a Service's allocation request. Changing a name is an API change.
 const (
-	AnnotationAddresses    = prefix + "addresses"     // the addresses it wants, comma-separated
-	AnnotationAddressCount = prefix + "address-count" // how many addresses of each family it wants, or "per-pool"
-	AnnotationPool         = prefix + "pool"          // the pools that it may have addresses from, comma-separated
-	AnnotationSharingKey   = prefix + "sharing-key"   // Services with one key may share an address
+	AnnotationAddresses    = prefix + "addresses"     // the requested addresses, comma-separated
+	AnnotationAddressCount = prefix + "address-count" // the number of addresses per IP family, or "per-pool"
+	AnnotationPool         = prefix + "pool"          // the pools to allocate from, comma-separated
+	AnnotationSharingKey   = prefix + "sharing-key"   // Services with the same key may share an address
 )
 
 const prefix = "ccm-baremetal.io/"
 
-// ours is our own dialect, which has no name in a document.
+// ours is the dialect of our own annotations. It has no name in the configuration.
 const ours config.Dialect = ""
 
-// annotationSet is how one product spells what a Service can ask for.
+// annotationSet lists one product's annotation names for each kind of request.
 type annotationSet struct {
 	addresses, count, pools, sharing []string
 }
 
-// annotationsOf returns the annotations of a dialect.
+// annotationsOf returns the annotation names that the load balancer product d uses.
 func annotationsOf(d config.Dialect) annotationSet {
 	switch d {
 	case ours:
@@ -57,8 +57,8 @@ func annotationsOf(d config.Dialect) annotationSet {
 	return annotationSet{}
 }
 
-// AnnotationNames returns the names of all annotations by which a Service requests something: our own, and
-// those of the dialects.
+// AnnotationNames returns the names of all annotations that request addresses, a count, pools or
+// sharing: first ours, then the annotations of the other products in dialects.
 func AnnotationNames(dialects []config.Dialect) []string {
 	var out []string
 	for _, d := range slices.Concat([]config.Dialect{ours}, dialects) {

@@ -1,9 +1,9 @@
-// Package lbrequest reads what a Service requests: addresses, a count, pools and a sharing key.
-// Annotations and spec.loadBalancerIP go in. The parsed values come out, with the places that
-// they came from and all errors. It is pure.
+// Package lbrequest parses a Service's allocation request (addresses, address count, pools and
+// sharing key) from its annotations and spec.loadBalancerIP. Each result includes the value's
+// sources and all errors. The package does no I/O.
 //
-// The caller chooses which other products' annotations are read; our own always are.
-// annotations.go lists them all. Read lbrequest.go first.
+// Our own annotations are always read. The caller chooses which dialects (other products'
+// annotations) are read as well; annotations.go lists them all. Read lbrequest.go first.
 package lbrequest
 
 import (
@@ -21,13 +21,14 @@ import (
 type Source struct {
 	Where   string         // an annotation, or InSpec
 	Value   string         // never empty
-	Dialect config.Dialect // the product that defines Where; empty: we do, or Kubernetes does
+	Dialect config.Dialect // the product that defines Where; empty for ours and for InSpec
 }
 
-// InSpec is the place where Kubernetes itself has room for one address.
+// InSpec is the Source.Where of the Service's built-in field for requesting a single IP.
 const InSpec = "spec.loadBalancerIP"
 
-// The limits of one source. One goroutine decides about all Services, so none may take long.
+// Size limits for one source. A single goroutine allocates for all Services, so no Service may take
+// long to process.
 const (
 	MaxBytes     = 16 << 10
 	MaxPools     = 256
@@ -41,7 +42,7 @@ type Result[T any] struct {
 	Errors  []SourceError // in the order of the sources
 }
 
-// Err returns the first error, nil if there is none.
+// Err returns the first error, or nil if there is none.
 func (r Result[T]) Err() error {
 	if len(r.Errors) == 0 {
 		return nil
@@ -53,10 +54,10 @@ func (r Result[T]) Err() error {
 type SourceError struct {
 	Source
 	other   Source // the source that this one contradicts
-	problem string // why the value is invalid; empty: the value contradicts other
+	problem string // why the value is invalid; empty if it contradicts other
 }
 
-// Error returns a sentence with all places that it is about.
+// Error describes the problem, naming every annotation or field involved.
 func (e SourceError) Error() string {
 	if e.problem != "" {
 		return e.Where + ": " + e.problem
@@ -64,7 +65,7 @@ func (e SourceError) Error() string {
 	return fmt.Sprintf("%s says %s, but %s says %s", e.other.Where, sanitize.Quote(e.other.Value), e.Where, sanitize.Quote(e.Value))
 }
 
-// Why returns what to say to somebody who looks at e.Where.
+// Why is like Error but omits e.Where, for callers that already display it.
 func (e SourceError) Why() string {
 	if e.problem != "" {
 		return e.problem
@@ -72,9 +73,9 @@ func (e SourceError) Why() string {
 	return fmt.Sprintf("says %s, and %s says %s", sanitize.Quote(e.Value), e.other.Where, sanitize.Quote(e.other.Value))
 }
 
-// Addresses returns the addresses that a Service asks for. Its
-// spec.loadBalancerIP, which has room for one only, may name any of those that
-// its annotations ask for.
+// Addresses returns the IPs that a Service requests by annotation or by spec.loadBalancerIP. If
+// both are set, loadBalancerIP must be one of the annotated IPs. dialects selects which other
+// products' annotations are read.
 func Addresses(annotations map[string]string, loadBalancerIP string, dialects []config.Dialect) Result[[]netip.Addr] {
 	all := findSources(annotations, dialects, func(v annotationSet) []string { return v.addresses })
 	spec := Source{Where: InSpec, Value: strings.TrimSpace(loadBalancerIP)}
@@ -91,17 +92,17 @@ func Addresses(annotations map[string]string, loadBalancerIP string, dialects []
 	return result
 }
 
-// Count is how many addresses a Service asks for. The zero value says nothing.
+// Count is the number of IPs that a Service requests. The zero value means unspecified.
 type Count struct {
 	PerFamily int
-	PerPool   bool // instead: one from each pool that it names
+	PerPool   bool // instead of PerFamily: one IP from each requested pool
 }
 
 // perPool is a value of AnnotationAddressCount. Changing it is an API change.
 const perPool = "per-pool"
 
-// AddressCount returns how many addresses a Service asks for. No other product
-// has a word for that.
+// AddressCount returns the number of IPs that a Service requests with AnnotationAddressCount. No
+// other product has an equivalent annotation.
 func AddressCount(annotations map[string]string) Result[Count] {
 	all := findSources(annotations, nil, func(v annotationSet) []string { return v.count })
 	return parseAll(all, parseCount, func(a, b Count) bool { return a == b })
@@ -118,7 +119,8 @@ func parseCount(value string) (Count, []string) {
 	return Count{PerFamily: n}, nil
 }
 
-// Pools returns the names of the pools that a Service may have addresses from.
+// Pools returns the pool names that a Service requests, in our annotations or in the annotations of
+// the products in dialects.
 func Pools(annotations map[string]string, dialects []config.Dialect) Result[[]string] {
 	all := findSources(annotations, dialects, func(v annotationSet) []string { return v.pools })
 	return parseAll(all, parsePools, slices.Equal[[]string])
@@ -132,14 +134,16 @@ func parsePools(value string) (names, problems []string) {
 	return names, nil
 }
 
-// SharingKey returns the key of the Services with which one may share an address.
+// SharingKey returns the sharing key in a Service's annotations. Services with the same key may
+// share an IP.
 func SharingKey(annotations map[string]string, dialects []config.Dialect) Result[string] {
 	all := findSources(annotations, dialects, func(v annotationSet) []string { return v.sharing })
 	return parseAll(all, func(value string) (string, []string) { return value, nil }, func(a, b string) bool { return a == b })
 }
 
-// findSources collects those of the named annotations that a Service has. An empty value counts
-// as absent, because templates often leave one behind.
+// findSources returns the annotations that are set, out of the names that the function names picks
+// from our own annotations and from each dialect's. An empty value counts as unset, because
+// templates often leave empty annotations behind.
 func findSources(annotations map[string]string, dialects []config.Dialect, names func(annotationSet) []string) []Source {
 	var out []Source
 	for _, d := range slices.Concat([]config.Dialect{ours}, dialects) {
@@ -181,7 +185,7 @@ func parseAll[T any](all []Source, parse func(string) (T, []string), equal func(
 	return out
 }
 
-// List returns the items of a list with commas, without empty ones.
+// List splits a comma-separated list, trims spaces and drops empty items.
 func List(value string) []string {
 	var out []string
 	for item := range strings.SplitSeq(value, ",") {
@@ -192,7 +196,8 @@ func List(value string) []string {
 	return out
 }
 
-// parseAddresses reads a list of addresses, each at most once.
+// parseAddresses parses a comma-separated list of IPs. problems describes each invalid or repeated
+// item, or a list that is too long.
 func parseAddresses(value string) (out []netip.Addr, problems []string) {
 	items := List(value)
 	if len(items) > MaxAddresses {
@@ -213,7 +218,7 @@ func parseAddresses(value string) (out []netip.Addr, problems []string) {
 	return out, problems
 }
 
-// parseOneAddress reads an address where there is room for one.
+// parseOneAddress is like parseAddresses, but accepts only a single IP.
 func parseOneAddress(value string) ([]netip.Addr, []string) {
 	a, problem := parseAddress(value)
 	if problem != "" {
@@ -222,7 +227,8 @@ func parseOneAddress(value string) ([]netip.Addr, []string) {
 	return []netip.Addr{a}, nil
 }
 
-// parseAddress reads an address that a Service can have, or says why it is none.
+// parseAddress parses a Service IP. The second result explains why text is not usable, and is empty
+// on success.
 func parseAddress(text string) (netip.Addr, string) {
 	a, err := netip.ParseAddr(text)
 	zone := a.Zone()

@@ -9,18 +9,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Node is a Node as Kubernetes sees it. Whether its announcer runs does not count.
+// Node is the state of a node according to Kubernetes. Whether its announcer is running does not
+// affect placement.
 type Node struct {
 	Name   string
 	Labels map[string]string
 
-	// With any of these it gets no new homes.
-	Lost      bool // not Ready, out of service or being deleted: its homes follow their addresses
-	Drained   bool // its homes go to the emptiest nodes
-	NoNetwork bool // condition NetworkUnavailable: it keeps its homes
+	// A node with any of these flags set is not chosen as a new home.
+	Lost      bool // not Ready, out of service or being deleted: its IPs' new owners become their homes
+	Drained   bool // its IPs are reassigned to the least loaded nodes
+	NoNetwork bool // NetworkUnavailable is true: it remains the home of its IPs
 }
 
-// choose returns the home of a Service's address, empty if it is to have none.
+// choose returns the home (assigned node) for one IP of s, or "" if the IP gets no home.
 func (t *Table) choose(s Service, address netip.Addr) string {
 	if t.config.Placement != config.PlaceSpread {
 		return ""
@@ -34,8 +35,9 @@ func (t *Table) choose(s Service, address netip.Addr) string {
 	case home != "":
 		// The home stays, unless a rule below replaces it.
 	case len(all) > 1 || slices.Contains(s.Held, address):
-		// The address is in use without a home, so the hash has chosen its owner. The winner among
-		// all selected nodes either is that owner or is no candidate, so this home moves nothing.
+		// The IP is in use without a home, so its owner was elected by hash. The hash winner among
+		// all selected nodes is either that owner or not a candidate, so making it the home moves
+		// no traffic.
 		home, _ = election.Owner(candidates.selected, hashedBy(s, address))
 	default:
 		return t.emptiest(candidates.best, s, address) // the address is new
@@ -48,21 +50,22 @@ func (t *Table) choose(s Service, address netip.Addr) string {
 	homeMustMove := homeNode.Drained && candidates.takesNewHomes
 	switch {
 	case r.Unsuitable == home && ownerMayBeHome:
-		// The announcers have passed over the home.
+		// The announcers found the home unsuitable and elected another node.
 		return r.Owner
 	case !homeSelected || homeNode.Lost:
 		if ownerMayBeHome && !owner.Lost {
 			return r.Owner
 		}
-	case homeMustMove && all.deciding().service == s.Key: // other holders copy the choice
+	case homeMustMove && all.deciding().service == s.Key: // other Services on the IP copy the choice
 		return t.emptiest(candidates.best, s, address)
 	}
 	return home
 }
 
-// hashedBy returns the address whose hash has chosen the node that answers for an address.
-// If no announcer has, it comes from another product. MetalLB has the same hash, but
-// serves both families from the winner for the first address.
+// hashedBy returns the IP whose hash elected the node that currently announces address. That is
+// address itself, except for a dual-stack Service that our announcers have not reported yet, and
+// which therefore comes from another product. MetalLB uses the same hash, but announces both
+// families from the winner for the Service's first IP.
 func hashedBy(s Service, address netip.Addr) netip.Addr {
 	if len(s.Reports) == 0 && dualStack(s.Held) {
 		return s.Held[0]
@@ -70,13 +73,14 @@ func hashedBy(s Service, address netip.Addr) netip.Addr {
 	return address
 }
 
-// dualStack tells whether there is one address of each family.
+// dualStack reports whether addresses contains exactly one IPv4 and one IPv6 address.
 func dualStack(addresses []netip.Addr) bool {
 	return len(addresses) == 2 && addresses[0].Is4() != addresses[1].Is4()
 }
 
-// emptiest returns the node with the fewest of a Service's addresses of one
-// family, and then with the fewest homes. The hash breaks ties.
+// emptiest picks a home for address from nodes. It prefers the node with the fewest other IPs of s
+// in the same family, then the node that is home to the fewest IPs overall. The election hash
+// breaks ties.
 func (t *Table) emptiest(nodes []string, s Service, address netip.Addr) string {
 	siblings := map[string]int{}
 	for _, a := range s.Addresses {
@@ -110,16 +114,16 @@ func cheapest(nodes []string, cost func(node string) int) []string {
 	return out
 }
 
-// scope is the nodes of some layer 2 advertisements.
+// scope contains the nodes that a set of layer 2 advertisements selects.
 type scope struct {
 	selected      []string
-	nodes         map[string]Node // the selected, by name
-	takesNewHomes bool            // one of them takes new homes
-	best          []string        // for new homes: the most preferred of those, or else of all
+	nodes         map[string]Node // the selected nodes, by name
+	takesNewHomes bool            // at least one selected node is healthy
+	best          []string        // the most preferred of the healthy nodes, or of all if none is healthy
 }
 
-// scopeOf returns the scope of a Service's address, nil if it is not announced by
-// layer 2. All advertisements are for an address in no pool.
+// scopeOf returns the nodes selected by the layer 2 advertisements that apply to one IP of s, or
+// nil if none applies. An IP outside all pools matches every advertisement's pool list.
 func (t *Table) scopeOf(s Service, address netip.Addr) *scope {
 	pool, _ := t.config.PoolOf(address)
 	var matching []int
@@ -161,8 +165,8 @@ func (t *Table) newScope(advertisements []int) *scope {
 	return candidates
 }
 
-// weight returns how much some advertisements prefer a node, and whether any
-// selects it.
+// weight sums the preference weights that the advertisements with the given indices assign to n,
+// and reports whether any of them selects n.
 func (t *Table) weight(n Node, advertisements []int) (sum int, selected bool) {
 	if n.Labels["kubernetes.io/os"] == "windows" || t.config.ExcludeLabel.Excludes(n.Labels) {
 		return 0, false

@@ -1,13 +1,15 @@
-// Package placement chooses the home of each layer 2 address: its sticky owner.
+// Package placement chooses the home of each layer 2 IP: the assigned node, on which the IP stays
+// while it can.
 //
-// Services, Nodes, the configuration and the owners that announcers report go in. [Table.Place]
-// returns the homes that a Service is to store. The package is pure. The controller stores its
-// choices, and the announcer and the plugin predict them (predict.go). Read choose.go first.
+// The inputs are Services, Nodes, the configuration and the owners that announcers report.
+// [Table.Place] returns the homes to store in a Service's status. The package does no I/O. The
+// controller stores its choices, and the announcer and the plugin predict them (predict.go). Read
+// choose.go first.
 //
-// An even spread that moves no address needs memory, which a hash does not have. So a new address
-// gets the emptiest node as its home, and so does one whose home is drained. That is the only move
-// made here. Otherwise a home follows its address: when the announcers pass over the home, the node
-// that they chose instead becomes the home. Choosing again would move the address twice.
+// Spreading IPs evenly without moving any requires state, which a hash does not have. So a new IP
+// is assigned to the least loaded node, as is an IP whose home is drained. That is the only move
+// that this package starts. Otherwise the home follows the IP: when the announcers elect a node
+// other than the home, that node becomes the home. Choosing again would move the IP twice.
 package placement
 
 import (
@@ -20,30 +22,31 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Service is what homes depend on.
+// Service contains the fields of a Service that placement depends on.
 type Service struct {
 	Key       string // namespace/name
 	Created   time.Time
 	Labels    map[string]string
-	Addresses []netip.Addr // that it is given
+	Addresses []netip.Addr // the IPs that the allocator has just decided on
 
-	// What its status shows.
+	// The ingress IPs, homes and owners in the Service's current status.
 	Held    []netip.Addr
 	Stored  config.Homes
 	Reports map[netip.Addr]condition.OwnerReport
 }
 
-// A Table knows the homes of all addresses. It is for one goroutine at a time.
+// A Table tracks the homes of all IPs. It is not safe for concurrent use.
 type Table struct {
 	config  config.Config
-	nodes   []Node                  // by name
-	scopes  map[string]*scope       // by the advertisements that match
-	holders map[netip.Addr]holders  // never empty
+	nodes   []Node                  // sorted by name
+	scopes  map[string]*scope       // cached by the set of matching advertisements
+	holders map[netip.Addr]holders  // no entry is empty
 	held    map[string][]netip.Addr // by Service key
-	load    map[string]int          // homes by node
+	load    map[string]int          // the number of homes on each node
 }
 
-// holder is one Service on an address, with the home and the owner that its status gives the address.
+// holder is one Service that uses an IP, with the home and owner that its status records for the
+// IP.
 type holder struct {
 	service string
 	created time.Time
@@ -51,10 +54,11 @@ type holder struct {
 	report  condition.OwnerReport
 }
 
-// holders are the Services on one address, the oldest first.
+// holders lists the Services that share one IP, oldest first.
 type holders []holder
 
-// deciding returns the one whose home counts, as the announcers see it.
+// deciding returns the oldest Service that has a home (assigned node) for the shared IP. The
+// announcers use that Service's home. It returns the zero value if no Service has a home.
 func (h holders) deciding() holder {
 	for _, c := range h {
 		if c.home != "" {
@@ -66,7 +70,8 @@ func (h holders) deciding() holder {
 
 func (h holders) home() string { return h.deciding().home }
 
-// report returns the first one. A Service without endpoints has none.
+// report returns the announcing node as recorded by the oldest Service that records one. A Service
+// without endpoints records none.
 func (h holders) report() condition.OwnerReport {
 	for _, c := range h {
 		if c.report.Owner != "" {
@@ -95,19 +100,19 @@ func (h holders) with(c holder) holders {
 	return slices.Insert(others, i, c)
 }
 
-// New returns an empty Table. It gives no homes before Configure.
+// New returns an empty Table. It assigns no homes until Configure is called.
 func New() *Table {
 	return &Table{holders: map[netip.Addr]holders{}, held: map[string][]netip.Addr{}, load: map[string]int{}}
 }
 
-// Configure sets what later calls of Place go by.
+// Configure sets the configuration and the nodes for later calls to Place.
 func (t *Table) Configure(c config.Config, nodes []Node) {
 	t.config, t.scopes = c, map[string]*scope{}
 	t.nodes = slices.SortedFunc(slices.Values(nodes), func(a, b Node) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// Restore registers what a Service's status shows, and decides nothing. Call it
-// for all Services before the first Place.
+// Restore loads the IPs and homes from a Service's status into the table, without choosing any.
+// Call it for every Service before the first Place.
 func (t *Table) Restore(s Service) {
 	t.held[s.Key] = s.Held
 	for _, a := range s.Held {
@@ -115,20 +120,21 @@ func (t *Table) Restore(s Service) {
 	}
 }
 
-// Release forgets a Service.
+// Release removes the Service with the given key from the table.
 func (t *Table) Release(key string) {
 	t.retainOnly(key, nil)
 	delete(t.held, key)
 }
 
-// Place returns the homes that a Service is to store. They count from now on.
-// Outdated are the other holders of its addresses that have to be placed again.
+// Place chooses and records a home (assigned node) for each IP of s, for the caller to store in the
+// status. outdated lists the keys of other Services that share one of the IPs, now have a stale
+// home, and must be placed again.
 func (t *Table) Place(s Service) (homes config.Homes, outdated []string) {
 	t.retainOnly(s.Key, s.Addresses)
 	for _, a := range s.Addresses {
 		before := t.holders[a].of(s.Key)
 		mine := holder{s.Key, s.Created, cmp.Or(s.Stored.Of(a), before.home), s.Reports[a]}
-		t.set(a, t.holders[a].with(mine)) // so that an earlier choice which was not stored counts no more
+		t.set(a, t.holders[a].with(mine)) // a stored home overrides an earlier choice that was never written
 		mine.home = t.choose(s, a)
 		t.set(a, t.holders[a].with(mine))
 		if mine.home == "" {
@@ -144,7 +150,7 @@ func (t *Table) Place(s Service) (homes config.Homes, outdated []string) {
 	return homes, outdated
 }
 
-// retainOnly removes a Service from all addresses but the given ones.
+// retainOnly makes addresses the only IPs recorded for the Service with the given key.
 func (t *Table) retainOnly(key string, addresses []netip.Addr) {
 	for _, a := range t.held[key] {
 		if !slices.Contains(addresses, a) {
@@ -154,7 +160,7 @@ func (t *Table) retainOnly(key string, addresses []netip.Addr) {
 	t.held[key] = addresses
 }
 
-// set replaces the holders of an address, and keeps the load up to date.
+// set replaces the Services recorded for address, and updates the per-node count of homes.
 func (t *Table) set(address netip.Addr, all holders) {
 	if home := t.holders[address].home(); home != "" {
 		t.load[home]--

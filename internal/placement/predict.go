@@ -10,7 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// NodeOf returns what a Node means for homes under a configuration.
+// NodeOf converts n to a placement Node, using c to decide whether it counts as drained.
 func NodeOf(n plan.Node, c config.Config) Node {
 	return Node{
 		Name: n.Name, Labels: n.Labels, Drained: n.Drains(c), NoNetwork: n.LacksNetwork(),
@@ -18,8 +18,8 @@ func NodeOf(n plan.Node, c config.Config) Node {
 	}
 }
 
-// AfterDrain returns the Services of a snapshot with the homes that the controller would
-// give them if some nodes were drained now.
+// AfterDrain returns the Services of s with the homes (assigned nodes) that the controller would
+// choose if the nodes in drained were drained now.
 func AfterDrain(s plan.Snapshot, drained []string) []plan.Service {
 	reports := map[netip.Addr]condition.OwnerReport{}
 	for _, v := range plan.Decide(s) {
@@ -32,13 +32,16 @@ func AfterDrain(s plan.Snapshot, drained []string) []plan.Service {
 	return predict(s, reports, func(svc plan.Service) bool { return len(svc.Homes) > 0 })
 }
 
-// AfterAdoption returns the Services of a snapshot with the homes that the controller would
-// give to dual-stack Services of another product. Other first homes change no owner.
+// AfterAdoption returns the Services of s with the homes (assigned nodes) that the controller would
+// choose on adopting dual-stack Services from another product. It skips other Services, whose first
+// home never changes the announcing node.
 func AfterAdoption(s plan.Snapshot) []plan.Service {
 	return predict(s, nil, func(svc plan.Service) bool { return svc.Allocated && len(svc.Homes) == 0 && dualStack(svc.Addresses) })
 }
 
-// predict places some Services as the controller does, oldest first. It changes no list of s.
+// predict returns the Services of s, with new homes for each Service that chosen accepts. Like the
+// controller, it places the oldest Service first. reports gives each IP's current owner. s is not
+// modified.
 func predict(s plan.Snapshot, reports map[netip.Addr]condition.OwnerReport, chosen func(plan.Service) bool) []plan.Service {
 	if !slices.ContainsFunc(s.Services, chosen) {
 		return s.Services

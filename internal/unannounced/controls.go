@@ -9,17 +9,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// An ARP proxy for a range responds for every IP in it. A machine responds only for its own IPs. So
-// an announcer distinguishes the two by probing for other IPs of the pool, the control addresses.
+// An ARP proxy responds for every IP in a range, whereas an ordinary host responds only for its own
+// IPs. An announcer distinguishes the two by also probing other IPs of the pool, the control
+// addresses.
 
 // maxControls limits the number of control addresses, and so the probes.
 const maxControls = 8
 
-// ControlAddresses returns the control addresses for address, and the range of the pool for which
-// they are valid. It returns no addresses if the pool has no other IP of that family.
+// ControlAddresses returns other IPs of pool to probe in order to detect whether a response for
+// address came from an ARP proxy. It also returns the pool range for which the result is valid. It
+// returns no IPs if the pool has no other IP of that family.
 //
-// It prefers free IPs, and among them those in the same range, because a proxy may cover only one
-// range. A full pool yields IPs that are in use, or its last Service would take a router's IP.
+// It prefers free IPs, and then IPs in the same range, because a proxy may cover only one range. A
+// full pool yields IPs that are in use; otherwise its last Service could take a router's IP.
 func ControlAddresses(pool config.Pool, address netip.Addr, inUse map[netip.Addr]bool) ([]netip.Addr, netipx.IPRange) {
 	own := netipx.IPRangeFrom(address, address)
 	var family []netipx.IPRange
@@ -45,8 +47,8 @@ func ControlAddresses(pool config.Pool, address netip.Addr, inUse map[netip.Addr
 	return nil, own
 }
 
-// Adjacent returns the control address for a pool of one IP. It is a neighbour of address in the
-// same /30, and never that subnet's network or broadcast address.
+// Adjacent returns a neighbour of address in the same /30, never that subnet's network or broadcast
+// address. It is the IP to probe for an ARP proxy if the pool has only one IP.
 func Adjacent(address netip.Addr) netip.Addr {
 	if address.As16()[15]&2 == 0 {
 		return address.Next()
@@ -66,8 +68,9 @@ func mayBeNetworkOrBroadcast(ranges []netipx.IPRange, a netip.Addr) bool {
 	})
 }
 
-// fromBothEnds returns the lowest and the highest IPs that fit, sorted. Another cluster with the
-// same pool fills it from one end, so the other end is likely to be unused.
+// fromBothEnds returns up to maxControls of the lowest and highest IPs in ranges that satisfy fits,
+// sorted. Another cluster with the same pool fills it from one end, so the other end is likely to
+// be unused.
 func fromBothEnds(ranges []netipx.IPRange, fits func(netip.Addr) bool) []netip.Addr {
 	var found []netip.Addr
 	for _, r := range ranges {

@@ -1,10 +1,10 @@
-// Package unannounced has the rules for an address that no node has announced yet.
+// Package unannounced has the rules for an allocated IP that no node has announced yet.
 //
-// A pool may overlap the addresses of running machines. So the controller marks an address that it
-// has chosen itself as unannounced, in the condition Allocated. Announcers withhold such an
-// address while a foreign host answers for it, and say so in the condition Announced. The
-// controller removes the mark once that condition shows the address as taken. It replaces an
-// address that is withheld, where no client can depend on it.
+// A pool may overlap the IPs of running hosts. So when the controller picks an IP automatically, it
+// marks the IP as unannounced in the Allocated condition. While another host responds to ARP or NDP
+// for a marked IP, announcers withhold it (do not announce it) and report that in the Announced
+// condition. The controller removes the mark once Announced shows that a node announces the IP. It
+// replaces a withheld IP if no client can depend on it.
 package unannounced
 
 import (
@@ -17,12 +17,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// SparesHosts reports whether an unannounced address stays with a foreign host that answers for it.
+// SparesHosts reports whether conflict detection mode d leaves a newly allocated IP to another host
+// that already uses it.
 func SparesHosts(d config.ConflictDetection) bool {
 	return d == config.ConflictAuto || d == config.ConflictRefuse
 }
 
-// SparesHostsAt reports whether an advertisement that spares hosts covers the pool of an address.
+// SparesHostsAt reports whether address is covered by a layer 2 advertisement that leaves a newly
+// allocated IP to another host that already uses it.
 func SparesHostsAt(c config.Config, address netip.Addr) bool {
 	pool, inPool := c.PoolOf(address)
 	return !c.OthersAnnounce(address) && slices.ContainsFunc(c.Advertisements, func(a config.Advertisement) bool {
@@ -32,13 +34,13 @@ func SparesHostsAt(c config.Config, address netip.Addr) bool {
 	})
 }
 
-// Replaceable reports whether the controller may replace an address that announcers withhold from
-// a Service with these labels, without being asked. That takes conflictDetection: auto, and no
-// other way to the Service by that address. A conflict is reported for one interface, so BGP or a
-// second interface may be serving it.
+// Replaceable reports whether the controller may automatically replace address when another host
+// turns out to use it. That requires conflictDetection: auto, and that a Service with serviceLabels
+// is announced on only one interface and not by BGP. A conflict is reported for one interface, so
+// clients might still reach the Service by another path.
 func Replaceable(c config.Config, address netip.Addr, serviceLabels map[string]string) bool {
 	pool, _ := c.PoolOf(address)
-	interfaces := map[string]bool{} // "" stands for the one in whose subnet the address is
+	interfaces := map[string]bool{} // "" means the interface in the IP's subnet
 	for _, a := range c.Advertisements {
 		if !a.Selects(pool.Name, serviceLabels) {
 			continue
@@ -55,8 +57,9 @@ func Replaceable(c config.Config, address netip.Addr, serviceLabels map[string]s
 	return len(interfaces) == 1
 }
 
-// DeclineCommand returns the command that replaces the first of a Service's unannounced addresses
-// that is withheld, by the message of its condition Announced. It is empty if none is.
+// DeclineCommand returns the kubectl command that makes a Service give up an IP that another host
+// uses. It picks the first IP in marked (the IPs not announced yet) that the Announced message
+// reports as withheld, and returns "" if there is none.
 func DeclineCommand(namespace, name string, marked []netip.Addr, message string) string {
 	for _, address := range marked {
 		if slices.Contains(condition.WithheldIn(message), address) {
