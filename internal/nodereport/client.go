@@ -17,34 +17,37 @@ const (
 	responseTimeout = 2 * time.Second // on top of longPollTimeout, if the request is a long poll
 	maxBodyBytes    = 1 << 20
 
-	// clockSlack allows for clocks of different speed. A silence that begins later than
-	// that after the answer would never be due, and would hide the reports of others.
+	// clockSlack allows for clocks that run at different speeds. A finding dated further in the
+	// future is rejected, because it would never become due and would hide other announcers'
+	// reports.
 	clockSlack = time.Second
 )
 
-// ErrSignature means that no gossip key of the client signed the answer to this request.
+// ErrSignature is returned if a request or response is not signed with a gossip key that both the
+// client and the announcer have.
 var ErrSignature = errors.New("the report is not signed with a known gossip key")
 
-// ErrTooOld means that the announcer's release does not serve the report.
+// ErrTooOld is returned if the announcer runs a release that does not serve the requested report.
 var ErrTooOld = errors.New("the announcer is too old to give this report")
 
-// A Report is what one announcer has found. The zero Report stands for none yet.
+// A Report lists the nodes that one announcer considers dead. The zero Report means that no report
+// has been received yet.
 type Report struct {
-	// Dead has the findings by node. Their times are by the client's clock. Delays on the
-	// way make them earlier, never later.
+	// Dead maps node names to findings. Times use the client's clock. Network delays can make them
+	// earlier, but never later.
 	Dead map[string]Finding
 
 	version string
 }
 
-// A Client asks announcers for reports. It may be used concurrently.
+// A Client fetches reports from announcers. It is safe for concurrent use.
 type Client struct {
 	Transport http.RoundTripper
-	Keys      func() [][]byte // the gossip keys; any of them may have signed
+	Keys      func() [][]byte // returns the gossip keys; a signature by any of them is valid
 }
 
-// Next returns the report of the announcer at an address. If that is still last,
-// it waits up to ten seconds for news.
+// Next fetches an announcer's report of dead nodes. If the report has not changed since last, the
+// request is a long poll that waits up to ten seconds for a change.
 func (c Client) Next(ctx context.Context, announcer netip.AddrPort, last Report) (Report, error) {
 	limit := responseTimeout
 	if last.version != "" {
@@ -71,7 +74,8 @@ func (c Client) Next(ctx context.Context, announcer netip.AddrPort, last Report)
 	return report, nil
 }
 
-// getSigned returns a body that is signed over the nonce in the query.
+// getSigned fetches path from an announcer and returns the response body. It fails unless a gossip
+// key has signed the body together with the nonce in query.
 func (c Client) getSigned(ctx context.Context, announcer netip.AddrPort, path string, query url.Values) ([]byte, error) {
 	body, signatures, err := c.get(ctx, url.URL{Scheme: "http", Host: announcer.String(), Path: path, RawQuery: query.Encode()})
 	if err != nil {
@@ -80,7 +84,7 @@ func (c Client) getSigned(ctx context.Context, announcer netip.AddrPort, path st
 	return body, verify(c.Keys(), query.Get(nonceParameter), body, signatures)
 }
 
-// get follows no redirect.
+// get fetches u without following redirects, and returns the body and its unverified signatures.
 func (c Client) get(ctx context.Context, u url.URL) (body []byte, signatures []string, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {

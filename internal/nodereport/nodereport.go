@@ -1,16 +1,15 @@
-// Package nodereport tells controllers which nodes an announcer has found dead, and which
-// subnets its own node has.
+// Package nodereport implements the protocol by which an announcer reports dead nodes, and its own
+// node's subnets, to the controller.
 //
-// A controller asks on the announcer's HTTP port. The announcer holds a request for dead
-// nodes until it has news. The request carries a fresh nonce, and the answer is
-// signed over it with the gossip keys, so a recorded answer is of no use. Times are
-// relative to the request: nobody compares clocks.
+// The controller sends requests to the announcer's HTTP port. Requests for dead nodes are long
+// polls. Each request carries a fresh nonce, and the response is signed over that nonce with the
+// gossip keys, so it cannot be replayed. Times are relative to the request, so clocks need not be
+// synchronized.
 //
-// Reports do not travel through the API server, because every node would then need permission to
-// write there.
+// Reports bypass the API server, because otherwise every node would need write access to it.
 //
-// This file has the format and the signatures; read it first. server.go runs in the announcer,
-// and client.go in the controller. subnets.go has both sides of the report of subnets.
+// This file defines the format and the signatures; read it first. server.go runs in the announcer,
+// and client.go in the controller. subnets.go contains both sides of the subnet report.
 package nodereport
 
 import (
@@ -22,40 +21,41 @@ import (
 	"time"
 )
 
-// Path is where an announcer serves reports. Changing it is an API change.
+// Path is the HTTP path of the dead node report. Changing it is an API change.
 const Path = "/v1/dead-nodes"
 
 const (
-	// keyContext separates the signing key from the gossip's own.
+	// keyContext is the HKDF context that separates the signing key from the gossip encryption key.
 	keyContext = "ccm-baremetal.io/witness/v1"
 
 	signatureHeader = "Report-Signature" // one value for each key of the announcer
 	nonceParameter  = "nonce"
 	knownParameter  = "known" // the version of the report that the client has
 
-	// longPollTimeout is how long an announcer keeps a request when it has no news.
+	// longPollTimeout is how long an announcer waits for its report to change before it responds.
 	longPollTimeout = 10 * time.Second
 )
 
-// A Finding says that a node is dead: nothing of Kubernetes answers on it.
+// A Finding describes a dead node, on which no Kubernetes component responds.
 type Finding struct {
 	Since time.Time
 
-	// Silent: its machine answers nothing at all, and several announcers agree on that.
-	// Otherwise its kernel may still run, and refuse connections.
+	// Silent is true if several announcers agree that the host does not respond at all. Otherwise
+	// its kernel may still be running and refusing connections.
 	Silent bool
 
-	// Alone: the announcer has no witnesses, so it may be the one that is cut off.
+	// Alone is true if no peer can confirm the finding, so the reporting announcer may itself be
+	// cut off.
 	Alone bool
 }
 
-// message is the body of an answer. Its times run from the arrival of the request to
-// Finding.Since, and are negative if that came first.
+// message is the response body. Each duration is the offset of Finding.Since from the arrival of
+// the request, and is negative if the node died before the request arrived.
 type message struct {
 	Version string `json:"version"`
 
-	// Dead has the Silent findings. Earlier controllers know only these, and take each for
-	// one with witnesses.
+	// Dead contains the Silent findings. Older controllers read only this field, and assume that
+	// peers have confirmed each entry.
 	Dead map[string]time.Duration `json:"dead"`
 
 	Gone map[string]goneNode `json:"gone,omitempty"` // the other findings
@@ -78,7 +78,8 @@ func newMessage(dead map[string]Finding, arrived time.Time) message {
 	return m
 }
 
-// findings is the inverse of newMessage.
+// findings converts m back to findings by node name, adding each time offset to arrived. It is the
+// inverse of newMessage.
 func (m message) findings(arrived time.Time) map[string]Finding {
 	dead := make(map[string]Finding, len(m.Dead)+len(m.Gone))
 	for name, n := range m.Gone {
@@ -90,7 +91,7 @@ func (m message) findings(arrived time.Time) map[string]Finding {
 	return dead
 }
 
-// signWithEach returns one signature for each key.
+// signWithEach signs nonce and body once with each key.
 func signWithEach(keys [][]byte, nonce string, body []byte) ([]string, error) {
 	var signatures []string
 	for _, key := range keys {
@@ -103,7 +104,8 @@ func signWithEach(keys [][]byte, nonce string, body []byte) ([]string, error) {
 	return signatures, nil
 }
 
-// verify returns ErrSignature unless one of the keys has made one of the signatures.
+// verify returns ErrSignature unless at least one of the signatures is valid for nonce and body
+// under one of the keys.
 func verify(keys [][]byte, nonce string, body []byte, signatures []string) error {
 	for _, key := range keys {
 		want, err := sign(key, nonce, body)
@@ -119,7 +121,7 @@ func verify(keys [][]byte, nonce string, body []byte, signatures []string) error
 	return ErrSignature
 }
 
-// sign returns the signature of an answer to the request with that nonce.
+// sign returns the hex-encoded HMAC-SHA256 of nonce and body, using a key derived from secret.
 func sign(secret []byte, nonce string, body []byte) (string, error) {
 	key, err := hkdf.Key(sha256.New, secret, nil, keyContext, sha256.Size)
 	if err != nil {

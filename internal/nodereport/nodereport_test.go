@@ -17,7 +17,7 @@ import (
 
 var somewhere = netip.MustParseAddrPort("192.0.2.1:7957") // never dialled
 
-// A transport answers requests in memory.
+// A transport serves requests in memory.
 type transport func(*http.Request) *http.Response
 
 func (tr transport) RoundTrip(r *http.Request) (*http.Response, error) { return tr(r), nil }
@@ -72,7 +72,7 @@ func TestNextWaitsForNews(t *testing.T) {
 		c := Client{serve(a), keys("key")}
 		a.find("n1")
 		time.Sleep(time.Minute)
-		time.AfterFunc(11*time.Second, a.Changed.Notify) // no news
+		time.AfterFunc(11*time.Second, a.Changed.Notify) // the report has not changed
 		time.AfterFunc(13*time.Second, func() { a.find("n2") })
 		n1, n2 := begin, begin.Add(73*time.Second)
 		var report Report
@@ -93,7 +93,7 @@ func TestNextWaitsForNews(t *testing.T) {
 	})
 }
 
-// A controller that knows only the key "dead" must not see what it would misjudge.
+// An older controller reads only the key "dead", and would misinterpret other findings there.
 func TestFindingsOfEachKindTravel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, since := newAnnouncer("key"), time.Now().Add(-time.Second)
@@ -108,7 +108,7 @@ func TestFindingsOfEachKindTravel(t *testing.T) {
 	})
 }
 
-// A late finding would make earlier answers of the machine's port count for nothing.
+// If a finding were dated too late, earlier replies from the node's port would be ignored.
 func TestDelayedAnswerMakesNoFindingLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, found := newAnnouncer("key"), time.Now()
@@ -214,7 +214,7 @@ func FuzzSignedReport(f *testing.F) {
 				t.Fatal(err)
 			}
 			w.Header().Set(signatureHeader, signature)
-			_, _ = w.Write(body) // to memory
+			_, _ = w.Write(body) // an in-memory write cannot fail
 		})
 		report, _ := Client{serve(signed), keys("key")}.Next(t.Context(), somewhere, Report{})
 		for node, f := range report.Dead {

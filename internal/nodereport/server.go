@@ -13,21 +13,21 @@ import (
 	"time"
 )
 
-// A Server answers requests for Path. All fields are required. Neither function may
-// block, and an error means that the announcer does not know yet.
+// A Server serves the dead node report at Path. All fields are required. Dead and Keys must not
+// block, and return an error if their data is not available yet.
 type Server struct {
 	Dead    func() (map[string]Finding, error) // by node
 	Keys    func() ([][]byte, error)           // the gossip keys
 	Changed *Signal                            // notified when Dead may have changed
 }
 
-// A Signal wakes all requests that wait for news. The zero value is ready for use.
+// A Signal wakes all pending long polls. The zero value is ready for use.
 type Signal struct {
 	mu   sync.Mutex
-	next chan struct{} // nil: nobody waits
+	next chan struct{} // nil if no request is waiting
 }
 
-// Notify never blocks.
+// Notify wakes all waiting requests. It never blocks.
 func (s *Signal) Notify() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,7 +47,8 @@ func (s *Signal) wait() <-chan struct{} {
 	return s.next
 }
 
-// ServeHTTP answers as soon as the report differs from the one that the client has.
+// ServeHTTP sends the signed report as soon as it differs from the client's version, or when the
+// long poll times out.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	arrived, query := time.Now(), r.URL.Query()
 	dead, err := s.await(r.Context(), query.Get(knownParameter))
@@ -59,7 +60,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// await returns the dead machines when their version is not the known one, or after longPollTimeout.
+// await blocks until the version of the findings differs from known, longPollTimeout expires or ctx
+// is done. It returns the current findings by node name.
 func (s *Server) await(ctx context.Context, known string) (map[string]Finding, error) {
 	ctx, cancel := context.WithTimeout(ctx, longPollTimeout)
 	defer cancel()
@@ -76,7 +78,7 @@ func (s *Server) await(ctx context.Context, known string) (map[string]Finding, e
 	}
 }
 
-// write sends nothing if it returns an error.
+// write signs m with the current gossip keys and sends it. On error it writes nothing.
 func (s *Server) write(w http.ResponseWriter, nonce string, m message) error {
 	keys, err := s.Keys()
 	if err != nil {
@@ -85,7 +87,8 @@ func (s *Server) write(w http.ResponseWriter, nonce string, m message) error {
 	return writeSigned(w, keys, nonce, m)
 }
 
-// writeSigned sends a report as JSON, or nothing if it returns an error.
+// writeSigned sends report as JSON, with one signature header for each key. On error it writes
+// nothing.
 func writeSigned(w http.ResponseWriter, keys [][]byte, nonce string, report any) error {
 	body, err := json.Marshal(report)
 	if err != nil {
@@ -97,7 +100,7 @@ func writeSigned(w http.ResponseWriter, keys [][]byte, nonce string, report any)
 	}
 	w.Header()[signatureHeader] = signatures
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(body) // a client that misses it asks again
+	_, _ = w.Write(body) // the client retries if this fails
 	return nil
 }
 

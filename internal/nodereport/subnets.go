@@ -15,18 +15,19 @@ import (
 // SubnetsPath is where an announcer reports the subnets of its node. Changing it is an API change.
 const SubnetsPath = "/v1/subnets"
 
-// signatureParameter signs a request for SubnetsPath, once for each key of the client.
-// Only who has the gossip key learns how a node is connected.
+// signatureParameter is the query parameter with the signatures of a request for SubnetsPath, one
+// for each of the client's keys. Only clients with the gossip key may see a node's subnets.
 const signatureParameter = "signature"
 
-// A SubnetServer answers requests for SubnetsPath at once. An error of either function
-// means that the announcer does not know yet.
+// A SubnetServer serves the subnet report at SubnetsPath, without long polling. Report and Keys
+// return an error if their data is not available yet.
 type SubnetServer struct {
 	Report func() (subnet.Report, error)
 	Keys   func() ([][]byte, error) // the gossip keys
 }
 
-// ServeHTTP answers with status 403 unless a gossip key has signed the request.
+// ServeHTTP sends the signed subnet report, or status 403 if the request is not signed with a
+// gossip key.
 func (s SubnetServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	nonce := query.Get(nonceParameter)
@@ -48,7 +49,7 @@ func (s SubnetServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Subnets returns the subnets of a node, whose announcer is at an address.
+// Subnets fetches a node's subnets from its announcer. It fails if the report is for another node.
 func (c Client) Subnets(ctx context.Context, node string, announcer netip.AddrPort) ([]subnet.Subnet, error) {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
