@@ -12,7 +12,7 @@ import (
 // concurrent use.
 type Quota struct {
 	PerSource int
-	Total     int // of all sources that are not exempt
+	Total     int // the limit for all non-exempt sources together
 
 	mu       sync.Mutex
 	bySource map[netip.Addr]int
@@ -46,7 +46,7 @@ func (q *Quota) Acquire(source Source, n int) bool {
 	return true
 }
 
-// Release returns n units that were acquired for the same source.
+// Release frees n units that were acquired for source.
 func (q *Quota) Release(source Source, n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
