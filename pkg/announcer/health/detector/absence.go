@@ -6,8 +6,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// absence says why a former member is Absent, and since when. Evidence about the machine comes
-// before evidence about the announcer.
+// absence returns the cause and start time of a former member's absence. Evidence about the host
+// takes precedence over evidence about the announcer process.
 func (m *member) absence() plan.Absence {
 	a := plan.Absence{Name: m.name, Cause: plan.CauseAnnouncerLost, Since: m.since}
 	if m.meta.leaving || m.meta.restarting {
@@ -17,7 +17,7 @@ func (m *member) absence() plan.Absence {
 	case !m.silentSince.IsZero():
 		a.Cause = plan.CauseMachineSilent
 		a.Since = m.silentSince
-	case mach == nil: // nothing is known about the machine
+	case mach == nil: // there is no host record
 	case mach.reason == machineSilent, mach.state == Suspect, mach.state == Silent, mach.state == Unreachable:
 		a.Cause = plan.CauseMachineSilent
 		a.Since = mach.suspectedAt
@@ -31,8 +31,8 @@ func (m *member) absence() plan.Absence {
 	return a
 }
 
-// releaseCauses maps the reason of a release to the cause that users see. For any other reason they
-// see whether the announcer stopped or was lost.
+// releaseCauses maps the reason why a hold ended to the cause shown to users. For other reasons,
+// the cause only states whether the announcer stopped or was lost.
 var releaseCauses = map[ReleaseReason]plan.Cause{
 	holdExpired:    plan.CauseStandInEnded,
 	memberReleased: plan.CauseStandInEnded,

@@ -53,7 +53,7 @@ func TestAbsenceBeginsWithTheGoodBye(t *testing.T) {
 	}
 }
 
-// One member finds out why a hold ends, and another takes the addresses.
+// The member that ends a hold may not be the member that takes over the IPs.
 func TestAbsenceHasTheSameCauseOnAllMembers(t *testing.T) {
 	for why, want := range map[ReleaseReason]plan.Cause{NotForwarding: plan.CauseNotForwarding, StandInUnheard: plan.CauseStandInEnded} {
 		inLAN(t, 4, func(l *simLAN) {

@@ -2,8 +2,8 @@ package detector
 
 import "testing"
 
-// D lives, and one broken path keeps it from B, which reports it. A misses C and D, so the fault
-// may be A's own. It must not take B's report for a confirmation.
+// D is alive, but the path between B and D is broken, so B reports D. A reaches neither C nor D, so
+// A itself may be at fault. It must not treat B's report as a confirmation.
 func TestNodeThatMissesHalfOfTheMachinesDeclaresNoneDead(t *testing.T) {
 	broken := map[string]bool{"A-C": true, "A-D": true, "B-D": true}
 	inLAN(t, 4, func(l *simLAN) {

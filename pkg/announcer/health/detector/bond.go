@@ -8,19 +8,21 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A machine is silent while its bond fails over to another port. It knows the bond's timers, and
-// tells the others how long that may take. Every verdict on it waits that much longer.
+// A host is unreachable while its bond fails over to another port. Each announcer reads its bond's
+// timers and gossips the longest possible failover, its bond delay. The other members wait that
+// much longer before they declare the host dead.
 
 const (
-	// maxBondDelay bounds what a member may ask for.
+	// maxBondDelay caps the bond delay that a member can advertise.
 	maxBondDelay = 30 * time.Second
 
-	// rejoinGrace is the time to refute a death by a full exchange.
+	// rejoinGrace is the extra time that a member gets to refute its death through a push/pull.
 	rejoinGrace = 3 * time.Second
 )
 
-// bondDelayOf returns how long a machine may be silent at its addresses for gossip and echo
-// requests. If no link is in the subnet of its gossip, that may pass any link.
+// bondDelayOf returns the longest bond failover time among the interfaces whose subnets contain the
+// gossip address or the ping address echo, capped at maxBondDelay. If no subnet contains the gossip
+// address, gossip may use any interface, so all of them count.
 func bondDelayOf(links []plan.Link, gossip, echo netip.Addr) time.Duration {
 	in := func(l plan.Link, a netip.Addr) bool {
 		return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return !p.IsSingleIP() && p.Contains(a) })
@@ -35,13 +37,15 @@ func bondDelayOf(links []plan.Link, gossip, echo netip.Addr) time.Duration {
 	return min(longest, maxBondDelay).Truncate(time.Millisecond)
 }
 
-// bondGrace returns how long a bond at either end may keep a member from being heard.
+// bondGrace returns how long a bond failover may interrupt traffic between this node and the member
+// described by meta: the larger of their two bond delays.
 func (d *Detector) bondGrace(meta metadata) time.Duration {
 	return max(meta.bondDelay, d.self.bondDelay)
 }
 
-// excusedMisses returns how many echo requests a machine's bond may cost. A failover of
-// this node's own bond silences all machines, and then it accuses none.
+// excusedMisses returns how many pings the member described by meta may miss during a failover of
+// its bond. This node's own bond needs no allowance: its failover makes all hosts unreachable, and
+// then none is reported.
 func (d *Detector) excusedMisses(meta metadata) int {
 	if d.settings.EchoRetryInterval <= 0 {
 		return 0
@@ -49,16 +53,18 @@ func (d *Detector) excusedMisses(meta metadata) int {
 	return int(meta.bondDelay / d.settings.EchoRetryInterval)
 }
 
-// mayRefute tells whether gossip may have dropped a member only because of a bond, or of an outdated
-// report. Gossip then sends the member nothing, so it has to be pinged and joined.
+// mayRefute reports whether memberlist may have dropped m only because of a bond failover or an
+// outdated report. memberlist sends nothing to a dropped member, so this node has to ping and
+// rejoin it.
 func (d *Detector) mayRefute(m *member) bool {
 	machineWasHealthy := m.process == Pinged || m.process == Refuting
 	awaitsBond := m.process == Suspected && d.bondGrace(m.meta) > 0
 	return machineWasHealthy || awaitsBond
 }
 
-// graceOver tells whether a suspected member has had its time. One that has answered a ping,
-// or is heard again after the failover of a bond, gets the time to rejoin.
+// graceOver reports whether a suspected member's deadline to refute its death has passed. The
+// deadline is extended by rejoinGrace if the member has answered a gossip ping, or has sent a
+// packet after a possible bond failover.
 func (s *step) graceOver(m *member) bool {
 	end := m.graceEnd
 	heardAfterBondFailover := s.bondGrace(m.meta) > 0 && s.connectivity.lastPacketFrom[m.address.Addr()].After(m.since)

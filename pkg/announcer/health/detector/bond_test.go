@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// bond gives a host a bond, and tells the others.
+// bond gives h a bond with the given failover time, and publishes it.
 func (l *simLAN) bond(h *simHost, silence time.Duration) {
 	h.publish(State{Links: []plan.Link{{Name: "bond0", Up: true, Silence: silence}}})
 	l.act(h, h.do(Flush{}))
@@ -133,7 +133,7 @@ func TestEchoFallsBackToTheGossipAddress(t *testing.T) {
 	for firewall, want := range map[bool][2]string{false: {"A B C", "(A) B C"}, true: {"A? B C", "B C"}} {
 		inLAN(t, 4, func(l *simLAN) {
 			a := l.hosts[0]
-			l.hosts[3].off = true // the address leads to it
+			l.hosts[3].off = true // this host has the ping address
 			l.run(time.Second)
 			for _, h := range l.hosts[:3] {
 				h.publish(State{Links: []plan.Link{{Name: "eth1", Up: true, Prefixes: []netip.Prefix{netip.MustParsePrefix("198.51.100.0/24")}}}})

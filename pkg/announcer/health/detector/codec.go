@@ -6,22 +6,22 @@ import (
 	"unicode/utf8"
 )
 
-// formatVersion is the first byte of everything that members send. Adding a field does not change
-// it, because readers ignore what follows the fields that they know. It rises only when old readers
-// would misunderstand, and the release that raises it must still write the previous version.
+// formatVersion is the first byte of every payload that members send. Adding a field does not
+// change it, because readers ignore trailing data. Raise it only if old readers would misinterpret
+// a payload. The release that raises it must still write the previous version.
 const formatVersion = 1
 
-// ErrMalformed says that bytes from a member cannot be read or exceed a bound.
+// ErrMalformed is returned for data from a member that cannot be decoded or exceeds a limit.
 var ErrMalformed = errors.New("unreadable or out of bounds")
 
-// reader takes values off the front of a buffer. After the first error every
-// value is zero and bad is set.
+// reader decodes values from the front of a buffer. After the first error, bad is set and all reads
+// return zero values.
 type reader struct {
 	buf []byte
 	bad bool
 }
 
-// take returns the next n bytes, which stay part of the buffer.
+// take consumes and returns the next n bytes, without copying them.
 func (r *reader) take(n int) []byte {
 	if r.bad || n < 0 || n > len(r.buf) {
 		r.bad = true
@@ -58,7 +58,7 @@ func (r *reader) uvarint() uint64 {
 	return v
 }
 
-// number returns a uvarint of at most the given value.
+// number reads a uvarint. A value above limit is a decoding error.
 func (r *reader) number(limit int) int {
 	v := r.uvarint()
 	if v > uint64(limit) {
@@ -68,10 +68,10 @@ func (r *reader) number(limit int) int {
 	return int(v)
 }
 
-// chunk returns bytes that are preceded by their length.
+// chunk reads a length-prefixed byte slice of at most limit bytes.
 func (r *reader) chunk(limit int) []byte { return r.take(r.number(limit)) }
 
-// text returns a string that is preceded by its length.
+// text reads a length-prefixed UTF-8 string of at most limit bytes.
 func (r *reader) text(limit int) string {
 	b := r.chunk(limit)
 	if !utf8.Valid(b) {
@@ -81,14 +81,14 @@ func (r *reader) text(limit int) string {
 	return string(b)
 }
 
-// version takes the format version, which must be ours.
+// version reads the version byte. Any value but formatVersion is a decoding error.
 func (r *reader) version() {
 	if r.byte() != formatVersion {
 		r.bad = true
 	}
 }
 
-// err returns ErrMalformed if anything was wrong.
+// err returns ErrMalformed if any read has failed.
 func (r *reader) err() error {
 	if r.bad {
 		return ErrMalformed
@@ -96,13 +96,13 @@ func (r *reader) err() error {
 	return nil
 }
 
-// appendChunk appends bytes and before them their length.
+// appendChunk appends chunk to b, prefixed with its length as a uvarint.
 func appendChunk[T string | []byte](b []byte, chunk T) []byte {
 	b = binary.AppendUvarint(b, uint64(len(chunk)))
 	return append(b, chunk...)
 }
 
-// flag returns the bit if it is to be set.
+// flag returns bit if set is true, and 0 otherwise.
 func flag(set bool, bit byte) byte {
 	if set {
 		return bit

@@ -32,7 +32,7 @@ func padded(d metadata) []byte {
 	return d.encode()
 }
 
-// later returns a metadata as a release that adds a field may write it.
+// later encodes d as a future release might, with an additional field.
 func later(d metadata) []byte {
 	b := padded(d)
 	if d.proxy == "" {
@@ -69,8 +69,7 @@ func TestMetadataRoundTrip(t *testing.T) {
 	}
 }
 
-// TestMetadataIsReadOneVersionBack: older forms end earlier,
-// and ours begin like that.
+// Older encodings are prefixes of the current encoding.
 func TestMetadataIsReadOneVersionBack(t *testing.T) {
 	first := []byte{1, flagPassive, 1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 12, 4, 2, 0, 0}
 	want := metadata{passive: true, rules: 1, instanceID: 7, seq: 12, linksSeq: 4}
@@ -249,7 +248,7 @@ func FuzzState(f *testing.F) {
 	})
 }
 
-// FuzzOwnLinks: whatever the kernel tells of a link, our table of it can be read.
+// FuzzOwnLinks checks that any interface that the kernel reports survives encoding and decoding.
 func FuzzOwnLinks(f *testing.F) {
 	f.Add("eth0", 2, "02:00:00:00:00:01", 100, []byte{192, 0, 2, 7}, 24)
 	f.Add(strings.Repeat("é", 60), -1, "x", -5, []byte{1}, 300)
@@ -274,7 +273,7 @@ func TestDeathNoticeKeepsItsFormat(t *testing.T) {
 	}
 }
 
-// These bytes are what v0.1.0 sends. Members of that release run beside ours.
+// v0.1.0 sends these bytes, and its members may run alongside this release.
 func TestWireKeepsItsBytes(t *testing.T) {
 	said := metadata{
 		draining: true, rules: 3, instanceID: 5, incarnation: 1, seq: 300, linksSeq: 2, settling: true, established: true,

@@ -7,35 +7,36 @@ import (
 	"time"
 )
 
-// maxMembers bounds what other members can make this announcer store.
+// maxMembers limits the number of member records, and so the memory that other members can consume.
 const maxMembers = 10_000
 
 // Settings describe this announcer. They do not change while its process runs.
 type Settings struct {
-	Name            string // of this Node
-	InstanceID      uint64 // the instance ID: a random number for each process
-	Rules           int    // the newest election rules that this announcer knows
-	WatchesMachines bool   // this announcer sends echo requests
+	Name            string // the name of this Node
+	InstanceID      uint64 // a random number that identifies this process
+	Rules           int    // the newest version of the election rules that this announcer supports
+	WatchesMachines bool   // whether this announcer pings other hosts
 
-	Address           netip.Addr    // where this announcer gossips
-	EchoRetryInterval time.Duration // the least time between two echo requests to a machine
+	Address           netip.Addr    // this announcer's gossip address
+	EchoRetryInterval time.Duration // the minimum interval between two pings to a host
 
-	// Grace is how long a packet proves that its sender is alive, whatever others report.
-	// It also paces the verdicts by echo requests, so it is the same in a large cluster.
+	// Grace is how long a received packet proves that its sender is alive, whatever other members
+	// report. It also sets the timeouts of ping-based detection, so it does not grow in a large
+	// cluster.
 	Grace time.Duration
 
-	// GossipTimeout is a little less than the time that this announcer's gossip takes to find a
-	// death. It equals Grace unless the gossip is slowed down for a large cluster.
+	// GossipTimeout is slightly less than the time that memberlist needs to detect a dead member.
+	// It equals Grace unless gossip is slowed down for a large cluster.
 	GossipTimeout time.Duration
 
-	// These are the times with which memberlist runs. SuspicionTimeout is the shortest, which
-	// applies among up to ten members.
+	// These are memberlist's timers. SuspicionTimeout is the minimum, which applies with up to ten
+	// members.
 	ProbeInterval, GossipInterval, SuspicionTimeout time.Duration
 
-	// LargeCluster keeps the packets few while gossip takes long to confirm a death.
+	// LargeCluster reduces the number of packets sent while the slower gossip confirms a death.
 	LargeCluster bool
 
-	// IsolationTimeout is how long this node must hear no member before it counts as isolated.
+	// IsolationTimeout is how long this node must receive no gossip packet to count as isolated.
 	IsolationTimeout time.Duration
 }
 
@@ -47,20 +48,20 @@ type Detector struct {
 	members      []*member // sorted by name
 	connectivity connectivity
 
-	// withoutEcho names the staying members that send no echo requests.
+	// withoutEcho is the set of live, non-leaving members that do not ping other hosts.
 	withoutEcho map[string]bool
 
-	// nearby has the machines that followed this node on the ring at the last review, nearest
+	// nearby lists the hosts that followed this node on the hash ring at the last review, nearest
 	// first. Some may have been Forgotten since.
 	nearby []*machine
 
-	fullPollActive bool      // a poll of all machines still waits for some: see poll.go
-	lastExchange   time.Time // when another member's full state last arrived; zero: never
+	fullPollActive bool      // a poll of all hosts is still waiting for results: see poll.go
+	lastExchange   time.Time // the time of the last push/pull; zero if there was none
 	returns        int       // see View.Returns
-	lastJoin       time.Time // when a member last joined; at first, when this process started
-	linkBytes      int       // the size of all members' encoded links
+	lastJoin       time.Time // when a member last joined; initially the start of this process
+	linkBytes      int       // the total size of all members' encoded interface lists
 
-	// sweeps and reviews count those events, for roundRobin.
+	// sweeps and reviews count the Sweep and Review events, for roundRobin.
 	sweeps, reviews int
 }
 
@@ -68,38 +69,41 @@ type Detector struct {
 type member struct {
 	name    string
 	process Process
-	address netip.AddrPort // where the announcer gossips
+	address netip.AddrPort // the announcer's gossip address
 
-	// since depends on process. Alive: when the member joined or said good-bye, or when gossip last
-	// reported a death that the member then refuted. Suspected, Pinged, Refuting: when gossip
-	// reported the death. Left, Lost, Missed: when the member departed.
+	// The meaning of since depends on process:
+	//   - Alive: when the member joined or sent its good-bye, or when gossip last reported a death
+	//     that the member then refuted.
+	//   - Suspected, Pinged, Refuting: when gossip reported the death.
+	//   - Left, Lost, Missed: when the member departed.
 	since time.Time
 
 	// meta is the newest metadata of a live member, and the last metadata of a departed one.
 	meta metadata
 
-	// links may arrive before the member joins. Their seq is 0 if there are none.
+	// links is the member's interface list, which may arrive before the member joins. Its seq is 0
+	// if no list is stored.
 	links linkTable
 
-	lastAnswered time.Time // when the last gossip probe was sent that the member answered
-	returnedAt   time.Time // when the member last came back without knowing that it was gone
+	lastAnswered time.Time // the send time of the last gossip probe that the member answered
+	returnedAt   time.Time // when the member last returned without getting a death notice
 	graceEnd     time.Time // Suspected, Pinged, Refuting: the deadline to refute, see graceOver
 
-	// What the next flush sends to the member.
-	wantsLinks  bool         // this node's links, which the member has requested
-	wasMissed   bool         // kindMissed: the member is back, and does not know that it was gone
-	deathNotice *deathNotice // nil: none is due
+	// Messages that the next flush sends to the member.
+	wantsLinks  bool         // the member has requested this node's interface list
+	wasMissed   bool         // the member has returned, and needs a kindMissed message
+	deathNotice *deathNotice // nil if no notice is due
 
-	// machine is nil until the announcer has been active and sends echo requests too, and again
-	// once the machine is Forgotten.
+	// machine is nil until the member's announcer has been active with pings enabled, and again
+	// once the host is Forgotten.
 	machine *machine
 
-	// silentSince is when the machine became Suspect, if it was then Forgotten because no witness
-	// could confirm its death. Otherwise it is zero.
+	// silentSince is when the host became Suspect, if it was then Forgotten because no peer could
+	// confirm its death. Otherwise it is zero.
 	silentSince time.Time
 }
 
-// New returns a detector in which this announcer is alone and passive.
+// New returns a Detector with no other members. This announcer starts passive: it takes no IPs yet.
 func New(now time.Time, s Settings) *Detector {
 	own := metadata{passive: true, rules: s.Rules, instanceID: s.InstanceID, seq: 1, watchesMachines: s.WatchesMachines}
 	return &Detector{
@@ -111,8 +115,8 @@ func New(now time.Time, s Settings) *Detector {
 	}
 }
 
-// Step applies one event and returns what the caller has to do. Time must not run backwards
-// between calls.
+// Step applies one event and returns the effects that the caller must carry out. now must not
+// decrease between calls.
 func (d *Detector) Step(now time.Time, e Event) Effects {
 	s := step{Detector: d, now: now}
 	s.noteIsolation()
@@ -163,20 +167,20 @@ func (d *Detector) Step(now time.Time, e Event) Effects {
 	return s.Effects
 }
 
-// step is one call of Step: the detector, the time, and the effects so far. A function that changes
-// state or needs the time is a method of step.
+// step is the context of one call of Step: the detector, the current time and the effects so far.
+// Functions that change state or need the time are methods of step.
 type step struct {
 	*Detector
 	now time.Time
 	Effects
 }
 
-// search returns where a name is in members, or where it would be inserted.
+// search returns the index of name in d.members, or its insertion point, and whether it was found.
 func (d *Detector) search(name string) (int, bool) {
 	return slices.BinarySearchFunc(d.members, name, func(m *member, name string) int { return cmp.Compare(m.name, name) })
 }
 
-// find returns the record of a node, nil if there is none.
+// find returns the member record of the named node, or nil if there is none.
 func (d *Detector) find(name string) *member {
 	if i, found := d.search(name); found {
 		return d.members[i]
@@ -184,8 +188,8 @@ func (d *Detector) find(name string) *member {
 	return nil
 }
 
-// findOrAdd returns the record of another node, and adds one if there is none. It returns nil for
-// this node, and if there are maxMembers records.
+// findOrAdd returns the member record of the named node, creating it if needed. It returns nil for
+// this node, or if a new record would exceed maxMembers.
 func (d *Detector) findOrAdd(name string) *member {
 	i, found := d.search(name)
 	if !found {
@@ -214,7 +218,7 @@ func (d *Detector) evictIfFull() {
 	}
 }
 
-// count returns how many records meet a condition.
+// count returns the number of member records that satisfy the predicate.
 func (d *Detector) count(is func(*member) bool) int {
 	n := 0
 	for _, m := range d.members {
@@ -225,7 +229,8 @@ func (d *Detector) count(is func(*member) bool) int {
 	return n
 }
 
-// roundRobin returns up to limit of the members. The next turn returns the next ones.
+// roundRobin returns a batch of up to limit members. Successive values of turn return successive
+// batches, wrapping around.
 func roundRobin(members []*member, limit, turn int) []*member {
 	if len(members) <= limit {
 		return members

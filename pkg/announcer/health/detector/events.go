@@ -5,80 +5,83 @@ import (
 	"time"
 )
 
-// Event is what Step takes: one of the types below.
+// An Event is an input to Step. The types below implement it.
 type Event interface{ event() }
 
-// Events of the gossip. memberlist holds its locks during most of them, so they have no
-// effect that would call it.
+// Events from gossip. memberlist holds its locks while it delivers most of them, so their effects
+// must not call back into memberlist.
 type (
-	// Heard is an authentic packet from an address.
+	// Heard reports an authenticated gossip packet from an address.
 	Heard struct{ From netip.Addr }
 
-	// ProbeAnswered is the answer of a member to one of memberlist's periodic probes.
+	// ProbeAnswered reports that a member answered one of memberlist's periodic probes.
 	ProbeAnswered struct {
 		Name string
 		Sent time.Time
 	}
 
-	// PingAnswered is the answer of a member to one of Effects.Ping.
+	// PingAnswered reports that a member answered a gossip ping requested by Effects.Ping.
 	PingAnswered ProbeAnswered
 
-	// Offered asks whether an announcer may become or stay a member. Effects.Err refuses it.
+	// Offered is an announcer's request to become or stay a member. A non-nil Effects.Err rejects
+	// it.
 	Offered Gossip
 
-	// Joined is an announcer that gossip did not know, or considered dead.
+	// Joined reports an announcer that is new to memberlist, or was considered dead.
 	Joined Gossip
 
-	// Updated is new metadata of a member.
+	// Updated carries a member's new metadata.
 	Updated Gossip
 
-	// ReportedDead is a member that gossip has dropped, with or without a good-bye.
+	// ReportedDead reports that memberlist has dropped a member, with or without a good-bye.
 	ReportedDead struct{ Name string }
 
-	// Received is a direct message. Step does not keep the buffer.
+	// Received carries a direct message. Step does not retain the buffer.
 	Received struct{ Message []byte }
 
-	// Exchanged is what Detector.Exchange returned on another member. Step does not keep the buffer.
+	// Exchanged carries the result of another member's Detector.Exchange. Step does not retain the
+	// buffer.
 	Exchanged struct{ State []byte }
 )
 
-// Events of this announcer.
+// Events from this announcer.
 type (
-	// NodesListed has the gossip addresses of all Nodes, by name.
+	// NodesListed carries the gossip addresses of all Nodes, by name.
 	NodesListed struct{ Contacts map[string]netip.Addr }
 
-	// Published is what this announcer wants to say of itself.
+	// Published sets the state that this announcer publishes about itself.
 	Published struct{ State State }
 
-	// Rekeyed names the gossip keys that this announcer holds, in up to MaxKeyIDs bytes.
+	// Rekeyed sets the concatenated IDs of this announcer's gossip keys, up to MaxKeyIDs bytes.
 	Rekeyed struct{ KeyIDs string }
 
-	// Leaving says good-bye to all members. It may be repeated.
+	// Leaving sends a good-bye to all members. It may be repeated.
 	Leaving struct{}
 
 	// Flush sends the direct messages that are due.
 	Flush struct{}
 
-	// Tick flushes, and acts on the time that has passed. It comes ten times a second.
+	// Tick flushes pending messages and expires timers. It is sent ten times a second.
 	Tick struct{}
 
-	// Sweep asks for links that have not arrived, and removes unused records.
+	// Sweep requests missing interface lists, and removes unused records.
 	Sweep struct{}
 )
 
-// Events of the watcher of machines.
+// Events from host monitoring.
 type (
-	// Round has the replies to the last round of echo requests, and plans the next one.
+	// Round carries the replies to the last round of pings, and plans the next round.
 	Round struct{ Replies []netip.Addr }
 
-	// Review ends holds and chooses the machines to watch. Limits says, for every Node by
-	// name, how long it may be held.
+	// Review ends holds and chooses the hosts to watch. Limits maps the name of every Node to how
+	// long it may keep its IPs without an announcer.
 	Review struct{ Limits map[string]HoldLimit }
 
-	// ProcessExited says that the exit watch, a connection to a watched announcer, has closed.
+	// ProcessExited reports that the exit watch, an idle connection to a watched announcer, has
+	// closed.
 	ProcessExited Watched
 
-	// Release ends the hold of a machine, because a health check has failed.
+	// Release ends a node's hold because a health check has failed.
 	Release struct {
 		Name   string
 		Reason ReleaseReason
@@ -109,37 +112,38 @@ func (Release) event()       {}
 // A Contact is the name and the gossip address of another announcer, member or not.
 type Contact struct {
 	Name    string
-	Address netip.AddrPort // of its gossip
+	Address netip.AddrPort
 }
 
-// Gossip is what memberlist knows of a member.
+// Gossip is memberlist's record of a member.
 type Gossip struct {
 	Contact
 	Metadata []byte
 }
 
-// Watched is a machine that gets an echo request in every round.
+// Watched is a host that this node pings in every round.
 type Watched struct {
 	Contact
 	InstanceID uint64 // the instance ID of its announcer
-	Away       bool   // that announcer is gone
+	Away       bool   // its announcer is down
 }
 
-// Effects are what follows from an event.
+// Effects are the results of an event, and the actions that the caller of Step must take.
 type Effects struct {
-	// Err is ErrMalformed for input that cannot be read, or else why an offer is refused.
+	// Err is ErrMalformed for input that cannot be decoded, or the reason why an Offered announcer
+	// is rejected.
 	Err error
 
-	Changed bool // View or Dead may return something else
+	Changed bool // the result of View or Dead may have changed
 	Gossip  bool // this announcer's metadata has changed: gossip it, and Flush
 	Flush   bool // a direct message waits for Flush
-	Search  bool // a member is back, so others may be too: look for them now
-	Urgent  bool // a verdict on a machine is open: the next Round comes soon
+	Search  bool // a member is back, so search for other missing members now
+	Urgent  bool // a host's state is undecided, so run the next Round soon
 
-	Send    []Message    // to send now
-	Ping    []Contact    // to send gossip pings to; an answer comes as Heard and PingAnswered
-	Echo    []netip.Addr // to send echo requests to
-	Watched []Watched    // all of them, after a Review
+	Send    []Message    // direct messages to send now
+	Ping    []Contact    // targets of gossip pings; a reply comes back as Heard and PingAnswered
+	Echo    []netip.Addr // targets of ICMP pings
+	Watched []Watched    // all watched hosts; set only by Review
 
 	Log []LogEntry
 }
@@ -148,7 +152,7 @@ type Effects struct {
 type Message struct {
 	To       Contact
 	Bytes    []byte // shared among messages
-	Reliable bool   // it goes by a connection as well as by a packet
+	Reliable bool   // send over TCP as well as UDP
 }
 
 // LogEntry is a change for the caller to log.
@@ -158,17 +162,17 @@ type LogEntry struct {
 	Cause   string // for FailedOver and NotHeld
 }
 
-// LogKind says what has happened.
+// LogKind identifies the change that a LogEntry describes.
 type LogKind uint8
 
 // The kinds of log entry.
 const (
 	MemberJoined    LogKind = iota
 	MemberReturned          // the same process joined again after it was lost
-	MemberSuspected         // it is reported dead, but has time to refute that
+	MemberSuspected         // the member is reported dead, but has time to refute that
 	MemberLeft
 	MemberLost
-	FailedOver // a machine loses its addresses: it is dead, or its hold has ended
-	NotHeld    // an announcer is gone, and no node stands in for its machine
+	FailedOver // a node loses its IPs: it is dead, or its hold has ended
+	NotHeld    // an announcer is down, and its node gets no stand-in
 	Rejoined   // other members had declared this node dead, and it has raised its incarnation
 )

@@ -9,21 +9,22 @@ import (
 	"time"
 )
 
-// linksRetention is how long the links of a node that is not live are kept. They may arrive before
-// gossip reports the node alive.
+// linksRetention is how long the interface list of a node that is not live is kept. The list may
+// arrive before gossip reports the node alive.
 const linksRetention = 30 * time.Second
 
-// sharedHold says that the sender holds a machine, or would if its announcer went. Holds follow the
-// links in a full exchange of state (memberlist's push/pull). From them a new process learns which
-// members are away, and whether its own machine was held.
+// A sharedHold names a node that the sender treats as held, or would if the node's announcer
+// stopped. Holds follow the interface lists in a push/pull. A new process uses them to find out
+// which announcers are down, and whether its own node was held.
 type sharedHold struct {
 	name     string
-	address  netip.Addr    // where the machine's announcer gossips
+	address  netip.Addr    // the node's gossip address
 	meta     metadata      // the last metadata of the active announcer
-	awayTime time.Duration // how long the announcer has been away, in whole seconds; 0: it is not
+	awayTime time.Duration // how long the announcer has been down, in whole seconds; 0 if it is running
 }
 
-// Exchange returns the full state for another member: the links of all members, and the holds.
+// Exchange encodes this node's state for a memberlist push/pull: the interface lists of all
+// members, and the nodes that may keep their IPs without an announcer (the holds).
 func (d *Detector) Exchange(now time.Time) []byte {
 	var tables []linkTable
 	var holds []sharedHold
@@ -49,7 +50,8 @@ func (d *Detector) Exchange(now time.Time) []byte {
 	return encodeState(tables, holds...)
 }
 
-// mergeState applies as much of another member's full state as can be read.
+// mergeState merges the push/pull state b from another member. If b is partly malformed, it applies
+// the valid parts and sets s.Err.
 func (s *step) mergeState(b []byte) {
 	tables, holds, err := decodeState(b)
 	s.Err = err
@@ -63,7 +65,7 @@ func (s *step) mergeState(b []byte) {
 		return
 	}
 
-	// mergeHold sets covered again if this machine is among the holds.
+	// mergeHold sets covered again if this node is among the holds.
 	wasCovered := s.self.covered
 	s.self.covered = false
 	for _, h := range holds {
@@ -75,8 +77,12 @@ func (s *step) mergeState(b []byte) {
 	s.syncAllMachines()
 }
 
-// mergeHold applies one hold of another member. A process that is starting trusts the hold, because
-// it must not take the addresses of a held machine. Any other waits for a reply of the machine.
+// mergeHold merges one hold from a push/pull: another member's statement that a node may keep its
+// IPs without an announcer. tables are the interface lists from the same push/pull.
+//
+// A starting process trusts the hold at once, because it must not take that node's IPs. Any other
+// process waits for a ping reply from the node. If the hold has already ended here, mergeHold
+// queues a release message.
 func (s *step) mergeHold(h sharedHold, tables []linkTable) {
 	if h.name == s.settings.Name {
 		s.mergeOwnHold(h, tables)
@@ -106,13 +112,15 @@ func (s *step) mergeHold(h sharedHold, tables []linkTable) {
 	case mach.released() && away: // the sender has missed the release
 		s.self.pendingReleases = append(s.self.pendingReleases, release)
 	case away && s.Isolated(s.now):
-		// Gossip would need a second to agree, and the others already leave the addresses to this node.
+		// Gossip would need a second to catch up, and the other members already rely on this node
+		// to announce the IPs.
 		s.applyFinding(message{kind: kindExited, name: h.name, instanceID: h.meta.instanceID})
 	}
 }
 
-// mergeOwnHold notes that another member holds this machine, or would. While this process is still
-// passive, the hold describes the process before it.
+// mergeOwnHold records that another member lets this node keep its IPs while its announcer is down.
+// While this process is still passive, h describes the previous process, whose metadata and
+// interfaces are saved.
 func (s *step) mergeOwnHold(h sharedHold, tables []linkTable) {
 	s.self.covered = true
 	if !s.self.passive {
@@ -125,8 +133,9 @@ func (s *step) mergeOwnHold(h sharedHold, tables []linkTable) {
 	}
 }
 
-// hasFailedOver tells whether this node has dropped a silent machine, and has been sure of its members
-// for long enough to take the addresses. To hold the machine again would move them back.
+// hasFailedOver reports whether this node has dropped m for not answering pings, and has had a
+// stable membership for long enough to take over m's IPs. Accepting another member's hold h for m
+// would then move the IPs back.
 func (s *step) hasFailedOver(m *member, h sharedHold) bool {
 	connected := !s.self.minority && s.mostMachinesReply() && !s.Isolated(s.now)
 	membersStable := s.now.Sub(s.lastJoin) >= rejoinPeriod
@@ -134,7 +143,8 @@ func (s *step) hasFailedOver(m *member, h sharedHold) bool {
 	return connected && membersStable && dropped
 }
 
-// adoptHold creates the record of a machine that this node knows only from another member's hold.
+// adoptHold creates m's host record from the hold h and the interface lists that another member has
+// sent. The record starts in the state for a node whose announcer is down.
 func (s *step) adoptHold(m *member, h sharedHold, tables []linkTable) {
 	mach := &machine{
 		contact:   Contact{h.name, netip.AddrPortFrom(h.address, 0)},
@@ -145,7 +155,7 @@ func (s *step) adoptHold(m *member, h sharedHold, tables []linkTable) {
 	for _, links := range tables {
 		if links.name == h.name {
 			mach.links = links
-			mach.links.encoded = bytes.Clone(links.encoded) // or it would pin the whole exchange
+			mach.links.encoded = bytes.Clone(links.encoded) // avoids retaining the whole push/pull buffer
 		}
 	}
 	m.machine = mach
@@ -155,12 +165,14 @@ func (s *step) adoptHold(m *member, h sharedHold, tables []linkTable) {
 	}
 }
 
-// currentLinks returns a member's links, and whether its live instance has published them.
+// currentLinks returns m's stored interface list, and whether m is live and its current process
+// published that list.
 func (m *member) currentLinks() (linkTable, bool) {
 	return m.links, m.live() && m.links.seq > 0 && m.links.instanceID == m.meta.instanceID
 }
 
-// putLinks stores a member's links, unless newer ones are stored or the memory bound is reached.
+// putLinks stores a member's interface list, unless the list is outdated or would exceed the memory
+// limit.
 func (s *step) putLinks(next linkTable) {
 	m := s.findOrAdd(next.name)
 	if m == nil {
@@ -171,7 +183,7 @@ func (s *step) putLinks(next linkTable) {
 	growth := len(next.encoded) - len(m.links.encoded)
 	switch {
 	case sameInstance && m.links.seq >= next.seq: // not newer
-	case !sameInstance && current: // another instance never replaces the links of the live one
+	case !sameInstance && current: // only the live instance may replace its own list
 	case s.linkBytes+growth <= maxStateBytes:
 		next.encoded = bytes.Clone(next.encoded)
 		next.receivedAt = s.now
@@ -182,13 +194,14 @@ func (s *step) putLinks(next linkTable) {
 	}
 }
 
-// dropLinks forgets a member's links. Its machine keeps its own copy.
+// dropLinks discards m's interface list. The host record keeps its own copy.
 func (d *Detector) dropLinks(m *member) {
 	d.linkBytes -= len(m.links.encoded)
 	m.links = linkTable{}
 }
 
-// appendHolds encodes holds, each as a chunk of its own, so that later releases can add fields.
+// appendHolds appends the encoded holds to b. Each hold is length-prefixed, so that later releases
+// can add fields.
 func appendHolds(b []byte, holds []sharedHold) []byte {
 	b = binary.AppendUvarint(b, uint64(len(holds)))
 	for _, h := range holds {
@@ -200,7 +213,8 @@ func appendHolds(b []byte, holds []sharedHold) []byte {
 	return b
 }
 
-// holds reads what appendHolds wrote. Releases without stand-ins write nothing.
+// holds decodes the list written by appendHolds. It returns nil if the sender's release predates
+// stand-ins and wrote no list.
 func (r *reader) holds() []sharedHold {
 	if len(r.buf) == 0 {
 		return nil
@@ -221,7 +235,8 @@ func (r *reader) holds() []sharedHold {
 	return holds
 }
 
-// Usable tells whether gossip can be sent to an address.
+// Usable reports whether a can be a gossip address: it must be a specified unicast address without
+// a zone.
 func Usable(a netip.Addr) bool {
 	return a.IsValid() && a.Zone() == "" && !a.IsUnspecified() && !a.IsMulticast()
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// The gossip has the times of a large cluster, which may have shrunk since.
+// Gossip keeps the timers of a large cluster even if the cluster has shrunk.
 func TestGossipTimesFollowTheMembers(t *testing.T) {
 	for members, want := range map[int]plan.GossipTimes{
 		5:   {Detection: 10 * time.Second},

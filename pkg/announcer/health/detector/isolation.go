@@ -6,65 +6,68 @@ import (
 	"time"
 )
 
-// This file has all evidence that this node is the one that is cut off. Such evidence keeps it from
-// declaring others dead. To excuse a member is to count it as Missed instead of Lost, so that it
-// gets no death notice and need not settle.
+// This file collects the evidence that this node itself is cut off, which stops it from declaring
+// other members dead. To excuse a member is to mark it Missed instead of Lost, so that it gets no
+// death notice and no hold-down (settling).
 //
-// Isolated and inDoubt leave the package: plan.Confidence weighs them.
+// Isolated and inDoubt are exposed in the View, and feed plan.Confidence.
 
 const (
 	// rejoinPeriod is how long the members may take to come back after a partition has healed.
 	rejoinPeriod = 2 * time.Second
 
-	// recentLossPeriod is how long a lost member may be alive behind a partition. Later it is
-	// more likely switched off.
+	// recentLossPeriod is how long a lost member is assumed to be possibly alive behind a
+	// partition. After that it is more likely powered off.
 	recentLossPeriod = time.Minute
 
-	// vouchTimeout is how long another member's hold of a machine counts. A full exchange renews
-	// it every five seconds.
+	// vouchTimeout is how long a hold shared by another member stays valid. A push/pull renews it
+	// every five seconds.
 	vouchTimeout = 20 * time.Second
 )
 
-// connectivity records when this node last heard others, and when it last found that it did not.
+// connectivity records when this node last received packets, and when it last saw signs of being
+// cut off.
 type connectivity struct {
-	lastPacket     time.Time                // any authentic packet; at first, the start of this process
-	lastPacketFrom map[netip.Addr]time.Time // the same by sender
+	lastPacket     time.Time                // the last authenticated packet; initially the start of this process
+	lastPacketFrom map[netip.Addr]time.Time // the last authenticated packet from each sender
 
-	// Each of these is zero until its condition has held once.
-	lastSilence    time.Time // when hearsNobody last held
-	lastUnanswered time.Time // when pingsUnanswered last held
-	lastEchoLoss   time.Time // when half of the machines last missed their echo requests
+	// These times are zero until their condition has been true once.
+	lastSilence    time.Time // when hearsNobody was last true
+	lastUnanswered time.Time // when pingsUnanswered was last true
+	lastEchoLoss   time.Time // when half of the hosts last missed their pings
 
-	reported isolationStatus // what the caller was last told
+	reported isolationStatus // the status last reported through Effects.Changed
 }
 
-// isolationStatus has the two fields of View that change with time alone.
+// isolationStatus contains the two fields of View that can change without an event.
 type isolationStatus struct{ isolated, inDoubt bool }
 
-// notePacket records an authentic packet.
+// notePacket records the arrival time of an authenticated gossip packet.
 func (c *connectivity) notePacket(from netip.Addr, now time.Time) {
 	if _, known := c.lastPacketFrom[from]; !known && len(c.lastPacketFrom) >= maxMembers {
-		clear(c.lastPacketFrom) // bounds the map; live members are soon heard again
+		clear(c.lastPacketFrom) // bounds the map; live members soon refill it
 	}
 	c.lastPacket = now
 	c.lastPacketFrom[from] = now
 }
 
-// Isolated tells whether no member has been heard for IsolationTimeout, though there are
-// others, or were until they were lost. It lasts two seconds longer than the silence,
-// because members come back one after the other.
+// Isolated reports whether no gossip packet has arrived for IsolationTimeout, although there are
+// other members, live or lost. It stays true for two seconds after packets resume, because members
+// return one at a time.
 func (d *Detector) Isolated(now time.Time) bool {
 	return d.hearsNobody(now) || now.Sub(d.connectivity.lastSilence) < rejoinPeriod
 }
 
-// hearsNobody tells whether no packet has arrived for too long, though some member should send them.
+// hearsNobody reports whether no gossip packet has arrived for IsolationTimeout plus this node's
+// bond delay, although some member should be sending.
 func (d *Detector) hearsNobody(now time.Time) bool {
 	timedOut := now.Sub(d.connectivity.lastPacket) >= d.settings.IsolationTimeout+d.self.bondDelay
 	shouldSend := func(m *member) bool { return m.process != Unknown && m.process != Left }
 	return timedOut && slices.ContainsFunc(d.members, shouldSend)
 }
 
-// reportIsolationChange sets Changed when Isolated or inDoubt has changed, since no event marks that.
+// reportIsolationChange sets Changed if the result of Isolated or inDoubt differs from the last
+// call. Both depend on time, so no event signals the change.
 func (s *step) reportIsolationChange() {
 	status := isolationStatus{s.Isolated(s.now), s.inDoubt(s.now)}
 	if status != s.connectivity.reported {
@@ -73,9 +76,12 @@ func (s *step) reportIsolationChange() {
 	}
 }
 
-// noteIsolation records that this node hears nobody, or is not heard. It runs before every event, so
-// that a process which wakes from a stall notices the gap before the next packet hides it. What the
-// process concluded earlier may be outdated by then.
+// noteIsolation records the time if this node receives no packets, or no replies to its gossip
+// pings. In the first case it also stops treating lost members as dead, because that conclusion may
+// be outdated.
+//
+// It runs before every event, so that a process waking from a stall notices the gap before the next
+// packet hides it.
 func (s *step) noteIsolation() {
 	if s.pingsUnanswered(s.now) {
 		s.connectivity.lastUnanswered = s.now
@@ -87,7 +93,8 @@ func (s *step) noteIsolation() {
 	}
 }
 
-// inDoubt tells whether members may be about to be lost only because this node is cut off from them.
+// inDoubt reports whether this node may be cut off, and so about to lose healthy members: half of
+// the hosts have just missed their pings, or its gossip pings go unanswered.
 func (d *Detector) inDoubt(now time.Time) bool {
 	if d.lostEchoLately(now) {
 		return true
@@ -97,13 +104,13 @@ func (d *Detector) inDoubt(now time.Time) bool {
 	return d.pingsUnanswered(now) && d.Staying() > 0 && hadTimeToProbe
 }
 
-// mayBeOwnFault tells whether the loss of a live member may be this node's fault. It errs towards
-// yes: a wrong death notice moves the addresses of a healthy node, while a missing one only saves
-// the member a settling.
+// mayBeOwnFault reports whether m may look dead only because of this node's own connectivity. It
+// errs towards true: a wrong death notice moves a healthy node's IPs, while a missing notice only
+// spares the member a hold-down.
 func (s *step) mayBeOwnFault(m *member) bool {
 	justAnswered := m.suspected() && m.since.Sub(m.lastAnswered) < s.settings.Grace
 
-	// Gossip's verdict may come after the fault that raised its suspicion has ended.
+	// memberlist may declare a death after the fault that caused the suspicion is over.
 	latelyUnanswered := s.now.Sub(s.connectivity.lastUnanswered) < rejoinPeriod
 	if justAnswered || s.Isolated(s.now) || latelyUnanswered {
 		return true
@@ -113,13 +120,15 @@ func (s *step) mayBeOwnFault(m *member) bool {
 	return echoLost && !confirmedDead
 }
 
-// pingsUnanswered tells whether the members have stopped answering this node's gossip pings, so they
-// may not hear this node. It is false if they never answered, as where only TCP passes.
+// pingsUnanswered reports whether all members have stopped answering this node's gossip pings,
+// which suggests that its packets are being lost. It is false if no ping was ever answered, as on
+// networks that only allow TCP.
 func (d *Detector) pingsUnanswered(now time.Time) bool {
 	return !d.self.lastAnswered.IsZero() && now.Sub(d.self.lastAnswered) > 2*d.settings.GossipTimeout
 }
 
-// lostHalf tells whether this node has lately lost several members, and half of all or more.
+// lostHalf reports whether this node has recently lost at least two members, and at least half of
+// the cluster.
 func (s *step) lostHalf() bool {
 	gone := func(m *member) bool {
 		return (m.process == Lost || m.process == Missed) && s.now.Sub(m.since) <= recentLossPeriod
@@ -128,16 +137,18 @@ func (s *step) lostHalf() bool {
 	return lost >= 2 && lost > s.count((*member).live)
 }
 
-// excuseMassLoss blames this node if it has lost half of the members. That excuses earlier losses
-// too: the others may take those members back, unseen from here. If the halves of an even split
-// blamed each other, every node would settle after it.
+// excuseMassLoss stops treating lost members as dead if this node has lost half of the cluster,
+// because the fault is then probably local. That includes earlier losses, since the other side may
+// have readmitted those members. If the halves of an even split declared each other dead, every
+// node would enter hold-down afterwards.
 func (s *step) excuseMassLoss() {
 	if s.lostHalf() {
 		s.excuseAll(majorityLost)
 	}
 }
 
-// excuseAll turns every Lost member into a Missed one, and cancels all death notices.
+// excuseAll moves every Lost member to Missed, so that it may return without a hold-down, and
+// cancels all death notices. because is the event that is applied to processTable.
 func (s *step) excuseAll(because event) {
 	for _, m := range s.members {
 		s.moveProcess(m, because)
@@ -145,8 +156,9 @@ func (s *step) excuseAll(because event) {
 	}
 }
 
-// excuseIfKnown excuses a Lost member whose links another member still shares long after the loss.
-// That other member has not lost it, so its addresses have not moved. A death notice would move them.
+// excuseIfKnown handles an interface list from a push/pull. If the list belongs to a member that
+// has long been Lost here, the sender still considers that member alive, so its IPs have not moved.
+// excuseIfKnown then marks it Missed and cancels its death notice, which would move them.
 func (s *step) excuseIfKnown(links linkTable) {
 	m := s.find(links.name)
 	if m == nil || m.meta.instanceID != links.instanceID {
@@ -161,28 +173,28 @@ func (s *step) excuseIfKnown(links linkTable) {
 	}
 }
 
-// noteEchoLoss records when half of the machines miss their echo requests.
+// noteEchoLoss sets lastEchoLoss to now if at least half of the hosts are missing their pings.
 func (s *step) noteEchoLoss() {
 	machines, missing := s.countMissing()
 	machines++ // this node
 	if missing > 0 {
-		// Gossip drops the members behind a partition one after the other. The first ones have
-		// to count until it has come to the last.
+		// Gossip drops the members behind a partition one at a time. Keep counting the first
+		// members until it has dropped the last.
 		dropped := s.count(s.droppedWithoutWitness)
 		machines += dropped
 		missing += dropped
 	}
 	halfMissing := 2*missing >= machines
 
-	// What looked like a firewall counts as a partition again once gossip misses a member too.
+	// If gossip has lost a member too, treat an apparent firewall as a partition.
 	latelyMissed := func(m *member) bool { return m.process == Missed && s.now.Sub(m.since) < recentLossPeriod }
 	if halfMissing || (s.echoCeased() && s.count(latelyMissed) > 0) {
 		s.connectivity.lastEchoLoss = s.now
 	}
 }
 
-// droppedWithoutWitness tells whether a member has lately lost its addresses by its silence, though
-// nobody could tell on which side the fault was.
+// droppedWithoutWitness reports whether m recently lost its IPs because it stopped answering pings,
+// without a peer confirming that the fault was on m's side.
 func (s *step) droppedWithoutWitness(m *member) bool {
 	mach := m.machine
 	if mach == nil {
@@ -193,22 +205,23 @@ func (s *step) droppedWithoutWitness(m *member) bool {
 	return releasedUnconfirmed && latelySilent
 }
 
-// echoBlocked tells whether a firewall keeps all echo replies from this node: no machine replies,
-// though the announcer of one is heard.
+// echoBlocked reports whether a firewall seems to block all of this node's pings: no nearby host
+// replies, although at least one non-replying host has an active announcer.
 func (d *Detector) echoBlocked() bool {
 	replies := func(mach *machine) bool { return mach.state == Replying && !mach.misses.suspect() }
 	activeWithoutEcho := func(mach *machine) bool { return mach.noEcho() && !mach.away() }
 	return !slices.ContainsFunc(d.nearby, replies) && d.countMachines(activeWithoutEcho) > 0
 }
 
-// echoCeased tells whether the replies have only lately been blocked. A partition looks the same, if
-// the machines on this side of it answer no echo requests.
+// echoCeased reports whether all of this node's pings seem to be blocked, and that began recently.
+// A partition looks the same if the hosts on this side of it never answer pings.
 func (s *step) echoCeased() bool {
 	return s.now.Sub(s.connectivity.lastEchoLoss) < recentLossPeriod && s.echoBlocked()
 }
 
-// borrowHolds lets a node that gets no echo replies hold the machines that other members would hold.
-// Otherwise it would take the addresses that they keep for a machine. They tell it when a hold ends.
+// borrowHolds makes a node whose pings are firewalled rely on other members to decide which hosts
+// may keep their IPs without an announcer. It updates each host's borrowed flag. Otherwise this
+// node would take IPs that the others keep in place. They notify it when a hold ends.
 func (s *step) borrowHolds() {
 	// If half of the members are lost too, a partition is more likely than a firewall, and the
 	// holds would fake a majority.
@@ -225,11 +238,13 @@ func (s *step) borrowHolds() {
 	}
 }
 
-// mostMachinesReply tells whether enough machines reply for the silence of one to be its own fault.
+// mostMachinesReply reports whether a majority of hosts have been answering pings, so that a
+// missing reply points to the remote host and not to this node.
 func (s *step) mostMachinesReply() bool { return !s.lostEchoLately(s.now) }
 
-// lostEchoLately tells whether half of the machines have just missed their requests. With a slow
-// preset that must outlast the time between two rounds.
+// lostEchoLately reports whether at least half of the hosts missed their pings in the last few
+// seconds. With a slow detection preset, the window grows to outlast the interval between two
+// rounds.
 func (d *Detector) lostEchoLately(now time.Time) bool {
 	return now.Sub(d.connectivity.lastEchoLoss) < max(rejoinPeriod, 2*d.settings.EchoRetryInterval)
 }

@@ -1,8 +1,8 @@
 package detector
 
-// judge gives the verdict on a machine that used to reply and now misses echo requests. The machine
-// is Dead if it is silent here, a witness has missed it too, and its announcer answers no gossip ping.
-// The functions from silent on are the guards of that decision in machineTable.
+// judge decides the state of a host that has stopped answering pings, and acts on the result. The
+// host is Dead if it has missed enough pings, a peer confirms that, and its announcer answers no
+// gossip ping. The guards that machineTable uses for this decision are defined below.
 func (s *step) judge(m *member) {
 	mach := m.machine
 	s.escalate(m)
@@ -19,8 +19,9 @@ func (s *step) judge(m *member) {
 			mach.filteredAt = s.now
 		}
 	case Forgotten:
-		// The others would count on this node to stand in, so it tells them. It does not if it has
-		// heard nobody since, because then its own link may have failed.
+		// Notify the other members, which would otherwise rely on this node to stand in. Skip that
+		// if no packet has arrived since the suspicion, because this node's own interface may have
+		// failed.
 		if !s.Isolated(s.now) && s.connectivity.lastPacket.After(mach.suspectedAt) {
 			s.sendAll(mach.releaseMessage(machineSilent), false)
 		}
@@ -37,8 +38,9 @@ func (s *step) judge(m *member) {
 	}
 }
 
-// escalate moves a machine from Replying to Suspect to Silent as its misses grow. At each new state a
-// watcher alerts the other members.
+// escalate moves m's host from Replying to Suspect to Silent as it misses more pings. On each
+// transition it sends the announcer a gossip ping and, if this node is responsible for reporting
+// the host, alerts the other members.
 func (s *step) escalate(m *member) {
 	mach := m.machine
 	before := mach.state
@@ -54,8 +56,8 @@ func (s *step) escalate(m *member) {
 	}
 	escalated := mach.state != before
 
-	// The announcer gets a gossip ping in each round until it is heard. Behind a firewall that drops
-	// echo requests, one lost gossip ping must not count as a death.
+	// Repeat the gossip ping in every round until the announcer responds. Behind a firewall that
+	// drops ICMP, one lost gossip ping must not count as a death.
 	stillUnheard := mach.state == Suspect && !s.heardSinceSuspected(mach)
 	if escalated || stillUnheard {
 		s.Ping = append(s.Ping, mach.contact)
@@ -66,8 +68,9 @@ func (s *step) escalate(m *member) {
 	}
 }
 
-// reportDeath acts on a machine that has become Dead: its addresses fail over, its announcer gets a
-// death notice in case it still runs, and a watcher tells all members.
+// reportDeath handles a host that has just become Dead. Unless its announcer was already down, it
+// triggers the failover and queues a death notice in case the announcer still runs. If this node is
+// responsible for reporting the host, it notifies all members.
 func (s *step) reportDeath(m *member) {
 	mach := m.machine
 	if !mach.away() {
@@ -82,40 +85,42 @@ func (s *step) reportDeath(m *member) {
 	}
 }
 
-// silent tells whether a machine has missed enough requests for a verdict. A node that does not
-// watch the machine began to count later, so a watcher's report of the death is enough for it.
+// silent reports whether a host has missed enough pings to be declared dead. A node that does not
+// ping the host in every round starts counting late, so it also accepts a watcher's recent death
+// report.
 func (s *step) silent(mach *machine) bool {
 	silentHere := mach.state == Silent || mach.state == Unreachable
 	justReportedDead := s.now.Sub(mach.reportedDeadAt) < s.settings.Grace
 	return silentHere || (!mach.watched && justReportedDead)
 }
 
-// silentButHeard tells whether the announcer of a silent machine is heard. Then a firewall drops
-// the echo requests.
+// silentButHeard reports whether m's host has stopped answering pings while its announcer still
+// sends gossip, which means that a firewall drops the pings.
 func (s *step) silentButHeard(m *member) bool {
 	return s.silent(m.machine) && s.heardSinceSuspected(m.machine)
 }
 
-// heardSinceSuspected tells whether the announcer has sent a packet since its machine became Suspect.
+// heardSinceSuspected reports whether a gossip packet has arrived from a host since it became
+// Suspect.
 func (s *step) heardSinceSuspected(mach *machine) bool {
 	return s.connectivity.lastPacketFrom[mach.contact.Address.Addr()].After(mach.suspectedAt)
 }
 
-// filteredLikeAll tells whether a machine is silent because a firewall keeps all echo replies from
-// this node, while gossip still arrives.
+// filteredLikeAll reports whether m's host misses pings because a firewall blocks all of this
+// node's pings, while gossip still arrives.
 func (s *step) filteredLikeAll(m *member) bool {
 	return s.silent(m.machine) && s.connectivity.lastPacket.After(m.machine.suspectedAt) && s.echoBlocked()
 }
 
-// silentButHeardAgain tells whether a machine is filtered for the second time in rateLimitPeriod.
-// It has replied in between, so the firewall limits the rate.
+// silentButHeardAgain reports whether a firewall is dropping the pings to m's host for the second
+// time within rateLimitPeriod. The host replied in between, which indicates a rate limit.
 func (s *step) silentButHeardAgain(m *member) bool {
 	latelyFiltered := s.now.Sub(m.machine.filteredAt) < rateLimitPeriod
 	return s.silentButHeard(m) && s.mostMachinesReply() && latelyFiltered
 }
 
-// hasWitness tells whether another member misses a silent machine too, while enough other machines
-// reply to rule out that this node is cut off.
+// hasWitness reports whether m's host has stopped answering pings and another member has just
+// reported the same, while enough other hosts reply to rule out that this node is cut off.
 func (s *step) hasWitness(m *member) bool {
 	mach := m.machine
 	notCutOff := s.mostMachinesReply() && !s.fullPollActive
@@ -123,16 +128,17 @@ func (s *step) hasWitness(m *member) bool {
 	return s.silent(mach) && notCutOff && confirmed
 }
 
-// silentWithoutAnnouncer tells whether a machine that gossip has lost has been silent for
-// as long as gossip would wait. That needs no witness.
+// silentWithoutAnnouncer reports whether m's announcer is down and its host has missed pings for
+// about as long as gossip needs to detect a death. This finding needs no confirmation by a peer.
 func (s *step) silentWithoutAnnouncer(m *member) bool {
 	mach := m.machine
 	timedOut := s.now.Sub(mach.suspectedAt) >= s.settings.Grace+s.bondGrace(mach.meta)
 	return s.silent(mach) && mach.away() && timedOut
 }
 
-// silentWithHalf tells whether a machine has been silent along with half of all, for as long as gossip
-// needs to find one lost announcer. Gossip would find many only one after the other.
+// silentWithHalf reports whether at least half of the hosts are missing pings, and m's host has
+// done so for as long as gossip needs to detect one lost announcer. Gossip itself would only detect
+// them one at a time.
 func (s *step) silentWithHalf(m *member) bool {
 	mach := m.machine
 	halfSilentInThisRound := s.connectivity.lastEchoLoss.Equal(s.now)

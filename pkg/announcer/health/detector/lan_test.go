@@ -11,18 +11,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// The pace of the watcher with detection: fast.
+// The watcher's intervals with detection: fast.
 const (
 	echoInterval   = 50 * time.Millisecond
 	echoRetry      = 15 * time.Millisecond
 	reviewInterval = time.Second
 )
 
-// hostsPerSubnet keeps the hosts off the address of the bystander.
+// hostsPerSubnet keeps host addresses from colliding with the bystander's.
 const hostsPerSubnet = 100
 
-// simLAN carries the echo requests, pings and direct messages of some tables. What
-// memberlist would report, a test says.
+// simLAN carries pings, gossip pings and direct messages between detectors. Tests inject
+// memberlist's events themselves.
 type simLAN struct {
 	t        *testing.T
 	r        *rand.Rand
@@ -39,9 +39,9 @@ type simHost struct {
 	*rig
 	name     string
 	address  netip.Addr
-	off      bool // the machine
-	stopped  bool // the announcer
-	firewall bool // drops echo requests
+	off      bool // the host is powered off
+	stopped  bool // the announcer is not running
+	firewall bool // the host drops pings
 
 	replies              []netip.Addr
 	next, sent, reviewed time.Time
@@ -83,7 +83,7 @@ func (h *simHost) gossip() Gossip {
 	return Gossip{Contact{h.name, netip.AddrPortFrom(h.address, 7956)}, h.Metadata(0)}
 }
 
-// activate has all meet an active announcer.
+// activate makes h's announcer active, and joins it on all hosts.
 func (l *simLAN) activate(h *simHost) {
 	h.publish(State{Links: []plan.Link{{Name: "eth0", Up: true}}})
 	for _, other := range l.hosts {
@@ -96,7 +96,7 @@ func (h *simHost) meet(other *simHost) {
 	h.links(other.self.links)
 }
 
-// lose has gossip report an announcer dead, which answers no ping either.
+// lose stops h's announcer and reports it dead on all hosts.
 func (l *simLAN) lose(h *simHost) {
 	h.stopped = true
 	l.reportDead(h)
@@ -106,7 +106,7 @@ func (l *simLAN) lose(h *simHost) {
 	}
 }
 
-// reportDead has gossip report an announcer dead, and lets the time for a ping pass.
+// reportDead reports h dead on all hosts, and advances the clock past the gossip ping timeout.
 func (l *simLAN) reportDead(h *simHost) {
 	for _, other := range l.hosts {
 		delete(other.connectivity.lastPacketFrom, h.address) // gossip takes longer than the grace
@@ -140,7 +140,7 @@ func (l *simLAN) run(long time.Duration) {
 
 func (l *simLAN) host(a netip.Addr) *simHost {
 	b := a.As4()
-	if b[0] != 192 { // on another link
+	if b[0] != 192 { // on another interface
 		return l.hosts[b[3]-1]
 	}
 	return l.hosts[hostsPerSubnet*int(b[2]-2)+int(b[3]-1)]
@@ -177,7 +177,8 @@ func (l *simLAN) deliver(to *simHost, message []byte) {
 	}
 }
 
-// want lets time pass, and wants every running announcer but some to see the same.
+// want advances the clock, and checks that every running announcer not listed in but sees the given
+// members.
 func (l *simLAN) want(after time.Duration, members string, but ...*simHost) {
 	l.t.Helper()
 	l.run(after)

@@ -13,24 +13,24 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// MaxName is the longest name of a member, which is that of a Node.
+// MaxName is the maximum length of a member name, the same as for a Node.
 const MaxName = 253
 
-// The bounds of a member's links on the wire. A table at all its bounds has about 50 KiB.
+// Limits of a member's interface list on the wire. A list that reaches all of them is about 50 KiB.
 const (
 	maxLinks      = 64
-	maxPrefixes   = 32 // per link
-	maxLinkName   = 64 // a kernel gives 15, an alternative name may have more
+	maxPrefixes   = 32 // per interface
+	maxLinkName   = 64 // kernel names have up to 15 bytes, alternative names more
 	maxMAC        = 32
-	maxMisses     = 8         // per link
-	maxRoutesVia  = 512       // of all links together
-	maxReports    = 8         // likewise
+	maxMisses     = 8         // per interface
+	maxRoutesVia  = 512       // across all interfaces
+	maxReports    = 8         // across all interfaces
 	maxNumber     = 1<<31 - 1 // an index or a metric
 	maxTableBytes = 64 << 10  // encoded
-	maxStateBytes = 8 << 20   // all tables, encoded; memberlist takes 20 MiB in all
+	maxStateBytes = 8 << 20   // all lists, encoded; memberlist's limit is 20 MiB
 )
 
-// The flags of a link. Changing one is a change of the format.
+// Interface flags. Their values are part of the wire format.
 const (
 	linkUp byte = 1 << iota
 	linkNodeIP
@@ -41,19 +41,20 @@ const (
 	linkDropsIPv4 byte = 0x80
 )
 
-// linkTable is the links of one member. It travels apart from the metadata, which has no room for it.
+// linkTable is the interface list of one member. It is sent separately because it does not fit in
+// the metadata.
 type linkTable struct {
-	name       string // of the member
-	instanceID uint64 // of the process that published the table
-	seq        uint64 // rises with each change within the instance; 0: there is no table
+	name       string // the member's name
+	instanceID uint64 // identifies the process that published the list
+	seq        uint64 // incremented on each change within an instance; 0 if there is no list
 	links      []plan.Link
 
-	encoded    []byte    // the wire form, kept to be passed on
-	receivedAt time.Time // when putLinks stored the table
+	encoded    []byte    // the wire form, kept for relaying
+	receivedAt time.Time // when putLinks stored the list
 }
 
-// newLinkTable makes the table of this announcer. It encodes the links and decodes them again, so
-// that this node elects with exactly what the others read.
+// newLinkTable builds this announcer's interface list. It encodes links and decodes them again, so
+// that this node runs the election on exactly the data that other members receive.
 func newLinkTable(name string, life, seq uint64, links []plan.Link) linkTable {
 	b := appendChunk(nil, name)
 	b = binary.BigEndian.AppendUint64(b, life)
@@ -70,8 +71,8 @@ func newLinkTable(name string, life, seq uint64, links []plan.Link) linkTable {
 	return t
 }
 
-// decodeLinkTable reads what newLinkTable encoded, and later versions of it. The
-// table's encoding is that buffer.
+// decodeLinkTable decodes an interface list, ignoring fields added by later releases. The result
+// retains b.
 func decodeLinkTable(b []byte) (linkTable, error) {
 	if len(b) > maxTableBytes {
 		return linkTable{}, ErrMalformed
@@ -94,8 +95,9 @@ func decodeLinkTable(b []byte) (linkTable, error) {
 	return t, nil
 }
 
-// truncateLinks fits links into the bounds. Of more than 64, it keeps those with the Node's
-// address, then those with a default route, then those with the lowest index.
+// truncateLinks returns a copy of links that fits the wire limits. If there are more than 64
+// interfaces, it prefers interfaces with the Node's address, then with a default route, then with
+// the lowest index.
 func truncateLinks(links []plan.Link) []plan.Link {
 	links = keepFirst(slices.Clone(links), maxLinks, func(a, b plan.Link) int {
 		return cmp.Or(trueFirst(a.NodeIP, b.NodeIP), trueFirst(a.Default, b.Default), cmp.Compare(a.Index, b.Index))
@@ -111,7 +113,7 @@ func truncateLinks(links []plan.Link) []plan.Link {
 	return links
 }
 
-// truncatePrefixes keeps, of more than 32, those that hold most addresses.
+// truncatePrefixes returns the valid prefixes, or the 32 widest if there are more.
 func truncatePrefixes(prefixes []netip.Prefix) []netip.Prefix {
 	valid := slices.DeleteFunc(slices.Clone(prefixes), func(p netip.Prefix) bool { return !p.IsValid() })
 	return keepFirst(valid, maxPrefixes, func(a, b netip.Prefix) int {
@@ -119,10 +121,11 @@ func truncatePrefixes(prefixes []netip.Prefix) []netip.Prefix {
 	})
 }
 
-// hostBits returns how many bits of an address a prefix leaves open.
+// hostBits returns the number of host bits in p.
 func hostBits(p netip.Prefix) int { return p.Addr().BitLen() - p.Bits() }
 
-// keepFirst keeps the first items by some order if there are too many.
+// keepFirst returns items unchanged if there are at most limit. Otherwise it sorts them in place by
+// order and returns the first limit items.
 func keepFirst[T any](items []T, limit int, order func(a, b T) int) []T {
 	if len(items) <= limit {
 		return items
@@ -131,7 +134,7 @@ func keepFirst[T any](items []T, limit int, order func(a, b T) int) []T {
 	return items[:limit]
 }
 
-// trueFirst orders what is true before what is not.
+// trueFirst is a comparison function that sorts true before false.
 func trueFirst(a, b bool) int {
 	switch {
 	case a == b:
@@ -142,7 +145,7 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// encodeLink returns the wire form of a link. It leaves out the last fields if they are empty.
+// encodeLink returns the wire form of an interface. Empty trailing fields are omitted.
 func encodeLink(l plan.Link) []byte {
 	b := []byte{flag(l.Up, linkUp) | flag(l.NodeIP, linkNodeIP) | flag(l.Default, linkDefault)}
 	b[0] |= flag(l.Unheard, linkUnheard) | flag(l.NoStandIn, linkNoStandIn) | flag(l.DropsIPv4, linkDropsIPv4)
@@ -185,7 +188,7 @@ func encodeLink(l plan.Link) []byte {
 	return b
 }
 
-// decodeLink reads what encodeLink wrote, in this release or another.
+// decodeLink decodes an interface that was encoded by encodeLink in any release.
 func decodeLink(b []byte) (plan.Link, error) {
 	r := reader{buf: b}
 	flags := r.byte()
@@ -226,10 +229,10 @@ func decodeLink(b []byte) (plan.Link, error) {
 	return l, r.err()
 }
 
-// report reads a forwarding report. It keeps a kind that it does not know, which then matches nothing.
+// report decodes a forwarding report. An unknown kind is kept, and has no effect.
 func (r *reader) report() plan.ForwardingReport {
 	report := plan.ForwardingReport{Kind: plan.ReportKind(r.alphanumeric(maxUnfit)), Node: r.text(MaxName), Control: r.text(MaxName)}
-	address, _ := netip.AddrFromSlice(r.chunk(maxAddress)) // a report may have none
+	address, _ := netip.AddrFromSlice(r.chunk(maxAddress)) // the target is optional
 	report.Target = netip.AddrPortFrom(address, uint16(r.number(math.MaxUint16)))
 	return report
 }
@@ -245,7 +248,7 @@ func (r *reader) prefix() netip.Prefix {
 	return netip.PrefixFrom(address, bits)
 }
 
-// parseMAC reads what formatMAC wrote. It returns nothing for any other text.
+// parseMAC parses a colon-separated hardware address. It returns nil if text is invalid.
 func parseMAC(text string) []byte {
 	mac, err := hex.DecodeString(strings.ReplaceAll(text, ":", ""))
 	if err != nil || len(mac) > maxMAC {
@@ -254,7 +257,7 @@ func parseMAC(text string) []byte {
 	return mac
 }
 
-// formatMAC prints a MAC as package net does, which a pure package does not import.
+// formatMAC formats mac like net.HardwareAddr.String. A pure package may not import net.
 func formatMAC(mac []byte) string {
 	var text []byte
 	for i := range mac {

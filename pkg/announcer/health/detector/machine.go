@@ -10,73 +10,79 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// machine is what this node knows of a member's machine. It outlives the member's announcer, so that
-// the machine can be held.
+// machine is this node's record of a member's host. It outlives the member's announcer, so that the
+// node can keep its IPs while the announcer is down.
 type machine struct {
-	// These are copies from the time when the announcer was last active.
+	// Copied while the announcer was last active.
 	contact Contact
 	meta    metadata
 	links   linkTable // seq 0: none
 
 	state       Machine
 	suspectedAt time.Time // when state last became Suspect; zero: never
-	diedAt      time.Time // Dead: since when
+	diedAt      time.Time // when state became Dead
 	filteredAt  time.Time // when state last became Filtered or RateLimited; zero: never
 
 	hold         Hold
-	holdSince    time.Time     // Exited, Away: since when
-	limit        HoldLimit     // from the last Review; zero: adopted from another member since then
-	reason       ReleaseReason // Dead, Released: why
-	remoteReason ReleaseReason // Released by another member: that member's reason, if it gave one
+	holdSince    time.Time     // when hold became Exited or Away
+	limit        HoldLimit     // from the last Review; zero if the record was adopted after it
+	reason       ReleaseReason // why the host is Dead or Released
+	remoteReason ReleaseReason // the reason given by the member that released the hold, if any
 
-	// Echo requests.
-	address       netip.Addr // where the requests go
-	failedAddress netip.Addr // an echo address that has never replied, and is not tried again
+	// Ping state.
+	address       netip.Addr // the address to ping
+	failedAddress netip.Addr // a ping address that has never replied, and is not tried again
 	misses        misses
 	rateTest      rateLimitTest // RateLimited: the progress towards Replying
-	watched       bool          // the machine gets a request in every round
-	nearby        bool          // the machine gets a request in pollNearby
-	awaitedByPoll bool          // pollAll waits until the machine replies or is missing
-	probeDue      bool          // the machine gets a request in the next round
-	probeAt       time.Time     // when probeDue is to be set, after a suspicion elsewhere; zero: never
+	watched       bool          // the host is pinged in every round
+	nearby        bool          // the host is pinged by pollNearby
+	awaitedByPoll bool          // a full poll is waiting until the host replies or is missing
+	probeDue      bool          // the host is pinged in the next round
+	probeAt       time.Time     // when to set probeDue, after another member's suspicion; zero: never
 
-	// What other members say.
-	vouchedAt         time.Time // when the machine last replied, or a member last shared its hold
-	borrowed          bool      // no machine replies here, so the hold rests on vouchedAt: see borrowHolds
-	reportedSuspectAt time.Time // when a member last reported the machine suspect or dead
-	reportedDeadAt    time.Time // when a watcher last reported the machine dead
+	// Reports from other members.
+	vouchedAt         time.Time // when the host last replied, or a member last shared its hold
+	borrowed          bool      // pings are blocked, so the hold relies on vouchedAt: see borrowHolds
+	reportedSuspectAt time.Time // when a member last reported the host suspect or dead
+	reportedDeadAt    time.Time // when a watcher last reported the host dead
 }
 
-// holdAllowed tells whether the machine's Node and the configuration allow a hold.
+// holdAllowed reports whether the Node's state and the configuration allow the host to keep its IPs
+// while its announcer is down.
 func (mach *machine) holdAllowed() bool { return mach.limit.Refused == "" }
 
-// verified tells whether the machine has replied, so that its silence means something.
+// verified reports whether pings are known to work for the host, so that missed replies indicate a
+// failure. It is false once the host is Dead.
 func (mach *machine) verified() bool {
 	return mach.state == Replying || mach.state == Suspect || mach.state == Silent || mach.state == Unreachable
 }
 
-// monitored tells whether a machine used to reply, and has no verdict yet.
+// monitored reports whether the host is known to answer pings, and has been neither declared dead
+// nor released from its hold.
 func (mach *machine) monitored() bool { return mach.verified() && !mach.finished() }
 
-// missing tells whether a monitored machine misses more requests than loss explains.
+// missing reports whether a monitored host has missed more consecutive pings than packet loss
+// explains.
 func (mach *machine) missing() bool { return mach.monitored() && mach.misses.suspect() }
 
-// away tells whether gossip has no active announcer for the machine.
+// away reports whether, according to gossip, the host has no active announcer.
 func (mach *machine) away() bool { return mach.hold == Away || mach.hold == Released }
 
-// released tells whether the machine's hold has ended.
+// released reports whether the host's hold has ended, so that it no longer keeps its IPs without an
+// announcer.
 func (mach *machine) released() bool { return mach.hold == Released || mach.hold == Abandoned }
 
-// finished tells whether the verdict is final. The machine gets no echo requests until its announcer
-// is back.
+// finished reports whether the host is Dead or its hold has ended. Such a host is not pinged until
+// its announcer is back.
 func (mach *machine) finished() bool { return mach.released() || mach.state == Dead }
 
-// message returns a message of some kind about the machine.
+// message returns a message of kind k about the host.
 func (mach *machine) message(k kind) message {
 	return message{kind: k, name: mach.contact.Name, instanceID: mach.meta.instanceID}
 }
 
-// releaseMessage returns the message that ends the machine's hold on other members.
+// releaseMessage returns the message that makes other members end the host's hold, and so fail over
+// its IPs.
 func (mach *machine) releaseMessage(reason ReleaseReason) message {
 	msg := mach.message(kindReleased)
 	msg.reason = reason
@@ -86,7 +92,7 @@ func (mach *machine) releaseMessage(reason ReleaseReason) message {
 	return msg
 }
 
-// machines yields the machines of all members that have one.
+// machines iterates over the host records of all members.
 func (d *Detector) machines() iter.Seq[*machine] {
 	return func(yield func(*machine) bool) {
 		for _, m := range d.members {
@@ -97,14 +103,14 @@ func (d *Detector) machines() iter.Seq[*machine] {
 	}
 }
 
-// countMachines returns how many machines meet a condition.
+// countMachines returns the number of host records that satisfy the predicate.
 func (d *Detector) countMachines(is func(*machine) bool) int {
 	return d.count(func(m *member) bool { return m.machine != nil && is(m.machine) })
 }
 
-// syncMachine updates a member's machine and hold from what gossip knows of its announcer. Every step
-// that changes a member's process, metadata or links ends with it. It looks at no other member,
-// because memberlist holds its lock meanwhile.
+// syncMachine updates m's host record and hold to match the gossip state of its announcer. It must
+// be called after every change to a member's process, metadata or interfaces. It does not scan
+// other members, because it runs while memberlist holds its lock.
 func (s *step) syncMachine(m *member) {
 	if !s.settings.WatchesMachines {
 		return
@@ -125,28 +131,30 @@ func (s *step) syncMachine(m *member) {
 	}
 }
 
-// syncAllMachines calls syncMachine for every member.
+// syncAllMachines updates every member's host record to match the gossip state of its announcer.
 func (s *step) syncAllMachines() {
 	for _, m := range s.members {
 		s.syncMachine(m)
 	}
 }
 
-// allWatchMachines tells whether every member watches machines. Otherwise no machine is held or dead.
+// allWatchMachines reports whether all members, including this node, have pings enabled. Otherwise
+// no host is held or declared Dead, and gossip alone decides.
 func (d *Detector) allWatchMachines() bool {
 	return d.settings.WatchesMachines && len(d.withoutEcho) == 0
 }
 
-// awaitsQuorum tells whether a held member is back, but has not met enough of the others yet.
-// It would rank last for that moment, and lose the addresses that were kept for it.
+// awaitsQuorum reports whether m's announcer is back, but does not see a quorum of members yet. Its
+// hold continues meanwhile, or it would briefly rank last and lose the IPs that were kept for it.
 func (m *member) awaitsQuorum() bool {
 	return m.machine != nil && m.machine.hold == Away && m.meta.unfit == string(plan.NoQuorum)
 }
 
-// syncActive handles a member whose announcer is active. It creates the machine's record if needed,
-// ends its hold, and copies what a later hold will need.
+// syncActive updates the host record of a member whose announcer is active. It creates the record
+// if needed, ends any hold, and copies the metadata and interfaces for use while the announcer is
+// down.
 func (s *step) syncActive(m *member) {
-	s.moveMachine(m, announcerActive) // may remove a record with an outdated verdict
+	s.moveMachine(m, announcerActive) // may remove an outdated record
 	if m.machine == nil {
 		m.machine = &machine{limit: HoldLimit{Refused: notReviewed}}
 		m.deathNotice = nil
@@ -154,7 +162,7 @@ func (s *step) syncActive(m *member) {
 	s.moveHold(m, announcerActive)
 	mach := m.machine
 	if mach.meta.linksSeq != m.meta.linksSeq {
-		mach.failedAddress = netip.Addr{} // the change of the links may have fixed it
+		mach.failedAddress = netip.Addr{} // the address may work after the interface change
 	}
 	mach.contact = m.contact()
 	mach.meta = m.meta
@@ -164,8 +172,9 @@ func (s *step) syncActive(m *member) {
 	s.chooseEchoAddress(m)
 }
 
-// syncInactive handles a member whose announcer has stopped, is lost or is passive. It begins the hold
-// of the machine, or logs why there is none.
+// syncInactive updates the host record of a member whose announcer has stopped, is lost or is
+// passive. It starts the hold that lets the node keep its IPs, or logs why the node does not
+// qualify.
 func (s *step) syncInactive(m *member) {
 	mach := m.machine
 	forgotten := s.moveMachine(m, announcerGone)
@@ -174,7 +183,8 @@ func (s *step) syncInactive(m *member) {
 		return
 	}
 	if mach.hold == Abandoned && (mach.watched || mach.reason != memberReleased) {
-		// Releases before v0.5.0 have ignored the first message, because their hold had not begun.
+		// Repeat the release. Members older than v0.5.0 ignored the first message, because their
+		// hold had not begun.
 		s.self.pendingReleases = append(s.self.pendingReleases, mach.releaseMessage(cmp.Or(mach.remoteReason, mach.reason)))
 	}
 	becameAway := s.moveHold(m, announcerGone)
@@ -185,7 +195,8 @@ func (s *step) syncInactive(m *member) {
 	mach.probeDue = true
 	mach.meta.restarting = m.live() && m.meta.restarting
 
-	// The hold may end at once: for how the announcer went, or else for a limit of its Node.
+	// The hold may end at once, because of how the announcer stopped or because of the Node's
+	// HoldLimit.
 	reason := s.holdRefusal(mach)
 	releasedAtStart := s.moveHold(m, holdBegan)
 	if releasedAtStart {
@@ -193,22 +204,23 @@ func (s *step) syncInactive(m *member) {
 	} else {
 		releasedByLimit := s.moveHold(m, reviewed)
 		if releasedByLimit && mach.watched {
-			// The addresses move now, so no member may begin the hold later. The message waits
-			// for the next review, because an event of memberlist must not send anything.
+			// The IPs move now, so no member may start the hold later. The message is queued for
+			// the next review, because a memberlist callback must not send anything.
 			s.self.pendingReleases = append(s.self.pendingReleases, mach.releaseMessage(mach.reason))
 		}
 	}
 
-	// A dead machine was logged already. A member without a Node is never held.
+	// A dead host has already been logged, and a member without a Node is never held.
 	worthLogging := reason != "" && reason != machineSilent && mach.limit.Refused != nodeDeleted
 	if worthLogging {
 		s.Log = append(s.Log, LogEntry{Kind: NotHeld, Contact: mach.contact, Cause: string(reason)})
 	}
 }
 
-// chooseEchoAddress decides where a machine gets its echo requests. The first choice is the address
-// that the member asks for, on the link of its load balancer addresses. This node must be in that
-// subnet too, and the address must not have failed. The second choice is its gossip address.
+// chooseEchoAddress sets the address at which m's host is pinged, and resets the ping state if it
+// changes. It prefers the address that m advertises, on the interface of its Service IPs, provided
+// that this node is in the same subnet and the address has not failed. Otherwise it uses m's gossip
+// address.
 func (s *step) chooseEchoAddress(m *member) {
 	mach := m.machine
 	preferred := mach.meta.echoAddress
@@ -227,8 +239,9 @@ func (s *step) chooseEchoAddress(m *member) {
 	}
 }
 
-// applyFinding applies a message about a machine: that it is suspect, dead or released, or that its
-// announcer has exited. It returns the machine, or nil if the message is outdated.
+// applyFinding applies a report that a host is suspect or dead, that its hold has ended, or that
+// its announcer has exited. It returns the host's record, or nil if the host is unknown or the
+// report is outdated.
 func (s *step) applyFinding(msg message) *machine {
 	m := s.find(msg.name)
 	if m == nil || m.machine == nil {
@@ -245,7 +258,7 @@ func (s *step) applyFinding(msg message) *machine {
 			mach.probeDue = true
 			s.Urgent = true
 		} else if mach.probeAt.IsZero() {
-			mach.probeAt = s.now.Add(s.settings.Grace / 2) // unless a watcher finds it dead before
+			mach.probeAt = s.now.Add(s.settings.Grace / 2) // unless a watcher reports it dead first
 		}
 	case kindDead:
 		mach.reportedSuspectAt = s.now
@@ -268,7 +281,7 @@ func (s *step) applyFinding(msg message) *machine {
 	return mach
 }
 
-// noteExit applies the end of an exit watch, and tells all members that the announcer has exited.
+// noteExit records that a watched announcer's process has exited, and notifies all members.
 func (s *step) noteExit(w Watched) {
 	msg := message{kind: kindExited, name: w.Name, instanceID: w.InstanceID}
 	mach := s.applyFinding(msg)
@@ -277,8 +290,8 @@ func (s *step) noteExit(w Watched) {
 	}
 }
 
-// release ends a hold because a health check on this node has failed. No other node runs that check,
-// so the message goes by TCP too.
+// release ends a node's hold after a local health check has failed, so that its IPs fail over, and
+// notifies all members. No other node runs that check, so the message is also sent over TCP.
 func (s *step) release(e Release) {
 	m := s.find(e.Name)
 	if m == nil || !s.holds(m.machine) {
@@ -291,7 +304,7 @@ func (s *step) release(e Release) {
 	}
 }
 
-// noteFailover logs that a machine loses its addresses, and asks for a pass.
+// noteFailover logs that a host loses its IPs, and triggers a reconcile pass.
 func (s *step) noteFailover(mach *machine, why ReleaseReason) {
 	s.Log = append(s.Log, LogEntry{Kind: FailedOver, Contact: mach.contact, Cause: string(why)})
 	s.Changed = true

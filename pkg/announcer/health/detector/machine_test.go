@@ -31,7 +31,7 @@ func TestDeadMachineIsDroppedByItsBackupIn240msAndEverywhereIn300(t *testing.T) 
 	}
 }
 
-// Those who would take nothing over leave the first moments to those who would.
+// Nodes that would take over no IPs delay their pings, so that the backup nodes go first.
 func TestSuspicionIsCheckedLaterByOthers(t *testing.T) {
 	inLAN(t, 12, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]
@@ -43,7 +43,8 @@ func TestSuspicionIsCheckedLaterByOthers(t *testing.T) {
 	})
 }
 
-// With two of its watchers stalled, nobody reports a machine dead: the third has no witness.
+// With two of its watchers stalled, no member reports a host dead, because no peer confirms the
+// third watcher's suspicion.
 func TestOneWatcherIsWitnessEnough(t *testing.T) {
 	inLAN(t, 12, func(l *simLAN) {
 		watching := slices.DeleteFunc(slices.Clone(l.hosts[1:]), func(h *simHost) bool { return !h.find("A").machine.watched })
@@ -87,7 +88,7 @@ func TestNodeThatIsCutOffAccusesNobody(t *testing.T) {
 			t.Errorf("A sees %s", got)
 		}
 
-		// Gossip has noticed nothing. A counts again once it knows that it was replaced.
+		// Gossip has noticed nothing. A becomes a member again once it receives its death notice.
 		l.cut = func(_, _ *simHost) bool { return false }
 		l.act(l.hosts[1], l.hosts[1].do(Flush{}))
 		l.act(a, a.do(Flush{}))
@@ -197,7 +198,7 @@ func TestNewProcessLearnsWhoIsHeld(t *testing.T) {
 			t.Errorf("B has %+v", got)
 		}
 		l.activate(b)
-		c.stopped = true // B has to know by itself since when A is away
+		c.stopped = true // B must track by itself how long A has been down
 		l.want(50*time.Second, "(A) B C")
 		l.want(12*time.Second, "B C")
 	})
@@ -294,7 +295,8 @@ func TestHoldLastsUntilTheMemberHasAQuorumAgain(t *testing.T) {
 	})
 }
 
-// Neither half can know that the other is dead, although each watcher has a witness.
+// Neither half can be sure that the other is dead, although a peer confirms each watcher's
+// suspicion.
 func TestEvenPartitionDeclaresNoMachineDead(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		l.cut = func(a, b *simHost) bool { return a.name < "C" && b.name >= "C" }
@@ -302,7 +304,7 @@ func TestEvenPartitionDeclaresNoMachineDead(t *testing.T) {
 	})
 }
 
-// A drained node has given its addresses away, so nobody stands in for it.
+// A drained node has given up its IPs, so it needs no stand-in.
 func TestDrainedMachineIsNotHeld(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		a := l.hosts[0]

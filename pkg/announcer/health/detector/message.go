@@ -6,32 +6,32 @@ import (
 	"slices"
 )
 
-// kind says what a direct message is. Changing a value is a change of the format.
+// kind is the type of a direct message. Its values are part of the wire format.
 type kind byte
 
-// The kinds of message. A reader ignores the ones that it does not know.
+// Message kinds. Receivers ignore unknown kinds.
 const (
 	kindMetadata     kind = 1 // a member's name and metadata
-	kindLinks        kind = 2 // a table of links
-	kindLinksRequest kind = 3 // the name of a member that wants the receiver's table
+	kindLinks        kind = 2 // an interface list
+	kindLinksRequest kind = 3 // the name of a member that requests the receiver's interface list
 	kindDeathNotice  kind = 4 // the instance ID and incarnation of a receiver that was declared dead
 
-	// About a machine, by the name and instance ID of its member.
-	kindSuspect  kind = 5 // it misses echo requests: check for yourself
+	// Reports about a host, identified by its member's name and instance ID.
+	kindSuspect  kind = 5 // the host misses pings, and the receiver should ping it too
 	kindExited   kind = 6 // its announcer's process has exited
-	kindReleased kind = 7 // it is held no more
+	kindReleased kind = 7 // its hold has ended
 	kindDead     kind = 8 // a watcher has found it dead
 
-	// The sender took the receiver for gone, and may have announced its addresses unheard.
+	// The sender considered the receiver absent, and may have announced the receiver's IPs
+	// meanwhile.
 	kindMissed kind = 9
 )
 
-// wireReasons are the reasons that a release can carry, encoded as their index. They only explain a
-// move, and decide nothing. New ones go at the end.
+// wireReasons lists the reasons that a release message can carry, encoded by index. They are
+// informational and affect no decision. Append new reasons at the end.
 var wireReasons = []ReleaseReason{machineSilent, remoteLimit, NotForwarding, NoSign, MACUnanswered, NodeGone}
 
-// message is what one member sends to another directly. Only the fields of
-// its kind are set.
+// message is a direct message between two members. Only the fields that its kind uses are set.
 type message struct {
 	kind        kind
 	name        string
@@ -39,7 +39,7 @@ type message struct {
 	links       linkTable
 	instanceID  uint64
 	incarnation uint64
-	reason      ReleaseReason // of a release; empty: none was given
+	reason      ReleaseReason // for kindReleased; empty if no reason was given
 }
 
 // encode returns the wire form of a message: the format version, the kind, and the kind's fields.
@@ -65,8 +65,8 @@ func (m message) encode() []byte {
 	return b
 }
 
-// decodeMessage reads what encode wrote, and later versions of it. A table in
-// it refers to the buffer.
+// decodeMessage decodes a direct message, ignoring fields added by later releases. An interface
+// list in the result retains b.
 func decodeMessage(b []byte) (message, error) {
 	r := reader{buf: b}
 	r.version()
@@ -98,7 +98,7 @@ func decodeMessage(b []byte) (message, error) {
 	return m, nil
 }
 
-// encodeState joins tables and holds to what a full exchange carries.
+// encodeState encodes interface lists and holds as the payload of a memberlist push/pull.
 func encodeState(tables []linkTable, holds ...sharedHold) []byte {
 	b := []byte{formatVersion}
 	b = binary.AppendUvarint(b, uint64(len(tables)))
@@ -108,7 +108,8 @@ func encodeState(tables []linkTable, holds ...sharedHold) []byte {
 	return appendHolds(b, holds)
 }
 
-// decodeState returns what can be read, and an error if something cannot.
+// decodeState decodes a push/pull payload. If part of it is malformed, it returns the valid parts
+// together with an error.
 func decodeState(b []byte) ([]linkTable, []sharedHold, error) {
 	r := reader{buf: b}
 	r.version()

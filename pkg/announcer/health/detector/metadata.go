@@ -13,18 +13,17 @@ const (
 	// MaxPadding bounds the padding of Detector.Metadata.
 	MaxPadding = 64
 
-	// MaxKeyIDs is how many bytes a member may use to name its gossip keys.
+	// MaxKeyIDs is the maximum total length of a member's gossip key IDs, in bytes.
 	MaxKeyIDs = 32
 
 	maxMetadata = 512           // memberlist's limit
-	maxRules    = math.MaxInt32 // the highest number of election rules that is believed
-	maxConfig   = 16            // of the hash of a configuration
-	maxUnfit    = 32            // of a reason
+	maxRules    = math.MaxInt32 // the highest accepted version of the election rules
+	maxConfig   = 16            // the length of a configuration hash
+	maxUnfit    = 32            // the length of a plan.Reason
 	maxAddress  = 16
 )
 
-// The flags of a metadata. Changing one is a change of the format; readers
-// ignore those that they do not know.
+// Metadata flags. Their values are part of the wire format. Readers ignore unknown flags.
 const (
 	flagPassive byte = 1 << iota
 	flagDraining
@@ -36,37 +35,37 @@ const (
 	flagRestarting
 )
 
-// These are in a second byte of flags, which follows the keys.
+// The second byte of flags, which follows the key IDs.
 const (
 	flagWatches     byte = 1
-	flagBondDelay   byte = 1 << 1 // that field follows the address for echo requests
+	flagBondDelay   byte = 1 << 1 // a bond delay follows the ping address
 	flagNoSession   byte = 1 << 2
-	flagDigest      byte = 1 << 3 // that field follows the bond delay
+	flagDigest      byte = 1 << 3 // a digest follows the bond delay
 	flagKeeping     byte = 1 << 4
 	flagSysctlsOff  byte = 1 << 5
 	flagTerminating byte = 1 << 7
 )
 
-// These are in a third byte of flags, which follows the digest. It is left out if none is set.
+// The third byte of flags, which follows the digest. It is omitted if no flag is set.
 const (
 	flagProxyAnswers byte = 1 << iota
 	flagProxyEnded
 )
 
-// metadata is what a member says of itself in its gossip. Encoded it has about 40 bytes and always
-// less than 160, plus the padding.
+// metadata is the state that a member gossips about itself. It encodes to about 40 bytes, and
+// always fewer than 160, plus padding.
 //
-// The wire stays compatible with the previous release, so new fields go at the end. A reader ignores
-// what follows the fields that it knows, and leaves missing fields zero.
+// The format must stay compatible with the previous release, so new fields go at the end. Readers
+// ignore trailing data, and leave missing fields zero.
 type metadata struct {
-	passive  bool // the announcer takes no addresses yet
-	draining bool // the announcer gives its addresses up
-	leaving  bool // the announcer has said good-bye; never gossiped, only sent directly
-	rules    int  // the newest election rules that the announcer knows
+	passive  bool // the announcer takes no IPs yet
+	draining bool // the announcer is giving up its IPs
+	leaving  bool // marks a good-bye; never gossiped, only sent directly
+	rules    int  // the newest version of the election rules that the announcer supports
 
 	instanceID  uint64 // a random number per process
-	incarnation uint64 // raised by a process that learns that it was declared dead
-	seq         uint64 // rises with each change of the metadata within the instance
+	incarnation uint64 // raised when the process receives a death notice
+	seq         uint64 // incremented on each metadata change within an instance
 	linksSeq    uint64 // the seq of the newest linkTable; 0: none was published yet
 
 	padding int // how many zero bytes encode adds
@@ -74,24 +73,24 @@ type metadata struct {
 	// See plan.Standing.
 	settling, stale, noAPI, keeping, noSession, sysctlsOff bool
 
-	established bool // the announcer is settled, and has taken part for the time of settling
+	established bool // see State.Established
 
 	config string // hash of the configuration
 	unfit  string // a plan.Reason
 	keyIDs string // the IDs of the announcer's gossip keys, concatenated
 
-	watchesMachines bool       // the announcer sends echo requests
-	terminating     bool       // the announcer drains because its process stops
-	restarting      bool       // the process stops, and wants its machine to be held
-	echoAddress     netip.Addr // where the machine wants echo requests; invalid: at its gossip address
+	watchesMachines bool       // the announcer pings other hosts
+	terminating     bool       // the announcer is draining because its process is stopping
+	restarting      bool       // the process is stopping, and its node should keep its IPs
+	echoAddress     netip.Addr // where to ping the host; invalid means its gossip address
 
-	bondDelay time.Duration // how long the machine's bond may take to fail over, in whole milliseconds
-	digest    plan.Digest   // of the addresses that the announcer answers for
+	bondDelay time.Duration // how long the host's bond may take to fail over, in whole milliseconds
+	digest    plan.Digest   // summarizes the IPs that the member announces
 
 	proxy plan.ProxyState
 }
 
-// encode returns the metadata as it travels.
+// encode returns the wire form of md.
 func (md metadata) encode() []byte {
 	b := make([]byte, 0, 160+MaxPadding)
 	b = append(b, formatVersion, md.flags())
@@ -132,26 +131,27 @@ func (md metadata) moreFlags() byte {
 		flag(md.sysctlsOff, flagSysctlsOff)
 }
 
-// active tells whether the announcer answers for its addresses.
+// active reports whether the announcer announces its own IPs: it is not passive, leaving or
+// restarting.
 func (md metadata) active() bool { return !md.passive && !md.leaving && !md.restarting }
 
-// significant returns the metadata without the fields that neither the View nor a machine depends on.
-// An update that changes only those causes no pass.
+// significant returns a copy of md without the fields that affect neither the View nor a host
+// record. An update to only those fields triggers no reconcile pass.
 func (md metadata) significant() metadata {
 	md.seq = 0
 	md.padding = 0
-	md.established = false // it is read when a member joins
+	md.established = false // only read when a member joins
 	md.keyIDs = ""
 	return md
 }
 
-// supersededBy tells whether next is of another instance, or of a later incarnation of the same one.
+// supersededBy reports whether next comes from a different process than md, or from a later
+// incarnation of the same process.
 func (md metadata) supersededBy(next metadata) bool {
 	return next.instanceID != md.instanceID || next.incarnation > md.incarnation
 }
 
-// decodeMetadata reads what encode wrote, what the release before wrote, and
-// later versions of it.
+// decodeMetadata decodes metadata written by this release, or by an earlier or later one.
 func decodeMetadata(b []byte) (metadata, error) {
 	if len(b) > maxMetadata {
 		return metadata{}, ErrMalformed
@@ -176,7 +176,7 @@ func decodeMetadata(b []byte) (metadata, error) {
 	}
 	r.chunk(MaxPadding) // dropped, so that metadata with the same content compare equal
 
-	// Earlier releases end before one of the following groups.
+	// Metadata from earlier releases ends before one of the following groups of fields.
 	if len(r.buf) > 0 {
 		md.config = r.alphanumeric(maxConfig)
 		md.unfit = r.alphanumeric(maxUnfit)
@@ -211,7 +211,8 @@ func decodeMetadata(b []byte) (metadata, error) {
 	return md, nil
 }
 
-// alphanumeric reads a string, and allows only letters and digits, because it ends up in logs and pages.
+// alphanumeric reads a string of at most limit bytes. Anything but ASCII letters and digits is a
+// decoding error, because the string appears in logs and debug pages.
 func (r *reader) alphanumeric(limit int) string {
 	b := r.chunk(limit)
 	for _, c := range b {
@@ -223,7 +224,7 @@ func (r *reader) alphanumeric(limit int) string {
 	return string(b)
 }
 
-// standing returns how fit the member takes itself to be.
+// standing returns the member's self-reported health, which determines its rank in the election.
 func (md metadata) standing() plan.Standing {
 	return plan.Standing{
 		Settling: md.settling, Keeping: md.keeping, Stale: md.stale, NoAPI: md.noAPI, NoSession: md.noSession, Unfit: plan.Reason(md.unfit),
@@ -231,7 +232,7 @@ func (md metadata) standing() plan.Standing {
 	}
 }
 
-// asMember returns what View shows of a member.
+// asMember builds a member's entry in the View from its metadata, name and interfaces.
 func (md metadata) asMember(name string, links []plan.Link) plan.Member {
 	return plan.Member{
 		Name: name, Rules: md.rules, Passive: md.passive, Draining: md.draining, Stopped: md.restarting, Ending: md.terminating,

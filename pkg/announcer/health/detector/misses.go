@@ -1,29 +1,29 @@
 package detector
 
-// How many requests in a row must stay unanswered. With 5 % loss each way, four
-// do so once in ten thousand times, and ten once in ten billion.
+// The numbers of consecutive missed pings that make a host Suspect and Silent. With 5 % loss in
+// each direction, four misses happen by chance once in ten thousand times, and ten once in ten
+// billion.
 const (
 	suspectThreshold = 4
 	silentThreshold  = 10
 )
 
-// misses counts the echo requests that one machine has left unanswered. It
-// counts requests and not time, so a sender that stalls accuses nobody. The zero
-// value has never been asked.
+// misses counts one host's unanswered pings. It counts pings and not time, so a stalled sender
+// reports no host as failing. The zero value is a host that was never pinged.
 type misses struct {
-	count   int  // in a row
-	excused int  // how many more than silentThreshold a failover of the machine's bond may cost
-	pending bool // the last request has no reply yet
+	count   int  // consecutive missed pings
+	excused int  // misses allowed beyond silentThreshold, for a failover of the host's bond
+	pending bool // the last ping has no reply yet
 }
 
-// sent notes a request.
+// sent records that a ping is waiting for its reply.
 func (m *misses) sent() { m.pending = true }
 
-// replied notes a reply, to whichever request.
+// replied resets the count after a reply to any ping.
 func (m *misses) replied() { *m = misses{} }
 
-// expire counts a request without a reply as missed. The caller first reads all
-// that has arrived.
+// expire counts the pending ping, if any, as missed. The caller must first process all received
+// replies.
 func (m *misses) expire() {
 	if m.pending {
 		m.count++
@@ -31,25 +31,26 @@ func (m *misses) expire() {
 	}
 }
 
-// undecided tells whether requests were missed, but too few for a verdict. The
-// next one should follow soon.
+// undecided reports whether the host has missed some pings, but too few to count as silent. The
+// next ping should follow soon.
 func (m misses) undecided() bool { return m.count > 0 && !m.silent() }
 
-// suspect tells whether more requests were missed than loss usually explains.
+// suspect reports whether the host has missed more pings than packet loss usually explains.
 func (m misses) suspect() bool { return m.count >= suspectThreshold }
 
-// silent tells whether the machine, or the way to it, is dead.
+// silent reports whether so many pings were missed that the host, or the path to it, must be down.
 func (m misses) silent() bool { return m.count >= silentThreshold+m.excused }
 
 // rateTestThreshold is more than the burst that a firewall's rate limit usually allows.
 const rateTestThreshold = 100
 
-// rateLimitTest finds out whether a rate limit is still there, or ever was: two short outages
-// look the same. It begins with a reply, and asks in every round until too many
-// requests are missed in a row.
+// rateLimitTest checks whether pings to a host are still rate-limited, or ever were: two short
+// outages look the same. The test starts with a reply, and pings in every round until too many
+// consecutive pings are missed.
 type rateLimitTest struct{ replies, misses int }
 
-// count records the outcome of one round, and tells whether to ask again in the next.
+// count records whether the host replied in this round, and reports whether to ping it again in the
+// next.
 func (t *rateLimitTest) count(reply bool) (again bool) {
 	switch {
 	case reply:
@@ -62,5 +63,5 @@ func (t *rateLimitTest) count(reply bool) (again bool) {
 	return t.replies > 0
 }
 
-// passed tells whether so many replies have come at full pace that there is no rate limit.
+// passed reports whether enough pings were answered at the full rate to rule out a rate limit.
 func (t *rateLimitTest) passed() bool { return t.replies >= rateTestThreshold }

@@ -6,33 +6,35 @@ import (
 )
 
 const (
-	// A death notice is repeated, because a packet may be lost. Less often it goes by a
-	// connection too: all packets may be lost to a process that connections keep a member.
+	// A death notice is repeated because packets may be lost. It is also sent over TCP, less often,
+	// because a process may receive no UDP at all and stay a member through TCP.
 	deathNoticeInterval    = 100 * time.Millisecond
 	reliableNoticeInterval = time.Second
 
-	// deathNoticePeriod is how long that goes on after the process was last refused.
+	// deathNoticePeriod is how long a notice is repeated after the process was last rejected.
 	deathNoticePeriod = 10 * time.Second
 
-	// maxDirectMembers is up to how many members are told every change directly too.
-	// Gossip is enough for more, and takes longer.
+	// maxDirectMembers is the largest number of members to which every change is also sent
+	// directly. Larger clusters rely on gossip, which is slower.
 	maxDirectMembers = 100
 
-	// maxLinksRequests is how many members are asked for their links in one sweep.
+	// maxLinksRequests limits the interface lists requested in one sweep.
 	maxLinksRequests = 32
 )
 
-// deathNotice tells a process that it was declared dead, so that it raises its incarnation and settles.
+// A deathNotice notifies a process that it was declared dead, so that it raises its incarnation and
+// starts a hold-down (settling).
 type deathNotice struct {
 	to           Contact
 	message      message
 	queued       time.Time // when the deathNoticePeriod began
-	sent         time.Time // when the notice last went out; zero: not yet
-	sentReliably time.Time // when it last went by TCP too
-	byWatcher    bool      // this node has reported the death of the machine to all members
+	sent         time.Time // when the notice was last sent; zero: not yet
+	sentReliably time.Time // when it was last sent over TCP too
+	byWatcher    bool      // this node has reported the host's death to all members
 }
 
-// queueDeathNotice starts or prolongs the death notice for the incarnation that dead describes.
+// queueDeathNotice starts or extends the period in which m is repeatedly notified that it was
+// declared dead. dead identifies the process and incarnation concerned.
 func (s *step) queueDeathNotice(m *member, to Contact, dead metadata) {
 	if m.deathNotice == nil {
 		m.deathNotice = &deathNotice{}
@@ -43,12 +45,14 @@ func (s *step) queueDeathNotice(m *member, to Contact, dead metadata) {
 	s.Flush = true
 }
 
-// send adds a direct message to the effects. A reliable one goes by TCP as well as by UDP.
+// send adds a direct message to the effects. If reliable is true, it is sent over TCP as well as
+// UDP.
 func (s *step) send(to Contact, msg message, reliable bool) {
 	s.Send = append(s.Send, Message{to, msg.encode(), reliable})
 }
 
-// sendAll sends a message to every live member.
+// sendAll queues msg for every live member. If reliable is true, it is sent over TCP as well as
+// UDP.
 func (s *step) sendAll(msg message, reliable bool) {
 	b := msg.encode()
 	for _, m := range s.members {
@@ -63,15 +67,16 @@ func (s *step) sendMetadata(reliable bool) {
 	s.sendAll(message{kind: kindMetadata, name: s.settings.Name, meta: s.self.metadata}, reliable)
 }
 
-// tick handles what depends on time alone.
+// tick does the periodic work: it sends pending messages, expires suspicions, and reports changes
+// in this node's isolation.
 func (s *step) tick() {
 	s.flush()
 	s.expireSuspicions()
 	s.reportIsolationChange()
 }
 
-// flush sends this announcer's changes, the links that were asked for, and what members
-// have to learn of their own absence.
+// flush sends all pending direct messages: this announcer's changes, requested interface lists, and
+// notices to members that were considered absent or dead.
 func (s *step) flush() {
 	s.sendChanges()
 	for _, m := range s.members {
@@ -89,8 +94,9 @@ func (s *step) flush() {
 	}
 }
 
-// sendChanges sends directly what cannot wait for the gossip. A planned departure must
-// arrive, and so must a link that went down, so they go by a connection too.
+// sendChanges sends this announcer's changed interfaces and metadata directly to the members, which
+// is faster than gossip. A planned departure or an interface going down must not be lost, so these
+// changes also use TCP. Large clusters send less.
 func (s *step) sendChanges() {
 	current := s.self.metadata
 	last := s.self.lastSent
@@ -99,8 +105,9 @@ func (s *step) sendChanges() {
 	}
 	s.self.lastSent = current
 	if current.linksSeq != last.linksSeq {
-		// In a large cluster, whoever misses the packet asks. The links also say whose hellos are
-		// unanswered, so a connection to each member would add to an overload.
+		// In a large cluster, a member that misses the packet requests the list. The list also
+		// changes when hellos go unanswered, so a connection to each member would make an overload
+		// worse.
 		reliable := last.linksSeq > 0 && s.Staying() <= maxDirectMembers && !s.settings.LargeCluster
 		s.sendAll(message{kind: kindLinks, links: s.self.links}, reliable)
 	}
@@ -110,12 +117,14 @@ func (s *step) sendChanges() {
 	}
 }
 
-// sendDeathNotice repeats a member's death notice when that is due, and drops it when its time is up.
+// sendDeathNotice sends m's queued death notice if a repeat is due, and discards it once
+// deathNoticePeriod has passed.
 func (s *step) sendDeathNotice(m *member) {
 	n := m.deathNotice
 
-	// In a large cluster the notice has to last until the slow gossip drops the member. If all
-	// sent it meanwhile, a dead rack would cost each of them hundreds of packets a second.
+	// In a large cluster the notice must stay queued until the slower gossip drops the member. If
+	// all members sent it meanwhile, a dead rack would cost each of them hundreds of packets a
+	// second.
 	awaitsGossip := s.settings.LargeCluster && s.deadAndUnheard(m)
 	if awaitsGossip {
 		n.queued = s.now
@@ -123,7 +132,7 @@ func (s *step) sendDeathNotice(m *member) {
 	switch {
 	case s.now.Sub(n.queued) > deathNoticePeriod:
 		m.deathNotice = nil
-	case awaitsGossip && !n.byWatcher: // this node sends it once it hears the member
+	case awaitsGossip && !n.byWatcher: // wait for a packet from the member
 	case s.now.Sub(n.sent) >= deathNoticeInterval:
 		reliable := s.now.Sub(n.sentReliably) >= reliableNoticeInterval
 		n.sent = s.now
@@ -134,8 +143,8 @@ func (s *step) sendDeathNotice(m *member) {
 	}
 }
 
-// deadAndUnheard tells whether gossip still has a member whose machine has died, and nothing has
-// come from it since.
+// deadAndUnheard reports whether gossip still lists m as live, although its host was declared Dead
+// and no packet has arrived from it since.
 func (d *Detector) deadAndUnheard(m *member) bool {
 	mach := m.machine
 	if !m.live() || mach == nil || mach.state != Dead {
@@ -144,8 +153,8 @@ func (d *Detector) deadAndUnheard(m *member) bool {
 	return !d.connectivity.lastPacketFrom[m.address.Addr()].After(mach.diedAt)
 }
 
-// sweep asks the members whose newest links have not arrived. It forgets the links of nodes
-// that have not come, and records with nothing in them.
+// sweep requests the interface lists that are missing or outdated. It also discards expired lists
+// of nodes that are not live, and empty member records.
 func (s *step) sweep() {
 	var outdated []*member
 	for _, m := range s.members {

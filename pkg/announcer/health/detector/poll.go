@@ -1,12 +1,13 @@
 package detector
 
-// When a machine falls silent, the other machines show whether that is its own fault or the
-// network's. A poll sends each an echo request, because the three that a node watches cannot show
-// whether half are silent. In a large cluster it first asks only the machines nearby on
-// the ring. They are a sample, which cannot tell 45 % from 55 %, so a full poll follows if
+// When a host stops answering pings, the other hosts show whether the host or the network is at
+// fault. The three hosts that a node watches cannot show whether half of the cluster is
+// unreachable, so a poll pings more of them. In a large cluster it starts with the hosts that are
+// nearby on the hash ring. That sample cannot distinguish 45 % from 55 %, so a full poll follows if
 // many of them are missing.
 
-// pollNearby asks the machines nearby once, and those that this node has stopped asking.
+// pollNearby schedules one ping for each host that is nearby on the hash ring, and for each Silent
+// or Unreachable host.
 func (s *step) pollNearby() {
 	for mach := range s.machines() {
 		givenUp := mach.state == Silent || mach.state == Unreachable
@@ -17,7 +18,8 @@ func (s *step) pollNearby() {
 	s.Urgent = true
 }
 
-// pollOnSuspicion decides whether to poll, and how widely, when a machine has become Suspect.
+// pollOnSuspicion is called when a host becomes Suspect. It schedules pings to no other hosts, to a
+// sample or to all of them, to find out whether this node is behind a partition.
 func (s *step) pollOnSuspicion(suspect *machine) {
 	if s.fullPollActive {
 		return
@@ -35,14 +37,15 @@ func (s *step) pollOnSuspicion(suspect *machine) {
 	}
 }
 
-// judgesFirst tells whether this node is among the first to judge a machine: it watches it, or
-// would take its addresses. No other evidence of a partition reaches such a node in time.
+// judgesFirst reports whether this node must check a suspect host immediately, because it watches
+// the host or would take over its IPs. Such a node gets no other evidence of a partition in time.
 func (d *Detector) judgesFirst(mach *machine) bool {
 	return mach.watched || d.self.backupFor[mach.contact.Name]
 }
 
-// quarterOfNearbyMissing tells whether a quarter of the machines nearby are missing. If half of all
-// are, a sample of 64 shows less than that a few times in a million.
+// quarterOfNearbyMissing reports whether at least a quarter of a full sample of 64 nearby hosts are
+// missing pings. If half of the cluster is unreachable, the sample shows fewer only a few times in
+// a million.
 func (d *Detector) quarterOfNearbyMissing() bool {
 	missing := 0
 	for _, mach := range d.nearby {
@@ -53,8 +56,8 @@ func (d *Detector) quarterOfNearbyMissing() bool {
 	return 4*missing >= maxExtraProbes
 }
 
-// pollAll asks the machines that are not nearby. No machine is declared dead until each of
-// them has replied or is missing.
+// pollAll schedules a ping for every host outside the nearby sample that is presumed to be up. No
+// host is declared dead until each of them has replied or counts as missing.
 func (s *step) pollAll() {
 	for mach := range s.machines() {
 		presumedUp := mach.monitored() && !mach.missing()
@@ -66,8 +69,8 @@ func (s *step) pollAll() {
 	}
 }
 
-// countMissing counts the machines that used to reply and have no verdict, and the missing ones
-// among them. It also notes whether a full poll goes on.
+// countMissing returns the number of hosts that are monitored by pings, and how many of them have
+// stopped replying. It also updates fullPollActive.
 func (s *step) countMissing() (machines, missing int) {
 	s.fullPollActive = false
 	for _, m := range s.members {
@@ -85,14 +88,15 @@ func (s *step) countMissing() (machines, missing int) {
 	return machines, missing
 }
 
-// isReporter tells whether this node tells all members that a machine is missing or dead. Its
-// watchers do. They may have died with it, so the next nodes on the ring take their place.
+// isReporter reports whether this node is responsible for notifying all members when the host is
+// suspect or dead. That is the job of the host's three watchers. They may have died with it, so the
+// next nodes on the hash ring take their place.
 func (d *Detector) isReporter(mach *machine) bool {
 	if mach.watched || !mach.nearby {
 		return mach.watched
 	}
 
-	// nearer counts the working announcers between this node and the machine.
+	// nearer counts the working announcers between this node and the host on the ring.
 	nearer := 0
 	for _, other := range d.nearby[:min(len(d.nearby), maxWatched)] {
 		if other == mach {

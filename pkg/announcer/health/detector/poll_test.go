@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A backup checks an owner as soon as a watcher reports it. Some backups in the minority watch only
-// machines of their own side, so nothing else tells them of the partition in time.
+// A backup pings an owner as soon as a watcher reports it. Some backups in the minority watch only
+// hosts on their own side, so only a poll reveals the partition in time.
 func TestBackupInAMinorityDeclaresNoOwnerDead(t *testing.T) {
 	for _, size := range []struct{ minority, all int }{{29, 60}, {90, 200}} {
 		t.Run(fmt.Sprint(size.minority, " of ", size.all), func(t *testing.T) {

@@ -7,12 +7,12 @@ import (
 )
 
 const (
-	maxPorts = 8 // per link
+	maxPorts = 8 // per interface
 	macLen   = 6
 )
 
-// appendPortMACs appends a chunk for each link, with the MACs of its ports. It appends
-// nothing if no link has any.
+// appendPortMACs appends the MACs of each interface's bond ports to b, as one chunk per interface.
+// It appends nothing if no interface has ports.
 func appendPortMACs(b []byte, links []plan.Link) []byte {
 	if !slices.ContainsFunc(links, func(l plan.Link) bool { return len(l.PortMACs) > 0 }) {
 		return b
@@ -29,7 +29,8 @@ func appendPortMACs(b []byte, links []plan.Link) []byte {
 	return b
 }
 
-// portMACs reads what appendPortMACs wrote. Earlier releases write nothing.
+// portMACs decodes the data written by appendPortMACs into the PortMACs of links. Earlier releases
+// omit this data.
 func (r *reader) portMACs(links []plan.Link) {
 	if len(r.buf) == 0 {
 		return

@@ -7,26 +7,27 @@ import (
 	"time"
 )
 
-// This file follows the announcers' processes through memberlist's events.
+// This file tracks the other announcer processes through memberlist's events.
 //
-// An incarnation ends when its member is Lost. Every node that saw the loss refuses that incarnation,
-// and sends the process death notices until it raises the number. So a process that was only stalled
-// or cut off learns that its addresses have moved, and settles like one that has crashed.
+// An incarnation ends when its member is Lost. Every node that saw the loss rejects that
+// incarnation, and sends death notices until the process raises its incarnation number. A process
+// that was only stalled or cut off thereby finds out that its IPs have moved, and gets the same
+// hold-down (settling) as after a crash.
 
 var (
 	errLeft = errors.New("it has left")
 	errDied = errors.New("it was declared dead and has not begun a new life")
 )
 
-// live tells whether a member is Alive, or may still refute a report of its death.
+// live reports whether m is Alive, or may still refute a report of its death.
 func (m *member) live() bool { return m.process == Alive || m.suspected() }
 
-// suspected tells whether a member is reported dead, and still has time to refute that.
+// suspected reports whether m has been reported dead, but still has time to refute that.
 func (m *member) suspected() bool {
 	return m.process == Suspected || m.process == Pinged || m.process == Refuting
 }
 
-// staying tells whether a member is live and has not said good-bye.
+// staying reports whether m is live and has not sent a good-bye message.
 func (m *member) staying() bool { return m.live() && !m.meta.leaving }
 
 func (m *member) contact() Contact { return Contact{m.name, m.address} }
@@ -36,7 +37,9 @@ func (s *step) logMember(kind LogKind, m *member) {
 	s.Log = append(s.Log, LogEntry{Kind: kind, Contact: m.contact()})
 }
 
-// admit returns why an announcer is not to become, or stay, a member.
+// admit returns an error if an announcer may not become or stay a member: its data is malformed,
+// the member list is full, it has left, or it was declared dead. In the last case admit also queues
+// a death notice.
 func (s *step) admit(e Offered) error {
 	if e.Name == s.settings.Name {
 		return nil // memberlist must see this, to refute it
@@ -103,14 +106,16 @@ func (s *step) join(e Joined) {
 	s.syncMachine(m)
 }
 
-// noteReturn counts that members meet again after they were apart: see View.Returns.
+// noteReturn records that this node and a member are in contact again after a separation. It
+// increments View.Returns and triggers a reconcile pass.
 func (s *step) noteReturn() {
 	s.returns++
 	s.Changed = true
 }
 
-// noteMissedReturn handles a member that is back, and does not know that it was gone. The member is
-// told, so that it announces its addresses again.
+// noteMissedReturn handles the return of a member that was considered absent but got no death
+// notice. It queues a message that makes the member announce its IPs again, and starts a search for
+// other missing members.
 func (s *step) noteMissedReturn(m *member) {
 	m.wasMissed = true
 	m.returnedAt = s.now
@@ -122,7 +127,7 @@ func (s *step) noteMissedReturn(m *member) {
 	s.pollNearby()
 }
 
-// markAlive resets a member's record for a new instance, or for one that is back.
+// markAlive moves m to Alive and resets its record, for a new or returning process.
 func (s *step) markAlive(m *member, contact Contact, meta metadata) {
 	s.moveProcess(m, reportedAlive)
 	m.since = s.now
@@ -133,7 +138,7 @@ func (s *step) markAlive(m *member, contact Contact, meta metadata) {
 	s.Changed = true
 }
 
-// update handles new metadata that gossip brings of a live member.
+// update applies a live member's gossiped address and metadata.
 func (s *step) update(e Updated) {
 	meta, err := decodeMetadata(e.Metadata)
 	s.Err = err
@@ -146,17 +151,18 @@ func (s *step) update(e Updated) {
 	}
 	m.address = e.Address
 	if meta.instanceID != m.meta.instanceID {
-		// The announcer restarted too quickly to be missed, or this process stalled.
+		// The announcer restarted before its absence was detected, or this process stalled.
 		s.markAlive(m, e.Contact, meta)
 		if !meta.passive {
-			s.noteReturn() // it may have decided without this node
+			s.noteReturn() // it may have elected owners without this node
 		}
 	}
 	s.mergeMetadata(m, meta)
 }
 
-// mergeMetadata keeps the newest metadata of a member's instance. Gossip and direct messages
-// overtake each other, so the order of arrival says nothing. m may be nil.
+// mergeMetadata stores meta if it comes from m's current process and has a higher sequence number.
+// Arrival order is meaningless, because gossip and direct messages overtake each other. m may be
+// nil.
 func (s *step) mergeMetadata(m *member, meta metadata) {
 	switch {
 	case m == nil || meta.instanceID != m.meta.instanceID:
@@ -177,10 +183,12 @@ func (s *step) mergeMetadata(m *member, meta metadata) {
 	s.syncMachine(m)
 }
 
-// handleReportedDead handles a member that gossip has dropped. memberlist believes a death at once,
-// even an outdated one from a node that was cut off itself. A running announcer refutes that in a
-// moment, so a member that was just heard stays for that moment. A member whose machine looks healthy
-// stays until it has had the time to answer a gossip ping.
+// handleReportedDead handles memberlist's report that a member is dead, by removing the member now
+// or after a grace period.
+//
+// memberlist accepts any death report at once, even an outdated one from a node that was itself cut
+// off. A running announcer quickly refutes it, so a member that has just sent a packet gets time to
+// do so. A member whose host looks healthy gets time to answer a gossip ping.
 func (s *step) handleReportedDead(name string) {
 	m := s.find(name)
 	if m == nil || !m.live() {
@@ -202,16 +210,17 @@ func (s *step) handleReportedDead(name string) {
 	}
 }
 
-// heardUntil returns until when a member's last packet proves that it is alive.
+// heardUntil returns the time until which m's last packet counts as proof that m is alive.
 func (d *Detector) heardUntil(m *member) time.Time {
 	return d.connectivity.lastPacketFrom[m.address.Addr()].Add(d.settings.Grace + d.bondGrace(m.meta))
 }
 
-// justHeard tells whether a recent packet contradicts the report of a member's death.
+// justHeard reports whether m has sent a packet recently enough to contradict a report of its
+// death. It is false if m is leaving.
 func (s *step) justHeard(m *member) bool { return !m.meta.leaving && s.now.Before(s.heardUntil(m)) }
 
-// machineLooksHealthy tells whether only gossip speaks for a member's death: there is no good-bye, no
-// exit was noticed, and the machine replies.
+// machineLooksHealthy reports whether nothing but gossip suggests that m is dead: it has sent no
+// good-bye, no process exit was detected, and its host answers pings.
 func (s *step) machineLooksHealthy(m *member) bool {
 	if m.meta.leaving || m.machine == nil {
 		return false
@@ -219,16 +228,16 @@ func (s *step) machineLooksHealthy(m *member) bool {
 	return m.machine.state == Replying && m.machine.hold == Attended
 }
 
-// notePingAnswer handles the answer to a gossip ping. The member hears this node, so it can refute
-// a report of its death.
+// notePingAnswer handles the reply to a gossip ping. If the member was reported dead, the reply
+// shows that it is reachable, so it gets more time to refute the report.
 func (s *step) notePingAnswer(name string) {
 	if m := s.find(name); m != nil {
 		s.moveProcess(m, pingAnswered)
 	}
 }
 
-// expireSuspicions lets the members depart that have not refuted their death in time. Until then it
-// repeats the gossip ping to those that are Pinged or have a bond.
+// expireSuspicions marks suspected members as departed once their time to refute has run out. Until
+// then it repeats the gossip ping to members that are Pinged or have a bond.
 func (s *step) expireSuspicions() {
 	for _, m := range s.members {
 		switch {
@@ -241,7 +250,8 @@ func (s *step) expireSuspicions() {
 	}
 }
 
-// depart makes a live member Left, Lost or Missed.
+// depart removes a live member from the membership: it moves m to Left, Lost or Missed, logs the
+// change, and updates m's host record.
 func (s *step) depart(m *member) {
 	s.moveProcess(m, notRefuted)
 	if m.process == Left {
@@ -258,8 +268,8 @@ func (s *step) depart(m *member) {
 	s.syncMachine(m)
 }
 
-// forgetDeleted forgets the departed members whose Nodes are deleted. It ignores a list that lacks
-// this node, because such a list is incomplete.
+// forgetDeleted resets departed members to Unknown if they are missing from contacts, the list of
+// all Nodes. It ignores a list without this node, because such a list is incomplete.
 func (s *step) forgetDeleted(contacts map[string]netip.Addr) {
 	if _, complete := contacts[s.settings.Name]; !complete {
 		return
@@ -276,7 +286,7 @@ func (s *step) forgetDeleted(contacts map[string]netip.Addr) {
 	}
 }
 
-// receive handles a direct message. It ignores the kinds that it does not know.
+// receive decodes and applies a direct message from another member. It ignores unknown kinds.
 func (s *step) receive(b []byte) {
 	msg, err := decodeMessage(b)
 	s.Err = err

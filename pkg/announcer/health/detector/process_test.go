@@ -77,8 +77,8 @@ func TestNodeThatWasCutOffCountsNoMemberAsLost(t *testing.T) {
 	}
 }
 
-// A member that was just heard stays until that is a grace ago. Its incarnation ends then, unless
-// it had answered a ping too.
+// A member stays until the grace period after its last packet expires. Its incarnation then ends,
+// unless it had also answered a gossip probe.
 func TestSuspicionEnds(t *testing.T) {
 	for _, c := range []struct {
 		what             string
@@ -197,7 +197,7 @@ func TestIsolationEndsWhenTheDeadNodeIsDeleted(t *testing.T) {
 	}
 }
 
-// A member that was cut off for a moment brings such news.
+// Such reports come from a member that was briefly cut off.
 func TestReportedDeathOfAMemberThatAnswersIsNoLoss(t *testing.T) {
 	inLAN(t, 5, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]
@@ -216,7 +216,7 @@ func TestReportedDeathOfAMemberThatAnswersIsNoLoss(t *testing.T) {
 	})
 }
 
-// Its gossip port is blocked in one direction, so it can never refute.
+// The member's gossip port is blocked in one direction, so it can never refute the report.
 func TestReportedDeathOfAMemberThatIsOnlyHeardIsALoss(t *testing.T) {
 	inLAN(t, 5, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]
@@ -229,7 +229,7 @@ func TestReportedDeathOfAMemberThatIsOnlyHeardIsALoss(t *testing.T) {
 	})
 }
 
-// It has seen nobody leave, so it would not correct what clients have learnt meanwhile.
+// The member saw no departure, so without the message it would not correct the clients' ARP caches.
 func TestMemberThatWasMissedIsTold(t *testing.T) {
 	a, b := newRig("a"), newRig("b")
 	a.joinAll("b")
@@ -248,7 +248,7 @@ func TestMemberThatWasMissedIsTold(t *testing.T) {
 	}
 }
 
-// Its packets may be the ones that get lost.
+// The node's own packets may be getting lost.
 func TestNodeWhosePingsGoUnansweredCountsNoMemberAsLost(t *testing.T) {
 	for silence, want := range map[time.Duration]Process{2 * grace: Lost, 2*grace + 1: Missed} {
 		r := newRig("a")
@@ -261,7 +261,7 @@ func TestNodeWhosePingsGoUnansweredCountsNoMemberAsLost(t *testing.T) {
 	}
 }
 
-// With detection: wan, the rounds of echo requests are up to 3 s apart.
+// With detection: wan, ping rounds are up to 3 s apart.
 func TestNodeThatMissesHalfOfTheMachinesCountsNoMemberAsLostBetweenRounds(t *testing.T) {
 	r := newRig("a")
 	r.settings.EchoRetryInterval = 2500 * time.Millisecond
@@ -315,7 +315,8 @@ func TestSecondReportOfADeathChangesNothing(t *testing.T) {
 	}
 }
 
-// The time for a ping only lengthens the grace of a member whose machine replies.
+// The gossip ping timeout can extend the grace period of a member whose host replies, but never
+// shorten it.
 func TestMemberThatWasJustHeardGetsItsWholeGrace(t *testing.T) {
 	inLAN(t, 5, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]

@@ -7,10 +7,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// ReleaseReason says why a hold is refused or released. Its text appears in the log and in README.md.
+// A ReleaseReason explains why a node may not, or may no longer, keep its IPs while its announcer
+// is down. Its text appears in the log and in README.md.
 type ReleaseReason string
 
-// The reasons that package healthcheck gives.
+// Reasons from package healthcheck.
 const (
 	NodeGone       ReleaseReason = "nothing of Kubernetes answers on it"
 	NotForwarding  ReleaseReason = "it no longer answers a SYN"
@@ -20,7 +21,7 @@ const (
 	AnswersDropped ReleaseReason = "the network drops the answers of stand-ins"
 )
 
-// The reasons that the machine's Node and the configuration give.
+// Reasons from the Node's state and the configuration.
 const (
 	standInsOff  ReleaseReason = "membership.standIn is 0s"
 	nodeDeleted  ReleaseReason = "its Node does not exist"
@@ -30,11 +31,11 @@ const (
 	nodeCordoned ReleaseReason = "its Node is cordoned"
 	nodeTainted  ReleaseReason = "its Node is tainted for shutdown or removal"
 
-	// remoteLimit is any of these on another member: the wire has one code for all.
+	// remoteLimit replaces the reasons above on the wire, where they share one code.
 	remoteLimit ReleaseReason = "another member allows it no stand-in"
 )
 
-// The reasons that this package finds.
+// Reasons from this package.
 const (
 	machineSilent    ReleaseReason = "the machine is silent"
 	announcerDrained ReleaseReason = "its announcer had drained"
@@ -47,14 +48,16 @@ const (
 	notReviewed      ReleaseReason = "its announcer had only just started"
 )
 
-// HoldLimit says for how long a Node may be held, or why it may not.
+// A HoldLimit specifies how long a Node may keep its IPs while its announcer is down, or why it may
+// not.
 type HoldLimit struct {
 	Duration time.Duration // membership.standIn
-	Refused  ReleaseReason // empty: it may be held
+	Refused  ReleaseReason // empty if a hold is allowed
 }
 
-// HoldLimitOf returns the limit of a Node, given membership.standIn. A Node may be held only
-// if it is Ready and stays.
+// HoldLimitOf returns how long n may keep its IPs while its announcer is down, or why it may not.
+// standIn is the configured membership.standIn. The Node must be Ready, and not deleted, drained,
+// cordoned or tainted for removal.
 func HoldLimitOf(n plan.Node, standIn time.Duration) HoldLimit {
 	switch {
 	case standIn == 0:
@@ -73,7 +76,7 @@ func HoldLimitOf(n plan.Node, standIn time.Duration) HoldLimit {
 	return HoldLimit{Duration: standIn}
 }
 
-// holdRefusal returns why a machine cannot be held, or "" if it can.
+// holdRefusal returns why a host may not keep its IPs while its announcer is down, or "" if it may.
 func (d *Detector) holdRefusal(mach *machine) ReleaseReason {
 	switch {
 	case mach.limit.Refused != "":

@@ -8,7 +8,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// because returns the causes of one kind of news.
+// because returns the causes of the log entries of the given kind.
 func because(e Effects, kind LogKind) (why []ReleaseReason) {
 	for _, n := range e.Log {
 		if n.Kind == kind {

@@ -8,21 +8,22 @@ import (
 )
 
 const (
-	// watchersPerMachine is how many active announcers watch each machine. An announcer also
-	// watches for those that are away, up to maxWatched machines.
+	// watchersPerMachine is how many active announcers ping each host in every round. An announcer
+	// also covers for watchers that are down, and watches up to maxWatched hosts in total.
 	watchersPerMachine = 3
 	maxWatched         = 8
 
-	// maxRetries is how many machines that do not reply get another request in one review.
+	// maxRetries is how many non-replying hosts are pinged again in one review.
 	maxRetries = 8
 
-	// confirmTimeoutFactor is how many times Settings.GossipTimeout gossip has to confirm a death
-	// or an exit. After that the finding counts as wrong.
+	// Gossip must confirm a death or an exit within confirmTimeoutFactor times
+	// Settings.GossipTimeout. After that the finding is considered wrong.
 	confirmTimeoutFactor = 10
 )
 
-// review is the periodic work. It ends holds, forgets findings that gossip has not
-// confirmed, tries silent machines again and chooses the machines to watch.
+// review does the periodic maintenance of host records. It ends holds according to limits, which is
+// keyed by Node name, discards findings that gossip has not confirmed, pings silent hosts again,
+// and chooses the hosts to watch.
 func (s *step) review(limits map[string]HoldLimit) {
 	for _, msg := range s.self.pendingReleases {
 		s.sendAll(msg, false)
@@ -55,7 +56,8 @@ func (s *step) review(limits map[string]HoldLimit) {
 	s.syncAllMachines()
 }
 
-// reviewHold applies the limit that the machine's Node and the configuration set.
+// reviewHold stores the limit on how long m may keep its IPs without an announcer, and ends m's
+// hold if the limit forbids it or has expired.
 func (s *step) reviewHold(m *member, limit HoldLimit) {
 	mach := m.machine
 	wasHeld := s.holds(mach)
@@ -66,7 +68,7 @@ func (s *step) reviewHold(m *member, limit HoldLimit) {
 		s.reportRelease(mach, wasHeld)
 	}
 	if mach.hold == Away {
-		mach.probeDue = true // every member checks a held machine, not only its watchers
+		mach.probeDue = true // every member pings a held host, not only its watchers
 	}
 	presenceMayChange := mach.hold != Attended && mach.holdAllowed() != wasAllowed
 	if moved || presenceMayChange {
@@ -74,13 +76,15 @@ func (s *step) reviewHold(m *member, limit HoldLimit) {
 	}
 }
 
-// overdue tells whether gossip should have confirmed a finding by now.
+// overdue reports whether gossip should by now have confirmed a death or exit that was detected at
+// the given time.
 func (s *step) overdue(found time.Time) bool {
 	return s.now.Sub(found) > confirmTimeoutFactor*s.settings.GossipTimeout
 }
 
-// reportRelease acts on the release of a machine. Its watchers tell all members, so that
-// they agree: one wrong release costs a move, but two views cost two owners.
+// reportRelease handles the end of a host's hold, and logs a failover if wasHeld is true. If this
+// node watches the host, it notifies all members so that they agree: a wrong release only moves an
+// IP, but disagreement gives it two owners.
 func (s *step) reportRelease(mach *machine, wasHeld bool) {
 	if mach.watched {
 		s.sendAll(mach.releaseMessage(mach.reason), false)
@@ -91,9 +95,9 @@ func (s *step) reportRelease(mach *machine, wasHeld bool) {
 	s.Changed = true
 }
 
-// chooseWatched watches the machines that follow this one on a ring of hashed names. So the
-// packets per node do not grow with the cluster, and a rack with consecutive names does not
-// watch only itself.
+// chooseWatched selects the hosts to ping in every round: this node's successors on a ring of
+// hashed names. That keeps the packets per node constant as the cluster grows, and prevents a rack
+// with consecutive names from watching only itself.
 func (s *step) chooseWatched() {
 	type place struct {
 		*machine
@@ -110,14 +114,14 @@ func (s *step) chooseWatched() {
 	}
 	slices.SortStableFunc(ring, func(a, b place) int { return cmp.Compare(a.distance, b.distance) })
 
-	// The first machines on the ring are the sample for pollNearby.
+	// The first hosts on the ring are the sample for pollNearby.
 	s.nearby = nil
 	for _, mach := range ring[:min(len(ring), maxExtraProbes)] {
 		mach.nearby = true
 		s.nearby = append(s.nearby, mach.machine)
 	}
 
-	// An announcer that is away watches nobody, so this node also watches the machines behind it.
+	// An announcer that is down pings no hosts, so this node also watches the hosts that follow it.
 	active := 0
 	for _, mach := range ring[:min(len(ring), maxWatched)] {
 		if active == watchersPerMachine {

@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// The times of detection: fast.
+// The timers of detection: fast.
 const (
 	grace = 600 * time.Millisecond
 	quiet = 500 * time.Millisecond
@@ -21,7 +21,7 @@ var (
 	bystander    = netip.MustParseAddr("192.0.2.200")
 )
 
-// rig is a detector with a clock. Unless it is deaf, it hears some packet before each event.
+// rig is a detector with a fake clock. Unless deaf is set, it receives a packet before each event.
 type rig struct {
 	*Detector
 	now  *time.Time
@@ -66,7 +66,7 @@ func (r *rig) state(name string, d metadata) Effects {
 	return r.receive(message{kind: kindMetadata, name: name, meta: d})
 }
 
-// joinAll lets members of instance 1 join.
+// joinAll joins the named members, each with instance ID 1.
 func (r *rig) joinAll(names ...string) {
 	for _, name := range names {
 		r.join(name, metadata{instanceID: 1})
@@ -94,7 +94,8 @@ func (r *rig) member(t *testing.T, name string) plan.Member {
 	return plan.Member{}
 }
 
-// sees lists the members: those that are held in brackets, those without echo with a ?.
+// sees lists the members. Held members are in parentheses, and members that answer no pings have a
+// "?".
 func (r *rig) sees() string {
 	var out []string
 	for _, m := range r.view().Members {

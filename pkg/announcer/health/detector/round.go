@@ -7,17 +7,17 @@ import (
 )
 
 const (
-	// maxExtraProbes is how many machines get a first request in one round. Their replies
-	// must fit into the socket.
+	// maxExtraProbes is how many unwatched hosts get a first ping in one round. Their replies must
+	// fit in the socket buffer.
 	maxExtraProbes = 64
 
-	// rateLimitPeriod identifies a rate limit: a firewall that drops requests twice within this
-	// time. The replies that it lets through are ignored until the machine passes a rateLimitTest.
+	// A firewall that blocks pings twice within rateLimitPeriod is assumed to rate-limit them. The
+	// host's replies are then ignored until it passes a rateLimitTest.
 	rateLimitPeriod = time.Minute
 )
 
-// round counts the replies to the last round of echo requests, judges the machines, and
-// plans the next round.
+// round processes the replies to the last round of pings, updates the state of each host, and adds
+// the next round's pings to the effects.
 func (s *step) round(replies []netip.Addr) {
 	for _, m := range s.members {
 		if m.machine != nil {
@@ -41,7 +41,7 @@ func (s *step) round(replies []netip.Addr) {
 		}
 		s.Urgent = s.Urgent || mach.probeDue || mach.misses.undecided()
 
-		// Watched and undecided machines always get a request. The others share a budget.
+		// Watched and undecided hosts are always pinged. The others share a budget.
 		switch {
 		case mach.watched || mach.misses.undecided():
 			s.sendEcho(mach)
@@ -53,14 +53,15 @@ func (s *step) round(replies []netip.Addr) {
 	s.borrowHolds()
 }
 
-// sendEcho adds an echo request for a machine to the effects.
+// sendEcho adds a ping to the effects, and records that the host's reply is pending.
 func (s *step) sendEcho(mach *machine) {
 	mach.probeDue = false
 	mach.misses.sent()
 	s.Echo = append(s.Echo, mach.address)
 }
 
-// countReply applies the outcome of the last round to one machine: it has replied, or it has not.
+// countReply updates the miss count and state of m's host after a round. reply is true if a ping
+// reply arrived from the host.
 func (s *step) countReply(m *member, reply bool) {
 	mach := m.machine
 	wasVerified := mach.verified()
@@ -70,7 +71,7 @@ func (s *step) countReply(m *member, reply bool) {
 		// The member is back once its announcer is, or once another member vouches for it.
 		s.Ping = append(s.Ping, mach.contact)
 	case reply && mach.state == Silent:
-		s.pollNearby() // other silent machines may be back too
+		s.pollNearby() // other silent hosts may be back too
 	}
 	if reply {
 		mach.awaitedByPoll = false
@@ -90,7 +91,7 @@ func (s *step) countReply(m *member, reply bool) {
 	mach.misses.expire()
 	mach.misses.excused = s.excusedMisses(mach.meta)
 
-	// If the address that the member asks for never replies, its gossip address is tried.
+	// Fall back to the gossip address if the member's preferred ping address never replies.
 	neverReplied := mach.state == Unverified && mach.misses.silent()
 	if neverReplied && mach.address == mach.meta.echoAddress {
 		mach.failedAddress = mach.address
@@ -102,7 +103,8 @@ func (s *step) countReply(m *member, reply bool) {
 	}
 }
 
-// noEcho tells whether a machine answers no echo requests, without that being a sign of its death.
+// noEcho reports whether the host fails to answer pings for a harmless reason: it never has
+// answered, or a firewall drops or rate-limits them.
 func (mach *machine) noEcho() bool {
 	silenceProvesNothing := mach.state == Unverified || mach.state == Filtered || mach.state == RateLimited
 	return silenceProvesNothing && mach.misses.silent()

@@ -21,7 +21,7 @@ func TestNextHopsTravelAfterWhatEarlierReleasesRead(t *testing.T) {
 		}
 		earlier := encodeLink(plain)
 		if misses == nil {
-			earlier = append(earlier, 0) // they read the number of misses if anything follows
+			earlier = append(earlier, 0) // earlier releases read the number of misses if any data follows
 		}
 		if got := encodeLink(routed); !bytes.HasPrefix(got, earlier) {
 			t.Errorf("%x does not begin with %x", got, earlier)

@@ -8,7 +8,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// In these tests gossip reports no death. In a large cluster it is much slower than echo requests.
+// In these tests gossip reports no deaths, because in a large cluster it is much slower than pings.
 
 // everDoubted lets time pass, and returns the running hosts that were in doubt at some moment.
 func (l *simLAN) everDoubted(long time.Duration) map[*simHost]bool {
@@ -24,7 +24,7 @@ func (l *simLAN) everDoubted(long time.Duration) map[*simHost]bool {
 	return doubted
 }
 
-// reportExactly returns how many hosts report some machines dead, and no others.
+// reportExactly returns how many of hosts report exactly the nodes in dead as dead.
 func (l *simLAN) reportExactly(hosts, dead []*simHost) (count int) {
 	for _, h := range hosts {
 		reported := h.Dead(l.now)
@@ -58,7 +58,7 @@ func TestRackDies(t *testing.T) {
 	}
 }
 
-// With 95 of 200, the machines nearby give many nodes on both sides the wrong idea.
+// With 95 of 200, the sample of nearby hosts misleads many nodes on both sides.
 func TestMinorityKnowsThatItIsOne(t *testing.T) {
 	const all = 200
 	for _, size := range []int{1, 40, 95} {
@@ -100,7 +100,8 @@ func TestMinorityKnowsThatItIsOne(t *testing.T) {
 	}
 }
 
-// rigAmong returns a detector with members that have told their links, and what each has said.
+// rigAmong returns a detector whose members have all published their interfaces, and the metadata
+// that they share.
 func rigAmong(members int) (*rig, metadata) {
 	r := newRig("self")
 	said := metadata{instanceID: 1, seq: 1, linksSeq: 1, watchesMachines: true}
@@ -111,7 +112,7 @@ func rigAmong(members int) (*rig, metadata) {
 	return r, said
 }
 
-// A member gossips each update three times with other padding, and may send it directly too.
+// A member gossips each update three times with different padding, and may also send it directly.
 func TestUpdateThatSaysNothingNewChangesNothing(t *testing.T) {
 	r, said := rigAmong(3)
 	said.seq++

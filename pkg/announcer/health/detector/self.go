@@ -9,42 +9,43 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// State is what this announcer says of itself to the others.
+// State is the state that this announcer publishes to the other members.
 type State struct {
-	Passive     bool // it takes no addresses yet
-	Draining    bool // it gives its addresses up
-	Terminating bool // it drains because its process stops
+	Passive     bool // the announcer takes no IPs yet
+	Draining    bool // the announcer is giving up its IPs
+	Terminating bool // the announcer is draining because its process is stopping
 	plan.Standing
 
-	// Minority: it sees half of the expected announcers or fewer, so it declares none of them dead.
+	// Minority is true if this node sees at most half of the expected announcers. It then declares
+	// none of them dead.
 	Minority bool
-	// Promoting is since when a better rank waits for the answer to a ping; zero: none does.
-	// A member is pinged when it changes, and each answer is a change of the View meanwhile.
+	// Promoting is when an improved rank began to wait for the reply to a gossip ping, or zero if
+	// none is waiting. A new value triggers a gossip ping. While it is set, every reply counts as a
+	// change of the View.
 	Promoting time.Time
 
-	// Deaths is Arrival.Deaths of the View that the Standing rests on.
+	// Deaths is Arrival.Deaths of the View from which Standing was computed.
 	Deaths int
 
-	// Restarting: it is about to end, and its machine stays. Members that do not
-	// hold the machine take that for Draining.
+	// Restarting is true if the process is about to exit while its host stays up. Members that do
+	// not allow this node a stand-in treat it as Draining.
 	Restarting bool
 
-	EchoAddress netip.Addr // where it wants echo requests; invalid: where it gossips
+	EchoAddress netip.Addr // where to ping this host; invalid means the gossip address
 
-	// BackupFor names the machines that it checks as soon as they are suspect. That is
-	// not told to the others.
+	// BackupFor is the set of nodes whose IPs this node would take over, and which it therefore
+	// pings as soon as they are suspect. It is not published.
 	BackupFor map[string]bool
 
-	// Established: it is settled, and has taken part for the time of settling.
-	// Whoever joins from now on is no founder.
+	// Established is true once the announcer has finished settling, or has taken part for the
+	// settling time. A node that meets an established member is not starting a new cluster.
 	Established bool
 
 	Config string // hash of the active configuration, up to 16 letters and digits
 
-	// Links are this announcer's links; nil leaves what was told before. Of
-	// more than 64, those are told that hold the Node's address, then those
-	// with a default route, then those with the lowest index; of more than 32
-	// prefixes of a link, the widest. View shows what was told.
+	// Links lists this node's interfaces; nil keeps the published list. At most 64 are published,
+	// preferring interfaces with the Node's address, then with a default route, then with the
+	// lowest index. Each keeps its 32 widest prefixes. View shows the list as published.
 	Links []plan.Link
 
 	Digest plan.Digest // see plan.Member
@@ -57,20 +58,21 @@ type self struct {
 	minority  bool            // see State.Minority
 	backupFor map[string]bool // see State.BackupFor
 
-	lastSent        metadata  // what the last flush has handled: see sendChanges
+	lastSent        metadata  // the metadata at the last flush: see sendChanges
 	pendingReleases []message // to be sent with the next review
 
 	promotingSince time.Time // see State.Promoting
-	lastAnswered   time.Time // when the last gossip ping was sent that a member answered
+	lastAnswered   time.Time // the send time of the last gossip ping that any member answered
 
 	deaths      int         // how often members have declared this process dead
 	preceded    bool        // a member was established when this process first met it
-	covered     bool        // the others would hold this machine
-	predecessor *metadata   // of the process before this one; nil unless the others held its machine
-	formerLinks []plan.Link // the links that the predecessor had published
+	covered     bool        // the other members would stand in for this node
+	predecessor *metadata   // the previous process on this node; nil unless the node was held
+	formerLinks []plan.Link // the interfaces that the predecessor had published
 }
 
-// setMetadata replaces this announcer's metadata and has it gossiped, if it differs.
+// setMetadata replaces this announcer's metadata if next differs, increments its sequence number,
+// and requests that it be gossiped.
 func (s *step) setMetadata(next metadata) {
 	if next == s.self.metadata {
 		return
@@ -81,7 +83,8 @@ func (s *step) setMetadata(next metadata) {
 	s.Gossip = true
 }
 
-// publish turns the caller's State into this announcer's metadata and links.
+// publish updates this announcer's metadata and interface list from state, and requests that any
+// change be gossiped.
 func (s *step) publish(state State) {
 	s.self.backupFor = state.BackupFor
 	s.self.minority = state.Minority
@@ -111,7 +114,7 @@ func (s *step) publish(state State) {
 
 	newPromotion := !state.Promoting.IsZero() && !state.Promoting.Equal(s.self.promotingSince)
 	if newPromotion {
-		s.pingAny() // gossip's next probe may come too late for a member that is about to decide
+		s.pingAny() // memberlist's next probe may come after a new member's first election
 	}
 	s.self.promotingSince = state.Promoting
 
@@ -129,12 +132,13 @@ func (s *step) publish(state State) {
 	if s.linksDiffer(state.Links) {
 		next.linksSeq++
 		s.self.links = newLinkTable(s.settings.Name, next.instanceID, next.linksSeq, state.Links)
-		s.syncAllMachines() // the echo addresses depend on this node's subnets
+		s.syncAllMachines() // the ping addresses depend on this node's subnets
 	}
 	s.setMetadata(next)
 }
 
-// linksDiffer tells whether links differ on the wire from the published ones. Nil means no change.
+// linksDiffer reports whether the encoding of links differs from the published interface list. It
+// is false if links is nil.
 func (d *Detector) linksDiffer(links []plan.Link) bool {
 	if links == nil {
 		return false
@@ -147,14 +151,14 @@ func (d *Detector) linksDiffer(links []plan.Link) bool {
 	return !bytes.Equal(published.encoded, next.encoded)
 }
 
-// pingAny pings one live member, if there is one.
+// pingAny sends a gossip ping to the first live member that is not leaving, if there is one.
 func (s *step) pingAny() {
 	if i := slices.IndexFunc(s.members, (*member).staying); i >= 0 {
 		s.Ping = append(s.Ping, s.members[i].contact())
 	}
 }
 
-// noteProbeAnswer handles the answer to one of memberlist's periodic probes.
+// noteProbeAnswer records that a member has answered one of memberlist's periodic probes.
 func (s *step) noteProbeAnswer(e ProbeAnswered) {
 	if m := s.find(e.Name); m != nil && m.process == Alive {
 		m.lastAnswered = e.Sent
@@ -162,17 +166,18 @@ func (s *step) noteProbeAnswer(e ProbeAnswered) {
 	s.noteAnswer(e.Sent)
 }
 
-// noteAnswer records that a member has answered a probe or a gossip ping. If a promotion waits
-// for that, the caller has to run a pass.
+// noteAnswer records that a member has answered a gossip probe or ping that was sent at the given
+// time. It triggers a reconcile pass if an improved rank is waiting for such a reply.
 func (s *step) noteAnswer(sent time.Time) {
-	if sent.After(s.self.lastAnswered) { // answers overtake each other
+	if sent.After(s.self.lastAnswered) { // replies may arrive out of order
 		s.self.lastAnswered = sent
 	}
 	s.Changed = s.Changed || !s.self.promotingSince.IsZero()
 }
 
-// handleDeathNotice raises this process's incarnation, unless the notice is outdated. The new
-// incarnation begins as settling, or the addresses would come back for a moment.
+// handleDeathNotice handles a message that this process was declared dead. Unless the notice is
+// outdated, it raises the incarnation number. The new incarnation starts in hold-down (settling),
+// or its IPs would briefly move back.
 func (s *step) handleDeathNotice(notice message) {
 	next := s.self.metadata
 	if notice.instanceID != next.instanceID || notice.incarnation < next.incarnation {
@@ -194,7 +199,8 @@ func (s *step) rekey(ids string) {
 	s.setMetadata(next)
 }
 
-// leave says good-bye. That is only ever sent directly, never gossiped.
+// leave marks this announcer as leaving and sends that good-bye directly to all members. It is
+// never gossiped.
 func (s *step) leave() {
 	if !s.self.leaving {
 		s.self.leaving = true

@@ -13,7 +13,7 @@ func TestPublishCountsOnlyChanges(t *testing.T) {
 		what  string
 		state State
 		want  bool
-		links uint64 // their seq afterwards
+		links uint64 // the expected seq of the interface list
 	}{
 		{"still passive", State{Passive: true}, false, 0},
 		{"passive with links", State{Passive: true, Links: exampleLinks()}, true, 1},
@@ -48,7 +48,7 @@ func TestFlushSendsOnlyADepartureReliably(t *testing.T) {
 	}
 }
 
-// A member that has just joined decides sooner than gossip probes it.
+// A member that has just joined runs its first election before memberlist probes it.
 func TestPromotionPingsAMemberAtOnce(t *testing.T) {
 	r := newRig("a")
 	r.joinAll("b")
@@ -69,7 +69,7 @@ func TestPromotionPingsAMemberAtOnce(t *testing.T) {
 	}
 }
 
-// Several members tell of the same end, and an end that is over is none.
+// Several members send notices for the same death, and notices for an old incarnation are ignored.
 func TestDeathNoticeRaisesTheIncarnationOnce(t *testing.T) {
 	r := newRig("a")
 	for i, step := range []struct {
@@ -92,7 +92,7 @@ func TestNewIncarnationIsSettlingFromItsFirstMessage(t *testing.T) {
 	r.joinAll("b")
 	r.publish(State{})
 	r.receive(message{kind: kindDeathNotice, instanceID: 1})
-	r.publish(State{Standing: plan.Standing{Keeping: true}}) // a pass that began before the news
+	r.publish(State{Standing: plan.Standing{Keeping: true}}) // a reconcile pass that began before the notice
 	if _, sent := r.sent(Flush{}, kindMetadata); len(sent) != 1 || sent[0].meta.incarnation != 1 || !sent[0].meta.settling || sent[0].meta.keeping {
 		t.Errorf("it says %+v", sent)
 	}

@@ -1,60 +1,62 @@
 package detector
 
-// Process is what gossip says of a member's announcer.
+// Process is the state of a member's announcer, according to gossip.
 type Process uint8
 
 // The states of a process.
 const (
-	Unknown   Process = iota // never met
-	Alive                    // it may be passive, active or stopping: its metadata says
-	Suspected                // reported dead, but it was just heard
-	Pinged                   // reported dead while its machine replies, so it is asked
-	Refuting                 // it has answered that ping, and has time to rejoin
-	Left                     // gone after a good-bye
-	Lost                     // gone; it has to raise its incarnation, and settle, to come back
-	Missed                   // gone while this node may have been the one cut off; it may come back as it is
+	Unknown   Process = iota // never seen
+	Alive                    // passive, active or stopping, depending on its metadata
+	Suspected                // reported dead, but it has just sent a packet
+	Pinged                   // reported dead while its host replies, so it gets gossip pings
+	Refuting                 // it has answered a gossip ping, and has time to rejoin
+	Left                     // stopped after a good-bye
+	Lost                     // declared dead; to return, it must raise its incarnation and settle
+	Missed                   // lost while this node may have been cut off; it may return without settling
 )
 
-// Machine is what echo requests say of a member's machine.
+// Machine is the state of a member's host, according to pings.
 type Machine uint8
 
-// The states of a machine.
+// The states of a host.
 const (
-	Unverified  Machine = iota // it has not replied yet, so its silence means nothing
-	Replying                   // it answers echo requests
-	Suspect                    // it misses more requests than loss explains
-	Silent                     // it is dead, or the way to it is
-	Filtered                   // it is silent while its announcer is not: a firewall
-	RateLimited                // the firewall lets some requests through, so its replies are ignored
-	Unreachable                // it is silent like half of the machines, and so is its announcer: this node may be cut off
-	Dead                       // it is silent, and a witness agrees
-	Forgotten                  // its record is removed; an active announcer gets a new one
+	Unverified  Machine = iota // has never replied, so missed pings prove nothing
+	Replying                   // answers pings
+	Suspect                    // has missed more pings than packet loss explains
+	Silent                     // the host or the path to it is down
+	Filtered                   // misses pings while its announcer responds, which indicates a firewall
+	RateLimited                // a firewall lets only some pings through, so replies are ignored
+	Unreachable                // neither host nor announcer responds, like half of the cluster: this node may be cut off
+	Dead                       // silent, and a peer confirms that
+	Forgotten                  // the record is removed; an active announcer gets a new one
 )
 
-// Hold says whether a machine needs a stand-in, and still may have one.
+// Hold tracks whether a node needs a stand-in (proxy ARP by another node) to keep its IPs, and
+// whether it may still have one.
 type Hold uint8
 
 // The states of a hold.
 const (
 	Attended  Hold = iota // its announcer is active
-	Exited                // its announcer's process has ended, and gossip does not know yet
-	Away                  // gossip has no active announcer for it
-	Released              // it is held no more, until its announcer is back
-	Abandoned             // it was released while Exited, and gossip still has its announcer
+	Exited                // its announcer has exited, but gossip has not detected that yet
+	Away                  // it has no active announcer, according to gossip
+	Released              // the hold has ended; this lasts until its announcer is back
+	Abandoned             // released while Exited, and gossip still lists its announcer
 )
 
 // Presence is how a node counts in the election. It follows from the three states above:
 // see Detector.presence.
 type Presence uint8
 
-// The presences.
+// The values of Presence.
 const (
-	Absent  Presence = iota // no member
-	Present                 // a member that answers for its own addresses
-	Held                    // a member for which another one answers
+	Absent  Presence = iota // not a member
+	Present                 // a member that announces its own IPs
+	Held                    // a member whose announcer is down, and which keeps its IPs through a stand-in
 )
 
-// presence is the one answer to whether a node is a member, and how.
+// presence combines m's process, host and hold states into Present, Held or Absent. It is the only
+// place that decides whether a node counts as a member.
 func (d *Detector) presence(m *member) Presence {
 	mach := m.machine
 	down := mach != nil && (mach.state == Dead || mach.state == Unreachable || mach.hold == Abandoned)
@@ -63,13 +65,14 @@ func (d *Detector) presence(m *member) Presence {
 		return Held
 	case !m.live() || m.meta.leaving:
 		return Absent
-	case down && !mach.meta.supersededBy(m.meta): // the verdict does not apply to a later incarnation
+	case down && !mach.meta.supersededBy(m.meta): // the finding does not apply to a later incarnation
 		return Absent
 	}
 	return Present
 }
 
-// holds tells whether a machine is held, or would be if its announcer went. It is false for nil.
+// holds reports whether a host keeps its IPs while its announcer is down, or would if the announcer
+// stopped now. It is false for a nil record.
 func (d *Detector) holds(mach *machine) bool {
 	return mach != nil && !mach.released() && d.holdRefusal(mach) == ""
 }

@@ -5,20 +5,20 @@ import (
 	"slices"
 )
 
-// This file has the three state machines of a member as tables: process, machine and hold. A state
-// changes only through moveProcess, moveMachine or moveHold. A test compares the tables with
-// README.md. In their texts, "it" is the member or its machine.
+// This file defines a member's three state machines as tables: process, host and hold. States
+// change only through moveProcess, moveMachine and moveHold. A test compares the tables with
+// README.md. In the descriptions, "it" is the member or its host.
 
-// An event makes a state machine consult its table.
+// An event is an input to the state machines.
 type event string
 
-// A guard is the condition of a row. It changes nothing. The zero guard always holds.
+// A guard is the condition of a row, and has no side effects. The zero guard is always true.
 type guard struct {
 	text  string // for README.md and the log
 	holds func(*step, *member) bool
 }
 
-// A row leads from any of some states to another.
+// A row is a transition from any of several states to a new state.
 type row[S comparable] struct {
 	from []S
 	on   event
@@ -26,7 +26,8 @@ type row[S comparable] struct {
 	to   S
 }
 
-// firstRow returns the first row of a table that fits a state and an event, if there is one.
+// firstRow returns the first transition in table that matches the state and event, and whose guard
+// is true for m. It returns false if there is none.
 func firstRow[S comparable](table []row[S], state S, on event, s *step, m *member) (row[S], bool) {
 	for _, r := range table {
 		if r.on != on || !slices.Contains(r.from, state) {
@@ -81,7 +82,7 @@ var (
 	anyProcess  = append(slices.Clone(liveProcess), Unknown, Left, Lost, Missed)
 )
 
-// processTable decides what gossip's reports mean for a member's announcer.
+// processTable contains the transitions of a member's announcer, which gossip drives.
 var processTable = []row[Process]{
 	{anyProcess, reportedAlive, always, Alive},
 	{liveProcess, reportedDead, machineReplies, Pinged},
@@ -141,7 +142,7 @@ var (
 	anyMachine  = append(slices.Clone(notDead), Dead)
 )
 
-// machineTable decides what echo replies, or their absence, mean for a member's machine.
+// machineTable contains the transitions of a member's host, which pings drive.
 var machineTable = []row[Machine]{
 	{[]Machine{Unverified, Replying, Suspect, Silent, Filtered}, replied, always, Replying},
 	{[]Machine{RateLimited}, replied, rateLimitOver, Replying},
@@ -176,8 +177,8 @@ var (
 	newInstance     = guard{"it is a new process", func(_ *step, m *member) bool { return m.machine.meta.instanceID != m.meta.instanceID }}
 )
 
-// holdTable decides whether a machine keeps its addresses without an announcer. A row that releases
-// also gives the reason: the text of its guard, or else of its event.
+// holdTable decides whether a node keeps its IPs without an announcer. If a row ends the hold, the
+// text of its guard, or else of its event, becomes the ReleaseReason.
 var holdTable = []row[Hold]{
 	{[]Hold{Attended, Exited}, exitNoticed, always, Exited},
 	{[]Hold{Exited}, reviewed, exitUnconfirmed, Attended},
@@ -205,7 +206,8 @@ var holdTable = []row[Hold]{
 	{[]Hold{Away}, event(StandInUnheard), always, Released},
 	{[]Hold{Away}, event(memberReleased), always, Released},
 
-	// The slow gossip needs seconds to confirm an exit. A node that serves nobody does not wait for that.
+	// In a large cluster, gossip needs seconds to confirm an exit. A node that serves no traffic is
+	// released without waiting for that.
 	{[]Hold{Exited}, event(NodeGone), always, Abandoned},
 	{[]Hold{Exited}, event(NotForwarding), always, Abandoned},
 	{[]Hold{Exited}, event(NoSign), always, Abandoned},
@@ -213,17 +215,20 @@ var holdTable = []row[Hold]{
 	{[]Hold{Abandoned}, announcerGone, always, Released},
 }
 
-// releaseRow returns a row from Away to Released.
+// releaseRow returns a holdTable transition from Away to Released, with the given event, reason and
+// condition.
 func releaseRow(on event, why ReleaseReason, holds func(*step, *member) bool) row[Hold] {
 	return row[Hold]{[]Hold{Away}, on, guard{string(why), holds}, Released}
 }
 
-// limitRow is the row for one reason in a Limit.
+// limitRow returns the holdTable transition that ends a hold at a review if HoldLimit.Refused
+// equals why.
 func limitRow(why ReleaseReason) row[Hold] {
 	return releaseRow(reviewed, why, func(_ *step, m *member) bool { return m.machine.limit.Refused == why })
 }
 
-// moveProcess applies the first row that fits, and reports whether there is one.
+// moveProcess applies an event to m's process state, and reports whether a row of processTable
+// matched.
 func (s *step) moveProcess(m *member, on event) bool {
 	r, fits := firstRow(processTable, m.process, on, s, m)
 	if fits {
@@ -232,8 +237,9 @@ func (s *step) moveProcess(m *member, on event) bool {
 	return fits
 }
 
-// moveMachine does the same for a member's machine, if it has one. It is the only way to
-// remove a machine.
+// moveMachine applies an event to m's host state, and reports whether a row of machineTable
+// matched. It does nothing if m has no host record. A transition to Forgotten removes the record,
+// and is the only way to do so.
 func (s *step) moveMachine(m *member, on event) bool {
 	mach := m.machine
 	if mach == nil {
@@ -241,7 +247,8 @@ func (s *step) moveMachine(m *member, on event) bool {
 	}
 	r, fits := firstRow(machineTable, mach.state, on, s, m)
 
-	// An Unreachable member was Absent without a death notice, so it has to be told when it is back.
+	// An Unreachable member was Absent without a death notice, so it must be notified when it
+	// returns.
 	comesBack := mach.state == Unreachable && r.to != Dead && r.to != Forgotten
 	if fits && comesBack {
 		s.noteMissedReturn(m)
@@ -255,7 +262,8 @@ func (s *step) moveMachine(m *member, on event) bool {
 	return fits
 }
 
-// moveHold does the same for the hold of a member's machine, and notes why it is Released.
+// moveHold applies an event to m's hold state, and reports whether a row of holdTable matched. If
+// the hold ends, it records the reason. m must have a host record.
 func (s *step) moveHold(m *member, on event) bool {
 	mach := m.machine
 	wasReleased := mach.released()

@@ -10,39 +10,40 @@ import (
 )
 
 const (
-	// leaveGrace is how long an announcer that has said good-bye is not joined again. It still
-	// answers while it leaves, and the process that follows it joins by itself.
+	// leaveGrace is how long after its good-bye an announcer is not rejoined. It still responds
+	// while it shuts down, and its successor joins by itself.
 	leaveGrace = 5 * time.Second
 
-	// stablePeriod is how long nobody must have joined before all members are known.
+	// stablePeriod is how long after the last join the member list is assumed to be complete.
 	stablePeriod = 3 * time.Second
 )
 
-// View is what the detector's state means for the election at one moment. The caller must not change
-// what the Links of a member hold.
+// A View is a snapshot of the membership, for use by the election. The caller must not modify the
+// members' Links.
 type View struct {
-	// Members are the Present and the Held, sorted by name, this node included. This node
-	// is Away until it ends being passive, if its machine was held.
+	// Members lists the Present and Held nodes, including this node, sorted by name. If this node
+	// was held, it is listed as Away for as long as this process is passive.
 	Members []plan.Member
 
-	Absent []plan.Absence // of the former members, sorted by name
+	Absent []plan.Absence // the former members, sorted by name
 
-	// Left names the announcers that have said good-bye and have not come back, sorted.
+	// Left lists the announcers that have sent a good-bye and have not returned, sorted by name.
 	Left []string
 
-	// Returns counts how often a process came back that had been taken for dead, this one included.
+	// Returns counts how often a process, including this one, has returned after being considered
+	// dead.
 	Returns int
 
 	Isolated bool // see Detector.Isolated
 	InDoubt  bool // see plan.Snapshot
-	Holdable bool // there are other members, and all of them could hold this machine
+	Holdable bool // there are other members, and all of them support stand-ins
 	Arrival  plan.Arrival
 	Gossip   plan.GossipTimes
 
-	Answered time.Time // when the last ping was sent that a member answered
+	Answered time.Time // the send time of the last gossip ping that any member answered
 }
 
-// View returns the members as they are now.
+// View returns a snapshot of the current membership.
 func (d *Detector) View(now time.Time) View {
 	v := View{
 		Members:  make([]plan.Member, 0, len(d.members)+1),
@@ -85,7 +86,7 @@ func (d *Detector) View(now time.Time) View {
 	return v
 }
 
-// asPresent returns what View shows of a Present member.
+// asPresent returns the View entry for a member whose announcer is running.
 func (m *member) asPresent() plan.Member {
 	out := m.meta.asMember(m.name, nil)
 	if links, ok := m.currentLinks(); ok {
@@ -96,16 +97,18 @@ func (m *member) asPresent() plan.Member {
 	return out
 }
 
-// asHeld returns what View shows of a Held member.
+// asHeld returns the View entry, with Away set, for a member that keeps its IPs while its announcer
+// is down.
 func (md metadata) asHeld(name string, links []plan.Link) plan.Member {
 	out := md.asMember(name, links)
 	out.Away = true
 	return out
 }
 
-// Dead returns the machines that have lost their addresses by their silence, each with the
-// time when that began. An entry stays until the node's announcer is back or its Node is
-// deleted. A missing announcer alone makes none, and an isolated node returns none.
+// Dead returns the nodes that have lost their IPs because they stopped answering pings, each with
+// the time when it became suspect. An entry stays until the node's announcer is back or its Node is
+// deleted. A node is not listed just because its announcer is down. Dead returns nil while this
+// node is isolated.
 func (d *Detector) Dead(now time.Time) map[string]time.Time {
 	if d.Isolated(now) {
 		return nil
@@ -124,29 +127,32 @@ func (d *Detector) Dead(now time.Time) map[string]time.Time {
 	return dead
 }
 
-// Metadata returns what this announcer gossips, with up to MaxPadding bytes of padding.
+// Metadata returns this announcer's encoded gossip metadata, with the given number of padding
+// bytes, which must not exceed MaxPadding.
 func (d *Detector) Metadata(padding int) []byte {
 	md := d.self.metadata
 	md.padding = padding
 	return md.encode()
 }
 
-// Live tells whether gossip has an announcer.
+// Live reports whether the named announcer is a live member that does not need to be rejoined to
+// refute its death.
 func (d *Detector) Live(name string) bool {
 	m := d.find(name)
 	return m != nil && m.live() && !d.mayRefute(m)
 }
 
-// WasMember tells whether this process has ever met an announcer on a Node.
+// WasMember reports whether the named node is a current or former member.
 func (d *Detector) WasMember(name string) bool {
 	m := d.find(name)
 	return m != nil && m.process != Unknown
 }
 
-// Staying returns how many other announcers are live and have not said good-bye.
+// Staying returns the number of other announcers that are live and not leaving.
 func (d *Detector) Staying() int { return d.count((*member).staying) }
 
-// ToJoin returns the contacts with which this node should exchange its full state, sorted by name.
+// ToJoin returns the contacts that this node should join with a push/pull, sorted by name. contacts
+// maps Node names to gossip addresses, and port is the gossip port.
 func (d *Detector) ToJoin(now time.Time, contacts map[string]netip.Addr, port uint16) []Contact {
 	var out []Contact
 	for name, address := range contacts {
@@ -161,8 +167,9 @@ func (d *Detector) ToJoin(now time.Time, contacts map[string]netip.Addr, port ui
 	return out
 }
 
-// shouldJoin tells whether a contact is missing and did not just leave, has a death to refute, or has
-// state that this node needs. m is nil if the contact has no record.
+// shouldJoin reports whether to start a push/pull with a node: it is not a member and did not just
+// leave, it has a death to refute, or it has state that this node needs. m is nil if the node has
+// no record.
 func (d *Detector) shouldJoin(m *member, now time.Time) bool {
 	if m == nil {
 		return true
@@ -174,8 +181,9 @@ func (d *Detector) shouldJoin(m *member, now time.Time) bool {
 	return !justLeft
 }
 
-// needsStateOf tells whether a member may hold machines that this node does not: this process is
-// new, or the two were apart. Gossip packets may bring them together, and those tell of no holds.
+// needsStateOf reports whether this node needs a push/pull with m, because this process is new or
+// the two were recently separated. Gossip packets may have reconnected them, but only a push/pull
+// lists the nodes that keep their IPs without an announcer.
 func (d *Detector) needsStateOf(m *member, now time.Time) bool {
 	justMet := func(apartUntil time.Time) bool {
 		return apartUntil.After(d.lastExchange) && now.Sub(apartUntil) < rejoinPeriod
@@ -185,7 +193,7 @@ func (d *Detector) needsStateOf(m *member, now time.Time) bool {
 	return m.staying() && (starting || wereApart)
 }
 
-// NameAt returns the live member at an address, or nothing.
+// NameAt returns the name of the live member with the given gossip address, or "".
 func (d *Detector) NameAt(address netip.Addr) string {
 	for _, m := range d.members {
 		if m.live() && m.address.Addr() == address {
@@ -195,8 +203,8 @@ func (d *Detector) NameAt(address netip.Addr) string {
 	return ""
 }
 
-// KeyIDs returns which gossip keys each other member holds. known is false while members
-// are still joining.
+// KeyIDs returns one string for each other member, with the concatenated IDs of its gossip keys.
+// known is false while members are still joining.
 func (d *Detector) KeyIDs(now time.Time) (ids []string, known bool) {
 	for _, m := range d.members {
 		if m.staying() {

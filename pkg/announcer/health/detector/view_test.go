@@ -191,7 +191,7 @@ func TestToJoinNamesTheContactsThatAreNotLive(t *testing.T) {
 	}
 }
 
-// Without the exchange it would not learn that its machine was held, and would settle.
+// Without a push/pull, the process would not find out that its node was held, and would settle.
 func TestNewProcessJoinsAMemberThatItKnowsOnlyByGossip(t *testing.T) {
 	r, contacts := newRig("a"), map[string]netip.Addr{"b": otherAddress.Addr()}
 	r.joinAll("b")
