@@ -17,33 +17,31 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// testTimeout is how long a test waits for what takes milliseconds on an idle
-// machine. No test depends on it when things go well: fifty members in one
-// process, with the race detector and at a load of 20, take 40 s to meet.
+// testTimeout bounds waits that take milliseconds on an idle host. Passing tests never reach it:
+// fifty members in one process, with the race detector and a load average of 20, converge in 40 s.
 const testTimeout = 5 * time.Minute
 
-// cluster is members with real sockets, each on its own loopback address.
+// cluster is a set of members with real sockets, each on its own loopback address.
 type cluster struct {
 	t         *testing.T
 	port      int
 	detection config.Detection
-	log       *slog.Logger // of all members, if not nil
+	log       *slog.Logger // shared by all members; may be nil
 
 	mu       sync.Mutex
 	contacts map[string]netip.Addr
 	live     map[string]*running
 }
 
-// running is a member whose Run runs.
+// running is a member whose Run method has been started.
 type running struct {
 	*Members
 	cancel context.CancelFunc
 	done   chan struct{} // closed when Run has returned
 }
 
-// newCluster makes a cluster without members. Where a test would mind that
-// somebody is taken for dead who only had to wait for a processor, it has to
-// ask for config.WAN.
+// newCluster returns an empty cluster. A test must select config.WAN if it cannot tolerate a
+// CPU-starved member being declared dead.
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{t: t, port: freePort(t), detection: config.LAN, contacts: map[string]netip.Addr{}, live: map[string]*running{}}
 	t.Cleanup(func() {
@@ -68,7 +66,7 @@ func freePort(t *testing.T) int {
 	return port
 }
 
-// know lists contacts without starting them.
+// know adds contacts without starting their members.
 func (c *cluster) know(names ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -81,7 +79,7 @@ func (c *cluster) know(names ...string) {
 	}
 }
 
-// options are those of a member.
+// options returns the Options for the named member, and adds it to the contacts.
 func (c *cluster) options(name string) Options {
 	c.know(name)
 	return Options{
@@ -100,7 +98,7 @@ func (c *cluster) options(name string) Options {
 	}
 }
 
-// start starts a member with these options.
+// start creates and runs a member.
 func (c *cluster) start(o Options) *running {
 	c.t.Helper()
 	m, err := New(o)
@@ -110,7 +108,7 @@ func (c *cluster) start(o Options) *running {
 	return c.run(m)
 }
 
-// run runs a member.
+// run starts m.Run in a goroutine, and adds m to the live members.
 func (c *cluster) run(m *Members) *running {
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &running{m, cancel, make(chan struct{})}
@@ -124,7 +122,7 @@ func (c *cluster) run(m *Members) *running {
 	return r
 }
 
-// startAll starts members and waits until each sees all.
+// startAll starts members and waits until they all see each other.
 func (c *cluster) startAll(names ...string) {
 	c.t.Helper()
 	c.know(names...)
@@ -134,7 +132,7 @@ func (c *cluster) startAll(names ...string) {
 	c.converge()
 }
 
-// kill ends a member as a crash would: nobody is told.
+// kill stops a member without notifying the others, like a crash.
 func (c *cluster) kill(name string) {
 	c.t.Helper()
 	r := c.live[name]
@@ -151,7 +149,7 @@ func (c *cluster) kill(name string) {
 	})
 }
 
-// leave ends a member in the orderly way, as an announcer does: Run first.
+// leave stops a member cleanly, as an announcer does: it cancels Run, then calls Leave.
 func (c *cluster) leave(name string) {
 	c.t.Helper()
 	r := c.live[name]
@@ -193,7 +191,7 @@ func (c *cluster) converge() time.Duration {
 	})
 }
 
-// eventually waits until wrong returns nothing, and returns how long it took.
+// eventually polls until wrong returns "", and returns how long that took.
 func (c *cluster) eventually(wrong func() string) time.Duration {
 	c.t.Helper()
 	return eventually(c.t, wrong)
@@ -204,7 +202,7 @@ func eventually(t *testing.T, wrong func() string) time.Duration {
 	return eventuallyEvery(t, 5*time.Millisecond, wrong)
 }
 
-// eventuallyEvery is eventually with a pace of its own.
+// eventuallyEvery is like eventually, with a custom polling interval.
 func eventuallyEvery(t *testing.T, pace time.Duration, wrong func() string) time.Duration {
 	t.Helper()
 	begin := time.Now()
@@ -235,8 +233,7 @@ func noLeak(t *testing.T) {
 	})
 }
 
-// soak tells whether tests are to run longer, on a machine that has nothing else
-// to do.
+// soak reports whether to run the longer tests, which need an otherwise idle host.
 func soak() bool { return os.Getenv("CCM_SOAK") != "" }
 
 // numbered returns n names.

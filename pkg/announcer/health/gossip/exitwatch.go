@@ -13,14 +13,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/detector"
 )
 
-// An exit watch is an idle TCP connection to the gossip port of a watched announcer.
-// That announcer's kernel closes it the moment the process dies. So a stand-in begins
-// within milliseconds, instead of after the second that gossip takes. It needs no key:
-// all that it can cause by itself is an answer with the owner's own MAC.
+// An exit watch is an idle TCP connection to the gossip port of a watched announcer. The remote
+// kernel closes it as soon as the process dies, so a stand-in (proxy ARP by another node) starts
+// within milliseconds, instead of the second that gossip needs. The connection is not
+// authenticated: by itself it can only cause ARP and NDP replies with the owner's own MAC.
 
 const (
-	// exitWatchMark opens an exit watch, and confirms it. No stream of memberlist
-	// begins with it.
+	// exitWatchMark is the byte that the client sends to open an exit watch, and that the server
+	// echoes to confirm it. No memberlist stream starts with it.
 	exitWatchMark = 0xfe
 
 	openTimeout = time.Second // to connect, and for the first byte of an accepted connection
@@ -28,12 +28,12 @@ const (
 
 // exitWatch is the watcher's end of the connection.
 type exitWatch struct {
-	ctx    context.Context // ends with the connection
+	ctx    context.Context // cancelled when the connection closes
 	cancel context.CancelFunc
 }
 
-// reconcileExitWatches keeps one exit watch open to each watched announcer that is active, and
-// closes all others.
+// reconcileExitWatches keeps one exit watch (an idle connection that detects a process exit) open
+// to each active announcer in watched, and closes all others.
 func (w *watcher) reconcileExitWatches(ctx context.Context, watched []detector.Watched) {
 	watched = slices.DeleteFunc(slices.Clone(watched), func(m detector.Watched) bool { return m.Away })
 	for instanceID, l := range w.exitWatches {
@@ -59,8 +59,9 @@ func (w *watcher) reconcileExitWatches(ctx context.Context, watched []detector.W
 	}
 }
 
-// awaitExit holds an exit watch until it ends. It reports whether the other side
-// confirmed it and closed it later.
+// awaitExit opens an idle connection to the announcer at address, and blocks until it closes or ctx
+// is done. It reports whether the announcer confirmed the exit watch and later closed it, which
+// means that the process has exited.
 func (s sockets) awaitExit(ctx context.Context, address string) bool {
 	conn, err := s.dial(ctx, address, openTimeout)
 	if err != nil {
@@ -80,8 +81,8 @@ func (s sockets) awaitExit(ctx context.Context, address string) bool {
 	return errors.Is(err, io.EOF)
 }
 
-// routeStream keeps a connection that is an exit watch, and gives any other to
-// memberlist.
+// routeStream dispatches an accepted connection by its first byte. It confirms an exit watch and
+// blocks until the client closes it, and passes any other connection to memberlist.
 func (t *authTransport) routeStream(conn net.Conn, source quota.Source) {
 	hangUp := func() { _ = conn.Close() }
 	defer context.AfterFunc(t.open, hangUp)()

@@ -1,16 +1,16 @@
-// Package gossip finds out which announcers run, by memberlist's gossip and by echo requests. It owns
-// the sockets, keys and timers, and leaves every decision to package detector.
+// Package gossip tracks which announcers are running, using memberlist and pings. It owns the
+// sockets, keys and timers, and leaves every decision to package detector.
 //
-// This announcer's State, the Nodes' addresses and the keys come in. A detector.View of the members
-// goes out, and a kick whenever it changes. Read gossip.go first, then step.go, which passes each
-// event to the detector and carries out the effects.
+// Its inputs are this announcer's State, the Nodes' addresses and the keys. Its output is a
+// detector.View of the members, with a notification whenever the view changes. Read gossip.go
+// first, then step.go, which passes each event to the detector and carries out the effects.
 //
-// What a member says of itself travels in three ways. Its metadata (a few
-// bytes: rules, passive, draining, how fit it is) is gossiped by memberlist. Its table of
-// links is sent to each member when it changes, rides on the periodic full
-// exchange of state, and is asked for by whoever sees from the metadata that
-// its own copy is old. And what must be known within milliseconds, a planned
-// departure, is also told to each member directly.
+// A member's state reaches the other members in three ways:
+//
+//   - memberlist gossips its metadata: a few bytes with its rules version, phase and health.
+//   - Its interface list is sent to each member when it changes, and is part of the periodic
+//     push/pull. A member also requests the list if the metadata shows that its copy is outdated.
+//   - A planned departure must arrive within milliseconds, so it is also sent directly.
 package gossip
 
 import (
@@ -36,49 +36,50 @@ const (
 	goodByeDelay      = 20 * time.Millisecond // between the good-bye and memberlist's leave message
 )
 
-// Options is what New needs. Name, Address, Port, Label, Detection and Contacts are required.
+// Options configures New. Name, Address, Port, Label, Detection and Contacts are required.
 type Options struct {
 	Name      string     // the Node's name
 	Address   netip.Addr // the Node's gossip address, bound and advertised
 	Port      int
 	Label     string           // separates clusters: the UID of the kube-system namespace
-	Detection config.Detection // failure detection times
+	Detection config.Detection // the preset of failure detection timers
 
-	// LargeCluster slows the probes of the gossip down, for more than config.SmallCluster
-	// Nodes. Members may differ in that.
+	// LargeCluster slows down gossip probes, for clusters with more than config.SmallCluster Nodes.
+	// Members need not agree on it.
 	LargeCluster bool
 
-	// Keys are shared secrets of any length, up to 8: all of them are accepted,
-	// the first signs as soon as every live member says that it holds it. Nil
-	// is clear text, until Leave.
+	// Keys contains up to 8 shared secrets of any length. All are accepted, and the first is used
+	// for signing once every live member reports having it. Nil disables encryption for the
+	// lifetime of the Members.
 	Keys [][]byte
 
-	// Contacts returns the gossip addresses of all Nodes by name, to join and
-	// rejoin. An error leaves the members as they are.
+	// Contacts returns the gossip addresses of all Nodes by name, for joining and rejoining. An
+	// error leaves the membership unchanged.
 	Contacts func() (map[string]netip.Addr, error)
 
-	// Machines has machines watched too. Nil: gossip alone decides.
+	// Machines enables monitoring of hosts by ping. If it is nil, gossip alone decides.
 	Machines *Machines
 
-	// Network carries the gossip. Nil: the host's.
+	// Network carries the gossip. Nil means the host's network.
 	Network Network
 
-	// Rules is the newest election rules that this member offers. Zero: election.Rules.
+	// Rules is the newest version of the election rules that this member supports. Zero means
+	// election.Rules.
 	Rules int
 
-	Kick func() // called after every change that View or Dead show; must not block
+	Kick func() // called when the result of View or Dead may have changed; must not block
 	Log  *slog.Logger
 }
 
-// State is what this announcer says of itself to the others.
+// State is the state that this announcer publishes to the other members.
 type State = detector.State
 
-// Stats are counts since the start, and gauges where it says so.
+// Stats contains gossip metrics. Fields are counters unless marked as gauges.
 type Stats struct {
 	Joins        int // attempts to join a member that had answered a ping
 	JoinFailures int
 	Rejected     int // packets and streams refused: wrong key, wrong label or unreadable
-	Garbled      int // authentic metadata, messages and tables refused: unreadable or out of bounds
+	Garbled      int // authenticated payloads that were malformed or exceeded a limit
 	Updates      int // metadata updates handed to the gossip, repetitions included
 	HealthScore  int // gauge: memberlist's view of this process, 0 is healthy
 }
@@ -97,22 +98,23 @@ type Members struct {
 	detector *detector.Detector
 
 	changed     chan struct{} // capacity 1: there is something to publish
-	outboxReady chan struct{} // capacity 1: there is something to tell one member
+	outboxReady chan struct{} // capacity 1: a direct message is pending
 	search      chan struct{} // capacity 1: missing members may be back
-	wakeWatcher chan struct{} // capacity 1: the watcher is not to wait for its next round
+	wakeWatcher chan struct{} // capacity 1: the watcher should start its next round early
 	unreviewed  atomic.Bool   // the members have changed since the watcher's last review
 
 	counts        counts
-	stop          context.CancelFunc // ends the publisher and what works for it
-	publisherDone chan struct{}      // closed when the publisher has ended
+	stop          context.CancelFunc // stops the publisher and the watcher
+	publisherDone chan struct{}      // closed when the publisher has exited
 	departing     chan struct{}      // capacity 1: memberlist's Leave has begun
-	tasks         tasks              // what may outlive the call that started it
+	tasks         tasks              // background goroutines
 
 	leaveOnce sync.Once
 	leaveErr  error
 }
 
-// New binds the gossip port and starts passive. The caller runs Run and ends with Leave.
+// New binds the gossip port and starts a passive member, which takes no IPs yet. Call Run to join
+// the other members, and Leave to shut down.
 func New(o Options) (*Members, error) {
 	if err := o.check(); err != nil {
 		return nil, fmt.Errorf("membership options: %w", err)
@@ -124,7 +126,8 @@ func New(o Options) (*Members, error) {
 	return create(o, c)
 }
 
-// create is New with settings that the caller has made.
+// create binds the gossip port and starts a member like New, but with the given memberlist
+// configuration.
 func create(o Options, c *memberlist.Config) (*Members, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -164,10 +167,10 @@ func create(o Options, c *memberlist.Config) (*Members, error) {
 	return m, nil
 }
 
-// open opens the port and starts memberlist on an authTransport.
+// open binds the gossip port and starts memberlist on an authTransport.
 func (m *Members) open(c *memberlist.Config) error {
 	if m.keys.ring != nil {
-		m.detector.Step(time.Now(), detector.Rekeyed{KeyIDs: m.keys.wantedIDs()}) // there is nobody to tell yet
+		m.detector.Step(time.Now(), detector.Rekeyed{KeyIDs: m.keys.wantedIDs()}) // there are no members to notify yet
 		c.Keyring = m.keys.ring
 	}
 	d := delegate{m}
@@ -189,7 +192,7 @@ func (m *Members) open(c *memberlist.Config) error {
 	return nil
 }
 
-// check reports every option that cannot be used.
+// check returns an error that lists all invalid options, or nil.
 func (o Options) check() error {
 	var errs []error
 	reject := func(bad bool, text string) {
@@ -205,26 +208,27 @@ func (o Options) check() error {
 	return errors.Join(errs...)
 }
 
-// Publish tells the others this announcer's state, if it changed. It does not block.
+// Publish sends this announcer's state to the other members, if it has changed. It does not block.
 func (m *Members) Publish(s State) { m.step(detector.Published{State: s}) }
 
-// View returns the members, and all that the election wants to know with them.
+// View returns a snapshot of the membership, for use by the election.
 func (m *Members) View() detector.View { return read(m, (*detector.Detector).View) }
 
-// Members returns View().Members.
+// Members returns the current members, including this node, sorted by name.
 func (m *Members) Members() []plan.Member { return m.View().Members }
 
-// Returns returns View().Returns.
+// Returns counts how often a member, including this one, has returned after being considered dead.
 func (m *Members) Returns() int { return m.View().Returns }
 
-// Isolated returns View().Isolated.
+// Isolated reports whether this node has stopped receiving gossip from all other members.
 func (m *Members) Isolated() bool { return read(m, (*detector.Detector).Isolated) }
 
-// Dead returns the machines that this announcer has found dead: see detector.Detector.Dead.
+// Dead returns the nodes that this announcer has found dead by ping, each with the time when it
+// became suspect. See detector.Detector.Dead.
 func (m *Members) Dead() map[string]time.Time { return read(m, (*detector.Detector).Dead) }
 
-// SetKeys replaces the gossip keys, as Options.Keys gives them. Keys that are
-// not among them any more are accepted for another ten minutes.
+// SetKeys replaces the gossip keys. secrets has the same form as Options.Keys. Removed keys are
+// still accepted for ten minutes.
 func (m *Members) SetKeys(secrets [][]byte) error {
 	if m.keys.ring == nil {
 		return errors.New("the gossip is not encrypted, so it takes no keys")
@@ -243,8 +247,9 @@ func (m *Members) SetKeys(secrets [][]byte) error {
 	return nil
 }
 
-// notePacket tells the detector that a member was heard. If there is a cause to refuse the packet,
-// it counts and logs that instead.
+// notePacket handles a received UDP packet. If cause is empty, it reports the packet to the
+// detector as a sign of life. Otherwise the packet was rejected for that cause, and is counted and
+// logged.
 func (m *Members) notePacket(from netip.Addr, cause string) {
 	if cause == "" {
 		m.step(detector.Heard{From: from})
@@ -254,7 +259,7 @@ func (m *Members) notePacket(from netip.Addr, cause string) {
 	m.log.refused(from, read(m, func(t *detector.Detector, _ time.Time) string { return t.NameAt(from) }), cause)
 }
 
-// Stats returns the current counts.
+// Stats returns the current gossip metrics.
 func (m *Members) Stats() Stats {
 	return Stats{
 		Joins:        int(m.counts.joins.Load()),
@@ -266,21 +271,22 @@ func (m *Members) Stats() Stats {
 	}
 }
 
-// Leave tells the others that this announcer goes, and closes the port. It
-// returns when they know or ctx ends. Only the first call does something; any
-// other waits for it and returns the same. It needs no Run.
+// Leave notifies the other members that this announcer is leaving, and closes the port. It returns
+// once the message is broadcast or ctx is done. Later calls wait for the first and return its
+// result. Leave may be called without Run.
 func (m *Members) Leave(ctx context.Context) error {
 	m.leaveOnce.Do(func() { m.leaveErr = m.leave(ctx) })
 	return m.leaveErr
 }
 
-// leave is the body of Leave, and runs once.
+// leave stops publishing, notifies the members of this announcer's departure, and shuts down
+// memberlist. It must run only once.
 func (m *Members) leave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 
-	// An update that meets memberlist's Leave could outdate its message, and
-	// nobody would learn of it: the publisher ends first.
+	// Stop the publisher first. A concurrent update could supersede memberlist's leave message,
+	// which would then reach no member.
 	m.stop()
 	<-m.publisherDone
 
@@ -300,8 +306,8 @@ func (m *Members) leave(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// broadcastDeparture returns when the others know, when there are none any
-// more, or when ctx ends.
+// broadcastDeparture sends memberlist's leave message. It returns when the message has been
+// broadcast, no other member is left, or ctx is done.
 func (m *Members) broadcastDeparture(ctx context.Context) error {
 	deadline, _ := ctx.Deadline()
 	timeout := max(time.Until(deadline), time.Millisecond)
@@ -323,8 +329,8 @@ func (m *Members) broadcastDeparture(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-tick.C:
-			// When all leave at once, nobody is left to receive a broadcast,
-			// and memberlist waits in vain.
+			// If all members leave at once, none is left to receive the broadcast, and memberlist
+			// would wait until its timeout.
 			if m.countStaying() == 0 {
 				return nil
 			}
@@ -332,8 +338,8 @@ func (m *Members) broadcastDeparture(ctx context.Context) error {
 	}
 }
 
-// waitForTasks returns when nothing works in the background any more, or ctx ends. An
-// exchange that hangs then ends by its own time-out, and does no harm.
+// waitForTasks waits until all background goroutines have finished or ctx is done. A push/pull that
+// still hangs is harmless, and ends with its own timeout.
 func (m *Members) waitForTasks(ctx context.Context) {
 	done := make(chan struct{})
 	go func() {

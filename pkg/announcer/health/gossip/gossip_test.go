@@ -155,7 +155,7 @@ func TestDeathIsDetected(t *testing.T) {
 	}
 }
 
-// TestARestartIsNoReturn: only who is the same process as before returns.
+// Only a process that was a member before counts as returning.
 func TestARestartIsNoReturn(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.WAN
@@ -174,10 +174,9 @@ func TestARestartIsNoReturn(t *testing.T) {
 	}
 }
 
-// TestSimultaneousUpdatesArriveEverywhere: memberlist loses updates that are
-// queued at the same time, until the next full exchange. There is none here:
-// published once and all of one length, they are lost in every second round, and
-// what is lost never comes. So this checks that each of 380 updates arrives.
+// memberlist loses updates that are queued at the same time, until the next push/pull, which is
+// disabled here. If updates were published only once and had equal lengths, every second round
+// would lose some for good. The test checks that all 380 updates arrive.
 func TestSimultaneousUpdatesArriveEverywhere(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.WAN
@@ -219,8 +218,7 @@ func TestSimultaneousUpdatesArriveEverywhere(t *testing.T) {
 	}
 }
 
-// TestFiftyMembersFindEachOther: they start at once, as after a power failure,
-// and all in one process, which makes it hard for them.
+// The members start simultaneously, as after a power failure, and compete for CPU in one process.
 func TestFiftyMembersFindEachOther(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.WAN
@@ -249,7 +247,7 @@ func TestDrainingIsKnownAtOnce(t *testing.T) {
 	}
 	for _, name := range c.names()[:4] {
 		c.eventually(drained(name, false))
-		// The announcer's Run has ended by then.
+		// An announcer drains after Run has returned.
 		c.live[name].cancel()
 		<-c.live[name].done
 		c.live[name].Publish(State{Draining: true})
@@ -366,7 +364,7 @@ func TestLinksReachEverybody(t *testing.T) {
 	c.live["a"].Publish(State{Links: links})
 	c.eventually(sees("a", links))
 
-	// More than a packet holds.
+	// More interfaces than fit in one packet.
 	var many []plan.Link
 	for i := range 60 {
 		many = append(many, plan.Link{Name: fmt.Sprintf("eth%d", i), Index: i + 1, MAC: "02:00:00:00:00:01", Prefixes: links[0].Prefixes})
@@ -381,13 +379,13 @@ func TestLinksReachEverybody(t *testing.T) {
 
 	c.kill("a")
 	c.start(c.options("a"))
-	c.eventually(sees("a", nil)) // the new process has told nothing yet
+	c.eventually(sees("a", nil)) // the new process has published nothing yet
 	c.live["a"].Publish(State{Links: exampleLinks()})
 	c.eventually(sees("a", exampleLinks()))
 }
 
-// TestLostLinksAreAskedFor: neither the message on change nor the full
-// exchange arrives, only the gossip that says there is something new.
+// Neither the direct message nor a push/pull arrives. Only the gossiped metadata reveals the
+// change.
 func TestLostLinksAreAskedFor(t *testing.T) {
 	c := newCluster(t)
 	c.startAll("a", "b")
@@ -453,8 +451,7 @@ func TestClearTextWorksWhereWanted(t *testing.T) {
 	c.converge()
 }
 
-// TestForeignSpeakersOfTheProtocolAreNoMembers: with our key and label, but
-// without metadata that we can read.
+// The foreign member has our key and label, but no valid metadata.
 func TestForeignSpeakersOfTheProtocolAreNoMembers(t *testing.T) {
 	c := newCluster(t)
 	c.startAll("a", "b")
@@ -492,8 +489,7 @@ func TestForeignSpeakersOfTheProtocolAreNoMembers(t *testing.T) {
 	}
 }
 
-// TestAnAddressMayChange: a Node comes back with another address, and the others
-// learn of it by the Node list only.
+// A Node returns with a new address, which the other members only find in the Node list.
 func TestAnAddressMayChange(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

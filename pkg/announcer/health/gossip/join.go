@@ -21,11 +21,11 @@ const (
 	maxPingsAlone = 9
 	maxJoinsAlone = 3
 
-	// maxPingsAtStart is for the first search. Most Nodes may run no announcer, and a process that
-	// has met none after 2 s decides without knowing that its machine is held.
+	// maxPingsAtStart applies to the first search. Most Nodes may run no announcer, and a process
+	// that finds none within 2 s runs its first election unaware that its node is held.
 	maxPingsAtStart = 64
 
-	// refuteDelay is the time that a member gets to refute its death, before the second exchange.
+	// refuteDelay is the time that a member gets to refute its death before the second push/pull.
 	refuteDelay = 50 * time.Millisecond
 )
 
@@ -35,13 +35,14 @@ type joinAttempt struct {
 	err error
 }
 
-// loggedFailures are the failures that were logged and still last, so that each is logged once.
+// loggedFailures tracks ongoing failures, so that each is logged only once.
 type loggedFailures struct {
 	contacts bool            // Options.Contacts fails
 	joins    map[string]bool // contacts that answer a ping and cannot be joined
 }
 
-// Run joins the other announcers, and rejoins lost ones, until ctx ends. It does not leave.
+// Run joins the other announcers, and rejoins lost members, until ctx is done. It does not call
+// Leave.
 func (m *Members) Run(ctx context.Context) error {
 	tick := time.NewTicker(joinInterval)
 	defer tick.Stop()
@@ -58,7 +59,7 @@ func (m *Members) Run(ctx context.Context) error {
 		select {
 		case <-done:
 		case <-ctx.Done():
-			return nil // a join that hangs must not hold up the departure
+			return nil // a hanging join must not delay shutdown
 		}
 		select {
 		case <-tick.C:
@@ -69,9 +70,10 @@ func (m *Members) Run(ctx context.Context) error {
 	}
 }
 
-// joinMissing joins some of the contacts that are missing. memberlist alone never heals
-// a partition. A switched-off contact costs a connection attempt of a second, so
-// some are pinged first, at once, and only who answers is joined.
+// joinMissing tries to join a random sample of the Nodes that are missing from the membership,
+// because memberlist alone never heals a partition. Connecting to a powered-off host wastes a
+// second, so it first sends gossip pings in parallel and joins the nodes that reply. first selects
+// a larger sample for the initial search.
 func (m *Members) joinMissing(ctx context.Context, logged *loggedFailures, first bool) {
 	contacts, err := m.opts.Contacts()
 	switch {
@@ -110,8 +112,9 @@ func (m *Members) joinMissing(ctx context.Context, logged *loggedFailures, first
 	}
 }
 
-// pickRandom returns up to n of the missing contacts, at random. Former members are preferred to
-// Nodes that may never run an announcer, except for the first place, so that those get a turn too.
+// pickRandom shuffles absent and returns up to n of its contacts. It prefers former members to
+// Nodes that may never run an announcer, except in the first position, so that every Node gets a
+// turn.
 func pickRandom(absent []detector.Contact, n int, wasMember func(string) bool) []detector.Contact {
 	rand.Shuffle(len(absent), func(i, j int) { absent[i], absent[j] = absent[j], absent[i] })
 	preferred := 0
@@ -124,8 +127,9 @@ func pickRandom(absent []detector.Contact, n int, wasMember func(string) bool) [
 	return absent[:min(n, len(absent))]
 }
 
-// joinAnswering pings all at once, and joins the first that answer, up to limit. No join waits
-// for a contact that is silent: with a slow preset its ping takes seconds.
+// joinAnswering sends gossip pings to all absent contacts in parallel, joins the first limit
+// contacts that reply, and returns the results of those joins. A join never waits for another
+// contact's ping, which takes seconds to time out with a slow preset.
 func (m *Members) joinAnswering(ctx context.Context, absent []detector.Contact, limit int) []joinAttempt {
 	var answered atomic.Int64
 	attempts := make(chan joinAttempt, len(absent))
@@ -150,8 +154,8 @@ func (m *Members) joinAnswering(ctx context.Context, absent []detector.Contact, 
 	return out
 }
 
-// joinInBackground tries to join a contact that answers no ping, and does not wait for it:
-// packets may be lost where connections are not.
+// joinInBackground starts joining a contact that has not answered a gossip ping, and returns at
+// once. TCP may work where UDP is dropped.
 func (m *Members) joinInBackground(a detector.Contact) {
 	m.tasks.run(func() {
 		if _, err := m.list.Join([]string{a.Address.String()}); err == nil {
@@ -160,15 +164,16 @@ func (m *Members) joinInBackground(a detector.Contact) {
 	})
 }
 
-// join exchanges the full state with a contact. If each side considers the other dead, the first
-// exchange only makes both refute that, and a second one carries the refutations.
+// join runs a push/pull with a contact, and repeats it once if the contact is not live afterwards.
+// If each side considers the other dead, the first exchange only makes both refute that, and the
+// second carries the refutations.
 func (m *Members) join(ctx context.Context, a detector.Contact) error {
 	for range 2 {
 		m.counts.joins.Add(1)
 		if _, err := m.list.Join([]string{a.Address.String()}); err != nil {
 			m.counts.joinFailures.Add(1)
 			if first := errors.Unwrap(err); first != nil {
-				err = first // memberlist makes a list of several lines
+				err = first // memberlist wraps the error in a multi-line list
 			}
 			return err
 		}

@@ -19,30 +19,30 @@ import (
 )
 
 const (
-	// keyContext separates the gossip key from anything else that may ever be
-	// derived from the same secret. Changing it separates old from new members.
+	// keyContext is the HKDF context that separates the gossip key from other keys derived from the
+	// same secret. Changing it would cut off members of older releases.
 	keyContext = "ccm-baremetal.io/gossip/v1"
 
-	// idContext derives the ID by which members tell each other which keys they hold.
+	// idContext is the HKDF context for key IDs, by which members advertise the keys that they
+	// have.
 	idContext  = "ccm-baremetal.io/gossip/v1/id"
 	keyIDBytes = 4
 
-	// maxKeys is how many keys may be held at a time.
+	// maxKeys is the maximum number of configured keys.
 	maxKeys = detector.MaxKeyIDs / keyIDBytes
 
-	// keyGrace is for how long a key that was taken away is accepted, and at
-	// most goes on signing. A member that has not heard of the change by then
-	// is shut out.
+	// keyGrace is how long a removed key is still accepted, and the longest that it may keep
+	// signing. A member that has not received the change by then is locked out.
 	keyGrace = 10 * time.Minute
 )
 
-// key is one key of the gossip.
+// key is a gossip encryption key.
 type key struct {
 	id     string
 	bytes  []byte
 	aead   cipher.AEAD
-	wanted bool      // it is among those that were set
-	expiry time.Time // if the key is not wanted: until when it is accepted
+	wanted bool      // the key is currently configured
+	expiry time.Time // when a removed key stops being accepted
 }
 
 // newKey derives a key from a secret of any length.
@@ -69,19 +69,19 @@ func newKey(secret []byte) (key, error) {
 	return key{id: string(id), bytes: raw, aead: aead, wanted: true}, nil
 }
 
-// keys are the keys of the gossip: all of them are accepted, one signs. The
-// zero value without a ring is clear text.
+// keys is the set of gossip keys. All are accepted, and one signs outgoing messages. The zero value
+// disables encryption.
 type keys struct {
 	ring *memberlist.Keyring // nil: clear text
 
 	mu         sync.Mutex
 	held       []key
-	signer     string // identity of the one that signs
-	nextSigner string // identity of the one that is to sign
+	signer     string // the ID of the current signing key
+	nextSigner string // the ID of the key that should sign once all members have it
 }
 
-// newKeys makes the keys from secrets, the one that is to sign first. Until
-// others are known to hold that one, the last of them signs: it is the oldest.
+// newKeys derives the key set from secrets; nil disables encryption. The first secret becomes the
+// signing key once all members have it. Until then the last secret signs, because it is the oldest.
 func newKeys(secrets [][]byte) (*keys, error) {
 	k := &keys{}
 	if secrets == nil {
@@ -100,7 +100,7 @@ func newKeys(secrets [][]byte) (*keys, error) {
 	return k, k.set(held, time.Time{})
 }
 
-// derive makes the keys of secrets.
+// derive returns one key for each distinct secret. It requires 1 to maxKeys secrets.
 func derive(secrets [][]byte) ([]key, error) {
 	if len(secrets) == 0 || len(secrets) > maxKeys {
 		return nil, fmt.Errorf("there are %d gossip keys, want 1 to %d", len(secrets), maxKeys)
@@ -118,8 +118,8 @@ func derive(secrets [][]byte) ([]key, error) {
 	return out, nil
 }
 
-// set replaces the keys. Those that are not among them any more are accepted
-// for a while.
+// set replaces the configured keys, and makes wanted[0] the next signing key. Removed keys are
+// still accepted for keyGrace.
 func (k *keys) set(wanted []key, now time.Time) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -144,7 +144,7 @@ func (k *keys) set(wanted []key, now time.Time) error {
 	return nil
 }
 
-// wantedIDs returns the identities of the keys that were set, as they are told.
+// wantedIDs returns the concatenated IDs of the configured keys, as published in the metadata.
 func (k *keys) wantedIDs() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -157,23 +157,24 @@ func (k *keys) wantedIDs() string {
 	return out.String()
 }
 
-// rotationPending tells whether rotate has anything to do.
+// rotationPending reports whether the signing key has yet to change, or a removed key has yet to be
+// dropped.
 func (k *keys) rotationPending() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.ring != nil && (k.signer != k.nextSigner || slices.ContainsFunc(k.held, func(one key) bool { return !one.wanted }))
 }
 
-// rotate advances a key rotation. The next signer takes over once all other members hold it, or once
-// the current signer has expired. Expired keys are removed. holdings has the key IDs of each other
-// member. rotate reports whether the signer has changed.
+// rotate advances a key rotation, and reports whether the signing key changed. It switches to the
+// next signing key once all other members have it, or once the current key has expired. It also
+// removes expired keys. The slice contains the concatenated key IDs of each other member.
 func (k *keys) rotate(holdings []string, now time.Time) (changed bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	signer := k.find(k.signer)
 
-	// An announcer that starts now gets only the keys that are wanted. So a member that is
-	// alone gives up any other at once, or nobody could join it.
+	// An announcer that starts now has only the configured keys. So a lone member stops signing
+	// with a removed key at once, or no announcer could join it.
 	signerExpired := !signer.wanted && (len(holdings) == 0 || !now.Before(signer.expiry))
 	if k.signer != k.nextSigner && (allHold(holdings, k.nextSigner) || signerExpired) {
 		if err := k.ring.UseKey(k.find(k.nextSigner).bytes); err != nil {
@@ -196,9 +197,9 @@ func (k *keys) rotate(holdings []string, now time.Time) (changed bool, err error
 	return changed, nil
 }
 
-// drop removes a key from the keyring. memberlist (v0.7.0) shifts the keys that follow it, within a
-// slice that other goroutines are reading. So drop first makes the key the last one, by calling
-// UseKey on those that follow: that moves a key to the front.
+// drop removes a key from the keyring. memberlist v0.7.0 shifts the following keys within a slice
+// that other goroutines are reading. To avoid that race, drop first makes the key the last one, by
+// moving each following key to the front with UseKey.
 func (k *keys) drop(one key) error {
 	ring := k.ring.GetKeys()
 	at := slices.IndexFunc(ring, func(b []byte) bool { return bytes.Equal(b, one.bytes) })
@@ -215,18 +216,18 @@ func (k *keys) drop(one key) error {
 	return k.ring.RemoveKey(one.bytes)
 }
 
-// find returns the key with an identity, which is held.
+// find returns the key with the given ID. It panics if there is none.
 func (k *keys) find(id string) key {
 	return k.held[slices.IndexFunc(k.held, func(one key) bool { return one.id == id })]
 }
 
-// allHold tells whether there are other members, and each holds a key. A node that is alone cannot
-// tell whether nobody is there or nobody can decrypt its packets.
+// allHold reports whether every other member lists id among its key IDs. It is false without other
+// members, because they may exist and be unable to decrypt this node's packets.
 func allHold(holdings []string, id string) bool {
 	return len(holdings) > 0 && !slices.ContainsFunc(holdings, func(held string) bool { return !contains(held, id) })
 }
 
-// contains looks for an identity among those that a member tells.
+// contains reports whether a member's concatenated key IDs include id.
 func contains(held, id string) bool {
 	for part := range slices.Chunk([]byte(held), keyIDBytes) {
 		if bytes.Equal(part, []byte(id)) {
@@ -236,8 +237,8 @@ func contains(held, id string) bool {
 	return false
 }
 
-// authentic tells whether a payload was made with one of the keys, for a label.
-// The format is memberlist's: a version, a nonce of 12 bytes, the ciphertext.
+// authentic reports whether payload decrypts with one of the keys, using label as additional data.
+// The format is memberlist's: a version byte, a 12-byte nonce and the ciphertext.
 func (k *keys) authentic(payload, label []byte) bool {
 	const version, nonce = 1, 12
 	if len(payload) < version+nonce {

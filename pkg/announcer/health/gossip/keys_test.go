@@ -40,7 +40,8 @@ func (k *keys) signs(t *testing.T, texts ...string) string {
 	return "none of them"
 }
 
-// accepts returns which of the secrets are accepted, by memberlist and by the door.
+// accepts returns which of the secrets are accepted, and checks that memberlist and the transport
+// agree.
 func (k *keys) accepts(t *testing.T, texts ...string) string {
 	t.Helper()
 	out := ""
@@ -76,7 +77,7 @@ func TestAKeySignsOnlyWhenAllHoldIt(t *testing.T) {
 		what      string
 		set       []string // nil: as before
 		after     time.Duration
-		holdings  []string // of the others: old or both
+		holdings  []string // the keys of each other member: old or both
 		signs     string
 		accepts   string
 		unpending bool
@@ -123,7 +124,7 @@ func TestAKeySignsOnlyWhenAllHoldIt(t *testing.T) {
 	}
 }
 
-// TestWhoStartsSignsWithTheOldestKey: the others may not have read the new one.
+// The other members may not have read the new key yet.
 func TestWhoStartsSignsWithTheOldestKey(t *testing.T) {
 	k, err := newKeys(secrets("new", "middle", "old"))
 	if err != nil {
@@ -132,7 +133,7 @@ func TestWhoStartsSignsWithTheOldestKey(t *testing.T) {
 	if got := k.signs(t, "new", "middle", "old"); got != "old" {
 		t.Errorf("%s signs", got)
 	}
-	// And one in the middle of the ring can be dropped.
+	// A key in the middle of the ring can be dropped.
 	now := time.Now()
 	if err := k.set(mustDerive(t, "new", "old"), now); err != nil {
 		t.Fatal(err)
@@ -154,7 +155,7 @@ func TestSameSecretTwiceIsOneKey(t *testing.T) {
 	}
 }
 
-// TestKeyOfAShortSecretIsNoneOfItsBytes: the key is derived by a real hash.
+// The key must be derived with a cryptographic hash.
 func TestKeyOfAShortSecretIsNoneOfItsBytes(t *testing.T) {
 	a, b := mustDerive(t, "a")[0], mustDerive(t, "b")[0]
 	same := 0
@@ -168,8 +169,8 @@ func TestKeyOfAShortSecretIsNoneOfItsBytes(t *testing.T) {
 	}
 }
 
-// TestRotationNeverSeparatesMembers: the Secret changes and reaches one
-// member after the other, with a restart in between; nobody is lost.
+// The changed Secret reaches one member at a time, and a member restarts meanwhile. No member is
+// lost.
 func TestRotationNeverSeparatesMembers(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.LAN
@@ -177,15 +178,15 @@ func TestRotationNeverSeparatesMembers(t *testing.T) {
 	c.log = slog.New(slog.NewTextHandler(&log, nil))
 	c.startAll("a", "b", "c", "d")
 	for round, next := range [][][]byte{
-		secrets("second", "a secret"), // the new one signs when all have it
-		secrets("second"),             // the old one is taken away
-		secrets("third"),              // replaced at once, as somebody does who has not read the manual
+		secrets("second", "a secret"), // the new key signs once all members have it
+		secrets("second"),             // the old key is removed
+		secrets("third"),              // replaced in one step, against the manual's advice
 	} {
 		for i, name := range c.names() {
 			if err := c.live[name].SetKeys(next); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(150 * time.Millisecond) // longer than it takes to look at the keys
+			time.Sleep(150 * time.Millisecond) // longer than tickInterval
 			if round == 0 && i == 1 {
 				c.leave("d")
 				o := c.options("d")
@@ -239,8 +240,7 @@ func TestUselessKeysAreRefused(t *testing.T) {
 	}
 }
 
-// TestPacketsAreCountedByTheDoor: refusals are counted exactly, not by what is
-// logged of them.
+// Rejected packets are counted exactly, although their log lines are rate-limited.
 func TestPacketsAreCountedByTheDoor(t *testing.T) {
 	c := newCluster(t)
 	c.startAll("a")

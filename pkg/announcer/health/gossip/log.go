@@ -12,12 +12,12 @@ import (
 
 const (
 	warningInterval = time.Minute // between two warnings of the same kind
-	maxWarningKinds = 64          // kinds that are told apart
+	maxWarningKinds = 64          // kinds that are rate-limited separately
 )
 
-// rejections are parts of the lines that memberlist logs when it refuses something that authTransport
-// has let pass: a connection of another cluster or with another key, or unreadable data. memberlist
-// has no other way to report those.
+// rejections contains fragments of the lines that memberlist logs when it rejects input that passed
+// authTransport: a connection from another cluster or with a wrong key, or malformed data.
+// memberlist reports these only in its log.
 var rejections = []string{
 	"no installed keys could decrypt",
 	"encryption is configured but remote state is not encrypted",
@@ -38,9 +38,9 @@ var rejections = []string{
 	"larger than limit",
 }
 
-// logAdapter passes memberlist's log lines to slog. Its information becomes Debug, because we log the
-// same events ourselves. It repeats its warnings with every packet, so the first of each kind is
-// logged, and those that follow within a minute are counted.
+// logAdapter passes memberlist's log lines to slog. Info lines become Debug, because we log the
+// same events ourselves. memberlist repeats its warnings for every packet, so each kind is logged
+// once a minute, and repeats are counted.
 type logAdapter struct {
 	log *slog.Logger
 
@@ -49,20 +49,20 @@ type logAdapter struct {
 	warnings map[string]repeatedWarning
 }
 
-// repeatedWarning is a kind of line that was logged as a warning.
+// repeatedWarning is the rate limit state of one kind of warning.
 type repeatedWarning struct {
-	last     time.Time // when it was
-	repeated int       // since then
+	last     time.Time // when it was last logged
+	repeated int       // repeats suppressed since then
 }
 
 func newLogAdapter(l *slog.Logger) *logAdapter {
 	return &logAdapter{log: l, warnings: map[string]repeatedWarning{}}
 }
 
-// logger returns the adapter as memberlist wants it.
+// logger returns a standard logger for memberlist that writes to the adapter.
 func (a *logAdapter) logger() *log.Logger { return log.New(a, "", 0) }
 
-// Write takes one line. It never fails.
+// Write passes one memberlist log line to slog, rate-limiting warnings. It never fails.
 func (a *logAdapter) Write(line []byte) (int, error) {
 	level, text := parseLine(string(line))
 	if level < slog.LevelWarn || isExpected(text) {
@@ -77,16 +77,18 @@ func (a *logAdapter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// isExpected tells whether memberlist warns of something that is no fault, or that we log
-// in our own words.
+// isExpected reports whether a memberlist warning is harmless, or duplicates one of our own log
+// messages.
 func isExpected(text string) bool {
-	// We have refused the member. Or this process has heard of its predecessor's end, as
-	// after every restart; one that was declared dead itself logs that it has rejoined.
+	// The first line means that we rejected the member. The second follows every restart, when the
+	// new process receives the report of its predecessor's death. A process that was itself
+	// declared dead logs that it has rejoined.
 	return strings.HasPrefix(text, "ignoring alive message") || strings.HasPrefix(text, "Refuting a dead message")
 }
 
-// countWarning counts a warning. It reports whether to log it as a warning, and
-// how often its kind was not since the last time.
+// countWarning rate-limits a memberlist warning, and counts it if it is about rejected input. It
+// returns how many similar warnings were suppressed since the last one was logged, and whether to
+// log this one.
 func (a *logAdapter) countWarning(text string, now time.Time) (repeated int, say bool) {
 	if isRejection(text) {
 		a.mu.Lock()
@@ -96,8 +98,9 @@ func (a *logAdapter) countWarning(text string, now time.Time) (repeated int, say
 	return a.rateLimit(kindOf(text), now)
 }
 
-// rateLimit reports whether to log a kind of warning, and how often it was not
-// since the last time. Beyond a number of kinds they share one.
+// rateLimit allows one warning of each kind per warningInterval. It returns how many were
+// suppressed since the last one was logged, and whether to log this one. Kinds beyond
+// maxWarningKinds share one limit.
 func (a *logAdapter) rateLimit(kind string, now time.Time) (repeated int, say bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -115,8 +118,9 @@ func (a *logAdapter) rateLimit(kind string, now time.Time) (repeated int, say bo
 	return c.repeated, true
 }
 
-// isRejection reports whether memberlist says that it has refused something. An empty label does not
-// count: a connection that was closed before its first byte has none either.
+// isRejection reports whether a memberlist log line is about a rejected packet or stream. An empty
+// label does not count, because a connection that closes before its first byte causes the same
+// line.
 func isRejection(text string) bool {
 	if strings.Contains(text, `stream with unacceptable label ""`) {
 		return false
@@ -124,8 +128,7 @@ func isRejection(text string) bool {
 	return slices.ContainsFunc(rejections, func(r string) bool { return strings.Contains(text, r) })
 }
 
-// refused logs a packet that was not let in: of each source and cause the
-// first, and what follows within a minute is counted.
+// refused logs a rejected packet, at most once a minute for each source and cause.
 func (a *logAdapter) refused(from netip.Addr, member, cause string) {
 	repeated, say := a.rateLimit("refused "+cause+" "+from.String(), time.Now())
 	if say {
@@ -133,14 +136,14 @@ func (a *logAdapter) refused(from netip.Addr, member, cause string) {
 	}
 }
 
-// rejections returns how many packets and streams were refused.
+// rejections returns the number of packets and streams that memberlist has rejected.
 func (a *logAdapter) rejections() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.rejected
 }
 
-// parseLine splits a line such as "[WARN] memberlist: Refuting ...".
+// parseLine splits a line such as "[WARN] memberlist: Refuting ..." into its level and message.
 func parseLine(line string) (slog.Level, string) {
 	level := slog.LevelInfo
 	line = strings.TrimSpace(line)
@@ -158,8 +161,8 @@ func parseLine(line string) (slog.Level, string) {
 	return level, strings.TrimPrefix(line, "memberlist: ")
 }
 
-// kindOf returns a line up to the first part that may differ within its kind:
-// a name, a number or what the error was.
+// kindOf returns the constant prefix of a log message, which ends at the first colon, quote or
+// digit. Similar warnings share that prefix.
 func kindOf(text string) string {
 	if i := strings.IndexAny(text, `:"'0123456789`); i >= 0 {
 		return text[:i]

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// plainLog writes lines without their time.
+// plainLog returns a logger that omits timestamps.
 func plainLog(b *bytes.Buffer, level slog.Level) *slog.Logger {
 	return slog.New(slog.NewTextHandler(b, &slog.HandlerOptions{Level: level, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey {

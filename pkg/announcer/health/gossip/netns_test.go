@@ -24,24 +24,24 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// memberEnv makes this test binary a member in the namespace that it was
-// started in, instead of running tests. It holds a memberSpec.
+// memberEnv is the environment variable that makes this test binary run a member in its current
+// namespace, instead of tests. Its value is a memberSpec in JSON.
 const memberEnv = "CCM_MEMBERSHIP_TEST_MEMBER"
 
-// memberSpec is what a member that is a process of its own is given.
+// memberSpec configures a member that runs as a separate process.
 type memberSpec struct {
 	Name      string
 	Contacts  map[string]netip.Addr
 	Detection config.Detection
 	DeadFor   time.Duration // GossipToTheDeadTime, if not 0
-	Deaf      bool          // its host drops what comes by UDP
+	Deaf      bool          // its host drops incoming UDP
 }
 
-// report is a line that such a member prints whenever its view changes.
+// report is the line that a member process prints whenever its view changes.
 type report struct {
 	Members []string
 	Returns int
-	Deaths  int // of its own
+	Deaths  int // how often this member was declared dead
 }
 
 func TestMain(m *testing.M) {
@@ -55,8 +55,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// beMember is a member until standard input ends, which also happens when the
-// test dies. It then goes as a crash would.
+// beMember runs a member until standard input closes, which also happens if the test dies. It then
+// exits without leaving, like a crash.
 func beMember(spec string) error {
 	var s memberSpec
 	if err := json.Unmarshal([]byte(spec), &s); err != nil {
@@ -90,7 +90,7 @@ func beMember(spec string) error {
 	return <-ended
 }
 
-// reportTo prints a report after each kick.
+// reportTo prints a report after each change notification.
 func (m *Members) reportTo(w io.Writer, kicked chan struct{}) error {
 	out := json.NewEncoder(w)
 	for range kicked {
@@ -105,11 +105,11 @@ func (m *Members) reportTo(w io.Writer, kicked chan struct{}) error {
 	return nil
 }
 
-// lan is hosts in namespaces of their own behind two switches, left and right.
-// Nothing of it has a name outside this process, so nothing is left behind.
+// lan is a set of hosts, each in its own namespace, connected to two switches named left and right.
+// The namespaces are anonymous, so nothing outlives this process.
 type lan struct {
 	t        *testing.T
-	switches *netlink.Handle // in the namespace that holds both
+	switches *netlink.Handle // in the namespace that contains both switches
 	space    netns.NsHandle
 	members  map[string]*process
 	contacts map[string]netip.Addr
@@ -189,7 +189,7 @@ func handle(t *testing.T, space netns.NsHandle) *netlink.Handle {
 	return h
 }
 
-// must ends the test if an error stands in its way.
+// must fails the test if err is not nil.
 func (l *lan) must(err error) {
 	l.t.Helper()
 	if err != nil {
@@ -242,7 +242,7 @@ func (l *lan) host(side string, s memberSpec) {
 	l.start(space, s)
 }
 
-// deafen drops what comes to a host by UDP.
+// deafen drops all incoming UDP in a namespace.
 func (l *lan) deafen(space netns.NsHandle) {
 	l.t.Helper()
 	cmd := exec.Command("nft", "table inet deaf { chain in { type filter hook input priority 0; meta l4proto udp drop; }; }")
@@ -285,7 +285,7 @@ func (l *lan) start(space netns.NsHandle, s memberSpec) {
 	}()
 }
 
-// startIn starts a command in a namespace: a child gets that of the thread.
+// startIn starts a command in a namespace, which the child inherits from the calling thread.
 func startIn(space netns.NsHandle, cmd *exec.Cmd) error {
 	started := make(chan error)
 	go func() {
@@ -299,7 +299,7 @@ func startIn(space netns.NsHandle, cmd *exec.Cmd) error {
 	return <-started
 }
 
-// stop ends all members.
+// stop stops all member processes and waits for them.
 func (l *lan) stop() {
 	for _, p := range l.members {
 		if err := p.stdin.Close(); err != nil {
@@ -315,8 +315,7 @@ func (l *lan) stop() {
 	clear(l.members)
 }
 
-// see waits until each of the named members sees exactly those, and returns
-// how long it took.
+// see waits until each of viewers sees exactly the members in want, and returns how long that took.
 func (l *lan) see(viewers, want []string) time.Duration {
 	l.t.Helper()
 	return eventually(l.t, func() string {
@@ -329,7 +328,7 @@ func (l *lan) see(viewers, want []string) time.Duration {
 	})
 }
 
-// spread gives names addresses.
+// spread assigns each name an address, by filling its position into format.
 func spread(format string, names ...string) map[string]netip.Addr {
 	contacts := map[string]netip.Addr{}
 	for i, name := range names {
@@ -338,8 +337,8 @@ func spread(format string, names ...string) map[string]netip.Addr {
 	return contacts
 }
 
-// TestPartitionHeals: memberlist does not reconnect the halves of a partition
-// by itself once they have forgotten each other.
+// memberlist does not reconnect the halves of a partition by itself once they have forgotten each
+// other.
 func TestPartitionHeals(t *testing.T) {
 	t.Parallel()
 	left, right := []string{"a", "b", "c"}, []string{"d", "e"}
@@ -367,7 +366,7 @@ func TestPartitionHeals(t *testing.T) {
 			l.down("cable-left")
 			l.see(left, left)
 			l.see(right, right)
-			time.Sleep(2 * time.Second) // rejoining goes on in vain
+			time.Sleep(2 * time.Second) // attempts to rejoin keep failing
 			before := map[string]int{}
 			for name, p := range l.members {
 				before[name] = p.report().Returns
@@ -388,8 +387,7 @@ func TestPartitionHeals(t *testing.T) {
 	}
 }
 
-// TestWhoWasOnlyStalledLearnsThatItReturned: a process that was frozen never
-// notices by itself that others have taken over meanwhile.
+// A frozen process cannot detect by itself that other members have taken over.
 func TestWhoWasOnlyStalledLearnsThatItReturned(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
@@ -413,8 +411,8 @@ func TestWhoWasOnlyStalledLearnsThatItReturned(t *testing.T) {
 	})
 }
 
-// A firewall drops the packets that come to a member, so that only connections
-// tell it anything: that others are there, and that they took it for dead.
+// A firewall drops a member's incoming UDP, so both the member list and its death notice must
+// arrive over TCP.
 func TestWhoHearsNoPacketsIsToldByConnections(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
@@ -435,13 +433,13 @@ func TestWhoHearsNoPacketsIsToldByConnections(t *testing.T) {
 	l.see(all, all)
 }
 
-// The others, of which most were together, keep theirs.
+// The members of the majority keep their incarnations.
 func TestNodeThatWasCutOffRaisesItsIncarnation(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
 	all := []string{"a", "b", "c", "d", "e"}
 	for _, name := range all {
-		l.host("left", memberSpec{Name: name, Contacts: spread("192.0.2.%d", all...), Detection: config.LAN}) // no stall of this machine is a death
+		l.host("left", memberSpec{Name: name, Contacts: spread("192.0.2.%d", all...), Detection: config.LAN}) // tolerates stalls of the test host
 	}
 	l.see(all, all)
 	before := map[string]int{}
@@ -467,7 +465,7 @@ func TestNodeThatWasCutOffRaisesItsIncarnation(t *testing.T) {
 	}
 }
 
-// TestIPv6OnlyMembersFindEachOther: an address with colons is no host name.
+// An address with colons must not be mistaken for a host name.
 func TestIPv6OnlyMembersFindEachOther(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)

@@ -8,9 +8,8 @@ import (
 )
 
 const (
-	// Updates that memberlist queues at the same time can replace each other,
-	// and are then lost until the next full exchange. So each is published
-	// more than once.
+	// Updates that memberlist queues at the same time can displace each other, and are then lost
+	// until the next push/pull. So each update is published several times.
 	publishCount   = 3
 	repeatInterval = 100 * time.Millisecond
 
@@ -18,9 +17,9 @@ const (
 	sweepInterval = 500 * time.Millisecond // of detector.Sweep: missing links are requested
 )
 
-// runPublisher hands what changes to the gossip and to the members directly,
-// until ctx ends. It works from New to Leave, so that a draining announcer is
-// heard after Run has ended.
+// runPublisher gossips metadata changes, sends direct messages, and drives the detector's timers
+// and key rotation until ctx is done. It runs from New until Leave, so that a draining announcer
+// can still publish after Run has returned.
 func (m *Members) runPublisher(ctx context.Context) {
 	defer close(m.publisherDone)
 	sweep := time.NewTicker(sweepInterval)
@@ -58,14 +57,14 @@ func (m *Members) runPublisher(ctx context.Context) {
 	}
 }
 
-// gossipMetadata hands the metadata to the gossip. memberlist would wait until the
-// gossip has been sent out; nobody here needs to know.
+// gossipMetadata queues this announcer's metadata for gossip, without waiting until memberlist has
+// sent it.
 func (m *Members) gossipMetadata() {
 	_ = m.list.UpdateNode(time.Millisecond)
 	m.counts.updates.Add(1)
 }
 
-// rotateKeys goes on with a rotation of the keys, once all members are known.
+// rotateKeys advances a pending key rotation, unless members are still joining.
 func (m *Members) rotateKeys() {
 	if !m.keys.rotationPending() {
 		return

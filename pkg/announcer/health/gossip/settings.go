@@ -13,27 +13,28 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// minIsolationTimeout is how long no member may be heard before that is a sign of isolation.
-// Where probes are rarer it is two and a half of them.
+// minIsolationTimeout is the shortest time without gossip packets after which a node counts as
+// isolated. With slower probes, the timeout is two and a half probe intervals.
 const minIsolationTimeout = 500 * time.Millisecond
 
-// timing is a detection preset.
+// timing contains the timers of a detection preset.
 type timing struct {
 	probeInterval     time.Duration // between two of memberlist's probes
 	probeTimeout      time.Duration // for the answer to a probe
 	suspicionMult     int           // how many probe intervals a suspicion lasts
 	gossipInterval    time.Duration // between two rounds of gossip
-	echoInterval      time.Duration // between two echo requests at rest
-	echoRetryInterval time.Duration // between two echo requests after a miss
+	echoInterval      time.Duration // between two pings to a healthy host
+	echoRetryInterval time.Duration // between two pings after a miss
 }
 
 const ms = time.Millisecond
 
-// lanTiming has the probes that memberlist recommends for a LAN.
+// lanTiming uses the probe timers that memberlist recommends for a LAN.
 var lanTiming = timing{1000 * ms, 500 * ms, 4, 100 * ms, 500 * ms, 400 * ms}
 
-// timingOf returns the times of a preset. The gossip interval is short in all of them: gossip costs
-// nothing at rest, a refutation must outrun the suspicion timeout, and elections wait for updates.
+// timingOf returns the timers of a detection preset. The gossip interval is short in all presets:
+// idle gossip costs nothing, a refutation must beat the suspicion timeout, and elections wait for
+// updates.
 func timingOf(d config.Detection) (timing, error) {
 	switch d {
 	case config.Rapid:
@@ -50,19 +51,19 @@ func timingOf(d config.Detection) (timing, error) {
 	return timing{}, fmt.Errorf("unknown detection %q", string(d))
 }
 
-// largeClusterGossipInterval is the least time between two rounds of gossip in a large cluster, as in
-// memberlist's defaults. At twice the pace, busy gossip takes all the CPU that an announcer with
-// 3 % of a core has left.
+// largeClusterGossipInterval is the minimum gossip interval in a large cluster, and is memberlist's
+// default. At twice that rate, busy gossip uses all the spare CPU of an announcer that gets 3 % of
+// a core.
 const largeClusterGossipInterval = 200 * ms
 
-// inLargeCluster returns the times with the probes of config.LAN and fewer rounds of gossip,
-// unless they are slower already.
+// inLargeCluster returns t slowed down for a large cluster, with the probe timers of config.LAN and
+// a longer gossip interval. Timers that are already slower are kept.
 //
-// A probe that is answered late costs three indirect probes, a connection, and gossip to all.
-// Many announcers that are short of CPU keep each other late that way, without end. The echo
-// requests keep their pace, because the kernel answers them.
+// A late reply to a probe costs three indirect probes, a TCP connection and gossip to all members.
+// That load can keep many CPU-starved announcers late indefinitely. The ping intervals do not
+// change, because the kernel answers pings.
 //
-// memberlist cannot change its times while it runs. So each process chooses at its start, and
+// memberlist cannot change its timers while it runs, so each process chooses them at startup, and
 // members may differ.
 func (t timing) inLargeCluster() timing {
 	if t.probeInterval < lanTiming.probeInterval {
@@ -74,14 +75,15 @@ func (t timing) inLargeCluster() timing {
 	return t
 }
 
-// gossipTimeout is a little less than the silence that gossip takes for a death, because a busy
-// machine notes its packets late.
+// gossipTimeout returns three quarters of the time that memberlist needs to declare an unresponsive
+// member dead, given its probe interval and suspicion multiplier. The margin allows for a busy host
+// that records packets late.
 func gossipTimeout(probeInterval time.Duration, suspicion int) time.Duration {
 	return probeInterval * time.Duration(1+suspicion) * 3 / 4
 }
 
-// memberlistConfig returns memberlist's configuration for the options. What is not set here is
-// memberlist's default for a LAN.
+// memberlistConfig builds memberlist's configuration from o, starting with memberlist's LAN
+// defaults.
 func memberlistConfig(o Options) (*memberlist.Config, error) {
 	t, err := timingOf(o.Detection)
 	if err != nil {
@@ -100,33 +102,33 @@ func memberlistConfig(o Options) (*memberlist.Config, error) {
 	c.SuspicionMult = t.suspicionMult
 	c.GossipInterval = t.gossipInterval
 
-	// Among up to nine members a message is sent four times, to the dead too. In one round
-	// those are four different members. With the default of 3 a second round may repeat one.
+	// With up to nine members, a message is sent four times, and dead members are among the
+	// targets. A single round reaches four different members. With the default of 3, the second
+	// round may pick a member again.
 	c.GossipNodes = 4
 
-	// After several deaths at once few are left to confirm a suspicion, and
-	// after one failed probe a node considers itself unhealthy: the defaults
-	// (6 and 8) then double the time to detection.
+	// After several simultaneous deaths, few members are left to confirm a suspicion, and one
+	// failed probe makes a node consider itself unhealthy. The defaults (6 and 8) would then double
+	// the detection time.
 	c.SuspicionMaxTimeoutMult = 2
 	c.AwarenessMaxMultiplier = 2
 
-	// The full exchange repairs whatever gossip lost, so it sets how long an
-	// update can stay lost. 30 s would be too long for an election.
+	// A push/pull repairs lost gossip, so this interval bounds how long an update can be missing.
+	// The default of 30 s is too long for an election.
 	c.PushPullInterval = 5 * time.Second
 
 	// Within a LAN a connection opens in milliseconds, or the host is off.
 	c.TCPTimeout = time.Second
 
-	// A Node that comes back with another address would else never be
-	// accepted; earlier, a host with a stolen name could push out a living one.
+	// Without this, a Node that returns with a new address would never be accepted. With a shorter
+	// time, a host using a stolen name could displace a live member.
 	c.DeadNodeReclaimTime = 5 * time.Second
 
-	// The dead are told what is gossiped about them, which heals short partitions
-	// without a join, and are remembered, so that a member that has missed
-	// the death cannot bring them back to life.
+	// Dead members keep receiving gossip, which heals short partitions without a join. They also
+	// stay on record, so that a member that missed the death cannot revive them.
 	c.GossipToTheDeadTime = 30 * time.Second
 
-	// Messages are short, and compressing them is half of the idle CPU.
+	// Messages are short, and compressing them would account for half of the idle CPU usage.
 	c.EnableCompression = false
 
 	// Several hundred members that restart together fill the default of 1,024.
@@ -136,7 +138,7 @@ func memberlistConfig(o Options) (*memberlist.Config, error) {
 
 // detectorSettings returns the detector's settings that match memberlist's configuration.
 func detectorSettings(o Options, c *memberlist.Config) detector.Settings {
-	t, _ := timingOf(o.Detection) // c was made of it
+	t, _ := timingOf(o.Detection) // already validated when c was built
 	return detector.Settings{
 		Name:              o.Name,
 		InstanceID:        rand.Uint64(),

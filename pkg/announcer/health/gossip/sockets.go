@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// receiveBuffer is asked for, so that a stalled process loses no packet. The kernel
-// grants as much of it as net.core.rmem_max says.
+// receiveBuffer is the requested UDP buffer size, large enough for a stalled process to lose no
+// packets. The kernel caps it at net.core.rmem_max.
 const receiveBuffer = 2 << 20
 
 // Network opens the sockets of the gossip.
@@ -52,9 +52,9 @@ func (*hostNetwork) Listen(address netip.AddrPort) (PacketConn, net.Listener, er
 	return udp, tcp, nil
 }
 
-// sockets is the sockets of a memberlist.Transport. memberlist's NetTransport
-// allocates 64 KiB for each packet. On a node that is short of CPU, collecting those
-// makes probes time out, and the gossip about that brings more packets.
+// sockets implements the socket methods of memberlist.Transport. It replaces memberlist's
+// NetTransport, which allocates 64 KiB for each packet. On a CPU-starved node, collecting that
+// garbage makes probes time out, and the resulting gossip causes even more packets.
 type sockets struct {
 	address netip.AddrPort
 	network Network
@@ -62,7 +62,7 @@ type sockets struct {
 	tcp     net.Listener
 }
 
-// listen binds an address for both protocols. The caller closes the port.
+// listen binds address for UDP and TCP. The caller must close the sockets.
 func listen(network Network, address netip.AddrPort) (sockets, error) {
 	udp, tcp, err := network.Listen(address)
 	return sockets{address, network, udp, tcp}, err
@@ -75,7 +75,7 @@ func (s sockets) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return s.address.Addr().AsSlice(), int(s.address.Port()), nil
 }
 
-// WriteTo sends a packet, and returns when it did.
+// WriteTo sends a UDP packet, and returns the time at which it was sent.
 func (s sockets) WriteTo(packet []byte, address string) (time.Time, error) {
 	to, err := netip.ParseAddrPort(address)
 	if err == nil {

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// maxPacket is what surely fits into one packet together with memberlist's headers.
-	// More goes by a connection.
+	// maxPacket is the largest payload that safely fits in one UDP packet with memberlist's
+	// headers. Larger messages use TCP.
 	maxPacket = 1200
 
-	maxConnections = 16 // at a time, to send the messages of one step
+	maxConnections = 16 // concurrent connections for the messages of one step
 )
 
-// step gives the detector an event, and carries out the effects. Those that only the watch loop
-// can carry out are in the result.
+// step passes an event to the detector and carries out the effects. It also returns them, because
+// ICMP pings and exit watches are left to the watch loop.
 func (m *Members) step(e detector.Event) detector.Effects {
 	m.mu.Lock()
 	effects := m.detector.Step(time.Now(), e)
@@ -57,7 +57,7 @@ func (m *Members) step(e detector.Event) detector.Effects {
 	return effects
 }
 
-// read calls a query of the detector under the lock.
+// read runs a query on the detector while holding the lock, and returns its result.
 func read[T any](m *Members, ask func(*detector.Detector, time.Time) T) T {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -96,8 +96,8 @@ func (m *Members) logEntry(n detector.LogEntry) {
 	}
 }
 
-// send sends direct messages, and waits for nothing. The gossip, another question or the
-// next full exchange makes up for one that is lost.
+// send sends direct messages without waiting for delivery. Gossip, a repeated request or the next
+// push/pull makes up for a lost message.
 func (m *Members) send(messages []detector.Message) {
 	var streams []detector.Message
 	for _, msg := range messages {
@@ -113,7 +113,7 @@ func (m *Members) send(messages []detector.Message) {
 	}
 }
 
-// sendStreams sends messages over connections, some at a time.
+// sendStreams sends messages over TCP, with at most maxConnections open at a time.
 func (m *Members) sendStreams(messages []detector.Message) {
 	free := make(chan struct{}, maxConnections)
 	for _, msg := range messages {
@@ -129,19 +129,19 @@ func (m *Members) sendStreams(messages []detector.Message) {
 	}
 }
 
-// nodeOf returns a contact as memberlist wants it. PMax makes memberlist add a checksum.
+// nodeOf converts a contact to a memberlist.Node. Setting PMax makes memberlist add a checksum.
 func nodeOf(p detector.Contact) *memberlist.Node {
 	return &memberlist.Node{Name: p.Name, Addr: p.Address.Addr().AsSlice(), Port: p.Address.Port(), PMax: memberlist.ProtocolVersionMax}
 }
 
-// gossipOf returns what memberlist knows of a member.
+// gossipOf converts a memberlist.Node to the detector's representation.
 func gossipOf(n *memberlist.Node) detector.Gossip {
 	address, _ := netip.AddrFromSlice(n.Addr)
 	return detector.Gossip{Contact: detector.Contact{Name: n.Name, Address: netip.AddrPortFrom(address.Unmap(), n.Port)}, Metadata: n.Meta}
 }
 
-// gossipPing reports whether a contact answers within the time-out of a probe. The name is part of
-// the ping, so another host with that address does not answer.
+// gossipPing sends a memberlist ping, and reports whether p replies within the probe timeout. The
+// ping includes the name, so a different member at that address does not reply.
 func (m *Members) gossipPing(p detector.Contact) bool {
 	_, err := m.list.Ping(p.Name, net.UDPAddrFromAddrPort(p.Address))
 	return err == nil

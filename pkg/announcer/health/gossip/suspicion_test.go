@@ -15,7 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// The grace is over before gossip can find a real death, so that it delays none.
+// The grace period expires before gossip can detect a real death, so it never delays detection.
 func TestGraceIsShorterThanADetection(t *testing.T) {
 	for _, detection := range []config.Detection{config.Rapid, config.Fast, config.VM, config.LAN, config.WAN} {
 		o := Options{Detection: detection}
@@ -30,8 +30,8 @@ func TestGraceIsShorterThanADetection(t *testing.T) {
 	}
 }
 
-// A member that was cut off brings old news along: that another one, which lives,
-// is dead. That one remains a member, and does not settle for it.
+// A member that was cut off spreads an outdated report that a live member is dead. The live member
+// stays, and does not have to settle.
 func TestOldNewsOfADeathChangeNothing(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.WAN
@@ -40,12 +40,12 @@ func TestOldNewsOfADeathChangeNothing(t *testing.T) {
 	c.know("a", "b", "c")
 	for _, name := range []string{"a", "b", "c"} {
 		o := c.options(name)
-		o.Keys = nil // in clear text, so that the test can speak for a
+		o.Keys = nil // unencrypted, so that the test can send as a
 		c.start(o)
 	}
 	c.converge()
 	for said.times("member reported dead") == 0 {
-		time.Sleep(time.Second) // in which each has been heard
+		time.Sleep(time.Second) // lets each member send a packet
 		c.tell("c", deathOf("b", "a"))
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -56,13 +56,13 @@ func TestOldNewsOfADeathChangeNothing(t *testing.T) {
 		return ""
 	})
 	c.converge()
-	time.Sleep(3 * tickInterval) // in which b would be told
+	time.Sleep(3 * tickInterval) // long enough for b to get a death notice
 	if lost, died := said.times("member lost"), said.times("rejoined"); lost > 0 || died > 0 {
 		t.Errorf("%d members were lost, %d take themselves for dead", lost, died)
 	}
 }
 
-// spy is a log that counts messages.
+// spy is a log handler that records messages.
 type spy struct {
 	mu   sync.Mutex
 	said []string
@@ -92,14 +92,14 @@ func (s *spy) times(text string) int {
 	return n
 }
 
-// deathOf is memberlist's message that a member is dead, by another one.
+// deathOf encodes the memberlist message in which from declares name dead.
 func deathOf(name, from string) []byte {
 	text := func(s string) string { return string([]byte{0xa0 | byte(len(s))}) + s } // up to 31 letters
-	const later = "\xcd\x03\xe8"                                                     // 1000: than all that the member has told
+	const later = "\xcd\x03\xe8"                                                     // 1000, above any incarnation that the member has used
 	return []byte("\x05\x83" + text("Incarnation") + later + text("Node") + text(name) + text("From") + text(from))
 }
 
-// tell sends a member a packet of memberlist's in clear text.
+// tell sends an unencrypted memberlist packet to a member.
 func (c *cluster) tell(name string, message []byte) {
 	c.t.Helper()
 	packet, err := memberlist.AddLabelHeaderToPacket(message, "test")

@@ -5,15 +5,14 @@ import (
 	"sync/atomic"
 )
 
-// tasks are goroutines that may outlive the call that started them, but not
-// Leave.
+// tasks tracks background goroutines, so that Leave can wait for them.
 type tasks struct {
 	mu     sync.Mutex
 	closed bool
 	wg     sync.WaitGroup
 }
 
-// run starts f, unless the tasks are closed. It reports whether it did.
+// run starts f in a goroutine and returns true, unless close has been called.
 func (t *tasks) run(f func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -24,7 +23,7 @@ func (t *tasks) run(f func()) bool {
 	return true
 }
 
-// close lets no task start any more, and waits for those that run.
+// close prevents new tasks from starting, and waits for the running tasks.
 func (t *tasks) close() {
 	t.mu.Lock()
 	t.closed = true
@@ -32,12 +31,12 @@ func (t *tasks) close() {
 	t.wg.Wait()
 }
 
-// counts are the counters behind Stats that no other part keeps.
+// counts contains the counters for Stats that are not kept elsewhere.
 type counts struct {
 	joins, joinFailures, garbled, refused, updates atomic.Int64
 }
 
-// signal wakes the reader of a channel of capacity 1.
+// signal sends on c without blocking. c must have capacity 1, so that pending signals coalesce.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

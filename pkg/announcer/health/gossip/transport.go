@@ -14,35 +14,37 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// socketRetryDelay is how long a socket rests after an error, such as too many open files.
+// socketRetryDelay is the pause after a socket error, such as too many open files.
 const socketRetryDelay = 50 * time.Millisecond
 
-// authTransport is a memberlist.Transport that drops packets that are not from
-// a member of this cluster. It counts them by cause, where memberlist would only
-// log them. They are no sign of life.
+// authTransport is a memberlist.Transport that drops UDP packets with a wrong cluster label or key,
+// so that they never count as a sign of life. It reports each with its cause, whereas memberlist
+// would only log it.
 type authTransport struct {
 	sockets
-	log      *log.Logger // memberlist's
+	log      *log.Logger // memberlist's logger
 	keys     *keys
 	label    string
-	onPacket func(from netip.Addr, cause string) // of every packet; the cause is empty unless it is refused
+	onPacket func(from netip.Addr, cause string) // called for every packet; cause is empty unless it is rejected
 
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	limits  *limits
 
-	open    context.Context // ends with Shutdown
+	open    context.Context // cancelled by Shutdown
 	cancel  context.CancelFunc
 	readers sync.WaitGroup
 }
 
-// Causes of a refusal, for people.
+// Reasons for rejecting a packet, as shown in the log.
 const (
 	foreignLabel = "it is from another cluster"
 	wrongKey     = "it has a wrong key or none"
 )
 
-// newAuthTransport reads from a port, which it owns from then on.
+// newAuthTransport takes ownership of the sockets and starts reading from them. It calls note for
+// every UDP packet, with the sender and the reason for rejecting the packet, or "" if it is
+// accepted.
 func newAuthTransport(p sockets, c *memberlist.Config, keys *keys, note func(netip.Addr, string)) *authTransport {
 	g := &authTransport{
 		sockets: p, log: c.Logger, keys: keys, label: c.Label, onPacket: note,
@@ -54,10 +56,10 @@ func newAuthTransport(p sockets, c *memberlist.Config, keys *keys, note func(net
 	return g
 }
 
-// PacketCh returns what is let in.
+// PacketCh returns the channel of accepted UDP packets.
 func (t *authTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
-// StreamCh returns the connections that are no exit watches.
+// StreamCh returns the channel of accepted TCP connections, excluding exit watches.
 func (t *authTransport) StreamCh() <-chan net.Conn { return t.streams }
 
 // Shutdown closes the transport.
@@ -68,7 +70,7 @@ func (t *authTransport) Shutdown() error {
 	return err
 }
 
-// readPackets passes the packets of members to memberlist, until Shutdown.
+// readPackets reads UDP packets until Shutdown, and passes the authenticated packets to memberlist.
 func (t *authTransport) readPackets() {
 	buf := make([]byte, math.MaxUint16)
 	for t.open.Err() == nil {
@@ -108,7 +110,7 @@ func (t *authTransport) acceptStreams() {
 	}
 }
 
-// backOff logs the error of a socket and waits.
+// backOff logs a socket error, unless the socket was closed, and sleeps for socketRetryDelay.
 func (t *authTransport) backOff(err error) {
 	if !errors.Is(err, net.ErrClosed) {
 		t.log.Printf("[ERR] memberlist: %v", err)
@@ -116,7 +118,8 @@ func (t *authTransport) backOff(err error) {
 	sleep(t.open, socketRetryDelay, nil)
 }
 
-// refusalCause returns why a packet is not from a member, nothing if it is.
+// refusalCause returns why a packet must be rejected (a wrong cluster label or key), or "" if it is
+// valid.
 func (t *authTransport) refusalCause(packet []byte) string {
 	payload, label, err := memberlist.RemoveLabelHeaderFromPacket(packet)
 	switch {

@@ -17,8 +17,8 @@ func loopbackPort(t *testing.T) netip.AddrPort {
 	return netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(freePort(t)))
 }
 
-// roundTripper returns a function that sends a packet to a transport, and returns
-// what that hands to memberlist.
+// roundTripper returns a function that sends a packet to a transport, and returns the packet as
+// memberlist would receive it.
 func roundTripper(t *testing.T) func([]byte) []byte {
 	port, err := listen(&hostNetwork{}, loopbackPort(t))
 	if err != nil {

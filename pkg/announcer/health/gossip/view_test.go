@@ -28,7 +28,7 @@ func exampleLinks() []plan.Link {
 	}
 }
 
-// TestStandingTravels: what a member says of itself arrives at the others.
+// A member's published state reaches the other members.
 func TestStandingTravels(t *testing.T) {
 	c := newCluster(t)
 	c.startAll("a", "b")
@@ -47,7 +47,7 @@ func TestStandingTravels(t *testing.T) {
 	})
 	c.live["a"].gossipMetadata()
 	if _, err := c.live["b"].list.Join([]string{netip.AddrPortFrom(c.contacts["a"], uint16(c.port)).String()}); err != nil {
-		t.Fatal(err) // a newcomer may hear of it from b, so b's gossip must know it too
+		t.Fatal(err) // a new member may get the state from b, so b's memberlist needs it too
 	}
 	c.start(c.options("c"))
 	c.converge()
@@ -113,7 +113,7 @@ func TestIsolationIsNoticed(t *testing.T) {
 	})
 }
 
-// mirror is a network in which every machine replies.
+// mirror is an Echo for which every host replies.
 type mirror struct{ asked []netip.Addr }
 
 func (m *mirror) Request(to netip.Addr) { m.asked = append(m.asked, to) }
@@ -124,8 +124,8 @@ func (m *mirror) Replies() []netip.Addr {
 	return replies
 }
 
-// With real sockets: the exit watch tells of a crash long before gossip does, and a
-// release ends the hold.
+// With real sockets, the exit watch detects a crash long before gossip does, and a release ends the
+// hold.
 func TestCrashIsKnownAtOnceAndHeldUntilReleased(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.LAN

@@ -9,37 +9,38 @@ import (
 )
 
 const (
-	// reviewInterval is how often machines are reviewed at rest. A change among the
-	// members brings a review with the next round, at most once per minReviewInterval.
+	// reviewInterval is the normal interval between detector.Review events. A membership change
+	// triggers a review before the next round, at most once per minReviewInterval.
 	reviewInterval    = time.Second
 	minReviewInterval = 100 * time.Millisecond
 )
 
-// Machines is what Members needs to watch machines besides processes. All
-// fields are required.
+// Machines configures the monitoring of hosts by ping, in addition to the monitoring of processes
+// by gossip. Echo is required.
 type Machines struct {
 	Echo Echo
 
-	// StandIn returns, for every Node by name, for how long it may stay a member
-	// without its announcer. Nil: none may.
+	// StandIn returns how long each Node, by name, may keep its IPs while its announcer is down. If
+	// StandIn is nil, no Node may.
 	StandIn func() map[string]detector.HoldLimit
 }
 
-// Echo sends echo requests and collects the replies. Neither call may block.
+// Echo sends ICMP pings and collects the replies. Neither method may block.
 type Echo interface {
 	Request(to netip.Addr)
 	Replies() []netip.Addr
 }
 
-// watcher paces the rounds of echo requests and the reviews.
+// watcher schedules ping rounds and reviews.
 type watcher struct {
 	*Members
 	exitWatches map[uint64]*exitWatch // by the instance ID of the announcer at the other end
 	lastReview  time.Time
 }
 
-// watch watches machines until ctx ends. It starts together with gossip's tickers, and at rest
-// its rounds keep in step with them, so that the process wakes up once for both.
+// watch runs the loop that pings hosts and reviews their records, until ctx is done. It starts
+// together with the gossip tickers and normally stays aligned with them, so that the process wakes
+// up once for both.
 func (m *Members) watch(ctx context.Context, t timing) {
 	w := &watcher{Members: m, exitWatches: map[uint64]*exitWatch{}}
 	began := time.Now()
@@ -58,17 +59,17 @@ func (m *Members) watch(ctx context.Context, t timing) {
 		}
 		sent := time.Now()
 		switch {
-		case round.Urgent: // a verdict is open, so only the retry interval passes
+		case round.Urgent: // a host's state is undecided, so wait only for the retry interval
 		case len(round.Echo) > 0 || m.unreviewed.Load(): // wait for the next multiple of the interval
 			sleep(ctx, t.echoInterval-sent.Sub(began)%t.echoInterval, m.wakeWatcher)
-		default: // there is no machine to watch
+		default: // there is no host to watch
 			sleep(ctx, reviewInterval, m.wakeWatcher)
 		}
-		sleep(ctx, t.echoRetryInterval-time.Since(sent), nil) // however urgent, replies get their time
+		sleep(ctx, t.echoRetryInterval-time.Since(sent), nil) // always leave time for the replies
 	}
 }
 
-// sleep waits for a time, a signal or the end of ctx.
+// sleep blocks until d has passed, wake receives a value, or ctx is done.
 func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 	if d > 0 {
 		select {
@@ -79,8 +80,8 @@ func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 	}
 }
 
-// review gives the detector the current hold limits, and opens exit watches to the machines that it
-// then watches.
+// review passes the current stand-in limits to the detector, which chooses the hosts to watch. It
+// then updates the connections that detect when those hosts' announcers exit.
 func (w *watcher) review(ctx context.Context) {
 	w.lastReview = time.Now()
 	var review detector.Review
@@ -90,8 +91,8 @@ func (w *watcher) review(ctx context.Context) {
 	w.reconcileExitWatches(ctx, w.step(review).Watched)
 }
 
-// Release ends the hold of a machine, here and for all members. It does nothing unless gossip
-// has lost the machine's announcer.
+// Release stops a node from keeping its IPs through a stand-in, and notifies all members, so that
+// the IPs fail over. It does nothing while the node's announcer is active.
 func (m *Members) Release(name string, why detector.ReleaseReason) {
 	m.step(detector.Release{Name: name, Reason: why})
 }
