@@ -11,40 +11,43 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// This file decides which node checks which owner and which stand-in, and at which targets.
+// This file decides which node checks each owner and each stand-in, and which targets it probes.
 
-// maxTargets is how many addresses of one owner are tried.
+// maxTargets limits how many of one owner's Service IPs are probed.
 const maxTargets = 16
 
-// Target is where a SYN goes.
+// A Target is the destination of a SYN probe: a Service IP and port, and the interface and MAC
+// through which to reach it.
 type Target struct {
 	plan.Path
 	To netip.AddrPort
 }
 
-// Owner is another node with addresses.
+// An Owner is another node that owns Service IPs, and that this node checks.
 type Owner struct {
 	Name    string
-	Away    bool     // true: the owner is held, and this node judges the hold; false: this node takes the baseline
-	Stopped bool     // its announcer said that it ends
-	Targets []Target // none if no SYN can tell
+	Away    bool     // its announcer is down, so failed probes can end its hold; otherwise they are a baseline
+	Stopped bool     // its announcer has stopped cleanly
+	Targets []Target // empty if none of its Services can be tested by SYN
 
-	// Evidence is a target that a witness could compare with other nodes; zero: there is none.
+	// Evidence is a target for which a probing peer could compare the owner with other nodes. It is
+	// zero if there is none.
 	Evidence Target
 
-	MACs []OwnerMAC // where a MACCheck probes
+	MACs []OwnerMAC // the targets for MACCheck
 }
 
-// Owners returns the owners that s.Node has to check, sorted by name.
+// Owners returns the owners of Service IPs that s.Node must probe, sorted by name.
 //
-// A hold has one judge, the stand-in for the owner's lead address. That node is surely in the
-// owner's LAN. Any other node may be in another LAN, and would release a healthy machine. The next
-// two candidates for the address take the baseline, because one of them would become the stand-in.
+// Each owner has one lead IP. While the owner's announcer is down, only the stand-in for that IP
+// probes it, because the stand-in is certainly in the same LAN. Any other node might be in another
+// LAN, and would fail over a healthy owner. While the announcer runs, the next two candidates for
+// the IP send baseline probes, because one of them would become the stand-in.
 func Owners(s plan.Snapshot, verdicts []plan.Verdict) []Owner {
 	services := synServices(s, verdicts)
 
-	// The lead address of an owner is its first one with the highest score. Most important is that
-	// a SYN can test the address, and then that another node could serve it.
+	// An owner's lead IP is its first IP with the highest score. The score favours IPs that a SYN
+	// can test, and then IPs that another node could serve.
 	score := func(i int) (n int) {
 		if services[i] != nil {
 			n += 2
@@ -84,7 +87,8 @@ func Owners(s plan.Snapshot, verdicts []plan.Verdict) []Owner {
 	return owners
 }
 
-// synTargets returns the addresses of an owner that a SYN can test, each by every path to the owner.
+// synTargets returns a SYN target for each path to each of owner's testable IPs, and stops once it
+// has maxTargets. services is the result of synServices for verdicts.
 func synTargets(owner string, verdicts []plan.Verdict, services []*plan.Service) []Target {
 	var out []Target
 	for i := 0; i < len(verdicts) && len(out) < maxTargets; i++ {
@@ -97,7 +101,9 @@ func synTargets(owner string, verdicts []plan.Verdict, services []*plan.Service)
 	return out
 }
 
-// firstEvidence returns Owner.Evidence.
+// firstEvidence returns the first of owner's SYN targets at which a comparison with other nodes
+// could prove that owner is at fault, or the zero Target. services is the result of synServices for
+// verdicts.
 func firstEvidence(owner string, verdicts []plan.Verdict, services []*plan.Service) Target {
 	for i, svc := range services {
 		v := &verdicts[i]
@@ -111,12 +117,14 @@ func firstEvidence(owner string, verdicts []plan.Verdict, services []*plan.Servi
 	return Target{}
 }
 
-// synAddress returns where a SYN for one of synServices goes.
+// synAddress returns the destination of a SYN probe: v's IP and the first TCP port of svc, which
+// must have one.
 func synAddress(v *plan.Verdict, svc *plan.Service) netip.AddrPort {
 	return netip.AddrPortFrom(v.Address, svc.TCPPorts()[0])
 }
 
-// SYNPorts returns for each verdict a port at which its owner should answer a node's SYN, or zero.
+// SYNPorts returns, for each verdict, a TCP port on which the IP should accept a SYN probe through
+// its owner, or zero if there is none.
 func SYNPorts(s plan.Snapshot, verdicts []plan.Verdict) []uint16 {
 	ports := make([]uint16, len(verdicts))
 	for i, svc := range synServices(s, verdicts) {
@@ -127,7 +135,9 @@ func SYNPorts(s plan.Snapshot, verdicts []plan.Verdict) []uint16 {
 	return ports
 }
 
-// synServices returns for each verdict a Service that should answer a node's SYN through the owner, or nil.
+// synServices returns, for each verdict, a Service that a SYN probe can test through the IP's
+// owner, or nil. The Service needs a TCP port and no source ranges. All entries are nil if synCheck
+// is off.
 func synServices(s plan.Snapshot, verdicts []plan.Verdict) []*plan.Service {
 	services := make([]*plan.Service, len(verdicts))
 	if s.Config.SYNCheck == config.DataPathOff {
@@ -149,13 +159,14 @@ func synServices(s plan.Snapshot, verdicts []plan.Verdict) []*plan.Service {
 	return services
 }
 
-// canServe tells whether the owner of an address can serve one of its Services.
+// canServe reports whether v's IP has an owner that can serve svc, which may share the IP with
+// other Services.
 func canServe(v *plan.Verdict, svc *plan.Service) bool {
 	return v.Owner != "" && (len(v.Holders) == 1 ||
 		slices.Contains(v.Holders, plan.Holder{Service: svc.Namespace + "/" + svc.Name, Reason: plan.Honoured}))
 }
 
-// member returns the member of a name, the zero one if there is none.
+// member returns the named member of s, or the zero Member if there is none.
 func member(s plan.Snapshot, name string) plan.Member {
 	i, found := slices.BinarySearchFunc(s.Members, name, func(m plan.Member, name string) int { return cmp.Compare(m.Name, name) })
 	if !found {
@@ -164,15 +175,17 @@ func member(s plan.Snapshot, name string) plan.Member {
 	return s.Members[i]
 }
 
-// StandIn is a stand-in on one link, with one of the addresses that it answers for.
+// A StandIn is the target of a StandInCheck: a node that does proxy ARP for Owner on one LAN, and
+// one of the IPs concerned.
 type StandIn struct {
 	Owner   string
 	Address netip.Addr
-	Link    plan.Link // this node's
-	MAC     string    // the stand-in's own
+	Link    plan.Link // this node's interface in that LAN
+	MAC     string    // the stand-in's own MAC
 }
 
-// StandIns returns the stand-ins that s.Node has to check: each once per owner, family and LAN.
+// StandIns returns the stand-ins (nodes doing proxy ARP for an owner) that s.Node must probe. Each
+// appears once per owner, IP family and LAN.
 func StandIns(s plan.Snapshot, verdicts []plan.Verdict) []StandIn {
 	type kind struct {
 		owner, standIn, lans string
@@ -202,8 +215,8 @@ func StandIns(s plan.Snapshot, verdicts []plan.Verdict) []StandIn {
 	return out
 }
 
-// Asker returns the node that asks for an address as a client, and is neither its owner nor
-// the stand-in. It is empty if there is none.
+// Asker returns the node that should probe v's IP as a client would. That node is in the owner's
+// LAN, and is neither the owner nor its stand-in. The result is "" if there is no such node.
 func Asker(s plan.Snapshot, v *plan.Verdict) string {
 	for name := range askers(s, v) {
 		if name != v.Owner && name != v.StandIn {
@@ -213,9 +226,9 @@ func Asker(s plan.Snapshot, v *plan.Verdict) string {
 	return ""
 }
 
-// askers yields the nodes that can probe in the LAN of an address's owner, some of them repeatedly.
-// One whose link is surely in that LAN comes before one that may be, and candidates come before
-// other members.
+// askers iterates over the nodes that can send probes in the LAN of v's owner, possibly with
+// duplicates. Nodes that are certainly in that LAN come before nodes that may be. Within each
+// group, candidates for the IP come first.
 func askers(s plan.Snapshot, v *plan.Verdict) iter.Seq[string] {
 	surely := func(owners plan.Link, links []plan.Link) bool {
 		return slices.ContainsFunc(owners.Facing(links), func(l plan.Link) bool { return len(l.Prefixes) > 0 || l.Name == owners.Name })
@@ -242,7 +255,8 @@ func askers(s plan.Snapshot, v *plan.Verdict) iter.Seq[string] {
 	}
 }
 
-// WithoutStandIn returns the members that say that no stand-in is heard on a link of theirs.
+// WithoutStandIn returns the names of the members that report that one of their networks drops the
+// proxy ARP replies of stand-ins.
 func WithoutStandIn(members []plan.Member) []string {
 	var names []string
 	for i := range members {

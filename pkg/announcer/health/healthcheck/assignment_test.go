@@ -10,7 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// threeNodes is a cluster as one of n1, n2 and n3 sees it. Only n1 can own its one address.
+// threeNodes returns the snapshot of a cluster of n1, n2 and n3, as node number viewer sees it.
+// Only n1 can own its single IP.
 func threeNodes(t *testing.T, viewer int) plan.Snapshot {
 	t.Helper()
 	c, err := config.Load([]byte("apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\npools: [{addresses: [192.0.2.100]}]"))
@@ -30,7 +31,7 @@ func threeNodes(t *testing.T, viewer int) plan.Snapshot {
 	return s
 }
 
-// Silence on a link that others do not hear says nothing about the owner.
+// A timeout on an interface that other nodes cannot reach proves nothing about the owner.
 func TestOwnerMACsAreNotProbedByAnUnheardLink(t *testing.T) {
 	for unheard, want := range map[bool]int{false: 1, true: 0} {
 		s := threeNodes(t, 2)

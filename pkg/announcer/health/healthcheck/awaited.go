@@ -7,13 +7,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// MaxAwaited is how many of the machines that an announcer awaits after its start are asked
-// whether their kubelet runs. The announcer is passive until each has answered or timed out.
+// MaxAwaited limits how many kubelets a starting announcer probes on nodes whose announcers have
+// not started yet. It stays passive until each kubelet has replied or timed out.
 const MaxAwaited = 100
 
-// NeighbourLink returns the one link that a machine without an announcer is known to have. macs
-// are the entries for its address in the neighbour table. It returns false if the machine is in
-// the subnet of none of this node's links, or if its MAC is unknown or ambiguous.
+// NeighbourLink infers the interface of a node that has no announcer to publish it. It returns a
+// copy of the interface in own whose subnet contains the node's address, with the node's MAC. macs
+// are the neighbour table entries for address. It returns false if no subnet matches, or if the MAC
+// is unknown or ambiguous.
 func NeighbourLink(own []plan.Link, address netip.Addr, macs []string) (plan.Link, bool) {
 	if len(macs) != 1 {
 		return plan.Link{}, false

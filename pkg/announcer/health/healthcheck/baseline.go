@@ -2,22 +2,23 @@ package healthcheck
 
 import "time"
 
-// baselineState says what the silence of an owner means for one kind of probe.
+// baselineState tracks whether one kind of probe is known to work for an owner, and so whether a
+// missing reply indicates a failure.
 type baselineState uint8
 
 const (
-	unproven     baselineState = iota // the owner has its announcer, and does not answer
-	proven                            // the owner has its announcer, and answers
-	heldUnproven                      // the owner is held, and its silence means nothing
-	heldProven                        // the owner is held, and has answered
-	failed                            // the owner is held, and has stopped answering
+	unproven     baselineState = iota // the announcer runs, and the probe gets no reply
+	proven                            // the announcer runs, and the probe works
+	heldUnproven                      // the announcer is down, and the probe is not known to work
+	heldProven                        // the announcer is down, and the probe has worked
+	failed                            // the announcer is down, and the probe has stopped working
 )
 
-// baselineFacts are what a row of baselineTable may look at.
+// baselineFacts are the inputs to baselineTable.
 type baselineFacts struct {
-	held     bool // the owner's machine is held
-	answered bool // the last trial was answered
-	failures int  // unanswered trials in a row
+	held     bool // the owner's announcer is down
+	answered bool // the last probe round got a reply
+	failures int  // consecutive failed probe rounds
 }
 
 var baselineTable = table[baselineState, baselineFacts]{
@@ -27,30 +28,32 @@ var baselineTable = table[baselineState, baselineFacts]{
 	{[]baselineState{heldProven, failed}, func(f baselineFacts) bool { return !f.held }, proven},
 
 	{[]baselineState{unproven}, func(f baselineFacts) bool { return f.answered }, proven},
-	// The first failure may be the very fault that a hold is about to meet.
+	// One failure keeps the baseline, because its cause may be about to stop the announcer too.
 	{[]baselineState{proven}, func(f baselineFacts) bool { return f.failures > 1 }, unproven},
 	{[]baselineState{heldUnproven, failed}, func(f baselineFacts) bool { return f.answered }, heldProven},
 	{[]baselineState{heldProven}, func(f baselineFacts) bool { return f.failures >= failureThreshold }, failed},
 }
 
-// baselineCheck tracks one kind of probe to an owner. It takes a baseline while the owner has its
-// announcer, and fails if a held owner stops answering. The zero value is ready.
+// baselineCheck tracks one kind of probe to an owner. While the owner's announcer runs, it
+// establishes whether the probe works (the baseline). It fails if the probe stops working while the
+// announcer is down. The zero value is ready to use.
 type baselineCheck struct {
 	state    baselineState
-	failures int       // unanswered trials in a row, since the hold began or ended
-	due      time.Time // when the next trial is due; zero: at once
+	failures int       // consecutive failed probe rounds since the hold began or ended
+	due      time.Time // when the next probe round is due; zero: at once
 }
 
 func (c *baselineCheck) held() bool { return c.state != unproven && c.state != proven }
 
-// setHeld starts to count anew when a hold begins or ends.
+// setHeld records whether the owner's announcer is down. A change resets the failure count and
+// makes the next probe round due at once.
 func (c *baselineCheck) setHeld(held bool) {
 	if held != c.held() {
 		*c = baselineCheck{state: baselineTable.next(c.state, baselineFacts{held: held})}
 	}
 }
 
-// record takes in the result of a trial.
+// record updates the failure count and the state with the result of a probe round.
 func (c *baselineCheck) record(answered bool) {
 	c.failures++
 	if answered {
@@ -59,14 +62,15 @@ func (c *baselineCheck) record(answered bool) {
 	c.state = baselineTable.next(c.state, baselineFacts{held: c.held(), answered: answered, failures: c.failures})
 }
 
-// reset drops the baseline.
+// reset discards all probe results, so that the probe is no longer known to work.
 func (c *baselineCheck) reset() {
 	held := c.held()
 	*c = baselineCheck{}
 	c.setHeld(held)
 }
 
-// retryDelay returns how long to wait after a failed baseline. The delay doubles with each failure.
+// retryDelay returns how long to wait after a failed baseline probe. The delay doubles with each
+// failure, up to maxBaselineInterval.
 func (c *baselineCheck) retryDelay() time.Duration {
 	return min(minBaselineRetry<<min(c.failures-1, 16), maxBaselineInterval)
 }

@@ -1,58 +1,62 @@
-// Package healthcheck decides which probes a node sends to other nodes, and what the results mean.
-// A plan.Snapshot, the time and the results of probes go in. The probes that are due and the
-// conclusions come out. It is pure: package prober sends the packets. Read maccheck.go first,
-// which has the smallest check.
+// Package healthcheck decides which probes a node sends to other nodes, and evaluates the results.
+// It takes a plan.Snapshot, the time and probe results, and returns its conclusions and the probes
+// that are due. The package is pure: package prober sends the packets. Read maccheck.go first,
+// which contains the smallest check.
 //
-// Gossip and pings show that a process and a kernel are alive. But such a kernel may forward
-// nothing, and a link that is up may lead nowhere. So these checks test what a client needs:
+// Gossip and pings show that a process and a kernel are alive. But a live kernel may forward
+// nothing, and an interface that is up may be connected to nothing. So these checks test what a
+// client needs:
 //
-//	LinkMonitor      Do other nodes still hear this node on a link?
-//	NodeCheck        Does anything of Kubernetes still answer on a node without its announcer?
-//	ForwardingCheck  Does a held machine still forward? Does any other owner fail to answer?
-//	WitnessCheck     Is that the fault of the owner, and not of the workload or the asking node?
-//	MACCheck         Does a held machine still have the MAC that its stand-in gives to clients?
-//	StandInCheck     Do the answers of a stand-in arrive?
+//	LinkMonitor      Can other nodes still reach this node on an interface?
+//	NodeCheck        Does the kubelet or a pod respond on a node whose announcer is down?
+//	ForwardingCheck  Does the owner of an IP still forward traffic to its Services?
+//	PeerCheck        If not, is the owner at fault, and not the workload or the probing node?
+//	MACCheck         Does a held node still have the MAC that its stand-in gives to clients?
+//	StandInCheck     Do a stand-in's ARP and NDP replies arrive?
 //
-// # Words
+// # Terms
 //
-// A machine is held while it keeps its addresses without an announcer. A stand-in then answers
-// ARP and NDP for it (proxy ARP). A trial is one attempt of a check: some probes that are sent
-// together and give one result. A baseline is a trial while the other node still has its
-// announcer. It shows whether the probe works at all, because silence proves nothing where a probe
-// was never answered. All checks count trials and not time, so a node that stalls accuses nobody.
+//   - A node is held while it keeps its IPs although its announcer is down. Another node, the
+//     stand-in, then responds to ARP and NDP for it (proxy ARP). When the hold ends, the IPs fail
+//     over.
+//   - A probe round is a set of probes that are sent together and give one result. All checks count
+//     rounds and not time, so a node that stalls reports no other node as failing.
+//   - A baseline is a probe round that runs while the other node's announcer is up. It shows whether
+//     the probe works at all, because a timeout proves nothing if the probe has never succeeded.
+//   - A hello is a unicast ARP packet that announcers exchange to test an interface.
 //
 // # Why each check is needed
 //
-// Each check that ends a hold finds a fault that no other one finds in time. The tests are in
-// test/simulator.
+// Each check that can end a hold detects a fault that no other check detects in time. The tests are
+// in test/simulator.
 //
-//   - The pings of package detector: the held machine loses power (TestHeldMachineLosesPower).
-//   - NodeCheck: a shutdown, or a dead management link, beside a Service that still answers
+//   - The pings of package detector: the held node loses power (TestHeldMachineLosesPower).
+//   - NodeCheck: the node shuts down or loses its management interface, but a Service still responds
 //     (TestManagementLinkDies).
-//   - ForwardingCheck, by SYN: kube-proxy's rules are lost, and the kubelet runs
+//   - ForwardingCheck, by SYN: kube-proxy's rules are lost, but the kubelet runs
 //     (TestHoldEndsWhenOnlyForwardingStops).
-//   - ForwardingCheck, without any sign: Kubernetes is killed, and no check had a baseline
+//   - ForwardingCheck, with no sign of life: Kubernetes is killed, and no check had a baseline
 //     (TestHoldEndsWithoutAnySignIfTheKubeletWasNeverReached).
-//   - MACCheck: a bond changes its MAC, and no SYN can tell
+//   - MACCheck: a bond changes its MAC, and no SYN probe can detect that
 //     (TestHoldEndsWhenTheOwnersMACTakesNoFrames).
-//   - StandInCheck: ARP inspection drops the stand-in's answers
+//   - StandInCheck: ARP inspection drops the stand-in's replies
 //     (TestUnheardStandInEndsAndIsNotTriedAgain).
 //
 // # Adding a health check
 //
-// For a check of another node, follow maccheck.go here and in package prober:
+// To add a check of another node, follow maccheck.go here and in package prober:
 //
-//  1. Write a type with a method Due, which says when to probe, and a method Record, which takes
-//     the result and returns the conclusion. Use a baselineCheck if silence can be normal.
+//  1. Write a type with a Due method, which reports when to probe, and a Record method, which takes
+//     the result and returns the conclusion. Use a baselineCheck if a healthy node may not reply.
 //  2. Choose its targets, and the node that runs it, in assignment.go.
-//  3. In prober/trials.go, add a list to the type trials, fill it in update, and give it a place
-//     in startTrials, checksHold and startTrial. A probe by TCP connection also gets a Kind and a
-//     rate limit in prober/tcp.go.
-//  4. Act on the conclusion. To tell the election about a link, add a field to plan.Findings. To
-//     end a hold, call prober.Options.Release with a new detector.ReleaseReason. In package
-//     detector, that reason needs a row in holdTable, or it is ignored, and an entry in
-//     releaseCauses. Add it to wireReasons if the other members are to log it by its name.
-//  5. Add a test to test/simulator with a fault that only this check finds, and list it above.
+//  3. In prober/checks.go, add a list to checkSet, fill it in update, and handle it in startTrials,
+//     checksHold and startTrial. A probe that opens a TCP connection also needs a Kind and a rate
+//     limit in prober/tcp.go.
+//  4. Act on the conclusion. To pass an interface's state to the election, add a field to
+//     plan.Findings. To end a hold, call prober.Options.Release with a new detector.ReleaseReason.
+//     In package detector, that reason needs a row in holdTable, or it is ignored, and an entry in
+//     releaseCauses. Add it to wireReasons if the other members should log it by name.
+//  5. Add a test to test/simulator with a fault that only this check detects, and list it above.
 //
-// A check of this node's own health, such as that of kube-proxy, is a row in selfstate/rank.go.
+// A check of this node's own health, such as the kube-proxy check, is a row in selfstate/rank.go.
 package healthcheck

@@ -7,9 +7,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// This file decides which comparisons of two nodes are evidence. A Service may answer through one
-// node and not through another although both work, because kube-proxy chooses other pods on each,
-// and because a NetworkPolicy sees another source address once a SYN has crossed to a further node.
+// This file decides when a comparison of two nodes proves a fault. A Service may respond through
+// one healthy node and not through another, because kube-proxy chooses different pods on each, and
+// because a NetworkPolicy sees a different source address after a SYN has been SNATed to another
+// node.
 
 // ComparableNodes returns the nodes that a suspect may be compared with. If probes of svc fail
 // through the suspect and succeed through one of the returned nodes, the suspect is at fault. The
@@ -32,8 +33,8 @@ func ComparableNodes(svc *plan.Service, suspect string, nodes []string) []string
 	return others
 }
 
-// givesEvidence reports whether a Service that answers through other nodes, and never through
-// this one, proves a fault of this node.
+// givesEvidence reports whether node must be at fault if svc responds through other nodes but never
+// through node.
 func givesEvidence(svc *plan.Service, node string) bool {
 	// Affinity and hints may pin each node to a different pod, and a broken pod on another node
 	// is not this node's fault. With the policy Local, a node uses only its own pods.
@@ -47,7 +48,8 @@ func givesEvidence(svc *plan.Service, node string) bool {
 	return svc.Endpoints.Nodeless || slices.ContainsFunc(podNodes(svc), isOther)
 }
 
-// podNodes returns the nodes with the pods that kube-proxy chooses from.
+// podNodes returns the nodes that have ready endpoints of svc, or terminating endpoints if none is
+// ready. kube-proxy chooses among the same pods.
 func podNodes(svc *plan.Service) []string {
 	if len(svc.Endpoints.Ready) > 0 {
 		return svc.Endpoints.Ready
@@ -55,8 +57,9 @@ func podNodes(svc *plan.Service) []string {
 	return svc.Endpoints.Terminating
 }
 
-// Evidence returns the Service for which a witness has asked at a target, if that Service can speak
-// against s.Node. Witnesses of v0.5.0 accuse by any Service.
+// Evidence returns the Service at target, which a peer has failed to reach through s.Node, and
+// whether such a failure proves that s.Node is at fault. Peers running v0.5.0 report failures for
+// any Service, so the reported node must check this itself.
 func Evidence(s plan.Snapshot, verdicts []plan.Verdict, target netip.AddrPort) (*plan.Service, bool) {
 	at, found := plan.FindVerdict(verdicts, target.Addr())
 	if !found {

@@ -9,8 +9,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// suspectedOwner is the view of n2. n1 owns the address of a Service with the policy Cluster and
-// pods on some nodes, and n3 reports it.
+// suspectedOwner returns n2's snapshot. n1 owns the IP of a Service with the policy Cluster and
+// pods on the given nodes, and n3 reports n1.
 func suspectedOwner(t *testing.T, kind plan.ReportKind, pods string) plan.Snapshot {
 	s := threeNodes(t, 2)
 	svc := &s.Services[0]
@@ -93,7 +93,7 @@ func TestSettlingOwnerIsExaminedOnlyIfItHasAnswered(t *testing.T) {
 	}
 }
 
-// The fault may be on the way from this node to the owner.
+// The fault may be on the path from this node to the owner.
 func TestNodeDoesNotConfirmItsOwnSuspicion(t *testing.T) {
 	for _, kind := range []plan.ReportKind{plan.ReportSuspected, plan.ReportUnanswered} {
 		s := suspectedOwner(t, kind, "n1 n2 n3")

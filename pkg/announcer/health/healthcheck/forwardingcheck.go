@@ -9,24 +9,24 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// TrialTimeout is how long a trial waits for its answers. If it fails, the next trial starts with
-// the next round, so an unanswered trial takes two rounds.
+// TrialTimeout is how long a probe round waits for replies. After a timeout, the next round starts
+// on the following tick, so an unanswered round takes two ticks.
 const TrialTimeout = 400 * time.Millisecond
 
 const (
-	// A baseline is taken every baselineInterval, because a NetworkPolicy or a firewall may outdate
-	// it at any time. One that fails is repeated after minBaselineRetry, and with backoff up to
-	// maxBaselineInterval.
+	// The baseline is renewed every baselineInterval, because a NetworkPolicy or a firewall may
+	// invalidate it at any time. A failed baseline is retried after minBaselineRetry, backing off
+	// to maxBaselineInterval.
 	baselineInterval    = 10 * time.Second
 	minBaselineRetry    = 2 * time.Second
 	maxBaselineInterval = 10 * time.Minute
 
-	heldInterval    = time.Second     // between trials, while a held machine answers
-	standInInterval = 5 * time.Second // between trials, while a stand-in is heard
+	heldInterval    = time.Second     // between probe rounds while a held node replies
+	standInInterval = 5 * time.Second // between probe rounds while a stand-in replies
 
-	// A hold ends after noSignThreshold trials in a row without a sign. That takes 2.5 s, so the
-	// addresses have moved within 3 s. All but the first have synsPerRetry SYNs: with 5 % loss on
-	// each of four hops, they fail by chance once in 10^15 times.
+	// A hold ends after noSignThreshold consecutive probe rounds without a sign of life. That takes
+	// 2.5 s, so the IPs move within 3 s. Every round after the first sends synsPerRetry SYNs: with
+	// 5 % loss on each of four hops, all fail by chance once in 10^15 times.
 	noSignThreshold = 5
 	synsPerRetry    = 5
 
@@ -34,41 +34,45 @@ const (
 	// has ever worked. It gives the new announcer 10 s to start.
 	restartThreshold = 20
 
-	// failureThreshold is after how many failed trials in a row the other checks fail. That takes 3 s.
+	// failureThreshold is the number of consecutive failed probe rounds after which the other
+	// checks fail. That takes 3 s.
 	failureThreshold = 6
 
-	// unheardThreshold is after how many trials without its answer a stand-in counts as unheard.
+	// unheardThreshold is the number of probe rounds without a reply after which the network is
+	// assumed to drop a stand-in's replies.
 	unheardThreshold = 3
 
-	// ProbesPerTrial is how many ARP requests or neighbour solicitations one trial sends.
+	// ProbesPerTrial is how many ARP requests or neighbour solicitations one probe round sends.
 	ProbesPerTrial = 3
 )
 
-// ForwardingCheck looks for signs that one owner forwards, and ends its hold if there are none.
-// While the owner has its announcer, the check takes the baseline. The zero value is ready.
+// A ForwardingCheck tests whether one owner still forwards traffic to its Services. While the
+// owner's announcer runs, the check takes the baseline. While it is down, the check ends the
+// owner's hold if there is no sign of life. The zero value is ready to use.
 //
-// An answered SYN is a sign. The kubelet or a pod is one only while no SYN is known to work:
-// they may outlive kube-proxy's rules.
+// An accepted SYN is a sign of life. A reply from the kubelet or a pod counts only if no SYN probe
+// is known to work, because both may outlive kube-proxy's rules.
 type ForwardingCheck struct {
 	syn         baselineCheck
-	lastTarget  netip.AddrPort // the target that answered last, which each trial includes; invalid: none
+	lastTarget  netip.AddrPort // the target that last replied, included in every round; invalid: none
 	firstTarget netip.AddrPort // the owner's first target; a change shows that the targets have changed
 	cursor      int            // the next target to try, in round-robin order
-	noSigns     int            // trials in a row, during the hold, without any sign
+	noSigns     int            // consecutive probe rounds without a sign of life during the hold
 
-	// suspicion is ReportSuspected or ReportUnanswered from the second unanswered baseline in a row
-	// until an answer or a hold. Otherwise it is empty.
+	// suspicion is ReportSuspected or ReportUnanswered from the second consecutive failed baseline
+	// until a probe succeeds or a hold begins. Otherwise it is empty.
 	suspicion plan.ReportKind
 
-	// unwitnessed is true if no Service has given evidence at some time during the suspicion.
+	// unwitnessed is true if Owner.Evidence was zero at some point during the suspicion.
 	unwitnessed bool
 }
 
-// Next returns the SYNs of the trial that is due, if one is. The caller sends them all at once,
-// and reports the outcome before it asks again.
+// Next reports whether a probe round for o is due, and returns its SYN targets. The caller sends
+// all SYNs at once, and calls Record before it calls Next again.
 func (c *ForwardingCheck) Next(now time.Time, o Owner) (syns []Target, due bool) {
 	c.update(o)
-	// A held owner gets a trial even without targets, because its kubelet or a pod may give a sign.
+	// A held owner gets a probe round even without targets, because its kubelet or a pod may
+	// respond.
 	nothingToProbe := !o.Away && len(o.Targets) == 0
 	if now.Before(c.syn.due) || nothingToProbe {
 		return nil, false
@@ -91,7 +95,8 @@ func (c *ForwardingCheck) lastTargetIndex(o Owner) int {
 	return slices.IndexFunc(o.Targets, func(t Target) bool { return t.To == c.lastTarget })
 }
 
-// update follows the owner: it starts anew when a hold begins, and drops a baseline that is outdated.
+// update adapts the check to o's current state. It restarts the counts when o's announcer stops or
+// returns, and discards a baseline that changed targets have invalidated.
 func (c *ForwardingCheck) update(o Owner) {
 	var first netip.AddrPort
 	if len(o.Targets) > 0 {
@@ -114,14 +119,15 @@ func (c *ForwardingCheck) update(o Owner) {
 	c.firstTarget = first
 }
 
-// ForwardingResult has the signs that one trial of a ForwardingCheck has found.
+// ForwardingResult is the result of one probe round of a ForwardingCheck.
 type ForwardingResult struct {
 	Forwarded  netip.AddrPort // a target that answered its SYN; invalid: none did
 	Kubernetes PortResult     // see NodeCheck.LastResult
 }
 
-// Record takes in the result of the last trial, and schedules the next one. It tells whether the
-// hold is to end, and why.
+// Record applies the result of the last probe round, and schedules the next round. ends is true if
+// o's announcer is down and o has failed so many rounds that its IPs must fail over. why then gives
+// the reason.
 func (c *ForwardingCheck) Record(now time.Time, o Owner, s ForwardingResult) (why detector.ReleaseReason, ends bool) {
 	forwards := s.Forwarded.IsValid()
 	c.syn.record(forwards)
@@ -141,16 +147,17 @@ func (c *ForwardingCheck) Record(now time.Time, o Owner, s ForwardingResult) (wh
 		c.lastTarget = netip.AddrPort{}
 		delay := c.syn.retryDelay()
 		if c.suspicion == plan.ReportSuspected {
-			delay = min(delay, baselineInterval) // the baseline must return soon after the fault has ended
+			delay = min(delay, baselineInterval) // restore the baseline soon after the fault is over
 		}
 		c.syn.due = now.Add(delay)
-	case forwards, kubernetesIsSign: // the owner is held, and gave a sign
+	case forwards, kubernetesIsSign: // the owner is held, and responded
 		c.noSigns = 0
 		c.syn.due = now.Add(heldInterval)
-	default: // the owner is held, and gave no sign
+	default: // the owner is held, and did not respond
 		c.noSigns++
 		if len(o.Targets) == 0 && s.Kubernetes == Silent {
-			// This trial sent nothing and ended at once. Wait as long as a trial of NodeCheck does.
+			// This round sent nothing and finished at once. Wait as long as a NodeCheck round
+			// takes.
 			c.syn.due = now.Add(TrialTimeout)
 		}
 		return c.verdict(o, s)
@@ -158,7 +165,9 @@ func (c *ForwardingCheck) Record(now time.Time, o Owner, s ForwardingResult) (wh
 	return "", false
 }
 
-// suspect begins a suspicion, if a baseline has failed and was not the first to do so.
+// suspect marks the owner as suspected after two consecutive failed baseline probes: as
+// ReportSuspected if a target used to reply, and otherwise as ReportUnanswered. It keeps an
+// existing suspicion.
 func (c *ForwardingCheck) suspect() {
 	switch {
 	case c.suspicion != "" || c.syn.failures < 2:
@@ -169,23 +178,25 @@ func (c *ForwardingCheck) suspect() {
 	}
 }
 
-// Report returns what to tell the other members of an owner that has its announcer and does not
-// answer. A WitnessCheck on another node then finds out whose fault that is, so there is no report
-// if it would have nothing to compare.
+// Report returns the suspicion to gossip if o's announcer runs but SYN probes through o fail. A
+// WitnessCheck on another node then locates the fault. Report returns false if o is not suspected,
+// or if that node would have no Service to compare.
 func (c *ForwardingCheck) Report(o Owner) (plan.ForwardingReport, bool) {
 	if c.suspicion == "" || !o.Evidence.To.IsValid() {
 		return plan.ForwardingReport{}, false
 	}
 	kind := c.suspicion
-	// The evidence came after the silence began, with a new Service or a new pod. The owner's
-	// kube-proxy may not know of that yet, so the witness must give it time.
+	// A new Service or pod made a comparison possible only after the probes began to fail. The
+	// owner's kube-proxy may not have synced it yet, so the probing peer must allow more time.
 	if c.unwitnessed {
 		kind = plan.ReportUnanswered
 	}
 	return plan.ForwardingReport{Kind: kind, Node: o.Name, Target: o.Evidence.To}, true
 }
 
-// verdict judges a held owner that gave no sign in the last trial.
+// verdict decides whether an owner whose announcer is down has failed enough consecutive probe
+// rounds to lose its IPs, and returns the reason. The owner gets more rounds if its announcer
+// stopped cleanly and no probe has worked.
 func (c *ForwardingCheck) verdict(o Owner, s ForwardingResult) (why detector.ReleaseReason, ends bool) {
 	switch {
 	case c.syn.state != heldUnproven:
@@ -196,32 +207,33 @@ func (c *ForwardingCheck) verdict(o Owner, s ForwardingResult) (why detector.Rel
 	return detector.NoSign, c.noSigns >= noSignThreshold
 }
 
-// Reply is what a stand-in says to a hello that asks whether it answers for an address.
+// Reply is a node's response to a hello that queries whether it stands in for an IP.
 type Reply uint8
 
-// The replies.
+// The values of Reply.
 const (
 	NoReply  Reply = iota // as with isolated switch ports
 	Confirms              // the node stands in for the address
-	Denies                // the node has another view, and does not stand in
+	Denies                // the node's view differs, and it does not stand in
 )
 
-// StandInCheck tests whether the answers of one stand-in arrive. A third node runs it, and asks
-// for the address as a client does. The zero value is ready.
+// A StandInCheck tests whether one stand-in's proxy ARP or NDP replies arrive. A third node runs
+// it, and resolves the IP as a client would. The zero value is ready to use.
 type StandInCheck struct {
-	// Both count the trials since the stand-in was last heard.
+	// Both count probe rounds since the last reply for the IP.
 	silences int // no answer arrived, although the stand-in confirmed its role
 	denials  int // no answer arrived, and the stand-in denied its role
 
-	due time.Time // when the next trial is due; zero: at once
+	due time.Time // when the next probe round is due; zero: at once
 }
 
-// Due tells whether it is time for a trial.
+// Due reports whether it is time for the next probe round.
 func (c *StandInCheck) Due(now time.Time) bool { return !now.Before(c.due) }
 
-// Record takes in whether an answer for the address arrived, and the stand-in's reply on the same
-// link. Silence proves nothing without a reply. Record tells whether the hold is to end, and whether
-// that is because the network drops the answers of stand-ins.
+// Record applies the result of a probe round: whether an ARP or NDP reply for the IP arrived, and
+// the stand-in's reply to a hello on the same interface. A round with neither proves nothing. ends
+// is true if the stand-in does not work, so that the owner's IPs must fail over. dropped is true if
+// the cause is that the network drops the replies of stand-ins.
 func (c *StandInCheck) Record(now time.Time, heard bool, reply Reply) (ends, dropped bool) {
 	switch {
 	case heard && reply == Denies: // another node has answered, such as an owner that is about to stop
@@ -239,8 +251,9 @@ func (c *StandInCheck) Record(now time.Time, heard bool, reply Reply) (ends, dro
 	return dropped || c.denials >= failureThreshold, dropped
 }
 
-// ForwardsVia tells whether the last trial got an answer to a SYN through a MAC. That outweighs a
-// failed MACCheck: the owner may have begun to ignore its requests, as with strictARP.
+// ForwardsVia reports whether a SYN sent through the MAC and interface in s was accepted in the
+// last probe round. That overrides a failed MACCheck, because the owner may only have begun to
+// ignore its ARP requests, as with strictARP.
 func (c *ForwardingCheck) ForwardsVia(o Owner, s OwnerMAC) bool {
 	i := c.lastTargetIndex(o)
 	if c.syn.failures != 0 || i < 0 {

@@ -20,7 +20,8 @@ func someTargets(lasts ...int) []Target {
 	return out
 }
 
-// machine answers trials: SYNs for one address, zero for none.
+// machine is a fake owner. It accepts SYNs for the IP numbered forwards, or for none if that is
+// zero.
 type machine struct {
 	forwards int
 	kubelet  PortResult
@@ -33,7 +34,8 @@ type watched struct {
 	syns int
 }
 
-// run makes the trials of some time. It returns after how long the hold ended, and why.
+// run simulates probe rounds for the given duration. It returns after how long the hold ended, and
+// why.
 func (w *watched) run(long time.Duration, o Owner, m machine) (time.Duration, detector.ReleaseReason) {
 	for began := w.now; w.now.Sub(began) < long; w.now = w.now.Add(2 * RoundInterval) {
 		syns, due := w.Next(w.now, o)
@@ -130,7 +132,8 @@ func TestForwardingCheckReportsAnOwnerThatDoesNotAnswer(t *testing.T) {
 }
 
 func TestStandInCheckCountsOnlySilenceWithAReply(t *testing.T) {
-	// A letter per trial: heard, or unheard with no reply, a confirmation or a denial.
+	// One letter per round. h: the ARP reply arrives. Otherwise the hello gets no reply (n), a
+	// confirmation (c) or a denial (d).
 	for trials, want := range map[string]struct{ ends, dropped bool }{
 		"cchnnncc": {}, "cchnnnccc": {true, true}, "nnnnnnnnnn": {}, "dddddhddddd": {}, "ddddcdd": {true, false},
 	} {
@@ -174,7 +177,7 @@ func TestNoStandInSpreadsAndEndsWithTheConfiguration(t *testing.T) {
 		{LAN{Config: "a", NoStandIn: true}, true},
 		{LAN{Config: "a"}, true},
 		{LAN{Config: "b"}, false},
-		{LAN{Config: "b", NoStandIn: true}, false}, // a member's links are older than its hash
+		{LAN{Config: "b", NoStandIn: true}, false}, // a member's interface list is older than its hash
 	} {
 		if h.Step(now, step.lan, LinkProbes{}); h.Findings().NoStandIn != step.want {
 			t.Errorf("%+v: NoStandIn is %t", step.lan, !step.want)

@@ -10,48 +10,53 @@ import (
 )
 
 const (
-	// maxNeighbours is how many links of other members a node probes on each of its own.
+	// maxNeighbours limits how many interfaces of other members a node probes from each of its own
+	// interfaces.
 	maxNeighbours = 8
 
-	// accuserThreshold is how many members must miss a link before it is accused.
+	// accuserThreshold is how many members must report an interface as unreachable before the
+	// reports count.
 	accuserThreshold = 2
 )
 
-// Neighbour is a link of another member.
+// A Neighbour is another member's interface in the same LAN.
 type Neighbour struct {
 	Node    string
 	MAC     string
-	Idle    bool // its announcer is away, starts or ends, so it answers nothing
-	Unheard bool // its node gossips that this link is unheard
-	Missed  bool // some member gossips that it misses this link
+	Idle    bool // its announcer is down, starting or stopping, and answers no hello
+	Unheard bool // its own node gossips that the interface is unreachable
+	Missed  bool // some member reports that the interface has stopped replying
 }
 
-// LAN is what the members say of the network of one of this node's links.
+// LAN describes the network of one of this node's interfaces, based on the members' gossip.
 type LAN struct {
-	// Neighbours follow this node on a ring of hashed names. So each member is probed by
-	// as many others, whatever the size of the cluster.
+	// Neighbours are this node's successors on a ring of hashed names, so the number of nodes that
+	// probe each member does not grow with the cluster.
 	Neighbours []Neighbour
 
-	// Accused: two members miss this node's link, and fewer than half of the members in
-	// the LAN are missed so. In a Pair one is enough, unless this node misses that one too.
+	// Accused is true if at least two members report this node's interface as unreachable, and
+	// fewer than half of the LAN's members are reported in that way. In a Pair one report is
+	// enough, unless this node cannot reach the other member either.
 	Accused bool
 
 	Pair bool // the LAN has only one other member, so the gateway has to break the tie
 
-	TellUnplugged []string // the MACs to which this node is to send its UnpluggedNote
+	TellUnplugged []string // the MACs to which this node must send its UnpluggedNote
 
-	Incomplete bool // an expected announcer is missing, so this node may be behind a cut
+	Incomplete bool // an expected announcer is missing, so this node may be behind a partition
 
-	NoStandIn     bool   // a member with the same configuration says that this LAN drops the answers of stand-ins
+	NoStandIn     bool   // a member with the same configuration reports that this LAN drops the replies of stand-ins
 	Config        string // the hash of that configuration
-	MissThreshold int    // for how many rounds a neighbour may be silent
+	MissThreshold int    // consecutive unanswered hellos after which a neighbour is reported
 }
 
-// DescribeLAN returns what the members say of the network of a link of s.Node.
+// DescribeLAN summarizes the members' gossip about the network of own, an interface of s.Node:
+// which neighbours to probe, and whether they report own as unreachable.
 func DescribeLAN(s plan.Snapshot, own plan.Link) LAN {
 	lan := LAN{Config: s.Config.Hash, Incomplete: len(s.Missing()) > 0}
 
-	// A stalled announcer answers no hello, so gossip has to find it first.
+	// A stalled announcer answers no hello either, so wait until gossip would have detected a
+	// stall.
 	lan.MissThreshold = max(missThreshold(s.Config.Membership.Detection), int(s.Gossip.Detection/RoundInterval))
 	lan.TellUnplugged = toTellUnplugged(s, own)
 
@@ -60,8 +65,8 @@ func DescribeLAN(s plan.Snapshot, own plan.Link) LAN {
 		distance uint32 // from this node; it wraps around
 	}
 	var ring []ringEntry
-	members := 1                 // in this LAN, with this node
-	missedBy := map[string]int{} // how many members miss a MAC
+	members := 1                 // in this LAN, including this node
+	missedBy := map[string]int{} // how many members report each MAC as unreachable
 	silence := own.Silence       // the longest failover of a bond in this LAN
 	for _, mac := range own.Misses {
 		missedBy[mac]++
@@ -85,7 +90,7 @@ func DescribeLAN(s plan.Snapshot, own plan.Link) LAN {
 			neighbour := Neighbour{Node: m.Name, MAC: l.MAC, Idle: idle(m), Unheard: l.Unheard}
 			ring = append(ring, ringEntry{neighbour, hash(m.Name) - hash(s.Node)})
 			for _, mac := range l.Misses {
-				if !m.Away { // without its announcer, a member's list is outdated
+				if !m.Away { // the list of a member whose announcer is down is outdated
 					missedBy[mac]++
 				}
 			}
@@ -93,7 +98,7 @@ func DescribeLAN(s plan.Snapshot, own plan.Link) LAN {
 	}
 	lan.MissThreshold += int(silence / RoundInterval) // a bond may be changing its port
 
-	// If half of the LAN is missed, the fault is not that of a single link.
+	// If half of the LAN is reported, no single interface is at fault.
 	missed := 0
 	for _, n := range missedBy {
 		if n >= accuserThreshold {
@@ -114,12 +119,12 @@ func DescribeLAN(s plan.Snapshot, own plan.Link) LAN {
 	return lan
 }
 
-// idle tells whether the announcer of a member is away, starts or ends. It answers no hello then.
+// idle reports whether m's announcer is down, starting or stopping, and so answers no hello probes.
 func idle(m *plan.Member) bool { return m.Away || m.Passive || m.Stopped }
 
-// AccusationRefuted tells whether the previous announcer on this node, whose machine was held, did
-// not consider a link unheard. If other members accuse the link all the same, then its gateway
-// had answered that announcer.
+// AccusationRefuted reports whether this node's previous announcer process considered the interface
+// own reachable. If other members report it as unreachable anyway, that process must have had
+// replies from the gateway. The result is false unless the node kept its IPs across the restart.
 func AccusationRefuted(s plan.Snapshot, own plan.Link) bool {
 	former := member(s, s.Node)
 	return former.Away && slices.ContainsFunc(former.Links, func(l plan.Link) bool { return l.Name == own.Name && !l.Unheard })
@@ -127,8 +132,8 @@ func AccusationRefuted(s plan.Snapshot, own plan.Link) bool {
 
 func hash(name string) uint32 { return crc32.ChecksumIEEE([]byte(name)) }
 
-// missThreshold returns for how many rounds a neighbour may be silent. That outlasts the pauses
-// of a machine which the preset of membership.detection allows for.
+// missThreshold returns for how many ticks a neighbour may fail to reply before it is reported.
+// That outlasts the host pauses that the detection preset d tolerates.
 func missThreshold(d config.Detection) int {
 	switch d {
 	case config.VM:

@@ -9,49 +9,52 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// RoundInterval is the time between two rounds. In each round the prober steps every LinkMonitor,
-// and starts the trials that are due.
+// RoundInterval is the interval between the prober's ticks. On each tick it steps every
+// LinkMonitor, and starts the probe rounds that are due.
 const RoundInterval = 250 * time.Millisecond
 
 const (
-	// At rest a neighbour is probed every neighbourInterval, and a gateway that answers every
+	// While all is well, a neighbour is probed every neighbourInterval, and the gateway every
 	// gatewayInterval.
 	neighbourInterval = 2 * time.Second
 	gatewayInterval   = time.Minute
 
-	// These count the probes in a row that one host has missed.
-	alertThreshold   = 2  // from here on, all hosts are probed in every round
-	silentThreshold  = 4  // from here on, the host counts as silent
-	backOffThreshold = 20 // from here on, all hosts are probed at the interval of rest again
+	// Thresholds for the consecutive probes that one host has missed.
+	alertThreshold   = 2  // all hosts are probed on every tick
+	silentThreshold  = 4  // the host counts as silent
+	backOffThreshold = 20 // probing returns to the normal interval
 
-	// neighbourRetention is how long the monitor remembers a neighbour that is gone. It may reboot.
+	// neighbourRetention is how long the monitor keeps the record of a departed neighbour, which
+	// may be rebooting.
 	neighbourRetention = time.Hour
 
-	// secondHandExpiry is how long a node trusts another member that misses a link which this node
-	// has never heard. Two nodes in another LAN would otherwise keep each other's misses alive.
+	// secondHandExpiry is how long this node trusts another member's report about an interface that
+	// has never replied to this node. Without it, two nodes in another LAN would keep each other's
+	// reports alive.
 	secondHandExpiry = 30 * time.Second
 
 	// configSpreadGrace is how long other members may still gossip findings from the former configuration.
 	configSpreadGrace = 10 * time.Second
 )
 
-// host is what the monitor knows of one neighbour, or of the gateway.
+// host is the probe state of one neighbour, or of the gateway.
 type host struct {
 	heard     bool      // the host has answered this node at least once
-	proven    bool      // the host is known to be in this LAN, so its silence counts
+	proven    bool      // the host is known to be in this LAN, so missed probes count
 	pending   bool      // the last probe has no answer yet
 	lastProbe time.Time // when the last probe was sent; zero: none was
 	misses    int       // unanswered probes in a row
 
-	// trustedMisses counts the misses since this node last had to doubt its own link. Only these
-	// lead to an accusation.
+	// trustedMisses counts the misses since this node's own interface last looked unhealthy. Only
+	// these misses lead to a report.
 	trustedMisses int
 }
 
 func (h *host) answers() bool { return h.proven && h.misses < silentThreshold }
 func (h *host) silent() bool  { return h.proven && h.misses >= silentThreshold }
 
-// record takes in the outcome of the last round.
+// record updates the host's miss counts, given whether it has replied since the last tick. A miss
+// counts only if the host is known to be in this LAN.
 func (h *host) record(answered bool) {
 	switch {
 	case answered:
@@ -63,22 +66,23 @@ func (h *host) record(answered bool) {
 	h.pending = false
 }
 
-// adoptMiss takes in whether other members miss a host that this node has never heard. They have
-// heard it on this link before, and one of them has waited long enough. So this node only has to
-// confirm the silence.
+// adoptMiss applies second-hand evidence to a host that has never replied to this node. missed is
+// true if other members report that the host has stopped replying. They have reached it in this LAN
+// before and have already waited, so its miss count starts just below threshold, and a few probes
+// confirm the failure.
 func (h *host) adoptMiss(missed bool, threshold int) {
 	switch {
 	case h.heard: // this node has its own evidence
 	case missed == h.proven: // nothing has changed
 	case missed:
 		*h = host{proven: true, trustedMisses: threshold - silentThreshold}
-	default: // the other members no longer miss the host
+	default: // the other members no longer report the host
 		*h = host{lastProbe: h.lastProbe}
 	}
 }
 
-// startProbe tells whether a probe is due, and if so records it as sent. With hurry, a proven host
-// is probed in every round.
+// startProbe reports whether a probe is due, and if so records it as sent. A probe is due once per
+// interval, or on every call if hurry is set and the host is known to be in this LAN.
 func (h *host) startProbe(now time.Time, hurry bool, interval time.Duration) bool {
 	everyRound := hurry && h.proven
 	if !everyRound && now.Sub(h.lastProbe) < interval {
@@ -89,32 +93,34 @@ func (h *host) startProbe(now time.Time, hurry bool, interval time.Duration) boo
 	return true
 }
 
-// LinkMonitor finds out whom this node hears on one link, and whether it is heard.
+// A LinkMonitor tracks which neighbours this node can reach on one interface, and whether they can
+// reach this node.
 //
-// It probes neighbours with hellos, which are ARP packets between announcers. A Service's address
-// would not do: it could not test a node that owns none, nor show that a link works again.
+// It probes neighbours with hellos, which are ARP packets between announcers. Probing a Service IP
+// instead could neither test a node that owns no IP, nor show that an interface has recovered.
 //
-// Accusing and ranking last are separate steps of different nodes. A node gossips whom it
-// misses, unless the fault may be its own. The node that two others miss declares its link
-// unheard, unless its gateway or its neighbours prove that the link works. So the election reads
-// one flag, and all members act on the same statement.
+// Reporting a failure and acting on it are separate steps on different nodes. A node gossips which
+// neighbours have stopped replying, unless it may be at fault itself. A node that two others report
+// marks its own interface as Unheard (unreachable) and ranks last, unless replies from its gateway
+// or neighbours prove that the interface works. The election thus reads a single flag, and all
+// members act on the same information.
 type LinkMonitor struct {
 	hosts   map[string]*host // the neighbours, by MAC
 	gateway host
 
-	missedSince map[string]time.Time // since when some member misses a neighbour, by MAC
+	missedSince map[string]time.Time // when each neighbour was first reported by some member, by MAC
 	anySilent   bool                 // a neighbour is silent
 	healthy     bool                 // most neighbours answer, and the gateway is not silent; see also LAN.Pair
-	misses      []string             // the MACs that this node accuses, sorted
-	own         ownLink              // whether other nodes hear this link
+	misses      []string             // the MACs that this node reports as unreachable, sorted
+	own         ownLink              // whether other nodes can reach this interface
 	noStandIn   bool                 // the network drops the answers of stand-ins
 
 	config        string    // the hash of the configuration to which noStandIn applies
-	configChanged time.Time // when config replaced another one; zero: it is the first
+	configChanged time.Time // when config last changed; zero if it never has
 }
 
-// NewLinkMonitor returns the monitor of a link that was never probed. unheard says whether the link
-// is already known as unheard.
+// NewLinkMonitor returns a monitor for an interface that has not been probed yet. The boolean is
+// true if the interface is already known to be unreachable from other nodes.
 func NewLinkMonitor(lan LAN, unheard bool) *LinkMonitor {
 	return &LinkMonitor{
 		hosts:       map[string]*host{},
@@ -125,13 +131,14 @@ func NewLinkMonitor(lan LAN, unheard bool) *LinkMonitor {
 	}
 }
 
-// LinkProbes are the probes of one round on a link, or the ones among them that were answered.
+// LinkProbes lists the hosts to probe on an interface in one tick, or the hosts that have replied.
 type LinkProbes struct {
 	Neighbours []string // by MAC
 	Gateway    bool
 }
 
-// Step takes in the answers since the last step, and returns the probes to send now.
+// Step processes the replies received since the last call, updates the findings, and returns the
+// probes to send now.
 func (m *LinkMonitor) Step(now time.Time, lan LAN, answered LinkProbes) LinkProbes {
 	active := m.updateHosts(now, lan)
 	m.gateway.record(answered.Gateway)
@@ -168,7 +175,8 @@ func (m *LinkMonitor) Step(now time.Time, lan LAN, answered LinkProbes) LinkProb
 	return m.dueProbes(now, lan, active)
 }
 
-// updateHosts keeps a host for each neighbour, and returns the MACs of those that can answer.
+// updateHosts syncs the monitor's host records with lan.Neighbours, and returns the MACs of the
+// neighbours whose announcers are active.
 func (m *LinkMonitor) updateHosts(now time.Time, lan LAN) (active []string) {
 	for _, n := range lan.Neighbours {
 		if m.hosts[n.MAC] == nil {
@@ -181,14 +189,15 @@ func (m *LinkMonitor) updateHosts(now time.Time, lan LAN) (active []string) {
 		}
 		missedLately := n.Missed && now.Sub(m.missedSince[n.MAC]) < secondHandExpiry
 		missedByOthers := n.Unheard || missedLately
-		// If another link of that node answers here, the missed one may be in another LAN.
+		// If another interface of that node replies here, the reported interface may be in another
+		// LAN.
 		m.hosts[n.MAC].adoptMiss(missedByOthers && !m.hearsNode(lan, n.Node), lan.MissThreshold)
 		if !n.Idle {
 			active = append(active, n.MAC)
 		}
 	}
 
-	// The misses of a host that cannot answer start anew, unless this node accuses it already.
+	// Reset the misses of a host that cannot reply, unless this node is already reporting it.
 	for mac, s := range m.hosts {
 		listed := slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool { return n.MAC == mac })
 		staysAccused := listed && s.trustedMisses >= lan.MissThreshold
@@ -205,7 +214,7 @@ func (m *LinkMonitor) updateHosts(now time.Time, lan LAN) (active []string) {
 	return active
 }
 
-// hearsNode tells whether any link of a node has answered on this one.
+// hearsNode reports whether any interface of node has ever replied on the monitored interface.
 func (m *LinkMonitor) hearsNode(lan LAN, node string) bool {
 	return slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool {
 		s := m.hosts[n.MAC]
@@ -214,7 +223,8 @@ func (m *LinkMonitor) hearsNode(lan LAN, node string) bool {
 	})
 }
 
-// updateMisses lists the neighbours that have been silent for long, while this node's link was healthy.
+// updateMisses recomputes m.misses: the neighbours that have missed lan.MissThreshold probes while
+// this node's own interface was healthy.
 func (m *LinkMonitor) updateMisses(lan LAN) {
 	m.misses = nil
 	for mac, s := range m.hosts {
@@ -228,8 +238,8 @@ func (m *LinkMonitor) updateMisses(lan LAN) {
 	slices.Sort(m.misses)
 }
 
-// updateNoStandIn takes over NoStandIn from other members, so that it outlasts a rollout. It
-// ends with the configuration.
+// updateNoStandIn adopts other members' finding that this LAN drops the replies of stand-ins, so
+// that the finding survives a rollout. A configuration change clears it.
 func (m *LinkMonitor) updateNoStandIn(now time.Time, lan LAN) {
 	if lan.Config != m.config {
 		m.config = lan.Config
@@ -241,10 +251,12 @@ func (m *LinkMonitor) updateNoStandIn(now time.Time, lan LAN) {
 	}
 }
 
-// dueProbes returns the probes of this round, and records them as sent. Probes are rare at rest,
-// and go out in every round while a silence has to be judged.
+// dueProbes returns the probes to send on this tick, and records them as sent. active lists the
+// MACs of the neighbours that can reply. Probes are normally rare, but go out on every tick while a
+// possible failure is being confirmed.
 func (m *LinkMonitor) dueProbes(now time.Time, lan LAN, active []string) LinkProbes {
-	// undecided tells whether a host has missed some probes, and more probes can still change the outcome.
+	// undecided reports whether a host has missed at least minMisses probes, and more probes can
+	// still change the outcome.
 	undecided := func(s *host, minMisses int) bool {
 		mayBeAccused := m.healthy && s.trustedMisses < lan.MissThreshold
 		worthProbing := s.misses < backOffThreshold || mayBeAccused
@@ -265,7 +277,7 @@ func (m *LinkMonitor) dueProbes(now time.Time, lan LAN, active []string) LinkPro
 		return q
 	}
 
-	// The gateway shows whose fault a silence is, so it is probed more often while anything is wrong.
+	// The gateway shows which side is at fault, so it is probed more often while anything is wrong.
 	interval := gatewayInterval
 	neighboursMissing := m.anySilent || lan.Incomplete
 	ownLinkInDoubt := lan.Accused || m.own.unheard() || m.gateway.silent()
@@ -277,13 +289,15 @@ func (m *LinkMonitor) dueProbes(now time.Time, lan LAN, active []string) LinkPro
 	return q
 }
 
-// ForgetGateway is for when the link has another gateway, or none any more.
+// ForgetGateway discards the gateway's probe history. Call it when the interface's gateway changes
+// or is removed.
 func (m *LinkMonitor) ForgetGateway() { m.gateway = host{} }
 
-// StandInUnheard notes that the answers of a stand-in do not arrive on this link.
+// StandInUnheard records that this interface's network drops the proxy ARP replies of stand-ins.
 func (m *LinkMonitor) StandInUnheard() { m.noStandIn = true }
 
-// Findings returns what to tell the other members.
+// Findings returns the monitor's current conclusions about the interface, its neighbours and its
+// gateway.
 func (m *LinkMonitor) Findings() plan.Findings {
 	return plan.Findings{
 		Misses:      m.misses,

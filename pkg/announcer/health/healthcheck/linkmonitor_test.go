@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// listener is a LinkMonitor with its clock, on a link with the neighbours a, b and c.
+// listener is a LinkMonitor with a fake clock, in a LAN with the neighbours a, b and c.
 type listener struct {
 	*LinkMonitor
 	lan   LAN
@@ -15,7 +15,8 @@ type listener struct {
 	asked LinkProbes
 }
 
-// newListener has heard all neighbours, and those in also.
+// newListener returns a listener that has had replies from all neighbours, and from the hosts named
+// in also.
 func newListener(also string) *listener {
 	lan := LAN{Neighbours: []Neighbour{{MAC: "a"}, {MAC: "b"}, {MAC: "c"}}, MissThreshold: 12}
 	l := &listener{LinkMonitor: NewLinkMonitor(lan, false), lan: lan, now: time.Unix(0, 0)}
@@ -23,7 +24,7 @@ func newListener(also string) *listener {
 	return l
 }
 
-// run lets time pass in which the named hosts answer every question.
+// run advances the clock while the named hosts answer every probe.
 func (l *listener) run(long time.Duration, answering string) {
 	stations := strings.Fields(answering)
 	for end := l.now.Add(long); l.now.Before(end); l.now = l.now.Add(RoundInterval) {
@@ -59,7 +60,8 @@ func TestLinkMonitorBelievesAnAccusationUnlessItsLinkWorks(t *testing.T) {
 	}
 }
 
-// The neighbour has two links in this LAN. Its announcer stops before the unheard one was ever asked.
+// The neighbour has two interfaces in this LAN. Its announcer stops before the unreachable
+// interface was ever probed.
 func TestLinkMonitorIgnoresAnIdleLinkThatItHasNeverAsked(t *testing.T) {
 	l := newListener("")
 	l.lan.Neighbours = append(l.lan.Neighbours, Neighbour{MAC: "d", Idle: true, Unheard: true})
@@ -90,8 +92,8 @@ func TestLinkMonitorNeverAccusesANeighbourThatNeverAnswered(t *testing.T) {
 	}
 }
 
-// This process has just started, and another member misses d. On links without addresses, d may
-// be the link of a node in another LAN.
+// This process has just started, and another member reports d. On interfaces without addresses, d
+// may be in another LAN.
 func TestLinkMonitorBelievesThatOthersHaveHeardALink(t *testing.T) {
 	for node, want := range map[string]string{"unheard": "d", "heard": ""} {
 		l := newListener("")

@@ -11,22 +11,22 @@ import (
 // maxOwnerMACs is how many MACs of one owner are checked.
 const maxOwnerMACs = 4
 
-// OwnerMAC is a MAC of an owner to which clients send. The owner's kernel answers ARP or NDP there
-// for Address, which is an address of its Node.
+// An OwnerMAC is a MAC at which an owner receives client traffic. Address is one of the owner's
+// Node addresses, for which its kernel responds to ARP or NDP at that MAC.
 type OwnerMAC struct {
 	plan.Path
 	Address netip.Addr
 }
 
-// ownerMACs returns the MACs of an owner that s.Node can probe. A link that other nodes do not hear
-// is left out, because silence there says nothing about the owner.
+// ownerMACs returns up to maxOwnerMACs of owner's MACs that s.Node can probe. It skips local
+// interfaces that other nodes cannot reach, because a timeout there proves nothing about the owner.
 func ownerMACs(s plan.Snapshot, owner string, verdicts []plan.Verdict) []OwnerMAC {
 	node := slices.IndexFunc(s.Nodes, func(n plan.Node) bool { return n.Name == owner })
 	if node < 0 {
 		return nil
 	}
 	var out []OwnerMAC
-	var last []string // most addresses have the same links
+	var last []string // most IPs use the same interfaces
 	for i := range verdicts {
 		v := &verdicts[i]
 		if v.Owner != owner || slices.Equal(v.OwnerLinks, last) {
@@ -46,8 +46,9 @@ func ownerMACs(s plan.Snapshot, owner string, verdicts []plan.Verdict) []OwnerMA
 	return out
 }
 
-// addressOn returns the one among a Node's addresses that is in a link's subnet. Otherwise it
-// returns one of IPv4, for which Linux answers on every link by default, or else an invalid one.
+// addressOn returns the first of a Node's addresses that is in a subnet of l. It falls back to the
+// first IPv4 address, for which Linux by default responds to ARP on every interface, and then to
+// the zero Addr.
 func addressOn(l plan.Link, addresses []netip.Addr) netip.Addr {
 	inSubnet := func(a netip.Addr) bool {
 		return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
@@ -60,22 +61,23 @@ func addressOn(l plan.Link, addresses []netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// MACCheck tests, by unicast ARP or NDP, whether a held machine still receives frames at one
-// OwnerMAC. A link can fail, and a bond with fail_over_mac=active can change its MAC. No announcer
-// is there to report that. A ForwardingCheck may miss it, because its answers can
-// come by another link or MAC. While the owner has its announcer, MACCheck takes the baseline.
-// The zero value is ready.
+// A MACCheck uses unicast ARP or NDP to test whether a node whose announcer is down still receives
+// frames at one OwnerMAC. An interface can fail, and a bond with fail_over_mac=active can change
+// its MAC, with no announcer there to report it. A ForwardingCheck may miss that, because its
+// probes can succeed through another interface or MAC. While the announcer runs, the check takes
+// the baseline. The zero value is ready to use.
 type MACCheck struct{ arp baselineCheck }
 
-// Due tells whether it is time for a trial. held says whether the owner is held. The caller
-// records the result before it calls Due again.
+// Due reports whether it is time for the next probe round. held is true if the owner's announcer is
+// down. The caller must record the round's result before it calls Due again.
 func (c *MACCheck) Due(now time.Time, held bool) bool {
 	c.arp.setHeld(held)
 	return !now.Before(c.arp.due)
 }
 
-// Record takes in whether a trial was answered, and schedules the next one. It tells whether the
-// hold is to end. An unanswered trial of a held, proven owner is repeated at once.
+// Record applies the result of a probe round, and schedules the next round. It returns true if the
+// owner's IPs must fail over: its announcer is down, and a MAC that used to reply has failed
+// several rounds. Each such failed round is repeated at once.
 func (c *MACCheck) Record(now time.Time, answered bool) (ends bool) {
 	c.arp.record(answered)
 	switch state := c.arp.state; {

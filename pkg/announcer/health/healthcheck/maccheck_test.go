@@ -17,7 +17,7 @@ func TestUnicastEndsAHoldOnlyIfItHasWorked(t *testing.T) {
 	for name, test := range map[string]struct {
 		phases []phase
 		after  time.Duration // from the beginning of the last phase; zero: the hold goes on
-		most   int           // questions
+		most   int           // the maximum number of probe rounds
 	}{
 		"at rest":                       {[]phase{{time.Hour, false, true}}, 0, 6},
 		"the MAC stays":                 {[]phase{sound, {time.Minute, true, true}}, 0, 61},

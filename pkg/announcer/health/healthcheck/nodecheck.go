@@ -6,47 +6,48 @@ import (
 	"time"
 )
 
-// This file has the one definition of a node that is gone: nothing of Kubernetes answers on
-// it, whatever its kernel still does.
+// This file defines when a node counts as gone: no Kubernetes component responds on it, even if its
+// kernel still runs. All of the following must be true:
 //
-//   - Its announcer is away.
-//   - Its kubelet, which accepted a connection of this node lately, refuses or is silent.
-//   - None of its pods accepts a connection at its own address.
+//   - Its announcer is down.
+//   - Its kubelet recently accepted a connection from this node, and now refuses or times out.
+//   - None of its pods accepts a connection on its pod IP.
 //
-// So a node is gone after a shutdown, a kill-all script or the loss of its management link.
-// It is not gone when a firewall closes ports or k3s restarts, because its pods answer.
+// So a node is gone after a shutdown, a kill-all script or the loss of its management interface. It
+// is not gone when a firewall closes ports or k3s restarts, because its pods still respond.
 
 const (
-	// absentCheckPeriod is how long a node is still probed after it has lost its addresses. A machine
-	// may shut down some time after its announcer has stopped.
+	// absentCheckPeriod is how long a node is still probed after it has lost its IPs. It may shut
+	// down some time after its announcer has stopped.
 	absentCheckPeriod = 2 * time.Minute
 
-	// kubeletMissThreshold is how many baselines in a row a kubelet may miss, and still have
-	// accepted lately. At a shutdown it ends before the announcer does.
+	// kubeletMissThreshold is the number of consecutive failed baselines after which a kubelet no
+	// longer counts as recently reachable. During a shutdown, the kubelet exits before the
+	// announcer.
 	kubeletMissThreshold = 3
 
-	// After an unanswered trial, the next one opens kubeletProbesPerRetry connections to the
-	// kubelet, and one each to up to maxPodsPerTrial pods.
+	// After a failed probe round, the next round opens kubeletProbesPerRetry connections to the
+	// kubelet, and one to each of up to maxPodsPerTrial pods.
 	kubeletProbesPerRetry = 3
 	maxPodsPerTrial       = 16
 )
 
-// nodeState is what is known of Kubernetes on another node.
+// nodeState is the observed state of the kubelet and pods on another node.
 type nodeState uint8
 
-// The states. In the first two the node has its announcer.
+// The node's announcer is running in the first two states, and down in the others.
 const (
-	unreached      nodeState = iota // its kubelet has not accepted lately
-	reached                         // its kubelet has accepted lately
-	unknown                         // its kubelet had not accepted lately, so silence proves nothing
-	kubeletAnswers                  // its kubelet accepts
-	podsAnswer                      // only a pod accepts
-	failing                         // nothing accepted in the last trial
-	gone                            // nothing accepted in several trials
-	unwatched                       // it outlived its announcer for absentCheckPeriod, and is not probed any more
+	unreached      nodeState = iota // the kubelet has not accepted a connection recently
+	reached                         // the kubelet has accepted a connection recently
+	unknown                         // the kubelet was already unreachable, so failed probes prove nothing
+	kubeletAnswers                  // the kubelet accepts connections
+	podsAnswer                      // only a pod accepts connections
+	failing                         // the last probe round failed
+	gone                            // several probe rounds have failed
+	unwatched                       // the node has outlived its announcer for absentCheckPeriod, and is no longer probed
 )
 
-// outcome is who accepted a connection in a trial.
+// outcome identifies the component that accepted a connection in a probe round.
 type outcome uint8
 
 const (
@@ -56,12 +57,12 @@ const (
 	nothingAccepted
 )
 
-// nodeFacts are what a row of nodeTable may look at.
+// nodeFacts are the inputs to nodeTable.
 type nodeFacts struct {
 	NodeView
 	outcome  outcome
-	failures int           // trials in a row in which nothing accepted
-	absent   time.Duration // for how long the node has been no member
+	failures int           // consecutive failed probe rounds
+	absent   time.Duration // the time since the node was last a member
 }
 
 var nodeTable = table[nodeState, nodeFacts]{
@@ -85,43 +86,45 @@ var nodeTable = table[nodeState, nodeFacts]{
 	{[]nodeState{unknown, kubeletAnswers, podsAnswer}, func(f nodeFacts) bool { return f.absent >= absentCheckPeriod }, unwatched},
 }
 
-// NodeCheck finds out whether one other node is gone. Every node runs one for every other node,
-// and judges for itself. The zero value is ready.
+// A NodeCheck detects that another node is gone: its announcer, kubelet and pods have all stopped
+// responding. Every node checks every other node independently. The zero value is ready to use.
 type NodeCheck struct {
 	state      nodeState
 	view       NodeView  // from the last Update
 	lastMember time.Time // when the node was last a member
-	due        time.Time // when the next trial is due; zero: at once
+	due        time.Time // when the next probe round is due; zero: at once
 
-	last         NodeResult     // the result of the last trial
-	hasPods      bool           // the last trial had pods to probe
-	failures     int            // trials in a row in which nothing accepted
-	failingSince time.Time      // when the first of those trials began; outdated while failures is 0
+	last         NodeResult     // the result of the last probe round
+	hasPods      bool           // the last round had pods to probe
+	failures     int            // consecutive rounds in which no connection was accepted
+	failingSince time.Time      // when the first of those rounds began; meaningless while failures is 0
 	lastPod      netip.AddrPort // the pod that accepted last; invalid: none has
 	cursor       int            // the next pod to probe, in round-robin order
 }
 
-// NodeTrial has the connections of one trial of a NodeCheck, to be tried all at once.
+// A NodeTrial lists the connections of one probe round of a NodeCheck. They are opened in parallel.
 type NodeTrial struct {
 	Kubelet int // how many connections go to the kubelet
 	Pods    []netip.AddrPort
 
-	began time.Time // when the trial began
-	state nodeState // the state of the check at that time
+	began time.Time
+	state nodeState // the state of the check when the round began
 }
 
 // NodeResult is the result of a NodeTrial.
 type NodeResult struct {
 	Kubelet PortResult     // Open if any connection was accepted, else Closed if any was refused
-	Pod     netip.AddrPort // one that accepted; invalid: none did
+	Pod     netip.AddrPort // a pod that accepted a connection; invalid if none did
 }
 
-// Targets returns where the connections go, given where the node's kubelet listens.
+// Targets returns the destination of each connection in the round: the kubelet's address t.Kubelet
+// times, followed by the pods.
 func (t NodeTrial) Targets(kubelet netip.AddrPort) []netip.AddrPort {
 	return append(slices.Repeat([]netip.AddrPort{kubelet}, t.Kubelet), t.Pods...)
 }
 
-// Result sums up the outcomes, which are in the order of Targets.
+// Result combines the outcomes of the round's connections into the kubelet's best result and the
+// first pod that accepted. outcomes must be in the order of Targets.
 func (t NodeTrial) Result(outcomes []PortResult) (a NodeResult) {
 	switch kubelet := outcomes[:t.Kubelet]; {
 	case slices.Contains(kubelet, Open):
@@ -135,10 +138,10 @@ func (t NodeTrial) Result(outcomes []PortResult) (a NodeResult) {
 	return a
 }
 
-// Update takes in what the members say of the node. It is called in every round.
+// Update applies the node's current membership state to the check. Call it on every tick.
 func (c *NodeCheck) Update(now time.Time, s NodeView) {
-	// Earlier trials do not count once the announcer has left or returned, or while this node
-	// cannot probe.
+	// Discard earlier results when the announcer stops or returns, and while this node cannot
+	// probe.
 	if s.Away != c.view.Away || s.Unplugged {
 		c.last = NodeResult{}
 		c.failures = 0
@@ -159,13 +162,14 @@ func (c *NodeCheck) Update(now time.Time, s NodeView) {
 	}
 }
 
-// step applies the first row of nodeTable that fits.
+// step advances the check's state by the first matching row of nodeTable, given the outcome of a
+// probe round.
 func (c *NodeCheck) step(now time.Time, o outcome) {
 	c.state = nodeTable.next(c.state, nodeFacts{c.view, o, c.failures, now.Sub(c.lastMember)})
 }
 
-// Next returns the trial that is due, if one is. The caller records its result before it
-// calls Next again. pods returns where the pods of the node listen.
+// Next returns the next probe round, and whether it is due. pods returns the TCP endpoints of the
+// node's pods. The caller must record the round's result before it calls Next again.
 func (c *NodeCheck) Next(now time.Time, pods func() []netip.AddrPort) (NodeTrial, bool) {
 	suspended := c.state == unwatched || c.view.Unplugged
 	if suspended || now.Before(c.due) {
@@ -184,7 +188,8 @@ func (c *NodeCheck) Next(now time.Time, pods func() []netip.AddrPort) (NodeTrial
 	return k, true
 }
 
-// nextPods returns the next maxPodsPerTrial of some pods, and the one that accepted last.
+// nextPods returns the pods to probe in this round: up to maxPodsPerTrial in round-robin order,
+// plus the pod that last accepted a connection.
 func (c *NodeCheck) nextPods(pods []netip.AddrPort) []netip.AddrPort {
 	if len(pods) <= maxPodsPerTrial {
 		return pods
@@ -198,7 +203,8 @@ func (c *NodeCheck) nextPods(pods []netip.AddrPort) []netip.AddrPort {
 	return next
 }
 
-// Record takes in the answers to a trial. It ignores one that began in another state.
+// Record applies the result of a probe round, and schedules the next round. It ignores the result
+// if the check's state has changed since the round began, or if this node has no interface up.
 func (c *NodeCheck) Record(now time.Time, k NodeTrial, a NodeResult) {
 	if k.state != c.state || c.view.Unplugged {
 		return
@@ -224,8 +230,8 @@ func (c *NodeCheck) Record(now time.Time, k NodeTrial, a NodeResult) {
 	c.due = k.began.Add(c.interval(now))
 }
 
-// interval returns the time from one trial to the next. All nodes probe, so in a big cluster
-// each probes less often.
+// interval returns the delay between probe rounds in the current state. It grows with the cluster,
+// because every node probes every other node.
 func (c *NodeCheck) interval(now time.Time) time.Duration {
 	others := time.Duration(c.view.Others)
 	longGone := c.state == gone && now.Sub(c.lastMember) >= absentCheckPeriod
@@ -238,16 +244,17 @@ func (c *NodeCheck) interval(now time.Time) time.Duration {
 	return max(TrialTimeout, others*10*time.Millisecond)
 }
 
-// GoneFinding says that a node is gone.
+// A GoneFinding describes a node whose announcer, kubelet and pods have stopped responding.
 type GoneFinding struct {
-	Since time.Time // nothing has accepted since then
+	Since time.Time // no connection has been accepted since this time
 
-	// MayBeCutOff: this node may be the one that is cut off. It misses half of the announcers,
-	// and the other machine has not even refused a connection. Such a finding ends no hold.
+	// MayBeCutOff is true if this node itself may be cut off: it has lost half of the announcers,
+	// and the other host has not even refused a connection. Such a finding never ends a hold.
 	MayBeCutOff bool
 }
 
-// Gone tells whether the node is gone.
+// Gone reports whether the node's announcer, kubelet and pods have all stopped responding, and if
+// so returns the details.
 func (c *NodeCheck) Gone() (GoneFinding, bool) {
 	if c.state != gone {
 		return GoneFinding{}, false
@@ -255,15 +262,17 @@ func (c *NodeCheck) Gone() (GoneFinding, bool) {
 	return GoneFinding{Since: c.failingSince, MayBeCutOff: !c.view.Sure && c.last.Kubelet != Closed}, true
 }
 
-// EndsHold tells whether the node is to lose its addresses at once. If it has no pods to probe,
-// k3s may only be restarting, and ForwardingCheck finds out whether it still forwards.
+// EndsHold reports whether the node must lose its IPs at once: its kubelet and pods do not respond,
+// and this node is not cut off. It is false if there were no pods to probe, because k3s may only be
+// restarting. ForwardingCheck covers that case.
 func (c *NodeCheck) EndsHold() bool {
 	f, isGone := c.Gone()
 	surelyGone := isGone && !f.MayBeCutOff
 	return surelyGone && c.hasPods
 }
 
-// LastResult returns what Kubernetes did in the last trial. It is Open if the kubelet or a pod accepted.
+// LastResult returns Open if the kubelet or a pod accepted a connection in the last probe round,
+// and otherwise the kubelet's result.
 func (c *NodeCheck) LastResult() PortResult {
 	if c.last.Pod.IsValid() {
 		return Open

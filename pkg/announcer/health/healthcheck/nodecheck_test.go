@@ -10,16 +10,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// period is a time in which neither a node nor what is said of it changes.
+// period is a time span in which a node's behaviour and membership state are constant.
 type period struct {
 	long    time.Duration
 	subject NodeView
 	kubelet PortResult
-	pod     int // the one of 40 that accepts; zero: none
+	pod     int // which of the 40 pods accepts connections; zero: none
 }
 
-// play returns how long after the start of the last period the node was gone, or zero if it is
-// not gone at its end. Each trial takes one round.
+// play simulates the periods. It returns how far into the last period the node was found gone, or
+// zero if it is not gone at the end, and the number of probe rounds. Each round takes one tick.
 func (c *NodeCheck) play(periods []period) (after time.Duration, trials int) {
 	var pods []netip.AddrPort
 	for i := range 40 {

@@ -8,24 +8,25 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// NodeView is what a snapshot says of another node, and of this node's means to judge it. It is
-// the input of a NodeCheck.
+// NodeView is the input of a NodeCheck. It describes another node, and this node's ability to probe
+// it.
 type NodeView struct {
-	Member  bool // the other node has its announcer, or is held
+	Member  bool // the other node's announcer runs, or the node is held
 	Away    bool // the other node has no active announcer
 	Stopped bool // its announcer has stopped cleanly
-	Silent  bool // its machine has stopped answering pings
+	Silent  bool // its host has stopped answering pings
 
-	// FailureThreshold is how many trials in a row must fail before the other node is gone. They
-	// outlast the pause of a machine that membership.detection allows for, and the failover of a bond.
+	// FailureThreshold is how many consecutive probe rounds must fail before the other node counts
+	// as gone. They outlast a bond failover and the host pauses that membership.detection
+	// tolerates.
 	FailureThreshold int
 
 	Others    int  // how many other members there are
-	Sure      bool // this node hears most announcers, or the other node says that it is the one that is cut off
-	Unplugged bool // this node has no link that is up, so it cannot probe
+	Sure      bool // this node reaches most announcers, or the other node reports being cut off
+	Unplugged bool // this node has no interface up, so it cannot probe
 }
 
-// NodeViews returns, by name, the Nodes that are other members or have been.
+// NodeViews returns the NodeCheck input for every other Node that is or was a member, by name.
 func NodeViews(s plan.Snapshot) map[string]NodeView {
 	common := NodeView{Others: len(s.Members) - 1, Sure: s.Confidence() == plan.Sure, Unplugged: len(s.Links) > 0}
 	var ownSilence time.Duration // the longest failover of a bond of this node
@@ -53,8 +54,8 @@ func NodeViews(s plan.Snapshot) map[string]NodeView {
 		view.Stopped = m.Stopped || absent && s.Absent[at].Cause == plan.CauseAnnouncerStopped
 		view.Silent = absent && s.Absent[at].Cause == plan.CauseMachineSilent
 
-		// An unanswered trial takes two rounds, so a quarter of the threshold lasts half as long
-		// as a LinkMonitor waits. The failover of a bond is added, rounded up to whole trials.
+		// An unanswered probe round takes two ticks, so a quarter of the threshold lasts half as
+		// long as a LinkMonitor waits. Add the bond failover time, rounded up to whole rounds.
 		const trialDuration = 2 * RoundInterval
 		bondTrials := int((max(ownSilence, m.Silence) + trialDuration - 1) / trialDuration)
 		view.FailureThreshold = missThreshold(s.Config.Membership.Detection)/4 + bondTrials

@@ -3,40 +3,41 @@ package healthcheck
 import "time"
 
 const (
-	// accusationGrace is how long a link must stay accused before it counts as unheard. An
-	// accusation may still have been on its way when the link recovered.
+	// accusationGrace is how long other members must keep reporting an interface before it counts
+	// as unreachable. A report may have been in flight when the interface recovered.
 	accusationGrace = 2 * RoundInterval
 
-	// recoveryPeriod is how long an unheard link must work before it counts as heard again. This
-	// hold-down keeps the link from flapping.
+	// recoveryPeriod is how long an unreachable interface must work before it counts as reachable
+	// again. This hold-down prevents flapping.
 	recoveryPeriod = 30 * time.Second
 )
 
-// linkState says whether other nodes hear a link of this node.
+// linkState tracks whether other nodes can reach one of this node's interfaces.
 type linkState uint8
 
 const (
 	heard      linkState = iota
-	accused              // other members miss the link, and nothing shows that it works
-	unheard              // this node gossips that the link is unheard, and ranks last on that link
-	recovering           // this node still gossips that, but the link works again
+	accused              // other members report the interface, and nothing shows that it works
+	unheard              // this node gossips the interface as Unheard, and ranks last on it
+	recovering           // the interface works again, but is still gossiped as Unheard
 )
 
-// linkFacts are what one round shows of this node's link.
+// linkFacts are the inputs to linkTable for one tick.
 type linkFacts struct {
 	accused bool // see LAN.Accused
 
-	// works: the gateway or most neighbours answer. A link that reaches its gateway works
-	// whatever neighbours say, because their switch ports may be isolated from it.
+	// works is true if the gateway or most neighbours reply. An interface that reaches its gateway
+	// works whatever the neighbours report, because their switch ports may be isolated from it.
 	works bool
 
-	// alone: no other announcer is there to answer, or to serve instead of this one.
+	// alone is true if no other announcer is active to reply, or to take over.
 	alone bool
 
-	// needed: another member's link has become the unheard one, and would rank no lower than this one.
+	// needed is true if another member's interface has become unreachable, and would otherwise rank
+	// no lower than this interface.
 	needed bool
 
-	inState time.Duration // how long the link has been in its state
+	inState time.Duration // the time spent in the current state
 }
 
 var linkTable = table[linkState, linkFacts]{
@@ -49,7 +50,7 @@ var linkTable = table[linkState, linkFacts]{
 	{[]linkState{recovering}, func(f linkFacts) bool { return f.inState >= recoveryPeriod || f.needed }, heard},
 }
 
-// ownLink is the state of one link of this node.
+// ownLink is the reachability state of one of this node's interfaces.
 type ownLink struct {
 	state linkState
 	since time.Time // when the state began; zero for the first state
@@ -62,7 +63,7 @@ func newOwnLink(isUnheard bool) ownLink {
 	return ownLink{state: heard}
 }
 
-// step applies the first row of the table that fits.
+// step advances the interface's state by the first matching row of linkTable.
 func (l *ownLink) step(now time.Time, f linkFacts) {
 	f.inState = now.Sub(l.since)
 	next := linkTable.next(l.state, f)
@@ -72,5 +73,6 @@ func (l *ownLink) step(now time.Time, f linkFacts) {
 	}
 }
 
-// unheard tells whether this node gossips that the link is unheard.
+// unheard reports whether this node gossips that other nodes cannot reach the interface. That
+// includes the hold-down after a recovery.
 func (l *ownLink) unheard() bool { return l.state == unheard || l.state == recovering }

@@ -6,10 +6,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// PathThrough returns how the node from sends a SYN for an address through the node to, and
-// whether it can. It prefers the link by which clients come: one in the owner's LAN, or else one
-// with a default route. Outside the owner's LAN only a common subnet shows that two links are
-// connected, because each link of a routed fabric may end at another router.
+// PathThrough returns the interface and destination MAC with which node from can send a SYN for v's
+// IP through node to, or false if there is no such path.
+//
+// It prefers the interface on which client traffic arrives: an interface in the owner's LAN, or
+// else one with a default route. Outside the owner's LAN the two interfaces must share a subnet,
+// because in a routed fabric each may lead to a different router.
 func PathThrough(s plan.Snapshot, v *plan.Verdict, from, to string) (plan.Path, bool) {
 	if from == to {
 		return plan.Path{}, false

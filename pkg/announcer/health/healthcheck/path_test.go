@@ -35,7 +35,8 @@ func TestPathThroughAnAdvertisingNodeNeedsACommonSubnet(t *testing.T) {
 	}
 }
 
-// A node cannot send a frame to itself, and no client comes through a node that nothing leads to.
+// A node cannot send a frame to itself, and no client traffic reaches a node that announces
+// nothing.
 func TestPathThroughNeedsAnotherNodeAndAnAnnouncement(t *testing.T) {
 	links := []plan.Link{{Name: "eth0", Up: true, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}}
 	s := plan.Snapshot{Node: "n1", Links: links, Members: []plan.Member{{Name: "n1", Links: links}, {Name: "n2", Links: links}}}

@@ -3,12 +3,12 @@ package healthcheck
 // PortResult is the result of an attempt to connect to a TCP port.
 type PortResult uint8
 
-// The outcomes.
+// The values of PortResult.
 const (
-	Silent   PortResult = iota // there was no reply in time, or there was nothing to ask
+	Silent   PortResult = iota // the attempt timed out, or had no valid target
 	Open                       // the connection was accepted
 	Closed                     // the connection was refused
-	Unsent                     // the attempt was given up before its turn came, so it proves nothing
+	Unsent                     // the attempt was cancelled before it started, and proves nothing
 	Rejected                   // a SYN through another node was refused by that host itself, and not by a pod behind it
 )
 
@@ -16,13 +16,14 @@ const (
 // no longer counts as open.
 const silenceThreshold = 3
 
-// PortHistory is what repeated attempts have shown of one port. In the zero value it is not open.
+// PortHistory summarizes repeated attempts to connect to one port. The zero value is a port that is
+// not open.
 type PortHistory struct {
-	lastReply PortResult // the last one, Open or Closed; Silent before the first
+	lastReply PortResult // Open, Closed or Rejected; Silent before the first reply
 	silences  int        // attempts in a row without a reply
 }
 
-// Record takes in the outcome of an attempt.
+// Record adds the result of a connection attempt. It ignores Unsent.
 func (h *PortHistory) Record(p PortResult) {
 	switch p {
 	case Open, Closed, Rejected:
@@ -33,5 +34,6 @@ func (h *PortHistory) Record(p PortResult) {
 	}
 }
 
-// IsOpen tells whether the port accepts connections. A refusal counts at once, and a lost SYN does not.
+// IsOpen reports whether the port accepts connections. An open port stops counting as open after
+// one refusal, or after silenceThreshold consecutive timeouts.
 func (h PortHistory) IsOpen() bool { return h.lastReply == Open && h.silences < silenceThreshold }

@@ -8,39 +8,41 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// This file decides which nodes run a WitnessCheck of which other node, and at which targets.
+// This file decides which nodes run a WitnessCheck on a suspect, and which targets they probe.
 
 const (
-	// maxWitnesses is how many nodes examine a suspect. The first may be the only other candidate,
-	// which has nothing to compare with, and one more may be at fault itself.
+	// maxWitnesses is how many peers probe a suspect. The first may be the only other candidate,
+	// which has no node to compare with, and another may be faulty itself.
 	maxWitnesses = 3
 
-	// maxControls is through how many other candidates a witness asks for each address.
+	// maxControls is the number of other candidates through which a peer probes each IP, for
+	// comparison.
 	maxControls = 2
 )
 
-// Suspect is another node that has its announcer, and may not forward.
+// A Suspect is another node whose announcer runs, but which may be failing to forward traffic.
 type Suspect struct {
 	Name        string
-	RankedDown  bool     // it is NotForwarding already, so the question is whether it forwards again
+	RankedDown  bool     // it already ranks as NotForwarding, so the check looks for recovery
 	SuspectedBy []string // otherwise, the members that suspect it
-	HasAnswered bool     // one of them has had an answer through it, and gets none now
+	HasAnswered bool     // probes through it used to work for one of those members
 
 	Targets  []Target  // through the suspect; never empty
-	Controls []Control // those of them that give evidence, through other candidates
+	Controls []Control // the conclusive targets again, through other candidates
 
-	// OnHost has the addresses whose pods use the suspect's own network.
+	// OnHost is true for the IPs whose pods use the suspect's host network.
 	OnHost map[netip.Addr]bool
 }
 
-// Control is a target through a candidate that is neither the suspect nor the witness.
+// A Control is a target for comparison, reached through a candidate that is neither the suspect nor
+// the probing node.
 type Control struct {
 	Target
 	Node string
 }
 
-// Reports yields the forwarding reports of a kind, each with its sender. Those of a member without
-// its announcer are outdated.
+// Reports iterates over the gossiped forwarding reports of the given kind, yielding the sender's
+// name and the report. It skips members without an active announcer, whose reports are outdated.
 func Reports(members []plan.Member, kind plan.ReportKind) iter.Seq2[string, plan.ForwardingReport] {
 	return func(yield func(string, plan.ForwardingReport) bool) {
 		for i := range members {
@@ -57,7 +59,8 @@ func Reports(members []plan.Member, kind plan.ReportKind) iter.Seq2[string, plan
 	}
 }
 
-// Suspects returns the nodes of which s.Node is a witness, sorted by name. A healthy cluster has none.
+// Suspects returns the nodes that s.Node must probe because they are reported as not forwarding,
+// sorted by name. A healthy cluster has none.
 func Suspects(s plan.Snapshot, verdicts []plan.Verdict) []Suspect {
 	stopped, unanswered := reporters(s.Members, plan.ReportSuspected), reporters(s.Members, plan.ReportUnanswered)
 	var suspects []Suspect
@@ -68,11 +71,13 @@ func Suspects(s plan.Snapshot, verdicts []plan.Verdict) []Suspect {
 			Name: m.Name, RankedDown: m.Unfit == plan.NotForwarding,
 			SuspectedBy: stopped[m.Name], HasAnswered: len(stopped[m.Name]) > 0,
 		}
-		// A node that settles may have just booted, and kube-proxy and its pod network may come later.
+		// A settling node may have just booted, and its kube-proxy and pod network may not be up
+		// yet.
 		if !m.Settling {
 			suspect.SuspectedBy = slices.Concat(stopped[m.Name], unanswered[m.Name])
 		}
-		// A node never confirms its own suspicion, because the fault may be on its own way to the owner.
+		// A node never confirms its own suspicion, because the fault may be on its own path to the
+		// owner.
 		byOther := slices.ContainsFunc(suspect.SuspectedBy, func(name string) bool { return name != s.Node })
 		inQuestion := suspect.RankedDown || (byOther && !m.SysctlsOff)
 		if !inQuestion || idle(m) {
@@ -95,7 +100,8 @@ func Suspects(s plan.Snapshot, verdicts []plan.Verdict) []Suspect {
 	return suspects
 }
 
-// reporters returns the senders of the reports of a kind, by the node that they are about.
+// reporters maps the name of each node to the members that have sent a report of the given kind
+// about it.
 func reporters(members []plan.Member, kind plan.ReportKind) map[string][]string {
 	senders := map[string][]string{}
 	for sender, r := range Reports(members, kind) {
@@ -104,15 +110,16 @@ func reporters(members []plan.Member, kind plan.ReportKind) map[string][]string 
 	return senders
 }
 
-// CanClear tells whether s.Node, which is NotForwarding, has a witness with a Service to ask for.
+// CanClear reports whether any peer could detect that s.Node, which ranks as NotForwarding, has
+// recovered. That needs a peer in its LAN and a Service to probe.
 func CanClear(s plan.Snapshot, verdicts []plan.Verdict) bool {
 	self := Suspect{Name: s.Node, RankedDown: true}
 	return len(self.witnesses(s, verdicts, self.testable(verdicts, synServices(s, verdicts)))) > 0
 }
 
-// testable returns the indexes of the verdicts whose addresses should answer through the suspect.
-// Those that give evidence come first, and without one it returns none. The others can only speak
-// for the suspect.
+// testable returns the indexes of up to maxTargets verdicts whose IPs should respond through the
+// suspect. IPs that can prove a fault come first, followed by IPs that can only clear the suspect.
+// It returns nil if no IP can prove a fault.
 func (sus *Suspect) testable(verdicts []plan.Verdict, services []*plan.Service) []int {
 	var evidence, others []int
 	for i := 0; i < len(verdicts) && len(evidence) < maxTargets; i++ {
@@ -134,7 +141,8 @@ func (sus *Suspect) testable(verdicts []plan.Verdict, services []*plan.Service) 
 	return all[:min(len(all), maxTargets)]
 }
 
-// witnesses returns the nodes that examine the suspect. They are in the LAN of its first testable address.
+// witnesses returns up to maxWitnesses nodes that should probe the suspect. They are in the LAN of
+// the IP in verdicts[testable[0]].
 func (sus *Suspect) witnesses(s plan.Snapshot, verdicts []plan.Verdict, testable []int) (names []string) {
 	if len(testable) == 0 {
 		return nil
@@ -150,7 +158,8 @@ func (sus *Suspect) witnesses(s plan.Snapshot, verdicts []plan.Verdict, testable
 	return names
 }
 
-// addTargets adds the ways to one address: through the suspect, and through other candidates.
+// addTargets adds the SYN targets for v's IP: through the suspect to Targets, and through other
+// candidates to Controls.
 func (sus *Suspect) addTargets(s plan.Snapshot, v *plan.Verdict, svc *plan.Service) {
 	to := synAddress(v, svc)
 	paths := v.PathsTo(member(s, sus.Name))

@@ -9,30 +9,32 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// When one of two nodes loses its management link, each sees only that the other is gone. The
-// one without a carrier knows more, and says so in hellos on the links that still work. Nothing
-// else tells the two which of them is cut off.
+// When one of two nodes loses its management interface, each only sees that the other is gone. The
+// node without a carrier ("unplugged") can identify itself as the cause, and reports that in hellos
+// on its remaining interfaces. Nothing else shows which of the two is cut off.
 
-// unpluggedExpiry is how long a node counts as unplugged after it has said so. It repeats that in
-// every round.
+// unpluggedExpiry is how long a node counts as unplugged after its last such hello. It sends one on
+// every tick.
 const unpluggedExpiry = 2 * time.Second
 
-// unpluggedMark begins the note of such a hello. A hash of the node's name follows. Changing
-// either is a change of the format.
+// unpluggedMark starts the payload of such a hello, and is followed by a hash of the node's name.
+// Both are part of the wire format.
 var unpluggedMark = [2]byte{0xfe, 0xed}
 
-// UnpluggedNote returns the note by which a node says that it is unplugged.
+// UnpluggedNote returns the hello payload with which node reports that its management interface has
+// no carrier.
 func UnpluggedNote(node string) (note [6]byte) {
 	copy(note[:], unpluggedMark[:])
 	binary.BigEndian.PutUint32(note[2:], hash(node))
 	return note
 }
 
-// SaysUnplugged tells whether the note of a hello is an UnpluggedNote.
+// SaysUnplugged reports whether a hello's payload means that the sender's management interface has
+// no carrier. See UnpluggedNote.
 func SaysUnplugged(note [6]byte) bool { return [2]byte(note[:]) == unpluggedMark }
 
-// toTellUnplugged returns the MACs of the other nodes on a link, if the link with the address of
-// s.Node has no carrier.
+// toTellUnplugged returns the MACs of the nodes to notify, through the interface own, that s.Node's
+// management interface has no carrier. It returns nil if that interface has a carrier.
 func toTellUnplugged(s plan.Snapshot, own plan.Link) (macs []string) {
 	if !s.Unplugged() {
 		return nil
@@ -47,17 +49,18 @@ func toTellUnplugged(s plan.Snapshot, own plan.Link) (macs []string) {
 	return macs
 }
 
-// UnpluggedNodes has, by name, the nodes that have lately said on one link that they are
-// unplugged. It must not be nil.
+// UnpluggedNodes tracks, by name, the nodes that have recently reported on one LAN that their
+// management interface has no carrier. It must not be nil.
 type UnpluggedNodes map[string]unpluggedNode
 
 type unpluggedNode struct {
-	mac       string    // the node's MAC on this link
-	lastHello time.Time // when the node last said that it is unplugged
+	mac       string    // the node's MAC in this LAN
+	lastHello time.Time // when the node last reported being unplugged
 }
 
-// Step takes in the senders of hellos since the last step, by their notes. It returns
-// plan.Findings.Unplugged.
+// Step records which nodes have reported a management interface without carrier, and expires old
+// reports. senders maps the payload of each hello since the last call to the sender's MAC. Step
+// returns the MACs of the currently unplugged nodes by name, or nil.
 func (u UnpluggedNodes) Step(now time.Time, nodes []plan.Node, senders map[[6]byte]string) map[string]string {
 	for i := 0; i < len(nodes) && len(senders) > 0; i++ {
 		if mac := senders[UnpluggedNote(nodes[i].Name)]; mac != "" {

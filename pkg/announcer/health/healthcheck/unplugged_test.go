@@ -8,8 +8,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// The answers of an unplugged node are no reason to leave an address to it. If that outlasted the
-// repair of its cable, the next cut would give the address two owners.
+// An owner does not yield an IP to the ARP replies of an unplugged node. If that lasted after the
+// cable is repaired, the next partition would give the IP two owners.
 func TestNodeCountsAsUnpluggedUntilTwoSecondsAfterItSaidSo(t *testing.T) {
 	nodes := []plan.Node{{Name: "n1"}, {Name: "n2"}}
 	hello := map[[6]byte]string{UnpluggedNote("n2"): "02:00:00:00:00:02"}

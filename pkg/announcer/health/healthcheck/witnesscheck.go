@@ -8,38 +8,40 @@ import (
 )
 
 const (
-	// slowThreshold replaces failureThreshold unless the suspect alone has just stopped answering.
-	// Otherwise the Service may be new or just repaired, and reach each kube-proxy at another
-	// time. These trials take 16 s.
+	// slowThreshold replaces failureThreshold unless probes used to work and now fail only through
+	// the suspect. In other cases the Service may be new or just repaired, and each kube-proxy may
+	// sync it at a different time. These probe rounds take 16 s.
 	slowThreshold = 32
 
-	// synsThroughSuspect is how many SYNs a trial sends through a suspect at least. kube-proxy
-	// chooses a pod for each. If nine pods of ten are broken or shut the witness out, all SYNs of
-	// failureThreshold trials meet those once in 600 million times.
+	// synsThroughSuspect is the minimum number of SYNs that a probe round sends through a suspect.
+	// kube-proxy chooses a pod for each. Even if nine in ten pods are broken or block the probing
+	// node, all SYNs of failureThreshold rounds hit such pods only once in 600 million times.
 	synsThroughSuspect = 32
 )
 
-// WitnessCheck finds out whether a node that has its announcer is to blame for unanswered SYNs. The
-// zero value is ready. A move takes three nodes, and each step is gossiped:
+// A WitnessCheck determines whether a node whose announcer runs is at fault for failed SYN probes.
+// The zero value is ready to use. Moving the node's IPs involves three nodes, and each step is
+// gossiped:
 //
-//  1. A ForwardingCheck misses two baselines. That takes up to 13.5 s, and 3 s with a new owner.
-//     Its node suspects the owner.
-//  2. Another node, the witness, asks through the owner and through other candidates at the same
-//     moment. If only the others answer, for 3 s or for slowThreshold trials, it accuses the owner.
-//     evidence.go says which Services and candidates count.
-//  3. The owner lowers its own rank: see package selfstate. The witnesses go on asking through it,
-//     and clear it once any Service answers.
+//  1. A ForwardingCheck fails two baselines, and its node reports the owner as suspected. That takes
+//     up to 13.5 s, or 3 s with a new owner.
+//  2. Another node, the probing peer, sends SYNs through the owner and through other candidates at
+//     the same time. If only the others work, for 3 s or for slowThreshold rounds, it reports the
+//     owner as failing. evidence.go defines which Services and candidates count.
+//  3. The owner lowers its own rank: see package selfstate. The peers keep probing through it, and
+//     clear it once any Service responds.
 type WitnessCheck struct {
 	suspect Suspect
-	due     time.Time // when the next trial is due; zero: at once
+	due     time.Time // when the next probe round is due; zero: at once
 
-	against   int                   // trials in a row that spoke against the suspect
-	allFailed bool                  // in some trial, no node answered
-	backoff   time.Duration         // the pause after the last trial that did not speak against it; zero: there was none
-	report    plan.ForwardingReport // what to gossip; zero: nothing
+	against   int                   // consecutive rounds in which only the suspect failed
+	allFailed bool                  // in some round, probes failed through every node
+	backoff   time.Duration         // the delay after the last round that did not count against the suspect
+	report    plan.ForwardingReport // the report to gossip; zero: none
 }
 
-// WitnessTrial has the SYNs of one trial, to be sent all at once together with hellos to the suspect.
+// A WitnessTrial lists the SYNs of one probe round. They are sent all at once, together with hellos
+// to the suspect.
 type WitnessTrial struct {
 	Targets  []Target
 	Controls []Control
@@ -54,9 +56,9 @@ func (t WitnessTrial) SYNs() []Target {
 	return syns
 }
 
-// Update takes in what the members say of the suspect.
+// Update replaces the description of the suspect. A change of RankedDown restarts the check, and a
+// new reporter or target makes the next probe round due at once.
 func (w *WitnessCheck) Update(u Suspect) {
-	// Another suspicion or another address does not wait for the backoff.
 	isNew := func(t Target) bool {
 		return !slices.ContainsFunc(w.suspect.Targets, func(known Target) bool { return known.To == t.To })
 	}
@@ -70,7 +72,8 @@ func (w *WitnessCheck) Update(u Suspect) {
 	w.suspect = u
 }
 
-// Next returns the trial that is due, if one is. The caller records its result before it asks again.
+// Next returns the next probe round, and whether it is due. The caller must record the round's
+// result before it calls Next again.
 func (w *WitnessCheck) Next(now time.Time) (WitnessTrial, bool) {
 	if now.Before(w.due) {
 		return WitnessTrial{}, false
@@ -82,7 +85,8 @@ func (w *WitnessCheck) Next(now time.Time) (WitnessTrial, bool) {
 	return WitnessTrial{repeated(u.Targets, synsThroughSuspect), repeated(u.Controls, synsPerRetry)}, true
 }
 
-// repeated returns a list as often as it takes to have n entries at least. An empty one stays empty.
+// repeated concatenates copies of list until the result has at least n entries. It returns nil for
+// an empty list.
 func repeated[T any](list []T, n int) []T {
 	if len(list) == 0 {
 		return nil
@@ -90,8 +94,10 @@ func repeated[T any](list []T, n int) []T {
 	return slices.Repeat(list, (n+len(list)-1)/len(list))
 }
 
-// Record takes in the outcomes of a trial's SYNs, and whether the suspect replied to a hello. If it
-// did not, the node is paused or its link is at fault, and other checks judge that.
+// Record applies the result of a probe round, updates the report to gossip, and schedules the next
+// round. outcomes is in the order of t.SYNs. The boolean is true if the suspect replied to a hello.
+// If not, the node is paused or its interface has failed, which other checks handle, so the round
+// does not count against it.
 func (w *WitnessCheck) Record(now time.Time, t WitnessTrial, outcomes []PortResult, heard bool) {
 	answers := w.anyAnswer(t.Targets, outcomes)
 	control := slices.Index(outcomes[len(t.Targets):], Open)
@@ -118,7 +124,8 @@ func (w *WitnessCheck) Record(now time.Time, t WitnessTrial, outcomes []PortResu
 	}
 }
 
-// threshold returns how many trials in a row must speak against the suspect.
+// threshold returns the number of consecutive failed probe rounds after which the suspect is
+// reported as failing.
 func (w *WitnessCheck) threshold() int {
 	if w.suspect.HasAnswered && !w.allFailed {
 		return failureThreshold
@@ -126,7 +133,8 @@ func (w *WitnessCheck) threshold() int {
 	return slowThreshold
 }
 
-// anyAnswer tells whether a SYN through the suspect has reached a pod.
+// anyAnswer reports whether any SYN through the suspect reached a pod. outcomes[i] is the result
+// for targets[i].
 func (w *WitnessCheck) anyAnswer(targets []Target, outcomes []PortResult) bool {
 	for i, target := range targets {
 		// A pod that refuses, as in a rollout, has been reached.
@@ -138,5 +146,6 @@ func (w *WitnessCheck) anyAnswer(targets []Target, outcomes []PortResult) bool {
 	return false
 }
 
-// Report returns what to tell the other members, if anything.
+// Report returns the report to gossip, that the suspect is failing or has recovered, and whether
+// there is one.
 func (w *WitnessCheck) Report() (plan.ForwardingReport, bool) { return w.report, w.report.Kind != "" }

@@ -63,7 +63,7 @@ func newWitnessed(hasAnswered bool) *witnessed {
 	return w
 }
 
-// try runs the next trial, in which nothing answers through the suspect.
+// try runs the next probe round, in which all SYNs through the suspect time out.
 func (w *witnessed) try(control PortResult) WitnessTrial {
 	w.now = w.now.Add(maxBaselineInterval)
 	trial, _ := w.Next(w.now)
