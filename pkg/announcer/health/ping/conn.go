@@ -1,8 +1,8 @@
-// Package ping finds out by ICMP and ICMPv6 echo requests whether machines
-// live. A kernel answers them whatever its processes do.
+// Package ping checks whether hosts are up, using ICMP and ICMPv6 echo requests. The kernel answers
+// them whatever state its processes are in.
 //
-// Addresses go into Conn.Request, and those that have answered come out of Conn.Replies. The caller
-// keeps the time, and decides what silence means. conn.go is the only file.
+// Conn.Request sends a ping, and Conn.Replies returns the addresses that have replied. Timing, and
+// the meaning of a missing reply, are left to the caller.
 package ping
 
 import (
@@ -21,15 +21,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxReads bounds one call of Replies, whatever a flood puts into the sockets.
+// maxReads limits the reads per socket in one call of Replies, so that a flood cannot stall it.
 const maxReads = 1024
 
-// Conn sends echo requests and collects the replies. It never waits, and a reply
-// wakes nobody: it stays in the socket until Replies is called. A Conn is for
-// one goroutine.
+// A Conn sends pings and collects the replies. It never blocks, and replies wake no goroutine: they
+// stay in the socket until Replies is called. A Conn is not safe for concurrent use.
 type Conn struct {
-	// Link returns the index of the link by which to reach an address, or 0 to leave that
-	// to the main routing table. It may be nil.
+	// Link returns the index of the interface through which to reach an address, or 0 to use the
+	// main routing table. It may be nil.
 	Link func(to netip.Addr) int
 
 	v4, v6 int      // raw sockets; -1 on a host without that family
@@ -43,7 +42,7 @@ func Open() (*Conn, error) {
 	c := &Conn{}
 	rand.Read(c.token[:]) // never fails
 	var err4, err6 error
-	// A raw socket of IPv4 delivers the IP header, one of IPv6 does not.
+	// An IPv4 raw socket delivers the IP header, but an IPv6 raw socket does not.
 	c.v4, err4 = open(unix.AF_INET, unix.IPPROTO_ICMP, c.filter(bpf.LoadMemShift{}, uint32(ipv4.ICMPTypeEchoReply)))
 	c.v6, err6 = open(unix.AF_INET6, unix.IPPROTO_ICMPV6, c.filter(bpf.LoadConstant{Dst: bpf.RegX}, uint32(ipv6.ICMPTypeEchoReply)))
 	if err := errors.Join(err4, err6); err != nil {
@@ -55,7 +54,8 @@ func Open() (*Conn, error) {
 // id returns the ICMP identifier of this Conn's requests.
 func (c *Conn) id() uint16 { return binary.BigEndian.Uint16(c.token[:]) }
 
-// filter accepts echo replies with our identifier. offset loads where ICMP begins.
+// filter returns a BPF program that accepts only ICMP messages of type reply with this Conn's
+// identifier. offset must load the position of the ICMP header into register X.
 func (c *Conn) filter(offset bpf.Instruction, reply uint32) []bpf.Instruction {
 	return []bpf.Instruction{
 		offset,
@@ -68,7 +68,8 @@ func (c *Conn) filter(offset bpf.Instruction, reply uint32) []bpf.Instruction {
 	}
 }
 
-// open returns a raw socket, or -1.
+// open opens a non-blocking raw socket with a BPF filter, and returns its file descriptor. It
+// returns -1 and no error if the host does not support the family.
 func open(family, protocol int, filter []bpf.Instruction) (int, error) {
 	raw, err := bpf.Assemble(filter)
 	if err != nil {
@@ -85,7 +86,7 @@ func open(family, protocol int, filter []bpf.Instruction) (int, error) {
 	return fd, unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &program)
 }
 
-// Request sends an echo request. One that cannot be sent is as good as lost.
+// Request sends a ping. Send errors are ignored, and look like packet loss.
 func (c *Conn) Request(to netip.Addr) {
 	c.seq++
 	m := icmp.Message{Type: ipv6.ICMPTypeEchoRequest, Body: &icmp.Echo{ID: int(c.id()), Seq: int(c.seq), Data: c.token[:]}}
@@ -101,7 +102,8 @@ func (c *Conn) Request(to netip.Addr) {
 	}
 }
 
-// control returns the control message that chooses the link for a request, or nil.
+// control returns the control message that selects the outgoing interface for a ping, or nil to
+// leave the choice to routing.
 func (c *Conn) control(to netip.Addr) []byte {
 	if c.Link == nil {
 		return nil
@@ -116,7 +118,7 @@ func (c *Conn) control(to netip.Addr) []byte {
 	}
 }
 
-// Replies returns who has replied since the last call, once for each reply.
+// Replies returns the source address of each reply received since the last call.
 func (c *Conn) Replies() []netip.Addr {
 	var out []netip.Addr
 	var buf [128]byte
