@@ -17,23 +17,24 @@ import (
 )
 
 const (
-	// A check that a user requests sends queryAttempts queries by ARP or NDP. It waits queryInterval
-	// after each, also after an answer: a second host may answer too.
+	// A user-requested check sends queryAttempts ARP or NDP requests. It waits queryInterval after
+	// each, even after a reply, because a second host may reply too.
 	queryAttempts = 3
 	queryInterval = 100 * time.Millisecond
 
-	// kube-proxy chooses a pod for each SYN, so it takes several to see that only some pods
-	// are reached. They are sent at once.
+	// kube-proxy chooses a pod for each SYN, so it takes several SYNs to show that only some pods
+	// are reachable. They are sent in parallel.
 	synsPerPort = 9
 
 	// replyTimeout gives a busy node time to answer a query or a SYN.
 	replyTimeout = 1200 * time.Millisecond
 
-	maxPorts = 8 // of one address
+	maxPorts = 8 // per IP
 )
 
-// ServeHTTP serves debugapi.CheckPath, one request at a time. It tries only addresses that are
-// announced, and only the ports and pods of their Services.
+// ServeHTTP serves debugapi.CheckPath, one request at a time: it runs the requested probes and
+// returns the results as JSON. It probes only announced IPs, and only the ports and pods of their
+// Services.
 func (p *Prober) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	questions, err := debugapi.ParseCheckQuery(r.URL.Query())
 	if err != nil {
@@ -54,18 +55,20 @@ func (p *Prober) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// request is one call of ServeHTTP. One goroutine starts all probes, which then run at once.
+// request is the state of one call of ServeHTTP. One goroutine starts all probes, which then run in
+// parallel.
 type request struct {
 	*Prober
 	decision *decision
 	running  sync.WaitGroup
 
-	ownConns     map[int]*linkConn         // opened for this request, by the index of the link
-	heard        map[neighbour]func() bool // whether a node answers there, so that it is asked once
-	throughPorts int                       // how many were tried, see maxThroughPorts
+	ownConns     map[int]*linkConn         // opened for this request, by interface index
+	heard        map[neighbour]func() bool // memoized reachability, so that each neighbour is probed once
+	throughPorts int                       // ports probed so far: see maxThroughPorts
 }
 
-// neighbour is a MAC on one link. The VLAN interfaces of a node share a MAC.
+// neighbour is a MAC as seen from one interface. The MAC alone is ambiguous, because a node's VLAN
+// interfaces share it.
 type neighbour struct {
 	conn *linkConn
 	mac  string
@@ -75,7 +78,8 @@ func (p *Prober) newRequest(d *decision) *request {
 	return &request{Prober: p, decision: d, ownConns: map[int]*linkConn{}, heard: map[neighbour]func() bool{}}
 }
 
-// answer runs the probes of a request. It reports no timeouts if this announcer was too slow.
+// answer runs the requested probes in parallel, and returns one result for each question. If this
+// announcer was short of CPU meanwhile, probes that timed out are reported as not tried.
 func (p *Prober) answer(ctx context.Context, d *decision, questions []debugapi.Question) []debugapi.Check {
 	r := p.newRequest(d)
 	defer r.closeConns()
@@ -104,8 +108,9 @@ func (p *Prober) answer(ctx context.Context, d *decision, questions []debugapi.Q
 	return checks
 }
 
-// startAsClient probes one address on each link that leads to its owner: who answers ARP or NDP
-// for it, and which of its ports accept a SYN.
+// startAsClient starts probing v's IP as a client would, on each interface that leads to its owner.
+// The probes record in c which hosts respond to ARP or NDP, and which ports accept a SYN. The
+// results are complete once r.running is done.
 func (r *request) startAsClient(ctx context.Context, c *debugapi.Check, v *plan.Verdict) {
 	d := r.decision
 	if v.Owner == "" {
@@ -136,7 +141,8 @@ func (r *request) startAsClient(ctx context.Context, c *debugapi.Check, v *plan.
 	}
 }
 
-// startPorts sends SYNs for the ports of an address to a MAC.
+// startPorts starts SYN probes to each port of address, through the node with the given MAC. The
+// probes write their results to ports.
 func (r *request) startPorts(ctx context.Context, ports []debugapi.CheckedPort, w *linkConn, address netip.Addr, mac string) {
 	for i := range ports {
 		to := netip.AddrPortFrom(address, ports[i].Port)
@@ -144,7 +150,8 @@ func (r *request) startPorts(ctx context.Context, ports []debugapi.CheckedPort, 
 	}
 }
 
-// portsOf lists the ports of an address's Services. Those that are not to be tried have a Why.
+// portsOf lists the TCP ports of the Services that use v's IP. Entries that must not be probed have
+// the reason in Why.
 func portsOf(d *decision, v *plan.Verdict) []debugapi.CheckedPort {
 	var out []debugapi.CheckedPort
 	for i := range d.Services {
@@ -181,9 +188,9 @@ func portsOf(d *decision, v *plan.Verdict) []debugapi.CheckedPort {
 	return out
 }
 
-// resolve broadcasts queries for an address, and sends hellos to the node that should answer them.
-// It returns the hosts that answered, and whether that node replied to a hello. It waits for an
-// answer with the owner's MAC until replyTimeout.
+// resolve broadcasts ARP or NDP requests for v's IP, and sends hellos to the node that should
+// respond. It returns the hosts that responded, and whether that node replied to a hello. It waits
+// up to replyTimeout for a response with ownerMAC.
 func (lc *linkConn) resolve(ctx context.Context, d *decision, v *plan.Verdict, ownerMAC string) (hosts []debugapi.Responder, helloAnswered bool) {
 	nodes := map[string]string{}
 	var answerers []string
@@ -211,7 +218,7 @@ func (lc *linkConn) resolve(ctx context.Context, d *decision, v *plan.Verdict, o
 		}
 		time.Sleep(queryInterval)
 	}
-	for range answerBuffer { // a flood of answers must not hold the request up
+	for range answerBuffer { // a flood of replies must not stall the request
 		a, ok := nextAnswer(waiting, answers)
 		if !ok {
 			break
@@ -230,7 +237,9 @@ func (lc *linkConn) resolve(ctx context.Context, d *decision, v *plan.Verdict, o
 	return hosts, helloAnswered
 }
 
-// probePort fills in what comes of the SYNs to a port, unless it is not to be tried.
+// probePort sends several SYNs to a Service port through the node with the given MAC, and stores
+// the counts and the port's state in p. It does nothing if p.Why is set. own contains this node's
+// fallback source addresses.
 func (lc *linkConn) probePort(ctx context.Context, p *debugapi.CheckedPort, to netip.AddrPort, mac string, own []netip.Addr) {
 	if p.Why != "" {
 		return

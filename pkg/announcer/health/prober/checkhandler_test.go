@@ -16,7 +16,7 @@ import (
 	hosts "github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// sink is a socket that only takes frames.
+// sink is a socket that discards sent frames.
 type sink struct{ l2.Conn }
 
 func (sink) Sender() func([]byte) error { return func([]byte) error { return nil } }

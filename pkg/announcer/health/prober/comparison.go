@@ -17,20 +17,21 @@ import (
 // This file has the probes by which the plugin compares nodes and pods.
 
 const (
-	// maxThroughPorts is how many ports one request tries through the nodes that it names. Each
-	// takes two packet sockets.
+	// maxThroughPorts limits how many ports one request probes through other nodes. Each port needs
+	// two packet sockets.
 	maxThroughPorts = debugapi.MaxChecks * maxPorts
 
 	maxPodsPerNode    = 8   // for one port of a Service
-	maxPodConnections = 512 // of one request
+	maxPodConnections = 512 // per request
 
-	// A pod gets several connections, so that a loss differs from silence. It gets fewer if the
-	// request has many pods.
+	// Each pod gets several connections, to distinguish packet loss from an unreachable pod. It
+	// gets fewer if the request covers many pods.
 	minPodAttempts = 2
 	maxPodAttempts = 5
 )
 
-// startThrough sends SYNs for the ports of an address through other members.
+// startThrough starts SYN probes to the ports of v's IP through each of nodes, skipping nodes to
+// which there is no path. The results go to c.Through.
 func (r *request) startThrough(ctx context.Context, c *debugapi.Check, v *plan.Verdict, nodes []string) {
 	d := r.decision
 	c.Through = make([]debugapi.CheckedNode, 0, len(nodes)) // the probes point into it, so it must not move
@@ -50,7 +51,8 @@ func (r *request) startThrough(ctx context.Context, c *debugapi.Check, v *plan.V
 	}
 }
 
-// withinLimit counts the ports that are to be tried, and gives a Why to those beyond maxThroughPorts.
+// withinLimit counts ports against the request's limit, maxThroughPorts. It sets Why on the excess
+// ports so that they are skipped, and returns ports.
 func (r *request) withinLimit(ports []debugapi.CheckedPort) []debugapi.CheckedPort {
 	for i := range ports {
 		switch {
@@ -64,8 +66,9 @@ func (r *request) withinLimit(ports []debugapi.CheckedPort) []debugapi.CheckedPo
 	return ports
 }
 
-// conn returns the sockets of a link, or nil if they do not open. The prober keeps them only for
-// links that layer 2 uses, so a request opens the others for itself.
+// conn returns the packet sockets of an interface, or nil if they cannot be opened. The prober
+// keeps sockets open only on interfaces used for layer 2, so conn opens others for the duration of
+// the request.
 func (r *request) conn(l plan.Link) *linkConn {
 	if w := r.connOf(l); w != nil {
 		return w
@@ -93,18 +96,19 @@ func (r *request) openOwnConn(l plan.Link) (*linkConn, error) {
 	return openLinkConn(r.o.Sockets, table.Links[i], func(note) bool { return false })
 }
 
-// closeConns closes the sockets that the request has opened. The kernel takes some time for each,
-// and the answer does not wait for that.
+// closeConns closes the sockets that the request has opened. It does so in the background, because
+// closing a packet socket is slow and would delay the response.
 func (r *request) closeConns() {
 	for _, w := range r.ownConns {
 		if w != nil {
-			go func() { _ = w.close() }() // nothing waits to be sent
+			go func() { _ = w.close() }() // no data is buffered
 		}
 	}
 }
 
-// startHearing finds out whether a node answers at a MAC for an address of its own. If it does
-// not, then its silence at a Service's address says nothing about that Service.
+// startHearing starts an ARP or NDP probe for node's own address at mac, and stores through the
+// pointer whether node replied. If it did not, failed probes through that node prove nothing about
+// the Service.
 func (r *request) startHearing(ctx context.Context, heard *bool, w *linkConn, node, mac string) {
 	at := neighbour{w, mac}
 	if r.heard[at] == nil {
@@ -114,7 +118,8 @@ func (r *request) startHearing(ctx context.Context, heard *bool, w *linkConn, no
 	r.running.Go(func() { *heard = hears() })
 }
 
-// hears asks the host at a MAC by ARP or NDP for the first of some addresses, until it answers.
+// hears reports whether the host with the given MAC replies to a unicast ARP or NDP request for
+// addresses[0]. It makes up to queryAttempts attempts.
 func (lc *linkConn) hears(ctx context.Context, mac string, addresses []netip.Addr) bool {
 	if len(addresses) == 0 {
 		return false
@@ -133,8 +138,9 @@ func (lc *linkConn) hears(ctx context.Context, mac string, addresses []netip.Add
 	return false
 }
 
-// choosePods lists the pods of an address's Services on some nodes. Source ranges do not keep a
-// node from a pod, so such Services have pods here although portsOf leaves them out.
+// choosePods adds to c.Pods the pods to probe: ready pods on the given nodes that back the Services
+// of c.Address. Source ranges do not apply to direct connections to a pod, so it includes such
+// Services although portsOf skips them.
 func (r *request) choosePods(c *debugapi.Check, nodes []string) {
 	if len(nodes) == 0 || r.decision.Config.SYNCheck == config.DataPathOff {
 		return
@@ -172,9 +178,9 @@ func (r *request) choosePodsOfPort(c *debugapi.Check, service string, port uint1
 	c.ReadyPods[service] = max(c.ReadyPods[service], ready)
 }
 
-// probePods connects to the chosen pods of all checks, and fills in the outcomes. The checks take
-// turns, so that a large Service leaves some of the connections to the others. Pods beyond the
-// limit keep a Sent of zero.
+// probePods connects to the pods listed in checks, waits for the results and stores them there. It
+// takes pods from the checks in turn, so that a large Service cannot use up the connection limit.
+// Pods beyond the limit keep a Sent of zero.
 func (r *request) probePods(ctx context.Context, checks []debugapi.Check) {
 	longest := 0
 	for i := range checks {

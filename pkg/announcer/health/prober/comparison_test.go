@@ -14,7 +14,7 @@ import (
 
 var webAddress = netip.MustParseAddr("192.0.2.100")
 
-// webDecision has one announced Service with some TCP ports.
+// webDecision returns a decision with one announced Service that has the given number of TCP ports.
 func webDecision(ports int) *decision {
 	svc := plan.Service{Namespace: "shop", Name: "web", Allocated: true, Addresses: []netip.Addr{webAddress}}
 	for i := range ports {
@@ -23,7 +23,8 @@ func webDecision(ports int) *decision {
 	return &decision{plan.Snapshot{Node: "n1", Services: []plan.Service{svc}}, []plan.Verdict{{Address: webAddress, Owner: "n1"}}}
 }
 
-// askForPods has a prober try the pods on some nodes. Each node of the cluster has perNode of them.
+// askForPods requests probes of the pods on the given nodes, in a cluster with perNode pods on each
+// node.
 func askForPods(t *testing.T, f *fakePorts, d *decision, perNode int, nodes ...string) (c debugapi.Check, connections int) {
 	pods := []plan.Endpoint{{Address: netip.MustParseAddr("2001:db8::1"), Node: "n1", TCPPort: 8080}}
 	for i, to := range hostsAt(8080, 6*perNode) {

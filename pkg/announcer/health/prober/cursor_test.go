@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Five checks are always due, and a round has room for two.
+// Five checks are always due, and each tick has room for two.
 func TestCursorGivesLaterChecksTheirTurn(t *testing.T) {
 	var c cursor
 	round := func(checks int) (started []int) {

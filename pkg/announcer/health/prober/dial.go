@@ -11,10 +11,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 )
 
-// Dial connects as net.Dialer does.
+// Dial opens a connection, like net.Dialer.DialContext.
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-// probe connects to a port, and hangs up.
+// probe opens a TCP connection and closes it at once. It returns Open if the connection was
+// accepted, Closed if it was refused, and otherwise Silent.
 func (dial Dial) probe(ctx context.Context, to netip.AddrPort) healthcheck.PortResult {
 	if !to.IsValid() {
 		return healthcheck.Silent
@@ -29,9 +30,9 @@ func (dial Dial) probe(ctx context.Context, to netip.AddrPort) healthcheck.PortR
 	return healthcheck.Silent
 }
 
-// HalfOpen is a Dial for connections that are closed at once. The kernel delays the last packet
-// of the handshake, and sends a reset instead. So the program at the other end accepts nothing,
-// and a kubelet logs nothing.
+// HalfOpen is a Dial for probe connections that are closed at once. The kernel delays the final ACK
+// of the handshake, and sends a RST on close. The server thus never accepts the connection, and a
+// kubelet logs nothing.
 func HalfOpen(ctx context.Context, network, address string) (net.Conn, error) {
 	d := net.Dialer{KeepAlive: -1, Control: func(_, _ string, c syscall.RawConn) error {
 		var delay, reset error

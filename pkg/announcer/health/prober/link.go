@@ -12,29 +12,31 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// linkRefreshInterval is how often a link's sysctls are read, and sockets that did not open are tried again.
+// linkRefreshInterval is how often an interface's sysctls are read, and failed sockets are
+// reopened.
 const linkRefreshInterval = 2 * time.Second
 
-// link is a link of this node that could carry an address.
+// link is the probe state of a local interface that could carry a Service IP.
 type link struct {
 	links.Link
-	lan            healthcheck.LAN            // by the last decision
-	monitor        *healthcheck.LinkMonitor   // decides whom to probe, and what silence means
-	unpluggedNodes healthcheck.UnpluggedNodes // the nodes that say on this link that they are unplugged
-	findings       plan.Findings              // of the last round
+	lan            healthcheck.LAN            // as of the last decision
+	monitor        *healthcheck.LinkMonitor   // chooses the probes and evaluates the replies
+	unpluggedNodes healthcheck.UnpluggedNodes // neighbours whose management interface has no carrier
+	findings       plan.Findings              // as of the last tick
 	refreshed      time.Time                  // when refreshLink last ran
 
 	conn       *linkConn   // nil: the sockets are not open
 	answers    chan answer // the answers to the monitor's probes
 	gatewayMAC string      // where the next probe of the gateway goes; empty: it is broadcast
-	openFailed bool        // the last attempt to open conn failed, and the log has said so
+	openFailed bool        // the last attempt to open conn failed, and was logged
 }
 
-// isOpen tells whether the link has sockets that work.
+// isOpen reports whether the interface has working packet sockets.
 func (l *link) isOpen() bool { return l.conn != nil && !l.conn.broken.Load() }
 
-// updateLinks keeps a link for each one that is used. One that has lost its carrier keeps its
-// monitor, or nobody would miss a neighbour whose port comes back in the wrong VLAN.
+// updateLinks syncs r.links with the interfaces in used, and closes the sockets of all others. An
+// interface that has lost its carrier keeps its monitor. Otherwise no node would report a neighbour
+// whose switch port comes back in the wrong VLAN.
 func (r *runState) updateLinks(used []plan.Link) {
 	before := r.links
 	r.links = map[int]*link{}
@@ -49,7 +51,7 @@ func (r *runState) updateLinks(used []plan.Link) {
 		l.lan = lan
 		r.links[u.Index] = l
 	}
-	// The links that are left are no longer used.
+	// The remaining interfaces are no longer used.
 	for _, l := range before {
 		r.setConn(l, nil)
 		r.unplugged[l.Index] = l.monitor
@@ -59,7 +61,8 @@ func (r *runState) updateLinks(used []plan.Link) {
 	})
 }
 
-// stepLink counts the answers of the last round on a link, and sends the next probes.
+// stepLink runs one tick for an interface: it processes the replies, sends the probes that are due,
+// and updates the findings.
 func (r *runState) stepLink(now time.Time, l *link) {
 	if now.Sub(l.refreshed) >= linkRefreshInterval {
 		l.refreshed = now
@@ -87,7 +90,9 @@ func (r *runState) stepLink(now time.Time, l *link) {
 	r.setFindings(l, next)
 }
 
-// takeAnswers returns who has answered since the last round, and who says that it is unplugged.
+// takeAnswers drains the replies received since the last tick. It returns the neighbours and
+// gateway that replied, and the MACs, by hello payload, of nodes whose management interface has no
+// carrier.
 func (l *link) takeAnswers() (q healthcheck.LinkProbes, unplugged map[note]string) {
 	unplugged = map[note]string{}
 	for range len(l.answers) {
@@ -105,8 +110,8 @@ func (l *link) takeAnswers() (q healthcheck.LinkProbes, unplugged map[note]strin
 	return q, unplugged
 }
 
-// refreshLink reads how the host has set a link up. It opens the link's sockets again if they are
-// broken, or if the link's addresses have changed.
+// refreshLink rereads an interface's addresses, gateway and rp_filter setting. It reopens the
+// sockets if they are broken, or if the MAC, gateway or addresses have changed.
 func (r *runState) refreshLink(l *link) {
 	table, err := r.o.Links()
 	if err != nil {
@@ -130,8 +135,8 @@ func (r *runState) refreshLink(l *link) {
 	}
 }
 
-// takesIPv4 tells whether rp_filter can let anything in by a link. Without an IPv4 address,
-// Linux filters strictly also in loose mode, so it takes a route through the link.
+// takesIPv4 reports whether any IPv4 packet can pass rp_filter on l, which needs an IPv4 subnet or
+// route on l. Linux filters strictly on an interface without an IPv4 address, even in loose mode.
 func takesIPv4(l links.Link) bool {
 	is4 := func(p netip.Prefix) bool { return p.Addr().Is4() }
 	hasDefaultRoute := l.Default && !l.Gateway.Is6()
@@ -139,7 +144,8 @@ func takesIPv4(l links.Link) bool {
 	return hasDefaultRoute || hasSubnet
 }
 
-// openConn opens the sockets of a link, and listens for hello replies and the gateway's answers.
+// openConn opens an interface's packet sockets, and subscribes to replies from neighbours and the
+// gateway. It logs only the first of consecutive failures.
 func (r *runState) openConn(l *link) {
 	index, gateway := l.Index, l.Gateway
 	w, err := openLinkConn(r.o.Sockets, l.Link, func(n note) bool {
@@ -157,7 +163,7 @@ func (r *runState) openConn(l *link) {
 	r.setConn(l, w)
 }
 
-// setConn replaces the sockets of a link, and closes the former ones. w may be nil.
+// setConn replaces an interface's sockets with w, which may be nil, and closes the old sockets.
 func (r *runState) setConn(l *link, w *linkConn) {
 	r.mu.Lock()
 	if w == nil {
@@ -167,12 +173,12 @@ func (r *runState) setConn(l *link, w *linkConn) {
 	}
 	r.mu.Unlock()
 	if l.conn != nil {
-		_ = l.conn.close() // nothing waits to be sent
+		_ = l.conn.close() // no data is buffered
 	}
 	l.conn = w
 }
 
-// setFindings replaces the findings of a link, and logs what has changed.
+// setFindings replaces an interface's findings, and logs notable changes.
 func (r *runState) setFindings(l *link, next plan.Findings) {
 	switch was := l.findings; {
 	case next.Unheard && !was.Unheard:

@@ -22,10 +22,11 @@ import (
 )
 
 const (
-	maxFrameLen  = 256 // holds every answer
-	answerBuffer = 64  // of one listener
+	maxFrameLen  = 256 // large enough for every reply
+	answerBuffer = 64  // per listener
 
-	// SYNs come from ports above Linux's ephemeral range, so they meet no connection of the node.
+	// SYNs use source ports above Linux's ephemeral range, so they cannot collide with the node's
+	// connections.
 	firstSourcePort = 61000
 	sourcePorts     = 1<<16 - firstSourcePort
 
@@ -33,39 +34,41 @@ const (
 	synRetransmitDelay = replyTimeout / 4
 )
 
-// note is what a hello says beyond that its sender is there. In a request it names an
-// address. The reply repeats it if the announcer stands in for that address. A hello with a
+// note is the payload of a hello, an ARP packet between announcers. In a request it identifies an
+// IP, and the reply echoes it if the announcer stands in for that IP. A request with a
 // healthcheck.UnpluggedNote also counts as a reply.
 type note = [6]byte
 
-// noteOf returns the note that names an address: its last six bytes.
+// noteOf returns the hello payload that identifies address: the last six bytes of its 16-byte form.
 func noteOf(address netip.Addr) note {
 	b := address.As16()
 	return note(b[10:])
 }
 
-// answer is the reply to a hello if it has no address, and else an answer by ARP or NDP.
+// answer is a received ARP or NDP reply for address, or a hello reply if address is invalid.
 type answer struct {
 	address netip.Addr
 	mac     string
 	note    note
 }
 
-// linkConn has the packet sockets of one link. It sends probes there, and replies to hellos. Its
-// methods may be called at the same time.
+// linkConn owns the packet sockets of one interface. It sends probes and replies to hellos. It is
+// safe for concurrent use.
 type linkConn struct {
 	link        links.Link
 	mac         net.HardwareAddr
 	sockets     l2.Sockets
 	standsIn    func(note) bool // whether this node stands in for the address that a hello names
 	byEtherType map[int]l2.Conn // one socket each for ARP and NDP
-	broken      atomic.Bool     // a socket cannot be read: the link was down, or is gone
+	broken      atomic.Bool     // a read has failed: the interface went down or was removed
 
 	mu        sync.Mutex
-	listeners map[chan answer]func(answer) bool // each with the filter for the answers that it wants
+	listeners map[chan answer]func(answer) bool // each channel with its filter
 }
 
-// openLinkConn opens the sockets of a link. The caller closes them.
+// openLinkConn opens ARP and NDP sockets on an interface, and starts reading from them. standsIn
+// reports whether this node does proxy ARP for the IP named in a hello. The caller must close the
+// result.
 func openLinkConn(sockets l2.Sockets, link links.Link, standsIn func(note) bool) (*linkConn, error) {
 	w := &linkConn{link: link, mac: parseMAC(link.MAC), sockets: sockets, standsIn: standsIn}
 	w.byEtherType = map[int]l2.Conn{}
@@ -86,7 +89,7 @@ func openLinkConn(sockets l2.Sockets, link links.Link, standsIn func(note) bool)
 	return w, nil
 }
 
-// parseMAC returns nil for what is no Ethernet address.
+// parseMAC parses a 6-byte Ethernet address. It returns nil for any other text.
 func parseMAC(text string) net.HardwareAddr {
 	if mac, err := net.ParseMAC(text); err == nil && len(mac) == 6 {
 		return mac
@@ -107,12 +110,12 @@ func (lc *linkConn) open(link plan.Link, etherType int, filter []bpf.Instruction
 	return c, nil
 }
 
-// openUntil opens a socket that is closed when ctx ends. One that stays would cost each IP
-// packet of the node a copy.
+// openUntil opens a packet socket that is closed when ctx is done. A permanently open socket would
+// make the kernel copy every IP packet on the node.
 func (lc *linkConn) openUntil(ctx context.Context, link plan.Link, etherType int, filter []bpf.Instruction) (l2.Conn, error) {
 	c, err := lc.open(link, etherType, filter)
 	if err == nil {
-		context.AfterFunc(ctx, func() { _ = c.Close() }) // nothing waits to be sent
+		context.AfterFunc(ctx, func() { _ = c.Close() }) // no data is buffered
 	}
 	return c, err
 }
@@ -125,15 +128,16 @@ func (lc *linkConn) close() error {
 	return errors.Join(errs...)
 }
 
-// send sends ARP or NDP, by the socket of its EtherType: bonds go by that, and not by the frame.
+// send sends an ARP or NDP frame on the socket that matches its EtherType, because bonds look at
+// the socket's protocol and not at the frame.
 func (lc *linkConn) send(frame []byte) {
 	send(lc.byEtherType[int(binary.BigEndian.Uint16(frame[12:]))], frame)
 }
 
-// send sends a frame. One that cannot be sent is as good as lost.
+// send sends a frame. Send errors are ignored, and look like packet loss.
 func send(c l2.Conn, frame []byte) { _ = c.Sender()(frame) }
 
-// read handles the frames of a socket until it is closed or fails.
+// read handles incoming frames until c is closed or fails, and then marks lc as broken.
 func (lc *linkConn) read(c l2.Conn) {
 	defer lc.broken.Store(true)
 	read := c.Reader()
@@ -147,7 +151,8 @@ func (lc *linkConn) read(c l2.Conn) {
 	}
 }
 
-// handleFrame replies to a hello, and passes replies and answers on to the listeners.
+// handleFrame replies to a hello from another announcer, or passes a hello, ARP or NDP reply to the
+// listeners.
 func (lc *linkConn) handleFrame(frame []byte) {
 	switch h, isHello := l2.ParseHello(frame); {
 	case isHello && h.Reply:
@@ -167,7 +172,8 @@ func (lc *linkConn) handleFrame(frame []byte) {
 	}
 }
 
-// deliver gives an answer to each listener that wants it and has room. It never blocks.
+// deliver sends a to each listener whose filter accepts it and whose channel has room. It never
+// blocks.
 func (lc *linkConn) deliver(a answer) {
 	lc.mu.Lock()
 	defer lc.mu.Unlock()
@@ -178,7 +184,7 @@ func (lc *linkConn) deliver(a answer) {
 	}
 }
 
-// listen returns the answers that are wanted from now on, until stop is called.
+// listen subscribes to the incoming replies for which wants returns true, until stop is called.
 func (lc *linkConn) listen(wants func(answer) bool) (answers chan answer, stop func()) {
 	answers = make(chan answer, answerBuffer)
 	lc.mu.Lock()
@@ -191,8 +197,8 @@ func (lc *linkConn) listen(wants func(answer) bool) (answers chan answer, stop f
 	}
 }
 
-// nextAnswer waits for an answer until ctx ends. One that has arrived counts even then: this
-// process may have had no processor meanwhile.
+// nextAnswer returns the next reply, or false if none arrives before ctx is done. A queued reply is
+// returned even after that, because this process may have been starved of CPU.
 func nextAnswer(ctx context.Context, answers chan answer) (answer, bool) {
 	select {
 	case a := <-answers:
@@ -205,20 +211,21 @@ func nextAnswer(ctx context.Context, answers chan answer) (answer, bool) {
 	return <-answers, true
 }
 
-// sendHello sends a hello to the announcer at a MAC.
+// sendHello sends a hello (an ARP probe between announcers) with payload n to the given MAC.
 func (lc *linkConn) sendHello(to string, n note) {
 	if mac := parseMAC(to); mac != nil {
 		lc.send(l2.Hello{From: lc.mac, To: mac, Note: n}.Frame())
 	}
 }
 
-// sendQuery asks for an address by ARP or NDP: one host by its MAC, or all hosts if to is empty.
+// sendQuery sends an ARP request or neighbour solicitation for address to the given MAC, or to all
+// hosts if to is empty.
 func (lc *linkConn) sendQuery(to string, address netip.Addr) {
 	lc.send(l2.Request{From: lc.mac, To: parseMAC(to), Source: lc.source(address, nil), Address: address}.Frame())
 }
 
-// source returns an address from which to ask for another: the link's main one, another one
-// of the link, or one of others. It is invalid if none is of the same family.
+// source returns a source address of the same family as to. It prefers the interface's main
+// address, then its other addresses, then others. It returns the zero Addr if there is none.
 func (lc *linkConn) source(to netip.Addr, others []netip.Addr) netip.Addr {
 	addresses := slices.Concat([]netip.Addr{lc.link.Address}, lc.link.Addresses, others)
 	if i := slices.IndexFunc(addresses, func(a netip.Addr) bool { return a.BitLen() == to.BitLen() }); i >= 0 {
@@ -229,16 +236,18 @@ func (lc *linkConn) source(to netip.Addr, others []netip.Addr) netip.Addr {
 
 var errNoSource = errors.New("this node has no address of that family")
 
-// probeSYN is probeSYNs for one SYN.
+// probeSYN sends one TCP SYN through the host with the given MAC, and waits for the result until
+// ctx is done. See probeSYNs.
 func (lc *linkConn) probeSYN(ctx context.Context, mac string, to netip.AddrPort, node []netip.Addr) (healthcheck.PortResult, error) {
 	var outcome [1]healthcheck.PortResult
 	err := lc.probeSYNs(ctx, mac, to, node, outcome[:])
 	return outcome[0], err
 }
 
-// probeSYNs sends a SYN for each of outcomes to a host by its MAC, past this node's own kube-proxy,
-// and fills in the replies until ctx ends. It resets what opens, so no pod accepts a connection.
-// The source is an address of the link, or else one of node.
+// probeSYNs sends len(outcomes) raw TCP SYNs through the host with the given MAC, bypassing the
+// local kube-proxy. It stores the results in outcomes, and returns when all have arrived or ctx is
+// done. It resets each half-open connection, so no pod accepts it. The source is an address of the
+// interface, or else one of this node's addresses in node.
 func (lc *linkConn) probeSYNs(ctx context.Context, mac string, to netip.AddrPort, node []netip.Addr, outcomes []healthcheck.PortResult) error {
 	ownerMAC := parseMAC(mac)
 	source := lc.source(to.Addr(), node)
@@ -255,10 +264,11 @@ func (lc *linkConn) probeSYNs(ctx context.Context, mac string, to netip.AddrPort
 	if err != nil {
 		return err
 	}
-	// The SYNs share a sequence number, by which the filter knows their replies, and differ in their ports.
+	// The SYNs use different source ports but share a sequence number, by which the filter matches
+	// their replies.
 	seq := rand.Uint32()
 	first := firstSourcePort + rand.N(sourcePorts-len(outcomes)+1)
-	in, err := lc.openUntil(ctx, plan.Link{}, etherType(source), replyFilter(source, seq)) // the reply may come by any link
+	in, err := lc.openUntil(ctx, plan.Link{}, etherType(source), replyFilter(source, seq)) // the reply may arrive on any interface
 	if err != nil {
 		return err
 	}
@@ -273,12 +283,12 @@ func (lc *linkConn) probeSYNs(ctx context.Context, mac string, to netip.AddrPort
 	for slices.Contains(outcomes, healthcheck.Silent) {
 		n, err := read(frame)
 		if err != nil {
-			break // the time is over
+			break // ctx is done
 		}
 		reply, ok := parseSegment(frame[:n])
 		i := slices.IndexFunc(sent, reply.answers)
 		switch {
-		case !ok || i < 0: // the frame is no reply to these SYNs
+		case !ok || i < 0: // not a reply to these SYNs
 		case outcomes[i] != healthcheck.Silent: // the reply is a duplicate
 		case reply.flags&flagRST != 0 && !reply.routed:
 			outcomes[i] = healthcheck.Rejected
@@ -288,8 +298,8 @@ func (lc *linkConn) probeSYNs(ctx context.Context, mac string, to netip.AddrPort
 			send(out, segment{from: sent[i].from, to: to, seq: seq + 1, flags: flagRST}.frame(lc.mac, ownerMAC))
 			outcomes[i] = healthcheck.Open
 		}
-		// If all others are answered, a packet was probably lost. conntrack gives the repeated
-		// SYN to the same pod, so one that cannot be reached still shows.
+		// If only one SYN is unanswered, it was probably lost, so retransmit it. conntrack sends
+		// the retransmission to the same pod, so an unreachable pod is still detected.
 		if i, only := onlySilent(outcomes); only && repeat == nil {
 			repeat = time.AfterFunc(synRetransmitDelay, func() { send(out, sent[i].frame(lc.mac, ownerMAC)) })
 			defer repeat.Stop()
@@ -298,7 +308,8 @@ func (lc *linkConn) probeSYNs(ctx context.Context, mac string, to netip.AddrPort
 	return nil
 }
 
-// onlySilent returns the place of the first SYN without a reply, and whether it is the only one among several.
+// onlySilent returns the index of the first unanswered SYN, or -1, and whether it is the only
+// unanswered SYN among several.
 func onlySilent(outcomes []healthcheck.PortResult) (int, bool) {
 	i := slices.Index(outcomes, healthcheck.Silent)
 	if i < 0 {

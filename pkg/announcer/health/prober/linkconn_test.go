@@ -59,7 +59,8 @@ func pair(t *testing.T) (a, b testHost) {
 	return a, b
 }
 
-// await repeats a question until an answer comes. A new link takes a moment.
+// await repeats a probe until the wanted reply arrives, because a new interface takes a moment to
+// come up.
 func await(t *testing.T, w *linkConn, want answer, ask func()) {
 	t.Helper()
 	answers, stop := w.listen(func(a answer) bool { return a == want })
@@ -106,7 +107,8 @@ func TestSYNTellsPortsApartAndLeavesNothing(t *testing.T) {
 		h.Must(err)
 		return strings.TrimSpace(string(out))
 	}
-	// A firewall takes the reply for invalid, so the kernel neither sees nor resets it.
+	// Imitate a firewall that drops the reply as invalid, so that the kernel neither sees nor
+	// resets it.
 	run(a.Host, "nft", "table inet t { chain c { type filter hook input priority 0; meta l4proto tcp drop; }; }")
 	var listener net.Listener
 	var err error

@@ -9,15 +9,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 )
 
-// macCheck is the check of one MAC of an owner.
+// macCheck is a MACCheck together with its target.
 type macCheck struct {
 	healthcheck.MACCheck
-	forwarding *forwardingCheck // of the same owner
+	forwarding *forwardingCheck // the same owner's forwarding check
 	to         healthcheck.OwnerMAC
-	busy       bool // a trial is running
+	busy       bool // a probe round is running
 }
 
-// macChecksOf returns a check for each MAC of an owner. A check that stays keeps its state.
+// macChecksOf returns a check for each MAC of forwarding's owner, reusing existing checks so that
+// they keep their state.
 func (t *trials) macChecksOf(forwarding *forwardingCheck) (out []*macCheck) {
 	for _, s := range forwarding.owner.MACs {
 		check := findOrNew(t.macChecks, func(check *macCheck) bool {
@@ -31,7 +32,8 @@ func (t *trials) macChecksOf(forwarding *forwardingCheck) (out []*macCheck) {
 	return out
 }
 
-// startMACTrial probes one MAC of an owner if a trial is due, and tells whether it started one.
+// startMACTrial starts a round of ARP or NDP probes to one of an owner's MACs if a round is due,
+// and reports whether it did. If the check then fails, the owner's IPs fail over.
 func (r *runState) startMACTrial(ctx context.Context, now time.Time, check *macCheck) bool {
 	to := check.to
 	conn := r.connOf(to.Link)
@@ -46,11 +48,11 @@ func (r *runState) startMACTrial(ctx context.Context, now time.Time, check *macC
 		answered := conn.probeMAC(ctx, to)
 		return func() {
 			ends := check.Record(time.Now(), answered)
-			// A newer decision may have taken this check from this node during the trial.
+			// The check may have been reassigned to another node during the round.
 			if !ends || !slices.Contains(r.trials.macChecks, check) {
 				return
 			}
-			// A SYN that was answered through this MAC overrules the silence.
+			// A SYN that was accepted through this MAC overrides the failure.
 			forwarding := check.forwarding
 			if !forwarding.ForwardsVia(forwarding.owner, check.to) {
 				r.o.Release(forwarding.owner.Name, detector.MACUnanswered)
@@ -60,8 +62,9 @@ func (r *runState) startMACTrial(ctx context.Context, now time.Time, check *macC
 	return true
 }
 
-// probeMAC asks a host for its address by unicast, and tells whether it answered. The MAC in the
-// answer does not matter: a balancing bond names that of any port.
+// probeMAC sends unicast ARP or NDP requests for s.Address to s.MAC, and reports whether a reply
+// arrives before ctx is done. It ignores the MAC in the reply, because a load-balancing bond may
+// use the MAC of any port.
 func (lc *linkConn) probeMAC(ctx context.Context, s healthcheck.OwnerMAC) bool {
 	answers, stop := lc.listen(func(a answer) bool { return a.address == s.Address })
 	defer stop()

@@ -12,15 +12,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 )
 
-// nodeCheck is the check whether one other node is gone.
+// nodeCheck is a NodeCheck together with the node that it probes.
 type nodeCheck struct {
 	healthcheck.NodeCheck
 	node string
 	view healthcheck.NodeView
-	busy bool // a trial is running
+	busy bool // a probe round is running
 }
 
-// updateNodeChecks keeps a check for each node of a decision. A check that stays keeps its state.
+// updateNodeChecks syncs t.nodeChecks with the other current and former members in d. Existing
+// checks keep their state.
 func (t *trials) updateNodeChecks(d *decision) {
 	views := healthcheck.NodeViews(d.Snapshot)
 	all := make([]*nodeCheck, 0, len(views))
@@ -32,7 +33,7 @@ func (t *trials) updateNodeChecks(d *decision) {
 	t.nodeChecks = all
 }
 
-// nodeCheckOf returns the check of a node, or a new one.
+// nodeCheckOf returns the existing check for node, or a new check that is not yet in the list.
 func (t *trials) nodeCheckOf(node string) *nodeCheck {
 	if i, found := slices.BinarySearchFunc(t.nodeChecks, node, func(v *nodeCheck, node string) int { return cmp.Compare(v.node, node) }); found {
 		return t.nodeChecks[i]
@@ -40,8 +41,9 @@ func (t *trials) nodeCheckOf(node string) *nodeCheck {
 	return &nodeCheck{node: node}
 }
 
-// startNodeTrials starts the trials that are due, as far as the limits of TCP allow. The others stay
-// due, and queue nowhere: a node that loses its announcer must not find its baseline in the way.
+// startNodeTrials starts the kubelet and pod probe rounds that are due, as far as the TCP rate
+// limits allow. The other rounds stay due and are not queued, so that a queued baseline cannot
+// delay the probes of a node whose announcer has just stopped.
 func (r *runState) startNodeTrials(ctx context.Context, now time.Time) {
 	t := r.trials
 	start := func(kind Kind, next *cursor) {
@@ -61,7 +63,8 @@ func (r *runState) startNodeTrials(ctx context.Context, now time.Time) {
 	start(NodeBaseline, &t.baselineNodeCursor)
 }
 
-// startNodeTrial starts a trial of a node, if one is due.
+// startNodeTrial starts a round of TCP probes to a node's kubelet and pods, if a round is due. kind
+// selects the rate limit.
 func (r *runState) startNodeTrial(ctx context.Context, now time.Time, kind Kind, v *nodeCheck) {
 	trial, due := v.Next(now, func() []netip.AddrPort { return r.o.Pods(v.node) })
 	if !due {
@@ -74,7 +77,9 @@ func (r *runState) startNodeTrial(ctx context.Context, now time.Time, kind Kind,
 	})
 }
 
-// actOnGone publishes the nodes that are gone, and ends the holds among them that this node judges.
+// actOnGone publishes the set of nodes whose announcer, kubelet and pods have stopped responding.
+// If this node is the stand-in responsible for such a node, it also ends that node's hold, so that
+// its IPs fail over.
 func (r *runState) actOnGone() {
 	gone := map[string]healthcheck.GoneFinding{}
 	for _, v := range r.trials.nodeChecks {
@@ -97,7 +102,7 @@ func (r *runState) actOnGone() {
 	}
 }
 
-// logGone logs each node that is newly gone.
+// logGone logs a warning for each unresponsive node that is in gone but not in before.
 func (p *Prober) logGone(before, gone map[string]healthcheck.GoneFinding) {
 	for node, f := range gone {
 		if _, known := before[node]; !known {
@@ -107,8 +112,8 @@ func (p *Prober) logGone(before, gone map[string]healthcheck.GoneFinding) {
 	}
 }
 
-// Gone returns the nodes on which nothing of Kubernetes answers, by name. The caller must not
-// change the result.
+// Gone returns the nodes whose announcer, kubelet and pods have all stopped responding, by name.
+// The caller must not modify the result.
 func (p *Prober) Gone() map[string]healthcheck.GoneFinding {
 	p.mu.Lock()
 	defer p.mu.Unlock()

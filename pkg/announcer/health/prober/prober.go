@@ -1,15 +1,16 @@
-// Package prober sends the announcer's probes. It has the sockets, timers and rate limits, and
-// leaves what a result means to pure packages such as healthcheck. It needs only the capability
-// NET_RAW. Read prober.go first.
+// Package prober sends the announcer's probes. It owns the sockets, timers and rate limits, and
+// leaves the evaluation to pure packages such as healthcheck. It needs only the NET_RAW capability.
+// Read prober.go first.
 //
-// Prober runs the checks of package healthcheck. The decisions of each pass go in. Findings about
-// this node's links, the nodes that are gone and the ends of holds come out. It probes the way a
-// client does: by ARP or NDP, by a SYN to a node's MAC, and through TCP.
+// Prober runs the checks of package healthcheck, which also defines the terms. It takes the result
+// of each reconcile pass, produces findings about this node's interfaces and about unresponsive
+// nodes, and ends holds. It probes as a client would: with ARP or NDP, with SYNs sent to a node's
+// MAC, and with TCP connections.
 //
-// TCP opens every connection that tests a port of a kubelet, a pod or a Service: targets go in,
-// and outcomes come out. tcp.go has all rates and timeouts. A Watch repeats such probes for a set
-// of targets. The pings of package detector have their own socket, and no limit here. The
-// controller does not use this package, because its probe is meant as a second opinion.
+// TCP opens every connection that tests a port of a kubelet, a pod or a Service. tcp.go defines all
+// rates and timeouts. A Watch repeats such probes for a set of targets. The pings of package
+// detector use their own socket, and are not limited here. The controller does not use this
+// package, because its probe is meant as an independent second opinion.
 package prober
 
 import (
@@ -30,39 +31,40 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/l2"
 )
 
-// Options is what a Prober needs. All fields are required. The functions are called from any
-// goroutine.
+// Options configures a Prober. All fields are required, and the functions must be safe for
+// concurrent use.
 type Options struct {
-	Sockets l2.Sockets // a link with the index 0 stands for all links
+	Sockets l2.Sockets // interface index 0 means all interfaces
 	TCP     *TCP
 
 	Links       func() (*links.Table, error)
-	ReversePath func(link string) int              // the rp_filter that counts; negative: not known
-	Kubelet     func(node string) netip.AddrPort   // invalid: not known
-	Pods        func(node string) []netip.AddrPort // where its pods listen
-	Answering   func() []plan.Announcement         // by this node's speaker
+	ReversePath func(link string) int              // the effective rp_filter; negative if unknown
+	Kubelet     func(node string) netip.AddrPort   // the kubelet's address; invalid if unknown
+	Pods        func(node string) []netip.AddrPort // the TCP endpoints of the node's pods
+	Answering   func() []plan.Announcement         // this node's current layer 2 announcements
 
 	ForwardingOff func(link string) plan.Sysctls // see plan.Link
 
-	// ReadyPods returns those behind a TCP port of a Service, in the same order on each node.
+	// ReadyPods returns the ready endpoints of a Service's TCP port, in the same order on every
+	// node.
 	ReadyPods func(service string, port uint16) []plan.Endpoint
 
-	Release     func(node string, why detector.ReleaseReason) // ends a hold
-	Kick        func()                                        // the findings have changed; must not block
-	GoneChanged func()                                        // Gone returns something else; must not block
+	Release     func(node string, why detector.ReleaseReason) // ends a node's hold, so that its IPs fail over
+	Kick        func()                                        // called when the findings change; must not block
+	GoneChanged func()                                        // called when the result of Gone changes; must not block
 	Log         *slog.Logger
 }
 
-// decision is the outcome of one pass of the announcer.
+// decision is the input and result of one reconcile pass of the announcer.
 type decision struct {
 	plan.Snapshot
 	verdicts []plan.Verdict
 }
 
-// ownAddresses returns those of this node's Node.
+// ownAddresses returns the addresses of the local Node.
 func (d *decision) ownAddresses() []netip.Addr { return d.addressesOf(d.Node) }
 
-// addressesOf returns those of a Node.
+// addressesOf returns the addresses of the named Node, or nil if it does not exist.
 func (d *decision) addressesOf(node string) []netip.Addr {
 	if i := slices.IndexFunc(d.Nodes, func(n plan.Node) bool { return n.Name == node }); i >= 0 {
 		return d.Nodes[i].Addresses
@@ -70,7 +72,8 @@ func (d *decision) addressesOf(node string) []netip.Addr {
 	return nil
 }
 
-// Prober sends probes while Run runs. Its methods may be called from any goroutine.
+// A Prober runs the health checks of other nodes and of this node's interfaces. It is safe for
+// concurrent use.
 type Prober struct {
 	o        Options
 	last     atomic.Pointer[decision] // the newest decision; nil before the first
@@ -78,26 +81,27 @@ type Prober struct {
 	checking sync.Mutex               // lets ServeHTTP serve one request at a time
 
 	mu       sync.Mutex
-	conns    map[int]*linkConn                  // by the index of the link
-	findings map[int]plan.Findings              // by the index of the link
+	conns    map[int]*linkConn                  // by interface index
+	findings map[int]plan.Findings              // by interface index
 	gone     map[string]healthcheck.GoneFinding // by node
-	standIns map[standInKey]bool                // what the speaker stands in for
+	standIns map[standInKey]bool                // the IPs for which this node does proxy ARP
 
-	forwardingOff map[int]plan.Sysctls // by the index of the link
+	forwardingOff map[int]plan.Sysctls // by interface index
 }
 
-// standInKey is an address on a link, in the short form in which a hello names it.
+// standInKey identifies an IP on an interface, in the short form that hellos use.
 type standInKey struct {
-	link    int // its index
+	link    int // the interface index
 	address note
 }
 
-// New returns a Prober that sends nothing before Run and Observe.
+// New returns a Prober. It sends nothing until both Run and Observe have been called.
 func New(o Options) *Prober {
 	return &Prober{o: o, conns: map[int]*linkConn{}, findings: map[int]plan.Findings{}}
 }
 
-// Observe takes the decisions of a pass. It does not block.
+// Observe stores the snapshot and election results of a reconcile pass, from which Run chooses its
+// probes. It does not block.
 func (p *Prober) Observe(s plan.Snapshot, verdicts []plan.Verdict) {
 	if s.Node != "" {
 		p.last.Store(&decision{s, verdicts})
@@ -105,8 +109,9 @@ func (p *Prober) Observe(s plan.Snapshot, verdicts []plan.Verdict) {
 	}
 }
 
-// Annotate returns a snapshot whose own links have their findings. Until the first decision
-// these are what other members say, or a restart would bring addresses back to a dead link.
+// Annotate returns a copy of s with the probe findings and forwarding sysctls added to this node's
+// interfaces. Before the first Observe, the findings come from other members' reports. Otherwise a
+// restart would move IPs back to a dead interface.
 func (p *Prober) Annotate(s plan.Snapshot) plan.Snapshot {
 	starting := p.last.Load() == nil
 	if starting {
@@ -126,7 +131,7 @@ func (p *Prober) Annotate(s plan.Snapshot) plan.Snapshot {
 	return s
 }
 
-// Run sends probes until ctx ends. It never fails.
+// Run sends probes until ctx is done. It always returns nil.
 func (p *Prober) Run(ctx context.Context) error {
 	r := &runState{Prober: p, links: map[int]*link{}, unplugged: map[int]*healthcheck.LinkMonitor{}, trials: newTrials()}
 	defer r.updateLinks(nil)
@@ -138,7 +143,7 @@ func (p *Prober) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case finish := <-r.trials.done:
-			r.applyDecision(time.Now()) // the node may have rejoined during the trial
+			r.applyDecision(time.Now()) // the node may have rejoined during the probe round
 			finish()
 			r.actOnGone()
 		case <-tick.C:
@@ -152,14 +157,15 @@ type runState struct {
 	*Prober
 	decision *decision // without its verdicts, which take megabytes in a big cluster
 
-	links     map[int]*link                    // the links that could carry an address, by index
-	unplugged map[int]*healthcheck.LinkMonitor // the monitors of the links without a carrier, by index
+	links     map[int]*link                    // the interfaces that could carry a Service IP, by index
+	unplugged map[int]*healthcheck.LinkMonitor // the monitors of interfaces without a carrier, by index
 	trials    *trials
 
 	sysctlsRead time.Time // when refreshSysctls last read them
 }
 
-// applyDecision takes over the newest decision of the announcer's loop, and updates the node checks.
+// applyDecision updates the monitored interfaces and the checks if Observe has stored a new
+// reconcile result. In any case it advances the node checks to now.
 func (r *runState) applyDecision(now time.Time) {
 	if r.unread.Swap(false) {
 		d := r.last.Load()
@@ -172,7 +178,8 @@ func (r *runState) applyDecision(now time.Time) {
 	}
 }
 
-// round probes on every link, publishes the findings, and starts the trials that are due.
+// round does the prober's periodic work: it probes the neighbours on every interface, publishes the
+// findings, and starts the probe rounds that are due.
 func (r *runState) round(ctx context.Context) {
 	now := time.Now()
 	findings := map[int]plan.Findings{}
@@ -191,7 +198,8 @@ func (r *runState) round(ctx context.Context) {
 	}
 }
 
-// publish replaces what other goroutines read, and kicks the announcer if a finding has changed.
+// publish makes the findings, keyed by interface index, and this node's stand-in IPs visible to
+// other goroutines. It triggers a reconcile pass if a finding has changed.
 func (r *runState) publish(findings map[int]plan.Findings) {
 	standsIn := r.standsInFor()
 	r.mu.Lock()
@@ -206,7 +214,8 @@ func (r *runState) publish(findings map[int]plan.Findings) {
 	}
 }
 
-// standsInFor returns the addresses that the speaker answers for with another node's MAC.
+// standsInFor returns the set of IPs, per interface, for which this node responds to ARP or NDP
+// with another node's MAC.
 func (r *runState) standsInFor() map[standInKey]bool {
 	if !r.trials.standsIn {
 		return nil
@@ -220,7 +229,7 @@ func (r *runState) standsInFor() map[standInKey]bool {
 	return out
 }
 
-// connOf returns the sockets of a link, or nil if they are not open.
+// connOf returns the packet sockets of an interface, or nil if they are not open.
 func (p *Prober) connOf(l plan.Link) *linkConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()

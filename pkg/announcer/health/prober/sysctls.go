@@ -7,8 +7,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// refreshSysctls reads the forwarding sysctls when that is due, and kicks the announcer if one has
-// changed. It reads those of all links, because BGP's traffic arrives on links without a monitor too.
+// refreshSysctls rereads the forwarding sysctls once per linkRefreshInterval, and triggers a
+// reconcile pass if any has changed. It covers all interfaces, because traffic attracted by BGP
+// also arrives on unmonitored interfaces.
 func (r *runState) refreshSysctls(now time.Time) {
 	if now.Sub(r.sysctlsRead) < linkRefreshInterval {
 		return
@@ -20,7 +21,8 @@ func (r *runState) refreshSysctls(now time.Time) {
 	}
 }
 
-// readSysctls stores the forwarding sysctls of links for Annotate.
+// readSysctls reads the forwarding sysctls of the given interfaces, stores them for Annotate, and
+// reports whether they have changed.
 func (p *Prober) readSysctls(links []plan.Link) (changed bool) {
 	off := make(map[int]plan.Sysctls, len(links))
 	for i := range links {

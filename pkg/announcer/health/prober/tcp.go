@@ -11,19 +11,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 )
 
-// Kind is the question that a TCP probe answers.
+// Kind is the purpose of a TCP probe. Each Kind has its own rate limit and timeout.
 type Kind uint8
 
-// The kinds. Pure code chooses the targets of the first three for each round, and they are sent
-// by TCP.Start, as is the last. The others repeat for a set of targets: see TCP.Watch.
+// The kinds of probe. The first three and RequestedPod are sent by TCP.Start, with targets that the
+// caller chooses for each round. The others repeat for a set of targets: see TCP.Watch.
 const (
-	NodeBaseline   Kind = iota // Can this node reach the kubelet of a node that has its announcer?
-	AwayNode                   // Do the kubelet or pods of a node without its announcer answer? This may end a hold.
-	DeadPod                    // Does a pod answer although its node is gone?
-	NewAddress                 // Does kube-proxy on this node know a new address?
+	NodeBaseline   Kind = iota // Is the kubelet reachable on a node whose announcer runs?
+	AwayNode                   // Do the kubelet or pods respond on a node whose announcer is down? This may end a hold.
+	DeadPod                    // Does a pod respond although its node is considered dead?
+	NewAddress                 // Has the local kube-proxy installed rules for a new IP?
 	Forwarding                 // Does this node forward again after a reboot?
-	AwaitedKubelet             // Does a machine run whose announcer has not started yet?
-	RequestedPod               // Does a pod of a Service answer? A user has asked, by debugapi.CheckPath.
+	AwaitedKubelet             // Is a node up although its announcer has not started yet?
+	RequestedPod               // Does a Service's pod respond? Requested by a user through debugapi.CheckPath.
 	kinds
 )
 
@@ -34,8 +34,8 @@ type limit struct {
 	timeout   time.Duration // of one connection, from when it starts
 }
 
-// limits bounds all connections that the announcer opens as probes. Each Kind has a token bucket
-// of its own, so no probe waits for one of another Kind.
+// limits returns the rate limit and timeout for each Kind of TCP probe. Each Kind has its own token
+// bucket, so different kinds never delay each other.
 func limits() [kinds]limit {
 	return [kinds]limit{
 		// Eight kubelets in each healthcheck.RoundInterval.
@@ -48,22 +48,22 @@ func limits() [kinds]limit {
 		NewAddress: {perSecond: 160, burst: 8, timeout: 50 * time.Millisecond},
 		// Three Services, as often as kube-proxy writes its rules.
 		Forwarding: {perSecond: 3, burst: 3, timeout: time.Second},
-		// All machines at once, because the announcer is passive until they have answered.
+		// All nodes at once, because the announcer stays passive until they have replied.
 		AwaitedKubelet: {perSecond: 200, burst: healthcheck.MaxAwaited, timeout: 500 * time.Millisecond},
 		// A whole request at once. The kernel repeats a SYN after a second, which would hide a loss.
 		RequestedPod: {perSecond: 2000, burst: maxPodConnections, timeout: 950 * time.Millisecond},
 	}
 }
 
-// TCP finds out whether ports accept connections. It opens all such connections of an announcer,
-// and judges no result. Its methods may be called from any goroutine.
+// TCP tests whether ports accept connections. All of an announcer's probe connections go through
+// it, and the callers evaluate the results. It is safe for concurrent use.
 type TCP struct {
 	dial    Dial
 	limits  [kinds]limit
 	buckets [kinds]*rate.Limiter
 }
 
-// NewTCP returns a prober that connects by dial.
+// NewTCP returns a rate-limited TCP prober that opens connections with dial.
 func NewTCP(dial Dial) *TCP {
 	t := &TCP{dial: dial, limits: limits()}
 	for kind, l := range t.limits {
@@ -72,7 +72,7 @@ func NewTCP(dial Dial) *TCP {
 	return t
 }
 
-// Throttled tells whether the next probe of a kind would have to wait for its turn.
+// Throttled reports whether the rate limit would delay the next probe of the given kind.
 func (t *TCP) Throttled(kind Kind) bool { return t.buckets[kind].Tokens() < 1 }
 
 // Start connects once to each target, and does not block. The returned function waits for the
@@ -89,7 +89,9 @@ func (t *TCP) Start(ctx context.Context, kind Kind, targets []netip.AddrPort) (w
 	}
 }
 
-// start is Start, but calls report with each outcome as soon as it is known, from any goroutine.
+// start connects once to each target within the rate limit, and does not block. It calls report,
+// from any goroutine, with each target's index and outcome. The returned WaitGroup is done once all
+// outcomes are reported.
 func (t *TCP) start(ctx context.Context, kind Kind, targets []netip.AddrPort, report func(int, healthcheck.PortResult)) *sync.WaitGroup {
 	running := new(sync.WaitGroup)
 	connect := func(i int) {
@@ -100,7 +102,7 @@ func (t *TCP) start(ctx context.Context, kind Kind, targets []netip.AddrPort, re
 		})
 	}
 
-	// These tokens are taken before start returns, so that Throttled knows of them.
+	// Take these tokens before returning, so that Throttled accounts for them.
 	bucket := t.buckets[kind]
 	started := 0
 	for started < len(targets) && bucket.Allow() {
@@ -108,8 +110,8 @@ func (t *TCP) start(ctx context.Context, kind Kind, targets []netip.AddrPort, re
 		started++
 	}
 
-	// The others wait one at a time. Tokens that were reserved for all of them would not
-	// return to the bucket when ctx ends.
+	// The remaining probes wait for tokens one at a time. Tokens reserved for all of them would not
+	// return to the bucket when ctx is cancelled.
 	if started < len(targets) {
 		running.Go(func() {
 			for i := started; i < len(targets); i++ {

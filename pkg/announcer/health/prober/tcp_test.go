@@ -17,7 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// fakePorts counts connections. A port is silent unless a test says otherwise.
+// fakePorts counts connections. A connection times out unless the test has set a reply.
 type fakePorts struct {
 	latency time.Duration // of a reply
 
@@ -60,7 +60,7 @@ func (f *fakePorts) reply(with healthcheck.PortResult, targets ...netip.AddrPort
 	}
 }
 
-// wantAfter lets some time pass, and checks how many connections have gone to some targets in all.
+// wantAfter waits for d, and checks the total number of connections to targets.
 func (f *fakePorts) wantAfter(t *testing.T, d time.Duration, want int, targets ...netip.AddrPort) {
 	t.Helper()
 	time.Sleep(d)
@@ -176,7 +176,7 @@ func TestWatchGivesEachTargetItsTurnAndStopsAtAnOpenOne(t *testing.T) {
 		}
 
 		f.reply(healthcheck.Open, targets[0])
-		f.wantAfter(t, 20*time.Millisecond, 2, targets[0]) // the others of its round are still silent
+		f.wantAfter(t, 20*time.Millisecond, 2, targets[0]) // the other probes of its round are still pending
 		if open := w.Open(); len(notified) != 1 || len(open) != 1 || !open[targets[0]] {
 			t.Errorf("after %d notifications these are open: %v", len(notified), open)
 		}
@@ -188,7 +188,7 @@ func TestWatchGivesEachTargetItsTurnAndStopsAtAnOpenOne(t *testing.T) {
 
 		w.Set(nil)
 		w.Set(targets[:1])
-		f.wantAfter(t, time.Hour, 3, targets[0]) // one that returns is tested again
+		f.wantAfter(t, time.Hour, 3, targets[0]) // a re-added target is probed again
 	})
 }
 
@@ -205,7 +205,7 @@ func TestWatchRepeatsAProbeSoonerAfterSilence(t *testing.T) {
 	})
 }
 
-// After its start a node has a baseline to take of every other one, which lasts half a minute here.
+// After startup a node takes a baseline of every other node, which lasts half a minute here.
 func TestProberChecksAnAwayNodeBeforeAllBaselines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, kubelets := newFakePorts(), hostsAt(10250, 1000)

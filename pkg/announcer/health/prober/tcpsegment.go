@@ -24,15 +24,15 @@ const (
 	flagRST = 0x04
 	flagACK = 0x10
 
-	hopLimit = 64 // with which Linux sends, too
+	hopLimit = 64 // also Linux's default
 )
 
-// segment is a TCP header with the addresses around it.
+// segment is a TCP header together with its IP addresses.
 type segment struct {
 	from, to netip.AddrPort
 	seq, ack uint32
 	flags    byte
-	routed   bool // a received segment has another hop limit, so it comes from behind the neighbour
+	routed   bool // the received hop limit differs from hopLimit, so the neighbour has forwarded the segment
 }
 
 func etherType(a netip.Addr) int {
@@ -42,7 +42,7 @@ func etherType(a netip.Addr) int {
 	return etherTypeIPv6
 }
 
-// frame returns the segment as it goes from one host to another.
+// frame encodes s as an Ethernet frame with the given source and destination MACs.
 func (s segment) frame(from, to net.HardwareAddr) []byte {
 	const window = 1024
 	put16, put32 := binary.BigEndian.AppendUint16, binary.BigEndian.AppendUint32
@@ -63,7 +63,7 @@ func (s segment) frame(from, to net.HardwareAddr) []byte {
 	return slices.Concat(to, from, put16(nil, uint16(etherType(s.to.Addr()))), ip, tcp)
 }
 
-// checksum is that of RFC 1071, for an even number of bytes.
+// checksum returns the Internet checksum (RFC 1071) of b, whose length must be even.
 func checksum(b []byte) uint16 {
 	var sum uint32
 	for ; len(b) > 0; b = b[2:] {
@@ -75,7 +75,8 @@ func checksum(b []byte) uint16 {
 	return ^uint16(sum)
 }
 
-// parseSegment reads a frame. It checks no sum: on a virtual link nobody has computed one.
+// parseSegment decodes the TCP segment in an Ethernet frame, or returns false if there is none. It
+// does not verify checksums, because virtual interfaces leave them uncomputed.
 func parseSegment(frame []byte) (segment, bool) {
 	if len(frame) < ethernetLen+ipv4Len+tcpLen {
 		return segment{}, false
@@ -110,15 +111,16 @@ func parseSegment(frame []byte) (segment, bool) {
 	}, true
 }
 
-// answers tells whether s is the reply to a SYN.
+// answers reports whether s belongs to the same connection as syn and acknowledges it.
 func (s segment) answers(syn segment) bool {
 	sameConnection := s.from == syn.to && s.to == syn.from
 	acknowledges := s.flags&flagACK != 0 && s.ack == syn.seq+1
 	return sameConnection && acknowledges
 }
 
-// replyFilter lets through what acknowledges a sequence number, so that the traffic of a busy
-// node wakes nobody.
+// replyFilter returns a BPF program that accepts only segments that acknowledge a SYN with sequence
+// number seq, so that a busy node's other traffic never wakes the reader. family is any address of
+// the IP family to match.
 func replyFilter(family netip.Addr, seq uint32) []bpf.Instruction {
 	var header bpf.Instruction = bpf.LoadConstant{Dst: bpf.RegX, Val: ipv6Len}
 	if family.Is4() {

@@ -13,12 +13,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// maxTrialsPerRound is how many trials by packet sockets start in one round. It bounds the packets
-// of a node, however many machines are held.
+// maxTrialsPerRound limits how many probe rounds on packet sockets start in one tick. It bounds a
+// node's probe traffic, however many announcers are down.
 const maxTrialsPerRound = 8
 
-// trials has the checks of other machines and of their stand-ins. Each trial waits for its answers
-// in a goroutine of its own. Only the goroutine of Run changes a check.
+// trials contains this node's checks of other nodes and their stand-ins. Each probe round waits for
+// replies in its own goroutine, but only Run's goroutine modifies a check.
 type trials struct {
 	nodeChecks       []*nodeCheck // sorted by name
 	forwardingChecks []*forwardingCheck
@@ -27,22 +27,24 @@ type trials struct {
 	witnessChecks    []*witnessCheck
 	standsIn         bool // this node stands in for some address
 
-	// These go over nodeChecks.
+	// Cursors into nodeChecks.
 	awayNodeCursor, baselineNodeCursor cursor
 
-	// These go over forwardingChecks, macChecks and standInChecks, as one list in that order.
+	// Cursors into the concatenation of forwardingChecks, macChecks and standInChecks.
 	heldCursor, baselineCursor cursor
 
-	witnessCursor cursor // goes over witnessChecks
+	witnessCursor cursor // into witnessChecks
 
-	running sync.WaitGroup // the trials that wait for answers
-	done    chan func()    // a finished trial sends the function that records its result
+	running sync.WaitGroup // the probe rounds in progress
+	done    chan func()    // a finished round sends the function that records its result
 }
 
-// cursor is the place in a list at which the last round has stopped, so that all get their turn.
+// A cursor is the index at which the last iteration over a list stopped, so that every entry gets
+// its turn.
 type cursor int
 
-// over yields each place in a list of n once, beginning where the last loop broke off.
+// over iterates over the indexes below n, starting where the previous loop broke off and wrapping
+// around.
 func (c *cursor) over(n int) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		for range n {
@@ -55,24 +57,24 @@ func (c *cursor) over(n int) iter.Seq[int] {
 	}
 }
 
-// forwardingCheck is the check whether one owner forwards.
+// forwardingCheck is a ForwardingCheck together with the owner that it probes.
 type forwardingCheck struct {
 	healthcheck.ForwardingCheck
 	owner healthcheck.Owner
-	busy  bool // a trial is running
+	busy  bool // a probe round is running
 }
 
-// standInCheck is the check whether the answers of one stand-in arrive.
+// standInCheck is a StandInCheck together with the stand-in that it probes.
 type standInCheck struct {
 	healthcheck.StandInCheck
 	standIn healthcheck.StandIn
-	busy    bool // a trial is running
+	busy    bool // a probe round is running
 }
 
 func newTrials() *trials { return &trials{done: make(chan func())} }
 
-// update replaces the checks with those that a decision assigns to this node. A check that stays
-// keeps its state.
+// update syncs all lists with the checks that this node must run according to d. Existing checks
+// keep their state.
 func (t *trials) update(d *decision) {
 	t.updateNodeChecks(d)
 	t.updateWitnessChecks(d)
@@ -107,7 +109,8 @@ func findOrNew[T any](known []*T, is func(*T) bool) *T {
 	return new(T)
 }
 
-// startTrials starts the trials that are due. The checks of held machines go before all baselines.
+// startTrials starts up to maxTrialsPerRound due probe rounds of the forwarding, MAC and stand-in
+// checks. Checks of nodes whose announcer is down take priority over baselines.
 func (r *runState) startTrials(ctx context.Context, now time.Time) {
 	t := r.trials
 	started := 0
@@ -129,7 +132,8 @@ func (r *runState) startTrials(ctx context.Context, now time.Time) {
 	start(false, &t.baselineCursor)
 }
 
-// checksHold tells whether a trial, by its place among all, is about a held machine.
+// checksHold reports whether check i concerns a node whose announcer is down. i indexes the
+// concatenation of forwardingChecks, macChecks and standInChecks.
 func (t *trials) checksHold(i int) bool {
 	switch {
 	case i < len(t.forwardingChecks):
@@ -137,10 +141,11 @@ func (t *trials) checksHold(i int) bool {
 	case i < len(t.forwardingChecks)+len(t.macChecks):
 		return t.macChecks[i-len(t.forwardingChecks)].forwarding.owner.Away
 	}
-	return true // only a held machine has a stand-in to check
+	return true // only such a node has a stand-in
 }
 
-// startTrial starts a trial, by its place among all, if it is due.
+// startTrial starts a probe round of check i if one is due, and reports whether it did. i indexes
+// the concatenation of forwardingChecks, macChecks and standInChecks.
 func (r *runState) startTrial(ctx context.Context, now time.Time, i int) bool {
 	t := r.trials
 	if i < len(t.forwardingChecks) {
@@ -153,8 +158,9 @@ func (r *runState) startTrial(ctx context.Context, now time.Time, i int) bool {
 	return r.startStandInTrial(ctx, now, t.standInChecks[i-len(t.macChecks)])
 }
 
-// start runs a trial. probe runs in a new goroutine, for TrialTimeout at most. The function that it
-// returns records the result, and runs in the goroutine of Run. *busy is true until then.
+// start runs one probe round. It calls probe in a new goroutine, with a timeout of TrialTimeout.
+// probe returns a function that records the result, which is then called in Run's goroutine. *busy
+// is true until then.
 func (t *trials) start(ctx context.Context, busy *bool, probe func(context.Context) (record func())) {
 	*busy = true
 	t.running.Go(func() {
@@ -172,7 +178,9 @@ func (t *trials) start(ctx context.Context, busy *bool, probe func(context.Conte
 	})
 }
 
-// startForwardingTrial sends SYNs to an owner if a trial is due, and tells whether one was.
+// startForwardingTrial starts a round of SYN probes through an owner if a round is due, and reports
+// whether it did. If the check then fails while the owner's announcer is down, the owner's IPs fail
+// over.
 func (r *runState) startForwardingTrial(ctx context.Context, now time.Time, h *forwardingCheck) bool {
 	if h.busy {
 		return false
@@ -191,7 +199,7 @@ func (r *runState) startForwardingTrial(ctx context.Context, now time.Time, h *f
 				signs.Forwarded = syns[i].To
 			}
 			why, ends := h.Record(time.Now(), h.owner, signs)
-			// A newer decision may have taken this check from this node during the trial.
+			// The check may have been reassigned to another node during the round.
 			if ends && slices.Contains(r.trials.forwardingChecks, h) {
 				r.o.Release(name, why)
 			}
@@ -200,20 +208,22 @@ func (r *runState) startForwardingTrial(ctx context.Context, now time.Time, h *f
 	return true
 }
 
-// probeTargets sends SYNs, and returns their outcomes when all answers are there, or ctx ends.
+// probeTargets sends a SYN to each target in parallel, and returns the outcomes in the same order
+// once all have replied or ctx is done. own contains this node's fallback source addresses.
 func (p *Prober) probeTargets(ctx context.Context, syns []healthcheck.Target, own []netip.Addr) []healthcheck.PortResult {
 	var asking sync.WaitGroup
 	outcomes := make([]healthcheck.PortResult, len(syns))
 	for i, target := range syns {
 		if w := p.connOf(target.Link); w != nil {
-			asking.Go(func() { outcomes[i], _ = w.probeSYN(ctx, target.MAC, target.To, own) }) // what cannot be sent is no sign
+			asking.Go(func() { outcomes[i], _ = w.probeSYN(ctx, target.MAC, target.To, own) }) // a send error counts as a timeout
 		}
 	}
 	asking.Wait()
 	return outcomes
 }
 
-// startStandInTrial probes a stand-in if a trial is due, and tells whether it started one.
+// startStandInTrial starts a round that tests a stand-in's proxy ARP replies if a round is due, and
+// reports whether it did. If the check then fails, the owner's IPs fail over.
 func (r *runState) startStandInTrial(ctx context.Context, now time.Time, a *standInCheck) bool {
 	standIn := a.standIn
 	l := r.links[standIn.Link.Index]
@@ -238,9 +248,10 @@ func (r *runState) startStandInTrial(ctx context.Context, now time.Time, a *stan
 	return true
 }
 
-// probeStandIn asks a stand-in for an address, and by a hello whether it answers for it. If it
-// does not, another node may, so the query is broadcast. heard tells whether an answer for the
-// address arrived.
+// probeStandIn sends ARP or NDP requests for s.Address to a stand-in, and a hello that queries
+// whether it stands in for that IP. If the node denies that, another node may respond, so the
+// request is also broadcast. It returns whether an ARP or NDP reply arrived, and the reply to the
+// hello.
 func (lc *linkConn) probeStandIn(ctx context.Context, s healthcheck.StandIn) (heard bool, reply healthcheck.Reply) {
 	confirmation := answer{mac: s.MAC, note: noteOf(s.Address)}
 	denial := answer{mac: s.MAC}

@@ -11,15 +11,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 )
 
-// WatchOptions says how a Watch repeats its probes.
+// WatchOptions configures how a Watch repeats its probes.
 type WatchOptions struct {
 	Kind Kind
 
-	// Interval is the time between two probes of a target that replies. A silent target is
-	// probed again as soon as its timeout has passed. Zero: both are.
+	// Interval is the time between two probes of a target that replies. A target that does not
+	// reply is probed again after the Kind's timeout. If Interval is zero, that applies to all
+	// targets.
 	Interval time.Duration
 
-	// UntilOpen ends the probes of a target once it has accepted a connection.
+	// UntilOpen stops probing a target once it has accepted a connection.
 	UntilOpen bool
 
 	// Notify is called without a lock, from any goroutine. With UntilOpen it is called as soon
@@ -27,8 +28,8 @@ type WatchOptions struct {
 	Notify func()
 }
 
-// Watch probes a set of targets in rounds while Run runs, and keeps their results. Its methods
-// may be called from any goroutine.
+// A Watch repeatedly probes a set of TCP targets, and keeps their results. It is safe for
+// concurrent use.
 type Watch struct {
 	tcp  *TCP
 	o    WatchOptions
@@ -42,15 +43,16 @@ type Watch struct {
 type target struct {
 	to      netip.AddrPort
 	history healthcheck.PortHistory
-	due     time.Time // of the next probe; zero before the first
+	due     time.Time // when to probe next; zero before the first probe
 }
 
-// Watch returns a Watch without targets.
+// Watch returns a new Watch, which repeats probes as o specifies. Add targets with Set, and start
+// it with Run.
 func (t *TCP) Watch(o WatchOptions) *Watch {
 	return &Watch{tcp: t, o: o, wake: make(chan struct{}, 1)}
 }
 
-// Set replaces the targets. Those that stay keep their results. It does not block.
+// Set replaces the targets. Existing targets keep their results. It does not block.
 func (w *Watch) Set(targets []netip.AddrPort) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -81,7 +83,7 @@ func (w *Watch) Open() map[netip.AddrPort]bool {
 	return open
 }
 
-// Run probes the targets until ctx ends. Without targets it sleeps. It never fails.
+// Run probes the targets until ctx is done, and sleeps while none is due. It always returns nil.
 func (w *Watch) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		due, next := w.due(time.Now())
@@ -102,8 +104,8 @@ func (w *Watch) Run(ctx context.Context) error {
 	return nil
 }
 
-// due returns the targets of the next round: one burst of those that have waited longest. If it
-// returns none, next is when the first one is due, or zero if none is left.
+// due returns the targets to probe now, longest overdue first, up to the rate limit's burst. If
+// there are none, next is when the next target becomes due, or zero if no target needs probing.
 func (w *Watch) due(now time.Time) (due []*target, next time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -120,7 +122,8 @@ func (w *Watch) due(now time.Time) (due []*target, next time.Time) {
 	return due[:min(len(due), w.tcp.limits[w.o.Kind].burst)], next
 }
 
-// round probes some targets, and returns when each has replied or timed out.
+// round probes the given targets, records the results and calls Notify. It returns when each target
+// has replied or timed out.
 func (w *Watch) round(ctx context.Context, due []*target) {
 	began := time.Now()
 	addresses := make([]netip.AddrPort, len(due))
