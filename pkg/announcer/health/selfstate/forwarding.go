@@ -8,15 +8,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Settling is for nodes that failed. One that left cleanly ends it as soon as it forwards, so
-// that it can take the addresses of the next node to be rebooted.
+// Settling (hold-down) is meant for nodes that have failed. A node that stopped cleanly ends it as
+// soon as it forwards traffic, so that it can take the IPs of the next node to be rebooted.
 
-// maxProbedServices is how many Services a node probes. One of them may refuse it by a NetworkPolicy.
+// maxProbedServices is how many Services a node probes. A single Service might block it with a
+// NetworkPolicy.
 const maxProbedServices = 3
 
-// servicesToProbe returns the ports that would show that this node forwards. They are those of cluster IPs:
-// without kube-proxy's rules, a connection to a load balancer's address would reach its owner,
-// and succeed. Services with pods on other nodes also test the pod network, so they come first.
+// servicesToProbe returns up to maxProbedServices cluster IPs and ports with which to test that
+// this node forwards again after a clean stop, or nil if no test is needed.
+//
+// A load balancer IP would not do: without kube-proxy's rules, the connection would reach the IP's
+// owner and succeed. Services with pods on other nodes also test the pod network, so they come
+// first.
 func (s *step) servicesToProbe() []netip.AddrPort {
 	w := &s.World
 	needsProof := s.self.Settled.LeftCleanly && !s.Forwards
@@ -41,8 +45,10 @@ func (s *step) servicesToProbe() []netip.AddrPort {
 	return all[:min(len(all), maxProbedServices)]
 }
 
-// fitToServe tells whether nothing but its past speaks against this node. A cordon that drains
-// keeps addresses away by itself, so the node may be ready by the time that it is uncordoned.
+// fitToServe reports whether this node may end its hold-down early: it stopped cleanly, is Ready,
+// forwards traffic, is not cordoned, and no IP would move back to it. A cordon that also drains the
+// node does not count, because it keeps IPs away by itself. The node can then take IPs as soon as
+// it is uncordoned.
 func (s *step) fitToServe() bool {
 	if !s.Forwards || !s.self.Settled.LeftCleanly {
 		return false
@@ -56,8 +62,8 @@ func (s *step) fitToServe() bool {
 	return !s.homeOfOthers()
 }
 
-// homeOfOthers tells whether this node is still the home of an address that has moved away.
-// That address would come back, and its connections would be reset a second time.
+// homeOfOthers reports whether this node is still the home (assigned node) of an IP that another
+// node now owns. That IP would move back, and its connections would be reset a second time.
 func (s *step) homeOfOthers() bool {
 	w := &s.World
 	return slices.ContainsFunc(w.Services, func(svc plan.Service) bool {

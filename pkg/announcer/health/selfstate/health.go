@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// notReadyGrace is how long the own Node may be NotReady before the node ranks lower.
+	// notReadyGrace is how long the local Node may be NotReady before it ranks lower.
 	notReadyGrace = time.Minute
 
 	// podNetworkGrace is how long a node with addresses may report NetworkUnavailable. Calico
@@ -23,17 +23,18 @@ const (
 	ProxyRecoveryPeriod = time.Minute
 )
 
-// Proxy is what the checks of kube-proxy have shown. The zero value means that none has failed.
+// Proxy summarizes the health checks of the local kube-proxy. The zero value means that no check
+// has failed.
 type Proxy struct {
 	Health ProxyHealth
 	For    time.Duration // from the first check with that result to the last
 	Port   ProxyPort
 }
 
-// ProxyPort is what the health port of kube-proxy did at the last check that had a result.
+// ProxyPort is how kube-proxy's health port responded to the last conclusive check.
 type ProxyPort uint8
 
-// What it can do.
+// The values of ProxyPort.
 const (
 	Unchecked ProxyPort = iota
 	Answered
@@ -43,14 +44,15 @@ const (
 // ProxyHealth is the result of the last check of kube-proxy.
 type ProxyHealth uint8
 
-// The results.
+// The values of ProxyHealth.
 const (
 	NeverFailed ProxyHealth = iota
-	Failing                 // kube-proxy says that it is unhealthy
-	Recovered               // it has stopped saying so
+	Failing                 // kube-proxy reports that it is unhealthy
+	Recovered               // kube-proxy no longer reports that
 )
 
-// updateHealth tracks since when the own Node is NotReady, and since when it has no pod network.
+// updateHealth records when the local Node became NotReady, and when it lost its pod network. Each
+// time is reset on recovery.
 func (s *step) updateHealth() {
 	s.notReadySince = holdsSince(s.notReadySince, s.NotReady, s.now)
 	s.noNetworkSince = holdsSince(s.noNetworkSince, s.World.Own().LacksNetwork(), s.now)
@@ -60,7 +62,8 @@ func (s *step) longNotReady() bool { return s.lasted(s.notReadySince, notReadyGr
 
 func (s *step) proxyFails() bool { return s.Proxy.Health == Failing && s.Proxy.For >= proxyDownGrace }
 
-// proxyRecovers tells whether kube-proxy was down, and has not been healthy for long enough since.
+// proxyRecovers reports whether this node ranked lower because kube-proxy was unhealthy, and
+// kube-proxy has not yet been healthy for ProxyRecoveryPeriod.
 func (s *step) proxyRecovers() bool {
 	p := s.Proxy
 	justRecovered := p.Health == Recovered && p.For < ProxyRecoveryPeriod
@@ -70,8 +73,9 @@ func (s *step) proxyRecovers() bool {
 
 func (s *step) longWithoutNetwork() bool { return s.lasted(s.noNetworkSince, podNetworkGrace) }
 
-// idleWithoutNetwork tells whether the pod network is down on a node that has no connections to
-// lose, and so needs no grace. The finding lasts even if the node gets an address as the last resort.
+// idleWithoutNetwork reports whether the pod network is down while this node serves no clients, so
+// that it can rank lower without a grace period. It stays true even if the node then gets an IP as
+// a last resort.
 func (s *step) idleWithoutNetwork() bool {
 	if s.noNetworkSince.IsZero() {
 		return false
@@ -79,8 +83,8 @@ func (s *step) idleWithoutNetwork() bool {
 	return s.foundBefore.has(hasNoNetwork) || !s.serves()
 }
 
-// serves tells whether clients may reach this node: by the last decision, or because the
-// others have held its machine while it was fit.
+// serves reports whether client traffic may be reaching this node: the last election gave it an IP
+// or a BGP route, or it was healthy and kept its IPs while its announcer restarted.
 func (s *step) serves() bool {
 	held, isHeld := s.heldSelf()
 	if isHeld && held.Unfit == "" {

@@ -8,13 +8,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A next hop of this node may also be the address of a Service. The address is established if it
-// has been served for a minute with no rival on the wire. Then the route leads to the Service: this
-// node tells the others that it is no candidate, and another node serves the address.
-// Otherwise a pool contains a router's address: this node reports
-// that, and the controller moves the Service.
+// The next hop of one of this node's routes may also be a Service IP. The IP is established if it
+// has been served for a minute without a conflict on the wire. The route then points at the Service
+// on purpose: this node gossips that it is not a candidate, and another node serves the IP.
+// Otherwise a pool contains a router's address: this node reports that, and the controller gives
+// the Service another IP.
 
-// judgeNextHops decides which of the next hops that Services hold are established.
+// judgeNextHops recomputes establishedHops. For each of this node's next hops that is also a
+// Service IP, it decides whether the IP really belongs to the Service (true) or to a router
+// (false).
 func (s *step) judgeNextHops() {
 	established := map[netip.Addr]bool{}
 	var contested []netip.Addr
@@ -37,7 +39,8 @@ func (s *step) judgeNextHops() {
 	s.establishedHops = established
 }
 
-// evidenceOf returns what the condition Announced of a Service says about its addresses.
+// evidenceOf parses svc's Announced condition, and returns which of its IPs are served, kept or
+// contested.
 func (s *step) evidenceOf(svc *plan.Service) config.Evidence {
 	if s.Announced == nil {
 		return config.Evidence{}
@@ -46,11 +49,12 @@ func (s *step) evidenceOf(svc *plan.Service) config.Evidence {
 	return config.EvidenceIn(c.Message, c.ServedSince)
 }
 
-// isEstablished tells whether the conditions of a Service show that a next hop is its own address.
+// isEstablished reports whether svc's conditions show that address, which is also a next hop of
+// this node, belongs to svc and not to a router.
 //
-// The age of the condition counts only in the first pass that sees both the route and the address.
-// It says nothing about an address that the Service gets later, and it begins anew whenever the
-// pods are away.
+// The condition's age is only used in the first reconcile pass that sees both the route and the IP.
+// It proves nothing about an IP that the Service gets later, and it restarts whenever the Service
+// has no pods.
 func (s *step) isEstablished(svc *plan.Service, e config.Evidence, address netip.Addr) bool {
 	if slices.Contains(svc.KeptNextHops, address) || slices.Contains(e.Kept, address) {
 		return true
@@ -61,8 +65,9 @@ func (s *step) isEstablished(svc *plan.Service, e config.Evidence, address netip
 	return slices.Contains(e.Served, address) && s.lasted(e.Since, config.EstablishedAfter)
 }
 
-// splitNextHops returns the next hops that are real routers. It adds those that are addresses of
-// Services to RoutesVia: of the link that has their subnet, or else of the first link.
+// splitNextHops returns the next hops that are real routers, and this node's interfaces. Each next
+// hop that is really a Service IP is added to RoutesVia of the interface with its subnet, or else
+// of the first interface.
 func (s *step) splitNextHops() (routers []netip.Addr, links []plan.Link) {
 	if len(s.establishedHops) == 0 {
 		return s.World.NextHops, s.World.Links

@@ -10,52 +10,61 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A node learns in two ways that it does not forward: from its own sysctls, and from a witness.
+// A node detects that it does not forward traffic in two ways: from its own sysctls, and from a
+// probing peer's failure report.
 
 const (
 	// sysctlGrace lets the other nodes read their sysctls and gossip the result. Without it, a
 	// change on all nodes would move the addresses to the one that notices last.
 	sysctlGrace = 5 * time.Second
 
-	// accusationHoldDown is how long an accusation lasts at least. An overloaded node answers again
-	// as soon as its addresses have left. No other node is accused during that time, so
-	// they stay there.
+	// accusationHoldDown is the minimum time for which a failure report lowers the rank. It is
+	// needed because an overloaded node recovers as soon as its IPs have moved. No other node
+	// accepts a failure report during that time, so the IPs do not move on.
 	accusationHoldDown = 10 * time.Minute
 )
 
-// updateSysctls tracks since when the sysctls are a reason to rank lower.
+// updateSysctls records when disabled forwarding sysctls became a reason to rank lower, which
+// requires that a Service needs forwarding and that another node could take over.
 func (s *step) updateSysctls() {
 	if held, isHeld := s.heldSelf(); isHeld && !s.decided {
-		// Their effect follows from a decision. Until then the previous process is right.
+		// The effect of the sysctls depends on the election. Until the first election, use the
+		// previous process's value.
 		s.sysctls.Everywhere = held.SysctlsOff
 	}
 	isReason := s.sysctlsOff() && s.sysctls.Needed && s.sysctls.Replaceable
 	s.sysctlsOffSince = holdsSince(s.sysctlsOffSince, isReason, s.now)
 }
 
-// sysctlsOff returns plan.Standing.SysctlsOff.
+// sysctlsOff reports whether sysctls disable forwarding on every interface on which this node would
+// serve. It is false if dataPathCheck is off.
 func (s *step) sysctlsOff() bool {
 	return s.sysctls.Everywhere && s.World.Config.DataPathCheck != config.DataPathOff
 }
 
 func (s *step) longForwardingOff() bool { return s.lasted(s.sysctlsOffSince, sysctlGrace) }
 
-// forwardingStillOff keeps the rank when other nodes or pods change, so that no address comes back.
+// forwardingStillOff reports whether this node already ranks lower because sysctls disable
+// forwarding, and they still do. That keeps the rank low when other nodes or pods change, so that
+// no IP moves back.
 func (s *step) forwardingStillOff() bool {
 	held, _ := s.heldSelf()
 	rankedLower := s.foundBefore.has(hasForwardingOff) || held.Unfit == plan.ForwardingOff
 	return rankedLower && s.sysctlsOff()
 }
 
-// accusation is the report of a witness that this node has accepted.
+// accusation is a peer's report, accepted by this node, that Services do not respond through this
+// node.
 type accusation struct {
 	since time.Time // when this process accepted it
-	seen  string    // what the witness saw, for people
+	seen  string    // the peer's observation, as shown to users
 }
 
 func (s *step) accused() bool { return !s.accusation.since.IsZero() }
 
-// updateAccusation accepts an accusation, or ends it.
+// updateAccusation accepts a peer's report that this node does not forward, or drops the current
+// report once its hold-down has passed and the node is cleared. A report carries over from the
+// previous announcer process.
 func (s *step) updateAccusation() {
 	w := &s.World
 	held, _ := s.heldSelf()
@@ -74,7 +83,8 @@ func (s *step) updateAccusation() {
 	}
 }
 
-// updateOthersAccused tracks since when this process has seen each other member as NotForwarding.
+// updateOthersAccused records when this process first saw each other member rank as NotForwarding,
+// and forgets members that have recovered.
 func (s *step) updateOthersAccused() {
 	before := s.othersAccused
 	s.othersAccused = map[string]time.Time{}
@@ -85,7 +95,8 @@ func (s *step) updateOthersAccused() {
 	}
 }
 
-// lastOtherAccused returns the latest time of othersAccused, or zero.
+// lastOtherAccused returns the most recent time at which another member became NotForwarding, or
+// zero if none is now.
 func (s *step) lastOtherAccused() (last time.Time) {
 	for _, since := range s.othersAccused {
 		if since.After(last) {
@@ -99,7 +110,8 @@ func (s *step) otherJustAccused() bool {
 	return len(s.othersAccused) > 0 && !s.lasted(s.lastOtherAccused(), accusationHoldDown)
 }
 
-// acceptAccusation accepts the first accusation of this node that rests on evidence, if there is one.
+// acceptAccusation stores the first gossiped report that this node does not forward, if any. It
+// skips reports about Services whose failure does not prove a fault of this node.
 func (s *step) acceptAccusation() {
 	node := s.World.Node
 	for witness, r := range healthcheck.Reports(s.World.Members, plan.ReportAccused) {
@@ -119,7 +131,8 @@ func (s *step) acceptAccusation() {
 	}
 }
 
-// cleared tells whether this node forwards again, or nobody can find that out.
+// cleared reports whether a peer has confirmed that this node forwards again, or no peer is able to
+// test that.
 func (s *step) cleared() bool {
 	for _, r := range healthcheck.Reports(s.World.Members, plan.ReportCleared) {
 		if r.Node == s.World.Node {
@@ -129,7 +142,8 @@ func (s *step) cleared() bool {
 	return !healthcheck.CanClear(s.before.Snapshot, s.verdicts)
 }
 
-// forwardingFault returns plan.Standing.ForwardingFault.
+// forwardingFault describes for users why this node does not forward: the sysctls that are 0, and a
+// peer's failure report. It returns "" if there is neither.
 func (s *step) forwardingFault() string {
 	var parts []string
 	for _, sysctl := range s.sysctls.Off {

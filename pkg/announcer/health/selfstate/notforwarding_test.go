@@ -35,12 +35,12 @@ func newCandidate(t *testing.T) *node {
 	return n
 }
 
-// decide steps, and records the election as the loop does.
+// decide runs a step and records the election result, as the announcer's loop does.
 func (n *node) decide(sysctls plan.SysctlEffect) {
 	n.RecordDecision(plan.Decide(n.after(0).Snapshot), nil, sysctls)
 }
 
-// witnessSays replaces the report of n1.
+// witnessSays sets n1's forwarding report.
 func (n *node) witnessSays(kind plan.ReportKind, about string) {
 	n.World.Members[1].Links[0].Forwarding = []plan.ForwardingReport{{Kind: kind, Node: about, Target: shopTarget, Control: "n2"}}
 }
@@ -73,7 +73,7 @@ func TestAccusationWaitsTenMinutesAfterThatOfAnotherNode(t *testing.T) {
 	n.says(1, "Serving NotForwarding")
 }
 
-// The sysctls explain what the witness saw, and their rank ends as soon as they are repaired.
+// The sysctls explain the peer's report, and the rank must recover as soon as they are fixed.
 func TestAccusationIsIgnoredWhileSysctlsAreOff(t *testing.T) {
 	n := newCandidate(t)
 	n.decide(plan.SysctlEffect{Everywhere: true})

@@ -7,24 +7,24 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// FirstContactTimeout is how long a new announcer waits for its first contact with another one, if
-// there are other Nodes. Without the wait it would claim every address, and turn all clients
-// away from the owners. The wait is short because it may be the only announcer.
+// FirstContactTimeout is how long a new announcer waits for its first contact with another
+// announcer, if there are other Nodes. Without the wait it would claim every IP, and draw all
+// clients away from the current owners. The wait is short because it may be the only announcer.
 const FirstContactTimeout = 2 * time.Second
 
-// Phase is how far an announcer has come between its start and its end.
+// Phase is a stage in an announcer's lifecycle.
 type Phase uint8
 
 // The phases.
 const (
 	Syncing    Phase = iota // the announcer has not read everything from the API server yet
-	Awaiting                // it probes the machines whose announcers have not started
+	Awaiting                // it probes the nodes whose announcers have not started
 	Meeting                 // it waits for its first contact with another announcer
 	Serving                 // it takes part in the election
-	Rehoming                // its Node is drained, and the controller moves its addresses
-	Drained                 // it says that it drains, and the election moves what is left
-	Restarting              // it ends, and its machine keeps its addresses
-	Leaving                 // it ends, and gives its addresses away
+	Rehoming                // its Node is drained, and the controller is assigning its IPs to other nodes
+	Drained                 // it gossips that it is draining, and the election moves its remaining IPs
+	Restarting              // it is exiting, and its node keeps its IPs
+	Leaving                 // it is exiting, and hands over its IPs
 )
 
 // String returns the name of the phase.
@@ -32,7 +32,7 @@ func (p Phase) String() string {
 	return [...]string{"Syncing", "Awaiting", "Meeting", "Serving", "Rehoming", "Drained", "Restarting", "Leaving"}[p]
 }
 
-// takesPart tells whether an announcer in this phase has a rank in the election.
+// takesPart reports whether an announcer in this phase takes part in the election.
 func (p Phase) takesPart() bool { return p >= Serving }
 
 // A transition is one row of the table of phases.
@@ -44,7 +44,8 @@ type transition struct {
 	action func(*step) // runs after the change of phase; may be nil
 }
 
-// transitions has all changes of phase. The first row that fits is applied, until none does.
+// transitions lists all phase changes. The first matching row is applied, repeatedly, until none
+// matches.
 var transitions = []transition{
 	{[]Phase{Serving}, "the process stops, and other nodes can stand in", (*step).restarts, Restarting, nil},
 	{[]Phase{Syncing, Awaiting, Meeting, Serving, Rehoming, Drained}, "the process stops", (*step).stops, Leaving, nil},
@@ -59,7 +60,7 @@ var transitions = []transition{
 	{[]Phase{Rehoming}, "the last home left 0.3 s ago, or none has left for 3 s", (*step).rehomed, Drained, nil},
 }
 
-// advance applies the table of phases.
+// advance applies phase transitions and their actions until no row of the table matches.
 func (s *step) advance() {
 	for {
 		i := slices.IndexFunc(transitions, func(t transition) bool { return slices.Contains(t.from, s.self.Phase) && t.guard(s) })
@@ -74,7 +75,7 @@ func (s *step) advance() {
 	}
 }
 
-// These are guards of the table. Each row says in words what its guard tests.
+// Guards for transitions. The text of each row describes its guard.
 
 func (s *step) stops() bool           { return s.stopping }
 func (s *step) restarts() bool        { return s.stopping && s.holdable }
@@ -83,7 +84,8 @@ func (s *step) contactTimedOut() bool { return s.lasted(s.phaseBegan, FirstConta
 func (s *step) shouldDrain() bool     { return plan.Leaving(s.World) }
 func (s *step) shouldServe() bool     { return !s.shouldDrain() }
 
-// contactDeadline returns when the wait for a first contact ends, and zero outside of Meeting.
+// contactDeadline returns when this node stops waiting for its first contact with another
+// announcer, or zero if the phase is not Meeting.
 func (s *step) contactDeadline() time.Time {
 	if s.self.Phase != Meeting {
 		return time.Time{}
@@ -91,7 +93,8 @@ func (s *step) contactDeadline() time.Time {
 	return s.phaseBegan.Add(FirstContactTimeout)
 }
 
-// hasContact tells whether this node knows another announcer, or there is no other Node.
+// hasContact reports whether the membership includes another announcer, or the cluster has no other
+// Node.
 func (s *step) hasContact() bool {
 	w := &s.World
 	return slices.ContainsFunc(w.Members, func(m plan.Member) bool { return m.Name != w.Node }) ||

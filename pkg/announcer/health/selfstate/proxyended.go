@@ -7,27 +7,28 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A kube-proxy that has ended leaves its rules behind. They serve until a Service's pods change.
+// When kube-proxy exits, its rules stay in place, and keep working until a Service's pods change.
 
-// proxyEndedGrace is how long kube-proxy may be gone before the node ranks lower. It outlasts a
-// rollout, and the time in which a removal or a repair of kube-proxy reaches all nodes.
+// proxyEndedGrace is how long kube-proxy may be down before the node ranks lower. It outlasts a
+// rollout, and the time that a removal or repair of kube-proxy needs to reach all nodes.
 const proxyEndedGrace = 2 * time.Minute
 
-// proxyWatch is what a node remembers of kube-proxy's health port.
+// proxyWatch tracks whether the local kube-proxy is running, based on its health port.
 type proxyWatch struct {
 	state plan.ProxyState
 
-	// Only one of these is set. The first says since when kube-proxy has ended here while a node
-	// that could take over has one. The second says since when that is no longer so.
+	// Only one of these is set. behindSince is the start of the period in which kube-proxy is down
+	// here but runs on a node that could take over. levelSince is when that stopped being true.
 	behindSince, levelSince time.Time
 }
 
-// updateProxyWatch takes in the last check of the health port.
+// updateProxyWatch records whether kube-proxy is running or has exited, based on the last check of
+// its health port. A refused connection counts as an exit only if the port has responded before.
 func (s *step) updateProxyWatch() {
 	w := &s.proxyWatch
 	held, _ := s.heldSelf()
 	if w.state == "" {
-		w.state = held.Proxy // the process before has seen more
+		w.state = held.Proxy // inherit the previous process's observation
 	}
 	switch {
 	case s.World.Config.DataPathCheck == config.DataPathOff:
@@ -44,8 +45,9 @@ func (s *step) updateProxyWatch() {
 
 func (s *step) proxyLongEnded() bool { return s.lasted(s.proxyWatch.behindSince, proxyEndedGrace) }
 
-// proxyStillEnded keeps the rank through a restart of this announcer or of another node's
-// kube-proxy, and while kube-proxy here starts only to crash again.
+// proxyStillEnded reports whether this node already ranks lower because kube-proxy exited, and the
+// cause has not been gone for ProxyRecoveryPeriod. That keeps the rank low while kube-proxy
+// crash-loops, and across a restart of this announcer or of another node's kube-proxy.
 func (s *step) proxyStillEnded() bool {
 	held, _ := s.heldSelf()
 	rankedLower := s.foundBefore.has(hasProxyEnded) || (held.Unfit == plan.DataPathDown && held.Proxy == plan.ProxyEnded)
@@ -53,7 +55,8 @@ func (s *step) proxyStillEnded() bool {
 	return rankedLower && !over
 }
 
-// proxyRankEnds returns when proxyStillEnded will be false, or zero.
+// proxyRankEnds returns when this node will stop ranking lower for an exited kube-proxy. It returns
+// zero if the node does not rank lower for that reason, or the cause persists.
 func (s *step) proxyRankEnds() time.Time {
 	if !s.found.has(hasProxyEnded) {
 		return time.Time{}

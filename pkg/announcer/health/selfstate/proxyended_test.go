@@ -10,14 +10,15 @@ import (
 
 const proxyUp, proxyDown = "Serving", "Serving DataPathDown"
 
-// proxies sets what the own health port does, and what the other members say of theirs.
+// proxies sets the result of the local health port check, and the kube-proxy state that the other
+// members gossip.
 func (n *node) proxies(own ProxyPort, others plan.ProxyState) {
 	n.Proxy.Port = own
 	n.World.Members[1].Proxy, n.World.Members[2].Proxy = others, others
 	n.decide(plan.SysctlEffect{})
 }
 
-// newWithoutProxy returns a node that has just ranked lower because its kube-proxy has ended.
+// newWithoutProxy returns a node that has just ranked lower because its kube-proxy has exited.
 func newWithoutProxy(t *testing.T) *node {
 	n := newCandidate(t)
 	n.proxies(Answered, plan.ProxyAnswers)

@@ -8,11 +8,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// promotionTimeout is how long a better rank waits for the answer to a gossip ping. None ever comes
-// where only TCP passes.
+// promotionTimeout is how long an improved rank waits for the reply to a gossip ping. No reply ever
+// arrives on networks that only allow TCP.
 const promotionTimeout = 15 * time.Second
 
-// findings are a set of things that a node has found about itself.
+// findings is a bit set of the conditions that a node has detected about itself.
 type findings uint16
 
 const (
@@ -43,8 +43,8 @@ type rule struct {
 	guard func(*step) bool
 }
 
-// rules has all that a node can say of its rank. Every row that fits applies. A guard may
-// ask what the rows above have found, and what the step before had found.
+// rules lists all conditions that a node can report about itself. Every matching row applies. A
+// guard may read the findings of earlier rows and of the previous step.
 var rules = []rule{
 	{hasNoAPI, "it has had no API server for 5 s", (*step).lacksAPI},
 	{isNotReady, "its Node has been NotReady for a minute", (*step).longNotReady},
@@ -69,7 +69,8 @@ var rules = []rule{
 	{isStranded, "it has neither a gateway nor an API server, or had neither in the last 10 s", (*step).stranded},
 }
 
-// standing returns the findings as they are published. Only one reason for Unfit fits.
+// standing converts the findings to their published form. Unfit has room for one reason, so the
+// first that applies is used.
 func (f findings) standing() plan.Standing {
 	s := plan.Standing{
 		Settling:  f.has(isSettling),
@@ -96,7 +97,8 @@ func (f findings) standing() plan.Standing {
 	return s
 }
 
-// rank applies the table of ranks.
+// rank updates the health timers, evaluates all rules, and stores this node's resulting Standing,
+// which determines its rank in the election.
 func (s *step) rank() {
 	s.updateHealth()
 	s.updateProxyWatch()
@@ -123,13 +125,14 @@ func (s *step) rank() {
 	s.deferPromotion()
 }
 
-// deferPromotion keeps the former rank until a member has answered a gossip ping. If nobody heard
-// of a better rank, this node would take addresses that their owners keep.
+// deferPromotion delays an improvement of this node's rank until a member has answered a gossip
+// ping, or promotionTimeout expires. If no member received the new rank, this node would take IPs
+// that their owners still announce.
 func (s *step) deferPromotion() {
-	told := s.before.Standing // what the other members know
+	told := s.before.Standing // the standing that was last published
 	next := &s.self.Standing
 	if s.World.Arrival.Deaths > s.before.Snapshot.Arrival.Deaths {
-		// Gossip has said this in answer to the death notice.
+		// The detector has already published this in response to the death notice.
 		told.Settling = true
 		told.Keeping = false
 	}
@@ -149,7 +152,7 @@ func (s *step) deferPromotion() {
 	}
 	s.self.PromotionPendingSince = began
 
-	// Keeping cannot begin during the wait. It lasts while the end of Settling is held back.
+	// Keeping cannot begin during the wait, but it continues while the end of Settling is delayed.
 	mayGoOnKeeping := next.Keeping || !next.Settling
 	next.Keeping = told.Keeping && mayGoOnKeeping
 	next.Settling = next.Settling || told.Settling
@@ -159,7 +162,7 @@ func (s *step) deferPromotion() {
 	}
 }
 
-// settlingFacts returns the input of package settling.
+// settlingFacts builds the input for the hold-down state machine of package settling.
 func (s *step) settlingFacts() settling.Facts {
 	w := &s.World
 	f := settling.Facts{
@@ -184,8 +187,9 @@ func (s *step) settlingFacts() settling.Facts {
 
 func (s *step) waits() bool { return s.self.Settled.Settling }
 
-// alone tells whether this node has met none of the announcers that it expects. They may be
-// established, so this node has to be settling already when they first hear of it.
+// alone reports whether this node expects other announcers but has never seen one. They may already
+// be serving, so this node must be in hold-down (settling) when they first see it. It is false if
+// settling is disabled.
 func (s *step) alone() bool {
 	w := &s.World
 	metNobody := len(w.Members) == 1 && len(s.rejoin.departed) == 0
@@ -195,12 +199,14 @@ func (s *step) alone() bool {
 	return len(w.Missing()) > 0
 }
 
-// lacksQuorum tells whether this node is in a minority that may not announce. The node gossips
-// that, because members that count differently must not wait for a node that announces nothing.
+// lacksQuorum reports whether this node is in a minority, and the configuration forbids a minority
+// to announce. The result is gossiped, so that members that count differently do not leave IPs to a
+// node that announces nothing.
 func (s *step) lacksQuorum() bool { return s.withDeparted().LacksQuorum() }
 
-// keeps tells whether a settling node keeps the addresses whose home it is. That lasts until the
-// settling ends or begins anew, and outlives a restart of the announcer.
+// keeps reports whether this node, although in hold-down (settling), keeps the IPs assigned to it
+// because it already serves them all. That lasts until the hold-down ends or starts again, and
+// survives a restart of the announcer.
 func (s *step) keeps() bool {
 	if !s.found.has(isSettling) {
 		return false
@@ -213,7 +219,9 @@ func (s *step) keeps() bool {
 	return isHeld && held.Keeping
 }
 
-// heldSelf returns this node as the others hold it, until this process has published.
+// heldSelf returns this node's member entry from the previous announcer process, if the other
+// members kept its IPs in place during the restart. It returns false otherwise, and once this
+// process has become active.
 func (s *step) heldSelf() (plan.Member, bool) {
 	w := &s.World
 	if i := slices.IndexFunc(w.Members, func(m plan.Member) bool { return m.Name == w.Node && m.Away }); i >= 0 {

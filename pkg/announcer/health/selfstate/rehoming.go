@@ -2,24 +2,25 @@ package selfstate
 
 import "time"
 
-// A node that is Rehoming holds back the news that it drains. The others would act on it at
-// once, and its addresses would move twice: by the hash, and then to their new homes.
+// A Rehoming node delays gossiping that it is draining, while the controller gives its IPs new
+// homes (assigned nodes). Otherwise the other members would react at once, and the IPs would move
+// twice: by hash, and then to their new homes.
 
 const (
-	// rehomeTimeout is how long a drained node waits for the controller to take the next
-	// of its homes away.
+	// rehomeTimeout is how long a drained node waits for the controller to reassign the next of its
+	// IPs.
 	rehomeTimeout = 3 * time.Second
 
 	// homeSpreadDelay is how long the other announcers may lag behind in reading new homes.
 	homeSpreadDelay = 300 * time.Millisecond
 
-	// rehomePollInterval is how often a drained node looks at its homes while it waits.
+	// rehomePollInterval is how often a waiting node counts the IPs that are still assigned to it.
 	rehomePollInterval = 100 * time.Millisecond
 )
 
-// rehoming is the wait of a node in the phase of that name.
+// rehoming is the state of the wait in the Rehoming phase.
 type rehoming struct {
-	homes int       // the fewest movable homes that the node has had during the wait
+	homes int       // the lowest result of movableHomes during the wait
 	until time.Time // when the wait ends, unless homes falls
 }
 
@@ -27,7 +28,8 @@ func (s *step) awaitsHomes() bool { return s.movableHomes() > 0 }
 func (s *step) lostAHome() bool   { return s.movableHomes() < s.rehoming.homes }
 func (s *step) rehomed() bool     { return !s.now.Before(s.rehoming.until) }
 
-// waitForHomes starts the wait, or extends it after an address has got a new home.
+// waitForHomes starts or extends a drained node's wait for the controller to assign its IPs to
+// other nodes. Once no IP is left, it only waits for homeSpreadDelay.
 func (s *step) waitForHomes() {
 	s.rehoming = rehoming{s.movableHomes(), s.now.Add(rehomeTimeout)}
 	if s.rehoming.homes == 0 {
@@ -35,7 +37,8 @@ func (s *step) waitForHomes() {
 	}
 }
 
-// nextRehomePoll returns when to count the homes again, and zero outside of Rehoming.
+// nextRehomePoll returns when a drained node should next count the IPs that are still assigned to
+// it, or zero if the phase is not Rehoming.
 func (s *step) nextRehomePoll() time.Time {
 	if s.self.Phase != Rehoming {
 		return time.Time{}
@@ -43,8 +46,9 @@ func (s *step) nextRehomePoll() time.Time {
 	return s.now.Add(min(rehomePollInterval, s.rehoming.until.Sub(s.now)))
 }
 
-// movableHomes counts the addresses that are at home on a drained node and could move.
-// Any other way of leaving changes the election on all nodes at once, so nothing waits.
+// movableHomes counts the IPs that are assigned to and owned by this node, and that another node
+// could serve. It returns 0 unless the Node is drained: any other kind of departure changes the
+// election on all nodes at once, so there is nothing to wait for.
 func (s *step) movableHomes() int {
 	w := &s.World
 	if !w.Own().Drains(w.Config) {

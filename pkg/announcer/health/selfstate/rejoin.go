@@ -7,8 +7,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A node that was cut off or stranded announces again only when it knows the others' view.
-// Otherwise it would turn clients towards itself for addresses that it is about to give up.
+// A node that was cut off or stranded announces its IPs again only after it has received the other
+// members' view. Otherwise it would attract clients for IPs that it is about to give up.
 const (
 	// reannounceDelay is how long the node waits after the last member has returned. A death notice
 	// may be on its way.
@@ -19,18 +19,20 @@ const (
 	incompleteReannounceDelay = 1200 * time.Millisecond
 )
 
-// rejoinState is whom this node has met and lost. It is the one answer to "must I announce again?".
+// rejoinState tracks the members that this node has seen and lost. It alone determines when the
+// node announces its IPs again.
 type rejoinState struct {
-	members         []plan.Member // of the last step
+	members         []plan.Member // as of the last step
 	departed        []plan.Member // see plan.Snapshot
 	returns         int           // see plan.Snapshot
-	gossipedReturns int           // Facts.World.Returns of the last step
+	gossipedReturns int           // the gossip's count of returns at the last step
 	connectedSince  time.Time     // when this node last ceased to be cut off; zero while it is cut off
 	reannounceAt    time.Time     // when this node is to announce again; zero: nothing is pending
 }
 
-// updateRejoin compares the members with those of the last step. If one has returned, it schedules
-// that this node announces its addresses again.
+// updateRejoin compares the membership with the previous step's. If a member has returned, it
+// schedules a new announcement of this node's IPs, with a delay if this node's view may be
+// incomplete. It increments Reannouncements when the announcement is due.
 func (s *step) updateRejoin() {
 	m := &s.rejoin
 	w := &s.World
@@ -46,7 +48,7 @@ func (s *step) updateRejoin() {
 	m.connectedSince = holdsSince(m.connectedSince, !confidence.OthersMayDecide(), s.now)
 	inDoubt := wasApart || confidence != plan.Sure
 	switch {
-	case !returned: // what is scheduled stays
+	case !returned: // keep the current schedule
 	case !inDoubt && m.reannounceAt.IsZero(): // this node's view was right all along
 		m.reannounceAt = s.now
 	case len(s.withDeparted().Missing()) > 0:
@@ -60,8 +62,8 @@ func (s *step) updateRejoin() {
 	}
 }
 
-// recordReturns counts the members that are back, and whose clients may have learnt other owners.
-// It tells whether there is one in this step.
+// recordReturns reports whether a member has rejoined in this step after a separation, during which
+// clients may have cached other owners. It adds such returns to rejoin.returns.
 func (s *step) recordReturns() bool {
 	m := &s.rejoin
 	w := &s.World
@@ -85,8 +87,9 @@ func (s *step) recordReturns() bool {
 	return true
 }
 
-// hasNewActiveMember tells whether a new member was not passive when first seen. A process
-// starts passive, so that one has been active elsewhere and may own what this node owns.
+// hasNewActiveMember reports whether after contains a member that is missing from before and is not
+// passive. Every process starts passive, so such a member was active in another partition, and may
+// own the same IPs as this node.
 func hasNewActiveMember(before, after []plan.Member) bool {
 	known := make(map[string]bool, len(before))
 	for i := range before {
@@ -95,13 +98,15 @@ func hasNewActiveMember(before, after []plan.Member) bool {
 	return slices.ContainsFunc(after, func(m plan.Member) bool { return !m.Passive && !known[m.Name] })
 }
 
-// anyReturned tells whether one of some former members is back with its announcer.
+// anyReturned reports whether any of the former members is a member of the snapshot again, with a
+// running announcer.
 func anyReturned(former []plan.Member, now *plan.Snapshot) bool {
 	heard := plan.MemberNames(now.Members, func(m *plan.Member) bool { return m.Name != now.Node && !m.Away })
 	return slices.ContainsFunc(former, func(m plan.Member) bool { return heard[m.Name] })
 }
 
-// departed returns those of the former members that are none now, as long as their Node exists.
+// departed returns the former members that are not members of current but whose Nodes still exist,
+// without duplicates.
 func departed(former []plan.Member, current plan.Snapshot) []plan.Member {
 	withoutMember := make(map[string]bool, len(current.Nodes))
 	for i := range current.Nodes {
@@ -120,7 +125,7 @@ func departed(former []plan.Member, current plan.Snapshot) []plan.Member {
 	return out
 }
 
-// setOf returns the items of a list, for looking them up.
+// setOf converts a slice to a set.
 func setOf[T comparable](items []T) map[T]bool {
 	set := make(map[T]bool, len(items))
 	for _, item := range items {

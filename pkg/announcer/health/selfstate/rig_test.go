@@ -17,8 +17,8 @@ var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 // crashed is the history of a node whose last announcer did not stop cleanly.
 var crashed = settling.History{{At: noon.Add(-time.Hour), Kind: settling.Start}}
 
-// clusterOf returns the view of n0. It has a letter per node: y has an API server, n has
-// none, a is away, a dash is no member, and x is none and not Ready.
+// clusterOf returns n0's snapshot. nodes has one letter per node: y reaches the API server, n does
+// not, a has its announcer down, - is not a member, and x is neither a member nor Ready.
 func clusterOf(nodes string) plan.Snapshot {
 	s := plan.Snapshot{Node: "n0", Isolated: len(nodes) > 1 && !strings.ContainsAny(nodes[1:], "yn")}
 	s.Config.Advertisements = []config.Advertisement{{}}
@@ -47,7 +47,7 @@ func newNode(t *testing.T, nodes string, h settling.History) *node {
 	return n
 }
 
-// after steps now, and then only when the State asks for it, until d has passed.
+// after runs a step now and at each deadline that the State returns, until d has passed.
 func (n *node) after(d time.Duration) SelfState {
 	for end := n.now.Add(d); ; n.now = n.self.Next {
 		if !n.unheard {
@@ -60,7 +60,7 @@ func (n *node) after(d time.Duration) SelfState {
 	}
 }
 
-// says lets time pass, and compares what the node says then.
+// says advances the clock by d, and checks the state that the node then publishes.
 func (n *node) says(d time.Duration, want string) {
 	n.t.Helper()
 	said := n.after(d)

@@ -1,9 +1,10 @@
-// Package selfstate decides what a node says of itself: its phase, and how it ranks. It is pure:
-// Facts go into State.Step, and out comes one SelfState that both the election and the gossip get.
+// Package selfstate computes the state that a node publishes about itself: its lifecycle phase and
+// its rank in the election. The package is pure: State.Step takes the observed state, and returns
+// one SelfState for both the election and gossip.
 //
-// Read selfstate.go first. phase.go has the table of the phases, and rank.go the table of what
-// lowers a rank; README.md shows both. snapshot.go builds the plan.Snapshot, which nobody changes
-// afterwards. Each other file has one topic, with its timers and the guards of its rows.
+// Read selfstate.go first. phase.go contains the table of phases, and rank.go the conditions that
+// lower the rank; README.md shows both. snapshot.go builds the plan.Snapshot, which is immutable
+// afterwards. Each other file covers one topic, with its timers and guards.
 package selfstate
 
 import (
@@ -15,69 +16,72 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Facts are what an announcer has read at one moment. Nothing in them is judged yet.
+// Facts contains an announcer's raw observations at one moment.
 type Facts struct {
-	// World is the cluster, the members and the links. Its Self, Departed and Awaited are
-	// empty, and its Returns counts only what gossip has seen.
+	// World describes the cluster, the members and the local interfaces. Its Self, Departed and
+	// Awaited are empty, and its Returns counts only the returns that gossip has seen.
 	World plan.Snapshot
 
-	NotReady         bool      // the own Node's condition Ready is False, which Unknown is not
-	APILostAt        time.Time // since when the API server is unreachable; zero: it is reachable
+	NotReady         bool      // the local Node's Ready condition is False (not Unknown)
+	APILostAt        time.Time // when the API server became unreachable; zero while it is reachable
 	Proxy            Proxy     // the health of kube-proxy
 	NoSession        bool      // see plan.Standing
 	Forwards         bool      // a connection to one of SelfState.ServicesToProbe has worked
-	LastPingAnswered time.Time // when the last gossip ping was sent that a member answered
+	LastPingAnswered time.Time // the send time of the last gossip ping that any member answered
 	Reclaim          Reclaim   // what became of this node's addresses after it lost its carrier
 
-	// Announced returns the condition of that name of a Service, by namespace/name. If it is
-	// nil, no machine is awaited.
+	// Announced returns a Service's Announced condition, given its namespace/name. If it is nil,
+	// this node waits for no other node at startup.
 	Announced func(service string) Condition
 
-	// Kubelets has the link of each machine of SelfState.KubeletsToProbe whose kubelet accepts
-	// connections. It is nil until all have been probed once.
+	// Kubelets contains the interface of each node in SelfState.KubeletsToProbe whose kubelet
+	// accepts connections. It is nil until all have been probed once.
 	Kubelets map[string][]plan.Link
 }
 
-// SelfState is what a node says of itself.
+// SelfState is a node's assessment of itself, and the result of Step.
 type SelfState struct {
 	Phase   Phase
 	Passive bool // this process has never taken part in the election
 
-	// Resuming: the other members still hold this machine for the previous process. Everything is
-	// as that process left it, so the decision of this one is no change.
+	// Resuming is true while the other members still stand in for this node's previous announcer
+	// process. No IP has moved meanwhile, so this process's election result is not a change.
 	Resuming bool
 
 	plan.Standing
 	Reason string // why the node ranks lower than other nodes; empty if it does not
 
-	// Snapshot is what the election is to decide from. It is zero while the node is Passive.
+	// Snapshot is the input of the election. It is zero while the node is Passive.
 	Snapshot plan.Snapshot
 
-	// Settled is the outcome of this step for the settling. Its History is to be stored.
+	// Settled is the hold-down (settling) result of this step. The caller must store its History.
 	Settled settling.Result
 
-	// Reannouncements rises each time that the node is to announce its addresses again.
+	// Reannouncements is incremented whenever the node must announce its IPs again.
 	Reannouncements int
 
-	// MergedAt is when a member last came back that may have announced other owners; zero: none has.
+	// MergedAt is the last time that a member rejoined which may have elected different owners, or
+	// zero.
 	MergedAt time.Time
 
-	// PromotionPendingSince is since when a better rank waits for the answer to a gossip ping;
-	// zero: none does.
+	// PromotionPendingSince is when an improved rank began to wait for the reply to a gossip ping,
+	// or zero if none is waiting.
 	PromotionPendingSince time.Time
 
-	KubeletsToProbe []string         // the machines whose kubelets are to be probed, for Facts.Kubelets
+	KubeletsToProbe []string         // the nodes whose kubelets to probe, for Facts.Kubelets
 	ServicesToProbe []netip.AddrPort // the Services to connect to, for Facts.Forwards
-	Next            time.Time        // when time alone may change this state; zero: never
+	Next            time.Time        // when the next timer expires; zero: never
 }
 
-// Draining tells whether the node wants to get rid of its addresses.
+// Draining reports whether the node is handing its IPs over to other nodes.
 func (s SelfState) Draining() bool { return s.Phase == Drained || s.Phase == Leaving }
 
-// Established tells whether a node that joins from now on is no founder.
+// Established reports whether this node is past its startup period and not in hold-down. A node
+// that joins it is not starting a new cluster, and has to settle.
 func (s SelfState) Established() bool { return s.Settled.Phase == settling.Established }
 
-// State is all that a node remembers about itself. It is for one goroutine at a time.
+// State is the state that a node keeps about itself between steps. It is not safe for concurrent
+// use.
 type State struct {
 	self       SelfState // the result of the last step
 	found      findings  // by the last step; self lags behind them while a promotion is pending
@@ -92,30 +96,32 @@ type State struct {
 	api             apiTimes
 	rehoming        rehoming
 	offers          offers
-	establishedHops map[netip.Addr]bool // the next hops that Services hold; true: the address is established
+	establishedHops map[netip.Addr]bool // next hops that are also Service IPs; true if the IP belongs to the Service
 
-	notReadySince  time.Time // since when the own Node is NotReady; zero: it is not
-	noNetworkSince time.Time // since when the own Node says that its pod network is down; zero: it does not
+	notReadySince  time.Time // when the local Node became NotReady; zero: it is not
+	noNetworkSince time.Time // when the local Node's pod network went down; zero: it is up
 	proxyWatch     proxyWatch
 
-	sysctlsOffSince time.Time            // since when the sysctls are a reason to rank lower; zero: they are not
-	accusation      accusation           // zero: the node is not accused
-	othersAccused   map[string]time.Time // since when each other member that is NotForwarding has been so
+	sysctlsOffSince time.Time            // when the sysctls became a reason to rank lower; zero: they are not
+	accusation      accusation           // zero unless a peer has reported this node as failing
+	othersAccused   map[string]time.Time // when each other member became NotForwarding
 
 	// The last decision, from RecordDecision.
-	decided  bool // there is one
+	decided  bool // RecordDecision has been called
 	verdicts []plan.Verdict
 	peerings []plan.Peering
 	mayKeep  bool // see plan.MayKeep
 	sysctls  plan.SysctlEffect
 }
 
-// New returns the state of an announcer that starts with a history. It is Syncing.
+// New returns the state of a starting announcer, in the Syncing phase. h is the node's stored
+// history of starts, stops and failures.
 func New(now time.Time, h settling.History) *State {
 	return &State{self: SelfState{Passive: true}, settling: settling.New(now, h), startup: startupGrace{newNode: len(h) == 0}, offers: offers{}}
 }
 
-// step is one call of Step or Stop. The guards and actions of both tables are its methods.
+// step is the context of one call of Step or Stop. The guards and actions of both tables are its
+// methods.
 type step struct {
 	*State
 	Facts
@@ -123,12 +129,12 @@ type step struct {
 
 	before      SelfState // the result of the previous step
 	foundBefore findings  // the findings of the previous step
-	stopping    bool      // the process is to end
-	holdable    bool      // while stopping: the other members can hold this machine
+	stopping    bool      // the process is shutting down
+	holdable    bool      // while stopping: other members can stand in for this node
 }
 
-// Step takes in the facts, and returns what the node says of itself now. It is called only when
-// all facts are known.
+// Step updates the node's phase and rank from the observed state, and returns them with the
+// snapshot for the election. Call it only when all inputs are available.
 func (s *State) Step(now time.Time, f Facts) SelfState {
 	st := &step{State: s, Facts: f, now: now, before: s.self, foundBefore: s.found}
 	s.lastStep = now
@@ -151,8 +157,9 @@ func (s *State) Step(now time.Time, f Facts) SelfState {
 	return s.self
 }
 
-// RecordDecision takes in what was decided from the last Snapshot. It reports whether the next step
-// is due at once, because the node can now say that it is Keeping, or something new of its sysctls.
+// RecordDecision stores the election result for the last Snapshot. It reports whether Step must run
+// again at once, because the node can now publish Keeping, or the effect of its sysctls has
+// changed.
 func (s *State) RecordDecision(verdicts []plan.Verdict, peerings []plan.Peering, sysctls plan.SysctlEffect) (due bool) {
 	if !s.decided {
 		s.verdicts = verdicts // no owner has changed
@@ -168,25 +175,28 @@ func (s *State) RecordDecision(verdicts []plan.Verdict, peerings []plan.Peering,
 	return s.mayKeep || changed
 }
 
-// Stop takes in that the process is to end. Holdable tells whether the other nodes can
-// stand in for it. A node that is Leaving goes on stepping while it hands over.
+// Stop begins the shutdown, and returns the new state. If the node is Serving and holdable is true,
+// meaning that other nodes can stand in for it, the phase becomes Restarting and the node keeps its
+// IPs. Otherwise the phase becomes Leaving, and the caller keeps calling Step during the handover.
 func (s *State) Stop(now time.Time, holdable bool) SelfState {
 	st := &step{State: s, Facts: Facts{World: s.self.Snapshot}, now: now, stopping: true, holdable: holdable}
 	st.advance()
 	return s.self
 }
 
-// End notes that the process has stopped cleanly. It returns the history to store, or nil.
+// End records that the process has stopped cleanly. It returns the history to store, or nil if that
+// is unchanged.
 func (s *State) End(now time.Time) settling.History {
 	return s.settling.Step(now, settling.Facts{Stopping: true}).History
 }
 
-// nextDeadline returns the first moment at which time alone can change a guard's answer, or zero.
+// nextDeadline returns when the next timer expires that can change the phase or rank, or zero if
+// none is running.
 func (s *step) nextDeadline() time.Time {
 	return EarliestAfter(s.now,
 		s.self.Settled.Next,                                      // settling changes its phase
 		s.contactDeadline(),                                      // Meeting ends
-		s.startup.deadline(),                                     // the awaited machines are given up
+		s.startup.deadline(),                                     // the wait for other announcers to start ends
 		s.api.staleAt(),                                          // the node becomes Stale
 		s.nextRehomePoll(),                                       // a drained node counts its homes again
 		s.rejoin.reannounceAt,                                    // the node announces again
@@ -203,7 +213,7 @@ func (s *step) nextDeadline() time.Time {
 	)
 }
 
-// EarliestAfter returns the earliest of some times that is after now, or zero if none is.
+// EarliestAfter returns the earliest of times that is after now, or zero if there is none.
 func EarliestAfter(now time.Time, times ...time.Time) (first time.Time) {
 	for _, t := range times {
 		isEarliest := first.IsZero() || t.Before(first)
@@ -214,8 +224,9 @@ func EarliestAfter(now time.Time, times ...time.Time) (first time.Time) {
 	return first
 }
 
-// holdsSince updates the time since which a condition holds. It returns before if the condition
-// still holds, now if it has just begun, and zero if it does not hold.
+// holdsSince returns the time at which a condition became true, given the previous result before
+// and the condition's current value. That is before if the condition is still true, now if it has
+// just become true, and zero if it is false.
 func holdsSince(before time.Time, holds bool, now time.Time) time.Time {
 	switch {
 	case !holds:
@@ -226,7 +237,7 @@ func holdsSince(before time.Time, holds bool, now time.Time) time.Time {
 	return before
 }
 
-// deadline returns when something will have lasted for d, and zero if it has not begun.
+// deadline returns began plus d, or zero if began is zero.
 func deadline(began time.Time, d time.Duration) time.Time {
 	if began.IsZero() {
 		return began
@@ -234,7 +245,7 @@ func deadline(began time.Time, d time.Duration) time.Time {
 	return began.Add(d)
 }
 
-// lasted tells whether something has begun, and has lasted for d.
+// lasted reports whether began is non-zero and at least d ago.
 func (s *step) lasted(began time.Time, d time.Duration) bool {
 	return !began.IsZero() && s.now.Sub(began) >= d
 }

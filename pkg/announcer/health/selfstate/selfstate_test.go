@@ -15,10 +15,10 @@ import (
 
 const sec = time.Second
 
-// atHome is a decision by which n0 serves an address whose home it is.
+// atHome is an election result in which n0 is both the owner and the home of an IP.
 var atHome = []plan.Verdict{{Owner: "n0", Home: "n0", Eligible: 3}}
 
-// returned is a node that has lost power, and joins two established ones.
+// returned creates a node that has lost power and now joins two established members.
 func returned(t *testing.T) *node {
 	n := newNode(t, "yyy", crashed)
 	n.World.Arrival.Preceded = true
@@ -187,10 +187,10 @@ func TestPromotionWaitsUntilTheNodeIsHeard(t *testing.T) {
 	n.says(time.Minute, "Serving NoAPI Stale")
 	n.APILostAt = time.Time{}
 	n.says(promotionTimeout-1, "Serving Stale")
-	n.says(1, "Serving") // only TCP may pass
+	n.says(1, "Serving") // the network may only allow TCP
 }
 
-// Gossip answers a death notice with Settling, whatever the configuration says.
+// The detector publishes Settling after a death notice, even if settling is disabled.
 func TestDeathIsADemotionWithoutSettling(t *testing.T) {
 	n := newNode(t, "yyy", nil)
 	n.World.Config.Membership.Settle, n.unheard = 0, true

@@ -6,7 +6,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// snapshot completes the facts with what this node has concluded.
+// snapshot builds the election's input from the observed state and this node's conclusions.
 func (s *step) snapshot() plan.Snapshot {
 	out := s.withDeparted()
 	out.Self = s.self.Standing
@@ -17,22 +17,24 @@ func (s *step) snapshot() plan.Snapshot {
 	out.Unaware = s.unaware()
 	out.Returns = s.rejoin.returns
 	if !s.rejoin.reannounceAt.IsZero() {
-		out.InDoubt = true // a member has returned, and this node does not know its view yet
+		out.InDoubt = true // a member has returned, and its view has not arrived yet
 	}
 	return out
 }
 
-// withDeparted returns World with the departed members, which Snapshot.Confidence needs.
+// withDeparted returns the observed snapshot with Departed filled in, which Snapshot.Confidence
+// needs.
 func (s *step) withDeparted() plan.Snapshot {
 	out := s.World
 	out.Departed = s.rejoin.departed
 	return out
 }
 
-// withSelf returns the members, with this node as it is about to be published.
+// withSelf returns the members, with this node's entry updated to the state that is about to be
+// published.
 //
-// In the first decision of a process, this node's rank is still the one that the others know: passive,
-// or that of the process before. That decision tells who owned what until now.
+// In a process's first election, this node keeps the rank that the other members have on record:
+// passive, or the previous process's rank. That election thus reproduces the owners so far.
 func (s *step) withSelf() []plan.Member {
 	members := s.World.Members
 	i := slices.IndexFunc(members, func(m plan.Member) bool { return m.Name == s.World.Node })
@@ -47,7 +49,7 @@ func (s *step) withSelf() []plan.Member {
 	switch {
 	case !s.before.Passive:
 		self.Standing = s.self.Standing
-	case s.heldInVain: // the machine was held, but no node could stand in
+	case s.heldInVain: // this node was held, but no node could stand in
 		self.Passive = true
 	}
 	return members

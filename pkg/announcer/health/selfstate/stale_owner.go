@@ -8,31 +8,33 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A member that has lost the API server does not learn of an address that becomes its own. The
-// others see from its gossip that it has not taken the address, and pass it over until it has
-// an API server again. Nodes may come to different conclusions here, and that early end limits
-// the harm.
+// A member that has lost the API server does not notice when it becomes the owner of an IP. The
+// other members see from its gossip that it has not taken the IP, and skip it in that election
+// until it reaches the API server again. Nodes may disagree about this, and ending the exception
+// that early limits the harm.
 
-// offerTimeout is how long a member may take to say that it announces a new address of its own.
+// offerTimeout is how long a new owner may take to gossip that it announces an IP.
 const offerTimeout = 3 * time.Second
 
-// offer is an address that has become another member's, which has not said so yet.
+// An offer tracks an IP whose new owner, another member, has not yet gossiped that it announces the
+// IP.
 type offer struct {
 	node       string    // the new owner
-	since      time.Time // when this node saw that
+	since      time.Time // when this node saw the change of owner
 	passedOver bool      // the election skips that member for this address
 }
 
-// offers are the open ones, by address.
+// offers contains the open offers, by IP.
 type offers map[netip.Addr]offer
 
-// update opens and closes offers by a decision and the one before it. A node that has not seen an
-// address change its owner, because it was away itself, goes by the owner's digest.
+// update compares two consecutive election results. It adds an offer for each IP that its new owner
+// does not announce yet, and removes the offers of IPs that were taken or have moved on. If this
+// node was down when the owner changed, the owner's gossiped digest reveals the missing IP.
 func (offered offers) update(now time.Time, s plan.Snapshot, before, after []plan.Verdict) {
 	owner := func(verdicts []plan.Verdict, a netip.Addr) string {
 		return plan.Outcome{Verdicts: verdicts}.Verdict(a).Owner
 	}
-	// The digest of these members differs from what the plan gives them.
+	// According to their digests, these members do not announce exactly the IPs that they own.
 	dissenters := setOf(plan.Dissenters(after, s))
 	maps.DeleteFunc(offered, func(address netip.Addr, o offer) bool {
 		current := owner(after, address)
@@ -57,8 +59,9 @@ func (offered offers) update(now time.Time, s plan.Snapshot, before, after []pla
 	}
 }
 
-// unaware passes over the members whose offers have timed out, and returns plan.Snapshot.Unaware.
-// A node that lacks the API server itself passes nobody over.
+// unaware returns, by IP, the member that the election must skip because it has no API server and
+// has not taken the IP within offerTimeout. The entry lasts until the member reaches the API server
+// again. A node that has no API server itself adds no entries.
 func (s *step) unaware() (nodes map[netip.Addr]string) {
 	withoutAPI := plan.MemberNames(s.World.Members, func(m *plan.Member) bool { return m.NoAPI && !m.Away })
 	for address, o := range s.offers {
@@ -79,9 +82,9 @@ func (s *step) unaware() (nodes map[netip.Addr]string) {
 	return nodes
 }
 
-// NextOfferDeadline returns when the next member will have had its time to take an address, and
-// zero if there is no such offer. A step is due then. It takes the last RecordDecision into
-// account, which SelfState.Next cannot.
+// NextOfferDeadline returns the next time by which another member must have taken a newly elected
+// IP, or zero if none is pending. The caller must call Step then. Unlike SelfState.Next, it
+// accounts for the last RecordDecision.
 func (s *State) NextOfferDeadline() (first time.Time) {
 	for _, o := range s.offers {
 		first = EarliestAfter(s.lastStep, first, o.since.Add(offerTimeout))

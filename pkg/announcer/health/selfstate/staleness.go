@@ -7,42 +7,43 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A stale node knows less of the cluster than the others do. It would act on homes and
-// endpoints that have changed.
+// A stale node has older API data than the other members. It would act on homes and endpoints that
+// have since changed.
 
-// staleGrace is how long most members must have had an API server that this node lacks.
-// After an outage for all, each comes back by its own backoff, and that must move nothing.
+// staleGrace is how long this node may lack the API server while most members reach it. After a
+// cluster-wide outage each node reconnects with its own backoff, and that must not move any IP.
 const staleGrace = 30 * time.Second
 
-// rejoinPeriod is how long members take to meet each other after a partition.
+// rejoinPeriod is how long members take to reconnect after a partition.
 const rejoinPeriod = 10 * time.Second
 
-// Reclaim says what has become of a node's addresses after it lost its carrier. After a switch's
-// reboot the others have left them alone, so they have decided nothing without it.
+// Reclaim describes what happened to a node's IPs while it had no carrier. After a switch reboot,
+// for example, no other node has taken them, so the node has missed no decision.
 type Reclaim uint8
 
-// The outcomes.
+// The values of Reclaim.
 const (
-	NoReclaim  Reclaim = iota // it has not lost its carrier lately, or another node has taken over
-	Reclaiming                // that is not known yet, and its link ranks as down
-	Reclaimed                 // no other node had taken them
+	NoReclaim  Reclaim = iota // there was no recent carrier loss, or another node has taken over
+	Reclaiming                // the outcome is not known yet, and the interface ranks as down
+	Reclaimed                 // no other node had taken the IPs
 )
 
-// apiTimes says since when this node and the other members have had an API server, or have not.
+// apiTimes records when this node and the other members gained or lost access to the API server.
 type apiTimes struct {
-	majoritySince time.Time // since when most members have had an API server; zero: they have none
-	lackingSince  time.Time // since when this node has had no API server; zero: it has one, or has only just lost it
-	cutOffSince   time.Time // since when this node has been cut off from the members; zero: it is not
+	majoritySince time.Time // when a majority of members gained access; zero while no majority has it
+	lackingSince  time.Time // when this node lost access; zero if it has access, or has only just lost it
+	cutOffSince   time.Time // when this node was cut off from the members; zero: it is not
 
 	// lastIsolated is the last time at which this node had been both cut off and without an API
-	// server for a while. It is zero if the other members cannot know more than this node.
+	// server for a while. It is zero if the other members cannot have newer data.
 	lastIsolated time.Time
 
 	noUplink       bool      // this node has neither an API server nor a gateway
 	uplinkReturned time.Time // when noUplink last ended; zero: it never has
 }
 
-// updateAPITimes brings State.api up to date.
+// updateAPITimes updates the timestamps in State.api, which track the loss of the API server, the
+// gateway and the other members.
 func (s *step) updateAPITimes() {
 	a := &s.api
 	switch {
@@ -62,7 +63,8 @@ func (s *step) updateAPITimes() {
 	}
 }
 
-// staleAt returns when time alone makes the node stale. Zero means never.
+// staleAt returns when this node becomes stale: once it has lacked the API server for staleGrace
+// while most members reached it. It returns zero if that is not the situation now.
 func (a *apiTimes) staleAt() time.Time {
 	switch {
 	case a.majoritySince.IsZero() || a.lackingSince.IsZero():
@@ -77,8 +79,9 @@ func (s *step) lacksAPI() bool   { return s.lasted(s.APILostAt, plan.NoAPIAfter)
 func (s *step) longStale() bool  { return s.lasted(s.api.staleAt(), 0) }
 func (s *step) stillStale() bool { return s.foundBefore.has(isStale) && s.lacksAPI() }
 
-// allLackAPI tells whether this node is among other members of which none has an API server. The
-// outage is everybody's then, also for a node that has just rejoined. Each comes back by its own backoff.
+// allLackAPI reports whether this node is connected to other members, none of which reaches the API
+// server. The outage is then cluster-wide, so even a node that has just rejoined has missed
+// nothing. Each node reconnects with its own backoff.
 func (s *step) allLackAPI() bool {
 	otherHasAPI := func(m plan.Member) bool {
 		isOther := m.Name != s.World.Node && !m.Away
@@ -88,9 +91,10 @@ func (s *step) allLackAPI() bool {
 	return amongOthers && !slices.ContainsFunc(s.World.Members, otherHasAPI)
 }
 
-// rejoinedStale tells whether this node was cut off, and has rejoined without the API server that
-// the others have. It cannot know what was written meanwhile. A majority changes homes within
-// seconds, and a half only once Kubernetes has given this node up.
+// rejoinedStale reports whether this node has just rejoined after a partition, and still lacks the
+// API server that the other members reach. It may have missed writes. That applies at once if a
+// majority has access, because a majority gets IPs reassigned within seconds. With exactly half it
+// applies after staleGrace, because Kubernetes must first give this node up.
 func (s *step) rejoinedStale() bool {
 	if s.Reclaim == Reclaiming {
 		return false
@@ -104,22 +108,23 @@ func (s *step) rejoinedStale() bool {
 	return lead > 0 || halfForLong
 }
 
-// stranded tells whether this node has neither a gateway nor an API server, or lately had neither.
-// The API server may be back before the members are. Until then the node must not report that
-// their addresses need new homes.
+// stranded reports whether this node reaches neither its gateway nor the API server, or did not
+// within the last rejoinPeriod. The API server may return before the members do, and until then the
+// node must not report that their IPs need to be reassigned.
 func (s *step) stranded() bool {
 	return s.api.noUplink || s.now.Sub(s.api.uplinkReturned) < rejoinPeriod
 }
 
-// missesChanges tells whether a settling node lacks an API server that half of the members have.
-// If it ended its settling, it would take addresses whose homes have changed.
+// missesChanges reports whether this node is in hold-down (settling) and lacks the API server,
+// while at least half of the members reach it. If the hold-down ended, it would take IPs that have
+// since been reassigned.
 func (s *step) missesChanges() bool {
 	settlingWithoutAPI := s.foundBefore.has(isSettling) && s.lacksAPI()
 	return settlingWithoutAPI && s.apiLead() >= 0
 }
 
-// apiLead returns how many more members have an API server than lack one. Those that are
-// away do not count: they have not said so since.
+// apiLead returns the number of members that reach the API server minus the number that do not.
+// Members whose announcer is down are not counted, because their state is outdated.
 func (s *step) apiLead() int {
 	lead := 0
 	for i := range s.World.Members {

@@ -7,7 +7,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Members that return are new processes, unless the step says that two parts merge.
+// Returning members are new processes, unless the step sets merges.
 func TestStaleness(t *testing.T) {
 	type step struct {
 		second int
@@ -22,7 +22,7 @@ func TestStaleness(t *testing.T) {
 		"it is the last one back after an outage": {
 			{0, "nnn", false, false}, {600, "nyy", false, false}, {629, "nyy", false, false}, {630, "nyy", false, true},
 		},
-		// It would answer with the MACs of those that answer with its own.
+		// If it were stale, it would stand in for the nodes that are standing in for it.
 		"gossip and API server are behind one dead switch": {{0, "naa", false, false}, {3600, "naa", false, false}},
 		"another member dies while it is stale":            {{0, "nyy", false, false}, {30, "nyy", false, true}, {40, "ny-", false, true}, {50, "nn-", false, true}},
 		"it rejoins a majority, one after the other":       {{0, "n--", false, false}, {11, "ny-", true, false}, {12, "nyy", true, true}, {60, "nyy", false, true}},

@@ -9,38 +9,40 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// The first announcers to start await the machines whose announcers have not. Otherwise they
-// would take all addresses, and reset the connections through those machines. Gossip cannot
-// hold such a machine, because it has never met its announcer.
+// The first announcers to start wait for the nodes whose announcers have not started yet. Otherwise
+// they would take all IPs, and reset the connections through those nodes. The failure detector
+// cannot treat such a node as held, because it has never seen the node's announcer.
 
 const (
 	// newNodeGrace is how long the first announcer that ever runs on a node waits for the others,
 	// whose pods are being created.
 	newNodeGrace = 20 * time.Second
 
-	// restartGrace is how long a later announcer waits, and only if it meets another one.
-	// Otherwise it is most likely all that is left of the cluster.
+	// restartGrace is how long a later announcer waits, provided that it finds another announcer.
+	// Otherwise it is most likely the cluster's only survivor.
 	restartGrace = 5 * time.Second
 )
 
-// Condition is the condition Announced of a Service. The zero value means that it has none.
+// Condition is a Service's Announced condition. The zero value means that the Service has none.
 type Condition struct {
 	Status, Message string
 	ServedSince     time.Time // see config.ServedSince; zero unless the Status is True
 }
 
-// unwritten tells whether no announcer has written the condition.
+// unwritten reports whether no announcer has set the condition: it is missing or Unknown.
 func (c Condition) unwritten() bool { return c.Status == "" || c.Status == "Unknown" }
 
-// startupGrace is the time after the start in which this node awaits machines without an announcer.
+// startupGrace is the period after startup in which this node waits for other nodes' announcers to
+// start.
 type startupGrace struct {
 	newNode bool      // no announcer has run on this node before
 	began   time.Time // the time of the first step; zero before it
-	nodes   []string  // the machines that are still awaited; empty: the grace is over
+	nodes   []string  // the nodes that are still awaited; empty once the period is over
 	resumes bool      // the other members have awaited this node
 }
 
-// deadline returns when the wait ends, and zero if nobody is awaited.
+// deadline returns when this node stops waiting for other announcers to start, or zero if it is not
+// waiting.
 func (g *startupGrace) deadline() time.Time {
 	switch {
 	case len(g.nodes) == 0:
@@ -51,7 +53,9 @@ func (g *startupGrace) deadline() time.Time {
 	return g.began.Add(restartGrace)
 }
 
-// updateStartupGrace chooses the machines in the first step, and gives them up in later ones.
+// updateStartupGrace maintains the list of nodes whose announcers this node waits for at startup.
+// The first step fills the list. Later steps remove announcers that have appeared, and clear the
+// list on timeout.
 func (s *step) updateStartupGrace() {
 	a := &s.startup
 	if s.self.Phase == Syncing && s.Announced != nil {
@@ -70,9 +74,9 @@ func (s *step) updateStartupGrace() {
 	}
 }
 
-// kubeletsToProbe returns the awaited machines that may still keep their addresses. One whose
-// kubelet has failed is not probed again, because its addresses have moved. None is probed where
-// stand-ins are off, or the network drops their answers.
+// kubeletsToProbe returns the nodes whose announcers have not started yet, and which keep their IPs
+// as long as their kubelet responds. A node whose kubelet has failed is not probed again, because
+// its IPs have moved. It returns nil if stand-ins are disabled, or the network drops their replies.
 func (s *step) kubeletsToProbe() []string {
 	dropped := func(m plan.Member) bool {
 		return slices.ContainsFunc(m.Links, func(l plan.Link) bool { return l.NoStandIn })
@@ -83,10 +87,12 @@ func (s *step) kubeletsToProbe() []string {
 	return slices.DeleteFunc(slices.Clone(s.startup.nodes), func(node string) bool { return s.Kubelets != nil && s.Kubelets[node] == nil })
 }
 
-// kubeletsProbed tells whether each awaited machine has been probed once.
+// kubeletsProbed reports whether the kubelet of every node that this node waits for at startup has
+// been probed once.
 func (s *step) kubeletsProbed() bool { return s.Kubelets != nil || len(s.kubeletsToProbe()) == 0 }
 
-// awaited returns plan.Snapshot.Awaited.
+// awaited returns placeholder members for the nodes whose announcers have not started yet. A
+// placeholder has an interface only if the node's kubelet responds.
 func (s *step) awaited() (out []plan.Member) {
 	for _, node := range s.startup.nodes {
 		out = append(out, plan.Member{Name: node, Links: s.Kubelets[node]})
@@ -94,15 +100,16 @@ func (s *step) awaited() (out []plan.Member) {
 	return out
 }
 
-// resumed tells whether this machine has kept its addresses without an announcer.
+// resumed reports whether this node kept its IPs while it had no announcer, before this process
+// started.
 func (s *step) resumed() bool {
 	wasHeld := s.World.Arrival.Resumed && !s.heldInVain
 	return wasHeld || s.startup.resumes
 }
 
-// toAwait returns the Ready, selected Nodes without an announcer that clients may still send
-// to: those that a Service names as an owner, or all if no announcer has written the condition
-// of some Service.
+// toAwait returns the other Ready Nodes that should run an announcer and may be receiving client
+// traffic, so that this node waits for them at startup. These are the owners named in Announced
+// conditions, or all such Nodes if an allocated Service has no condition yet.
 func (s *step) toAwait() (out []string) {
 	w := &s.World
 	owners := map[string]bool{}
@@ -132,8 +139,9 @@ func (s *step) toAwait() (out []string) {
 	return out
 }
 
-// wasAwaited tells whether this node may have the clients of an address whose condition no
-// announcer has written. It must not settle then, or it would lose them.
+// wasAwaited reports whether this node may already be serving a Service that has no Announced
+// condition yet, as the IP's home or through local endpoints. It must then skip the hold-down
+// (settling), or it would lose those clients.
 func (s *step) wasAwaited() bool {
 	node := s.World.Node
 	return slices.ContainsFunc(s.World.Services, func(svc plan.Service) bool {
@@ -145,7 +153,8 @@ func (s *step) wasAwaited() bool {
 	})
 }
 
-// knownNodes returns the nodes that need not be awaited: their announcer is active, or has left.
+// knownNodes returns the set of nodes that this node need not wait for at startup, because their
+// announcer is active or has left.
 func (s *step) knownNodes() map[string]bool {
 	met := plan.MemberNames(s.World.Members, func(m *plan.Member) bool { return !m.Passive })
 	for _, node := range s.World.Left {

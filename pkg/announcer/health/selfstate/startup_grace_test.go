@@ -22,7 +22,7 @@ func meets(name string, passive bool) func(*node) {
 	return func(n *node) { n.World.Members = append(n.World.Members, plan.Member{Name: name, Passive: passive}) }
 }
 
-// A plus marks a machine that keeps its addresses, and not only its homes.
+// A plus marks a node that keeps serving its IPs, instead of only remaining their home.
 func TestWhoIsAwaited(t *testing.T) {
 	byN1 := func(string) Condition {
 		return Condition{Status: "True", Message: "announcing 192.0.2.100 from n1, eth0"}
@@ -30,7 +30,7 @@ func TestWhoIsAwaited(t *testing.T) {
 	nothing := func(*node) {}
 	for name, c := range map[string]struct {
 		history       settling.History
-		before, after func(*node) // the first step
+		before, after func(*node) // run before and after the first step
 		at            time.Duration
 		want          string
 	}{
