@@ -3,51 +3,50 @@ package settling
 import "time"
 
 const (
-	// departureRetention is how long a departure counts.
+	// departureRetention is how long an unplanned departure affects the hold-down.
 	departureRetention = 6 * time.Hour
 
-	// maxWait is the longest that a node settles.
+	// maxWait is the longest hold-down.
 	maxWait = time.Hour
 
 	// backOffFactor multiplies the wait with each further departure.
 	backOffFactor = 4
 
-	// Clean stops are what upgrades are made of, and count only when there are
-	// more than maxFreeStops within freeStopsPeriod.
+	// Clean stops are normal during upgrades. They count as departures only if there are more than
+	// maxFreeStops within freeStopsPeriod.
 	maxFreeStops    = 3
 	freeStopsPeriod = time.Hour
 
-	// chronicThreshold is when repeated departures count as chronic, and no longer one
-	// incident. A History reaches back that far at one departure per shortened wait.
+	// chronicThreshold is how long departures must recur to count as chronic, and not as one
+	// incident. A History is large enough to reach back that far at one departure per shortened
+	// wait.
 	chronicThreshold = 90 * time.Minute
 
 	// maxEvents bounds a History. Far fewer departures lead to maxWait.
 	maxEvents = 64
 )
 
-// Kind says what happened to an announcer. It is written to disk: changing a
-// value is a change of the format.
+// Kind is the type of an Event. Its values are part of the state file's format.
 type Kind string
 
 // The kinds.
 const (
-	Start Kind = "start" // the announcer began to take part
+	Start Kind = "start" // the announcer joined the election
 	Stop  Kind = "stop"  // it stopped cleanly
 	Death Kind = "death" // other members declared it dead while it was running
 )
 
-// Event is one thing that happened.
+// An Event is an entry in a History.
 type Event struct {
 	At   time.Time `json:"at"`
 	Kind Kind      `json:"kind"`
 }
 
-// History is what happened to a node's announcer, oldest first. The zero value
-// is that of a newcomer.
+// History lists the starts, stops and deaths of a node's announcer, oldest first. A new node has an
+// empty History.
 type History []Event
 
-// With returns the history with one more event, without the oldest if there
-// are more than 64.
+// With returns a copy of h with e appended, keeping only the newest 64 events.
 func (h History) With(e Event) History {
 	kept := h[max(0, len(h)+1-maxEvents):]
 	out := make(History, len(kept), len(kept)+1)
@@ -73,9 +72,9 @@ func (h History) Sane(now time.Time) History {
 	return out[max(0, len(out)-maxEvents):]
 }
 
-// Departures returns how many unplanned departures count at a time: starts
-// that no clean stop came before, deaths, and clean stops from the fourth
-// within an hour on. The first event of all is no departure.
+// Departures returns the number of unplanned departures in the last six hours: deaths, starts that
+// did not follow a clean stop, and clean stops beyond the third within an hour. The very first
+// start does not count.
 func (h History) Departures(now time.Time) int {
 	n := 0
 	for i, e := range h {
@@ -86,7 +85,8 @@ func (h History) Departures(now time.Time) int {
 	return n
 }
 
-// Chronic tells whether a departure that still counts is older than 90 minutes.
+// Chronic reports whether h contains an unplanned departure that is between 90 minutes and six
+// hours old.
 func (h History) Chronic(now time.Time) bool {
 	for i, e := range h {
 		age := now.Sub(e.At)
@@ -98,8 +98,8 @@ func (h History) Chronic(now time.Time) bool {
 	return false
 }
 
-// leftCleanly tells whether the last event is a stop that is no departure, and that has not cut
-// the wait for an earlier departure short.
+// leftCleanly reports whether h ends with a clean stop that does not count as a departure, and that
+// did not interrupt the hold-down for an earlier departure. settle is the base hold-down time.
 func (h History) leftCleanly(settle time.Duration) bool {
 	last := len(h) - 1
 	endsWithStop := last >= 0 && h[last].Kind == Stop
@@ -115,8 +115,8 @@ func (h History) leftCleanly(settle time.Duration) bool {
 	return true
 }
 
-// unplanned tells whether the event at i is a departure: a death, a start without a clean stop
-// before it, or a clean stop beyond the free ones.
+// unplanned reports whether h[i] counts as an unplanned departure: a death, a start that did not
+// follow a clean stop, or a clean stop beyond maxFreeStops.
 func (h History) unplanned(i int) bool {
 	switch h[i].Kind {
 	case Start:
@@ -127,7 +127,7 @@ func (h History) unplanned(i int) bool {
 	return true
 }
 
-// stopsBefore returns how many clean stops came within an hour before the one at i.
+// stopsBefore returns the number of clean stops in the hour before h[i].
 func (h History) stopsBefore(i int) int {
 	n := 0
 	for _, e := range h[:i] {
@@ -138,8 +138,8 @@ func (h History) stopsBefore(i int) int {
 	return n
 }
 
-// Wait returns for how long a node with this history settles, counted from
-// now. settle is the wait after no departure or one. Each further one multiplies it.
+// Wait returns the length of a hold-down that starts now. It is settle after at most one recent
+// departure, and quadruples with each further departure, up to an hour.
 func (h History) Wait(now time.Time, settle time.Duration) time.Duration {
 	wait := settle
 	for range h.Departures(now) - 1 {

@@ -66,8 +66,7 @@ func TestNoSettlingWhereItIsSwitchedOff(t *testing.T) {
 	}
 }
 
-// TestClockThatJumps: what a wrong clock has written is neither an obstacle
-// for ever nor a way to escape.
+// Events written under a wrong clock still count, but not for ever.
 func TestClockThatJumps(t *testing.T) {
 	var h History
 	far := noon.AddDate(10, 0, 0)

@@ -1,8 +1,9 @@
-// Package settling decides how long a node that has come back leaves its addresses to others: a
-// hold-down with exponential backoff. A node that flaps would otherwise move its addresses each time.
+// Package settling decides how long a returning node leaves its IPs to other nodes. Settling is a
+// hold-down with exponential backoff. Without it, a flapping node would move its IPs each time it
+// returned.
 //
-// It is pure. The node's History and the current Facts go in, and a Result comes out, with the
-// phase and the history to store. Package selfstate and the replay of traces both run it. Read
+// The package is pure. It takes the node's History and the observed state, and returns a Result
+// with the phase and the history to store. Both package selfstate and the trace replay use it. Read
 // settling.go first; README.md shows its table. history.go computes the length of the wait.
 package settling
 
@@ -11,16 +12,16 @@ import (
 	"time"
 )
 
-// Phase is how far an announcer has come with its settling.
+// Phase is a state of the hold-down state machine.
 type Phase uint8
 
-// The phases. Other nodes are preferred only while it is Settling.
+// The phases. Other nodes are preferred only during Settling.
 const (
-	Starting    Phase = iota // the announcer does not take part yet
-	Founding                 // it has met nobody who was there before it
-	Resuming                 // its machine was held, so it has lost no address
+	Starting    Phase = iota // the announcer has not joined the election yet
+	Founding                 // it has seen no established member, so it is a founder of a new cluster
+	Resuming                 // its node kept its IPs during the restart
 	Settling                 // it waits for the hold-down to end
-	Established              // whoever joins from now on is no founder
+	Established              // nodes that join from now on are not founders
 	Stopped                  // it has stopped cleanly
 )
 
@@ -29,34 +30,34 @@ func (p Phase) String() string {
 	return [...]string{"Starting", "Founding", "Resuming", "Settling", "Established", "Stopped"}[p]
 }
 
-// maxFounderDepartures is how many departures a founder may have behind it. A power cut ends all
-// nodes once, and the first one to start again must not get all addresses. A node that
-// comes back again and again is damped in a new cluster too.
+// maxFounderDepartures is how many recent departures a node may have and still skip the hold-down
+// in a new cluster. A power cut stops every node once, and the first to restart must not get all
+// IPs. A node that keeps failing is damped in a new cluster too.
 const maxFounderDepartures = 1
 
-// founderServingDelay is how long a founder in a majority needs to take its addresses. After that,
-// settling would move them again. Before that it may only be meeting the members one after the other.
+// founderServingDelay is how long a founder in a majority needs to take its IPs. After that, a
+// hold-down would move them again. Before that, it may still be discovering the members one by one.
 const founderServingDelay = 2 * time.Second
 
-// Facts are what an announcer knows at one moment.
+// Facts is the observed state that Step evaluates.
 type Facts struct {
 	Settle time.Duration // membership.settle
 
 	Preceded bool // the announcer has met a member that was established before it
-	Resumed  bool // the other members held its machine when it started
-	Covered  bool // the other members would hold its machine again
+	Resumed  bool // the node had kept its IPs through a stand-in when this process started
+	Covered  bool // the other members would stand in for the node again
 	Deaths   int  // how often the other members have declared this process dead
 
-	Fit bool // the node forwards, and only its history speaks against it
+	Fit bool // the node is healthy and forwards traffic
 
 	InMajority time.Duration // for how long the node has not been cut off
 	Members    int           // how many members there are
-	Settling   int           // how many of the members settle
+	Settling   int           // how many members are settling
 
 	Stopping bool // the announcer stops cleanly
 }
 
-// State is one announcer's settling. Only Step changes it.
+// State is one announcer's hold-down state. Only Step changes it.
 type State struct {
 	phase     Phase
 	history   History
@@ -68,7 +69,7 @@ type State struct {
 	readyAt   time.Time // see Result.ReadyAt
 }
 
-// New returns the state of an announcer that starts with a history.
+// New returns the hold-down state of a starting announcer, given the node's stored history.
 func New(now time.Time, h History) *State { return &State{history: h.Sane(now)} }
 
 // Result is the outcome of a step.
@@ -76,17 +77,18 @@ type Result struct {
 	Phase    Phase
 	Settling bool // other nodes are to be preferred
 
-	// LeftCleanly: it is Settling, and Facts.Fit would end that.
+	// LeftCleanly is true if the node is Settling after a clean stop, so that Facts.Fit would end
+	// the wait.
 	LeftCleanly bool
 
-	// Next is when time alone changes the phase; zero: never.
+	// Next is when the current phase times out, or zero if it never does.
 	Next time.Time
 
-	// ReadyAt is when a rollout may go on to the next node. That is at most one Settle
-	// after the start, so that a node's long wait does not hold up the release that fixes its cause.
+	// ReadyAt is when a rollout may proceed to the next node. It is at most Settle after the start,
+	// so that a long hold-down cannot block the release that fixes its cause.
 	ReadyAt time.Time
 
-	// Wait is how long it settles from now on, if this step has changed that.
+	// Wait is the remaining hold-down time. It is set only if this step has changed it.
 	Wait       time.Duration
 	Began      bool // the wait is new, and not only shortened
 	Departures int  // how many departures counted for the new wait
@@ -106,7 +108,7 @@ type transition struct {
 // takingPart are the phases in which the announcer takes part in the election.
 var takingPart = []Phase{Founding, Resuming, Settling, Established}
 
-// table has all transitions. Step applies the first that fits, until none does.
+// table lists all transitions. Step applies the first matching row, repeatedly, until none matches.
 var table = []transition{
 	{takingPart, "it stops cleanly", (*step).stops, Stopped, (*step).recordStop},
 	{[]Phase{Starting}, "it syncs, and its machine was held", (*step).resumes, Resuming, (*step).resume},
@@ -121,7 +123,8 @@ var table = []transition{
 	{[]Phase{Settling}, "the wait is over", (*step).waitOver, Established, func(*step) {}},
 }
 
-// Step follows the facts. The first call means that the announcer takes part from now on.
+// Step advances the hold-down state machine with the observed state, and returns the result. The
+// first call marks the moment when the announcer joins the election.
 func (s *State) Step(now time.Time, f Facts) Result {
 	st := &step{State: s, now: now, facts: f}
 	if s.phase == Starting {
@@ -145,7 +148,7 @@ func (s *State) Step(now time.Time, f Facts) Result {
 	return r
 }
 
-// step is one call of Step.
+// step is the context of one call of Step.
 type step struct {
 	*State
 	now    time.Time
@@ -153,7 +156,7 @@ type step struct {
 	result Result
 }
 
-// advance applies the first transition that fits, and reports whether there is one.
+// advance applies the first matching transition, and reports whether there was one.
 func (s *step) advance() bool {
 	for _, t := range table {
 		if slices.Contains(t.from, s.phase) && t.guard(s) {
@@ -165,7 +168,7 @@ func (s *step) advance() bool {
 	return false
 }
 
-// These are guards of the table. Each row says in words what its guard tests.
+// Guards for table. The text of each row describes its guard.
 
 func (s *step) stops() bool        { return s.facts.Stopping }
 func (s *step) runs() bool         { return !s.facts.Stopping }
@@ -179,7 +182,8 @@ func (s *step) backFromCleanStop() bool { return s.clean && s.facts.Fit }
 
 func (s *step) precededLate() bool { return s.preceded() && s.facts.InMajority >= founderServingDelay }
 
-// founds tells whether the announcer starts in a new cluster, and has not flapped.
+// founds reports whether the announcer may skip the hold-down because it starts in a new cluster
+// and has not been flapping.
 func (s *step) founds() bool {
 	if !s.runs() || s.preceded() {
 		return false
@@ -188,32 +192,36 @@ func (s *step) founds() bool {
 	return s.history.With(Event{s.now, Start}).Departures(s.now) <= maxFounderDepartures
 }
 
-// shortWait is the longest wait where the addresses are to be spread evenly again soon.
+// shortWait returns the length of a shortened hold-down, three times Settle. It applies when IPs
+// should soon be spread evenly again.
 func (s *step) shortWait() time.Duration { return 3 * s.facts.Settle }
 
-// waitsTooLong tells whether a long wait does more harm than good. What has hit half of the
-// members is no fault of one node, and the rest would carry too much. And stand-ins absorb
-// the restarts of a node whose trouble is one incident, and not chronic.
+// waitsTooLong reports whether the current hold-down should be shortened. If half of the members
+// are settling, the cause is not this node, and the others would carry too much load. And if this
+// node's failures are not chronic, stand-ins (proxy ARP by other nodes) can absorb its restarts.
 func (s *step) waitsTooLong() bool { return s.shortenedEnd().Before(s.waitEnds) }
 
-// shortenedEnd returns when a shortened wait would end, or waitEnds if there is no reason for one.
+// shortenedEnd returns when the hold-down would end if it were shortened, or waitEnds if there is
+// no reason to shorten it.
 func (s *step) shortenedEnd() time.Time {
 	switch f := s.facts; {
 	case f.Covered && !s.history.Chronic(s.now):
-		return s.waitBegan.Add(s.shortWait()) // however late it learns of the stand-ins
+		return s.waitBegan.Add(s.shortWait()) // regardless of when Covered became true
 	case f.Settling > 1 && 2*f.Settling >= f.Members:
 		return s.now.Add(s.shortWait())
 	}
 	return s.waitEnds
 }
 
-// shorten makes the wait end at shortenedEnd.
+// shorten moves the end of the hold-down to shortenedEnd, and puts the remaining time in the
+// result.
 func (s *step) shorten() {
 	s.waitEnds = s.shortenedEnd()
 	s.result.Wait = max(s.waitEnds.Sub(s.now), 0)
 }
 
-// beginWait starts a wait that is as long as the history demands. It never shortens a running one.
+// beginWait starts a hold-down whose length depends on the node's recent departures. It never
+// shortens a running hold-down.
 func (s *step) beginWait() {
 	s.result.Began = true
 	s.result.Departures = s.history.Departures(s.now)
@@ -224,21 +232,23 @@ func (s *step) beginWait() {
 	s.result.Wait = s.waitEnds.Sub(s.now)
 }
 
-// join records that the announcer takes part from now on.
+// join records that the announcer has joined the election, and adds a Start event to the history.
 func (s *step) join() {
 	s.joined = s.now
 	s.record(Start)
 }
 
-// joinLate is join for an announcer that has to settle first.
+// joinLate records that the announcer has joined the election, starts its hold-down, and delays its
+// readiness by Settle.
 func (s *step) joinLate() {
 	s.join()
 	s.beginWait()
 	s.readyAt = s.now.Add(s.facts.Settle)
 }
 
-// resume takes back the stop of the process before, which was no departure. Readiness
-// still waits: it paces a rollout, in which sessions with routers must come back.
+// resume records a start after which the node still has its IPs. Such a restart is not a departure,
+// so the previous Stop event is removed from the history. In an established cluster readiness is
+// still delayed, to give BGP sessions time to return during a rollout.
 func (s *step) resume() {
 	s.joined = s.now
 	if s.preceded() {
@@ -249,11 +259,12 @@ func (s *step) resume() {
 		s.result.History = s.history
 	}
 	if len(s.history) == 0 {
-		s.record(Start) // or the next process would take the node for a new one
+		s.record(Start) // otherwise the next process would treat the node as new
 	}
 }
 
-// recordDeath handles one death notice, and starts a new wait.
+// recordDeath records that other members have declared this process dead, and starts a new
+// hold-down.
 func (s *step) recordDeath() {
 	s.deaths++
 	s.clean = false
@@ -263,8 +274,8 @@ func (s *step) recordDeath() {
 
 func (s *step) recordStop() { s.record(Stop) }
 
-// record adds an event to the history, which is then to be stored. The event has only the time of
-// the wall clock, as it will have when it is read from the file.
+// record appends an event to the history, and puts the history in the result for storing. It strips
+// the monotonic clock reading, so that the event behaves as it will when read from the file.
 func (s *step) record(kind Kind) {
 	s.history = s.history.With(Event{s.now.Round(0), kind})
 	s.result.History = s.history

@@ -10,7 +10,7 @@ import (
 
 const settle = 30 * time.Second
 
-// node is a machine whose announcer starts again and again, with the record on its disk.
+// node is a host with a state file, whose announcer restarts repeatedly.
 type node struct {
 	*State
 	now    time.Time
@@ -204,7 +204,8 @@ func TestLongWaitIsShortened(t *testing.T) {
 	}
 }
 
-// Restarts that moved nothing are no departures, however many and however they ended.
+// Restarts that moved no IP never count as departures, whether the process stopped cleanly or
+// crashed.
 func TestResumingIsNoDeparture(t *testing.T) {
 	n := newNode(Facts{})
 	for i := range 10 {
