@@ -13,20 +13,21 @@ import (
 )
 
 const (
-	// version is that of the file's format. Readers take no other.
+	// version is the version of the file format. Readers reject any other.
 	version = 1
 
-	// maxFileSize is more bytes than the longest history takes.
+	// maxFileSize is larger than the encoding of the longest history.
 	maxFileSize = 64 << 10
 )
 
-// document is the JSON in the file.
+// document is the JSON structure of the file.
 type document struct {
 	Version int              `json:"version"`
 	Events  settling.History `json:"events"`
 }
 
-// load reads a history. A missing file and an empty path are no errors, and give no history.
+// load reads the history from a file. It returns nil and no error if path is empty or the file does
+// not exist.
 func load(path string) (settling.History, error) {
 	if path == "" {
 		return nil, nil
@@ -49,7 +50,7 @@ func load(path string) (settling.History, error) {
 	return parse(text)
 }
 
-// parse decodes the text of a file.
+// parse decodes the contents of a state file, and rejects unknown versions.
 func parse(text []byte) (settling.History, error) {
 	var d document
 	if err := json.Unmarshal(text, &d); err != nil {
@@ -61,8 +62,8 @@ func parse(text []byte) (settling.History, error) {
 	return d.Events, nil
 }
 
-// store replaces the file atomically: whenever the machine stops, either the old file or the new
-// one is there. The next attempt overwrites a temporary file that was left behind.
+// store writes history to path atomically, so that a host crash leaves either the old file or the
+// new one. A leftover temporary file is overwritten. It does nothing if path is empty.
 func store(path string, history settling.History) error {
 	if path == "" {
 		return nil
@@ -81,7 +82,7 @@ func store(path string, history settling.History) error {
 	return syncDir(filepath.Dir(path))
 }
 
-// write writes a file and waits until it is on the disk.
+// write writes a file and syncs it to disk.
 func write(path string, text []byte) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
@@ -94,7 +95,7 @@ func write(path string, text []byte) error {
 	return errors.Join(err, file.Close())
 }
 
-// syncDir waits until the directory's new entry is on the disk.
+// syncDir syncs a directory to disk, which makes a rename in it durable.
 func syncDir(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {

@@ -1,6 +1,6 @@
-// Package statefile keeps the history of a node's announcer in a small file on the host, so that
-// package settling knows of earlier crashes after a restart. A settling.History goes in with Save,
-// and comes out of the next Open. Read statefile.go first; format.go reads and writes the file.
+// Package statefile persists an announcer's history in a small file on the host, so that package
+// settling can account for earlier crashes after a restart. Save stores a settling.History, and the
+// next Open returns it. Read statefile.go first; format.go reads and writes the file.
 package statefile
 
 import (
@@ -10,16 +10,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/settling"
 )
 
-// File is one node's state file, which the log calls its record. If the file is lost, or cannot be
-// read or written, the node counts as new and the announcer keeps running.
+// File is one node's state file. If the file is lost, or cannot be read or written, the node counts
+// as new and the announcer keeps running.
 type File struct {
 	path    string
 	log     *slog.Logger
 	pending chan settling.History // capacity 1: the newest history that is not written yet
 }
 
-// Open returns the file at a path and the history in it. With an empty path nothing is
-// remembered over a restart.
+// Open returns the state file at path and the history stored in it. A read error is logged, and
+// yields an empty history. An empty path disables persistence.
 func Open(path string, log *slog.Logger) (*File, settling.History) {
 	history, err := load(path)
 	if err != nil {
@@ -28,7 +28,7 @@ func Open(path string, log *slog.Logger) (*File, settling.History) {
 	return &File{path, log, make(chan settling.History, 1)}, history
 }
 
-// Save has Run write a history. It does not block, and is for one goroutine at a time.
+// Save queues history for Run to write. It does not block, and must not be called concurrently.
 func (f *File) Save(history settling.History) {
 	// Only the newest history matters, so it replaces one that is still pending.
 	select {
@@ -38,9 +38,10 @@ func (f *File) Save(history settling.History) {
 	f.pending <- history
 }
 
-// Run writes what is saved until ctx ends, and what is still pending then.
+// Run writes each history queued by Save until ctx is done, and then writes any pending history. It
+// logs write errors, and always returns nil.
 func (f *File) Run(ctx context.Context) error {
-	failing := false // the last write failed, and the log has said so
+	failing := false // the last write failed, and was logged
 	for ctx.Err() == nil || len(f.pending) > 0 {
 		select {
 		case <-ctx.Done():

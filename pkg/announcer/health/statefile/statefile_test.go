@@ -23,7 +23,8 @@ var (
 	stopped = started.With(settling.Event{At: noon.Add(time.Hour), Kind: settling.Stop})
 )
 
-// live opens a record, saves some histories and ends. It returns what it found, and its log.
+// live simulates one process that opens the state file, saves some histories and exits. It returns
+// the history that it found, and its log.
 func live(t *testing.T, path string, saves ...settling.History) (found settling.History, logged string) {
 	var log bytes.Buffer
 	synctest.Test(t, func(t *testing.T) {
@@ -74,7 +75,7 @@ func TestSaveDoesNotWaitForTheDisk(t *testing.T) {
 	}
 }
 
-// Whatever is found, the node is a newcomer and says so, and its next record is good.
+// With any invalid file, the node logs a warning, counts as new, and then writes a valid file.
 func TestUselessFilesAreNoObstacle(t *testing.T) {
 	for what, text := range map[string]string{
 		"empty":          "",
