@@ -1,9 +1,9 @@
-// Package election orders the candidates for an address by rendezvous hashing.
+// Package election ranks the candidate nodes for an IP address by rendezvous hashing.
 //
-// The names of the candidates and an address go in, and the owner or the whole ranking comes out.
-// The smallest sha256(node + "#" + address) wins. So every announcer computes the same owner without
-// asking another, addresses spread over the nodes, and a node that comes or goes moves only its own
-// addresses. The package is pure. Package plan decides which nodes are candidates.
+// The node with the smallest sha256(node + "#" + address) owns the address. Every announcer
+// therefore computes the same owner without coordination, addresses spread over the nodes, and a
+// node that joins or leaves moves only its own addresses. The package does no I/O. Package plan
+// decides which nodes are candidates.
 //
 // Read election.go first. favourites.go is only a cache for large clusters.
 package election
@@ -18,42 +18,42 @@ import (
 	"slices"
 )
 
-// Rules is the version of the election rules in this package and in plan: which nodes are
-// candidates, and which of them is the owner. A change of either needs a new version, and the old
-// rules must stay for a release. All announcers use the lowest version that a live member knows, so
-// that mixed releases agree.
+// Rules is the version of the election rules in this package and in package plan. The rules
+// determine which nodes are candidates and which candidate is the owner. Changing either requires a
+// new version, and the old rules must be kept for a release. All announcers use the lowest version
+// that any live member advertises, so that mixed releases elect the same owners.
 //
-// No release has version 1. Version 2 has the tiers, and nodes that gossip that they are unfit.
+// Version 1 was never released. Version 2 has health tiers, and lets a node gossip that it is
+// unfit.
 //
 // Version 3:
 //   - A node that is about to be removed is a candidate if no other node could serve.
-//   - If any nodes are in an address's subnet, only those are candidates.
-//   - Preferences, homes and the other addresses of a Service count.
+//   - If any nodes are in an address's subnet, only those nodes are candidates.
+//   - Node preferences, homes (assigned nodes) and a Service's other addresses affect the ranking.
 //
 // Version 4:
-//   - The condition NetworkUnavailable excludes no node. The node says when that makes it unfit.
-//   - A settling node may keep the homes that it serves.
-//   - A node ranks last on a link where two others no longer hear it.
-//   - The link with the narrowest subnet wins, and one with a wider subnet is no substitute.
-//   - A Service may ask that a terminating pod counts like a ready one.
+//   - The NetworkUnavailable condition no longer excludes a node. The node reports itself as unfit.
+//   - A settling node (in hold-down) may keep the addresses that it serves as their home.
+//   - A node ranks last on an interface where two other nodes can no longer reach it.
+//   - The interface with the narrowest subnet wins, and a wider subnet is not a fallback.
+//   - A Service may request that terminating pods count as ready.
 //
 // Version 5:
-//   - A drained node does not count as free for a Service's other addresses.
+//   - A drained node is not used to spread the addresses of a Service.
 //   - The home wins a split brain.
-//   - A member without an API server is passed over for an address that it has not taken.
-//   - A member without a quorum ranks below all other unfit ones.
+//   - A member without API server access is skipped for an address that it has not taken over.
+//   - A member without a quorum ranks below all other unfit members.
 //
 // Version 6:
-//   - A node that routes via an established address is a candidate for it only if no other healthy
-//     node is.
-//   - If no node can serve all Services on an address, those that still match decide, and first one
-//     that the home serves.
+//   - A node that uses an established address as a next hop is a candidate for that address only if
+//     there is no other healthy candidate.
+//   - If no node can serve all Services that share an address, the Services that are still
+//     compatible determine the candidates, starting with a Service that the home can serve.
 const Rules = 6
 
-// Owner returns the candidate that announces address, and whether there is
-// one. The order of candidates does not matter; none may be listed twice, and
-// address is neither an IPv4-mapped one nor has it a zone. The same holds for
-// Best and Rank.
+// Owner returns the candidate node that wins the election for address, or false if there are no
+// candidates. The candidates may be in any order but must be unique, and address must not be
+// IPv4-mapped or have a zone. Best and Rank have the same requirements.
 func Owner(candidates []string, address netip.Addr) (string, bool) {
 	best := Best(candidates, address, 1)
 	if len(best) == 0 {
@@ -62,10 +62,10 @@ func Owner(candidates []string, address netip.Addr) (string, bool) {
 	return best[0], true
 }
 
-// IsOwner tells whether Owner would return a node. It stops at the first better candidate, so it
-// hashes only about ln(n) of n candidates on average.
+// IsOwner reports whether Owner(candidates, address) would return node. It stops at the first
+// better candidate, so on average it hashes only about ln(n) of n candidates.
 func IsOwner(node string, candidates []string, address netip.Addr) bool {
-	// For so few sums, a hasher would cost more garbage than it saves time.
+	// For so few hashes, a hasher's allocations would cost more than it saves.
 	var buffer, suffixBuffer [2 * sha256.BlockSize]byte
 	suffix := address.AppendTo(append(suffixBuffer[:0], '#'))
 	scoreOf := func(name string) score {
@@ -82,7 +82,8 @@ func IsOwner(node string, candidates []string, address netip.Addr) bool {
 	return isCandidate
 }
 
-// Best returns the beginning of Rank, up to most candidates. It is cheaper than ranking all.
+// Best returns up to limit of the highest-ranked candidates for address, best first. It is cheaper
+// than truncating the result of Rank.
 func Best(candidates []string, address netip.Addr, most int) []string {
 	switch {
 	case most <= 0:
@@ -108,8 +109,8 @@ func Best(candidates []string, address netip.Addr, most int) []string {
 	return names(best)
 }
 
-// Rank returns all candidates, the owner first. If the owner goes, the next
-// one is the owner.
+// Rank returns all candidates in their election order for address. The first is the owner, and the
+// second takes over if the owner fails.
 func Rank(candidates []string, address netip.Addr) []string {
 	b := newHasher(address)
 	all := make([]score, len(candidates))
@@ -135,15 +136,15 @@ type score struct {
 // padded block, the hash's state is the sum, and AppendBinary exposes that state. This takes about
 // 40 % less time than sha256.Sum256. TestHasherSumsLikeSHA256 checks that the sums are equal.
 type hasher struct {
-	suffix     []byte // what is hashed after the node's name
-	nameLength int    // of the name of the node last added, -1 at first
-	padded     []byte // of the node last added: its name, the suffix and the padding
+	suffix     []byte // "#" + address
+	nameLength int    // length of the last node name, initially -1
+	padded     []byte // the last input: node name, suffix and padding
 	hash       interface {
 		hash.Hash
 		encoding.BinaryAppender
 	}
 	state []byte // the marshalled state of hash; sum points into it
-	sum   []byte // of the node last added; valid until the next one
+	sum   []byte // hash of the last node; valid until the next call of add
 }
 
 func newHasher(address netip.Addr) *hasher {
@@ -163,7 +164,7 @@ func newHasher(address netip.Addr) *hasher {
 // add hashes a node, and leaves the result in h.sum.
 func (h *hasher) add(node string) {
 	if len(node) == h.nameLength {
-		// Most names of a cluster are equally long, so the suffix and the padding can stay.
+		// Most node names in a cluster have the same length, so reuse the suffix and the padding.
 		copy(h.padded, node)
 	} else {
 		h.nameLength = len(node)
@@ -174,15 +175,15 @@ func (h *hasher) add(node string) {
 	var err error
 	h.state, err = h.hash.AppendBinary(h.state[:0])
 	if err != nil {
-		panic(err) // SHA-256 has no state that it could not save
+		panic(err) // marshalling a SHA-256 state cannot fail
 	}
 	h.sum = h.state[stateHeaderSize:][:sha256.Size]
 }
 
-// score returns that of the node last added.
+// score pairs node with the hash that the last call of add computed.
 func (h *hasher) score(node string) score { return score{[sha256.Size]byte(h.sum), node} }
 
-// stateHeaderSize is how many bytes precede the sum in the state of a SHA-256.
+// stateHeaderSize is the number of bytes before the sum in a marshalled SHA-256 state.
 const stateHeaderSize = 4
 
 // pad appends SHA-256's padding: a one bit, zeros, and the length of the text in bits. The result

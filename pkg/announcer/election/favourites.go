@@ -10,25 +10,25 @@ import (
 )
 
 const (
-	// maxFavourites is how many nodes Favourites keep. It is twice as many as a Verdict names, so they
-	// suffice unless many nodes are no candidates.
+	// maxFavourites is the number of nodes cached per address. It is twice the number that a
+	// plan.Verdict lists, which is enough unless many nodes are ineligible.
 	maxFavourites = 32
 
-	// minFavourites is the threshold below which truncated Favourites hash all nodes again.
+	// minFavourites is the size below which a truncated cache is rebuilt by hashing all nodes.
 	minFavourites = 24
 )
 
-// Favourites cache the nodes with the best hashes for one address, whether or not they are
-// candidates now. With them, an election need not hash all nodes again when one comes or goes. The
-// zero value knows no node.
+// Favourites caches the nodes with the best hashes for one address, whether or not they are
+// currently candidates. It saves an election from rehashing all nodes when a node joins or leaves.
+// The zero value is an empty cache.
 type Favourites struct {
 	best      []favourite // best first
 	truncated bool        // there are more nodes, and all of them rank below best
 }
 
-// favourite has the first four bytes of a node's sum in its upper half, and the node's index in its
-// lower half. So favourites compare as their sums do, and take little memory for thousands of
-// addresses.
+// favourite packs the first four bytes of a node's hash into its upper half, and the node's index
+// into its lower half. Favourites therefore sort by hash, and use little memory even for thousands
+// of addresses.
 type favourite uint64
 
 func newFavourite(sum []byte, node int32) favourite {
@@ -38,17 +38,18 @@ func newFavourite(sum []byte, node int32) favourite {
 func (f favourite) sum() uint32 { return uint32(f >> 32) }
 func (f favourite) node() int32 { return int32(uint32(f)) }
 
-// withNode returns the same sum for another index in the list.
+// withNode returns f with its node index replaced.
 func (f favourite) withNode(node int32) favourite { return f&^math.MaxUint32 | favourite(node) }
 
-// Renumbering says how one sorted list of nodes becomes another one.
+// Renumbering maps the indices of an old sorted list of nodes to the indices of a new list.
 type Renumbering struct {
 	nodes    []string // the new list
-	newIndex []int32  // for each node of the old list its index in the new one, -1: gone
-	added    []int32  // indices in the new list of those that are new
+	newIndex []int32  // new index by old index; -1 if the node was removed
+	added    []int32  // new indices of the added nodes
 }
 
-// Renumber compares two sorted lists of nodes without repetition.
+// Renumber returns the index mapping between an old list of node names, from, and a new list, to.
+// Both must be sorted and free of duplicates.
 func Renumber(from, to []string) Renumbering {
 	r := Renumbering{nodes: to, newIndex: make([]int32, len(from))}
 	j := 0
@@ -70,8 +71,8 @@ func Renumber(from, to []string) Renumbering {
 	return r
 }
 
-// Follow updates the favourites from the old list of nodes in r to the new one. It hashes only the
-// added nodes, unless too few favourites are left.
+// Follow updates the cached best nodes for address after the node list has changed as r describes.
+// It hashes only the added nodes, unless too few cached nodes remain.
 func (f *Favourites) Follow(r Renumbering, address netip.Addr) {
 	kept := f.best[:0]
 	for _, x := range f.best {
@@ -98,12 +99,12 @@ func (f *Favourites) Follow(r Renumbering, address netip.Addr) {
 	}
 }
 
-// add takes a node in if it is good enough.
+// add hashes nodes[node], and inserts it into the cache if it ranks high enough.
 func (f *Favourites) add(b *hasher, nodes []string, node int32) {
 	b.add(nodes[node])
 	x := newFavourite(b.sum, node)
-	// No node may go behind the last one if the list is full, or if a node that was dropped earlier
-	// may rank before it.
+	// A node cannot be appended if the list is full, or if a previously dropped node might outrank
+	// it.
 	closed := len(f.best) == maxFavourites || (f.truncated && len(f.best) > 0)
 	if closed && f.best[len(f.best)-1].sum() < x.sum() { // the common case in a large cluster
 		f.truncated = true
@@ -124,7 +125,8 @@ func (f *Favourites) add(b *hasher, nodes []string, node int32) {
 	f.best = slices.Insert(f.best, i, x)
 }
 
-// insertionIndex returns where the node last added belongs.
+// insertionIndex returns the position at which x belongs in f.best. x must be the node that b
+// hashed last.
 func (f *Favourites) insertionIndex(b *hasher, nodes []string, x favourite) int {
 	i, _ := slices.BinarySearch(f.best, x.withNode(0))
 	if i == len(f.best) || f.best[i].sum() != x.sum() {
@@ -141,9 +143,9 @@ func (f *Favourites) insertionIndex(b *hasher, nodes []string, x favourite) int 
 	return i
 }
 
-// Best returns what the function Best returns, without hashing. The candidates are the nodes whose
-// index passes, and size is their number. The second result is false if too few of them are among
-// the favourites.
+// Best is like the package-level Best, but reads the cache instead of hashing. The candidates are
+// the nodes for whose index passes returns true, and size is their number. Best returns up to limit
+// names, and false if the cache contains too few candidates for a complete result.
 func (f *Favourites) Best(nodes []string, passes func(node int) bool, size, most int) ([]string, bool) {
 	want := min(most, size)
 	out := make([]string, 0, max(want, 0))
