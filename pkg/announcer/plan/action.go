@@ -1,51 +1,57 @@
 package plan
 
-// An Action is what a layer 2 speaker is to do about an address. Package takeover chooses it.
-// Changing one is an API change.
+// An Action determines how a layer 2 speaker handles ARP and NDP for an address. Package takeover
+// chooses it. Changing a value is an API change.
 type Action string
 
-// The actions. A speaker gets no Announcement with the first two.
+// The actions. Silent and Wait produce no Announcement for the speaker.
 const (
-	// Silent: do not answer, and stop at once.
+	// Silent stops responding immediately.
 	Silent Action = "Silent"
 
-	// Wait is Silent for an address that this node has won, and will answer for soon.
+	// Wait is like Silent, for an address that this node has won and will announce soon.
 	Wait Action = "Wait"
 
-	// Yield: do not begin to answer. A speaker that answers goes on until it hears the new owner.
+	// Yield hands the address over. A speaker that already responds continues until it sees the new
+	// owner announce the address, and any other speaker does not start.
 	Yield Action = "Yield"
 
-	// Answer: announce the address, and answer for it.
+	// Answer sends gratuitous ARP or NDP for the address, and responds to requests.
 	Answer Action = "Answer"
 
-	// ProbeThenAnswer: send three probes first. Leave the address to any host that replies, and
-	// probe again from time to time. A speaker that already answers goes on.
+	// ProbeThenAnswer sends three ARP or NDP probes first. If a host replies, the speaker leaves
+	// the address to that host and probes again periodically. A speaker that already responds
+	// continues.
 	ProbeThenAnswer Action = "ProbeThenAnswer"
 
-	// ProbeAlways is ProbeThenAnswer, and the probes go on while the speaker answers. They find a
-	// split brain: a second owner that gossip does not reach.
+	// ProbeAlways is like ProbeThenAnswer, but keeps probing while the speaker responds. This
+	// detects a split brain: a second owner that is unreachable by gossip.
 	ProbeAlways Action = "ProbeAlways"
 
-	// StandIn: answer with the owner's MAC (proxy ARP).
+	// StandIn responds with the owner's MAC (proxy ARP).
 	StandIn Action = "StandIn"
 
 	// ProbeAlwaysAndStandIn is StandIn with the probes of ProbeAlways.
 	ProbeAlwaysAndStandIn Action = "ProbeAlwaysAndStandIn"
 )
 
-// ProbesFirst tells whether the address stays with any host that replies to a probe.
+// ProbesFirst reports whether the speaker sends ARP or NDP probes before it announces the address,
+// and leaves the address to any host that replies.
 func (a Action) ProbesFirst() bool { return a == ProbeThenAnswer || a.ProbesAlways() }
 
-// ProbesAlways tells whether the probes go on while the speaker answers.
+// ProbesAlways reports whether the speaker keeps sending ARP or NDP probes while it announces the
+// address.
 func (a Action) ProbesAlways() bool { return a == ProbeAlways || a == ProbeAlwaysAndStandIn }
 
-// StandsIn tells whether the speaker answers with another node's MAC.
+// StandsIn reports whether the speaker responds with another node's MAC (proxy ARP).
 func (a Action) StandsIn() bool { return a == StandIn || a == ProbeAlwaysAndStandIn }
 
-// Speaks tells whether a speaker gets an Announcement with the action.
+// Speaks reports whether the action is passed to the speaker as an Announcement. Only Silent and
+// Wait are not.
 func (a Action) Speaks() bool { return a == Yield || a == Answer || a.ProbesFirst() || a.StandsIn() }
 
-// With returns the announcement with an action. It keeps Yield and Ask in step with it.
+// With returns a copy of a with Action set, and with the derived fields Yield and Ask updated to
+// match.
 func (a Announcement) With(action Action) Announcement {
 	a.Action = action
 	a.Yield = action == Yield

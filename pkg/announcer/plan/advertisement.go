@@ -11,11 +11,12 @@ type advertisement struct {
 	services config.Selector
 	pools    map[string]bool // the selected pools; nil selects all
 	nodes    []bool          // by node index: the node is selected
-	weights  []int           // by node index: the preference; nil if no node is preferred
+	weights  []int           // by node index: the preference weight; nil if no node is preferred
 	layer2   config.Layer2
 }
 
-// newAdvertisements evaluates the layer 2 advertisements of a configuration for all nodes.
+// newAdvertisements returns the layer 2 advertisements of c, with their node selectors and
+// preferences evaluated for each node.
 func newAdvertisements(c config.Config, nodes []node) []advertisement {
 	var out []advertisement
 	for _, from := range c.Advertisements {
@@ -40,9 +41,9 @@ func newAdvertisements(c config.Config, nodes []node) []advertisement {
 	return out
 }
 
-// matching returns those of the given advertisements that select a pool. An address is in no pool
-// if its pool was removed while a Service kept it. Such an address matches all advertisements, so
-// that removing a pool ends no announcement.
+// matching returns the advertisement indices in among that select pool. pool is empty if a Service
+// has kept an address whose pool was removed. Such an address matches all advertisements, so that
+// removing a pool does not stop any announcement.
 func (v *view) matching(among []int, pool string) []int {
 	skipsPool := func(i int) bool {
 		ad := &v.advertisements[i]
@@ -54,7 +55,8 @@ func (v *view) matching(among []int, pool string) []int {
 	return slices.DeleteFunc(slices.Clone(among), skipsPool)
 }
 
-// layer2Settings returns the settings of those of the given advertisements that select a node.
+// layer2Settings returns the layer 2 settings of each advertisement in among that selects node.
+// Nodes and advertisements are given by index.
 func (v *view) layer2Settings(node int, among []int) []config.Layer2 {
 	var out []config.Layer2
 	for _, i := range among {
@@ -65,7 +67,8 @@ func (v *view) layer2Settings(node int, among []int) []config.Layer2 {
 	return out
 }
 
-// allLayer2Settings is layer2Settings, whichever nodes the advertisements select.
+// allLayer2Settings returns the layer 2 settings of every advertisement whose index is in among,
+// ignoring node selectors.
 func (v *view) allLayer2Settings(among []int) []config.Layer2 {
 	out := make([]config.Layer2, len(among))
 	for i, ad := range among {

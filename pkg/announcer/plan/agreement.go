@@ -5,30 +5,32 @@ import (
 	"slices"
 )
 
-// Another program on a node, such as kube-vip, sends ARP and NDP with the same MAC as that node's
-// announcer. This file has the evidence by which a speaker distinguishes the two.
+// Another program on a node, such as kube-vip, sends ARP and NDP from the same MAC as that node's
+// announcer. This file computes the evidence that lets a speaker distinguish the two.
 
-// Agreement says which nodes have no announcer that claims an address of this node. The zero value
-// includes no node.
+// Agreement is the set of nodes on which no announcer claims any of this node's addresses. The zero
+// value is the empty set.
 type Agreement struct {
 	// Known is false while this node may be cut off, because its gossip may be outdated then.
 	Known bool
 
-	// Except names the nodes whose announcer may claim the address. It is sorted.
+	// Except lists the nodes whose announcer may claim such an address, sorted.
 	Except []string
 }
 
-// Includes reports whether no announcer on node claims the address. An announcer gossips a new
-// claim only after a delay, so the result can be wrong during the first seconds of a move.
+// Includes reports whether it is known that no announcer on node claims an address of the local
+// node. Announcers gossip new claims with a delay, so the result can be wrong during the first
+// seconds of a move.
 func (a Agreement) Includes(node string) bool {
 	return a.Known && node != "" && !contains(a.Except, node)
 }
 
-// agreement returns the Agreement of a node that is sure of the members.
+// agreement returns the set of nodes on which no announcer claims an address of this node. It
+// requires that s.Confidence is Sure.
 //
-// It includes the live members whose digest matches this node's plan. It also includes the Ready
-// Nodes on which no announcer has ever been seen. An announcer there would be in a minority, and
-// would give way by itself.
+// The set contains the live members whose gossiped digest matches this node's plan, and the Ready
+// Nodes on which no announcer has ever been seen. An announcer on such a Node would be in a
+// minority, and would yield by itself.
 func agreement(s Snapshot, successions map[string]Succession) Agreement {
 	var except []string
 	for i := range s.Members {
@@ -52,12 +54,12 @@ func agreement(s Snapshot, successions map[string]Succession) Agreement {
 	return Agreement{Known: true, Except: slices.Compact(except)}
 }
 
-// configuredAddresses returns, for each announced address, the other nodes that have it as a /32 or
-// /128 on an interface. No announcer configures a Service's address, so another program has done
-// that. Members do not gossip kube-ipvs0, which has every Service's address on every node.
+// configuredAddresses returns, for each announced address, the other nodes that have it configured
+// as a /32 or /128 on an interface. Announcers never configure Service IPs, so another program must
+// have done it. Members do not gossip kube-ipvs0, which has every Service IP on every node.
 //
-// It leaves out a node whose digest shows that its announcer claims the address as well. Any other
-// difference does not count, because digests differ for a moment after every move.
+// A node is omitted if its digest shows that its announcer claims the address as well. Other digest
+// mismatches are ignored, because digests differ briefly after every move.
 func configuredAddresses(verdicts []Verdict, s Snapshot) map[netip.Addr][]string {
 	out := map[netip.Addr][]string{}
 	var expected map[string]Digest
@@ -85,7 +87,7 @@ func configuredAddresses(verdicts []Verdict, s Snapshot) map[netip.Addr][]string
 	return out
 }
 
-// singleAddresses returns the addresses of the links' /32 and /128 prefixes.
+// singleAddresses returns the addresses of all /32 and /128 prefixes on links.
 func singleAddresses(links []Link) []netip.Addr {
 	var out []netip.Addr
 	for i := range links {

@@ -8,96 +8,101 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Announcement is what a Speaker is to do about one address.
+// Announcement is the instruction that a layer 2 speaker receives for one address.
 type Announcement struct {
 	Address netip.Addr
-	Links   []Link // at least one, on this node
+	Links   []Link // the local interfaces to use; never empty
 
 	// Action is set by With. It is empty on the debug page of an announcer before v0.4.0.
 	Action Action `json:",omitempty"`
 
-	// Yield repeats that the Action is Yield, for readers of any release's debug page.
+	// Yield is true if Action is Yield. Unlike Action, it is on the debug page of every release.
 	Yield bool
 
-	// Successor comes with Yield. Unless it is Pending, the speaker stops after 2 s.
+	// Successor is the new owner's progress during a Yield. Unless it is Pending, the speaker stops
+	// after 2 s.
 	Successor Succession `json:",omitempty"`
 
-	// Home is the node that keeps the address if two announce it. If it is empty, or
-	// names neither, the hash decides.
+	// Home is the node that keeps the address if two nodes announce it. If Home is empty or is
+	// neither of the two, the election hash decides.
 	Home string `json:",omitempty"`
 
-	// OwnerMACs is set if this node stands in for the owner. It has the MAC to
-	// answer with, by the name of the link.
+	// OwnerMACs is set if this node stands in for the owner (proxy ARP). It maps each local
+	// interface name to the MAC to respond with.
 	OwnerMACs map[string]string `json:",omitempty"`
 
-	// Known: clients know that MAC already, so a stand-in begins in silence.
+	// Known is true if clients already have the owner's MAC, so that a stand-in starts without
+	// gratuitous ARP.
 	Known bool `json:",omitempty"`
 
-	// Returns changes after members have returned. A speaker then repeats its
-	// announcement once.
+	// Returns changes when members have rejoined. The speaker then repeats its gratuitous ARP or
+	// NDP once.
 	Returns int
 
-	// Members names the live members, unless this node is Sure. An address that was left
-	// to a node is probed for at once when that node returns as one of them.
+	// Members lists the live members, unless the confidence is Sure. If the speaker has left the
+	// address to a node and that node rejoins, the speaker probes for the address immediately.
 	Members []string
 
-	// Departed names the former members, if this node is sure of the present ones. One of them that
-	// asks for the address or announces it has been cut off, and takes part in no hand-over.
+	// Departed lists the former members, if the confidence is Sure. A former member that probes for
+	// or announces the address is behind a partition, and does not take part in a handover.
 	Departed []string `json:",omitempty"`
 
-	// Dissenters names the live members that announce other addresses than this node expects,
-	// unless they say that they have no API server.
+	// Dissenters lists the live members that announce a different set of addresses than this node
+	// expects. It omits members that report having no API server access.
 	Dissenters []string `json:",omitempty"`
 
-	// Agreement and ConfiguredOn identify frames that come from another program on a node, and not
-	// from its announcer. ConfiguredOn names the nodes that have the address on an interface, unless
-	// their announcer claims it too. Both are set only if this node is to answer for the address.
+	// Agreement and ConfiguredOn identify frames that come from another program on a node rather
+	// than from its announcer. ConfiguredOn lists the nodes that have the address on an interface,
+	// unless their announcer claims it too. Both are set only if this node is elected to announce
+	// the address.
 	Agreement    Agreement `json:"-"`
 	ConfiguredOn []string  `json:",omitempty"`
 
-	// OwnFault: this node misses members because its own management link is down. Any host that
-	// answers may then be an announcer that it has never met.
+	// OwnFault is true if members are unreachable because this node's own management interface is
+	// down. Any host that responds may then be an announcer that this node has never seen.
 	OwnFault bool `json:",omitempty"`
 
-	// Unplugged names the nodes whose answers are no reason to leave the address to them. They
-	// have said that their management link has no carrier.
+	// Unplugged lists the nodes that have reported a lost carrier on their management interface.
+	// The speaker does not leave the address to them even if they respond.
 	Unplugged []string `json:",omitempty"`
 
-	// First: nobody of ours has announced the address before, so a speaker
-	// that detects conflicts probes for it first. It is false in a takeover or a
-	// hand-over, where the former owner would answer the probe.
+	// First is true if the address had no owner before, so a speaker with conflict detection probes
+	// for it first. It is false in a failover or handover, where the former owner would reply to
+	// the probe.
 	First bool
 
-	// Unannounced: the controller chose the address, and no node has ever announced it. Unlike
-	// First, that holds over moves and restarts. A foreign host that answers may keep it.
+	// Unannounced is true if the controller chose the address and no node has ever announced it.
+	// Unlike First, it survives moves and restarts. A foreign host that already uses the address
+	// may keep it.
 	Unannounced bool `json:",omitempty"`
 
-	// Ask repeats that the Action probes first, for readers of any release's debug page.
+	// Ask equals Action.ProbesFirst. Unlike Action, it is on the debug page of every release.
 	Ask bool
 
-	// Isolated: this node hears none of several other announcers, or all others have said
-	// good-bye. So it yields to any node that announces the address, whatever that node's rank.
+	// Isolated is true if this node can reach none of several other announcers, or if all of them
+	// have shut down cleanly. It then yields to any node that announces the address, regardless of
+	// rank.
 	Isolated bool `json:",omitempty"`
 
-	// Peers are the MACs of the members' links, departed ones included, each
-	// with its Node. An answer from one of them around a change of owner is no conflict.
+	// Peers maps the MACs of the other current and former members to their node names. A response
+	// from such a MAC around a change of owner is not a conflict.
 	Peers map[string]string
 
 	Layer2 config.Layer2
 }
 
-// A Briefing is what a speaker has to know of the other announcers. It is computed once for all
-// addresses of a decision.
+// A Briefing is the information about the other announcers that a speaker needs. It is computed
+// once per reconcile pass and shared by all addresses.
 type Briefing struct {
 	Confidence Confidence
-	Dissenters []string // see the function of that name
+	Dissenters []string // see the function Dissenters
 
-	// Isolated: this node hears none of several other announcers, or all others have said good-bye.
+	// Isolated has the same meaning as Announcement.Isolated.
 	Isolated bool
 
 	node        string                // this node
 	unplugged   bool                  // see Announcement.OwnFault
-	homesDecide bool                  // the home wins a split brain, because all announcers know that rule
+	homesDecide bool                  // all announcers support the rule that the home wins a split brain
 	successions map[string]Succession // by member
 	common      Announcement          // the fields that are equal for all addresses
 
@@ -105,7 +110,8 @@ type Briefing struct {
 	configured map[netip.Addr][]string // see configuredAddresses
 }
 
-// Brief returns the Briefing for a decision.
+// Brief summarizes the state of the other announcers for use in Announcements. verdicts must be the
+// election results for s.
 func Brief(verdicts []Verdict, s Snapshot) Briefing {
 	b := Briefing{Confidence: s.Confidence(), node: s.Node, successions: successions(verdicts, s.Members)}
 	sure := b.Confidence == Sure
@@ -118,7 +124,8 @@ func Brief(verdicts []Verdict, s Snapshot) Briefing {
 		b.agreement = agreement(s, b.successions)
 	}
 
-	// The rival in a split brain is no member, so the rules of departed members count too.
+	// The other owner in a split brain is not a member, so the rule versions of departed members
+	// count too.
 	b.homesDecide = min(rulesOf(s.Members), rulesOf(s.Departed)) >= 5
 
 	b.common = Announcement{
@@ -137,8 +144,8 @@ func Brief(verdicts []Verdict, s Snapshot) Briefing {
 	return b
 }
 
-// Successor says whether the other node that is to answer for an address has taken it.
-// It is Untold if that node is this one.
+// Successor returns whether, according to gossip, the node elected to announce v's address has
+// taken it over. It returns Untold if the elected node is the local node.
 func (b *Briefing) Successor(v *Verdict) Succession {
 	if v.Answerer() == b.node {
 		return Untold
@@ -146,7 +153,8 @@ func (b *Briefing) Successor(v *Verdict) Succession {
 	return b.successions[v.Answerer()]
 }
 
-// Announcement returns an action for a speaker, with all that the decision says of the address.
+// Announcement builds the speaker's instruction to perform action for v's address, filled in from
+// the election result v and from b.
 func (b *Briefing) Announcement(v *Verdict, action Action) Announcement {
 	a := b.common.With(action)
 	a.Address = v.Address
@@ -169,7 +177,7 @@ func (b *Briefing) Announcement(v *Verdict, action Action) Announcement {
 	return a
 }
 
-// liveNames returns the names of the members whose announcer runs.
+// liveNames returns the names of the members whose announcer is running.
 func liveNames(members []Member) (names []string) {
 	for i := range members {
 		if !members[i].Away {
@@ -179,15 +187,16 @@ func liveNames(members []Member) (names []string) {
 	return names
 }
 
-// Answerer returns the Node whose announcer answers for the address: the stand-in,
-// or else the owner.
+// Answerer returns the name of the node that is to respond to ARP and NDP for the address: the
+// stand-in (proxy ARP) if there is one, and otherwise the owner.
 func (v *Verdict) Answerer() string { return cmp.Or(v.StandIn, v.Owner) }
 
-// Owns tells whether the address is announced as this node's own, to stay.
+// Owns reports whether this node announces the address as its owner, that is, it is neither handing
+// the address over nor doing proxy ARP for another node.
 func (a Announcement) Owns() bool { return !a.Yield && a.OwnerMACs == nil }
 
-// memberMACs returns the MACs of the other members' links, each with its Node. A
-// member that has departed may not know it yet, and go on answering.
+// memberMACs maps the interface MACs of the other members to their node names. It includes former
+// members, because a node that was declared dead may still respond to ARP.
 func memberMACs(s Snapshot) map[string]string {
 	out := map[string]string{}
 	for _, l := range s.Links {

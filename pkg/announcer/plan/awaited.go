@@ -2,16 +2,18 @@ package plan
 
 import "slices"
 
-// Awaits tells whether a node is one of s.Awaited.
+// Awaits reports whether node is in s.Awaited, that is, this announcer has just started and is
+// still waiting for that node's announcer.
 func (s Snapshot) Awaits(node string) bool {
 	return slices.ContainsFunc(s.Awaited, func(m Member) bool { return m.Name == node })
 }
 
-// presumedMembers returns the awaited machines with a known link, as members that are Away.
+// presumedMembers returns the nodes in s.Awaited for which an interface is known, marked as Away.
+// The election treats them as members whose announcer is down, so they keep their addresses.
 func (s Snapshot) presumedMembers() []Member {
 	var out []Member
-	// While all active announcers are settling, a presumed member must settle too. Otherwise it
-	// would outrank them, and win addresses that it never had.
+	// While all active announcers are settling, a presumed member must count as settling too.
+	// Otherwise it would outrank them, and win addresses that it never had.
 	anySettled := slices.ContainsFunc(s.Members, func(m Member) bool { return !m.Passive && !m.Settling })
 	for _, m := range s.Awaited {
 		if len(m.Links) > 0 {

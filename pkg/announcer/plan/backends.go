@@ -2,13 +2,13 @@ package plan
 
 import "net/netip"
 
-// Backends are the Services of ours that have an endpoint on some nodes. They are no part of
-// a Snapshot: no election depends on an endpoint's address, and those change all the time.
+// Backends lists the managed Services that have an endpoint on a given set of nodes. It is not part
+// of a Snapshot, because endpoint IPs change constantly and no election depends on them.
 type Backends struct {
 	Services []Backed // sorted by name
 
-	// Elsewhere has the addresses of endpoints on those nodes that a slice of any Service
-	// also names on another node.
+	// Elsewhere contains the endpoint IPs on those nodes that an EndpointSlice of any Service also
+	// lists on a different node.
 	Elsewhere map[netip.Addr]bool
 }
 
@@ -26,9 +26,9 @@ type Backed struct {
 // Endpoint is an address in an EndpointSlice.
 type Endpoint struct {
 	Address  netip.Addr
-	Node     string // empty: the slice names none
+	Node     string // empty if the slice names no node
 	Ready    bool
-	Selected bool     // it is a pod that Kubernetes has found by the Service's selector
-	TCPPort  uint16   // one on which it accepts connections; 0: the slice has none
-	ForZones []string // its topology hints
+	Selected bool     // the endpoint is a pod that matches the Service's selector
+	TCPPort  uint16   // one of the endpoint's TCP ports; 0 if the slice has none
+	ForZones []string // topology hints
 }

@@ -11,14 +11,14 @@ import (
 // Advertiser is a node and the BGP peers to which it advertises an address.
 type Advertiser struct {
 	Node   string
-	Peers  []string // that get the route, in the order of the configuration
-	Reason Reason   // why no peer gets the route; empty if one does
+	Peers  []string // the peers that get the route, in configuration order
+	Reason Reason   // why Peers is empty
 }
 
-// Advertisers returns, for each known node and sorted by name, to which peers it advertises an
-// address. The list is empty if no Service on the address has both a usable endpoint and a BGP
-// advertisement. Nodes with equal snapshots get equal results. A node that is about to leave
-// counts as one that has left.
+// Advertisers returns an entry for each known node, sorted by name, with the BGP peers to which the
+// node advertises address or the reason why it does not. The list is empty if no Service on the
+// address has both a usable endpoint and a BGP advertisement. Equal snapshots give equal results on
+// every node. A node that is about to withdraw its route counts as having withdrawn it.
 func Advertisers(s Snapshot, address netip.Addr) []Advertiser {
 	if len(s.Config.BGP.Peers) == 0 {
 		return nil
@@ -65,8 +65,8 @@ func Routed(s Snapshot) map[netip.Addr][]string {
 	return out
 }
 
-// advertiser returns the peers to which the node at v.self advertises an address, or why it has
-// none. The address must have a Service with a BGP advertisement.
+// advertiser returns the BGP peers to which node v.self advertises address, or the reason why it
+// does not. The address must belong to a Service with a BGP advertisement.
 func (v *view) advertiser(address netip.Addr) Advertiser {
 	h := Advertiser{Node: v.names[v.self]}
 	self := &v.nodes[v.self]
@@ -99,8 +99,8 @@ func (v *view) advertiser(address netip.Addr) Advertiser {
 	return h
 }
 
-// cannotAdvertise returns why the node at v.self could not advertise an address even as the last
-// node left. It is empty if the node could.
+// cannotAdvertise returns the reason why node v.self could not advertise address by BGP even if it
+// were the only node, or "" if it could.
 func (v *view) cannotAdvertise(address netip.Addr) Reason {
 	services := v.routedServices(address, v.selectedHere())
 	switch {
@@ -114,7 +114,7 @@ func (v *view) cannotAdvertise(address netip.Addr) Reason {
 	return ""
 }
 
-// receivingPeers returns the names of the peers to which the node at v.self advertises an address.
+// receivingPeers returns the names of the BGP peers to which node v.self advertises a.
 func (v *view) receivingPeers(a advertisedAddress) []string {
 	var out []string
 	labels := v.nodes[v.self].labels()
@@ -127,14 +127,14 @@ func (v *view) receivingPeers(a advertisedAddress) []string {
 	return out
 }
 
-// isForPeer tells whether an advertisement that selects an address is for a peer.
+// isForPeer reports whether any BGP advertisement that applies to a sends its routes to peer p.
 func (v *view) isForPeer(p config.Peer, a advertisedAddress) bool {
 	return slices.ContainsFunc(a.services, func(c routedService) bool {
 		return slices.ContainsFunc(c.advertisements, func(i int) bool { return isFor(v.config.Advertisements[i], p) })
 	})
 }
 
-// isFor tells whether an advertisement sends its routes to a peer.
+// isFor reports whether advertisement a sends its routes to BGP peer p.
 func isFor(a config.Advertisement, p config.Peer) bool {
 	return a.BGP != nil && (len(a.BGP.Peers) == 0 || slices.Contains(a.BGP.Peers, p.Name))
 }

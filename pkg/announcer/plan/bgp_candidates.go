@@ -9,11 +9,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// bgpNodes has, for one advertisement and each family, the indices of the nodes that could
-// advertise such addresses, ascending.
+// bgpNodes maps each address family to the sorted indices of the nodes that could advertise it
+// under one BGP advertisement.
 type bgpNodes map[config.Family][]int
 
-// newBGPNodes returns the bgpNodes of each advertisement, and nil for one without BGP.
+// newBGPNodes returns, for each configured advertisement, the nodes that could advertise its
+// routes. The entry is nil for an advertisement without BGP.
 func (v *view) newBGPNodes() []bgpNodes {
 	out := make([]bgpNodes, len(v.config.Advertisements))
 	if len(v.config.BGP.Peers) == 0 {
@@ -37,8 +38,8 @@ func (v *view) newBGPNodes() []bgpNodes {
 	return out
 }
 
-// sessionFamilies returns the families of the sessions of a node that an advertisement is
-// for, each once.
+// sessionFamilies returns the distinct address families of the BGP peers that select node n and
+// receive the routes of advertisement a.
 func (v *view) sessionFamilies(n *node, a config.Advertisement) []config.Family {
 	var out []config.Family
 	for _, p := range v.config.BGP.Peers {
@@ -50,8 +51,9 @@ func (v *view) sessionFamilies(n *node, a config.Advertisement) []config.Family 
 	return slices.Compact(out)
 }
 
-// bgpTiers returns the tiers that may advertise, best first. While this node may be cut off, unfit
-// nodes may not: there could be fit ones that it does not see.
+// bgpTiers returns the health tiers whose nodes may advertise routes, best first. If this node may
+// be partitioned from the others, the unfit tiers are omitted, because there could be healthy nodes
+// that it cannot see.
 func (v *view) bgpTiers() []tier {
 	if v.confidence != Sure {
 		return []tier{normal, draining}
@@ -59,16 +61,16 @@ func (v *view) bgpTiers() []tier {
 	return []tier{normal, draining, notReady, noNetwork, dataPathDown}
 }
 
-// bgpCandidates are the nodes that could advertise an address for a Service. All Services
-// with policy Cluster and the same advertisements share one, so a pass looks at each node
-// once and not once per Service.
+// bgpCandidates lists the nodes that could advertise an address for a Service. All Services with
+// externalTrafficPolicy Cluster and the same advertisements share one value, so a reconcile pass
+// examines each node once rather than once per Service.
 type bgpCandidates struct {
-	all   []int // by index, ascending, as are the lists below
+	all   []int // sorted node indices, like the lists below
 	tiers [linkDown + 1][]int
-	best  []int    // the best tier that has any: these advertise
-	names []string // of best; nil until they are needed
+	best  []int    // the best non-empty tier; these nodes advertise
+	names []string // the names of the nodes in best; computed lazily
 
-	withoutSession int // of best
+	withoutSession int // number of nodes in best without a BGP session
 }
 
 func (v *view) newBGPCandidates(indices []int) *bgpCandidates {
@@ -87,7 +89,7 @@ func (v *view) newBGPCandidates(indices []int) *bgpCandidates {
 	return c
 }
 
-// withoutSession counts those of some members that report no BGP session.
+// withoutSession returns how many of the nodes at indices report having no BGP session.
 func (v *view) withoutSession(indices []int) int {
 	count := 0
 	for _, index := range indices {
@@ -98,8 +100,9 @@ func (v *view) withoutSession(indices []int) int {
 	return count
 }
 
-// possibleAdvertisers returns the nodes that could advertise an address for a Service that
-// has it alone, and says whether any advertisement by BGP selects it at all.
+// possibleAdvertisers returns the nodes that could advertise an address of the given pool and
+// family for Service h, ignoring other Services that share the address. selected reports whether
+// any BGP advertisement selects the Service and pool.
 func (v *view) possibleAdvertisers(h holder, pool string, family config.Family) (c *bgpCandidates, selected bool) {
 	var selecting []int
 	var buffer keyBuffer
@@ -125,8 +128,8 @@ func (v *view) possibleAdvertisers(h holder, pool string, family config.Family) 
 	return c, len(selecting) > 0
 }
 
-// fillAdvertisers counts the nodes that advertise an address by BGP. It also corrects the reason of
-// a Service that has a BGP advertisement and no layer 2 one.
+// fillAdvertisers records in d how many nodes advertise address by BGP for each of its Services. It
+// also replaces the reason NoAdvertisement for a Service that has only BGP advertisements.
 func (v *view) fillAdvertisers(d *Verdict, address netip.Addr, holders []holder) {
 	if len(v.config.BGP.Peers) == 0 {
 		return
@@ -162,7 +165,8 @@ func (v *view) fillAdvertisers(d *Verdict, address netip.Addr, holders []holder)
 	}
 }
 
-// withCount adds a Service's count to a map, which stays nil while all counts are zero.
+// withCount sets counts[service] to n unless n is zero, and returns the map. It allocates the map
+// on first use.
 func withCount(counts map[string]int, service string, n int) map[string]int {
 	if n == 0 {
 		return counts
@@ -174,21 +178,21 @@ func withCount(counts map[string]int, service string, n int) map[string]int {
 	return counts
 }
 
-// Advertising returns how many nodes advertise the address for a Service, by namespace/name,
-// and have a BGP session as far as is known.
+// Advertising returns the number of nodes that advertise the address for service (namespace/name),
+// excluding nodes that report having no BGP session.
 func (v *Verdict) Advertising(service string) int {
 	return v.Routed[service] - v.WithoutSession[service]
 }
 
-// LacksSessions tells whether clients have no way to the address because none of the nodes
-// that should advertise it has a BGP session.
+// LacksSessions reports whether the address is unreachable because it has no layer 2 owner and none
+// of the nodes that should advertise it has a BGP session.
 func (v *Verdict) LacksSessions() bool {
 	return v.Owner == "" && v.Routed != nil && maps.Equal(v.Routed, v.WithoutSession)
 }
 
-// routedTogether returns, by Service, the nodes that advertise an address that several
-// Services share. A node that could advertise it for one of them alone may not be able to
-// serve the others.
+// routedTogether returns, for each Service that shares address, the indices of the nodes that
+// advertise the address for it by BGP. The Services must be evaluated together, because a node that
+// suits one of them may be unable to serve the rest.
 func (v *view) routedTogether(address netip.Addr, holders []holder) map[string][]int {
 	pool, _ := v.config.PoolOf(address)
 	var indices []int
@@ -197,7 +201,7 @@ func (v *view) routedTogether(address netip.Addr, holders []holder) map[string][
 		indices = append(indices, c.all...)
 	}
 	out := map[string][]int{}
-	there := *v // the view of each of those nodes in turn
+	there := *v // the view from each node in turn
 	for _, index := range sortedUniqueInts(indices) {
 		there.self = index
 		ownTier, _ := v.nodes[index].bgpTier()

@@ -9,42 +9,43 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Peering is what this node is to do about one router: have a session with it,
-// and advertise routes on it. Peerings share memory: whoever gets one must not
-// change it.
+// Peering is the desired state of this node's BGP session with one router, including the routes to
+// advertise. Peerings share memory and must not be modified.
 type Peering struct {
-	Backend config.Backend // that has the session
-	ASN     uint32         // the configuration's bgp.localASN, which may not be the session's; 0: it has none
+	Backend config.Backend // the BGP implementation that runs the session
+	ASN     uint32         // bgp.localASN, which the session may override; 0 if unset
 	Peer    config.Peer
 	Routes  []Route // sorted by prefix
 
-	// Leaving is why this node is about to stop advertising. The router is then asked to avoid the
-	// Routes. After Pause they are withdrawn, and the session is closed. Leaving is empty if the
-	// node stays, or has a route that no other node can advertise.
+	// Leaving is the reason why this node is about to stop advertising. The Routes are then marked
+	// for graceful shutdown. After Pause they are withdrawn, and the session is closed. Leaving is
+	// empty if the node stays, or has a route that no other node can advertise.
 	Leaving Reason
 	Pause   time.Duration
 }
 
-// Route is one prefix with the attributes that a router gets.
+// Route is a prefix and the BGP attributes with which it is advertised.
 type Route struct {
 	Prefix      netip.Prefix
-	Communities []config.Community // sorted, each once
-	LocalPref   uint32             // for internal peers
+	Communities []config.Community // sorted and unique
+	LocalPref   uint32             // for iBGP peers
 
-	// ASPathPrepend is how many extra copies of our AS number the path has. It is 0 for an internal peer.
+	// ASPathPrepend is the number of extra copies of the local ASN in the AS path. It is 0 for an
+	// iBGP peer.
 	ASPathPrepend int
 
-	// Services hold an address in the prefix that this node advertises;
-	// Advertisements select one of them for this peer. Both are sorted.
+	// Services lists the Services whose addresses this node advertises with the prefix.
+	// Advertisements lists the advertisements that select any of them for this peer. Both are
+	// sorted.
 	Services       []string
 	Advertisements []string
 
-	// Conflict names the advertisements whose local preference lost against
-	// that of an earlier advertisement in the configuration.
+	// Conflict lists the advertisements whose local preference was overridden by an earlier
+	// advertisement in the configuration.
 	Conflict []string
 }
 
-// Same tells whether both routes have the same prefix and attributes.
+// Same reports whether r and other have the same prefix and BGP attributes.
 func (r Route) Same(other Route) bool {
 	return r.Prefix == other.Prefix && r.LocalPref == other.LocalPref && r.ASPathPrepend == other.ASPathPrepend &&
 		slices.Equal(r.Communities, other.Communities)
@@ -58,23 +59,22 @@ func (r Route) Avoided() Route {
 	return r
 }
 
-// defaultLocalPref is the local preference of a route for which nobody asks
-// for another.
+// defaultLocalPref is a route's local preference unless an advertisement sets it.
 const defaultLocalPref = 100
 
-// Peerings returns the BGP sessions and routes of s.Node, in the order of the configuration. There
-// is no election: a node advertises every address for which it passes the filters. Being passive
-// or settling holds no route back. Otherwise a restarted announcer would withdraw the routes that
-// its routers have kept.
+// Peerings returns the desired BGP sessions and routes of s.Node, in configuration order. There is
+// no election: a node advertises every address for which it is eligible. A node that is still
+// starting (passive) or in hold-down (settling) advertises its routes too. Otherwise a restarted
+// announcer would withdraw the routes that its routers have retained.
 func Peerings(s Snapshot) []Peering {
 	if len(s.Config.BGP.Peers) == 0 {
-		return nil // without a look at the Services
+		return nil // avoid indexing the Services
 	}
 	return newView(s, 0).peerings(s)
 }
 
-// WithoutHostRoutes returns peerings that lack the host routes to some addresses. An
-// aggregate stays, because other addresses may need it.
+// WithoutHostRoutes returns peerings without the /32 and /128 routes for the addresses in to.
+// Aggregates are kept, because other addresses may need them. The input is not modified.
 func WithoutHostRoutes(peerings []Peering, to map[netip.Addr]bool) []Peering {
 	if len(to) == 0 {
 		return peerings
@@ -86,7 +86,8 @@ func WithoutHostRoutes(peerings []Peering, to map[netip.Addr]bool) []Peering {
 	return out
 }
 
-// peerings is Peerings of the snapshot that the view was made of.
+// peerings returns this node's desired BGP sessions and routes, as Peerings does. s must be the
+// snapshot from which v was built.
 func (v *view) peerings(s Snapshot) []Peering {
 	hasNodeObject := v.self >= 0 && v.nodes[v.self].object != nil
 	if len(s.Config.BGP.Peers) == 0 || !hasNodeObject {
@@ -94,11 +95,11 @@ func (v *view) peerings(s Snapshot) []Peering {
 	}
 	reason, leaving, lastResort := v.advertisingState()
 	own := bgpUnfitTier(s.Self.Unfit)
-	var local []advertisedAddress // what this node serves
+	var local []advertisedAddress // the addresses that this node serves
 	if reason == "" || leaving {
 		local = v.advertisedAddresses(own)
 	}
-	var onlyHere []advertisedAddress // what no better node can serve while this one leaves
+	var onlyHere []advertisedAddress // the addresses that no better node can take from a leaving node
 	if lastResort {
 		onlyHere = v.advertisedAddresses(max(draining, own))
 	}
@@ -108,7 +109,7 @@ func (v *view) peerings(s Snapshot) []Peering {
 		if !p.NodeSelector.Matches(v.nodes[v.self].labels()) {
 			continue
 		}
-		// Building routes is costly, so reuse those of the peer before if they are the same.
+		// Building routes is expensive, so reuse the previous peer's routes if they are the same.
 		if len(out) == 0 || !v.getSameRoutes(out[len(out)-1].Peer, p) {
 			routes = v.routes(p, local)
 			needed = v.routes(p, onlyHere)
@@ -124,13 +125,15 @@ func (v *view) peerings(s Snapshot) []Peering {
 	return out
 }
 
-// getSameRoutes tells whether two peers get the same routes, as a node's routers mostly do.
+// getSameRoutes reports whether BGP peers p and q receive identical routes, which is the usual
+// case.
 func (v *view) getSameRoutes(p, q config.Peer) bool {
 	return slices.Equal(p.Families, q.Families) && p.Internal() == q.Internal() &&
 		!slices.ContainsFunc(v.config.Advertisements, func(a config.Advertisement) bool { return isFor(a, p) != isFor(a, q) })
 }
 
-// avoidOthers returns routes, of which routers are to avoid all but those needed.
+// avoidOthers returns a copy of routes in which every route is marked for graceful shutdown, except
+// that a prefix in needed gets its route from needed. needed must be sorted by prefix.
 func avoidOthers(routes, needed []Route) []Route {
 	routes = slices.Clone(routes)
 	for i, r := range routes {
@@ -143,9 +146,10 @@ func avoidOthers(routes, needed []Route) []Route {
 	return routes
 }
 
-// advertisingState returns why this node must stop advertising, or nothing. With leaving, it withdraws
-// its routes gracefully. With lastResortTier, it also keeps the routes that no other node can
-// advertise. Being unfit is no such reason: what an unfit node advertises depends on the address.
+// advertisingState returns the reason why this node must stop advertising by BGP, or "" if there is
+// none. If leaving is true, the node withdraws its routes gracefully. If lastResort is true, it
+// keeps the routes that no other node can advertise. Being unfit is not such a reason, because it
+// is evaluated per address.
 func (v *view) advertisingState() (reason Reason, leaving, lastResort bool) {
 	self := v.nodes[v.self] // a copy
 	announcerDrains := self.member != nil && self.member.Draining && self.leaveReason() == ""
@@ -166,20 +170,22 @@ func (v *view) advertisingState() (reason Reason, leaving, lastResort bool) {
 	return reason, reason != "", reason != ""
 }
 
-// advertisedAddress is an address that this node advertises by BGP, with the Services for which it does.
+// advertisedAddress is an address that this node advertises by BGP, and the Services on whose
+// behalf it does so.
 type advertisedAddress struct {
 	address  netip.Addr
-	pooled   bool // it is in a pool
+	pooled   bool // the address is in a pool
 	services []routedService
 }
 
 // routedService is a Service on an address, with the BGP advertisements that apply to it on this node.
 type routedService struct {
 	holder
-	advertisements []int // those that select it and this node, by index in the configuration
+	advertisements []int // indices in the configuration
 }
 
-// advertisedAddresses returns the addresses that this node advertises if it is in the tier own, sorted.
+// advertisedAddresses returns the sorted addresses that this node advertises by BGP, assuming that
+// its health tier is own.
 func (v *view) advertisedAddresses(own tier) []advertisedAddress {
 	here := v.selectedHere()
 	var out []advertisedAddress
@@ -192,7 +198,8 @@ func (v *view) advertisedAddresses(own tier) []advertisedAddress {
 	return out
 }
 
-// selectedHere says which advertisements by BGP select this node, by index.
+// selectedHere reports, for each configured advertisement by index, whether it uses BGP and selects
+// this node.
 func (v *view) selectedHere() []bool {
 	here := make([]bool, len(v.config.Advertisements))
 	for i, a := range v.config.Advertisements {
@@ -201,8 +208,9 @@ func (v *view) selectedHere() []bool {
 	return here
 }
 
-// routedServices returns the Services on an address that may be advertised by one of the advertisements
-// marked in here. Mismatched Services come last, and otherwise the oldest comes first.
+// routedServices returns the Services on address that are eligible for BGP under an advertisement
+// whose index is true in here. They are sorted oldest first, except that Services that are no
+// longer compatible with the others come last.
 func (v *view) routedServices(address netip.Addr, here []bool) []routedService {
 	if v.forbiddenReason(address) != "" {
 		return nil
@@ -223,10 +231,10 @@ func (v *view) routedServices(address netip.Addr, here []bool) []routedService {
 	return services
 }
 
-// servedServices returns the Services on an address for which this node, in the tier own, may attract
-// packets. That is all of them if it can serve them all. If no node can, the first of the
-// decidingGroups that any node can serve decides. A node that is unfit or about to be removed
-// serves only what no node of a better tier does.
+// servedServices returns the subset of services for which this node advertises address by BGP,
+// assuming that its health tier is own. That is all of them if it can serve them all. If no node
+// can, the first subset from decidingGroups that any node can serve is used. A node that is unfit
+// or about to be removed advertises only if no node in a better tier does.
 func (v *view) servedServices(address netip.Addr, services []routedService, own tier) []routedService {
 	if own == normal && v.serves(services) {
 		return services // the common case
@@ -247,14 +255,15 @@ func (v *view) servedServices(address netip.Addr, services []routedService, own 
 	return nil
 }
 
-// serves tells whether this node has an endpoint of each of the Services that has policy Local.
+// serves reports whether this node has a local endpoint for every Service in services whose
+// externalTrafficPolicy is Local.
 func (v *view) serves(services []routedService) bool {
 	return !slices.ContainsFunc(services, func(c routedService) bool { return c.Local && !contains(c.endpointNodes, v.self) })
 }
 
-// othersServe tells whether another node in tier t could advertise the address for all of the
-// Services. If so, the address is advertised: by that node, or by one to which it defers by the
-// same rule.
+// othersServe reports whether another node in health tier t could advertise address for all of
+// services. If so, the address is advertised, either by that node or by a node to which it defers
+// under the same rule.
 func (v *view) othersServe(address netip.Addr, services []routedService, t tier) bool {
 	pool, _ := v.config.PoolOf(address)
 	var each [][]int
@@ -271,8 +280,8 @@ func (v *view) othersServe(address netip.Addr, services []routedService, t tier)
 	})
 }
 
-// selecting returns the indices of those advertisements marked in here that select a Service and a
-// pool. An empty pool stands for an address in no pool.
+// selecting returns the indices of the advertisements that are true in here and that select Service
+// h and pool. pool is empty for an address outside all pools.
 func (v *view) selecting(h holder, pool string, here []bool) []int {
 	var out []int
 	for i, a := range v.config.Advertisements {
@@ -283,7 +292,7 @@ func (v *view) selecting(h holder, pool string, here []bool) []int {
 	return out
 }
 
-// routes returns the routes that a peer gets for the local addresses, sorted by prefix.
+// routes returns the routes to advertise to peer p for the addresses in local, sorted by prefix.
 func (v *view) routes(p config.Peer, local []advertisedAddress) []Route {
 	told := make([]bool, len(v.config.Advertisements))
 	for i, a := range v.config.Advertisements {
@@ -303,10 +312,10 @@ func (v *view) routes(p config.Peer, local []advertisedAddress) []Route {
 	return out
 }
 
-// addRoutes adds the routes to an address by the advertisements that are for a
-// peer. With policy Local an aggregate is not enough, because nodes without an
-// endpoint advertise it too. So the address gets a host route with the
-// aggregate's attributes, unless an advertisement makes one.
+// addRoutes adds the prefixes for a to builders, using the advertisements whose index is true in
+// forPeer. With externalTrafficPolicy Local an aggregate is not enough, because nodes without an
+// endpoint advertise it too. The address then also gets a host route with the aggregate's
+// attributes, unless an advertisement already produces a host route.
 func (v *view) addRoutes(builders map[netip.Prefix]*routeBuilder, a advertisedAddress, forPeer []bool) {
 	add := func(prefixBy func(advertisement int) netip.Prefix) {
 		for _, c := range a.services {
@@ -331,13 +340,14 @@ func (v *view) addRoutes(builders map[netip.Prefix]*routeBuilder, a advertisedAd
 
 func byPrefix(a, b Route) int { return ComparePrefixes(a.Prefix, b.Prefix) }
 
-// ComparePrefixes orders prefixes by address, and shorter ones first.
+// ComparePrefixes orders prefixes by address and then by length, shortest first.
 func ComparePrefixes(a, b netip.Prefix) int {
 	return cmp.Or(a.Addr().Compare(b.Addr()), cmp.Compare(a.Bits(), b.Bits()))
 }
 
-// prefixOf returns the prefix by which an advertisement announces an address. An address that is no
-// longer in a pool gets a host route, because the addresses around it may not be ours.
+// prefixOf returns the prefix that covers a at the advertisement's aggregation length. An address
+// that is no longer in a pool gets a host route, because the surrounding addresses may belong to
+// someone else.
 func prefixOf(a advertisedAddress, how config.BGPAdvertisement) netip.Prefix {
 	length := how.Length(config.FamilyOf(a.address))
 	if !a.pooled {
@@ -348,7 +358,7 @@ func prefixOf(a advertisedAddress, how config.BGPAdvertisement) netip.Prefix {
 
 // routeBuilder collects the advertisements and Services of a Route.
 type routeBuilder struct {
-	advertisements []int // by index, may repeat
+	advertisements []int // indices, possibly with duplicates
 	services       []string
 }
 
@@ -359,8 +369,9 @@ func (b *routeBuilder) add(advertisement int, service string) {
 	}
 }
 
-// route unites what the advertisements say to a peer. Of several local preferences the
-// first in the configuration counts, and of several AS paths the longest.
+// route merges the attributes of the collected advertisements into the route for prefix that is
+// sent to peer to. all is the configuration's list of advertisements. Communities are combined, the
+// first local preference in the configuration wins, and so does the longest AS path.
 func (b *routeBuilder) route(prefix netip.Prefix, to config.Peer, all []config.Advertisement) Route {
 	r := Route{Prefix: prefix, LocalPref: defaultLocalPref, Services: sortedUnique(b.services)}
 	chosen := false

@@ -7,46 +7,47 @@ import (
 	"time"
 )
 
-// Cause says what made an address move. A Reason only says what rules the old owner
-// out now: a power cut and a stopped announcer are both NoAnnouncer. The words are the
-// same in events, logs, metrics and the history. Changing one is an API change.
+// Cause is the event that made an address move. It is more specific than a Reason, which only
+// describes why the old owner is ineligible now: a power cut and a stopped announcer are both
+// NoAnnouncer. Events, logs, metrics and the history use the same values. Changing one is an API
+// change.
 type Cause string
 
-// Causes that lie with the old owner.
+// Causes that concern the old owner.
 const (
-	CauseMachineSilent    Cause = "machine silent"    // it answers neither echo requests nor gossip
-	CauseAnnouncerLost    Cause = "announcer lost"    // its announcer went without a good-bye
-	CauseAnnouncerStopped Cause = "announcer stopped" // its announcer ended in the orderly way
-	CauseStandInEnded     Cause = "stand-in ended"    // its announcer stayed away, and its machine is held no more
-	CauseNotForwarding    Cause = "not forwarding"    // its data path does not serve
+	CauseMachineSilent    Cause = "machine silent"    // it responds to neither pings nor gossip
+	CauseAnnouncerLost    Cause = "announcer lost"    // its announcer disappeared without a clean shutdown
+	CauseAnnouncerStopped Cause = "announcer stopped" // its announcer shut down cleanly
+	CauseStandInEnded     Cause = "stand-in ended"    // its announcer stayed down, and proxy ARP for it has ended
+	CauseNotForwarding    Cause = "not forwarding"    // it does not forward Service traffic
 	CauseDrained          Cause = "drained"           // by annotation, cordon, label, taint or deletion of its Node
 	CauseNoLocalPod       Cause = "no local pod"      // policy Local, and it has no ready endpoint
-	CauseLinkDown         Cause = "link down"         // its link for the address has no carrier
-	CauseNotHeard         Cause = "not heard"         // other nodes get no reply on its link for the address
-	CauseLinksChanged     Cause = "links changed"     // a link or a subnet came or went
-	CauseNextHop          Cause = "next hop"          // it has got a route via the address
-	CauseNodeNotReady     Cause = "node not ready"    // by the conditions of its Node
-	CauseNoAPIServer      Cause = "no API server"     // it has none while most others have
-	CauseNoQuorum         Cause = "no quorum"         // it is in a minority
-	CauseSettling         Cause = "settling"          // it was taken for dead a moment ago
+	CauseLinkDown         Cause = "link down"         // its interface for the address has no carrier
+	CauseNotHeard         Cause = "not heard"         // other nodes get no reply on its interface for the address
+	CauseLinksChanged     Cause = "links changed"     // an interface or subnet was added or removed
+	CauseNextHop          Cause = "next hop"          // it now has a route via the address
+	CauseNodeNotReady     Cause = "node not ready"    // according to its Node's conditions
+	CauseNoAPIServer      Cause = "no API server"     // it cannot reach the API server, while most nodes can
+	CauseNoQuorum         Cause = "no quorum"         // it is in a minority partition
+	CauseSettling         Cause = "settling"          // it was recently declared dead, and is in hold-down
 )
 
-// Causes that lie elsewhere.
+// Other causes.
 const (
-	CauseRebalanced       Cause = "rebalanced"            // the address got another home
+	CauseRebalanced       Cause = "rebalanced"            // the address was assigned a new home
 	CausePreferred        Cause = "preferred"             // layer2.prefer weighs the new owner higher
-	CauseSpread           Cause = "spread"                // the addresses of one Service keep apart
+	CauseSpread           Cause = "spread"                // the addresses of a Service are kept on different nodes
 	CauseNodeAvailable    Cause = "node available"        // a node that ranks higher joined or recovered
-	CauseAnnouncerStarted Cause = "announcer started"     // it found nobody announcing the address
+	CauseAnnouncerStarted Cause = "announcer started"     // a new announcer found the address unannounced
 	CauseConfiguration    Cause = "configuration changed" // another configuration became active
 	CauseLabelsChanged    Cause = "labels changed"        // selectors match other Nodes or Services
 	CauseNoEndpoints      Cause = "no endpoints"          // no pod is left to serve
 	CauseEndpointsReady   Cause = "endpoints ready"       // a pod has become ready
-	CauseAllocated        Cause = "allocated"             // a Service got the address
+	CauseAllocated        Cause = "allocated"             // the address was allocated to a Service
 	CauseReleased         Cause = "released"              // no Service may use the address any more
 )
 
-// Causes returns all causes, so that a counter can start with each of them at 0.
+// Causes returns every Cause, so that a counter can be initialized to 0 for each label value.
 func Causes() []Cause {
 	return []Cause{
 		CauseMachineSilent, CauseAnnouncerLost, CauseAnnouncerStopped, CauseStandInEnded, CauseNotForwarding,
@@ -57,21 +58,21 @@ func Causes() []Cause {
 	}
 }
 
-// Absence says why a node is no member any more. No election depends on it.
+// Absence records why and when a node left the membership. It does not affect elections.
 type Absence struct {
 	Name  string
 	Cause Cause
 	Since time.Time // by this node's clock
 }
 
-// Outcome is a snapshot and what was decided from it.
+// Outcome is a snapshot and the election results computed from it.
 type Outcome struct {
 	Snapshot Snapshot
 	Verdicts []Verdict
 }
 
-// Changes returns the Diff of two outcomes, each change with its cause and its
-// Services. Before the first pass, before.Snapshot is zero.
+// Changes returns the ownership changes between two reconcile passes. It is like Diff, but also
+// fills in each change's Why and Services. For the first pass, before.Snapshot is zero.
 func Changes(before, after Outcome) []Change {
 	changes := Diff(before.Verdicts, after.Verdicts)
 	if len(changes) == 0 {
@@ -100,7 +101,8 @@ func Changes(before, after Outcome) []Change {
 	return changes
 }
 
-// Verdict returns the one about an address, an empty one if there is none.
+// Verdict returns the election result for address, or an empty Verdict if there is none. It never
+// returns nil.
 func (o Outcome) Verdict(address netip.Addr) *Verdict {
 	i, found := FindVerdict(o.Verdicts, address)
 	if !found {
@@ -109,17 +111,17 @@ func (o Outcome) Verdict(address netip.Addr) *Verdict {
 	return &o.Verdicts[i]
 }
 
-// changeContext has the facts from which the Cause of one Change is derived.
+// changeContext contains the inputs from which the Cause of a Change is derived.
 type changeContext struct {
 	before, after *Snapshot
-	was, is       *Verdict // about the address, in before and in after
+	was, is       *Verdict // the address's old and new election results
 
 	wasPassive map[string]bool  // the members that were passive before
-	stopping   map[string]bool  // the members whose announcer ends or has ended
+	stopping   map[string]bool  // the members whose announcer is stopping or has stopped
 	absent     map[string]Cause // the former members
 }
 
-// cause returns the Cause of a change.
+// cause classifies the event that led to the ownership change c.
 func (cc changeContext) cause(c Change) Cause {
 	switch {
 	case c.From == "" && c.To != "":
@@ -132,7 +134,8 @@ func (cc changeContext) cause(c Change) Cause {
 	return cc.ofReason(c.From, c.Cause)
 }
 
-// ofFirstOwner says why an address that nobody announced has an owner now.
+// ofFirstOwner returns why a previously unannounced address now has an owner. was is the reason why
+// it had none.
 func (cc changeContext) ofFirstOwner(was Reason) Cause {
 	switch {
 	case cc.before.Node == "", cc.wasPassive[cc.is.Owner]:
@@ -147,7 +150,7 @@ func (cc changeContext) ofFirstOwner(was Reason) Cause {
 	return CauseAllocated
 }
 
-// ofRank says why a node outranks an owner that could still serve.
+// ofRank returns why the new owner, to, now outranks the old owner, from, which is still eligible.
 func (cc changeContext) ofRank(from, to string) Cause {
 	switch {
 	case cc.is.Weights[to] > cc.is.Weights[from]:
@@ -162,7 +165,7 @@ func (cc changeContext) ofRank(from, to string) Cause {
 	return cc.ofNewCandidate(to)
 }
 
-// ofNewCandidate says why a node that could not win the address before has won it now.
+// ofNewCandidate returns why node has won an address that it could not win before.
 func (cc changeContext) ofNewCandidate(node string) Cause {
 	switch why := cc.was.whyNot(node); {
 	case why == NotSelected, cc.reconfigured():
@@ -175,7 +178,8 @@ func (cc changeContext) ofNewCandidate(node string) Cause {
 
 func (cc changeContext) reconfigured() bool { return cc.before.Config.Hash != cc.after.Config.Hash }
 
-// ofSelection says why the advertisements select other nodes or Services now.
+// ofSelection returns why the advertisements now select different nodes or Services: either the
+// configuration or labels have changed.
 func (cc changeContext) ofSelection() Cause {
 	if cc.reconfigured() {
 		return CauseConfiguration
@@ -183,7 +187,8 @@ func (cc changeContext) ofSelection() Cause {
 	return CauseLabelsChanged
 }
 
-// ofReason says what is behind the reason that rules out a node or the address.
+// ofReason maps reason, which rules out either the old owner node or the address itself, to the
+// underlying Cause of the move.
 func (cc changeContext) ofReason(node string, reason Reason) Cause {
 	switch reason {
 	case NoAnnouncer:
@@ -191,7 +196,7 @@ func (cc changeContext) ofReason(node string, reason Reason) Cause {
 			return cause
 		}
 		fallthrough
-	case Passive: // a new process has replaced the owner
+	case Passive: // the owner's announcer was restarted
 		return CauseAnnouncerLost
 	case Draining:
 		if cc.stopping[node] {
@@ -213,7 +218,7 @@ func (cc changeContext) ofReason(node string, reason Reason) Cause {
 	return cmp.Or(causeByReason[reason], Cause(reason))
 }
 
-// causeByReason are those that follow from a reason alone.
+// causeByReason lists the reasons that determine a Cause without further context.
 var causeByReason = map[Reason]Cause{
 	ExcludeLabel:       CauseDrained,
 	Tainted:            CauseDrained,

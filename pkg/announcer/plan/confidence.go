@@ -7,53 +7,61 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// unreachableTaint marks a Node whose kubelet is silent.
+// unreachableTaint marks a Node whose kubelet has stopped reporting.
 const unreachableTaint = "node.kubernetes.io/unreachable"
 
-// Confidence says how far an announcer can trust that the others see what it sees.
-// It is the one answer to "am I cut off?" for the election, the speakers, the
-// conditions, the journal, the node's own rank and rebalancing. Package detector supplies the
-// evidence. Only the nftables table asks for more before it ends a connection.
+// Confidence describes how likely it is that this announcer is partitioned from the others. It is
+// the single source of truth on that question for the election, the speakers, the conditions, the
+// journal, the node's own rank and rebalancing. Package detector supplies the evidence. Only the
+// nftables rules require further evidence, before they reset a connection.
 type Confidence uint8
 
-// The confidences. With any but Sure, an announcer probes before it takes an address.
+// The confidence levels. At any level but Sure, an announcer sends ARP or NDP probes before it
+// takes an address.
 const (
-	// Sure: it sees and hears a majority.
+	// Sure means that this announcer is in contact with a majority.
 	Sure Confidence = iota
 
-	// Unsure: the only other announcer is silent, it is InDoubt, half of the members are held without
-	// having said that they restart, or it is Stranded and misses one. Either side may be the one cut off.
+	// Unsure means that either side may be the one that is cut off. It applies if:
+	//   - the only other announcer is unreachable,
+	//   - Snapshot.InDoubt is set,
+	//   - the announcers of half of the members are down without having reported a restart,
+	//   - this node is Stranded and an expected announcer is missing, or
+	//   - this node is Unplugged and has lost members.
 	Unsure
 
-	// Isolated: it hears none of several others, but still counts a majority.
+	// Isolated means that this announcer receives nothing from any of several others, but its
+	// member list is still a majority.
 	Isolated
 
-	// Minority: it sees half of the expected announcers or fewer. Half is too few,
-	// because the other half thinks the same.
+	// Minority means that at most half of the expected announcers are members. Exactly half is not
+	// enough, because the other half would reach the same conclusion.
 	Minority
 
-	// CutOff: it is Isolated and in a Minority.
+	// CutOff means both Isolated and Minority.
 	CutOff
 )
 
-// String returns the confidence in one word.
+// String returns the name of the constant.
 func (c Confidence) String() string {
 	return [...]string{"Sure", "Unsure", "Isolated", "Minority", "CutOff"}[c]
 }
 
-// InMinority tells whether a majority may be deciding without this announcer.
+// InMinority reports whether this announcer sees at most half of the expected announcers, so that
+// the rest may be electing owners without it.
 func (c Confidence) InMinority() bool { return c == Minority || c == CutOff }
 
-// HearsNobody tells whether several other announcers are silent at once, so that
-// the fault is most likely here.
+// HearsNobody reports whether there are several other announcers and all are unreachable, so that
+// the fault is most likely on this node.
 func (c Confidence) HearsNobody() bool { return c == Isolated || c == CutOff }
 
-// OthersMayDecide tells whether other announcers may be deciding without this one: it is in a
-// minority, or hears none of several others.
+// OthersMayDecide reports whether other announcers may be electing owners without this one, because
+// it is in a minority or can reach none of several others.
 func (c Confidence) OthersMayDecide() bool { return c.InMinority() || c.HearsNobody() }
 
-// Confidence judges whether this announcer may be cut off. It counts Nodes, and not the members
-// that this process has met, so a restart does not change the result.
+// Confidence evaluates whether this announcer may be partitioned from the others. It compares the
+// members with the Node objects rather than with the members that this process has seen before, so
+// a restart does not change the result.
 func (s Snapshot) Confidence() Confidence {
 	c := s.countMembers()
 	members := len(s.Members) - c.unplugged
@@ -79,23 +87,26 @@ func (s Snapshot) Confidence() Confidence {
 	return Sure
 }
 
-// Minority tells whether this node sees half of the expected announcers or fewer.
+// Minority reports whether this node sees at most half of the expected announcers.
 func (s Snapshot) Minority() bool { return s.Confidence().InMinority() }
 
-// CutOff tells whether other announcers may be deciding without this one.
+// CutOff reports whether this announcer is in a minority or isolated, so that the others may be
+// electing owners without it.
 func (s Snapshot) CutOff() bool { return s.Confidence().OthersMayDecide() }
 
-// Hears tells whether a node is another one, and Present.
+// Hears reports whether node is a gossip member with a running announcer, other than the local
+// node.
 func (s Snapshot) Hears(node string) bool { return node != s.Node && s.Presence(node) == Present }
 
-// LacksQuorum tells whether the configuration forbids this node to announce by layer 2.
+// LacksQuorum reports whether this node must not announce by layer 2, because it is in a minority
+// and the configuration requires a majority.
 func (s Snapshot) LacksQuorum() bool {
 	return s.Config.Membership.Quorum == config.QuorumMajority && s.Minority()
 }
 
-// expects tells whether a Node should have an announcer: an advertisement selects it, it
-// does not run Windows, and Kubernetes neither takes it for dead nor removes it. A drain
-// or the exclude label changes a node's rank, not whether it is expected.
+// expects reports whether n should be running an announcer: an advertisement selects it, it does
+// not run Windows, and Kubernetes considers it neither dead nor about to be removed. A drain or the
+// exclude label does not affect the result.
 func (s Snapshot) expects(n *Node) bool { return n.mayRunAnnouncer() && s.selects(n) }
 
 func (n *Node) mayRunAnnouncer() bool {
@@ -103,7 +114,7 @@ func (n *Node) mayRunAnnouncer() bool {
 	return !n.Deleting && n.Labels[osLabel] != "windows" && !slices.ContainsFunc(n.Taints, gone)
 }
 
-// selects tells whether any advertisement selects a Node.
+// selects reports whether the node selector of any advertisement matches n.
 func (s Snapshot) selects(n *Node) bool {
 	for i := range s.Config.Advertisements {
 		if s.Config.Advertisements[i].NodeSelector.Matches(n.Labels) {
@@ -113,14 +124,14 @@ func (s Snapshot) selects(n *Node) bool {
 	return false
 }
 
-// memberCount counts the announcers that this node sees, and those that it should see and does not.
+// memberCount counts the announcers that are present and the expected announcers that are missing.
 type memberCount struct {
 	seen             int // members on Nodes that an advertisement selects
-	heldUnexpectedly int // members that are held and have not said that they restart
-	unplugged        int // members that are held and have no vote: see OthersUnplugged
+	heldUnexpectedly int // members whose announcer is down without having reported a restart
+	unplugged        int // members that are Away and have no vote; see OthersUnplugged
 
 	missing    []string // the Nodes that are Unaccounted
-	unseen     int      // those of missing that are Ready
+	unseen     int      // number of missing Nodes that are Ready
 	unselected int      // Ready Nodes that would be missing if an advertisement selected them
 }
 
@@ -159,13 +170,16 @@ func (s Snapshot) countMembers() memberCount {
 	return c
 }
 
-// Unplugged tells whether the link with the address of this node's Node has no carrier.
+// Unplugged reports whether this node's management interface, which has the Node's InternalIP, has
+// no carrier.
 func (s Snapshot) Unplugged() bool {
 	return slices.ContainsFunc(s.Links, func(l Link) bool { return l.NodeIP && !l.HasCarrier() })
 }
 
-// OthersUnplugged returns the nodes that say on another link that they are Unplugged, while this
-// one is not. It is then known which side is cut off, so they have no vote. The list is sorted.
+// OthersUnplugged returns the sorted names of the nodes that have reported, over another interface,
+// that their management interface has no carrier. Such nodes are known to be the side that is cut
+// off, so they do not count towards a majority. It returns nil unless this node's own management
+// interface is up.
 func (s Snapshot) OthersUnplugged() (nodes []string) {
 	if !slices.ContainsFunc(s.Links, func(l Link) bool { return l.NodeIP && l.Up }) {
 		return nil
@@ -177,8 +191,9 @@ func (s Snapshot) OthersUnplugged() (nodes []string) {
 	return slices.Compact(nodes)
 }
 
-// isMinority tells whether the unseen announcers may outvote the seen ones. Nodes that no
-// advertisement selects only break a tie: if two of ten Nodes are selected, one of the two may fail.
+// isMinority reports whether the missing announcers could outvote the reachable announcers. members
+// is the total number of voting members. Nodes that no advertisement selects count only to break a
+// tie, so if two of ten Nodes are selected, one of the two may fail.
 func (c memberCount) isMinority(members int) bool {
 	if c.unseen > 0 && c.seen == c.unseen {
 		return members <= c.unseen+c.unselected

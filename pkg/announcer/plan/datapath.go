@@ -10,18 +10,18 @@ import (
 
 // Port is a port that a Service declares.
 type Port struct {
-	Protocol uint8 // as in an IP header
+	Protocol uint8 // IP protocol number
 	Number   uint16
 }
 
-// The protocols that a Port can have.
+// The values of Port.Protocol.
 const (
 	TCP  uint8 = 6
 	UDP  uint8 = 17
 	SCTP uint8 = 132
 )
 
-// TCPPorts returns the numbers of the Service's TCP ports, in their order.
+// TCPPorts returns the Service's TCP port numbers in declaration order.
 func (s *Service) TCPPorts() []uint16 {
 	var out []uint16
 	for _, p := range s.Ports {
@@ -38,7 +38,9 @@ type Pod struct {
 	Node    string
 }
 
-// layer2Eligible returns the nodes whose endpoints count in a layer 2 election.
+// layer2Eligible returns the indices of the nodes whose local endpoints qualify them for the layer
+// 2 election under the given version of the rules. With StayWithPod, terminating endpoints qualify
+// like ready endpoints.
 func (h holder) layer2Eligible(rules int) []int {
 	if h.StayWithPod && rules >= stayWithPodRules {
 		return h.serving
@@ -46,13 +48,13 @@ func (h holder) layer2Eligible(rules int) []int {
 	return h.endpointNodes
 }
 
-// Serving returns the nodes at which clients' packets arrive, for each of the verdicts
-// that were decided from s: the owner, and those that tell routers of the address. Each
-// list is sorted, and lists may share memory.
+// Serving returns, for each verdict, the nodes that receive client traffic for its address: the
+// layer 2 owner and the nodes that advertise the address by BGP. verdicts must be the election
+// results for s. Each list is sorted, and lists may share memory.
 func Serving(s Snapshot, verdicts []Verdict) [][]string {
 	out := make([][]string, len(verdicts))
-	var v *view       // built only if an address is routed
-	var last []string // the list of the address before, which equal lists share
+	var v *view       // built only if an address uses BGP
+	var last []string // the previous list, which is reused if the next is equal
 	for i := range verdicts {
 		d := &verdicts[i]
 		var nodes []string
@@ -73,8 +75,9 @@ func Serving(s Snapshot, verdicts []Verdict) [][]string {
 	return out
 }
 
-// routingNodes returns the nodes that advertise an address for any of its Services, sorted. If
-// Services share the address with policy Local, the list may have nodes that do not advertise it.
+// routingNodes returns the sorted names of the nodes that advertise d's address by BGP for any of
+// its Services. If the address is shared and a Service has externalTrafficPolicy Local, the list
+// may include nodes that do not advertise it.
 func (v *view) routingNodes(d *Verdict) []string {
 	pool, _ := v.config.PoolOf(d.Address)
 	var out []string
@@ -93,7 +96,7 @@ func (v *view) routingNodes(d *Verdict) []string {
 	return out
 }
 
-// union returns the names of two sorted lists, sorted. It returns b itself if a adds nothing.
+// union returns the sorted union of two sorted lists. It returns b itself if a adds nothing.
 func union(a, b []string) []string {
 	isNew := func(name string) bool {
 		_, found := slices.BinarySearch(b, name)
@@ -105,16 +108,17 @@ func union(a, b []string) []string {
 	return sortedUnique(slices.Concat(a, b))
 }
 
-// Selects tells whether an advertisement is for a Service's address in a pool. An empty
-// name stands for an address in no pool.
+// Selects reports whether advertisement a applies to an address of Service s from pool. pool is
+// empty for an address outside all pools.
 //
 // Deprecated: use config.Advertisement.Selects.
 func Selects(a config.Advertisement, s *Service, pool string) bool {
 	return a.Selects(pool, s.Labels)
 }
 
-// GatewayLink returns the one among a node's links on which an advertisement's gateway is:
-// the link in its subnet, or else the first that the advertisement would announce on.
+// GatewayLink returns the interface in links through which a node reaches an advertisement's
+// gateway. Among the interfaces that the layer 2 settings select, it prefers the interface in the
+// gateway's subnet. It returns false if the settings select none.
 func GatewayLink(links []Link, how config.Layer2, gateway netip.Addr) (Link, bool) {
 	chosen := chooseLinks(links, gateway, []config.Layer2{how}, election.Rules)
 	if len(chosen) == 0 {

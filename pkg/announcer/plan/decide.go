@@ -9,15 +9,15 @@ import (
 	"sync"
 )
 
-// Decide returns one Verdict per address that a Service in s holds, sorted by
-// address. Owner, Candidates, Excluded and Holders are the same on every node
-// that has the same view; Reason, Links and Layer2 are s.Node's.
+// Decide runs the election for every Service IP in s, and returns the results sorted by address.
+// Owner, Candidates, Excluded and Holders are the same on all nodes that see the same cluster
+// state. Reason, Links and Layer2 are specific to s.Node.
 func Decide(s Snapshot) []Verdict {
 	return newView(s, Ranked).verdicts()
 }
 
-// Explain returns the Verdict about one address with all its candidates, and
-// whether a Service holds the address.
+// Explain returns the election result for one address. Unlike Decide, it does not truncate the
+// lists of candidates and excluded nodes. It returns false if the address belongs to no Service.
 func Explain(s Snapshot, address netip.Addr) (Verdict, bool) {
 	s.Services = relatedServices(s.Services, address)
 	for _, verdict := range newView(s, math.MaxInt).verdicts() {
@@ -46,8 +46,8 @@ func (v *view) unrankedVerdicts() []Verdict {
 	return verdicts
 }
 
-// fillCandidates finds the candidates for one address. If the address needs no election, it sets d.Reason
-// instead, and the later steps skip d.
+// fillCandidates initializes d for address and finds the candidate nodes. If the address needs no
+// election, it sets d.Reason instead, and the later steps skip d.
 func (v *view) fillCandidates(d *Verdict, address netip.Addr) {
 	held := v.held[address]
 	d.Address = address
@@ -65,8 +65,9 @@ func (v *view) fillCandidates(d *Verdict, address netip.Addr) {
 	}
 
 	o := v.selectCandidates(address, demands)
-	// An owner's own route via the address cannot work. That is still better than an owner
-	// which serves nobody, so such nodes are left out only for a healthy candidate.
+	// A route via the address cannot work on the address's owner. That is still better than an
+	// owner that cannot serve, so nodes with such a route are excluded only if another candidate is
+	// healthy.
 	if len(d.NextHopOf) > 0 && o.candidates.hasHealthyBesides(d.NextHopOf) {
 		demands = v.demands(address, d.Holders, v.nextHopOf[address])
 		o = v.selectCandidates(address, demands)
@@ -93,8 +94,8 @@ func (v *view) fillCandidates(d *Verdict, address netip.Addr) {
 	}
 }
 
-// electAll moves the addresses of each Service apart, and then chooses the owner of each address
-// from its ranked candidates.
+// electAll spreads the addresses of each Service over different nodes, and then sets the owner in
+// each verdict from its ranked candidates.
 func (v *view) electAll(verdicts []Verdict) {
 	if v.spreads() {
 		for _, group := range v.siblings {
@@ -110,7 +111,8 @@ func (v *view) electAll(verdicts []Verdict) {
 	}
 }
 
-// elect makes the first candidate the owner, and sets the Reason for this node.
+// elect makes d's first candidate the owner, and sets d.Reason to the outcome for this node. It
+// does nothing if d already has a Reason.
 func (v *view) elect(d *Verdict) {
 	if d.Reason != "" {
 		return
@@ -144,8 +146,8 @@ func (v *view) elect(d *Verdict) {
 	}
 }
 
-// describeOwner fills in why the owner has won, its links, whether they are in the address's
-// subnet, and which node stands in for it.
+// describeOwner adds the details about the elected owner to d: why it won, its interfaces, whether
+// they are in the address's subnet, and which node does proxy ARP for it if its announcer is down.
 func (v *view) describeOwner(d *Verdict) {
 	d.DecidedBy = cmp.Or(d.DecidedBy, d.rule())
 	d.HomeUnsuitable = v.whyHomeUnsuitable(d)
@@ -159,8 +161,8 @@ func (v *view) describeOwner(d *Verdict) {
 	v.fillStandIn(d, p)
 }
 
-// mainReason returns the Reason of an address without an election. If its Services have different
-// reasons, the one that comes last in order wins.
+// mainReason returns why an address has no layer 2 election, given the reason for each of its
+// Services. If the reasons differ, it picks one by a fixed precedence.
 func mainReason(holders []Holder) Reason {
 	order := []Reason{Deleting, NotAllocated, NoEndpoints, NoAdvertisement, NoEligibleNode, OnlyBGP, AnnouncedByOthers, NextHop, NodeAddress, SpecialPurpose}
 	nearest := slices.MaxFunc(holders, func(a, b Holder) int {
@@ -169,8 +171,8 @@ func mainReason(holders []Holder) Reason {
 	return nearest.Reason
 }
 
-// inParallel calls do for 0 to n-1, each once. Hashing is most of the work of
-// a pass, and no call depends on another.
+// inParallel calls do for each index from 0 to n-1 on a few goroutines, and waits for them. The
+// calls must be independent. It speeds up hashing, which is most of the work of a reconcile pass.
 func inParallel(n int, do func(int)) {
 	const maxWorkers = 4 // leaves the other cores to the node's pods
 	workers := min(maxWorkers, runtime.GOMAXPROCS(0))

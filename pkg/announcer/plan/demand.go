@@ -6,26 +6,28 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// demand is what one Service on an address requires of the node that announces the address.
+// demand contains one Service's requirements for the node that announces its address.
 type demand struct {
-	holder         int           // the Service's index among the holders of the address
-	advertisements []int         // those that match the Service and the address's pool
-	reachability   *reachability // the nodes that those advertisements select, and the state of their links
+	holder         int           // the Service's index in Verdict.Holders
+	advertisements []int         // the advertisements that match the Service and the address's pool
+	reachability   *reachability // the nodes that they select, and the state of their interfaces
 	local          bool          // the Service has policy Local
-	eligible       []int         // policy Local: the nodes whose endpoints count
-	serving        []int         // policy Local: the nodes with any endpoint that serves
+	eligible       []int         // policy Local: the nodes with a qualifying endpoint
+	serving        []int         // policy Local: the nodes with a ready or terminating endpoint
 	mismatched     bool          // see view.mismatched
 }
 
-// fits tells whether a node, by its index, is selected for the Service and has the endpoint that
-// it needs. That follows from the API's objects, so it stays the same when an announcer comes or goes.
+// fits reports whether the node at the given index is selected by the Service's advertisements and,
+// with externalTrafficPolicy Local, has an endpoint. The result depends only on API objects, so it
+// does not change when an announcer starts or stops.
 func (d demand) fits(node int) bool {
 	return d.reachability.reasons[node] != NotSelected && (!d.local || contains(d.eligible, node))
 }
 
-// demands returns the demands of the Services that take part in the election for an address, in
-// the order in which they may decide. It fills reasons with one entry per holder. The nodes in
-// routing use the address as a next hop, and are excluded. The result is valid until the next call.
+// demands returns the node requirements of the Services that take part in the election for address,
+// in order of precedence. For every Service on the address, it records in reasons whether it takes
+// part, or why not. routing lists the nodes to exclude because they use the address as a next hop.
+// The result is valid until the next call.
 func (v *view) demands(address netip.Addr, reasons []Holder, routing []int) []demand {
 	out := v.demandBuffer[:0]
 	pool, _ := v.config.PoolOf(address)
@@ -54,7 +56,8 @@ func (v *view) demands(address netip.Addr, reasons []Holder, routing []int) []de
 	return out
 }
 
-// forbiddenReason says why an address is announced for nobody, whatever a status says.
+// forbiddenReason returns why address must not be announced even if a Service's status lists it, or
+// "" if it may be announced.
 func (v *view) forbiddenReason(address netip.Addr) Reason {
 	switch {
 	case !address.IsValid() || address.Zone() != "" || config.SpecialPurpose(address) != "":
@@ -67,7 +70,8 @@ func (v *view) forbiddenReason(address netip.Addr) Reason {
 	return ""
 }
 
-// skipReason returns why the Service takes no part in the election, or Honoured if it does.
+// skipReason returns why the Service does not take part in the layer 2 election, or Honoured if it
+// does. matching lists the advertisements that select the Service and the address's pool.
 func (h holder) skipReason(matching []int) Reason {
 	switch {
 	case h.Deleting:

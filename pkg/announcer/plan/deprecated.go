@@ -2,22 +2,23 @@ package plan
 
 import "net/netip"
 
-// Herald is an Advertiser.
+// Herald is the former name of Advertiser.
 //
 // Deprecated: Use Advertiser.
 type Herald = Advertiser
 
-// Heralds calls Advertisers.
+// Heralds is the former name of Advertisers, which returns the BGP peers to which each node
+// advertises address.
 //
 // Deprecated: Use Advertisers.
 func Heralds(s Snapshot, address netip.Addr) []Advertiser { return Advertisers(s, address) }
 
-// Announcements returns what the speakers of s.Node would do if only the election counted, sorted
-// by address. They answer for the addresses that the node owns or stands in for, and Yield those
-// that it could serve. First and Known are not filled in.
+// Announcements returns instructions for the layer 2 speakers of s.Node based on the election
+// results alone, sorted by address. The speakers announce the addresses that the node owns or
+// stands in for, and Yield the other addresses that it could serve. First and Known are not set.
 //
-// Deprecated: An announcer gets its announcements from package takeover, which also knows what
-// was before. Use Brief to build one for an Action.
+// Deprecated: An announcer gets its announcements from package takeover, which also considers
+// earlier state. Use Brief to build the Announcement for an Action.
 func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 	var out []Announcement
 	b := Brief(verdicts, s)

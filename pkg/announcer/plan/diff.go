@@ -6,35 +6,33 @@ import (
 	"slices"
 )
 
-// Change is a step in the life of an address: another node announces it, or
-// nobody any more, or the same node on other links.
+// Change records that an address has gained, lost or changed its owner, or that its owner now uses
+// different interfaces.
 type Change struct {
 	Address  netip.Addr
-	From, To string // Nodes; empty: nobody
+	From, To string // old and new owner; empty if there is none
 
-	// Cause says why From does not announce it any more, why nobody does, or,
-	// with To alone, why nobody did before; then it is empty for an address
-	// that is new.
+	// Cause is the reason why From lost the address, or why the address has no owner. If only To is
+	// set, it is the reason why there was no owner before, and is empty for a new address.
 	Cause Reason
 
-	// Links are the names of the links on which To announces it, if To is the
-	// node that decided.
+	// Links names the interfaces on which To announces the address. It is set only if To is the
+	// local node.
 	Links []string
 
-	// Only Changes fills in these two.
+	// Why and Services are set by Changes, but not by Diff.
 	Why      Cause
-	Services []string // namespace/name of all that hold the address, or held it
+	Services []string // namespace/name of the Services that have or had the address
 }
 
-// Unreachable tells whether the address stays with an owner whose link has gone down.
+// Unreachable reports whether the address stays with an owner whose interface has gone down.
 func (c Change) Unreachable() bool { return c.From == c.To && c.Cause == LinkDown }
 
-// Diff returns what has changed from one pass of a node to its next, sorted by
-// address. Equal decisions give none, and ranking changes behind the owner are
-// no change.
+// Diff returns the changes between the election results of two consecutive reconcile passes on one
+// node, sorted by address. It ignores changes in the ranking below the owner.
 func Diff(before, after []Verdict) []Change {
-	// Thousands of addresses change at the start. A list that grows to that size would leave
-	// five times as much garbage, at the moment when an announcer needs the most memory.
+	// Count first, because thousands of addresses change at startup. Growing a slice to that size
+	// would leave five times as much garbage, just when the announcer needs the most memory.
 	count := 0
 	forEachChange(before, after, func(Change) { count++ })
 	if count == 0 {
@@ -45,7 +43,8 @@ func Diff(before, after []Verdict) []Change {
 	return out
 }
 
-// forEachChange walks two lists that are sorted by address like a merge, and visits each change.
+// forEachChange compares two lists of election results, both sorted by address, and calls visit for
+// each change.
 func forEachChange(before, after []Verdict, visit func(Change)) {
 	for len(before) > 0 || len(after) > 0 {
 		var was, is Verdict
@@ -66,7 +65,8 @@ func forEachChange(before, after []Verdict, visit func(Change)) {
 	}
 }
 
-// change compares two verdicts about one address, and tells whether the difference is a Change.
+// change compares the old and new election results for one address. It returns false if there is no
+// difference worth reporting as a Change.
 func change(was, is Verdict) (Change, bool) {
 	c := Change{Address: is.Address, From: was.Owner, To: is.Owner}
 	if is.Reason == Owner {
@@ -82,7 +82,7 @@ func change(was, is Verdict) (Change, bool) {
 			c.Cause = LinkDown
 		}
 		if is.Reason != Owner {
-			return c, false // only the owner reports a change of its links
+			return c, false // only the owner reports changes of its interfaces
 		}
 		carrierChanged := is.OwnerLinkDown() != was.OwnerLinkDown()
 		return c, carrierChanged || !slices.Equal(c.Links, linkNames(was.Links))
@@ -96,18 +96,18 @@ func change(was, is Verdict) (Change, bool) {
 	return c, true
 }
 
-// OwnerLinkDown tells whether the owner's link is down. It is the owner only because no
-// other node has a better one.
+// OwnerLinkDown reports whether the owner's interface for the address is down. Such a node is
+// elected only if no other candidate has a working interface.
 func (v Verdict) OwnerLinkDown() bool { return v.Behind[v.Owner] == LinkDown }
 
-// LostByNetwork tells whether a node is not the owner for a reason that an outage of the
-// network can explain.
+// LostByNetwork reports whether node is not the owner for a reason that a network outage could
+// explain, such as a missing announcer or a lost carrier.
 func (v Verdict) LostByNetwork(node string) bool {
 	return v.Owner != node && slices.Contains([]Reason{NoAnnouncer, LinkDown, NoQuorum, Stale}, v.whyNot(node))
 }
 
-// whyNot says why a node is not the owner. A node that is neither candidate
-// nor excluded is not known at all any more.
+// whyNot returns the reason why node is not the owner of the address. It returns NoAnnouncer for an
+// unknown node.
 func (v Verdict) whyNot(node string) Reason {
 	if slices.Contains(v.Candidates, node) {
 		return cmp.Or(v.Behind[node], v.selection.outranked(node))
@@ -117,7 +117,7 @@ func (v Verdict) whyNot(node string) Reason {
 			return e.Reason
 		}
 	}
-	// Candidates and Excluded are cut short, so the selection has the other nodes.
+	// Candidates and Excluded are truncated, so look up other nodes in the selection.
 	if v.selection == nil {
 		return NoAnnouncer
 	}
@@ -136,8 +136,8 @@ func linkNames(links []Link) []string {
 	return out
 }
 
-// FindVerdict returns the index of the verdict about an address, and whether there is one.
-// The verdicts are sorted by address, as Decide returns them.
+// FindVerdict returns the index of the election result for address, and whether it was found.
+// verdicts must be sorted by address, as Decide returns them.
 func FindVerdict(verdicts []Verdict, address netip.Addr) (int, bool) {
 	return slices.BinarySearchFunc(verdicts, address, func(v Verdict, a netip.Addr) int { return v.Address.Compare(a) })
 }

@@ -7,15 +7,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// FixedLinks returns the links for an address that belongs to no Service, by the
-// same rule as for one that does. They are down only if none that fits is up.
+// FixedLinks returns the interfaces on which to announce an address that belongs to no Service,
+// such as the control plane's. It uses the same rules as for Service IPs, and returns interfaces
+// that are down only if no suitable interface is up.
 func FixedLinks(links []Link, address netip.Addr, how config.Layer2) []Link {
 	return chooseLinks(links, address, []config.Layer2{how}, election.Rules)
 }
 
-// FixedPeerings returns the peerings of a node without labels that serves
-// addresses which belong to no Service. They have no implied times, because such an
-// address ends with the program that serves it.
+// FixedPeerings returns the BGP sessions and routes for advertising addresses that belong to no
+// Service, such as the control plane's, from a node without labels. It clears the peers' implied
+// (default) timers, because such an address stops working when the program that serves it exits.
 func FixedPeerings(c config.Config, addresses []netip.Addr) []Peering {
 	const self = "self"
 	peerings := Peerings(Snapshot{

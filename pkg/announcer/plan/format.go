@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Table renders verdicts for people: for each address the decision, and below
-// it all that led to it.
+// Table formats verdicts as human-readable text. Each address gets a line with its owner, followed
+// by the details of the election.
 func Table(verdicts []Verdict) string {
 	var b strings.Builder
 	for _, v := range verdicts {
@@ -67,7 +67,8 @@ func (v Verdict) write(b *strings.Builder) {
 	writeLine(b, "not served", v.Unserved)
 }
 
-// describeCandidate names a candidate, and why it stands behind others if it does.
+// describeCandidate returns the candidate's name, followed by the reason in parentheses if it is
+// ranked below healthy nodes.
 func (v Verdict) describeCandidate(candidate string) string {
 	if reason := v.Behind[candidate]; reason != "" {
 		return fmt.Sprintf("%s (%s)", candidate, reason)
@@ -75,7 +76,7 @@ func (v Verdict) describeCandidate(candidate string) string {
 	return candidate
 }
 
-// MoreExcluded returns how many nodes are left out besides those of Excluded.
+// MoreExcluded returns the number of excluded nodes that the truncated list v.Excluded omits.
 func (v Verdict) MoreExcluded() int {
 	more := -len(v.Excluded)
 	for _, n := range v.LeftOut {
@@ -84,7 +85,8 @@ func (v Verdict) MoreExcluded() int {
 	return more
 }
 
-// headline is who announces the address, or why nobody does.
+// headline returns a short text with the address's owner and any stand-in, or with the reason why
+// there is no owner.
 func (v Verdict) headline() string {
 	if v.Owner == "" {
 		return "nobody: " + string(v.Reason)

@@ -8,33 +8,35 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// ForwardingReport is what a node has seen of its SYNs through another one. Package healthcheck
-// makes the reports. No election reads them: the node concerned lowers its own rank.
+// ForwardingReport is the result of the TCP SYN probes that one node has sent to a Service through
+// another node. Package healthcheck creates the reports. The election does not read them: the
+// probed node lowers its own rank.
 type ForwardingReport struct {
 	Kind    ReportKind
-	Node    string         // through which the SYNs went
-	Target  netip.AddrPort `json:",omitzero"`  // one that did not answer; invalid with ReportCleared
-	Control string         `json:",omitempty"` // with ReportAccused: a node through which Target did answer
+	Node    string         // the node through which the SYNs were sent
+	Target  netip.AddrPort `json:",omitzero"`  // a target that did not respond; invalid with ReportCleared
+	Control string         `json:",omitempty"` // with ReportAccused: a node through which Target did respond
 }
 
-// ReportKind is the conclusion of a ForwardingReport. Changing one is a change of the gossip's format.
+// ReportKind is the conclusion of a ForwardingReport. The values are part of the gossip wire
+// format.
 type ReportKind string
 
-// The kinds.
+// The kinds of ForwardingReport.
 const (
-	ReportSuspected  ReportKind = "Suspected"  // a Service has stopped answering through its owner
-	ReportUnanswered ReportKind = "Unanswered" // none answers, and the owner or the Service is new
-	ReportAccused    ReportKind = "Accused"    // a second node sees that too, and is answered through another candidate
-	ReportCleared    ReportKind = "Cleared"    // a node that is NotForwarding forwards again
+	ReportSuspected  ReportKind = "Suspected"  // a Service has stopped responding through its owner
+	ReportUnanswered ReportKind = "Unanswered" // no Service responds, and the owner or the Service is new
+	ReportAccused    ReportKind = "Accused"    // a second node confirms the failure, and gets a response through another candidate
+	ReportCleared    ReportKind = "Cleared"    // a node that is marked NotForwarding forwards again
 )
 
-// Sysctls has the name of one sysctl for each address family. An empty name stands for none.
+// Sysctls contains one sysctl name per address family. A name may be empty.
 type Sysctls struct {
 	IPv4 string `json:",omitempty"`
 	IPv6 string `json:",omitempty"`
 }
 
-// For returns the name for the family of an address.
+// For returns the sysctl name for the IP family of address.
 func (s Sysctls) For(address netip.Addr) string {
 	if address.Is4() {
 		return s.IPv4
@@ -42,14 +44,15 @@ func (s Sysctls) For(address netip.Addr) string {
 	return s.IPv6
 }
 
-// NeedsForwarding tells whether a node has to forward the Service's packets to a pod.
+// NeedsForwarding reports whether node needs IP forwarding to deliver the Service's packets. It
+// does unless they always go to a host-network pod on node itself.
 func (s *Service) NeedsForwarding(node string) bool {
 	staysOnNode := s.Local || slices.Equal(s.Endpoints.Ready, []string{node})
 	return !s.HostNetwork || !staysOnNode
 }
 
-// CouldOwn tells whether a node is a candidate, or would be one if it were fit and not leaving. It
-// is false for a verdict that was read from JSON.
+// CouldOwn reports whether node is a candidate for the address, or would be if it were healthy and
+// not draining. It returns false for a verdict that was decoded from JSON.
 func (v *Verdict) CouldOwn(node string) bool {
 	if v.selection == nil {
 		return false
@@ -60,7 +63,8 @@ func (v *Verdict) CouldOwn(node string) bool {
 	return passes && v.selection.serves(i)
 }
 
-// PathsTo is Paths for any other member, as if that one were the owner.
+// PathsTo returns the pairs of local interface and remote MAC by which this node would reach the
+// address if member m owned it. See also Paths.
 func (v *Verdict) PathsTo(m Member) []Path {
 	if m.Name == v.Owner || v.selection == nil {
 		return v.Paths()
@@ -76,18 +80,20 @@ func (v *Verdict) PathsTo(m Member) []Path {
 	return paths
 }
 
-// SysctlEffect says what a node's forwarding sysctls mean for the addresses that it would serve,
-// whatever its rank. It is zero if they stop none.
+// SysctlEffect describes how a node's disabled IP forwarding sysctls affect the addresses that it
+// could serve, regardless of its rank. It is zero if no address is affected.
 type SysctlEffect struct {
-	Off         []string // the sysctls that are 0 where such an address arrives, sorted
-	Everywhere  bool     // they concern every family and link on which one arrives
-	Needed      bool     // a Service on one of those addresses needs forwarding
-	Replaceable bool     // a node whose forwarding is not off could serve one of them
+	Off         []string // the sysctls that are 0 where traffic for such an address arrives, sorted
+	Everywhere  bool     // forwarding is off for every family and interface with such traffic
+	Needed      bool     // a Service on an affected address needs forwarding
+	Replaceable bool     // another node with forwarding enabled could serve an affected address
 }
 
-// sysctlEffect returns that of s.Node, given the verdicts that were decided from the view of s.
+// sysctlEffect returns how the disabled IP forwarding sysctls of s.Node affect the addresses that
+// it could serve. v and verdicts must have been computed from s.
 func (v *view) sysctlEffect(s Snapshot, verdicts []Verdict) SysctlEffect {
-	// This keeps the pass of a healthy node cheap. Many have forwarding off for a family that is not in use.
+	// Return early to keep a healthy node's pass cheap. Many nodes have forwarding disabled for an
+	// unused family.
 	concerned := func(d Verdict) bool {
 		return slices.ContainsFunc(s.Links, func(l Link) bool { return l.ForwardingOff.For(d.Address) != "" })
 	}
@@ -117,15 +123,17 @@ func (v *view) sysctlEffect(s Snapshot, verdicts []Verdict) SysctlEffect {
 	return e
 }
 
-// ingress is one way in which the clients of a Service could reach this node.
+// ingress is a path, by layer 2 or by BGP, on which a Service's traffic could reach this node.
 type ingress struct {
 	service holder
 	address netip.Addr
-	links   []Link   // of this node
-	nodes   []string // the best nodes that could serve it in this way, at most Ranked
+	links   []Link   // the local interfaces on which the traffic arrives
+	nodes   []string // the best nodes that could receive this traffic, at most Ranked
 }
 
-// ingresses yields what this node would serve by layer 2 or by BGP, if it had the best rank.
+// ingresses yields each combination of Service and address that this node would serve if it had the
+// best rank, once for layer 2 and once for BGP. toPeers lists the interfaces on which traffic from
+// BGP peers arrives.
 func (v *view) ingresses(verdicts []Verdict, toPeers []Link) iter.Seq[ingress] {
 	return func(yield func(ingress) bool) {
 		for i := range verdicts {
@@ -154,8 +162,8 @@ func (v *view) ingresses(verdicts []Verdict, toPeers []Link) iter.Seq[ingress] {
 	}
 }
 
-// linksToPeers returns those of this node's links on which its BGP peers send traffic. That may be
-// any link if a peer is not a neighbour.
+// linksToPeers returns the interfaces in links on which traffic from this node's BGP peers arrives.
+// It returns all of links if a peer is not directly connected.
 func (v *view) linksToPeers(links []Link) (out []Link) {
 	for _, p := range v.config.BGP.Peers {
 		if v.self < 0 || !p.NodeSelector.Matches(v.nodes[v.self].labels()) {

@@ -2,15 +2,16 @@ package plan
 
 import "slices"
 
-// MayKeep tells whether s.Node can gossip Standing.Keeping without moving an address. That is so if
-// the node is settling, is the home of some addresses that it could serve, and owns all of those.
+// MayKeep reports whether s.Node can set Standing.Keeping without causing an address to move. The
+// node must be settling (in hold-down), be the home (assigned node) of at least one address that it
+// could serve, and already own all such addresses.
 func MayKeep(s Snapshot, verdicts []Verdict) bool {
 	settles := slices.ContainsFunc(s.Members, func(m Member) bool { return m.Name == s.Node && m.Settling })
 	if !settles {
 		return false
 	}
-	// A node that may be cut off cannot know what it owns. The first announcer to start is an
-	// exception: it is in a minority only until the awaited ones start.
+	// A node that may be partitioned cannot be sure which addresses it owns. The first announcer to
+	// start is an exception: it is in a minority only until the awaited announcers start.
 	if s.Confidence() != Sure && len(s.presumedMembers()) == 0 {
 		return false
 	}
@@ -29,7 +30,9 @@ func MayKeep(s Snapshot, verdicts []Verdict) bool {
 	return ownsAny
 }
 
-// newKeeping returns the members that are Keeping, if the rules know of that.
+// newKeeping returns the set of members that keep their assigned addresses during their hold-down;
+// see Standing.Keeping. It is empty if the rules version or the placement mode does not support
+// that.
 func (v *view) newKeeping() map[string]bool {
 	keeping := map[string]bool{}
 	if v.rules < keepingRules || !v.spreads() {
@@ -43,11 +46,11 @@ func (v *view) newKeeping() map[string]bool {
 	return keeping
 }
 
-// withKeepingHome returns the selection for an address whose home is Keeping. If the home is a candidate
-// that settles, it moves into the normal tier. Without this, the first of several nodes to finish
-// settling would take all addresses.
+// withKeepingHome returns a copy of s in which home, the address's assigned node, is promoted from
+// the settling (hold-down) tier to the normal tier. It returns s if home is not a settling
+// candidate. Without this, the first of several nodes to finish settling would take all addresses.
 //
-// After a power cut every node is Keeping. So the result shares all long lists with s.
+// After a power cut this applies to every node, so the copy shares all long lists with s.
 func (s *selection) withKeepingHome(home string) *selection {
 	from := slices.IndexFunc(s.classes, func(c class) bool { return c.tier == settling && c.has(home) })
 	if from < 0 {
@@ -70,9 +73,10 @@ func (s *selection) withKeepingHome(home string) *selection {
 	return &kept
 }
 
-// behindWithKeepingHome returns Verdict.Behind for a selection with a keepingHome, given Verdict.Candidates.
-// It names only the settling nodes that are shown: after a power cut every node is settling, and
-// each address would need its own map of all nodes.
+// behindWithKeepingHome computes Verdict.Behind, the reason for each demoted candidate, for a
+// selection from withKeepingHome. Settling nodes are included only if they are in shown, the
+// verdict's Candidates. After a power cut every node is settling, and each address would otherwise
+// need its own map of all nodes.
 func (s *selection) behindWithKeepingHome(shown []string) map[string]Reason {
 	others := s.candidates
 	others.tiers[settling] = nil
@@ -84,7 +88,8 @@ func (s *selection) behindWithKeepingHome(shown []string) map[string]Reason {
 	return others.behind()
 }
 
-// whyBehind returns why a candidate is not in the normal tier, and nothing if it is.
+// whyBehind returns the reason why the candidate node ranks below the normal health tier, or "" if
+// it does not.
 func (s *selection) whyBehind(node string) Reason {
 	if node == s.keepingHome {
 		return ""

@@ -10,18 +10,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// virtualLinkNames has the names of the links that container networks, hypervisors and tunnels create. A
-// star at the end matches any suffix.
+// virtualLinkNames lists the names of the interfaces that CNI plugins, hypervisors and tunnels
+// create. A trailing star matches any suffix.
 var virtualLinkNames = [...]string{
 	"cilium_*", "lxc*", "cali*", "vxlan.calico", "vxlan-v6.calico", "flannel*", "cni*", "veth*", "docker*", "kube-ipvs0", "ovn*", "ovs*",
 	"br-int", "antrea*", "genev*", "weave", "wg*", "tun*", "tap*", "virbr*", "podman*",
 }
 
-// chooseLinks returns the links of a node on which it announces address,
-// sorted by name: for each setting with patterns all links that they match, for
-// one without the link that the address belongs to. Of several links in one
-// LAN only the best is left, so that a LAN sees one MAC per address. Links
-// that are down are left out, unless none of those wanted is up.
+// chooseLinks returns the interfaces on which a node announces address, sorted by name. A setting
+// with interface patterns selects all matching interfaces, and a setting without patterns selects
+// the result of defaultLink. Only the best interface in each LAN is kept, so that a LAN sees one
+// MAC per address. Interfaces that are down are returned only if no selected interface is up. rules
+// is the version of the election rules.
 func chooseLinks(links []Link, address netip.Addr, settings []config.Layer2, rules int) []Link {
 	best := slices.Clone(links)
 	slices.SortFunc(best, preference(address, rules))
@@ -38,7 +38,7 @@ func chooseLinks(links []Link, address netip.Addr, settings []config.Layer2, rul
 		}
 	}
 	var chosen []Link
-	for i, link := range best { // those that are up come first
+	for i, link := range best { // interfaces that are up come first
 		anyChosenUp := len(chosen) > 0 && chosen[0].Up
 		usable := wanted[i] && (link.Up || !anyChosenUp)
 		if usable && !slices.ContainsFunc(chosen, link.sameLAN) {
@@ -49,9 +49,10 @@ func chooseLinks(links []Link, address netip.Addr, settings []config.Layer2, rul
 	return chosen
 }
 
-// preference sorts links that are up first, then those with the narrowest subnet that
-// holds address, the one with the Node's address, the lowest metric, the lowest index.
-// Rules before the fourth take all subnets that hold it as equal.
+// preference returns a comparison function that sorts the best interface for address first. In
+// order, it prefers an interface that is up, has the narrowest subnet containing address, has the
+// Node's IP, has the lowest route metric, and has the lowest index. Before version 4 of the rules,
+// all subnets that contain address are equally good.
 func preference(address netip.Addr, rules int) func(a, b Link) int {
 	fit := func(l Link) int {
 		if rules < narrowestSubnetRules {
@@ -81,10 +82,10 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// defaultLink returns the position in best of the link that an address belongs to if nobody
-// names one: the link whose subnet holds it, else the default route's. It is
-// -1 if there is none. If all links in the address's subnet are down, it
-// still returns one of them, because clients are not in another LAN.
+// defaultLink returns the index in best of the interface to use for address when none is
+// configured: the first non-virtual interface whose subnet contains address, or else the first with
+// a default route, or -1. An interface in the subnet is chosen even if it is down, because the
+// clients are in that LAN.
 func defaultLink(best []Link, address netip.Addr) int {
 	real := func(l Link) bool { return !IsVirtual(l.Name) }
 	i := slices.IndexFunc(best, func(l Link) bool { return l.holds(address) && real(l) })
@@ -94,10 +95,11 @@ func defaultLink(best []Link, address netip.Addr) int {
 	return slices.IndexFunc(best, func(l Link) bool { return l.Default && real(l) })
 }
 
-// holds tells whether one of the link's subnets contains address.
+// holds reports whether one of the interface's subnets contains address.
 func (l Link) holds(address netip.Addr) bool { return l.subnetBits(address) >= 0 }
 
-// subnetBits returns the length of the link's narrowest subnet that holds address, or -1.
+// subnetBits returns the prefix length of the interface's narrowest subnet that contains address,
+// or -1 if there is none.
 func (l Link) subnetBits(address netip.Addr) int {
 	bits := -1
 	for _, p := range l.Prefixes {
@@ -108,8 +110,9 @@ func (l Link) subnetBits(address netip.Addr) int {
 	return bits
 }
 
-// narrowerIsDown tells whether the subnet rule has chosen a link only because one with a
-// narrower subnet is down. The wider subnet is probably another LAN.
+// narrowerIsDown reports whether chosen was picked automatically for address only because an
+// interface in all with a narrower matching subnet is down. The wider subnet is then probably a
+// different LAN. It returns false if settings name any interfaces.
 func narrowerIsDown(all []Link, chosen Link, address netip.Addr, settings []config.Layer2) bool {
 	if slices.ContainsFunc(settings, func(w config.Layer2) bool { return len(w.Interfaces) > 0 }) {
 		return false
@@ -119,8 +122,8 @@ func narrowerIsDown(all []Link, chosen Link, address netip.Addr, settings []conf
 	})
 }
 
-// sameLAN tells whether two links share a subnet. A link-local prefix is on
-// every link, and that of a single address is no subnet.
+// sameLAN reports whether two interfaces share a subnet. It ignores link-local prefixes, which
+// every interface has, and /32 and /128 prefixes.
 func (l Link) sameLAN(other Link) bool {
 	for _, p := range l.Prefixes {
 		if p.IsSingleIP() || p.Addr().IsLinkLocalUnicast() {
@@ -134,16 +137,18 @@ func (l Link) sameLAN(other Link) bool {
 	return false
 }
 
-// matches tells whether any pattern matches the name of a link. A pattern that begins with a
-// wildcard matches no virtual link.
+// matches reports whether any glob in patterns matches the interface name. A pattern that begins
+// with a wildcard never matches a virtual interface.
 func matches(patterns []string, name string) bool {
 	return match(patterns, name, IsVirtual(name))
 }
 
-// Matches tells whether patterns select the link, as those of an advertisement would.
+// Matches reports whether any glob in patterns matches the interface's name. As in an
+// advertisement, a pattern that begins with a wildcard never matches a virtual interface.
 func (l Link) Matches(patterns []string) bool { return matches(patterns, l.Name) }
 
-// match is matches for a caller that says whether the link counts as virtual.
+// match reports whether any glob in patterns matches the interface name. If virtual is true, it
+// skips patterns that begin with a wildcard.
 func match(patterns []string, name string, virtual bool) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		if virtual && (pattern == "" || strings.ContainsRune(`*?[\`, rune(pattern[0]))) {
@@ -154,21 +159,23 @@ func match(patterns []string, name string, virtual bool) bool {
 	})
 }
 
-// MayUse tells whether an advertisement of c could ever announce on a link of that name. Other
-// links are not gossiped: on a busy node, hundreds of virtual links come and go with its pods.
+// MayUse reports whether an advertisement in c could ever announce on the named interface. Other
+// interfaces are not gossiped, because on a busy node hundreds of virtual interfaces come and go
+// with the pods.
 func MayUse(c config.Config, name string) bool {
 	return !IsVirtual(name) || Names(c, name)
 }
 
-// Names tells whether an advertisement of c selects a link by a pattern that does not begin with a
-// wildcard. A virtual link needs that.
+// Names reports whether an advertisement in c selects the named interface explicitly, by a pattern
+// that does not begin with a wildcard. A virtual interface is used only if it is selected this way.
 func Names(c config.Config, link string) bool {
 	return slices.ContainsFunc(c.Advertisements, func(ad config.Advertisement) bool {
 		return ad.Layer2 != nil && match(ad.Layer2.Interfaces, link, true)
 	})
 }
 
-// IsVirtual tells whether container networks, hypervisors or tunnels give links such a name.
+// IsVirtual reports whether name is a typical name for an interface of a CNI plugin, hypervisor or
+// tunnel.
 func IsVirtual(name string) bool {
 	return slices.ContainsFunc(virtualLinkNames[:], func(pattern string) bool {
 		start, open := strings.CutSuffix(pattern, "*")

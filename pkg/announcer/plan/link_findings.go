@@ -2,47 +2,53 @@ package plan
 
 import "slices"
 
-// HearingRules are the first rules in which an unheard link ranks last. An announcer that
-// offers them answers hellos.
+// HearingRules is the first version of the election rules in which a node ranks last on an
+// interface where other nodes cannot reach it. An announcer that supports this version responds to
+// hellos.
 const HearingRules = 4
 
-// Findings are the results of a node's health checks on one of its links, mostly of the hellos
-// that it exchanges with other nodes there. Package healthcheck makes them.
+// Findings contains the results of a node's health checks on one interface. Most come from hellos,
+// the ARP packets that announcers exchange to test an interface. Package healthcheck computes them.
 type Findings struct {
-	// Misses has the MACs of other members that the node heard on the link, and no longer does.
+	// Misses lists the MACs of other members that were reachable on the interface and no longer
+	// are.
 	Misses []string `json:",omitempty"`
 
-	// Unheard: other members miss this link. The node ranks last for its addresses.
+	// Unheard is true if other members can no longer reach this interface. The node then ranks last
+	// for the addresses that it would announce there.
 	Unheard bool `json:",omitempty"`
 
-	// NoStandIn: the link's network has dropped the answers of a stand-in.
+	// NoStandIn is true if the interface's network has dropped a stand-in's proxy ARP replies.
 	NoStandIn bool `json:",omitempty"`
 
-	// NoGateway: the link's gateway has answered before, and no longer does. It is not gossiped.
+	// NoGateway is true if the interface's gateway has stopped responding. It is not gossiped.
 	NoGateway bool `json:",omitempty"`
 
-	// NoNeighbour: a member that was heard on the link no longer is, whoever is at fault. It is not gossiped.
+	// NoNeighbour is true if a member has become unreachable on the interface, whichever side is at
+	// fault. It is not gossiped.
 	NoNeighbour bool `json:",omitempty"`
 
-	// Unplugged has the nodes that say on this link that the link with their Node's address has
-	// no carrier, each with its MAC here. It is not gossiped.
+	// Unplugged contains the nodes that report on this interface that their management interface
+	// has no carrier. It maps each node to its MAC in this LAN. It is not gossiped.
 	Unplugged map[string]string `json:",omitempty"`
 
-	// Forwarding has what the node has seen of its SYNs through other nodes. It is empty while they are answered.
+	// Forwarding contains the results of the node's TCP SYN probes through other nodes. It is empty
+	// while the probes succeed.
 	Forwarding []ForwardingReport `json:",omitempty"`
 
-	// DropsIPv4: the link has no IPv4 address or route, and rp_filter is on.
+	// DropsIPv4 is true if the interface has no IPv4 address or route, and rp_filter is on.
 	DropsIPv4 bool `json:",omitempty"`
 }
 
-// Path leads from this node to the owner of an address.
+// Path is a layer 2 path from this node to the owner of an address.
 type Path struct {
-	Link Link   // this node's
-	MAC  string // the owner's, in the same LAN
+	Link Link   // the local interface
+	MAC  string // the owner's MAC in the same LAN
 }
 
-// Paths returns how this node would reach the owner as a client. It is empty for the
-// owner, without an owner, and for a verdict that was read from JSON.
+// Paths returns the pairs of local interface and remote MAC by which this node would reach the
+// address's owner as a client. The result is empty if this node is the owner, if there is no owner,
+// or if v was decoded from JSON.
 func (v *Verdict) Paths() []Path {
 	if v.Reason == Owner {
 		return nil
@@ -57,13 +63,15 @@ func (v *Verdict) Paths() []Path {
 	return paths
 }
 
-// CouldUse tells whether this node is a candidate, and would announce on the link with an index.
+// CouldUse reports whether this node is a candidate for the address, and would announce it on the
+// interface with the given ifindex.
 func (v *Verdict) CouldUse(index int) bool {
 	isCandidate := v.selection != nil && v.selection.candidate
 	return isCandidate && slices.ContainsFunc(v.selection.own.links, func(l Link) bool { return l.Index == index })
 }
 
-// OwnersLinks returns the links that OwnerLinks names, unless the verdict was read from JSON.
+// OwnersLinks returns the interfaces on which the owner announces the address, whose names are in
+// v.OwnerLinks. It returns nil if v was decoded from JSON.
 func (v *Verdict) OwnersLinks() []Link {
 	if v.selection == nil {
 		return nil
@@ -71,8 +79,9 @@ func (v *Verdict) OwnersLinks() []Link {
 	return v.selection.owners[v.Owner].links
 }
 
-// DroppingLink returns a link of the owner that drops the packets for the address, and whether
-// there is one. It is of no concern beside a link in the address's subnet, where clients are.
+// DroppingLink returns an interface of the owner on which rp_filter drops the IPv4 packets for the
+// address. It returns false if there is none, or if the owner also announces on an interface in the
+// address's subnet, where the clients are.
 func (v *Verdict) DroppingLink() (Link, bool) {
 	links := v.OwnersLinks()
 	i := slices.IndexFunc(links, func(l Link) bool { return l.DropsIPv4 })
@@ -83,7 +92,8 @@ func (v *Verdict) DroppingLink() (Link, bool) {
 	return links[i], true
 }
 
-// UsedLinks returns the links of this node that are up and could carry an address.
+// UsedLinks returns the local interfaces that have a carrier and on which this node could announce
+// any address in verdicts.
 func UsedLinks(verdicts []Verdict) []Link {
 	var used []Link
 	for i := range verdicts {
@@ -99,8 +109,9 @@ func UsedLinks(verdicts []Verdict) []Link {
 	return used
 }
 
-// Facing returns those links of another node that may be in the LAN of l. Subnets tell if
-// both have some. Otherwise the name does, or else any two links without a subnet may be.
+// Facing returns the interfaces in links, which belong to another node, that may be in the same LAN
+// as l. It uses the first of these criteria that finds any: a shared subnet, the same name if
+// either side has no subnet, or no subnet on either side.
 func (l Link) Facing(links []Link) []Link {
 	bare := func(l Link) bool { return len(l.Prefixes) == 0 }
 	for _, fits := range []func(Link) bool{

@@ -7,49 +7,54 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// osLabel names the operating system of a Node.
+// osLabel is the label with a Node's operating system.
 const osLabel = "kubernetes.io/os"
 
-// outOfServiceTaints say that the machine is out of service or shut down. A cordon is not among them.
+// outOfServiceTaints mark a node that is out of service or shut down. The cordon taint is not among
+// them.
 var outOfServiceTaints = [...]string{
 	"node.kubernetes.io/out-of-service",
 	"node.cloudprovider.kubernetes.io/shutdown",
 }
 
-// autoscalerTaint says that the cluster autoscaler is about to remove the Node. It serves until then.
+// autoscalerTaint marks a Node that the cluster autoscaler is about to remove. The node can serve
+// until then.
 const autoscalerTaint = "ToBeDeletedByClusterAutoscaler"
 
-// node joins the Node object and the announcer of one name. At least one of them exists.
+// node combines the Node object and the gossip member with the same name. At least one of them
+// exists.
 type node struct {
 	name   string
-	object *Node   // nil: there is no such Node
-	member *Member // nil: its announcer is no member
+	object *Node   // nil if there is no such Node
+	member *Member // nil if the node is not a gossip member
 
-	// drainRequested: its Node is drained, whether or not its announcer gossips that yet.
+	// drainRequested is true if the Node object requests a drain, even if the announcer has not
+	// gossiped that yet.
 	drainRequested bool
 
-	// presumed: it is one of Snapshot.Awaited, so only one of its links is known.
+	// presumed is true for a node from Snapshot.Awaited. Only one of its interfaces is known.
 	presumed bool
 
-	// excluded is the result of filter: why the node can announce no address, by layer 2 or by BGP.
-	// It is empty if the node passes.
+	// excluded is the result of filter: the reason why the node cannot announce any address, by
+	// layer 2 or by BGP. It is empty if the node is eligible.
 	excluded Reason
 
-	// layer2Excluded is excluded, or else a reason that excludes the node from layer 2 only.
+	// layer2Excluded is like excluded, but also covers reasons that apply only to layer 2.
 	layer2Excluded Reason
 
-	// lastResortReason is why the node is a candidate only when no better one is left: it is leaving
-	// or unfit. It is empty for any other node.
+	// lastResortReason is set if the node is leaving or unfit, and is therefore a candidate only
+	// when no better node is left.
 	lastResortReason Reason
 
-	// tier is the node's tier for all addresses. Its links may lower it for some.
+	// tier is the node's base health tier. The state of its interfaces may lower it for some
+	// addresses.
 	tier tier
 
 	// lastResortTier replaces tier when nodes that are leaving or unfit are admitted.
 	lastResortTier tier
 }
 
-// labels returns the labels of the Node object, nil without one.
+// labels returns the labels of the Node object, or nil if the object does not exist.
 func (n *node) labels() map[string]string {
 	if n.object == nil {
 		return nil
@@ -57,10 +62,10 @@ func (n *node) labels() map[string]string {
 	return n.object.Labels
 }
 
-// bgpTier returns the node's tier for BGP, and whether it may advertise at all. A node that is
-// unfit, cordoned or about to be removed advertises only what no better node does. A node that
-// drains for another reason advertises nothing. BGP has no election, so the version of the rules
-// does not matter.
+// bgpTier returns the node's health tier for BGP, or false if it must not advertise at all. A node
+// that is unfit, cordoned or about to be removed gets a low tier, so it advertises only addresses
+// that no better node does. A node that drains for any other reason advertises nothing. BGP has no
+// election, so the rules version does not matter.
 func (n *node) bgpTier() (t tier, ok bool) {
 	switch {
 	case n.excluded != "", n.object.Drain, n.away():
@@ -73,8 +78,8 @@ func (n *node) bgpTier() (t tier, ok bool) {
 	return bgpUnfitTier(n.member.Unfit), true
 }
 
-// removalReason returns how the Node object says that the node is going to be removed,
-// empty if it does not.
+// removalReason returns NodeDeleting if the Node is being deleted, Tainted if the cluster
+// autoscaler is about to remove it, and "" otherwise.
 func (n *node) removalReason() Reason {
 	switch {
 	case n.object == nil:
@@ -87,8 +92,9 @@ func (n *node) removalReason() Reason {
 	return ""
 }
 
-// leaveReason returns why the node gives up its routes, except those that no other node
-// can advertise. After a cordon its pods serve until they are evicted.
+// leaveReason returns the Reason for a node that is about to be removed or is drained by a cordon,
+// and "" for any other node. Such a node withdraws its BGP routes, except for routes that no other
+// node can advertise, because its pods serve until they are evicted.
 func (n *node) leaveReason() Reason {
 	if n.drainRequested && !n.object.Drain {
 		return cmp.Or(n.removalReason(), Draining)
@@ -96,10 +102,11 @@ func (n *node) leaveReason() Reason {
 	return n.removalReason()
 }
 
-// linksKnown tells whether the node's announcer has gossiped its links.
+// linksKnown reports whether the node's announcer has gossiped its interfaces.
 func (n *node) linksKnown() bool { return n.member != nil && n.member.Links != nil }
 
-// newNodes joins the Nodes and the members, and returns them classified and sorted by name.
+// newNodes merges the Node objects and gossip members of s into one list, sorted by name, with each
+// node's exclusion reason and health tier filled in.
 func newNodes(s Snapshot) []node {
 	nodes := make([]node, len(s.Nodes))
 	indices := make(map[string]int, len(s.Nodes))
@@ -112,8 +119,8 @@ func newNodes(s Snapshot) []node {
 	for i := range members {
 		m := &members[i]
 		if m.Name == s.Node {
-			// This node's links are newer than what it has gossiped. They are never nil, which
-			// would mean unknown.
+			// The local interfaces are more recent than the gossiped copy. Avoid nil, which would
+			// mean unknown.
 			m.Links = append([]Link{}, s.Links...)
 		}
 		index, known := indices[m.Name]
@@ -133,12 +140,14 @@ func newNodes(s Snapshot) []node {
 	return nodes
 }
 
-// classify fills in the exclusions and tiers that depend on no address.
+// classify sets the node's address-independent exclusion reasons and health tiers, under the given
+// version of the election rules.
 func (n *node) classify(label config.ExcludeLabel, rules int) {
 	n.excluded = n.filter(label, rules)
 	n.layer2Excluded = n.excluded
 	if rules < removalRules {
-		// The oldest rules exclude a node that is about to be removed. Later ones rank it low.
+		// The oldest rules exclude a node that is about to be removed. Later versions only rank it
+		// low.
 		n.layer2Excluded = cmp.Or(n.excluded, n.removalReason())
 	}
 	if n.member == nil {
@@ -159,8 +168,8 @@ func (n *node) classify(label config.ExcludeLabel, rules int) {
 	}
 }
 
-// filter returns the first reason that excludes the node for every address, even as a last resort.
-// It is empty if there is none.
+// filter returns the first reason why the node cannot announce any address, even as a last resort,
+// or "" if there is none.
 func (n *node) filter(label config.ExcludeLabel, rules int) Reason {
 	switch {
 	case n.member == nil:
@@ -184,16 +193,17 @@ func (n *node) filter(label config.ExcludeLabel, rules int) Reason {
 // TaintCiliumNotReady is on a Node while its Cilium agent is down. Cilium sets no condition.
 const TaintCiliumNotReady = "node.cilium.io/agent-not-ready"
 
-// LacksNetwork tells whether the Node says that its pod network is down.
+// LacksNetwork reports whether the Node's pod network is down, according to the NetworkUnavailable
+// condition or Cilium's taint.
 func (n Node) LacksNetwork() bool {
 	return n.NetworkUnavailable || slices.Contains(n.Taints, TaintCiliumNotReady)
 }
 
-// Drains tells whether somebody has asked the Node to give its addresses away: by the
-// annotation, or by a cordon if the configuration counts that.
+// Drains reports whether the Node's addresses should move to other nodes, because it has the drain
+// annotation or because it is cordoned and c.DrainOnCordon is set.
 func (n Node) Drains(c config.Config) bool { return n.Drain || (n.Cordoned && c.DrainOnCordon) }
 
-// Own returns the Node that this announcer runs on, the zero Node if there is none.
+// Own returns the Node that this announcer runs on, or the zero Node if s does not contain it.
 func (s Snapshot) Own() Node {
 	if i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == s.Node }); i >= 0 {
 		return s.Nodes[i]
@@ -201,16 +211,17 @@ func (s Snapshot) Own() Node {
 	return Node{}
 }
 
-// Leaving tells whether the Node object of s.Node asks it to give its addresses away. Its announcer
-// then gossips that it drains. Gossip reaches all other nodes at once, and their watches do not.
+// Leaving reports whether the local Node object requires this node to give up its addresses, by a
+// drain, the exclude label or a taint. The announcer then gossips that it is draining, because
+// gossip reaches all other nodes at the same time and watch events do not.
 func Leaving(s Snapshot) bool {
 	n := s.Own()
 	return n.Drains(s.Config) || s.Config.ExcludeLabel.Excludes(n.Labels) || slices.ContainsFunc(n.Taints, IsAway)
 }
 
-// IsAway tells whether a taint, by its key, says that its Node is away or is
-// going to be.
+// IsAway reports whether the taint key marks a Node as out of service, shut down, or about to be
+// removed by the cluster autoscaler.
 func IsAway(taint string) bool { return isOutOfService(taint) || taint == autoscalerTaint }
 
-// isOutOfService tells whether a taint, by its key, says that its Node serves nobody.
+// isOutOfService reports whether the taint key marks a Node as out of service or shut down.
 func isOutOfService(taint string) bool { return slices.Contains(outOfServiceTaints[:], taint) }

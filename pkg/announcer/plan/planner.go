@@ -9,9 +9,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Planner returns what Decide returns, and caches what a pass has in common with the one before.
-// So a pass in a large cluster is cheap if only one node came or went. The cache changes no
-// decision. The zero value is ready for use, by one goroutine at a time.
+// Planner computes the same results as Decide, but caches work between reconcile passes. This makes
+// a pass in a large cluster cheap if only one node has joined or left. The zero value is ready to
+// use. A Planner is not safe for concurrent use.
 type Planner struct {
 	// The input and the results of the last pass.
 	last     Snapshot
@@ -24,8 +24,8 @@ type Planner struct {
 	favourites   []*election.Favourites // parallel to addressIndex.addresses; nil for an address without an election
 }
 
-// Decide returns Decide(s), and prepares what Peerings and Sysctls return. Verdicts of
-// passes share memory.
+// Decide returns the same election results as the package-level Decide, and also computes the
+// results of Peerings and Sysctls. The verdicts of different calls may share memory.
 func (p *Planner) Decide(s Snapshot) []Verdict {
 	if p.verdicts != nil && sameInputs(p.last, s) {
 		return p.verdicts
@@ -48,8 +48,8 @@ func (p *Planner) Decide(s Snapshot) []Verdict {
 	return p.verdicts
 }
 
-// view returns newView(s, Ranked), with the addressIndex of the last pass if it is
-// the same.
+// view indexes s for an election, like newView(s, Ranked). It reuses the previous pass's
+// addressIndex if the Services, configuration and node names are unchanged.
 func (p *Planner) view(s Snapshot) *view {
 	v := newEmptyView(s, Ranked)
 	v.addressIndex = p.addressIndex
@@ -60,17 +60,20 @@ func (p *Planner) view(s Snapshot) *view {
 	return v
 }
 
-// Peerings returns Peerings(s) for the snapshot of the last Decide. Results of passes share memory.
+// Peerings returns this node's BGP sessions and routes for the snapshot last passed to Decide. The
+// results of different calls may share memory.
 func (p *Planner) Peerings() []Peering { return p.peerings }
 
-// Sysctls returns the effect of this node's forwarding sysctls in the snapshot of the last Decide.
+// Sysctls returns how this node's disabled IP forwarding sysctls affect its addresses, for the
+// snapshot last passed to Decide.
 func (p *Planner) Sysctls() SysctlEffect { return p.sysctls }
 
-// pendingFavourites are an address's cached best nodes, with a change of the node list that has yet to be
-// applied. Applying it hashes, so that is left to the parallel part of the pass.
+// pendingFavourites is an address's cache of best nodes, together with a change of the node list
+// that has not been applied yet. Applying it requires hashing, so it is deferred to the parallel
+// part of the pass.
 type pendingFavourites struct {
 	*election.Favourites
-	renumbering *election.Renumbering // nil: nothing has changed
+	renumbering *election.Renumbering // nil if the node list is unchanged
 }
 
 func (f pendingFavourites) update(address netip.Addr) {
@@ -79,8 +82,9 @@ func (f pendingFavourites) update(address netip.Addr) {
 	}
 }
 
-// followNodes returns the favourites for each verdict that has an election, and drops the others from
-// the cache.
+// followNodes returns, for each verdict that needs an election, the cache of best nodes and the
+// node list change that must still be applied to it. It creates missing caches, and discards the
+// caches of all other addresses.
 func (p *Planner) followNodes(v *view, cases []Verdict) []pendingFavourites {
 	var changed *election.Renumbering
 	if !slices.Equal(p.nodes, v.names) {
@@ -105,7 +109,8 @@ func (p *Planner) followNodes(v *view, cases []Verdict) []pendingFavourites {
 	return out
 }
 
-// cachedFavourites returns the cached favourites for each of the sorted addresses, or nil where there are none.
+// cachedFavourites returns the previous pass's cache of best nodes for each of addresses, which
+// must be sorted. An entry is nil if the address has no cache.
 func (p *Planner) cachedFavourites(addresses []netip.Addr) []*election.Favourites {
 	out := make([]*election.Favourites, len(addresses))
 	j := 0
@@ -120,8 +125,9 @@ func (p *Planner) cachedFavourites(addresses []netip.Addr) []*election.Favourite
 	return out
 }
 
-// sameInputs tells whether two snapshots are known to give the same verdicts. Package kube returns
-// the same slice until something in it changes, so the long lists are compared by identity.
+// sameInputs reports whether two snapshots are certain to give the same election results. It
+// compares the lists of Services and Nodes by identity, because package kube returns the same slice
+// until its content changes.
 func sameInputs(a, b Snapshot) bool {
 	sameLongLists := sameServices(a, b) && sameList(a.Nodes, b.Nodes) && sameMembers(a.Members, b.Members)
 	if !sameLongLists {
@@ -137,8 +143,8 @@ func sameInputs(a, b Snapshot) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// sameMembers tells whether two lists of members differ at most in their Claims. Those change
-// after every move, and no verdict depends on them.
+// sameMembers reports whether two member lists are equal, ignoring Claims. That field changes after
+// every move, and does not affect the election.
 func sameMembers(a, b []Member) bool {
 	var x, y Member // outside of the loop, because reflection moves them to the heap
 	return slices.EqualFunc(a, b, func(before, after Member) bool {
@@ -148,12 +154,13 @@ func sameMembers(a, b []Member) bool {
 	})
 }
 
-// sameServices tells whether two snapshots have the same Services and configuration.
+// sameServices reports whether two snapshots have the same configuration and share the same slice
+// of Services.
 func sameServices(a, b Snapshot) bool {
 	return a.Config.Hash != "" && a.Config.Hash == b.Config.Hash && sameList(a.Services, b.Services)
 }
 
-// sameList tells whether two lists are one in memory.
+// sameList reports whether a and b are the same slice in memory, or are both empty.
 func sameList[T any](a, b []T) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }

@@ -2,20 +2,22 @@ package plan
 
 import "slices"
 
-// Presence says what has become of a node's announcer. It is the one answer to "who is gone?".
-// Members, Awaited, Left and Departed are the evidence for it, and Absent only feeds reports.
+// Presence is the state of a node's announcer, and the single source of truth for whether it is
+// down. It is derived from the Snapshot's Members, Awaited, Left and Departed. Snapshot.Absent is
+// only for reporting.
 type Presence uint8
 
-// The presences. A node has the first that applies.
+// The values of Presence. The first value that applies is used.
 const (
-	Present     Presence = iota // its announcer is a member
-	Held                        // its announcer is away, and its machine keeps its addresses
-	SaidGoodBye                 // its announcer has stopped cleanly, and has not come back
-	Unaccounted                 // it should have an announcer, which may be alive behind a partition
-	NotExpected                 // it has no announcer, and need not have one
+	Present     Presence = iota // the announcer is a live member
+	Held                        // the announcer is down, and the node keeps its addresses through a stand-in
+	SaidGoodBye                 // the announcer shut down cleanly and has not returned
+	Unaccounted                 // an expected announcer is missing, and may be alive behind a partition
+	NotExpected                 // the node has no announcer and needs none
 )
 
-// Presence returns what has become of a node's announcer.
+// Presence returns the state of node's announcer as seen from this node, such as running, cleanly
+// stopped or unexpectedly missing.
 func (s Snapshot) Presence(node string) Presence {
 	if i := slices.IndexFunc(s.Members, func(m Member) bool { return m.Name == node }); i >= 0 {
 		if s.Members[i].Away {
@@ -33,10 +35,12 @@ func (s Snapshot) Presence(node string) Presence {
 	return NotExpected
 }
 
-// Missing returns all Nodes that are Unaccounted.
+// Missing returns the names of the Nodes whose announcer is expected, but is not a member and did
+// not shut down cleanly.
 func (s Snapshot) Missing() []string { return s.countMembers().missing }
 
-// absence is Presence for a Node whose announcer is no member.
+// absence classifies a Node that is not a gossip member as cleanly stopped, unexpectedly missing or
+// not expected. goodByes is the set of nodes whose announcer shut down cleanly.
 func (s Snapshot) absence(n *Node, goodByes map[string]bool) Presence {
 	switch {
 	case goodByes[n.Name]:
@@ -47,7 +51,7 @@ func (s Snapshot) absence(n *Node, goodByes map[string]bool) Presence {
 	return NotExpected
 }
 
-// goodByes returns the nodes whose announcer has said that it leaves or restarts.
+// goodByes returns the set of former members whose announcer reported a clean shutdown or restart.
 func (s Snapshot) goodByes() map[string]bool {
 	left := map[string]bool{}
 	for _, name := range s.Left {
@@ -61,7 +65,7 @@ func (s Snapshot) goodByes() map[string]bool {
 	return left
 }
 
-// MemberNames returns the names of the members that meet a condition.
+// MemberNames returns the set of names of the members for which meets returns true.
 func MemberNames(members []Member, meets func(*Member) bool) map[string]bool {
 	names := map[string]bool{}
 	for i := range members {

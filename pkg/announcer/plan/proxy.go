@@ -2,18 +2,19 @@ package plan
 
 import "slices"
 
-// ProxyState is what a node has seen of kube-proxy's health port. It is empty if the port has never
-// answered, if dataPathCheck is off, and for releases before v0.6.0. Changing one is an API change.
+// ProxyState is the observed state of kube-proxy's health port on a node. It is empty if the port
+// has never responded, if dataPathCheck is off, and for releases before v0.6.0. Changing a value is
+// an API change.
 type ProxyState string
 
-// The states.
+// The values of ProxyState.
 const (
-	ProxyAnswers ProxyState = "Answers" // whether it is healthy or not
-	ProxyEnded   ProxyState = "Ended"   // the port has answered before, and now refuses connections
+	ProxyAnswers ProxyState = "Answers" // the port responds, whether healthy or not
+	ProxyEnded   ProxyState = "Ended"   // the port used to respond, and now refuses connections
 )
 
-// ReplacementHasProxy tells whether another node, whose kube-proxy answers, could serve an address
-// that s.Node would serve. The verdicts were decided from s.
+// ReplacementHasProxy reports whether another node with a running kube-proxy could take over any
+// address that s.Node could serve. verdicts must be the election results for s.
 func ReplacementHasProxy(s Snapshot, verdicts []Verdict) bool {
 	withProxy := MemberNames(s.Members, func(m *Member) bool { return m.Proxy == ProxyAnswers && !m.Away && m.Name != s.Node })
 	if len(withProxy) == 0 {

@@ -7,26 +7,26 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 )
 
-// Rule names what chose the owner among the candidates of the best tier. It is
-// empty for the hash. Changing one is an API change.
+// Rule is the criterion that chose the owner among the candidates of the best health tier. It is
+// empty if the hash decided. Changing a value is an API change.
 type Rule string
 
-// The rules.
+// The values of Rule.
 const (
-	ByPreference Rule = "preferred" // it has a greater weight than others
-	ByHome       Rule = "home"      // it is the home of the address
-	BySpread     Rule = "spread"    // the first choice has another address of the Service
+	ByPreference Rule = "preferred" // the owner has a higher preference weight than other candidates
+	ByHome       Rule = "home"      // the owner is the address's home (assigned node)
+	BySpread     Rule = "spread"    // the first choice already owns another address of the Service
 )
 
-// class is the candidates of one tier and weight. They are equally good.
+// class is a set of equally good candidates, which have the same health tier and preference weight.
 type class struct {
 	tier   tier
 	weight int
 	names  []string // sorted
 
-	// These two move selection.keepingHome from one class to another without copying names.
-	with    string // a node that is in the class besides names; empty: none
-	without string // a node of names that is not in the class; empty: none
+	// with and without move selection.keepingHome between classes without copying names.
+	with    string // if set, a node that belongs to the class in addition to names
+	without string // if set, a node in names that does not belong to the class
 }
 
 func (c class) size() int { return len(c.names) + boolToInt(c.with != "") - boolToInt(c.without != "") }
@@ -46,7 +46,8 @@ func (c class) all() []string {
 	return c.names
 }
 
-// fillClasses sorts the candidates into classes, the best first.
+// fillClasses groups the candidates of o by health tier and preference weight, and stores the
+// groups in o.classes, best first.
 func (v *view) fillClasses(o *selection) {
 	prefers := v.rules >= placementRules && slices.ContainsFunc(o.advertisements, func(i int) bool { return v.advertisements[i].weights != nil })
 	if prefers {
@@ -62,7 +63,8 @@ func (v *view) fillClasses(o *selection) {
 	}
 }
 
-// addWeightedClasses splits the candidates of a tier by weight.
+// addWeightedClasses groups names, the candidates of tier t, by preference weight, and appends the
+// groups to o.classes, highest weight first.
 func (v *view) addWeightedClasses(o *selection, t tier, names []string) {
 	byWeight := map[int][]string{}
 	for _, name := range names {
@@ -77,7 +79,8 @@ func (v *view) addWeightedClasses(o *selection, t tier, names []string) {
 	}
 }
 
-// weight returns how much some advertisements prefer a node.
+// weight returns the sum of the preference weights that the given advertisements assign to node.
+// Both are given by index.
 func (v *view) weight(node int, advertisements []int) int {
 	sum := 0
 	for _, i := range advertisements {
@@ -88,9 +91,10 @@ func (v *view) weight(node int, advertisements []int) int {
 	return sum
 }
 
-// rank fills in d.Candidates, class by class. In each class the home comes first, and the hash
-// orders the rest. It ranks one spare candidate for each sibling, which may occupy a node. known is
-// the Planner's cache for the address, or nil.
+// rank sets d.Candidates to the best candidates, ordered by health tier and preference weight.
+// Among equal candidates the address's home (assigned node) comes first, and the hash orders the
+// rest. It adds a spare candidate for each other address of the Service in the same family, since
+// each may occupy a node. known is the Planner's cache for the address, or nil.
 func (v *view) rank(d *Verdict, known *election.Favourites) {
 	if d.Reason != "" {
 		return
@@ -112,7 +116,8 @@ func (v *view) rank(d *Verdict, known *election.Favourites) {
 	}
 }
 
-// promote puts a node first. If it was not in the list, the last one drops out.
+// promote moves node to the front of nodes, in place. If node was not in the list, the last entry
+// is dropped to make room.
 func promote(nodes []string, node string) {
 	i := slices.Index(nodes, node)
 	if i < 0 {
@@ -122,11 +127,12 @@ func promote(nodes []string, node string) {
 	nodes[0] = node
 }
 
-// maxNodesToHash is the size up to which hashing a class is cheaper than searching the favourites for it.
+// maxNodesToHash is the class size up to which hashing is cheaper than searching the cached
+// favourites.
 const maxNodesToHash = 8
 
-// best returns the best candidates of a class by the hash, up to most. c.with is the home, so it
-// comes first.
+// best returns up to limit nodes of class c, in hash order for d's address. c.with is the address's
+// home, so it comes first if it is set. known is an optional cache.
 func (v *view) best(d *Verdict, known *election.Favourites, c class, most int) []string {
 	switch {
 	case c.with != "":
@@ -138,8 +144,8 @@ func (v *view) best(d *Verdict, known *election.Favourites, c class, most int) [
 	return v.bestOfNames(d, known, c, most)
 }
 
-// bestOfNames returns the best of c.names by the hash, up to most. It hashes only if the
-// favourites do not have enough of them.
+// bestOfNames returns up to limit nodes of c.names, in hash order for d's address. For a large
+// class it uses the cache known, unless that is nil or contains too few of the nodes.
 func (v *view) bestOfNames(d *Verdict, known *election.Favourites, c class, most int) []string {
 	if o := d.selection; known != nil && len(c.names) > maxNodesToHash {
 		passes := func(node int) bool {
@@ -153,7 +159,8 @@ func (v *view) bestOfNames(d *Verdict, known *election.Favourites, c class, most
 	return election.Best(c.names, d.Address, most)
 }
 
-// rule returns what chose the owner, unless it was BySpread.
+// rule returns the criterion by which the owner won: ByPreference, ByHome, or "" for the hash.
+// BySpread is set elsewhere.
 func (v *Verdict) rule() Rule {
 	classes := v.selection.classes
 	preferred := len(classes) > 1 && classes[1].tier == classes[0].tier
@@ -166,9 +173,9 @@ func (v *Verdict) rule() Rule {
 	return ""
 }
 
-// whyHomeUnsuitable returns why the home of an address is not its owner. The controller then makes the
-// owner the home, for good. So the result is empty while this announcer may be wrong about the
-// home, because it has just started or may be cut off.
+// whyHomeUnsuitable returns the reason why the address's home (assigned node) is not its owner, or
+// "". The controller reacts by making the owner the permanent home. The result is therefore also
+// empty while this announcer may be wrong, because it has just started or may be partitioned.
 func (v *view) whyHomeUnsuitable(d *Verdict) Reason {
 	if d.Home == "" || d.Home == d.Owner || v.awaited[d.Home] {
 		return ""
@@ -177,7 +184,8 @@ func (v *view) whyHomeUnsuitable(d *Verdict) Reason {
 	case NotSelected, NextHop, NoInterface, NotInSubnet, NoLocalEndpoint:
 		return why // a partition causes none of these
 	case NotOwner:
-		// A node that is just being cut off would take the home from the node that serves.
+		// A node at the start of a partition would otherwise take the home from the node that still
+		// serves.
 		if v.confidence != Sure && v.confidence != Minority {
 			return ""
 		}

@@ -9,16 +9,17 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// reachability says which nodes some advertisements select, and whether each has a usable link. Addresses
-// with the same subnets and advertisements share one.
+// reachability records which nodes a set of advertisements selects, and whether each node has a
+// usable interface. It is shared by addresses with the same subnets and advertisements.
 type reachability struct {
 	id        int      // unique in the view, for cache keys
 	reasons   []Reason // by node: NotSelected, NextHop, NoInterface, LinkDown, Unheard, or empty
 	offSubnet []bool   // by node, if it is selected: see linkChoice.offSubnet
 }
 
-// reachability returns the reachability of an address, from the cache if it can. The nodes in routing use
-// the address as a next hop.
+// reachability returns, for every node, whether advertisements select it and whether it has a
+// usable interface for address. routing lists the nodes to exclude because they use the address as
+// a next hop. Results are cached.
 func (v *view) reachability(address netip.Addr, advertisements, routing []int) *reachability {
 	var memory keyBuffer
 	key := appendNumbers(v.subnets.appendKey(memory[:0], address), advertisements)
@@ -33,7 +34,7 @@ func (v *view) reachability(address netip.Addr, advertisements, routing []int) *
 			r.reasons[i] = NotSelected
 			continue
 		}
-		// A member that has not gossiped its links yet is assumed to have a usable one.
+		// A member that has not gossiped its interfaces yet is assumed to have a usable interface.
 		if v.nodes[i].linksKnown() {
 			all := v.nodes[i].member.Links
 			chosen := chooseLinks(all, address, settings, v.rules)
@@ -48,8 +49,8 @@ func (v *view) reachability(address netip.Addr, advertisements, routing []int) *
 	return r
 }
 
-// linkReason returns why the chosen links cannot announce an address, or nothing if they can. all
-// has every link of the node.
+// linkReason returns the reason why a node cannot announce address on the chosen interfaces, or ""
+// if it can. all lists every interface of the node.
 func (v *view) linkReason(all, chosen []Link, address netip.Addr, settings []config.Layer2) Reason {
 	switch {
 	case len(chosen) == 0:
@@ -62,26 +63,28 @@ func (v *view) linkReason(all, chosen []Link, address netip.Addr, settings []con
 	return ""
 }
 
-// isOffSubnet tells whether links were chosen for an address although none has it in a subnet, and no
-// setting names them.
+// isOffSubnet reports whether none of the chosen interfaces is in the subnet of address, and
+// settings name no interfaces explicitly.
 func isOffSubnet(chosen []Link, address netip.Addr, settings []config.Layer2) bool {
 	holds := func(l Link) bool { return l.holds(address) }
 	names := func(w config.Layer2) bool { return len(w.Interfaces) > 0 }
 	return !slices.ContainsFunc(chosen, holds) && !slices.ContainsFunc(settings, names)
 }
 
-// linkChoice has the links and settings with which one node announces addresses of the same subnets.
+// linkChoice contains the interfaces and settings with which one node announces the addresses in a
+// given set of subnets.
 type linkChoice struct {
 	links  []Link // all up, or all down
 	names  []string
 	layer2 config.Layer2
 
-	// offSubnet: the node has gossiped its links, none of their subnets holds the address, and no
-	// advertisement names links. The link of the default route is then only a guess.
+	// offSubnet is true if the node's interfaces are known, none of them is in the address's
+	// subnet, and no advertisement names interfaces. The default route's interface is then only a
+	// guess.
 	offSubnet bool
 }
 
-// up returns the links that have a carrier.
+// up returns the chosen interfaces that have a carrier.
 func (c linkChoice) up() []Link {
 	if len(c.links) == 0 || c.links[0].Up {
 		return c.links
@@ -95,7 +98,8 @@ func (c linkChoice) up() []Link {
 	return links
 }
 
-// advertisementsOf returns those that any of the demands matches, ascending.
+// advertisementsOf returns the sorted, unique indices of the advertisements that apply to any of
+// demands.
 func advertisementsOf(demands []demand) []int {
 	var advertisements []int
 	for _, d := range demands {
@@ -104,9 +108,10 @@ func advertisementsOf(demands []demand) []int {
 	return sortedUniqueInts(advertisements)
 }
 
-// servable returns the demands that this node could serve if packets arrived here. It ignores
-// links, and all that only makes another node the better choice. So a former owner can answer until
-// the new one does.
+// servable filters demands down to the Services that this node could serve if their packets arrived
+// here. It requires only an active announcer and, with externalTrafficPolicy Local, a local
+// endpoint. It ignores interfaces and rank, so that a former owner can keep responding until the
+// new owner takes over.
 func (v *view) servable(demands []demand) []demand {
 	isMember := v.self >= 0 && v.nodes[v.self].member != nil
 	if !isMember || v.nodes[v.self].member.Passive {
@@ -121,8 +126,8 @@ func (v *view) servable(demands []demand) []demand {
 	return out
 }
 
-// linkChoice returns how a node announces an address under some advertisements, from the cache if it
-// can. node is an index, or -1 for an unknown node.
+// linkChoice returns the interfaces and layer 2 settings with which a node announces address under
+// the given advertisements. node is an index, or -1 for an unknown node. Results are cached.
 func (v *view) linkChoice(node int, address netip.Addr, advertisements []int) linkChoice {
 	var memory keyBuffer
 	key := binary.AppendVarint(memory[:0], int64(node))
@@ -137,7 +142,7 @@ func (v *view) linkChoice(node int, address netip.Addr, advertisements []int) li
 		settings = v.layer2Settings(node, advertisements)
 	}
 	if len(settings) == 0 {
-		// A node that is no longer selected still needs links for the hand-over.
+		// A node that is no longer selected still needs interfaces for the handover.
 		settings = v.allLayer2Settings(advertisements)
 	}
 	p.layer2 = mergeLayer2(settings)
@@ -150,8 +155,8 @@ func (v *view) linkChoice(node int, address netip.Addr, advertisements []int) li
 	return p
 }
 
-// subnets numbers the subnets of all links. Addresses in the same subnets get the same links, so
-// the numbers serve as a cache key.
+// subnets assigns an ID to the subnets of all nodes' interfaces. Addresses in the same subnets use
+// the same interfaces, so the IDs serve as a cache key.
 type subnets struct {
 	ids     map[netip.Prefix]int
 	lengths []int // the prefix lengths that occur, ascending
@@ -180,14 +185,14 @@ func (s *subnets) add(p netip.Prefix) {
 	}
 }
 
-// appendKey appends the numbers of the subnets that hold an address to a cache key.
+// appendKey appends the IDs of the subnets that contain address to a cache key.
 func (s subnets) appendKey(key []byte, address netip.Addr) []byte {
 	var memory [16]int
 	in := memory[:0]
 	for _, length := range s.lengths {
 		p, err := address.Prefix(length)
 		if err != nil {
-			break // longer than the address
+			break // the prefix is too long for this family
 		}
 		if id, ok := s.ids[p]; ok {
 			in = append(in, id)
@@ -196,7 +201,7 @@ func (s subnets) appendKey(key []byte, address netip.Addr) []byte {
 	return appendNumbers(key, in)
 }
 
-// Subnets returns the subnets of the members' links that are not virtual, sorted.
+// Subnets returns the sorted, unique subnets of the members' non-virtual interfaces.
 func Subnets(members []Member) []netip.Prefix {
 	var all []netip.Prefix
 	for i := range members {
@@ -213,8 +218,8 @@ func Subnets(members []Member) []netip.Prefix {
 	return slices.Compact(all)
 }
 
-// lostSubnet returns the subnet of a departed member that holds an address, or
-// the zero Prefix.
+// lostSubnet returns a subnet of a former member that contains address, or the zero Prefix if there
+// is none.
 func (v *view) lostSubnet(address netip.Addr) netip.Prefix {
 	for _, p := range v.departed {
 		if p.Contains(address) {

@@ -1,77 +1,77 @@
 package plan
 
-// Reason is a stable word for a decision. It is the same in verdicts, events,
-// conditions, logs and the debug page. Changing one is an API change.
+// Reason is a stable identifier that explains a decision. Verdicts, events, conditions, logs and
+// the debug page use the same values. Changing one is an API change.
 type Reason string
 
 // Reasons for an address.
 const (
-	Owner             Reason = "Owner"             // this node announces it
-	NotOwner          Reason = "NotOwner"          // another candidate ranks before this node
-	NotCandidate      Reason = "NotCandidate"      // another node announces it, this one could not: see Excluded
+	Owner             Reason = "Owner"             // this node announces the address
+	NotOwner          Reason = "NotOwner"          // another candidate outranks this node
+	NotCandidate      Reason = "NotCandidate"      // another node announces the address, and this node is not eligible: see Excluded
 	NotAllocated      Reason = "NotAllocated"      // the controller has not confirmed the address
 	Deleting          Reason = "Deleting"          // the Service is being deleted
-	NodeAddress       Reason = "NodeAddress"       // it is an address of a Node or of the API server
-	SpecialPurpose    Reason = "SpecialPurpose"    // loopback, multicast, link-local and the like
-	NextHop           Reason = "NextHop"           // this node uses it as a next hop
-	AnnouncedByOthers Reason = "AnnouncedByOthers" // its pool leaves it to another program
-	NoEndpoints       Reason = "NoEndpoints"       // no pod behind it is ready
-	NoAdvertisement   Reason = "NoAdvertisement"   // no advertisement selects its pool and Services
-	OnlyBGP           Reason = "OnlyBGP"           // advertisements to routers select it, none by layer 2: there is no election
-	NoEligibleNode    Reason = "NoEligibleNode"    // every node is left out: see Excluded
+	NodeAddress       Reason = "NodeAddress"       // the address belongs to a Node or to the API server
+	SpecialPurpose    Reason = "SpecialPurpose"    // the address is loopback, multicast, link-local or similar
+	NextHop           Reason = "NextHop"           // this node uses the address as a next hop
+	AnnouncedByOthers Reason = "AnnouncedByOthers" // another program announces the address's pool
+	NoEndpoints       Reason = "NoEndpoints"       // the Service has no ready endpoint
+	NoAdvertisement   Reason = "NoAdvertisement"   // no advertisement selects the address's pool and Services
+	OnlyBGP           Reason = "OnlyBGP"           // only BGP advertisements select the address, so there is no election
+	NoEligibleNode    Reason = "NoEligibleNode"    // every node is excluded: see Excluded
 	NoQuorum          Reason = "NoQuorum"          // this node is in a minority, and the configuration requires a majority
 )
 
-// Reasons for a Service on an address, besides NotAllocated, Deleting,
-// NodeAddress, SpecialPurpose, NextHop, AnnouncedByOthers, NoEndpoints, NoAdvertisement
-// and OnlyBGP.
+// Reasons for one of the Services on an address, in addition to NotAllocated, Deleting,
+// NodeAddress, SpecialPurpose, NextHop, AnnouncedByOthers, NoEndpoints, NoAdvertisement and
+// OnlyBGP.
 const (
 	Honoured  Reason = "Honoured"  // every candidate can serve this Service
-	Overruled Reason = "Overruled" // no node can serve all Services on the address, so another Service decides
+	Overruled Reason = "Overruled" // no node can serve all Services on the address, so another Service takes precedence
 )
 
-// Reasons for a change, besides those for an address and for a node.
+// Reasons for a Change, in addition to the reasons for an address and for a node.
 const (
-	Released     Reason = "Released"     // no Service holds the address any more
-	LinksChanged Reason = "LinksChanged" // the same node announces it on other interfaces
+	Released     Reason = "Released"     // the address is no longer allocated to any Service
+	LinksChanged Reason = "LinksChanged" // the same node announces the address on different interfaces
 )
 
-// Reasons why a node is no candidate for an address, in the order in which
-// they are looked at. With the last ones, and Tainted for the sake of the cluster
-// autoscaler, it is one where nobody else could serve. NextHop comes after NotSelected.
+// Reasons why a node is not a candidate for an address, in the order in which they are checked.
+// NextHop is checked after NotSelected. From NodeNotReady on, and with the cluster autoscaler's
+// taint, the node is still a candidate if no other node could serve.
 const (
-	NoAnnouncer        Reason = "NoAnnouncer"        // no live announcer on it
-	Passive            Reason = "Passive"            // its announcer has not synced yet
+	NoAnnouncer        Reason = "NoAnnouncer"        // no announcer is running on the node
+	Passive            Reason = "Passive"            // the node's announcer has not synced yet
 	NodeMissing        Reason = "NodeMissing"        // there is no such Node object
-	ExcludeLabel       Reason = "ExcludeLabel"       // node.kubernetes.io/exclude-from-external-load-balancers
-	Tainted            Reason = "Tainted"            // out of service, shut down or about to be removed
-	Windows            Reason = "Windows"            // no announcer runs there
-	NotSelected        Reason = "NotSelected"        // by no advertisement's node selector
-	NoInterface        Reason = "NoInterface"        // no usable interface for the address
-	NotInSubnet        Reason = "NotInSubnet"        // it has no interface in the address's subnet, and another candidate has one
-	NoLocalEndpoint    Reason = "NoLocalEndpoint"    // externalTrafficPolicy: Local and no ready endpoint there
-	NoPeer             Reason = "NoPeer"             // no BGP peer of this node gets this advertisement
-	NoBGPSession       Reason = "NoBGPSession"       // it should advertise the address, but has no BGP session
-	NodeNotReady       Reason = "NodeNotReady"       // its Node has been NotReady for a minute
-	NetworkUnavailable Reason = "NetworkUnavailable" // its Node says so: for a minute, if it had addresses
-	DataPathDown       Reason = "DataPathDown"       // its kube-proxy is unhealthy or has ended
-	ForwardingOff      Reason = "ForwardingOff"      // a sysctl turns its IP forwarding off
-	NotForwarding      Reason = "NotForwarding"      // Services did not answer through it, and answered through another node
-	NodeDeleting       Reason = "NodeDeleting"       // its Node object is being deleted
-	Draining           Reason = "Draining"           // it is leaving, and there is another candidate
+	ExcludeLabel       Reason = "ExcludeLabel"       // the Node has the label node.kubernetes.io/exclude-from-external-load-balancers
+	Tainted            Reason = "Tainted"            // the Node is tainted as out of service, shut down or about to be removed
+	Windows            Reason = "Windows"            // the announcer does not run on Windows nodes
+	NotSelected        Reason = "NotSelected"        // no advertisement's node selector matches the Node
+	NoInterface        Reason = "NoInterface"        // the node has no usable interface for the address
+	NotInSubnet        Reason = "NotInSubnet"        // the node has no interface in the address's subnet, and another candidate does
+	NoLocalEndpoint    Reason = "NoLocalEndpoint"    // externalTrafficPolicy is Local, and the node has no ready endpoint
+	NoPeer             Reason = "NoPeer"             // the advertisement applies to none of the node's BGP peers
+	NoBGPSession       Reason = "NoBGPSession"       // the node should advertise the address, but has no BGP session
+	NodeNotReady       Reason = "NodeNotReady"       // the Node has been NotReady for a minute
+	NetworkUnavailable Reason = "NetworkUnavailable" // the Node's pod network is down; a node that owns addresses gets a minute to recover
+	DataPathDown       Reason = "DataPathDown"       // the node's kube-proxy is unhealthy or has exited
+	ForwardingOff      Reason = "ForwardingOff"      // a sysctl disables IP forwarding on the node
+	NotForwarding      Reason = "NotForwarding"      // Services did not respond through the node, but did through another node
+	NodeDeleting       Reason = "NodeDeleting"       // the Node object is being deleted
+	Draining           Reason = "Draining"           // the node is giving up its addresses, and there is another candidate
 )
 
-// Reasons why a candidate stands behind others, besides Draining where nobody
-// else could serve. The best comes first.
+// Reasons why a candidate ranks below other candidates, mildest first. Draining is also such a
+// reason if no other node could serve.
 const (
-	Settling Reason = "Settling" // it returned recently
-	Stale    Reason = "Stale"    // it cannot reach the API server while other nodes can, so its data may be old
-	Unheard  Reason = "Unheard"  // other nodes get no reply on its interface for the address
-	LinkDown Reason = "LinkDown" // its interface for the address is down
+	Settling Reason = "Settling" // the node returned recently, and is in hold-down
+	Stale    Reason = "Stale"    // the node cannot reach the API server while other nodes can, so its data may be outdated
+	Unheard  Reason = "Unheard"  // other nodes get no reply on the node's interface for the address
+	LinkDown Reason = "LinkDown" // the node's interface for the address is down
 )
 
-// Meaning says what a reason means to somebody who sees it for the first time.
-// It is empty for a reason of another release.
+// Meaning returns a short explanation of r for users, or "" if this release does not define r. Some
+// of these texts are stored in the message of the Announced condition.
 func (r Reason) Meaning() string {
 	switch r {
 	case Owner:
@@ -115,7 +115,8 @@ func (r Reason) Meaning() string {
 	}
 }
 
-// ofNode is Meaning for the reasons that rule out a node, or put it behind.
+// ofNode returns the explanation for users of a reason that excludes or demotes a node, or "" for
+// any other reason.
 func (r Reason) ofNode() string {
 	switch r {
 	case NoAnnouncer:

@@ -9,20 +9,21 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A Step moves one address by giving it another home.
+// A Step moves one address by changing its home (assigned node).
 type Step struct {
 	Address  netip.Addr
 	From, To string
-	Service  string // namespace/name of the holder whose homes count
+	Service  string // namespace/name of the Service that stores the address's home
 
-	// Homes are what that Service is to store. They keep its other addresses
+	// Homes is the new list of homes to store for Service. It keeps the Service's other addresses
 	// where they are.
 	Homes config.Homes
 }
 
-// Rebalance returns the steps after which no address could move to an equally
-// good, Ready node that has two addresses fewer. Siblings stay apart after each
-// step. It fails if the announcers would ignore homes, or s may not be their view.
+// Rebalance returns the moves that even out the number of addresses per node. Afterwards, no
+// address could move to an equally ranked, Ready node that has at least two addresses fewer. No
+// step brings the addresses of one Service closer together. Rebalance fails if the announcers would
+// ignore homes (assigned nodes), or if s comes from an announcer that may be partitioned.
 func Rebalance(s Snapshot) ([]Step, error) {
 	v := newView(s, Ranked)
 	if err := v.canRebalance(); err != nil {
@@ -37,16 +38,16 @@ func Rebalance(s Snapshot) ([]Step, error) {
 	return b.steps, nil
 }
 
-// Surplus returns how many of its addresses this node would give to emptier nodes by the rules of
-// Rebalance, if no other node gave any. It takes the verdicts that were decided from s, and
-// costs much less than Rebalance. It is 0 where Rebalance fails.
+// Surplus returns how many addresses Rebalance would move from this node to less loaded nodes,
+// assuming that no other addresses move. verdicts must be the election results for s. Surplus is
+// much cheaper than Rebalance, and returns 0 where Rebalance would fail.
 func Surplus(s Snapshot, verdicts []Verdict) (surplus int) {
 	v := newEmptyView(s, Ranked)
 	if v.canRebalance() != nil {
 		return 0
 	}
 	b := newBalance(v, verdicts)
-	var several []Service // only these can have siblings that this node's addresses must avoid
+	var several []Service // the Services with several addresses, which must stay on different nodes
 	for _, svc := range s.Services {
 		isHere := slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return b.owners[a] == s.Node })
 		if isHere && len(svc.Addresses) > 1 {
@@ -66,7 +67,8 @@ func Surplus(s Snapshot, verdicts []Verdict) (surplus int) {
 	return surplus
 }
 
-// canRebalance returns why other homes would not move addresses as planned, or nil.
+// canRebalance returns an error if changing homes (assigned nodes) would not move addresses as
+// planned, because homes are ignored or this announcer may be partitioned.
 func (v *view) canRebalance() error {
 	switch {
 	case v.config.Placement != config.PlaceSpread:
@@ -79,13 +81,13 @@ func (v *view) canRebalance() error {
 	return nil
 }
 
-// balance is the state of the cluster after some steps.
+// balance tracks the distribution of addresses over nodes while a rebalance is planned.
 type balance struct {
 	*view
-	owned  []*Verdict // as before the steps
+	owned  []*Verdict // the verdicts that have an owner, before any step
 	owners map[netip.Addr]string
-	load   map[string]int  // addresses by node
-	ready  map[string]bool // the Node is Ready, and its announcer is there
+	load   map[string]int  // number of addresses by node
+	ready  map[string]bool // the Node is Ready, and its announcer is not Away
 	steps  []Step
 }
 
@@ -104,7 +106,8 @@ func newBalance(v *view, verdicts []Verdict) *balance {
 	return b
 }
 
-// sweep relieves the fullest nodes first, which takes the fewest steps.
+// sweep makes one pass over the addresses, and plans a move for each address that has a less loaded
+// target. It starts with the most loaded nodes, which minimizes the number of moves.
 func (b *balance) sweep() {
 	most := 0
 	for _, load := range b.load {
@@ -122,7 +125,8 @@ func (b *balance) sweep() {
 	}
 }
 
-// target returns the emptiest node that an address should move to, if any.
+// target returns the least loaded of the best-ranked nodes to which d's address could move, or ""
+// if no move would improve the balance.
 func (b *balance) target(d *Verdict) (to string) {
 	from := b.owners[d.Address]
 	below := b.load[from] - 1
@@ -136,7 +140,8 @@ func (b *balance) target(d *Verdict) (to string) {
 	return to
 }
 
-// addsSibling tells whether an address would have more siblings beside it after a move.
+// addsSibling reports whether node to owns more of the same Service's other addresses in that IP
+// family than node from does, so that moving address would concentrate them.
 func (b *balance) addsSibling(address netip.Addr, from, to string) bool {
 	return slices.ContainsFunc(b.held[address].by, func(h holder) bool {
 		used := map[string]int{}
@@ -149,17 +154,17 @@ func (b *balance) addsSibling(address netip.Addr, from, to string) bool {
 	})
 }
 
-// give changes the owner of an address, and updates the loads.
+// give records node to as the owner of address, and updates the address counts of both nodes.
 func (b *balance) give(address netip.Addr, to string) {
 	b.load[b.owners[address]]--
 	b.load[to]++
 	b.owners[address] = to
 }
 
-// move adds the step that gives an address to a node.
+// move reassigns address to node to, and appends the corresponding Step.
 func (b *balance) move(address netip.Addr, to string) {
 	holders := b.held[address].by
-	oldest := holders[slices.IndexFunc(holders, holder.active)] // an address with an owner has one
+	oldest := holders[slices.IndexFunc(holders, holder.active)] // an owned address always has an active Service
 	step := Step{Address: address, From: b.owners[address], To: to, Service: oldest.key}
 	b.give(address, to)
 	for _, a := range oldest.Addresses {

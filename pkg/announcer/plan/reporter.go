@@ -2,8 +2,9 @@ package plan
 
 import "github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 
-// Reporter returns the one node that writes the events and conditions about an address: its Answerer,
-// or without one the first of the Reporters by the hash. It is empty if there is none.
+// Reporter returns the single node that writes the events and conditions for v's address. That is
+// the node that responds to ARP for it or, if there is no owner, a live announcer chosen by hash.
+// It returns "" if no member qualifies.
 func Reporter(v Verdict, members []Member) string {
 	if v.Owner != "" {
 		return v.Answerer()
@@ -12,12 +13,13 @@ func Reporter(v Verdict, members []Member) string {
 	return first
 }
 
-// Reporters are the nodes that may report on an address that has no owner, such as one that
-// only BGP announces.
+// Reporters lists the nodes that may write events and conditions for an address without a layer 2
+// owner, such as a BGP-only address.
 type Reporters []string
 
-// ReportersAmong returns the live announcers that are neither passive nor about to leave. If all
-// are about to leave, it returns those.
+// ReportersAmong returns the members that may write events and conditions for an address without an
+// owner: the announcers that are running, synced and not draining. If all of them are draining, it
+// returns the draining announcers.
 func ReportersAmong(members []Member) Reporters {
 	var staying, leaving Reporters
 	for i := range members {
@@ -35,8 +37,8 @@ func ReportersAmong(members []Member) Reporters {
 	return staying
 }
 
-// Reports tells whether a node is the Reporter of an address. Unlike Reporter it seldom has to
-// look at all nodes, so a pass can ask it for every address.
+// Reports reports whether node writes the events and conditions for v's address. Unlike Reporter,
+// it rarely has to hash all nodes, so it is cheap enough to call for every address in every pass.
 func (r Reporters) Reports(node string, v *Verdict) bool {
 	if v.Owner != "" {
 		return v.Answerer() == node

@@ -9,32 +9,32 @@ import (
 	"slices"
 )
 
-// selection divides the nodes into candidates and excluded ones. Addresses with equal demands in
-// the same subnets share one, and in most clusters that is nearly all addresses.
+// selection divides the nodes into candidates and excluded nodes. It is shared by addresses with
+// equal demands in the same subnets, which in most clusters is nearly all addresses.
 type selection struct {
 	eligibility *eligibility
-	local       [][]int // for each demand with policy Local, the nodes whose endpoints count
+	local       [][]int // for each demand with policy Local, the nodes with a qualifying endpoint
 	candidates  tieredCandidates
 	classes     []class           // the candidates by tier and weight, the best first
-	weights     map[string]int    // of the preferred candidates; nil if no advertisement prefers any
+	weights     map[string]int    // the weights of preferred candidates; nil without preferences
 	behind      map[string]Reason // see Verdict.Behind
 	excluded    []Exclusion       // see Verdict.Excluded
 	leftOut     map[Reason]int    // see Verdict.LeftOut
 	deciding    group             // the demands that the candidates meet; the others are Overruled
 
-	// keepingHome is a settling candidate that ranks as if it had settled: see withKeepingHome. Only
-	// classes reflects that. It is empty in a selection that addresses share.
+	// keepingHome is a settling candidate that ranks as if it had settled; see withKeepingHome.
+	// Only the field classes reflects that. It is empty in a shared selection.
 	keepingHome string
 
-	advertisements []int                 // those that match the deciding demands
+	advertisements []int                 // the advertisements of the deciding demands
 	candidate      bool                  // this node is a candidate
 	own            linkChoice            // how this node would announce as the owner
-	links          []Link                // this node's links on which it could serve clients now
+	links          []Link                // the local interfaces on which this node could serve clients now
 	owners         map[string]linkChoice // the cache of ownerLinkChoice, by node name
 }
 
-// eligibility says which nodes pass all filters but that for local endpoints. It is apart from
-// selection so that thousands of Services with policy Local can share one.
+// eligibility records which nodes pass all filters except the filter for local endpoints. It is
+// separate from selection so that thousands of Services with policy Local can share it.
 type eligibility struct {
 	names          []string       // by node
 	exclusions     []Reason       // by node: the first filter that it fails, empty if none
@@ -42,10 +42,11 @@ type eligibility struct {
 	passing        []int          // the nodes that fail no filter, ascending
 	lastResortOnly []int          // the nodes that are excluded only because they are leaving or unfit, ascending
 	drainRequested []string       // see node.drainRequested; sorted
-	leftOut        map[Reason]int // how many nodes have each of the exclusions
+	leftOut        map[Reason]int // number of excluded nodes by reason
 }
 
-// selectCandidates divides the nodes into candidates for an address and excluded ones.
+// selectCandidates divides the nodes into candidates for address and excluded nodes, according to
+// the demands of the address's Services.
 func (v *view) selectCandidates(address netip.Addr, demands []demand) *selection {
 	o := v.selection(address, demands, false)
 	onlyCandidateIsUnaware := v.rules >= unawareRules && o.candidates.size == 1 && o.candidates.has(v.unaware[address])
@@ -56,8 +57,8 @@ func (v *view) selectCandidates(address netip.Addr, demands []demand) *selection
 	return o
 }
 
-// selection returns the selection for some demands, from the cache if it can. With lastResortTier,
-// nodes that leave or are unfit are candidates even beside a better one.
+// selection returns the candidates and excluded nodes for demands. If lastResort is true, nodes
+// that are leaving or unfit are candidates even if a better node exists. Results are cached.
 func (v *view) selection(address netip.Addr, demands []demand, lastResort bool) *selection {
 	var memory keyBuffer
 	key := append(v.appendSelectionKey(memory[:0], demands), byte(boolToInt(lastResort)))
@@ -71,13 +72,14 @@ func (v *view) selection(address netip.Addr, demands []demand, lastResort bool) 
 	return o
 }
 
-// newSelection relaxes the requirements step by step until there is a candidate, because a poor
-// owner is better than none. It gives them up in this order:
+// newSelection finds the candidate nodes for demands. If lastResort is true, it always admits nodes
+// that are leaving or unfit. A poor owner is better than none, so it drops requirements until there
+// is a candidate, in this order:
 //
 //  1. The node meets the demands of all Services on the address: see decidingGroups.
 //  2. The node is healthy: see selectBestTier.
-//  3. The node is in the address's subnet. If none is, mostly only a route leads to the address.
-//  4. The node serves a Service that still matches the others on the address.
+//  3. The node is in the address's subnet. If no node is, the address is usually reached by a route.
+//  4. The node serves a Service that is still compatible with the others on the address.
 func (v *view) newSelection(demands []demand, lastResort bool) *selection {
 	for _, groups := range decidingGroups(demands, func(d demand) bool { return d.mismatched }) {
 		if v.rules >= subnetRules {
@@ -93,19 +95,19 @@ func (v *view) newSelection(demands []demand, lastResort bool) *selection {
 	return v.describe(v.filter(demands, group{0, len(demands)}, admission{}))
 }
 
-// admission says which nodes one attempt admits as candidates.
+// admission controls which nodes one filtering attempt admits as candidates.
 type admission struct {
-	// lastResortTier also admits nodes that are leaving or unfit.
+	// lastResort also admits nodes that are leaving or unfit.
 	lastResort bool
 
-	// inSubnet excludes nodes that are known to be outside of the address's subnet. The attempt then
-	// needs a candidate whose links are known.
+	// inSubnet excludes nodes that are known to be outside the address's subnet. The attempt then
+	// needs a candidate whose interfaces are known.
 	inSubnet bool
 }
 
-// selectBestTier returns the selection with the healthiest candidate for any of the groups, or nil if no
-// group has a candidate. Among equally healthy ones, the first group wins. Every step admits at
-// least the nodes that base admits.
+// selectBestTier filters the nodes for each group of demands, and returns the selection with the
+// healthiest candidate, or nil if no group has a candidate. Ties go to the first group. Every
+// attempt admits at least the nodes that base admits.
 func (v *view) selectBestTier(demands []demand, groups []group, base admission) *selection {
 	steps := []struct {
 		lastResort bool // see admission
@@ -114,7 +116,8 @@ func (v *view) selectBestTier(demands []demand, groups []group, base admission) 
 		{lastResort: false, worst: stale},
 		{lastResort: true, worst: draining},
 		{lastResort: true, worst: noQuorum},
-		// A bad link hides the tier of a node that is leaving or unfit, so those are tried second.
+		// A failed interface masks the tier of a node that is leaving or unfit, so such nodes are
+		// tried second.
 		{lastResort: false, worst: unheard},
 		{lastResort: true, worst: unheard},
 		{lastResort: false, worst: linkDown},
@@ -132,19 +135,21 @@ func (v *view) selectBestTier(demands []demand, groups []group, base admission) 
 	return nil
 }
 
-// fillOwn fills in what the selection means for this node.
+// fillOwn sets the fields of o that concern the local node: whether it is a candidate, and on which
+// interfaces it would announce address.
 func (v *view) fillOwn(o *selection, address netip.Addr, demands []demand) {
 	o.advertisements = advertisementsOf(demands[o.deciding.from:o.deciding.to])
 	o.own = v.linkChoice(v.self, address, o.advertisements)
 	o.candidate = o.candidates.has(v.selfName)
 	o.links = o.own.up()
 	if !o.candidate {
-		// This node may have been the owner, and then answers until the hand-over ends.
+		// This node may be the former owner, which keeps responding until the handover ends.
 		o.links = v.linkChoice(v.self, address, advertisementsOf(v.servable(demands))).up()
 	}
 }
 
-// ownerLinkChoice returns how the owner of an address announces it.
+// ownerLinkChoice returns the interfaces and layer 2 settings with which the node owner announces
+// address. It caches the result in o.
 func (v *view) ownerLinkChoice(owner string, address netip.Addr, o *selection) linkChoice {
 	p, known := o.owners[owner]
 	if known {
@@ -158,7 +163,8 @@ func (v *view) ownerLinkChoice(owner string, address netip.Addr, o *selection) l
 	return p
 }
 
-// filter finds the candidates for a group of the demands.
+// filter returns a selection with the nodes that s admits and that meet the demands in range g of
+// all.
 func (v *view) filter(all []demand, g group, s admission) *selection {
 	demands := all[g.from:g.to]
 	o := &selection{deciding: g, eligibility: v.eligibility(demands, s)}
@@ -178,7 +184,8 @@ func (v *view) filter(all []demand, g group, s admission) *selection {
 	return o
 }
 
-// describe fills in the parts of a selection that only explain it, and returns it.
+// describe fills in the explanatory fields of o, which record why nodes are demoted or excluded,
+// and returns o.
 func (v *view) describe(o *selection) *selection {
 	o.behind = o.candidates.behind()
 	for _, name := range o.candidates.tiers[dataPathDown] {
@@ -221,8 +228,8 @@ func (s *selection) countLeftOut() map[Reason]int {
 	return leftOut
 }
 
-// exclusion returns why a node is no candidate, or nothing if it is one. A missing local endpoint takes
-// precedence over leaving or being unfit.
+// exclusion returns the reason why the node at the given index is not a candidate, or "" if it is.
+// A missing local endpoint takes precedence over leaving or being unfit.
 func (s *selection) exclusion(node int) Reason {
 	reason := s.eligibility.exclusions[node]
 	couldServe := reason == "" || contains(s.eligibility.lastResortOnly, node)
@@ -232,8 +239,9 @@ func (s *selection) exclusion(node int) Reason {
 	return reason
 }
 
-// outranked says why a candidate of the normal tier is not the owner. A drained node
-// loses its addresses to their new homes before its announcer says that it drains.
+// outranked returns why a healthy candidate lost the election: Draining if its Node requests a
+// drain, and otherwise NotOwner. A drained node's addresses are reassigned before its announcer
+// gossips that it is draining. s may be nil.
 func (s *selection) outranked(node string) Reason {
 	if s != nil && contains(s.eligibility.drainRequested, node) {
 		return Draining
@@ -241,12 +249,14 @@ func (s *selection) outranked(node string) Reason {
 	return NotOwner
 }
 
-// serves tells whether a node has the endpoints that count.
+// serves reports whether the node at the given index has an endpoint for each of the selection's
+// Services with externalTrafficPolicy Local.
 func (s *selection) serves(node int) bool {
 	return !slices.ContainsFunc(s.local, func(eligible []int) bool { return !contains(eligible, node) })
 }
 
-// eligibility filters the nodes for demands, or has the result from the cache.
+// eligibility returns each node's health tier or exclusion reason for demands, ignoring local
+// endpoints. Results are cached.
 func (v *view) eligibility(demands []demand, s admission) *eligibility {
 	var key []byte
 	for _, d := range demands {
@@ -261,7 +271,8 @@ func (v *view) eligibility(demands []demand, s admission) *eligibility {
 	return g
 }
 
-// newEligibility gives each node either a tier or the reason that excludes it.
+// newEligibility computes each node's health tier or exclusion reason for demands, ignoring local
+// endpoints.
 func (v *view) newEligibility(demands []demand, s admission) *eligibility {
 	g := &eligibility{
 		names:      v.names,
@@ -306,8 +317,9 @@ func (v *view) newEligibility(demands []demand, s admission) *eligibility {
 	return g
 }
 
-// reachabilityExclusion returns why the advertisements or the links of a node exclude it for any of the
-// demands. If they do not, it returns the tier in which its links put the node.
+// reachabilityExclusion returns the reason why node selectors, routes or missing interfaces exclude
+// node for any of demands. If nothing does, it returns "" and the health tier that results from the
+// state of the node's interfaces.
 func reachabilityExclusion(node int, demands []demand) (first Reason, link tier) {
 	for _, d := range demands {
 		switch d.reachability.reasons[node] {
@@ -327,19 +339,19 @@ func reachabilityExclusion(node int, demands []demand) (first Reason, link tier)
 	return "", link
 }
 
-// offSubnet tells whether a node would announce for all demands outside of the
-// address's subnet.
+// offSubnet reports whether, for every demand, node would announce on an automatically chosen
+// interface outside the address's subnet.
 func offSubnet(node int, demands []demand) bool {
 	return !slices.ContainsFunc(demands, func(d demand) bool { return !d.reachability.offSubnet[node] })
 }
 
-// contains tells whether a sorted list has an item.
+// contains reports whether item is in the sorted slice ascending.
 func contains[T cmp.Ordered](ascending []T, item T) bool {
 	_, found := slices.BinarySearch(ascending, item)
 	return found
 }
 
-// intersect returns the numbers that both ascending lists have.
+// intersect returns the intersection of two sorted slices.
 func intersect(a, b []int) []int {
 	if len(a) > len(b) {
 		a, b = b, a
@@ -353,12 +365,13 @@ func intersect(a, b []int) []int {
 	return out
 }
 
-// keyBuffer is stack memory for a cache key. With it, a lookup for each of thousands of addresses
-// allocates nothing.
+// keyBuffer is stack memory for building a cache key, so that lookups for thousands of addresses do
+// not allocate.
 type keyBuffer [64]byte
 
-// appendSelectionKey appends all of the demands that a selection depends on to a cache key. With
-// policy Local, that includes the nodes with endpoints, and whether one still serves on this node.
+// appendSelectionKey appends every property of demands that affects a selection to a cache key.
+// With externalTrafficPolicy Local, this includes the nodes with endpoints, and whether this node
+// still has a serving endpoint.
 func (v *view) appendSelectionKey(key []byte, demands []demand) []byte {
 	for _, d := range demands {
 		key = binary.AppendUvarint(key, uint64(d.reachability.id))

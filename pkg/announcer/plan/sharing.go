@@ -6,16 +6,20 @@ import (
 	"slices"
 )
 
-// Mostly one node can serve all Services on an address. If none can, some of them decide
-// without the others. An edit of one Service must not take the address from the others.
+// Usually one node can serve all Services that share an address. If no node can, a subset of the
+// Services determines the candidates. Editing one Service must not take the address away from the
+// others.
 
-// mismatched tells whether a Service was edited and no longer matches those that share its address.
-// See Service.Parting. Rules before the sixth ignore that.
+// mismatched reports whether Service h was edited and is no longer compatible with the Services
+// that share its address; see Service.Parting. It is always false before version 6 of the election
+// rules.
 func (v *view) mismatched(h holder) bool { return v.rules >= sharingRules && h.Parting }
 
-// sortDemands puts the demands of mismatched Services last. Otherwise those come first that the
-// home fits, so the address also stays where it is before the controller has seen an edit.
-// The oldest comes first among equals, and under rules before the sixth.
+// sortDemands sorts the demands of the Services that share address by precedence. Services that an
+// edit has made incompatible come last. Otherwise, Services that the address's home (assigned node)
+// can serve come first, so the address stays in place even before the controller has seen an edit.
+// Ties keep their order, which is oldest first. Before version 6 of the election rules it does
+// nothing.
 func (v *view) sortDemands(address netip.Addr, demands []demand) {
 	if v.rules < sharingRules || len(demands) < 2 {
 		return
@@ -28,15 +32,17 @@ func (v *view) sortDemands(address netip.Addr, demands []demand) {
 	})
 }
 
-// group is a range of the Services on an address that decide together. to is exclusive.
+// group is a half-open index range of the Services on an address that together determine the
+// candidates.
 type group struct{ from, to int }
 
 func (g group) has(i int) bool { return g.from <= i && i < g.to }
 
-// decidingGroups returns two rounds of groups, in the order in which they may decide. The first round has
-// all Services, then those that still match, and then each of those alone. The second round has
-// each mismatched Service alone, and is for when no node of any tier can serve one of the others.
-// Mismatched Services must come last in services.
+// decidingGroups returns the subsets of the Services on a shared address for which to seek a node,
+// in two rounds and in order of precedence. The first round tries all Services, then the Services
+// that are not mismatched, and then each of these alone. The second round tries each mismatched
+// Service alone, and applies only if the first finds no node in any tier. Mismatched Services must
+// come last in services.
 func decidingGroups[T any](services []T, mismatched func(T) bool) [][]group {
 	all := len(services)
 	matching := slices.IndexFunc(services, mismatched)
@@ -59,7 +65,8 @@ func decidingGroups[T any](services []T, mismatched func(T) bool) [][]group {
 	return [][]group{first, second}
 }
 
-// unserved returns the Overruled Services that the owner of an address cannot serve.
+// unserved returns the sorted names of the Services that share d's address but that its elected
+// owner cannot serve.
 func (v *view) unserved(d *Verdict) []string {
 	if !slices.ContainsFunc(d.Holders, func(h Holder) bool { return h.Reason == Overruled }) {
 		return nil

@@ -7,23 +7,25 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// siblings are the two or more addresses of one family that a Service holds.
-// Clients take them for alternatives, so they should not fail together.
+// siblings is a set of two or more addresses of one Service in the same IP family. Clients treat
+// them as alternatives, so they should be on different nodes.
 type siblings struct {
 	service string // namespace/name
 	indices []int  // into addressIndex.addresses, ascending
 }
 
-// spreads tells whether homes and siblings count.
+// spreads reports whether spread placement is in effect, so that the election honours homes
+// (assigned nodes) and keeps a Service's addresses on different nodes.
 func (v *view) spreads() bool {
 	return v.rules >= placementRules && v.config.Placement == config.PlaceSpread
 }
 
-// active tells whether a Service has a say in where its addresses live.
-// Endpoints do not count: they come and go.
+// active reports whether the Service influences the placement of its addresses, which requires that
+// it is allocated and not being deleted. Endpoints are ignored, because they change often.
 func (h holder) active() bool { return h.Allocated && !h.Deleting }
 
-// homeOf returns the home that the oldest of its holders gives an address.
+// homeOf returns the home (assigned node) of address according to the first active Service that
+// records one, or "". The Services must be sorted oldest first.
 func homeOf(address netip.Addr, holders []holder) string {
 	for _, h := range holders {
 		if home := h.Homes.Of(address); home != "" && h.active() {
@@ -33,7 +35,8 @@ func homeOf(address netip.Addr, holders []holder) string {
 	return ""
 }
 
-// addSiblings records the siblings of Services with several addresses, the oldest Service first.
+// addSiblings records, for each Service from oldest to newest, the groups of same-family addresses
+// that should be kept on different nodes.
 func (i *addressIndex) addSiblings(holders []holder) {
 	slices.SortFunc(holders, byAge)
 	for _, h := range holders {
@@ -47,7 +50,8 @@ func (i *addressIndex) addSiblings(holders []holder) {
 	}
 }
 
-// addFamily records a Service's addresses of one family as siblings.
+// addFamily records that the addresses in family, which belong to service and are in one IP family,
+// should be kept on different nodes.
 func (i *addressIndex) addFamily(service string, family []netip.Addr) {
 	group := siblings{service: service}
 	for _, address := range family {
@@ -63,9 +67,10 @@ func (i *addressIndex) addFamily(service string, family []netip.Addr) {
 	i.siblings = append(i.siblings, group)
 }
 
-// spread moves addresses that share a node with a sibling to equally good nodes
-// without one. Those that are not at home give way first. An address that an
-// older Service has spread stays.
+// spread reorders the candidates in verdicts so that the addresses in group, which belong to one
+// Service, get different owners if equally good nodes are available. Addresses that are not on
+// their home (assigned node) move first. An address that was already placed for an older Service
+// does not move.
 func (v *view) spread(group siblings, verdicts []Verdict) {
 	used := map[string]int{} // by node: how many of the siblings it would own
 	var away, atHome []*Verdict
@@ -93,14 +98,15 @@ func (v *view) spread(group siblings, verdicts []Verdict) {
 	}
 }
 
-// drained tells whether a node is giving its addresses away. Its homes change before its
-// announcer says that it drains, so it looks free for a moment.
+// drained reports whether spreading must skip node because its Node requests a drain. A drained
+// node's addresses are reassigned before its announcer gossips the drain, so it briefly looks free.
 func (v *view) drained(node string) bool {
 	return v.rules >= drainedSiblingRules && v.nodes[v.index(node)].drainRequested
 }
 
-// avoidSiblings acts if the first candidate would also own a sibling. It then puts an equally good node
-// without a sibling first. It updates used, the number of siblings by node.
+// avoidSiblings replaces v's first candidate if that node would also own another address of the
+// same Service. It promotes an equally good node that owns none and is not drained, if there is
+// such a node. used counts the Service's addresses by node, and is updated.
 func (v *Verdict) avoidSiblings(used map[string]int, drained func(node string) bool) {
 	if used[v.Candidates[0]] == 1 {
 		return
@@ -114,8 +120,9 @@ func (v *Verdict) avoidSiblings(used map[string]int, drained func(node string) b
 	}
 }
 
-// orderSuccessors puts the nodes with a sibling last in their class, so that the
-// second candidate is the one that would take over.
+// orderSuccessors reorders the candidates after the owner, so that the second candidate is the node
+// that would take over. Among equally good nodes, it puts last the nodes that already own an
+// address of the Service, according to used.
 func (v *Verdict) orderSuccessors(used map[string]int) {
 	start := 1 // the owner stays first
 	end := 0
@@ -134,8 +141,8 @@ func (v *Verdict) orderSuccessors(used map[string]int) {
 	}
 }
 
-// relatedServices returns the Services that the owner of an address can depend on: its
-// holders, those of their other addresses, and so on.
+// relatedServices returns the Services that can influence the election for address: the Services
+// that use it and, transitively, all Services that share an address with them.
 func relatedServices(services []Service, address netip.Addr) []Service {
 	var out []Service
 	wanted := map[netip.Addr]bool{address: true}

@@ -2,8 +2,8 @@ package plan
 
 import "slices"
 
-// Lose returns s as it would be if a node's announcer died now, its Node still
-// being there. An unknown node changes nothing.
+// Lose returns a copy of s that simulates the death of node's announcer, with the Node object still
+// present. It returns s unchanged if node is not a member.
 func Lose(s Snapshot, node string) Snapshot {
 	i := slices.IndexFunc(s.Members, func(m Member) bool { return m.Name == node })
 	if i < 0 {
@@ -14,8 +14,8 @@ func Lose(s Snapshot, node string) Snapshot {
 	return s
 }
 
-// Drain returns s as it would be if a node's announcer said that it drains. An
-// unknown node changes nothing.
+// Drain returns a copy of s in which node's announcer is draining. It returns s unchanged if node
+// is not a member.
 func Drain(s Snapshot, node string) Snapshot {
 	i := slices.IndexFunc(s.Members, func(m Member) bool { return m.Name == node })
 	if i < 0 {

@@ -7,75 +7,75 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Snapshot is everything that a decision may depend on, as one node sees it.
-// It is a value: package selfstate builds a new one for every pass, and nobody
-// changes it afterwards.
+// Snapshot contains all inputs of the election, as seen from one node. Package selfstate builds a
+// new Snapshot for every reconcile pass, and it must not be modified afterwards.
 type Snapshot struct {
 	Node     string // the Node that this announcer runs on
 	Self     Standing
 	Config   config.Config
 	Services []Service
 	Nodes    []Node
-	Members  []Member // the live announcers, this one included, and those that are Away
+	Members  []Member // the live announcers including this one, and the members that are Away
 
-	// Departed are the former members whose Node still exists. They are kept so that their MACs
-	// and subnets are still recognized. To learn who is gone, decisions call Presence.
+	// Departed lists the former members whose Node still exists, so that their MACs and subnets are
+	// still recognized. To find out whether a node is down, call Presence.
 	Departed []Member
 
-	// Absent says why each former member has gone, sorted by name.
+	// Absent records why each former member left, sorted by name.
 	Absent []Absence
 
-	// Awaited is filled only just after this announcer has started. It has the Nodes whose announcer
-	// has not been met yet, and whose machine may still serve clients. They keep their homes. A
-	// node with Links also keeps its addresses, as if it were a member that is Away.
+	// Awaited is set only just after this announcer has started. It lists the nodes whose announcer
+	// has not been seen yet, but which may still be serving clients. They remain the homes of their
+	// addresses. A node with Links also remains the owner, like a member that is Away.
 	Awaited []Member
 
-	// Unaware names, by address, a member that has won the address but does not announce it,
-	// because the member has no API server. The election then prefers the next candidate.
+	// Unaware maps an address to a member that has won it but does not announce it, because the
+	// member cannot reach the API server. The election then prefers the next candidate.
 	Unaware map[netip.Addr]string `json:",omitempty"`
 
-	// Left names the Nodes whose announcer has said good-bye and has not come back.
+	// Left lists the Nodes whose announcer shut down cleanly and has not returned.
 	Left []string
 
-	// Links are this node's own links that may carry an announcement.
+	// Links lists the local interfaces that can be used for announcements.
 	Links []Link
 
-	// Isolated: there are other members, but no authenticated packet has come from any of them for
-	// half a second (longer with slower gossip). So this node may soon declare members dead that
-	// are only unreachable from here. Decisions do not read this field: they call Confidence.
+	// Isolated is true if there are other members, but no authenticated packet has arrived from any
+	// of them for half a second (longer with slower gossip). This node may then soon declare
+	// members dead that are only unreachable from here. Call Confidence instead of reading this
+	// field.
 	Isolated bool
 
-	// InDoubt: many members may be about to come or go at once. Half of the machines answer no
-	// ping, no member answers a gossip ping, or this node is just rejoining. Decisions call
-	// Confidence for this too.
+	// InDoubt is true if many members may be about to join or leave at once: half of the nodes do
+	// not respond to ICMP pings, no member responds to a gossip ping, or this node is rejoining.
+	// Call Confidence instead of reading this field.
 	InDoubt bool `json:",omitempty"`
 
-	// Gossip has the times of the running gossip. Config and Nodes do not give them, because the
-	// gossip keeps the times that it started with.
+	// Gossip contains the timing of the running gossip. It cannot be derived from Config and Nodes,
+	// because the gossip keeps the timing that it started with.
 	Gossip GossipTimes `json:"-"`
 
-	// Reserved are addresses that are never announced whatever a status says,
-	// besides the Nodes' own: the API server's endpoints.
+	// Reserved lists the API server's endpoints. Like Node IPs, they are never announced, even if a
+	// Service's status lists them.
 	Reserved []netip.Addr
 
-	// NextHops are the gateways of this node's routes that it takes for routers. It never
-	// announces them. Other nodes do not know them, and may have different ones. A gateway
-	// that is the established address of a Service is in Link.RoutesVia instead.
+	// NextHops lists the gateways of this node's routes that are assumed to be routers. This node
+	// never announces them. The list is not gossiped, and may differ between nodes. A gateway that
+	// is an established Service IP is in Link.RoutesVia instead.
 	NextHops []netip.Addr
 
-	// OwnSubnets are those of this node's own addresses. They decide nothing.
+	// OwnSubnets lists the subnets of this node's own IPs. It does not affect the election.
 	OwnSubnets []netip.Prefix
 
-	// Returns counts how often a member came back that had been alive
-	// meanwhile (a healed partition).
+	// Returns counts how often a member has rejoined that was alive all along, as after a
+	// partition.
 	Returns int
 
 	Arrival Arrival
 }
 
-// GossipTimes say how long this node's gossip needs among its present members.
+// GossipTimes contains the latencies of this node's gossip for the current membership.
 type GossipTimes struct {
-	// Detection is how long it may take until all members have lost a stalled announcer.
+	// Detection is the longest time until all members have declared a stalled announcer dead.
 	Detection time.Duration
 
 	// Spread is how long a member's update needs to reach all others. It is zero where updates
@@ -83,46 +83,48 @@ type GossipTimes struct {
 	Spread time.Duration
 }
 
-// Arrival says what the other members knew of this node when this process joined them, and since.
-// Only the length of its settling depends on that.
+// Arrival describes how the other members regarded this node when this process joined, and since
+// then. It affects only the length of the node's settling (hold-down).
 type Arrival struct {
-	Preceded bool // another member had finished settling when this process met it
-	Resumed  bool // they held its machine when it started, and the process before had settled
-	Covered  bool // they have said that they would hold its machine
-	Deaths   int  // how often they have declared it dead
+	Preceded bool // another member had already settled when this process first saw it
+	Resumed  bool // the node was Held when this process started, and the previous process had settled
+	Covered  bool // other members have confirmed that they would stand in for the node
+	Deaths   int  // how often other members have declared the node dead
 }
 
-// Service is a Service of ours (by type, class and annotations) as far as
-// announcing it is concerned.
+// Service contains the fields that the announcer needs from a Service that it manages, as
+// determined by type, class and annotations.
 type Service struct {
 	Namespace, Name string
 	Created         time.Time
 	Labels          map[string]string
-	Addresses       []netip.Addr // of status.loadBalancer.ingress, in its order
+	Addresses       []netip.Addr // from status.loadBalancer.ingress, in order
 	Allocated       bool         // the controller's condition ccm-baremetal.io/Allocated is True
 	Deleting        bool
 	Local           bool // externalTrafficPolicy: Local
 	Endpoints       Endpoints
-	Homes           config.Homes `json:",omitempty"` // by the condition ccm-baremetal.io/Placed
+	Homes           config.Homes `json:",omitempty"` // assigned nodes, from the condition ccm-baremetal.io/Placed
 
-	// Parting: it was edited, and no longer matches the Services that it shares an address
-	// with. KeptNextHops stay its addresses although nodes route via them. The controller
-	// says both in the condition Allocated.
+	// Parting is true if the Service was edited and is no longer compatible with the Services that
+	// share its address. KeptNextHops lists the addresses that it keeps although nodes route via
+	// them. The controller records both in the Allocated condition.
 	Parting      bool         `json:",omitempty"`
 	KeptNextHops []netip.Addr `json:",omitempty"`
 
-	// Unannounced are those of its addresses that the controller marks: see condition.MarkUnannounced.
+	// Unannounced lists the addresses that the controller has marked as never announced; see
+	// condition.MarkUnannounced.
 	Unannounced []netip.Addr `json:",omitempty"`
 
-	// These decide nothing. They say what the table refuses, and whether a SYN can test the Service.
+	// The next fields do not affect the election. They determine which ports the nftables rules
+	// reject, and whether a TCP SYN probe can test the Service.
 	Ports      []Port `json:",omitempty"`
-	Restricted bool   `json:",omitempty"` // it has source ranges
+	Restricted bool   `json:",omitempty"` // the Service has source ranges
 	Affinity   bool   `json:",omitempty"` // sessionAffinity: ClientIP
 
-	// ClusterIP decides nothing either. A node tests its own data path with it.
+	// ClusterIP is used only by a node to test its own data path.
 	ClusterIP netip.Addr `json:"-"`
 
-	// HostNetwork: each endpoint has an address of its Node. See NeedsForwarding.
+	// HostNetwork is true if every endpoint has an IP of its Node. See NeedsForwarding.
 	HostNetwork bool `json:",omitempty"`
 
 	StayWithPod bool  `json:",omitempty"` // see config.AnnotationStayWithPod
@@ -130,18 +132,19 @@ type Service struct {
 	Pods        []Pod `json:",omitempty"` // only with Egress; sorted by address
 }
 
-// Endpoints says on which nodes a Service has endpoints, each list sorted and
-// without repetition.
+// Endpoints lists the nodes on which a Service has endpoints. Each list is sorted and free of
+// duplicates.
 type Endpoints struct {
 	Ready       []string // nodes with a ready endpoint
 	Terminating []string // nodes with an endpoint that still serves while terminating
 	Nodeless    bool     // there is a usable endpoint that names no node
 
-	// Hinted: an endpoint has topology hints, so nodes may forward to different pods. That decides nothing.
+	// Hinted is true if an endpoint has topology hints, so that nodes may forward to different
+	// pods. It does not affect the election.
 	Hinted bool `json:",omitempty"`
 }
 
-// Node is a Node object as far as announcing is concerned.
+// Node contains the fields that the announcer needs from a Node object.
 type Node struct {
 	Name               string
 	Labels             map[string]string
@@ -150,8 +153,8 @@ type Node struct {
 	Deleting           bool
 	NetworkUnavailable bool
 
-	// Drain: somebody wants its announcer to give its addresses away. It alone
-	// reads that, and tells the others that it drains.
+	// Drain is true if the Node has the drain annotation, which requests that its addresses move
+	// away. The node's own announcer reacts by gossiping that it is draining.
 	Drain bool
 
 	Cordoned bool `json:",omitempty"` // spec.unschedulable
@@ -159,123 +162,130 @@ type Node struct {
 	Ready bool // condition Ready is True
 }
 
-// Member is a live announcer and the state that it gossips. Each node judges its own timers, links
-// and history, and gossips the result. Other nodes never compute that state, so all elect from the
-// same facts, and nobody compares clocks.
+// Member is an announcer in the gossip membership, and the state that it publishes. Each node
+// evaluates its own timers, interfaces and history, and gossips the result. Other nodes never
+// compute that state, so all nodes elect from the same inputs and no clocks are compared.
 type Member struct {
 	Name     string
-	Rules    int  // the newest version of the election rules that it knows: see election.Rules
-	Passive  bool // it is still starting, and is no candidate
-	Draining bool // it gives its addresses away, and is a candidate only as a last resort
+	Rules    int  // the newest version of election.Rules that the member supports
+	Passive  bool // the member is still starting, and is not a candidate
+	Draining bool // the member is giving up its addresses, and is only a last resort
 	Standing
 
-	// Away: its announcer is gone, and its machine still answers. The member keeps its last rank,
-	// and another node stands in for it. This node finds that out; it is not gossiped.
+	// Away is true if the announcer is down but its node still responds to pings. The member keeps
+	// its last rank, and another node stands in for it by proxy ARP. Away is observed locally, not
+	// gossiped.
 	Away bool
 
-	// NoEcho: its machine answers no pings, so only gossip can detect its failure. This node
-	// finds that out too.
+	// NoEcho is true if the node does not respond to pings, so that only gossip can detect its
+	// failure. It is also observed locally.
 	NoEcho bool
 
-	Stopped bool // its announcer has said that it ends, and that its machine stays
-	Ending  bool `json:",omitempty"` // it drains because it ends; this decides no owner or route
+	Stopped bool // the announcer has reported that it is exiting while its node stays up
+	Ending  bool `json:",omitempty"` // the announcer drains because it is exiting; affects no owner or route
 
-	// Config is the hash of the configuration that it acts on, empty if it has
-	// not told one. It decides nothing: people look for who differs.
+	// Config is the hash of the member's active configuration, or empty if it has not been
+	// gossiped. It is used only for diagnostics.
 	Config string
 
-	// Links are the member's links, nil if it has not told them yet: then it
-	// is taken to have a suitable one.
+	// Links lists the member's interfaces. It is nil until they have been gossiped, and the member
+	// is then assumed to have a suitable interface.
 	Links []Link
 
-	// Silence is how much longer than others it may be silent, because of its bond.
+	// Silence is the extra time for which the member may be unreachable while its bond fails over.
 	Silence time.Duration `json:",omitzero"`
 
-	// Claims says which addresses it announces. It does not count in the election.
+	// Claims is a hash of the addresses that the member announces. It does not affect the election.
 	Claims Digest `json:"-"`
 }
 
-// NoAPIAfter is how long the API server must be away before a node says so. A watch that
-// has to begin anew is no outage.
+// NoAPIAfter is how long the API server must be unreachable before a node reports it. The delay
+// keeps a restarted watch from counting as an outage.
 const NoAPIAfter = 5 * time.Second
 
-// Standing is a node's own judgement of its health. It depends on timers and on the node's
-// history, so only the node itself can compute it. Package selfstate does that.
+// Standing is a node's assessment of its own health. It depends on timers and on the node's
+// history, so only the node itself can compute it, in package selfstate.
 type Standing struct {
-	Settling bool // hold-down: it returned recently, so other nodes are preferred
-	Stale    bool // it cannot reach the API server while other nodes can, so its data may be old
+	Settling bool // hold-down: the node returned recently, so other nodes are preferred
+	Stale    bool // the node cannot reach the API server while others can, so its data may be outdated
 
-	// Keeping: it settles, but already serves all addresses whose home it is, because
-	// nobody was better. For those it ranks as if it had settled.
+	// Keeping is true if the node is settling but, for lack of a better node, already serves all
+	// addresses whose home it is. For these addresses it ranks as if it had settled.
 	Keeping bool `json:",omitempty"`
 
-	// NoAPI: it has had no API server for NoAPIAfter. By itself that decides nothing,
-	// but a node becomes stale only while most of the others have one.
+	// NoAPI is true if the node has not reached the API server for NoAPIAfter. It does not affect
+	// the rank directly, but a node becomes Stale only while most other nodes have API server
+	// access.
 	NoAPI bool
 
-	// Stranded: it has neither a gateway nor an API server, or had neither a moment ago. So the
-	// members that it misses may be the ones that clients still reach. It is not gossiped.
+	// Stranded is true if the node can reach neither a gateway nor the API server, or could not a
+	// moment ago. Clients may then still reach the members that this node has lost. It is not
+	// gossiped.
 	Stranded bool `json:",omitempty"`
 
-	// NoSession: it has BGP peers, and has had no session with any of them for a while.
-	// That feeds reports only. The node goes on trying, and no other node acts on it.
+	// NoSession is true if the node has BGP peers, but has had no session with any of them for a
+	// while. It is used only for reporting: the node keeps trying, and no other node acts on it.
 	NoSession bool `json:",omitempty"`
 
-	// SysctlsOff: its sysctls turn forwarding off wherever it would serve. By itself that decides
-	// nothing, but a node becomes ForwardingOff only while another one does not say this.
+	// SysctlsOff is true if sysctls disable IP forwarding wherever the node would serve. It does
+	// not affect the rank directly, but a node becomes ForwardingOff only while another node does
+	// not have SysctlsOff.
 	SysctlsOff bool `json:",omitempty"`
 
-	// Proxy says whether its kube-proxy runs. By itself that decides nothing, but a node whose
-	// kube-proxy has ended becomes DataPathDown only while that of another one answers.
+	// Proxy is the state of the node's kube-proxy. It does not affect the rank directly, but a node
+	// whose kube-proxy has exited becomes DataPathDown only while another node's kube-proxy
+	// responds.
 	Proxy ProxyState `json:",omitempty"`
 
-	// ForwardingFault names the sysctls that stop some of its traffic, or says what a witness has
-	// seen. It is for people, and is not gossiped.
+	// ForwardingFault is a text for users that names the sysctls that block some of the node's
+	// traffic, or describes the failure that a probing peer has seen. It is not gossiped.
 	ForwardingFault string `json:",omitempty"`
 
-	// Unfit is why it cannot serve: NodeNotReady, NetworkUnavailable, DataPathDown, ForwardingOff
-	// or, by layer 2 only, NoQuorum or NotForwarding. It is empty if it can.
+	// Unfit is the reason why the node cannot serve: NodeNotReady, NetworkUnavailable,
+	// DataPathDown, ForwardingOff or, for layer 2 only, NoQuorum or NotForwarding. It is empty for
+	// a healthy node.
 	Unfit Reason
 }
 
-// Link is a network interface that may carry an announcement: an Ethernet interface with a MAC of
-// its own that is neither loopback, NOARP nor enslaved.
+// Link is a network interface that can be used for announcements: an Ethernet interface that has
+// its own MAC and is not loopback, NOARP or enslaved.
 type Link struct {
 	Name     string
 	Index    int
 	MAC      string         // as net.HardwareAddr prints it
-	Up       bool           // administratively up and with a carrier, for 5 s if it had lost that
-	Prefixes []netip.Prefix // its subnets: of its addresses, and of its routes without a gateway
-	NodeIP   bool           // holds the Node's first InternalIP
+	Up       bool           // administratively up with a carrier; after a carrier loss, only once it is back for 5 s
+	Prefixes []netip.Prefix // the subnets of the interface's addresses and of its routes without a gateway
+	NodeIP   bool           // has the Node's first InternalIP
 	Default  bool           // has a default route
 	Metric   int            // the lowest metric of its routes
 
-	// Recovering: it has its carrier again, but is not Up yet. It passes frames, and ranks
-	// as a link that is down. This is false on the links of other nodes.
+	// Recovering is true if the carrier is back but the interface is not Up yet. It passes frames,
+	// but ranks as down. It is set only for local interfaces.
 	Recovering bool `json:",omitempty"`
 
-	// RoutesVia are the established addresses of Services that the node's routes use as
-	// next hops. The node announces them only if no other node can, on any link.
+	// RoutesVia lists the established Service IPs that the node's routes use as next hops. The node
+	// announces them, on any interface, only if no other node can.
 	RoutesVia []netip.Addr `json:",omitempty"`
 
-	// PortMACs are the other MACs of its bond's ports. In some modes they send for it.
+	// PortMACs lists the other MACs of a bond's ports, which some bonding modes use as source MACs.
 	PortMACs []string `json:",omitempty"`
 
-	// Silence is how long its bond may go on using a dead port. Failovers changes whenever
-	// switches must learn its MAC anew. Both are zero on the links of other nodes.
+	// Silence is how long a bond may keep using a dead port. Failovers changes whenever switches
+	// must relearn the interface's MAC. Both are set only for local interfaces.
 	Silence   time.Duration `json:",omitzero"`
 	Failovers int           `json:",omitzero"`
 
-	// Address is the machine's own on the link, for echo requests. It is invalid if
-	// there is none, and on the links of other nodes.
+	// Address is the node's own IP on the interface, which other nodes can ping. It is set only for
+	// local interfaces that have an IP.
 	Address netip.Addr `json:",omitzero"`
 
-	// ForwardingOff names the sysctls that keep the node from forwarding what arrives on the link.
-	// It is zero on the links of other nodes.
+	// ForwardingOff names the sysctls that prevent forwarding of the packets that arrive on the
+	// interface. It is set only for local interfaces.
 	ForwardingOff Sysctls `json:",omitzero"`
 
 	Findings
 }
 
-// HasCarrier tells whether the link passes frames, whatever its rank.
+// HasCarrier reports whether the interface passes frames, even if the election still treats it as
+// down.
 func (l Link) HasCarrier() bool { return l.Up || l.Recovering }

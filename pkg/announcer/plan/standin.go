@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// away tells whether the node is a member without its announcer.
+// away reports whether the node is up and still a member while its announcer is down.
 func (n *node) away() bool { return n.member != nil && n.member.Away }
 
-// fillStandIn chooses the node that answers for an owner whose announcer is away. If that is this
-// node, it also fills in the owner's MACs. If no node can stand in, the best node with a running
-// announcer becomes the owner.
+// fillStandIn chooses a stand-in, which does proxy ARP, if the announcer of d's owner is down.
+// owner contains the owner's interfaces. If the stand-in is this node, fillStandIn also records the
+// MACs to respond with. If no node can stand in, the best node with a running announcer becomes the
+// owner.
 func (v *view) fillStandIn(d *Verdict, owner linkChoice) {
 	if !v.nodes[v.index(d.Owner)].away() {
 		return
@@ -28,13 +29,15 @@ func (v *view) fillStandIn(d *Verdict, owner linkChoice) {
 	d.Links = slices.DeleteFunc(slices.Clone(own), func(l Link) bool { return d.ownerMACs[l.Name] == "" })
 }
 
-// leavesLinksUnserved tells whether the stand-in of a presumed owner would announce on more links
-// than it knows the owner's MAC for.
+// leavesLinksUnserved reports whether d's owner is only presumed to be up (see Snapshot.Awaited),
+// and its stand-in would have to do proxy ARP on more interfaces than it has owner MACs for. owner
+// lists the owner's known interfaces.
 func (v *view) leavesLinksUnserved(d *Verdict, owner []Link) bool {
 	return v.nodes[v.index(d.Owner)].presumed && len(v.ownerLinkChoice(d.StandIn, d.Address, d.selection).up()) > len(owner)
 }
 
-// passOverAway decides about an address again, as if no machine were held.
+// passOverAway repeats the election for d's address without the nodes whose announcer is down, and
+// stores the result in d.
 func (v *view) passOverAway(d *Verdict) {
 	present := v.withoutAway()
 	var next Verdict
@@ -52,7 +55,8 @@ func (v *view) passOverAway(d *Verdict) {
 	*d = next
 }
 
-// withoutAway returns the view in which members that are away are no candidates.
+// withoutAway returns a cached copy of v that excludes the members whose announcer is down from the
+// layer 2 election.
 func (v *view) withoutAway() *view {
 	if v.present == nil {
 		present := *v
@@ -70,14 +74,15 @@ func (v *view) withoutAway() *view {
 	return v.present
 }
 
-// standIn returns the next candidate that is in all of the owner's LANs, or else
-// the node that is in most of them. A stand-in forwards nothing, so a node will do
-// that lacks an endpoint, leaves or is unfit.
+// standIn returns the node that should do proxy ARP for d's owner, whose interfaces are given in
+// owner. It picks the next candidate that is in all of the owner's LANs, or else the node that is
+// in most of them, or "". A stand-in forwards no traffic, so it may lack an endpoint, be draining
+// or be unfit.
 func (v *view) standIn(d *Verdict, owner []Link) string {
 	best := ""
 	bestLANs := 0 // how many of the owner's LANs best is in
 
-	// consider updates best, and tells whether the search is over.
+	// consider updates best, and reports whether the search is over.
 	consider := func(name string) (done bool) {
 		if v.nodes[v.index(name)].away() {
 			return false
@@ -105,8 +110,8 @@ func (v *view) standIn(d *Verdict, owner []Link) string {
 	return best
 }
 
-// pairLinks returns the owner's MAC for each of a node's own links, by name, that is
-// in a LAN with one of the owner's.
+// pairLinks maps the name of each interface in own to the MAC of the interface in owner that is in
+// the same LAN. Interfaces without a match are omitted.
 func pairLinks(own, owner []Link) map[string]string {
 	macs := map[string]string{}
 	for _, theirs := range owner {
@@ -117,8 +122,9 @@ func pairLinks(own, owner []Link) map[string]string {
 	return macs
 }
 
-// counterpart returns the link among own that is in the LAN of another node's
-// link: by subnet, else by name, else because neither node has a choice.
+// counterpart returns the interface in own that is in the same LAN as theirs, an interface of
+// another node. It matches by subnet, then by name, and finally pairs the two if each node has just
+// one interface. only indicates that theirs is the other node's only interface.
 func counterpart(theirs Link, own []Link, only bool) (Link, bool) {
 	for _, fits := range []func(Link) bool{
 		theirs.sameLAN,
@@ -132,8 +138,9 @@ func counterpart(theirs Link, own []Link, only bool) (Link, bool) {
 	return Link{}, false
 }
 
-// HeldInVain tells whether s.Node is held and has lost its addresses all the same, because no node
-// could stand in for it. That takes a whole decision, and can only happen with several links.
+// HeldInVain reports whether s.Node, which is up while its announcer is down, loses all its
+// addresses anyway because no node can do proxy ARP for it. This can happen only with several
+// interfaces, and checking it runs a full election.
 func HeldInVain(s Snapshot) bool {
 	if s.Presence(s.Node) != Held || len(s.Links) < 2 {
 		return false
@@ -143,7 +150,8 @@ func HeldInVain(s Snapshot) bool {
 		!slices.ContainsFunc(verdicts, func(v Verdict) bool { return v.Owner == s.Node })
 }
 
-// StandsInFor returns for how many addresses a node stands in, by owner.
+// StandsInFor returns, by owner, the number of addresses for which node does proxy ARP as a
+// stand-in.
 func StandsInFor(verdicts []Verdict, node string) map[string]int {
 	counts := map[string]int{}
 	for i := range verdicts {
@@ -154,9 +162,9 @@ func StandsInFor(verdicts []Verdict, node string) map[string]int {
 	return counts
 }
 
-// BackupFor returns the owners whose death a node has to act on: it stands in for
-// them, or is one of the next two candidates for an address of theirs. The first of
-// those may be away, or die too.
+// BackupFor returns the set of owners whose failure node must react to, because it does proxy ARP
+// for them or is one of the next two candidates for one of their addresses. It considers two
+// candidates because the first may be down or fail as well.
 func BackupFor(verdicts []Verdict, node string) map[string]bool {
 	owners := map[string]bool{}
 	for i := range verdicts {
@@ -172,8 +180,8 @@ func BackupFor(verdicts []Verdict, node string) map[string]bool {
 	return owners
 }
 
-// EchoAddress returns where this node wants its echo requests: its own address on
-// the link that could carry the most addresses. It is invalid if there is none.
+// EchoAddress returns the IP at which other nodes should ping this node: its own IP on the
+// interface that could announce the most addresses. It returns the zero Addr if there is none.
 func EchoAddress(verdicts []Verdict) netip.Addr {
 	var best netip.Addr
 	counts := map[netip.Addr]int{}

@@ -6,23 +6,24 @@ import (
 	"slices"
 )
 
-// A Digest stands for the set of addresses that a node announces. Members gossip theirs,
-// so each can tell whether another one has come to the same decision. Zero means that a
-// member has told none, as earlier releases do. Changing how it is computed is a change
-// of the gossip's format.
+// A Digest is a hash of the set of addresses that a node announces. Members gossip their digests,
+// so each can check whether the others have reached the same decision. Zero means that a member has
+// not published a digest, as with earlier releases. The computation is part of the gossip wire
+// format.
 type Digest uint64
 
 // noAddresses is the Digest of the empty set.
 const noAddresses Digest = 1
 
-// With adds an address. The order of the addresses does not matter.
+// With returns the digest of d's set with address added. The order of additions does not matter.
 func (d Digest) With(address netip.Addr) Digest {
 	b := address.As16()
 	sum := crc64.Checksum(b[:], crc64.MakeTable(crc64.ECMA))
 	return d + Digest(sum*sum)<<1 // squared, because a CRC is linear; the digest stays odd
 }
 
-// DigestOf returns the Digest of the addresses that a node does not yield.
+// DigestOf returns the Digest of the addresses in want, excluding addresses that are being handed
+// over (Yield).
 func DigestOf(want []Announcement) Digest {
 	d := noAddresses
 	for i := range want {
@@ -33,23 +34,25 @@ func DigestOf(want []Announcement) Digest {
 	return d
 }
 
-// Succession is what the gossip says of the node that is to take an address over.
+// Succession is a new owner's progress in taking over an address, according to its gossiped Digest.
 type Succession uint8
 
-// The successions.
+// The values of Succession.
 const (
-	Untold    Succession = iota // it runs an earlier release, or has only just started
-	Pending                     // it announces other addresses than this node expects of it
-	TakenOver                   // it announces exactly those
+	Untold    Succession = iota // no digest: the node runs an earlier release or has just started
+	Pending                     // the node announces a different set of addresses than expected
+	TakenOver                   // the node announces exactly the expected addresses
 )
 
-// Dissenters returns the other members that announce other addresses than the verdicts give them.
-// There are some for a moment after each move, and for longer if a node has old data.
+// Dissenters returns the other live members that announce a different set of addresses than
+// verdicts assign to them. This is normal for a moment after each move, and lasts longer if a node
+// has outdated data.
 func Dissenters(verdicts []Verdict, s Snapshot) []string {
 	return dissenters(successions(verdicts, s.Members), s)
 }
 
-// dissenters returns the other live members that are Pending.
+// dissenters returns the other live members whose entry in all is Pending, which means that they do
+// not announce the expected addresses.
 func dissenters(all map[string]Succession, s Snapshot) (names []string) {
 	for i := range s.Members {
 		m := &s.Members[i]
@@ -61,13 +64,14 @@ func dissenters(all map[string]Succession, s Snapshot) (names []string) {
 	return names
 }
 
-// withAPI removes the members that say that they have no API server.
+// withAPI filters names in place, removing the members that report having no API server access.
 func (s Snapshot) withAPI(names []string) []string {
 	noAPI := MemberNames(s.Members, func(m *Member) bool { return m.NoAPI })
 	return slices.DeleteFunc(names, func(name string) bool { return noAPI[name] })
 }
 
-// successions compares what each member announces with what the verdicts give it.
+// successions returns, by member name, whether the member's gossiped digest matches the addresses
+// that verdicts assign to it (TakenOver) or not (Pending). Members without a digest are omitted.
 func successions(verdicts []Verdict, members []Member) map[string]Succession {
 	expected := expectedDigests(verdicts, members)
 	out := map[string]Succession{}
@@ -84,7 +88,8 @@ func successions(verdicts []Verdict, members []Member) map[string]Succession {
 	return out
 }
 
-// expectedDigests returns the Digest that the verdicts give each member.
+// expectedDigests returns, by member name, the Digest of the addresses that the member should
+// announce according to verdicts.
 func expectedDigests(verdicts []Verdict, members []Member) map[string]Digest {
 	expected := map[string]Digest{}
 	for i := range members {
@@ -97,8 +102,8 @@ func expectedDigests(verdicts []Verdict, members []Member) map[string]Digest {
 	return expected
 }
 
-// Overlooked returns each address whose owner announces all its other addresses, but not this one.
-// A Digest can reveal one missing address, but not several.
+// Overlooked returns each address that is the only one missing from its elected owner's gossiped
+// digest. A Digest can reveal one missing address, but not several.
 func Overlooked(verdicts []Verdict, members []Member) (addresses []netip.Addr) {
 	expected := expectedDigests(verdicts, members)
 	told := map[string]Digest{}
@@ -113,13 +118,14 @@ func Overlooked(verdicts []Verdict, members []Member) (addresses []netip.Addr) {
 	return addresses
 }
 
-// CouldServe tells whether a node has lost the address only by its rank or because it leaves.
-// Clients are then served until another node has taken over.
+// CouldServe reports whether node can still serve clients although it is not the owner, for example
+// because it was only outranked or is draining. Traffic then keeps flowing until the new owner has
+// taken over.
 func (v *Verdict) CouldServe(node string) bool {
 	switch v.whyNot(node) {
 	case NotOwner, Settling, Stale, Draining, NodeDeleting, Tainted, ExcludeLabel, NotSelected, NextHop:
 		return true
-	case NotForwarding: // the witnesses may be wrong
+	case NotForwarding: // the probing peers may be wrong
 		return true
 	case DataPathDown: // kube-proxy's last rules stay in the kernel
 		return true

@@ -6,14 +6,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 )
 
-// tier is the health class of a candidate. Only the candidates of the best tier that has any
-// compete for an address.
+// tier is the health class of a candidate. Only the candidates in the best non-empty tier compete
+// for an address.
 type tier int
 
-// The tiers, best first. Those from draining on are the last resort. An unfit node is still a
-// candidate: if all nodes are unfit, either the health check is wrong or answering does no harm. A
-// node whose link is down serves nobody, so it comes last. It is still a candidate, so that it
-// answers as soon as the carrier is back.
+// The tiers, best first. The tiers from draining on are a last resort. An unfit node is still a
+// candidate: if all nodes are unfit, either the health check is wrong or announcing does no harm. A
+// node whose interface is down cannot serve at all, so it comes last. It remains a candidate so
+// that it responds as soon as the carrier is back.
 const (
 	normal tier = iota
 	settling
@@ -22,12 +22,12 @@ const (
 	notReady
 	noNetwork
 	dataPathDown
-	noQuorum // it announces nothing
+	noQuorum // the node announces nothing
 	unheard
 	linkDown
 )
 
-// tierReasons has the Reason that users see for each tier.
+// tierReasons maps each tier to the Reason that users see.
 var tierReasons = [...]Reason{
 	normal:       "",
 	settling:     Settling,
@@ -41,8 +41,9 @@ var tierReasons = [...]Reason{
 	linkDown:     LinkDown,
 }
 
-// unfitTier returns the tier for a value of Standing.Unfit. An unknown one ranks as DataPathDown.
-// So do ForwardingOff and NotForwarding, on which releases that do not know them therefore agree.
+// unfitTier returns the health tier for a value of Standing.Unfit. Unknown values rank as
+// DataPathDown. So do ForwardingOff and NotForwarding, so that older releases without these values
+// compute the same ranking.
 func unfitTier(unfit Reason) tier {
 	switch unfit {
 	case "":
@@ -55,7 +56,9 @@ func unfitTier(unfit Reason) tier {
 	return dataPathDown
 }
 
-// bgpUnfitTier is unfitTier for BGP, which needs no quorum. Witnesses have tested only layer 2.
+// bgpUnfitTier returns the BGP health tier for a value of Standing.Unfit. Unlike unfitTier, it
+// treats NoQuorum and NotForwarding as healthy, because BGP needs no quorum and peer checks test
+// only layer 2.
 func bgpUnfitTier(unfit Reason) tier {
 	if unfit == NoQuorum || unfit == NotForwarding {
 		return normal
@@ -63,7 +66,7 @@ func bgpUnfitTier(unfit Reason) tier {
 	return unfitTier(unfit)
 }
 
-// tier returns the member's tier, leaving aside whether it drains or is unfit.
+// tier returns the member's health tier, ignoring whether it is draining or unfit.
 func (m *Member) tier() tier {
 	switch {
 	case m.Stale:
@@ -74,7 +77,8 @@ func (m *Member) tier() tier {
 	return normal
 }
 
-// lastResortTier returns the member's tier when nodes that drain or are unfit are admitted.
+// lastResortTier returns the member's health tier, taking into account whether it is draining or
+// unfit. It applies when such nodes are admitted as a last resort.
 func (m *Member) lastResortTier() tier {
 	switch {
 	case m.Unfit != "":
@@ -85,27 +89,27 @@ func (m *Member) lastResortTier() tier {
 	return m.tier()
 }
 
-// oldestRules are those of the first release.
+// oldestRules is the version of the election rules in the first release.
 const oldestRules = 2
 
-// These are the versions of election.Rules from which each rule applies.
+// The version of election.Rules that introduced each rule.
 const (
 	removalRules         = 3 // a node that is about to be removed is a last resort
 	subnetRules          = 3 // nodes in an address's subnet exclude the others
 	placementRules       = 3 // preferences, homes and the other addresses of a Service count
 	podNetworkRules      = 4 // NetworkUnavailable excludes no node
-	keepingRules         = 4 // a settling node keeps the homes that it serves
-	narrowestSubnetRules = 4 // the link with the narrowest subnet wins
-	stayWithPodRules     = 4 // a terminating pod may count like a ready one
-	drainedSiblingRules  = 5 // a drained node is not free for a Service's other addresses
-	unawareRules         = 5 // a member that has missed a move is passed over
-	quorumRankRules      = 5 // a member without a quorum ranks below other unfit ones
+	keepingRules         = 4 // a settling node keeps the addresses that it serves as their home
+	narrowestSubnetRules = 4 // the interface with the narrowest subnet wins
+	stayWithPodRules     = 4 // a terminating pod may count as ready
+	drainedSiblingRules  = 5 // a drained node is not used to spread a Service's addresses
+	unawareRules         = 5 // a member that has missed a move is skipped
+	quorumRankRules      = 5 // a member without a quorum ranks below other unfit members
 	nextHopRules         = 6 // a node that routes via an address is a last resort
-	sharingRules         = 6 // Services that still match decide for a shared address
+	sharingRules         = 6 // compatible Services take precedence on a shared address
 )
 
-// rulesOf returns the number of the rules to decide by: the lowest that a live
-// member knows, this one included. A member that tells none knows the oldest.
+// rulesOf returns the newest version of the election rules that this release and all members
+// support. A member that reports no version counts as supporting only the oldest.
 func rulesOf(members []Member) int {
 	rules := election.Rules
 	for i := range members {
@@ -114,10 +118,10 @@ func rulesOf(members []Member) int {
 	return rules
 }
 
-// tieredCandidates are candidates by tier.
+// tieredCandidates groups candidate nodes by health tier.
 type tieredCandidates struct {
 	tiers [linkDown + 1][]string // each sorted by name
-	size  int                    // of all tiers together
+	size  int                    // total over all tiers
 }
 
 func (c *tieredCandidates) add(t tier, node string) {
@@ -125,7 +129,7 @@ func (c *tieredCandidates) add(t tier, node string) {
 	c.size++
 }
 
-// best returns the best tier that has a candidate, and whether there is one.
+// best returns the best non-empty health tier, or false if there are no candidates.
 func (c *tieredCandidates) best() (tier, bool) {
 	for t := range c.tiers {
 		if len(c.tiers[t]) > 0 {
@@ -135,13 +139,14 @@ func (c *tieredCandidates) best() (tier, bool) {
 	return 0, false
 }
 
-// hasHealthyBesides tells whether a candidate other than these nodes neither leaves nor is unfit.
+// hasHealthyBesides reports whether there is a candidate outside nodes that is neither draining nor
+// unfit, and whose interface works.
 func (c *tieredCandidates) hasHealthyBesides(nodes []string) bool {
 	isOther := func(name string) bool { return !slices.Contains(nodes, name) }
 	return slices.ContainsFunc(slices.Concat(c.tiers[:stale+1]...), isOther)
 }
 
-// has tells whether a node is a candidate.
+// has reports whether node is a candidate in any tier.
 func (c *tieredCandidates) has(node string) bool {
 	for _, names := range c.tiers {
 		if _, found := slices.BinarySearch(names, node); found {
@@ -151,8 +156,8 @@ func (c *tieredCandidates) has(node string) bool {
 	return false
 }
 
-// behind returns all candidates that do not stand in the normal tier, each
-// with the reason; nil if there are none.
+// behind maps each candidate below the normal health tier to the reason for its tier. It returns
+// nil if there are no such candidates.
 func (c *tieredCandidates) behind() map[string]Reason {
 	var out map[string]Reason
 	for t, names := range c.tiers {

@@ -6,104 +6,105 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Verdict is the decision about one address. Verdicts share memory: whoever
-// gets one must not change it.
+// Verdict is the election result for one address. Verdicts share memory and must not be modified.
 type Verdict struct {
 	Address  netip.Addr
-	Services []string // namespace/name of all Services that hold the address, sorted
-	Owner    string   // the Node that announces it by layer 2; empty: nobody
-	Reason   Reason   // why this node announces it, or does not
+	Services []string // namespace/name of all Services that use the address, sorted
+	Owner    string   // the node elected for layer 2; empty if there is none
+	Reason   Reason   // why this node does or does not announce the address
 
-	// StandIn is the Node that answers with the owner's MAC while the owner's
-	// announcer is away (proxy ARP); empty if none does.
+	// StandIn is the node that responds with the owner's MAC (proxy ARP) while the owner's
+	// announcer is down. It is empty otherwise.
 	StandIn    string            `json:",omitempty"`
-	passedOver string            // a node that is away, and would be the owner if another could stand in
-	ownerMACs  map[string]string // if this node stands in: the owner's MAC, by the name of the own link
+	passedOver string            // a node that is Away, and would be the owner if it had a stand-in
+	ownerMACs  map[string]string // if this node stands in: the owner's MAC by local interface name
 
-	// OwnerLinks are the names of the owner's links for it, sorted; nil as long
-	// as it has told none.
+	// OwnerLinks lists the names of the owner's interfaces for the address, sorted. It is nil until
+	// the owner has gossiped its interfaces.
 	OwnerLinks []string
 
-	// NoSubnet: no candidate has the address in a subnet of its links, so the owner
-	// announces it on the link of its default route. It is reached by whoever has a
-	// route to it there.
+	// NoSubnet is true if no candidate has an interface in the address's subnet. The owner then
+	// announces the address on its default route's interface, and clients need a route to reach it
+	// there.
 	NoSubnet bool
 
-	unannounced bool // one Service holds the address, and has it in Service.Unannounced
+	unannounced bool // the address has a single Service, which lists it in Service.Unannounced
 
-	// LostSubnet is set with NoSubnet if a member that has departed was in the
-	// address's subnet. Clients most likely still look for the address there.
+	// LostSubnet is the address's subnet, if NoSubnet is set and a former member was in that
+	// subnet. Clients most likely still look for the address there.
 	LostSubnet netip.Prefix `json:",omitzero"`
 
-	// Home is the sticky owner: the node that comes first among equally good candidates, if any.
-	// HomeUnsuitable says why it is not the owner. The controller then makes
-	// the owner the home, so that the address does not go back.
+	// Home is the address's assigned node, if any, which wins among equally good candidates.
+	// HomeUnsuitable is the reason why the home is not the owner. The controller then makes the
+	// owner the new home, so that the address does not move back.
 	Home           string `json:",omitempty"`
 	HomeUnsuitable Reason `json:",omitempty"`
 
 	DecidedBy Rule           `json:",omitempty"`
-	Weights   map[string]int `json:"-"` // of the preferred candidates
+	Weights   map[string]int `json:"-"` // the weights of the preferred candidates
 
-	// Links are this node's links for the address, sorted by name. The list is empty if this node
-	// can serve none of the Services: no link has a carrier, no endpoint is here (policy Local),
-	// its announcer is passive, or the address may not be announced. Rank, labels, taints and
-	// selectors do not empty it, because a node that loses by those still answers during the
-	// hand-over. The owner has its links even if they are down: no candidate has a better one.
+	// Links lists this node's interfaces for the address, sorted by name. It is empty if this node
+	// can serve none of the Services: no interface has a carrier, there is no local endpoint
+	// (policy Local), the announcer is passive, or the address must not be announced. Rank, labels,
+	// taints and selectors do not empty it, because a node that loses for these reasons still
+	// responds during the handover. On the owner it includes interfaces that are down, since no
+	// candidate has a working interface then.
 	Links []Link
 
-	// Layer2 is how this node is to announce the address: what the
-	// advertisements say that select this node, or, if none does, all that
-	// match; of several the shortest refresh and the strictest conflict
-	// detection. Interfaces is empty, Links is what came of them.
+	// Layer2 contains this node's settings for announcing the address. They are merged from the
+	// matching advertisements that select this node or, if none does, from all matching
+	// advertisements. The shortest refresh interval and the strictest conflict detection win.
+	// Layer2.Interfaces is empty, because it has been resolved into Links.
 	Layer2 config.Layer2
 
-	// Candidates are the nodes that could announce it, best first, the best
-	// Ranked of them if there are more (Explain gives all). Eligible counts them all.
+	// Candidates lists the nodes that could announce the address, best first. Decide truncates it
+	// to Ranked entries, and Explain does not. Eligible is the total number of candidates.
 	Candidates []string
 	Eligible   int
 
-	// Behind has every candidate below the normal tier, with the reason, such as Settling or
-	// LinkDown. While the home is Keeping, a settling node is in it only if it is in Candidates.
+	// Behind maps each candidate below the normal health tier to the reason, such as Settling or
+	// LinkDown. While the home is Keeping, settling nodes are included only if they are in
+	// Candidates.
 	Behind map[string]Reason
 
-	// Excluded has at most Ranked of the nodes that are no candidates, sorted by name, each with
-	// the first filter that it failed. LeftOut counts them all, by reason.
+	// Excluded lists up to Ranked of the nodes that are not candidates, sorted by name, each with
+	// the first filter that it failed. LeftOut counts all excluded nodes by reason.
 	Excluded []Exclusion
 	LeftOut  map[Reason]int
 
-	// Holders are the Services that hold the address, oldest first, and
-	// whether the candidates are theirs.
+	// Holders lists the Services that use the address, oldest first, and whether the election
+	// considered each of them.
 	Holders []Holder
 
-	// Unserved are those Overruled Services that the owner cannot serve, by namespace/name.
+	// Unserved lists the Overruled Services that the owner cannot serve, as namespace/name.
 	Unserved []string `json:",omitempty"`
 
-	// NextHopOf are the nodes that route via the address, sorted. They are candidates only if no healthy one is left.
+	// NextHopOf lists the nodes that route via the address, sorted. They are candidates only if
+	// there is no other healthy candidate.
 	NextHopOf []string `json:",omitempty"`
 
-	// Routed says how many nodes are to tell routers of the address, by the Service that
-	// it is for; nil if none is. WithoutSession says how many of them report that they
-	// have no BGP session; nil if none does.
+	// Routed is, by Service, the number of nodes that should advertise the address by BGP.
+	// WithoutSession is how many of these nodes report having no BGP session. Each map is nil if
+	// all its counts are zero.
 	Routed         map[string]int
 	WithoutSession map[string]int `json:",omitempty"`
 
-	selection *selection // where the reason of any node can be looked up; nil without candidates
+	selection *selection // has the reason for every node; nil if there was no election
 }
 
-// Ranked is how many candidates a Verdict of Decide names at most, and how
-// many excluded nodes.
+// Ranked is the maximum length of Candidates and of Excluded in a Verdict from Decide.
 const Ranked = 16
 
-// Holder is a Service that holds an address.
+// Holder is a Service to which an address is allocated.
 type Holder struct {
 	Service string // namespace/name
 
-	// Reason is Honoured if every candidate passed for this Service.
-	// Otherwise it says why the Service has no say in the election.
+	// Reason is Honoured if every candidate can serve this Service. Otherwise it is the reason why
+	// the election ignored the Service.
 	Reason Reason
 }
 
-// Exclusion is a node that is no candidate for an address, and why.
+// Exclusion is a node that is not a candidate for an address, with the reason.
 type Exclusion struct {
 	Node   string
 	Reason Reason

@@ -9,22 +9,22 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// view is a Snapshot indexed for one decision. It computes at once what depends on no address, and
-// caches what addresses have in common. A node index refers to nodes.
+// view is a Snapshot indexed for one round of elections. It precomputes the address-independent
+// state, and caches the results that addresses share. Node indices refer to the field nodes.
 type view struct {
 	config         config.Config
 	nodes          []node   // Node objects and members together, sorted by name
-	names          []string // of nodes, in the same order
+	names          []string // parallel to nodes
 	selfName       string   // the name of this announcer's Node
 	self           int      // the index of that Node, -1 if it is unknown
-	rules          int      // the version of the election rules that all members know
-	lacksQuorum    bool     // this node may announce nothing by layer 2: see Snapshot.LacksQuorum
+	rules          int      // the version of the election rules that all members support
+	lacksQuorum    bool     // see Snapshot.LacksQuorum
 	confidence     Confidence
 	keeping        map[string]bool       // the members that are Keeping, by name
 	unaware        map[netip.Addr]string // see Snapshot.Unaware
 	awaited        map[string]bool       // the names in Snapshot.Awaited
-	maxListed      int                   // how many candidates and excluded nodes a Verdict names at most
-	advertisements []advertisement       // those for layer 2
+	maxListed      int                   // maximum length of Verdict.Candidates and Verdict.Excluded
+	advertisements []advertisement       // layer 2 only
 	bgpNodes       []bgpNodes            // parallel to config.Advertisements
 	subnets        subnets
 	departed       []netip.Prefix        // the subnets of departed members, sorted
@@ -49,7 +49,8 @@ func newView(s Snapshot, maxListed int) *view {
 	return v
 }
 
-// newEmptyView returns a view without an address index.
+// newEmptyView indexes the nodes and advertisements of s, but not its Services, so the view's
+// addressIndex is nil. maxListed limits the node lists in each Verdict.
 func newEmptyView(s Snapshot, maxListed int) *view {
 	v := &view{
 		selfName:       s.Node,
@@ -82,7 +83,7 @@ func newEmptyView(s Snapshot, maxListed int) *view {
 	return v
 }
 
-// index returns the index of a node, -1 if it is not known.
+// index returns the position of the named node in v.nodes, or -1 if it is unknown.
 func (v *view) index(name string) int {
 	i, found := slices.BinarySearchFunc(v.nodes, name, func(n node, name string) int {
 		return cmp.Compare(n.name, name)
@@ -93,7 +94,8 @@ func (v *view) index(name string) int {
 	return i
 }
 
-// reservedAddresses returns the addresses that other machines need, each with NodeAddress or NextHop.
+// reservedAddresses returns the IPs that must never be announced because they belong to a Node or
+// the API server (NodeAddress), or to a router (NextHop).
 func reservedAddresses(s Snapshot) map[netip.Addr]Reason {
 	out := map[netip.Addr]Reason{}
 	for _, address := range s.NextHops {
@@ -110,8 +112,8 @@ func reservedAddresses(s Snapshot) map[netip.Addr]Reason {
 	return out
 }
 
-// nodesByNextHop returns, by address, the indices of the nodes that route via it, ascending.
-// It is empty below version 6 of the rules, where such nodes stay candidates.
+// nodesByNextHop maps each Service IP to the sorted indices of the nodes that use it as a next hop.
+// The map is empty before version 6 of the election rules, where such nodes remain candidates.
 func (v *view) nodesByNextHop() map[netip.Addr][]int {
 	out := map[netip.Addr][]int{}
 	for i := range v.nodes {
@@ -127,35 +129,35 @@ func (v *view) nodesByNextHop() map[netip.Addr][]int {
 	return out
 }
 
-// holder is a Service that holds addresses, with the facts that are the same for all of them.
+// holder is a Service with the precomputed properties that are the same for all its addresses.
 type holder struct {
 	*Service
 	key           string // namespace/name
-	usable        bool   // it has an endpoint that counts
-	endpointNodes []int  // policy Local: the nodes whose endpoints count, ascending
-	serving       []int  // policy Local: the nodes with any endpoint that serves, ascending
-	selected      []int  // the advertisements that select it, ascending
+	usable        bool   // the Service has a usable endpoint
+	endpointNodes []int  // policy Local: the nodes with a ready endpoint, or else a terminating one; sorted
+	serving       []int  // policy Local: the nodes with a ready or terminating endpoint, sorted
+	selected      []int  // the layer 2 advertisements that select the Service, sorted
 }
 
-// addressIndex says which Services hold which address. It depends on the Services, the
-// configuration and the names of the nodes. An announcer that comes or goes does not change it, so
-// a Planner can reuse it in a failover.
+// addressIndex maps addresses to their Services. It depends only on the Services, the configuration
+// and the node names. It does not change when an announcer starts or stops, so a Planner can reuse
+// it during a failover.
 type addressIndex struct {
-	addresses []netip.Addr // all that Services hold, sorted
+	addresses []netip.Addr // all Service IPs, sorted
 	held      map[netip.Addr]addressHolders
-	siblings  []siblings // of the oldest Service first
+	siblings  []siblings // oldest Service first
 }
 
-// addressHolders are the Services that hold one address.
+// addressHolders contains the Services and the placement data of one address.
 type addressHolders struct {
 	by       []holder // oldest first
-	services []string // their keys, sorted
-	home     string   // of the address; empty: it has none
+	services []string // namespace/name, sorted
+	home     string   // the assigned node, if any
 	spreadBy string   // the oldest Service in which the address has siblings
 	siblings int      // how many siblings the address has in that Service
 }
 
-// newAddressIndex groups Services by the addresses that they hold.
+// newAddressIndex groups services by their addresses.
 func (v *view) newAddressIndex(services []Service) *addressIndex {
 	t := &addressIndex{held: make(map[netip.Addr]addressHolders, len(services))}
 	var several []holder
@@ -177,7 +179,8 @@ func (v *view) newAddressIndex(services []Service) *addressIndex {
 	return t
 }
 
-// newHolder finds the advertisements that select a Service, and the nodes with its endpoints.
+// newHolder precomputes the layer 2 advertisements that select s, and the nodes that have its
+// endpoints.
 func (v *view) newHolder(s *Service) holder {
 	h := holder{Service: s, key: s.Namespace + "/" + s.Name}
 	for i, ad := range v.advertisements {
@@ -227,7 +230,7 @@ func sortedKeys(holders []holder) []string {
 	return out
 }
 
-// distinct returns the few addresses of a Service without repetition.
+// distinct returns addresses sorted and without duplicates. It does not modify its input.
 func distinct(addresses []netip.Addr) []netip.Addr {
 	if len(addresses) < 2 {
 		return addresses

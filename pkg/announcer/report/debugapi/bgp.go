@@ -7,29 +7,30 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// BGPSession is a session with a router. The names in it are part of
-// /debug/plan; changing one is an API change.
+// BGPSession is the state of a BGP session. Its field names are JSON keys of /debug/plan, so
+// changing one is an API change.
 type BGPSession struct {
 	Peer     string
-	Address  string // of the router
+	Address  string // the router's IP, or the interface of an unnumbered session
 	Port     int
-	ASN      uint32 // the router's, 0 before it has said it
+	ASN      uint32 // the router's ASN; 0 until the router has sent it
 	LocalASN uint32
-	RouterID string // ours
-	Local    string // the node's end of the connection; empty: there has been none
+	RouterID string // the local router ID
+	Local    string // the local end of the connection; empty if it has never connected
 
 	State string    // Idle, Connecting, Opening, Established, Leaving or Left
-	Since time.Time // when it came into this state
-	Why   string    // what keeps it from coming up, or ended it; empty: nothing
+	Since time.Time // when the session entered State
+	Why   string    // why the session is down or was closed, if it is
 
-	// Unknown: the program that has the session cannot be asked, so State may be wrong.
+	// Unknown is true if the BGP daemon that runs the session cannot be queried, so State may be
+	// wrong.
 	Unknown bool `json:",omitempty"`
 
-	Families   []config.Family          // that are sent
-	Mute       map[config.Family]string // that are configured and not sent, with the reason
-	Advertised []plan.Route             // what the router has been told, by prefix
-	Wanted     int                      // how many routes it should be told
-	BFD        string                   // up, down or another word; empty: there is none
+	Families   []config.Family          // the advertised families
+	Mute       map[config.Family]string // configured families that are not advertised, with the reason
+	Advertised []plan.Route             // the routes sent to the router, sorted by prefix
+	Wanted     int                      // number of routes that should be advertised
+	BFD        string                   // BFD state, such as up or down; empty without BFD
 	Restarting bool                     // the router keeps the routes while the announcer restarts
 
 	// Sent is the length of Advertised, which a Summary leaves out. It is nil elsewhere, and in the
@@ -39,15 +40,15 @@ type BGPSession struct {
 	// Timers is nil while the session is down. FRR and announcers before v0.5.0 report none.
 	Timers *BGPTimers `json:",omitempty"`
 
-	Times           uint64 // how often it has come up
+	Times           uint64 // how often the session was established
 	UpdatesSent     uint64
-	UpdatesReceived uint64 // all dropped
-	Uncounted       bool   `json:",omitempty"` // what speaks BGP does not count them
+	UpdatesReceived uint64 // received updates are all ignored
+	Uncounted       bool   `json:",omitempty"` // the backend does not count updates
 }
 
-// BGPTimers are the times that a node and its router have agreed on.
+// BGPTimers contains the timers that a node has negotiated with its router.
 type BGPTimers struct {
-	HoldSeconds      float64 `json:"holdSeconds"` // 0: the router never drops a silent node
+	HoldSeconds      float64 `json:"holdSeconds"` // 0: the router never times out an unresponsive node
 	KeepaliveSeconds float64 `json:"keepaliveSeconds"`
 	RestartSeconds   float64 `json:"restartSeconds"` // 0: no graceful restart
 	HoldRefused      bool    `json:"holdRefused"`    // the router has refused the default hold time

@@ -8,28 +8,29 @@ import (
 	"strings"
 )
 
-// CheckPath makes an announcer try addresses. CheckQuery returns the query, and the page is a list
-// of Check in the order of the Questions.
+// CheckPath is the debug endpoint that makes an announcer probe Service IPs. CheckQuery builds the
+// query, and the response is a list with one Check per Question, in the same order.
 const CheckPath = "/debug/check"
 
 // The limits of one request.
 const (
 	MaxChecks   = 16 // addresses
-	MaxThrough  = 8  // of one Question
-	MaxPodNodes = 16 // of one Question
+	MaxThrough  = 8  // length of Question.Through
+	MaxPodNodes = 16 // length of Question.PodsOn
 )
 
-// Question says what an announcer is to try of one address. It names nodes, and never a port or
-// a pod: the announcer takes those from the Services that it has read itself.
+// Question specifies the probes that an announcer should run for one address. It names only nodes:
+// the announcer takes ports and pods from its own copy of the Services.
 type Question struct {
 	Address  netip.Addr
-	AsClient bool     // ask by ARP or NDP, and connect through the owner
+	AsClient bool     // resolve the address by ARP or NDP, and connect through the owner
 	Through  []string // connect through these nodes
 	PodsOn   []string // connect directly to the ready pods on these nodes
 }
 
-// CheckQuery returns the query for questions: address=A, through=A,NODE and pods=A,NODE.
-// Announcers before v0.6.0 know only the first, and leave the other addresses out of their page.
+// CheckQuery encodes probe requests as the URL parameters address=A, through=A,NODE and
+// pods=A,NODE. Announcers before v0.6.0 support only address=A, and omit the other addresses from
+// their response.
 func CheckQuery(questions []Question) url.Values {
 	query := url.Values{}
 	for _, q := range questions {
@@ -46,8 +47,9 @@ func CheckQuery(questions []Question) url.Values {
 	return query
 }
 
-// ParseCheckQuery returns the questions of a query, beginning with those of address=A in their
-// order. It fails if the query exceeds a limit.
+// ParseCheckQuery decodes the probe requests that CheckQuery has encoded. The requests with an
+// address parameter come first, in their original order. It fails if the query is empty, is
+// malformed or exceeds a limit.
 func ParseCheckQuery(query url.Values) ([]Question, error) {
 	var questions []Question
 	for _, key := range []string{"address", "through", "pods"} {
@@ -83,70 +85,72 @@ func ParseCheckQuery(query url.Values) ([]Question, error) {
 	return questions, nil
 }
 
-// Check answers a Question. Changing a name in it is an API change.
+// Check contains the probe results for one Question. Changing a field name is an API change.
 type Check struct {
 	Address        netip.Addr
 	Owner, StandIn string
-	Skipped        string `json:",omitempty"` // why it could not ask as a client
+	Skipped        string `json:",omitempty"` // why the announcer could not probe as a client
 	Links          []CheckedLink
 
-	Through []CheckedNode `json:",omitempty"` // lacks the nodes with which it shares no link
+	Through []CheckedNode `json:",omitempty"` // omits nodes that share no LAN with the announcer
 	Pods    []CheckedPod  `json:",omitempty"`
 
-	// ReadyPods counts the pods of each Service that could be tried, on all nodes.
+	// ReadyPods is, by Service, the number of pods on all nodes that could be probed.
 	ReadyPods map[string]int `json:",omitempty"`
 }
 
-// CheckedLink is a link of the announcer that leads to the owner.
+// CheckedLink contains the probe results for one of the announcer's interfaces that leads to the
+// owner.
 type CheckedLink struct {
 	Name     string
 	OwnerMAC string
-	Answers  []Responder // to ARP or NDP
-	Hello    bool        // the announcer that is to answer is heard on the link
-	Heard    bool        `json:",omitempty"` // the owner answers on the link for its Node's own address
+	Answers  []Responder // the hosts that replied to ARP or NDP
+	Hello    bool        // the elected announcer responds to hellos on the interface
+	Heard    bool        `json:",omitempty"` // the owner responds on the interface for its own node IP
 	Ports    []CheckedPort
 }
 
-// CheckedNode is what came of SYNs to the MAC of a node.
+// CheckedNode contains the results of the TCP SYN probes sent to one node's MAC.
 type CheckedNode struct {
 	Node  string
 	Heard bool // as in CheckedLink
 	Ports []CheckedPort
 }
 
-// CheckedPod is what came of connections from the announcer's node to a pod.
+// CheckedPod contains the results of direct connections from the announcer's node to a pod.
 type CheckedPod struct {
 	Service string
-	Port    uint16         // of the Service
-	Target  netip.AddrPort // of the pod
-	Node    string         // of the pod
+	Port    uint16         // the Service's port
+	Target  netip.AddrPort // the pod's IP and port
+	Node    string         // the pod's node
 
 	Sent, Opened, Refused int    `json:",omitempty"`
-	Why                   string `json:",omitempty"` // its result was discarded
+	Why                   string `json:",omitempty"` // why the result was discarded
 }
 
-// Responder is a host that has answered ARP or NDP. Node is empty unless the MAC is a member's.
+// Responder is a host that has replied to ARP or NDP. Node is empty unless the MAC belongs to a
+// member.
 type Responder struct{ MAC, Node string }
 
-// CheckedPort is what came of SYNs to one port.
+// CheckedPort contains the results of the TCP SYN probes to one port.
 type CheckedPort struct {
 	Service string
-	Port    uint16 // zero: the Service was not tried
+	Port    uint16 // zero if the Service was not probed
 	State   PortState
-	Why     string `json:",omitempty"` // it was not tried
+	Why     string `json:",omitempty"` // why the port was not probed
 
-	// Of the SYNs that were Sent, some Opened the port and some were Refused. State is the best
-	// outcome. Older announcers stop at the first that opens, and count nothing.
+	// Sent, Opened and Refused count the SYNs that were sent, accepted and reset. State is the best
+	// outcome. Older announcers stop at the first success, and report no counts.
 	Sent, Opened, Refused int `json:",omitempty"`
 }
 
-// PortState is the outcome of a SYN.
+// PortState is the outcome of a TCP SYN probe.
 type PortState string
 
-// The outcomes.
+// The values of PortState.
 const (
 	PortOpen     PortState = "open"
-	PortClosed   PortState = "closed" // a reset came
+	PortClosed   PortState = "closed" // the reply was a TCP reset
 	PortSilent   PortState = "silent"
 	PortNotTried PortState = "not tried"
 )

@@ -8,38 +8,41 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 )
 
-// Datapath is the state of an announcer's nftables table.
+// Datapath is the state of an announcer's nftables rules.
 type Datapath struct {
-	Starting  bool        // it has not followed a pass yet, so nothing below is known
-	Error     string      // why the last write has failed; empty: it has not
-	Behind    bool        // it has not followed the last pass yet
-	Lingering []Lingering // in this node's segment, by address and node
-	Gateways  []Gateway   // that this node has a link for
+	Starting  bool        // the rules have not been reconciled yet, so the other fields are unknown
+	Error     string      // the error of the last write, if any
+	Behind    bool        // the rules do not reflect the last reconcile pass yet
+	Lingering []Lingering // connection drains in this node's segment, by address and node
+	Gateways  []Gateway   // the gateways for which this node has an interface
 
 	LeftOut []LeftOut `json:",omitempty"` // sorted by part; the other parts work
 
-	// ResetCauses are why some lingering connections end early on this node. Read them with WhyResets.
-	// Resets has the same as text, which is all that releases before v0.6.0 write and read.
+	// ResetCauses lists why some draining connections are reset early on this node. Read it with
+	// WhyResets. Resets contains the same as text, and is the only form that releases before v0.6.0
+	// write and read.
 	ResetCauses []ResetCause `json:",omitempty"`
 	Resets      []string     `json:",omitempty"`
 
-	AvoidsDeadNodes bool       `json:",omitempty"` // that part is turned on, and in the kernel
-	RetriesSYNs     bool       `json:",omitempty"` // a client's SYN to a dead pod is retried at once, and not only dropped
+	AvoidsDeadNodes bool       `json:",omitempty"` // PartDeadNodes is enabled and installed
+	RetriesSYNs     bool       `json:",omitempty"` // a client's SYN to a dead pod is retried immediately instead of just dropped
 	DeadNodes       []DeadNode `json:",omitempty"` // sorted by name
-	ForwardingOff   []DeadNode `json:",omitempty"` // the members of that rank, whose pods it avoids too; sorted by name
+	ForwardingOff   []DeadNode `json:",omitempty"` // members with forwarding disabled, whose pods are avoided too; sorted by name
 }
 
-// DeadNode is what the table does about a node that is gone, or is ForwardingOff.
+// DeadNode describes how the nftables rules handle a node that is dead or has IP forwarding
+// disabled.
 type DeadNode struct {
 	Name     string
 	State    decide.DeadState
-	Services map[string]decide.Outcome // those with a ready endpoint on it, by namespace/name
+	Services map[string]decide.Outcome // the Services with a ready endpoint on the node, by namespace/name
 }
 
-// Part is a part of the table that works without the others. Changing one is an API change.
+// Part is a group of nftables rules that works independently of the other groups. Changing a value
+// is an API change.
 type Part string
 
-// The parts.
+// The values of Part.
 const (
 	PartLingering   Part = "lingering"
 	PartDeadNodes   Part = "dead nodes"
@@ -47,19 +50,19 @@ const (
 	PartPing        Part = "ping"
 	PartClosedPorts Part = "closed ports"
 	PartGateways    Part = "gateways"
-	PartGatewayARP  Part = "ARP for gateways"         // on a link without an address
+	PartGatewayARP  Part = "ARP for gateways"         // on an interface without an IP
 	PartGatewayICMP Part = "ICMP errors via gateways" // with the Service's address as their source
 	PartEgress      Part = "egress"
 	PartTraffic     Part = "traffic counters"
 )
 
-// LeftOut is a part that the kernel refuses.
+// LeftOut is a part of the nftables rules that the kernel has rejected.
 type LeftOut struct {
 	Part  Part
 	Cause string
 }
 
-// Lacks returns why a part is left out, or "" if it is not.
+// Lacks returns why the kernel rejected the given part of the nftables rules, or "" if it did not.
 func (d *Datapath) Lacks(part Part) string {
 	for _, l := range d.LeftOut {
 		if l.Part == part {
@@ -69,16 +72,17 @@ func (d *Datapath) Lacks(part Part) string {
 	return ""
 }
 
-// ResetCause is why some lingering connections end early, and what to do about it.
+// ResetCause is a reason why draining connections are reset early, with its remedy.
 type ResetCause struct{ Cause, Remedy string }
 
-// resetSeparator stands between the cause and the remedy in Datapath.Resets.
+// resetSeparator separates the cause from the remedy in Datapath.Resets.
 const resetSeparator = "; "
 
-// String returns its entry in Datapath.Resets.
+// String returns "cause; remedy", the format of Datapath.Resets.
 func (c ResetCause) String() string { return c.Cause + resetSeparator + c.Remedy }
 
-// WhyResets returns the ResetCauses, also for an announcer before v0.6.0.
+// WhyResets returns the reasons why draining connections are reset early. For an announcer before
+// v0.6.0, it parses them from d.Resets.
 func (d *Datapath) WhyResets() []ResetCause {
 	if len(d.ResetCauses) > 0 {
 		return d.ResetCauses
@@ -91,8 +95,8 @@ func (d *Datapath) WhyResets() []ResetCause {
 	return causes
 }
 
-// OnDeadNodes returns the outcome for each dead node on which a Service has a ready endpoint.
-// d may be nil.
+// OnDeadNodes returns, for each dead node with a ready endpoint of service (namespace/name),
+// whether the nftables rules keep new connections away from that node. d may be nil.
 func (d *Datapath) OnDeadNodes(service string) (outcomes map[string]decide.Outcome) {
 	if d == nil {
 		return nil
@@ -115,15 +119,15 @@ type Lingering struct {
 	Node    string
 	Until   time.Time
 
-	// Connections are those that are left. Only that node knows: nil on all others, and
-	// before it has counted.
+	// Connections is the number of remaining connections. It is nil except on the draining node
+	// itself, after its first count.
 	Connections *int `json:",omitempty"`
 }
 
-// Gateway is a router by which replies leave.
+// Gateway is a router through which replies to clients are sent.
 type Gateway struct {
 	Advertisement string
 	Address       netip.Addr
 	Link          string
-	Unnumbered    bool // the link has no address of the family
+	Unnumbered    bool // the interface has no IP in the gateway's family
 }

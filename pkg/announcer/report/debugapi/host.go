@@ -8,47 +8,50 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// HostLink is a link that may carry announcements, as the node has set it up.
+// HostLink is the host configuration of an interface that can be used for announcements.
 type HostLink struct {
 	Name string
 	MTU  int // bytes
 
-	// ReversePath is the greater of net.ipv4.conf.all.rp_filter and the link's
-	// own, which is what counts: 0 off, 1 strict, 2 loose; -1 if it is not known.
+	// ReversePath is the effective rp_filter, the greater of net.ipv4.conf.all.rp_filter and the
+	// interface's value: 0 is off, 1 strict, 2 loose, and -1 unknown.
 	ReversePath int
 
-	NoIPv4 bool `json:",omitempty"` // it has no address of that family
+	NoIPv4 bool `json:",omitempty"` // the interface has no IPv4 address
 
-	// NeighbourLimit4 and NeighbourLimit6 are gc_thresh3 of IPv4 and IPv6: the most entries of
-	// the neighbour table, which all links of the host share. Zero: not known.
+	// NeighbourLimit4 and NeighbourLimit6 are gc_thresh3 for IPv4 and IPv6: the maximum size of the
+	// neighbour table, which all interfaces share. Zero means unknown.
 	NeighbourLimit4 int `json:",omitempty"`
 	NeighbourLimit6 int `json:",omitempty"`
 
 	// Announcers before v0.5.0 report none of the following: see Detailed.
 
-	Kind      string         `json:",omitempty"` // as ip link names it, such as bond or bridge; device for a plain one
-	Addresses []netip.Addr   `json:",omitempty"` // without link-local ones
-	Sysctls   map[Sysctl]int `json:",omitempty"` // those that apply to the link, and could be read
+	Kind      string         `json:",omitempty"` // the type in ip link, such as bond or bridge; device for a plain NIC
+	Addresses []netip.Addr   `json:",omitempty"` // excluding link-local addresses
+	Sysctls   map[Sysctl]int `json:",omitempty"` // the readable sysctls that apply to the interface
 
-	// DefaultRoutes are the families of those in the host's main table, by any link.
+	// DefaultRoutes lists the families that have a default route in the host's main table, on any
+	// interface.
 	DefaultRoutes []config.Family `json:",omitempty"`
 }
 
-// Detailed tells whether the announcer reports Kind and the fields after it.
+// Detailed reports whether Kind and the fields after it are set. Announcers before v0.5.0 omit
+// them.
 func (l HostLink) Detailed() bool { return l.Kind != "" }
 
-// Sysctl is a setting of the kernel, named without its interface. Changing one is an API change.
+// Sysctl is the name of a kernel setting, without its path and interface. Changing a value is an
+// API change.
 type Sysctl string
 
-// The settings that decide whether a host serves, besides HostLink.ReversePath and
+// The sysctls that affect whether a host can serve traffic, in addition to HostLink.ReversePath and
 // plan.Link.ForwardingOff.
 const (
 	AcceptRA      Sysctl = "accept_ra"
-	BridgeFilter4 Sysctl = "bridge-nf-call-iptables"  // only of a bridge
-	BridgeFilter6 Sysctl = "bridge-nf-call-ip6tables" // likewise
+	BridgeFilter4 Sysctl = "bridge-nf-call-iptables"  // bridges only
+	BridgeFilter6 Sysctl = "bridge-nf-call-ip6tables" // bridges only
 )
 
-// BridgeFilterOf returns the setting for the family of an address.
+// BridgeFilterOf returns the bridge-nf-call sysctl for the IP family of address.
 func BridgeFilterOf(address netip.Addr) Sysctl {
 	if address.Is4() {
 		return BridgeFilter4
@@ -65,11 +68,12 @@ type Conntrack struct {
 	FullAtFault bool `json:",omitempty"`
 }
 
-// Full reports whether the table is at its limit. Entries expire all the time, so the count of a
-// table that overflows may be a little lower.
+// Full reports whether the conntrack table is within 5 % of its limit. Entries expire constantly,
+// so an overflowing table may be slightly below the limit.
 func (c Conntrack) Full() bool { return c.Limit > 0 && c.Entries >= c.Limit-c.Limit/20 }
 
-// Interfaces returns the names of all that the node has.
+// Interfaces returns the names of all network interfaces of the node, whether or not they can be
+// used for announcements.
 func (p Plan) Interfaces() []string {
 	names := slices.Sorted(maps.Keys(p.LeftOut))
 	for _, l := range p.World.Links {

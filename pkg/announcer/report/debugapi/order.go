@@ -8,16 +8,17 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Order says why an announcer does not simply answer for an address that it is to answer for.
-// Announcers before v0.4.0 show none.
+// Order explains why an announcer stays silent, waits or probes first instead of announcing an
+// address. Announcers before v0.4.0 report no orders.
 type Order struct {
 	Address netip.Addr
 	Action  plan.Action
-	Row     string // of the table in package takeover
-	Why     string // what the row means, for people
+	Row     string // the matching row of the decision table in package takeover
+	Why     string // explanation for users
 }
 
-// String puts the order into words. The subject is the announcer.
+// String describes the action and its reason as a phrase that follows a node's name, such as
+// "waits: ...".
 func (o Order) String() string {
 	does := "stays silent"
 	switch {
@@ -29,7 +30,7 @@ func (o Order) String() string {
 	return fmt.Sprintf("%s: %s (%s)", does, o.Why, o.Row)
 }
 
-// FindOrder returns the order for an address, and whether there is one.
+// FindOrder returns the entry for address in orders, and whether it was found.
 func FindOrder(orders []Order, address netip.Addr) (Order, bool) {
 	i := slices.IndexFunc(orders, func(o Order) bool { return o.Address == address })
 	if i < 0 {

@@ -1,7 +1,7 @@
-// Package debugapi defines the paths and the JSON of an announcer's debug pages. The announcer
-// writes them (packages status, journal and prober), and the commands read them without importing
-// the announcer's machinery. Most field names are the JSON keys, so changing one is an API
-// change. Read plan.go first, then summary.go.
+// Package debugapi defines the paths and JSON formats of an announcer's debug pages. Packages
+// status, journal and prober serve the pages, and the commands read them without importing the
+// announcer's implementation. Most field names are JSON keys, so changing one is an API change.
+// Read plan.go first, then summary.go.
 package debugapi
 
 import (
@@ -16,37 +16,38 @@ import (
 // PlanPath is where an announcer serves its Plan.
 const PlanPath = "/debug/plan"
 
-// Plan is what /debug/plan shows: all that the last pass was decided from, and
-// what came of it. Changing a name in it is an API change.
+// Plan is the content of /debug/plan: the inputs and results of the last reconcile pass. Changing a
+// field name is an API change.
 type Plan struct {
-	Time  time.Time // of the last pass
-	Error string    // what was wrong with it
+	Time  time.Time // when the last pass started
+	Error string    // the error of the last pass, if any
 
-	// Document and World are the snapshot: the configuration as its text, and
-	// everything else. World.Config is not on the page: Snapshot fills it in.
+	// Document is the text of the configuration, and World is the rest of the snapshot.
+	// World.Config is not on the page; the Snapshot method restores it.
 	Document string
 	World    plan.Snapshot
 
-	// Verdicts name the first of many candidates and excluded nodes. Who needs
-	// all of them asks plan.Explain with the snapshot.
+	// Verdicts contains the election results, with truncated lists of candidates and excluded
+	// nodes. For the full lists, call plan.Explain with the snapshot.
 	Verdicts  []plan.Verdict
-	Answering []plan.Announcement // what is really answered for, those being handed over included
-	LeftOut   map[string]string   // links of this node that never carry an announcement, with the cause
+	Answering []plan.Announcement // the addresses actually announced, including handovers in progress
+	LeftOut   map[string]string   // the local interfaces that are never used for announcements, with the cause
 	Layer2    Layer2
-	BGP       []BGPSession // with routers, by the peer's name
+	BGP       []BGPSession // sorted by peer name
 
-	ObserveOnly bool       // nothing is announced: all this is what would be
-	Moves       []Move     // the last that this announcer has seen, newest first
-	Host        []HostLink // what is set on this node, by the name of the link
+	ObserveOnly bool       // dry run: the page shows what would be announced
+	Moves       []Move     // the most recent moves, newest first
+	Host        []HostLink // this node's interface settings, sorted by name
 
 	NeedsRestart []string // the changes that take effect only after a restart
 
-	Datapath *Datapath // nil: this announcer keeps no nftables table
+	Datapath *Datapath // nil if the nftables rules are disabled
 
-	Version string   // of the announcer; empty before v0.2.0
-	Outages []Outage // the nodes whose announcer was there and is not, by name
+	Version string   // the announcer's version; empty before v0.2.0
+	Outages []Outage // the nodes whose announcer has gone down, sorted by name
 
-	// Orders are those by which this node is silent, waits or probes first, sorted by address.
+	// Orders lists the addresses for which this node stays silent, waits or probes first, sorted by
+	// address.
 	Orders []Order `json:",omitempty"`
 
 	VirtualMachine bool `json:",omitzero"` // the node runs under a hypervisor
@@ -54,18 +55,18 @@ type Plan struct {
 	Conntrack Conntrack `json:",omitzero"`
 }
 
-// Move is a change of the node that announces an address, or of whether any does.
+// Move records that an address has gained, lost or changed its owner.
 type Move struct {
-	Time     time.Time // of the pass that saw it
+	Time     time.Time // start of the pass that detected the move
 	Address  netip.Addr
-	From, To string      // Nodes; empty: nobody
-	Cause    plan.Reason // why From announces it no more, or nobody does
-	Services []string    // that hold it, sorted
+	From, To string      // old and new owner; empty if there is none
+	Cause    plan.Reason // why From lost the address, or why it has no owner
+	Services []string    // the Services that use the address, sorted
 	Why      plan.Cause
 }
 
-// Snapshot puts together what the decisions were made from, so that they can
-// be made again anywhere.
+// Snapshot reconstructs the election's input from the page, including the parsed configuration, so
+// that the election can be repeated elsewhere.
 func (p Plan) Snapshot() (plan.Snapshot, error) {
 	c, _, err := config.LoadAccepted([]byte(p.Document))
 	if err != nil {
@@ -76,7 +77,8 @@ func (p Plan) Snapshot() (plan.Snapshot, error) {
 	return s, nil
 }
 
-// Sure tells whether the announcer sees and hears a majority, so that its view is the cluster's.
+// Sure reports whether the announcer is in contact with a majority of announcers, so that its view
+// represents the cluster.
 func (p Plan) Sure() bool {
 	s, err := p.Snapshot()
 	return err == nil && s.Confidence() == plan.Sure

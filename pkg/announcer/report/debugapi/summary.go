@@ -9,68 +9,69 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// NodeScope is the query that reduces a page to what the announcer knows of its own node.
-// PlanPath then serves a ShortPlan, and HistoryPath a History after OwnEntries. Announcers
-// before v0.4.0 ignore the query, and serve the whole page. Changing it is an API change.
+// NodeScope is the URL query that limits a page to the announcer's own node. PlanPath then serves a
+// ShortPlan, and HistoryPath the result of History.OwnEntries. Announcers before v0.4.0 ignore the
+// query, and serve the whole page. Changing it is an API change.
 const NodeScope = "scope=node"
 
-// HasNodeScope tells whether the query of a URL has NodeScope in it.
+// HasNodeScope reports whether the raw URL query contains the parameter NodeScope.
 func HasNodeScope(query string) bool { return slices.Contains(strings.Split(query, "&"), NodeScope) }
 
-// ShortPlan is what PlanPath serves for the query NodeScope.
+// ShortPlan is the response of PlanPath to the query NodeScope.
 type ShortPlan struct{ Summary *Summary }
 
-// maxListed bounds the lists of a Summary that may name every node of a cluster.
+// maxListed limits the lists in a Summary that could otherwise grow with the cluster.
 const maxListed = 64
 
-// Summary is what only one announcer can tell. It has about a kilobyte in a cluster of any
-// size, so a command can read that of every node. Changing a name in it is an API change.
+// Summary is the node-specific state of one announcer. It takes about a kilobyte regardless of
+// cluster size, so a command can fetch it from every node. Changing a field name is an API change.
 type Summary struct {
 	Node    string
-	Waiting string `json:",omitempty"` // why it has not synced; then the rest is empty
+	Waiting string `json:",omitempty"` // why the announcer has not synced; if set, the rest is empty
 
 	Version        string      // empty before v0.2.0
-	Member         plan.Member // how it takes part; Links has its own links
+	Member         plan.Member // the announcer's own gossip state, with its complete Links
 	Host           []HostLink
 	Conntrack      Conntrack `json:",omitzero"`
 	ObserveOnly    bool      `json:",omitempty"`
 	VirtualMachine bool      `json:",omitempty"`
 	NeedsRestart   []string  `json:",omitempty"`
 
-	Hears       NodeSet  // the members that are not away, itself included
-	NoEcho      []string `json:",omitempty"` // the first members that answer none of its echo requests
-	Outnumbered []string `json:",omitempty"` // the first missing nodes, if they make it a minority
+	Hears       NodeSet  // the members with a running announcer, including this node
+	NoEcho      []string `json:",omitempty"` // up to maxListed members that do not respond to its pings
+	Outnumbered []string `json:",omitempty"` // up to maxListed missing nodes, if it is in a minority
 
-	Elected   []netip.Addr          `json:",omitempty"` // the addresses that it wants to answer for
-	Answers   map[netip.Addr]Answer `json:",omitempty"` // those that it does answer for
-	Orders    []Order               `json:",omitempty"` // the first of Plan.Orders
+	Elected   []netip.Addr          `json:",omitempty"` // the addresses for which it is the elected owner
+	Answers   map[netip.Addr]Answer `json:",omitempty"` // the addresses that it actually announces
+	Orders    []Order               `json:",omitempty"` // up to maxListed of Plan.Orders
 	Conflicts []Conflict            `json:",omitempty"`
 
 	BGP        []BGPSession `json:",omitempty"` // without their routes
-	Advertises bool         `json:",omitempty"` // it has sent a route on one of them
+	Advertises bool         `json:",omitempty"` // at least one session has advertised a route
 
-	Datapath *Datapath `json:",omitempty"` // without Lingering and DeadNodes; nil: it keeps no table
+	Datapath *Datapath `json:",omitempty"` // without Lingering and DeadNodes; nil if the nftables rules are disabled
 }
 
-// Answer is how a node answers ARP or NDP for an address.
+// Answer describes how a node responds to ARP or NDP for an address.
 type Answer struct {
 	Links []string
-	Owns  bool // it neither stands in for the owner nor hands the address over
+	Owns  bool // the node is neither standing in for the owner nor handing the address over
 }
 
-// NodeSet is a set of nodes. It lists its nodes or all other ones, whichever are fewer.
+// NodeSet is a compact set of nodes. It lists either its members or their complement, whichever is
+// shorter.
 type NodeSet struct {
 	AllBut bool     `json:",omitempty"` // Names are the nodes that are not in the set
 	Names  []string `json:",omitempty"` // sorted
 }
 
-// Has tells whether a node is in the set.
+// Has reports whether node is in the set.
 func (s NodeSet) Has(node string) bool {
 	_, named := slices.BinarySearch(s.Names, node)
 	return named != s.AllBut
 }
 
-// Waiting returns why the announcer has not synced, empty if it has.
+// Waiting returns why the announcer has not synced yet, or "" if it has.
 func (p Plan) Waiting() string {
 	if len(p.World.Members) > 0 {
 		return ""
@@ -78,7 +79,7 @@ func (p Plan) Waiting() string {
 	return p.Error
 }
 
-// Summary returns what the page says of its own node.
+// Summary extracts the state of the announcer's own node from the full page.
 func (p Plan) Summary() Summary {
 	s := Summary{Node: p.World.Node, Waiting: p.Waiting()}
 	if s.Waiting != "" {
@@ -108,7 +109,8 @@ func (p Plan) Summary() Summary {
 	return s
 }
 
-// addMembers fills in how the announcer takes part, and which members it hears.
+// addMembers sets the membership fields of s from p: the announcer's own gossip state, and which
+// nodes it can and cannot reach.
 func (s *Summary) addMembers(p Plan) {
 	heard := map[string]bool{}
 	for _, m := range p.World.Members {
@@ -122,7 +124,7 @@ func (s *Summary) addMembers(p Plan) {
 			s.NoEcho = append(s.NoEcho, m.Name)
 		}
 	}
-	s.Member.Links = p.World.Links // gossip carries less of them
+	s.Member.Links = p.World.Links // more detailed than the gossiped copy
 
 	var unheard []string
 	for _, n := range p.World.Nodes {
@@ -146,7 +148,8 @@ func (s *Summary) addMembers(p Plan) {
 	}
 }
 
-// addAddresses fills in which addresses the announcer is elected for, and which it answers for.
+// addAddresses sets the address fields of s from p: the addresses that the node has won, is
+// delaying, and actually announces.
 func (s *Summary) addAddresses(p Plan) {
 	for i := range p.Verdicts {
 		if v := &p.Verdicts[i]; v.Owner == s.Node {
@@ -164,8 +167,8 @@ func (s *Summary) addAddresses(p Plan) {
 	}
 }
 
-// OwnEntries returns the journal without the entries that every other journal has too. It
-// keeps those about its own node, and those that show from when to when the announcer ran.
+// OwnEntries returns h without the cluster-wide entries that other nodes record too. It keeps the
+// entries about h.Node, and the entries that show when its announcer was running.
 func (h History) OwnEntries() History {
 	var own []Entry
 	for i, e := range h.Entries {

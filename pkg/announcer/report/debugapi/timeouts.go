@@ -7,7 +7,7 @@ import "slices"
 // change.
 const TooSlow = "the announcer was too slow to test it, and may need more CPU"
 
-// QueryTimedOut reports whether no answer to ARP or NDP had the owner's MAC.
+// QueryTimedOut reports whether the ARP or NDP probe got no reply with the owner's MAC.
 func (l CheckedLink) QueryTimedOut() bool {
 	return !slices.ContainsFunc(l.Answers, func(r Responder) bool { return r.MAC == l.OwnerMAC })
 }
@@ -17,7 +17,7 @@ func (p CheckedPort) TimedOut() bool {
 	return p.State == PortSilent || p.Opened+p.Refused < p.Sent || p.Why == TooSlow
 }
 
-// NotTried returns the port without its result.
+// NotTried returns a copy of p without its probe results, marked as not tried for the given reason.
 func (p CheckedPort) NotTried(why string) CheckedPort {
 	return CheckedPort{Service: p.Service, Port: p.Port, State: PortNotTried, Why: why}
 }
@@ -25,7 +25,7 @@ func (p CheckedPort) NotTried(why string) CheckedPort {
 // TimedOut reports whether a connection got no reply in time.
 func (p CheckedPod) TimedOut() bool { return p.Opened+p.Refused < p.Sent || p.Why == TooSlow }
 
-// NotTried returns the pod without its result.
+// NotTried returns a copy of p without its probe results, and with why as the reason.
 func (p CheckedPod) NotTried(why string) CheckedPod {
 	return CheckedPod{Service: p.Service, Port: p.Port, Target: p.Target, Node: p.Node, Why: why}
 }

@@ -5,17 +5,18 @@ import (
 	"time"
 )
 
-// TrafficPath is where an announcer serves its Traffic. Queries address=A reduce the page to
-// those addresses. Announcers before v0.6.0 have no such page.
+// TrafficPath is where an announcer serves its Traffic. One or more address=A parameters limit the
+// page to these addresses. Announcers before v0.6.0 have no such page.
 const TrafficPath = "/debug/traffic"
 
-// Traffic is what the nftables table of one node has counted. A service proxy that bypasses the
-// table makes it meaningless: see serviceproxy.CountTraffic. Changing a name in it is an API change.
+// Traffic contains the nftables traffic counters of one node. They are meaningless if the service
+// proxy bypasses nftables; see serviceproxy.CountTraffic. Changing a field name is an API change.
 type Traffic struct {
 	Node       string
-	NotCounted string `json:",omitempty"` // why; then the rest is empty
+	NotCounted string `json:",omitempty"` // why traffic is not counted; if set, the rest is empty
 
-	// Addresses are sorted. One that is missing has had no packet for at least Period.
+	// Addresses is sorted. An address that is not listed has received no packet for at least
+	// Period.
 	Addresses []Arrivals
 	Period    time.Duration
 }

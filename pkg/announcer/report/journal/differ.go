@@ -12,27 +12,27 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// Conflict is an address for which another host answers too. Node is the owner that has seen it,
-// and Text its description.
+// Conflict is a Service IP for which another host also responds to ARP or NDP. Node is the owner
+// that detected the conflict, and Text describes it.
 type Conflict struct {
 	Address    netip.Addr
 	Node, Text string
 }
 
-// differ turns passes, which are whole states, into entries, which are changes. It
-// reads no clock.
+// differ compares the states of consecutive reconcile passes, and turns the differences into
+// journal entries. It does not read the clock.
 type differ struct {
-	// What this process has seen.
-	sawPass      bool               // false until the first pass, most of which is no news
+	// State observed by this process.
+	sawPass      bool               // false until after the first pass, which mostly finds existing state
 	cutOff       bool               // this node was cut off in the last pass
-	drained      map[string]bool    // the nodes that drained in the last pass
+	drained      map[string]bool    // the nodes that were draining in the last pass
 	standIns     map[[2]string]bool // owner and stand-in
 	conflicts    map[netip.Addr]Conflict
-	pendingMoves map[netip.Addr]plan.Change // moves to this node, while it leaves the address to another
+	pendingMoves map[netip.Addr]plan.Change // moves to this node that the speaker has not completed
 
-	// What the entries say, also those of earlier processes.
-	configHash string                      // of the last configuration that became active
-	forwarding string                      // this node's last forwarding fault; empty: it has ended
+	// State recorded in the entries, including the entries of earlier processes.
+	configHash string                      // hash of the last active configuration
+	forwarding string                      // this node's current forwarding fault, if any
 	down       map[string]*debugapi.Outage // the nodes whose announcer is missing
 }
 
@@ -40,7 +40,8 @@ func newDiffer() differ {
 	return differ{down: map[string]*debugapi.Outage{}, pendingMoves: map[netip.Addr]plan.Change{}}
 }
 
-// remember updates what the entries say, from an entry of this or an earlier process.
+// remember updates the recorded configuration hash, forwarding fault and node outages from e, a
+// journal entry of this or an earlier process.
 func (d *differ) remember(e debugapi.Entry) {
 	switch e.Kind {
 	case debugapi.Configured:
@@ -73,7 +74,9 @@ func (d *differ) outages(self string) (out []debugapi.Outage) {
 	return out
 }
 
-// diff returns what is new in a pass, causes before their effects.
+// diff returns journal entries for everything that has changed since the previous reconcile pass,
+// with causes before their effects. conflicts lists the current address conflicts, and withheld the
+// sorted addresses that the speaker still probes for or leaves to another host.
 func (d *differ) diff(p announcer.Pass, conflicts []Conflict, withheld []netip.Addr) []debugapi.Entry {
 	s := p.Snapshot
 	confidence := s.Confidence()
@@ -90,12 +93,13 @@ func (d *differ) diff(p announcer.Pass, conflicts []Conflict, withheld []netip.A
 	return entries
 }
 
-// diffSelf notes a new configuration, a forwarding fault, and when this node is cut off or rejoins.
+// diffSelf returns journal entries for changes to this node: a new configuration, the start or end
+// of a forwarding fault, and the start or end of a partition.
 func (d *differ) diffSelf(s plan.Snapshot) (out []debugapi.Entry) {
 	if s.Config.Hash != d.configHash {
 		out = append(out, debugapi.Entry{Kind: debugapi.Configured, Detail: s.Config.Hash})
 	}
-	// The first pass of a process does not know yet what the sysctls mean.
+	// In a process's first pass, the effect of the sysctls has not been computed yet.
 	if fault := s.Self.ForwardingFault; fault != d.forwarding && d.sawPass {
 		out = append(out, debugapi.Entry{Kind: debugapi.Forwarding, Node: s.Node, Detail: fault})
 	}
@@ -113,7 +117,8 @@ func either[T any](condition bool, yes, no T) T {
 	return no
 }
 
-// diffMembers notes who went and who is back. It forgets the outages of deleted Nodes.
+// diffMembers returns journal entries for the announcers that have gone down or come back up. It
+// also forgets the outages of deleted Nodes.
 func (d *differ) diffMembers(s plan.Snapshot) (out []debugapi.Entry) {
 	exists := make(map[string]bool, len(s.Nodes))
 	for i := range s.Nodes {
@@ -127,7 +132,7 @@ func (d *differ) diffMembers(s plan.Snapshot) (out []debugapi.Entry) {
 			return
 		}
 		if o != nil && cause != plan.CauseMachineSilent {
-			since = time.Time{} // the hold has ended now
+			since = time.Time{} // the stand-in has just ended, so use the time of this pass
 		}
 		out = append(out, debugapi.Entry{Time: since, Kind: debugapi.Down, Node: node, Cause: cause})
 	}
@@ -146,7 +151,8 @@ func (d *differ) diffMembers(s plan.Snapshot) (out []debugapi.Entry) {
 	return out
 }
 
-// diffDrains notes the nodes whose drain has begun or ended since the last pass.
+// diffDrains returns journal entries for the nodes whose drain has started or ended since the last
+// pass.
 func (d *differ) diffDrains(s plan.Snapshot) (out []debugapi.Entry) {
 	now := map[string]bool{}
 	for i := range s.Nodes {
@@ -162,7 +168,8 @@ func (d *differ) diffDrains(s plan.Snapshot) (out []debugapi.Entry) {
 	return out
 }
 
-// diffStandIns notes new stand-ins. In the first pass only those of this node are new.
+// diffStandIns returns a journal entry for each node that has started proxy ARP for an owner. In
+// the first pass it reports only the local node's stand-ins.
 func (d *differ) diffStandIns(p announcer.Pass) (out []debugapi.Entry) {
 	now := map[[2]string]bool{}
 	for i := range p.Verdicts {
@@ -181,9 +188,10 @@ func (d *differ) diffStandIns(p announcer.Pass) (out []debugapi.Entry) {
 	return out
 }
 
-// diffMoves notes the changes of owner. What the first pass finds on other nodes was so before.
-// A move to this node is noted when the address is no longer withheld. If the old owner
-// answers until the plan changes again, nothing has moved.
+// diffMoves returns journal entries for the changes of owner in p. In the first pass it ignores
+// addresses on other nodes, which were already there. A move to this node is deferred while the
+// address is in withheld, which means that the speaker does not announce it yet. If the owner
+// changes again before then, neither move is recorded.
 func (d *differ) diffMoves(p announcer.Pass, withheld []netip.Addr) (out []debugapi.Entry) {
 	note := func(c plan.Change) {
 		out = debugapi.AppendGrouped(out, debugapi.Entry{Kind: debugapi.Moved, From: c.From, To: c.To, Cause: c.Why}, debugapi.Held{Address: c.Address, Services: c.Services})
@@ -213,7 +221,8 @@ func (d *differ) diffMoves(p announcer.Pass, withheld []netip.Addr) (out []debug
 	return out
 }
 
-// diffConflicts notes the conflicts that have begun or ended since the last pass.
+// diffConflicts returns journal entries for the address conflicts that have started or ended since
+// the last pass.
 func (d *differ) diffConflicts(p announcer.Pass, conflicts []Conflict) (out []debugapi.Entry) {
 	note := func(kind debugapi.Kind, c Conflict) {
 		held := debugapi.Held{Address: c.Address, Services: plan.Outcome{Verdicts: p.Verdicts}.Verdict(c.Address).Services}

@@ -11,8 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// load returns the readable entries at the end of a file, and whether they are all
-// that it has. A file that is not there is intact.
+// load returns the valid entries in the last maxBytes of the journal file at path. intact reports
+// whether the whole file was read and is valid. A missing file counts as empty and intact.
 func load(path string) (entries []debugapi.Entry, intact bool, err error) {
 	info, err := os.Stat(path)
 	switch {
@@ -44,8 +44,9 @@ func parse(line []byte) (e debugapi.Entry, ok bool) {
 	return e, err == nil && e.Kind != "" && !e.Time.IsZero()
 }
 
-// store appends the lines that follow the stored ones. If stored is negative, it
-// replaces the file as a whole.
+// store appends lines[stored:] to the file at path, which already contains the first stored lines.
+// If stored is negative, it atomically replaces the file with all lines. It does nothing if path is
+// empty.
 func store(path string, lines []line, stored int) error {
 	switch {
 	case path == "" || stored == len(lines):
@@ -59,7 +60,7 @@ func store(path string, lines []line, stored int) error {
 	return os.Rename(path+".tmp", path)
 }
 
-// write writes lines and waits until they are on the disk.
+// write writes lines to the file at path and syncs it. mode is os.O_APPEND or os.O_TRUNC.
 func write(path string, mode int, lines []line) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|mode, 0o600)
 	if err != nil {

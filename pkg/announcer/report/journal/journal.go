@@ -1,14 +1,16 @@
-// Package journal records what an announcer has seen happen: moves, stand-ins, outages, conflicts,
-// BGP sessions and changes of the configuration. The result of each pass goes in, with the cause
-// that plan.Changes has given each move. Entries come out, in a file and on /debug/history. Read
-// journal.go first. differ.go and routes.go turn passes into entries, and sessions.go the states of
-// this node's BGP sessions.
+// Package journal records the events that an announcer observes: moves, stand-ins, outages, address
+// conflicts, BGP session changes and configuration changes. Its input is the result of each
+// reconcile pass, including the cause that plan.Changes has found for each move. It writes entries
+// to a file, and serves them on /debug/history.
 //
-// Every announcer records the whole cluster, because any one node may be lost. So journals
-// overlap, and disagree during a failure; package timeline merges them.
+// Read journal.go first. differ.go and routes.go derive entries from passes, and sessions.go from
+// the states of this node's BGP sessions.
 //
-// The file has JSON lines, is of bounded size, and is written only when something happens. No
-// decision depends on a journal, so a damaged or unwritable file costs only history.
+// Every announcer records the whole cluster, because any node may be lost. Journals therefore
+// overlap, and may disagree during a failure. Package timeline merges them.
+//
+// The file consists of JSON lines, is limited in size, and is written only when something happens.
+// No decision depends on a journal, so a damaged or unwritable file loses only history.
 package journal
 
 import (
@@ -27,25 +29,25 @@ import (
 )
 
 const (
-	// addressesPerLine keeps lines short, so that neither damage nor the bound takes much.
+	// addressesPerLine keeps lines short, so that little is lost when a line is damaged or trimmed.
 	addressesPerLine = 100
 
-	// minWriteInterval is the least time between two writes.
+	// minWriteInterval is the minimum time between two writes.
 	minWriteInterval = time.Second
 )
 
-// Options is what a Journal needs.
+// Options configures a Journal.
 type Options struct {
 	Node    string
 	Version string
-	File    string // empty: nothing outlives the process
+	File    string // if empty, the journal is kept only in memory
 	Log     *slog.Logger
 }
 
-// Journal is one node's journal. Its methods may be called concurrently.
+// Journal is one node's event history. It is safe for concurrent use.
 type Journal struct {
 	o    Options
-	wake chan struct{} // capacity 1: there is something to write
+	wake chan struct{} // signals unwritten lines; capacity 1
 
 	mu       sync.Mutex
 	differ   differ
@@ -53,10 +55,11 @@ type Journal struct {
 	sessions sessionDiffer
 	lines    []line // oldest first
 	usage    usage
-	stored   int // how many of the lines are in the file; -1: the file has to be written anew
+	stored   int // number of lines already in the file; -1 if the file must be rewritten
 }
 
-// Open reads what earlier processes have left, and notes the start of this one.
+// Open loads the entries of earlier processes from o.File, and adds an entry for the start of this
+// process. Damage to the file is only logged.
 func Open(o Options) *Journal {
 	j := &Journal{o: o, wake: make(chan struct{}, 1), differ: newDiffer(), routes: newRouteDiffer(), sessions: newSessionDiffer(o.Node)}
 	entries, intact, err := load(o.File)
@@ -72,9 +75,9 @@ func Open(o Options) *Journal {
 	return j
 }
 
-// Observe records what has changed in a pass. conflicts are those that are known now. withheld
-// are the addresses, sorted, that the speaker still probes for or leaves to another host. Observe
-// does not wait for the disk.
+// Observe records the changes in reconcile pass p. conflicts lists the current address conflicts,
+// and withheld the sorted addresses that the speaker still probes for or leaves to another host.
+// Observe does not wait for the disk.
 func (j *Journal) Observe(p announcer.Pass, conflicts []Conflict, withheld ...netip.Addr) {
 	if p.Snapshot.Node == "" {
 		return
@@ -83,7 +86,7 @@ func (j *Journal) Observe(p announcer.Pass, conflicts []Conflict, withheld ...ne
 	defer j.mu.Unlock()
 	j.add(j.differ.diff(p, conflicts, withheld)...)
 
-	// A node that may be cut off does not know which other nodes advertise an address.
+	// A node that may be partitioned cannot determine which other nodes advertise an address.
 	usesBGP := len(p.Snapshot.Config.BGP.Peers) > 0 || len(j.routes.routed) > 0 || len(j.routes.unrouted) > 0
 	if usesBGP && p.Snapshot.Confidence() == plan.Sure {
 		j.sessions.verdicts = p.Verdicts
@@ -91,8 +94,8 @@ func (j *Journal) Observe(p announcer.Pass, conflicts []Conflict, withheld ...ne
 	}
 }
 
-// ObserveSessions records which of the BGP sessions that this node should have are lost or back. It
-// does not wait for the disk.
+// ObserveSessions records the BGP sessions that have gone down or recovered. sessions lists all
+// sessions that this node should have. It does not wait for the disk.
 func (j *Journal) ObserveSessions(now time.Time, sessions []Session) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -100,7 +103,8 @@ func (j *Journal) ObserveSessions(now time.Time, sessions []Session) {
 	j.add(j.sessions.recoveries(now, sessions)...)
 }
 
-// add appends entries. The caller holds the mutex.
+// add appends entries to the in-memory journal, trims it, and wakes the writer. The caller must
+// hold j.mu.
 func (j *Journal) add(entries ...debugapi.Entry) {
 	for _, e := range entries {
 		j.differ.remember(e)
@@ -109,7 +113,7 @@ func (j *Journal) add(entries ...debugapi.Entry) {
 		for rest := e.Addresses; ; rest = rest[addressesPerLine:] {
 			e.Time = e.Time.UTC().Truncate(time.Millisecond)
 			e.Addresses = rest[:min(len(rest), addressesPerLine)]
-			if encoded, err := json.Marshal(e); err == nil { // else the clock is beyond the year 9999
+			if encoded, err := json.Marshal(e); err == nil { // fails only for times after the year 9999
 				l := newLine(e, encoded)
 				j.lines = append(j.lines, l)
 				j.usage.add(l)
@@ -128,7 +132,7 @@ func (j *Journal) add(entries ...debugapi.Entry) {
 	}
 }
 
-// trim drops lines until the journal is within its limits. The caller holds the mutex.
+// trim drops old lines until the journal is within its size limits. The caller must hold j.mu.
 func (j *Journal) trim() {
 	for j.usage.sessions > maxSessionBytes {
 		j.replace(trimBusiestSession(j.lines))
@@ -144,14 +148,15 @@ func (j *Journal) replace(lines []line) {
 	j.stored = -1
 }
 
-// Outages returns the nodes whose announcer was there and is not, by name.
+// Outages returns the other nodes whose announcer has gone down and not returned, sorted by name.
 func (j *Journal) Outages() []debugapi.Outage {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.differ.outages(j.o.Node)
 }
 
-// Run writes what is noted until ctx ends, and then that this announcer has stopped.
+// Run writes new entries to the file until ctx is cancelled, and then records that this announcer
+// has stopped.
 func (j *Journal) Run(ctx context.Context) error {
 	failing := false
 	for stopped := false; !stopped; {
@@ -176,7 +181,8 @@ func (j *Journal) Run(ctx context.Context) error {
 	return nil
 }
 
-// write makes the file agree with the lines.
+// write flushes the in-memory lines to the file. After a failure, the next call rewrites the whole
+// file.
 func (j *Journal) write() error {
 	j.mu.Lock()
 	lines, stored := j.lines, j.stored
@@ -191,7 +197,8 @@ func (j *Journal) write() error {
 	return err
 }
 
-// ServeHTTP serves debugapi.HistoryPath.
+// ServeHTTP serves the journal as JSON. See debugapi.HistoryPath and debugapi.NodeScope for the
+// query parameters.
 func (j *Journal) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := debugapi.History{Node: j.o.Node, Now: time.Now().UTC()}
 	var since time.Time
@@ -207,7 +214,7 @@ func (j *Journal) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	lines := j.lines
 	j.mu.Unlock()
 	for i, l := range lines {
-		// The first entry says how far back the journal knows.
+		// Always include the first entry, which shows how far back the journal goes.
 		if e, ok := parse(l.text); ok && (i == 0 || e.Addresses == nil || !e.Time.Before(since)) {
 			h.Entries = append(h.Entries, e)
 		}

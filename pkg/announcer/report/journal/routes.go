@@ -14,7 +14,7 @@ import (
 // restartTimeout is how long after a clean stop an announcer may still be restarting.
 const restartTimeout = time.Minute
 
-// routeDiffer records when no node advertises an address that only BGP announces.
+// routeDiffer detects when a BGP-only address is no longer advertised by any node.
 type routeDiffer struct {
 	routed   map[netip.Addr]bool       // the addresses that this process has seen announced by BGP alone
 	unrouted map[netip.Addr]plan.Cause // the addresses that the entries record as having no route
@@ -24,7 +24,8 @@ func newRouteDiffer() routeDiffer {
 	return routeDiffer{routed: map[netip.Addr]bool{}, unrouted: map[netip.Addr]plan.Cause{}}
 }
 
-// remember updates the recorded state from an entry of this or an earlier process.
+// remember updates the set of addresses without a route from e, a journal entry of this or an
+// earlier process.
 func (d *routeDiffer) remember(e debugapi.Entry) {
 	for _, held := range e.Addresses {
 		switch e.Kind {
@@ -36,7 +37,8 @@ func (d *routeDiffer) remember(e debugapi.Entry) {
 	}
 }
 
-// diff returns the route outages that have begun or ended in a pass.
+// diff returns journal entries for the BGP-only addresses that have lost their last route in p, or
+// whose outage has ended.
 func (d *routeDiffer) diff(p announcer.Pass) (out []debugapi.Entry) {
 	note := func(kind debugapi.Kind, cause plan.Cause, address netip.Addr, services []string) {
 		out = debugapi.AppendGrouped(out, debugapi.Entry{Time: p.Started, Kind: kind, Cause: cause}, debugapi.Held{Address: address, Services: services})
@@ -97,7 +99,8 @@ func causeOfNoRoute(v *plan.Verdict, restarting bool) plan.Cause {
 	return ""
 }
 
-// anyAnnouncerRestarts reports whether an announcer is stopping, or is missing on a running machine.
+// anyAnnouncerRestarts reports whether any announcer may be restarting: it is stopping, has
+// recently stopped cleanly, or is down while its node is up.
 func anyAnnouncerRestarts(p announcer.Pass) bool {
 	stopsOrIsAway := func(m plan.Member) bool { return m.Ending || m.Stopped || m.Away }
 	justStopped := func(a plan.Absence) bool {

@@ -13,8 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// connectTimeout is how long a session that was not lost may fail to connect before it is recorded
-// as down. Routers refuse connections for a moment after a restart of the announcer.
+// connectTimeout is how long a session that has not been up may fail to connect before it is
+// recorded as down. Routers briefly refuse connections after the announcer restarts.
 const connectTimeout = 10 * time.Second
 
 // SessionState is the state of a Session.
@@ -22,7 +22,7 @@ type SessionState int
 
 // The states of a Session.
 const (
-	SessionUnknown SessionState = iota // the backend does not report it
+	SessionUnknown SessionState = iota // the backend does not report the state
 	SessionUp
 	SessionDown
 )
@@ -33,9 +33,9 @@ type Session struct {
 	State  SessionState
 	Since  time.Time    // when it entered State
 	Why    string       // why it is down
-	Routes []plan.Route // that it should advertise
+	Routes []plan.Route // the routes that it should advertise
 
-	// LostAt and LostBecause describe its latest unplanned end. The session may be up again.
+	// LostAt and LostBecause describe the session's latest unplanned loss. It may be up again.
 	LostAt      time.Time
 	LostBecause string
 
@@ -47,11 +47,11 @@ type Session struct {
 type sessionDiffer struct {
 	node string
 
-	// What this process has observed.
+	// State observed by this process.
 	observed map[string]observedSession // by peer
-	verdicts []plan.Verdict             // of the last pass in which this node was in contact with a majority
+	verdicts []plan.Verdict             // from the last pass in which this node was in contact with a majority
 
-	// What the entries record, including the entries of earlier processes.
+	// State recorded in the entries, including the entries of earlier processes.
 	down         map[string]bool     // the peers whose session is down
 	unadvertised map[netip.Addr]bool // the addresses that this node has lost its last session for
 }
@@ -67,7 +67,8 @@ func newSessionDiffer(node string) sessionDiffer {
 	return sessionDiffer{node: node, down: map[string]bool{}, unadvertised: map[netip.Addr]bool{}}
 }
 
-// remember updates the recorded state from an entry of this or an earlier process.
+// remember updates the sets of failed sessions and unadvertised addresses from e, a journal entry
+// of this or an earlier process.
 func (d *sessionDiffer) remember(e debugapi.Entry) {
 	switch e.Kind {
 	case debugapi.SessionDown:
@@ -156,7 +157,8 @@ func (d *sessionDiffer) recoveries(now time.Time, sessions []Session) (out []deb
 	return out
 }
 
-// advertisedAgainOn returns the addresses of s that an earlier entry lists as lost.
+// advertisedAgainOn returns the addresses that session s advertises and that an earlier entry
+// recorded as having lost their last session.
 func (d *sessionDiffer) advertisedAgainOn(s Session) (out []debugapi.Held) {
 	own := routesOf(s)
 	for _, address := range slices.SortedFunc(maps.Keys(d.unadvertised), netip.Addr.Compare) {
@@ -167,7 +169,7 @@ func (d *sessionDiffer) advertisedAgainOn(s Session) (out []debugapi.Held) {
 	return out
 }
 
-// routesOf returns the addresses in the routes of the sessions.
+// routesOf returns the set of IPs covered by the routes of sessions.
 func routesOf(sessions ...Session) *netipx.IPSet {
 	var b netipx.IPSetBuilder
 	for _, s := range sessions {

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// maxBytes bounds the file and the memory. When it is reached, the older half is dropped.
+	// maxBytes limits the journal's size on disk and in memory. When it is reached, the older half
+	// is dropped.
 	maxBytes = 1 << 20
 
 	// maxSessionBytes is the part of maxBytes that BGP sessions may use, so that a flapping
@@ -21,7 +22,7 @@ const (
 type line struct {
 	text []byte // with its newline
 
-	// routine is true if the entry only follows from what was done to a Service or its pods.
+	// routine is true if the entry results only from a change to a Service or its pods.
 	routine bool
 
 	// session is the peer of an entry about a session, and allSessions for an outage that sessions
@@ -29,7 +30,7 @@ type line struct {
 	session string
 }
 
-// allSessions is not a valid name of a peer.
+// allSessions is a placeholder for line.session that cannot be a peer's name.
 const allSessions = "*"
 
 var routineCauses = []plan.Cause{
@@ -83,9 +84,10 @@ func trimBusiestSession(lines []line) []line {
 	return kept
 }
 
-// trimOldest keeps the newest lines that fit into half of maxBytes. Routine lines get half of that
-// at most, or anybody who can create Services could push the failovers out. The lines of sessions
-// have their own limit, and do not count.
+// trimOldest returns the newest lines that fit into half of maxBytes. Routine lines, which result
+// from Service changes, get at most half of that space. Otherwise anyone who can create Services
+// could push failovers out of the journal. Lines about BGP sessions have their own limit, and are
+// not counted.
 func trimOldest(lines []line) []line {
 	var kept []line
 	size, routineSize := 0, 0

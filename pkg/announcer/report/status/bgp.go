@@ -6,13 +6,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// isSessionUp tells whether a BGP session advertises routes.
+// isSessionUp reports whether the BGP session is established, which includes a graceful shutdown in
+// progress.
 func isSessionUp(b BGPSession) bool { return b.State == "Established" || b.State == "Leaving" }
 
 const sessionUpHelp = "Whether the session is established. Absent after a planned close and in a dry run."
 
-// shouldBeUp tells whether a session should be up: a node that is drained or left out
-// has none, and nor has one that only observes.
+// shouldBeUp reports whether the BGP session is expected to be established. It is not in a dry run,
+// or after a drained or excluded node has closed it.
 func (col collector) shouldBeUp(b BGPSession) bool { return b.State != "Left" && !col.o.ObserveOnly }
 
 func (col collector) collectBGP(ch chan<- prometheus.Metric, p *Pass) {

@@ -17,29 +17,30 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// ConditionAnnounced is the type of the condition that says what becomes of a
-// Service's addresses.
+// ConditionAnnounced is the type of the condition that shows whether and where a Service's
+// addresses are announced.
 const ConditionAnnounced = config.ConditionAnnounced
 
-// Reasons of the condition, besides the plan's reasons for an address that
-// nobody announces. Changing one is an API change.
+// Reasons of the Announced condition, in addition to the plan.Reason values for an unannounced
+// address. Changing one is an API change.
 const (
 	AnnouncedByLayer2 = "Layer2"          // True: all addresses are announced by layer 2
-	AnnouncedByBGP    = "BGP"             // True: all are told to routers
-	AnnouncedByBoth   = "Layer2AndBGP"    // True: all are announced, some of them to routers
-	PartlyAnnounced   = "PartlyAnnounced" // False: some are
-	AddressConflict   = "AddressConflict" // False: a foreign host claims one
-	NotAnswered       = "NotAnswered"     // False: the owner of one does not answer for it
+	AnnouncedByBGP    = "BGP"             // True: all addresses are advertised by BGP
+	AnnouncedByBoth   = "Layer2AndBGP"    // True: all addresses are announced, using both layer 2 and BGP
+	PartlyAnnounced   = "PartlyAnnounced" // False: only some addresses are announced
+	AddressConflict   = "AddressConflict" // False: another host claims an address
+	NotAnswered       = "NotAnswered"     // False: an address's owner does not respond to ARP or NDP for it
 )
 
-// Condition is a condition without its time.
+// Condition is the Announced condition without its type and timestamp.
 type Condition struct {
 	Status  metav1.ConditionStatus
 	Reason  string
 	Message string
 }
 
-// facts are the inputs of the conditions: a pass, and what the speakers of this node really do.
+// facts contains the inputs for computing conditions: a reconcile pass, and the actual state of
+// this node's speakers.
 type facts struct {
 	pass       Pass
 	confidence plan.Confidence
@@ -53,51 +54,52 @@ func newFacts(p Pass, answering []plan.Announcement, conflicts []Conflict) facts
 	f := facts{pass: p, confidence: p.Snapshot.Confidence(), answering: answering, conflicts: map[netip.Addr]Conflict{}}
 	f.reporters = plan.ReportersAmong(p.Snapshot.Members)
 	for _, c := range conflicts {
-		if !f.conflicts[c.Address].Spared { // of several hosts, name the one that keeps the address
+		if !f.conflicts[c.Address].Spared { // among several hosts, report the host that keeps the address
 			f.conflicts[c.Address] = c
 		}
 	}
 	return f
 }
 
-// verdict returns that about an address which a Service holds.
+// verdict returns the election result for address, which must belong to a Service.
 func (f facts) verdict(address netip.Addr) *plan.Verdict {
 	i, _ := plan.FindVerdict(f.pass.Verdicts, address)
 	return &f.pass.Verdicts[i]
 }
 
-// answers tells whether this node answers for an address as its owner or stand-in.
+// answers reports whether this node responds to ARP or NDP for address as its owner or stand-in,
+// and is not handing it over.
 func (f facts) answers(address netip.Addr) bool {
 	i, found := slices.BinarySearchFunc(f.answering, address, func(an plan.Announcement, a netip.Addr) int { return an.Address.Compare(a) })
 	return found && !f.answering[i].Yield
 }
 
-// addressState is what becomes of one address.
+// addressState describes whether and how one address is announced.
 type addressState struct {
 	announced bool          // by layer 2, by BGP or by another program
-	layer2    bool          // a node answers ARP or NDP for the address
+	layer2    bool          // a node responds to ARP or NDP for the address
 	routers   bool          // nodes advertise the address by BGP
 	reason    string        // why the address is not announced; empty if it is
 	text      string        // the address's part of the condition's message
 	delay     time.Duration // how long this state must last before it is written
 }
 
-// proposal is a condition for a Service, and how long it must have been wanted before it is
+// proposal is the desired condition of a Service, and how long it must remain desired before it is
 // written.
 type proposal struct {
 	Condition
 	delay time.Duration
 }
 
-// condition returns the condition that a Service should have, and whether this node is to write
-// it.
+// condition returns the desired Announced condition of svc, whose current condition is observed,
+// and reports whether this node should write it.
 //
-// A Service has one writer: the owner of its first address, or without an owner the node that
-// plan.Reporters names. The owner of another address writes only when a conflict about that
-// address begins or ends. Any node reports its own next hop if no other node has.
+// A Service has one writer: the owner of its first address or, without an owner, the node that
+// plan.Reporters chooses. The owner of another address writes only when a conflict for that address
+// starts or ends. Any node may report that an address is its next hop if no other node has.
 //
-// A node in a minority writes only what it answers for and what no node can announce, because the
-// other nodes may announce the rest.
+// A node in a minority writes only success, or failures that do not depend on the membership,
+// because unreachable nodes may be announcing the address.
 func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool) {
 	if svc.Deleting {
 		return proposal{}, false
@@ -137,7 +139,7 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 		c.Message = condition.Join(c.Message, wait, "for another address: "+command)
 	}
 	if f.confidence.HearsNobody() && condition.SameButStandIns(c.Message, observed.Message) {
-		return proposal{}, false // it is more likely this announcer that is away
+		return proposal{}, false // it is more likely this announcer that is unreachable
 	}
 	if len(condition.ConflictsIn(c.Message)) < f.conflictsWithOthers(reported) {
 		c.delay = max(c.delay, conflictClearDelay)
@@ -146,8 +148,8 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 	return c, trustworthy
 }
 
-// needsNoMembers tells whether a reason follows from the API's objects alone, so that
-// every announcer gives it, whomever it sees.
+// needsNoMembers reports whether a condition reason is independent of the gossip membership, so
+// that it is valid even if this announcer is partitioned.
 func needsNoMembers(reason string) bool {
 	switch plan.Reason(reason) {
 	case plan.NotAllocated, plan.NodeAddress, plan.SpecialPurpose, plan.NextHop, plan.NoEndpoints, plan.NoAdvertisement:
@@ -156,13 +158,15 @@ func needsNoMembers(reason string) bool {
 	return false
 }
 
-// isReporter tells whether this node writes the condition for the Services of an address.
+// isReporter reports whether this node writes the Announced condition for the Services on v's
+// address.
 func (f facts) isReporter(v plan.Verdict) bool {
 	return f.reporters.Reports(f.pass.Snapshot.Node, &v)
 }
 
-// withoutAddress returns the condition for a Service that has lost its address. A Service that
-// never had one gets none, because the controller's condition explains that.
+// withoutAddress returns the Announced condition for a Service that has lost its address, and
+// whether this node should write it. A Service with no observed condition gets none, because the
+// controller's condition explains the missing address.
 func (f facts) withoutAddress(observed Condition) (proposal, bool) {
 	nobodys := plan.Verdict{Address: netip.IPv4Unspecified()}
 	if observed == (Condition{}) || !f.isReporter(nobodys) {
@@ -171,7 +175,8 @@ func (f facts) withoutAddress(observed Condition) (proposal, bool) {
 	return proposal{Condition{metav1.ConditionFalse, string(plan.NotAllocated), "it has no address"}, failureDelay}, true
 }
 
-// summary makes one condition of what becomes of each address.
+// summary combines the states of a Service's addresses into one Announced condition, which is True
+// only if all of them are announced.
 func summary(states []addressState) proposal {
 	c := proposal{Condition: Condition{Status: metav1.ConditionTrue, Reason: announcedReason(states)}}
 	var texts []string
@@ -195,7 +200,8 @@ func summary(states []addressState) proposal {
 	return c
 }
 
-// announcedReason returns the condition's reason for the case that all addresses are announced.
+// announcedReason returns the reason for a True condition, depending on whether the addresses use
+// layer 2, BGP or both.
 func announcedReason(states []addressState) string {
 	layer2, routers := false, false
 	for _, f := range states {
@@ -212,9 +218,9 @@ func announcedReason(states []addressState) string {
 	}
 }
 
-// addressState returns the state of one address of a Service, by layer 2 and by BGP, and whether
-// this node knows it. conflict is what the current condition says about a conflict of the
-// address. It stays until the owner removes it.
+// addressState returns how v's address is announced for svc, by layer 2 and by BGP, or false if
+// this node cannot determine that yet. conflict is the current condition's text about an address
+// conflict, if any. That text is preserved until the address's owner removes it.
 func (f facts) addressState(v *plan.Verdict, svc *plan.Service, conflict string) (addressState, bool) {
 	local, known := f.layer2(v, svc)
 	if conflict != "" && local.announced && v.Answerer() != f.pass.Snapshot.Node {
@@ -232,19 +238,20 @@ func (f facts) addressState(v *plan.Verdict, svc *plan.Service, conflict string)
 	return local.toRouters(v.Address, v.Advertising(key)), true
 }
 
-// layer2 returns the layer 2 state of one address of a Service, and whether this node knows it.
+// layer2 returns how v's address is announced for svc by layer 2, or false if this node cannot
+// determine that.
 func (f facts) layer2(v *plan.Verdict, svc *plan.Service) (addressState, bool) {
 	switch v.Reason {
 	case plan.NextHop:
 		return notAnnounced(v.Reason, condition.NextHopReport(v.Address)), true
-	case plan.AnnouncedByOthers: // beside addresses that we announce
+	case plan.AnnouncedByOthers: // the Service also has addresses that we announce
 		return addressState{announced: true, text: condition.LeftToOthers(v.Address)}, true
 	}
 	if own := holderReason(v, svc); own != plan.Honoured && own != plan.Overruled {
 		return notAnnounced(own, fmt.Sprintf("not announcing %s: %s", v.Address, own.Meaning())), true
 	}
 	if v.StandIn != "" && f.pass.Snapshot.Awaits(v.Owner) {
-		return addressState{}, false // that it serves is a guess
+		return addressState{}, false // the owner is only presumed to be serving
 	}
 	if slices.Contains(v.Unserved, svc.Namespace+"/"+svc.Name) {
 		return overruled(v), true
@@ -261,7 +268,8 @@ func (f facts) layer2(v *plan.Verdict, svc *plan.Service) (addressState, bool) {
 	return announced(v), true
 }
 
-// holderReason says what a Service has to say about its address.
+// holderReason returns why the election for v's address ignored svc, or plan.Honoured if it did
+// not.
 func holderReason(v *plan.Verdict, svc *plan.Service) plan.Reason {
 	for _, h := range v.Holders {
 		if h.Service == svc.Namespace+"/"+svc.Name {
@@ -271,7 +279,8 @@ func holderReason(v *plan.Verdict, svc *plan.Service) plan.Reason {
 	return plan.Honoured
 }
 
-// ownedHere returns the state of an address that this node is to answer for.
+// ownedHere returns the state of an address that this node is elected to announce, based on the
+// speaker's actual state and on conflicts. The second result is always true.
 func (f facts) ownedHere(v *plan.Verdict) (addressState, bool) {
 	if c, contested := f.conflicts[v.Address]; contested {
 		return notAnnounced(AddressConflict, c.Describe(v.Owner)), true
@@ -285,22 +294,24 @@ func (f facts) ownedHere(v *plan.Verdict) (addressState, bool) {
 	return unanswered(v), true
 }
 
-// unanswered returns the state of an address that its owner does not answer for. Usually the
-// owner is about to. Otherwise its log says why.
+// unanswered returns the failure state for an address whose elected node does not respond to ARP or
+// NDP for it. The state is reported only after unansweredGrace, because the node is usually about
+// to start.
 func unanswered(v *plan.Verdict) addressState {
 	f := notAnnounced(NotAnswered, fmt.Sprintf("%s does not answer for %s, which it should announce: its log says why", v.Answerer(), v.Address))
 	f.delay = unansweredGrace
 	return f
 }
 
-// overruled is what becomes of a shared address for a Service that its owner cannot serve.
+// overruled returns the failure state of a shared address for a Service that the owner cannot
+// serve, because another Service took precedence in the election.
 func overruled(v *plan.Verdict) addressState {
 	deciding := slices.IndexFunc(v.Holders, func(h plan.Holder) bool { return h.Reason == plan.Honoured })
 	return notAnnounced(plan.Overruled, condition.OverruledReport(v.Address, v.Owner, v.Holders[deciding].Service))
 }
 
-// announced returns the state of an address that its owner answers for. It counts as not
-// announced if clients cannot reach it there.
+// announced returns the state of an address for which its owner responds to ARP or NDP. The address
+// still counts as not announced if clients cannot reach the owner's interface or subnet.
 func announced(v *plan.Verdict) addressState {
 	if state, unreachable := unreachableLink(v); unreachable {
 		return state
@@ -322,8 +333,8 @@ func linkDown(v *plan.Verdict) addressState {
 	return notAnnounced(plan.NoInterface, fmt.Sprintf("not announcing %s: no candidate's link is up", ownership(v).Place()))
 }
 
-// withoutOwner returns the state of an address that has no owner. A node without a quorum does
-// not know what the others do.
+// withoutOwner returns the failure state for an address that has no owner. It returns false if this
+// node lacks a quorum, because another node may then be announcing the address.
 func (f facts) withoutOwner(v *plan.Verdict) (addressState, bool) {
 	if v.Reason == plan.NoQuorum {
 		return addressState{}, false
@@ -339,17 +350,19 @@ func (f facts) withoutOwner(v *plan.Verdict) (addressState, bool) {
 	return notAnnounced(reason, text), true
 }
 
-// notAnnounced returns the state of an address that is not served.
+// notAnnounced returns a failure state with the given reason and message, to be written after
+// failureDelay.
 func notAnnounced(reason plan.Reason, text string) addressState {
 	return addressState{reason: string(reason), text: text, delay: failureDelay}
 }
 
-// countByReason says how many nodes were left out for which reason.
+// countByReason formats the number of excluded nodes per reason, such as "1 NoAnnouncer, 2
+// NotSelected".
 func countByReason(leftOut map[plan.Reason]int) string {
 	var counts []string
 	for _, reason := range slices.Sorted(maps.Keys(leftOut)) {
 		count := fmt.Sprintf("%d %s", leftOut[reason], reason)
-		if reason == plan.ExcludeLabel { // kubeadm sets it, mostly to the reader's surprise
+		if reason == plan.ExcludeLabel { // kubeadm sets this label, which often surprises users
 			count += " (" + config.LabelExclude + ")"
 		}
 		counts = append(counts, count)
@@ -357,9 +370,9 @@ func countByReason(leftOut map[plan.Reason]int) string {
 	return strings.Join(counts, ", ")
 }
 
-// ConditionPatch returns a strategic merge patch that changes the condition from was to want, and
-// nothing else. The patch has the UID instead of a resourceVersion: unrelated edits cause no
-// conflict, and a recreated Service refuses it.
+// ConditionPatch returns a strategic merge patch that changes only a Service's Announced condition,
+// from was to want. The patch contains the UID instead of a resourceVersion, so unrelated edits
+// cause no conflict, but it fails for a recreated Service.
 func ConditionPatch(uid string, was, want Condition, now time.Time) ([]byte, error) {
 	fields := map[string]string{
 		"type": ConditionAnnounced, "status": string(want.Status), "reason": want.Reason, "message": want.Message,

@@ -19,36 +19,36 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// When conditions are written.
+// Rate limits and delays for writing conditions.
 const (
 	conditionsPerSecond = 2
 	conditionsBurst     = 20
 
-	// startupDelay is how long nothing is written after the first pass. After a start, many
-	// addresses have another owner for a moment.
+	// startupDelay is how long writes are delayed after the first pass. Many addresses briefly have
+	// a different owner after a start.
 	startupDelay = 5 * time.Second
 
-	// failureDelay is how long an address must have been unannounced before the condition says
-	// so. Its announcement may only be late.
+	// failureDelay is how long an address must be unannounced before the condition shows it. The
+	// announcement may just be late.
 	failureDelay = 3 * time.Second
 
-	// moveDelay is how long an address must have been announced by another node, or on another
-	// link, before the condition says so. Without homes, most addresses are back by then.
+	// moveDelay is how long an address must be on a different node or interface before the
+	// condition shows it. Without homes, most addresses have moved back by then.
 	moveDelay = 10 * time.Second
 
 	// conflictClearDelay is how long an owner must have seen no conflict before it removes one
 	// from the condition. A new owner needs up to 10 s to find the conflict again.
 	conflictClearDelay = 15 * time.Second
 
-	// unansweredGrace is how long an owner may take to answer for an address. The owner may have
-	// to probe first, and passes are up to half a minute apart.
+	// unansweredGrace is how long an owner may take to start announcing an address. It may have to
+	// probe first, and passes are up to half a minute apart.
 	unansweredGrace = 45 * time.Second
 
-	// reminderInterval is when a Warning is repeated. The API server keeps events for
-	// an hour.
+	// reminderInterval is the interval at which a Warning event is repeated. The API server keeps
+	// events for an hour.
 	reminderInterval = 45 * time.Minute
-	// inheritedReminderDelay replaces reminderInterval once if another process sent the last
-	// Warning, which may be that old already.
+	// inheritedReminderDelay is the delay before the first reminder if another process sent the
+	// last Warning, which may already be reminderInterval old.
 	inheritedReminderDelay = 10 * time.Minute
 
 	// minRewriteBackoff is the wait before a condition that another writer has changed is written
@@ -56,8 +56,8 @@ const (
 	minRewriteBackoff = 10 * time.Second
 	maxRewriteBackoff = 10 * time.Minute
 
-	// retryInterval is how long all writes pause after the API server has failed. If the API
-	// server refuses one Service, only that one waits, and the wait doubles up to
+	// retryInterval is how long all writes pause after an API server failure. If the API server
+	// rejects the write for one Service, only that Service waits, and the wait doubles up to
 	// maxRefusalBackoff.
 	retryInterval     = 5 * time.Second
 	maxRefusalBackoff = 5 * time.Minute
@@ -66,46 +66,46 @@ const (
 	patchTimeout = 10 * time.Second
 )
 
-// ConditionOptions are what Conditions need. All fields but Datapath are required.
+// ConditionOptions contains the dependencies of Conditions. All fields but Datapath are required.
 type ConditionOptions struct {
-	// Observed returns the condition that a Service has, by namespace/name, as
-	// far as is known here; the zero Condition if it has none.
+	// Observed returns the cached Announced condition of a Service (namespace/name), or the zero
+	// Condition if it has none.
 	Observed func(service string) Condition
 
-	// Write writes the condition of a Service, given the one that it had.
+	// Write changes the condition of a Service from was to want.
 	Write func(ctx context.Context, service string, was, want Condition) error
 
-	// Warn tells of an address that is not announced as it should be, once it
-	// has been written and then about hourly. It must not block.
+	// Warn emits a Warning event about an address that is not announced correctly. It is called
+	// after the condition is written, and then every reminderInterval. It must not block.
 	Warn func(service, reason, message string)
 
-	// Datapath tells whether the nftables table is in place. Nil: the announcer keeps none.
+	// Datapath reports whether the nftables rules are in place. It is nil if they are disabled.
 	Datapath func() bool
 
 	Log *slog.Logger
 }
 
-// Conditions maintains the condition Announced of the Services for which this node is the writer.
-// It writes only changes, only the newest state, and each after its delay.
+// Conditions maintains the Announced condition of the Services for which this node is the writer.
+// It debounces changes, and writes only the newest state.
 type Conditions struct {
 	o    ConditionOptions
 	wake chan struct{}
 
 	mu        sync.Mutex
-	startedAt time.Time // of the first pass
+	startedAt time.Time // time of the first pass
 	members   memberStability
 	pending   map[string]pendingChange // by Service
 	lapsed    map[string]lapsedChange  // by Service
-	written   map[string]writtenChange // what was written last, by Service
-	refused   map[string]refusal       // by Service that has a pending change
-	warned    map[string]time.Time     // when a Service that is in trouble had its last Warning
+	written   map[string]writtenChange // the last write, by Service
+	refused   map[string]refusal       // by Service; only for pending changes
+	warned    map[string]time.Time     // time of the last Warning for each ongoing problem
 }
 
 // writtenChange is the last write of a Service's condition.
 type writtenChange struct {
 	Condition
 	at       time.Time
-	rewrites int // how often the same had to be written again
+	rewrites int // how often the same condition had to be rewritten
 }
 
 // refusal is the backoff of a Service whose condition the API server has refused.
@@ -114,7 +114,7 @@ type refusal struct {
 	times int
 }
 
-// NewConditions returns Conditions that are written once Run runs.
+// NewConditions returns a condition writer. It writes nothing until Run is called.
 func NewConditions(o ConditionOptions) *Conditions {
 	return &Conditions{
 		o: o, wake: make(chan struct{}, 1), pending: map[string]pendingChange{}, written: map[string]writtenChange{},
@@ -122,8 +122,9 @@ func NewConditions(o ConditionOptions) *Conditions {
 	}
 }
 
-// Observe takes the outcome of a pass, and what the speakers do after it. It
-// does not block.
+// Observe computes the desired conditions from reconcile pass p and from the speakers' current
+// announcements and conflicts. It queues the changes for Run, and repeats Warnings that are due. It
+// ignores a failed pass, and does not block.
 func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []Conflict) {
 	if !p.known() || p.Err != nil {
 		return
@@ -134,7 +135,7 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 	if c.startedAt.IsZero() {
 		c.startedAt = now
 	}
-	// These maps are built anew, which drops the Services that are gone or have another writer.
+	// Rebuilding these maps drops the Services that were deleted or have another writer.
 	before := c.pending
 	warned := c.warned
 	c.pending = map[string]pendingChange{}
@@ -180,8 +181,9 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 	signal(c.wake)
 }
 
-// resume lets the change p keep the time that an earlier change of the same kind has waited. was
-// is the change that was pending before this pass, or zero.
+// resume carries over to p the time that an equivalent earlier change for Service key has already
+// waited, so that its delay does not restart. was is the change that was pending before this pass,
+// or zero.
 func (c *Conditions) resume(now time.Time, key string, was pendingChange, p *pendingChange) {
 	switch lapsed := c.lapsed[key]; {
 	case was.continues(*p):
@@ -195,7 +197,8 @@ func (c *Conditions) resume(now time.Time, key string, was pendingChange, p *pen
 	}
 }
 
-// noteLapsed remembers for a moment the moves that are no longer pending.
+// noteLapsed remembers, for resumeGrace, the moves that were pending in before and no longer are.
+// If such a move becomes pending again, its delay does not restart.
 func (c *Conditions) noteLapsed(now time.Time, before map[string]pendingChange) {
 	maps.DeleteFunc(c.lapsed, func(_ string, l lapsedChange) bool { return now.Sub(l.at) >= resumeGrace })
 	for key, was := range before {
@@ -207,7 +210,9 @@ func (c *Conditions) noteLapsed(now time.Time, before map[string]pendingChange) 
 	}
 }
 
-// firstWarned returns the time to count from for trouble that remind has not seen yet.
+// firstWarned returns the assumed time of the last Warning for a Service whose failure is not
+// tracked yet. That is now if this process wrote the observed condition. Otherwise the time is
+// backdated, so that the first reminder follows after inheritedReminderDelay.
 func (c *Conditions) firstWarned(key string, observed Condition, now time.Time) time.Time {
 	if c.written[key].Condition == observed {
 		return now
@@ -215,8 +220,9 @@ func (c *Conditions) firstWarned(key string, observed Condition, now time.Time) 
 	return now.Add(inheritedReminderDelay - reminderInterval)
 }
 
-// remind repeats the Warning of a Service that stays in trouble. The controller
-// does that for Services without an address.
+// remind repeats the Warning event for Service key if its condition is still False and
+// reminderInterval has passed since last. It skips Services without an allocated address, which the
+// controller handles.
 func (c *Conditions) remind(key string, observed Condition, last, now time.Time) {
 	if observed.Status != metav1.ConditionFalse || observed.Reason == string(plan.NotAllocated) {
 		return
@@ -228,7 +234,8 @@ func (c *Conditions) remind(key string, observed Condition, last, now time.Time)
 	c.warned[key] = last
 }
 
-// Run writes conditions until ctx ends.
+// Run writes the queued conditions as they become due, with a rate limit and retries, until ctx is
+// cancelled.
 func (c *Conditions) Run(ctx context.Context) error {
 	limiter := rate.NewLimiter(conditionsPerSecond, conditionsBurst)
 	apiDown := false
@@ -262,8 +269,8 @@ func (c *Conditions) Run(ctx context.Context) error {
 	}
 }
 
-// sleep waits, and returns false if ctx has ended. A new pass ends the wait early, unless
-// ignoreWake is set.
+// sleep waits for the given duration, and returns false if ctx is cancelled. A new reconcile pass
+// ends the wait early, unless ignoreWake is set.
 func (c *Conditions) sleep(ctx context.Context, wait time.Duration, ignoreWake bool) bool {
 	wake := c.wake
 	if ignoreWake {
@@ -278,9 +285,10 @@ func (c *Conditions) sleep(ctx context.Context, wait time.Duration, ignoreWake b
 	return true
 }
 
-// next returns the Service whose condition is to be written first, and when. Among those that are
-// due, failures come first, then changes of a home, then mere moves: the loss of one node can
-// move thousands of addresses.
+// next returns the Service whose pending condition should be written next, and when it is due.
+// Among the changes that are due, failures and other status changes come first, then moves that
+// change a home (assigned node), then plain moves, because losing one node can move thousands of
+// addresses.
 func (c *Conditions) next() (key string, due time.Time, found bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -289,7 +297,7 @@ func (c *Conditions) next() (key string, due time.Time, found bool) {
 	for k, p := range c.pending {
 		at := c.due(k, p)
 		order := cmp.Or(
-			later(at, now).Compare(later(due, now)), // all that are due count as equal
+			later(at, now).Compare(later(due, now)), // all overdue changes count as equal
 			falseFirst(p.moved, first.moved),
 			falseFirst(first.rehomes, p.rehomes),
 			at.Compare(due),
@@ -316,7 +324,8 @@ func falseFirst(a, b bool) int {
 	return 1
 }
 
-// due returns when a condition may be written.
+// due returns the earliest time at which the pending change p for Service key may be written, after
+// all delays and backoffs.
 func (c *Conditions) due(key string, p pendingChange) time.Time {
 	at := later(later(c.startedAt.Add(startupDelay), p.notBefore), p.waitsSince().Add(p.delay))
 	if w, ok := c.written[key]; ok && w.Condition == p.want {
@@ -325,7 +334,7 @@ func (c *Conditions) due(key string, p pendingChange) time.Time {
 	return later(at, c.refused[key].until)
 }
 
-// backoff returns first, doubled so many times, but no more than last.
+// backoff returns first doubled the given number of times, capped at last.
 func backoff(first, last time.Duration, times int) time.Duration {
 	return min(first<<min(times, 10), last)
 }
@@ -337,7 +346,8 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// write writes what is pending for a Service, if it still is.
+// write writes the pending condition of Service key, unless it has become obsolete. It emits a
+// Warning event if the condition shows a new failure.
 func (c *Conditions) write(ctx context.Context, key string) error {
 	c.mu.Lock()
 	p, ok := c.pending[key]
@@ -347,7 +357,8 @@ func (c *Conditions) write(ctx context.Context, key string) error {
 		c.forget(key, p)
 		return nil
 	}
-	// If another node has just reported that a home is passed over, the controller must read that first.
+	// If another node has just reported the home as unsuitable, the controller must read that
+	// first.
 	overwritesRehome := was != p.from && !p.rehomes && condition.PassesOverHome(was.Message)
 	if overwritesRehome {
 		c.forget(key, p)
@@ -356,7 +367,7 @@ func (c *Conditions) write(ctx context.Context, key string) error {
 	ctx, cancel := context.WithTimeout(ctx, patchTimeout)
 	defer cancel()
 	switch err := c.o.Write(ctx, key, was, p.want); {
-	case apierrors.IsNotFound(err): // the Service is gone
+	case apierrors.IsNotFound(err): // the Service was deleted
 		c.forget(key, p)
 		return nil
 	case err != nil:
@@ -370,7 +381,7 @@ func (c *Conditions) write(ctx context.Context, key string) error {
 	return nil
 }
 
-// forget drops a pending change, unless another has replaced it meanwhile.
+// forget removes the pending change p for Service key, unless a different change has replaced it.
 func (c *Conditions) forget(key string, p pendingChange) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -380,8 +391,8 @@ func (c *Conditions) forget(key string, p pendingChange) {
 	}
 }
 
-// isRefusal tells whether the API server works and rejects this one write. A failed
-// authentication, throttling and timeouts concern all writes, and are no refusals.
+// isRefusal reports whether err is a 4xx response that concerns only this write. Authentication
+// failures, throttling and timeouts affect all writes, and do not count.
 func isRefusal(err error) bool {
 	var apiStatus apierrors.APIStatus
 	if !errors.As(err, &apiStatus) {
@@ -395,7 +406,8 @@ func isRefusal(err error) bool {
 	}
 }
 
-// backOff delays the next write for a Service whose condition was refused. Other Services go on.
+// backOff delays the next write for Service key exponentially after the API server has rejected its
+// condition. Other Services are not affected.
 func (c *Conditions) backOff(key string, err error) {
 	c.mu.Lock()
 	times := c.refused[key].times
@@ -424,7 +436,8 @@ func (c *Conditions) recordWrite(key string, was Condition, p pendingChange) {
 	}
 }
 
-// logOutage logs when conditions cannot be written any more, and when they can again.
+// logOutage logs when condition writes start to fail and when they recover. wasDown indicates
+// whether the previous write failed.
 func (c *Conditions) logOutage(err error, wasDown bool) {
 	switch {
 	case errors.Is(err, context.Canceled):

@@ -8,8 +8,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// correctsConflict tells whether this node owns an address of a Service and sees
-// a conflict that is not the reported one, or no longer sees the reported one.
+// correctsConflict reports whether this node announces an address of svc for which its current view
+// of address conflicts differs from reported, the conflicts in the Service's condition.
 func (f facts) correctsConflict(svc *plan.Service, reported map[netip.Addr]condition.ConflictReport) bool {
 	return slices.ContainsFunc(svc.Addresses, func(address netip.Addr) bool {
 		v, seen := f.verdict(address), ""
@@ -20,8 +20,8 @@ func (f facts) correctsConflict(svc *plan.Service, reported map[netip.Addr]condi
 	})
 }
 
-// conflictsWithOthers counts the reported conflicts in which the other host is not this node.
-// Only those can last once this node owns the address.
+// conflictsWithOthers counts the reported address conflicts whose other host is not this node. Only
+// such conflicts can persist once this node owns the address.
 func (f facts) conflictsWithOthers(reported map[netip.Addr]condition.ConflictReport) (n int) {
 	for _, c := range reported {
 		if !slices.ContainsFunc(f.pass.Snapshot.Links, func(l plan.Link) bool { return l.MAC != "" && l.MAC == c.MAC }) {

@@ -11,7 +11,7 @@ import (
 )
 
 // reasonEgressIncomplete is the reason of a Warning. Changing it is an API change.
-const reasonEgressIncomplete = "EgressIncomplete" // some or all pods of a Service that asks for egress leave with another address
+const reasonEgressIncomplete = "EgressIncomplete" // the Service requests egress, but some or all of its pods use a different source IP
 
 func (s *Status) datapath() *debugapi.Datapath {
 	if s.o.Datapath == nil {
@@ -54,13 +54,15 @@ func deadNodeServices(nodes []debugapi.DeadNode) (out []sample) {
 	return out
 }
 
-// egressNote is what the condition says of a Service's request for egress.
+// egressNote is the part of the condition's message that describes a Service's egress SNAT.
 type egressNote struct {
 	text     string
 	complete bool
 }
 
-// egressNotes returns one for each Service that asks. works is ConditionOptions.Datapath.
+// egressNotes returns the condition text for each Service that requests egress SNAT, by
+// namespace/name. works reports whether the nftables rules are in place, and is nil if they are
+// disabled.
 func egressNotes(p Pass, works func() bool) map[string]egressNote {
 	notes := map[string]egressNote{}
 	for service, families := range decide.Egresses(p.Snapshot, p.Verdicts) {
@@ -81,15 +83,17 @@ func egressNotes(p Pass, works func() bool) map[string]egressNote {
 	return notes
 }
 
-// warnOfEgress warns of a note that the condition has, and then about hourly. A rollout
-// is mostly over before its note is written. warned is c.warned of the pass before.
+// warnOfEgress emits a periodic Warning event if note shows that the Service's egress SNAT is
+// incomplete. It is called only once the note is in the condition, by which time a rollout is
+// usually over. warned is c.warned from the previous pass.
 func (c *Conditions) warnOfEgress(service string, note egressNote, warned map[string]time.Time, now time.Time) {
 	if !note.complete {
 		c.warnAgain(service, reasonEgressIncomplete, note.text, warned, now)
 	}
 }
 
-// warnAgain emits a Warning that is new, or was last emitted reminderInterval ago. An empty text is none.
+// warnAgain emits a Warning event on service, unless text is empty or the same text was emitted
+// within reminderInterval. warned is c.warned from the previous pass.
 func (c *Conditions) warnAgain(service, reason, text string, warned map[string]time.Time, now time.Time) {
 	if text == "" {
 		return

@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// The parts of the page that Options provide.
+// Aliases for the debug page types that this package uses.
 type (
 	Plan       = debugapi.Plan
 	Move       = debugapi.Move
@@ -24,7 +24,8 @@ type (
 	BGPSession = debugapi.BGPSession
 )
 
-// Plan returns the current decisions.
+// Plan returns the content of /debug/plan: the inputs and results of the last reconcile pass, and
+// the current state of the speakers and the host.
 func (s *Status) Plan() Plan {
 	last := s.last.Load()
 	p := Plan{
@@ -51,7 +52,7 @@ func (s *Status) Plan() Plan {
 	p.Orders = heldBack(last)
 	p.World.Node = s.o.Node // also before the first snapshot
 	for _, a := range s.o.Answering() {
-		a.Peers = nil // the same for all of them, and to be seen at the members
+		a.Peers = nil // identical for all addresses, and already shown with the members
 		p.Answering = append(p.Answering, a)
 	}
 	if last.Err != nil {
@@ -60,7 +61,8 @@ func (s *Status) Plan() Plan {
 	return p
 }
 
-// heldBack returns the orders by which this node does not simply answer, although it is to.
+// heldBack returns the orders for the addresses that this node probes for first, or does not
+// announce although it was elected.
 func heldBack(p *Pass) (orders []debugapi.Order) {
 	for i, o := range p.Orders {
 		elected := p.Verdicts[i].Answerer() == p.Snapshot.Node
@@ -96,7 +98,7 @@ func (s *Status) servePlan(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// writeText renders the plan for people.
+// writeText writes p to w as human-readable text.
 func writeText(w io.Writer, p Plan) {
 	if p.ObserveOnly {
 		fmt.Fprintln(w, "only observing: nothing is announced, and this is what would be")

@@ -20,52 +20,54 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 )
 
-// Announcing is the reason of the event that says which node announces an
-// address now. Changing it is an API change.
+// Announcing is the reason of the event that names an address's new owner. Changing it is an API
+// change.
 const Announcing = "Announcing" // another node or interface announces an address
 
-// Events are paced so that a node that takes over thousands of addresses does
-// not flood the API server, nor crowd out what matters to it.
+// Events are rate limited, so that a node that takes over thousands of addresses neither floods the
+// API server nor crowds out more important requests.
 const (
 	eventsPerSecond = 2
 	eventsBurst     = 20
 )
 
-// EventOptions is what Events need. All fields are required.
+// EventOptions contains the dependencies of Events. All fields are required.
 type EventOptions struct {
 	Node string
-	Sink record.EventSink            // writes them; may take as long as it likes
-	UID  func(service string) string // of a Service by namespace/name; empty: unknown
+	Sink record.EventSink            // writes the events; may block
+	UID  func(service string) string // returns the UID for namespace/name, or "" if it is unknown
 	Log  *slog.Logger
 
-	// Observed returns the condition Announced of a Service. What it says
-	// already is no news, as after a restart.
+	// Observed returns a Service's Announced condition. No event is written for an owner that the
+	// condition already names, as after a restart.
 	Observed func(service string) Condition
 }
 
-// Events writes an event on the Services of an address when this node begins to announce it, and
-// Warnings about Services and its Node. It keeps only the newest of each, and limits the rate.
+// Events writes an event on a Service when this node starts to announce its address, and Warnings
+// on Services and on the local Node. It limits the rate, and queues only the newest event per
+// address and the newest Warning per object.
 type Events struct {
 	o    EventOptions
 	wake chan struct{}
 
-	forwardingFault string // of the last call of NoteForwarding
+	forwardingFault string // from the last call of NoteForwarding
 
 	mu       sync.Mutex
 	pending  map[netip.Addr]Note
 	warnings map[string]warning // by Service, or ownNode
 }
 
-// warning is what is wrong with a Service.
+// warning is a queued Warning event.
 type warning struct{ reason, message string }
 
-// NewEvents returns Events that are written once Run runs.
+// NewEvents returns an event writer. It writes nothing until Run is called.
 func NewEvents(o EventOptions) *Events {
 	return &Events{o: o, wake: make(chan struct{}, 1), pending: map[netip.Addr]Note{}, warnings: map[string]warning{}}
 }
 
-// Note queues the event for a change of owner. It does not block. If this node has lost the
-// address again, the queued event is dropped, because the new owner writes one.
+// Note queues an event if n makes this node the owner of an address. If this node has lost the
+// address, it drops any queued event instead, because the new owner writes its own. It does not
+// block.
 func (e *Events) Note(n Note) {
 	told := func(service string) bool {
 		return slices.Contains(condition.Parts(e.o.Observed(service).Message), n.place())
@@ -81,7 +83,8 @@ func (e *Events) Note(n Note) {
 	signal(e.wake)
 }
 
-// Warn says what is wrong with a Service, by namespace/name. It does not block.
+// Warn queues a Warning event for service (namespace/name), replacing any Warning that is still
+// queued for it. It does not block.
 func (e *Events) Warn(service, reason, message string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -89,7 +92,7 @@ func (e *Events) Warn(service, reason, message string) {
 	signal(e.wake)
 }
 
-// signal wakes the reader of a channel of capacity 1.
+// signal does a non-blocking send on c, which should have a capacity of 1.
 func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -97,7 +100,8 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// Run writes events until ctx ends. What has not been written by then never is.
+// Run writes the queued events, Warnings first, until ctx is cancelled. Events that are still
+// queued then are lost.
 func (e *Events) Run(ctx context.Context) error {
 	broadcaster := record.NewBroadcaster(record.WithContext(ctx))
 	defer broadcaster.Shutdown()
@@ -132,7 +136,8 @@ func (e *Events) Run(ctx context.Context) error {
 	return nil
 }
 
-// nextWarning takes the warning of the first Service by name.
+// nextWarning removes and returns the queued Warning whose Service sorts first by name. ok is false
+// if the queue is empty.
 func (e *Events) nextWarning() (service string, w warning, ok bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -146,7 +151,8 @@ func (e *Events) nextWarning() (service string, w warning, ok bool) {
 	return service, w, ok
 }
 
-// next takes the pending note with the lowest address.
+// next removes and returns the queued ownership change with the lowest address, or false if the
+// queue is empty.
 func (e *Events) next() (Note, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -163,7 +169,7 @@ func (e *Events) next() (Note, bool) {
 
 func (e *Events) reference(service string) *corev1.ObjectReference {
 	if service == ownNode {
-		// The kubelet gives the name as the UID too, and kubectl describe looks for that.
+		// The kubelet also uses the name as the UID, and kubectl describe searches for that.
 		return &corev1.ObjectReference{APIVersion: "v1", Kind: "Node", Name: e.o.Node, UID: types.UID(e.o.Node)}
 	}
 	namespace, name, _ := strings.Cut(service, "/")
@@ -172,12 +178,14 @@ func (e *Events) reference(service string) *corev1.ObjectReference {
 	}
 }
 
-// place returns the part of the condition Announced that names the new owner.
+// place formats the address with its new owner and interfaces, as in the message of the Announced
+// condition.
 func (n Note) place() string {
 	return condition.Ownership{Address: n.Address, Owner: n.To, Links: n.Links}.String()
 }
 
-// text says the same as the log does.
+// text returns the event's message, which names the new owner, the former owner and the cause, like
+// the log entry.
 func (n Note) text() string {
 	text := n.place()
 	switch {
@@ -192,8 +200,8 @@ func (n Note) text() string {
 	return text
 }
 
-// loggingSink logs when events cannot be written any more, and when they can
-// again. The recorder tries each for some minutes, then drops it.
+// loggingSink logs when event writes start to fail and when they recover. The recorder retries each
+// event for a few minutes, and then drops it.
 type loggingSink struct {
 	record.EventSink
 	log *slog.Logger
@@ -211,14 +219,14 @@ func (s *loggingSink) Update(event *corev1.Event) (*corev1.Event, error) {
 	return s.note(s.EventSink.Update(event))
 }
 
-// Patch counts an event that has happened before.
+// Patch applies data to an existing event, which is how the recorder increments its count.
 func (s *loggingSink) Patch(old *corev1.Event, data []byte) (*corev1.Event, error) {
 	return s.note(s.EventSink.Patch(old, data))
 }
 
 func (s *loggingSink) note(event *corev1.Event, err error) (*corev1.Event, error) {
 	if apierrors.IsNotFound(err) || apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) {
-		return event, err // its namespace is deleted, or the event to count has expired
+		return event, err // the namespace is being deleted, or the event to patch has expired
 	}
 	switch was := s.down.Swap(err != nil); {
 	case err != nil && !was:

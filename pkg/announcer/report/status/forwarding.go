@@ -7,13 +7,13 @@ import (
 )
 
 // reasonForwardingFault is the reason of a Warning. Changing it is an API change.
-const reasonForwardingFault = "ForwardingFault" // a sysctl turns the node's forwarding off, or Services do not answer through it
+const reasonForwardingFault = "ForwardingFault" // a sysctl disables the node's IP forwarding, or Services do not respond through the node
 
-// ownNode stands for this announcer's Node where Events expect the name of a Service.
+// ownNode is passed in place of a Service name to write an event on this announcer's Node.
 const ownNode = ""
 
-// NoteForwarding writes a Warning on the Node when its forwarding fault begins or changes. It is
-// for the loop's goroutine, and does not block.
+// NoteForwarding queues a Warning event on the local Node when its failure to forward traffic
+// starts or changes. It must be called from the reconcile loop's goroutine, and does not block.
 func (e *Events) NoteForwarding(self plan.Standing) {
 	fault := self.ForwardingFault
 	if fault != "" && fault != e.forwardingFault {

@@ -11,20 +11,20 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// livenessTimeout is how long the loop may finish no pass before /healthz fails. At rest there is
-// a pass every 30 s.
+// livenessTimeout is how long the loop may go without finishing a pass before /healthz fails. An
+// idle loop runs a pass every 30 s.
 const livenessTimeout = 2 * time.Minute
 
 // Reasons for not being ready. Changing one is an API change.
 const (
-	NotSynced            = "NotSynced"            // something has not been learnt yet
-	MembershipIncomplete = "MembershipIncomplete" // it has met none of the expected announcers, or too few for the quorum
-	Settling             = "Settling"             // it takes part, but has started a short while ago
+	NotSynced            = "NotSynced"            // a source has not synced yet
+	MembershipIncomplete = "MembershipIncomplete" // the announcer has found none of the expected announcers, or too few for a quorum
+	Settling             = "Settling"             // the announcer is active, but still in its initial hold-down
 )
 
-// Healthy returns nil while the loop is alive. It depends on nothing outside
-// of this process: an announcer must not be restarted because the API server
-// is away.
+// Healthy is the liveness check. It fails only if no reconcile pass has finished for
+// livenessTimeout. It depends on nothing outside this process, because an API server outage must
+// not restart the announcer.
 func (s *Status) Healthy(now time.Time) error {
 	since := s.startedAt
 	if p := s.last.Load(); !p.Started.IsZero() {
@@ -36,9 +36,9 @@ func (s *Status) Healthy(now time.Time) error {
 	return nil
 }
 
-// Ready returns nil once the announcer takes part: it has a configuration, all sources are
-// synced, it has at some time met the announcers that the Nodes make it expect, and its first
-// settling (hold-down) is over. It stays ready without the API server.
+// Ready is the readiness check. It returns nil once the announcer has a configuration, all sources
+// have synced, it has at some point reached other announcers if any are expected, and its first
+// settling (hold-down) is over. Losing the API server does not make it unready.
 func (s *Status) Ready() error {
 	p := s.last.Load()
 	switch {
@@ -54,8 +54,8 @@ func (s *Status) Ready() error {
 	}
 }
 
-// checkSettled tells whether a rollout may go on to the next node: this one has
-// settled, and has run for long enough to have its sessions with routers.
+// checkSettled returns an error until readyAt. This keeps a rollout from moving to the next node
+// before this announcer has finished its hold-down and had time to establish its BGP sessions.
 func checkSettled(readyAt time.Time) error {
 	if left := time.Until(readyAt); left > 0 {
 		return fmt.Errorf("%s: started recently; ready in %s", Settling, left.Round(time.Second))
@@ -63,8 +63,8 @@ func checkSettled(readyAt time.Time) error {
 	return nil
 }
 
-// checkMembership returns why an announcer has not found its cluster: it has met none of the
-// expected announcers, or too few for the quorum. It returns nil if it has.
+// checkMembership returns an error if this announcer reaches none of the expected announcers, or
+// too few for a required quorum.
 func checkMembership(s plan.Snapshot) error {
 	missing := s.Missing()
 	switch {
@@ -77,12 +77,12 @@ func checkMembership(s plan.Snapshot) error {
 	return nil
 }
 
-// hasOtherMembers tells whether there is another announcer.
+// hasOtherMembers reports whether the membership contains a running announcer other than this one.
 func hasOtherMembers(s plan.Snapshot) bool {
 	return slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name != s.Node && !m.Away })
 }
 
-// writeHealth writes ok, or the error with 503.
+// writeHealth responds with "ok" if err is nil, and otherwise with status 503 and the error text.
 func writeHealth(w http.ResponseWriter, err error) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// writeLayer2 renders for people what is not as it should be.
+// writeLayer2 writes the layer 2 problems in l as human-readable text: interfaces that receive no
+// broadcasts, address conflicts, and addresses that are not announced yet.
 func writeLayer2(w io.Writer, l Layer2) {
 	for _, link := range l.Links {
 		if link.Deaf {
@@ -30,7 +31,7 @@ func writeLayer2(w io.Writer, l Layer2) {
 	}
 }
 
-// describeHost names a host by its MAC, and by its node if it is a member.
+// describeHost returns "MAC of NODE", or just the MAC if node is empty.
 func describeHost(mac, node string) string {
 	if node == "" {
 		return mac

@@ -6,15 +6,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/quota"
 )
 
-// Any pod can reach the public port. Without limits, one could use up the announcer's
-// memory and file descriptors.
+// Any pod can reach the public port. Without limits, a pod could exhaust the announcer's memory and
+// file descriptors.
 const (
 	maxClientConnections = 16
 	maxRemoteConnections = 256
 )
 
-// limitedListener closes new connections of a client that has too many. The node itself
-// does not count towards the total, so that others cannot make the kubelet's probes fail.
+// limitedListener closes new connections that exceed the per-client or total limit. Connections
+// from the node itself do not count towards the total, so that other clients cannot make the
+// kubelet's probes fail.
 type limitedListener struct {
 	net.Listener
 	connections *quota.Quota

@@ -24,7 +24,8 @@ type counters struct {
 	takeover prometheus.Histogram
 }
 
-// register makes the registry. Names and labels are part of the API.
+// register creates the Prometheus registry and registers all metrics. Their names and labels are
+// part of the API.
 func (s *Status) register() {
 	s.counters = counters{
 		passes: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -50,7 +51,8 @@ func (s *Status) register() {
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5},
 		}),
 	}
-	// Prometheus sees no increase in a series that first appears with a count.
+	// Initialize the series to 0, because Prometheus sees no increase in a series that starts above
+	// zero.
 	for _, result := range []string{"ok", "failed"} {
 		s.counters.passes.WithLabelValues(result)
 	}
@@ -81,10 +83,11 @@ func (c counters) count(p Pass) {
 // its subject.
 type collector struct{ *Status }
 
-// Describe describes nothing: which series there are depends on the state.
+// Describe sends no descriptors, which makes the collector unchecked, because its series depend on
+// the current state.
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
-// Collect renders the state.
+// Collect sends the metrics for the last reconcile pass and the current state of the components.
 func (col collector) Collect(ch chan<- prometheus.Metric) {
 	p := col.last.Load()
 	col.collectConfig(ch, p)
@@ -98,7 +101,7 @@ func (col collector) Collect(ch chan<- prometheus.Metric) {
 	col.collectTraffic(ch, p)
 }
 
-// emit sends samples of one metric.
+// emit sends samples to ch as the metric "announcer_" + name. labels lists the label names.
 func emit(ch chan<- prometheus.Metric, kind prometheus.ValueType, name, help string, labels []string, samples ...sample) {
 	desc := prometheus.NewDesc("announcer_"+name, help, labels, nil)
 	for _, x := range samples {
@@ -151,7 +154,8 @@ func (col collector) collectPlan(ch chan<- prometheus.Metric, p *Pass) {
 	emit(ch, prometheus.GaugeValue, "nodes", "Node objects.", nil, value(len(p.Snapshot.Nodes)))
 }
 
-// byLabel returns a sample for each count. The registry sorts them.
+// byLabel returns one sample per entry of counts, with the key as its label value. The samples are
+// unordered, because the registry sorts them.
 func byLabel[L ~string](counts map[L]int) []sample {
 	var samples []sample
 	for label, n := range counts {
@@ -200,7 +204,8 @@ func (col collector) collectGossip(ch chan<- prometheus.Metric, p *Pass) {
 	}
 }
 
-// states counts the members in each state that is not the normal one.
+// states returns one sample per abnormal member state, such as draining or stale, with the number
+// of members in that state.
 func states(members []plan.Member) []sample {
 	counts := map[string]int{"passive": 0, "draining": 0, "settling": 0, "stale": 0, "unfit": 0, "away": 0, "no_echo": 0, "no_bgp_session": 0}
 	for i := range members {

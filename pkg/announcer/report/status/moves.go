@@ -5,17 +5,17 @@ import (
 	"sync"
 )
 
-// maxMoves is how many moves are remembered.
+// maxMoves is the number of recent moves that the debug page shows.
 const maxMoves = 50
 
-// moves remembers the last moves.
+// moves stores the most recent changes of owner.
 type moves struct {
 	mu   sync.Mutex
 	last []Move // oldest first
 }
 
-// note takes in what a pass has changed. What the first pass of an announcer
-// finds was so before, and has not moved.
+// note records the changes of owner in p, keeping the last maxMoves. before is the previous pass.
+// The announcer's first election is ignored, because it finds existing owners rather than moves.
 func (m *moves) note(before *Pass, p Pass) {
 	if !before.known() {
 		return
@@ -28,7 +28,7 @@ func (m *moves) note(before *Pass, p Pass) {
 		}
 		m.last = append(m.last, Move{Time: p.Started, Address: c.Address, From: c.From, To: c.To, Cause: c.Cause, Services: holders(p.Verdicts, c.Address), Why: c.Why})
 	}
-	m.last = slices.Clone(m.last[max(0, len(m.last)-maxMoves):]) // thousands may have come at once
+	m.last = slices.Clone(m.last[max(0, len(m.last)-maxMoves):]) // clone to free the array, which may have thousands of entries
 }
 
 // newest returns the moves, newest first.

@@ -16,16 +16,17 @@ import (
 // reasonSubnetBoundary is the reason of a Warning. Changing it is an API change.
 const reasonSubnetBoundary = "SubnetBoundary" // a layer 2 address is the first or last of its IPv4 subnet
 
-// nextHopDelay is how long a node leaves the report of a next hop to the Service's reporter,
-// which may have other routes.
+// nextHopDelay is how long a node waits before it reports that an address is its next hop. The
+// Service's regular writer goes first, but may have different routes.
 const nextHopDelay = 10 * time.Second
 
-// hasReason tells whether the plan gives an address of a Service this reason.
+// hasReason reports whether the election result for any address of svc has the given reason.
 func (f facts) hasReason(svc *plan.Service, reason plan.Reason) bool {
 	return slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return f.verdict(a).Reason == reason })
 }
 
-// routeNote names the nodes that route via addresses of a Service. It is empty if there are none.
+// routeNote returns the condition text that lists the nodes that use an address of svc as a next
+// hop, or "" if there are none.
 func (f facts) routeNote(svc *plan.Service) string {
 	var parts []string
 	for _, address := range svc.Addresses {
@@ -40,14 +41,14 @@ func (f facts) routeNote(svc *plan.Service) string {
 	return strings.Join(parts, "; ")
 }
 
-// leftToOthers tells whether others announce all addresses of a Service. The controller
-// writes its condition then.
+// leftToOthers reports whether all addresses of svc are in pools that another program announces.
+// The controller writes the Service's condition in that case.
 func (f facts) leftToOthers(svc *plan.Service) bool {
 	return !slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return !f.pass.Snapshot.Config.OthersAnnounce(a) })
 }
 
-// boundaryWarning returns a warning if a Service has, by layer 2, the first or last address
-// of a subnet of this node. It is empty otherwise.
+// boundaryWarning returns a warning text if a layer 2 address of svc is the network or broadcast
+// address of one of this node's IPv4 subnets, and "" otherwise.
 func (f facts) boundaryWarning(svc *plan.Service) string {
 	for _, address := range svc.Addresses {
 		if !address.Is4() || f.verdict(address).Owner == "" {
@@ -63,7 +64,8 @@ func (f facts) boundaryWarning(svc *plan.Service) string {
 	return ""
 }
 
-// boundary returns "network", "broadcast" or "". A /31 has neither (RFC 3021).
+// boundary returns "network" if address is the first address of the IPv4 subnet, "broadcast" if it
+// is the last, and "" otherwise. A /31 has neither (RFC 3021).
 func boundary(subnet netip.Prefix, address netip.Addr) string {
 	switch {
 	case subnet.Bits() > 30 || !subnet.Contains(address):

@@ -13,31 +13,31 @@ import (
 )
 
 const (
-	// rehomeDelay replaces moveDelay when the election begins or ceases to pass over a home. It
-	// is short, because the controller must make the new owner the home before the old home is
-	// back.
+	// rehomeDelay replaces moveDelay when an address's home starts or stops being reported as
+	// unsuitable. It is short, because the controller must make the new owner the home before the
+	// old home returns.
 	rehomeDelay = 250 * time.Millisecond
 
-	// membersStablePeriod is how long the members must have been unchanged before the condition
-	// calls a home absent, or before such a condition is overwritten. A node that is cut off
-	// loses the other members one by one, and meanwhile believes that it has a majority. It would
-	// take the homes of nodes that still serve. When a partition heals, the nodes begin to settle
-	// one by one, and the last one would get all homes.
+	// membersStablePeriod is how long the membership must be unchanged before the condition reports
+	// a home as absent, or before such a condition is overwritten. A partitioned node loses the
+	// other members one by one, and meanwhile still counts a majority. It would otherwise take the
+	// homes of nodes that still serve. When a partition heals, the nodes start settling one by one,
+	// and the last node would get all homes.
 	membersStablePeriod = 2 * time.Second
 
-	// resumeGrace is how soon a move must be pending again to keep the time that it has waited.
-	// While members regroup, the plan names other owners for a moment.
+	// resumeGrace is how long a pending move may be interrupted without restarting its delay. While
+	// the membership changes, the election briefly picks other owners.
 	resumeGrace = time.Second
 )
 
-// pendingChange is a condition that a Service does not have yet.
+// pendingChange is a condition update that has not been written yet.
 type pendingChange struct {
 	from, want Condition
-	delay      time.Duration // how long the change must have been wanted before it is written
-	since      time.Time     // when want.Status was first wanted; for a move, when all of want was
-	ownedSince time.Time     // when a move to the same owners was first wanted, whatever else it said
-	moved      bool          // the addresses were announced before, only from elsewhere
-	rehomes    bool          // it is a move for which the controller is to change a home, or has done so
+	delay      time.Duration // how long the change must be pending before it is written
+	since      time.Time     // when want.Status became pending; for a move, when exactly want did
+	ownedSince time.Time     // when a move to the same owners first became pending
+	moved      bool          // the condition stays True, and only its message changes
+	rehomes    bool          // the move makes the controller change a home, or follows such a change
 
 	notBefore time.Time // see membersStablePeriod
 }
@@ -48,13 +48,14 @@ type lapsedChange struct {
 	at time.Time
 }
 
-// pendingChange returns the change from one condition of a Service to another.
+// pendingChange returns the update from a Service's observed condition to want, with the delay that
+// applies to this kind of change.
 func (f facts) pendingChange(now time.Time, observed Condition, want proposal) pendingChange {
 	p := pendingChange{from: observed, want: want.Condition, delay: want.delay, since: now, ownedSince: now}
 	p.moved = observed.Status == metav1.ConditionTrue && observed.Reason == want.Reason
 	if p.moved {
 		p.delay = moveDelay
-		// A minority leaves the controller the time to read what the majority has reported.
+		// A minority gives the controller time to read the majority's report.
 		retracts := condition.PassesOverHome(observed.Message) && !f.confidence.InMinority()
 		p.rehomes = condition.PassesOverHome(want.Message) || retracts
 		if p.rehomes {
@@ -64,12 +65,14 @@ func (f facts) pendingChange(now time.Time, observed Condition, want proposal) p
 	return p
 }
 
-// continues tells whether next is the same change as p, so that its delay need not begin again.
+// continues reports whether next is essentially the same condition update as p, so that its delay
+// need not restart.
 func (p pendingChange) continues(next pendingChange) bool {
 	return p.want.Status == next.want.Status && p.moved == next.moved && (!p.moved || p.want == next.want)
 }
 
-// sameOwners tells whether two changes are moves to the same nodes. What they say of homes may differ.
+// sameOwners reports whether p and next both move the addresses to the same nodes, even if their
+// messages differ otherwise.
 func (p pendingChange) sameOwners(next pendingChange) bool {
 	if !p.moved || !next.moved {
 		return false
@@ -78,7 +81,7 @@ func (p pendingChange) sameOwners(next pendingChange) bool {
 	return len(is) > 0 && maps.EqualFunc(was, is, func(a, b condition.OwnerReport) bool { return a.Owner == b.Owner })
 }
 
-// waitsSince returns from when delay counts.
+// waitsSince returns the time from which p.delay is measured.
 func (p pendingChange) waitsSince() time.Time {
 	if p.moved && !p.rehomes && p.ownedSince.Before(p.since) {
 		return p.ownedSince
@@ -86,8 +89,8 @@ func (p pendingChange) waitsSince() time.Time {
 	return p.since
 }
 
-// missesHome tells whether an address of a Service is reported away from a home that has
-// left, is cut off or has just returned.
+// missesHome reports whether an address of svc is not on its home (assigned node) because that
+// node's announcer is down, is partitioned or has only just returned.
 func (f facts) missesHome(svc *plan.Service) bool {
 	return slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool {
 		why := f.verdict(a).HomeUnsuitable
@@ -95,8 +98,8 @@ func (f facts) missesHome(svc *plan.Service) bool {
 	})
 }
 
-// memberStability records since when the members have been unchanged: their number, how many of
-// them are away, and whether they are a minority.
+// memberStability records when the membership last changed in size, in the number of members whose
+// announcer is down, or in being a minority.
 type memberStability struct {
 	all, away int
 	minority  bool

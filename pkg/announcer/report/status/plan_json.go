@@ -8,13 +8,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// writeJSON writes the plan piece by piece, with one item of a list per line. Encoding it all at
-// once would double the announcer's memory, and a request for a debug page must not get it
-// killed.
+// writeJSON streams p to w as JSON, with one list item per line. Encoding it all at once would
+// double the announcer's memory use, and a debug request must not get it OOM-killed.
 func writeJSON(w *bufio.Writer, p Plan) { writeValue(w, reflect.ValueOf(p), 3) }
 
-// writeValue writes a struct field by field, a list item by item, down to a
-// depth, and everything else as a whole. Errors are the writer's.
+// writeValue streams v to w as JSON. Down to depth levels, it writes structs field by field and
+// slices item by item. It marshals everything else in one piece. Write errors are reported by
+// w.Flush.
 func writeValue(w *bufio.Writer, v reflect.Value, depth int) {
 	switch {
 	case depth > 0 && v.Kind() == reflect.Struct && !isText(v):
@@ -46,13 +46,14 @@ func writeValue(w *bufio.Writer, v reflect.Value, depth int) {
 	}
 }
 
-// isText tells whether a struct has a form of its own, as time.Time has.
+// isText reports whether v implements json.Marshaler, as time.Time does.
 func isText(v reflect.Value) bool {
 	_, ok := v.Interface().(json.Marshaler)
 	return ok
 }
 
-// writeWhole writes one value. There is nothing in a plan that cannot be written.
+// writeWhole marshals v as JSON in one piece, and writes it to w. It panics on a marshalling error,
+// which no value in a Plan can cause.
 func writeWhole(w *bufio.Writer, v any) {
 	text, err := json.Marshal(v)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// toRouters adds that some nodes advertise an address.
+// toRouters returns s updated to show that the given number of nodes advertise address by BGP.
 func (s addressState) toRouters(address netip.Addr, nodes int) addressState {
 	told := condition.Advertised(address, nodes)
 	s.layer2 = s.announced
@@ -23,8 +23,9 @@ func (s addressState) toRouters(address netip.Addr, nodes int) addressState {
 	return s
 }
 
-// withoutSession adds that none of the nodes that should advertise an address can. If layer 2
-// is meant to announce it too, that decides the status and the reason.
+// withoutSession returns s updated to show that none of the nodes that should advertise address has
+// a BGP session. If the address also uses layer 2, only the message changes, and layer 2 determines
+// the status and reason.
 func (s addressState) withoutSession(address netip.Addr) addressState {
 	text := fmt.Sprintf("not advertising %s to routers: no node that should advertise it has a BGP session (kubectl baremetal bgp says why)", address)
 	if s.reason == string(plan.OnlyBGP) {
@@ -34,8 +35,9 @@ func (s addressState) withoutSession(address netip.Addr) addressState {
 	return s
 }
 
-// awaitingRestart delays a report that no node advertises an address, if an announcer that would
-// advertise it is restarting. The plan does not count such a node, but its routers keep the route.
+// awaitingRestart returns s with a longer delay if it reports that no node advertises address while
+// an announcer that would advertise it is restarting. The plan does not count such a node, but its
+// routers retain the route during a graceful restart.
 func (s addressState) awaitingRestart(snapshot plan.Snapshot, svc *plan.Service, address netip.Addr) addressState {
 	if s.reason == string(plan.NoEligibleNode) || s.reason == string(plan.NoBGPSession) {
 		s.delay += routeKeptFor(snapshot, svc, address)
@@ -43,14 +45,15 @@ func (s addressState) awaitingRestart(snapshot plan.Snapshot, svc *plan.Service,
 	return s
 }
 
-// routeKeptFor returns the longest restart time of the peers to which restarting announcers would
-// advertise an address of a Service, or 0 if there is none.
+// routeKeptFor returns how long routers may retain the route to an address of svc while announcers
+// restart. That is the longest graceful restart time of the peers that would otherwise receive the
+// route, or 0 if no announcer is restarting.
 func routeKeptFor(s plan.Snapshot, svc *plan.Service, address netip.Addr) time.Duration {
 	restarts := func(m plan.Member) bool { return m.Ending || m.Away || m.Passive }
 	if len(s.Config.BGP.Peers) == 0 || !slices.ContainsFunc(s.Members, restarts) {
 		return 0
 	}
-	s.Services = []plan.Service{*svc} // a pass may ask for each Service, so this must not read them all
+	s.Services = []plan.Service{*svc} // this may run for every Service, so it must not scan them all
 	s.Members = slices.Clone(s.Members)
 	for i := range s.Members {
 		m := &s.Members[i]

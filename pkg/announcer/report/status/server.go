@@ -19,11 +19,12 @@ import (
 const (
 	maxHeaderBytes  = 16 << 10
 	readTimeout     = 5 * time.Second
-	responseTimeout = 30 * time.Second // a request for dead nodes is held for 10 s
+	responseTimeout = 30 * time.Second // a long poll for dead nodes takes 10 s
 	idleTimeout     = 2 * time.Minute  // longer than the usual time between scrapes
 )
 
-// Handler serves what probes and scrapers ask: /healthz, /readyz and /metrics, and the Routes.
+// Handler returns the handler for the public port, which serves /healthz, /readyz, /metrics and
+// Options.Routes.
 func (s *Status) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, s.Healthy(time.Now())) })
@@ -36,8 +37,9 @@ func (s *Status) Handler() http.Handler {
 	return mux
 }
 
-// DebugHandler serves what only somebody on the node may see: /debug/plan,
-// /debug/history, /debug/traffic and /debug/pprof.
+// DebugHandler returns the handler for the debug port, which should be reachable only from the
+// node. It serves /debug/plan, /debug/history, /debug/traffic, /debug/pprof and
+// Options.DebugRoutes.
 func (s *Status) DebugHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+debugapi.PlanPath, s.servePlan)
@@ -54,14 +56,15 @@ func (s *Status) DebugHandler() http.Handler {
 	return mux
 }
 
-// Serve answers on both listeners until ctx ends, and closes them.
+// Serve serves Handler on public and DebugHandler on debug until ctx is cancelled, and then closes
+// both listeners.
 func (s *Status) Serve(ctx context.Context, public, debug net.Listener) error {
 	var g errgroup.Group
 	for listener, server := range map[net.Listener]*http.Server{
 		limit(public): {Handler: s.Handler(), ReadTimeout: readTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes},
 		debug:         {Handler: s.DebugHandler(), ReadHeaderTimeout: readTimeout, IdleTimeout: idleTimeout}, // a profile may take long
 	} {
-		stop := context.AfterFunc(ctx, func() { _ = server.Close() }) // the listener is all that could fail to close
+		stop := context.AfterFunc(ctx, func() { _ = server.Close() }) // only closing the listener can fail
 		g.Go(func() error {
 			defer stop()
 			if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {

@@ -1,16 +1,16 @@
-// Package status shows users what an announcer does. The result of each pass goes in. It has
-// three independent parts, none of which can delay an announcement:
+// Package status reports the result of each reconcile pass to users. It has three independent
+// parts, none of which can delay an announcement:
 //
 //   - Status serves /healthz, /readyz, /metrics and /debug/plan. Read status.go first. A new
-//     metric goes into a collect method, see metrics.go.
-//   - Conditions maintains the condition Announced of Services. condition.go decides what it
-//     says, and condition_writer.go when it is written.
+//     metric goes into a collect method; see metrics.go.
+//   - Conditions maintains the Announced condition of Services. condition.go computes its
+//     content, and condition_writer.go decides when it is written.
 //   - Events writes Kubernetes events on Services.
 //
 // The condition is patched by UID and without a resourceVersion, so unrelated edits of a Service
 // cause no conflict. The owner of a Service's first address writes it, and repairs writes that
-// land out of order. The owner of any other address writes only when its own address conflict
-// begins or ends. The controller removes a late write from a Service that it has released.
+// arrive out of order. The owner of any other address writes only when a conflict for that address
+// starts or ends. The controller removes a late write from a Service that it has released.
 //
 // The debug pages are defined in package debugapi.
 package status
@@ -29,23 +29,24 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// Pass is the outcome of one pass of the loop.
+// Pass is the result of one reconcile pass.
 type Pass announcer.Pass
 
-// known tells whether there has been a snapshot.
+// known reports whether p contains a cluster snapshot, which is the case from the first election
+// on.
 func (p Pass) known() bool { return p.Snapshot.Node != "" }
 
-// Options is what a Status reports about. All fields are required. The
-// functions are called from any goroutine and return what holds now.
+// Options contains the data sources of a Status. All fields are required unless noted. The
+// functions return the current state, and may be called from any goroutine.
 type Options struct {
 	Node    string
 	Version string
 
 	Document     func() string            // the text of the active configuration
-	ConfigError  func() error             // why the newest document was refused, nil if it was not
+	ConfigError  func() error             // why the newest configuration was rejected, or nil
 	NeedsRestart func() []string          // the changes that take effect only after a restart
-	Unreachable  func() []string          // what cannot be read from the API server, sorted
-	LeftOut      func() map[string]string // links that never carry an announcement, with the cause
+	Unreachable  func() []string          // the resources that cannot be read from the API server, sorted
+	LeftOut      func() map[string]string // the interfaces that are never used for announcements, with the cause
 	Answering    func() []plan.Announcement
 	Gossip       func() Gossip
 	Layer2       func() Layer2
@@ -53,45 +54,47 @@ type Options struct {
 	Host         func() []HostLink
 	Conntrack    func() debugapi.Conntrack
 	Outages      func() []debugapi.Outage
-	History      http.Handler  // of the journal
-	ObserveOnly  bool          // nothing of what is decided is done
-	Reloads      func() uint64 // how often FRR has been given another configuration
+	History      http.Handler  // serves the journal
+	ObserveOnly  bool          // dry run: decisions are not applied
+	Reloads      func() uint64 // how often FRR was reconfigured
 
-	// Datapath and Traffic are nil if the announcer keeps no nftables table. Traffic asks the kernel.
+	// Datapath and Traffic are nil if the nftables rules are disabled. Traffic reads the counters
+	// from the kernel.
 	Datapath func() *debugapi.Datapath
 	Traffic  func() debugapi.Traffic
 
 	VirtualMachine bool // the node runs under a hypervisor
 
-	// Routes are served beside health and metrics, and DebugRoutes beside the plan, by pattern.
+	// Routes and DebugRoutes are additional handlers for the public and the debug port, by pattern.
 	Routes, DebugRoutes map[string]http.Handler
 
-	// Moved is called for each change that concerns this node: when it has
-	// lost an address, and when a speaker has begun to answer for one that it
-	// has gained. It must not block.
+	// Moved is called when this node has lost an address, and when a speaker has started to
+	// announce a newly won address. It must not block.
 	Moved func(Note)
 
 	Log *slog.Logger
 }
 
-// Note is a change of who announces an address, and whom it concerns.
+// Note is a change of an address's owner, with the affected Services.
 type Note struct {
 	plan.Change
-	Services []string // namespace/name of all that hold the address
+	Services []string // namespace/name of the Services that use the address
 }
 
-// Status keeps what the last pass has brought for whoever asks.
+// Status stores the result of the last reconcile pass, and serves health checks, metrics and debug
+// pages from it.
 type Status struct {
 	o            Options
 	startedAt    time.Time
 	last         atomic.Pointer[Pass]
-	foundCluster atomic.Bool // there has been another announcer, and a quorum if one is needed
+	foundCluster atomic.Bool // another announcer has been seen, with a quorum if one is required
 	registry     *prometheus.Registry
 	counters     counters
 	moves        moves
 }
 
-// New returns a Status that has not seen a pass yet.
+// New returns a Status with its metrics registered. It is not ready until it has observed a
+// reconcile pass.
 func New(o Options) *Status {
 	s := &Status{o: o, startedAt: time.Now()}
 	s.last.Store(&Pass{})
@@ -99,8 +102,8 @@ func New(o Options) *Status {
 	return s
 }
 
-// Observe takes the outcome of a pass. It does not block, and the caller must
-// not change the pass afterwards.
+// Observe records p as the latest reconcile pass, updates the counters, and reports this node's
+// moves. It does not block. The caller must not modify p afterwards.
 func (s *Status) Observe(p Pass) {
 	s.counters.count(p)
 	s.moves.note(s.last.Load(), p)
@@ -111,14 +114,15 @@ func (s *Status) Observe(p Pass) {
 	s.last.Store(&p)
 }
 
-// publishMoves passes on what this node has lost and begun to announce.
+// publishMoves calls Options.Moved for each address that this node has lost or started to announce
+// in p, and records the duration of takeovers.
 func (s *Status) publishMoves(p Pass) {
 	for _, c := range p.Lost {
 		s.o.Moved(Note{c, holders(p.Verdicts, c.Address)})
 	}
 	for _, gain := range p.Gained {
 		if gain.From == gain.To {
-			continue // only its links have changed
+			continue // only the interfaces have changed
 		}
 		s.o.Moved(Note{gain.Change, holders(p.Verdicts, gain.Address)})
 		if gain.From != "" {
@@ -127,7 +131,8 @@ func (s *Status) publishMoves(p Pass) {
 	}
 }
 
-// holders returns the Services of an address; the verdicts are sorted by it.
+// holders returns the namespace/name of each Service that uses address. verdicts must be sorted by
+// address.
 func holders(verdicts []plan.Verdict, address netip.Addr) []string {
 	i, found := plan.FindVerdict(verdicts, address)
 	if !found {

@@ -19,7 +19,8 @@ func (s *Status) traffic() debugapi.Traffic {
 	return s.o.Traffic()
 }
 
-// serveTraffic serves debugapi.TrafficPath.
+// serveTraffic serves this node's traffic counters as JSON, limited to the request's address
+// parameters if it has any.
 func (s *Status) serveTraffic(w http.ResponseWriter, r *http.Request) {
 	t := s.traffic()
 	t.Node = s.o.Node
@@ -32,14 +33,15 @@ func (s *Status) serveTraffic(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// proxy returns the service proxy that this node's interfaces show.
+// proxy detects the service proxy, such as Cilium, from the names of this node's interfaces.
 func (s *Status) proxy(p *Pass) serviceproxy.Proxy {
 	page := debugapi.Plan{World: p.Snapshot, LeftOut: s.o.LeftOut()}
 	return serviceproxy.Detect(serviceproxy.Evidence{Interfaces: page.Interfaces()})
 }
 
-// collectTraffic has series only for the addresses that have had traffic on this node. With BGP
-// every node would otherwise export every address.
+// collectTraffic sends the packet and byte counters of the addresses that have received traffic on
+// this node. It omits idle addresses, because with BGP every node would otherwise export every
+// address.
 func (col collector) collectTraffic(ch chan<- prometheus.Metric, p *Pass) {
 	t := debugapi.Traffic{NotCounted: col.proxy(p).WhyNot(serviceproxy.CountTraffic)}
 	if t.NotCounted == "" {
@@ -49,7 +51,7 @@ func (col collector) collectTraffic(ch chan<- prometheus.Metric, p *Pass) {
 	for _, a := range t.Addresses {
 		services := holders(p.Verdicts, a.Address)
 		if len(services) == 0 {
-			continue // the counter has outlasted the address
+			continue // the address has been released
 		}
 		labels := []string{a.Address.String(), output.ShortList(services)}
 		packets = append(packets, value(a.Packets, labels...))

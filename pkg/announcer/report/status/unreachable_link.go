@@ -6,12 +6,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// ReversePathFilter is a reason of the condition, which is then False: the owner answers ARP,
-// and its kernel drops all that follows. Changing it is an API change.
+// ReversePathFilter is a reason for a False condition. The owner responds to ARP, but rp_filter
+// drops the traffic that follows. Changing it is an API change.
 const ReversePathFilter = "ReversePathFilter"
 
-// unreachableLink returns what becomes of an address that is announced on a link where no client is
-// served, and whether that is so.
+// unreachableLink returns a failure state and true if the owner announces v's address on an
+// interface that cannot serve clients, because other nodes cannot reach it or rp_filter drops its
+// traffic.
 func unreachableLink(v *plan.Verdict) (addressState, bool) {
 	for _, l := range v.OwnersLinks() {
 		if l.Unheard && v.Behind[v.Owner] == plan.Unheard {
