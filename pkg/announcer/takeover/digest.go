@@ -8,31 +8,32 @@ import (
 )
 
 const (
-	// digestDelay keeps the gossip of a changed digest out of a failover, when every member is
-	// busy. A former owner needs it only after two seconds.
+	// digestDelay postpones gossiping a changed digest until after a failover, during which every
+	// member is busy. A former owner needs the digest only after two seconds.
 	digestDelay = 500 * time.Millisecond
 
-	// digestTimeout is how long after a move all members have told their digests, where they send
-	// them directly.
+	// digestTimeout is the time after a move by which all members have published their digests, if
+	// gossip updates are sent directly.
 	digestTimeout = 2 * digestDelay
 )
 
-// digest is the hash of the addresses that this node announces. Other members read from it whether
-// this node has taken an address over.
+// digest tracks the hash of the addresses that this node announces. Other members use the hash to
+// see whether this node has taken over an address.
 type digest struct {
 	published plan.Digest
-	due       time.Time // when to publish anew; zero while published is right
+	due       time.Time // when to publish again; zero while published is current
 }
 
-// countsInDigest tells whether the address of a row counts in the digest. One that waits for
-// kube-proxy does: this node agrees with the election, and the others are not to pass it over.
+// countsInDigest reports whether an address that matches row is included in this node's gossiped
+// digest of announced addresses. An address that is only waiting for kube-proxy is included,
+// because this node agrees with the election and other nodes must not skip it.
 func countsInDigest(row *Row) bool {
 	announces := row.Action.Speaks() && row.Action != plan.Yield
 	return announces || row == kubeProxyPending
 }
 
-// step publishes the digest of a step's orders: the first one at once, and a changed one after
-// digestDelay. A passive announcer publishes none.
+// step updates the published digest to current: immediately the first time, and after digestDelay
+// for later changes. It does nothing while the announcer is passive (still starting).
 func (d *digest) step(s *step, current plan.Digest) {
 	passive := func(m plan.Member) bool { return m.Name == s.Snapshot.Node && m.Passive }
 	if slices.ContainsFunc(s.Snapshot.Members, passive) {

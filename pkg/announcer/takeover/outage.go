@@ -10,19 +10,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A node that loses its carrier cannot tell whether its cable or the whole switch is at fault. So
-// when the carrier returns, it probes for the addresses that it had, and keeps them if nobody
-// answers (the row OwnAddressAfterOutage). It leaves the other nodes the time to do the same (the
-// row FormerOwnerMayReturn). This file has the state of the links that those rows ask about.
+// A node that loses its carrier cannot distinguish a failed cable from a failed switch. When the
+// carrier returns, it therefore sends ARP or NDP probes for its former addresses, and keeps them if
+// no host replies (row OwnAddressAfterOutage). It also gives the other nodes time to do the same
+// (row FormerOwnerMayReturn). This file tracks the interface state that these rows need.
 //
-// A link whose carrier has returned is plan.Link.Recovering for 5 s, and ranks as down: a
-// hold-down. Otherwise a node that has taken its addresses would yield, and not answer the probes.
-// The link is promoted, and ranks as up early, if the probes find all its addresses free or if an
-// address has no better link.
+// An interface whose carrier has returned is in hold-down for 5 s (plan.Link.Recovering), and ranks
+// as down. Otherwise a node that has taken over its addresses would yield, and would not reply to
+// the probes. The interface is promoted, which ends the hold-down early, if the probes find all its
+// addresses unused or if an address has no better interface.
 
 const (
-	// othersReturnTimeout is how long a node whose carrier is back leaves addresses to their
-	// former owners.
+	// othersReturnTimeout is how long a node whose carrier has returned waits for the former owners
+	// before it takes their addresses.
 	othersReturnTimeout = 10 * time.Second
 
 	// othersStablePeriod is how long all former owners must be back to end that wait early.
@@ -33,38 +33,40 @@ const (
 	carrierReportDelay = 2 * time.Second
 )
 
-// linkPhase is what has become of a link that lost its carrier.
+// linkPhase is the recovery state of an interface that has lost its carrier.
 type linkPhase uint8
 
 const (
-	reclaiming linkPhase = iota // once the carrier is back, it probes for its addresses
-	promoted                    // it ranks as up, although it may still be recovering
-	demoted                     // it flaps, or a member has taken over, so it serves its hold-down
+	reclaiming linkPhase = iota // probes for its former addresses once the carrier is back
+	promoted                    // ranks as up, even if its hold-down is not over
+	demoted                     // waits out its hold-down, because it flaps or a member has taken over
 )
 
-// An outage lasts from the loss of a link's carrier until the other nodes are back.
+// An outage tracks one local interface from the loss of its carrier until the other nodes are back.
 type outage struct {
 	phase        linkPhase
-	forAddresses bool // this node could announce on the link
+	forAddresses bool // this node could announce on the interface
 
-	// formerOwners are the owners before the outage. Those that it has spared are removed.
+	// formerOwners contains the owners before the outage. Owners that turn out to be unaffected are
+	// removed.
 	formerOwners map[netip.Addr]string
 
-	// gossipDue is when every node that the outage has hit will have gossiped its link as down.
-	// It is zero once that time has passed.
+	// gossipDue is the time by which every affected node will have gossiped that its interface is
+	// down. It is zero once that time has passed.
 	gossipDue time.Time
 
-	carrierBack time.Time // since when the link has its carrier; zero while it has none
-	othersBack  time.Time // since when all former owners are back; zero while one is not
+	carrierBack time.Time // when the carrier returned; zero while there is none
+	othersBack  time.Time // when the last former owner returned; zero while any is missing
 
-	probed    []netip.Addr // the addresses that the last step has reclaimed on the link
-	takenOver bool         // a member has said that it has one of the link's addresses
-	keptAll   bool         // the probes have found all of them free
+	probed    []netip.Addr // the addresses that the last step tried to reclaim on the interface
+	takenOver bool         // a member has reported taking over one of the interface's addresses
+	keptAll   bool         // the probes found all of the addresses unused
 }
 
 func (o *outage) hasCarrier() bool { return !o.carrierBack.IsZero() }
 
-// deadline returns when the wait for the other nodes ends at the latest, and zero before it begins.
+// deadline returns when this node stops waiting for the other nodes to recover from the outage. It
+// returns the zero time while the carrier is still down.
 func (o *outage) deadline() time.Time {
 	if !o.hasCarrier() {
 		return time.Time{}
@@ -72,29 +74,31 @@ func (o *outage) deadline() time.Time {
 	return o.carrierBack.Add(othersReturnTimeout)
 }
 
-// isOver tells whether the wait for the other nodes has ended.
+// isOver reports whether the wait for the other nodes has ended, because it timed out or because
+// they have been back for othersStablePeriod.
 func (o *outage) isOver(now time.Time) bool {
 	timedOut := o.hasCarrier() && !now.Before(o.deadline())
 	othersAreBack := !o.othersBack.IsZero() && now.Sub(o.othersBack) >= othersStablePeriod
 	return timedOut || othersAreBack
 }
 
-// outages follows this node's links.
+// outages tracks the carrier losses of this node's interfaces.
 type outages struct {
 	byIndex   map[int]*outage
-	links     []plan.Link // of the last pass, as the kernel has them
+	links     []plan.Link // the interfaces in the last pass, before any promotion
 	othersDue time.Time   // see State.OthersDue
-	rerank    bool        // a link was promoted after the last election, so another one is due
+	rerank    bool        // an interface was promoted, so the election must run again
 
-	// latest are the verdicts of the last step. beforeFailover are those before the failover at
-	// failedOver. If there was none within carrierReportDelay, both are the same slice: in a big
-	// cluster the verdicts take megabytes.
+	// latest contains the verdicts of the last step, and beforeFailover the verdicts before the
+	// failover at time failedOver. Without a failover in the last carrierReportDelay, both are the
+	// same slice, because verdicts take megabytes in a large cluster.
 	latest         []plan.Verdict
 	beforeFailover []plan.Verdict
 	failedOver     time.Time
 }
 
-// observe updates the outages from this node's links, and returns the links as they are to rank.
+// observe updates the outages from the current state of the local interfaces. It returns a copy of
+// links for the election, in which interfaces whose hold-down was ended early are marked as up.
 func (outs *outages) observe(now time.Time, links []plan.Link) []plan.Link {
 	outs.expireBeforeFailover(now)
 	ranked := slices.Clone(links)
@@ -118,7 +122,8 @@ func (outs *outages) observe(now time.Time, links []plan.Link) []plan.Link {
 	return ranked
 }
 
-// update begins, changes or ends the outage of one link. It returns nil if the link has none.
+// update starts, advances or ends the outage of interface l according to its carrier. It returns
+// the current outage, or nil if there is none.
 func (outs *outages) update(now time.Time, l plan.Link) *outage {
 	o := outs.byIndex[l.Index]
 	wentDown := !l.Up && slices.ContainsFunc(outs.links, func(was plan.Link) bool { return was.Index == l.Index && was.Up })
@@ -130,7 +135,7 @@ func (outs *outages) update(now time.Time, l plan.Link) *outage {
 	case l.Up && o.isOver(now):
 		return nil
 	case wentDown, o.hasCarrier() && !l.HasCarrier():
-		// The link has failed again during its outage, so it flaps.
+		// The interface has failed again during its outage, so it is flapping.
 		o.phase = demoted
 		o.carrierBack = time.Time{}
 		o.keptAll = false
@@ -143,7 +148,8 @@ func (outs *outages) update(now time.Time, l plan.Link) *outage {
 	return o
 }
 
-// begin returns the outage of a link that has just gone down.
+// begin returns a new outage for interface l, which has just gone down. The outage records the
+// previous owner of every address.
 func (outs *outages) begin(now time.Time, l plan.Link) *outage {
 	o := &outage{formerOwners: make(map[netip.Addr]string, len(outs.beforeFailover)), gossipDue: now.Add(carrierReportDelay)}
 	for i := range outs.beforeFailover {
@@ -152,25 +158,29 @@ func (outs *outages) begin(now time.Time, l plan.Link) *outage {
 		o.forAddresses = o.forAddresses || v.CouldUse(l.Index)
 	}
 	if l.Recovering {
-		o.phase = promoted // it was over before any member could learn of it
+		o.phase = promoted // the carrier returned before any member could notice
 	}
 	return o
 }
 
-// expireBeforeFailover drops the older verdicts once a lost carrier can no longer explain the failover.
+// expireBeforeFailover discards the election results saved from before the last failover, once that
+// failover is too old to be explained by a late report of a lost carrier.
 func (outs *outages) expireBeforeFailover(now time.Time) {
 	if now.Sub(outs.failedOver) > carrierReportDelay {
 		outs.beforeFailover = outs.latest
 	}
 }
 
-// reachesNodes tells whether this node may reach the others by a link. Any link may serve if the
-// Node's address is on a loopback.
+// reachesNodes reports whether l, one of the local interfaces in links, may carry traffic to the
+// other nodes. That is the interface with the Node's IP, or any interface if none has it, as when
+// the IP is on a loopback.
 func reachesNodes(l plan.Link, links []plan.Link) bool {
 	return l.NodeIP || !slices.ContainsFunc(links, func(other plan.Link) bool { return other.NodeIP })
 }
 
-// reclaim tells what has become of this node's addresses in the outages.
+// reclaim returns this node's progress in regaining its addresses after a carrier loss: Reclaiming
+// while an interface still probes for them, Reclaimed if an interface has kept them all, and
+// otherwise NoReclaim.
 func (outs *outages) reclaim() selfstate.Reclaim {
 	state := selfstate.NoReclaim
 	for _, l := range outs.links {
@@ -186,8 +196,8 @@ func (outs *outages) reclaim() selfstate.Reclaim {
 	return state
 }
 
-// step updates the outages from a decision. It promotes and demotes links, and notes whether the
-// former owners are back.
+// step updates the outages from the election results in s. It ends or enforces the hold-down of
+// recovering interfaces, and records whether the former owners are back.
 func (outs *outages) step(s *step) {
 	for _, o := range outs.byIndex {
 		outs.forgetSparedOwners(s, o)
@@ -208,8 +218,8 @@ func (outs *outages) step(s *step) {
 	outs.demoteTakenOver(s)
 }
 
-// forgetSparedOwners ends the wait for owners that went on serving while this node had no carrier.
-// If they fail later, that is another fault.
+// forgetSparedOwners removes from o the former owners that kept serving while this node had no
+// carrier, so that this node does not wait for them. If they fail later, that is a separate fault.
 func (outs *outages) forgetSparedOwners(s *step, o *outage) {
 	if o.gossipDue.IsZero() || s.now.Before(o.gossipDue) {
 		return
@@ -219,7 +229,7 @@ func (outs *outages) forgetSparedOwners(s *step, o *outage) {
 	if tooBriefToTell || !outs.sparedManagementLink(&s.Snapshot) {
 		return
 	}
-	// The verdicts of the last step have held until now.
+	// The verdicts of the last step were in effect until now.
 	for i := range outs.latest {
 		v := &outs.latest[i]
 		stillServes := v.Owner == o.formerOwners[v.Address] && !v.OwnerLinkDown()
@@ -229,12 +239,14 @@ func (outs *outages) forgetSparedOwners(s *step, o *outage) {
 	}
 }
 
-// sparedManagementLink tells whether the link that carries the gossip has had no outage.
+// sparedManagementLink reports whether the interface with the Node's IP, which carries the gossip,
+// is up and has had no recent outage.
 func (outs *outages) sparedManagementLink(s *plan.Snapshot) bool {
 	return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.NodeIP && l.Up && outs.byIndex[l.Index] == nil })
 }
 
-// noteVerdicts keeps the verdicts from which an outage would take its former owners.
+// noteVerdicts saves the election results of s, from which a later outage takes its former owners.
+// After a failover it briefly keeps the previous results too.
 func (outs *outages) noteVerdicts(s *step) {
 	outs.latest = s.Verdicts
 	failover := func(c plan.Change) bool { return c.Cause == plan.NoAnnouncer || c.Cause == plan.LinkDown }
@@ -245,7 +257,8 @@ func (outs *outages) noteVerdicts(s *step) {
 	outs.expireBeforeFailover(s.now)
 }
 
-// isNeeded tells whether an address has no better link than this recovering one.
+// isNeeded reports whether the recovering interface with the given ifindex should leave its
+// hold-down early, because some address has no better interface on any node.
 func (o *outage) isNeeded(s *step, index int) bool {
 	owns := false
 	wouldTakeBack := false
@@ -257,18 +270,19 @@ func (o *outage) isNeeded(s *step, index int) bool {
 			owns = true
 		case v.Behind[v.Owner] == plan.Unheard:
 			return true
-		case v.OwnerLinkDown() && o.phase == demoted: // after a switch's reboot, the probes come first
+		case v.OwnerLinkDown() && o.phase == demoted: // after a switch reboot, the probes must come first
 			return true
 		case v.Home != v.Owner:
 			wouldTakeBack = true
 		}
 	}
-	// What this node owns would go to the next node that starts, and come back within seconds.
+	// This node's addresses would move to the next node that starts, and move back within seconds.
 	wouldBounce := s.Snapshot.Self.Settling || (o.phase == demoted && !wouldTakeBack)
 	return owns && wouldBounce && !s.briefing.Confidence.OthersMayDecide()
 }
 
-// noteOthersBack records since when no former owner is awaited and this node is sure of the members.
+// noteOthersBack sets o.othersBack once all former owners have recovered and this node is in
+// contact with a majority. It clears the time otherwise.
 func (outs *outages) noteOthersBack(s *step, o *outage) {
 	missing := slices.ContainsFunc(s.Verdicts, func(v plan.Verdict) bool { return outs.awaitsFormerOwner(o, &s.Snapshot, &v) })
 	if missing || s.briefing.Confidence != plan.Sure {
@@ -278,7 +292,8 @@ func (outs *outages) noteOthersBack(s *step, o *outage) {
 	o.othersBack = cmp.Or(o.othersBack, s.now)
 }
 
-// awaitsFormerOwner tells whether an outage may be all that keeps an address from its former owner.
+// awaitsFormerOwner reports whether v's address belonged to another node before outage o, and that
+// node may have lost it only because the same outage hit it too.
 func (outs *outages) awaitsFormerOwner(o *outage, s *plan.Snapshot, v *plan.Verdict) bool {
 	former := o.formerOwners[v.Address]
 	if former == "" || former == s.Node {
@@ -287,12 +302,13 @@ func (outs *outages) awaitsFormerOwner(o *outage, s *plan.Snapshot, v *plan.Verd
 	if !v.LostByNetwork(former) || slices.Contains(s.Left, former) {
 		return false
 	}
-	// If the gossip has worked throughout, a node that it has lost has another fault.
+	// If gossip worked throughout, a node that left the membership has a different fault.
 	return !outs.sparedManagementLink(s) || s.Hears(former)
 }
 
-// demoteTakenOver ends the probes of a link if a member says that it has one of the link's
-// addresses. They might not reach that member: a switch port can block for a while.
+// demoteTakenOver stops a recovering interface from probing for its former addresses if a member
+// gossips that it has taken over one of them. The probes might not reach that member, because a
+// switch port can block for a while after it comes up.
 func (outs *outages) demoteTakenOver(s *step) {
 	if len(outs.byIndex) == 0 {
 		return
@@ -312,8 +328,8 @@ func (outs *outages) demoteTakenOver(s *step) {
 	}
 }
 
-// isRecoveringFor tells whether a node had an address before the outage, and its links have a
-// carrier again but still rank as down. The outage may be nil.
+// isRecoveringFor reports whether node owned address before the outage, and links, its interfaces
+// for the address, have a carrier again but are still in hold-down. o may be nil.
 func (o *outage) isRecoveringFor(node string, address netip.Addr, links []plan.Link) bool {
 	if o == nil || !o.hasCarrier() {
 		return false
@@ -321,9 +337,10 @@ func (o *outage) isRecoveringFor(node string, address netip.Addr, links []plan.L
 	return o.formerOwners[address] == node && !links[0].Up
 }
 
-// reclaiming returns the outages of those links that probe for an address which they had. A demoted
-// link probes only if the successor has not taken the address: when the switch has failed twice,
-// that node is waiting for this one.
+// reclaiming returns the outages of the interfaces in links that should probe for a formerly owned
+// address in order to take it back. successor is the progress of the newly elected owner. A demoted
+// (flapping) interface probes only if that node has not taken the address, because after a second
+// switch failure it is waiting for this node.
 func (outs *outages) reclaiming(links []plan.Link, successor plan.Succession) (probing []*outage) {
 	if successor == plan.TakenOver {
 		return nil
@@ -340,7 +357,8 @@ func (outs *outages) reclaiming(links []plan.Link, successor plan.Succession) (p
 	return probing
 }
 
-// of returns the outage of the link that came back first, or nil unless all links have one.
+// of returns the outage of the interface in links whose carrier returned first. It returns nil
+// unless every interface in links has an outage.
 func (outs *outages) of(links []plan.Link) (first *outage) {
 	for _, l := range links {
 		o := outs.byIndex[l.Index]
@@ -356,15 +374,17 @@ func (outs *outages) of(links []plan.Link) (first *outage) {
 	return first
 }
 
-// forget removes an address from the outages, because its former owner had it for another Service.
+// forget removes the former owner of a newly allocated address from all outages, because that node
+// announced it for a different Service.
 func (outs *outages) forget(address netip.Addr) {
 	for _, o := range outs.byIndex {
 		delete(o.formerOwners, address)
 	}
 }
 
-// confirm promotes the links that answer for all their former addresses again. It tells whether any
-// link was promoted since the last election.
+// confirm ends the hold-down of each interface that has regained all the addresses it probed for,
+// according to owns. It reports whether any interface has left its hold-down since the last
+// election, which must then be repeated.
 func (outs *outages) confirm(owns func(netip.Addr) bool) (rerank bool) {
 	rerank = outs.rerank
 	outs.rerank = false

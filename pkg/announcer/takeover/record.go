@@ -11,71 +11,73 @@ import (
 )
 
 const (
-	// moveTimeout is how long after a move the new owner has surely announced the address, or has
-	// been missed.
+	// moveTimeout is the time after a move by which the new owner has either announced the address
+	// or been detected as failed.
 	moveTimeout = 10 * time.Second
 
-	// untestedDelay is how long a new address waits if no connection can test it. kube-proxy writes
-	// its rules once a second.
+	// untestedDelay is how long a new address waits for kube-proxy if no TCP probe can test it.
+	// kube-proxy writes its rules once a second.
 	untestedDelay = 1500 * time.Millisecond
 
-	// testTimeout is how long it waits at most for such a connection to work. kube-proxy takes
-	// seconds on a busy node, but a NetworkPolicy may block the connection for good.
+	// testTimeout is how long a new address waits at most for a TCP probe to succeed. kube-proxy
+	// takes seconds on a busy node, but a NetworkPolicy may block the probe permanently.
 	testTimeout = 5 * time.Second
 )
 
-// A Gain is an address that this node has won, and when.
+// A Gain records that this node has won an address, and when.
 type Gain struct {
 	plan.Change
 	Since time.Time
 }
 
-// record is what this node remembers of one address. At rest it is empty, and is not stored.
+// record is the recent history of one address. In the steady state it is empty and is not stored.
 type record struct {
-	// moved is when the address last got another owner, or the owner other links. It is zero
+	// moved is when the address's owner, or the owner's interfaces, last changed. It is cleared
 	// after moveTimeout.
 	moved time.Time
 
-	// gain is the move by which this node has won the address. It is nil once the speaker answers.
+	// gain is the move by which this node won the address. It is cleared once the speaker announces
+	// the address.
 	gain *Gain
 
-	// appeared is when a Service got the address, and newUntil is when its wait for kube-proxy
-	// ends at the latest. Both are zero once that wait is over.
+	// appeared is when the address was allocated to a Service, and newUntil is the deadline of its
+	// wait for kube-proxy. Both are zero once that wait is over.
 	appeared time.Time
 	newUntil time.Time
 
-	// stoodIn is this node's stand-in for the owner. It is nil once that has been handed back.
+	// stoodIn is set from when this node starts to stand in for the owner until it has handed the
+	// address back.
 	stoodIn *standIn
 
-	// ownedAfter is the return of the carrier after which this node has taken the address. It then
-	// waits for no former owner any more. It is zero outside of an outage.
+	// ownedAfter is the outage's carrierBack if this node has taken the address since then, so that
+	// it no longer waits for the former owner. It is zero outside an outage.
 	ownedAfter time.Time
 }
 
-// standIn is a stand-in of this node that goes on, or has just ended.
+// standIn records that this node does, or recently did, proxy ARP for an owner.
 type standIn struct {
 	owner string
 	links []plan.Link
-	ended time.Time // zero while it goes on
+	ended time.Time // zero while it is active
 }
 
-// address is all that a row may ask about one address in one step.
+// address contains everything that the decision table's guards need for one address in one step.
 type address struct {
 	*step
 	record
 	verdict *plan.Verdict
-	index   int // of the verdict
+	index   int // index of verdict in Verdicts
 
 	elected bool        // the election names this node as the owner or the stand-in
-	links   []plan.Link // on which this node could answer; none if the address has no owner
-	outage  *outage     // of those links; nil if one of them has none
+	links   []plan.Link // the interfaces on which this node could respond; empty without an owner
+	outage  *outage     // the outage of links; nil unless all of them have one
 
-	// reclaimedBy are the outages that end when this node answers for the address again.
+	// reclaimedBy lists the outages of the interfaces that are trying to take the address back.
 	reclaimedBy []*outage
 }
 
-// loadAddress gathers what the rows ask about the address of a verdict. It drops the parts of the
-// record that have expired.
+// loadAddress gathers the decision table's inputs for the address of s.Verdicts[index], dropping
+// the expired parts of its history.
 func (s *step) loadAddress(index int) address {
 	v := &s.Verdicts[index]
 	a := address{step: s, record: s.records[v.Address], verdict: v, index: index, elected: v.Answerer() == s.Snapshot.Node}
@@ -98,7 +100,8 @@ func (s *step) loadAddress(index int) address {
 	return a
 }
 
-// save stores the record, and tells the outages which addresses are probed for them.
+// save stores the address's history for the next step, and registers the address with each outage
+// that is trying to reclaim it.
 func (a *address) save() {
 	for _, o := range a.reclaimedBy {
 		o.probed = append(o.probed, a.verdict.Address)
@@ -108,7 +111,7 @@ func (a *address) save() {
 	case len(a.outages.byIndex) == 0:
 		a.ownedAfter = time.Time{}
 	case a.outage == nil:
-		// Only other links have an outage.
+		// The outages concern other interfaces.
 	case electedAsOwner && !a.leavesTimeToFormerOwner():
 		a.ownedAfter = a.outage.carrierBack
 	default:
@@ -117,7 +120,7 @@ func (a *address) save() {
 	a.store(a.verdict.Address, a.record)
 }
 
-// store keeps a record, or deletes it if it is empty.
+// store saves r as the history of address, or deletes the entry if r is empty.
 func (s *State) store(address netip.Addr, r record) {
 	if r == (record{}) {
 		delete(s.records, address)
@@ -126,26 +129,27 @@ func (s *State) store(address netip.Addr, r record) {
 	s.records[address] = r
 }
 
-// forgetReleased drops the records of addresses that no Service holds any more.
+// forgetReleased drops the history of addresses that no longer belong to any Service.
 func (s *step) forgetReleased() {
 	maps.DeleteFunc(s.records, func(address netip.Addr, _ record) bool {
 		_, held := plan.FindVerdict(s.Verdicts, address)
 		return !held
 	})
 	if len(s.records) == 0 {
-		s.records = map[netip.Addr]record{} // a map never shrinks, and there may have been thousands
+		s.records = map[netip.Addr]record{} // maps never shrink, and this one may have had thousands of entries
 	}
 }
 
-// noteChanges records the moves. It returns those by which this node has lost an address that it
-// answered for.
+// noteChanges records the ownership changes of this step in the addresses' histories. It returns
+// the changes by which this node lost an address that it was announcing.
 func (s *step) noteChanges() (lost []plan.Change) {
 	for _, c := range s.Changes {
 		r := s.records[c.Address]
 		answered := r.gain == nil
 		r.gain = nil
-		// Only a stand-in asks when an address has moved. It needs an owner, and it takes the
-		// start for a move of all addresses. So a large cluster starts without thousands of records.
+		// Only a stand-in reads r.moved. It requires an owner, and already treats startup as a move
+		// of all addresses. Skipping these cases lets a large cluster start without thousands of
+		// records.
 		if c.To != "" && s.now.After(s.started) {
 			r.moved = s.now
 		}
@@ -161,8 +165,8 @@ func (s *step) noteChanges() (lost []plan.Change) {
 	return lost
 }
 
-// noteNewAddresses begins the wait for kube-proxy. An address is new only if it has appeared in a
-// Service's status, and not if it has changed its owner or got endpoints.
+// noteNewAddresses starts the wait for kube-proxy's rules for each address that has appeared in a
+// Service's status since the last step. A new owner or new endpoints do not make an address new.
 func (s *step) noteNewAddresses() {
 	if s.NoKubeProxyWait {
 		return
@@ -181,8 +185,9 @@ func (s *step) noteNewAddresses() {
 	}
 }
 
-// updateKubeProxyWait ends the wait of a new address, or moves its deadline: that depends on
-// whether this node tests the address. A wait whose deadline has passed does not begin again.
+// updateKubeProxyWait ends a new address's wait for kube-proxy once a TCP probe has succeeded or
+// the deadline has passed. Until then it updates the deadline, which is longer if this node probes
+// the address. An expired wait never restarts.
 func (a *address) updateKubeProxyWait() {
 	if !a.isNew() {
 		return
@@ -201,9 +206,10 @@ func (a *address) updateKubeProxyWait() {
 
 func (a *address) electedAsStandIn() bool { return a.verdict.StandIn == a.Snapshot.Node }
 
-// updateStandIn keeps the links of a stand-in that has ended, if the verdict gives this node none.
-// With the policy Local a stand-in may have no pod, and would fall silent as soon as the owner is
-// back. But the owner may have to probe first, so the address is handed over like any other.
+// updateStandIn records the interfaces on which this node does proxy ARP for the owner. When the
+// owner's announcer returns, it keeps them for up to moveTimeout if the verdict gives this node no
+// interfaces. With externalTrafficPolicy Local, a stand-in without a pod would otherwise stop
+// responding immediately, although the owner may have to probe first.
 func (a *address) updateStandIn() {
 	if a.electedAsStandIn() {
 		a.stoodIn = &standIn{owner: a.verdict.Owner, links: a.verdict.Links}
@@ -219,22 +225,23 @@ func (a *address) updateStandIn() {
 	}
 }
 
-// stillUp returns those of the current links that are up and among some former ones.
+// stillUp returns the interfaces in current that are up and whose ifindex also appears in former.
 func stillUp(former, current []plan.Link) []plan.Link {
 	return slices.DeleteFunc(slices.Clone(current), func(l plan.Link) bool {
 		return !l.Up || !slices.ContainsFunc(former, func(was plan.Link) bool { return was.Index == l.Index })
 	})
 }
 
-// clientsKnowOwner tells whether clients surely have the owner's MAC. They may have another one
-// after a move, and after members were apart, this node included.
+// clientsKnowOwner reports whether clients can be assumed to have the owner's MAC in their ARP
+// caches. That is not the case shortly after a move, a healed partition or the start of this
+// announcer.
 func (a *address) clientsKnowOwner() bool {
 	wereApartLately := a.now.Sub(a.started) <= moveTimeout || a.now.Sub(a.Merged) <= moveTimeout
 	return a.moved.IsZero() && !wereApartLately
 }
 
-// hadNoOwner tells whether no node had the address before its latest move, if that is of this
-// step or still waits for the speaker.
+// hadNoOwner reports whether the address had no owner before its latest change. It considers only a
+// change in this step, or a gain by this node that the speaker has not confirmed yet.
 func (a *address) hadNoOwner() bool {
 	if a.gain != nil {
 		return a.gain.From == ""

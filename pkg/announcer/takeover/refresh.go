@@ -8,30 +8,31 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Clients behind a partition miss this node's announcements, and nothing need tell it when they are
-// back: the announcer that served them meanwhile may have died. So it repeats its announcements
-// more often while anything hints at a partition.
+// Clients behind a partition miss this node's gratuitous ARP, and this node may not notice when
+// they are reachable again, because the announcer that served them meanwhile may have died. It
+// therefore sends gratuitous ARP and NDP more often while there is any sign of a partition.
 
 const (
-	// quickRefreshInterval is how often an address is announced then.
+	// quickRefreshInterval is the gratuitous ARP interval while a partition is suspected.
 	quickRefreshInterval = 10 * time.Second
 
-	// hintTimeout is how long a lost announcer or link is such a hint. Later it is more likely
-	// switched off.
+	// hintTimeout is how long a lost announcer or interface counts as a sign of a partition. After
+	// that, it has more likely been switched off.
 	hintTimeout = 10 * time.Minute
 
 	noLimit time.Duration = math.MaxInt64
 )
 
-// refresh follows the hints at a partition.
+// refresh tracks the signs of a network partition.
 type refresh struct {
-	linkLost   time.Time       // when an address last moved because a link went down
-	hinted     bool            // there was a hint in the last step
-	confidence plan.Confidence // of the last step
-	lastHint   time.Time       // when there last was a hint, or the confidence changed
+	linkLost   time.Time       // when an address last moved because an interface went down
+	hinted     bool            // the last step saw a sign of a partition
+	confidence plan.Confidence // the confidence in the last step
+	lastHint   time.Time       // the time of the last sign or change of confidence
 }
 
-// step returns the longest interval that periodic announcements may have.
+// step checks for signs of a partition, and returns the upper limit for the gratuitous ARP
+// interval: quickRefreshInterval if there was a recent sign, and otherwise noLimit.
 func (r *refresh) step(s *step) time.Duration {
 	if slices.ContainsFunc(s.Changes, func(c plan.Change) bool { return c.Cause == plan.LinkDown }) {
 		r.linkLost = s.now
@@ -52,8 +53,9 @@ func (r *refresh) step(s *step) time.Duration {
 	return noLimit
 }
 
-// quickRefreshPeriod returns how long the quick refresh outlasts the last hint. A member of an
-// earlier release answers no hellos, so nothing shows whether the clients' LAN is still cut.
+// quickRefreshPeriod returns how long the frequent gratuitous ARP continues after the last sign of
+// a partition. The period is longer if a member runs an old release that ignores ARP health checks
+// (hellos), because nothing then shows whether the clients' LAN is still split.
 func quickRefreshPeriod(s *plan.Snapshot) time.Duration {
 	if slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Rules < plan.HearingRules }) {
 		return hintTimeout
@@ -61,12 +63,14 @@ func quickRefreshPeriod(s *plan.Snapshot) time.Duration {
 	return 2 * quickRefreshInterval
 }
 
-// hintsAtPartition tells whether some clients may be out of this node's reach.
+// hintsAtPartition reports whether there are signs that some clients cannot reach this node, such
+// as a recently lost member or an unreachable neighbour.
 func (r *refresh) hintsAtPartition(s *step) bool {
 	w := &s.Snapshot
 	recent := func(t time.Time) bool { return s.now.Sub(t) < hintTimeout }
 
-	// A clean stop is no hint, unless no neighbour is left whose silence would show a partition.
+	// A clean shutdown is not a sign, unless it leaves no neighbour whose loss would reveal a
+	// partition.
 	alone := len(w.Members) == 1
 	lost := func(a plan.Absence) bool {
 		return recent(a.Since) && (alone || a.Cause != plan.CauseAnnouncerStopped)

@@ -9,24 +9,24 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A Row is one line of the table.
+// A Row is one rule of the decision table: a guard, and the action to take if the guard matches.
 type Row struct {
-	Name   string // on the debug page and in explain; changing one is an API change
+	Name   string // shown on the debug page and by explain; changing it is an API change
 	Action plan.Action
-	Why    string // for users
+	Why    string // explanation for users
 
 	fits func(*address) bool
 
-	// until returns the row's own deadline, at which a step is due. It may be nil, and time may
-	// still end the row: FormerOwnerMayReturn ends at the outage's deadline (see State.Next), and
-	// KubeProxyPending at that of the new address (see address.addOrder).
+	// until returns the row's deadline, at which another step is due. It may be nil even if the row
+	// expires: FormerOwnerMayReturn ends at the outage's deadline (see State.Next), and
+	// KubeProxyPending at the new address's deadline (see address.addOrder).
 	until func(*address) time.Time
 }
 
-// table decides what this node does about an address. The first row that fits applies, so a
-// guard need not repeat what the rows above it have ruled out.
+// table is the decision table that determines this node's action for an address. The first matching
+// row applies, so a guard need not exclude the cases of earlier rows.
 var table = []*Row{
-	// This node is not to answer.
+	// This node must not announce the address.
 	{
 		Name: "CannotServe", Action: plan.Silent,
 		Why:  "the address has no owner, or this node cannot serve it",
@@ -48,7 +48,7 @@ var table = []*Row{
 		fits: (*address).belongsToOther,
 	},
 
-	// It is to answer, but not yet.
+	// This node will announce the address, but not yet.
 	{
 		Name: "FormerOwnerMayReturn", Action: plan.Wait,
 		Why:  "this node's carrier has just returned, and the former owner gets " + inSeconds(othersReturnTimeout) + " to come back too",
@@ -61,7 +61,7 @@ var table = []*Row{
 	},
 	kubeProxyPending,
 
-	// It answers for an owner whose announcer is away.
+	// This node does proxy ARP for an owner whose announcer is down.
 	{
 		Name: "UnsureStandIn", Action: plan.ProbeAlwaysAndStandIn,
 		Why:  "the owner's announcer is away, but this node may have missed a move while it was cut off",
@@ -73,7 +73,7 @@ var table = []*Row{
 		fits: (*address).standsIn,
 	},
 
-	// It answers only if no other node does.
+	// This node announces the address only if no other node replies to a probe.
 	{
 		Name: "MayBeCutOff", Action: plan.ProbeAlways,
 		Why:  "this node may be cut off from other announcers, and one of them may have the address",
@@ -100,7 +100,7 @@ var table = []*Row{
 		fits: (*address).wonWhileRejoining, until: (*address).digestsDue,
 	},
 
-	// Nothing speaks against it.
+	// This node announces the address immediately.
 	{
 		Name: "Elected", Action: plan.Answer,
 		Why:  "this node is the owner",
@@ -108,42 +108,43 @@ var table = []*Row{
 	},
 }
 
-// kubeProxyPending is the one wait that the other nodes are not told of: see countsInDigest.
+// kubeProxyPending is the only wait that is hidden from other nodes; see countsInDigest.
 var kubeProxyPending = &Row{
 	Name: "KubeProxyPending", Action: plan.Wait,
 	Why:  "the address is new, and kube-proxy may not have its rules yet (" + inSeconds(testTimeout) + " at most)",
 	fits: (*address).isNew,
 }
 
-// inSeconds writes a duration as the manual does, such as "1.5 s".
+// inSeconds formats d in the style of the manual, such as "1.5 s".
 func inSeconds(d time.Duration) string { return fmt.Sprintf("%g s", d.Seconds()) }
 
-// row returns the first row that fits.
+// row returns the first row of the decision table whose guard matches the address.
 func (a *address) row() *Row {
 	return table[slices.IndexFunc(table, func(r *Row) bool { return r.fits(a) })]
 }
 
-// The guards follow, in the order of the table. A row's Why says what its guard tests. The comment
-// above the guard says why the row is needed.
+// The guards follow in the order of the decision table.
 
 func (a *address) cannotServe() bool { return len(a.links) == 0 }
 
-// lacksCarrier guards the row NoCarrier. The speaker forgets the address, so it begins with probes
-// when the carrier is back.
+// lacksCarrier reports whether all of this node's interfaces for the address have lost their
+// carrier. The speaker then drops the address, so that it starts with probes when the carrier
+// returns.
 func (a *address) lacksCarrier() bool { return a.outage != nil && !a.outage.hasCarrier() }
 
-// restarts guards the row Restarting. The others may not reach this machine by echo requests, and
-// then take its addresses after all.
+// restarts reports whether this announcer is exiting while its node keeps its addresses. It must
+// then yield, because other nodes take the addresses after all if they cannot ping this node.
 func (a *address) restarts() bool { return a.Restarting }
 
-// belongsToOther guards the row OtherOwner. A recovering link ranks as down, so the election names
-// another node for the addresses that it had. This node probes for them all the same: after a
-// switch's reboot nobody has taken them.
+// belongsToOther reports whether another node was elected for the address, and this node is not
+// trying to reclaim it after a carrier loss. A recovering interface ranks as down, so the election
+// gives its addresses to other nodes. This node probes for them anyway, because after a switch
+// reboot no node has taken them.
 func (a *address) belongsToOther() bool { return !a.elected && len(a.reclaimedBy) == 0 }
 
-// leavesTimeToFormerOwner guards the row FormerOwnerMayReturn. A switch brings its ports up one
-// after the other. The first node would take every address, and reset the connections of all
-// others.
+// leavesTimeToFormerOwner reports whether this node, whose carrier has just returned, should wait
+// for the address's former owner to recover too. A rebooted switch brings its ports up one by one,
+// so the first node would otherwise take every address and reset the other nodes' connections.
 func (a *address) leavesTimeToFormerOwner() bool {
 	if a.outage == nil || a.outage.isOver(a.now) {
 		return false
@@ -158,9 +159,11 @@ func (a *address) leavesTimeToFormerOwner() bool {
 // homeChangeTimeout is how long the controller takes to act on a report that a home is unsuitable.
 const homeChangeTimeout = 2 * time.Second
 
-// homeIsChanging guards the row HomeIsChanging. The former owner has reported the home as
-// unsuitable, so the controller will make it the home, and the address would move back. The winner
-// waits, and not the former owner, because a winner that does not wait would start a split brain.
+// homeIsChanging reports whether this node should delay taking an address that it has just won,
+// because the controller is about to make the former owner its home (assigned node). That happens
+// after the former owner has reported the current home as unsuitable, and it would move the address
+// straight back. The winner does the waiting: if the former owner kept the address instead, a
+// winner that did not wait would cause a split brain.
 func (a *address) homeIsChanging() bool {
 	wonByRank := a.gain != nil && a.gain.Cause == plan.NotOwner
 	if !wonByRank || !a.now.Before(a.homeChangeDeadline()) {
@@ -179,13 +182,14 @@ func (a *address) homeIsChanging() bool {
 
 func (a *address) homeChangeDeadline() time.Time { return a.gain.Since.Add(homeChangeTimeout) }
 
-// isNew guards the row KubeProxyPending. A SYN that comes before kube-proxy's rule leaves an
-// untranslated conntrack entry, and its retransmissions follow that entry. A client whose ARP
-// request waits loses nothing.
+// isNew reports whether the address was just allocated and is still waiting for kube-proxy's rules.
+// A SYN that arrives before the rules creates a conntrack entry without DNAT, and its
+// retransmissions follow that entry. Delaying the ARP reply costs the client nothing.
 func (a *address) isNew() bool { return !a.appeared.IsZero() }
 
-// mayStandInForWrongOwner guards the row UnsureStandIn. If the address has not moved lately, only a
-// node that has had no gossip at all can be wrong about its owner.
+// mayStandInForWrongOwner reports whether this node does proxy ARP for the address, but may have
+// the wrong owner because of a partition or its own carrier loss. If the address has not moved
+// recently, a partition counts only if this node receives no gossip at all.
 func (a *address) mayStandInForWrongOwner() bool {
 	if !a.standsIn() {
 		return false
@@ -195,8 +199,9 @@ func (a *address) mayStandInForWrongOwner() bool {
 	return ownerIsUnsure || a.isOwnOnRecoveringLink()
 }
 
-// standsIn guards the row StandIn. A node does not stand in for an address that it reclaims. The
-// elected owner may never have announced it, and clients still have this node's MAC.
+// standsIn reports whether this node should do proxy ARP for the address's owner. It does not for
+// an address that it is reclaiming after a carrier loss: the elected owner may never have announced
+// the address, and clients still have this node's MAC.
 func (a *address) standsIn() bool { return a.electedAsStandIn() && len(a.reclaimedBy) == 0 }
 
 func (a *address) mayBeCutOff() bool { return a.briefing.Confidence != plan.Sure }
@@ -205,9 +210,9 @@ func (a *address) isOwnOnRecoveringLink() bool {
 	return a.outage.isRecoveringFor(a.Snapshot.Node, a.verdict.Address, a.links)
 }
 
-// formerOwnerMayDisagree guards the row FormerOwnerMayDisagree. Members learn of new ranks and
-// homes one after the other. The former owner's digest shows whether it has come to the same
-// decision.
+// formerOwnerMayDisagree reports whether this node has just won the address from a node that can
+// still serve it, and whose gossiped digest has not confirmed the move. Members receive new ranks
+// and homes at different times, so the former owner may not have reached the same decision yet.
 func (a *address) formerOwnerMayDisagree() bool {
 	if a.gain == nil || !a.formerOwnerCouldServe() {
 		return false
@@ -215,8 +220,9 @@ func (a *address) formerOwnerMayDisagree() bool {
 	return a.awaitsDigests() || slices.Contains(a.briefing.Dissenters, a.gain.From)
 }
 
-// formerOwnerCouldServe counts only a former owner that gossips a digest. Earlier releases gossip
-// no digest, and some answer probes even when they agree.
+// formerOwnerCouldServe reports whether the node from which this node won the address is a live
+// member that can still serve it and that gossips a digest. Earlier releases gossip no digest, and
+// some reply to probes even when they agree with the move. a.gain must not be nil.
 func (a *address) formerOwnerCouldServe() bool {
 	former := a.gain.From
 	gossipsDigest := func(m plan.Member) bool { return m.Name == former && !m.Away && m.Claims != 0 }
@@ -224,8 +230,10 @@ func (a *address) formerOwnerCouldServe() bool {
 	return isOtherMember && a.verdict.CouldServe(former)
 }
 
-// homeMayBeOutdated guards the row HomeMayBeOutdated. Either this node lacks an API server that
-// others have, or it has heard of a drain and has not read the new homes that go before one.
+// homeMayBeOutdated reports whether this node may have won the address based on an outdated home
+// (assigned node), and the members have not confirmed the result. Either this node cannot reach the
+// API server while others can, or it has received a drain by gossip before reading the new homes
+// that precede a drain.
 func (a *address) homeMayBeOutdated() bool {
 	if a.gain == nil {
 		return false
@@ -241,8 +249,9 @@ func (a *address) homeMayBeOutdated() bool {
 	return a.gain.Why == plan.CauseDrained && a.verdict.Home == a.gain.From
 }
 
-// wonWhileRejoining guards the row JustRejoined. After a switch's reboot the links of all nodes
-// rank as up again at once, and each node learns of its own first.
+// wonWhileRejoining reports whether this node won the address just after a partition healed or a
+// local interface recovered, and the members' digests are not due yet. After a switch reboot all
+// nodes' interfaces recover at once, and each node sees its own recovery first.
 func (a *address) wonWhileRejoining() bool {
 	if a.gain == nil || !a.awaitsDigests() {
 		return false
@@ -252,8 +261,9 @@ func (a *address) wonWhileRejoining() bool {
 	return afterMerge || afterLinkUp
 }
 
-// digestsDue returns when all members will have gossiped what they announce since the move.
-// Until then, an outdated digest may agree by chance.
+// digestsDue returns the time by which all members will have gossiped a digest of their addresses
+// that reflects this node's gain of the address. Until then, an outdated digest may match by
+// chance.
 func (a *address) digestsDue() time.Time {
 	return a.gain.Since.Add(max(digestTimeout, digestDelay+a.Snapshot.Gossip.Spread))
 }

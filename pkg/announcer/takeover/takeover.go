@@ -1,18 +1,19 @@
-// Package takeover decides whether this node may answer for an address now. Package plan has
-// already said who should own it. This package adds what was before: who had the address, when it
-// moved, and what has happened to this node's links.
+// Package takeover decides when this node may start to announce an address by ARP or NDP. Package
+// plan elects the owner from the current state alone. This package adds history: which node had the
+// address, when it moved, and whether this node's interfaces have lost their carrier.
 //
-// It is pure. The snapshot, the verdicts and what the speaker answers for go in. One order for
-// each address and the time of the next pass come out. Nothing edits an order afterwards.
+// The package is pure. Its inputs are the snapshot, the election results and the addresses that the
+// speaker currently announces. Its outputs are one Order per address and the time of the next
+// reconcile pass. Orders are never modified afterwards.
 //
-// Read table.go first: it has all rules, and testdata has an example of each. record.go has what
-// is remembered of an address, and outage.go what is remembered of a link.
+// Read table.go first: its decision table contains all rules, and testdata has an example of each.
+// record.go keeps the history of addresses, and outage.go the history of interfaces.
 //
-// A pass calls three methods of State:
+// Each reconcile pass calls three methods of State:
 //
-//	RankLinks  before the election, because a link that is coming back may rank as up early
-//	Step       after the election, for the orders
-//	Confirm    after the speaker has got them
+//	RankLinks  before the election, because a recovering interface may rank as up early
+//	Step       after the election, to compute the orders
+//	Confirm    after the speaker has received the orders
 package takeover
 
 import (
@@ -26,27 +27,27 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Input is a decision of the election, and what else the table asks about.
+// Input contains the election results and the other inputs of the decision table.
 type Input struct {
 	Snapshot plan.Snapshot
 	Verdicts []plan.Verdict
 	Changes  []plan.Change // since the last step
 
-	Repeats    int       // rises when this node is to announce its addresses again
-	Merged     time.Time // when a member last came back that may have announced other owners
-	Restarting bool      // the process is ending, and its machine keeps its addresses
+	Repeats    int       // increases when this node should repeat its gratuitous ARP and NDP
+	Merged     time.Time // when a member last rejoined that may have elected different owners
+	Restarting bool      // the process is exiting, and the node keeps its addresses
 
-	// Announced returns the condition of that name of a Service. It may be nil.
+	// Announced returns a Service's Announced condition. It may be nil.
 	Announced func(service string) selfstate.Condition
 
-	// Forwarded has the addresses of Output.Untested to which a connection has worked.
+	// Forwarded contains the addresses from Output.Untested for which a TCP probe has succeeded.
 	Forwarded map[netip.Addr]bool
 
-	// NoKubeProxyWait: new addresses do not wait, as in a dry run.
+	// NoKubeProxyWait disables the wait for kube-proxy, as in a dry run.
 	NoKubeProxyWait bool
 }
 
-// An Order says what this node does about an address, and why.
+// An Order is this node's action for an address, with the rule that chose it.
 type Order struct {
 	Address netip.Addr
 	*Row
@@ -56,35 +57,37 @@ type Order struct {
 type Output struct {
 	Orders []Order // one for each verdict
 
-	// Announcements are the orders that concern the speaker, in the form that it takes.
+	// Announcements contains the orders that require work from the speaker, in the speaker's input
+	// format.
 	Announcements []plan.Announcement
 
-	// Waiting has the new addresses that kube-proxy may not know yet. Routers are not told of
-	// them either. A connection to one of Untested ends its wait: see Input.Forwarded.
+	// Waiting contains the new addresses for which kube-proxy may have no rules yet. They are not
+	// advertised by BGP either. A successful TCP probe to a target in Untested ends that address's
+	// wait; see Input.Forwarded.
 	Waiting  map[netip.Addr]bool
 	Untested []netip.AddrPort
 
-	// Lost are the changes by which this node has lost an address that it answered for.
+	// Lost lists the changes by which this node lost an address that it was announcing.
 	Lost []plan.Change
 }
 
-// State is all that a node remembers for its orders. The zero value is ready. It is for one
-// goroutine at a time.
+// State is the history from which a node computes its orders. The zero value is ready to use. A
+// State is not safe for concurrent use.
 type State struct {
-	records map[netip.Addr]record // only of the addresses that have something to remember
+	records map[netip.Addr]record // only non-empty records
 	outages outages
 	refresh refresh
 	digest  digest
 
-	started  time.Time      // when the first step was
-	verdicts []plan.Verdict // of the last step
-	next     time.Time      // the first deadline that the last step has found; zero: none
+	started  time.Time      // time of the first step
+	verdicts []plan.Verdict // from the last step
+	next     time.Time      // earliest deadline found by the last step; zero if none
 
-	recovering int       // how many links ranked as recovering in the last step
-	linkUp     time.Time // when a link last ceased to rank as recovering; at first, started
+	recovering int       // number of interfaces in hold-down in the last step
+	linkUp     time.Time // when an interface last left its hold-down; initially started
 }
 
-// step holds the state, the input and the intermediate results during one call of Step.
+// step contains the state, the input and the intermediate results of one call of Step.
 type step struct {
 	*State
 	Input
@@ -95,20 +98,22 @@ type step struct {
 	ports           []uint16      // by verdict; nil until testPort needs them
 }
 
-// RankLinks takes in this node's links as the kernel has them. It returns them as they are to rank
-// in the election, and what has become of this node's addresses if it has lost a carrier.
+// RankLinks records the current state of the local interfaces, and returns the copy that the
+// election should use, in which a recovering interface may be marked as up early. It also returns
+// this node's progress in reclaiming its addresses after a carrier loss.
 func (s *State) RankLinks(now time.Time, links []plan.Link) ([]plan.Link, selfstate.Reclaim) {
 	ranked := s.outages.observe(now, links)
 	return ranked, s.outages.reclaim()
 }
 
-// Step takes in a decision, and returns the orders.
+// Step updates the history from the election results in the input, and returns this node's action
+// for each address, such as to announce it, wait or probe first.
 func (s *State) Step(now time.Time, in Input) Output {
 	st := &step{State: s, Input: in, now: now, briefing: plan.Brief(in.Verdicts, in.Snapshot)}
 	out := Output{Orders: make([]Order, 0, len(in.Verdicts))}
 	s.next = time.Time{}
 
-	// First bring the memory up to date, so that no order depends on that of another address.
+	// Update the history first, so that no order depends on the order for another address.
 	st.noteStart()
 	st.noteRecoveredLinks()
 	st.noteNewAddresses()
@@ -133,8 +138,8 @@ func (s *State) Step(now time.Time, in Input) Output {
 	return out
 }
 
-// addOrder adds a row's order to the output, and asks for the step at which that order may change.
-// It also lists a new address as waiting for kube-proxy, whatever its row.
+// addOrder appends row's action for the address to out, and schedules a step for when the action
+// may change. It also lists a new address as waiting for kube-proxy, regardless of row.
 func (a *address) addOrder(row *Row, out *Output) {
 	address := a.verdict.Address
 	out.Orders = append(out.Orders, Order{address, row})
@@ -159,7 +164,8 @@ func (a *address) addOrder(row *Row, out *Output) {
 	}
 }
 
-// announcement returns an action with all that the speaker has to know for it.
+// announcement builds the speaker's instruction to perform action for the address, including the
+// fields that depend on its history.
 func (a *address) announcement(action plan.Action) plan.Announcement {
 	an := a.briefing.Announcement(a.verdict, action)
 	an.Links = a.links
@@ -171,8 +177,9 @@ func (a *address) announcement(action plan.Action) plan.Announcement {
 	return an
 }
 
-// reportedAsTaken tells whether the Service says that a node announces the address. So a failover
-// waits for no probe, even if no controller runs to remove the mark of an unannounced address.
+// reportedAsTaken reports whether the Service's Announced condition shows that a node has announced
+// the address. A failover then skips the conflict probe, even if no controller is running to clear
+// the address's "never announced" mark.
 func (a *address) reportedAsTaken() bool {
 	if a.Announced == nil {
 		return false
@@ -180,8 +187,9 @@ func (a *address) reportedAsTaken() bool {
 	return slices.Contains(condition.TakenIn(a.Announced(a.verdict.Services[0]).Message), a.verdict.Address)
 }
 
-// testPort returns the port at which this node tests a new address, and zero if it does not. A node
-// that only advertises the address to routers does not: they may take its SYN to another node.
+// testPort returns the TCP port that this node probes to see whether kube-proxy serves a new
+// address, or 0 if it does not probe. A node that only advertises the address by BGP does not
+// probe, because routers may send its SYN to another node.
 func (a *address) testPort() uint16 {
 	if !a.elected {
 		return 0
@@ -192,7 +200,7 @@ func (a *address) testPort() uint16 {
 	return a.ports[a.index]
 }
 
-// wakeAt asks for a step at a time, unless that has passed.
+// wakeAt schedules the next step for no later than t. It ignores a time that has passed.
 func (s *step) wakeAt(t time.Time) { s.next = selfstate.EarliestAfter(s.now, s.next, t) }
 
 // noteStart initializes the State in its first step.
@@ -201,11 +209,12 @@ func (s *step) noteStart() {
 		s.started = s.now
 		s.linkUp = s.now
 		s.records = map[netip.Addr]record{}
-		s.verdicts = s.Verdicts // at the start no address is new
+		s.verdicts = s.Verdicts // addresses that exist at startup are not new
 	}
 }
 
-// noteRecoveredLinks records when a link ranks as up again, for the row JustRejoined.
+// noteRecoveredLinks records the time at which a local interface leaves its hold-down, for the row
+// JustRejoined.
 func (s *step) noteRecoveredLinks() {
 	recovering := 0
 	for _, l := range s.Snapshot.Links {
@@ -219,9 +228,10 @@ func (s *step) noteRecoveredLinks() {
 	s.recovering = recovering
 }
 
-// Confirm takes in which addresses the speaker answers for as their owner. It calls owned only if
-// something waits for that. It returns the gains that have taken effect, sorted by address, and
-// whether a link was promoted in this pass. The next pass must then follow at once.
+// Confirm checks which of this node's newly won addresses the speaker now announces, and returns
+// these gains sorted by address. owned returns the addresses that the speaker announces as their
+// owner, and is called only if needed. rerank reports whether an interface has left its hold-down
+// early, in which case the next reconcile pass must follow immediately.
 func (s *State) Confirm(owned func() map[netip.Addr]bool) (gains []Gain, rerank bool) {
 	var answered map[netip.Addr]bool
 	owns := func(address netip.Addr) bool {
@@ -241,7 +251,8 @@ func (s *State) Confirm(owned func() map[netip.Addr]bool) (gains []Gain, rerank 
 	return gains, s.outages.confirm(owns)
 }
 
-// Next returns the first time after now at which an order may change by itself. Zero means never.
+// Next returns the earliest time after now at which a timeout requires another Step, or the zero
+// time if there is none.
 func (s *State) Next(now time.Time) time.Time {
 	next := selfstate.EarliestAfter(now, s.next, s.digest.due)
 	for _, o := range s.outages.byIndex {
@@ -250,15 +261,16 @@ func (s *State) Next(now time.Time) time.Time {
 	return next
 }
 
-// Digest returns what this node gossips of the addresses that it announces.
+// Digest returns the hash of this node's announced addresses, to be published by gossip.
 func (s *State) Digest() plan.Digest { return s.digest.published }
 
-// OthersDue returns when the other nodes should be back from the outage that this node's own link
-// has last recovered from. Until then their silence may be a switch's reboot.
+// OthersDue returns the time by which the other nodes should have recovered from this node's last
+// carrier loss, if it hit them too. Until then they may be unreachable only because a switch has
+// rebooted.
 func (s *State) OthersDue() time.Time { return s.outages.othersDue }
 
-// HandOverPending tells whether a node that leaves still answers for an address that another node
-// could take.
+// HandOverPending reports whether this node, which is shutting down, still announces an address
+// that another node could take over. The keys of answering are the addresses that it announces.
 func HandOverPending(o plan.Outcome, answering map[netip.Addr]bool) bool {
 	for address := range answering {
 		v := o.Verdict(address)
