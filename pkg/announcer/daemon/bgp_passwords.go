@@ -11,18 +11,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
 )
 
-// passwordKey is where a Secret has the password for a router, as Secrets of
-// the type kubernetes.io/basic-auth do. Changing it is an API change.
+// passwordKey is the key of the BGP password in a Secret, as in Secrets of type
+// kubernetes.io/basic-auth. Changing it is an API change.
 const passwordKey = "password"
 
-// secrets reads the passwords for routers.
+// secrets reads BGP passwords from Secrets.
 type secrets struct {
 	api       *kube.API
 	namespace string
 }
 
-// password returns the password in a Secret. No error contains it. A
-// bgp.NoPasswordError means that there surely is none.
+// password returns the BGP password from the named Secret. It returns a bgp.NoPasswordError if the
+// Secret does not exist or has no password. Errors never contain the password.
 func (s secrets) password(ctx context.Context, name string) (string, error) {
 	secret, err := s.api.Secret(ctx, s.namespace, name)
 	value := ""
@@ -42,8 +42,8 @@ func (s secrets) password(ctx context.Context, name string) (string, error) {
 	return value, nil
 }
 
-// oneLine returns a password without the line break at the end that editors and
-// echo leave in a file, from which the Secret was made.
+// oneLine returns password without a trailing line break, which editors and echo leave in the file
+// from which a Secret is created.
 func oneLine(password []byte) string {
 	return strings.TrimSuffix(strings.TrimSuffix(string(password), "\n"), "\r")
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
 )
 
-// refusalFiles implements bgp.Refusals with an empty file for each router and refusal, next to the
-// state file.
+// refusalFiles implements bgp.Refusals. It persists each refusal by a router as an empty marker
+// file next to the state file.
 type refusalFiles struct {
-	stateFile string // empty: nothing is stored
+	stateFile string // if empty, nothing is stored
 	log       *slog.Logger
 }
 
@@ -21,7 +21,7 @@ func (r refusalFiles) path(router netip.Addr, kind bgp.Refusal) string {
 	return r.stateFile + "." + string(kind) + "." + router.String()
 }
 
-// Has implements bgp.Refusals.
+// Has reports whether a marker file records this kind of refusal by the BGP router.
 func (r refusalFiles) Has(router netip.Addr, kind bgp.Refusal) bool {
 	if r.stateFile == "" {
 		return false
@@ -30,7 +30,8 @@ func (r refusalFiles) Has(router netip.Addr, kind bgp.Refusal) bool {
 	return err == nil
 }
 
-// Set implements bgp.Refusals.
+// Set creates the marker file for this kind of refusal by the BGP router, or removes it if refused
+// is false. Failures are only logged.
 func (r refusalFiles) Set(router netip.Addr, kind bgp.Refusal, refused bool) {
 	if r.stateFile == "" {
 		return

@@ -14,16 +14,17 @@ import (
 )
 
 const (
-	// shutdownSignDelay is how long after SIGTERM a shutdown may first show. systemd can stop the
-	// kubelet and the containers at the same time, and a kubelet that shuts its node down does not
-	// wait for the Node's status before it stops pods.
+	// shutdownSignDelay is how long after SIGTERM the first sign of a node shutdown may appear.
+	// systemd can stop the kubelet and the containers at the same time, and during a graceful node
+	// shutdown the kubelet stops pods without waiting for the Node's status update.
 	shutdownSignDelay     = time.Second
 	shutdownCheckInterval = 100 * time.Millisecond
 
 	ownKubeletTimeout = time.Second
 )
 
-// shutdownCheck tells a restart of the announcer from a shutdown of its machine. Both send SIGTERM.
+// shutdownCheck distinguishes a restart of the announcer from a shutdown of its node. Both send
+// SIGTERM.
 type shutdownCheck struct {
 	node    func() (plan.Node, error)
 	kubelet func(node string) netip.AddrPort
@@ -31,7 +32,9 @@ type shutdownCheck struct {
 	log     *slog.Logger
 }
 
-// nodeStays implements bgp.Options.NodeStays. It returns false at the first doubt.
+// nodeStays reports whether only the announcer is stopping while the node stays up, so that routers
+// may keep its routes. It polls for shutdownSignDelay, and returns false at the first sign of a
+// node shutdown. It implements bgp.Options.NodeStays.
 func (c shutdownCheck) nodeStays(ctx context.Context) bool {
 	for began := time.Now(); ; time.Sleep(shutdownCheckInterval) {
 		if err := c.doubt(ctx); err != nil {
@@ -45,7 +48,8 @@ func (c shutdownCheck) nodeStays(ctx context.Context) bool {
 	}
 }
 
-// doubt returns why the machine may be about to stop, or nil.
+// doubt returns an error if this node may be about to shut down: its Node is not Ready, is
+// cordoned, drained or being removed, or its kubelet is unreachable.
 func (c shutdownCheck) doubt(ctx context.Context) error {
 	n, err := c.node()
 	switch {

@@ -11,11 +11,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
 )
 
-// sessionPollInterval is how often the BGP sessions are looked at.
+// sessionPollInterval is the interval for polling the state of the BGP sessions.
 const sessionPollInterval = time.Second
 
-// sessionWatch finds out when this node has no BGP session, and passes the state of each session
-// to the journal. It is the loop's Router, to learn which sessions are wanted.
+// sessionWatch detects when this node has no BGP session, and passes the state of each session to
+// the journal. It wraps the loop's Router to see which sessions should exist.
 type sessionWatch struct {
 	routers
 	journal *journal.Journal
@@ -26,13 +26,14 @@ type sessionWatch struct {
 	noSession atomic.Bool
 }
 
-// Set implements announcer.Router.
+// Set passes the desired sessions to the BGP backends, and saves them for Run.
 func (w *sessionWatch) Set(want []plan.Peering) {
 	w.routers.Set(want)
 	w.want.Store(&want)
 }
 
-// Run watches until ctx ends.
+// Run polls the BGP sessions until ctx is cancelled. It records their state in the journal, and
+// notifies the loop when an outage of all sessions starts or ends.
 func (w *sessionWatch) Run(ctx context.Context) error {
 	tick := time.NewTicker(sessionPollInterval)
 	defer tick.Stop()
@@ -51,7 +52,8 @@ func (w *sessionWatch) Run(ctx context.Context) error {
 	}
 }
 
-// report passes a change on to the log and the loop.
+// report records whether this node is without any BGP session. If that has changed, it logs the
+// change and triggers a reconcile pass.
 func (w *sessionWatch) report(noSession bool) {
 	if w.noSession.Swap(noSession) == noSession {
 		return

@@ -24,19 +24,20 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// userAgent tells our requests apart in audit logs. Changing it is an API change.
+// userAgent identifies the announcer's requests in audit logs. Changing it is an API change.
 const userAgent = "announcer"
 
-// http2Timeouts are settings that client-go reads only from the environment. It pings an
-// idle connection after five seconds and closes it after another five. So a node notices
-// that it has lost the API server long before it counts as stale.
+// http2Timeouts contains settings that client-go reads only from the environment. They make it ping
+// an idle connection after five seconds, and close it after another five without a reply. A node
+// thus notices a lost API server long before it counts as stale.
 var http2Timeouts = map[string]string{
 	"HTTP2_READ_IDLE_TIMEOUT_SECONDS": "5",
 	"HTTP2_PING_TIMEOUT_SECONDS":      "5",
 }
 
-// newClient returns a client of the API server. It does not connect. One that
-// only observes withholds every write.
+// newClient returns an API server client without connecting. If observeOnly is true, the client
+// blocks all writes. It also sets the environment variables in http2Timeouts, unless they are
+// already set.
 func newClient(kubeconfig string, observeOnly bool, log *slog.Logger) (*kube.API, error) {
 	for name, value := range http2Timeouts {
 		if _, given := os.LookupEnv(name); given {
@@ -57,8 +58,8 @@ func newClient(kubeconfig string, observeOnly bool, log *slog.Logger) (*kube.API
 	return kube.NewAPI(c)
 }
 
-// restConfig says how the API server is reached: as a pod does, unless a file
-// says otherwise.
+// restConfig returns the client configuration from the file kubeconfig, or the in-cluster
+// configuration if kubeconfig is empty.
 func restConfig(kubeconfig string) (*rest.Config, error) {
 	if kubeconfig == "" {
 		if c, err := rest.InClusterConfig(); !errors.Is(err, rest.ErrNotInCluster) {
@@ -68,7 +69,8 @@ func restConfig(kubeconfig string) (*rest.Config, error) {
 	return clientcmd.BuildConfigFromFlags("", kubeconfig)
 }
 
-// withLimits makes requests few and small: thousands of these clients may run.
+// withLimits sets the user agent, a low rate limit and protobuf encoding on c, and returns c.
+// Thousands of these clients may run in one cluster.
 func withLimits(c *rest.Config) *rest.Config {
 	c.UserAgent = userAgent
 	c.QPS, c.Burst = 5, 20
@@ -87,16 +89,16 @@ func (s eventSink) Create(e *corev1.Event) (*corev1.Event, error) {
 	return s.api.CreateEvent(context.Background(), e)
 }
 
-// Update writes an event anew. The recorder never asks for it, and RBAC
-// does not allow replacing one.
+// Update creates e as a new event. The recorder never calls it, and RBAC does not allow updating
+// events.
 func (s eventSink) Update(e *corev1.Event) (*corev1.Event, error) { return s.Create(e) }
 
-// Patch counts an event that has been written before.
+// Patch applies patch to an existing event, which is how the recorder increments its count.
 func (s eventSink) Patch(e *corev1.Event, patch []byte) (*corev1.Event, error) {
 	return s.api.PatchEvent(context.Background(), e, patch)
 }
 
-// conditionSink reads and writes the condition Announced of Services.
+// conditionSink reads and writes the Announced condition of Services.
 type conditionSink struct {
 	api     *kube.API
 	cluster *kube.Watcher
@@ -107,8 +109,8 @@ func (s conditionSink) observed(service string) status.Condition {
 	return status.Condition{Status: metav1.ConditionStatus(c.Status), Reason: c.Reason, Message: c.Message}
 }
 
-// write patches the condition. It also returns NotFound for a Service that has stopped
-// being a LoadBalancer since the last pass.
+// write patches the Announced condition of service (namespace/name) from was to want. It returns
+// NotFound if the Service no longer exists or is no longer a LoadBalancer.
 func (s conditionSink) write(ctx context.Context, service string, was, want status.Condition) error {
 	uid := s.cluster.UID(service)
 	if uid == "" {
@@ -125,13 +127,13 @@ func (s conditionSink) write(ctx context.Context, service string, was, want stat
 	return nil
 }
 
-// BridgeKlog makes client-go log to our logger. It reports each of its attempts,
-// we report what changes: so everything of it is a debug message.
+// BridgeKlog redirects client-go's klog output to log, at Debug level. client-go logs every
+// attempt, whereas the announcer logs only changes.
 func BridgeKlog(log *slog.Logger) {
 	klog.SetSlogLogger(slog.New(debugHandler{log.Handler()}))
 }
 
-// debugHandler is a handler that makes everything a debug message.
+// debugHandler is a slog.Handler that lowers every record to Debug level.
 type debugHandler struct{ slog.Handler }
 
 func (d debugHandler) Enabled(ctx context.Context, _ slog.Level) bool {
@@ -139,7 +141,7 @@ func (d debugHandler) Enabled(ctx context.Context, _ slog.Level) bool {
 }
 
 func (d debugHandler) Handle(ctx context.Context, r slog.Record) error {
-	if !d.Enabled(ctx, r.Level) { // klog does not ask before it logs an error
+	if !d.Enabled(ctx, r.Level) { // klog does not call Enabled for errors
 		return nil
 	}
 	r.Level = slog.LevelDebug

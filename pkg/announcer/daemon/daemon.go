@@ -1,12 +1,12 @@
-// Package daemon builds an announcer from its parts, and runs it.
+// Package daemon assembles an announcer from its components, and runs it.
 //
-// The user's [Options] and a [Host] go in. The package connects the watchers, the gossip, the
-// probes, the speakers and the status pages to the loop of package announcer, and runs them all
-// until the context ends. [Serve] does that as the process of a real machine, and [Run] on any Host,
-// such as a simulated one.
+// Given the user's [Options] and a [Host], it connects the watchers, the gossip, the probes, the
+// speakers and the status pages to the reconcile loop of package announcer, and runs them until the
+// context is cancelled. [Serve] does this on the real host, and [Run] on any Host, including a
+// simulated host.
 //
-// Read Run in daemon.go first. Most other files adapt one part to the others. A new way to announce
-// is wired in speakers.go.
+// Read Run in daemon.go first. Most other files are adapters between components. A new way to
+// announce is wired in speakers.go.
 package daemon
 
 import (
@@ -25,25 +25,27 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Options is what the user has chosen. Node, Namespace and Log are required.
+// Options contains the user's settings. Node, Namespace and Log are required.
 type Options struct {
 	Node               string
-	Namespace          string // of the accepted ConfigMap and of the Secrets
-	ConfigFile         string // empty: read the accepted ConfigMap
-	StateFile          string // the file with this node's starts and deaths; empty: none
+	Namespace          string // namespace of the accepted ConfigMap and the Secrets
+	ConfigFile         string // if empty, the accepted ConfigMap is read
+	StateFile          string // records this node's starts and failures; optional
 	InsecureMembership bool   // gossip in clear text
-	ObserveOnly        bool   // decide, but announce and write nothing
-	Datapath           bool   // keep the nftables table
-	FRRDir             string // shared with FRR
+	ObserveOnly        bool   // dry run: elect owners, but announce and write nothing
+	Datapath           bool   // maintain the nftables rules
+	FRRDir             string // directory shared with FRR
 	FRRK8sNamespace    string
 
-	// Rules is the newest election rules that this announcer offers. Zero: those of this release.
+	// Rules is the newest version of the election rules that this announcer offers. Zero means
+	// election.Rules.
 	Rules int
 
 	Log *slog.Logger
 }
 
-// stateFilePath returns the path of the state file. An observer leaves the node's file alone.
+// stateFilePath returns the path of the state file, or "" in a dry run, which must not touch the
+// node's file.
 func (o Options) stateFilePath() string {
 	if o.ObserveOnly {
 		return ""
@@ -51,7 +53,8 @@ func (o Options) stateFilePath() string {
 	return o.StateFile
 }
 
-// gossipLabel keeps observers apart from those that announce.
+// gossipLabel returns the suffix for the gossip's cluster label. It is non-empty only in a dry run,
+// which keeps dry-run announcers from joining real announcers.
 func (o Options) gossipLabel() string {
 	if o.ObserveOnly {
 		return observersLabel
@@ -59,8 +62,8 @@ func (o Options) gossipLabel() string {
 	return ""
 }
 
-// notifier carries kicks from the parts, which are built first, to the loop. Kicks
-// that come while the loop is busy count as one.
+// notifier lets components, which are built before the loop, trigger a reconcile pass.
+// Notifications that arrive while the loop is busy are coalesced.
 type notifier chan struct{}
 
 func (n notifier) notify() {
@@ -70,14 +73,14 @@ func (n notifier) notify() {
 	}
 }
 
-// Run announces on a host until ctx ends, and then hands its addresses over.
+// Run runs a complete announcer on h until ctx is cancelled, and then hands its addresses over.
 func Run(ctx context.Context, o Options, h Host) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	log := o.Log
 	kick := make(notifier, 1)
 
-	// The parts that read: links, the cluster, this node's history and the members.
+	// Inputs: interfaces, the cluster, this node's history and the members.
 	linkWatcher := h.WatchLinks(kick.notify)
 	cluster := newClusterWatcher(o, h, linkWatcher, kick.notify)
 	stateFile, history := statefile.Open(o.stateFilePath(), log)
@@ -89,7 +92,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	}
 	gossip, followKeys := newGossip(o, h, gossipOptions{cluster: cluster, shutdown: end, kick: kickAll})
 
-	// The parts that send: speakers, probes and the nftables table.
+	// Outputs: speakers, probes and the nftables rules.
 	speaker, router := newSpeakers(o, h, cluster, kick.notify)
 	defer speaker.Close()
 	defer router.Close()
@@ -100,7 +103,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	gone := &goneNodes{gossip: gossip, probes: probes, changed: membersChanged}
 	table := newDatapathTable(ctx, h, cluster, probes.tcp, gone, kick.notify, log)
 
-	// The parts that report: events, conditions and the status pages.
+	// Reports: events, conditions and the status pages.
 	events, conditions := newReporters(o.Node, h.API, cluster, table, log)
 	subnets := subnetReporter{node: o.Node, links: linkWatcher.Table, keys: gossip.signingKeys}
 	page, observe := newStatus(statusSources{
@@ -150,7 +153,8 @@ func Run(ctx context.Context, o Options, h Host) error {
 	)
 }
 
-// newClusterWatcher makes what reads the cluster and the configuration.
+// newClusterWatcher creates the watcher for API objects and the configuration. The watcher triggers
+// a reconcile pass when they change.
 func newClusterWatcher(o Options, h Host, links kube.Links, kick func()) *kube.Watcher {
 	return kube.New(kube.Options{
 		Node: o.Node, API: h.API, Namespace: o.Namespace, File: o.ConfigFile, Links: links, Kick: kick, Log: o.Log,
@@ -158,8 +162,9 @@ func newClusterWatcher(o Options, h Host, links kube.Links, kick func()) *kube.W
 	})
 }
 
-// newGossip completes the options of the gossip. It also returns what follows the
-// Secret of the keys, which is nothing where gossip is in clear text.
+// newGossip creates the gossip runner from g, which it completes from o and h. It also returns a
+// task that watches the Secret with the gossip keys. The task does nothing if gossip is
+// unencrypted.
 func newGossip(o Options, h Host, g gossipOptions) (*gossipRunner, func(context.Context) error) {
 	rekey := make(notifier, 1)
 	g.node = o.Node
@@ -176,7 +181,7 @@ func newGossip(o Options, h Host, g gossipOptions) (*gossipRunner, func(context.
 	return newGossipRunner(g), g.secret.Run
 }
 
-// newReporters makes the writers of events and of the condition Announced.
+// newReporters creates the writers for events and for the Announced condition of Services.
 func newReporters(node string, api *kube.API, cluster *kube.Watcher, table datapathTable, log *slog.Logger) (*status.Events, *status.Conditions) {
 	sink := conditionSink{api, cluster}
 	events := status.NewEvents(status.EventOptions{
@@ -187,8 +192,9 @@ func newReporters(node string, api *kube.API, cluster *kube.Watcher, table datap
 	})
 }
 
-// runUntilLeft runs the loop and the tasks until ctx ends or one of them fails. The tasks outlive ctx,
-// because the loop needs them to hand its addresses over. They stop after the gossip has left.
+// runUntilLeft runs loop and tasks until ctx is cancelled or one of them fails. The tasks outlive
+// ctx, because the loop needs them for its handover. They are stopped after this node has left the
+// gossip.
 func runUntilLeft(ctx context.Context, loop *announcer.Announcer, gossip *gossipRunner, tasks ...func(context.Context) error) error {
 	tasksCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -200,7 +206,7 @@ func runUntilLeft(ctx context.Context, loop *announcer.Announcer, gossip *gossip
 		defer stop()
 		loopCtx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer context.AfterFunc(tasksCtx, cancel)() // if a task has failed
+		defer context.AfterFunc(tasksCtx, cancel)() // stop the loop if a task fails
 		err := loop.Run(loopCtx)
 		gossip.leave()
 		return err

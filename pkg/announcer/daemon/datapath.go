@@ -13,7 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath"
 )
 
-// datapathTable is what the other parts call of the nftables table. Without one, it has only run and observe.
+// datapathTable exposes the nftables reconciler to the other components. If the nftables rules are
+// disabled, run and observe do nothing and the other fields are nil.
 type datapathTable struct {
 	run     func(context.Context) error
 	observe func(announcer.Pass)
@@ -23,7 +24,8 @@ type datapathTable struct {
 	traffic func() debugapi.Traffic
 }
 
-// newDatapathTable wires the nftables table. ctx is cancelled at SIGTERM.
+// newDatapathTable creates the reconciler for the nftables rules, or a stub if h has no Datapath.
+// ctx is cancelled at SIGTERM.
 func newDatapathTable(ctx context.Context, h Host, cluster *kube.Watcher, tcp *prober.TCP, gone *goneNodes, kick func(), log *slog.Logger) datapathTable {
 	if h.Datapath == nil {
 		return datapathTable{run: func(context.Context) error { return nil }, observe: func(announcer.Pass) {}}
@@ -33,7 +35,7 @@ func newDatapathTable(ctx context.Context, h Host, cluster *kube.Watcher, tcp *p
 		return tcp.Start(ctx, prober.DeadPod, targets)
 	}
 	dead.Gone = func() map[string]bool {
-		nodes, _ := gone.findings() // none before the gossip has started
+		nodes, _ := gone.findings() // empty until the gossip has started
 		names := map[string]bool{}
 		for name := range nodes {
 			names[name] = true

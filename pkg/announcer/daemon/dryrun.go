@@ -17,29 +17,31 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/l2"
 )
 
-// observersLabel ends the gossip label of observers. They never meet real announcers,
-// so they cannot become candidates for an address.
+// observersLabel is the suffix of the gossip label in a dry run. Dry-run announcers never join real
+// announcers, so they cannot become candidates for an address.
 const observersLabel = "/observe-only"
 
-// dryRunFacts returns the facts as an observer takes them. No controller gives homes during a
-// dry run, so it adds those that would change an owner. It awaits no machine, because it
-// takes no address.
+// dryRunFacts adjusts the observed state f for a dry run. No controller assigns homes (nodes for
+// addresses) in a dry run, so it adds the homes that would change an owner. It also drops the
+// Announced conditions, so that the announcer does not wait for other nodes, since it takes no
+// address.
 func dryRunFacts(f selfstate.Facts) selfstate.Facts {
 	f.World.Services = placement.AfterAdoption(f.World)
 	f.Announced = nil
 	return f
 }
 
-// dryRunSpeaker opens no socket and answers for nothing. It logs what it was
-// asked to announce when that changes.
+// dryRunSpeaker is a layer 2 speaker that opens no sockets. It only logs changes to the addresses
+// that it would announce.
 type dryRunSpeaker struct {
 	log *slog.Logger
 
 	mu   sync.Mutex
-	want map[string]string // links by address
+	want map[string]string // interface names by address
 }
 
-// Set logs changes of what it would announce, without hand-overs. It never fails.
+// Set logs the changes to the addresses that would be announced, ignoring addresses that are being
+// handed over. It never fails.
 func (s *dryRunSpeaker) Set(_ context.Context, want []plan.Announcement) error {
 	now := map[string]string{}
 	for _, a := range want {
@@ -69,26 +71,26 @@ func (s *dryRunSpeaker) Set(_ context.Context, want []plan.Announcement) error {
 	return nil
 }
 
-// Answering returns nothing: it answers for nothing.
+// Answering returns nil, because a dry run announces nothing.
 func (s *dryRunSpeaker) Answering() []plan.Announcement { return nil }
 
-// Stats counts nothing.
+// Stats returns zero counters.
 func (s *dryRunSpeaker) Stats() l2.Stats {
-	none := l2.FamilyStats{Dropped: map[string]uint64{}} // an object on the debug page, and not null
+	none := l2.FamilyStats{Dropped: map[string]uint64{}} // encodes as {} rather than null on the debug page
 	return l2.Stats{ARP: none, NDP: none}
 }
 
-// Conflicts returns nothing: it does not listen.
+// Conflicts returns nil, because a dry run receives no ARP or NDP.
 func (s *dryRunSpeaker) Conflicts() []l2.Conflict { return nil }
 
-// Withheld returns nothing.
+// Withheld returns nil, because a dry run does not probe whether addresses are in use.
 func (s *dryRunSpeaker) Withheld() []l2.Withheld { return nil }
 
 // Close does nothing.
 func (s *dryRunSpeaker) Close() {}
 
-// dryRunRouter opens no session. It logs what it was asked to tell each router
-// when that changes, and shows it as sessions that do not come up.
+// dryRunRouter is a BGP backend that opens no sessions. It logs changes to the routes that it would
+// advertise, and reports its sessions as Idle.
 type dryRunRouter struct {
 	log *slog.Logger
 
@@ -98,7 +100,7 @@ type dryRunRouter struct {
 	since  time.Time
 }
 
-// Set notes what it would tell the routers.
+// Set saves want, and logs the changes to the sessions and routes that a real backend would make.
 func (r *dryRunRouter) Set(want []plan.Peering) {
 	now := map[string]string{}
 	for _, p := range want {
@@ -127,7 +129,7 @@ func (r *dryRunRouter) Set(want []plan.Peering) {
 	}
 }
 
-// Sessions returns one for each router, which does not come up.
+// Sessions returns an Idle placeholder session for each desired peer, sorted by name.
 func (r *dryRunRouter) Sessions() []bgp.Session {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -136,14 +138,14 @@ func (r *dryRunRouter) Sessions() []bgp.Session {
 		out = append(out, bgp.Session{
 			Peer: p.Peer.Name, Address: p.Peer.Address, Interface: p.Peer.Interface, Port: p.Peer.Port, LocalASN: p.Peer.LocalASN,
 			State: bgp.Idle, Since: r.since, Why: fmt.Sprintf("only observing: would advertise %d routes", len(p.Routes)), Wanted: len(p.Routes),
-			Unknown: true, // no outage is to be reported
+			Unknown: true, // do not report an outage
 		})
 	}
 	slices.SortFunc(out, func(a, b bgp.Session) int { return strings.Compare(a.Peer, b.Peer) })
 	return out
 }
 
-// Leave does nothing: there is nobody to leave.
+// Leave does nothing, because there are no sessions to close.
 func (r *dryRunRouter) Leave(context.Context) {}
 
 // Close does nothing.

@@ -5,7 +5,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/kube"
 )
 
-// sources is the loop's Source. It collects what the parts have read, and judges nothing.
+// sources implements announcer.Source by combining the observations of several components, without
+// evaluating them.
 type sources struct {
 	cluster     *kube.Source
 	probes      *probes
@@ -13,7 +14,8 @@ type sources struct {
 	observeOnly bool
 }
 
-// Facts implements announcer.Source.
+// Facts returns the observed cluster state, combined with the probe results and the BGP session
+// state. It implements announcer.Source.
 func (s sources) Facts() (selfstate.Facts, error) {
 	f, err := s.cluster.Facts()
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp/frrk8s"
 )
 
-// clusterAPI is the API client of the frr-k8s backend, which imports no Kubernetes types.
+// clusterAPI adapts the API client for the frr-k8s backend, which imports no Kubernetes types.
 type clusterAPI struct{ raw kube.Raw }
 
 func (c clusterAPI) Get(ctx context.Context, path string, query url.Values) ([]byte, error) {
@@ -35,7 +35,8 @@ func (c clusterAPI) Delete(ctx context.Context, path string) error {
 	return translateError(c.raw.Delete(ctx, path))
 }
 
-// translateError turns the API server's errors into those of package frrcluster.
+// translateError maps the API errors NotFound and Forbidden to the sentinel errors of package
+// frrcluster. It returns other errors unchanged.
 func translateError(err error) error {
 	switch {
 	case apierrors.IsNotFound(err):

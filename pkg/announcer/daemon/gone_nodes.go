@@ -10,7 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 )
 
-// goneNodes is the one answer to which nodes are gone, for controllers and the nftables table.
+// goneNodes is the single source of truth on dead nodes, for controllers and for the nftables
+// rules.
 type goneNodes struct {
 	gossip  *gossipRunner
 	probes  *probes
@@ -20,14 +21,16 @@ type goneNodes struct {
 	due time.Time // see announcer.Pass.OthersDue
 }
 
-// routes tell controllers which nodes are gone.
+// routes returns the HTTP handler, keyed by its pattern, that serves signed reports of dead nodes
+// to controllers.
 func (g *goneNodes) routes() map[string]http.Handler {
 	server := &nodereport.Server{Dead: g.report, Keys: g.gossip.signingKeys, Changed: g.changed}
 	return map[string]http.Handler{"GET " + nodereport.Path: server}
 }
 
-// findings returns the nodes on which nothing of Kubernetes answers, by package healthcheck. It
-// adds those that package detector has declared dead, which happens sooner.
+// findings returns the dead nodes by name. It combines the nodes on which package healthcheck gets
+// no response from any Kubernetes component with the nodes that package detector has declared dead,
+// which happens sooner. It fails until the gossip has started.
 func (g *goneNodes) findings() (map[string]nodereport.Finding, error) {
 	m, err := g.gossip.started()
 	if err != nil {
@@ -43,9 +46,10 @@ func (g *goneNodes) findings() (map[string]nodereport.Finding, error) {
 	return gone, nil
 }
 
-// report returns the findings for controllers. Just after this node's carrier has returned, it
-// reports nobody: a switch may have rebooted, and the other nodes need time to come back too. Their
-// silence counts from the end of that wait. So controllers need not know of switches.
+// report returns the dead nodes to report to controllers. It returns none just after this node's
+// carrier has returned, because a switch may have rebooted and the other nodes need time to
+// recover. A node's downtime counts from the end of that wait, so controllers need not handle
+// switch reboots.
 func (g *goneNodes) report() (map[string]nodereport.Finding, error) {
 	gone, err := g.findings()
 	due := g.othersDue()
@@ -67,7 +71,8 @@ func (g *goneNodes) othersDue() time.Time {
 	return g.due
 }
 
-// observe wakes the controllers' requests when a wait for the other nodes begins, and when it ends.
+// observe records p.OthersDue, the end of the grace period for other nodes after a carrier loss. It
+// wakes the controllers' long-poll requests when that period starts and when it ends.
 func (g *goneNodes) observe(p announcer.Pass) {
 	if p.OthersDue.Equal(g.othersDue()) {
 		return

@@ -27,9 +27,9 @@ const (
 	maxJoinRetryDelay = 5 * time.Second
 
 	apiTimeout   = 10 * time.Second // for reading the cluster's identity
-	leaveTimeout = 3 * time.Second  // for telling the members that this announcer stops
+	leaveTimeout = 3 * time.Second  // for notifying the members that this announcer is stopping
 
-	// joinGrace is how long the loop waits after the gossip has started. The members become known one
+	// joinGrace is how long the loop waits after the gossip has started. Members are discovered one
 	// by one, and an election among only some of them would take addresses from the rest.
 	joinGrace = 300 * time.Millisecond
 )
@@ -39,31 +39,30 @@ var (
 	errJoining  = errors.New("the other announcers to answer")
 )
 
-// gossipOptions is what a gossip needs. All fields but secret are required.
+// gossipOptions contains the dependencies of a gossipRunner. All fields but secret are required.
 type gossipOptions struct {
 	node        string
 	api         *kube.API
 	cluster     *kube.Watcher
-	secret      *kube.Secret // with the keys; nil: clear text
+	secret      *kube.Secret // contains the keys; nil for unencrypted gossip
 	host        Host
 	rules       int
-	labelSuffix string        // what the cluster's label ends with
-	rekey       chan struct{} // capacity 1: the Secret has changed
+	labelSuffix string        // appended to the cluster label
+	rekey       chan struct{} // signals that the Secret has changed; capacity 1
 	kick        func()
-	shutdown    func() // ends the announcer as SIGTERM does; whoever runs it starts it again
+	shutdown    func() // stops the announcer like SIGTERM, so that its supervisor restarts it
 	log         *slog.Logger
 }
 
-// gossipRunner is the gossip together with what it has to know before it can
-// start: the configuration, this node's address, the cluster's identity and
-// the keys. It waits for them as long as it takes. Until then the members are
-// just one more thing that is not known.
+// gossipRunner starts and runs the gossip. It waits indefinitely for the prerequisites: the
+// configuration, this node's IP, the cluster's identity and the keys. Until then the loop treats
+// the membership like any other source that has not synced.
 type gossipRunner struct {
 	o gossipOptions
 
 	mu           sync.Mutex
-	members      *gossip.Members // nil until it has started
-	waiting      error           // for what the loop has to wait; nil: for nothing
+	members      *gossip.Members // nil until the gossip has started
+	waiting      error           // why the membership is not usable yet; nil once it is
 	needsRestart []string        // see NeedsRestart
 }
 
@@ -71,7 +70,8 @@ func newGossipRunner(o gossipOptions) *gossipRunner {
 	return &gossipRunner{o: o, waiting: errStarting}
 }
 
-// Run gossips until ctx ends. It does not leave.
+// Run starts the gossip, retrying until its prerequisites are available, and runs it until ctx is
+// cancelled. It does not notify the members of the shutdown; leave does.
 func (g *gossipRunner) Run(ctx context.Context) error {
 	retry := minJoinRetryDelay
 	for {
@@ -94,7 +94,8 @@ func (g *gossipRunner) Run(ctx context.Context) error {
 	}
 }
 
-// runMembers keeps the members together, and their keys up to date, until ctx ends.
+// runMembers runs the started gossip until ctx is cancelled. It applies key changes, and watches
+// for settings that differ from used, the options that the gossip started with.
 func (g *gossipRunner) runMembers(ctx context.Context, members *gossip.Members, used gossip.Options) error {
 	tasks, ctx := errgroup.WithContext(ctx)
 	tasks.Go(func() error { return members.Run(ctx) })
@@ -115,8 +116,8 @@ func (g *gossipRunner) runMembers(ctx context.Context, members *gossip.Members, 
 	return tasks.Wait()
 }
 
-// changeKeys takes over the keys of the Secret. The current keys stay if the new
-// ones are invalid.
+// changeKeys loads the gossip keys from the Secret into members. If the new keys are invalid, it
+// logs a warning and keeps the current keys.
 func (g *gossipRunner) changeKeys(members *gossip.Members) {
 	keys, err := g.keys()
 	if err == nil {
@@ -127,8 +128,8 @@ func (g *gossipRunner) changeKeys(members *gossip.Members) {
 	}
 }
 
-// start asks the API server for the rest of what has to be known, and opens
-// the gossip.
+// start completes o with the keys and the cluster's identity from the API server, and starts the
+// gossip. The loop may use the membership after joinGrace.
 func (g *gossipRunner) start(ctx context.Context, o gossip.Options) (*gossip.Members, error) {
 	if err := g.fillFromAPI(ctx, &o); err != nil {
 		return nil, err
@@ -153,8 +154,8 @@ func (g *gossipRunner) set(members *gossip.Members, waiting error) {
 	g.members, g.waiting = members, waiting
 }
 
-// knownOptions returns the gossip's options that follow from the configuration and the Nodes. An
-// error says what is still missing.
+// knownOptions returns the gossip options that follow from the configuration and the Nodes, or an
+// error that names the missing input.
 func (g *gossipRunner) knownOptions() (gossip.Options, error) {
 	c, err := g.o.cluster.Config()
 	if err != nil {
@@ -184,7 +185,8 @@ func (g *gossipRunner) knownOptions() (gossip.Options, error) {
 	}, nil
 }
 
-// machines returns what watches the other machines, nil without echo requests.
+// machines returns the settings for monitoring other nodes by ping, or nil if this host cannot send
+// pings.
 func (g *gossipRunner) machines() *gossip.Machines {
 	if g.o.host.Echo == nil {
 		return nil
@@ -209,8 +211,8 @@ func (g *gossipRunner) fillFromAPI(ctx context.Context, o *gossip.Options) (err 
 	return nil
 }
 
-// keys returns the gossip keys: the one that is to sign, and after it all
-// others that are to be accepted, by name.
+// keys returns the gossip keys from the Secret: first the primary key, which is used for sending,
+// and then the other accepted keys, sorted by name.
 func (g *gossipRunner) keys() ([][]byte, error) {
 	data, err := g.o.secret.Data()
 	if err != nil {
@@ -228,15 +230,15 @@ func (g *gossipRunner) keys() ([][]byte, error) {
 	return keys, nil
 }
 
-// started returns the running gossip, nil before it has started, and what the loop
-// has to wait for.
+// started returns the running gossip, or nil before it has started. The error is non-nil until the
+// membership is usable, and names the reason.
 func (g *gossipRunner) started() (*gossip.Members, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.members, g.waiting
 }
 
-// View returns the members, or an error that says what is waited for.
+// View returns the current membership, or an error that names what the gossip is still waiting for.
 func (g *gossipRunner) View() (detector.View, error) {
 	m, err := g.started()
 	if err != nil {
@@ -245,25 +247,27 @@ func (g *gossipRunner) View() (detector.View, error) {
 	return m.View(), nil
 }
 
-// Stays tells whether this machine is to keep its addresses when this announcer ends.
+// Stays reports whether this node should keep its addresses, through proxy ARP by other nodes, when
+// this announcer exits.
 func (g *gossipRunner) Stays() bool {
 	m, _ := g.started()
 	return m != nil && m.View().Holdable && g.holdLimits()[g.o.node].Duration > 0
 }
 
-// Publish tells the others this announcer's state. Without gossip there are no others.
+// Publish gossips this announcer's state to the other members. It does nothing before the gossip
+// has started.
 func (g *gossipRunner) Publish(s detector.State) {
 	if m, _ := g.started(); m != nil {
 		m.Publish(s)
 	}
 }
 
-// leave tells the others that this announcer goes. If that does not work they
-// will notice.
+// leave notifies the other members that this announcer is shutting down. A failure is only logged,
+// because they detect the exit anyway.
 func (g *gossipRunner) leave() {
 	m, _ := g.started()
 	if m == nil {
-		return // nobody knows of us
+		return // the gossip never started
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()

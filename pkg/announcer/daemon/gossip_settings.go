@@ -15,9 +15,10 @@ import (
 // settingsCheckInterval is how often the running gossip is compared with its settings.
 const settingsCheckInterval = time.Second
 
-// watchSettings reports the changes that running gossip cannot apply. It ends the
-// announcer only if the host has lost the gossip's address, because nobody can reach it
-// then. For any other change, all announcers would end at once and nobody would stand in.
+// watchSettings periodically compares the desired gossip settings with used, the settings in
+// effect, and reports the changes that need a restart. It stops the announcer only if the host's
+// gossip IP was replaced, because the announcer is then unreachable. Stopping for any other change
+// would stop all announcers at once, leaving none to stand in.
 func (g *gossipRunner) watchSettings(ctx context.Context, used gossip.Options) {
 	tick := time.NewTicker(settingsCheckInterval)
 	defer tick.Stop()
@@ -44,7 +45,8 @@ func (g *gossipRunner) addressReplaced(used, wanted netip.Addr) bool {
 	return used != wanted && g.o.host.addressReplaced(used, wanted)
 }
 
-// differences names what is wanted otherwise than the gossip was started.
+// differences describes each gossip setting in wanted that differs from the running settings in
+// used, and therefore needs a restart.
 func differences(used, wanted gossip.Options) []string {
 	var changes []string
 	differs := func(what string, was, is any) {
@@ -73,7 +75,7 @@ func (g *gossipRunner) setNeedsRestart(changes []string) {
 	}
 }
 
-// NeedsRestart returns the changes that take effect only after a restart.
+// NeedsRestart describes the changed gossip settings that take effect only after a restart.
 func (g *gossipRunner) NeedsRestart() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()

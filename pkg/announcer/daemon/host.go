@@ -18,52 +18,53 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/l2"
 )
 
-// Host is all that an announcer touches outside its process, except files and routers.
+// Host contains the announcer's dependencies outside its process, except for files and BGP routers.
 type Host struct {
 	API           *kube.API
 	Public, Debug net.Listener // for health and metrics, and for the debug pages; Run closes them
 
-	Gossip  gossip.Network // nil: the kernel's
-	Sockets l2.Sockets     // nil: the kernel's
-	Echo    gossip.Echo    // nil: machines are not watched
+	Gossip  gossip.Network // nil for the real network
+	Sockets l2.Sockets     // nil for real sockets
+	Echo    gossip.Echo    // nil disables pings to other nodes
 
-	// Datapath has the nftables table, DatapathEcho watches nodes that linger, and DeadEcho asks
-	// the gateway and pods while a node is dead. Nil: there is none.
+	// Datapath programs the nftables rules. DatapathEcho pings the nodes that are draining
+	// connections, and DeadEcho pings the gateway and pods while a node is dead. Each may be nil.
 	Datapath               datapath.Host
 	DatapathEcho, DeadEcho datapath.Pinger
 
-	// Dial connects to this node's kube-proxy, to kubelets, pods, Services and next hops. Nil: the kernel's.
+	// Dial connects to this node's kube-proxy, and to kubelets, pods, Services and next hops. If it
+	// is nil, the real network is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	WatchLinks func(changed func()) LinkWatcher
-	Addresses  func() ([]net.Addr, error)              // of all links
+	Addresses  func() ([]net.Addr, error)              // the IPs of all interfaces
 	Neighbours func() (map[netip.Addr][]string, error) // the MACs in the neighbour table, by address
 
 	ForwardingOff func(link string) plan.Sysctls // see plan.Link
 
-	VirtualMachine bool // it runs under a hypervisor
+	VirtualMachine bool // the host runs under a hypervisor
 }
 
-// LinkWatcher follows the host's links while Run runs.
+// LinkWatcher watches the host's network interfaces until its Run method returns.
 type LinkWatcher interface {
 	kube.Links
 	Run(context.Context) error
 }
 
-// Endpoints says how the process of a real machine reaches the API server, and where it listens.
+// Endpoints specifies how Serve reaches the API server, and where it listens.
 type Endpoints struct {
-	Kubeconfig    string // empty: as a pod
+	Kubeconfig    string // empty for the in-cluster configuration
 	Public, Debug string // host:port
 }
 
-// Serve runs the announcer of this machine until ctx ends. It also sets up the
-// process: the garbage collector, the timers, and client-go's log and timeouts.
+// Serve runs the announcer on the real host until ctx is cancelled. It also changes process-wide
+// settings: the garbage collector, the timer slack, and client-go's logging and timeouts.
 func Serve(ctx context.Context, o Options, e Endpoints) error {
 	tuneCollector(ctx)
 	relaxTimers()
 	h := Host{Addresses: net.InterfaceAddrs, Neighbours: kernelNeighbours, ForwardingOff: kube.ForwardingOff}
 	h.VirtualMachine = virtualMachine(os.DirFS("/"))
-	var watcher *links.Watcher // Run makes it before it starts anything
+	var watcher *links.Watcher // Run creates it before starting any task
 	h.WatchLinks = func(changed func()) LinkWatcher {
 		watcher = links.NewWatcher(changed, o.Log)
 		return watcher
@@ -95,7 +96,7 @@ func Serve(ctx context.Context, o Options, e Endpoints) error {
 	return Run(ctx, o, h)
 }
 
-// listen opens both ports, or neither.
+// listen opens the public and debug TCP listeners. If either fails, neither is left open.
 func listen(e Endpoints) (public, debug net.Listener, err error) {
 	public, err = net.Listen("tcp", e.Public)
 	if err != nil {
@@ -108,8 +109,9 @@ func listen(e Endpoints) (public, debug net.Listener, err error) {
 	return public, debug, nil
 }
 
-// openEcho returns nil for an observer, and without the capability. The sockets
-// last as long as the process.
+// openEcho opens ICMP sockets for pings, which stay open until the process exits. link returns the
+// ifindex to use for a destination. openEcho returns nil in a dry run, or if the sockets cannot be
+// opened, as without CAP_NET_RAW.
 func openEcho(o Options, link func(netip.Addr) int) gossip.Echo {
 	if o.ObserveOnly {
 		return nil
@@ -123,7 +125,8 @@ func openEcho(o Options, link func(netip.Addr) int) gossip.Echo {
 	return conn
 }
 
-// addressReplaced tells whether the host has the address now, and has lost the address old.
+// addressReplaced reports whether the host's interfaces have the IP current and no longer have the
+// IP old.
 func (h Host) addressReplaced(old, now netip.Addr) bool {
 	addresses, err := h.Addresses()
 	has := func(a netip.Addr) bool {

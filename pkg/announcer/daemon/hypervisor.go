@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// hypervisors are the vendors and products that firmware names on virtual machines only.
+// hypervisors lists the DMI vendor and product names that occur only on virtual machines.
 var hypervisors = []string{"QEMU", "KVM", "VMware", "Xen", "OpenStack", "KubeVirt", "Virtual Machine"}
 
-// virtualMachine tells whether the host with these files runs under a hypervisor. An x86
-// processor says so itself; elsewhere the firmware has to.
+// virtualMachine reports whether the host with the file system root runs under a hypervisor. It
+// checks the x86 CPU flag and, for other architectures, the DMI data.
 func virtualMachine(root fs.FS) bool {
 	has := func(path string, words ...string) bool {
 		text, err := fs.ReadFile(root, path)

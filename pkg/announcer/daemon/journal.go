@@ -16,10 +16,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// conflictScanInterval is how often at most the conditions of all Services are searched for conflicts.
+// conflictScanInterval is the minimum interval between scans of all Services' conditions for
+// address conflicts.
 const conflictScanInterval = 2 * time.Second
 
-// openJournal returns the journal, whose file lies beside the state file.
+// openJournal opens the journal, which is stored next to the state file. Without a state file, it
+// is kept only in memory.
 func openJournal(o Options) *journal.Journal {
 	file := o.stateFilePath()
 	if file != "" {
@@ -28,7 +30,8 @@ func openJournal(o Options) *journal.Journal {
 	return journal.Open(journal.Options{Node: o.Node, Version: version.String(), File: file, Log: o.Log})
 }
 
-// withheldAddresses returns the addresses that the speaker does not answer for yet, sorted.
+// withheldAddresses returns the sorted addresses that speaker does not announce yet, because it is
+// still probing for them or another host uses them.
 func withheldAddresses(speaker layer2Speaker) (out []netip.Addr) {
 	for _, w := range speaker.Withheld() {
 		out = append(out, w.Address)
@@ -36,7 +39,8 @@ func withheldAddresses(speaker layer2Speaker) (out []netip.Addr) {
 	return out
 }
 
-// journalSessions returns the state of each session that this node should have.
+// journalSessions returns the state of each desired BGP session in want, looked up in sessions and
+// converted for the journal. It skips sessions that are being shut down.
 func journalSessions(want []plan.Peering, sessions []bgp.Session) (out []journal.Session) {
 	for _, w := range want {
 		if w.Leaving != "" {
@@ -68,8 +72,8 @@ func journalSessions(want []plan.Peering, sessions []bgp.Session) (out []journal
 	return out
 }
 
-// conflictCollector collects conflicts for the journal. Those of other nodes it reads from the
-// conditions, so that they are not lost with the node that saw them.
+// conflictCollector collects address conflicts for the journal. It reads other nodes' conflicts
+// from the Services' conditions, so that the history survives the loss of the node that saw them.
 type conflictCollector struct {
 	observed func(service string) status.Condition
 
@@ -77,7 +81,8 @@ type conflictCollector struct {
 	reported []journal.Conflict
 }
 
-// collect returns this node's own conflicts, and then those of the others.
+// collect returns own, the address conflicts seen by this node, followed by the conflicts that
+// other owners have reported in conditions.
 func (cc *conflictCollector) collect(p announcer.Pass, own []status.Conflict) (out []journal.Conflict) {
 	node := p.Snapshot.Node
 	for _, c := range own {

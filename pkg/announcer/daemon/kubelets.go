@@ -11,8 +11,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// kubeletProbes provides selfstate.Facts.Kubelets. It has the kubelets of the awaited machines probed,
-// and looks up the MAC of each one that answers. The kernel has learned it from the connection.
+// kubeletProbes provides selfstate.Facts.Kubelets. It sends TCP probes to the kubelets of the nodes
+// whose announcer is still awaited at startup. If a kubelet responds, it looks up the node's MAC,
+// which the kernel has learned from the connection.
 type kubeletProbes struct {
 	watch      *prober.Watch
 	address    func(node string) netip.AddrPort
@@ -20,9 +21,9 @@ type kubeletProbes struct {
 	kick       func()
 
 	mu      sync.Mutex
-	targets map[string]netip.AddrPort // by node; replaced, and never changed
-	own     []plan.Link               // this node's
-	links   map[string][]plan.Link    // nil before the first round; replaced, and never changed
+	targets map[string]netip.AddrPort // by node; replaced, never modified
+	own     []plan.Link               // the local interfaces
+	links   map[string][]plan.Link    // nil before the first probe round; replaced, never modified
 }
 
 func newKubeletProbes(tcp *prober.TCP, h Host, address func(node string) netip.AddrPort, kick func()) *kubeletProbes {
@@ -31,7 +32,8 @@ func newKubeletProbes(tcp *prober.TCP, h Host, address func(node string) netip.A
 	return k
 }
 
-// exchange takes this node's links, and returns those of the machines that answer.
+// exchange saves own, the local interfaces, for the next probe round. It returns the latest
+// results: for each node whose kubelet responded, an interface with that node's MAC.
 func (k *kubeletProbes) exchange(own []plan.Link) map[string][]plan.Link {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -53,13 +55,14 @@ func (k *kubeletProbes) setNodes(nodes []string) {
 	k.watch.Set(targets)
 }
 
-// update takes in the results of a round.
+// update processes a finished probe round. It looks up the MAC of each node whose kubelet
+// responded, and triggers a reconcile pass if the results have changed.
 func (k *kubeletProbes) update() {
-	macs, _ := k.neighbours() // without a MAC, a machine keeps only its homes
+	macs, _ := k.neighbours() // without a MAC, a node remains the home of its addresses but not their owner
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if len(k.targets) == 0 {
-		return // the probing has ended during this round, and the last results stay
+		return // probing stopped during this round, so keep the last results
 	}
 	open := k.watch.Open()
 	links := map[string][]plan.Link{}

@@ -10,17 +10,17 @@ import (
 // neighbourCacheTTL is how long the neighbour table is cached.
 const neighbourCacheTTL = time.Second
 
-// neighbourCache knows the MACs of Nodes in the same network by their addresses. It
-// is for one goroutine.
+// neighbourCache maps MACs to Nodes in the local network, by looking up the Nodes' IPs in the
+// neighbour table. It is not safe for concurrent use.
 type neighbourCache struct {
-	nodes func() (map[string]netip.Addr, error)   // by name
+	nodes func() (map[string]netip.Addr, error)   // node IPs by name
 	list  func() (map[netip.Addr][]string, error) // see Host.Neighbours
 
 	read time.Time
-	macs map[string]string // each with its Node
+	macs map[string]string // node names by MAC
 }
 
-// node returns the Node at a MAC, or nothing.
+// node returns the name of the Node with the given MAC, or "" if it is unknown.
 func (n *neighbourCache) node(mac string) string {
 	if time.Since(n.read) >= neighbourCacheTTL {
 		n.macs, n.read = n.table(), time.Now()
@@ -28,7 +28,7 @@ func (n *neighbourCache) node(mac string) string {
 	return n.macs[mac]
 }
 
-// table returns the Node of each MAC, or nil after an error.
+// table builds a map from MAC to Node name from the neighbour table. It returns nil on error.
 func (n *neighbourCache) table() map[string]string {
 	nodes, err := n.nodes()
 	if err != nil {

@@ -16,19 +16,20 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/l2"
 )
 
-// probes connects package prober to the loop: each pass says what is to be probed, and the
-// results go into the next one.
+// probes connects package prober to the reconcile loop. Each pass sets the probe targets, and the
+// next pass reads the results.
 type probes struct {
 	*prober.Prober
 	tcp          *prober.TCP
 	newAddresses *prober.Watch
 	kubelets     *kubeletProbes
 	forwarding   *prober.Watch
-	forwards     atomic.Bool // a probe of forwarding has worked; it is never reset
-	observeOnly  bool        // an observer checks neither other nodes nor new addresses
+	forwards     atomic.Bool // a forwarding probe has succeeded; never reset
+	observeOnly  bool        // a dry run probes neither other nodes nor new addresses
 }
 
-// probeDial returns how this host connects to a port only to see whether it is open.
+// probeDial returns the dial function for checking whether a TCP port is open: h.Dial if it is set,
+// and otherwise prober.HalfOpen.
 func (h Host) probeDial() prober.Dial {
 	if h.Dial != nil {
 		return h.Dial
@@ -36,7 +37,8 @@ func (h Host) probeDial() prober.Dial {
 	return prober.HalfOpen
 }
 
-// newProbes completes the options with the host's sockets.
+// newProbes creates the probers for other nodes, kubelets, new addresses and local forwarding. It
+// completes the prober options with the sockets of h.
 func newProbes(o Options, h Host, with prober.Options) *probes {
 	with.TCP = prober.NewTCP(h.probeDial())
 	with.Log = o.Log
@@ -52,7 +54,8 @@ func newProbes(o Options, h Host, with prober.Options) *probes {
 		observeOnly: o.ObserveOnly,
 	}
 	// A node cannot send to its own MAC, so it tests a new address through its own data path. Each
-	// attempt comes from another port, so no conntrack entry of an earlier one is in its way.
+	// attempt uses a new source port, so that it does not match an earlier attempt's conntrack
+	// entry.
 	p.newAddresses = p.tcp.Watch(prober.WatchOptions{Kind: prober.NewAddress, UntilOpen: true, Notify: with.Kick})
 	p.forwarding = p.tcp.Watch(prober.WatchOptions{Kind: prober.Forwarding, UntilOpen: true, Notify: func() {
 		p.forwards.Store(true)
@@ -61,7 +64,7 @@ func newProbes(o Options, h Host, with prober.Options) *probes {
 	return p
 }
 
-// run probes until ctx ends.
+// run runs all probers until ctx is cancelled or one of them fails.
 func (p *probes) run(ctx context.Context) error {
 	tasks, ctx := errgroup.WithContext(ctx)
 	for _, run := range []func(context.Context) error{p.Run, p.newAddresses.Run, p.kubelets.watch.Run, p.forwarding.Run} {
@@ -79,7 +82,9 @@ func (p *probes) observe(pass announcer.Pass) {
 	}
 }
 
-// forwarded returns announcer.Options.Forwarded. An observer's new addresses do not wait.
+// forwarded returns the function for announcer.Options.Forwarded, which lists the new addresses
+// whose TCP probe has succeeded. It returns nil in a dry run, so that new addresses do not wait for
+// kube-proxy.
 func (p *probes) forwarded() func() map[netip.Addr]bool {
 	if p.observeOnly {
 		return nil
@@ -97,8 +102,8 @@ func (p *probes) routes() map[string]http.Handler {
 	return map[string]http.Handler{"GET " + debugapi.CheckPath: p.Prober}
 }
 
-// holdLimits returns for how long each Node may be held. That is not at all where no
-// stand-in is heard.
+// holdLimits returns how long each Node may keep its addresses through proxy ARP while its
+// announcer is down. The limit is zero for a node whose network drops proxy ARP replies.
 func (g *gossipRunner) holdLimits() map[string]detector.HoldLimit {
 	limits := g.o.cluster.HoldLimits()
 	if m, _ := g.started(); m != nil {
@@ -111,7 +116,8 @@ func (g *gossipRunner) holdLimits() map[string]detector.HoldLimit {
 	return limits
 }
 
-// release ends the hold of a machine.
+// release stops treating node, whose announcer is down, as a member, so that its addresses fail
+// over. It does nothing before the gossip has started.
 func (g *gossipRunner) release(node string, why detector.ReleaseReason) {
 	if m, _ := g.started(); m != nil {
 		m.Release(node, why)

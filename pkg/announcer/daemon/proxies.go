@@ -15,8 +15,9 @@ import (
 // discardPort is the port of the discard service (RFC 863).
 const discardPort = 9
 
-// proxies finds the hosts that are presumed to do proxy ARP: next hops, and hosts that respond for
-// an address which a node announces. The speaker then checks them. It is for one goroutine.
+// proxies identifies the hosts that are presumed to do proxy ARP: next hops, and hosts that respond
+// for an address that a node announces. The speaker then verifies the presumption. It is not safe
+// for concurrent use.
 type proxies struct {
 	host    Host
 	cluster interface {
@@ -28,11 +29,12 @@ type proxies struct {
 	}
 
 	read     time.Time
-	nextHops []string        // their MACs
-	known    map[string]bool // the answers since read, by MAC
+	nextHops []string        // the MACs of the next hops
+	known    map[string]bool // cached results of has since the time read, by MAC
 }
 
-// has tells whether a MAC is that of such a host.
+// has reports whether the host with the given MAC is presumed to do proxy ARP, because it is a next
+// hop or responds for an address that a node announces. Results are cached briefly.
 func (p *proxies) has(mac string) bool {
 	if time.Since(p.read) >= neighbourCacheTTL {
 		p.read = time.Now()
@@ -45,7 +47,9 @@ func (p *proxies) has(mac string) bool {
 	return p.known[mac]
 }
 
-// controls implements l2.Options.ProxyControls.
+// controls returns the control IPs that the speaker probes to find out whether the host with the
+// given MAC really uses address, or only responds for it as a proxy or a node. It implements
+// l2.Options.ProxyControls.
 func (p *proxies) controls(address netip.Addr, mac string) l2.ProxyControls {
 	c, _ := p.cluster.Config() // the speaker gets no address before there is a configuration
 	pool, _ := c.PoolOf(address)
@@ -67,10 +71,10 @@ func (p *proxies) controls(address netip.Addr, mac string) l2.ProxyControls {
 	return out
 }
 
-// nextHopMACs returns the MACs of the next hops in the neighbour table. The next call also finds
-// those that the node had not used.
+// nextHopMACs returns the MACs of this node's next hops from the neighbour table. It starts address
+// resolution for the missing next hops, so that a later call finds them.
 func (p *proxies) nextHopMACs() []string {
-	neighbours, _ := p.host.Neighbours() // after an error, the speaker's next probe asks again
+	neighbours, _ := p.host.Neighbours() // the speaker's next probe retries after an error
 	var macs []string
 	for _, hop := range p.cluster.NextHops() {
 		found := neighbours[hop.WithZone("")]
@@ -82,8 +86,8 @@ func (p *proxies) nextHopMACs() []string {
 	return macs
 }
 
-// resolve makes the kernel look for a neighbour by sending it an empty datagram. Asking by netlink
-// would need NET_ADMIN.
+// resolve makes the kernel resolve the MAC of neighbour by sending it an empty UDP datagram. Doing
+// this by netlink would require NET_ADMIN.
 func (p *proxies) resolve(neighbour netip.Addr) {
 	dial := p.host.Dial
 	if dial == nil {
@@ -91,7 +95,7 @@ func (p *proxies) resolve(neighbour netip.Addr) {
 	}
 	conn, err := dial(context.Background(), "udp", netip.AddrPortFrom(neighbour, discardPort).String())
 	if err != nil {
-		return // without a route, the kernel cannot find it
+		return // without a route, the kernel cannot resolve it
 	}
 	_, _ = conn.Write(nil)
 	_ = conn.Close()

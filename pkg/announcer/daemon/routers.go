@@ -13,26 +13,26 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// backend speaks BGP in one of the ways that a document can choose. It has
-// nothing to do, and touches nothing, before it is first given a peering.
+// backend is a BGP implementation that the configuration can select. It is idle, and has no side
+// effects, until it is first given a peering.
 type backend interface {
 	announcer.Router
 	Sessions() []bgp.Session // sorted by peer
-	Close()                  // ends everything at once
+	Close()                  // closes all sessions immediately
 }
 
 // reloader is a backend that configures another program.
 type reloader interface{ Writes() uint64 }
 
-// yielder is a backend that must learn which routers another backend has taken over.
+// yielder is a backend that must be notified of the peers that another backend has taken over.
 type yielder interface{ Yield(others []plan.Peering) }
 
-// routers is the backends by name, all of which are there: a document may
-// choose another one at any time. It is not changed.
+// routers contains all BGP backends by name, because the configuration may switch backends at any
+// time. The map is never modified.
 type routers map[config.Backend]backend
 
-// Set gives each backend the peerings that are its own, so that one that is
-// no longer chosen closes its sessions.
+// Set passes each peering in want to its BGP backend. A backend that is no longer selected gets an
+// empty list, and closes its sessions.
 func (r routers) Set(want []plan.Peering) {
 	parts := map[config.Backend][]plan.Peering{}
 	for _, w := range want {
@@ -46,7 +46,7 @@ func (r routers) Set(want []plan.Peering) {
 	}
 }
 
-// Leave lets all backends leave at the same time.
+// Leave shuts down the sessions of all backends gracefully and in parallel, and waits for them.
 func (r routers) Leave(ctx context.Context) {
 	var all sync.WaitGroup
 	for _, b := range r {
@@ -55,7 +55,7 @@ func (r routers) Leave(ctx context.Context) {
 	all.Wait()
 }
 
-// Close ends all sessions at once.
+// Close closes the sessions of all backends immediately.
 func (r routers) Close() {
 	for _, b := range r {
 		b.Close()
@@ -72,7 +72,8 @@ func (r routers) Sessions() []bgp.Session {
 	return out
 }
 
-// Reloads returns how often a configuration was given to another program.
+// Reloads returns how many times the backends have written a new configuration for an external BGP
+// daemon such as FRR.
 func (r routers) Reloads() uint64 {
 	var n uint64
 	for _, b := range r {

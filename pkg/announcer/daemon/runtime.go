@@ -13,47 +13,47 @@ import (
 )
 
 const (
-	// minGCPercent is how much garbage a large heap may have before it is
-	// collected, in percent of what is in use. Go's own figure is 100.
+	// minGCPercent is the GOGC value for a large heap. Go's default is 100.
 	minGCPercent = 10
 
-	// usualGarbage is how much a smaller heap may have. With a percentage alone, it would be
-	// collected in the middle of each failover.
+	// usualGarbage is how many bytes of garbage a smaller heap may accumulate. With a fixed
+	// percentage, a collection would run in the middle of every failover.
 	usualGarbage = 5 << 20
 
-	// heapBudget is the size beyond which a heap gets only minGCPercent. The program's text and
-	// the runtime take most of the rest of the promised memory.
+	// heapBudget is the heap size beyond which minGCPercent applies. The program's text and the
+	// runtime take most of the rest of the documented memory use.
 	heapBudget = 23 << 20
 
-	// maxGCPercent bounds the goal of a heap that is not measured yet, or tiny: Go
-	// lets each grow to this percentage of 4 MiB.
+	// maxGCPercent caps GOGC for a heap that is tiny or not yet measured, because Go lets any heap
+	// grow to this percentage of 4 MiB.
 	maxGCPercent = 200
 
 	// timerSlack is how late the kernel may end a sleep. Its default is 50 µs.
 	timerSlack = time.Millisecond
 )
 
-// relaxTimers lets the kernel wake this process less often. After each packet, the monitor thread
-// of Go's runtime polls in sleeps of 20 µs, and those are much of an idle announcer's CPU time.
-// It does nothing if the slack is greater already, or in a program that is built with cgo.
+// relaxTimers raises the process's timer slack, so that the kernel wakes it less often. After each
+// packet, the Go runtime's monitor thread polls in sleeps of 20 µs, which account for much of an
+// idle announcer's CPU time. It does nothing if the slack is already greater, or in a program built
+// with cgo.
 func relaxTimers() {
 	if slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err == nil && time.Duration(slack) < timerSlack {
 		_, _, _ = syscall.AllThreadsSyscall(syscall.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0) // a failure costs only CPU time
 	}
 }
 
-// tuneCollector trades CPU time, of which an announcer needs little, for memory,
-// which every node pays for. It fits the collector to the heap now, and after each
-// collection until ctx ends. It does nothing if the environment variable GOGC is set.
+// tuneCollector adjusts GOGC to the live heap size, now and after each garbage collection until ctx
+// is cancelled. This trades CPU time, of which an announcer needs little, for memory on every node.
+// It does nothing if the environment variable GOGC is set.
 func tuneCollector(ctx context.Context) {
 	if os.Getenv("GOGC") != "" || ctx.Err() != nil {
 		return
 	}
 	debug.SetGCPercent(gcPercent(runtimeMetric("/gc/heap/live:bytes")))
-	runtime.AddCleanup(new(*byte), tuneCollector, ctx) // the next collection finds it unreachable
+	runtime.AddCleanup(new(*byte), tuneCollector, ctx) // runs after the next collection
 }
 
-// gcPercent returns the value of GOGC for a heap with so many bytes in use.
+// gcPercent returns the GOGC value to use for a live heap of the given size in bytes.
 func gcPercent(live uint64) int {
 	garbage := min(usualGarbage, heapBudget-int64(live))
 	return min(max(int(100*garbage/max(int64(live), 1)), minGCPercent), maxGCPercent)

@@ -10,7 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// layer2Speaker answers ARP and NDP, and tells what it does.
+// layer2Speaker responds to ARP and NDP, and reports its counters and address conflicts.
 type layer2Speaker interface {
 	announcer.Speaker
 	Stats() l2.Stats
@@ -19,7 +19,8 @@ type layer2Speaker interface {
 	Close()
 }
 
-// newSpeakers builds the layer 2 speaker and the BGP backends. An observer gets ones that only log.
+// newSpeakers creates the layer 2 speaker and the BGP backends. In a dry run it returns
+// implementations that only log.
 func newSpeakers(o Options, h Host, cluster *kube.Watcher, kick func()) (layer2Speaker, routers) {
 	api, log := h.API, o.Log
 	if o.ObserveOnly {

@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
 )
 
-// statusSources is what the status reports about.
+// statusSources contains the components on which the status pages report.
 type statusSources struct {
 	node        string
 	observeOnly bool
@@ -31,7 +31,8 @@ type statusSources struct {
 	subnets subnetReporter
 }
 
-// newStatus returns the status, and what reports each pass to it and on the Services.
+// newStatus creates the status server. It also returns a callback that passes the result of each
+// reconcile pass to that server, the journal, and the writers of events and conditions.
 func newStatus(p statusSources) (*status.Status, func(announcer.Pass)) {
 	conntrack := kube.NewConntrack()
 	page := status.New(status.Options{
@@ -66,7 +67,7 @@ func newStatus(p statusSources) (*status.Status, func(announcer.Pass)) {
 		p.journal.Observe(pass, conflicts.collect(pass, p.speaker.Conflicts()), withheldAddresses(p.speaker)...)
 		conntrack.ObserveFault(pass.Snapshot.Self.ForwardingFault != "")
 		page.Observe(status.Pass(pass))
-		if !p.observeOnly { // what Services say is up to those who announce
+		if !p.observeOnly { // only real announcers write events and conditions
 			p.events.NoteForwarding(pass.Snapshot.Self)
 			p.conditions.Observe(status.Pass(pass), p.speaker.Answering(), p.speaker.Conflicts())
 		}
@@ -81,7 +82,8 @@ func leftOut(cluster *kube.Watcher) map[string]string {
 	return out
 }
 
-// layer2 collects what the speaker counts and knows.
+// layer2 collects the speaker's counters, interface states and address conflicts for the status
+// pages.
 func layer2(speaker layer2Speaker) status.Layer2 {
 	s := speaker.Stats()
 	return status.Layer2{
@@ -92,8 +94,8 @@ func layer2(speaker layer2Speaker) status.Layer2 {
 	}
 }
 
-// sessions returns the BGP sessions in the format of the debug page, where one field names the
-// router by either its address or its link.
+// sessions converts BGP sessions to the format of the debug page, whose Address field contains
+// either the router's IP or an interface name.
 func sessions(all []bgp.Session) []status.BGPSession {
 	out := []status.BGPSession{}
 	for _, s := range all {
@@ -120,8 +122,7 @@ func sessions(all []bgp.Session) []status.BGPSession {
 	return out
 }
 
-// routerOf names where a router is: its address, or the link of an unnumbered
-// session.
+// routerOf returns the IP of the session's router, or the interface name for an unnumbered session.
 func routerOf(s bgp.Session) string {
 	if s.Interface != "" {
 		return s.Interface

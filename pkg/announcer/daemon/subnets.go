@@ -10,8 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// subnetReporter tells which subnets this node has. The controller resolves host parts by
-// that, and check-config predicts it.
+// subnetReporter serves the list of this node's subnets. The controller uses it to resolve pools
+// that specify only host parts, and check-config to predict the result.
 type subnetReporter struct {
 	node  string
 	links func() (*links.Table, error)
@@ -26,13 +26,15 @@ func (s subnetReporter) report() (subnet.Report, error) {
 	return subnet.Report{Node: s.node, Subnets: table.Subnets}, nil
 }
 
-// withRoute adds the signed report to the routes of the public port.
+// withRoute adds the HTTP handler for the signed subnet report to routes, the handlers of the
+// public port, and returns routes.
 func (s subnetReporter) withRoute(routes map[string]http.Handler) map[string]http.Handler {
 	routes["GET "+nodereport.SubnetsPath] = nodereport.SubnetServer{Report: s.report, Keys: s.keys}
 	return routes
 }
 
-// withDebugRoute adds the plain report to the routes of the debug port.
+// withDebugRoute adds the HTTP handler for the unsigned subnet report to routes, the handlers of
+// the debug port, and returns routes.
 func (s subnetReporter) withDebugRoute(routes map[string]http.Handler) map[string]http.Handler {
 	routes["GET "+debugapi.SubnetsPath] = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		report, err := s.report()
@@ -41,7 +43,7 @@ func (s subnetReporter) withDebugRoute(routes map[string]http.Handler) map[strin
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(report) // a client that misses it asks again
+		_ = json.NewEncoder(w).Encode(report) // the client retries after a failed write
 	})
 	return routes
 }
