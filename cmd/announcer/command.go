@@ -18,7 +18,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/daemon"
 )
 
-// options are the flags. Changing the name of one is an API change.
+// options contains the command-line flags. Renaming a flag is an API change.
 type options struct {
 	daemon.Options
 	kubeconfig   string
@@ -48,7 +48,7 @@ func (o *options) add(fs *pflag.FlagSet) {
 	fs.StringVar(&o.logFormat, "log-format", "text", "text or json")
 }
 
-// check reports all that is wrong with the flags.
+// check validates the flags, and returns all problems as one joined error.
 func (o *options) check() error {
 	var errs []error
 	if o.Node == "" {
@@ -77,7 +77,7 @@ func (o *options) logger(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, handle))
 }
 
-// newCommand returns the whole command line.
+// newCommand returns the root command with all its subcommands.
 func newCommand() *cobra.Command {
 	o := &options{}
 	cmd := &cobra.Command{
@@ -87,8 +87,8 @@ func newCommand() *cobra.Command {
 		Example:       examples,
 		Version:       version.String(),
 		Args:          cobra.NoArgs,
-		SilenceUsage:  true, // it would hide the error
-		SilenceErrors: true, // main prints it
+		SilenceUsage:  true, // the usage text would bury the error
+		SilenceErrors: true, // main prints the error
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.check(); err != nil {
 				return err

@@ -43,8 +43,8 @@ const controlPlaneExamples = `  # on every control-plane machine
   # by BGP
   announcer control-plane manifest --address 198.51.100.10 --bgp '{localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501}]}'`
 
-// controlPlaneOptions are the flags that all subcommands share. Changing the name
-// of one is an API change.
+// controlPlaneOptions contains the flags that all control-plane subcommands share. Renaming a flag
+// is an API change.
 type controlPlaneOptions struct {
 	controlplane.Flags
 	node string
@@ -69,7 +69,8 @@ func (o *controlPlaneOptions) add() {
 	fs.StringVar(&o.node, "node-name", os.Getenv("NODE_NAME"), "`name` of this machine's Node; default: NODE_NAME, or the host name")
 }
 
-// args returns the arguments that run with the flags that were given.
+// args returns the arguments for "announcer control-plane run", with every flag that the user has
+// set.
 func (o *controlPlaneOptions) args() []string {
 	args := []string{"control-plane", "run"}
 	o.set.VisitAll(func(f *pflag.Flag) {
@@ -119,7 +120,9 @@ func (o *controlPlaneOptions) subcommand(name, short string, run func(*cobra.Com
 	}
 }
 
-// printer returns a subcommand whose output runs later, in another directory.
+// printer returns a subcommand that calls write to print a static pod or systemd unit. write
+// receives the files that the flags name. Their paths must be absolute, because the output runs
+// later in a different directory.
 func (o *controlPlaneOptions) printer(name, short string, write func(w io.Writer, files []string) error) *cobra.Command {
 	return o.subcommand(name, short, func(cmd *cobra.Command, s controlplane.Settings) error {
 		for _, path := range s.Files() {

@@ -10,27 +10,28 @@ import (
 )
 
 const (
-	// handOverTimeout bounds the hand-over of an announcer that stops. A node that has not taken
-	// over by then does so when it sees that this announcer is gone.
+	// handOverTimeout limits the handover at shutdown. A node that has not taken over by then does
+	// so when it detects that this announcer has exited.
 	handOverTimeout = 2 * time.Second
 
-	// standInGrace is how long a restarting announcer answers beside its stand-ins. It is a fixed
-	// time, because they send no announcement that it could wait for.
+	// standInGrace is how long a restarting announcer keeps responding alongside its stand-ins. It
+	// is a fixed time, because stand-ins send no gratuitous ARP that it could wait for.
 	standInGrace = time.Second
 
 	// routerLeaveTimeout bounds closing the BGP sessions. It covers the longest pause that the
 	// configuration allows, and the two reloads that FRR needs.
 	routerLeaveTimeout = 22 * time.Second
 
-	// handOverPollInterval is how often the speakers are asked whether they have handed
-	// everything over.
+	// handOverPollInterval is the interval for checking whether the speakers have handed over all
+	// addresses.
 	handOverPollInterval = 20 * time.Millisecond
 )
 
-// leave is the graceful shutdown. The announcer gossips that it drains, the new owners announce its
-// addresses, and its speakers answer until they have heard that. An address that no other node can
-// take is answered until the end, but not waited for. If the machine keeps its addresses, the
-// announcer gossips that it restarts instead, and other nodes stand in.
+// leave shuts the announcer down gracefully, and closes its BGP sessions. It gossips that it is
+// draining, and keeps responding to ARP and NDP until the new owners have announced its addresses.
+// An address that no other node can take is served until the end, but does not delay the shutdown.
+// If the node keeps its addresses, leave gossips a restart instead, and other nodes stand in by
+// proxy ARP.
 func (a *Announcer) leave(ctx context.Context) error {
 	began := time.Now()
 	keepsAddresses := a.o.KeepsAddresses != nil && a.o.KeepsAddresses()
@@ -66,7 +67,8 @@ func (a *Announcer) leave(ctx context.Context) error {
 	return nil
 }
 
-// awaitStandIns tells the speakers to yield, and lets them answer for standInGrace.
+// awaitStandIns switches the speakers to Yield before a restart, and sleeps for standInGrace. The
+// speakers keep responding meanwhile, so that other nodes have time to start proxy ARP.
 func (a *Announcer) awaitStandIns(ctx context.Context) {
 	a.o.Log.Info("this machine keeps its addresses, other nodes stand in")
 	out := a.takeover.Step(time.Now(), a.takeoverInput(a.last))
@@ -74,7 +76,8 @@ func (a *Announcer) awaitStandIns(ctx context.Context) {
 	time.Sleep(standInGrace)
 }
 
-// handOver runs passes until no address is left that another node could take, or until the deadline.
+// handOver keeps reconciling until this node announces no address that another node could take, or
+// until deadline fires.
 func (a *Announcer) handOver(ctx context.Context, deadline <-chan time.Time) {
 	a.pass(ctx)
 	for takeover.HandOverPending(a.last.outcome(), a.answering()) {

@@ -10,13 +10,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// passLog logs what passes change. It remembers only what it has logged.
+// passLog logs the changes between reconcile passes. Its fields are the last logged state.
 type passLog struct {
 	*slog.Logger
 	failure    string         // the error of the last pass; empty if it succeeded
 	rank       string         // why this node ranks lower than others; empty if it does not
 	forwarding string         // see plan.Standing.ForwardingFault
-	standingIn map[string]int // for how many addresses this node stands in, by owner
+	standingIn map[string]int // number of addresses for which this node stands in, by owner
 }
 
 func (l *passLog) pass(p Pass) {
@@ -26,8 +26,9 @@ func (l *passLog) pass(p Pass) {
 	l.standIns(p)
 }
 
-// outcome logs a failure when it begins, changes and ends. decided tells whether any pass has come
-// to a decision yet. Before that, a failure is a normal part of the start.
+// outcome logs the reconcile error err when it first occurs, changes or clears. decided indicates
+// whether any election has run yet. Before that, an error is a normal part of startup and is logged
+// at Info level.
 func (l *passLog) outcome(err error, decided bool) {
 	was := l.failure
 	l.failure = ""
@@ -45,8 +46,8 @@ func (l *passLog) outcome(err error, decided bool) {
 	}
 }
 
-// rankChanges logs when this node begins to settle, when that wait shrinks, and any other change of
-// the reason for a lower rank.
+// rankChanges logs when this node starts settling (hold-down), when that period is shortened, and
+// when the reason for its lower election rank otherwise changes.
 func (l *passLog) rankChanges(s selfstate.SelfState) {
 	was := l.rank
 	l.rank = s.Reason
@@ -58,7 +59,7 @@ func (l *passLog) rankChanges(s selfstate.SelfState) {
 		l.Info("settle time shortened", "to", r.Wait)
 	case l.rank == was:
 	case !s.PromotionPendingSince.IsZero():
-		l.rank = was // a better rank waits for a gossip ping, mostly for a millisecond
+		l.rank = was // the promotion awaits a gossip ping, usually for a millisecond
 	case l.rank == "":
 		l.Info("this node has its normal rank again")
 	default:
@@ -66,7 +67,8 @@ func (l *passLog) rankChanges(s selfstate.SelfState) {
 	}
 }
 
-// forwardingFault logs when such a fault begins, changes and ends.
+// forwardingFault logs when this node's failure to forward traffic starts, changes or ends. fault
+// describes the failure, and is empty if there is none.
 func (l *passLog) forwardingFault(fault string) {
 	switch fault {
 	case l.forwarding:
@@ -78,8 +80,8 @@ func (l *passLog) forwardingFault(fault string) {
 	l.forwarding = fault
 }
 
-// changes logs the addresses that this node has gained or lost. Of all nodes, only one logs an
-// address that has no owner any more.
+// changes logs the addresses that this node has gained or lost in p. An address that is left
+// without an owner is logged at Info level by only one node in the cluster.
 func (l *passLog) changes(p Pass) {
 	node := p.Snapshot.Node
 	reporters := plan.ReportersAmong(p.Snapshot.Members)
@@ -91,7 +93,7 @@ func (l *passLog) changes(p Pass) {
 		case c.Unreachable():
 			l.Warn("address unreachable: the link is down on every candidate", changeAttributes(c)...)
 		case c.To == node, lostHere:
-			// The loops below log these. A gain is logged once the speaker answers.
+			// The loops below log these. A gain is logged once the speaker announces the address.
 		case orphaned && reporters.Reports(node, decided.Verdict(c.Address)):
 			l.Info("nobody announces", changeAttributes(c)...)
 		default:
@@ -106,7 +108,7 @@ func (l *passLog) changes(p Pass) {
 	}
 }
 
-// standIns logs when this node starts and stops standing in for another.
+// standIns logs when this node starts or stops doing proxy ARP for a node whose announcer is down.
 func (l *passLog) standIns(p Pass) {
 	now := plan.StandsInFor(p.Verdicts, p.Snapshot.Node)
 	for owner, n := range now {
@@ -122,13 +124,14 @@ func (l *passLog) standIns(p Pass) {
 	l.standingIn = now
 }
 
-// hasChange tells whether some changes, sorted by address, have one of an address.
+// hasChange reports whether changes, which must be sorted by address, has an entry for address.
 func hasChange(changes []plan.Change, address netip.Addr) bool {
 	_, found := slices.BinarySearchFunc(changes, address, func(c plan.Change, a netip.Addr) int { return c.Address.Compare(a) })
 	return found
 }
 
-// changeAttributes returns the log attributes of a change: the address, then facts, then the causes.
+// changeAttributes returns the log attributes for c: the address, the given key-value pairs, and
+// then the former owner, reason, Services and cause.
 func changeAttributes(c plan.Change, facts ...any) []any {
 	out := append([]any{"address", c.Address}, facts...)
 	switch {

@@ -15,30 +15,31 @@ import (
 )
 
 const (
-	// resyncInterval is the longest time between two passes. It repairs what no kick told of.
+	// resyncInterval is the longest time between two passes. It repairs changes that triggered no
+	// pass.
 	resyncInterval = 30 * time.Second
 
-	// retryInterval replaces it after a pass that has failed.
+	// retryInterval replaces resyncInterval after a failed pass.
 	retryInterval = time.Second
 
-	// tableTimeout is how long the first routes wait for the nftables table at most.
+	// tableTimeout limits how long the first BGP routes wait for the nftables rules.
 	tableTimeout = 2 * time.Second
 )
 
-// passiveReasons says why an announcer that has read everything is still passive.
+// passiveReasons explains why an announcer is still passive although its sources have synced.
 var passiveReasons = map[selfstate.Phase]error{
 	selfstate.Awaiting: errors.New("waiting for the announcers of other nodes to start"),
 	selfstate.Meeting:  errors.New("waiting for contact with another announcer"),
 }
 
-// pass makes the network agree with the cluster once, reports on that, and returns when the next
-// pass is due if no kick comes.
+// pass runs one reconcile pass and reports its result. It returns when the next pass is due, unless
+// a trigger comes first.
 func (a *Announcer) pass(ctx context.Context) time.Time {
 	p := Pass{Snapshot: a.last.Snapshot, Verdicts: a.last.Verdicts, Orders: a.last.Orders, Started: time.Now()}
 	a.repeatNow = false
 	p.Err = a.reconcile(ctx, &p)
 
-	// A speaker begins to answer in its own time, so it is asked after a failure too.
+	// Speakers start announcing asynchronously, so check them even after a failure.
 	gained, promoted := a.takeover.Confirm(a.answering)
 	p.Gained = gained
 	a.repeatNow = a.repeatNow || promoted
@@ -47,15 +48,17 @@ func (a *Announcer) pass(ctx context.Context) time.Time {
 	return a.nextPass(p)
 }
 
-// reconcile runs the stages of a pass. If it fails before it speaks, what is announced stays.
+// reconcile reads the current state, runs the election, and updates the speakers, the gossip and
+// the BGP routes. It stores the results in p. If it fails before it reaches the speakers, the
+// current announcements stay in place.
 func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
-	// Observe: what do the API server, the kernel and the gossip say?
+	// Observe: read the state of the API server, the kernel and the gossip.
 	facts, err := a.o.Source.Facts()
 	if err != nil {
 		return err
 	}
 
-	// Judge health: how does this node rank?
+	// Health: determine this node's rank.
 	facts.World.Links, facts.Reclaim = a.takeover.RankLinks(p.Started, facts.World.Links)
 	a.self = a.selfState.Step(p.Started, facts)
 	if a.self.Passive {
@@ -64,7 +67,7 @@ func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
 	a.remember(a.self.Settled.History)
 	a.log.rankChanges(a.self)
 
-	// Plan: who owns which address?
+	// Plan: elect the owner of each address.
 	p.Snapshot = a.self.Snapshot
 	p.Verdicts = a.planner.Decide(p.Snapshot)
 	if !a.self.Resuming {
@@ -72,7 +75,7 @@ func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
 	}
 	a.repeatNow = a.selfState.RecordDecision(p.Verdicts, a.planner.Peerings(), a.planner.Sysctls())
 
-	// Takeover: may this node answer now?
+	// Takeover: decide which addresses this node may announce now.
 	in := a.takeoverInput(*p)
 	in.Changes = p.Changes
 	in.Announced = facts.Announced
@@ -82,7 +85,8 @@ func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
 	p.Waiting = out.Waiting
 	p.Untested = out.Untested
 
-	// Speak. The gossip comes after the speakers, because it lets a stand-in fall silent.
+	// Speak. Update the speakers before the gossip, because the gossip makes a stand-in stop
+	// responding.
 	err = a.setSpeakers(ctx, out.Announcements)
 	a.updateTableDeadline(p.Started)
 	if p.Started.Before(a.tableDeadline) {
@@ -93,12 +97,14 @@ func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
 	return err
 }
 
-// updateTableDeadline begins the wait for the nftables table at the first decision, and ends it.
+// updateTableDeadline sets how long a starting announcer delays its gossip state and BGP routes to
+// wait for the nftables rules. The wait starts at the first election and lasts at most
+// tableTimeout. It ends once the rules are in place, or if there are no BGP peers.
 //
-// Without its table, a node with BGP resets the connections of other nodes. Their packets come from
-// a router once it has the node's routes, and from other tables once the gossip shows the node as
-// active. So both wait. No session opens meanwhile: its End-of-RIB would make the router drop the
-// routes that it has kept through a graceful restart.
+// Without the rules, a node with BGP resets the connections of other nodes. Their packets arrive
+// from a router once it has this node's routes, and from other nodes once gossip shows this node as
+// active. No session is opened during the wait, because its End-of-RIB would make the router drop
+// the routes retained through a graceful restart.
 func (a *Announcer) updateTableDeadline(now time.Time) {
 	lacksTable := a.o.TableStarted != nil && !a.o.TableStarted()
 	switch {
@@ -109,7 +115,8 @@ func (a *Announcer) updateTableDeadline(now time.Time) {
 	}
 }
 
-// finishPass completes a pass, and gives it to the log and to Options.Observe: the stage "report".
+// finishPass is the report stage. It fills in the remaining fields of p, saves and logs it, and
+// passes it to Options.Observe.
 func (a *Announcer) finishPass(p Pass) {
 	p.ReadyAt = a.self.Settled.ReadyAt
 	p.KubeletsToProbe = a.self.KubeletsToProbe
@@ -122,7 +129,8 @@ func (a *Announcer) finishPass(p Pass) {
 	a.o.Observe(p)
 }
 
-// nextPass is the loop's only timer. It returns the first time that a stage asks for.
+// nextPass returns when the pass after p is due: at the earliest deadline of any stage, and at the
+// latest after the resync or retry interval. It is the loop's only timer.
 func (a *Announcer) nextPass(p Pass) time.Time {
 	if a.repeatNow {
 		return p.Started
@@ -135,7 +143,7 @@ func (a *Announcer) nextPass(p Pass) time.Time {
 		a.self.Next, a.selfState.NextOfferDeadline(), a.takeover.Next(p.Started), a.tableDeadline)
 }
 
-// takeoverInput converts the decision of a pass into the input of package takeover.
+// takeoverInput builds the input for package takeover from the election results in p.
 func (a *Announcer) takeoverInput(p Pass) takeover.Input {
 	in := takeover.Input{
 		Snapshot:        p.Snapshot,
@@ -151,14 +159,16 @@ func (a *Announcer) takeoverInput(p Pass) takeover.Input {
 	return in
 }
 
-// remember stores the settling's history. h is nil if it has not changed.
+// remember persists h, this node's history of starts and stops. A nil h means that the history is
+// unchanged.
 func (a *Announcer) remember(h settling.History) {
 	if h != nil {
 		a.o.Remember(h)
 	}
 }
 
-// publish gossips this node's phase, rank, links and digest.
+// publish gossips this node's lifecycle phase, health, interfaces and digest of announced
+// addresses.
 func (a *Announcer) publish(verdicts []plan.Verdict) {
 	s := &a.self.Snapshot
 	a.o.Publish(detector.State{
@@ -179,15 +189,17 @@ func (a *Announcer) publish(verdicts []plan.Verdict) {
 	})
 }
 
-// setRoutes gives the router the planned routes, without those of addresses that wait for kube-proxy.
-// When the announcer stops, Router.Leave withdraws the routes instead.
+// setRoutes passes the planned BGP routes to the Router, omitting the host routes of the addresses
+// in waiting, for which kube-proxy is not ready. It does nothing during shutdown, when Router.Leave
+// withdraws the routes.
 func (a *Announcer) setRoutes(waiting map[netip.Addr]bool) {
 	if a.self.Phase != selfstate.Leaving {
 		a.o.Router.Set(plan.WithoutHostRoutes(a.planner.Peerings(), waiting))
 	}
 }
 
-// setSpeakers gives every speaker what it is to announce. One that fails stops no other.
+// setSpeakers passes want to every speaker. It continues after a failure, and returns the joined
+// errors.
 func (a *Announcer) setSpeakers(ctx context.Context, want []plan.Announcement) error {
 	var errs []error
 	for _, speaker := range a.o.Speakers {
@@ -198,7 +210,8 @@ func (a *Announcer) setSpeakers(ctx context.Context, want []plan.Announcement) e
 	return errors.Join(errs...)
 }
 
-// answering returns the addresses that any speaker answers for, and whether as their owner.
+// answering returns the addresses for which any speaker responds to ARP or NDP. The value is true
+// if this node does so as the owner, and false during a handover or for proxy ARP.
 func (a *Announcer) answering() map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
 	for _, speaker := range a.o.Speakers {

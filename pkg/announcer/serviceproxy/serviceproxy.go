@@ -1,6 +1,6 @@
-// Package serviceproxy knows the programs that forward a Service's packets to its pods: how each is
-// recognized, and which of our features work with it. The announcer and the plugin ask it, and
-// compare no names themselves. It is pure.
+// Package serviceproxy describes the programs that forward Service traffic to pods, such as
+// kube-proxy and Cilium: how to detect each, and which ccm-baremetal features work with it. The
+// announcer and the plugin use this package instead of comparing names themselves. It does no I/O.
 //
 // To add a program, give it a constant, a case in Detect and a row in limits.
 package serviceproxy
@@ -11,10 +11,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Proxy is a program that serves Services. Its value is its name for people.
+// Proxy is an implementation of Kubernetes Services. Its value is a human-readable name.
 type Proxy string
 
-// The proxies.
+// The known service proxies.
 const (
 	// Unknown is treated like kube-proxy in iptables mode, which k3s has built in.
 	Unknown Proxy = ""
@@ -26,22 +26,23 @@ const (
 	OVN        Proxy = "OVN-Kubernetes"
 	Cilium     Proxy = "Cilium"
 
-	// MaybeCilium: Cilium runs, and it is not known whether it replaces kube-proxy.
+	// MaybeCilium means that Cilium is running, but may or may not replace kube-proxy.
 	MaybeCilium Proxy = "Cilium or kube-proxy"
 )
 
-// Evidence is what was seen of a cluster. What could not be read is zero.
+// Evidence contains the observations from which Detect identifies the proxy. Fields that could not
+// be read are zero.
 type Evidence struct {
-	Interfaces []string // the names of those of a node
+	Interfaces []string // the interface names of one node
 
-	KubeProxyMode string // of its configuration: iptables, nftables or ipvs
+	KubeProxyMode string // from kube-proxy's configuration: iptables, nftables or ipvs
 
 	// At most one of these is true.
 	CiliumReplacesKubeProxy, CiliumKeepsKubeProxy bool
 }
 
-// Detect returns the proxy that the evidence shows. kube-proxy comes last, because its
-// configuration often stays in a cluster that has replaced it.
+// Detect identifies the cluster's service proxy from e. It checks for kube-proxy last, because
+// kube-proxy's configuration often remains in a cluster that has replaced it.
 func Detect(e Evidence) Proxy {
 	has := func(name string) bool { return slices.Contains(e.Interfaces, name) }
 	switch {
@@ -59,8 +60,9 @@ func Detect(e Evidence) Proxy {
 
 var kubeProxyModes = map[string]Proxy{"iptables": IPTables, "nftables": NFTables, "ipvs": IPVS}
 
-// OfLinks returns the proxy that the links of a snapshot show. That is CalicoEBPF or Unknown,
-// because a snapshot normally lacks the interfaces of the others: see plan.IsVirtual.
+// OfLinks identifies the service proxy from the interfaces in a snapshot. The result is normally
+// CalicoEBPF or Unknown, because a snapshot omits the other proxies' virtual interfaces; see
+// plan.IsVirtual.
 func OfLinks(links []plan.Link) Proxy {
 	var e Evidence
 	for i := range links {
@@ -69,20 +71,20 @@ func OfLinks(links []plan.Link) Proxy {
 	return Detect(e)
 }
 
-// ReplacesKubeProxy tells whether it is known that kube-proxy does not serve Services.
+// ReplacesKubeProxy reports whether p is known to implement Services instead of kube-proxy.
 func (p Proxy) ReplacesKubeProxy() bool { return p == CalicoEBPF || p == OVN || p == Cilium }
 
-// Feature is something of ours that depends on the proxy.
+// Feature is a ccm-baremetal feature that works only with some service proxies.
 type Feature int
 
-// The features.
+// The features that depend on the service proxy.
 const (
 	DrainConnections Feature = iota // open connections finish on the former owner
-	CountConnections                // conntrack knows how many of them are left
+	CountConnections                // conntrack shows how many draining connections are left
 	TestBySYN                       // another node's SYN goes through the owner, as a client's does
-	AvoidDeadNodes                  // the nftables table sees which pod a connection is given to
-	AllowEgress                     // the rules for egress do no harm
-	CountTraffic                    // clients' packets reach the nftables table with their destination unchanged
+	AvoidDeadNodes                  // the nftables rules see which pod a connection is sent to
+	AllowEgress                     // the egress SNAT rules do no harm
+	CountTraffic                    // client packets reach the nftables rules before DNAT
 )
 
 const (
@@ -91,7 +93,7 @@ const (
 	ovnBypasses    = "OVN-Kubernetes serves Services in Open vSwitch, which bypasses the nftables table"
 )
 
-// limits says why a feature does not work with a proxy.
+// limits lists the features that do not work with each proxy, and why.
 var limits = map[Proxy]map[Feature]string{
 	IPVS: {AvoidDeadNodes: "kube-proxy runs in IPVS mode"},
 	CalicoEBPF: {
@@ -116,5 +118,6 @@ var limits = map[Proxy]map[Feature]string{
 	MaybeCilium: {CountConnections: ciliumUnknown, CountTraffic: ciliumUnknown},
 }
 
-// WhyNot returns why a feature does not work with the proxy, or "" if nothing is known against it.
+// WhyNot explains why feature f does not work with the proxy, or returns "" if there is no known
+// limitation.
 func (p Proxy) WhyNot(f Feature) string { return limits[p][f] }
