@@ -18,7 +18,7 @@ import (
 	appconfig "k8s.io/cloud-provider/app/config"
 )
 
-// statusTransport answers with a status code. With zero, it refuses the connection.
+// statusTransport responds with a fixed status code. Zero refuses the connection.
 type statusTransport int
 
 func (s statusTransport) RoundTrip(*http.Request) (*http.Response, error) {

@@ -41,7 +41,7 @@ func TestAllocatedConfirmsWhatWasGivenAndNothingElse(t *testing.T) {
 	}
 }
 
-// bare leaves the notes out, which are not read.
+// bare returns confirmed without the notes, which are not parsed.
 func bare(confirmed []Confirmation) []Confirmation {
 	var out []Confirmation
 	for _, c := range confirmed {
@@ -67,7 +67,7 @@ func FuzzAllocated(f *testing.F) {
 	given := netip.MustParseAddr("192.0.2.10")
 	f.Fuzz(func(t *testing.T, pool, note, text string) {
 		if strings.ContainsFunc(pool, func(r rune) bool { return (r < 'a' || 'z' < r) && r != '-' }) {
-			pool = "public" // names are checked when the document is read
+			pool = "public" // config.Load validates pool names
 		}
 		want := []Confirmation{{Address: given, Pool: pool}}
 		message := Allocated([]Confirmation{{Address: given, Pool: pool, Note: note}}, text, note)

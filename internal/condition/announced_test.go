@@ -33,7 +33,7 @@ func TestOwnershipRoundTrip(t *testing.T) {
 	}
 }
 
-// Announcers and former leaders write what the controller reads here.
+// The controller parses these messages, which announcers and former leaders write.
 func FuzzConditionMessages(f *testing.F) {
 	router, at := netip.MustParseAddr("192.0.2.1"), time.Date(2026, time.March, 1, 8, 0, 31, 0, time.UTC)
 	f.Add(NextHopReport(router))

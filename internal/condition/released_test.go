@@ -56,7 +56,7 @@ func today() map[string]string {
 	}
 }
 
-// read returns a line for everything that the parsers of a condition find in a message.
+// read runs all parsers for conditionType on message, and returns one line per result.
 func read(conditionType, message string) string {
 	var lines strings.Builder
 	found := func(label string, value any) {

@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// server answers every request that reaches it.
+// server records each request and responds with 200.
 type server struct{ got []string }
 
 func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -26,7 +26,7 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 }
 
-// stage is a dry run with what it lets through and what it logs.
+// stage is a Filter with the server behind it and its log output.
 type stage struct {
 	*Filter
 	t      *testing.T
@@ -130,7 +130,7 @@ func TestWriteIsLoggedOnceUntilItChanges(t *testing.T) {
 	if !strings.Contains(s.said.String(), "would patch") || !strings.Contains(s.said.String(), "192.0.2.9") {
 		t.Errorf("said %s", &s.said)
 	}
-	patch("192.0.2.9", "06") // the same at another time
+	patch("192.0.2.9", "06") // only the timestamp differs
 	if s.lines() != 1 {
 		t.Errorf("said again:\n%s", &s.said)
 	}
@@ -159,7 +159,7 @@ func TestMemoryOfWritesIsBounded(t *testing.T) {
 	}
 }
 
-// The client library tries an event a dozen times unless it is answered.
+// client-go would retry a failed event a dozen times.
 func TestEventsAppearToSucceed(t *testing.T) {
 	s := open(t)
 	client, err := kubernetes.NewForConfig(&rest.Config{

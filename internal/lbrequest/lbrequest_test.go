@@ -15,7 +15,7 @@ func TestAllFaultsAreFound(t *testing.T) {
 	for name, c := range map[string]struct {
 		annotations map[string]string
 		spec        string
-		want        []string // where, what is said there, and the sentence
+		want        []string // each error's Where, Why and Error
 	}{
 		"none": {annotations: map[string]string{AnnotationAddresses: "2001:DB8::1 ,, ::ffff:192.0.2.1", "lbipam.cilium.io/ips": "192.0.2.1,2001:db8::1"}, spec: "2001:db8:0::1"},
 		"several in one list": {
@@ -99,7 +99,7 @@ func TestPoolsAndKeysAgreeToTheLetter(t *testing.T) {
 	}
 }
 
-// Whoever is not listened to says nothing, and we are always listened to.
+// Our own annotations are always read, and other products' only on request.
 func TestOnlyNamedDialectsAreRead(t *testing.T) {
 	annotations := map[string]string{AnnotationPool: " ", "purelb.io/service-group": "a", "metallb.io/address-pool": "b"}
 	if pools := Pools(annotations, []config.Dialect{config.PureLB}); !slices.Equal(pools.Value, []string{"a"}) || len(pools.Sources) != 1 {
@@ -138,7 +138,7 @@ func TestLimitsAreExact(t *testing.T) {
 	}
 }
 
-// FuzzAnnotations gives every parser a text, repeated to reach the limits, and a second source.
+// FuzzAnnotations feeds every parser a text, repeated to reach the limits, and a second source.
 func FuzzAnnotations(f *testing.F) {
 	for _, seed := range []string{
 		"", ",", "192.0.2.1", "192.0.2.1,2001:db8::1", "::ffff:192.0.2.1", "fe80::1%eth0", "0.0.0.0", "::ffff:0.0.0.0",
@@ -175,7 +175,8 @@ func FuzzAnnotations(f *testing.F) {
 	})
 }
 
-// valueOf checks that a result has a value or errors, and that these are few and fit a condition.
+// valueOf returns r's value. It checks that r does not have both a value and errors, and that the
+// errors fit into a condition.
 func valueOf[T any](t *testing.T, r Result[T]) T {
 	t.Helper()
 	if r.Err() != nil && !reflect.ValueOf(r.Value).IsZero() {

@@ -20,15 +20,15 @@ type cluster struct {
 	config   config.Config
 	machines map[string]*machine
 	services []*Service          // oldest first
-	pods     map[string][]string // nodes by Service with policy Local
-	last     netip.Addr          // that was given out
+	pods     map[string][]string // for each Service with policy Local, the nodes of its pods
+	last     netip.Addr          // the last IP allocated
 	clock    time.Time
-	writes   int // by the controller
+	writes   int // status writes by the controller
 }
 
 type machine struct {
 	labels                       map[string]string
-	lost, silent                 bool // to Kubernetes, to the announcers
+	lost, silent                 bool // down according to Kubernetes, and to the announcers
 	otherSubnet                  bool
 	drained, noNetwork, settling bool
 }
@@ -47,7 +47,7 @@ func (c *cluster) configure(more string) {
 	}
 }
 
-// service returns one by its name, and creates it if need be.
+// service returns the named Service, creating it if necessary.
 func (c *cluster) service(name string) *Service {
 	if i := slices.IndexFunc(c.services, func(s *Service) bool { return s.Key == name }); i >= 0 {
 		return c.services[i]
@@ -71,7 +71,7 @@ func (c *cluster) remove(name string) {
 	c.table.Release(name)
 }
 
-// restart replaces the controller.
+// restart simulates a controller restart by rebuilding the Table from the Services.
 func (c *cluster) restart() {
 	c.table = New()
 	for _, s := range c.services {
@@ -79,7 +79,7 @@ func (c *cluster) restart() {
 	}
 }
 
-// control is a pass of the controller over all Services. It tells whether it wrote.
+// control runs one controller pass over all Services, and reports whether it wrote a status.
 func (c *cluster) control() bool {
 	var nodes []Node
 	for _, n := range c.snapshot().Nodes {
@@ -119,7 +119,8 @@ func (c *cluster) snapshot() plan.Snapshot {
 
 type owners = map[netip.Addr]string
 
-// announce is a pass of the announcers, who report what they decide.
+// announce runs the announcers' election, reports the result on each Service, and returns each IP's
+// owner.
 func (c *cluster) announce() owners {
 	out, reports := owners{}, map[netip.Addr]condition.OwnerReport{}
 	for _, v := range plan.Decide(c.snapshot()) {
@@ -135,8 +136,9 @@ func (c *cluster) announce() owners {
 	return out
 }
 
-// settle lets both sides react to a change. The first owners have to be the
-// last, and one more write for each Service has to be enough.
+// settle lets the controller and the announcers react to a change, and returns the owners. It fails
+// the test if an owner changes after the first election, or if the controller writes in a third
+// pass.
 func (c *cluster) settle() owners {
 	c.t.Helper()
 	c.control()
@@ -151,7 +153,7 @@ func (c *cluster) settle() owners {
 	return first
 }
 
-// rebalance takes all steps. Each has to move its address and no other.
+// rebalance applies all steps of plan.Rebalance, and checks that each moves only its own IP.
 func (c *cluster) rebalance() []plan.Step {
 	c.t.Helper()
 	want := c.announce()

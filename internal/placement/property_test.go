@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// loads counts the addresses of each live node from scratch, fewest first.
+// loads returns the number of IPs on each live, undrained node, in ascending order.
 func (c *cluster) loads(now owners) []int {
 	count := map[string]int{}
 	for name, m := range c.machines {
@@ -29,7 +29,7 @@ func (c *cluster) checkEven(now owners) {
 	}
 }
 
-// nodesOf counts the nodes that announce for a Service.
+// nodesOf returns the number of distinct nodes that announce the IPs of s.
 func nodesOf(s *Service, now owners) int {
 	nodes := map[string]bool{}
 	for _, a := range s.Addresses {
@@ -62,8 +62,8 @@ func TestNewServicesAreEvenAndCostOneWrite(t *testing.T) {
 	}
 }
 
-// An address moves only off a silent or drained node, or away from a sibling to a free node.
-// Rebalancing makes any outcome even.
+// An IP moves only off an unreachable or drained node, or away from another IP of its Service to a
+// free node. Rebalancing evens out any outcome.
 func TestNoMoveWithoutCause(t *testing.T) {
 	for seed := range uint64(100) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -85,7 +85,7 @@ func TestNoMoveWithoutCause(t *testing.T) {
 	}
 }
 
-// happen lets one random thing happen. The nodes n0 and n1 never die.
+// happen applies one random change to the cluster. The nodes n0 and n1 never die.
 func (c *cluster) happen(r *rand.Rand) {
 	node, service := fmt.Sprint("n", 2+r.IntN(6)), fmt.Sprint("s", r.IntN(12))
 	switch r.IntN(10) {
@@ -126,7 +126,8 @@ func (c *cluster) checkMoves(before, after owners) {
 	}
 }
 
-// Nodes are drained in turn. The others stay even, and a dry run tells each outcome.
+// Nodes are drained in turn. The load on the others stays even, and AfterDrain predicts each
+// outcome.
 func TestDrainsKeepTheOthersEven(t *testing.T) {
 	for seed := range uint64(40) {
 		r := rand.New(rand.NewPCG(seed, 4))

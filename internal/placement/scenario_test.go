@@ -12,9 +12,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// TestScenarios plays the lines that begin with ">" in the files of testdata.
-// The indented line below each shows the owners afterwards, their homes in
-// brackets where those differ, and how often the controller wrote.
+// TestScenarios runs the lines that begin with ">" in the testdata files. The indented line below
+// each shows the resulting owners, the homes in brackets where they differ, and the number of
+// controller writes.
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {

@@ -29,7 +29,7 @@ func key(t *testing.T, client *fake.Clientset) []byte {
 	return s.Data[GossipSecretKey]
 }
 
-// keepKey runs the controller for a time, without the right to read the Secret.
+// keepKey runs the gossip key controller for d, without permission to read the Secret.
 func keepKey(t *testing.T, client *fake.Clientset, log slog.Handler, d time.Duration) {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
@@ -113,7 +113,7 @@ func TestGossipKeyOfTheUserIsLeftAlone(t *testing.T) {
 	})
 }
 
-// What is only observed is counted once.
+// A dry run does not retry the blocked write, so it is counted once.
 func TestGossipKeyIsWithheldOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := fake.NewClientset()

@@ -31,7 +31,7 @@ func TestOnlyTheLeaderReleasesTheLease(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		holder   string
-		renewed  time.Duration // ago; 0: never
+		renewed  time.Duration // how long ago; 0 means never
 		released bool
 	}{
 		"leader":                       {host + "_a", time.Second, true},

@@ -24,8 +24,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// nodeCluster is a cluster of Nodes under the framework's own controllers and our Labeller, in a
-// bubble: the framework's periods cost nothing there.
+// nodeCluster runs the framework's Node controllers and our Labeller in a synctest bubble, where
+// their long sync periods take no real time.
 type nodeCluster struct {
 	*Provider
 	t        *testing.T
@@ -35,11 +35,11 @@ type nodeCluster struct {
 	balancer service.LoadBalancer
 }
 
-// inBubble runs a test with Nodes that exist from the beginning.
+// inBubble runs test in a synctest bubble, on a cluster that starts with nodes.
 func inBubble(t *testing.T, test func(t *testing.T, c *nodeCluster), nodes ...*v1.Node) {
 	t.Helper()
-	// The second handler slows errors down by a clock that all tests share,
-	// those outside of bubbles too.
+	// The second handler rate-limits errors with a timestamp that all tests share, including tests
+	// outside bubbles.
 	handlers := utilruntime.ErrorHandlers
 	utilruntime.ErrorHandlers = handlers[:1]
 	t.Cleanup(func() { utilruntime.ErrorHandlers = handlers })
@@ -63,7 +63,7 @@ func inBubble(t *testing.T, test func(t *testing.T, c *nodeCluster), nodes ...*v
 	})
 }
 
-// start runs what the binary runs, without the leader election.
+// start starts the same Node controllers as the binary, without leader election.
 func (c *nodeCluster) start(shared informers.SharedInformerFactory) {
 	c.t.Helper()
 	if err := c.startInstances(c.ctx); err != nil {
@@ -90,7 +90,7 @@ func (c *nodeCluster) start(shared informers.SharedInformerFactory) {
 	c.settle(time.Second)
 }
 
-// settle lets time pass, and then everything come to rest.
+// settle advances the fake clock by d and waits until all goroutines are idle.
 func (c *nodeCluster) settle(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
@@ -113,7 +113,7 @@ func (c *nodeCluster) create(n *v1.Node) {
 	}
 }
 
-// get returns a Node, nil if it was deleted.
+// get returns the named Node, or nil if it was deleted.
 func (c *nodeCluster) get(name string) *v1.Node {
 	c.t.Helper()
 	n, err := c.client.CoreV1().Nodes().Get(c.ctx, name, metav1.GetOptions{})
@@ -147,7 +147,8 @@ func (c *nodeCluster) told() []string {
 	}
 }
 
-// registered is a Node as its kubelet registers it with --cloud-provider=external.
+// registered returns a Node as a kubelet with --cloud-provider=external and --node-ip=ips registers
+// it.
 func registered(name, ips string) *v1.Node {
 	n := &v1.Node{
 		ObjectMeta: metav1.ObjectMeta{
@@ -167,10 +168,10 @@ func registered(name, ips string) *v1.Node {
 	return n
 }
 
-// longAgo lies before the year 2000, with which bubbles begin.
+// longAgo is one day before the synctest clock starts.
 var longAgo = metav1.NewTime(time.Date(1999, 12, 31, 0, 0, 0, 0, time.UTC))
 
-// silent is a Node that was initialized, and has not been Ready for a day.
+// silent returns an initialized Node that has not been Ready for a day.
 func silent(name, providerID string) *v1.Node {
 	n := registered(name, "198.51.100.11")
 	n.Spec = v1.NodeSpec{ProviderID: providerID}
@@ -190,7 +191,7 @@ func TestUpstreamNodeControllerInitializesANode(t *testing.T) {
 		if n := c.get("n1"); len(n.Spec.Taints) != 2 || len(c.told()) > 0 {
 			t.Fatalf("before there is a configuration: taints %v", n.Spec.Taints)
 		}
-		c.configure(inventoryConfig) // kicks: nothing else would, as the Node does not change
+		c.configure(inventoryConfig) // the only trigger, because the Node does not change
 		n := c.get("n1")
 		if len(n.Spec.Taints) != 1 || n.Spec.Taints[0].Key != "node.cluster.x-k8s.io/uninitialized" {
 			t.Errorf("taints are %v", n.Spec.Taints)
@@ -213,8 +214,8 @@ func TestUpstreamNodeControllerInitializesANode(t *testing.T) {
 	}, n1)
 }
 
-// The framework patches the status of a Node with two addresses of one type
-// each time that it looks, unless it is answered with none.
+// The framework patches a Node with two addresses of one type on every sync, unless the provider
+// returns no addresses.
 func TestSteadyStateWritesNothingOnDualStackNodes(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *nodeCluster) {
 		c.configure(inventoryConfig)
@@ -226,11 +227,10 @@ func TestSteadyStateWritesNothingOnDualStackNodes(t *testing.T) {
 	}, registered("n1", "198.51.100.11,2001:db8:51::11"), registered("n2", "2001:db8:51::12,198.51.100.12"))
 }
 
-// own is a Node that joined without the taint and whose kubelet manages its
-// addresses, one of them in a pool.
+// own returns a Node whose kubelet manages its addresses, one of which is in a pool.
 func own(name string) *v1.Node { return joined(name, "192.0.2.100,2001:db8:51::11") }
 
-// joined is a Node that joined without the taint.
+// joined returns a Node that joined without the uninitialized taint.
 func joined(name, ips string) *v1.Node {
 	n := registered(name, ips)
 	delete(n.Annotations, "alpha.kubernetes.io/provided-node-ip")
@@ -238,7 +238,7 @@ func joined(name, ips string) *v1.Node {
 	return n
 }
 
-// What the Node loses the allocator gives out.
+// If the Node lost the address, the allocator could give it to a Service.
 func TestPoolTakesNoAddressFromItsNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *nodeCluster) {
 		ready(t, c.balancer, 100)
@@ -254,7 +254,7 @@ func TestPoolTakesNoAddressFromItsNode(t *testing.T) {
 	}, own("n1"))
 }
 
-// A kubelet that finds an address of a Service on a link takes it for the Node's.
+// A kubelet that finds a Service IP on an interface mistakes it for a Node address.
 func TestAddressOfAServiceIsTakenOffTheNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *nodeCluster) {
 		c.configure("")
@@ -275,8 +275,7 @@ func TestAddressOfAServiceIsTakenOffTheNode(t *testing.T) {
 	}, own("n1"))
 }
 
-// Without --cloud-provider=external a kubelet writes its own addresses whenever
-// they are others.
+// Without --cloud-provider=external, a kubelet overwrites any addresses that differ from its own.
 func TestKubeletThatAsksForNoCloudProviderKeepsItsAddresses(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *nodeCluster) {
 		c.configure("nodes: {inventory: [{name: n1, addresses: [203.0.113.7]}]}\n")
@@ -354,7 +353,7 @@ func TestNothingUnknownIsDeleted(t *testing.T) {
 		for _, document := range []string{
 			"nodes: {deleteGone: true, goneAfter: 10s}\n", // an empty inventory
 			"nodes: {deleteGone: true, goneAfter: 10s, inventory: [{name: else, decommissioned: true}]}\n",
-			"nodes: {deleteGone: true, goneAfter: 10s, source: metal3, metal3: {namespace: hosts, kubeconfigSecret: absent, onMissingHost: delete}}\n", // and unreadable
+			"nodes: {deleteGone: true, goneAfter: 10s, source: metal3, metal3: {namespace: hosts, kubeconfigSecret: absent, onMissingHost: delete}}\n", // unreadable hosts
 		} {
 			c.configure(document)
 			c.settle(time.Hour)

@@ -73,8 +73,8 @@ func TestHostOfTheAPIServerIsReservedIfItIsAnAddress(t *testing.T) {
 	}
 }
 
-// Without the controller of Services a document is judged all the same, by what
-// the Services say that they were given: announcers would obey it.
+// The mass-change guard applies even without the service controller, based on the Services'
+// conditions, because announcers would still apply the configuration.
 func TestNodesAloneGetADocument(t *testing.T) {
 	var objects []runtime.Object
 	for i := range 8 {
@@ -113,8 +113,8 @@ func TestNodesAloneGetADocument(t *testing.T) {
 	}
 }
 
-// The framework warns about every controller that is left out; so that one who
-// wants load balancers only reads no warnings, those are not even shown to it.
+// The framework warns about every disabled controller. They are removed from its list, so that
+// users who want only load balancers see no warnings.
 func TestControllersThatAreLeftOut(t *testing.T) {
 	for _, wanted := range [][]string{
 		{"configuration-controller", "gossip-key-controller", "service-lb-controller"},

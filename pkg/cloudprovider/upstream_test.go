@@ -57,7 +57,7 @@ func forNodes(client *fake.Clientset, shared informers.SharedInformerFactory, ev
 	return &Provider{instances: i, labels: instances.NewLabeller(i)}
 }
 
-// ready activates a pool of that many addresses, with nothing held yet.
+// ready configures b with a pool of size addresses and no allocations.
 func ready(t *testing.T, b service.LoadBalancer, size int) {
 	t.Helper()
 	c, err := config.Load(fmt.Appendf(nil, "apiVersion: %s\nkind: %s\npools:\n- addresses: [192.0.2.10-192.0.2.%d]\n",
@@ -196,7 +196,7 @@ func TestLoadBalancerAnswersInMemory(t *testing.T) {
 	if _, err = ensure(b); err == nil {
 		t.Fatal("deleting a namesake freed a's address")
 	}
-	for range 2 { // it is idempotent
+	for range 2 { // deletion is idempotent
 		if err := upstream.EnsureLoadBalancerDeleted(ctx, "test", a); err != nil {
 			t.Error(err)
 		}

@@ -42,7 +42,8 @@ func newNode(name string) *v1.Node {
 	}}
 }
 
-// play returns when the replica evicts itself, or zero if it stays for two hours.
+// play runs the Spreader and returns the time until the replica evicts itself, or zero if it stays
+// for two hours.
 func (s scene) play(t *testing.T) time.Duration {
 	api, begin, evicted := fake.NewSimpleClientset(s.self, s.other), time.Now(), make(chan time.Duration, 1)
 	var once sync.Once

@@ -36,13 +36,14 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// A target remembers what was applied, and knows of addresses in use by pool.
+// A target is a fake Target that records configurations, and has a fixed number of IPs in use per
+// pool.
 type target struct {
 	mu      sync.Mutex
-	resumed []string // the names of the pools of each configuration
+	resumed []string // each configuration's pool names
 	applied []string // likewise
 	inUse   map[string]int
-	waits   bool // it never gets to know what an Impact would be
+	waits   bool // Impact blocks until it is cancelled
 }
 
 func (tgt *target) Resume(c config.Config) {
@@ -92,7 +93,7 @@ func (tgt *target) last() string {
 	return tgt.applied[len(tgt.applied)-1]
 }
 
-// doc is a document with these pools.
+// doc returns the YAML of a configuration with the named pools.
 func doc(names ...string) string {
 	text := "apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\npools:\n"
 	for i, name := range names {
@@ -182,7 +183,7 @@ func write(t *testing.T, c *fake.Clientset, m *v1.ConfigMap) {
 	}
 }
 
-// stored returns the accepted document.
+// stored returns the YAML in the accepted ConfigMap, or "" if there is none.
 func stored(c *fake.Clientset) string {
 	m, err := c.CoreV1().ConfigMaps("kube-system").Get(context.Background(), config.AcceptedConfigMap, metav1.GetOptions{})
 	if err != nil {
@@ -191,7 +192,7 @@ func stored(c *fake.Clientset) string {
 	return m.Data[config.ConfigMapKey]
 }
 
-// storedWrites counts how often the accepted document was written.
+// storedWrites returns the number of writes to the accepted ConfigMap.
 func storedWrites(c *fake.Clientset) int {
 	n := 0
 	for _, a := range c.Actions() {
@@ -222,7 +223,7 @@ func TestRefusedDocumentLeavesTheLastGoodOneInForce(t *testing.T) {
 		t.Errorf("in force %s, stale %v, stored:\n%s", r.target.last(), r.isStale(), stored(c))
 	}
 
-	// The same document by another write is not told again, and a good one ends it.
+	// Rewriting the same configuration emits no second event, and a valid one clears the refusal.
 	again := configMap(config.UserConfigMap, doc("default", "gold", "default"))
 	again.Labels = map[string]string{"touched": "yes"}
 	write(t, c, again)
@@ -327,7 +328,7 @@ func TestMassChangeStaysRefusedWhoeverLeads(t *testing.T) {
 	eventually(t, "that is written down", func() bool { return refusedHash(c) != "" })
 	r.stop()
 
-	// Now it would look harmless, and yet nobody has touched it.
+	// The change would now look harmless, but the user has not edited it.
 	writes := storedWrites(c)
 	r = start(t, c, &target{inUse: map[string]int{"a": 100, "b": 6}})
 	eventually(t, "the accepted one is in force", func() bool { return r.target.last() == "a+b" && r.isStale() })
@@ -357,8 +358,8 @@ func TestGoingBackForgetsTheRefusal(t *testing.T) {
 	eventually(t, "it is in force", func() bool { return r.target.last() == "a" })
 }
 
-// A document with errors is judged anew by the next leader: that may be of a
-// release which understands it.
+// The next leader validates an invalid configuration again, because it may be a newer release that
+// accepts it.
 func TestInvalidDocumentIsNotStored(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("bad", "bad")), configMap(config.AcceptedConfigMap, doc("good")))
 	r := start(t, c, &target{})
@@ -378,7 +379,7 @@ func TestFirstDocumentIsJudgedByWhatTheServicesHold(t *testing.T) {
 	}
 }
 
-// refusedHash returns what is written down of a refusal.
+// refusedHash returns the refused configuration's hash from the accepted ConfigMap, or "".
 func refusedHash(c *fake.Clientset) string {
 	m, err := c.CoreV1().ConfigMaps("kube-system").Get(context.Background(), config.AcceptedConfigMap, metav1.GetOptions{})
 	if err != nil {
@@ -541,7 +542,7 @@ func TestAcceptedDocumentIsPutBackWhileTheUsersIsMissing(t *testing.T) {
 	eventually(t, "it is stored again", func() bool { return stored(c) == doc("a") })
 }
 
-// logged keeps what is logged.
+// logged is a log buffer that is safe for concurrent use.
 type logged struct {
 	mu   sync.Mutex
 	text strings.Builder

@@ -12,7 +12,7 @@ func TestFileIsReadAgainAndTheLastGoodOneKept(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "config.yaml")
 	put := func(text string) {
 		t.Helper()
-		// By a rename, as a mounted ConfigMap changes.
+		// Replace the file by a rename, as with a mounted ConfigMap.
 		if err := os.WriteFile(path+".new", []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -34,7 +34,7 @@ func TestFileIsReadAgainAndTheLastGoodOneKept(t *testing.T) {
 		{func() { put(doc("a", "b")) }, "a+b", false, true},
 		{func() { put(doc("a", "b", "c")) }, "a+b+c", false, true},
 		{func() { put(doc("x", "x")) }, "a+b+c", true, true},
-		{func() { put(doc("a")) }, "a+b+c", true, true}, // would take away all that is in use
+		{func() { put(doc("a")) }, "a+b+c", true, true}, // would remove all IPs in use
 		{func() { put(doc("a", "b", "c")) }, "a+b+c", false, true},
 		{func() { _ = os.Remove(path) }, "a+b+c", true, true},
 		{func() { put(doc("b")) }, "b", false, true},

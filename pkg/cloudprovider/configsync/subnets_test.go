@@ -23,10 +23,10 @@ import (
 
 const hostPartsDocument = "apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\npools:\n- {name: lan, hostParts: [0.0.0.200-0.0.0.220]}\n"
 
-// A lan is a Surveyor of one node.
+// A lan is a fake Surveyor with one node.
 type lan struct {
 	mu      sync.Mutex
-	address netip.Prefix // of the node; invalid: its announcer does not answer
+	address netip.Prefix // the node's address; invalid if its announcer does not respond
 	surveys int
 }
 
@@ -47,7 +47,7 @@ func (l *lan) Survey(context.Context) (subnet.Survey, error) {
 	return subnet.Survey{Complete: true, Nodes: []subnet.Node{{Name: "n1", Addresses: []netip.Addr{l.address.Addr()}, Answered: true, Subnets: subnets}}}, nil
 }
 
-// lead starts a leader, and lets it work for a while.
+// lead starts a Reconciler as a new leader would, and lets it run for a second.
 func lead(t *testing.T, client *fake.Clientset, l *lan) *run {
 	r := &run{target: &target{}, events: &events.Recorder{}}
 	r.Reconciler = NewReconciler(&ConfigMap{Client: client, Namespace: "kube-system", Events: r.events, Subnets: l}, r.target, slog.New(slog.DiscardHandler))
@@ -61,7 +61,8 @@ func sleep(d time.Duration) {
 	synctest.Wait()
 }
 
-// uses fails the test unless the active and the stored configuration have the pool in a subnet.
+// uses fails the test unless the pool is in network in both the active and the stored
+// configuration.
 func (r *run) uses(t *testing.T, client *fake.Clientset, network string) {
 	t.Helper()
 	want := network + ".200-" + network + ".220"

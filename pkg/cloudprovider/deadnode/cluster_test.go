@@ -38,24 +38,25 @@ const (
 	kubeletPort   = 10250
 )
 
-// A cluster is machines, announcers and an API server in memory, for a synctest bubble.
+// A cluster simulates nodes, announcers and an API server in a synctest bubble.
 type cluster struct {
 	t       *testing.T
 	api     *fake.Clientset
 	events  *record.FakeRecorder
 	nodes   []*v1.Node
 	config  config.Config
-	witness *nodereport.Server // all announcers agree
-	serve   http.Handler       // what they serve
+	witness *nodereport.Server // shared by all announcers
+	serve   http.Handler       // the announcers' HTTP handler
 
 	mu     sync.Mutex
-	silent map[string]bool // NODE or NODE:PORT
-	closed map[string]bool // NODE: its announcer has ended
+	silent map[string]bool // targets that drop packets, as NODE or NODE:PORT
+	closed map[string]bool // nodes whose announcer has exited
 	dead   map[string]nodereport.Finding
 	log    bytes.Buffer
 }
 
-// newCluster has nodes n1 to nN, and the Service shop/web with a pod web-NODE on each.
+// newCluster returns a cluster with size nodes, named n1 and up, and the Service shop/web with a
+// pod web-NODE on each.
 func newCluster(t *testing.T, size int) *cluster {
 	c := &cluster{t: t, api: fake.NewSimpleClientset(), events: record.NewFakeRecorder(10), silent: map[string]bool{}, closed: map[string]bool{}, dead: map[string]nodereport.Finding{}}
 	c.config.Nodes.DeadAfter = 1500 * time.Millisecond
@@ -93,7 +94,7 @@ func (c *cluster) must(err error) {
 
 func (c *cluster) add(o runtime.Object) { c.must(c.api.Tracker().Add(o)) }
 
-// addApp adds a Service of ours, changed by edit, with a ready pod on each of the nodes.
+// addApp adds a managed Service, modified by edit, with a ready pod on each of nodes.
 func (c *cluster) addApp(app, ownerKind string, edit func(*v1.Service), nodes ...string) {
 	selector := map[string]string{"app": app}
 	svc := &v1.Service{
@@ -129,14 +130,15 @@ func (c *cluster) pods() []v1.Pod {
 	return list.(*v1.PodList).Items
 }
 
-// listPods knows the field selector, which the fake ignores.
+// listPods is a reactor that applies the spec.nodeName field selector, which the fake client
+// ignores.
 func (c *cluster) listPods(a clienttesting.Action) (bool, runtime.Object, error) {
 	node, _ := a.(clienttesting.ListAction).GetListRestrictions().Fields.RequiresExactMatch("spec.nodeName")
 	return true, &v1.PodList{Items: slices.DeleteFunc(c.pods(), func(p v1.Pod) bool { return p.Spec.NodeName != node })}, nil
 }
 
-// checkPreconditions refuses a patch unless it names the UID and the version of the
-// pod, and the pod is not marked yet: the fake keeps no versions.
+// checkPreconditions is a reactor that rejects a patch unless it has the pod's UID and
+// resourceVersion. It also rejects a second mark, because the fake client does not update versions.
 func (c *cluster) checkPreconditions(a clienttesting.Action) (bool, runtime.Object, error) {
 	action := a.(clienttesting.PatchAction)
 	var patch v1.Pod
@@ -149,7 +151,7 @@ func (c *cluster) checkPreconditions(a clienttesting.Action) (bool, runtime.Obje
 	return false, nil, nil
 }
 
-// start runs a replica until the test ends, and gives it time to meet the machines.
+// start runs a Marker until the test ends, and waits for its first probes of the nodes.
 func (c *cluster) start() *Marker {
 	defer time.Sleep(5 * time.Second)
 	return c.launch()
@@ -167,7 +169,7 @@ func (c *cluster) launch() *Marker {
 	return m
 }
 
-// Write takes the log.
+// Write collects the log output.
 func (c *cluster) Write(line []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -217,7 +219,7 @@ func (c *cluster) reported() (map[string]nodereport.Finding, error) {
 	return maps.Clone(c.dead), nil
 }
 
-// silence decides whether machines, or ports of them, drop what the controller sends.
+// silence sets whether targets, given as NODE or NODE:PORT, drop the controller's packets.
 func (c *cluster) silence(silent bool, targets ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -226,7 +228,7 @@ func (c *cluster) silence(silent bool, targets ...string) {
 	}
 }
 
-// report has the announcers find machines dead, which takes a quarter of a second.
+// report makes the announcers report nodes as unreachable, after a detection delay of 250 ms.
 func (c *cluster) report(nodes ...string) {
 	since := time.Now()
 	time.Sleep(250 * time.Millisecond)
@@ -238,8 +240,8 @@ func (c *cluster) report(nodes ...string) {
 	c.witness.Changed.Notify()
 }
 
-// reportGone has the announcers find that nothing of Kubernetes answers on a node. If they
-// are right, its kernel refuses all connections.
+// reportGone makes the announcers report that no Kubernetes component responds on node. If right is
+// set, that is true, and the node's kernel refuses all connections.
 func (c *cluster) reportGone(node string, right bool) {
 	c.mu.Lock()
 	c.closed[node], c.dead[node] = right, nodereport.Finding{Since: time.Now()}
@@ -247,7 +249,7 @@ func (c *cluster) reportGone(node string, right bool) {
 	c.witness.Changed.Notify()
 }
 
-// reportAlone has an announcer without witnesses find that nodes are gone.
+// reportAlone makes an announcer report nodes as dead without confirmation from other announcers.
 func (c *cluster) reportAlone(nodes ...string) {
 	c.mu.Lock()
 	for _, node := range nodes {
@@ -257,7 +259,7 @@ func (c *cluster) reportAlone(nodes ...string) {
 	c.witness.Changed.Notify()
 }
 
-// renew has the kubelets of some nodes renew their Leases, every 10 s until the test ends.
+// renew renews the Leases of nodes every 10 s, as their kubelets would, until the test ends.
 func (c *cluster) renew(nodes ...string) {
 	leases := coordinationv1.SchemeGroupVersion.WithResource("leases")
 	go func() {
@@ -276,7 +278,7 @@ func (c *cluster) kill(nodes ...string) {
 	c.report(nodes...)
 }
 
-// wantMarked lets time pass, and then checks which pods are marked.
+// wantMarked sleeps for after, and then checks that exactly the pods in want are marked not ready.
 func (c *cluster) wantMarked(after time.Duration, want ...string) {
 	c.t.Helper()
 	time.Sleep(after)
@@ -291,7 +293,7 @@ func (c *cluster) wantMarked(after time.Duration, want ...string) {
 	}
 }
 
-// revivePod does what a living kubelet does to a mark.
+// revivePod sets a pod back to Ready, as a live kubelet would.
 func (c *cluster) revivePod(name string) {
 	stored, err := c.api.Tracker().Get(podResource, "shop", name)
 	c.must(err)
@@ -299,7 +301,7 @@ func (c *cluster) revivePod(name string) {
 	c.must(c.api.Tracker().Update(podResource, stored, "shop"))
 }
 
-// refuse has the API server answer some requests with an error, for a time from now.
+// refuse makes matching API requests fail with err for the duration length.
 func (c *cluster) refuse(verb, resource string, length time.Duration, err error) {
 	until := time.Now().Add(length)
 	c.api.PrependReactor(verb, resource, func(clienttesting.Action) (bool, runtime.Object, error) {

@@ -51,7 +51,7 @@ ccm_baremetal_dead_node_watched_nodes 4
 ccm_baremetal_dead_node_witnesses 3
 `
 
-// tools/monitoring looks for the counters of its rules and panels in this page.
+// tools/monitoring checks that the counters in its rules and panels appear in this golden file.
 func TestMetricsAtStart(t *testing.T) {
 	inCluster(t, 4, func(c *cluster) {
 		page, err := os.ReadFile("testdata/metrics_at_start.txt")
@@ -110,8 +110,8 @@ func TestNodeThatShutsDownIsMarked(t *testing.T) {
 	})
 }
 
-// The controller runs on n1, which has lost the link to the other kubelets. If the only API
-// server is on n1 too, they cannot renew, and nothing tells that from their death.
+// The controller runs on n1, which is cut off from the other kubelets. If the only API server is on
+// n1 too, they cannot renew their Leases, and are indistinguishable from dead nodes.
 func TestControllerThatIsCutOffGoesByTheLeases(t *testing.T) {
 	for name, test := range map[string]struct {
 		renew, want []string
@@ -273,7 +273,7 @@ func TestDelayIsConfigured(t *testing.T) {
 	}
 }
 
-// The controller then hears only the announcer of its own node, here n9.
+// Behind the firewall, the controller reaches only the announcer on its own node, here n9.
 func TestFirewallBeforeTheAnnouncers(t *testing.T) {
 	inCluster(t, 9, func(c *cluster) {
 		for _, n := range c.nodes[:8] {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// server answers every request that reaches it.
+// server records each request and responds with code.
 type server struct {
 	code int
 	got  []string
@@ -24,7 +24,7 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: s.code, Body: http.NoBody}, nil
 }
 
-// process is a leader with its clock.
+// process is a leader with a fenced client and a fake clock.
 type process struct {
 	t      *testing.T
 	server server

@@ -20,8 +20,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// A server is an API server with ConfigMaps that can be stopped. One that
-// starts again knows no state but the last.
+// A server is a fake API server for ConfigMaps that can be stopped. After a restart it has only the
+// latest state, and no watch history.
 type server struct {
 	mu      sync.Mutex
 	objects map[string]v1.ConfigMap
@@ -54,7 +54,7 @@ func (s *server) Watch(_ context.Context, o metav1.ListOptions) (watch.Interface
 	return w, nil
 }
 
-// IsWatchListSemanticsUnSupported says that lists are not streamed.
+// IsWatchListSemanticsUnSupported disables streaming lists.
 func (s *server) IsWatchListSemanticsUnSupported() bool { return true }
 
 func (s *server) put(name string) {
@@ -84,7 +84,7 @@ func (s *server) remove(name string) {
 	}
 }
 
-// fail ends all watches; with nil the server is there again.
+// fail stops all watches and makes requests fail with err. A nil err brings the server back.
 func (s *server) fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,7 +95,7 @@ func (s *server) fail(err error) {
 	s.watches = nil
 }
 
-// told is what the handler of an informer has heard of.
+// told records the events that an informer's handler receives.
 type told struct {
 	mu    sync.Mutex
 	lines []string
@@ -107,7 +107,7 @@ func (td *told) note(what string, obj any) {
 	td.lines = append(td.lines, what+" "+obj.(*v1.ConfigMap).Name)
 }
 
-// take returns what was heard since the last call.
+// take returns the events received since the last call.
 func (td *told) take() string {
 	td.mu.Lock()
 	defer td.mu.Unlock()
@@ -116,7 +116,7 @@ func (td *told) take() string {
 	return out
 }
 
-// follow runs an informer of the server's objects in a bubble.
+// follow starts an informer on s and returns the record of its events.
 func follow(t *testing.T, s *server, log *slog.Logger) *told {
 	h := &told{}
 	informer := New(s, &v1.ConfigMap{}, Options{Client: s, Log: log})

@@ -17,8 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 )
 
-// restoredServer has one ConfigMap, which is named after its version. It answers as
-// client-go does when requests time out, and when they are for a version of the future.
+// restoredServer has one ConfigMap, named after its version. It mimics client-go's behaviour for
+// requests that time out or have a future resourceVersion.
 type restoredServer struct {
 	mu      sync.Mutex
 	version int
@@ -119,7 +119,7 @@ func TestThrottledWatchCausesNoList(t *testing.T) {
 // idleServer has a clock that runs fast, so its watches end just before their timeout.
 type idleServer struct {
 	countingServer
-	oldEtcd bool // it answers a request for a streamed list with an error event
+	oldEtcd bool // a streaming list fails with an error event
 }
 
 func (s *idleServer) Watch(_ context.Context, o metav1.ListOptions) (watch.Interface, error) {

@@ -41,7 +41,7 @@ func running(t *testing.T, test func(*testing.T, *world, *management, *fake.Clie
 		defer func() {
 			cancel()
 			tasks.Wait()
-			time.Sleep(time.Minute) // informers end late
+			time.Sleep(time.Minute) // let the informers exit
 		}()
 		test(t, w, m, client)
 	})
@@ -102,7 +102,7 @@ func TestNewNodeWaitsBrieflyForTheFirstRead(t *testing.T) {
 	}
 }
 
-// The real client is used here, because its informers wrap the server's answer.
+// This test uses the real client, because its informers wrap the server's errors.
 func TestFailedSessionsAreClassified(t *testing.T) {
 	for status, want := range map[int]decide.SourceState{
 		http.StatusUnauthorized: decide.SourceUnauthorized,

@@ -24,7 +24,7 @@ import (
 	"golang.org/x/tools/txtar"
 )
 
-// scene is a world out of one of the scenarios.
+// scene sets up the named scenario from testdata.
 func scene(t *testing.T, name string) *world {
 	t.Helper()
 	archive, err := txtar.ParseFile("testdata/" + name + ".txtar")
@@ -74,8 +74,7 @@ func TestAwaitEndsWithTheFirstConfiguration(t *testing.T) {
 	})
 }
 
-// The framework asks about a Node that is not Ready every five seconds, and logs
-// each error.
+// The framework checks a NotReady Node every five seconds, and logs each error.
 func TestFrameworkIsNotToldWhatIsNotKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, configured := range []bool{true, false} {
@@ -102,12 +101,12 @@ func TestFrameworkIsNotToldWhatIsNotKnown(t *testing.T) {
 	})
 }
 
-// begin lets the management cluster be within reach, with these hosts.
+// begin simulates a reachable management cluster with the hosts in found.
 func (w *world) begin(found hostCache) {
 	w.hosts.begin(w.config.Nodes.Metal3, found, func(context.Context) (hostCache, error) { return found, nil })
 }
 
-// What is kept may be out of date: the last look at the hosts decides.
+// The cache may be stale, so a fresh list of the hosts decides.
 func TestLastLookDecidesWhetherANodeIsDeleted(t *testing.T) {
 	for _, c := range []struct {
 		what   string
@@ -135,8 +134,7 @@ func TestLastLookDecidesWhetherANodeIsDeleted(t *testing.T) {
 	}
 }
 
-// While nobody can be asked, nothing that was seen before counts: after an
-// outage all begins anew.
+// Observations from before an outage do not count, so the wait starts again afterwards.
 func TestOutageOfTheManagementClusterNeverDeletes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := scene(t, "row-deprovisioning")

@@ -33,7 +33,7 @@ spec: {consumerRef: {kind: Metal3Machine, namespace: hosts, name: m-1}}
 status: {operationalStatus: OK, poweredOn: true, provisioning: {state: provisioned, ID: i-1}}
 `
 
-// A management is a management cluster that can be out of reach.
+// A management is a fake management cluster that can be made unreachable.
 type management struct {
 	client *dynamicfake.FakeDynamicClient
 	down   atomic.Bool
@@ -64,8 +64,7 @@ func (m *management) connect(context.Context, config.Metal3) (dynamic.Interface,
 	return m.client, nil
 }
 
-// following runs a test against a metal3 that follows a management cluster, in
-// a bubble.
+// following runs test in a synctest bubble, with a metal3 that watches a fake management cluster.
 func following(t *testing.T, test func(t *testing.T, m *management, followed *metal3, kicks *atomic.Int64)) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newManagement(t)
@@ -77,7 +76,7 @@ func following(t *testing.T, test func(t *testing.T, m *management, followed *me
 		defer func() {
 			cancel()
 			running.Wait()
-			time.Sleep(time.Minute) // what informers leave behind
+			time.Sleep(time.Minute) // let the informers exit
 			synctest.Wait()
 		}()
 		test(t, m, followed, &kicks)

@@ -31,9 +31,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// TestScenarios reads each scenario in testdata: a configuration, Nodes and
-// BareMetalHosts, and what Services hold, where that is known. What is answered about each Node, over a quarter of an hour
-// in which nothing changes, is compared with what stands below.
+// TestScenarios runs each scenario in testdata: a configuration, Nodes, BareMetalHosts and,
+// optionally, the allocated Service IPs. It compares the results for each Node, over 15 minutes
+// without changes, with the expected output in the file.
 func TestScenarios(t *testing.T) {
 	names, err := filepath.Glob("testdata/*.txtar")
 	if err != nil || len(names) == 0 {
@@ -53,7 +53,8 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// play asks about all Nodes of a scenario, every five seconds.
+// play checks every Node of a scenario every five seconds, as the framework does, and returns a
+// transcript.
 func play(t *testing.T, archive *txtar.Archive) string {
 	w := newWorld(t, archive)
 	var out strings.Builder
@@ -93,7 +94,7 @@ func verdict(yes bool, err error) string {
 	return fmt.Sprint(yes)
 }
 
-// A world is Instances together with what they know.
+// A world is an Instances with the Nodes and events of a scenario.
 type world struct {
 	*Instances
 	nodes  []*v1.Node
@@ -132,7 +133,7 @@ func newWorld(t *testing.T, archive *txtar.Archive) *world {
 	return w
 }
 
-// holders are the Services of a scenario.
+// holders is a fake Holders with a scenario's Service IPs.
 type holders struct {
 	known bool
 	held  []string
@@ -145,7 +146,7 @@ func (h holders) Holds(a netip.Addr) (bool, error) {
 	return slices.Contains(h.held, a.String()), nil
 }
 
-// configOf reads a document that has pools already.
+// configOf parses a minimal configuration with the YAML in nodes appended.
 func configOf(t testing.TB, nodes string) config.Config {
 	t.Helper()
 	c, err := config.Load([]byte(config.Smallest + nodes))
@@ -159,7 +160,8 @@ func documents(text []byte) [][]byte {
 	return slices.DeleteFunc(bytes.Split(text, []byte("---\n")), func(d []byte) bool { return len(bytes.TrimSpace(d)) == 0 })
 }
 
-// nodeFrom reads a Node that was created long ago and has not been Ready since.
+// nodeFrom parses a Node from YAML. By default it was created a day ago, and has not been Ready
+// since.
 func nodeFrom(t *testing.T, text []byte) *v1.Node {
 	t.Helper()
 	node := &v1.Node{}
@@ -210,7 +212,7 @@ func objectFrom(t testing.TB, text []byte) *unstructured.Unstructured {
 	return object
 }
 
-// describe writes what a Node is initialized with, and what its labels become.
+// describe prints node's instance metadata and label changes to out.
 func (w *world) describe(out *strings.Builder, node *v1.Node) {
 	m, err := w.InstanceMetadata(context.Background(), node)
 	if err != nil {
@@ -225,7 +227,7 @@ func (w *world) describe(out *strings.Builder, node *v1.Node) {
 	}
 }
 
-// told returns the events so far.
+// told returns the events emitted since the last call.
 func (w *world) told() []string {
 	var out []string
 	for {

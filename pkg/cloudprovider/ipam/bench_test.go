@@ -10,8 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// linear is how it would be done without thinking: it goes through the
-// addresses from the first one on until one is free.
+// linear is a naive allocator for comparison. It scans from the first address until it finds a free
+// one.
 type linear struct {
 	first, last netip.Addr
 	held        map[netip.Addr]Key
@@ -55,8 +55,8 @@ func filled(b testing.TB, pools string, requests []Request) *Allocator {
 	return a
 }
 
-// BenchmarkAllocate10000 gives out 10,000 addresses of a /16, in each order
-// and, to compare, by a linear scan.
+// BenchmarkAllocate10000 allocates 10,000 addresses from a /16 in each order, and with a linear
+// scan for comparison.
 func BenchmarkAllocate10000(b *testing.B) {
 	requests := wishes(10000)
 	for _, order := range []string{"lowest", "highest", "hash"} {
@@ -76,7 +76,7 @@ func BenchmarkAllocate10000(b *testing.B) {
 	})
 }
 
-// BenchmarkFail asks for an address of a /16 that is full.
+// BenchmarkFail requests an address from a full /16.
 func BenchmarkFail(b *testing.B) {
 	requests := wishes(1<<16 + 1)
 	last := requests[1<<16]
@@ -101,8 +101,7 @@ func BenchmarkFail(b *testing.B) {
 	})
 }
 
-// BenchmarkPoolSize gives one address and takes it back, in pools of all
-// sizes of which some addresses are held.
+// BenchmarkPoolSize allocates and releases one address in partly used pools of different sizes.
 func BenchmarkPoolSize(b *testing.B) {
 	for _, prefix := range []string{"10.1.0.0/28", "10.1.0.0/16", "10.0.0.0/8", "2001:db8::/112", "2001:db8::/64", "2001:db8::/48"} {
 		b.Run(prefix, func(b *testing.B) {
@@ -123,8 +122,8 @@ func BenchmarkPoolSize(b *testing.B) {
 	}
 }
 
-// BenchmarkHeld gives one address and takes it back, with ever more of them
-// held in a pool that is as fragmented as can be.
+// BenchmarkHeld allocates and releases one address in a maximally fragmented pool, with increasing
+// numbers of existing allocations.
 func BenchmarkHeld(b *testing.B) {
 	for _, n := range []int{10, 100, 1000, 10000, 30000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -145,8 +144,7 @@ func BenchmarkHeld(b *testing.B) {
 	}
 }
 
-// BenchmarkRestore20000 starts with 20,000 Services that hold addresses, and
-// decides about each once.
+// BenchmarkRestore20000 restores 20,000 Services with addresses, and calls Decide once for each.
 func BenchmarkRestore20000(b *testing.B) {
 	requests, pools := restored(b, 20000)
 	b.Run("restore", func(b *testing.B) {
@@ -187,7 +185,7 @@ func BenchmarkRestore20000(b *testing.B) {
 	})
 }
 
-// restored makes Services that show addresses, every other one of a /16.
+// restored returns n Services that already have every second address of a /16, and that pool.
 func restored(b testing.TB, n int) ([]Request, []config.Pool) {
 	requests := wishes(n)
 	addr := netip.MustParseAddr("10.1.0.0")
@@ -199,8 +197,8 @@ func restored(b testing.TB, n int) ([]Request, []config.Pool) {
 	return requests, document(b, slash16("lowest"))
 }
 
-// BenchmarkMemory reports how much of the heap an Allocator takes per held
-// address, besides the Requests: those stand for the objects of an informer.
+// BenchmarkMemory reports an Allocator's heap use per allocated address. It excludes the Requests,
+// which stand for an informer's objects.
 func BenchmarkMemory(b *testing.B) {
 	const n = 20000
 	requests, pools := restored(b, n)
@@ -228,7 +226,7 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// BenchmarkWake frees one address before many that wait for it.
+// BenchmarkWake frees one address while many Services are waiting for it.
 func BenchmarkWake(b *testing.B) {
 	for _, n := range []int{10, 1000, 10000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -244,7 +242,7 @@ func BenchmarkWake(b *testing.B) {
 				if len(woken) != 1 || woken[0] != requests[next].Key {
 					b.Fatalf("%v woken, not %s", woken, requests[next].Key)
 				}
-				// Who was served first waits again, as the last one.
+				// The released Service rejoins at the end of the queue.
 				late := requests[holder]
 				late.Created = late.Created.Add(time.Duration(len(requests)) * time.Second)
 				requests[holder] = late
@@ -255,8 +253,8 @@ func BenchmarkWake(b *testing.B) {
 	}
 }
 
-// BenchmarkSharing lets Services with one key and one port each look for an
-// address to share: there is none, so that each gets its own.
+// BenchmarkSharing allocates for Services with the same sharing key and the same port, so each
+// searches in vain for an address to share.
 func BenchmarkSharing(b *testing.B) {
 	requests := wishes(10000)
 	for i := range requests {

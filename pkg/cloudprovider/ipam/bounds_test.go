@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// spent returns the least processor time of some runs. Unlike the time on
-// the wall, it does not depend on what else the machine does.
+// spent returns the lowest CPU time of several calls to run. Unlike wall time, it does not depend
+// on the machine's load.
 func spent(t *testing.T, run func()) time.Duration {
 	t.Helper()
 	least := time.Duration(1<<63 - 1)
@@ -36,8 +36,8 @@ func processorTime(t *testing.T) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// TestBounds holds the Allocator to the figures that are promised for it, each
-// accepted twice, and prints them beside those of a linear scan.
+// TestBounds checks the Allocator's promised performance figures with a margin of a factor of two,
+// and logs them next to the figures for a linear scan.
 func TestBounds(t *testing.T) {
 	requests := wishes(1<<16 + 1)
 	within := func(what string, bound, got time.Duration, beside string) {
@@ -50,7 +50,7 @@ func TestBounds(t *testing.T) {
 
 	got := spent(t, func() { filled(t, slash16("lowest"), requests[:10000]) })
 	l := &linear{netip.MustParseAddr("10.1.0.0"), netip.MustParseAddr("10.1.255.255"), map[netip.Addr]Key{}}
-	const part = 2000 // of the linear scan, which takes the square of its number
+	const part = 2000 // the linear scan is quadratic, so run only a part
 	before := processorTime(t)
 	for _, r := range requests[:part] {
 		l.allocate(r.Key)
@@ -80,8 +80,8 @@ func TestBounds(t *testing.T) {
 	within("restore of 20,000 Services", 500*time.Millisecond, got, "each at its own address")
 }
 
-// TestSizeOfAPoolCostsNothing gives one address and takes it back, in a small
-// and in a large pool of which a few addresses are held.
+// TestSizeOfAPoolCostsNothing compares the time to allocate and release one address in a small and
+// a large pool.
 func TestSizeOfAPoolCostsNothing(t *testing.T) {
 	cost := func(prefix string) time.Duration {
 		requests := wishes(11)
@@ -104,8 +104,7 @@ func TestSizeOfAPoolCostsNothing(t *testing.T) {
 	}
 }
 
-// TestMemoryPerAddress counts what an Allocator takes of the heap for each
-// address, in a pool that is as fragmented as can be.
+// TestMemoryPerAddress checks an Allocator's heap use per address in a maximally fragmented pool.
 func TestMemoryPerAddress(t *testing.T) {
 	const n, bound = 20000, 500
 	held, pools := restored(t, n)
@@ -125,8 +124,8 @@ func TestMemoryPerAddress(t *testing.T) {
 	}
 }
 
-// TestBatchCostsOnePassOverTheWaiting makes 1,000 changes before 10,000 waiting
-// Services. A pass for each change would take a hundred times the bound.
+// TestBatchCostsOnePassOverTheWaiting makes 1,000 changes while 10,000 Services are waiting. One
+// pass per change would exceed the bound a hundredfold.
 func TestBatchCostsOnePassOverTheWaiting(t *testing.T) {
 	const changes, waiting = 1000, 10000
 	requests := wishes(waiting + changes)

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// wants returns how many addresses of a family a Service asks for, at least and
-// at most. The two differ by the pools that lack the family.
+// wants returns the minimum and maximum number of addresses of family f that r requests. They
+// differ by the number of requested pools that lack the family.
 func (m *model) wants(r Request, f Family, has []netip.Addr) (least, most int) {
 	if !r.PerPool {
 		n := cmp.Or(r.Count, len(of(f, r.Addresses)), len(has), 1)
@@ -24,7 +24,7 @@ func (m *model) wants(r Request, f Family, has []netip.Addr) (least, most int) {
 	return max(1, least), len(r.Pools)
 }
 
-// met returns how many of n requests of a Service some addresses of a family meet.
+// met returns how many of the n addresses of family f that r requests are satisfied by list.
 func (m *model) met(r Request, f Family, n int, list []netip.Addr) int {
 	named, others, pools := 0, 0, map[string]bool{}
 	for _, addr := range list {
@@ -42,8 +42,8 @@ func (m *model) met(r Request, f Family, n int, list []netip.Addr) int {
 	return len(pools) + named + min(others, n-len(of(f, r.Addresses)))
 }
 
-// better returns the addresses that a Service could have and that would meet one
-// more of its requests.
+// better returns the available addresses that would satisfy more of r than its current addresses,
+// has.
 func (m *model) better(r Request, f Family, has []netip.Addr) []netip.Addr {
 	n, _ := m.wants(r, f, has)
 	met := m.met(r, f, n, has)
@@ -51,7 +51,7 @@ func (m *model) better(r Request, f Family, has []netip.Addr) []netip.Addr {
 		return nil
 	}
 	var instead []netip.Addr
-	if n == 1 && !r.PerPool { // with several, which one would go is the Allocator's choice
+	if n == 1 && !r.PerPool { // with several, the Allocator chooses which to replace
 		instead = has
 	}
 	return slices.DeleteFunc(m.available(r, f, instead), func(addr netip.Addr) bool {
@@ -59,8 +59,8 @@ func (m *model) better(r Request, f Family, has []netip.Addr) []netip.Addr {
 	})
 }
 
-// judgeNumber holds how many addresses a Service has, and which of those before
-// it has kept, against what it asks for.
+// judgeNumber checks that a Service has the requested number of addresses, and has kept enough of
+// the addresses in before.
 func (l *life) judgeNumber(key Key, before []netip.Addr) {
 	r, d := l.objects[key].spec, l.objects[key].answer
 	if d.Foreign || contradictory(r) {
@@ -68,7 +68,7 @@ func (l *life) judgeNumber(key Key, before []netip.Addr) {
 	}
 	for _, f := range families(r) {
 		has := of(f, d.Addresses)
-		had := slices.DeleteFunc(of(f, before), func(addr netip.Addr) bool { // but for what it cannot share any more
+		had := slices.DeleteFunc(of(f, before), func(addr netip.Addr) bool { // omit addresses that it can no longer share
 			return key == l.target && !slices.Contains(has, addr) &&
 				slices.ContainsFunc(l.others(key, addr), func(o Request) bool { return !compatible(r, o) })
 		})
@@ -87,7 +87,7 @@ func (l *life) judgeNumber(key Key, before []netip.Addr) {
 	}
 }
 
-// BenchmarkAddressCount gives out 10,000 addresses, 4 or 16 to a Service.
+// BenchmarkAddressCount allocates 10,000 addresses, 4 or 16 per Service.
 func BenchmarkAddressCount(b *testing.B) {
 	for _, count := range []int{4, 16} {
 		requests := wishes(10000 / count)

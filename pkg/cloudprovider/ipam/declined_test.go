@@ -6,14 +6,15 @@ import (
 	"testing"
 )
 
-// poolOfFirst returns a world whose pool has the addresses 192.0.2.1 to 192.0.2.last.
+// poolOfFirst returns a simulated cluster with the pool 192.0.2.1 to 192.0.2.last.
 func poolOfFirst(t *testing.T, last int) *world {
 	w := newWorld(t)
 	w.configure(document(t, fmt.Sprintf("- {name: lan, addresses: [192.0.2.1-192.0.2.%d]}", last)))
 	return w
 }
 
-// reportInUse says that other machines use the addresses of a Service, and returns what it has then.
+// reportInUse reports that other hosts use a Service's addresses, and returns its addresses
+// afterwards.
 func (w *world) reportInUse(key Key) string {
 	o := w.objects[key]
 	o.spec.InUse = o.status
@@ -43,7 +44,7 @@ func TestAddressInUseIsReplacedOnlyIfChosenAndUnshared(t *testing.T) {
 }
 
 func TestAddressInUseIsReplacedAFewTimesAndNeverByOneInUse(t *testing.T) {
-	// The lists have the last byte of its address after each report.
+	// Each list has the last byte of the Service's address after each report.
 	for poolSize, lasts := range map[int][]int{20: {2, 3, 4, 5, 6, 6}, 3: {2, 3, 3}} {
 		w := poolOfFirst(t, poolSize)
 		w.create(wish(t, "shop/web"))
@@ -64,7 +65,7 @@ func TestAddressInUseIsReplacedOnlyFromItsPool(t *testing.T) {
 	)
 	for name, c := range map[string]struct {
 		asks  []string
-		pools string // when the conflict is reported
+		pools string // the pools at the time of the conflict
 		want  string
 	}{
 		"the pool is full":           {pools: ofOne, want: "192.0.2.1"},

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// These tests are named after faults that users of comparable systems met.
+// These tests cover bugs that users have hit in comparable products.
 
 func TestGrownOrSplitPoolMovesNobody(t *testing.T) {
 	for _, order := range []string{"lowest", "highest", "hash"} {
@@ -38,8 +38,8 @@ func TestGrownOrSplitPoolMovesNobody(t *testing.T) {
 	}
 }
 
-// withHole is what is left of 198.51.100.117 to .127 when an unused address is
-// cut out of the middle.
+// withHole returns the ranges that remain of 198.51.100.117 to .127 after removing one unallocated
+// address from the middle.
 func withHole(held map[Key][]netip.Addr) string {
 	for addr := netip.MustParseAddr("198.51.100.121"); ; addr = addr.Next() {
 		used := false
@@ -55,7 +55,7 @@ func withHole(held map[Key][]netip.Addr) string {
 func TestGlobalPoolGivesEachServiceItsOwnAddress(t *testing.T) {
 	w := newWorld(t)
 	w.configure(document(t, "- addresses: [198.51.100.32-198.51.100.71]\n"))
-	// The allocator is called by one at a time; in any order.
+	// Calls to the allocator are serialized, but may come in any order.
 	var keys []string
 	for i := range 20 {
 		keys = append(keys, fmt.Sprintf("a/s%d", i), fmt.Sprintf("b/s%d", i))
@@ -105,8 +105,8 @@ func TestRequestOutsideThePoolsIsRefused(t *testing.T) {
 			t.Errorf("%s was requested: %+v", address, o.answer)
 		}
 	}
-	// Put into a status by hand, such an address is left alone and never
-	// announced: the reason is not OK.
+	// If such an address is written to a status by hand, it is left alone. It is never announced,
+	// because the reason is not OK.
 	w.create(wish(t, "shop/by-hand"), netip.MustParseAddr("198.51.100.111"))
 	if o := w.objects["shop/by-hand"]; o.reason != ForeignAddress || o.reason.OK() || len(w.a.Assigned("shop/by-hand")) != 0 {
 		t.Errorf("a status with a foreign address: %+v", o.answer)
@@ -125,7 +125,7 @@ func TestRestartMovesNobodyAndServesNobodyOutOfTurn(t *testing.T) {
 		t.Run(variant.name, func(t *testing.T) {
 			w := newWorld(t)
 			w.configure(document(t, variant.pool))
-			// Those that come last sort first by name.
+			// The youngest Services sort first by name.
 			for i := range variant.services {
 				w.create(wish(t, fmt.Sprintf("shop/s%02d", variant.services-i)))
 				w.now = w.now.Add(time.Second)
@@ -223,7 +223,7 @@ func TestLargePoolsCostNoMoreThanSmallOnes(t *testing.T) {
 			t.Errorf("%+v: 254 can be given out", u)
 		}
 	}
-	// What is free of the /64 is one range, and what a pool avoids is no part of the cost.
+	// The free part of the /64 is stored as one range, and avoided addresses cost nothing.
 	if n := len(w.a.byName["large"].unreserved[1].ready.ranges()); n != 1 {
 		t.Errorf("the free addresses of a /64 are kept in %d pieces", n)
 	}

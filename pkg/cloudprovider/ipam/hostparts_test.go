@@ -8,8 +8,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// subnets takes the step of that name. Each word is POOL=SUBNET,FORMER..., or "stuck" for
-// pools that wait with a reason, or "unseen" if no controller runs.
+// subnets runs the scenario step "subnets". Each word is POOL=SUBNET,FORMER..., or "stuck" if the
+// pools cannot determine their subnet, or "unseen" if no controller is running.
 func (s *stage) subnets(pools string, words []string) {
 	var subnets []config.PoolSubnet
 	for _, word := range words {

@@ -8,8 +8,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// judge holds what a step has led to against the model; had and shown is what
-// Services had and what their statuses showed before.
+// judge checks the result of a step against the model. had and shown are the Services' allocations
+// and statuses before the step.
 func (l *life) judge(had, shown map[Key][]netip.Addr) {
 	l.judgePairs()
 	for _, key := range l.order {
@@ -30,7 +30,7 @@ func (l *life) judge(had, shown map[Key][]netip.Addr) {
 	}
 }
 
-// judgePairs looks for two Services on one address that do not share.
+// judgePairs fails the test if two Services have an address that they may not share.
 func (l *life) judgePairs() {
 	for i, a := range l.order {
 		for _, b := range l.order[:i] {
@@ -43,7 +43,8 @@ func (l *life) judgePairs() {
 	}
 }
 
-// mayDiffer tells whether two Services have no port in common, and one is about to leave.
+// mayDiffer reports whether two Services have no port in common and one of them is in its sharing
+// grace period.
 func (l *life) mayDiffer(a, b Key) bool {
 	soon := func(key Key) bool {
 		left := l.objects[key].answer.PartsAt.Sub(l.now)
@@ -53,7 +54,7 @@ func (l *life) mayDiffer(a, b Key) bool {
 	return !clash && (soon(a) || soon(b))
 }
 
-// judgeWords holds the parts of an answer against each other.
+// judgeWords checks that the reason, message and addresses of a Service's decision are consistent.
 func (l *life) judgeWords(key Key) {
 	r, d := l.objects[key].spec, l.objects[key].answer
 	switch {
@@ -74,8 +75,8 @@ func (l *life) judgeWords(key Key) {
 	}
 }
 
-// judgeMessage holds the message of an answer to what it confirms, and an
-// answer that was given before to what it would be now.
+// judgeMessage checks that a decision's message confirms exactly its addresses, and that the
+// decision is still up to date.
 func (l *life) judgeMessage(key Key) {
 	d := l.objects[key].answer
 	want := d.Addresses
@@ -93,8 +94,8 @@ func (l *life) judgeMessage(key Key) {
 	}
 }
 
-// judgeLosses looks for addresses that were taken away without a rule. The
-// Service that a step is about may lose what it gave up by its own change.
+// judgeLosses fails the test if a Service lost an address in before without a rule that requires
+// it. It exempts the Service that the step changed.
 func (l *life) judgeLosses(key Key, before []netip.Addr) {
 	o := l.objects[key]
 	for _, addr := range before {
@@ -114,16 +115,15 @@ func (l *life) judgeLosses(key Key, before []netip.Addr) {
 	}
 }
 
-// displaced tells whether a Service requests nothing, and cannot share an address with one of
-// another namespace that requests it. The scenarios judge the order in which they joined.
+// displaced reports whether r requests nothing, and cannot share addr with a Service in another
+// namespace that requests it. The order in which they joined is covered by the scenarios.
 func (l *life) displaced(r Request, addr netip.Addr) bool {
 	return len(r.Addresses)+len(r.Pools)+r.Count == 0 && slices.ContainsFunc(l.others(r.Key, addr), func(other Request) bool {
 		return other.Namespace != r.Namespace && slices.Contains(other.Addresses, addr) && !compatible(r, other)
 	})
 }
 
-// judgeGains looks for addresses that were given against the rules, or out of
-// order.
+// judgeGains fails the test if a Service got a new address against the rules, or out of order.
 func (l *life) judgeGains(key Key, before []netip.Addr, had map[Key][]netip.Addr) {
 	o := l.objects[key]
 	if o.answer.Foreign {
@@ -135,21 +135,21 @@ func (l *life) judgeGains(key Key, before []netip.Addr, had map[Key][]netip.Addr
 		}
 		others := l.others(key, addr)
 		for _, other := range others {
-			adopted := l.by && l.objects[other.Key].answer.Foreign // neither had it from us
+			adopted := l.by && l.objects[other.Key].answer.Foreign // we allocated it to neither
 			if !compatible(o.spec, other) && !adopted {
 				l.t.Errorf("%s got %s, which %s has or shows", key, addr, other.Key)
 			}
 		}
 		shared := len(others) > 0
 		if key == l.target && l.by {
-			continue // what others wrote to its status is adopted, whatever the rules
+			continue // an address from another writer is adopted regardless of the rules
 		}
-		// By a step that concerns all, who it was shared with may have gone since.
+		// After a cluster-wide change, the Service that it joined may have left already.
 		if joining := shared || l.re && o.spec.SharingKey != ""; !l.grantable(o.spec, addr, joining) && !l.wasGrantable(o.spec, addr, joining) {
 			l.t.Errorf("%s got %s, which is not for it", key, addr)
 			continue
 		}
-		for other, object := range l.objects { // it may have joined one that has moved on since
+		for other, object := range l.objects { // it may have joined a Service that has moved since
 			shared = shared || l.re && slices.Contains(had[other], addr) && compatible(o.spec, object.spec)
 		}
 		p := l.pool(addr)
@@ -160,9 +160,9 @@ func (l *life) judgeGains(key Key, before []netip.Addr, had map[Key][]netip.Addr
 	}
 }
 
-// wasGrantable is grantable by the labels that namespaces had before the step:
-// a new label is told to each Service in turn, and those before it may free
-// something that it waits for.
+// wasGrantable is like grantable, but uses the namespace labels from before the step. A new label
+// reaches the Services one at a time, and an earlier Service may free an address that a later one
+// is waiting for.
 func (l *life) wasGrantable(r Request, addr netip.Addr, joining bool) bool {
 	now := l.namespaces
 	defer func() { l.namespaces = now }()
@@ -170,9 +170,9 @@ func (l *life) wasGrantable(r Request, addr netip.Addr, joining bool) bool {
 	return l.grantable(r, addr, joining)
 }
 
-// judgeOrder looks for a free address of a pool that would have been next. It
-// leaves out pools where something cools down that came and went in one step,
-// which the model has not seen.
+// judgeOrder fails the test if another free address of p should have been allocated before got. It
+// skips pools in which an address was allocated and freed within one step, because the model has
+// not seen that cool-down.
 func (l *life) judgeOrder(key Key, p *config.Pool, got netip.Addr) {
 	if l.getsBack(key, got) {
 		return
@@ -199,7 +199,7 @@ func (l *life) judgeOrder(key Key, p *config.Pool, got netip.Addr) {
 	}
 }
 
-// cooling returns how many free addresses of a pool were freed just now.
+// cooling returns the number of recently freed addresses of family f in p.
 func (l *life) cooling(p *config.Pool, f Family) int {
 	n := 0
 	for addr := range l.freedAt {
@@ -211,15 +211,15 @@ func (l *life) cooling(p *config.Pool, f Family) int {
 	return n
 }
 
-// counts returns how many addresses each namespace has of each pool, besides
-// reserved ones.
+// counts returns the number of unreserved addresses that each namespace has, keyed by "pool
+// namespace".
 func (l *life) counts() map[string]int {
 	out := map[string]int{}
 	for _, p := range l.pools {
 		for _, namespace := range []string{"shop", "web"} {
 			n := l.counted(&p, Request{Namespace: namespace}, nil, nil)
 			for _, r := range p.Reservations {
-				for _, span := range r.Ranges { // of one address each
+				for _, span := range r.Ranges { // each is a single address
 					has := func(r Request) bool { return r.Namespace == namespace }
 					if slices.ContainsFunc(l.others("", span.From()), has) {
 						n--
@@ -232,8 +232,8 @@ func (l *life) counts() map[string]int {
 	return out
 }
 
-// judgeCounts looks for namespaces that got more of a pool than they may. A
-// reserved address does not count, nor does what others wrote to a status.
+// judgeCounts fails the test if a namespace has grown beyond its quota since before. Reserved and
+// adopted addresses do not count.
 func (l *life) judgeCounts(before map[string]int) {
 	if l.by {
 		return

@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// given is what a condition says that confirms addresses.
+// given returns a Confirmation for each address, as parsed from an Allocated condition.
 func given(list ...netip.Addr) []config.Confirmation {
 	var out []config.Confirmation
 	for _, addr := range list {
@@ -21,9 +21,8 @@ func given(list ...netip.Addr) []config.Confirmation {
 	return out
 }
 
-// TestRestoreSettlesDuplicates restores Services that show one address: who
-// has held it longest keeps it, in whatever order they are listed, and whether
-// the pools are known before or after.
+// TestRestoreSettlesDuplicates restores Services that list the same address. The Service that has
+// had it longest keeps it, regardless of list order and of whether the pools are configured first.
 func TestRestoreSettlesDuplicates(t *testing.T) {
 	show := func(name string, since, created time.Duration) Request {
 		r := wish(t, "shop/"+name)
@@ -68,8 +67,8 @@ func TestRestoreSettlesDuplicates(t *testing.T) {
 	}
 }
 
-// TestLateDuplicateEvictsTheJunior shows a Service that appears after the
-// start and has held an address of another one for longer.
+// TestLateDuplicateEvictsTheJunior adds a Service after startup that has an older claim to another
+// Service's address.
 func TestLateDuplicateEvictsTheJunior(t *testing.T) {
 	a := New()
 	a.Configure(document(t, "- addresses: [192.0.2.10-192.0.2.19]\n"), Cluster{})
@@ -90,8 +89,8 @@ func TestLateDuplicateEvictsTheJunior(t *testing.T) {
 	}
 }
 
-// TestWakeIsPrecise frees one address before many waiting Services: only the
-// one that gets it is woken, and after that nobody.
+// TestWakeIsPrecise frees one address while many Services are waiting. Only the Service that gets
+// it is woken, and only once.
 func TestWakeIsPrecise(t *testing.T) {
 	a := New()
 	a.Configure(document(t, "- addresses: [192.0.2.10-192.0.2.11]\n- {name: other, addresses: [198.51.100.1], namespaces: [web]}\n"), Cluster{})
@@ -104,7 +103,7 @@ func TestWakeIsPrecise(t *testing.T) {
 		t.Errorf("nothing was freed, but woken is %v", woken)
 	}
 	a.Release("shop/s01", epoch)
-	a.Release("shop/s50", epoch) // which waits
+	a.Release("shop/s50", epoch) // a waiting Service
 	if woken := a.Wake(); !slices.Equal(woken, []Key{"shop/s02"}) {
 		t.Errorf("woken is %v", woken)
 	}
@@ -118,8 +117,8 @@ func TestWakeIsPrecise(t *testing.T) {
 	}
 }
 
-// TestNewcomerComesAfterTheWaiting has a new Service ask before those that
-// wait have been told of an address that became free.
+// TestNewcomerComesAfterTheWaiting calls Decide for a new Service after an address is freed, but
+// before Wake.
 func TestNewcomerComesAfterTheWaiting(t *testing.T) {
 	a := New()
 	a.Configure(document(t, "- addresses: [192.0.2.10]\n"), Cluster{})
@@ -139,8 +138,8 @@ func TestNewcomerComesAfterTheWaiting(t *testing.T) {
 	}
 }
 
-// TestLossesForetellWhatHappens compares what is foretold of random pools with
-// what they do when they become active.
+// TestLossesForetellWhatHappens compares the prediction for random pools with the effect of
+// activating them.
 func TestLossesForetellWhatHappens(t *testing.T) {
 	for seed := range 300 {
 		l := &life{model: newModel(newWorld(t)), rand: rand.New(rand.NewPCG(uint64(seed), 99))}
@@ -177,7 +176,7 @@ func TestLossesForetellWhatHappens(t *testing.T) {
 	}
 }
 
-// TestClockThatJumpsBack must not keep freed addresses cooling for longer.
+// Setting the clock back must not extend the cool-down of freed addresses.
 func TestClockThatJumpsBack(t *testing.T) {
 	a := New()
 	a.Configure(document(t, "- addresses: [192.0.2.10-192.0.2.11]\n"), Cluster{})

@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Announcers announce only what the message confirms.
+// Announcers announce only the addresses that the message confirms.
 func TestMessageConfirmsEveryAddress(t *testing.T) {
 	pools := func(document string) []config.Pool {
 		c, err := config.Load([]byte("apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\n" + document))

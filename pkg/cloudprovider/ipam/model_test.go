@@ -11,13 +11,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// model judges a world by looking at every address and every Service: slow,
-// simple and without anything of the Allocator but what it says it assigned.
+// model is a slow, simple reference implementation of the rules, which examines every address and
+// Service. It uses nothing from the Allocator except its assignments.
 type model struct {
 	*world
-	freedAt map[netip.Addr]time.Time // when an address was seen free first, after it had been in use
+	freedAt map[netip.Addr]time.Time // when each used address was first seen free again
 	inUse   map[netip.Addr]bool
-	lastIn  map[netip.Addr]string // the pool that an address in use was in last
+	lastIn  map[netip.Addr]string // the last pool of each address in use
 	deleted map[holding]time.Time // when a Service that had an address was deleted
 }
 
@@ -26,7 +26,7 @@ func newModel(w *world) *model {
 		deleted: map[holding]time.Time{}}
 }
 
-// remove deletes a Service, and remembers what it had.
+// remove deletes a Service and records its addresses.
 func (m *model) remove(key Key) {
 	for _, addr := range m.a.Assigned(key) {
 		m.deleted[holding{key, addr}] = m.now
@@ -34,13 +34,13 @@ func (m *model) remove(key Key) {
 	m.world.remove(key)
 }
 
-// getsBack tells whether a Service of the same name had an address when it was deleted just now.
+// getsBack reports whether a Service of the same name had addr and was deleted in the last 30 s.
 func (m *model) getsBack(key Key, addr netip.Addr) bool {
 	at, ok := m.deleted[holding{key, addr}]
 	return ok && m.now.Sub(at) < 30*time.Second
 }
 
-// note remembers what is in use now; it is to be called after each step.
+// note records which addresses are in use. Call it after each step.
 func (m *model) note() {
 	using := map[netip.Addr]bool{}
 	for key, o := range m.objects {
@@ -59,8 +59,8 @@ func (m *model) note() {
 	m.inUse = using
 }
 
-// forget is what a restart does: only the statuses are known, with the pools
-// that their messages name, and nothing of what was freed before.
+// forget simulates a restart: the model keeps only the statuses and the pools named in their
+// messages, and forgets all cool-downs.
 func (m *model) forget() {
 	clear(m.freedAt)
 	clear(m.inUse)
@@ -128,8 +128,8 @@ func asksFor(r Request, p *config.Pool, addr netip.Addr) bool {
 	return slices.Contains(r.Addresses, addr) || slices.Contains(r.Pools, p.Name)
 }
 
-// grantable tells whether the rules of the pools let a Service have an address
-// that it does not hold; joining: others hold it under its sharing key.
+// grantable reports whether the pool rules allow newly allocating addr for r. joining means that
+// other Services have addr under r's sharing key.
 func (m *model) grantable(r Request, addr netip.Addr, joining bool) bool {
 	p := m.pool(addr)
 	switch {
@@ -147,8 +147,8 @@ func (m *model) grantable(r Request, addr netip.Addr, joining bool) bool {
 	return (p.AutoAssign || joining) && m.forNamespace(p, r.Namespace) && p.ServiceSelector.Matches(r.Labels)
 }
 
-// wrong tells whether an address that a Service holds offends a rule, and
-// whether it is to be replaced then.
+// wrong reports whether r's current address addr violates a rule, and whether it should be
+// replaced.
 func (m *model) wrong(r Request, addr netip.Addr) (offends, replace bool) {
 	p := m.pool(addr)
 	if p == nil {
@@ -168,7 +168,7 @@ func (m *model) wrong(r Request, addr netip.Addr) (offends, replace bool) {
 	return offends, offends && p.OnMismatch == config.Reassign
 }
 
-// others returns the Services besides one that have an address or show it.
+// others returns the Services other than key that have addr allocated or in their status.
 func (m *model) others(key Key, addr netip.Addr) []Request {
 	var out []Request
 	for k, o := range m.objects {
@@ -186,11 +186,10 @@ func compatible(a, b Request) bool {
 	return !slices.ContainsFunc(a.Ports, func(p Port) bool { return slices.Contains(b.Ports, p) })
 }
 
-// gets tells whether a Service could have an address right now, besides or
-// instead of what it has.
+// gets reports whether r could get addr right now, after giving up the addresses in instead.
 func (m *model) gets(r Request, addr netip.Addr, instead []netip.Addr) bool {
 	others := m.others(r.Key, addr)
-	given := len(others) == 0 // what only others wrote down is not shared before it is adopted
+	given := len(others) == 0 // another writer's address is not shared until it is adopted
 	for _, o := range others {
 		if !compatible(r, o) {
 			return false
@@ -200,8 +199,8 @@ func (m *model) gets(r Request, addr netip.Addr, instead []netip.Addr) bool {
 	return given && m.grantable(r, addr, len(others) > 0) && m.room(r, []netip.Addr{addr}, instead)
 }
 
-// room tells whether the quota of its namespace lets a Service have addresses
-// instead of others.
+// room reports whether the namespace's quota lets r gain the addresses in more while giving up the
+// addresses in instead.
 func (m *model) room(r Request, more, instead []netip.Addr) bool {
 	for _, addr := range more {
 		p := m.pool(addr)
@@ -216,8 +215,7 @@ func (m *model) room(r Request, more, instead []netip.Addr) bool {
 	return true
 }
 
-// counted returns how many addresses of a pool a namespace has, if one of its
-// Services had some more and some less.
+// counted returns how many addresses of p the namespace would have if r gained more and lost less.
 func (m *model) counted(p *config.Pool, r Request, more, less []netip.Addr) int {
 	set := map[netip.Addr]bool{}
 	for key, o := range m.objects {
@@ -238,7 +236,8 @@ func (m *model) counted(p *config.Pool, r Request, more, less []netip.Addr) int 
 	return len(set)
 }
 
-// available returns all addresses of a family that a Service could have.
+// available returns all addresses of family f that r could get after giving up the addresses in
+// instead.
 func (m *model) available(r Request, f Family, instead []netip.Addr) []netip.Addr {
 	var out []netip.Addr
 	for _, p := range m.pools {
@@ -270,7 +269,7 @@ func families(r Request) []Family {
 	return r.Families
 }
 
-// contradictory tells whether no state of the pools could meet a request.
+// contradictory reports whether r is invalid, so that no pools could ever satisfy it.
 func contradictory(r Request) bool {
 	if r.Invalid != "" || r.Policy == RequireDualStack && len(r.Families) < 2 {
 		return true
@@ -284,7 +283,7 @@ func contradictory(r Request) bool {
 	return false
 }
 
-// starves says what a Service could have and does not get, "" if nothing.
+// starves describes an available address that a Service wants but has not got, or returns "".
 func (m *model) starves(key Key) string {
 	o := m.objects[key]
 	r, has := o.spec, o.answer.Addresses

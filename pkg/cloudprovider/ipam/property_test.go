@@ -20,16 +20,17 @@ import (
 
 var lives = flag.Int("lives", 60, "how many random lives to live")
 
-// TestRandomLives lets a cluster live at random and holds the Allocator to
-// the model after every step:
-//   - no two Services have an address that they may not share, but for 30 s after an edit,
-//   - nobody waits while an address that fits is free,
-//   - nobody loses an address without a rule that says so,
-//   - nobody gets an address that the rules keep from him,
+// TestRandomLives applies random changes to a cluster, and checks the Allocator against the model
+// after every step:
+//   - no two Services have an address that they may not share, except for 30 s after an edit,
+//   - no Service waits while a suitable address is free,
+//   - no Service loses an address unless a rule requires it,
+//   - no Service gets an address that the rules deny it,
 //   - a Service that grows or shrinks keeps the addresses that can stay,
-//   - addresses are given out in order, those just freed last, but a recreated Service gets its own,
+//   - addresses are allocated in order, and recently freed addresses last,
+//   - a recreated Service gets its previous address back,
 //   - a new controller that reads the Services in any order writes nothing,
-//   - a patch of its predecessor that arrives late costs nobody an address.
+//   - a late patch from a former leader costs no Service its address.
 func TestRandomLives(t *testing.T) {
 	n, steps := *lives, 150
 	arrived := 0
@@ -52,28 +53,28 @@ func TestRandomLives(t *testing.T) {
 	}
 }
 
-// life is a random sequence of steps in a world.
+// life is a random sequence of changes to a simulated cluster.
 type life struct {
 	*model
 	rand   *rand.Rand
 	story  []string
-	target Key  // the Service that the step is about, if it is about one
-	by     bool // whether others wrote to the status of the target
-	re     bool // whether the step changed pools, Nodes or namespaces
-	rough  bool // whether writes failed before the step or after it
+	target Key  // the Service that the step changes, if any
+	by     bool // another writer changed the target's status
+	re     bool // the step changed pools, Nodes or namespaces
+	rough  bool // writes were failing before or after the step
 
-	parting  map[Key]time.Time            // when Services were to leave a shared address, before the step
+	parting  map[Key]time.Time            // the sharing deadlines before the step
 	labelled map[string]map[string]string // the labels of namespaces before the step
 
 	late    []latePatch
-	arrived int // of them, not in conflict
+	arrived int // how many late patches were applied without a conflict
 	born    int
 }
 
-// latePatch is what a leader decided that was frozen before it was written.
+// latePatch is a decision by a leader that was frozen before it could write it.
 type latePatch struct {
 	key     Key
-	version int // of the Service that it is based on
+	version int // the Service version that the patch is based on
 	answer  Decision
 	at      time.Time
 }
@@ -109,12 +110,12 @@ func (l *life) step() {
 		l.vandalise()
 	case n < 80:
 		l.later(time.Duration(l.rand.IntN(40)) * time.Second)
-		l.a.Usage(l.now) // tells the time to the Allocator
+		l.a.Usage(l.now) // advances the Allocator's clock
 		l.tell("later: %s", l.now.Format(time.TimeOnly))
 	case n < 84:
 		l.breakWrites()
 	case n < 90:
-		had = nil // what was not written is forgotten, and decided anew
+		had = nil // unwritten decisions are lost, and made again
 		l.restartAnyhow()
 	case n < 94 && len(l.late) > 0 && !l.broken:
 		if l.arrive(); l.target != "" {
@@ -125,7 +126,7 @@ func (l *life) step() {
 		l.re = true
 		l.circumstance()
 	}
-	// What was decided and never written is not free before all is well again.
+	// An address from an unwritten decision is not freed until writes work again.
 	l.rough = rough || l.broken
 	l.judge(had, shown)
 	if !l.re && !l.rough {
@@ -134,7 +135,7 @@ func (l *life) step() {
 	l.note()
 }
 
-// answers returns what each Service has from us, written or not.
+// answers returns the addresses that we have allocated to each Service, written or not.
 func (l *life) answers() map[Key][]netip.Addr {
 	out := map[Key][]netip.Addr{}
 	for key, o := range l.objects {
@@ -155,13 +156,13 @@ func (l *life) create(r Request, status ...netip.Addr) {
 	l.world.create(r, status...)
 }
 
-// wish makes a new Service.
+// wish returns a random request for a new Service.
 func (l *life) wish() Request {
 	l.born++
 	r := Request{Namespace: []string{"shop", "web"}[l.rand.IntN(2)], Name: fmt.Sprintf("s%d", l.born),
 		Families: []Family{IPv4}, Policy: SingleStack, Ports: []Port{{"TCP", uint16(80 + l.rand.IntN(3))}}}
 	if l.chance(30) {
-		r.Name = []string{"gw", "db"}[l.rand.IntN(2)] // those that have reservations
+		r.Name = []string{"gw", "db"}[l.rand.IntN(2)] // these names have reservations
 	}
 	r.Key = Key(r.Namespace + "/" + r.Name)
 	if l.objects[r.Key] != nil {
@@ -173,7 +174,7 @@ func (l *life) wish() Request {
 	return r
 }
 
-// edit changes one thing that a Service asks for.
+// edit makes one random change to r.
 func (l *life) edit(r *Request) {
 	switch l.rand.IntN(13) {
 	case 0:
@@ -204,7 +205,7 @@ func (l *life) edit(r *Request) {
 	l.tell("%s asks for %+v", r.Key, *r)
 }
 
-// anyAddresses returns none to two addresses in or near the pools.
+// anyAddresses returns up to two random addresses in or near the pools.
 func (l *life) anyAddresses() []netip.Addr {
 	var out []netip.Addr
 	if l.chance(70) {
@@ -216,9 +217,8 @@ func (l *life) anyAddresses() []netip.Addr {
 	return out
 }
 
-// again asks twice more. Nothing may change, but for the words to somebody
-// who waits: these are brought up to date when he asks, not whenever one more
-// thing comes in his way.
+// again repeats Decide twice for a random Service and checks that nothing changes. Only a waiting
+// Service's message may change, because it is refreshed on Decide and not for every new obstacle.
 func (l *life) again() {
 	l.pick()
 	l.tell("ask again for %s", l.target)
@@ -235,7 +235,8 @@ func (l *life) again() {
 	}
 }
 
-// vandalise writes to a status by hand. Who has an address gets it back.
+// vandalise overwrites a random Service's status, and checks that its allocated addresses are
+// restored.
 func (l *life) vandalise() {
 	l.pick()
 	l.by = true
@@ -259,8 +260,8 @@ func (l *life) breakWrites() {
 	l.settle()
 }
 
-// restartAnyhow starts a new controller. If everything was written, nothing
-// may change.
+// restartAnyhow restarts the controller with the Services in random order. If all decisions were
+// written, nothing may change.
 func (l *life) restartAnyhow() {
 	order := slices.Clone(l.order)
 	l.rand.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
@@ -283,9 +284,8 @@ func (l *life) restartAnyhow() {
 	}
 }
 
-// freeze leaves the leader frozen with what it could not write. One of its
-// patches arrives when its successor, which can write, has read everything and
-// decided nothing; the others arrive later.
+// freeze simulates a leader that freezes with unwritten decisions. One of its patches arrives after
+// the new leader has restored but before it has decided anything. The others arrive later.
 func (l *life) freeze(order []Key) {
 	l.tell("the leader freezes")
 	for _, key := range l.order {
@@ -305,8 +305,8 @@ func (l *life) freeze(order []Key) {
 	l.settle()
 }
 
-// arrive lets a patch of a frozen leader arrive. It counts only if nothing was
-// written to the Service since.
+// arrive delivers a random patch from a frozen leader. It is applied only if the Service has not
+// changed since.
 func (l *life) arrive() {
 	i := l.rand.IntN(len(l.late))
 	p := l.late[i]
@@ -322,7 +322,7 @@ func (l *life) arrive() {
 	l.store(o, p.answer, p.at)
 }
 
-// circumstance changes pools, Nodes or namespaces.
+// circumstance makes a random change to the pools, Nodes or namespaces.
 func (l *life) circumstance() {
 	switch l.rand.IntN(4) {
 	case 0:

@@ -2,5 +2,5 @@
 
 package ipam
 
-// slowdown is what the race detector costs at most.
+// slowdown is the largest factor by which the race detector slows the tests.
 const slowdown = 20

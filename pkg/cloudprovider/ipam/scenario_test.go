@@ -18,36 +18,36 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// TestScenarios runs the scenarios in testdata. A file begins with the rule
-// that it shows and holds documents of pools and, in the section named
-// scenario, steps ("> ...") with what they change: one line per Service whose
-// answer is another one, with its addresses, reason and message.
+// TestScenarios runs the scenarios in testdata. Each file begins with the rule that it
+// demonstrates, followed by sections with pools. The section "scenario" has the steps ("> ...").
+// Below each step is one line for every Service whose decision changed, with its addresses, reason
+// and message.
 //
 //	> pools FILE                      activates the pools of a section
 //	> subnets FILE POOL=NOW,FORMER... the same, with subnets for host parts; then "stuck" or "unseen"
-//	> create NAMESPACE/NAME ask=...   adds a Service
-//	> found NAMESPACE/NAME ADDRS ...  adds one in whose status others wrote
-//	> change NAMESPACE/NAME ask=...   changes what it asks for
-//	> unseen NAMESPACE/NAME ask=...   the same while no controller runs
+//	> create NAMESPACE/NAME key=...   adds a Service
+//	> found NAMESPACE/NAME ADDRS ...  adds a Service whose status another controller wrote
+//	> change NAMESPACE/NAME key=...   changes a Service's request
+//	> unseen NAMESPACE/NAME key=...   the same while no controller runs
 //	> nexthop NAMESPACE/NAME ADDRS    has announcers report next hops ("-" none)
 //	> announced NAMESPACE/NAME STATE  has announcers report served, contested, routed, overruled or dark;
 //	                                  with "unseen" after it, while no controller runs
-//	> offline NAMESPACE/NAME ask=...  adds a Service while no controller runs
+//	> offline NAMESPACE/NAME key=...  adds a Service while no controller runs
 //	> backup                          saves all Services with their status
-//	> restore NAMESPACE/NAME...       creates saved Services anew while no controller runs
+//	> restore NAMESPACE/NAME...       recreates saved Services while no controller runs
 //	> restore-as SAVED NEW            the same under another name
 //	> peer ADDR                       configures a BGP peer
-//	> delete NAMESPACE/NAME           removes it
-//	> status NAMESPACE/NAME ADDRS     writes to its status by hand ("-" clears)
+//	> delete NAMESPACE/NAME           deletes a Service
+//	> status NAMESPACE/NAME ADDRS     overwrites a Service's status ("-" clears)
 //	> namespace NAME label=value,...  sets the labels of a namespace
 //	> node NAME ADDRS                 adds a Node ("-" removes it)
-//	> apiserver ADDRS                 says where the API server is
-//	> exclude FROM-TO                 sets a range aside ("-" ends it)
-//	> later DURATION                  lets time pass
-//	> writes fail|work                breaks or mends the API server
+//	> apiserver ADDRS                 sets the API server's addresses
+//	> exclude FROM-TO                 excludes a range ("-" clears)
+//	> later DURATION                  advances the clock
+//	> writes fail|work                makes status writes fail or succeed
 //	> restart [in order]              starts a new controller, which takes the Services in any order
-//	> losses FILE                     shows what pools would take away
-//	> show                            shows pools, holdings and who waits
+//	> losses FILE                     shows the addresses that other pools would remove
+//	> show                            shows pools, allocations and waiting Services
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txtar")
 	if err != nil || len(files) == 0 {
@@ -69,7 +69,7 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// TestScenariosShowEveryReason keeps the scenarios complete.
+// TestScenariosShowEveryReason checks that each Reason appears in some scenario.
 func TestScenariosShowEveryReason(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txtar")
 	if err != nil {
@@ -93,7 +93,7 @@ func TestScenariosShowEveryReason(t *testing.T) {
 var reasons = []Reason{Allocated, AddressOutsidePools, PartialFamilies, NoPool, PoolExhausted, AddressNotInPool, AddressInUse,
 	NamespaceNotAllowed, SharingRefused, FamilyUnavailable, InvalidRequest, QuotaExceeded, ForeignAddress, NodeAddress, SubnetUnknown}
 
-// play runs the steps of a scenario and returns it with what they change.
+// play runs the steps in scenario, and returns the scenario with each step's output below it.
 func play(t *testing.T, archive *txtar.Archive, scenario string) string {
 	s := &stage{world: newWorld(t), files: map[string]string{}, shown: map[Key]string{}}
 	for _, f := range archive.Files {
@@ -112,15 +112,15 @@ func play(t *testing.T, archive *txtar.Archive, scenario string) string {
 	return out.String()
 }
 
-// stage is a world in which a scenario is played.
+// stage contains the state of a running scenario.
 type stage struct {
 	*world
 	files map[string]string
-	shown map[Key]string // the line about each Service that was shown last
-	saved map[Key]object // by the last backup
+	shown map[Key]string // the line last printed for each Service
+	saved map[Key]object // the last backup
 }
 
-// step takes a step and returns what it changes.
+// step runs one scenario step and returns its output.
 func (s *stage) step(words []string) string {
 	name, args := words[0], words[1:]
 	switch name {
@@ -180,7 +180,7 @@ func (s *stage) step(words []string) string {
 	return s.changes()
 }
 
-// circumstances takes a step that is about no Service.
+// circumstances runs a scenario step that changes the cluster rather than a single Service.
 func (s *stage) circumstances(name string, args []string) {
 	switch name {
 	case "namespace":
@@ -253,8 +253,7 @@ func (s *stage) ask(r *Request, words []string) {
 	}
 }
 
-// changes returns a line for each Service about which there is something new
-// to say.
+// changes returns a line for each Service whose decision or status has changed since the last call.
 func (s *stage) changes() string {
 	var out strings.Builder
 	for _, key := range s.order {

@@ -12,11 +12,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// epoch is when every world begins.
+// epoch is the start time of every test.
 var epoch = time.Date(2026, time.March, 1, 8, 0, 0, 0, time.UTC)
 
-// world is an Allocator with Services around it: it does what the service
-// controller does, with an API server that is a map.
+// world drives an Allocator as the service controller does, with a map in place of the API server.
 type world struct {
 	t          *testing.T
 	a          *Allocator
@@ -25,31 +24,31 @@ type world struct {
 	cluster    Cluster
 	namespaces map[string]map[string]string
 	objects    map[Key]*object
-	order      []Key // of creation
-	broken     bool  // whether writes of a status fail
+	order      []Key // creation order
+	broken     bool  // status writes fail
 	writes     int
-	version    int // the latest one
+	version    int // the latest resourceVersion
 }
 
 // object is a Service in the API server.
 type object struct {
-	spec    Request // what it asks for
+	spec    Request
 	status  []netip.Addr
-	version int // changes with everything that is written to it
+	version int // changes with every write
 
-	reason  Reason    // of the condition Allocated; empty: it has none
+	reason  Reason    // the Allocated condition's reason; empty if there is none
 	message string    // its message
 	since   time.Time // its transition time
 
-	// By the condition Announced:
+	// From the Announced condition.
 	nextHops  []netip.Addr
 	evidence  config.Evidence
 	overruled bool
 
-	answer Decision // the last one, whether it could be written or not
+	answer Decision // the last decision, written or not
 }
 
-// report makes the condition Announced say one thing of all addresses.
+// report simulates an Announced condition that reports state for all of o's addresses.
 func (o *object) report(state string, now time.Time) {
 	since := cmp.Or(o.evidence.Since, now)
 	o.nextHops, o.evidence, o.overruled = nil, config.Evidence{}, state == "overruled"
@@ -72,7 +71,7 @@ func newWorld(t *testing.T) *world {
 	}
 }
 
-// document reads pools as a user writes them.
+// document parses the YAML list of pools from a configuration.
 func document(t testing.TB, pools string) []config.Pool {
 	t.Helper()
 	text := "apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\npools:\n" + pools
@@ -86,7 +85,7 @@ func document(t testing.TB, pools string) []config.Pool {
 	return c.Pools
 }
 
-// configure activates pools and has every Service looked at again.
+// configure activates pools and reconciles every Service.
 func (w *world) configure(pools []config.Pool) {
 	w.pools = pools
 	w.reconfigure()
@@ -105,7 +104,8 @@ func (w *world) reconfigure() {
 	w.settle()
 }
 
-// create adds a Service; its status may show what others wrote.
+// create adds and reconciles a Service. status contains any addresses that another controller
+// wrote.
 func (w *world) create(spec Request, status ...netip.Addr) {
 	w.t.Helper()
 	w.add(spec, status...)
@@ -113,7 +113,7 @@ func (w *world) create(spec Request, status ...netip.Addr) {
 	w.settle()
 }
 
-// add is create without a look at the Service.
+// add adds a Service without reconciling it.
 func (w *world) add(spec Request, status ...netip.Addr) {
 	w.t.Helper()
 	if w.objects[spec.Key] != nil {
@@ -140,7 +140,8 @@ func (w *world) remove(key Key) {
 	w.settle()
 }
 
-// later lets time pass, and looks at the Services whose timer has ended.
+// later advances the clock by d, and reconciles the Services whose sharing grace period has
+// expired.
 func (w *world) later(d time.Duration) {
 	w.now = w.now.Add(d)
 	for _, key := range w.order {
@@ -151,7 +152,7 @@ func (w *world) later(d time.Duration) {
 	w.settle()
 }
 
-// request is what the controller would ask about a Service right now.
+// request builds a Service's Request from its spec and status, as the controller would.
 func (w *world) request(key Key) Request {
 	o := w.objects[key]
 	r := o.spec
@@ -166,8 +167,8 @@ func (w *world) request(key Key) Request {
 	return r
 }
 
-// pass decides about a Service and writes the answer. A write makes the
-// Service be looked at again, like an informer does.
+// pass calls Decide for a Service and writes the result. After a write it repeats, as it would
+// after an informer event.
 func (w *world) pass(key Key) {
 	for range 3 {
 		o := w.objects[key]
@@ -179,7 +180,7 @@ func (w *world) pass(key Key) {
 	w.t.Fatalf("%s is written again and again: %+v", key, w.objects[key].answer)
 }
 
-// write makes a status show the answer, and tells whether it had to.
+// write stores o's last decision in its status, and reports whether the status changed.
 func (w *world) write(o *object) bool {
 	d := o.answer
 	if o.reason == d.Reason && o.message == d.Message && slices.Equal(o.status, d.Addresses) {
@@ -190,7 +191,7 @@ func (w *world) write(o *object) bool {
 	return true
 }
 
-// store makes a status show a decision that was made at some time.
+// store writes the decision d, made at the time at, to o's status.
 func (w *world) store(o *object, d Decision, at time.Time) {
 	kept := slices.ContainsFunc(o.status, func(a netip.Addr) bool { return slices.Contains(d.Addresses, a) })
 	if o.reason == "" || o.reason.OK() != d.Reason.OK() || !kept {
@@ -200,13 +201,13 @@ func (w *world) store(o *object, d Decision, at time.Time) {
 	o.version = w.next()
 }
 
-// next returns a version that no object has had.
+// next returns a new resourceVersion.
 func (w *world) next() int {
 	w.version++
 	return w.version
 }
 
-// settle serves whom the Allocator wakes until it wakes nobody.
+// settle reconciles the Services that Wake returns, until it returns none.
 func (w *world) settle() {
 	for range 100 {
 		keys := w.a.Wake()
@@ -220,8 +221,7 @@ func (w *world) settle() {
 	w.t.Fatal("the Allocator wakes Services for ever")
 }
 
-// restart replaces the Allocator by one that has read the Services in some
-// order, and looks at each in that order.
+// restart replaces the Allocator, and then restores and reconciles the Services in the given order.
 func (w *world) restart(order []Key) {
 	w.restore(order)
 	for _, key := range order {
@@ -230,8 +230,8 @@ func (w *world) restart(order []Key) {
 	w.settle()
 }
 
-// restore replaces the Allocator by one that has read the Services and decided
-// nothing.
+// restore replaces the Allocator and restores the Services in the given order, without calling
+// Decide.
 func (w *world) restore(order []Key) {
 	w.a = New()
 	w.a.Configure(w.pools, w.cluster)
@@ -246,7 +246,7 @@ func (w *world) restore(order []Key) {
 	w.a.Restore(requests)
 }
 
-// statuses is what all statuses show, by name.
+// statuses returns the addresses in each Service's status.
 func (w *world) statuses() map[Key][]netip.Addr {
 	out := map[Key][]netip.Addr{}
 	for key, o := range w.objects {
@@ -255,7 +255,7 @@ func (w *world) statuses() map[Key][]netip.Addr {
 	return out
 }
 
-// wish makes a Request out of words: a name and name=value pairs.
+// wish builds a Request for the Service key from name=value settings.
 func wish(t *testing.T, key string, words ...string) Request {
 	t.Helper()
 	namespace, name, ok := strings.Cut(key, "/")
@@ -272,7 +272,7 @@ func wish(t *testing.T, key string, words ...string) Request {
 	return r
 }
 
-// ask changes a Request by one name=value.
+// ask applies one name=value setting to r.
 func (r *Request) ask(word string) error {
 	name, value, _ := strings.Cut(word, "=")
 	list := strings.FieldsFunc(value, func(c rune) bool { return c == ',' })

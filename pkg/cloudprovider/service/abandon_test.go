@@ -10,7 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// left returns what a status says of us and of announcers.
+// left returns the types of the conditions on a Service.
 func (api *apiserver) left(t *testing.T, key string) []string {
 	t.Helper()
 	svc, err := api.get(key)
@@ -49,7 +49,7 @@ func TestAnnouncedConditionGoesWithOurs(t *testing.T) {
 				t.Errorf("%d patches, want one more", got)
 			}
 
-			api.edit(t, "web/s", announcing) // was under way when ours went
+			api.edit(t, "web/s", announcing) // an announcer's write that was still in flight
 			eventually(t, "nothing is left of what came late", func() bool { return len(api.left(t, "web/s")) == 0 })
 			l.settle(t)
 			if got := api.patched("web/s"); got != 3 {
@@ -73,8 +73,8 @@ func TestAnnouncedConditionThatCameWhileNobodyLedIsTakenBack(t *testing.T) {
 	}
 }
 
-// The late condition of a Service that somebody else serves must not make its
-// address ours, even if it cannot be taken back.
+// A late Announced condition on another controller's Service must not make its IP ours, even if the
+// condition cannot be removed.
 func TestLateConditionThatStaysHoldsNoAddress(t *testing.T) {
 	other := "example.com/other"
 	api := newAPIServer()

@@ -19,7 +19,7 @@ func TestNamesakeOfADeletedServiceStartsAnew(t *testing.T) {
 	}
 	l.stop()
 	api.remove(t, "web/a")
-	api.create(lb("a", showing("192.0.2.11"))) // of b
+	api.create(lb("a", showing("192.0.2.11"))) // b's IP
 	l = lead(t, api, pool(3))
 	eventually(t, "a has an address of its own", func() bool { return api.address(t, "web/a") == "192.0.2.10" })
 	l.settle(t)

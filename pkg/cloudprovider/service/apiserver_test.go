@@ -25,31 +25,31 @@ import (
 
 var servicesResource = v1.Resource("services")
 
-// An apiserver is what the tests know of the real one: client-go's fake, with
-// Services kept here. The fake knows neither versions nor conflicts, nor what a
-// change of type does to a status, and answers one request at a time.
+// An apiserver is client-go's fake with a more realistic implementation of Services. The plain fake
+// has no resourceVersions or conflicts, does not clear the status when the type changes, and serves
+// one request at a time.
 type apiserver struct {
 	*fake.Clientset
 
 	mu       sync.Mutex
 	version  int
 	services map[string]*v1.Service // by key
-	log      []watch.Event          // everything that ever happened to Services
+	log      []watch.Event          // all Service events so far
 	wake     chan struct{}          // closed and replaced when the log grows
 	patches  []string               // keys of the Services that were patched
-	refused  int                    // patches answered with an error
+	refused  int                    // patches that failed
 
 	onList  func()                 // called before Services are listed
 	onGet   func(key string) error // called before the controller reads a Service
 	onPatch func(key string) error // called before a Service is patched
-	after   func(key string) error // called after one was: the answer that gets lost
+	after   func(key string) error // called after a patch, to simulate a lost response
 }
 
 func newAPIServer(objects ...runtime.Object) *apiserver {
 	return &apiserver{Clientset: fake.NewClientset(objects...), version: 1, services: map[string]*v1.Service{}, wake: make(chan struct{})}
 }
 
-// CoreV1 is the fake's, but for Services.
+// CoreV1 returns the fake's client, with Services replaced by our implementation.
 func (api *apiserver) CoreV1() coreclient.CoreV1Interface {
 	return core{api.Clientset.CoreV1(), api}
 }
@@ -63,7 +63,7 @@ func (c core) Services(namespace string) coreclient.ServiceInterface {
 	return serviceClient{s: c.s, namespace: namespace}
 }
 
-// A serviceClient has what the controller uses; all else panics.
+// A serviceClient implements the methods that the controller uses. All others panic.
 type serviceClient struct {
 	coreclient.ServiceInterface
 	s         *apiserver
@@ -108,7 +108,7 @@ func (api *apiserver) list() *v1.ServiceList {
 	api.mu.Lock()
 	defer api.mu.Unlock()
 	list := &v1.ServiceList{ListMeta: metav1.ListMeta{ResourceVersion: strconv.Itoa(api.version)}}
-	for key := range api.services { // in any order: nobody may rely on one
+	for key := range api.services { // in random order, so that no test relies on it
 		list.Items = append(list.Items, *api.services[key].DeepCopy())
 	}
 	return list
@@ -124,7 +124,7 @@ func (api *apiserver) get(key string) (*v1.Service, error) {
 	return svc.DeepCopy(), nil
 }
 
-// patch answers a patch of the status subresource as the real one does.
+// patch applies a patch to a Service's status subresource as the real API server does.
 func (api *apiserver) patch(key string, patch []byte) (*v1.Service, error) {
 	api.mu.Lock()
 	first := api.onPatch
@@ -175,8 +175,8 @@ func (api *apiserver) merge(key string, patch []byte) (*v1.Service, error) {
 	return is.DeepCopy(), nil
 }
 
-// record gives an object its version and shows it to the watchers. It is gone
-// with its last finalizer if it is being deleted.
+// record stores svc with a new resourceVersion and notifies the watchers. A Service that is being
+// deleted is removed once it has no finalizers.
 func (api *apiserver) record(kind watch.EventType, svc *v1.Service) {
 	api.version++
 	svc.ResourceVersion = strconv.Itoa(api.version)
@@ -193,8 +193,7 @@ func (api *apiserver) record(kind watch.EventType, svc *v1.Service) {
 	api.wake = make(chan struct{})
 }
 
-// watch shows what happens after a version. Nothing is lost, however slow the
-// reader is.
+// watch streams the Service events after version. It drops none, however slow the reader is.
 func (api *apiserver) watch(version string) (watch.Interface, error) {
 	from, err := strconv.Atoi(version)
 	if err != nil {
@@ -275,7 +274,7 @@ func (api *apiserver) remove(t *testing.T, key string) {
 	api.record(watch.Modified, is)
 }
 
-// patched returns how many patches were asked for, of all Services or of one.
+// patched returns the number of patch requests for the given Services, or for all if keys is empty.
 func (api *apiserver) patched(keys ...string) int {
 	api.mu.Lock()
 	defer api.mu.Unlock()
@@ -288,7 +287,7 @@ func (api *apiserver) patched(keys ...string) int {
 	return n
 }
 
-// set changes the callbacks.
+// set calls change with the lock held, to replace the callbacks safely.
 func (api *apiserver) set(change func(*apiserver)) {
 	api.mu.Lock()
 	defer api.mu.Unlock()

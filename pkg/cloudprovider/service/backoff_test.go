@@ -77,7 +77,7 @@ func TestMovesTakeTurns(t *testing.T) {
 	pause("e", time.Hour, 0)
 	pause("f", time.Hour, 10*s)
 	pause("g", time.Hour, 20*s)
-	// Another interval counts for those who wait as well.
+	// A new interval also applies to Services that are already waiting.
 	for interval, want := range map[time.Duration]time.Duration{time.Minute: time.Minute, 0: 0} {
 		if got := turns.delay("g", interval, noon.Add(time.Hour)); got != want {
 			t.Errorf("with an interval of %s: waits for %s", interval, got)

@@ -23,8 +23,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/events"
 )
 
-// patience bounds every wait for something that must come. It is generous: the
-// machine may be slow and busy.
+// patience is the timeout for every expected result. It is generous, because the machine may be
+// slow and busy.
 const patience = time.Minute
 
 func eventually(t *testing.T, what string, ok func() bool) {
@@ -41,9 +41,9 @@ type leader struct {
 	*Controller
 	api    *apiserver
 	events *events.Recorder
-	stop   func() // like kill -9, as far as the API server can tell
+	stop   func() // to the API server, this looks like kill -9
 
-	unfinished atomic.Int64 // keys that are queued, being decided about or being written
+	unfinished atomic.Int64 // keys that are queued, being processed or being written
 }
 
 // countedStore counts a key from when it enters the work queue.
@@ -57,7 +57,7 @@ func (s countedStore) Push(key ipam.Key) {
 	s.Queue.Push(key)
 }
 
-// countedQueue counts it until it is done. Len would leave it out once a worker has taken it.
+// countedQueue stops counting a key when it is done. Len would omit keys that a worker has taken.
 type countedQueue struct {
 	workqueue.TypedInterface[ipam.Key]
 	unfinished *atomic.Int64
@@ -68,7 +68,7 @@ func (q countedQueue) Done(key ipam.Key) {
 	q.unfinished.Add(-1)
 }
 
-// countKeys replaces the Controller's queue by one that keeps l.unfinished.
+// countKeys replaces the Controller's queue with a queue that maintains l.unfinished.
 func (l *leader) countKeys() {
 	l.queue.ShutDown()
 	store := countedStore{workqueue.DefaultQueue[ipam.Key](), &l.unfinished}
@@ -78,7 +78,7 @@ func (l *leader) countKeys() {
 	})
 }
 
-// lead starts a Controller; without a document it has no configuration.
+// lead starts a Controller with the configuration in document, or without one if document is empty.
 func lead(t *testing.T, api *apiserver, document string) *leader {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -106,7 +106,7 @@ func lead(t *testing.T, api *apiserver, document string) *leader {
 	return l
 }
 
-// load reads a document that starts after its kind.
+// load parses a configuration whose YAML omits apiVersion and kind.
 func load(t *testing.T, document string) config.Config {
 	t.Helper()
 	c, err := config.Load([]byte("apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\n" + document))
@@ -116,12 +116,12 @@ func load(t *testing.T, document string) config.Config {
 	return c
 }
 
-// pool is a document with one pool of that many addresses from 192.0.2.10 on.
+// pool returns the YAML for one pool of size addresses, starting at 192.0.2.10.
 func pool(size int) string {
 	return fmt.Sprintf("pools:\n- name: public\n  addresses: [192.0.2.10-192.0.2.%d]\n", 9+size)
 }
 
-// lb is a Service of type LoadBalancer in namespace web.
+// lb returns a Service of type LoadBalancer in the namespace web, modified by change.
 func lb(name string, change ...func(*v1.Service)) *v1.Service {
 	svc := &v1.Service{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "web", Name: name},
@@ -137,7 +137,7 @@ func lb(name string, change ...func(*v1.Service)) *v1.Service {
 	return svc
 }
 
-// showing gives a Service addresses in its status that we have not given.
+// showing returns an edit that sets a Service's ingress to addresses, as another writer would.
 func showing(addresses ...string) func(*v1.Service) {
 	return func(svc *v1.Service) {
 		svc.Status.LoadBalancer.Ingress = nil
@@ -147,7 +147,8 @@ func showing(addresses ...string) func(*v1.Service) {
 	}
 }
 
-// given gives a Service addresses as we would have, some time ago.
+// given returns an edit that sets the ingress and Allocated condition as if we had allocated
+// addresses age ago.
 func given(age time.Duration, addresses ...string) func(*v1.Service) {
 	return func(svc *v1.Service) {
 		vip := v1.LoadBalancerIPModeVIP
@@ -162,7 +163,7 @@ func given(age time.Duration, addresses ...string) func(*v1.Service) {
 	}
 }
 
-// verdict is a message that confirms addresses of the pool.
+// verdict returns an Allocated message that confirms addresses from the pool "public".
 func verdict(addresses ...string) string {
 	var confirmed []config.Confirmation
 	for _, a := range addresses {
@@ -185,7 +186,7 @@ func (api *apiserver) address(t *testing.T, key string) string {
 	return strings.Join(out, ",")
 }
 
-// reason returns the reason in our condition, "" without one.
+// reason returns the reason of a Service's Allocated condition, or "" if it has none.
 func (api *apiserver) reason(t *testing.T, key string) string {
 	t.Helper()
 	svc, err := api.get(key)
@@ -210,13 +211,13 @@ func (api *apiserver) awaitReason(t *testing.T, key, reason string) {
 	eventually(t, key+": "+reason, func() bool { return api.reason(t, key) == reason })
 }
 
-// settle waits until everything that has happened so far has been looked at, and all
-// writes have ended. Events arrive in their order, so a newcomer is queued last.
+// settle waits until the controller has processed all earlier events and finished its writes.
+// Events arrive in order, so it creates a marker Service and waits for that.
 func (l *leader) settle(t *testing.T) {
 	t.Helper()
 	marker := fmt.Sprintf("marker-%d", time.Now().UnixNano())
 	l.api.create(lb(marker, func(svc *v1.Service) {
-		class := "ccm-baremetal.io/announcer" // served whatever the document says of others
+		class := "ccm-baremetal.io/announcer" // managed even without handleUnclassed
 		svc.Spec.LoadBalancerClass = &class
 		svc.Annotations = map[string]string{lbrequest.AnnotationPool: "no-such-pool"}
 	}))
@@ -226,7 +227,7 @@ func (l *leader) settle(t *testing.T) {
 	l.api.remove(t, "web/"+marker)
 }
 
-// writes returns how many patches were asked for, but for those of markers.
+// writes returns the number of patch requests, excluding the marker Services that settle creates.
 func (api *apiserver) writes() int {
 	api.mu.Lock()
 	defer api.mu.Unlock()

@@ -37,7 +37,7 @@ func TestExternalIPsInConflictAreTold(t *testing.T) {
 		svc.Annotations = map[string]string{lbrequest.AnnotationAddresses: "192.0.2.11"}
 	}))
 	told("web/late: 192.0.2.11 is an external IP of web/early, which receives the traffic to its own ports")
-	// To name one's own address is no conflict.
+	// Listing the Service's own IP is not a conflict.
 	api.edit(t, "web/balanced", func(svc *v1.Service) { svc.Spec.ExternalIPs = []string{"192.0.2.10"} })
 	l.settle(t)
 	if got := l.events.With("Warning ExternalIPConflict"); len(got) != 3 {
@@ -59,7 +59,7 @@ func TestExternalIPOfALoadBalancerIsARequest(t *testing.T) {
 	if got := api.awaitAddress(t, "web/other"); got != "192.0.2.10" {
 		t.Errorf("without one of ours: %s", got)
 	}
-	// Who has an address keeps it.
+	// A Service that already has an IP keeps it.
 	api.edit(t, "web/other", func(svc *v1.Service) { svc.Spec.ExternalIPs = []string{"192.0.2.14"} })
 	l.settle(t)
 	if got := api.address(t, "web/other"); got != "192.0.2.10" {
@@ -70,8 +70,7 @@ func TestExternalIPOfALoadBalancerIsARequest(t *testing.T) {
 	}
 }
 
-// To ask for an address replaces being selected by its pool, also after the
-// Service has got it.
+// Requesting an IP overrides its pool's selector, even after the Service has got the IP.
 func TestExternalIPStaysARequestOnceItIsGranted(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, pool(5)+"- {name: edge, addresses: [198.51.100.1], serviceSelector: tier=edge, onMismatch: reassign}\n")

@@ -18,7 +18,7 @@ func TestEachEditOfThePoolCostsAtMostTwoWrites(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, "pools:\n- {name: z1, addresses: [198.51.100.32/28]}\n- {name: z2, addresses: [198.51.100.64/28]}\n")
 	api.create(lb("s"))
-	api.awaitAddress(t, "web/s") // .32, which is given out last for a while
+	api.awaitAddress(t, "web/s") // .32, which cools down once it is freed
 	for _, edit := range []struct{ pool, address string }{{"z2", "198.51.100.64"}, {"nope", "198.51.100.64"}, {"z1", "198.51.100.33"}} {
 		before := api.patched("web/s")
 		api.edit(t, "web/s", func(svc *v1.Service) { svc.Annotations = map[string]string{lbrequest.AnnotationPool: edit.pool} })
@@ -40,7 +40,7 @@ func TestNamespaceGoesWhoeverRemovesItsFinalizers(t *testing.T) {
 		api.awaitAddress(t, fmt.Sprintf("web/s%d", i))
 	}
 	l.stop()
-	for i := range 5 { // by another controller, before it was uninstalled
+	for i := range 5 { // finalizers left by a controller that has been uninstalled
 		api.edit(t, fmt.Sprintf("web/s%d", i), finalizer)
 		api.remove(t, fmt.Sprintf("web/s%d", i))
 	}
@@ -92,7 +92,7 @@ func TestClassDecidesWhichServicesAreManaged(t *testing.T) {
 		api.edit(t, "web/own", func(svc *v1.Service) {
 			svc.Spec.Type = v1.ServiceTypeLoadBalancer
 			class(other)(svc)
-			showing("203.0.113.9")(svc) // which the other controller is quick to give
+			showing("203.0.113.9")(svc) // the other controller allocates at once
 		})
 		api.awaitReason(t, "web/own", "")
 		l.settle(t)

@@ -96,7 +96,7 @@ func TestFinalizerGoesWhenTheForeignAddressIsCleared(t *testing.T) {
 				api.remove(t, "web/s")
 			}
 			lead(t, api, pool(3))
-			api.awaitReason(t, "web/s", "ForeignAddress") // the plugin finds a stuck Service by it
+			api.awaitReason(t, "web/s", "ForeignAddress") // the plugin finds a stuck Service by this reason
 			api.edit(t, "web/s", showing())
 			if api.hasFinalizer("web/s") {
 				t.Errorf("deleted %t: the finalizer is still there", deleted)

@@ -56,7 +56,7 @@ func TestImpactWaitsForTheServices(t *testing.T) {
 	}
 }
 
-// machine is a Node with labels, each written as key=value.
+// machine returns a Node with labels, each written as key=value.
 func machine(name string, labels ...string) *v1.Node {
 	n := &v1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{}}}
 	for _, l := range labels {
@@ -70,7 +70,7 @@ func labelled(key, value string) func(*v1.Service) {
 	return func(svc *v1.Service) { svc.Labels = map[string]string{key: value} }
 }
 
-// restored is a Balancer that knows what Services hold under a configuration.
+// restored returns a Balancer configured with c and loaded with the allocations of services.
 func restored(c config.Config, services []*v1.Service) *balancer.Balancer {
 	b := balancer.New(func(string) map[string]string { return nil })
 	b.Configure(c, ipam.Cluster{})
@@ -167,7 +167,7 @@ func TestFirstImpactGoesByWhatTheServicesSay(t *testing.T) {
 		lb("outside", given(time.Hour, "203.0.113.1")), // kept as well
 		lb("moved", given(time.Hour, "198.51.100.1")),
 		lb("foreign", given(time.Hour, "192.0.2.11"), func(svc *v1.Service) { svc.Spec.LoadBalancerClass = &class }),
-		lb("adopted", showing("192.0.2.12")), // was not given by us
+		lb("adopted", showing("192.0.2.12")), // not allocated by us
 		lb("new"),
 		lb("left", given(time.Hour, "192.0.2.13"), func(svc *v1.Service) { svc.Spec.Type = v1.ServiceTypeClusterIP }),
 	}

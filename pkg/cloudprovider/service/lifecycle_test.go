@@ -20,7 +20,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// picture shows addresses, condition and finalizers of each Service.
+// picture prints the addresses, conditions and finalizers of each Service, for comparison.
 func picture(services map[string]*v1.Service) string {
 	var out strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(services)) {
@@ -43,7 +43,7 @@ func TestGrowingOrCuttingAPoolMovesAndWritesNothing(t *testing.T) {
 	for i := range 5 {
 		api.awaitAddress(t, fmt.Sprintf("web/s%d", i))
 	}
-	// Put one at the end, so that the middle is unused.
+	// Move one Service to the end of the pool, so that the middle is unused.
 	api.edit(t, "web/s4", func(svc *v1.Service) {
 		svc.Annotations = map[string]string{lbrequest.AnnotationAddresses: "192.0.2.127"}
 	})
@@ -269,7 +269,7 @@ func TestLeftOverFinalizerDoesNotBlockDeletion(t *testing.T) {
 	}
 	l.stop()
 	api.edit(t, "web/s", func(svc *v1.Service) { svc.Finalizers = []string{helpers.LoadBalancerCleanupFinalizer} })
-	api.remove(t, "web/s") // while nobody leads
+	api.remove(t, "web/s") // while there is no leader
 	lead(t, api, pool(1))
 	eventually(t, "the service is gone", func() bool {
 		_, err := api.get("web/s")

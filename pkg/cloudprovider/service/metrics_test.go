@@ -21,7 +21,7 @@ var stable = []string{"ccm_baremetal_pool_addresses", "ccm_baremetal_pool_addres
 	"ccm_baremetal_pool_services_waiting", "ccm_baremetal_services_waiting", "ccm_baremetal_services_moving", "ccm_baremetal_service_patches_total",
 	"ccm_baremetal_duplicate_addresses_total", "ccm_baremetal_status_repairs_total", "ccm_baremetal_restored_services"}
 
-// The two metrics whose samples depend on time or on what came together.
+// The two metrics whose values depend on timing.
 const (
 	latencyText = `# HELP ccm_baremetal_allocation_latency_seconds [ALPHA] Time from a Service becoming a LoadBalancer to its first address.
 # TYPE ccm_baremetal_allocation_latency_seconds histogram
@@ -31,7 +31,7 @@ const (
 `
 )
 
-// described fails unless a metric is gathered with this help and of this kind.
+// described fails the test unless registry has a metric with the HELP and TYPE lines in want.
 func described(t *testing.T, registry metrics.KubeRegistry, want string) {
 	t.Helper()
 	families, err := registry.Gather()
@@ -47,7 +47,7 @@ func described(t *testing.T, registry metrics.KubeRegistry, want string) {
 	}
 }
 
-// tools/monitoring looks for the counters of its rules and panels in this page.
+// tools/monitoring checks that the counters in its rules and panels appear in this golden file.
 func TestMetricsAtStart(t *testing.T) {
 	registry := metrics.NewKubeRegistry()
 	registry.MustRegister(lead(t, newAPIServer(), pool(3)).Latency())
@@ -68,7 +68,7 @@ func TestLatencyIsThatOfTheFirstAddress(t *testing.T) {
 			svc.CreationTimestamp = metav1.NewTime(time.Now().Add(-ago).Truncate(time.Second))
 		}
 	}
-	api.create(lb("old", created(time.Hour))) // before anybody led
+	api.create(lb("old", created(time.Hour))) // before there was a leader
 	api.create(lb("served", given(time.Hour, "192.0.2.12")))
 	l := lead(t, api, pool(3))
 	registry := metrics.NewKubeRegistry()
@@ -112,7 +112,7 @@ func TestMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer golden.Close()
-	// How often it was decided depends on what came together.
+	// The number of decisions depends on how events were batched.
 	if err := testutil.GatherAndCompare(registry, golden, stable...); err != nil {
 		t.Error(err)
 	}

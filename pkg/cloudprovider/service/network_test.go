@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// announcerSays writes the condition Announced as an announcer does.
+// announcerSays returns an edit that sets the Announced condition, as an announcer does.
 func announcerSays(status metav1.ConditionStatus, reason, message string) func(*v1.Service) {
 	return func(svc *v1.Service) {
 		meta.SetStatusCondition(&svc.Status.Conditions, metav1.Condition{Type: config.ConditionAnnounced, Status: status, Reason: reason, Message: message})

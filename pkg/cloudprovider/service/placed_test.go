@@ -25,7 +25,7 @@ func readyNode(name string) *v1.Node {
 	}
 }
 
-// home returns that of 192.0.2.10 as a Service stores it.
+// home returns the assigned node of 192.0.2.10 from a Service's Placed condition.
 func (api *apiserver) home(t *testing.T, key string) string {
 	t.Helper()
 	svc, err := api.get(key)

@@ -11,8 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// movers is a document whose pool has been cut down to nothing that is in use,
-// with another one to go to.
+// movers returns a configuration that reassigns all Services to a new pool, one per interval.
 func movers(interval string) string {
 	return "services: {reassignInterval: " + interval + "}\npools:\n" +
 		"- {name: public, addresses: [192.0.2.99], autoAssign: false, onMismatch: reassign}\n" +
@@ -46,11 +45,11 @@ func TestReassignMovesOneServiceAfterTheOther(t *testing.T) {
 		}
 	}
 	l.stop()
-	lead(t, api, movers("0s")) // knows from the conditions that they have to move
+	lead(t, api, movers("0s")) // the new leader finds the pending moves in the conditions
 	eventually(t, "all have moved", func() bool { return moved() == 4 })
 }
 
-// People prepare DNS records and firewalls by what check-config foretells.
+// Users prepare DNS records and firewalls based on check-config's prediction.
 func TestReassignMovesAsForetoldWhileAWriteIsUnderWay(t *testing.T) {
 	api := newAPIServer()
 	writing, written := make(chan struct{}), make(chan struct{})

@@ -54,8 +54,8 @@ func TestRequestSaysAllThatMatters(t *testing.T) {
 	}
 }
 
-// TestRequestsOfServices reads what Services of other products say. An empty want means
-// that the request is not understood, and invalid is part of what is said then.
+// TestRequestsOfServices parses our annotations and other products'. For an invalid request,
+// invalid is a part of the expected error.
 func TestRequestsOfServices(t *testing.T) {
 	for name, c := range map[string]struct {
 		annotations map[string]string

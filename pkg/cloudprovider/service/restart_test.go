@@ -92,8 +92,7 @@ func TestRestartMovesNothingWhateverTheOrder(t *testing.T) {
 	}
 }
 
-// TestStatusThatWasEditedWhileNobodyLedIsPutRight starts with what was given,
-// not with what the statuses show.
+// A new leader restores the IPs that the Allocated condition confirms, not the edited ingress.
 func TestStatusThatWasEditedWhileNobodyLedIsPutRight(t *testing.T) {
 	for name, edited := range map[string][]string{
 		"cleared":                        nil,
@@ -116,8 +115,7 @@ func TestStatusThatWasEditedWhileNobodyLedIsPutRight(t *testing.T) {
 	}
 }
 
-// TestConditionThatConfirmsNothingGivesNothing starts with a condition that
-// somebody wrote by hand: only what a message confirms was given.
+// A hand-written condition allocates nothing unless its message confirms an IP.
 func TestConditionThatConfirmsNothingGivesNothing(t *testing.T) {
 	api := newAPIServer()
 	forge := func(message string) func(*v1.Service) {
@@ -186,9 +184,9 @@ func TestFrozenLeaderCannotOverwriteItsSuccessor(t *testing.T) {
 	successor := lead(t, api, "pools:\n- addresses: [198.51.100.0/28]\n")
 	api.awaitAddress(t, "web/a")
 	successor.settle(t)
-	successor.stop() // so that it cannot repair what the old one does
+	successor.stop() // so that it cannot repair the old leader's write
 	before := api.picture()
-	// Only the late patch counts: what the old one would do next, it would not live to do.
+	// Only the late patch matters. A real former leader would exit before its next write.
 	api.set(func(s *apiserver) { s.onPatch = func(string) error { return errors.New("no lease, no answer") } })
 	close(thaw)
 	eventually(t, "the late patch is answered", func() bool {
@@ -201,7 +199,7 @@ func TestFrozenLeaderCannotOverwriteItsSuccessor(t *testing.T) {
 	}
 }
 
-// picture shows what each Service has.
+// picture prints the addresses, conditions and finalizers of all Services.
 func (api *apiserver) picture() string {
 	api.mu.Lock()
 	defer api.mu.Unlock()

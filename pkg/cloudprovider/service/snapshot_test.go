@@ -22,14 +22,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inventory"
 )
 
-// aged makes a Service one of that many hours.
+// aged returns an edit that makes a Service the given number of hours old.
 func aged(hours int) func(*v1.Service) {
 	return func(svc *v1.Service) {
 		svc.CreationTimestamp = metav1.NewTime(time.Now().Add(-time.Duration(hours) * time.Hour))
 	}
 }
 
-// refusedWith gives a Service our condition with status False.
+// refusedWith returns an edit that sets the Allocated condition to False.
 func refusedWith(reason, message string) func(*v1.Service) {
 	return func(svc *v1.Service) {
 		svc.Status.Conditions = []metav1.Condition{{Type: ConditionAllocated, Status: metav1.ConditionFalse, Reason: reason, Message: message}}
@@ -40,7 +40,8 @@ func fromPool(names string) func(*v1.Service) {
 	return func(svc *v1.Service) { svc.Annotations = map[string]string{lbrequest.AnnotationPool: names} }
 }
 
-// surveyed is a cluster of these Services, two Nodes and an API server.
+// surveyed returns a snapshot of, and a client for, a cluster with services, two Nodes and an API
+// server endpoint.
 func surveyed(t *testing.T, services ...*v1.Service) (balancer.Snapshot, *fake.Clientset) {
 	t.Helper()
 	n := machine("n1")
@@ -136,12 +137,12 @@ func TestSurveyedImpactIsThatOfTheController(t *testing.T) {
 	if len(moved) != 1 || moved[0].Service != "web/a" || moved[0].Fate != balancer.Moved || moved[0].To.String() != "198.51.100.1" {
 		t.Errorf("%+v", moved)
 	}
-	// The one address to move to goes to a Service that waits for it.
+	// The only replacement IP goes to a Service that is already waiting for it.
 	s, _ = surveyed(t, append(holders, lb("waits", aged(3), fromPool("new"), refusedWith("NoPool", "x")))...)
 	if got := s.Impact(&before, after, time.Now()).Effects; len(got) != 0 {
 		t.Errorf("%+v", got)
 	}
-	// Who has not been given anything yet has nothing to lose.
+	// A Service without an IP has nothing to lose.
 	s, _ = surveyed(t, append(holders, lb("unseen", aged(1)))...)
 	unclassed := load(t, "services: {handleUnclassed: false}\npools:\n- {name: public, addresses: [192.0.2.12-192.0.2.19]}\n")
 	wide := load(t, "pools:\n- {name: public, addresses: [192.0.2.12-192.0.2.19]}\n")

@@ -41,20 +41,20 @@ func finalized(svc *v1.Service) {
 	svc.Finalizers = []string{"example.com/other", helpers.LoadBalancerCleanupFinalizer}
 }
 
-// others is what other controllers keep in a status.
+// others adds an unrelated controller's condition to svc.
 func others(svc *v1.Service) {
 	svc.Status.Conditions = append(svc.Status.Conditions, metav1.Condition{
 		Type: "example.com/Ready", Status: metav1.ConditionTrue, Reason: "Ready", Message: "ready"})
 }
 
-// announcing is what announcers say in a status.
+// announcing adds a True Announced condition to svc.
 func announcing(svc *v1.Service) {
 	svc.Status.Conditions = append(svc.Status.Conditions, metav1.Condition{
 		Type: config.ConditionAnnounced, Status: metav1.ConditionTrue, Reason: "Layer2", Message: "from n1"})
 }
 
-// TestPatch applies each patch as the API server would, and looks at the
-// outcome: addresses, our condition, finalizers. An empty want: no patch.
+// TestPatch applies each patch as the API server would, and checks the resulting addresses,
+// Allocated condition and finalizers. An empty out means no patch.
 func TestPatch(t *testing.T) {
 	proxy := v1.LoadBalancerIPModeProxy
 	for name, c := range map[string]struct {
@@ -254,8 +254,7 @@ func TestMessageFitsIntoTheStatusWhateverAnnotationsSay(t *testing.T) {
 	}
 }
 
-// messageFor returns what the condition of a Service says that has a value in
-// an annotation.
+// messageFor returns the Allocated message for a Service with the given annotation and value.
 func messageFor(t *testing.T, annotation, value string) string {
 	t.Helper()
 	svc := lb("gw", func(svc *v1.Service) { svc.Annotations = map[string]string{annotation: value} })

@@ -119,7 +119,7 @@ func TestDeclineReplacesOnlyAWithheldAddress(t *testing.T) {
 		api.create(lb("s"))
 		for _, address := range []string{"192.0.2.10", "192.0.2.11"} {
 			api.edit(t, "web/s", ourAnnotation("decline", address))
-			time.Sleep(time.Hour) // the address before has cooled down
+			time.Sleep(time.Hour) // the previous address has cooled down
 			api.wantUnannounced(t, "web/s", address)
 			api.edit(t, "web/s", withholds(address))
 			synctest.Wait()
@@ -127,7 +127,7 @@ func TestDeclineReplacesOnlyAWithheldAddress(t *testing.T) {
 		api.wantUnannounced(t, "web/s", "192.0.2.12")
 
 		api.create(lb("last", ourAnnotation("decline", "true")))
-		api.wantUnannounced(t, "web/last", "192.0.2.10") // no other one is free
+		api.wantUnannounced(t, "web/last", "192.0.2.10") // no other address is free
 		if got := l.events.With("Warning UnknownAnnotation"); len(got) != 1 {
 			t.Errorf("warnings %q, want one for the value that is no address", got)
 		}
@@ -179,7 +179,7 @@ func TestAddressInUseIsReplacedFiveTimesInARow(t *testing.T) {
 		api.edit(t, "web/s", ourAnnotation("decline", "192.0.2.15"))
 		api.wantHeld(t, "web/s", "192.0.2.16")
 
-		// Once it is served, a further address gets its own tries.
+		// Once the Service is served, the limit resets for its next address.
 		const served = "announcing 192.0.2.16 from n1, eth0"
 		api.edit(t, "web/s", announcerSays(metav1.ConditionTrue, "Layer2", served))
 		synctest.Wait()

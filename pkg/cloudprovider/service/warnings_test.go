@@ -8,7 +8,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 )
 
-// The API server forgets events after an hour.
+// Events expire after an hour.
 func TestEventsOfAPendingServiceDoNotRunOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPIServer()
@@ -63,7 +63,7 @@ func TestRestartsDoNotPostponeAWarning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPIServer()
 		api.create(lb("waits", func(svc *v1.Service) { svc.Spec.LoadBalancerIP = "nonsense" }))
-		// The third leader sees minute 45. The fourth cannot know that it warned.
+		// The third leader is running at minute 45. The fourth has no record of that warning.
 		for i, want := range []int{1, 0, 1, 1} {
 			l := lead(t, api, pool(1))
 			time.Sleep(20 * time.Minute)

@@ -90,7 +90,7 @@ func TestRefusedWriteGivesTheAddressBack(t *testing.T) {
 		return len(told) > 0 && strings.Contains(told[0], "a policy says no")
 	})
 	eventually(t, "it is tried again", func() bool { return l.counts.patched(refused) >= 3 })
-	// The only address is free again, and goes to whoever can take it.
+	// The only address is free again, so another Service can get it.
 	api.create(lb("other"))
 	address := api.awaitAddress(t, "web/other")
 	api.remove(t, "web/other")
@@ -174,7 +174,7 @@ func TestUnreachableAPIServerIsTriedAgain(t *testing.T) {
 	})
 	l := lead(t, api, pool(1))
 	api.create(lb("s"))
-	api.create(lb("other")) // must not get what is assumed to be s's
+	api.create(lb("other")) // must not get the address that is still being written for s
 	api.awaitAddress(t, "web/s")
 	api.awaitReason(t, "web/other", "PoolExhausted")
 	if got := l.counts.patched(unreachable); got != 3 {
@@ -207,8 +207,7 @@ func TestServiceThatIsGoneGivesItsAddressBack(t *testing.T) {
 	}
 }
 
-// An admission webhook may deny with code 404, and a proxy before the API server
-// may say so for reasons of its own.
+// An admission webhook may deny a request with 404, and so may a proxy in front of the API server.
 func TestNotFoundOnAWriteKeepsTheAddress(t *testing.T) {
 	for name, reads := range map[string]bool{"patches": false, "reads as well": true} {
 		t.Run(name, func(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 func TestFirstChoiceWaitsForNodesThatMayDisagree(t *testing.T) {
 	const never = time.Hour
 	for name, test := range map[string]struct {
-		address   string       // of n2
-		announcer http.Handler // of n2
+		address   string       // n2's IP
+		announcer http.Handler // n2's announcer
 		within    netip.Prefix
 		want      time.Duration
 	}{

@@ -27,13 +27,13 @@ import (
 
 var lan = []subnet.Subnet{{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.0/24"), Preferred: true}}
 
-// A cluster has the Nodes n1 and n2, whose announcers answer in memory.
+// A cluster has the Nodes n1 and n2, with in-memory announcers.
 type cluster struct {
 	*Collector
 	announcers map[string]http.Handler // by address
 	key        string                  // in the Secret
-	refusal    error                   // of the API server
-	reads      int                     // of the Secret
+	refusal    error                   // returned by the API server
+	reads      int                     // how often the Secret was read
 }
 
 func announcer(node, key string) http.Handler {

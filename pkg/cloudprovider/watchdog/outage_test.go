@@ -9,8 +9,8 @@ func TestSilenceIsAnUninterruptedStretch(t *testing.T) {
 	const none = -1
 	for _, test := range []struct {
 		name string
-		seen []podCounts // one a minute
-		want int         // in which minute the silence began
+		seen []podCounts // one observation per minute
+		want int         // the minute in which the outage began
 	}{
 		{"nothing was seen", nil, none},
 		{"all are ready", []podCounts{{3, 3}}, none},

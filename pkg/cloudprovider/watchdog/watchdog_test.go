@@ -25,15 +25,15 @@ import (
 
 const namespace = "kube-system"
 
-// A cluster is a Watchdog in a bubble, with the API server faked.
+// A cluster is a Watchdog with a fake API server, in a synctest bubble.
 type cluster struct {
 	t      *testing.T
 	client *fake.Clientset
 	log    bytes.Buffer
 
 	mu      sync.Mutex
-	refusal error // answers patches
-	down    bool  // nothing is answered
+	refusal error // returned for patches
+	down    bool  // the API server is unreachable
 	patches []patched
 }
 
@@ -42,8 +42,8 @@ type patched struct {
 	at      time.Time
 }
 
-// inBubble runs a test with a DaemonSet of three pods, of which so many are
-// ready (less than 0: without one), and with Services that are announced.
+// inBubble runs test in a synctest bubble, with the given number of announced Services and a
+// DaemonSet that has ready of its three pods ready. If ready is negative, there is no DaemonSet.
 func inBubble(t *testing.T, ready int32, services int, test func(c *cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -86,12 +86,12 @@ func service(name string) *v1.Service {
 	}
 }
 
-// answer stands before the fake's own answers.
+// answer is a reactor that injects API errors and records patches of Services.
 func (c *cluster) answer(a clienttesting.Action) (bool, runtime.Object, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	resource := a.GetResource().Resource
-	if c.down && (resource != "services" || a.GetVerb() != "list") { // Services are known from memory
+	if c.down && (resource != "services" || a.GetVerb() != "list") { // the list of Services stands for a cache
 		return true, nil, errors.New("connection refused")
 	}
 	p, ok := a.(clienttesting.PatchAction)
@@ -108,7 +108,7 @@ func (c *cluster) set(change func()) {
 	change()
 }
 
-// services is what the service controller would name.
+// services lists all Services, in place of the service controller's Confirmed.
 func (c *cluster) services() []*v1.Service {
 	list, err := c.client.CoreV1().Services("").List(context.Background(), metav1.ListOptions{})
 	if err != nil {
@@ -128,7 +128,7 @@ func (c *cluster) create(name string) {
 	}
 }
 
-// announcers sets how many pods there are to be, and how many are ready.
+// announcers sets the desired and ready pod counts of the DaemonSet.
 func (c *cluster) announcers(wanted, ready int32) {
 	c.t.Helper()
 	if _, err := c.client.AppsV1().DaemonSets(namespace).Update(context.Background(), daemonSet(wanted, ready), metav1.UpdateOptions{}); err != nil {
@@ -145,13 +145,13 @@ func (c *cluster) overwrite(name string) {
 	}
 }
 
-// passes lets time pass, and everything come to rest.
+// passes advances the fake clock by d and waits until all goroutines are idle.
 func (c *cluster) passes(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-// written returns the Services that a patch was tried of since the last call.
+// written returns the names of the Services for which a patch was attempted since the last call.
 func (c *cluster) written() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -261,14 +261,14 @@ func TestUnknownDaemonSetStateIsNoOutage(t *testing.T) {
 	})
 }
 
-// When an API server is away, the first write notices; the minute begins anew
-// when it is back.
+// The first write detects that the API server is down. The one-minute timer restarts when it is
+// back.
 func TestOutageOfTheAPIBeginsTheMinuteAnew(t *testing.T) {
 	inBubble(t, 0, 1, func(c *cluster) {
 		c.passes(50 * time.Second)
 		c.set(func() { c.down = true })
 		c.passes(10 * time.Minute)
-		c.wantLogged("connection refused", 2) // to write, and then to read
+		c.wantLogged("connection refused", 2) // the write, and then the list
 		c.set(func() { c.down = false })
 		c.passes(59 * time.Second)
 		c.wantWritten("within the minute")
@@ -277,8 +277,8 @@ func TestOutageOfTheAPIBeginsTheMinuteAnew(t *testing.T) {
 	})
 }
 
-// Whoever writes the condition after us is an announcer that lives although
-// its pod does not count as ready.
+// A later write of the condition comes from an announcer that is alive although its pod is not
+// ready.
 func TestWatchdogDoesNotOverwriteALiveAnnouncer(t *testing.T) {
 	inBubble(t, 0, 1, func(c *cluster) {
 		c.passes(65 * time.Second)
@@ -297,7 +297,7 @@ func TestConflictingWriteIsRetried(t *testing.T) {
 		c.set(func() { c.refusal = nil })
 		c.passes(time.Minute)
 		c.wantWritten("after it", "s000")
-		c.wantLogged("level=WARN", 1) // that there is silence
+		c.wantLogged("level=WARN", 1) // the warning about the outage
 	})
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// play gives each line that begins with ">" to decide, as its parts between
-// semicolons, and compares the result with the indented line below it.
+// play splits each line of file that begins with ">" at semicolons, passes the parts to decide, and
+// compares the result with the indented line below.
 func play(t *testing.T, file string, decide func(parts [][]string) string) {
 	text, err := os.ReadFile(file)
 	if err != nil {

@@ -23,9 +23,8 @@ func addrs(texts ...string) []netip.Addr {
 	return out
 }
 
-// Whatever is known, the addresses that the kubelet was given come first and
-// in their order, each address comes once, and no address of a pool comes that
-// the kubelet was not given, unless the Node has it and no Service does.
+// For any input, the --node-ip addresses come first and in order, and no address repeats. Any other
+// pool address appears only if the Node already has it and no Service does.
 func TestAddressesKeepWhatTheKubeletWasGiven(t *testing.T) {
 	c, err := config.Load([]byte(config.Smallest + "nodes: {excludeAddresses: [198.51.100.5], internalCIDRs: [198.51.100.0/24], externalCIDRs: [203.0.113.0/24]}\n"))
 	if err != nil {
@@ -78,8 +77,8 @@ func checkAddresses(t *testing.T, f AddressFacts, c config.Config) {
 	}
 }
 
-// A pool that contains a Node's own address takes it away from nobody: off the
-// Node, it would be given out.
+// A Node keeps its own address even if a pool contains it. Otherwise the address could be allocated
+// to a Service.
 func TestPoolTakesNoAddressFromItsNode(t *testing.T) {
 	c, err := config.Load([]byte(config.Smallest))
 	if err != nil {
@@ -205,7 +204,7 @@ func TestSuspicionTakesAsManySightingsAsConfigured(t *testing.T) {
 	}
 }
 
-// Of n Nodes that all go at once, in any ten minutes at most a tenth does.
+// If all machines disappear at once, at most a tenth of the Nodes is deleted in any ten minutes.
 func TestBreakerBoundsMassDeletions(t *testing.T) {
 	for _, n := range []int{1, 9, 19, 20, 100} {
 		var all []NodeFacts
@@ -260,7 +259,7 @@ func TestBreakerCountsANodeOnce(t *testing.T) {
 
 func TestQuorumOfTheControlPlane(t *testing.T) {
 	for _, test := range []struct {
-		members, ready int // others than the one in question
+		members, ready int // not counting the Node to delete
 		want           bool
 	}{{0, 0, false}, {1, 1, false}, {2, 1, false}, {2, 2, true}, {4, 2, false}, {4, 3, true}} {
 		n := NodeFacts{UID: "n", ControlPlane: true}

@@ -53,8 +53,8 @@ func TestWrittenProviderIDIsExactlyThatOfCAPM3(t *testing.T) {
 	}
 }
 
-// FuzzParseProviderID: nothing panics; what is read names nothing empty, and
-// what is written can be read.
+// FuzzParseProviderID checks that parsing never panics or yields empty parts, and that every
+// providerID we write can be parsed.
 func FuzzParseProviderID(f *testing.F) {
 	for _, seed := range []string{
 		"", "baremetal://x", "metal3://a/b/c", "metal3://a/b", "metal3://a", "metal3:///", "baremetalhost:///a/b/c", "k3s://n", "metal3://a/b/c/d", "://", "metal3://\x00",
