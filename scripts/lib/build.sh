@@ -5,6 +5,15 @@ images_tool() { CGO_ENABLED=0 go -C tools/images run . -version "$VERSION" -out 
 
 push() { images_tool -push "$REGISTRY" -plain-http="$PLAIN_HTTP" "$@"; }
 
+# qualify_registry turns a Docker Hub account in REGISTRY into docker.io/ACCOUNT, because CRI-O may
+# refuse a short image name. Other values stay as they are.
+qualify_registry() {
+	case $REGISTRY in
+	"" | localhost | *[.:/]*) ;;
+	*) REGISTRY=docker.io/$REGISTRY ;;
+	esac
+}
+
 # choose_architectures sets ARCHITECTURES to those of the cluster's Linux Nodes, unless it is set.
 choose_architectures() {
 	local nodes others

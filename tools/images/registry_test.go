@@ -16,6 +16,7 @@ func TestDestinationNamesImagesAndChart(t *testing.T) {
 		"192.0.2.1:5000":      {"192.0.2.1:5000", "192.0.2.1:5000/charts"},
 		"[2001:db8::1]:443/x": {"[2001:db8::1]:443/x", "[2001:db8::1]:443/x/charts"},
 		"alice":               {hub, hub},
+		"docker.io/alice":     {hub, hub},
 		hub:                   {hub, hub},
 	} {
 		var said strings.Builder
