@@ -7,7 +7,7 @@ permissions:
   contents: read
 jobs:
   soak:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 360
     strategy:
       fail-fast: false
