@@ -93,3 +93,8 @@ func (h *Host) StartFirewalld(zone, rule string) {
 		return nil
 	})
 }
+
+// FRRDir is the directory into which scripts/need unpacks the daemons and vtysh of FRR 8.4. Tests
+// never run an installed FRR: Ubuntu 26.04's AppArmor profile for bgpd applies even in a container,
+// and denies the files that tests keep in /tmp.
+const FRRDir = "/opt/frr-bookworm"

@@ -21,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/ecmp"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
@@ -119,7 +120,7 @@ func startSidecar(t *testing.T, node, scripts string, c corev1.Container) {
 	for _, word := range c.Command {
 		argv = append(argv, mounted.Replace(word))
 	}
-	var env []string
+	env := []string{"FRR_DAEMONS=" + ecmp.Library, "PATH=" + ecmp.Library + ":" + os.Getenv("PATH")}
 	for _, e := range c.Env {
 		env = append(env, e.Name+"="+mounted.Replace(e.Value))
 	}

@@ -36,7 +36,7 @@ type frrK8sRelease struct {
 // buildFRRK8s builds the programs of its DaemonSet.
 func buildFRRK8s(t *testing.T) *frrK8sRelease {
 	t.Helper()
-	if _, err := os.Stat(ecmp.Library + "frr-reload.py"); err != nil {
+	if _, err := os.Stat(ecmp.Library + "root/usr/lib/frr/frr-reload.py"); err != nil {
 		t.Fatalf("frr-k8s reloads FRR by that: %v; scripts/need installs it", err)
 	}
 	root, err := lab.Root(t.Context())
@@ -116,6 +116,11 @@ mount --make-rprivate /
 cp -a /etc/. "$OWN/etc"
 mount --bind "$OWN/etc" /etc
 mount -t tmpfs none /run
+# FRR's scripts use fixed paths. Point them at the unpacked copy.
+mount -t tmpfs none /usr/lib/frr
+cp "$FRR"/root/usr/lib/frr/*.{sh,py} /usr/lib/frr
+ln -s "$FRR"/{watchfrr,zebra,bgpd,bfdd,staticd} /usr/lib/frr
+mount --bind "$FRR/vtysh" /usr/bin/vtysh
 rm -rf /etc/frr /etc/frr_reloader /etc/frr_status
 install -d -o frr -g frr /etc/frr /run/frr
 install -o frr -g frr -m 640 "$OWN"/startup/* /etc/frr
@@ -157,7 +162,7 @@ func (r *frrK8sRelease) run(t *testing.T, node string) {
 	argv := []string{"unshare", "--mount", "--pid", "--mount-proc", "--fork", "--kill-child", "bash", "-c", frrK8sPod, "pod",
 		"setpriv", "--no-new-privs", "--inh-caps=-all", "--bounding-set=-all", "/etc/frr_k8s/frr-k8s"}
 	env := []string{
-		"OWN=" + own, "KUBECONFIG=" + kubeconfig, "PATH=/usr/sbin:/usr/bin:/sbin:/bin",
+		"OWN=" + own, "FRR=" + ecmp.Library, "KUBECONFIG=" + kubeconfig, "PATH=/usr/sbin:/usr/bin:/sbin:/bin",
 		"RELOADER=" + filepath.Join(r.module, "frr-tools/reloader/frr-reloader.sh"),
 		"CONTROLLER=" + filepath.Join(r.programs, "frr-k8s-controller"), "STATUS=" + filepath.Join(r.programs, "status"),
 	}

@@ -19,10 +19,11 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// Library is the directory of FRR's daemons.
-const Library = "/usr/lib/frr/"
+// Library is the directory with FRR's daemons and vtysh.
+const Library = wire.FRRDir + "/"
 
 // RouterConfig returns the router's configuration in the first example of docs/bgp.md, for the
 // lab's LAN. Its neighbours are n1, n2 and n3.

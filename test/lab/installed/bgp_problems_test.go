@@ -81,7 +81,7 @@ func TestBGPProblemsAndTheirRemedies(t *testing.T) {
 	})
 	step(t, "PrefixLimit", func(t *testing.T) {
 		onRouter := func(commands string) {
-			c.run(t, lab.Router, "vtysh --vty_socket "+router.Dir+" -d bgpd -c configure -c 'router bgp 64501' -c 'address-family ipv4 unicast' "+commands)
+			c.run(t, lab.Router, ecmp.Library+"vtysh --vty_socket "+router.Dir+" -d bgpd -c configure -c 'router bgp 64501' -c 'address-family ipv4 unicast' "+commands)
 		}
 		term.waitShown(t, "bgp", `(n\d +tor +192\.0\.2\.1 +Established +\w+ +2/2 +-\n){3}`)
 		onRouter("-c 'neighbor nodes maximum-prefix 1'")

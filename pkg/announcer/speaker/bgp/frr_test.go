@@ -1,6 +1,7 @@
 package bgp_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/netip"
@@ -17,13 +18,7 @@ import (
 
 // frrProgram returns the path of one of FRR's programs.
 func (h *host) frrProgram(name string) string {
-	switch {
-	case h.frrDir != "":
-		return filepath.Join(h.frrDir, name)
-	case name == "vtysh":
-		return name
-	}
-	return "/usr/lib/frr/" + name
+	return filepath.Join(cmp.Or(h.frrDir, wire.FRRDir), name)
 }
 
 // frr is FRR on a host, and its tables are the judge.

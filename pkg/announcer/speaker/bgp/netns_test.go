@@ -34,7 +34,7 @@ type host struct {
 	*wire.Host
 
 	// frrDir and birdDir hold the releases that the host runs, as scripts/need unpacks them. They
-	// default to CCM_FRR and CCM_BIRD. Empty means the machine's own release.
+	// default to CCM_FRR and CCM_BIRD. Empty means wire.FRRDir and the installed BIRD.
 	frrDir, birdDir string
 }
 

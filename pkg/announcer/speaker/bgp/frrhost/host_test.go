@@ -22,9 +22,8 @@ import (
 // waitTimeout is how long a test waits for what takes a moment on a busy machine.
 const waitTimeout = 4 * time.Minute
 
-// library has the daemons of the machine's own FRR. CCM_FRR names a directory
-// with those of another one, and its vtysh: all tests have that one then.
-var library = cmp.Or(os.Getenv("CCM_FRR"), "/usr/lib/frr")
+// library is the directory with FRR's daemons and vtysh. CCM_FRR selects another release.
+var library = cmp.Or(os.Getenv("CCM_FRR"), wire.FRRDir)
 
 // later is where scripts/need puts a later FRR than Debian 12 has.
 const later = "/opt/frr-trixie"
@@ -56,7 +55,7 @@ var hosts atomic.Int64
 
 func newHost(t *testing.T, name string) *host {
 	t.Helper()
-	wire.Need(t, "ip", "vtysh", "python3", filepath.Join(library, "bgpd"))
+	wire.Need(t, "ip", "python3", filepath.Join(library, "bgpd"))
 	dir, err := os.MkdirTemp("", "frr") // not t.TempDir, whose name is too long for a socket
 	if err != nil {
 		t.Fatal(err)
