@@ -14,15 +14,20 @@ qualify_registry() {
 	esac
 }
 
-# choose_architectures sets ARCHITECTURES to those of the cluster's Linux Nodes, unless it is set.
+# node_architectures prints a line "NODE ARCHITECTURE" for each Linux Node.
+node_architectures() {
+	kubectl get nodes --selector kubernetes.io/os=linux --request-timeout 5s \
+		--output 'jsonpath={range .items[*]}{.metadata.name} {.status.nodeInfo.architecture}{"\n"}{end}'
+}
+
+# choose_architectures defaults ARCHITECTURES to the architectures of the Nodes, and prints the choice.
 choose_architectures() {
 	local nodes others
 	if [ -n "$ARCHITECTURES" ]; then
 		echo "will build for $ARCHITECTURES"
 		return
 	fi
-	nodes=$(kubectl get nodes --selector kubernetes.io/os=linux --request-timeout 5s \
-		--output 'jsonpath={range .items[*]}{.metadata.name} {.status.nodeInfo.architecture}{"\n"}{end}' 2>/dev/null | awk 'NF == 2') || true
+	nodes=$(node_architectures 2>/dev/null | awk 'NF == 2') || true
 	if [ -z "$nodes" ]; then
 		ARCHITECTURES=amd64,arm64
 		echo "will build for $ARCHITECTURES, because kubectl lists no Nodes; ARCHITECTURES=amd64 is quicker"
@@ -38,10 +43,15 @@ choose_architectures() {
 	echo "will build for $ARCHITECTURES, which the cluster's Nodes have"
 }
 
-# build_images_and_chart fills DIST. The chart's defaults name the images in REGISTRY.
-build_images_and_chart() {
-	rm -rf "$DIST/images" "$DIST/chart"
+build_images() {
+	rm -rf "$DIST/images"
 	images_tool -arch "$ARCHITECTURES"
+}
+
+# build_chart copies the chart to DIST, with the images of VERSION in REGISTRY as its defaults.
+build_chart() {
+	rm -rf "$DIST/chart"
+	mkdir -p "$DIST"
 	cp -RL manifests/chart "$DIST/chart"
 	sed "s|^appVersion: .*|appVersion: \"$VERSION\"|" manifests/chart/Chart.yaml >"$DIST/chart/Chart.yaml"
 	sed "s|^  registry: \"\"|  registry: \"$REGISTRY\"|" manifests/chart/values.yaml >"$DIST/chart/values.yaml"

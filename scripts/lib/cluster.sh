@@ -100,6 +100,9 @@ find_installation() {
 	[ "$release_status" != uninstalled ] || release_status=
 }
 
+# installed_image WORKLOAD prints the image of its first container, or nothing if it does not exist.
+installed_image() { kubectl get "$1" --ignore-not-found --output 'jsonpath={.spec.template.spec.containers[0].image}'; }
+
 # configuration_in CONFIGMAP prints nothing if there is no such ConfigMap.
 configuration_in() { kubectl get configmap "$1" --ignore-not-found --output 'jsonpath={.data.config\.yaml}'; }
 

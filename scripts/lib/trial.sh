@@ -6,6 +6,8 @@
 trial=ccm-baremetal-trial-registry
 trial_address=127.0.0.1:7955
 
+is_trial() { [ "$REGISTRY" = "$trial_address" ]; }
+
 # check_nodes_for_trial stops unless each node can pull the images. Only containerd pulls from
 # loopback by plain HTTP without a setting.
 check_nodes_for_trial() {
@@ -18,13 +20,17 @@ check_nodes_for_trial() {
 	done <<<"$nodes"
 }
 
-# pin_digests makes the built chart name its images by digest, because any process of a node can
-# write to that node's registry. As defaults of the chart, the digests end with the next upgrade.
+# built_index WORKLOAD prints the OCI index that lists the workload's newly built image.
+built_index() { cat "$DIST/images/${1#*/}/index.json"; }
+
+# pin_digests SOURCE makes the built chart refer to its images by digest, because any process on a
+# node can write to that node's registry. SOURCE is the function built_index or installed_image.
+# The digests are chart defaults, so the next upgrade does not inherit them.
 pin_digests() {
-	local program digest digests='' values
-	for program in ccm-baremetal announcer; do
-		digest=$(grep -o 'sha256:[0-9a-f]*' "$DIST/images/$program/index.json")
-		digests="${digests:+$digests, }\"$trial_address/$program:$VERSION\": \"$digest\""
+	local workload digest digests='' values
+	for workload in deployment/ccm-baremetal daemonset/announcer; do
+		digest=$("$1" "$workload" | grep -o 'sha256:[0-9a-f]*')
+		digests="${digests:+$digests, }\"$trial_address/${workload#*/}:$VERSION\": \"$digest\""
 	done
 	values=$(sed "s|^  digests: {}|  digests: {$digests}|" "$DIST/chart/values.yaml")
 	printf '%s\n' "$values" >"$DIST/chart/values.yaml"
@@ -33,7 +39,7 @@ pin_digests() {
 # start_trial_registry keeps the image of an earlier run, unless TRIAL_IMAGE names one.
 start_trial_registry() {
 	local image=${TRIAL_IMAGE:-}
-	[ -n "$image" ] || image=$(kubectl get daemonset "$trial" --ignore-not-found --output 'jsonpath={.spec.template.spec.containers[0].image}')
+	[ -n "$image" ] || image=$(installed_image "daemonset/$trial")
 	sed "s|image: \(.*\)|image: ${image:-\\1}|" manifests/trial/registry.yaml | kubectl apply --filename -
 	if ! wait_for_daemonset "$trial" "${TIMEOUT:-5m}"; then
 		kubectl get pods --selector "app.kubernetes.io/name=$trial" --output wide

@@ -28,6 +28,7 @@ func TestManualFromCloneToUpgradeAndBack(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 2})
 	r := c.newReader(t, helm4)
 	step(t, "Readme", r.deployAsTheReadmeSays)
+	step(t, "ConfigurationChange", r.changeOnlyTheConfiguration)
 	step(t, "Undeploy", r.undeploy)
 
 	r.installEarlier(t)

@@ -1,0 +1,87 @@
+# shellcheck shell=bash
+# Decides whether deploy can reuse the installed images, so that a configuration change builds and
+# pushes nothing. Any doubt, including a failed query, leads to a build. Requires build.sh,
+# cluster.sh and trial.sh.
+
+# reason_to_build WORKLOAD... prints why the images must be built, or nothing if the workloads
+# (such as daemonset/announcer) already run the images of this checkout.
+reason_to_build() {
+	local workload image pods
+	if [ "${release_status?}" != deployed ]; then
+		echo "the Helm release is ${release_status:-not installed}"
+		return
+	fi
+	if [ ! -e .git ]; then
+		echo "this is not a Git checkout"
+		return
+	fi
+	if [ -n "$(git status --porcelain 2>&1)" ]; then
+		echo "the checkout has uncommitted changes"
+		return
+	fi
+
+	pods=$(ready_pods)
+	for workload; do
+		image=$(installed_image "$workload")
+		if [ "${image%@*}" != "$REGISTRY/${workload#*/}:$VERSION" ]; then
+			echo "$workload runs ${image:-nothing}"
+			return
+		fi
+		if is_trial && [[ $image != *@* ]]; then
+			echo "$workload is not pinned to a digest"
+			return
+		fi
+		if ! is_rolled_out "$workload" || ! grep -q "^${workload#*/} " <<<"$pods"; then
+			echo "$workload is not ready"
+			return
+		fi
+	done
+	if ! runs_this_commit "$pods"; then
+		echo "the controller does not report this commit"
+		return
+	fi
+	reason_from_nodes "$pods"
+}
+
+# reason_from_nodes PODS prints why some Node may be unable to pull the installed images. A Ready
+# pod proves that they exist for its architecture, and that its node's loopback registry has them.
+reason_from_nodes() {
+	local nodes node architecture running=
+	nodes=$(node_architectures)
+	while read -r node architecture; do
+		if grep -qF " $node " <<<"$1"; then
+			running="$running $architecture"
+		fi
+		if is_trial && ! grep -qF "announcer $node " <<<"$1"; then
+			echo "the registry on $node may lack them"
+			return
+		fi
+	done <<<"$nodes"
+	for architecture in ${ARCHITECTURES//,/ }; do
+		if [[ "$running " != *" $architecture "* ]]; then
+			echo "no pod runs them on $architecture"
+			return
+		fi
+	done
+	if is_trial && [ -z "$(find_trial_registry)" ]; then
+		echo "the loopback registry is missing"
+	fi
+}
+
+# ready_pods prints a line "PROGRAM NODE POD" for each of our pods that is Ready and not terminating.
+ready_pods() {
+	kubectl get pods --selector 'app.kubernetes.io/name in (ccm-baremetal,announcer)' --output \
+		'jsonpath={range .items[*]}{.metadata.labels.app\.kubernetes\.io/name} {.spec.nodeName} {.metadata.name},{.status.conditions[?(@.type=="Ready")].status},{.metadata.deletionTimestamp}{"\n"}{end}' |
+		sed -n 's/,True,$//p'
+}
+
+# is_rolled_out WORKLOAD succeeds if all its pods exist, are up to date and are Ready.
+is_rolled_out() { [[ $(kubectl rollout status "$1" --watch=false 2>&1) == *"successfully rolled out"* ]]; }
+
+# runs_this_commit PODS succeeds if the controller was built from an unmodified HEAD. The tag does
+# not prove that, because users can choose VERSION. The init container "port" logs --version.
+runs_this_commit() {
+	local pod
+	pod=$(awk '$1 == "ccm-baremetal" {print $3; exit}' <<<"$1")
+	[[ $(kubectl logs "$pod" --container port --request-timeout 10s 2>&1) == *"(commit $(git rev-parse HEAD))"* ]]
+}
