@@ -159,7 +159,14 @@ func (term terminal) refuses(t *testing.T, command, document, why string) {
 // where clients expect no certificate. It returns the address.
 func (c *cluster) startRegistry(t *testing.T) string {
 	t.Helper()
-	server := &http.Server{Handler: registry.New(registry.Logger(log.New(io.Discard, "", 0)))}
+	return c.serveOnLoopback(t, registry.New(registry.Logger(log.New(io.Discard, "", 0))))
+}
+
+// serveOnLoopback serves HTTP on the same loopback port of this machine, the nodes and the control
+// plane. It returns the address.
+func (c *cluster) serveOnLoopback(t *testing.T, handler http.Handler) string {
+	t.Helper()
+	server := &http.Server{Handler: handler}
 	t.Cleanup(func() { expect.Must(t, server.Close()) })
 	serve := func(l net.Listener, err error) string {
 		expect.Must(t, err)
