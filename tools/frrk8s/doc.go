@@ -1,5 +1,4 @@
-// Package frrk8s holds the FRRConfigurations that the announcer writes to
-// frr-k8s's own types, and to the schema by which an API server judges them. It
-// is a module of its own, because nobody else needs those. Its tools are frr-k8s
-// itself, for the lab.
+// Package frrk8s validates the announcer's FRRConfigurations against frr-k8s's Go types and CRD
+// schema. It is a separate module, to keep frr-k8s out of the product's dependencies. Its go.mod
+// also pins the frr-k8s programs that the lab runs.
 package frrk8s

@@ -26,9 +26,8 @@ import (
 
 const goldens = "../../pkg/announcer/speaker/bgp/frrk8s/testdata/*.yaml"
 
-// crd returns the schema of frr-k8s's own FRRConfiguration. Its numbers of 32
-// bits have the format int32, of which API servers take notice from some
-// version on: half of all AS numbers would not fit.
+// crd returns the schema of frr-k8s's FRRConfiguration, with int32 widened to int64. Newer API
+// servers enforce that format, and half of all AS numbers would not fit.
 func crd(t *testing.T) *apiextensions.JSONSchemaProps {
 	t.Helper()
 	dir, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/metallb/frr-k8s").Output()
@@ -57,7 +56,7 @@ func crd(t *testing.T) *apiextensions.JSONSchemaProps {
 	return out
 }
 
-// judge is what an API server with the CRD makes of objects.
+// A judge validates objects as an API server with the CRD would.
 type judge struct {
 	structure *structural.Structural
 	schema    validation.SchemaValidator
@@ -75,12 +74,11 @@ func newJudge(t *testing.T) judge {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const budget = 10_000_000 // as the API server has
+	const budget = 10_000_000 // the API server's CEL cost limit
 	return judge{s, v, cel.NewValidator(s, true, budget)}
 }
 
-// faults returns what is wrong with an object, keys that the schema does not
-// have included.
+// faults returns the validation errors of object, including unknown keys.
 func (j judge) faults(t *testing.T, object map[string]any) []string {
 	t.Helper()
 	before := copied(t, object)
@@ -152,7 +150,7 @@ func TestFRRConfigurationsAreAcceptedByTheSchema(t *testing.T) {
 	}
 }
 
-// The judge refuses what it should, or its word would be worth nothing.
+// The validation must reject invalid objects, or the other tests would prove nothing.
 func TestTheSchemaRefuses(t *testing.T) {
 	j := newJudge(t)
 	for want, change := range map[string]func(neighbor map[string]any){
@@ -174,8 +172,7 @@ func TestTheSchemaRefuses(t *testing.T) {
 	}
 }
 
-// What frr-k8s reads is what is written: nothing is dropped, and nothing has
-// another type.
+// A round trip through frr-k8s's Go types must drop no field and change no type.
 func TestFRRConfigurationsAreReadAsTheyAreWritten(t *testing.T) {
 	for _, path := range files(t) {
 		text := read(t, path)
@@ -199,7 +196,7 @@ func TestFRRConfigurationsAreReadAsTheyAreWritten(t *testing.T) {
 	}
 }
 
-// full leaves out what is empty: frr-k8s's types show some of it and not other.
+// full returns v without empty values, which frr-k8s's types omit inconsistently.
 func full(v any) any {
 	switch v := v.(type) {
 	case map[string]any:

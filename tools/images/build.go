@@ -23,7 +23,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// A program is what an image holds, and as whom it runs.
+// A program is the binary in an image, and the user (UID:GID) that runs it.
 type program struct{ name, user string }
 
 var programs = []program{
@@ -40,13 +40,13 @@ const materialsFile = "sbom.cdx.json"
 // A builder makes the images of one version.
 type builder struct {
 	root, version, commit, out string
-	built                      string    // the directory of programs that are built already; empty: build them
+	built                      string    // directory of prebuilt binaries; if empty, they are compiled
 	created                    time.Time // when the source was committed
 }
 
-// write makes the image of a program for each architecture: an OCI layout with
-// all of them in out/NAME, and for each an archive that container engines load
-// in out/NAME-ARCH.tar, with its bill of materials beside it.
+// write builds a program's image for each architecture. It writes one multi-architecture OCI layout
+// to out/NAME. For each architecture, it also writes a loadable archive, out/NAME-ARCH.tar, and a
+// bill of materials.
 func (b builder) write(ctx context.Context, p program, architectures []string) error {
 	dir := filepath.Join(b.out, p.name)
 	if err := os.RemoveAll(dir); err != nil {
@@ -118,7 +118,7 @@ func (b builder) image(ctx context.Context, p program, arch string) (v1.Image, e
 	return mutate.ConfigFile(image, b.config(config, p, arch))
 }
 
-// config says how an image is run.
+// config returns a copy of base with the image's platform, entry point, user and labels.
 func (b builder) config(base *v1.ConfigFile, p program, arch string) *v1.ConfigFile {
 	c := base.DeepCopy()
 	c.OS, c.Architecture, c.Created = "linux", arch, v1.Time{Time: b.created}
@@ -145,7 +145,7 @@ func (b builder) binary(ctx context.Context, program, arch string) ([]byte, erro
 	return b.compile(ctx, program, arch)
 }
 
-// compile builds a program by the flags of `make build`, and returns it.
+// compile builds a program with the flags of `make build`, and returns the binary.
 func (b builder) compile(ctx context.Context, program, arch string) ([]byte, error) {
 	dir, err := os.MkdirTemp("", "images-")
 	if err != nil {
@@ -159,7 +159,7 @@ func (b builder) compile(ctx context.Context, program, arch string) ([]byte, err
 	path := filepath.Join(dir, program)
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", flags, "-o", path, "./cmd/"+program)
 	cmd.Dir = b.root
-	// What the builder's machine prefers must not show in the result.
+	// Override the local Go settings, to keep the build reproducible.
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+arch, "GOFLAGS=", "GOAMD64=v1", "GOARM64=v8.0")
 	if printed, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build it: %w: %s", err, printed)
@@ -167,8 +167,8 @@ func (b builder) compile(ctx context.Context, program, arch string) ([]byte, err
 	return os.ReadFile(path)
 }
 
-// linkerFlags are those of the Makefile. Kubernetes' libraries choose their
-// features by the version that they are told, so it is their own.
+// linkerFlags returns the same linker flags as the Makefile. The Kubernetes libraries derive their
+// feature gates from gitVersion, so it is set to their version instead of ours.
 func (b builder) linkerFlags(ctx context.Context) (string, error) {
 	cmd := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Version}}", "k8s.io/component-base")
 	cmd.Dir = b.root
@@ -181,7 +181,7 @@ func (b builder) linkerFlags(ctx context.Context) (string, error) {
 	return "-s -w" + ours + "release=" + b.version + ours + "commit=" + b.commit + " -X k8s.io/component-base/version.gitVersion=" + kubernetes, nil
 }
 
-// A file of an image, in its root.
+// A file is a file in an image's root directory.
 type file struct {
 	name string
 	mode int64
@@ -203,7 +203,7 @@ func (b builder) layer(files []file) (v1.Layer, error) {
 	if err := w.Close(); err != nil {
 		return nil, err
 	}
-	if b.built != "" { // for a test on this machine: to compress it would only take time
+	if b.built != "" { // only tests use prebuilt binaries, so skip the compression
 		return static.NewLayer(buffer.Bytes(), types.OCIUncompressedLayer), nil
 	}
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(buffer.Bytes())), nil }

@@ -14,7 +14,7 @@ import (
 
 const chartName = "ccm-baremetal"
 
-// The media types by which Helm knows a chart in a registry.
+// The media types that identify a Helm chart in a registry.
 const (
 	chartConfigType  = "application/vnd.cncf.helm.config.v1+json"
 	chartContentType = "application/vnd.cncf.helm.chart.content.v1.tar+gzip"
@@ -22,8 +22,8 @@ const (
 
 func chartVersion(version string) string { return strings.TrimPrefix(version, "v") }
 
-// readChart returns the archive of a chart in the form that registries store. Unlike
-// helm push it records no time, so equal archives get equal digests.
+// readChart wraps a chart archive as an OCI artifact. Unlike helm push, it records no timestamp, so
+// identical archives get the same digest.
 func readChart(file, version string) (v1.Image, error) {
 	archive, err := os.ReadFile(file)
 	if err != nil {
@@ -33,7 +33,7 @@ func readChart(file, version string) (v1.Image, error) {
 	return partial.CompressedToImage(packedChart{config, static.NewLayer(archive, chartContentType)})
 }
 
-// A packedChart is a partial.CompressedImageCore.
+// A packedChart implements partial.CompressedImageCore for a Helm chart.
 type packedChart struct {
 	config  []byte
 	content v1.Layer

@@ -27,8 +27,7 @@ import (
 // tested is the version that the tests give to their images.
 const tested = "v7.8.9"
 
-// built is where TestMain has made the images of both programs for this
-// machine's architecture.
+// built is the directory in which TestMain has built both images.
 var built string
 
 func TestMain(m *testing.M) {
@@ -87,8 +86,7 @@ func contents(t *testing.T, dir string) map[string][]byte {
 	return all
 }
 
-// elsewhere copies the repository as it is, commits and uncommitted work, to
-// another directory.
+// elsewhere copies the repository, including uncommitted changes, and returns the copy's directory.
 func elsewhere(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "somewhere-else")
@@ -112,8 +110,7 @@ func elsewhere(t *testing.T) string {
 	return dir
 }
 
-// Whoever builds a release again, on whatever day and in whatever directory, gets
-// the same bytes, down to the digests.
+// Rebuilding a release at another time and in another directory gives identical files.
 func TestImagesAreReproducible(t *testing.T) {
 	again := t.TempDir()
 	if err := run(t.Context(), []string{"-root", elsewhere(t), "-version", tested, "-arch", "amd64", "-out", again}, io.Discard); err != nil {
@@ -130,9 +127,8 @@ func TestImagesAreReproducible(t *testing.T) {
 	}
 }
 
-// Most people build from a clone without tags, or from an archive of the source,
-// where no release has a name. Kubernetes' libraries end a program at once if they
-// are given such a version.
+// Most people build from a clone without tags or from a tarball, so the version is not a release.
+// The Kubernetes libraries exit at startup if they are given such a version.
 func TestProgramsWithoutAReleaseStart(t *testing.T) {
 	dir := elsewhere(t)
 	for _, source := range []string{"a clone without tags", "an archive of the source"} {
@@ -150,14 +146,13 @@ func TestProgramsWithoutAReleaseStart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// Only the archive is left. Its images have neither a commit nor a time.
+	// dir is now like a tarball, so its images have no commit or timestamp.
 	if err := run(t.Context(), []string{"-root", dir, "-version", "unknown", "-program", "announcer", "-arch", "amd64", "-out", t.TempDir()}, io.Discard); err != nil {
 		t.Error(err)
 	}
 }
 
-// image returns the image of a program in the OCI layout in dir, and what its
-// index says of it.
+// image returns a program's image for arch from the OCI layout in dir, and checks the layout's tag.
 func image(t *testing.T, dir, program, arch string) v1.Image {
 	t.Helper()
 	all := must[v1.ImageIndex](t)(layout.ImageIndexFromPath(filepath.Join(dir, program)))
@@ -222,8 +217,7 @@ func TestImageHoldsOneStaticProgramAndItsMaterials(t *testing.T) {
 	}
 }
 
-// The compiler for another architecture costs minutes where nothing is cached,
-// so it is the smaller program that is built for it.
+// Cross-compiling takes minutes with a cold cache, so only the smaller program is built.
 func TestImageForAnotherArchitecture(t *testing.T) {
 	if os.Getenv("CCM_SOAK") == "" {
 		t.Skip("it compiles Kubernetes' libraries for arm64: make soak runs it")
@@ -263,7 +257,7 @@ func TestMaterialsNameEveryModule(t *testing.T) {
 	}
 }
 
-// modules asks the go command which modules a program is made of.
+// modules returns the version of each module that a program depends on, according to go list.
 func modules(t *testing.T, program string) map[string]string {
 	t.Helper()
 	cmd := exec.Command("go", "list", "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}{{end}}{{end}}", "./cmd/"+program)
@@ -304,7 +298,7 @@ func TestArchiveHasNoCommit(t *testing.T) {
 	}
 }
 
-// An image tag is never overwritten, so other source needs another version.
+// An image tag is never overwritten, so changed source needs a new version.
 func TestVersionOfAnArchiveFollowsItsSource(t *testing.T) {
 	dir := archiveInARepository(t)
 	version := func() string {
@@ -328,7 +322,7 @@ func TestImagesAreBuiltByTheFlagsOfTheMakefile(t *testing.T) {
 }
 
 // The plugin is the only program that a workstation needs. Compiling it for macOS would take
-// minutes, so this looks for what would fail: packages of ours that make system calls.
+// minutes, so this only checks that none of our packages in it makes system calls.
 func TestBuildOnMacOSNeedsNoLinux(t *testing.T) {
 	onMac := func(argv ...string) string {
 		cmd := exec.Command(argv[0], argv[1:]...)
@@ -348,8 +342,8 @@ func TestBuildOnMacOSNeedsNoLinux(t *testing.T) {
 	}
 }
 
-// The Dockerfile is for other tools, but the images are to be the same: run as the
-// same user, and found by kubectl exec. Its bases have no registry in their names.
+// The Dockerfile must produce equivalent images, with the same user and a PATH for kubectl exec.
+// Its base images name no registry.
 func TestDockerfileMakesTheSameImages(t *testing.T) {
 	text := string(must[[]byte](t)(os.ReadFile("../../Dockerfile")))
 	for _, p := range programs {

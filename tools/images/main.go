@@ -1,8 +1,7 @@
-// Command images builds the container images of a release without a container
-// engine: one static program in an otherwise empty file system, with the list of
-// what it was built of. Equal source gives equal bytes, wherever and whenever it is
-// built by the same version of Go. It is a module of its own, because nobody else
-// needs what writes images.
+// Command images builds and pushes the container images of a release without a container engine.
+// Each image contains only a static binary and its bill of materials. Builds are reproducible for
+// the same source and Go version. It is a separate module, to keep its dependencies out of the
+// product.
 //
 //	go run . -version v0.7.0 -out ../../dist/images
 package main
@@ -97,7 +96,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	return nil
 }
 
-// checkArchitectures refuses those for which the compiler would fail: the programs need 64 bits.
+// checkArchitectures returns an error unless all architectures are 64-bit. The programs do not
+// compile for the others.
 func checkArchitectures(architectures []string) error {
 	wide := []string{"amd64", "arm64", "loong64", "mips64", "mips64le", "ppc64", "ppc64le", "riscv64", "s390x"}
 	for _, arch := range architectures {
@@ -108,8 +108,8 @@ func checkArchitectures(architectures []string) error {
 	return nil
 }
 
-// choose returns the program with a name, or with "" all of ours. A foreign one,
-// where such a program may be meant, runs as root.
+// choose returns the named program, or all our programs if name is empty. An unknown name is an
+// error unless foreign is set, in which case that program runs as root.
 func choose(name string, foreign bool) ([]program, error) {
 	if name == "" {
 		return programs, nil
@@ -125,8 +125,8 @@ func choose(name string, foreign bool) ([]program, error) {
 	return nil, fmt.Errorf("there is no image of a program %q", name)
 }
 
-// source returns the commit of the source and its time, which are unknown in an
-// archive of it: no commit, and the beginning of time.
+// source returns the commit that is checked out in root, and its time. Without a Git repository, as
+// in a tarball, it returns "" and the Unix epoch.
 func source(ctx context.Context, root string) (string, time.Time, error) {
 	if _, err := os.Stat(filepath.Join(root, ".git")); errors.Is(err, os.ErrNotExist) {
 		return "", time.Unix(0, 0).UTC(), nil
@@ -139,8 +139,8 @@ func source(ctx context.Context, root string) (string, time.Time, error) {
 	return head, created, err
 }
 
-// commit returns the commit of the source, with "-dirty" at the end if what lies
-// there is not quite it.
+// commit returns the hash of HEAD, followed by "-dirty" if there are uncommitted changes or
+// untracked files.
 func commit(ctx context.Context, root string) (string, error) {
 	head, err := git(ctx, root, "rev-parse", "HEAD")
 	if err != nil {
@@ -156,8 +156,8 @@ func commit(ctx context.Context, root string) (string, error) {
 	return head, nil
 }
 
-// commitTime returns when the source was committed: the only time that is in an
-// image, so that it does not depend on when it was built.
+// commitTime returns the commit time of HEAD. It is the only timestamp in an image, which keeps
+// builds reproducible.
 func commitTime(ctx context.Context, root string) (time.Time, error) {
 	out, err := git(ctx, root, "log", "-1", "--format=%ct")
 	if err != nil {
@@ -170,7 +170,7 @@ func commitTime(ctx context.Context, root string) (time.Time, error) {
 	return time.Unix(seconds, 0).UTC(), nil
 }
 
-// git asks about the repository in root.
+// git runs a git command in root, and returns its trimmed output.
 func git(ctx context.Context, root string, args ...string) (string, error) {
 	out, err := exec.CommandContext(ctx, "git", append([]string{"-C", root}, args...)...).Output()
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// A bill of materials in the form of CycloneDX 1.6, as far as we use it.
+// A bill is a software bill of materials (SBOM), with the fields of CycloneDX 1.6 that we use.
 type bill struct {
 	Format      string      `json:"bomFormat"`
 	SpecVersion string      `json:"specVersion"`
@@ -38,8 +38,8 @@ type property struct {
 	Value string `json:"value"`
 }
 
-// materials lists what a program was built of, as the linker noted it in the
-// program itself: its modules, Go's standard library, and how it was built.
+// materials returns a binary's bill of materials as JSON. It lists the modules, the Go version and
+// the build settings in info.
 func (b builder) materials(name string, info *debug.BuildInfo) ([]byte, error) {
 	program := newComponent("application", info.Main.Path, b.version)
 	program.Name = name
@@ -61,7 +61,8 @@ func (b builder) materials(name string, info *debug.BuildInfo) ([]byte, error) {
 	return json.MarshalIndent(list, "", "  ")
 }
 
-// describe prints the bill of materials of a program that gets no image.
+// describe prints the bill of materials of the binary in file. It is used for the plugin, which has
+// no image.
 func (b builder) describe(file string, out io.Writer) error {
 	info, err := buildinfo.ReadFile(file)
 	if err != nil {
@@ -80,8 +81,8 @@ func newComponent(kind, module, version string) component {
 	return component{Type: kind, Ref: p, Name: module, Version: version, PURL: p}
 }
 
-// purl returns the package URL of a Go module. What it must escape of a version
-// is the plus of +incompatible.
+// purl returns the package URL of a Go module. The version is escaped because it may end in
+// +incompatible.
 func purl(module, version string) string {
 	return "pkg:golang/" + module + "@" + url.QueryEscape(version)
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
 
-// runnerPrograms stand in for those of a workflow's machine. docker stores a login, and gh
-// prints its arguments and the notes.
+// runnerPrograms are fakes of two programs on a GitHub runner. docker stores a login, and gh prints
+// its arguments and the release notes.
 var runnerPrograms = map[string]string{
 	"docker": `printf '{"auths": {"%s": {"username": "%s", "password": "%s"}}}' "$5" "$3" "$(cat)" >"$DOCKER_CONFIG/config.json"`,
 	"gh":     `echo gh "$@"; while [ "$1" != --notes-file ]; do shift; done; cat "$2"`,

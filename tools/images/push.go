@@ -27,10 +27,11 @@ type upload struct {
 	}
 }
 
-// files are what was built of a version.
+// files locates the build output of a version: the directory of the images, and the chart archive.
 type files struct{ images, chart, version string }
 
-// publish pushes the files. If the registry does not take them, the error says how to go on.
+// publish pushes the images and any chart. If the push fails, the error includes advice for the
+// user.
 func (d destination) publish(ctx context.Context, f files, out io.Writer) error {
 	all, err := d.uploads(f)
 	if err != nil {
@@ -42,8 +43,8 @@ func (d destination) publish(ctx context.Context, f files, out io.Writer) error 
 	return nil
 }
 
-// pushByDigest fills the registry of a trial. Anyone on its node can write a tag there, so tags
-// are neither written nor checked.
+// pushByDigest pushes to a node's loopback registry, which make deploy runs if REGISTRY is not set.
+// Any process on the node can overwrite a tag there, so tags are neither written nor checked.
 func (d destination) pushByDigest(ctx context.Context, f files) error {
 	all, err := d.uploads(f)
 	if err != nil {
@@ -81,7 +82,7 @@ func (d destination) uploads(f files) ([]upload, error) {
 	return append(all, upload{*d.chart, chart}), nil
 }
 
-// readImage returns the one image of a layout, with all its architectures.
+// readImage returns the only image of the OCI layout in dir, with all its architectures.
 func readImage(dir string) (v1.ImageIndex, error) {
 	all, err := layout.ImageIndexFromPath(dir)
 	if err != nil {
@@ -97,8 +98,8 @@ func readImage(dir string) (v1.ImageIndex, error) {
 	return all.ImageIndex(list.Manifests[0].Digest)
 }
 
-// push writes to a registry, with Docker's or Podman's credentials. It does not change a
-// version that is there: nodes that have it would not pull again.
+// push uploads all items, with Docker's or Podman's credentials. It fails first if a tag already
+// has different content, because nodes that have cached the tag would not pull it again.
 func push(ctx context.Context, all []upload, out io.Writer) error {
 	options := []remote.Option{remote.WithContext(ctx), remote.WithAuthFromKeychain(authn.DefaultKeychain)}
 	for _, u := range all {
@@ -117,13 +118,14 @@ func push(ctx context.Context, all []upload, out io.Writer) error {
 
 var errExists = errors.New("exists with other content: choose a new version, as in VERSION=v0.2.1")
 
-// checkUnchanged accepts a tag that is free, or that names this content already.
+// checkUnchanged returns an error if the tag exists with different content. If the registry denies
+// the lookup, it only prints a note to out.
 func (u upload) checkUnchanged(options []remote.Option, out io.Writer) error {
 	there, err := remote.Head(u.tag, options...)
 	switch {
 	case statusOf(err) == http.StatusNotFound:
 		return nil
-	case denied(err): // some registries deny access to what does not exist; the push will tell
+	case denied(err): // some registries deny access to missing tags; a wrong login fails the push
 		fmt.Fprintf(out, "the registry does not say whether %s exists (HTTP %d)\n", u.tag, statusOf(err))
 		return nil
 	case err != nil:
@@ -136,7 +138,7 @@ func (u upload) checkUnchanged(options []remote.Option, out io.Writer) error {
 	return err
 }
 
-// statusOf returns the HTTP status in an error of a registry, 0 if there is none.
+// statusOf returns the HTTP status of a registry error, or 0 for any other error.
 func statusOf(err error) int {
 	if e, ok := errors.AsType[*transport.Error](err); ok {
 		return e.StatusCode
@@ -148,7 +150,8 @@ func denied(err error) bool {
 	return statusOf(err) == http.StatusUnauthorized || statusOf(err) == http.StatusForbidden
 }
 
-// advice says how to go on after a push of the images in dir has failed.
+// advice returns the lines to append to a push error: the likely fix, and commands that copy the
+// images in dir by hand.
 func (d destination) advice(err error, dir string) string {
 	if errors.Is(err, errExists) {
 		return ""

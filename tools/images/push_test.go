@@ -20,7 +20,7 @@ import (
 
 func newRegistry() http.Handler { return registry.New(registry.Logger(log.New(io.Discard, "", 0))) }
 
-// serve runs a registry by plain HTTP on a loopback address, and returns a prefix in it.
+// serve runs a registry over plain HTTP on a loopback address, and returns a REGISTRY value for it.
 func serve(t *testing.T, address string, h http.Handler) string {
 	t.Helper()
 	t.Setenv("DOCKER_CONFIG", t.TempDir())
@@ -34,7 +34,7 @@ func pushBuilt(t *testing.T, to string, flags ...string) error {
 	return run(t.Context(), append([]string{"-version", tested, "-out", built, "-push", to}, flags...), io.Discard)
 }
 
-// wantAdvice checks that a failed push names its remedy, and the files to go on with.
+// wantAdvice checks that a push error includes the remedy and the path of the built images.
 func wantAdvice(t *testing.T, err error, remedy string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), remedy) || !strings.Contains(err.Error(), "oci:"+filepath.Join(built, "announcer")) {
@@ -42,7 +42,7 @@ func wantAdvice(t *testing.T, err error, remedy string) {
 	}
 }
 
-// The library takes 127.0.0.1 for plain HTTP by itself, and 127.0.0.2 for any other host.
+// go-containerregistry allows plain HTTP for 127.0.0.1, but treats 127.0.0.2 like any other host.
 func TestPushByPlainHTTPOnlyOnRequest(t *testing.T) {
 	to := serve(t, "127.0.0.2", newRegistry())
 	wantAdvice(t, pushBuilt(t, to), "PLAIN_HTTP=true")
@@ -51,7 +51,7 @@ func TestPushByPlainHTTPOnlyOnRequest(t *testing.T) {
 	}
 }
 
-// Artifactory answers so.
+// Artifactory responds with 403 for a missing tag.
 func TestPushToARegistryThatForbidsMissingTags(t *testing.T) {
 	inner := newRegistry()
 	to := serve(t, "127.0.0.1", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

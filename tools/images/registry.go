@@ -8,14 +8,14 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 )
 
-// A destination is where a version is pushed.
+// A destination lists the tags to which a version is pushed.
 type destination struct {
 	images []name.Tag // in the order of programs
 	chart  *name.Tag  // nil: the chart is not pushed
 }
 
-// newDestination reads the prefix of the images' names as Docker does: without a host it
-// is an account on Docker Hub.
+// newDestination returns the tags for a version below prefix, which is the user's REGISTRY. As in
+// Docker, a prefix without a host is a Docker Hub account.
 func newDestination(prefix, version string, withChart, plainHTTP bool) (destination, error) {
 	if strings.Contains(prefix, "://") {
 		return destination{}, fmt.Errorf("REGISTRY=%s: leave the scheme out; for plain HTTP, add PLAIN_HTTP=true", prefix)
@@ -43,7 +43,7 @@ func newDestination(prefix, version string, withChart, plainHTTP bool) (destinat
 	if !withChart {
 		return d, nil
 	}
-	if !onHub { // there the chart shares the controller's repository; only the image's tag has a v
+	if !onHub { // on Docker Hub the chart shares the controller's repository; only image tags have a v
 		prefix += "/charts"
 	}
 	chart, err := name.NewTag(prefix+"/"+chartName+":"+chartVersion(version), options...)
@@ -51,7 +51,7 @@ func newDestination(prefix, version string, withChart, plainHTTP bool) (destinat
 	return d, err
 }
 
-// announce says what a push will write.
+// announce prints the tags that a push would write.
 func (d destination) announce(out io.Writer) {
 	for _, tag := range d.images {
 		fmt.Fprintln(out, "will push the image", tag.Name())

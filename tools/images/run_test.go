@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// An engine is podman with a store of its own, which is gone after the test.
+// An engine is podman with a temporary image store.
 type engine struct{ dir string }
 
 func newEngine(t *testing.T) engine {
@@ -32,8 +32,8 @@ func newEngine(t *testing.T) engine {
 	return e
 }
 
-// command is a command line of podman. It needs no overlay file system, which not
-// every machine that runs tests has, and takes control groups as they are.
+// command returns a podman command for this engine. It needs neither overlayfs, which some test
+// machines lack, nor systemd's cgroup manager.
 func (e engine) command(ctx context.Context, args ...string) *exec.Cmd {
 	own := []string{
 		"--root", filepath.Join(e.dir, "root"), "--runroot", filepath.Join(e.dir, "run"), "--tmpdir", filepath.Join(e.dir, "tmp"),
@@ -55,8 +55,8 @@ func (e engine) run(t *testing.T, args ...string) string {
 	return strings.TrimSpace(out.String())
 }
 
-// confined are the restrictions of the manifests, without any network. The limits are
-// low ones, because a machine may forbid to raise its own.
+// confined returns the arguments of podman run with the manifests' security settings and no
+// network. The ulimits are low because the machine may forbid raising them.
 func confined(more ...string) []string {
 	return append([]string{"run", "--network", "none", "--read-only", "--read-only-tmpfs=false", "--cap-drop", "ALL",
 		"--security-opt", "no-new-privileges", "--ulimit", "nofile=1024:1024", "--ulimit", "nproc=1024:1024"}, more...)
@@ -79,9 +79,8 @@ current-context: none
 	return path
 }
 
-// A container engine loads the images, each program says which commit it is, is
-// found by kubectl exec, and answers about its health though there is neither an
-// API server nor a network.
+// podman loads both images. Each program reports its commit, is on the PATH for kubectl exec, and
+// passes its health check without an API server or a network.
 func TestImagesRunInAContainerEngine(t *testing.T) {
 	e := newEngine(t)
 	config := kubeconfig(t)
@@ -118,8 +117,7 @@ func TestImagesRunInAContainerEngine(t *testing.T) {
 	}
 }
 
-// waitHealthy asks a container about its health, within its network, until it
-// says that it is well.
+// waitHealthy polls url in the container's network namespace until the response is "ok".
 func (e engine) waitHealthy(t *testing.T, container, url string) {
 	t.Helper()
 	pid := e.run(t, "inspect", "--format", "{{.State.Pid}}", container)
@@ -131,7 +129,7 @@ func (e engine) waitHealthy(t *testing.T, container, url string) {
 		}
 		if time.Now().After(deadline) {
 			logs := e.command(context.Background(), "logs", container)
-			said, _ := logs.CombinedOutput() // the best that can be had
+			said, _ := logs.CombinedOutput() // best effort
 			t.Fatalf("%s is not healthy: %v: %s\nit said:\n%s", container, err, out, said)
 		}
 		time.Sleep(200 * time.Millisecond)

@@ -26,8 +26,8 @@ import (
 // images are the names of the two images, without registry and version.
 var images = []string{"ccm-baremetal", "announcer"}
 
-// overlay returns the objects of a directory for kustomize, as YAML, with the images
-// of a release.
+// overlay builds the kustomization in dir, sets the images of release r, and returns the objects as
+// YAML.
 func overlay(dir string, r release) ([]byte, error) {
 	objects, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), dir)
 	if err != nil {
@@ -37,7 +37,7 @@ func overlay(dir string, r release) ([]byte, error) {
 		return nil, fmt.Errorf("set the images in %s: %w", dir, err)
 	}
 	for _, object := range objects.Resources() {
-		if strings.HasPrefix(object.GetKind(), "ValidatingAdmission") { // kustomize takes these for namespaced
+		if strings.HasPrefix(object.GetKind(), "ValidatingAdmission") { // kustomize treats these as namespaced
 			if err := object.SetNamespace(""); err != nil {
 				return nil, err
 			}
@@ -59,8 +59,8 @@ func setImages(objects resmap.ResMap, r release) error {
 	return nil
 }
 
-// chart returns the objects that the chart in dir installs for values in a namespace, as
-// YAML and without hooks. Values that the chart's schema refuses are an error.
+// chart renders the chart in dir, and returns its objects as YAML, without hooks. It fails if the
+// values violate the chart's schema.
 func chart(dir, namespace string, values map[string]any) ([]byte, error) {
 	files, err := render(dir, namespace, values)
 	if err != nil {
@@ -97,7 +97,7 @@ func render(dir, namespace string, values map[string]any) (map[string]string, er
 	return files, nil
 }
 
-// readValues reads a file of values; "" stands for none.
+// readValues parses a Helm values file. An empty file name yields no values.
 func readValues(file string) (map[string]any, error) {
 	if file == "" {
 		return map[string]any{}, nil

@@ -27,12 +27,12 @@ func must[T any](t *testing.T) func(T, error) T {
 	}
 }
 
-// objects returns what a YAML text says, by kind, namespace and name.
+// objects parses a YAML stream, and returns its objects keyed by "Kind namespace/name".
 func objects(t *testing.T, text []byte) map[string]map[string]any {
 	t.Helper()
 	out := map[string]map[string]any{}
 	for _, part := range strings.Split("\n"+string(text), "\n---\n") {
-		part += "\n" // a block of text at the end has lost it
+		part += "\n" // a trailing block scalar needs the newline that Split removed
 		var object struct {
 			Kind     string
 			Metadata struct{ Name, Namespace string }
@@ -74,7 +74,7 @@ func charted(t *testing.T, namespace, values string) map[string]map[string]any {
 	return objects(t, must[[]byte](t)(chart(filepath.Join(manifests, "chart"), namespace, given)))
 }
 
-// equivalents are values by which the chart makes exactly the objects of overlays.
+// equivalents pairs chart values with the overlays that must yield the same objects.
 var equivalents = []struct {
 	values   string
 	overlays []string
@@ -89,7 +89,7 @@ var equivalents = []struct {
 	{"nodes: {metal3: {enabled: true}}", []string{"base", "metal3"}},
 	{"nodes: {delete: true}", []string{"base", "delete-nodes"}},
 	{"observeOnly: true", []string{"example/observe"}},
-	{"observeOnly: true\nbgp: {backend: frr}", []string{"example/observe"}}, // a rehearsal takes no FRR
+	{"observeOnly: true\nbgp: {backend: frr}", []string{"example/observe"}}, // a dry run has no FRR sidecar
 }
 
 func TestChartMakesTheObjectsOfTheOverlays(t *testing.T) {
@@ -136,8 +136,7 @@ func TestChartTakesTheConfigurationOfTheExample(t *testing.T) {
 	}
 }
 
-// Each directory that kustomize can build is one that somebody has thought of:
-// the chart has an equivalent, or it is known why it has none.
+// Every overlay must have equivalent chart values, or be listed here as an exception.
 func TestEveryOverlayIsKnown(t *testing.T) {
 	known := map[string]bool{
 		"example": true, // config in the values
@@ -154,8 +153,8 @@ func TestEveryOverlayIsKnown(t *testing.T) {
 	}
 }
 
-// Who installs elsewhere than in kube-system has everything there, the
-// programs look there, and the policy is about the account that is there.
+// In another namespace, the objects, the programs' --namespace flag and the ServiceAccount in the
+// admission policy must all follow.
 func TestChartInAnotherNamespace(t *testing.T) {
 	text := string(must[[]byte](t)(chart(filepath.Join(manifests, "chart"), "lb", map[string]any{})))
 	for key := range objects(t, []byte(text)) {
@@ -172,7 +171,7 @@ func TestChartInAnotherNamespace(t *testing.T) {
 	if !strings.Contains(text, "'system:serviceaccount:lb:announcer'") {
 		t.Error("the policy is about another account")
 	}
-	// What is left of kube-system is the namespace whose UID tells clusters apart.
+	// kube-system may remain only as the namespace whose UID identifies the cluster.
 	if n := strings.Count(text, "kube-system"); n != strings.Count(text, "resourceNames: [kube-system]")+strings.Count(text, "# the UID of kube-system") {
 		t.Errorf("kube-system is named %d times:\n%s", n, text)
 	}
@@ -201,7 +200,7 @@ func TestLoadBalancersOnlyMeansNoRightToChangeANode(t *testing.T) {
 
 func TestReleaseIsReproducibleAndNamesItsImages(t *testing.T) {
 	first, second := t.TempDir(), t.TempDir()
-	copied := filepath.Join(t.TempDir(), "manifests") // with other times
+	copied := filepath.Join(t.TempDir(), "manifests") // with different modification times
 	if err := os.CopyFS(copied, os.DirFS(manifests)); err != nil {
 		t.Fatal(err)
 	}

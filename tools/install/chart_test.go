@@ -17,7 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// updating is the switch of test/golden, which this module cannot import.
+// updating mirrors golden.Updating, which this module cannot import.
 var updating = os.Getenv("CCM_UPDATE") != ""
 
 const reference = "../../docs/reference/chart.md"
@@ -106,8 +106,8 @@ func TestValuesAreDocumented(t *testing.T) {
 
 var digest = "sha256:" + strings.Repeat("a", 64)
 
-// effects has for each value one setting, and what is in the objects with it and
-// not without it (after "not ": the other way around).
+// effects gives an example setting for each value, and text that appears in the objects only with
+// that setting. With the prefix "not ", the setting removes the text.
 var effects = map[string]struct{ values, text string }{
 	"announcer.affinity":            {"announcer: {affinity: {podAffinity: {}}}", "podAffinity: {}"},
 	"announcer.enabled":             {"announcer: {enabled: false}", "not kind: DaemonSet"},
@@ -162,7 +162,7 @@ var effects = map[string]struct{ values, text string }{
 	"prometheusRule.labels":         {"prometheusRule: {enabled: true, labels: {release: mine}}", "release: mine"},
 }
 
-// print writes objects in one form, without the comments of templates.
+// print returns the objects as canonical YAML, without the templates' comments.
 func print(t *testing.T, all map[string]map[string]any) string {
 	t.Helper()
 	var b strings.Builder
@@ -234,7 +234,7 @@ func TestChartIsClean(t *testing.T) {
 	}
 }
 
-// field returns what a path of keys leads to, as JSON.
+// field returns the value at a dotted path in object, as JSON.
 func field(t *testing.T, object any, path string) string {
 	t.Helper()
 	for key := range strings.SplitSeq(path, ".") {
@@ -278,7 +278,7 @@ func TestMonitoringFitsThePodsAndTheAlerts(t *testing.T) {
 	}
 }
 
-// tools/monitoring checks what the scrape configuration of docs/monitoring.md finds.
+// tools/monitoring checks which targets the scrape configuration in docs/monitoring.md finds.
 func TestPodMonitorsSelectAsTheManualDoes(t *testing.T) {
 	_, rest, _ := strings.Cut(string(must[[]byte](t)(os.ReadFile(filepath.Join(manifests, "..", "docs", "monitoring.md")))), "```yaml\n")
 	example, _, _ := strings.Cut(rest, "```")
@@ -291,7 +291,7 @@ func TestPodMonitorsSelectAsTheManualDoes(t *testing.T) {
 		keep := func(label string, value any) any {
 			return map[string]any{"action": "keep", "sourceLabels": []any{"__meta_kubernetes_pod_" + label}, "regex": value}
 		}
-		rules := []any{keep("label_app_kubernetes_io_name", name)} // what the operator makes of the selector and the port
+		rules := []any{keep("label_app_kubernetes_io_name", name)} // the operator's rules for the selector and the port
 		if port, named := endpoint["port"]; named {
 			rules = append(rules, keep("container_port_name", port))
 		}

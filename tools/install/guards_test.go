@@ -12,7 +12,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 )
 
-// guards are the admission policies, by the account and the permission that each confines.
+// guards maps "account verb resource" to the admission policy that restricts this permission.
 var guards = map[string]string{
 	"ccm-baremetal create secrets":       "ccm-baremetal-dead-nodes",
 	"ccm-baremetal patch pods/status":    "ccm-baremetal-dead-nodes",
@@ -85,7 +85,8 @@ func everyInstallation(t *testing.T) map[string]map[string]map[string]any {
 	return out
 }
 
-// grantsOf returns what the bindings of an installation grant, each as "account verb resource".
+// grantsOf returns the permissions that an installation's bindings grant, each as "account verb
+// resource".
 func grantsOf(t *testing.T, all map[string]map[string]any) []string {
 	t.Helper()
 	var out []string

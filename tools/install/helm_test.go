@@ -24,7 +24,7 @@ podMonitor: {enabled: true}
 prometheusRule: {enabled: true}
 `
 
-// valuesOf reads values as Helm does, by YAML 1.1.
+// valuesOf parses values as YAML 1.1, as Helm does.
 func valuesOf(t *testing.T, text string) map[string]any {
 	t.Helper()
 	values := map[string]any{}
@@ -43,8 +43,8 @@ func TestNamespaceOverrideIsLikeARelease(t *testing.T) {
 	}
 }
 
-// parentChart writes a chart that depends on ours. Its own templates have the short names
-// that charts like to use.
+// parentChart writes a chart that depends on ours, and returns its directory. It defines templates
+// with common short names, which must not collide with ours.
 func parentChart(t *testing.T, condition string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -93,7 +93,7 @@ type configurationKey struct {
 	Properties map[string]configurationKey
 }
 
-// withOff returns a document in flow style for each key below k that takes off.
+// withOff returns a flow-style configuration for each key below k that accepts the value off.
 func (k configurationKey) withOff() (documents []string) {
 	if slices.Contains(k.Enum, any("off")) {
 		return []string{"off"}
@@ -129,7 +129,7 @@ func TestChartKeepsOffInTheConfiguration(t *testing.T) {
 	}
 }
 
-// test/lab/installed has Helm run the check.
+// This only renders the hook. test/lab/installed runs it with Helm.
 func TestChartChecksItsConfiguration(t *testing.T) {
 	hooks := func(values string) map[string]map[string]any {
 		files := must[map[string]string](t)(render(filepath.Join(manifests, "chart"), "lb", valuesOf(t, values)))

@@ -1,9 +1,9 @@
-// Command install makes what is applied to a cluster: the manifests and the chart of
-// a release, and, to look at it without Helm, what the chart makes of given values.
-// It is a module of its own, because nobody else needs kustomize and Helm.
+// Command install builds the manifests and the chart archive of a release. It can also render the
+// chart without Helm. During make update, its tests generate the kustomize files from the chart. It
+// is a separate module, to keep kustomize and Helm out of the product's dependencies.
 //
-//	go run . -version v0.7.0 -out ../../dist    # the files of a release
-//	go run . -chart -values my-values.yaml      # what the chart would install
+//	go run . -version v0.7.0 -out ../../dist    # write the files of a release
+//	go run . -chart -values my-values.yaml      # render the chart
 package main
 
 import (

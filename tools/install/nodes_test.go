@@ -12,13 +12,13 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// A footprint is what an installation may do and what it runs.
+// A footprint is the permissions and controllers of an installation.
 type footprint struct {
 	Permissions []string // each as "verb resource", in Roles and ClusterRoles
 	Controllers []string // of --controllers; nil if all run
 }
 
-// convert fills a typed object from one of an installation.
+// convert decodes an unstructured object into a typed one.
 func convert(t *testing.T, object map[string]any, into any) {
 	t.Helper()
 	if err := yaml.Unmarshal(must[[]byte](t)(yaml.Marshal(object)), into); err != nil {
@@ -61,7 +61,7 @@ func permissionsOf(rules []rbacv1.PolicyRule) (permissions []string) {
 	return permissions
 }
 
-// with returns the footprint with that of a feature added.
+// with returns f plus the permissions and controllers of feature.
 func (f footprint) with(feature footprint) footprint {
 	return footprint{
 		Permissions: slices.Sorted(slices.Values(slices.Concat(f.Permissions, feature.Permissions))),

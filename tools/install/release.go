@@ -16,9 +16,8 @@ import (
 	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
 )
 
-// released are the overlays of which a release has one file each, by the name of
-// that file. metal3 and delete-nodes are rights that are applied beside one of
-// these.
+// released maps each manifest file of a release to its overlay. metal3 and delete-nodes only add
+// permissions, and are applied in addition to one of the others.
 var released = map[string]string{
 	"install.yaml":               "base",
 	"install-bgp-passwords.yaml": "bgp",
@@ -30,14 +29,15 @@ var released = map[string]string{
 	"delete-nodes.yaml":          "delete-nodes",
 }
 
-// A release says where the images are. The zero value leaves them as the manifests name them.
+// A release is the registry and tag of the images. The zero value keeps the image names in the
+// manifests.
 type release struct {
 	version  string // the tag
-	registry string // empty: the nodes have them
+	registry string // empty if the images are preloaded on the nodes
 }
 
-// write puts the manifests and the chart into dir, which is made if needed. Equal
-// input gives equal bytes.
+// write creates dir and writes the release's manifests there, and also the chart archive if the
+// release has a registry. The output is reproducible.
 func (r release) write(manifests, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -53,7 +53,7 @@ func (r release) write(manifests, dir string) error {
 		}
 	}
 	if r.registry == "" {
-		return nil // the version may be no semantic one, and manifests/chart serves as well
+		return nil // the version may not be SemVer, and manifests/chart works as it is
 	}
 	if err := r.packChart(filepath.Join(manifests, "chart"), dir); err != nil {
 		return fmt.Errorf("pack the chart: %w", err)

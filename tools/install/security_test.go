@@ -35,7 +35,7 @@ func pods(t *testing.T, overlay string) map[string]corev1.PodTemplateSpec {
 	return out
 }
 
-// broken returns which checks of a Pod Security level a pod does not pass.
+// broken returns the IDs of the Pod Security checks that pod fails at level.
 func broken(t *testing.T, level api.Level, pod corev1.PodTemplateSpec) []string {
 	t.Helper()
 	ids := map[string]bool{}
@@ -51,8 +51,7 @@ func broken(t *testing.T, level api.Level, pod corev1.PodTemplateSpec) []string 
 	return slices.Sorted(maps.Keys(ids))
 }
 
-// What docs/security.md says of the Pod Security Standards: each exception is
-// one that the program's work needs.
+// The pods violate the Pod Security Standards only where they must, as docs/security.md documents.
 func TestPodsAreAsRestrictedAsTheirWorkAllows(t *testing.T) {
 	for _, c := range []struct {
 		overlay, program     string
@@ -63,7 +62,7 @@ func TestPodsAreAsRestrictedAsTheirWorkAllows(t *testing.T) {
 		// Raw sockets need NET_RAW, which Kubernetes gives to root only.
 		{"base", "announcer", []string{"capabilities_baseline", "hostNamespaces", "hostPathVolumes", "hostPorts"},
 			[]string{"capabilities_restricted", "restrictedVolumes", "runAsNonRoot", "runAsUser"}},
-		// FRR beside it breaks no other rule.
+		// The FRR sidecar adds no violation.
 		{"bgp-frr", "announcer", []string{"capabilities_baseline", "hostNamespaces", "hostPathVolumes", "hostPorts"},
 			[]string{"capabilities_restricted", "restrictedVolumes", "runAsNonRoot", "runAsUser"}},
 	} {
@@ -99,8 +98,8 @@ func TestContainersCannotWriteAndAreNotEvictedFirst(t *testing.T) {
 	}
 }
 
-// Only the port of health and metrics takes connections. Egress stays open: where
-// the API server is, and a management cluster's, no manifest can know.
+// Only the health and metrics port accepts connections. Egress stays open, because the addresses of
+// the API server and of a management cluster differ between clusters.
 func TestOnlyHealthAndMetricsOfTheCCMAreReachable(t *testing.T) {
 	for _, overlay := range []string{"base", "lb-only"} {
 		var policies []networkingv1.NetworkPolicy
@@ -132,8 +131,7 @@ func TestOnlyHealthAndMetricsOfTheCCMAreReachable(t *testing.T) {
 	}
 }
 
-// A cluster of one node, and what a dead node has left of two, has room for both
-// replicas and for the new ones of a roll-out beside them.
+// A single node, or the survivor of two, must fit both replicas and the surge pods of a rollout.
 func TestAllReplicasOfTheCCMFitOneNode(t *testing.T) {
 	for _, overlay := range []string{"base", "lb-only"} {
 		pod := pods(t, overlay)["ccm-baremetal"]
@@ -162,7 +160,7 @@ func TestStartupProbeOfTheCCMAsksItsOwnProcess(t *testing.T) {
 	}
 }
 
-// The flag, the probes and what monitoring finds are one port, whichever it is.
+// ccm.port must change the flag, the probes and the port that monitoring discovers.
 func TestPortOfTheCCMMovesAsAWhole(t *testing.T) {
 	var workload appsv1.Deployment
 	object := charted(t, "kube-system", "ccm: {port: 8443}")["Deployment kube-system/ccm-baremetal"]

@@ -18,11 +18,10 @@ import (
 
 const alertsFile = "../../manifests/monitoring/alerts.yaml"
 
-// A scene is an hour and a half of samples, one a minute, in which an alert
-// fires or does not.
+// A scene is 90 minutes of samples, one per minute, and the expected state of an alert at the end.
 type scene struct {
 	what, alert, series string
-	fires               []string // the summaries, sorted; none: silence
+	fires               []string // the sorted summaries; empty if the alert must not fire
 }
 
 var scenes = []scene{
@@ -200,7 +199,7 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// Each alert is seen to fire, and to keep silent.
+// Each alert needs a case in which it fires, and one in which it does not.
 func TestEveryAlertHasScenes(t *testing.T) {
 	seen := map[string]int{}
 	for _, s := range scenes {

@@ -12,9 +12,9 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
-// Prometheus sees no increase in a series that first appears with a count. So each counter that a
-// rule or a panel reads must be on a page of a program that has just started, at 0, with every
-// label value that any test has seen.
+// Prometheus computes no increase for a series that first appears with a non-zero count. So each
+// counter that a rule or panel reads must be exported as 0 at startup, with every label value that
+// occurs in any test.
 func TestCountersOfRulesAndPanelsStartAtZero(t *testing.T) {
 	all, atStart := metrics(t), seriesOf(t, "metrics_at_start.txt")
 	later := seriesOf(t, "metrics.txt")
@@ -33,7 +33,7 @@ func TestCountersOfRulesAndPanelsStartAtZero(t *testing.T) {
 	}
 	for name := range checked {
 		if strings.HasPrefix(name, "announcer_traffic_") {
-			continue // a series for each address on each node would be too many; docs/monitoring.md says so
+			continue // one series per address and node would be too many: see docs/monitoring.md
 		}
 		if len(atStart[name]) == 0 {
 			t.Errorf("%s is missing when its program starts", name)
@@ -49,7 +49,7 @@ func TestCountersOfRulesAndPanelsStartAtZero(t *testing.T) {
 	}
 }
 
-// expressions returns those of all rules and panels.
+// expressions returns the PromQL expressions of all alert rules and dashboard panels.
 func expressions(t *testing.T) (all []string) {
 	t.Helper()
 	for _, g := range groups(t, load(t, "")) {
@@ -65,8 +65,8 @@ func expressions(t *testing.T) (all []string) {
 	return all
 }
 
-// seriesOf reads the pages with that file name, which the programs' own tests compare with what
-// they expose. It returns the values by metric and series.
+// seriesOf reads the golden metrics pages with the given file name below pkg. It returns the values
+// by metric and series.
 func seriesOf(t *testing.T, file string) map[string]map[string]string {
 	t.Helper()
 	values := map[string]map[string]string{}

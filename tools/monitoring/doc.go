@@ -1,4 +1,4 @@
-// Package monitoring holds the alerts and the dashboard in manifests/monitoring
-// to the metrics that the programs have, and the alerts to what they are for. It
-// is a module of its own, because nobody else needs Prometheus.
+// Package monitoring tests the alerts and the dashboard in manifests/monitoring: they must use only
+// metrics that exist, and each alert must fire when intended. It is a separate module, to keep the
+// Prometheus server out of the product's dependencies.
 package monitoring

@@ -16,7 +16,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
-// updating is the switch of test/golden, which this module cannot import.
+// updating mirrors golden.Updating, which this module cannot import.
 var updating = os.Getenv("CCM_UPDATE") != ""
 
 const reference = "../../docs/reference/metrics.md"
@@ -32,8 +32,8 @@ var (
 	label   = regexp.MustCompile(`([a-z_]+)="`)
 )
 
-// metrics returns what the programs expose: the tests of their packages compare
-// it, line by line, with what these texts say.
+// metrics returns the metrics that the programs export, by name. It reads them from the golden
+// files and tests below pkg, which are compared with the real output.
 func metrics(t *testing.T) map[string]metric {
 	t.Helper()
 	all := map[string]metric{}
@@ -97,15 +97,13 @@ func TestMetricsAreDocumented(t *testing.T) {
 	}
 }
 
-// foreign are the metrics that others expose: client-go in the CCM, and
-// kube-state-metrics.
+// foreign lists the metrics that come from client-go in the controller, or from kube-state-metrics.
 var foreign = []string{"leader_election_master_status", "kube_daemonset_status_desired_number_scheduled"}
 
-// scraped are the labels that Prometheus gives to whatever it scrapes.
+// scraped lists the labels that Prometheus adds to every scraped series.
 var scraped = []string{"cluster", "instance", "job", "namespace", "pod"}
 
-// exists reports each metric of an expression that nobody exposes, and each label
-// that such a metric does not have.
+// exists fails the test for each unknown metric or label in expression.
 func exists(t *testing.T, all map[string]metric, where, expression string) {
 	t.Helper()
 	expr, err := parser.NewParser(parser.Options{}).ParseExpr(expression)
@@ -140,8 +138,8 @@ func exists(t *testing.T, all map[string]metric, where, expression string) {
 	}
 }
 
-// asked returns the labels that an expression picks or groups a metric by. What
-// an aggregation takes away cannot be asked for above it; none of ours tries.
+// asked returns the labels by which an expression selects or groups a metric. It ignores that an
+// inner aggregation may drop a label, which affects none of our expressions.
 func asked(selector *parser.VectorSelector, path []parser.Node) []string {
 	var out []string
 	for _, m := range selector.LabelMatchers {

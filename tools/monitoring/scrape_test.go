@@ -13,7 +13,7 @@ import (
 	"go.yaml.in/yaml/v2"
 )
 
-// A workload is what Prometheus finds out about the pods of a manifest.
+// A workload has the fields of a pod template that Prometheus's service discovery reads.
 type workload struct {
 	Spec struct {
 		Template struct {
@@ -34,9 +34,9 @@ type container struct {
 	}
 }
 
-// found returns the targets that a scraper discovers in a pod of a manifest: one for each port of
-// a container, or one without a port. Prometheus has those of init containers too, and
-// VictoriaMetrics has none of a container that has ended.
+// found returns the targets that a scraper discovers in a manifest's pod: one per container port,
+// or one for a container without ports. withInit includes init containers, as Prometheus does.
+// VictoriaMetrics skips containers that have exited.
 func found(t *testing.T, manifest, ip string, withInit bool) []labels.Labels {
 	t.Helper()
 	var w workload

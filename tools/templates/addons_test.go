@@ -39,8 +39,8 @@ func TestResourceSetsSelectEveryFlavour(t *testing.T) {
 	})
 }
 
-// So a feature of manifests/base, with its rights, is on in every flavour. clusterctl
-// would also change a dollar sign or a backslash in the manifests.
+// This ensures that every flavour gets all features and permissions of manifests/base. It also
+// catches dollar signs and backslashes, which clusterctl would alter.
 func TestAddOnInstallsExactlyTheBase(t *testing.T) {
 	want, err := (&generator{manifests: manifests}).kustomize("base")
 	if err != nil {
@@ -94,8 +94,8 @@ func TestConfigurationsOfTheResourceSets(t *testing.T) {
 	})
 }
 
-// Two clusters in one namespace have different addresses, and so no object in
-// common, and nothing that selects both.
+// Two clusters in one namespace have different addresses, so their add-ons must share no object and
+// no cluster selector.
 func TestAddOnsOfTwoClustersAreApart(t *testing.T) {
 	of := func(cluster, path string) []string {
 		defer func(name string) { values["CLUSTER_NAME"] = name }(values["CLUSTER_NAME"])
@@ -111,7 +111,7 @@ func TestAddOnsOfTwoClustersAreApart(t *testing.T) {
 	}
 }
 
-// identities are the names of a template's objects, and whom they select.
+// identities returns the names and cluster selectors of a template's objects.
 func identities(t *testing.T, path string) []string {
 	t.Helper()
 	var all []string

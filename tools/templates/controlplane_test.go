@@ -53,7 +53,7 @@ func TestControlPlanesHaveTheStaticPodAndPullItsImage(t *testing.T) {
 	})
 }
 
-// The script runs as clusterctl leaves it, beside programs that only keep a log.
+// The script runs after clusterctl's substitution, with a fake crictl or ctr that logs each pull.
 func TestPullScript(t *testing.T) {
 	spec := one[*controlplanev1.KubeadmControlPlane](t, decode(t, "capi/generic/cluster-template.yaml")).Spec.KubeadmConfigSpec
 	const runtime = `case "$*" in

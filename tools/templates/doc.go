@@ -1,6 +1,4 @@
-// Package templates generates manifests/capi from the files in source, and checks
-// the result against the types and programs that will read it. It is a module of its
-// own, because nobody else needs those.
-//
-//	make update
+// Package templates generates manifests/capi from the source directory during make update. Its
+// tests check the result against the types and programs that consume it. It is a separate module,
+// to keep Cluster API out of the product's dependencies.
 package templates

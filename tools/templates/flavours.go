@@ -2,8 +2,8 @@ package templates
 
 import "fmt"
 
-// A provider is an infrastructure provider of Cluster API. Its exported fields are
-// for the templates, and hold YAML.
+// A provider is a Cluster API infrastructure provider. Its exported fields contain YAML for the
+// templates.
 type provider struct {
 	Name, Title                     string
 	Group, ClusterKind, MachineKind string
@@ -16,8 +16,8 @@ type kubeletFlag struct{ Name, Value string }
 
 const infrastructure = "infrastructure.cluster.x-k8s.io"
 
-// Only with Metal3 do the kubelets wait for a cloud controller: elsewhere it would
-// have nothing to add to a Node.
+// Kubelets wait for a cloud controller only with Metal3. With the other providers, the controller
+// would have nothing to add to a Node.
 var (
 	metal3 = provider{
 		Name: "metal3", Title: "Metal3",
@@ -55,7 +55,7 @@ var (
 // A flavour is one generated file.
 type flavour struct {
 	provider
-	path, template string // below manifests/capi, and its name in source
+	path, template string // the path below manifests/capi, and the template's name
 	BGP, V1beta1   bool
 }
 
@@ -85,16 +85,16 @@ func flavours() []flavour {
 	return all
 }
 
-// Class tells whether the file is a ClusterClass.
+// Class reports whether the file is a ClusterClass.
 func (f flavour) Class() bool { return f.template == "clusterclass" }
 
-// Fragment tells whether the file has only the kubelets' flags.
+// Fragment reports whether the file contains only the kubelets' flags.
 func (f flavour) Fragment() bool { return f.template == "fragments" }
 
 // ClassName returns the name of the provider's ClusterClass.
 func (f flavour) ClassName() string { return "ccm-baremetal-" + f.Name }
 
-// Prefix returns the beginning of the names of the file's objects.
+// Prefix returns the name prefix of the file's objects.
 func (f flavour) Prefix() string {
 	if f.Class() {
 		return f.ClassName()
@@ -110,7 +110,7 @@ func (f flavour) Version() string {
 	return "v1beta2"
 }
 
-// Mode says how addresses are announced.
+// Mode returns how addresses are announced: "BGP" or "layer 2".
 func (f flavour) Mode() string {
 	if f.BGP {
 		return "BGP"
@@ -124,7 +124,7 @@ func (f flavour) WithBGP() flavour {
 	return f
 }
 
-// Ref returns a reference to an object, in the form that the API version wants.
+// Ref returns an object reference as YAML, in the format of the flavour's API version.
 func (f flavour) Ref(group, kind, name string) string {
 	if f.V1beta1 {
 		return fmt.Sprintf("{apiVersion: %q, kind: %q, name: %q}", group+"/v1beta1", kind, name)

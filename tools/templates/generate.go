@@ -24,8 +24,8 @@ var (
 	podImage         = regexp.MustCompile(`image: "([^"]+)"`)
 	lineWithText     = regexp.MustCompile(`\n(.)`)
 
-	// classVariables and helmVariables replace clusterctl's variables by those
-	// that a controller fills in for each cluster.
+	// classVariables and helmVariables replace clusterctl variables with template expressions,
+	// which a controller evaluates for each cluster.
 	classVariables = strings.NewReplacer(
 		"${CONTROL_PLANE_ENDPOINT}", "{{ .controlPlaneEndpoint }}", "${BGP_LOCAL_ASN}", "{{ .bgp.localASN }}",
 		"${BGP_PEER_ADDRESS}", "{{ .bgp.peerAddress }}", "${BGP_PEER_ASN}", "{{ .bgp.peerASN }}")
@@ -40,7 +40,7 @@ var (
 func Generate(manifests string) (map[string]string, error) {
 	g := &generator{manifests: manifests}
 	var err error
-	// Go's own delimiters belong to cloud-init and Cluster API here.
+	// The output contains {{ }} for cloud-init and Cluster API, so use other delimiters.
 	if g.templates, err = template.New("").Delims("<<", ">>").Funcs(g.functions()).ParseFS(source, "source/*"); err != nil {
 		return nil, err
 	}
@@ -100,8 +100,8 @@ func (g *generator) kustomize(overlay string) (string, error) {
 	return strings.ReplaceAll(strings.TrimSpace(string(text)), " image: ", " image: ${IMAGE_REGISTRY}/"), err
 }
 
-// staticPod returns the output of announcer control-plane manifest. The tests of
-// cmd/announcer keep the files current.
+// staticPod returns the stored output of `announcer control-plane manifest`, for BGP or layer 2.
+// The tests of cmd/announcer keep those files up to date.
 func (g *generator) staticPod(bgp bool) (string, error) {
 	name := "control-plane-address.yaml"
 	if bgp {

@@ -16,8 +16,8 @@ import (
 
 const proxyFile = "capi/addons/helmchartproxy.yaml"
 
-// helmChartProxy is what a HelmChartProxy of version v1alpha1 has that is used
-// here: its own type is in no module that can be imported.
+// helmChartProxy has the fields of a v1alpha1 HelmChartProxy that we use. The upstream type is not
+// in an importable module.
 type helmChartProxy struct {
 	object `json:",inline"`
 	Spec   struct {

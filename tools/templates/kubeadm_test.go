@@ -10,8 +10,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// kubeadmFile is what kubeadm's configuration files of version v1beta4 have
-// that the examples use. Its Go types are in Kubernetes itself.
+// kubeadmFile has the fields of kubeadm's v1beta4 configuration that the examples use. The upstream
+// types are in k8s.io/kubernetes.
 type kubeadmFile struct {
 	APIVersion           string              `json:"apiVersion"`
 	Kind                 string              `json:"kind"`

@@ -172,7 +172,8 @@ func kubelets(t *testing.T, path string) map[string]map[string]string {
 	return out
 }
 
-// noCloudFlags: the API server has no such flag, and would not start.
+// noCloudFlags checks that clusterConfiguration sets no cloud-provider flag, with which the API
+// server would not start.
 func noCloudFlags(t *testing.T, path, clusterConfiguration string) {
 	t.Helper()
 	if strings.Contains(clusterConfiguration, "cloud-provider") {
@@ -237,7 +238,7 @@ func TestProviderIDDoesNotWaitForTheCCM(t *testing.T) {
 	}
 }
 
-// What may be read in the management cluster is what is read.
+// The Role in the management cluster grants exactly the reads that the controller performs.
 func TestManagementRoleIsExact(t *testing.T) {
 	role := one[*rbacv1.Role](t, decode(t, "capi/management/rbac.yaml"))
 	want := []rbacv1.PolicyRule{{APIGroups: []string{"metal3.io"}, Resources: []string{"baremetalhosts", "hardwaredata"}, Verbs: []string{"list", "watch"}}}
@@ -246,7 +247,7 @@ func TestManagementRoleIsExact(t *testing.T) {
 	}
 }
 
-// A host is read as its own Go type writes it.
+// The controller must parse a BareMetalHost that Metal3's own Go type has serialized.
 func TestHostsAreReadAsMetal3WritesThem(t *testing.T) {
 	typed := v1alpha1.BareMetalHost{}
 	typed.Namespace, typed.Name, typed.UID = "hosts", "host-1", "u-1"

@@ -12,9 +12,8 @@ import (
 	clusterv1 "sigs.k8s.io/cluster-api/api/core/v1beta2"
 )
 
-// The kinds of CAPM3 and its IPAM, as far as templates use them: their own
-// types are in no module that can be imported. Field names are those of
-// CAPM3 1.14.
+// The fields of CAPM3 1.14 and its IPAM that the templates use. The upstream types are not in an
+// importable module.
 type (
 	metadata struct {
 		Name      string            `json:"name"`

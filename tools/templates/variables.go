@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// A variable is one that clusterctl fills in. Changing a name is an API change.
+// A variable is a template variable that clusterctl substitutes. Changing a name is an API change.
 type variable struct {
 	name, fallback string // without a fallback it is required
 	usedBy         string
@@ -53,7 +53,8 @@ var variables = []variable{
 	{"CHART_REPOSITORY", "", "Helm", "Where you pushed the chart"},
 }
 
-// withDefaults adds its default to every use of a variable, as clusterctl needs it.
+// withDefaults rewrites each ${NAME} that has a default to ${NAME:=default}. clusterctl needs the
+// default at every use.
 func withDefaults(text string) string {
 	var pairs []string
 	for _, v := range variables {

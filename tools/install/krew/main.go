@@ -1,6 +1,6 @@
-// Command krew packs the built kubectl plugins for krew. Beside each program
-// kubectl-baremetal-OS-ARCH it writes an archive, and for all of them the manifest
-// baremetal.yaml. Equal input gives equal bytes.
+// Command krew packages the built kubectl plugins for krew. It writes an archive next to each
+// kubectl-baremetal-OS-ARCH binary, and the manifest baremetal.yaml, which lists them all. The
+// output is reproducible.
 package main
 
 import (
