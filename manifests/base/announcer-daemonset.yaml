@@ -1,22 +1,24 @@
+# Generated from manifests/chart/templates/announcer-daemonset.yaml by make update.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: announcer
-  labels: &labels {app.kubernetes.io/name: announcer}
+  labels: {app.kubernetes.io/name: announcer}
 spec:
-  selector: {matchLabels: *labels}
+  selector: {matchLabels: {app.kubernetes.io/name: announcer}}
   updateStrategy:
     type: RollingUpdate
     rollingUpdate: {maxUnavailable: 10%} # a new announcer is Ready when it has settled; rounded up
   template:
-    metadata: {labels: *labels}
+    metadata:
+      labels: {"app.kubernetes.io/name":"announcer"}
     spec:
       serviceAccountName: announcer
-      priorityClassName: system-node-critical
+      nodeSelector: {"kubernetes.io/os":"linux"}
+      priorityClassName: "system-node-critical"
       hostNetwork: true # it answers ARP on the host's interfaces
       dnsPolicy: Default
-      tolerations: [{operator: Exists}]
-      nodeSelector: {kubernetes.io/os: linux}
+      tolerations: [{"operator":"Exists"}]
       terminationGracePeriodSeconds: 30 # a hand-over takes up to 2 s, leaving routers up to 22 s
       securityContext:
         seccompProfile: {type: RuntimeDefault}
@@ -24,7 +26,8 @@ spec:
       - name: announcer
         image: announcer:v0.7.0
         imagePullPolicy: IfNotPresent
-        args: [--record=/var/lib/ccm-baremetal/record]
+        args:
+        - --record=/var/lib/ccm-baremetal/record
         env:
         - name: NODE_NAME
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
@@ -47,9 +50,11 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
-            add: [NET_RAW] # raw sockets for ARP and NDP, nothing else
+            add: [NET_RAW] # raw sockets for ARP and NDP
         resources:
-          requests: {cpu: 50m, memory: 82Mi}
+          requests:
+            cpu: 50m
+            memory: 82Mi
         volumeMounts:
         - {name: record, mountPath: /var/lib/ccm-baremetal}
       volumes:

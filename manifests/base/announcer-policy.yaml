@@ -1,3 +1,4 @@
+# Generated from manifests/chart/templates/announcer-policy.yaml by make update.
 # Of all that a Service's status and metadata hold, the announcers may change one
 # condition: ccm-baremetal.io/Announced. Permission to patch the status, which RBAC
 # gives them, would else let whoever takes over one node redirect the traffic of

@@ -1,10 +1,11 @@
+# Generated from manifests/chart/templates/announcer-rbac.yaml by make update.
 # What announcer may do: read, create events, and patch the status of Services.
 # Of the latter announcer-policy.yaml leaves it one condition.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: announcer
-  namespace: kube-system # as in the bindings, or kustomize would not move their subjects
+  namespace: kube-system
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -1,3 +1,4 @@
+# Generated from manifests/chart/templates/ccm-dead-nodes.yaml by make update.
 # The permissions with which ccm-baremetal takes the pods of a dead node out of Services.
 # ccm-policy.yaml confines them. All else works without this file.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,17 +1,20 @@
+# Generated from manifests/chart/templates/ccm-deployment.yaml by make update.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: ccm-baremetal
-  labels: &labels {app.kubernetes.io/name: ccm-baremetal}
+  labels: {app.kubernetes.io/name: ccm-baremetal}
 spec:
   replicas: 2 # one leads, the other takes over within 15 s
   minReadySeconds: 10 # one that crashes soon after its start must not replace a working one
-  selector: {matchLabels: *labels}
+  selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   template:
-    metadata: {labels: {app.kubernetes.io/name: ccm-baremetal, ccm-baremetal.io/shares-host: "true"}}
+    metadata:
+      labels: {"app.kubernetes.io/name":"ccm-baremetal","ccm-baremetal.io/shares-host":"true"}
     spec:
       serviceAccountName: ccm-baremetal
-      priorityClassName: system-node-critical # as the rest of the control plane
+      nodeSelector: {"kubernetes.io/os":"linux"}
+      priorityClassName: "system-node-critical"
       hostNetwork: true # so that it runs before the CNI does
       dnsPolicy: Default
       tolerations: # what a new cluster has; never a dead node, or one that is drained
@@ -24,7 +27,6 @@ spec:
       - {key: node.kubernetes.io/network-unavailable, operator: Exists, effect: NoSchedule}
       - {key: node.kubernetes.io/not-ready, operator: Exists}
       - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
-      nodeSelector: {kubernetes.io/os: linux}
       affinity:
         nodeAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -36,19 +38,19 @@ spec:
           requiredDuringSchedulingIgnoredDuringExecution:
           - topologyKey: kubernetes.io/hostname
             labelSelector:
-              matchLabels: *labels
+              matchLabels: {app.kubernetes.io/name: ccm-baremetal}
               matchExpressions: [{key: ccm-baremetal.io/shares-host, operator: DoesNotExist}]
           # Only preferred: one node may be all that there is, or all that is left.
           preferredDuringSchedulingIgnoredDuringExecution:
           - weight: 100
             podAffinityTerm:
               topologyKey: kubernetes.io/hostname
-              labelSelector: {matchLabels: *labels}
+              labelSelector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
       topologySpreadConstraints: # outweighs the preference for the control plane
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
-        labelSelector: {matchLabels: *labels}
+        labelSelector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -61,17 +63,22 @@ spec:
         imagePullPolicy: IfNotPresent
         args: [--version]
         ports: [{name: https, containerPort: 7959}]
-        securityContext: &confined
+        securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
-        resources: &resources
-          requests: {cpu: 20m, memory: 64Mi}
+        resources:
+          requests:
+            cpu: 20m
+            memory: 64Mi
       containers:
       - name: ccm-baremetal
         image: ccm-baremetal:v0.7.0
         imagePullPolicy: IfNotPresent
-        args: [--leader-elect, --secure-port=7959, --permit-port-sharing]
+        args:
+        - --leader-elect
+        - --secure-port=7959
+        - --permit-port-sharing
         env:
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -89,5 +96,11 @@ spec:
           httpGet: {path: /healthz, port: 7959, scheme: HTTPS}
           periodSeconds: 5
           timeoutSeconds: 5
-        securityContext: *confined
-        resources: *resources
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: {drop: [ALL]}
+        resources:
+          requests:
+            cpu: 20m
+            memory: 64Mi

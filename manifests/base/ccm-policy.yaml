@@ -1,3 +1,4 @@
+# Generated from manifests/chart/templates/ccm-policy.yaml by make update.
 # Limits the controller's permissions over Secrets and pods. Every installation needs it, also one
 # without ccm-dead-nodes.yaml: the controller may always create Secrets.
 apiVersion: admissionregistration.k8s.io/v1

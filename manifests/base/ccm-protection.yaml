@@ -1,6 +1,4 @@
-# Drains need not wait for ccm-baremetal, and only its port takes connections. (Most
-# network plugins apply no policy to pods in the host's network, as the controller is here.
-# They do in manifests/lb-only.)
+# Generated from manifests/chart/templates/ccm-protection.yaml by make update.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -9,6 +7,8 @@ spec:
   maxUnavailable: 100% # holds up no drain, and lets the cluster autoscaler remove nodes that run one
   selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
 ---
+# Admits connections only to the controller's port. Most CNI plugins ignore this policy for pods on
+# the host network, so it takes effect with ccm.hostNetwork: false, or in manifests/lb-only.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

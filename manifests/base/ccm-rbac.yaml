@@ -1,9 +1,10 @@
+# Generated from manifests/chart/templates/ccm-rbac.yaml by make update.
 # What ccm-baremetal may do. A test in the lab fails when a permission is missing.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: ccm-baremetal
-  namespace: kube-system # as in the bindings, or kustomize would not move their subjects
+  namespace: kube-system
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

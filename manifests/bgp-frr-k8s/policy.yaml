@@ -1,9 +1,10 @@
+# Generated from manifests/chart/templates/bgp-frr-k8s-policy.yaml by make update.
 # An announcer writes the FRRConfiguration of its own node, and that selects no
 # other node. RBAC, which knows no node, would let whoever takes over one node
 # have the FRR of every node tell routers what they like. The API server knows the
 # node from the token of the pod, by default since Kubernetes 1.30 (feature gate
 # ServiceAccountTokenPodNodeInfo). A token that names none is refused: where that
-# is switched off, leave this file out.
+# is switched off, install with kustomize and leave this policy out.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

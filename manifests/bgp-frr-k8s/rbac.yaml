@@ -1,3 +1,4 @@
+# Generated from manifests/chart/templates/bgp-frr-k8s-rbac.yaml by make update.
 # What announcer may do where frr-k8s is. The Secrets with the passwords for
 # routers are there too: name each that is the passwordSecret of a peer. They are
 # made by you, for example with
@@ -19,7 +20,7 @@ rules:
   verbs: [list, watch]
 - apiGroups: [""]
   resources: [secrets] # to leave a peer out whose Secret would make frr-k8s refuse the others
-  resourceNames: [bgp-tor] # yours
+  resourceNames: ["bgp-tor"] # your Secrets
   verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,3 +1,4 @@
+# Generated from manifests/chart/templates/bgp-rbac.yaml by make update.
 # The announcer may read these Secrets and no others: name each that is the
 # passwordSecret of a peer. They are made by you, for example with
 #
@@ -10,7 +11,7 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [secrets]
-  resourceNames: [bgp-tor] # yours
+  resourceNames: ["bgp-tor"] # your Secrets
   verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,3 +1,4 @@
+# Generated from manifests/chart/templates/delete-nodes-rbac.yaml by make update.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

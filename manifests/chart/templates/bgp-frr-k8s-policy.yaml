@@ -4,7 +4,7 @@
 # have the FRR of every node tell routers what they like. The API server knows the
 # node from the token of the pod, by default since Kubernetes 1.30 (feature gate
 # ServiceAccountTokenPodNodeInfo). A token that names none is refused: where that
-# is switched off, the announcers cannot use frr-k8s by this chart.
+# is switched off, install with kustomize and leave this policy out.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

@@ -21,7 +21,7 @@ rules:
 {{- with .Values.bgp.frrK8s.passwordSecrets }}
 - apiGroups: [""]
   resources: [secrets] # to leave a peer out whose Secret would make frr-k8s refuse the others
-  resourceNames: {{ toJson . }}
+  resourceNames: {{ toJson . }} # your Secrets
   verbs: [get]
 {{- end }}
 ---

@@ -12,7 +12,7 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [secrets]
-  resourceNames: {{ toJson .Values.bgp.passwordSecrets }}
+  resourceNames: {{ toJson .Values.bgp.passwordSecrets }} # your Secrets
   verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -11,6 +11,8 @@ spec:
 {{- end }}
 {{- if .Values.networkPolicy }}
 ---
+# Admits connections only to the controller's port. Most CNI plugins ignore this policy for pods on
+# the host network, so it takes effect with ccm.hostNetwork: false, or in manifests/lb-only.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
