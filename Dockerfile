@@ -1,5 +1,5 @@
-# The images of both programs, for those who prefer a container engine to
-# `make images`. The stage `build` needs .git, for what --version says.
+# Builds both images with a container engine, as an alternative to `make images`. The build stage
+# needs .git, so that --version can report the commit.
 #
 #   docker build --target announcer --build-arg VERSION=v0.7.0 --tag announcer:v0.7.0 .
 FROM golang:1.26 AS build

@@ -1,22 +1,22 @@
-# The two commands that matter: `make demo` shows the product, `make test`
-# judges it. `make check` is the rest of the gate. All install what is missing
-# and say what they are doing.
+# Start with `make demo`, which shows the product, and `make test`, which runs the main tests. `make
+# check` runs the rest of CI. All three install missing dependencies.
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 VERSION ?= $(shell scripts/version)
-# Go notes the commit by itself, but in no worktree: so it is told, and notes nothing.
-# A tarball has none: without its own .git, Git would name that of a repository further up.
+# Go's VCS stamping does not work in a Git worktree, so the linker sets the commit instead. A
+# tarball has no commit: without its own .git, Git would report an enclosing repository's.
 COMMIT ?= $(if $(wildcard .git),$(shell git rev-parse HEAD 2>/dev/null)$(if $(shell git status --porcelain 2>/dev/null),-dirty))
-# Kubernetes' libraries choose their features by their own version, never by ours.
+# The Kubernetes libraries derive their feature gates from gitVersion, so it must be their version.
 KUBERNETES = $(patsubst v0.%,v1.%,$(shell go list -m -f '{{.Version}}' k8s.io/component-base))
 LDFLAGS = -s -w -X github.com/ccm-baremetal/ccm-baremetal/internal/version.release=$(VERSION) -X github.com/ccm-baremetal/ccm-baremetal/internal/version.commit=$(COMMIT) -X k8s.io/component-base/version.gitVersion=$(KUBERNETES)
 
 # sudo and su leave these out of PATH.
 demo test check: export PATH := $(PATH):/usr/local/go/bin:/usr/sbin:/sbin
 
-# make would run the first goal with a part of the value, and only then stumble over the rest.
+# Catch unquoted values with spaces. Otherwise make would run the first goal with a truncated value
+# before it rejects the other words.
 STRAY_WORDS := $(filter-out $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile),$(MAKECMDGOALS))
 ifneq ($(STRAY_WORDS),)
 $(error No such target: $(STRAY_WORDS). See make help, and quote a value with spaces: POOL="192.0.2.100 - 192.0.2.150")
@@ -46,7 +46,7 @@ PLUGINS ?= linux-amd64 linux-arm64 darwin-amd64 darwin-arm64
 PLUGIN_URL ?= .
 dist = $(abspath $(DIST))
 SETTINGS = VERSION='$(VERSION)' REGISTRY='$(REGISTRY)' PLAIN_HTTP='$(or $(PLAIN_HTTP),false)' DIST='$(dist)'
-# Empty unless the user has chosen: the scripts then ask the cluster.
+# Empty unless the user sets ARCHITECTURES. If it is empty, the scripts read the cluster's Nodes.
 CHOSEN_ARCHITECTURES = ARCHITECTURES='$(if $(filter file,$(origin ARCHITECTURES)),,$(ARCHITECTURES))'
 
 .PHONY: deploy
@@ -155,7 +155,7 @@ soak-routers: ## Measure the table of routers and events in docs/bgp.md (root, s
 	@scripts/need soak
 	@$(SOAK) go test -v -count=1 -timeout 30m -run $(ROUTER_TABLE) ./pkg/announcer/speaker/bgp
 
-# The stories of the known faults, an hour of fresh seeds, and 500 members.
+# The known-fault scenarios, an hour of fresh seeds, and a cluster of 500 members.
 .PHONY: soak-simulator
 soak-simulator:
 	@scripts/need soak

@@ -5,7 +5,7 @@ updates:
     schedule:
       interval: weekly
     groups:
-      # Together, because the modules share the build cache only while their versions agree.
+      # Update all modules together: they share the build cache only while their versions match.
       go:
         patterns: ["*"]
   - package-ecosystem: github-actions

@@ -4,7 +4,7 @@ on:
     - cron: "17 3 * * 1"
   workflow_dispatch:
   pull_request:
-    paths: [test/lab/go.mod, test/lab/conformance/**] # the gate does not compile these specs
+    paths: [test/lab/go.mod, test/lab/conformance/**] # test.yaml does not compile these specs
 permissions:
   contents: read
 jobs:
@@ -15,7 +15,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      # The container is that of test.yaml.
+      # See test.yaml for the container's options.
       - run: >-
           docker run --rm --privileged --cgroupns=host --init --env CI=true
           --volume /var/lib --volume /tmp --volume /lib/modules:/lib/modules:ro

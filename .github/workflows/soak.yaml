@@ -18,7 +18,8 @@ jobs:
           - { target: soak-routers, parts: "" }
           - { target: soak-simulator, parts: "" }
           - { target: soak-faults, parts: "" }
-          # These share a machine, because the last one looks for permissions that none has used.
+          # These share a runner, because the last part checks for permissions that no part has
+          # used.
           - { target: soak-lab, parts: lab-ownership lab-machines lab-routes lab-allocation }
           - { target: soak-lab, parts: lab-own lab-scale lab-cgroup2 }
           - { target: soak-lab, parts: lab-main lab-installed lab-datapath lab-bgp lab-overlays }
@@ -31,7 +32,7 @@ jobs:
         with:
           fetch-depth: 0 # the upgrade tests build earlier releases
           persist-credentials: false
-      # micromamba, the limits and the container are those of test.yaml.
+      # See test.yaml for micromamba, the sysctls and the container's options.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /home/runner/micromamba

@@ -18,16 +18,18 @@ jobs:
         with:
           fetch-depth: 0 # the upgrade tests build earlier releases
           persist-credentials: false
-      # With it the tests get several releases of Kubernetes, kubeadm, Helm and the linters.
+      # The tests use micromamba to install several Kubernetes releases, kubeadm, Helm and the
+      # linters.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /home/runner/micromamba
           init-shell: none
       # Several labs at once need more than the default limits, which all namespaces share.
       - run: sudo sysctl -w fs.inotify.max_user_instances=1024 net.ipv4.neigh.default.gc_thresh3=4096 net.ipv6.neigh.default.gc_thresh3=4096
-      # The tests need Debian's packages, and root for their namespaces. /var/lib and /tmp
-      # are volumes because container runtimes cannot work on an overlay. The nodes get control
-      # groups beside the container's. With CI set, a test that lacks its tool fails.
+      # The tests need Debian's packages, and root to create namespaces. /var/lib and /tmp are
+      # volumes because container runtimes cannot run on overlayfs. The lab's nodes need cgroups
+      # outside the container's own. With CI set, a missing tool fails a test instead of skipping
+      # it.
       - run: >-
           docker run --rm --privileged --cgroupns=host --init --env CI=true
           --volume /var/lib --volume /tmp --volume /lib/modules:/lib/modules:ro

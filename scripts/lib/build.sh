@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# How prepare and deploy build an installation. It reads VERSION, REGISTRY, DIST and ARCHITECTURES.
+# Build steps shared by prepare, deploy and release. They read VERSION, REGISTRY, PLAIN_HTTP, DIST
+# and ARCHITECTURES.
 
 images_tool() { CGO_ENABLED=0 go -C tools/images run . -version "$VERSION" -out "$DIST/images" "$@"; }
 

@@ -1,18 +1,18 @@
 # shellcheck shell=bash
-# What deploy and undeploy share: the cluster, the installation in it, and questions to the user.
-# They run on Linux and on macOS, whose bash is 3.2.
+# Functions shared by deploy and undeploy: cluster access, finding the installation, and prompts.
+# They must also work in macOS's bash 3.2.
 
 release=ccm-baremetal # also the name of the chart, the Deployment and the ConfigMap
 
 step() { printf '\n==> %s\n' "$*"; }
 
-# stop LINE... ends the script with a message.
+# stop LINE... prints an error and exits.
 stop() {
 	printf '%s\n' "" "$@" >&2
 	exit 1
 }
 
-# is_set VARIABLE tells whether the user has turned a switch on.
+# is_set VARIABLE succeeds if the boolean variable is true. It exits for an invalid value.
 is_set() {
 	case ${!1:-} in
 	true | yes | 1) return 0 ;;
@@ -21,8 +21,8 @@ is_set() {
 	esac
 }
 
-# confirm VARIABLE QUESTION returns only if the variable or the user says yes.
-# With YES, nobody is there to ask.
+# confirm VARIABLE QUESTION exits unless the variable is true or the user answers yes. YES means
+# that the run is unattended, so there is no prompt.
 confirm() {
 	local answer=
 	if is_set "$1"; then return; fi
@@ -45,8 +45,8 @@ need_tools() {
 	[[ $(env helm upgrade --help) == *--reset-then-reuse-values* ]] || stop "This Helm is too old. Install 3.14 or newer."
 }
 
-# connect chooses CONTEXT or kubectl's current context for the whole run. The user may switch to
-# another one during the build, and has not agreed to change that cluster.
+# connect pins the whole run to CONTEXT or kubectl's current context. The user may switch contexts
+# during the build, and has not agreed to change that other cluster.
 connect() {
 	context=${CONTEXT:-$(env kubectl config current-context)} || stop "kubectl has no cluster. Set KUBECONFIG, or run: kubectl config use-context NAME"
 	env kubectl config get-contexts "$context" >/dev/null || stop "This lists the contexts that kubectl has: kubectl config get-contexts"
@@ -59,8 +59,8 @@ kubectl() { env kubectl --context "$context" --namespace "${NAMESPACE:-kube-syst
 helm() { env helm --kube-context "$context" --namespace "$NAMESPACE" "$@"; }
 plugin() { bin/kubectl-baremetal --context "$context" --install-namespace "$NAMESPACE" "$@"; }
 
-# read_json FILE OUTPUT prints from a file of JSON what kubectl's --output says, so nobody needs jq.
-# kubectl reads only objects of some kind, so the file's fields are below .json.
+# read_json FILE OUTPUT queries a JSON file with kubectl's --output, so users need no jq. kubectl
+# reads only Kubernetes objects, so the file is wrapped in one, under .json.
 read_json() {
 	printf '{"apiVersion": "v1", "kind": "File", "metadata": {"name": "file"}, "json": %s}' "$(cat "$1")" |
 		kubectl patch --local --filename - --type merge --patch '{}' --output "$2"
@@ -71,8 +71,8 @@ build_plugin() {
 	make --no-print-directory --silent build PROGRAMS=./cmd/kubectl-baremetal
 }
 
-# find_installation sets NAMESPACE, and release_status to Helm's word for it: empty without a
-# release. It stops at an installation that is not a Helm release of its own.
+# find_installation sets NAMESPACE and release_status, which is the Helm release's status or empty.
+# It exits if the installation belongs to kustomize, Flux or another Helm release.
 find_installation() {
 	local workloads namespace owner flux metadata
 	workloads=$(kubectl get deployments,daemonsets --all-namespaces \
@@ -103,11 +103,11 @@ find_installation() {
 # installed_image WORKLOAD prints the image of its first container, or nothing if it does not exist.
 installed_image() { kubectl get "$1" --ignore-not-found --output 'jsonpath={.spec.template.spec.containers[0].image}'; }
 
-# configuration_in CONFIGMAP prints nothing if there is no such ConfigMap.
+# configuration_in CONFIGMAP prints its config.yaml, or nothing if the ConfigMap does not exist.
 configuration_in() { kubectl get configmap "$1" --ignore-not-found --output 'jsonpath={.data.config\.yaml}'; }
 
-# save_configuration writes the user's configuration to a new file. After a refused edit another
-# one is active, which gets a second file.
+# save_configuration backs up the user's configuration to a new file. If the active configuration
+# differs, as after a rejected edit, it is saved to a second file.
 save_configuration() {
 	local map text saved='' file
 	for map in "$release" "$release-accepted"; do

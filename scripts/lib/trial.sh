@@ -1,15 +1,15 @@
 # shellcheck shell=bash
-# The trial registry, with which deploy needs no other: manifests/trial/registry.yaml runs one on
-# each node's loopback, and port-forwards fill them. It needs cluster.sh, wait.sh and
-# build.sh.
+# The loopback registry, which deploy uses if REGISTRY is not set. manifests/trial/registry.yaml
+# runs an instance on each node, and the images are pushed through port-forwards. Requires
+# cluster.sh, wait.sh and build.sh.
 
 trial=ccm-baremetal-trial-registry
 trial_address=127.0.0.1:7955
 
 is_trial() { [ "$REGISTRY" = "$trial_address" ]; }
 
-# check_nodes_for_trial stops unless each node can pull the images. Only containerd pulls from
-# loopback by plain HTTP without a setting.
+# check_nodes_for_trial exits unless every node runs containerd, the only runtime that pulls from
+# loopback over plain HTTP by default.
 check_nodes_for_trial() {
 	local nodes node runtime
 	nodes=$(kubectl get nodes --selector kubernetes.io/os=linux --output \
@@ -36,7 +36,8 @@ pin_digests() {
 	printf '%s\n' "$values" >"$DIST/chart/values.yaml"
 }
 
-# start_trial_registry keeps the image of an earlier run, unless TRIAL_IMAGE names one.
+# start_trial_registry applies the DaemonSet and waits for it. It keeps the installed registry image
+# unless TRIAL_IMAGE is set.
 start_trial_registry() {
 	local image=${TRIAL_IMAGE:-}
 	[ -n "$image" ] || image=$(installed_image "daemonset/$trial")
@@ -57,7 +58,8 @@ fill_trial_registry() {
 	done
 }
 
-# push_to_pod POD NODE is a subshell, whose end also ends the port-forward.
+# push_to_pod POD NODE pushes the images to one registry pod. It runs in a subshell, so that its
+# exit trap stops the port-forward.
 push_to_pod() (
 	log=${work:?}/$1.log
 	: >"$log"
@@ -77,7 +79,7 @@ push_to_pod() (
 	fi
 )
 
-# find_trial_registry prints nothing if there is none.
+# find_trial_registry prints the DaemonSet's name, or nothing if it does not exist.
 find_trial_registry() { kubectl get daemonset "$trial" --ignore-not-found --output name; }
 
 remove_trial_registry() {

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Waits that go on without unreachable Nodes. A DaemonSet counts their pods, which neither start
-# nor end, so kubectl alone would wait until its timeout. It needs cluster.sh.
+# Waits for DaemonSets, ignoring unreachable Nodes. Pods on such Nodes neither start nor terminate
+# but still count, so kubectl alone would time out. Requires cluster.sh.
 
 # unreachable_nodes prints the Nodes whose kubelet has stopped reporting, one on each line.
 unreachable_nodes() {
@@ -9,12 +9,12 @@ unreachable_nodes() {
 		awk '$2 == "Unknown" {print $1}'
 }
 
-# say_of_unreachable_nodes TEXT prints one sentence for each of them.
+# say_of_unreachable_nodes TEXT prints a warning that ends with TEXT for each unreachable Node.
 say_of_unreachable_nodes() { unreachable_nodes | sed "s|.*|The Node & is unreachable. $1|"; }
 
 # pods_of DAEMONSET prints a line "STATE NODE POD" for each pod. The state is one of:
 #   stranded   its Node is unreachable
-#   changing   it starts or ends
+#   changing   it is not ready, or is terminating
 #   outdated   it is ready, and of an earlier revision
 #   current    it is ready, and of the newest revision
 pods_of() {
@@ -33,9 +33,9 @@ pods_of() {
 		                               {print "current", $1, $2}' <<<"$pods"
 }
 
-# wait_unless CHECK DAEMONSET ARGUMENT... runs a kubectl that waits, and fails if that does. It
-# succeeds early once the function CHECK does for the DaemonSet. It is a subshell, whose end also
-# ends kubectl.
+# wait_unless CHECK DAEMONSET ARGUMENT... runs a blocking kubectl command and returns its status. If
+# a Node is unreachable, it succeeds as soon as "CHECK DAEMONSET" does. It runs in a subshell, so
+# that its exit trap stops kubectl.
 wait_unless() (
 	env kubectl --context "${context:?}" --namespace "$NAMESPACE" "${@:3}" &
 	waiting=$!
@@ -58,8 +58,8 @@ wait_for_daemonset() { wait_unless continue_rollout "$1" rollout status "daemons
 
 # continue_rollout DAEMONSET succeeds if only unreachable Nodes lack a current pod.
 #
-# These Nodes use up maxUnavailable, and Kubernetes then replaces no other pod. So if all others
-# are ready, and nothing has changed since the last call, it deletes one that is outdated.
+# Unreachable Nodes use up maxUnavailable, which stalls the rollout. So if all other pods are ready
+# and nothing has changed since the last call, it deletes one outdated pod.
 continue_rollout() {
 	local status generation observed desired pods before=${pods_at_last_call:-} outdated
 	pods_at_last_call=
