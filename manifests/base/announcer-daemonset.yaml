@@ -8,7 +8,7 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: announcer}}
   updateStrategy:
     type: RollingUpdate
-    rollingUpdate: {maxUnavailable: 10%} # a new announcer is Ready when it has settled; rounded up
+    rollingUpdate: {maxUnavailable: 10%} # rounded up; a new announcer is Ready after its hold-down (settling)
   template:
     metadata:
       labels: {"app.kubernetes.io/name":"announcer"}
@@ -16,10 +16,10 @@ spec:
       serviceAccountName: announcer
       nodeSelector: {"kubernetes.io/os":"linux"}
       priorityClassName: "system-node-critical"
-      hostNetwork: true # it answers ARP on the host's interfaces
+      hostNetwork: true # it responds to ARP on the node's interfaces
       dnsPolicy: Default
       tolerations: [{"operator":"Exists"}]
-      terminationGracePeriodSeconds: 30 # a hand-over takes up to 2 s, leaving routers up to 22 s
+      terminationGracePeriodSeconds: 30 # a handover takes up to 2 s, and the BGP shutdown up to 22 s
       securityContext:
         seccompProfile: {type: RuntimeDefault}
       containers:
@@ -58,5 +58,5 @@ spec:
         volumeMounts:
         - {name: record, mountPath: /var/lib/ccm-baremetal}
       volumes:
-      - name: record # the node's own record of its starts, stops and deaths: it outlives pods
+      - name: record # the node's history of starts, stops and crashes, which must outlive the pod
         hostPath: {path: /var/lib/ccm-baremetal, type: DirectoryOrCreate}

@@ -5,8 +5,8 @@ metadata:
   name: ccm-baremetal
   labels: {app.kubernetes.io/name: ccm-baremetal}
 spec:
-  replicas: 2 # one leads, the other takes over within 15 s
-  minReadySeconds: 10 # one that crashes soon after its start must not replace a working one
+  replicas: 2 # a standby replaces the leader within 15 s
+  minReadySeconds: 10 # a pod that crashes soon after startup must not replace a working pod
   selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   template:
     metadata:
@@ -15,11 +15,11 @@ spec:
       serviceAccountName: ccm-baremetal
       nodeSelector: {"kubernetes.io/os":"linux"}
       priorityClassName: "system-node-critical"
-      hostNetwork: true # so that it runs before the CNI does
+      hostNetwork: true # it must run before the CNI is ready
       dnsPolicy: Default
-      tolerations: # what a new cluster has; never a dead node, or one that is drained
+      tolerations: # the taints of a new cluster, but not those of a dead or drained node
       - {key: node-role.kubernetes.io/control-plane, operator: Exists}
-      - {key: node-role.kubernetes.io/etcd, operator: Exists} # Rancher taints its servers so
+      - {key: node-role.kubernetes.io/etcd, operator: Exists} # Rancher sets this taint on its servers
       - {key: CriticalAddonsOnly, operator: Exists}
       - {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}
       - {key: node.cluster.x-k8s.io/uninitialized, operator: Exists}
@@ -34,13 +34,14 @@ spec:
             preference:
               matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
         podAntiAffinity:
-          # Pods of older manifests keep others off their host. This has the scheduler look again once they are gone.
+          # Pods from older releases block other replicas on their node. This term makes the
+          # scheduler retry as soon as those pods are gone.
           requiredDuringSchedulingIgnoredDuringExecution:
           - topologyKey: kubernetes.io/hostname
             labelSelector:
               matchLabels: {app.kubernetes.io/name: ccm-baremetal}
               matchExpressions: [{key: ccm-baremetal.io/shares-host, operator: DoesNotExist}]
-          # Only preferred: one node may be all that there is, or all that is left.
+          # Only preferred, because a cluster may have just one working node.
           preferredDuringSchedulingIgnoredDuringExecution:
           - weight: 100
             podAffinityTerm:
@@ -56,7 +57,9 @@ spec:
         runAsUser: 65532
         runAsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
-      # Names the port for monitoring. Named below, it would keep a second replica off the host.
+      # Declares the port for monitoring. On the main container it would reserve a hostPort, and
+      # keep a second replica off the node. make deploy reads the installed commit from this
+      # container's log.
       initContainers:
       - name: port
         image: ccm-baremetal:v0.7.0
@@ -82,12 +85,12 @@ spec:
         env:
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
-        startupProbe: # passes once the API server has answered; on the shared port, another replica could answer
+        startupProbe: # passes once the API server responds; exec, because the replicas share the port
           exec: {command: [/ccm-baremetal, probe]}
           periodSeconds: 3
           timeoutSeconds: 5
           failureThreshold: 300
-        livenessProbe: # a missing configuration is no reason for a restart
+        livenessProbe: # a missing configuration must not cause a restart
           httpGet: {path: "/healthz?exclude=configuration-controller", port: 7959, scheme: HTTPS}
           initialDelaySeconds: 20
           periodSeconds: 10

@@ -1,6 +1,6 @@
 # Generated from manifests/chart/templates/ccm-policy.yaml by make update.
-# Limits the controller's permissions over Secrets and pods. Every installation needs it, also one
-# without ccm-dead-nodes.yaml: the controller may always create Secrets.
+# Restricts the controller's permissions for Secrets and pods. It is needed even without
+# ccm-dead-nodes.yaml, because the controller may always create Secrets.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -13,9 +13,9 @@ spec:
     - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods/eviction, secrets]}
   matchConditions:
   - name: is-controller
-    # In any namespace: kustomize would not change one in here.
+    # Matches any namespace, because kustomize cannot rewrite the namespace in an expression.
     expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:ccm-baremetal$')
-  variables: # dyn lets an expression compare all fields, also those of later releases
+  variables: # dyn lets an expression compare all fields, including future ones
   - {name: kind, expression: request.kind.kind}
   - {name: old, expression: dyn(oldObject)}
   - {name: new, expression: dyn(object)}
@@ -42,7 +42,7 @@ spec:
       variables.kind != 'Eviction' ||
       request.name in request.userInfo.?extra[?'authentication.kubernetes.io/pod-name'].orValue([])
     message: a replica of ccm-baremetal evicts only its own pod
-  # Kubernetes would fill a Secret of another type with the token of any account.
+  # Kubernetes would fill a service-account-token Secret with the token of any account.
   - expression: variables.kind != 'Secret' || variables.new.type == 'Opaque'
     message: ccm-baremetal creates only Opaque Secrets
 ---

@@ -4,7 +4,7 @@ kind: PodDisruptionBudget
 metadata:
   name: ccm-baremetal
 spec:
-  maxUnavailable: 100% # holds up no drain, and lets the cluster autoscaler remove nodes that run one
+  maxUnavailable: 100% # never blocks a drain, and lets the cluster autoscaler remove a controller's node
   selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
 ---
 # Admits connections only to the controller's port. Most CNI plugins ignore this policy for pods on
@@ -17,4 +17,4 @@ spec:
   podSelector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{protocol: TCP, port: 7959}] # health and metrics; the latter to whom the API server lets see them
+  - ports: [{protocol: TCP, port: 7959}] # health and metrics; the API server authorizes access to the metrics

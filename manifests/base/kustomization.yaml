@@ -1,7 +1,7 @@
 # Installs both programs: kubectl apply -k manifests/base
 #
-# It holds no configuration, so that applying it again, to upgrade, never
-# overwrites yours. manifests/example is this plus a configuration to start from.
+# It contains no configuration, so an upgrade never overwrites yours. manifests/example adds a
+# configuration to start from.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kube-system

@@ -1,10 +1,9 @@
 # Generated from manifests/chart/templates/bgp-frr-k8s-policy.yaml by make update.
-# An announcer writes the FRRConfiguration of its own node, and that selects no
-# other node. RBAC, which knows no node, would let whoever takes over one node
-# have the FRR of every node tell routers what they like. The API server knows the
-# node from the token of the pod, by default since Kubernetes 1.30 (feature gate
-# ServiceAccountTokenPodNodeInfo). A token that names none is refused: where that
-# is switched off, install with kustomize and leave this policy out.
+# An announcer may write only its own node's FRRConfiguration, which must select only that node.
+# RBAC cannot express this, so without the policy one compromised node could make every node
+# advertise any route. The API server reads the node from the pod's token, by default since
+# Kubernetes 1.30 (feature gate ServiceAccountTokenPodNodeInfo). A token without a node is denied.
+# If that gate is off, install with kustomize and leave this policy out.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -20,8 +19,8 @@ spec:
       resources: [frrconfigurations]
   matchConditions:
   - name: is-announcer
-    # Kustomize does not change a namespace in here. In another one, our account is the one
-    # of this name that may read the gossip key.
+    # Kustomize cannot rewrite the namespace in an expression. So this also matches an account named
+    # announcer in any other namespace, if it may read the gossip key there.
     expression: >-
       request.userInfo.username == 'system:serviceaccount:kube-system:announcer' ||
       request.userInfo.username.matches('^system:serviceaccount:[^:]+:announcer$') &&

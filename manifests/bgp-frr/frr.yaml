@@ -1,4 +1,4 @@
-# FRR beside the announcer, which has the default --frr-dir.
+# Adds the FRR sidecar. The shared volume is mounted at the announcer's default --frr-dir.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -10,7 +10,7 @@ spec:
       - name: frr
         image: frr
         imagePullPolicy: IfNotPresent
-        restartPolicy: Always # a sidecar: it is there before the announcer, and until that has taken leave
+        restartPolicy: Always # a sidecar: it starts before the announcer and stops after it
         command: [python3, /scripts/reload.py, --daemons, /run/ccm-baremetal/frr]
         env:
         - {name: FRR_RUN, value: /run/frr}
@@ -20,7 +20,7 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
-            # FRR's daemons refuse to start without each of these, and become the user frr.
+            # FRR's daemons need all of these to start, and then switch to the user frr.
             add: [NET_ADMIN, NET_BIND_SERVICE, NET_RAW, SETGID, SETUID, SYS_ADMIN]
         resources:
           requests: {cpu: 20m, memory: 96Mi}
@@ -33,7 +33,7 @@ spec:
         volumeMounts:
         - {name: frr, mountPath: /run/ccm-baremetal/frr}
       volumes:
-      - name: frr # what the announcer and FRR tell each other, passwords of routers included: never on a disk
+      - name: frr # shared with the announcer; in memory because it contains BGP passwords
         emptyDir: {medium: Memory}
       - name: frr-run # FRR's own sockets
         emptyDir: {}

@@ -1,16 +1,13 @@
-# manifests/base with FRR beside each announcer, for bgp.backend: frr. Needs
-# Kubernetes 1.29 or newer.
+# manifests/base with an FRR sidecar in each announcer pod, for bgp.backend: frr.
 #
-# That FRR is in the host's network, and listens on TCP 179 and, for BFD, UDP
-# 3784, 3785 and 4784. Never where the host, MetalLB or frr-k8s runs an FRR: let
-# that one have the sessions ("On the host" in docs/reference/frr.md).
+# The sidecar uses the host network, and listens on TCP 179 and, for BFD, UDP 3784, 3785 and 4784.
+# Do not use it on nodes where the host, MetalLB or frr-k8s already runs FRR. Let that FRR run the
+# sessions instead ("On the host" in docs/reference/frr.md).
 #
 #   kubectl apply -k manifests/bgp-frr
 #
-# The image of FRR is yours to choose: any with FRR 8.4 or newer, vtysh and
-# Python 3.9 or newer, as FRR's own images are. Name it in images below, as you
-# name those of the two programs. Where routers have passwords, make ../bgp of
-# ../base.
+# Set your FRR image under images below. It needs FRR 8.4 or newer, vtysh, and Python 3.9 or newer,
+# which FRR's official images have. For BGP passwords, replace ../base with ../bgp.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kube-system
@@ -26,5 +23,5 @@ configMapGenerator:
     labels: {app.kubernetes.io/part-of: ccm-baremetal}
 images:
 - name: frr
-  newName: frr # yours
+  newName: frr # your image
   newTag: 8.4.4

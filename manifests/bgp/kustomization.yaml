@@ -1,6 +1,5 @@
-# manifests/base for a cluster whose routers have passwords: the announcer may
-# also read the Secrets that secrets.yaml names. Without passwords, with BGP or
-# without, manifests/base is enough.
+# manifests/base for BGP sessions with passwords: the announcer may also read the Secrets listed in
+# secrets.yaml. BGP without passwords needs only manifests/base.
 #
 #   kubectl apply -k manifests/bgp
 apiVersion: kustomize.config.k8s.io/v1beta1

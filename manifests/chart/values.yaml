@@ -1,6 +1,5 @@
-# What can be set, and its default. The defaults make the objects of manifests/base.
-# Each key is explained in README.md, which is made from the schema
-# beside this file.
+# The default values, which yield the objects of manifests/base. README.md describes each key, in a
+# table generated from values.schema.json.
 enabled: true
 namespaceOverride: ""
 image:
@@ -21,7 +20,7 @@ ccm:
   nodeSelector: {}
   tolerations: []
   affinity: {}
-  priorityClassName: system-node-critical
+  priorityClassName: system-node-critical # like the rest of the control plane
   podLabels: {}
   podAnnotations: {}
   resources:
@@ -41,7 +40,7 @@ announcer:
 bgp:
   backend: embedded
   frr:
-    image: frr:8.4.4 # a placeholder: name your own
+    image: frr:8.4.4 # a placeholder: set your own image
     resources:
       requests: {cpu: 20m, memory: 96Mi}
   passwordSecrets: []

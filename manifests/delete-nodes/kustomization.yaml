@@ -1,5 +1,5 @@
-# Permission to delete Nodes, without which nodes.deleteGone has no effect.
-# Beside manifests/base: kubectl apply -k manifests/delete-nodes
+# Permission to delete Nodes, without which nodes.deleteGone has no effect. Apply it in addition to
+# manifests/base: kubectl apply -k manifests/delete-nodes
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kube-system

@@ -2,9 +2,8 @@
 #   tee /etc/kubernetes/manifests/control-plane-address.yaml
 # kubeadm init --config init.yaml --upload-certs
 #
-# The kubelet gets cloud-provider=external, and a node-ip: with both it sets the
-# taint that ccm-baremetal takes away, and says which address is the Node's. The
-# API server and the controller manager get no flag about clouds.
+# With cloud-provider=external, the kubelet sets the taint that ccm-baremetal removes. node-ip
+# selects the Node's addresses. The API server and the controller manager need no cloud flags.
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 bootstrapTokens:

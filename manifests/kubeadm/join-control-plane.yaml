@@ -7,7 +7,7 @@ discovery:
   bootstrapToken:
     apiServerEndpoint: 192.0.2.5:6443
     token: abcdef.0123456789abcdef
-    caCertHashes: ["sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"] # as kubeadm init has printed it
+    caCertHashes: ["sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"] # printed by kubeadm init
 controlPlane:
   localAPIEndpoint: {advertiseAddress: 192.0.2.12}
   certificateKey: 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef # likewise

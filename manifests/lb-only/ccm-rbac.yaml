@@ -8,21 +8,21 @@ rules:
   resources: [services]
   verbs: [get, list, watch]
 - apiGroups: [""]
-  resources: [services/status] # the address and the condition Allocated; Announced where no announcer is ready
+  resources: [services/status] # the IPs and the condition Allocated; also Announced if no announcer is ready
   verbs: [patch]
 - apiGroups: [""]
-  resources: [nodes, namespaces] # a Node's address is never given out; pools select namespaces by label
+  resources: [nodes, namespaces] # Node IPs are never allocated; pools select namespaces by label
   verbs: [list, watch]
 - apiGroups: [discovery.k8s.io]
-  resources: [endpointslices] # the API server's addresses are never given out
+  resources: [endpointslices] # the API server's IPs are never allocated
   resourceNames: [kubernetes]
   verbs: [list, watch]
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch]
 - apiGroups: [authentication.k8s.io]
-  resources: [tokenreviews] # who asks for /metrics
+  resources: [tokenreviews] # to authenticate requests for /metrics
   verbs: [create]
 - apiGroups: [authorization.k8s.io]
-  resources: [subjectaccessreviews] # and whether they may
+  resources: [subjectaccessreviews] # to authorize them
   verbs: [create]

@@ -1,3 +1,3 @@
-# The scheduler would put replica after replica on a node that shuts down.
+# With this toleration, the scheduler would keep placing replicas on a node that is shutting down.
 - {op: test, path: /spec/template/spec/tolerations/7/key, value: node.kubernetes.io/not-ready}
 - {op: remove, path: /spec/template/spec/tolerations/7}

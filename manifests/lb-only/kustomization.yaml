@@ -1,6 +1,6 @@
-# manifests/base for a cluster whose Nodes are somebody else's: no permission to change
-# a Node or a pod, none of the controllers that do. The controller need not run before the
-# network plugin then, so it leaves the host's network, and its NetworkPolicy takes effect.
+# manifests/base for load balancers only, without the permissions and controllers that change Nodes
+# or pods. The controller then need not start before the CNI, so it uses the pod network, where its
+# NetworkPolicy takes effect.
 #
 #   kubectl apply -k manifests/lb-only
 apiVersion: kustomize.config.k8s.io/v1beta1

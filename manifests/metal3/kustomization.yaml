@@ -1,5 +1,5 @@
-# More permissions, for nodes.source: metal3. Beside manifests/base:
-# kubectl apply -k manifests/metal3
+# The permissions for nodes.source: metal3. Apply them in addition to manifests/base, with: kubectl
+# apply -k manifests/metal3
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kube-system

@@ -1,8 +1,7 @@
-# Alerts for Prometheus: rule_files in its configuration, or the spec of a
-# PrometheusRule. docs/monitoring.md says what to do about each. They need the metrics of
-# both programs; one alert also needs those of kube-state-metrics.
+# Prometheus alerts, for rule_files or the spec of a PrometheusRule. docs/monitoring.md has the
+# remedy for each. They need the metrics of both programs, and one also needs kube-state-metrics.
 #
-# critical: something is not served. warning: somebody should look today. info: no harm so far.
+# critical: a Service is not served. warning: investigate today. info: no impact yet.
 groups:
 - name: ccm-baremetal
   rules:

@@ -1,5 +1,5 @@
-# What make deploy runs if it has no REGISTRY: the stock registry, on each node's loopback.
-# It has no login, so any process in a node's network namespace can write to it.
+# The registry that make deploy runs on each node's loopback if REGISTRY is not set. It has no
+# authentication, so any process in a node's network namespace can write to it.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

@@ -1,6 +1,5 @@
-# In the management cluster, once for each namespace with clusters: what
-# ccm-baremetal of a workload cluster may read there, and nothing else. The
-# credentials of the BMCs are in Secrets, which are not among it.
+# Apply this to the management cluster, once for each namespace that has clusters. It lets a
+# workload cluster's controller read the hosts, but not the Secrets with their BMC credentials.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -25,5 +24,5 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ccm-baremetal}
 subjects:
 - {kind: ServiceAccount, name: ccm-baremetal, namespace: "${NAMESPACE}"}
-# A cluster that manages itself has the hosts beside the CCM.
+# In a self-managed cluster, the controller reads the hosts with its own ServiceAccount.
 - {kind: ServiceAccount, name: ccm-baremetal, namespace: kube-system}

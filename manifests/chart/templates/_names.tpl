@@ -1,6 +1,6 @@
 {{- /*
 A parent chart and all its dependencies share one set of template names, so ours have a prefix.
-After helm upgrade --reuse-values a newer value may be missing, so those are read by get or dig.
+After helm upgrade --reuse-values a newer value may be missing, so read newer values with get or dig.
 */ -}}
 {{- define "ccm-baremetal.namespace" -}}
 {{ get .Values "namespaceOverride" | default .Release.Namespace }}
@@ -11,7 +11,7 @@ After helm upgrade --reuse-values a newer value may be missing, so those are rea
 {{ if dig "enabled" true .Values.announcer }}true{{ end }}
 {{- end -}}
 
-{{- /* Empty if a value below nodes is false, or if it is not set and nodes.manage is false. */ -}}
+{{- /* "true" if nodes.<name> is on, and otherwise empty. It defaults to nodes.manage. */ -}}
 {{- define "ccm-baremetal.nodeFeature" -}}
 {{- $value := get .nodes .name -}}
 {{ if ternary $value .nodes.manage (kindIs "bool" $value) }}true{{ end }}
@@ -36,7 +36,7 @@ configuration-controller,gossip-key-controller,service-lb-controller
 {{- end -}}
 {{- end -}}
 
-{{- /* A digest belongs to a full name, so one that is left in the values cannot hold an upgrade back. */ -}}
+{{- /* Digests are keyed by name and tag, so a stale digest cannot pin an upgrade to the old image. */ -}}
 {{- define "ccm-baremetal.image" -}}
 {{- $v := .root.Values.image -}}
 {{- $image := printf "%s:%s" .name ($v.tag | default .root.Chart.AppVersion) -}}
@@ -44,7 +44,7 @@ configuration-controller,gossip-key-controller,service-lb-controller
 {{ $image }}{{ with get (get $v "digests" | default dict) $image }}@{{ . }}{{ end }}
 {{- end -}}
 
-{{- /* The two programs look into kube-system unless they are told otherwise. */ -}}
+{{- /* Both programs default to kube-system. */ -}}
 {{- define "ccm-baremetal.namespaceFlag" -}}
 {{- if ne (include "ccm-baremetal.namespace" .) "kube-system" }}
 - --namespace={{ include "ccm-baremetal.namespace" $ }}
@@ -83,17 +83,17 @@ priorityClassName: {{ quote . }}
 {{ merge (dict "app.kubernetes.io/part-of" "ccm-baremetal") (.labels | default dict) | toJson }}
 {{- end -}}
 
-{{- /* Where and how the controller's pods run. The check of the configuration runs the same way. */ -}}
+{{- /* Pod settings shared by the controller and the check-config Job. */ -}}
 {{- define "ccm-baremetal.controllerPod" -}}
 {{ include "ccm-baremetal.scheduling" .Values.ccm }}
 {{- if .Values.ccm.hostNetwork }}
-hostNetwork: true # so that it runs before the CNI does
+hostNetwork: true # it must run before the CNI is ready
 dnsPolicy: Default
 {{- end }}
 {{- include "ccm-baremetal.pullSecrets" . }}
-tolerations: # what a new cluster has; never a dead node, or one that is drained
+tolerations: # the taints of a new cluster, but not those of a dead or drained node
 - {key: node-role.kubernetes.io/control-plane, operator: Exists}
-- {key: node-role.kubernetes.io/etcd, operator: Exists} # Rancher taints its servers so
+- {key: node-role.kubernetes.io/etcd, operator: Exists} # Rancher sets this taint on its servers
 - {key: CriticalAddonsOnly, operator: Exists}
 - {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}
 - {key: node.cluster.x-k8s.io/uninitialized, operator: Exists}

@@ -11,21 +11,21 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: announcer}}
   updateStrategy:
     type: RollingUpdate
-    rollingUpdate: {maxUnavailable: {{ if .Values.observeOnly }}100%{{ else }}{{ .Values.announcer.maxUnavailable }}{{ end }}} # a new announcer is Ready when it has settled; rounded up
+    rollingUpdate: {maxUnavailable: {{ if .Values.observeOnly }}100%{{ else }}{{ .Values.announcer.maxUnavailable }}{{ end }}} # rounded up; a new announcer is Ready after its hold-down (settling)
   template:
     metadata:
       {{- include "ccm-baremetal.podMetadata" (dict "own" (dict "app.kubernetes.io/name" "announcer") "values" .Values.announcer) | nindent 6 }}
     spec:
       serviceAccountName: announcer
       {{- include "ccm-baremetal.scheduling" .Values.announcer | nindent 6 }}
-      hostNetwork: true # it answers ARP on the host's interfaces
+      hostNetwork: true # it responds to ARP on the node's interfaces
       dnsPolicy: Default
       tolerations: {{ .Values.announcer.tolerations | default (list (dict "operator" "Exists")) | toJson }}
       {{- with .Values.announcer.affinity }}
       affinity: {{ toJson . }}
       {{- end }}
       {{- include "ccm-baremetal.pullSecrets" . | nindent 6 }}
-      terminationGracePeriodSeconds: 30 # a hand-over takes up to 2 s, leaving routers up to 22 s
+      terminationGracePeriodSeconds: 30 # a handover takes up to 2 s, and the BGP shutdown up to 22 s
       securityContext:
         seccompProfile: {type: RuntimeDefault}
       {{- if $frr }}
@@ -33,7 +33,7 @@ spec:
       - name: frr
         image: {{ .Values.bgp.frr.image }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
-        restartPolicy: Always # a sidecar: it is there before the announcer, and until that has taken leave
+        restartPolicy: Always # a sidecar: it starts before the announcer and stops after it
         command: [python3, /scripts/reload.py, --daemons, /run/ccm-baremetal/frr]
         env:
         - {name: FRR_RUN, value: /run/frr}
@@ -43,7 +43,7 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
-            # FRR's daemons refuse to start without each of these, and become the user frr.
+            # FRR's daemons need all of these to start, and then switch to the user frr.
             add: [NET_ADMIN, NET_BIND_SERVICE, NET_RAW, SETGID, SETUID, SYS_ADMIN]
         resources:
           {{- toYaml .Values.bgp.frr.resources | nindent 10 }}
@@ -107,17 +107,17 @@ spec:
         {{- end }}
       volumes:
       {{- if $frr }}
-      - name: frr # what the announcer and FRR tell each other, passwords of routers included: never on a disk
+      - name: frr # shared with the announcer; in memory because it contains BGP passwords
         emptyDir: {medium: Memory}
       - name: frr-run # FRR's own sockets
         emptyDir: {}
       - name: frr-scripts
         configMap: {name: announcer-frr}
       {{- end }}
-      - name: record # the node's own record of its starts, stops and deaths: it outlives pods
+      - name: record # the node's history of starts, stops and crashes, which must outlive the pod
         hostPath: {path: /var/lib/ccm-baremetal, type: DirectoryOrCreate}
       {{- if .Values.observeOnly }}
-      - name: config # as it was written: a controller that observes stores none that it has accepted
+      - name: config # the user's ConfigMap, because a dry run stores no accepted configuration
         configMap: {name: ccm-baremetal}
       {{- end }}
 {{- end }}

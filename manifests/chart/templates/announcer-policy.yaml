@@ -1,8 +1,7 @@
 {{- if include "ccm-baremetal.announcers" . }}
-# Of all that a Service's status and metadata hold, the announcers may change one
-# condition: ccm-baremetal.io/Announced. Permission to patch the status, which RBAC
-# gives them, would else let whoever takes over one node redirect the traffic of
-# every Service.
+# Restricts the announcers' writes to Services to one condition, ccm-baremetal.io/Announced. RBAC
+# lets them patch the whole status, so without this policy one compromised node could redirect the
+# traffic of every Service.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -18,8 +17,8 @@ spec:
       resources: [services, services/status]
   matchConditions:
   - name: is-announcer
-    # Kustomize does not change a namespace in here. In another one, our account is the one
-    # of this name that may read the gossip key.
+    # Kustomize cannot rewrite the namespace in an expression. So this also matches an account named
+    # announcer in any other namespace, if it may read the gossip key there.
     expression: >-
       request.userInfo.username == 'system:serviceaccount:{{ include "ccm-baremetal.namespace" $ }}:announcer' ||
       request.userInfo.username.matches('^system:serviceaccount:[^:]+:announcer$') &&

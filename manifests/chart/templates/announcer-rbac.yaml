@@ -1,6 +1,6 @@
 {{- if include "ccm-baremetal.announcers" . }}
-# What announcer may do: read, create events, and patch the status of Services.
-# Of the latter announcer-policy.yaml leaves it one condition.
+# The announcer may read, create events, and patch the status of Services. announcer-policy.yaml
+# restricts those patches to one condition.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -21,7 +21,7 @@ rules:
   resources: [endpointslices]
   verbs: [list, watch]
 - apiGroups: [""]
-  resources: [namespaces] # the UID of kube-system keeps clusters on one network apart
+  resources: [namespaces] # the UID of kube-system distinguishes clusters on the same network
   resourceNames: [kube-system]
   verbs: [get]
 - apiGroups: [""]

@@ -1,7 +1,6 @@
 {{- if and .Values.bgp.frrK8s.enabled (include "ccm-baremetal.announcers" .) }}
-# What announcer may do where frr-k8s is. The Secrets with the passwords for
-# routers are there too: name each that is the passwordSecret of a peer. They are
-# made by you, for example with
+# The announcer's permissions for frr-k8s. BGP password Secrets belong in the namespace of frr-k8s.
+# List each peer's passwordSecret, and create the Secret yourself, for example:
 #
 #   kubectl -n frr-k8s-system create secret generic bgp-tor \
 #     --type=kubernetes.io/basic-auth --from-file=password=FILE
@@ -13,14 +12,14 @@ metadata:
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 rules:
 - apiGroups: [frrk8s.metallb.io]
-  resources: [frrconfigurations] # create: server-side apply asks for it where there is none yet
+  resources: [frrconfigurations] # server-side apply needs create for a new object
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [frrk8s.metallb.io]
   resources: [bgpsessionstates]
   verbs: [list, watch]
 {{- with .Values.bgp.frrK8s.passwordSecrets }}
 - apiGroups: [""]
-  resources: [secrets] # to leave a peer out whose Secret would make frr-k8s refuse the others
+  resources: [secrets] # to skip a peer whose bad Secret would make frr-k8s reject all peers
   resourceNames: {{ toJson . }} # your Secrets
   verbs: [get]
 {{- end }}
@@ -42,7 +41,7 @@ metadata:
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 rules:
 - apiGroups: [frrk8s.metallb.io]
-  resources: [frrnodestates] # they are in no namespace
+  resources: [frrnodestates] # cluster-scoped
   verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,6 +1,6 @@
 {{- if and .Values.bgp.passwordSecrets (include "ccm-baremetal.announcers" .) }}
-# The announcer may read these Secrets and no others: name each that is the
-# passwordSecret of a peer. They are made by you, for example with
+# Lets the announcer read the listed BGP password Secrets. List each peer's passwordSecret, and
+# create the Secret yourself, for example:
 #
 #   kubectl -n kube-system create secret generic bgp-tor --from-file=password=FILE
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,6 +1,6 @@
 {{- if include "ccm-baremetal.marksDeadPods" . }}
-# The permissions with which ccm-baremetal takes the pods of a dead node out of Services.
-# ccm-policy.yaml confines them. All else works without this file.
+# Lets the controller remove a dead node's pods from Services. ccm-policy.yaml restricts these
+# permissions. Pools with hostParts also need the access to the gossip key.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -8,13 +8,13 @@ metadata:
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 rules:
 - apiGroups: [""]
-  resources: [pods] # those of the dead node, and its own replicas
+  resources: [pods] # the dead node's pods, and the controller's replicas
   verbs: [list]
 - apiGroups: [""]
-  resources: [pods/status] # Ready to False
+  resources: [pods/status] # to set Ready to False
   verbs: [patch]
 - apiGroups: [discovery.k8s.io]
-  resources: [endpointslices] # a Service keeps its last ready endpoints
+  resources: [endpointslices] # to spare a Service's last ready endpoints
   verbs: [list]
 - apiGroups: [coordination.k8s.io]
   resources: [leases] # a node that renews its Lease is alive
@@ -41,7 +41,7 @@ rules:
   resourceNames: [ccm-baremetal-gossip] # announcers sign their reports with it
   verbs: [list, watch]
 - apiGroups: [""]
-  resources: [pods/eviction] # a standby leaves the node of the leader
+  resources: [pods/eviction] # a standby replica evicts itself from the leader's node
   verbs: [create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -5,8 +5,8 @@ metadata:
   namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/name: ccm-baremetal, app.kubernetes.io/part-of: ccm-baremetal}
 spec:
-  replicas: {{ .Values.ccm.replicas }} # one leads, the other takes over within 15 s
-  minReadySeconds: 10 # one that crashes soon after its start must not replace a working one
+  replicas: {{ .Values.ccm.replicas }} # a standby replaces the leader within 15 s
+  minReadySeconds: 10 # a pod that crashes soon after startup must not replace a working pod
   selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   template:
     metadata:
@@ -29,13 +29,14 @@ spec:
         {{- end }}
         {{- if not (hasKey $affinity "podAntiAffinity") }}
         podAntiAffinity:
-          # Pods of older manifests keep others off their host. This has the scheduler look again once they are gone.
+          # Pods from older releases block other replicas on their node. This term makes the
+          # scheduler retry as soon as those pods are gone.
           requiredDuringSchedulingIgnoredDuringExecution:
           - topologyKey: kubernetes.io/hostname
             labelSelector:
               matchLabels: {app.kubernetes.io/name: ccm-baremetal}
               matchExpressions: [{key: ccm-baremetal.io/shares-host, operator: DoesNotExist}]
-          # Only preferred: one node may be all that there is, or all that is left.
+          # Only preferred, because a cluster may have just one working node.
           preferredDuringSchedulingIgnoredDuringExecution:
           - weight: 100
             podAffinityTerm:
@@ -52,7 +53,9 @@ spec:
         runAsUser: 65532
         runAsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
-      # Names the port for monitoring. Named below, it would keep a second replica off the host.
+      # Declares the port for monitoring. On the main container it would reserve a hostPort, and
+      # keep a second replica off the node. make deploy reads the installed commit from this
+      # container's log.
       initContainers:
       - name: port
         image: {{ include "ccm-baremetal.image" (dict "root" . "name" "ccm-baremetal") }}
@@ -86,12 +89,12 @@ spec:
         env:
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
-        startupProbe: # passes once the API server has answered; on the shared port, another replica could answer
+        startupProbe: # passes once the API server responds; exec, because the replicas share the port
           exec: {command: [/ccm-baremetal, probe]}
           periodSeconds: 3
           timeoutSeconds: 5
           failureThreshold: 300
-        livenessProbe: # a missing configuration is no reason for a restart
+        livenessProbe: # a missing configuration must not cause a restart
           httpGet: {path: "/healthz?exclude=configuration-controller", port: {{ include "ccm-baremetal.port" . }}, scheme: HTTPS}
           initialDelaySeconds: 20
           periodSeconds: 10

@@ -6,7 +6,7 @@ metadata:
   namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 spec:
-  maxUnavailable: 100% # holds up no drain, and lets the cluster autoscaler remove nodes that run one
+  maxUnavailable: 100% # never blocks a drain, and lets the cluster autoscaler remove a controller's node
   selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
 {{- end }}
 {{- if .Values.networkPolicy }}
@@ -23,5 +23,5 @@ spec:
   podSelector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{protocol: TCP, port: {{ include "ccm-baremetal.port" . }}}] # health and metrics; the latter to whom the API server lets see them
+  - ports: [{protocol: TCP, port: {{ include "ccm-baremetal.port" . }}}] # health and metrics; the API server authorizes access to the metrics
 {{- end }}

@@ -1,4 +1,4 @@
-# What ccm-baremetal may do. A test in the lab fails when a permission is missing.
+# The controller's permissions. A lab test fails if one is missing.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -16,18 +16,18 @@ rules:
   resources: [services]
   verbs: [get, list, watch]
 - apiGroups: [""]
-  resources: [services/status] # the address and the condition Allocated; Announced where no announcer is ready
+  resources: [services/status] # the IPs and the condition Allocated; also Announced if no announcer is ready
   verbs: [patch]
 - apiGroups: [""]
-  resources: [nodes, namespaces] # a Node's address is never given out; pools select namespaces by label
+  resources: [nodes, namespaces] # Node IPs are never allocated; pools select namespaces by label
   verbs: [list, watch]
 - apiGroups: [discovery.k8s.io]
-  resources: [endpointslices] # the API server's addresses are never given out
+  resources: [endpointslices] # the API server's IPs are never allocated
   resourceNames: [kubernetes]
   verbs: [list, watch]
 {{- if include "ccm-baremetal.initializesNodes" . }}
 - apiGroups: [""]
-  resources: [nodes] # providerID, labels and taints, which are read once more before they change. To delete one: manifests/delete-nodes
+  resources: [nodes] # to reread and set providerID, labels and taints; deletion is a separate role
   verbs: [get, update, patch]
 - apiGroups: [""]
   resources: [nodes/status] # addresses
@@ -37,10 +37,10 @@ rules:
   resources: [events]
   verbs: [create, patch]
 - apiGroups: [authentication.k8s.io]
-  resources: [tokenreviews] # who asks for /metrics
+  resources: [tokenreviews] # to authenticate requests for /metrics
   verbs: [create]
 - apiGroups: [authorization.k8s.io]
-  resources: [subjectaccessreviews] # and whether they may
+  resources: [subjectaccessreviews] # to authorize them
   verbs: [create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -68,11 +68,11 @@ rules:
   resourceNames: [ccm-baremetal-accepted]
   verbs: [update]
 - apiGroups: [""]
-  resources: [configmaps, secrets] # the active configuration and the gossip key, when absent; create cannot be limited by name
+  resources: [configmaps, secrets] # the accepted configuration and the gossip key; RBAC cannot limit create by name
   verbs: [create]
 - apiGroups: [apps]
   resources: [daemonsets]
-  resourceNames: [announcer] # whether any announcer is ready: if none is, Services say so
+  resourceNames: [announcer] # to report on Services when no announcer is ready
   verbs: [list, watch]
 - apiGroups: [coordination.k8s.io]
   resources: [leases]

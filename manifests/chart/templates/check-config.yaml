@@ -46,7 +46,7 @@ spec:
       {{- end }}
       {{- include "ccm-baremetal.controllerPod" . | nindent 6 }}
       {{- if not (include "ccm-baremetal.initializesNodes" .) }}
-      - {key: node.kubernetes.io/not-ready, operator: Exists} # Helm waits for the check, also before there is a CNI
+      - {key: node.kubernetes.io/not-ready, operator: Exists} # Helm waits for this Job, even before a CNI is installed
       {{- end }}
       {{- with get (.Values.ccm.affinity | default dict) "nodeAffinity" }}
       affinity: {nodeAffinity: {{ toJson . }}}

@@ -1,6 +1,6 @@
 {{- $hasHostParts := and (get .Values "config") (contains "hostParts" (include "ccm-baremetal.config" .)) }}
 {{- if and $hasHostParts (not (include "ccm-baremetal.marksDeadPods" .)) }}
-# For pools with hostParts. The permissions for dead nodes include this one.
+# For pools with hostParts. ccm-dead-nodes.yaml grants the same permission if it is enabled.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -26,7 +26,7 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   podMetricsEndpoints:
   - interval: {{ $interval }}
-    relabelings: # the container names no port, and VictoriaMetrics ignores that of an ended init container
+    relabelings: # the container declares no port, and VictoriaMetrics ignores exited init containers
     - {action: keep, sourceLabels: [__meta_kubernetes_pod_container_name], regex: ccm-baremetal}
     {{- $port := include "ccm-baremetal.port" . }}
     - {action: replace, sourceLabels: [__meta_kubernetes_pod_ip], regex: "([^:]+)", targetLabel: __address__, replacement: "$1:{{ $port }}"}

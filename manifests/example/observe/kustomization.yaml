@@ -1,7 +1,6 @@
-# manifests/base as a dry run: both programs decide and say what they would do,
-# and announce and write nothing. The announcers read the configuration that you have
-# written, because the controller stores none that it has accepted. docs/migrate.md has
-# the steps before and after.
+# manifests/base as a dry run: both programs report what they would do, but announce and write
+# nothing. The announcers read your ConfigMap directly, because the controller stores no accepted
+# configuration. docs/migrate.md has the whole procedure.
 #
 #   kubectl apply -k manifests/example/observe
 apiVersion: kustomize.config.k8s.io/v1beta1
