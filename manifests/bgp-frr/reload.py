@@ -1,20 +1,19 @@
 #!/usr/bin/env python3
-"""Brings an FRR to the configuration that the announcer writes.
+"""Applies the configuration that the announcer writes to a running FRR.
 
-  reload.py DIRECTORY            runs beside an FRR that somebody else runs
-  reload.py --daemons DIRECTORY  runs FRR's daemons too, and ends when one ends
+  reload.py DIRECTORY            configures an FRR that is started separately
+  reload.py --daemons DIRECTORY  also runs FRR's daemons, and exits if one of them exits
 
-It runs as root, and vtysh as FRR's user. DIRECTORY is shared with the announcer:
+It runs as root, and runs vtysh as FRR's user. DIRECTORY is shared with the announcer:
 
-  frr.conf     what FRR is to have; the announcer replaces it as a whole
-  result.json  what became of it: {"hash": SHA-256 of frr.conf, "error": "" or why not}
-  state.json   what FRR says of its sessions, renewed every few seconds
+  frr.conf     the desired configuration, which the announcer replaces atomically
+  result.json  the outcome: {"hash": SHA-256 of frr.conf, "error": "" or the reason}
+  state.json   the state of FRR's sessions, refreshed every few seconds
 
-FRR is touched only if frr.conf has changed, if a daemon of FRR has started anew, or
-if the attempt before has failed, and then only where it differs: BGP, BFD, and route
-maps whose names begin with ccm-. All else that FRR may have is left alone. An attempt
-counts as done when FRR has been asked what it has and there is no difference. No
-password is ever printed or written.
+FRR is reconfigured only if frr.conf has changed, a daemon has restarted, or the last
+attempt failed. Only the differences are applied, and only to BGP, BFD, and route maps
+whose names begin with ccm-. An attempt succeeds once the running configuration matches.
+Passwords are never printed or written.
 """
 
 from __future__ import annotations
@@ -30,31 +29,31 @@ import sys
 import time
 from typing import Any, Optional, Tuple
 
-Path = Tuple[str, ...]  # a line of a configuration, after the contexts that it is in
-Step = Tuple[Path, Optional[str]]  # a context to enter, and the line to give there
+Path = Tuple[str, ...]  # a configuration line, preceded by its enclosing contexts
+Step = Tuple[Path, Optional[str]]  # a context to enter, and the command to run there
 Stamp = Optional[Tuple[int, int, int]]
 
-GLANCE = 0.1  # seconds between two looks at the file
-LOOK = 1.0  # seconds between two looks at the sessions, while something happens
-REST = 5.0  # and at rest
-BUSY = 15.0  # seconds after a change in which something happens
+GLANCE = 0.1  # seconds between checks of frr.conf
+LOOK = 1.0  # seconds between session polls, shortly after a change
+REST = 5.0  # seconds between session polls otherwise
+BUSY = 15.0  # seconds of faster polling after a change
 RETRY = 2.0  # seconds before a failed attempt is repeated
-PATIENCE = 60.0  # seconds that FRR may take for an answer
-ROUNDS = 2  # attempts at once: the second one sees what the first has left
+PATIENCE = 60.0  # seconds until vtysh times out
+ROUNDS = 2  # passes per attempt: the second fixes any difference left by the first
 
 DAEMONS = os.environ.get("FRR_DAEMONS", "/usr/lib/frr")
 RUN = os.environ.get("FRR_RUN", "/var/run/frr")
 CONFIG = RUN if sys.argv[1:2] == ["--daemons"] else os.environ.get("FRR_CONFIG", "/etc/frr")
 USER = os.environ.get("FRR_USER", "frr")
 
-# FRR's daemons in the order in which they start, each with the socket that shows that it is there.
+# FRR's daemons in start order, each with the socket that signals its readiness.
 SOCKETS = {"mgmtd": "mgmtd.vty", "zebra": "zserv.api", "bgpd": "bgpd.vty", "bfdd": "bfdd.vty"}
 
 OURS = re.compile(r"bgp route-map delay-timer |bfd$|route-map ccm-|router bgp ")
 OPENS = re.compile(r"bfd$|route-map ccm-|router bgp | profile | address-family ")
 NEIGHBOUR = re.compile(r"neighbor (\S+) ")
 BORN = re.compile(r"neighbor (\S+) (?:remote-as|(interface) v6only remote-as) ")
-# What has one value, which a new one replaces.
+# Settings with a single value, which a new line replaces.
 SINGLE = re.compile(
     r"bgp (?:route-map delay-timer|router-id|graceful-restart restart-time) |set \S+ |network \S+ "
     r"|(?:detect-multiplier|(?:echo )?(?:transmit|receive)-interval|minimum-ttl) "
@@ -63,11 +62,11 @@ SINGLE = re.compile(
 )
 OUT = re.compile(r"(neighbor \S+ route-map )\S+( (?:in|out))$")
 SECRET = re.compile(r"(password )\S+")
-INTERNET = re.compile(r"^(set community .*)\binternet\b")  # what FRR 8 shows for 0:0
+INTERNET = re.compile(r"^(set community .*)\binternet\b")  # FRR 8 prints 0:0 as internet
 
 
 def parse(text: str) -> list[Path]:
-    """Returns what a configuration has of ours: for each line the contexts that it is in, and itself."""
+    """Returns the lines of a configuration that this script manages, each with its enclosing contexts."""
     out: list[Path] = []
     path: Path = ()
     skip = False
@@ -83,13 +82,13 @@ def parse(text: str) -> list[Path]:
         here = path[:deep] + (line,)
         if OPENS.match(raw):
             path = here
-        if line != "bfd" and not line.startswith("address-family "):  # are there as long as anything is in them
+        if line != "bfd" and not line.startswith("address-family "):  # these contexts exist implicitly
             out.append(here)
     return out
 
 
 def key(path: Path) -> Path:
-    """Returns what no two lines of a context have in common."""
+    """Returns the setting that a line configures. A new line replaces an old line with the same key."""
     line = path[-1]
     if OUT.match(line):
         return path[:-1] + (OUT.sub(r"\1\2", line),)
@@ -98,11 +97,11 @@ def key(path: Path) -> Path:
 
 
 def changes(have: list[Path], want: list[Path]) -> list[Step]:
-    """Returns the lines that make of one configuration another one, each with its context."""
+    """Returns the steps that turn the configuration have into want."""
     had, wanted, keys = set(have), set(want), {key(p) for p in want}
     gone = [p for p in have if p not in wanted and key(p) not in keys]
     new = [p for p in want if p not in had]
-    # Routes find their way through the old policy, or the new one, all the time.
+    # In this order, either the old or the new route maps apply at every moment.
     return (
         [add(p) for p in new if not routing(p)]
         + removals([p for p in gone if routing(p)])
@@ -122,8 +121,9 @@ def add(path: Path) -> Step:
 
 
 def additions(new: list[Path], have: list[Path]) -> list[Step]:
-    """Returns the lines that add others. A new neighbour is shut down until it has all of its lines. Otherwise FRR
-    may open the session early, and reset it for a later line. The router then drops the routes that it has kept."""
+    """Returns the steps that add the new lines. A new neighbour stays shut down until it is fully configured. Otherwise
+    FRR may open the session early and reset it for a later line, and the router would drop the routes that it kept for
+    graceful restart."""
     known = {key(p) for p in have}
     out: list[Step] = []
     last: list[Step] = []
@@ -140,7 +140,7 @@ def additions(new: list[Path], have: list[Path]) -> list[Step]:
 
 
 def removals(gone: list[Path]) -> list[Step]:
-    """Returns the lines that remove others. With a neighbour or a context goes all that it has."""
+    """Returns the steps that remove the lines in gone. Removing a neighbour or a context also removes its settings."""
     out: list[Step] = []
     whole: set[Path] = set()
     dead: set[tuple[str, str]] = set()
@@ -178,8 +178,8 @@ def script(steps: list[Step]) -> str:
 
 
 def vtysh(*args: str, fds: tuple[int, ...] = ()) -> tuple[bool, str, str]:
-    """Returns whether vtysh has done it, what it says, and what it says besides. As FRR's user it needs no capability
-    for its sockets."""
+    """Runs vtysh, and returns whether it succeeded, its stdout and its stderr. It runs as FRR's user, so it can open
+    the sockets without extra capabilities."""
     groups = os.getgrouplist(USER, pwd.getpwnam(USER).pw_gid)
     command = ("vtysh", "--vty_socket", RUN, "--config_dir", CONFIG, *args)
     try:
@@ -193,7 +193,7 @@ def vtysh(*args: str, fds: tuple[int, ...] = ()) -> tuple[bool, str, str]:
 
 
 def configure(text: str) -> str:
-    """Lets FRR read lines. They are in no file, because they have passwords in them. Returns what it says."""
+    """Applies configuration commands, and returns vtysh's output. A memfd keeps their passwords off the disk."""
     fd = os.memfd_create("frr.conf")
     with os.fdopen(fd, "w", encoding="utf-8") as f:
         f.write(text)
@@ -203,7 +203,7 @@ def configure(text: str) -> str:
 
 
 def hush(value: Any) -> Any:
-    """Returns a value of JSON without passwords."""
+    """Returns a JSON value with its passwords masked."""
     if isinstance(value, str):
         return SECRET.sub(r"\1***", value)
     if isinstance(value, dict):
@@ -212,8 +212,8 @@ def hush(value: Any) -> Any:
 
 
 def write(path: str, value: dict[str, Any]) -> None:
-    """Replaces a file as a whole, for everybody to read: no password gets into it. The new file is never one that
-    somebody else has put there."""
+    """Atomically replaces a world-readable JSON file, with passwords masked. It never writes through an existing file
+    or symbolic link."""
     new = path + ".new"
     try:
         os.unlink(new)
@@ -227,12 +227,13 @@ def write(path: str, value: dict[str, Any]) -> None:
 
 
 def life() -> list[Stamp]:
-    """Returns what changes when one of FRR's daemons starts anew."""
+    """Returns a value that changes whenever one of FRR's daemons restarts."""
     return [stamp(os.path.join(RUN, name + ".vty")) for name in ("zebra", "bgpd", "bfdd")]
 
 
 def unready() -> str:
-    """Returns what is not ready yet. A bgpd that zebra does not know yet never tells of the routers that BFD is to watch."""
+    """Returns why FRR cannot be configured yet, or "". If bgpd is configured before it has connected to zebra, it never
+    registers its BFD peers."""
     done, clients, besides = vtysh("-c", "show zebra client summary")
     if not done:
         return short(clients + besides)
@@ -242,21 +243,21 @@ def unready() -> str:
 
 
 def running() -> tuple[list[Path] | None, str]:
-    """Returns what FRR has of ours, or None, and why. Each daemon is asked for what is its own: of them
-    all together vtysh shows as well what one has lost and another one still has."""
+    """Returns the managed lines of the running configuration, or None and an error. It queries each daemon separately,
+    because vtysh's merged view shows lines that one daemon has lost and another still has."""
     out: list[Path] = []
     for name in ("bgpd", "bfdd"):
         if not stamp(os.path.join(RUN, name + ".vty")):
             continue
         done, said, besides = vtysh("-d", name, "-c", "show running-config")
         if not done:
-            return None, besides  # and nothing of what it has said, which has passwords in it
+            return None, besides  # omit stdout, which contains passwords
         out += [p for p in parse(said) if (p[0] == "bfd") == (name == "bfdd")]
     return out, ""
 
 
 def bring(text: str) -> str:
-    """Brings FRR to a configuration. Returns what is wrong, "" if nothing is."""
+    """Applies a configuration to FRR. Returns an error message, or "" on success."""
     waits = unready()
     if waits:
         return "FRR is not ready: " + waits
@@ -274,12 +275,12 @@ def bring(text: str) -> str:
 
 
 def short(text: str, most: int = 500) -> str:
-    """Returns the beginning of what is said. A password is hidden as long as it is whole."""
+    """Masks passwords, and then truncates the text."""
     return SECRET.sub(r"\1***", text.strip())[:most]
 
 
 def state() -> dict[str, Any]:
-    """Returns what FRR says of its sessions."""
+    """Returns the state of FRR's BGP sessions, as the content of state.json."""
     done, out, besides = vtysh("-c", "show bgp vrf all neighbors json")
     if not done:
         return {"at": time.time(), "error": short(out + besides), "bgp": {}}
@@ -290,7 +291,7 @@ def state() -> dict[str, Any]:
 
 
 def read(path: str) -> bytes | None:
-    """Returns a file, and None if there is none."""
+    """Returns a file's content, or None if it cannot be read."""
     try:
         with open(path, "rb") as f:
             return f.read()
@@ -299,7 +300,7 @@ def read(path: str) -> bytes | None:
 
 
 def stamp(path: str) -> Stamp:
-    """Returns what changes when a file is replaced."""
+    """Returns a value that changes when the file is replaced, or None if the file is missing."""
     try:
         info = os.stat(path)
         return info.st_ino, info.st_mtime_ns, info.st_size
@@ -308,7 +309,7 @@ def stamp(path: str) -> Stamp:
 
 
 class Follower:
-    """What has been done with the files of a directory."""
+    """Applies frr.conf when needed, and keeps result.json and state.json up to date."""
 
     def __init__(self, directory: str) -> None:
         self.directory, self.conf = directory, os.path.join(directory, "frr.conf")
@@ -316,10 +317,10 @@ class Follower:
         self.seen: Stamp = None
         self.life: list[Stamp] = []
         self.tried = self.looked = self.changed = -PATIENCE
-        self.trouble: dict[str, str] = {}  # that has been complained of, by file
+        self.trouble: dict[str, str] = {}  # the last logged error, by file
 
     def put(self, name: str, value: dict[str, Any]) -> bool:
-        """Replaces a file, and returns whether that went well. FRR and its sessions go on if it did not."""
+        """Replaces a file, and returns whether that succeeded. A failure is only logged, so the sessions stay up."""
         trouble = ""
         try:
             write(os.path.join(self.directory, name), value)
@@ -355,7 +356,7 @@ class Follower:
 
 
 def options(program: str, empty: str) -> list[str]:
-    """Returns the options for a daemon, of those that this FRR's has."""
+    """Returns a daemon's command-line options, omitting any that this FRR version lacks."""
     name = os.path.basename(program)
     known = subprocess.run([program, "--help"], stdout=subprocess.PIPE, text=True, check=True).stdout.split()
     wanted = {
@@ -373,22 +374,22 @@ def options(program: str, empty: str) -> list[str]:
 
 
 class Daemons:
-    """FRR's daemons. They begin with nothing, and end without a word to routers: those that are to
-    hear something have heard it from the announcer, and the others keep the routes."""
+    """Runs FRR's daemons. They start unconfigured, and are killed without a BGP NOTIFICATION: by then the announcer has
+    closed the sessions that should close, and the other routers keep the routes."""
 
     def __init__(self) -> None:
         self.all: dict[str, subprocess.Popen[bytes]] = {}
-        empty = os.path.join(RUN, "vtysh.conf")  # which vtysh asks for, and nobody else has anything to say either
+        empty = os.path.join(RUN, "vtysh.conf")  # vtysh requires this file; it is also the daemons' empty configuration
         with open(empty, "w", encoding="utf-8"):
             pass
         for name, socket in SOCKETS.items():
             program, socket = os.path.join(DAEMONS, name), os.path.join(RUN, socket)
             if name == "mgmtd" and not os.path.exists(program):
-                continue  # this FRR does without it
+                continue  # FRR 8 has no mgmtd
             if os.path.exists(socket):
                 os.remove(socket)
             self.all[program] = subprocess.Popen([program, *options(program, empty)])
-            while not os.path.exists(socket):  # whoever does not find the one before looks again after seconds
+            while not os.path.exists(socket):  # a daemon that starts too early waits seconds before it reconnects
                 self.check()
                 time.sleep(GLANCE)
 
@@ -402,7 +403,7 @@ class Daemons:
             try:
                 d.kill()
             except PermissionError:
-                pass  # in a container, whose end they do not survive
+                pass  # they die with the container anyway
 
 
 def main(args: list[str]) -> None:

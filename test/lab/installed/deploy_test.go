@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	readme        = "../README.md" // from docs
+	readme        = "../README.md" // relative to docs
 	labPool       = "198.51.100.100-198.51.100.159"
 	trialRegistry = "ccm-baremetal-trial-registry"
 	excludeLabel  = "node.kubernetes.io/exclude-from-external-load-balancers"
@@ -70,7 +70,8 @@ func TestDeployFromTrialToRegistry(t *testing.T) {
 	})
 }
 
-// From a tarball, on three control-plane nodes of which one is off from the upgrade on.
+// Deploys from a tarball to three control-plane nodes, one of which is powered off before the
+// upgrade.
 func TestDeployBesideANodeThatIsOff(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 3})
 	r := c.newReader(t, helm4)
@@ -231,15 +232,16 @@ func TestDeployContinues(t *testing.T) {
 		r.follow(t, page, steps, 1)
 		wantInOrder(t, r.follow(t, "getting-started.md", "2. Create a Service", 0), `pod web-\S+`, "announced by +n1")
 
-		// Values that name the old images must not hold the upgrade back.
+		// Stored Helm values that name the old images must not prevent the upgrade.
 		r.Enter(t, r.clone(), "helm -n kube-system upgrade ccm-baremetal dist/chart --reuse-values --set-string image.tag=$(git describe --always),image.registry="+r.registry)
 		r.Enter(t, r.clone(), "make deploy YES=true VERSION=next REGISTRY="+r.registry+"/other")
 		c.waitPrinted(t, r.registry+"/other/announcer:next", "-n", product.Namespace, "get", "daemonsets", "-o", "wide")
 	})
 }
 
-// deployAsTheReadmeSays clones, deploys without a registry, and calls a Service. Meanwhile all
-// nodes have the exclude label, as in a first cluster by kubeadm or Talos.
+// deployAsTheReadmeSays clones the repository, deploys without a registry, and sends a request to a
+// Service. During the test all nodes have the exclude label, as in a kubeadm or Talos cluster
+// without workers.
 func (r reader) deployAsTheReadmeSays(t *testing.T) {
 	r.kubectl(t, "label", "nodes", "--all", excludeLabel+"=")
 	defer r.kubectl(t, "label", "nodes", "--all", excludeLabel+"-")
@@ -263,7 +265,7 @@ func (r reader) undeploy(t *testing.T) {
 	r.wantRemoved(t)
 }
 
-// wantSaved checks that a command has named a file with a configuration that contains a text.
+// wantSaved checks that a command's output names a saved configuration that contains text.
 func wantSaved(t *testing.T, said, text string) {
 	t.Helper()
 	match := regexp.MustCompile(`Saved the configuration .* as (\S+)`).FindStringSubmatch(said)
@@ -289,8 +291,8 @@ func (r reader) stops(t *testing.T, command string, message ...string) {
 	}
 }
 
-// interrupt sends SIGINT to all processes of a command, as Ctrl-C does, once another command
-// succeeds. That one can read the output so far in ../said.
+// interrupt runs command, and sends SIGINT to its process group, as Ctrl-C does, once the shell
+// condition when succeeds. The condition can read the output so far from ../said.
 func (r reader) interrupt(t *testing.T, command, when string) {
 	t.Helper()
 	script := writeFile(t, `set -m

@@ -23,7 +23,7 @@ import (
 // helm3 and helm4 are the versions of Helm that tests run.
 const helm3, helm4 = manual.Helm3, manual.Helm4
 
-// The manual's blocks run as they are written, but for the names that a reader replaces too.
+// Runs the manual's commands verbatim, except for the placeholders.
 func TestManualFromCloneToUpgradeAndBack(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 2})
 	r := c.newReader(t, helm4)
@@ -79,11 +79,11 @@ const earlier = "v0.6.0"
 // newerConfiguration has a key that the earlier version does not know.
 const newerConfiguration = quickConfiguration + "datapath: {keyOfALaterRelease: true}\n"
 
-// A reader follows the manual.
+// A reader simulates a user who follows the manual.
 type reader struct {
 	terminal
 	home     string // where the clone goes
-	origin   string // what is cloned
+	origin   string // the URL to clone
 	registry string
 }
 
@@ -96,7 +96,8 @@ func (c *cluster) newReader(t *testing.T, helmVersion string) reader {
 
 func (r reader) clone() string { return filepath.Join(r.home, "ccm-baremetal") }
 
-// block returns commands of the manual, with the lab's names.
+// block returns the nth shell block of a section of the manual, with the placeholders replaced for
+// the lab.
 func (r reader) block(t *testing.T, page, heading string, n int) string {
 	t.Helper()
 	return strings.NewReplacer(
@@ -112,8 +113,8 @@ func (r reader) follow(t *testing.T, page, heading string, n int) string {
 	return r.Enter(t, r.clone(), r.block(t, page, heading, n))
 }
 
-// installEarlier installs as the README of the earlier version says. Its images and its chart
-// are those that its make release would push, which would compile Helm's libraries for minutes.
+// installEarlier installs the previous release. It builds the same images and chart as that
+// release's make release, which would spend minutes compiling Helm's libraries.
 func (r reader) installEarlier(t *testing.T) {
 	t.Helper()
 	source, err := lab.FormerRelease(t.Context(), lab.PreviousRelease)
@@ -141,8 +142,8 @@ func configValues(t *testing.T, document string) string {
 	return writeFile(t, "config:\n  "+strings.ReplaceAll(document, "\n", "\n  "))
 }
 
-// refuses checks that a command of Helm fails for a configuration in the values, says why,
-// and does not apply it.
+// refuses checks that a Helm command fails if the value config is document, prints an error that
+// matches why, and leaves the ConfigMap unchanged.
 func (term terminal) refuses(t *testing.T, command, document, why string) {
 	t.Helper()
 	applied := func() string {

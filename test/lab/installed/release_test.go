@@ -111,7 +111,8 @@ func loopbackCertificate(t *testing.T) string {
 		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
 }
 
-// loginBlock returns a block of the manual about a registry with a login, for ours.
+// loginBlock returns the nth shell block of the manual's section on images, adapted to this
+// registry.
 func (r debianRegistry) loginBlock(t *testing.T, n int) string {
 	return strings.NewReplacer(
 		"registry.example", r.address, "USER", "alice", "PASSWORD", "secret",
@@ -137,7 +138,7 @@ func (r debianRegistry) release(t *testing.T) string {
 	dist := t.TempDir()
 	argv := append(r.workstation(t, helm4).Env, "make", "release", "VERSION="+releaseVersion, "REGISTRY="+r.prefix(), "DIST="+dist)
 	t.Log(runIn(t, checkout(t), "env", argv...))
-	if r.certificate == "" { // the registry takes a version again only with the same digests
+	if r.certificate == "" { // pushing a version again succeeds only if the build is reproducible
 		runIn(t, checkout(t), "env", argv...)
 	} else {
 		r.newTerminal(t).Enter(t, dist, r.loginBlock(t, 1))
@@ -152,7 +153,8 @@ func (r debianRegistry) release(t *testing.T) string {
 	return files
 }
 
-// installByHelm has the configuration in the values, and pulls always, so that the login counts.
+// installByHelm installs, upgrades and removes the published chart with a version of Helm. It sets
+// pullPolicy Always, so that the pull Secret is really used.
 func (r debianRegistry) installByHelm(t *testing.T, version string) {
 	term, dir := r.workstation(t, version), t.TempDir()
 	chart := "ccm-baremetal oci://" + r.prefix() + "/charts/ccm-baremetal --set datapath=true,image.pullPolicy=Always"
