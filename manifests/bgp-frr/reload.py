@@ -33,12 +33,12 @@ Path = Tuple[str, ...]  # a configuration line, preceded by its enclosing contex
 Step = Tuple[Path, Optional[str]]  # a context to enter, and the command to run there
 Stamp = Optional[Tuple[int, int, int]]
 
-GLANCE = 0.1  # seconds between checks of frr.conf
-LOOK = 1.0  # seconds between session polls, shortly after a change
-REST = 5.0  # seconds between session polls otherwise
-BUSY = 15.0  # seconds of faster polling after a change
-RETRY = 2.0  # seconds before a failed attempt is repeated
-PATIENCE = 60.0  # seconds until vtysh times out
+FILE_INTERVAL = 0.1  # seconds between checks of frr.conf
+BUSY_INTERVAL = 1.0  # seconds between session polls, shortly after a change
+IDLE_INTERVAL = 5.0  # seconds between session polls otherwise
+BUSY_PERIOD = 15.0  # seconds of faster polling after a change
+RETRY_INTERVAL = 2.0  # seconds before a failed attempt is repeated
+VTYSH_TIMEOUT = 60.0  # seconds until vtysh times out
 ROUNDS = 2  # passes per attempt: the second fixes any difference left by the first
 
 DAEMONS = os.environ.get("FRR_DAEMONS", "/usr/lib/frr")
@@ -52,7 +52,7 @@ SOCKETS = {"mgmtd": "mgmtd.vty", "zebra": "zserv.api", "bgpd": "bgpd.vty", "bfdd
 OURS = re.compile(r"bgp route-map delay-timer |bfd$|route-map ccm-|router bgp ")
 OPENS = re.compile(r"bfd$|route-map ccm-|router bgp | profile | address-family ")
 NEIGHBOUR = re.compile(r"neighbor (\S+) ")
-BORN = re.compile(r"neighbor (\S+) (?:remote-as|(interface) v6only remote-as) ")
+DEFINES_NEIGHBOUR = re.compile(r"neighbor (\S+) (?:remote-as|(interface) v6only remote-as) ")
 # Settings with a single value, which a new line replaces.
 SINGLE = re.compile(
     r"bgp (?:route-map delay-timer|router-id|graceful-restart restart-time) |set \S+ |network \S+ "
@@ -129,10 +129,10 @@ def additions(new: list[Path], have: list[Path]) -> list[Step]:
     last: list[Step] = []
     for p in new:
         out.append(add(p))
-        born = BORN.match(p[-1])
-        if not born or key(p) in known:
+        definition = DEFINES_NEIGHBOUR.match(p[-1])
+        if not definition or key(p) in known:
             continue
-        shutdown = "neighbor %s shutdown" % born.group(1)
+        shutdown = "neighbor %s shutdown" % definition.group(1)
         out.append((p[:-1], shutdown))
         if p[:-1] + (shutdown,) not in new:
             last.append((p[:-1], "no " + shutdown))
@@ -145,18 +145,18 @@ def removals(gone: list[Path]) -> list[Step]:
     whole: set[Path] = set()
     dead: set[tuple[str, str]] = set()
     for p in gone:
-        born = BORN.match(p[-1])
-        if born:
-            dead.add((p[0], born.group(1)))
+        definition = DEFINES_NEIGHBOUR.match(p[-1])
+        if definition:
+            dead.add((p[0], definition.group(1)))
     for p in gone:
         context, line = p[:-1], p[-1]
         of = NEIGHBOUR.match(line)
         if any(p[:n] in whole for n in range(1, len(p))):
             continue
         if of and (p[0], of.group(1)) in dead:
-            born = BORN.match(line)
-            if born:
-                out.append((context, "no neighbor " + " ".join(w for w in born.groups() if w)))
+            definition = DEFINES_NEIGHBOUR.match(line)
+            if definition:
+                out.append((context, "no neighbor " + " ".join(w for w in definition.groups() if w)))
             continue
         if OPENS.match(" " * len(context) + line):
             whole.add(p)
@@ -185,7 +185,7 @@ def vtysh(*args: str, fds: tuple[int, ...] = ()) -> tuple[bool, str, str]:
     try:
         done = subprocess.run(
             command, user=USER, group=groups[0], extra_groups=groups, pass_fds=fds,
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=PATIENCE, check=False,
+            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=VTYSH_TIMEOUT, check=False,
         )
     except (OSError, subprocess.TimeoutExpired) as err:
         return False, "", str(err)
@@ -198,17 +198,17 @@ def configure(text: str) -> str:
     with os.fdopen(fd, "w", encoding="utf-8") as f:
         f.write(text)
         f.flush()
-        _, said, besides = vtysh("-f", "/proc/self/fd/%d" % fd, fds=(fd,))
-        return said + besides
+        _, output, stderr_text = vtysh("-f", "/proc/self/fd/%d" % fd, fds=(fd,))
+        return output + stderr_text
 
 
-def hush(value: Any) -> Any:
+def redact(value: Any) -> Any:
     """Returns a JSON value with its passwords masked."""
     if isinstance(value, str):
         return SECRET.sub(r"\1***", value)
     if isinstance(value, dict):
-        return {k: hush(v) for k, v in value.items()}
-    return [hush(v) for v in value] if isinstance(value, list) else value
+        return {k: redact(v) for k, v in value.items()}
+    return [redact(v) for v in value] if isinstance(value, list) else value
 
 
 def write(path: str, value: dict[str, Any]) -> None:
@@ -221,12 +221,12 @@ def write(path: str, value: dict[str, Any]) -> None:
         pass
     fd = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW, 0o644)
     with os.fdopen(fd, "w", encoding="utf-8") as f:
-        json.dump(hush(value), f)
+        json.dump(redact(value), f)
         os.fchmod(f.fileno(), 0o644)
     os.replace(new, path)
 
 
-def life() -> list[Stamp]:
+def daemon_stamps() -> list[Stamp]:
     """Returns a value that changes whenever one of FRR's daemons restarts."""
     return [stamp(os.path.join(RUN, name + ".vty")) for name in ("zebra", "bgpd", "bfdd")]
 
@@ -234,9 +234,9 @@ def life() -> list[Stamp]:
 def unready() -> str:
     """Returns why FRR cannot be configured yet, or "". If bgpd is configured before it has connected to zebra, it never
     registers its BFD peers."""
-    done, clients, besides = vtysh("-c", "show zebra client summary")
+    done, clients, stderr_text = vtysh("-c", "show zebra client summary")
     if not done:
-        return short(clients + besides)
+        return short(clients + stderr_text)
     known = [line.split()[0] for line in clients.splitlines() if line]
     wanted = [name for name in ("bgp", "bfd") if stamp(os.path.join(RUN, name + "d.vty"))]
     return ", ".join("%sd is not connected to zebra yet" % name for name in wanted if name not in known)
@@ -249,29 +249,29 @@ def running() -> tuple[list[Path] | None, str]:
     for name in ("bgpd", "bfdd"):
         if not stamp(os.path.join(RUN, name + ".vty")):
             continue
-        done, said, besides = vtysh("-d", name, "-c", "show running-config")
+        done, output, stderr_text = vtysh("-d", name, "-c", "show running-config")
         if not done:
-            return None, besides  # omit stdout, which contains passwords
-        out += [p for p in parse(said) if (p[0] == "bfd") == (name == "bfdd")]
+            return None, stderr_text  # omit stdout, which contains passwords
+        out += [p for p in parse(output) if (p[0] == "bfd") == (name == "bfdd")]
     return out, ""
 
 
-def bring(text: str) -> str:
+def apply(text: str) -> str:
     """Applies a configuration to FRR. Returns an error message, or "" on success."""
     waits = unready()
     if waits:
         return "FRR is not ready: " + waits
-    want, said = parse(text), ""
+    want, output = parse(text), ""
     for attempt in range(ROUNDS + 1):
-        have, besides = running()
+        have, stderr_text = running()
         if have is None:
-            return "FRR does not say what it has: " + short(besides)
+            return "FRR does not say what it has: " + short(stderr_text)
         left = [" / ".join(p) for p in set(want) ^ set(have)]
         if not left:
             return ""
         if attempt < ROUNDS:
-            said = configure(script(changes(have, want)))
-    return short("FRR differs from what it should have in %d lines: %s\n%s" % (len(left), "; ".join(sorted(left)[:10]), said), 2000)
+            output = configure(script(changes(have, want)))
+    return short("FRR differs from what it should have in %d lines: %s\n%s" % (len(left), "; ".join(sorted(left)[:10]), output), 2000)
 
 
 def short(text: str, most: int = 500) -> str:
@@ -281,9 +281,9 @@ def short(text: str, most: int = 500) -> str:
 
 def state() -> dict[str, Any]:
     """Returns the state of FRR's BGP sessions, as the content of state.json."""
-    done, out, besides = vtysh("-c", "show bgp vrf all neighbors json")
+    done, out, stderr_text = vtysh("-c", "show bgp vrf all neighbors json")
     if not done:
-        return {"at": time.time(), "error": short(out + besides), "bgp": {}}
+        return {"at": time.time(), "error": short(out + stderr_text), "bgp": {}}
     try:
         return {"at": time.time(), "error": "", "bgp": json.loads(out or "{}")}
     except ValueError as err:
@@ -315,33 +315,33 @@ class Follower:
         self.directory, self.conf = directory, os.path.join(directory, "frr.conf")
         self.applied: str | None = None
         self.seen: Stamp = None
-        self.life: list[Stamp] = []
-        self.tried = self.looked = self.changed = -PATIENCE
-        self.trouble: dict[str, str] = {}  # the last logged error, by file
+        self.daemon_stamps: list[Stamp] = []
+        self.tried = self.polled = self.changed = -VTYSH_TIMEOUT
+        self.problem: dict[str, str] = {}  # the last logged error, by file
 
     def put(self, name: str, value: dict[str, Any]) -> bool:
         """Replaces a file, and returns whether that succeeded. A failure is only logged, so the sessions stay up."""
-        trouble = ""
+        problem = ""
         try:
             write(os.path.join(self.directory, name), value)
         except OSError as err:
-            trouble = "cannot write %s, will retry: %s" % (name, err)
-        if trouble and trouble != self.trouble.get(name):
-            print(trouble, file=sys.stderr, flush=True)
-        self.trouble[name] = trouble
-        return not trouble
+            problem = "cannot write %s, will retry: %s" % (name, err)
+        if problem and problem != self.problem.get(name):
+            print(problem, file=sys.stderr, flush=True)
+        self.problem[name] = problem
+        return not problem
 
     def step(self, now: float) -> None:
-        failed = self.applied is None and now - self.tried >= RETRY
-        at, alive = stamp(self.conf), life()
-        if alive != self.life:
-            self.applied, self.life, failed = None, alive, True
+        failed = self.applied is None and now - self.tried >= RETRY_INTERVAL
+        at, alive = stamp(self.conf), daemon_stamps()
+        if alive != self.daemon_stamps:
+            self.applied, self.daemon_stamps, failed = None, alive, True
         if at is not None and (at != self.seen or failed):
             self.seen, self.tried = at, now
             self.follow(read(self.conf), now)
-        if now - self.looked >= (LOOK if now - self.changed < BUSY else REST):
+        if now - self.polled >= (BUSY_INTERVAL if now - self.changed < BUSY_PERIOD else IDLE_INTERVAL):
             self.put("state.json", state())
-            self.looked = now
+            self.polled = now
 
     def follow(self, text: bytes | None, now: float) -> None:
         if text is None:
@@ -349,10 +349,10 @@ class Follower:
         wanted = hashlib.sha256(text).hexdigest()
         if wanted == self.applied:
             return
-        error = bring(text.decode(errors="replace"))
-        told = self.put("result.json", {"hash": wanted, "error": error})
-        self.applied = wanted if told and not error else None
-        self.looked, self.changed = -PATIENCE, now
+        error = apply(text.decode(errors="replace"))
+        written = self.put("result.json", {"hash": wanted, "error": error})
+        self.applied = wanted if written and not error else None
+        self.polled, self.changed = -VTYSH_TIMEOUT, now
 
 
 def options(program: str, empty: str) -> list[str]:
@@ -391,7 +391,7 @@ class Daemons:
             self.all[program] = subprocess.Popen([program, *options(program, empty)])
             while not os.path.exists(socket):  # a daemon that starts too early waits seconds before it reconnects
                 self.check()
-                time.sleep(GLANCE)
+                time.sleep(FILE_INTERVAL)
 
     def check(self) -> None:
         for program, d in self.all.items():
@@ -415,7 +415,7 @@ def main(args: list[str]) -> None:
             if daemons:
                 daemons.check()
             follower.step(time.monotonic())
-            time.sleep(GLANCE)
+            time.sleep(FILE_INTERVAL)
     finally:
         if daemons:
             daemons.kill()

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Decides whether deploy can reuse the installed images, so that a configuration change builds and
 # pushes nothing. Any doubt, including a failed query, leads to a build. Requires build.sh,
-# cluster.sh and trial.sh.
+# cluster.sh and loopback.sh.
 
 # reason_to_build WORKLOAD... prints why the images must be built, or nothing if the workloads
 # (such as daemonset/announcer) already run the images of this checkout.
@@ -27,7 +27,7 @@ reason_to_build() {
 			echo "$workload runs ${image:-nothing}"
 			return
 		fi
-		if is_trial && [[ $image != *@* ]]; then
+		if uses_loopback && [[ $image != *@* ]]; then
 			echo "$workload is not pinned to a digest"
 			return
 		fi
@@ -52,7 +52,7 @@ reason_from_nodes() {
 		if grep -qF " $node " <<<"$1"; then
 			running="$running $architecture"
 		fi
-		if is_trial && ! grep -qF "announcer $node " <<<"$1"; then
+		if uses_loopback && ! grep -qF "announcer $node " <<<"$1"; then
 			echo "the registry on $node may lack them"
 			return
 		fi
@@ -63,7 +63,7 @@ reason_from_nodes() {
 			return
 		fi
 	done
-	if is_trial && [ -z "$(find_trial_registry)" ]; then
+	if uses_loopback && [ -z "$(find_loopback_registry)" ]; then
 		echo "the loopback registry is missing"
 	fi
 }

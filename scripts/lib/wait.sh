@@ -9,8 +9,8 @@ unreachable_nodes() {
 		awk '$2 == "Unknown" {print $1}'
 }
 
-# say_of_unreachable_nodes TEXT prints a warning that ends with TEXT for each unreachable Node.
-say_of_unreachable_nodes() { unreachable_nodes | sed "s|.*|The Node & is unreachable. $1|"; }
+# warn_of_unreachable_nodes TEXT prints a warning that ends with TEXT for each unreachable Node.
+warn_of_unreachable_nodes() { unreachable_nodes | sed "s|.*|The Node & is unreachable. $1|"; }
 
 # pods_of DAEMONSET prints a line "STATE NODE POD" for each pod. The state is one of:
 #   stranded   its Node is unreachable

@@ -56,14 +56,14 @@ func crd(t *testing.T) *apiextensions.JSONSchemaProps {
 	return out
 }
 
-// A judge validates objects as an API server with the CRD would.
-type judge struct {
+// A checker validates objects as an API server with the CRD would.
+type checker struct {
 	structure *structural.Structural
 	schema    validation.SchemaValidator
 	rules     *cel.Validator
 }
 
-func newJudge(t *testing.T) judge {
+func newChecker(t *testing.T) checker {
 	t.Helper()
 	props := crd(t)
 	s, err := structural.NewStructural(props)
@@ -75,11 +75,11 @@ func newJudge(t *testing.T) judge {
 		t.Fatal(err)
 	}
 	const budget = 10_000_000 // the API server's CEL cost limit
-	return judge{s, v, cel.NewValidator(s, true, budget)}
+	return checker{s, v, cel.NewValidator(s, true, budget)}
 }
 
-// faults returns the validation errors of object, including unknown keys.
-func (j judge) faults(t *testing.T, object map[string]any) []string {
+// violations returns the validation errors of object, including unknown keys.
+func (j checker) violations(t *testing.T, object map[string]any) []string {
 	t.Helper()
 	before := copied(t, object)
 	pruning.Prune(object, j.structure, true)
@@ -142,9 +142,9 @@ func files(t *testing.T) []string {
 }
 
 func TestFRRConfigurationsAreAcceptedByTheSchema(t *testing.T) {
-	j := newJudge(t)
+	j := newChecker(t)
 	for _, path := range files(t) {
-		for _, fault := range j.faults(t, object(t, path)) {
+		for _, fault := range j.violations(t, object(t, path)) {
 			t.Errorf("%s: %s", filepath.Base(path), fault)
 		}
 	}
@@ -152,7 +152,7 @@ func TestFRRConfigurationsAreAcceptedByTheSchema(t *testing.T) {
 
 // The validation must reject invalid objects, or the other tests would prove nothing.
 func TestTheSchemaRefuses(t *testing.T) {
-	j := newJudge(t)
+	j := newChecker(t)
 	for want, change := range map[string]func(neighbor map[string]any){
 		"passwort":           func(n map[string]any) { n["passwort"] = "x" },
 		"less than or equal": func(n map[string]any) { n["port"] = int64(16385) },
@@ -166,8 +166,8 @@ func TestTheSchemaRefuses(t *testing.T) {
 		o := object(t, filepath.Join(filepath.Dir(goldens), "policy-plain.yaml"))
 		router := o["spec"].(map[string]any)["bgp"].(map[string]any)["routers"].([]any)[0].(map[string]any)
 		change(router["neighbors"].([]any)[0].(map[string]any))
-		if faults := strings.Join(j.faults(t, o), "\n"); !strings.Contains(faults, want) {
-			t.Errorf("want %q, got %q", want, faults)
+		if violations := strings.Join(j.violations(t, o), "\n"); !strings.Contains(violations, want) {
+			t.Errorf("want %q, got %q", want, violations)
 		}
 	}
 }
@@ -190,19 +190,19 @@ func TestFRRConfigurationsAreReadAsTheyAreWritten(t *testing.T) {
 		if err := utiljson.Unmarshal(again, &reread); err != nil {
 			t.Fatal(err)
 		}
-		if d := diff.Diff(full(written["spec"]), full(reread["spec"])); d != "" {
+		if d := diff.Diff(withoutEmpty(written["spec"]), withoutEmpty(reread["spec"])); d != "" {
 			t.Errorf("%s: written and read differ:\n%s", filepath.Base(path), d)
 		}
 	}
 }
 
-// full returns v without empty values, which frr-k8s's types omit inconsistently.
-func full(v any) any {
+// withoutEmpty returns v without empty values, which frr-k8s's types omit inconsistently.
+func withoutEmpty(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
 		out := map[string]any{}
 		for key, value := range v {
-			if value := full(value); value != nil {
+			if value := withoutEmpty(value); value != nil {
 				out[key] = value
 			}
 		}
@@ -213,7 +213,7 @@ func full(v any) any {
 	case []any:
 		out := make([]any, len(v))
 		for i := range v {
-			out[i] = full(v[i])
+			out[i] = withoutEmpty(v[i])
 		}
 		return out
 	case int64:

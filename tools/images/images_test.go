@@ -190,7 +190,7 @@ func root(t *testing.T, image v1.Image) map[string][]byte {
 	return all
 }
 
-func TestImageHoldsOneStaticProgramAndItsMaterials(t *testing.T) {
+func TestImageContainsOneStaticProgramAndItsMaterials(t *testing.T) {
 	for _, p := range programs {
 		img := image(t, built, p.name, "amd64")
 		if err := validate.Image(img); err != nil {

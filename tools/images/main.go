@@ -63,7 +63,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			return err
 		}
 		if *dryRun {
-			to.announce(out)
+			to.printPlan(out)
 			return nil
 		}
 		all := files{*dir, *chart, *version}

@@ -36,8 +36,8 @@ func publishTag(t *testing.T, tag string, env ...string) (string, error) {
 		"GITHUB_REF_NAME="+tag, "GITHUB_SERVER_URL=https://site.example", "GITHUB_REPOSITORY=Team/LB", "GITHUB_ACTOR=job", "GH_TOKEN=token",
 		"REGISTRY=", "REGISTRY_USER=", "REGISTRY_PASSWORD=", "MAKEFLAGS=")
 	cmd.Env = append(cmd.Env, env...)
-	said, err := cmd.CombinedOutput()
-	return string(said), err
+	output, err := cmd.CombinedOutput()
+	return string(output), err
 }
 
 // serveWithLogin returns the host of a registry with one account. Any other login fails the test.
@@ -70,9 +70,9 @@ func TestPublish(t *testing.T) {
 	}
 
 	t.Run("WithoutSetUp", func(t *testing.T) {
-		said, err := publishTag(t, tag)
+		output, err := publishTag(t, tag)
 		if err != nil {
-			t.Fatalf("%v\n%s", err, said)
+			t.Fatalf("%v\n%s", err, output)
 		}
 		wantPushed(t, site+"/team/lb", tag, job)
 		for text, want := range map[string]bool{
@@ -85,31 +85,31 @@ func TestPublish(t *testing.T) {
 			"](https://site.example/Team/LB/blob/" + tag + "/docs/": true,
 			"install ccm-baremetal https://site.example/Team/LB/":   true,
 		} {
-			if strings.Contains(said, text) != want {
-				t.Errorf("%q should be there: %t\n%s", text, want, said)
+			if strings.Contains(output, text) != want {
+				t.Errorf("%q should be there: %t\n%s", text, want, output)
 			}
 		}
-		for _, match := range regexp.MustCompile(`/releases/download/[^/]+/([\w.-]+)`).FindAllStringSubmatch(said, -1) {
-			if !strings.Contains(said, "/release/"+match[1]) {
+		for _, match := range regexp.MustCompile(`/releases/download/[^/]+/([\w.-]+)`).FindAllStringSubmatch(output, -1) {
+			if !strings.Contains(output, "/release/"+match[1]) {
 				t.Errorf("the notes name %s, which is not published", match[1])
 			}
 		}
 	})
 	t.Run("CandidateInAnotherRegistry", func(t *testing.T) {
-		said, err := publishTag(t, tag+"-rc.1", "REGISTRY="+other+"/platform", "REGISTRY_USER=robot", "REGISTRY_PASSWORD=secret")
-		if err != nil || !strings.Contains(said, "--prerelease") {
-			t.Fatalf("%v\n%s", err, said)
+		output, err := publishTag(t, tag+"-rc.1", "REGISTRY="+other+"/platform", "REGISTRY_USER=robot", "REGISTRY_PASSWORD=secret")
+		if err != nil || !strings.Contains(output, "--prerelease") {
+			t.Fatalf("%v\n%s", err, output)
 		}
 		wantPushed(t, other+"/platform", tag+"-rc.1", robot)
 	})
 	t.Run("AnotherRegistryWithoutSecrets", func(t *testing.T) {
-		if said, err := publishTag(t, tag, "REGISTRY="+other); err == nil || !strings.Contains(said, "needs the secrets") {
-			t.Errorf("%v\n%s", err, said)
+		if output, err := publishTag(t, tag, "REGISTRY="+other); err == nil || !strings.Contains(output, "needs the secrets") {
+			t.Errorf("%v\n%s", err, output)
 		}
 	})
 	t.Run("NotInTheChangelog", func(t *testing.T) {
-		if said, err := publishTag(t, tested); err == nil || !strings.Contains(said, "has no section") {
-			t.Errorf("%v\n%s", err, said)
+		if output, err := publishTag(t, tested); err == nil || !strings.Contains(output, "has no section") {
+			t.Errorf("%v\n%s", err, output)
 		}
 	})
 }

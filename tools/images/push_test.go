@@ -70,7 +70,7 @@ func TestPushToARegistryThatForbidsMissingTags(t *testing.T) {
 	must[*v1.Descriptor](t)(remote.Head(must[name.Tag](t)(name.NewTag(to + "/announcer:" + tested))))
 }
 
-func TestPushWithoutALoginSaysHowToGoOn(t *testing.T) {
+func TestPushWithoutALoginGivesAdvice(t *testing.T) {
 	to := serve(t, "127.0.0.1", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
 		w.WriteHeader(http.StatusUnauthorized)
@@ -78,7 +78,7 @@ func TestPushWithoutALoginSaysHowToGoOn(t *testing.T) {
 	wantAdvice(t, pushBuilt(t, to), "docker login 127.0.0.1:")
 }
 
-func TestPushToAnUnknownAuthoritySaysHowToGoOn(t *testing.T) {
+func TestPushToAnUnknownAuthorityGivesAdvice(t *testing.T) {
 	t.Setenv("DOCKER_CONFIG", t.TempDir())
 	server := httptest.NewTLSServer(newRegistry())
 	defer server.Close()

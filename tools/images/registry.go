@@ -51,8 +51,8 @@ func newDestination(prefix, version string, withChart, plainHTTP bool) (destinat
 	return d, err
 }
 
-// announce prints the tags that a push would write.
-func (d destination) announce(out io.Writer) {
+// printPlan prints the tags that a push would write.
+func (d destination) printPlan(out io.Writer) {
 	for _, tag := range d.images {
 		fmt.Fprintln(out, "will push the image", tag.Name())
 	}

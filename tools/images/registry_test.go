@@ -19,12 +19,12 @@ func TestDestinationNamesImagesAndChart(t *testing.T) {
 		"docker.io/alice":     {hub, hub},
 		hub:                   {hub, hub},
 	} {
-		var said strings.Builder
-		must[destination](t)(newDestination(prefix, tested, true, false)).announce(&said)
+		var output strings.Builder
+		must[destination](t)(newDestination(prefix, tested, true, false)).printPlan(&output)
 		if want := "will push the image " + want.images + "/ccm-baremetal:v7.8.9\n" +
 			"will push the image " + want.images + "/announcer:v7.8.9\n" +
-			"will push the chart " + want.charts + "/ccm-baremetal:7.8.9\n"; said.String() != want {
-			t.Errorf("%s:\n%swant:\n%s", prefix, &said, want)
+			"will push the chart " + want.charts + "/ccm-baremetal:7.8.9\n"; output.String() != want {
+			t.Errorf("%s:\n%swant:\n%s", prefix, &output, want)
 		}
 	}
 }

@@ -129,8 +129,8 @@ func (e engine) waitHealthy(t *testing.T, container, url string) {
 		}
 		if time.Now().After(deadline) {
 			logs := e.command(context.Background(), "logs", container)
-			said, _ := logs.CombinedOutput() // best effort
-			t.Fatalf("%s is not healthy: %v: %s\nit said:\n%s", container, err, out, said)
+			output, _ := logs.CombinedOutput() // best effort
+			t.Fatalf("%s is not healthy: %v: %s\nit said:\n%s", container, err, out, output)
 		}
 		time.Sleep(200 * time.Millisecond)
 	}

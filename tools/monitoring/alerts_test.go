@@ -18,13 +18,13 @@ import (
 
 const alertsFile = "../../manifests/monitoring/alerts.yaml"
 
-// A scene is 90 minutes of samples, one per minute, and the expected state of an alert at the end.
-type scene struct {
+// A scenario is 90 minutes of samples, one per minute, and the expected state of an alert at the end.
+type scenario struct {
 	what, alert, series string
 	fires               []string // the sorted summaries; empty if the alert must not fire
 }
 
-var scenes = []scene{
+var scenarios = []scenario{
 	{"nine of ten addresses", "CCMBaremetalPoolAlmostFull", `
 		ccm_baremetal_pool_addresses{pool="a",family="IPv4"} 10x90
 		ccm_baremetal_pool_addresses_used{pool="a",family="IPv4"} 9x90
@@ -190,7 +190,7 @@ var scenes = []scene{
 }
 
 func TestAlerts(t *testing.T) {
-	for _, s := range scenes {
+	for _, s := range scenarios {
 		t.Run(s.alert+"/"+s.what, func(t *testing.T) {
 			if got := play(t, s); !slices.Equal(got, s.fires) {
 				t.Errorf("fires %q, want %q", got, s.fires)
@@ -200,9 +200,9 @@ func TestAlerts(t *testing.T) {
 }
 
 // Each alert needs a case in which it fires, and one in which it does not.
-func TestEveryAlertHasScenes(t *testing.T) {
+func TestEveryAlertHasScenarios(t *testing.T) {
 	seen := map[string]int{}
-	for _, s := range scenes {
+	for _, s := range scenarios {
 		if len(s.fires) > 0 {
 			seen[s.alert] |= 1
 		} else {
@@ -212,7 +212,7 @@ func TestEveryAlertHasScenes(t *testing.T) {
 	for _, g := range groups(t, load(t, "")) {
 		for _, r := range g.Rules() {
 			if seen[r.Name()] != 3 {
-				t.Errorf("%s: scenes %b", r.Name(), seen[r.Name()])
+				t.Errorf("%s: scenarios %b", r.Name(), seen[r.Name()])
 			}
 		}
 	}
@@ -256,9 +256,9 @@ func groups(t *testing.T, loader *promqltest.LazyLoader) []*rules.Group {
 	return sorted
 }
 
-// play evaluates the rules each minute and returns the summaries of the scene's
+// play evaluates the rules each minute and returns the summaries of the scenario's
 // alert that fire at the end.
-func play(t *testing.T, s scene) []string {
+func play(t *testing.T, s scenario) []string {
 	t.Helper()
 	loader := load(t, s.series)
 	all := groups(t, loader)

@@ -33,7 +33,7 @@ func panels(t *testing.T) []panel {
 	return dashboard.Panels
 }
 
-func TestDashboardAsksForMetricsThatExist(t *testing.T) {
+func TestDashboardUsesMetricsThatExist(t *testing.T) {
 	all, ids := metrics(t), map[int]bool{}
 	for _, p := range panels(t) {
 		if ids[p.ID] || len(p.Targets) == 0 || p.Description == "" {

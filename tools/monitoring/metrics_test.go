@@ -126,7 +126,7 @@ func exists(t *testing.T, all map[string]metric, where, expression string) {
 		if !ok && !slices.Contains(foreign, name) {
 			t.Errorf("%s: nobody exposes %s", where, selector.Name)
 		}
-		for _, l := range asked(selector, path) {
+		for _, l := range labelsUsed(selector, path) {
 			if ok && !m.labels[l] && (l != "le" || m.kind != "histogram") && !slices.Contains(scraped, l) {
 				t.Errorf("%s: %s has no label %s: %s", where, selector.Name, l, expression)
 			}
@@ -138,9 +138,9 @@ func exists(t *testing.T, all map[string]metric, where, expression string) {
 	}
 }
 
-// asked returns the labels by which an expression selects or groups a metric. It ignores that an
+// labelsUsed returns the labels by which an expression selects or groups a metric. It ignores that an
 // inner aggregation may drop a label, which affects none of our expressions.
-func asked(selector *parser.VectorSelector, path []parser.Node) []string {
+func labelsUsed(selector *parser.VectorSelector, path []parser.Node) []string {
 	var out []string
 	for _, m := range selector.LabelMatchers {
 		if m.Name != "__name__" {
@@ -155,7 +155,7 @@ func asked(selector *parser.VectorSelector, path []parser.Node) []string {
 	return out
 }
 
-func TestAlertsAskForMetricsThatExist(t *testing.T) {
+func TestAlertsUseMetricsThatExist(t *testing.T) {
 	all := metrics(t)
 	for _, g := range groups(t, load(t, "")) {
 		for _, r := range g.Rules() {

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	readme        = "../README.md" // relative to docs
-	labPool       = "198.51.100.100-198.51.100.159"
-	trialRegistry = "ccm-baremetal-trial-registry"
-	excludeLabel  = "node.kubernetes.io/exclude-from-external-load-balancers"
+	readme           = "../README.md" // relative to docs
+	labPool          = "198.51.100.100-198.51.100.159"
+	loopbackRegistry = "ccm-baremetal-trial-registry"
+	excludeLabel     = "node.kubernetes.io/exclude-from-external-load-balancers"
 )
 
-func TestDeployFromTrialToRegistry(t *testing.T) {
+func TestDeployFromLoopbackToOwnRegistry(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 3})
 	r := c.newReader(t, helm4)
 	step(t, "Readme", r.deployAsTheReadmeSays)
@@ -38,7 +38,7 @@ func TestDeployFromTrialToRegistry(t *testing.T) {
 		for _, n := range c.Nodes() {
 			expect.Must(t, c.ReviveNode(expect.Bounded(t), n.Name))
 		}
-		r.Enter(t, r.home, "kubectl -n kube-system rollout status deployment/ccm-baremetal daemonset/announcer daemonset/"+trialRegistry)
+		r.Enter(t, r.home, "kubectl -n kube-system rollout status deployment/ccm-baremetal daemonset/announcer daemonset/"+loopbackRegistry)
 		web.waitServed(t)
 		image := c.kubectl(t, "-n", product.Namespace, "get", "deployment", product.CCM, "-o", "jsonpath={..containers[0].image}")
 		c.kubectl(t, "run", "pulled", "--image", strings.TrimSpace(image), "--image-pull-policy=Always", "--restart=Never", "--", "--version")
@@ -46,15 +46,15 @@ func TestDeployFromTrialToRegistry(t *testing.T) {
 	})
 	step(t, "AnotherConfiguration", func(t *testing.T) {
 		r.stops(t, "make deploy YES=true POOL=198.51.100.200-198.51.100.209", "in no pool", `\+.*198.51.100.200`, "REPLACE_CONFIG=true")
-		said := r.Enter(t, r.clone(), "make deploy YES=true REPLACE_CONFIG=true SET=ccm.replicas=3 CONFIG="+writeFile(t, quickConfiguration))
-		wantSaved(t, said, `"`+labPool+`"`)
+		output := r.Enter(t, r.clone(), "make deploy YES=true REPLACE_CONFIG=true SET=ccm.replicas=3 CONFIG="+writeFile(t, quickConfiguration))
+		wantSaved(t, output, `"`+labPool+`"`)
 		c.waitPrinted(t, "settle: 0s", "-n", product.Namespace, "get", "configmap", product.ConfigMap+"-accepted", "-o", "yaml")
 	})
 	r.registry = c.startRegistry(t) + "/platform" // the nodes have new network namespaces
 	step(t, "Registry", func(t *testing.T) {
 		web.unnoticed(t, func(t *testing.T) {
-			said := r.Enter(t, r.clone(), "make deploy YES=true REGISTRY="+r.registry)
-			wantInOrder(t, said, `"announcer" successfully rolled out`, trialRegistry+`" deleted`, "helm rollback", "3 of 3 ready")
+			output := r.Enter(t, r.clone(), "make deploy YES=true REGISTRY="+r.registry)
+			wantInOrder(t, output, `"announcer" successfully rolled out`, loopbackRegistry+`" deleted`, "helm rollback", "3 of 3 ready")
 		})
 	})
 	step(t, "UpgradeKeepsRegistryAndValues", func(t *testing.T) {
@@ -81,8 +81,8 @@ func TestDeployBesideANodeThatIsOff(t *testing.T) {
 	const deploy = "make deploy YES=true POOL=" + labPool
 
 	step(t, "WithoutAnnouncers", func(t *testing.T) {
-		said := r.Enter(t, r.clone(), "! "+deploy+" IGNORE_EXCLUDE_LABEL=true SET=announcer.nodeSelector.rack=none")
-		wantInOrder(t, said, `will install v[\d.]+-source\.[0-9a-f]+ `, "is installed, but no Node announces")
+		output := r.Enter(t, r.clone(), "! "+deploy+" IGNORE_EXCLUDE_LABEL=true SET=announcer.nodeSelector.rack=none")
+		wantInOrder(t, output, `will install v[\d.]+-source\.[0-9a-f]+ `, "is installed, but no Node announces")
 	})
 	step(t, "WithAnnouncers", func(t *testing.T) {
 		wantInOrder(t, r.Enter(t, r.clone(), deploy+" SET=announcer.nodeSelector=null"), "will keep the configuration", "3 of 3 ready")
@@ -94,8 +94,8 @@ func TestDeployBesideANodeThatIsOff(t *testing.T) {
 
 	step(t, "Upgrade", func(t *testing.T) {
 		web.unnoticed(t, func(t *testing.T) {
-			said := r.Enter(t, r.clone(), deploy+" VERSION=next")
-			wantInOrder(t, said, off+" is unreachable. The rollout", "2 of 3 ready", off+" is unreachable. It has not got the images")
+			output := r.Enter(t, r.clone(), deploy+" VERSION=next")
+			wantInOrder(t, output, off+" is unreachable. The rollout", "2 of 3 ready", off+" is unreachable. It has not got the images")
 		})
 		for _, n := range c.Nodes() {
 			image := c.kubectl(t, "-n", product.Namespace, "get", "pods", "-l", "app.kubernetes.io/name="+product.Announcer,
@@ -214,7 +214,7 @@ func TestDeployContinues(t *testing.T) {
 
 	step(t, "AfterCtrlC", func(t *testing.T) {
 		deploy := "make deploy YES=true NAMESPACE=lb VALUES=" + configValues(t, quickConfiguration)
-		r.interrupt(t, deploy, "grep -q 'copying the images' ../said")
+		r.interrupt(t, deploy, "grep -q 'copying the images' ../output")
 		r.interrupt(t, deploy, "kubectl -n lb get job ccm-baremetal-check-config") // Helm waits for it
 		wantInOrder(t, r.Enter(t, r.clone(), deploy), "1 of 1 ready")
 		c.waitPrinted(t, "--datapath", "-n", "lb", "get", "daemonset", product.Announcer, "-o", "yaml")
@@ -226,8 +226,8 @@ func TestDeployContinues(t *testing.T) {
 	step(t, "AfterTheSingleSteps", func(t *testing.T) {
 		const page, steps = "install.md", "Step by step with Helm"
 		r.home = t.TempDir()
-		said := r.Enter(t, r.home, r.block(t, page, steps, 0))
-		wantInOrder(t, said, "will build for "+runtime.GOARCH+", which", "will push the image "+r.registry+"/announcer:", "pushed "+r.registry+"/announcer:")
+		output := r.Enter(t, r.home, r.block(t, page, steps, 0))
+		wantInOrder(t, output, "will build for "+runtime.GOARCH+", which", "will push the image "+r.registry+"/announcer:", "pushed "+r.registry+"/announcer:")
 		expect.Must(t, os.WriteFile(filepath.Join(r.clone(), "config.yaml"), []byte(quickConfiguration), 0o600))
 		r.follow(t, page, steps, 1)
 		wantInOrder(t, r.follow(t, "getting-started.md", "2. Create a Service", 0), `pod web-\S+`, "announced by +n1")
@@ -245,8 +245,8 @@ func TestDeployContinues(t *testing.T) {
 func (r reader) deployAsTheReadmeSays(t *testing.T) {
 	r.kubectl(t, "label", "nodes", "--all", excludeLabel+"=")
 	defer r.kubectl(t, "label", "nodes", "--all", excludeLabel+"-")
-	said := r.Enter(t, r.home, "printf 'y\\ny\\n' | {\n"+r.block(t, readme, "Install", 0)+"}")
-	wantInOrder(t, said, "will build for "+runtime.GOARCH+", which", "Add excludeLabel: ignore", "will set markPodsOf: allServices", `Go on\?`,
+	output := r.Enter(t, r.home, "printf 'y\\ny\\n' | {\n"+r.block(t, readme, "Install", 0)+"}")
+	wantInOrder(t, output, "will build for "+runtime.GOARCH+", which", "Add excludeLabel: ignore", "will set markPodsOf: allServices", `Go on\?`,
 		"copying the images to n1", "controller +ok", "announcers +ok", "for trials", "Try next")
 	r.waitPrinted(t, "markPodsOf: allServices", "-n", product.Namespace, "get", "configmap", product.Accepted, "-o", "yaml")
 	wantInOrder(t, r.follow(t, readme, "Install", 1), `pod web-\S+`, `announced by +n\d`)
@@ -259,16 +259,16 @@ func (r reader) deployAsTheReadmeSays(t *testing.T) {
 
 // undeploy removes what deployAsTheReadmeSays has installed.
 func (r reader) undeploy(t *testing.T) {
-	said := r.Enter(t, r.clone(), "echo y | make undeploy")
-	wantInOrder(t, said, "default/web 198.51.100.100", "--cloud-provider=external", `\[y/N\]`)
-	wantSaved(t, said, labPool)
+	output := r.Enter(t, r.clone(), "echo y | make undeploy")
+	wantInOrder(t, output, "default/web 198.51.100.100", "--cloud-provider=external", `\[y/N\]`)
+	wantSaved(t, output, labPool)
 	r.wantRemoved(t)
 }
 
 // wantSaved checks that a command's output names a saved configuration that contains text.
-func wantSaved(t *testing.T, said, text string) {
+func wantSaved(t *testing.T, output, text string) {
 	t.Helper()
-	match := regexp.MustCompile(`Saved the configuration .* as (\S+)`).FindStringSubmatch(said)
+	match := regexp.MustCompile(`Saved the configuration .* as (\S+)`).FindStringSubmatch(output)
 	if match == nil {
 		t.Fatal("it has saved no configuration")
 	}
@@ -292,14 +292,14 @@ func (r reader) stops(t *testing.T, command string, message ...string) {
 }
 
 // interrupt runs command, and sends SIGINT to its process group, as Ctrl-C does, once the shell
-// condition when succeeds. The condition can read the output so far from ../said.
+// condition when succeeds. The condition can read the output so far from ../output.
 func (r reader) interrupt(t *testing.T, command, when string) {
 	t.Helper()
 	script := writeFile(t, `set -m
-`+command+` >../said 2>&1 &
+`+command+` >../output 2>&1 &
 until `+when+` 2>/dev/null; do kill -0 $! || break; sleep 0.1; done
 kill -INT -- -$!
 wait
-cat ../said`)
+cat ../output`)
 	wantInOrder(t, r.Enter(t, r.clone(), "bash "+script), "Interrupted")
 }

@@ -43,8 +43,8 @@ func TestManualFromCloneToUpgradeAndBack(t *testing.T) {
 	})
 	step(t, "RollBack", func(t *testing.T) {
 		expect.Must(t, product.Configure(expect.Bounded(t), c.Lab, product.Namespace, newerConfiguration))
-		said := r.Enter(t, r.clone(), "! {\n"+r.block(t, "install.md", "Roll back", 0)+"}")
-		wantInOrder(t, said, `(?m)^1\s.*\s`+earlier+`\s`, `unknown key "keyOfALaterRelease"`)
+		output := r.Enter(t, r.clone(), "! {\n"+r.block(t, "install.md", "Roll back", 0)+"}")
+		wantInOrder(t, output, `(?m)^1\s.*\s`+earlier+`\s`, `unknown key "keyOfALaterRelease"`)
 		expect.Must(t, product.Configure(expect.Bounded(t), c.Lab, product.Namespace, quickConfiguration))
 		wantInOrder(t, r.follow(t, "install.md", "Roll back", 0), "no errors")
 		web.unnoticed(t, func(t *testing.T) { r.follow(t, "install.md", "Roll back", 1) })

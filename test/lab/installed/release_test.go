@@ -174,9 +174,9 @@ func (r debianRegistry) installByKubectl(t *testing.T, files string) {
 	expect.Must(t, product.Configure(expect.Bounded(t), r.Lab, product.Namespace, quickConfiguration))
 	r.kubectl(t, "apply", "-f", filepath.Join(files, "install.yaml"))
 	web := r.serves(t)
-	said, err := r.Run(expect.Bounded(t), lab.Client, unpackPlugin(t, files), "services", "-n", "shop", "--request-timeout", "30s")
-	if err != nil || !strings.Contains(said, web.address.String()) {
-		t.Errorf("the plugin does not list %s: %v\n%s", web.address, err, said)
+	output, err := r.Run(expect.Bounded(t), lab.Client, unpackPlugin(t, files), "services", "-n", "shop", "--request-timeout", "30s")
+	if err != nil || !strings.Contains(output, web.address.String()) {
+		t.Errorf("the plugin does not list %s: %v\n%s", web.address, err, output)
 	}
 	r.kubectl(t, "delete", "-f", filepath.Join(files, "install.yaml"), "--cascade=foreground")
 	r.kubectl(t, "-n", product.Namespace, "delete", "configmap", product.ConfigMap)
@@ -204,9 +204,9 @@ func runIn(t *testing.T, dir, program string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Dir = dir
-	said, err := cmd.CombinedOutput()
+	output, err := cmd.CombinedOutput()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s", cmd, err, said)
+		t.Fatalf("%s: %v\n%s", cmd, err, output)
 	}
-	return string(said)
+	return string(output)
 }

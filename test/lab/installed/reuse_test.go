@@ -69,7 +69,7 @@ func TestDeployBuildsOnlyWhenNeeded(t *testing.T) {
 			reason: "the registry on n2 may lack them",
 		},
 		// The last three are not undone. Each reason takes precedence over the previous one.
-		{name: "RegistryDeleted", change: kubectl + "delete daemonset " + trialRegistry, reason: "the loopback registry is missing"},
+		{name: "RegistryDeleted", change: kubectl + "delete daemonset " + loopbackRegistry, reason: "the loopback registry is missing"},
 		{name: "AnnouncersDeleted", change: kubectl + "delete daemonset announcer", reason: "daemonset/announcer runs nothing"},
 		{
 			name:   "FailedRelease",

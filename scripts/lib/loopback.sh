@@ -3,14 +3,14 @@
 # runs an instance on each node, and the images are pushed through port-forwards. Requires
 # cluster.sh, wait.sh and build.sh.
 
-trial=ccm-baremetal-trial-registry
-trial_address=127.0.0.1:7955
+loopback_name=ccm-baremetal-trial-registry
+loopback_address=127.0.0.1:7955
 
-is_trial() { [ "$REGISTRY" = "$trial_address" ]; }
+uses_loopback() { [ "$REGISTRY" = "$loopback_address" ]; }
 
-# check_nodes_for_trial exits unless every node runs containerd, the only runtime that pulls from
+# check_nodes_for_loopback exits unless every node runs containerd, the only runtime that pulls from
 # loopback over plain HTTP by default.
-check_nodes_for_trial() {
+check_nodes_for_loopback() {
 	local nodes node runtime
 	nodes=$(kubectl get nodes --selector kubernetes.io/os=linux --output \
 		'jsonpath={range .items[*]}{.metadata.name} {.status.nodeInfo.containerRuntimeVersion}{"\n"}{end}')
@@ -30,28 +30,28 @@ pin_digests() {
 	local workload digest digests='' values
 	for workload in deployment/ccm-baremetal daemonset/announcer; do
 		digest=$("$1" "$workload" | grep -o 'sha256:[0-9a-f]*')
-		digests="${digests:+$digests, }\"$trial_address/${workload#*/}:$VERSION\": \"$digest\""
+		digests="${digests:+$digests, }\"$loopback_address/${workload#*/}:$VERSION\": \"$digest\""
 	done
 	values=$(sed "s|^  digests: {}|  digests: {$digests}|" "$DIST/chart/values.yaml")
 	printf '%s\n' "$values" >"$DIST/chart/values.yaml"
 }
 
-# start_trial_registry applies the DaemonSet and waits for it. It keeps the installed registry image
+# start_loopback_registry applies the DaemonSet and waits for it. It keeps the installed registry image
 # unless TRIAL_IMAGE is set.
-start_trial_registry() {
+start_loopback_registry() {
 	local image=${TRIAL_IMAGE:-}
-	[ -n "$image" ] || image=$(installed_image "daemonset/$trial")
+	[ -n "$image" ] || image=$(installed_image "daemonset/$loopback_name")
 	sed "s|image: \(.*\)|image: ${image:-\\1}|" manifests/trial/registry.yaml | kubectl apply --filename -
-	if ! wait_for_daemonset "$trial" "${TIMEOUT:-5m}"; then
-		kubectl get pods --selector "app.kubernetes.io/name=$trial" --output wide
+	if ! wait_for_daemonset "$loopback_name" "${TIMEOUT:-5m}"; then
+		kubectl get pods --selector "app.kubernetes.io/name=$loopback_name" --output wide
 		stop "The trial registry does not run on every node. If they cannot pull its image, name a copy with TRIAL_IMAGE." \
-			"For other causes: kubectl -n $NAMESPACE describe daemonsets,pods -l app.kubernetes.io/name=$trial"
+			"For other causes: kubectl -n $NAMESPACE describe daemonsets,pods -l app.kubernetes.io/name=$loopback_name"
 	fi
 }
 
-fill_trial_registry() {
+fill_loopback_registry() {
 	local pods pod
-	pods=$(pods_of "$trial" | awk '$1 == "current" {print $2 "/" $3}')
+	pods=$(pods_of "$loopback_name" | awk '$1 == "current" {print $2 "/" $3}')
 	for pod in $pods; do
 		echo "copying the images to ${pod%/*}"
 		push_to_pod "${pod#*/}" "${pod%/*}"
@@ -63,7 +63,7 @@ fill_trial_registry() {
 push_to_pod() (
 	log=${work:?}/$1.log
 	: >"$log"
-	env kubectl --context "${context:?}" --namespace "$NAMESPACE" port-forward --address 127.0.0.1 "pod/$1" ":${trial_address#*:}" >"$log" 2>&1 &
+	env kubectl --context "${context:?}" --namespace "$NAMESPACE" port-forward --address 127.0.0.1 "pod/$1" ":${loopback_address#*:}" >"$log" 2>&1 &
 	forward=$!
 	trap 'kill "$forward" 2>/dev/null || true' EXIT
 	trap 'exit 130' INT TERM
@@ -79,10 +79,10 @@ push_to_pod() (
 	fi
 )
 
-# find_trial_registry prints the DaemonSet's name, or nothing if it does not exist.
-find_trial_registry() { kubectl get daemonset "$trial" --ignore-not-found --output name; }
+# find_loopback_registry prints the DaemonSet's name, or nothing if it does not exist.
+find_loopback_registry() { kubectl get daemonset "$loopback_name" --ignore-not-found --output name; }
 
-remove_trial_registry() {
-	delete_daemonset "$trial" "${TIMEOUT:-2m}"
-	echo "Its files stay in /var/lib/$trial on each node, and you can delete them."
+remove_loopback_registry() {
+	delete_daemonset "$loopback_name" "${TIMEOUT:-2m}"
+	echo "Its files stay in /var/lib/$loopback_name on each node, and you can delete them."
 }
