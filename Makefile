@@ -62,7 +62,7 @@ prepare: ## Build what an installation needs (two images, the chart, the plugin)
 	@$(SETTINGS) $(CHOSEN_ARCHITECTURES) scripts/prepare
 
 .PHONY: release
-release: ## Build all of VERSION, push images and chart to REGISTRY, and leave the files to publish in dist/release
+release: ## Build the release VERSION, push images and chart to REGISTRY, and leave the files to publish in dist/release
 	@$(SETTINGS) scripts/release
 
 .PHONY: images
@@ -90,7 +90,7 @@ test: ## Run the unit tests, the simulator's single faults and one real cluster 
 	@scripts/test basic
 
 .PHONY: check
-check: ## Run the rest of the gate, in stages (root, half an hour once compiled)
+check: ## Run the rest of CI, in stages (root, half an hour once compiled)
 	@scripts/need check
 	@scripts/test check
 
@@ -112,7 +112,7 @@ screenshot: ## Rewrite the README's picture of the status page, and its golden t
 	CCM_UPDATE=1 CGO_ENABLED=0 go test -trimpath -vet=off -count=1 -tags chromium -run 'Chromium(Screenshot|ShowsThePage)' ./cmd/kubectl-baremetal
 
 .PHONY: bench
-bench: ## Run the benchmarks, each beside what it is compared with
+bench: ## Run the benchmarks, each with its baseline
 	go test -run '^$$' -bench . -benchmem ./pkg/... ./internal/...
 
 .PHONY: conformance
@@ -130,7 +130,7 @@ ROUTER_TABLE = TestWhatEachEventCostsBehindEachRouter
 MANUAL_ROUTERS = TestRecipe|TestRoutesOutliveARestart|TestSilentNodeLeaves
 
 .PHONY: soak
-soak: soak-packages soak-routers soak-simulator ## Run the tests longer and more often, and judge the exact figures (several hours)
+soak: soak-packages soak-routers soak-simulator ## Run the tests longer and more often, and check the exact figures (several hours)
 	@CCM_LOAD=20 $(SOAK) go test -count=1 -timeout 90m -run TestBFD ./pkg/announcer/speaker/bgp
 	@$(MAKE) --no-print-directory conformance ARGS=-all
 	@$(MAKE) --no-print-directory conformance ARGS='-manifests datapath -proxy-mode iptables'
@@ -167,10 +167,10 @@ soak-lab:
 	@GOFLAGS="$$GOFLAGS -skip=TestRandomFaults|TestBusyMachineMovesNoAddress" CCM_SOAK=1 scripts/test $(PARTS)
 
 .PHONY: soak-faults
-soak-faults: ## Play fresh random faults in a real cluster (root, an hour)
+soak-faults: ## Inject fresh random faults into a real cluster (root, an hour)
 	@scripts/need soak
 	@cd test/lab && $(SOAK) CGO_ENABLED=0 go test -trimpath -vet=off -v -count=1 -timeout 2h -run '^TestRandomFaults$$' ./e2e
 
 .PHONY: clean
-clean: ## Remove what the build left here (not the control plane in the cache)
+clean: ## Remove bin/ and dist/ (the lab's cached Kubernetes stays)
 	rm -rf bin dist

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: ccm-baremetal
-description: Addresses for Services of type LoadBalancer on bare metal, and who answers for them
+description: Allocates IPs to LoadBalancer Services on bare metal, and announces them by ARP, NDP or BGP
 type: application
 version: 0.7.0
 appVersion: v0.7.0

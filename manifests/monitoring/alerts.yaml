@@ -24,7 +24,7 @@ groups:
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: "{{ $value }} Services do not have what they ask for: {{ $labels.reason }}"
+      summary: "{{ $value }} Services are waiting for an address: {{ $labels.reason }}"
   - alert: CCMBaremetalConfigurationStale
     expr: max(ccm_baremetal_config_stale) > 0
     for: 10m
@@ -42,7 +42,7 @@ groups:
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: "the controller cannot read the BareMetalHosts, so it misses machines that are off or gone"
+      summary: "the controller cannot read the BareMetalHosts, so it cannot detect hosts that are powered off or removed"
 - name: announcer
   rules:
   - alert: CCMBaremetalNodeDied
@@ -81,13 +81,13 @@ groups:
     for: 1m
     labels: {severity: critical}
     annotations:
-      summary: "{{ $labels.mac }} answers for {{ $labels.address }} too ({{ $labels.cause }})"
+      summary: "{{ $labels.mac }} also responds to ARP or NDP for {{ $labels.address }} ({{ $labels.cause }})"
   - alert: AnnouncerMembersMissing
     expr: min(announcer_members) < max(kube_daemonset_status_desired_number_scheduled{daemonset="announcer"})
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "an announcer sees {{ $value }} announcers, fewer than there should be"
+      summary: "an announcer sees {{ $value }} gossip members, fewer than the DaemonSet should have"
   - alert: AnnouncerNodeNotForwarding
     expr: announcer_forwarding_fault == 1
     for: 1m
@@ -99,13 +99,13 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "{{ $value | humanize }} moves of addresses in an hour: more than three for each Service"
+      summary: "{{ $value | humanize }} address moves in an hour: more than three per Service"
   - alert: AnnouncerAddressesUneven
     expr: max(announcer_surplus_addresses > 1 and 3 * announcer_surplus_addresses >= ignoring (reason) announcer_addresses{reason="Owner"})
     for: 30m
     labels: {severity: info}
     annotations:
-      summary: "one node could give {{ $value }} addresses to emptier nodes: run kubectl baremetal rebalance"
+      summary: "one node could give {{ $value }} addresses to nodes that have fewer: run kubectl baremetal rebalance"
   - alert: AnnouncerBGPSessionDown
     expr: announcer_bgp_session_up == 0
     for: 2m
@@ -134,7 +134,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "the announcer on {{ $labels.instance }} cannot set its nftables table"
+      summary: "the announcer on {{ $labels.instance }} cannot apply its nftables rules"
   - alert: AnnouncerConfigurationsDiffer
     expr: count(count by (hash) (announcer_config_info)) > 1
     for: 10m

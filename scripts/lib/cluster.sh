@@ -17,7 +17,7 @@ is_set() {
 	case ${!1:-} in
 	true | yes | 1) return 0 ;;
 	false | no | 0 | "") return 1 ;;
-	*) stop "$1=${!1}: say true or false." ;;
+	*) stop "$1=${!1}: expected true or false." ;;
 	esac
 }
 
@@ -95,7 +95,7 @@ find_installation() {
 		[[ $metadata == *"release: not found"* ]] || stop "$metadata"
 		return
 	fi
-	grep -qx "CHART: $release" <<<"$metadata" || stop "The Helm release $NAMESPACE/$release is of another chart. Use Helm with that chart."
+	grep -qx "CHART: $release" <<<"$metadata" || stop "The Helm release $NAMESPACE/$release uses another chart. Use Helm with that chart."
 	release_status=$(sed -n 's/^STATUS: //p' <<<"$metadata")
 	[ "$release_status" != uninstalled ] || release_status=
 }
@@ -114,7 +114,7 @@ save_configuration() {
 		text=$(configuration_in "$map")
 		if [ -z "$text" ] || [ "$text" = "$saved" ]; then continue; fi
 		file=$PWD/$map-$(date +%Y%m%d-%H%M%S).yaml
-		(set -o noclobber && umask 077 && printf '%s\n' "$text" >"$file") || stop "Cannot save the configuration, so it stays."
+		(set -o noclobber && umask 077 && printf '%s\n' "$text" >"$file") || stop "Cannot back up the configuration, so it was left unchanged."
 		echo "Saved the configuration in the ConfigMap $map as $file"
 		saved=$text
 	done

@@ -15,8 +15,8 @@ check_nodes_for_loopback() {
 	nodes=$(kubectl get nodes --selector kubernetes.io/os=linux --output \
 		'jsonpath={range .items[*]}{.metadata.name} {.status.nodeInfo.containerRuntimeVersion}{"\n"}{end}')
 	while read -r node runtime; do
-		[[ $runtime == containerd://* ]] || stop "The Node $node runs ${runtime:-an unknown runtime}, and only containerd can do without a registry." \
-			"Name one that the nodes can pull from: REGISTRY=registry.example/platform"
+		[[ $runtime == containerd://* ]] || stop "The Node $node runs ${runtime:-an unknown runtime}, and only containerd works without REGISTRY." \
+			"Use a registry that the nodes can pull from: REGISTRY=registry.example/platform"
 	done <<<"$nodes"
 }
 
@@ -44,7 +44,7 @@ start_loopback_registry() {
 	sed "s|image: \(.*\)|image: ${image:-\\1}|" manifests/trial/registry.yaml | kubectl apply --filename -
 	if ! wait_for_daemonset "$loopback_name" "${TIMEOUT:-5m}"; then
 		kubectl get pods --selector "app.kubernetes.io/name=$loopback_name" --output wide
-		stop "The trial registry does not run on every node. If they cannot pull its image, name a copy with TRIAL_IMAGE." \
+		stop "The loopback registry does not run on every node. If the nodes cannot pull its image, set TRIAL_IMAGE to a mirror." \
 			"For other causes: kubectl -n $NAMESPACE describe daemonsets,pods -l app.kubernetes.io/name=$loopback_name"
 	fi
 }
@@ -75,7 +75,7 @@ push_to_pod() (
 		address=$(sed -n 's/^Forwarding from \([0-9.:]*\) .*/\1/p' "$log")
 	done
 	if [ -z "$address" ] || ! images_tool -push "$address" -plain-http -by-digest; then
-		stop "$(grep -v '^Handling connection' "$log")" "Cannot push through a port-forward to the pod $1 on $2. Run the command again, or name a REGISTRY."
+		stop "$(grep -v '^Handling connection' "$log")" "Cannot push through a port-forward to the pod $1 on $2. Run the command again, or set REGISTRY."
 	fi
 )
 

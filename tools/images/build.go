@@ -93,7 +93,7 @@ func (b builder) image(ctx context.Context, p program, arch string) (v1.Image, e
 	}
 	info, err := buildinfo.Read(bytes.NewReader(binary))
 	if err != nil {
-		return nil, fmt.Errorf("read what it was built of: %w", err)
+		return nil, fmt.Errorf("read the build info: %w", err)
 	}
 	bill, err := b.materials(p.name, info)
 	if err != nil {
@@ -174,7 +174,7 @@ func (b builder) linkerFlags(ctx context.Context) (string, error) {
 	cmd.Dir = b.root
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("ask for the version of Kubernetes' libraries: %w", err)
+		return "", fmt.Errorf("look up the version of Kubernetes' libraries: %w", err)
 	}
 	kubernetes := strings.Replace(strings.TrimSpace(string(out)), "v0.", "v1.", 1)
 	const ours = " -X github.com/ccm-baremetal/ccm-baremetal/internal/version."

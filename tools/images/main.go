@@ -40,22 +40,22 @@ const platforms = "amd64,arm64"
 func run(ctx context.Context, args []string, out io.Writer) error {
 	fs := flag.NewFlagSet("images", flag.ContinueOnError)
 	root := fs.String("root", "../..", "the `directory` of the repository")
-	version := fs.String("version", "", "the `version`: the tag of the images, and what the programs call themselves")
+	version := fs.String("version", "", "the `version`: the image tag, which the programs also report")
 	dir := fs.String("out", "", "write the images into this `directory`")
 	arch := fs.String("arch", platforms, "the `architectures` to build for")
-	program := fs.String("program", "", "build the image of this `program` only; default: of each")
-	built := fs.String("built", "", "take the programs from this `directory` instead of building them; then -program can be any")
+	program := fs.String("program", "", "build the image of this `program` only; default: all")
+	built := fs.String("built", "", "take the programs from this `directory` instead of building them; -program may then name any binary")
 	registry := fs.String("push", "", "build nothing, and push the images in -out to this `registry`")
 	chart := fs.String("chart", "", "with -push: also push the chart's archive in this `file`")
 	plainHTTP := fs.Bool("plain-http", false, "with -push: let the registry speak HTTP without TLS")
 	byDigest := fs.Bool("by-digest", false, "with -push: write no tag, and use no login")
-	dryRun := fs.Bool("dry-run", false, "with -push: only say what would be pushed, which need not be built yet")
+	dryRun := fs.Bool("dry-run", false, "with -push: only print the tags that would be pushed")
 	describe := fs.String("describe", "", "build nothing, and print the bill of materials of the program in this `file`")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
 	if *version == "" || *dir == "" && *describe == "" {
-		return errors.New("say -version and -out")
+		return errors.New("-version and -out are required")
 	}
 	if *registry != "" {
 		to, err := newDestination(*registry, *version, *chart != "", *plainHTTP)

@@ -163,7 +163,7 @@ func (d destination) advice(err error, dir string) string {
 	case denied(err):
 		fmt.Fprintf(&b, "\nLog in with an account that may push: docker login %s", host)
 	case errors.Is(err, http.ErrSchemeMismatch):
-		fmt.Fprintf(&b, "\n%s speaks plain HTTP. If that is meant, add PLAIN_HTTP=true.", host)
+		fmt.Fprintf(&b, "\n%s speaks plain HTTP. If that is intended, add PLAIN_HTTP=true.", host)
 	case untrusted:
 		fmt.Fprintf(&b, "\nMake this machine trust the certificate of %s. On Linux, SSL_CERT_FILE=ca.pem does that.", host)
 	}

@@ -28,7 +28,7 @@ func newDestination(prefix, version string, withChart, plainHTTP bool) (destinat
 	for _, p := range programs {
 		tag, err := name.NewTag(prefix+"/"+p.name+":"+version, options...)
 		if err != nil {
-			return destination{}, fmt.Errorf("REGISTRY=%s and VERSION=%s make no name of an image: %w", prefix, version, err)
+			return destination{}, fmt.Errorf("REGISTRY=%s and VERSION=%s do not form a valid image name: %w", prefix, version, err)
 		}
 		d.images = append(d.images, tag)
 	}

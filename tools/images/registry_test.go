@@ -34,7 +34,7 @@ func TestDestinationRefusesWhatIsNoRegistry(t *testing.T) {
 		"http://nas:5000":    "PLAIN_HTTP=true",
 		"nas/platform":       "add its port",
 		"registry.test/a/":   "remove the extra slash",
-		"registry.test/Team": "no name of an image",
+		"registry.test/Team": "valid image name",
 	} {
 		if _, err := newDestination(prefix, tested, false, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", prefix, err, want)

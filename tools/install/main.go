@@ -30,7 +30,7 @@ func run(args []string, out io.Writer) error {
 	version := fs.String("version", "", "the `version` of the images; needed with -out")
 	dir := fs.String("out", "", "write the manifests of a release into this `directory`")
 	registry := fs.String("registry", "", "the `registry` of the images; with it, -out also gets the chart")
-	asChart := fs.Bool("chart", false, "print what the chart makes of -values")
+	asChart := fs.Bool("chart", false, "render the chart with -values")
 	values := fs.String("values", "", "a `file` of values for the chart; default: none")
 	namespace := fs.String("namespace", "kube-system", "the `namespace` into which the chart would be installed")
 	if err := fs.Parse(args); err != nil {
@@ -52,5 +52,5 @@ func run(args []string, out io.Writer) error {
 	case *dir != "" && *version != "":
 		return r.write(*manifests, *dir)
 	}
-	return errors.New("nothing to do: say -chart, or -out with -version")
+	return errors.New("nothing to do: pass -chart, or -out with -version")
 }

@@ -48,7 +48,7 @@ var scenarios = []scenario{
 		ccm_baremetal_pool_addresses_used{pool="b",family="IPv4"} 1x90
 		ccm_baremetal_pool_services_waiting{pool="a"} _x30 1x59`, []string{"pool a has no IPv4 address left, and a Service waits for one"}},
 	{"Services wait", "CCMBaremetalServicesWaiting", `
-		ccm_baremetal_services_waiting{reason="PoolExhausted"} 2x90`, []string{"2 Services do not have what they ask for: PoolExhausted"}},
+		ccm_baremetal_services_waiting{reason="PoolExhausted"} 2x90`, []string{"2 Services are waiting for an address: PoolExhausted"}},
 	{"Services waited for a moment", "CCMBaremetalServicesWaiting", `
 		ccm_baremetal_services_waiting{reason="PoolExhausted"} 0x82 2x5`, nil},
 	{"a configuration was refused", "CCMBaremetalConfigurationStale", `
@@ -65,10 +65,10 @@ var scenarios = []scenario{
 		leader_election_master_status{name="ccm-baremetal",instance="b"} 1x90`, nil},
 	{"the token has expired", "CCMBaremetalMetal3Unavailable", `
 		ccm_baremetal_metal3_up{instance="a"} 1x30 0x59
-		ccm_baremetal_metal3_hosts{instance="a"} 5x90`, []string{"the controller cannot read the BareMetalHosts, so it misses machines that are off or gone"}},
+		ccm_baremetal_metal3_hosts{instance="a"} 5x90`, []string{"the controller cannot read the BareMetalHosts, so it cannot detect hosts that are powered off or removed"}},
 	{"the hosts have moved away", "CCMBaremetalMetal3Unavailable", `
 		ccm_baremetal_metal3_up{instance="a"} 1x90
-		ccm_baremetal_metal3_hosts{instance="a"} 5x30 0x59`, []string{"the controller cannot read the BareMetalHosts, so it misses machines that are off or gone"}},
+		ccm_baremetal_metal3_hosts{instance="a"} 5x30 0x59`, []string{"the controller cannot read the BareMetalHosts, so it cannot detect hosts that are powered off or removed"}},
 	{"the management cluster restarts", "CCMBaremetalMetal3Unavailable", `
 		ccm_baremetal_metal3_up{instance="a"} 1x84 0x5
 		ccm_baremetal_metal3_hosts{instance="a"} 5x90`, nil},
@@ -86,13 +86,13 @@ var scenarios = []scenario{
 		announcer_ready{instance="b"} 1x90`, nil},
 	{"a stranger answers", "AnnouncerAddressConflict", `
 		announcer_layer2_conflict{address="192.0.2.1",link="eth0",mac="02:00:00:00:00:01",node="",cause="stranger"} 1x90`,
-		[]string{"02:00:00:00:00:01 answers for 192.0.2.1 too (stranger)"}},
+		[]string{"02:00:00:00:00:01 also responds to ARP or NDP for 192.0.2.1 (stranger)"}},
 	{"the stranger has gone", "AnnouncerAddressConflict", `
 		announcer_layer2_conflict{address="192.0.2.1",link="eth0",mac="02:00:00:00:00:01",node="",cause="stranger"} 1x80 stale`, nil},
 	{"one of three is not a member", "AnnouncerMembersMissing", `
 		announcer_members{instance="a"} 2x90
 		announcer_members{instance="b"} 2x90
-		kube_daemonset_status_desired_number_scheduled{daemonset="announcer"} 3x90`, []string{"an announcer sees 2 announcers, fewer than there should be"}},
+		kube_daemonset_status_desired_number_scheduled{daemonset="announcer"} 3x90`, []string{"an announcer sees 2 gossip members, fewer than the DaemonSet should have"}},
 	{"another DaemonSet is larger", "AnnouncerMembersMissing", `
 		announcer_members{instance="a"} 3x90
 		kube_daemonset_status_desired_number_scheduled{daemonset="announcer"} 3x90
@@ -104,7 +104,7 @@ var scenarios = []scenario{
 		announcer_forwarding_fault{cause="unanswered",instance="n1"} 1x80 0x9`, nil},
 	{"a move each minute for ten Services", "AnnouncerAddressesWander", `
 		announcer_move_causes_total{cause="machine silent",instance="a"} 0+1x90
-		announcer_services{instance="a"} 10x90`, []string{"60 moves of addresses in an hour: more than three for each Service"}},
+		announcer_services{instance="a"} 10x90`, []string{"60 address moves in an hour: more than three per Service"}},
 	{"a drain of a node with everything", "AnnouncerAddressesWander", `
 		announcer_move_causes_total{cause="drained",instance="a"} 0x60 10x29
 		announcer_services{instance="a"} 10x90`, nil},
@@ -114,7 +114,7 @@ var scenarios = []scenario{
 		announcer_surplus_addresses{instance="n1"} 12x90
 		announcer_addresses{reason="Owner",instance="n2"} 8x90
 		announcer_surplus_addresses{instance="n2"} 4x90
-		announcer_surplus_addresses{instance="n3"} 0x90`, []string{"one node could give 12 addresses to emptier nodes: run kubectl baremetal rebalance"}},
+		announcer_surplus_addresses{instance="n3"} 0x90`, []string{"one node could give 12 addresses to nodes that have fewer: run kubectl baremetal rebalance"}},
 	{"one node has a few more", "AnnouncerAddressesUneven", `
 		announcer_addresses{reason="Owner",instance="n1"} 13x90
 		announcer_surplus_addresses{instance="n1"} 3x90`, nil},
@@ -152,7 +152,7 @@ var scenarios = []scenario{
 		announcer_standing_in{owner="n3",instance="n1"} _x83 3 3 stale`, nil},
 	{"the kernel refuses the table", "AnnouncerTableNotInPlace", `
 		announcer_datapath_ok{instance="n1"} 0x90
-		announcer_datapath_ok{instance="n2"} 1x90`, []string{"the announcer on n1 cannot set its nftables table"}},
+		announcer_datapath_ok{instance="n2"} 1x90`, []string{"the announcer on n1 cannot apply its nftables rules"}},
 	{"an announcer starts", "AnnouncerTableNotInPlace", `
 		announcer_datapath_ok{instance="n1"} 1x86 0 0 1`, nil},
 	{"a node dies", "CCMBaremetalNodeDied", `

@@ -14,7 +14,7 @@ type variable struct {
 
 var variables = []variable{
 	{"CLUSTER_NAME", "", "all", "The cluster's name"},
-	{"NAMESPACE", "", "all", "Its namespace in the management cluster; with Metal3, that of the hosts"},
+	{"NAMESPACE", "", "all", "Its namespace in the management cluster; with Metal3, the hosts' namespace"},
 	{"KUBERNETES_VERSION", "", "all", "The version in the machines' image, such as `v1.34.3`"},
 	{"IMAGE_REGISTRY", "", "all", "Where you pushed our images"},
 	{"CONTROL_PLANE_ENDPOINT", "", "all", "A free IP address for the API servers"},
@@ -29,13 +29,13 @@ var variables = []variable{
 	{"BGP_PEER_ASN", "", "BGP", "The router's AS"},
 	{"BGP_LOCAL_ASN", "", "BGP", "The machines' AS"},
 	{"NODE_IP_START", "", "Metal3, Proxmox", "The first address for machines"},
-	{"NODE_IP_END", "", "Metal3, Proxmox", "The last one"},
+	{"NODE_IP_END", "", "Metal3, Proxmox", "The last address for machines"},
 	{"NODE_NETWORK_PREFIX", "24", "Metal3, Proxmox", ""},
 	{"NODE_GATEWAY", "", "Metal3, Proxmox", ""},
 	{"DNS_SERVERS", "[${NODE_GATEWAY}]", "Metal3, Proxmox", "A list in brackets"},
 	{"NODE_INTERFACE", "", "Metal3", "The hosts' NIC, as inspection names it"},
 	{"IMAGE_URL", "", "Metal3", "A disk image with cloud-init, kubeadm and a container runtime"},
-	{"IMAGE_CHECKSUM", "${IMAGE_URL}.sha256sum", "Metal3", "Its SHA-256 sum, or the URL of that"},
+	{"IMAGE_CHECKSUM", "${IMAGE_URL}.sha256sum", "Metal3", "The image's SHA-256 sum, or a URL that serves it"},
 	{"IMAGE_FORMAT", "raw", "Metal3", "Or `qcow2`"},
 	{"MANAGEMENT_SERVER", "", "Metal3", "The management cluster's URL, as the machines reach it"},
 	{"MANAGEMENT_CA", "", "Metal3", "Its CA certificate, in base64"},
@@ -49,7 +49,7 @@ var variables = []variable{
 	{"INFRASTRUCTURE_GROUP", infrastructure, "generic", "Their API group"},
 	{"INFRASTRUCTURE_VERSION", "", "generic ClusterClass", "Their API version"},
 	{"NODE_NAME", "", "fragments", "A cloud-init expression for the Node's name"},
-	{"NODE_IP", "", "fragments", "One for its address"},
+	{"NODE_IP", "", "fragments", "A cloud-init expression for the Node's IP"},
 	{"CHART_REPOSITORY", "", "Helm", "Where you pushed the chart"},
 }
 

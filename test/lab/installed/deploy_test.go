@@ -95,7 +95,7 @@ func TestDeployBesideANodeThatIsOff(t *testing.T) {
 	step(t, "Upgrade", func(t *testing.T) {
 		web.unnoticed(t, func(t *testing.T) {
 			output := r.Enter(t, r.clone(), deploy+" VERSION=next")
-			wantInOrder(t, output, off+" is unreachable. The rollout", "2 of 3 ready", off+" is unreachable. It has not got the images")
+			wantInOrder(t, output, off+" is unreachable. The rollout", "2 of 3 ready", off+" is unreachable. It does not have the images")
 		})
 		for _, n := range c.Nodes() {
 			image := c.kubectl(t, "-n", product.Namespace, "get", "pods", "-l", "app.kubernetes.io/name="+product.Announcer,
@@ -139,7 +139,7 @@ func TestDeployStopsBeforeAnyChange(t *testing.T) {
 			deploy + " CONTEXT=off", "Cannot reach the cluster off"},
 		{"PoolWithoutQuotes", "", "make deploy YES=true POOL=198.51.100.100 - 198.51.100.150", "No such target: 198.51.100.150.*quote"},
 		{"NoNodeSelected", "", "make deploy YES=true CONFIG=" + writeFile(t, configuration+"advertisements: [{nodeSelector: rack=none, layer2: {}}]\n"), "(?s)selects a Node.*ANNOUNCE_LATER"},
-		{"NoPool", "", "make deploy YES=true", "Name unused addresses"},
+		{"NoPool", "", "make deploy YES=true", "Set POOL to unused addresses"},
 		{"PoolBackwards", "", "make deploy YES=true POOL=198.51.100.150-198.51.100.100", "Correct the pool"},
 		{"PoolOfAnotherNetwork", "", "make deploy YES=true POOL=192.0.2.100-192.0.2.150", "(?s)in no node's subnet.*CONFIG=dist/pool.yaml"},
 		{"PoolWithTheNodes", "", "make deploy YES=true POOL=198.51.100.0/24", "addresses of the cluster itself"},
@@ -150,7 +150,7 @@ func TestDeployStopsBeforeAnyChange(t *testing.T) {
 		{"CRI-O", node("containerRuntimeVersion: 'cri-o://1.34.0'"), deploy, "(?s)odd runs cri-o.*REGISTRY="},
 		{"ServiceLB", k3s, deploy, "(?s)ServiceLB.*IGNORE_OTHER_LB"},
 		{"MetalLB", metalLB, deploy, "(?s)MetalLB's controller.*IGNORE_OTHER_LB"},
-		{"MetalLBIgnored", metalLB, "make deploy IGNORE_OTHER_LB=true POOL=" + labPool, `Go on\?`},
+		{"MetalLBIgnored", metalLB, "make deploy IGNORE_OTHER_LB=true POOL=" + labPool, `Continue\?`},
 		{"Kustomize", withoutNodes(c.kubectl(t, "kustomize", manifests(t, "base"))), deploy, "Helm does not own it"},
 	} {
 		t.Run(s.name, func(t *testing.T) {
@@ -191,7 +191,7 @@ func TestDeploySetsMarkPodsOfOnlyAtFirst(t *testing.T) {
 				}
 			}
 			output := r.Enter(t, r.clone(), "! make deploy REPLACE_CONFIG=true POOL="+labPool+" </dev/null")
-			wantInOrder(t, output, `Go on\?`)
+			wantInOrder(t, output, `Continue\?`)
 			if explained, first := strings.Contains(output, "will set markPodsOf"), s.accepted == ""; explained != first {
 				t.Errorf("the confirmation explains markPodsOf: %t, want %t", explained, first)
 			}
@@ -246,14 +246,14 @@ func (r reader) deployAsTheReadmeSays(t *testing.T) {
 	r.kubectl(t, "label", "nodes", "--all", excludeLabel+"=")
 	defer r.kubectl(t, "label", "nodes", "--all", excludeLabel+"-")
 	output := r.Enter(t, r.home, "printf 'y\\ny\\n' | {\n"+r.block(t, readme, "Install", 0)+"}")
-	wantInOrder(t, output, "will build for "+runtime.GOARCH+", which", "Add excludeLabel: ignore", "will set markPodsOf: allServices", `Go on\?`,
-		"copying the images to n1", "controller +ok", "announcers +ok", "for trials", "Try next")
+	wantInOrder(t, output, "will build for "+runtime.GOARCH+", which", "Add excludeLabel: ignore", "will set markPodsOf: allServices", `Continue\?`,
+		"copying the images to n1", "controller +ok", "announcers +ok", "for evaluation", "Try next")
 	r.waitPrinted(t, "markPodsOf: allServices", "-n", product.Namespace, "get", "configmap", product.Accepted, "-o", "yaml")
 	wantInOrder(t, r.follow(t, readme, "Install", 1), `pod web-\S+`, `announced by +n\d`)
 	images := r.kubectl(t, "-n", product.Namespace, "get", "deployments,daemonsets", "-o", "jsonpath={..containers[0].image}")
 	wantInOrder(t, images, `/ccm-baremetal:\S+@sha256:`, `/announcer:\S+@sha256:`)
 	if values := r.Enter(t, r.home, "helm -n kube-system get values ccm-baremetal"); strings.Contains(values, "127.0.0.1") {
-		t.Errorf("an upgrade would reuse the trial's images:\n%s", values)
+		t.Errorf("an upgrade would reuse the loopback registry's images:\n%s", values)
 	}
 }
 

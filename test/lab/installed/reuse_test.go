@@ -79,7 +79,7 @@ func TestDeployBuildsOnlyWhenNeeded(t *testing.T) {
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			r.Enter(t, r.clone(), s.change)
-			r.stops(t, "make deploy </dev/null "+s.arguments, buildsImages+s.reason, `Go on\?`)
+			r.stops(t, "make deploy </dev/null "+s.arguments, buildsImages+s.reason, `Continue\?`)
 			if s.undo != "" {
 				r.Enter(t, r.clone(), s.undo+"\n"+waitReady)
 			}
@@ -109,7 +109,7 @@ func (r reader) changeOnlyTheConfiguration(t *testing.T) {
 	output := r.Enter(t, r.clone(), "rm -r dist; cp "+file+" config.yaml\nprintf 'y\\ny\\n' | make deploy CONFIG=config.yaml\ntest ! -e dist/images")
 	t.Logf("the configuration change took %.1f s", time.Since(start).Seconds())
 
-	wantInOrder(t, output, `\+`+edit, `Replace the whole configuration\?`, reusesImages, `Go on\?`, "configuration +ok")
+	wantInOrder(t, output, `\+`+edit, `Replace the whole configuration\?`, reusesImages, `Continue\?`, "configuration +ok")
 	if active := get("configmap", product.Accepted, text); !strings.Contains(active, edit) {
 		t.Errorf("the edit is not active:\n%s", active)
 	}
