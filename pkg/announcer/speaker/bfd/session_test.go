@@ -13,12 +13,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bfd/protocol"
 )
 
-// patient has timers that no busy machine exceeds.
+// patient has a detection time that is long enough even for a busy host.
 var patient = bfd.Config{Config: protocol.Config{Timers: protocol.Timers{
 	DesiredMinTx: 300 * time.Millisecond, RequiredMinRx: 300 * time.Millisecond, DetectMult: 200,
 }}}
 
-// port is a UDP port that another daemon may have, and on which no router answers.
+// port is a fake UDP port that another daemon may have bound, and on which no router responds.
 type port struct{ foreign, ours atomic.Bool }
 
 type silentConn struct {

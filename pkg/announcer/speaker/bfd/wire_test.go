@@ -27,10 +27,10 @@ type site struct {
 	nodeIP, routerIP    netip.Addr
 	session             *bfd.Session
 	dials, failures     atomic.Int32
-	discriminator, last atomic.Uint32 // the node's own, and the sender's in the last stray packet
+	discriminator, last atomic.Uint32 // the node's discriminator, and the last stray packet's
 }
 
-// spy notes what passes the node's sockets.
+// spy records the discriminators of the packets that the node sends and receives.
 type spy struct {
 	bfd.Conn
 	site *site
@@ -50,7 +50,7 @@ func (s spy) Receive(b []byte) (int, bfd.Arrival, error) {
 	return n, via, err
 }
 
-// strayMultiplier marks the packets of stray.
+// strayMultiplier is the DetectMult that identifies the packets sent by stray.
 const strayMultiplier = 201
 
 func inBothFamilies(t *testing.T, test func(*site)) {
@@ -116,7 +116,8 @@ func (s *site) eventually(what string, is func() bool) {
 	})
 }
 
-// stray sends a packet beside the session from a host, and returns when the node has read it.
+// stray sends the node a BFD packet that is not part of the router's session, and waits until the
+// node has read it. yours is the packet's Your Discriminator.
 func (s *site) stray(from *wire.Host, state protocol.State, yours uint32) {
 	s.t.Helper()
 	p := protocol.Packet{State: state, MyDiscriminator: s.last.Load() + 1, YourDiscriminator: yours, Timers: patient.Timers}
@@ -136,7 +137,9 @@ func (s *site) stray(from *wire.Host, state protocol.State, yours uint32) {
 	s.eventually("the packet to be read", func() bool { return s.last.Load() == p.MyDiscriminator })
 }
 
-// wantUndisturbed first has two packets of another session read. Then the node has acted on all before.
+// wantUndisturbed checks that the session is up, and has neither failed nor reopened its sockets.
+// It first sends two packets of another session, to ensure that the node has processed all earlier
+// packets.
 func (s *site) wantUndisturbed() {
 	s.t.Helper()
 	for range 2 {
@@ -159,7 +162,8 @@ func TestOnlyTheRoutersLinkTakesASessionDown(t *testing.T) {
 	})
 }
 
-// quoted is the start of a packet from the node's port 3784 to the router, as an ICMP error has it.
+// quoted returns the headers of a packet from the node's port 3784 to the router, as quoted in an
+// ICMP error.
 func (s *site) quoted() []byte {
 	const udp = 17
 	b := []byte{0x60, 0, 0, 0, 0, 8, udp, 255}

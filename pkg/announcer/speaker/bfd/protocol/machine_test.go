@@ -14,10 +14,10 @@ var (
 	usual = Config{Timers: Timers{DesiredMinTx: 300 * ms, RequiredMinRx: 300 * ms, DetectMult: 3}}
 )
 
-// side is a Machine and a record of what it did.
+// side is a Machine with a record of its packets and failures.
 type side struct {
 	*Machine
-	drop     func(Packet) bool // of the packets that it sends; nil: none
+	drop     func(Packet) bool // selects the outgoing packets to drop; may be nil
 	sent     []time.Time       // without Finals
 	failures []time.Time
 }

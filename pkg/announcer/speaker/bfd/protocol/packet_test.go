@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// polling is laid out by hand from RFC 5880, section 4.1.
+// polling returns a Poll packet, written out byte by byte from RFC 5880, section 4.1.
 func polling() []byte {
 	return []byte{0x23, 0xe0, 5, 24, 1, 2, 3, 4, 0, 0, 0, 9, 0, 0x04, 0x93, 0xe0, 0, 0x0f, 0x42, 0x40, 0, 0, 0, 0}
 }
@@ -44,7 +44,7 @@ func TestParseDiscards(t *testing.T) {
 	}
 }
 
-// Whatever Parse accepts survives a round trip, and cannot make a Machine send a bad
+// Every packet that Parse accepts survives a round trip, and cannot make a Machine send an invalid
 // packet or spin.
 func FuzzParse(f *testing.F) {
 	f.Add(polling())
