@@ -17,11 +17,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// othersMarks are those of an administrator, wg-quick, Cilium with cluster ids, and kube-proxy.
+// othersMarks are firewall marks used by an administrator, wg-quick, Cilium with cluster IDs, and
+// kube-proxy.
 var othersMarks = []uint32{2, 3, 0xca6c, 0x12340f02, 0x12340f03, 0x4000}
 
-// neighbourhood is a lan with what else a cluster has. A storage server shares a third link
-// with the nodes. Besides by eth0, n1 reaches addresses of n2's pod by an overlay and by that link.
+// neighbourhood is a lan with the other networks of a typical cluster. A storage server shares a
+// third network with the nodes. n1 reaches n2's pod through eth0, through an overlay and through
+// that third network.
 type neighbourhood struct {
 	*lan
 	server                          *wire.Host
@@ -62,13 +64,13 @@ func newNeighbourhood(t *testing.T, document string) *neighbourhood {
 		ip(n2.Host, fmt.Sprintf("route add %s dev veth", a))
 	}
 	n2.Sh(`ip -6 rule add from fd00:20::2 lookup 20; ip route add fd00:1::/64 via 2001:db8:5::1 table 20
-		ip -6 rule add from fd00:30::2 lookup 30; ip route add fd00:1::/64 via 2001:db8:4::1 table 30`) // the same way back, for firewalld
+		ip -6 rule add from fd00:30::2 lookup 30; ip route add fd00:1::/64 via 2001:db8:4::1 table 30`) // symmetric return paths, for firewalld
 	l.askForEgress()
 	l.announceOnSecondLink(n1)
 	return l
 }
 
-// watcher notes each kind of packet as it leaves a node.
+// watcher is a ruleset that records the routes, marks and headers of the packets that leave a node.
 const watcher = `table FAMILY watch {
 	set routed { typeof FAMILY daddr . meta oif . meta mark . ct mark; flags dynamic; size 1000; }
 	set headers { typeof FAMILY saddr . FAMILY daddr . FAMILY TTL . meta priority; flags dynamic; size 1000; }
@@ -80,7 +82,8 @@ const watcher = `table FAMILY watch {
 	chain out { type filter hook postrouting priority 2000; jump note; }
 }`
 
-// observe makes traffic that is not ours, and returns what n1 and the servers have seen of it.
+// observe generates traffic that does not involve our Service IPs, and returns how it appeared to
+// n1 and to the servers.
 func (n *neighbourhood) observe() (seen []string) {
 	n.t.Helper()
 	n1, n2 := n.nodes[0], n.nodes[1]
@@ -91,7 +94,7 @@ func (n *neighbourhood) observe() (seen []string) {
 				n.t.Fatalf("from %s to %s: %v", from.Name, address, err)
 			}
 			seen = append(seen, fmt.Sprintf("at %s, %s sees %s as %s", address, talk.server, from.Name, talk.seenAs))
-			from.Must(errors.Join(talk.Conn.(*net.TCPConn).SetLinger(0), talk.Close())) // no packet of it comes later
+			from.Must(errors.Join(talk.Conn.(*net.TCPConn).SetLinger(0), talk.Close())) // reset, so that no packet follows later
 		}
 	}
 	for _, f := range [][]string{{"FAMILY", "ip", "TTL", "ttl", "ICMP", "icmp"}, {"FAMILY", "ip6", "TTL", "hoplimit", "ICMP", "icmpv6"}} {
@@ -141,7 +144,7 @@ func TestTrafficOfOthersIsTheSameWithEachPart(t *testing.T) {
 			n1.dead = append(n1.dead, decide.Target{Address: address, Port: plan.Port{Protocol: plan.TCP, Number: 8080}, Endpoint: endpoint})
 		}
 	}
-	l.announceOnSecondLink(l.nodes[1]) // so that n2 lingers, and n1 passes packets on
+	l.announceOnSecondLink(l.nodes[1]) // so that n2 lingers, and n1 relays packets
 	l.announceOnSecondLink(n1)
 	same("all parts")
 	for _, name := range []debugapi.Part{

@@ -40,7 +40,7 @@ func openFromOnePort(from *wire.Host, addresses []netip.Addr, port uint16) (talk
 	return talks
 }
 
-// closeBothEnds returns when the server has closed too.
+// closeBothEnds closes the connections, and waits until the server has closed them too.
 func (l *lan) closeBothEnds(talks []*talk) {
 	l.t.Helper()
 	for _, t := range talks {
@@ -50,7 +50,7 @@ func (l *lan) closeBothEnds(talks []*talk) {
 	}
 }
 
-// waitStates waits until conntrack has so many TCP connections in each state.
+// waitStates waits until conntrack has the given number of TCP connections in each state.
 func (n *node) waitStates(want map[uint32]int) {
 	n.T.Helper()
 	wire.Eventually(n.T, waitTimeout, 10*time.Millisecond, func() (err error) {
@@ -89,7 +89,7 @@ func TestConnectionThatReusesAPortSurvivesARouterThatHashesAnew(t *testing.T) {
 	n1.waitStates(bothInTimeWait)
 	l.snapshot.Services[0].Endpoints.Ready = []string{n1.Name, n2.Name}
 	l.apply(time.Now().Add(time.Hour), l.nodes...)
-	l.route(n2) // as the hash of this port may
+	l.route(n2) // as if the router's hash had chosen n2 for this port
 	n1.waitStates(bothInTimeWait)
 	talks := openFromOnePort(l.client, service, 80)
 	l.snapshot.Services[0].Endpoints.Ready = []string{n1.Name}
@@ -98,7 +98,7 @@ func TestConnectionThatReusesAPortSurvivesARouterThatHashesAnew(t *testing.T) {
 	l.alive("after the second move", talks)
 }
 
-// The new process sees the same nodes serve as the last one did.
+// The new process sees the same serving nodes as the previous process.
 func TestConnectionThatReusesAPortSurvivesTheReturnOfACrashedAnnouncer(t *testing.T) {
 	l := newLAN(t, 2, byBGP)
 	n1, n2 := l.nodes[0], l.nodes[1]
@@ -147,7 +147,7 @@ func TestOnlyClosedConnectionsOfTheAddressAreFlushed(t *testing.T) {
 func TestConnectionThatReusesAPortDuringAFlushKeepsItsEntry(t *testing.T) {
 	const toAnotherEndpoint = `table ip other { chain c { type nat hook prerouting priority -110; tcp dport 80 dnat to 192.0.2.11:8080; }; }`
 	for name, c := range map[string]struct {
-		atLook int // at the entry
+		atLook int // at which read of the entry the client reconnects
 		rules  string
 	}{
 		"after the dump": {atLook: 1},
@@ -236,8 +236,8 @@ func TestSlowFlushHoldsUpNoWriteAndIsFollowedByAPause(t *testing.T) {
 	}
 }
 
-// The announcer exits right after the move, before its flush. Without lingering, the table no
-// longer shows that n1 has served the address.
+// The announcer exits right after the move, before its flush. Without lingering, the nftables sets
+// no longer show that n1 has served the address.
 func TestNextAnnouncerCompletesAnInterruptedFlush(t *testing.T) {
 	for name, document := range map[string]string{"with lingering": "", "without": "advertisements: [{layer2: {}, linger: 0s}]"} {
 		t.Run(name, func(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// fakeHost is a Host and an Echo.
+// fakeHost implements Host and Pinger.
 type fakeHost struct {
 	mu      sync.Mutex
 	table   decide.Table
@@ -32,7 +32,7 @@ type fakeHost struct {
 
 	forgotten []decide.Target
 
-	flushes   []map[netip.Addr]bool // of closed connections
+	flushes   []map[netip.Addr]bool // the arguments of FlushClosed
 	flushTime time.Duration
 	flushErr  error
 

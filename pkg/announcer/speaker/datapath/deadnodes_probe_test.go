@@ -22,18 +22,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// fakeCluster has a pod of one Service on n1 and on n2, and a gateway that answers.
+// fakeCluster has one Service with a pod on n1 and on n2, and a gateway that replies to pings.
 type fakeCluster struct {
 	mu      sync.Mutex
 	gone    map[string]bool
-	accepts bool // n2's pod
-	refuses bool // likewise
-	marked  bool // likewise
+	accepts bool // n2's pod accepts connections
+	refuses bool // n2's pod refuses connections
+	marked  bool // n2's pod is marked not ready
 	calls   int  // of backends and dial
 	gateway fakeHost
 }
 
-// Request is answered by the gateway only.
+// Request sends a ping, to which only the gateway replies.
 func (c *fakeCluster) Request(to netip.Addr) {
 	if to == netip.MustParseAddr("192.0.2.1") {
 		c.gateway.Request(to)
@@ -86,7 +86,7 @@ func (c *fakeCluster) dial(ctx context.Context, _, address string) (net.Conn, er
 	return nil, ctx.Err()
 }
 
-// find makes a pass that changes no verdict, after which those nodes are gone.
+// find declares the nodes in gone dead, and runs a reconcile pass with unchanged verdicts.
 func (r *rig) find(verdicts []plan.Verdict, gone map[string]bool) {
 	r.cluster.with(func() { r.cluster.gone = gone })
 	r.Observe(r.snapshot, verdicts)
@@ -97,7 +97,8 @@ type flows = []decide.Flows
 
 const unanswered, udp, everything = decide.UnansweredFlows, decide.UDPFlows, decide.AllFlows
 
-// wantAfter checks the targets of the table by what they forget, and the same of all that were forgotten.
+// wantAfter waits for d, and then checks the Flush values of the targets in the table and of all
+// targets flushed so far.
 func (r *rig) wantAfter(t *testing.T, d time.Duration, table, forgotten flows) {
 	t.Helper()
 	time.Sleep(d)
@@ -169,7 +170,7 @@ func TestReconcilerSparesTheConnectionsOfAPodThatRefusesNewOnes(t *testing.T) {
 	})
 }
 
-// Marks have made the endpoint unready by the time of the reset.
+// The controller has marked the pod not ready by the time of the reset.
 func TestReconcilerLogsWhoseConnectionsItResets(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.snapshot.NextHops = []netip.Addr{netip.MustParseAddr("192.0.2.1")}
@@ -213,7 +214,7 @@ func TestReconcilerAvoidsADeadNodeForAnAddressThatOnlyBGPAnnounces(t *testing.T)
 func TestReconcilerUsesAPodAgainWithinASecondOfItsAnswer(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.find(r.pass("n1"), map[string]bool{"n2": true})
-		r.wantAfter(t, 5*decide.DeadProbeInterval+time.Millisecond, flows{unanswered}, flows{unanswered}) // it has just been asked
+		r.wantAfter(t, 5*decide.DeadProbeInterval+time.Millisecond, flows{unanswered}, flows{unanswered}) // the pod has just been probed
 		r.cluster.with(func() { r.cluster.accepts = true })
 		r.wantAfter(t, 800*time.Millisecond, nil, flows{unanswered})
 		r.wantAfter(t, time.Hour, nil, flows{unanswered})

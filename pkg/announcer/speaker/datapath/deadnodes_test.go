@@ -35,16 +35,18 @@ table inet turns {
 	chain back { type nat hook postrouting priority 99; ct status dnat oifname eth0 masquerade; }
 }`
 
-// newTwoPods returns a lan in which n1 has the address, and passes connections to both pods.
+// newTwoPods returns a lan in which n1 owns the Service IPs, and balances connections across both
+// pods.
 func newTwoPods(t *testing.T) *lan {
 	l := newLAN(t, 2, "")
 	l.moveTo(l.nodes[0])
 	load(l.nodes[0].Host, turns)
-	l.open(2) // so that all neighbours are known
+	l.open(2) // fills the neighbour caches
 	return l
 }
 
-// avoidSecond has n1 find n2 dead, as the Reconciler would. Only an unplugged n2 really is.
+// avoidSecond makes n1 treat n2 as dead and flush the selected flows, as the Reconciler would. n2
+// itself keeps working unless the test unplugs it.
 func (l *lan) avoidSecond(forget decide.Flows) {
 	l.t.Helper()
 	n1 := l.nodes[0]
@@ -60,7 +62,8 @@ func (l *lan) avoidSecond(forget decide.Flows) {
 	n1.Must(err)
 }
 
-// reaches checks which pod gets a new connection in each family, when n2's has the first turn.
+// reaches checks that a new connection in each family reaches the pod on want, when the proxy picks
+// n2's pod first.
 func (l *lan) reaches(from *wire.Host, port uint16, want *node) {
 	l.t.Helper()
 	load(l.nodes[0].Host, turns)
@@ -212,7 +215,7 @@ func TestDeadNodesPartWorksAloneAndAfterAReload(t *testing.T) {
 			t.Errorf("packets of established connections meet a lookup:\n%s", rules)
 		}
 	}
-	avoids := func() { // a UDP flow shows that at once: its first datagram is dropped
+	avoids := func() { // UDP shows this immediately: the first datagram is dropped
 		for _, address := range service {
 			conn, err := l.client.Dial("udp", netip.AddrPortFrom(address, 80).String())
 			l.client.Must(err)
@@ -228,7 +231,8 @@ func TestDeadNodesPartWorksAloneAndAfterAReload(t *testing.T) {
 	n1.ReloadRuleset(avoids)
 }
 
-// The announcer has 64 MiB, of which TestBigClusterFitsIntoLittleMemory allows its source 20.
+// The announcer has 64 MiB, of which TestBigClusterFitsIntoLittleMemory allows 20 for its cache of
+// API objects.
 func TestDeadNodeOfManyServicesTakesLittleMemory(t *testing.T) {
 	l := newLAN(t, 3, "")
 	n, in := l.nodes[0], decide.DeadInput{Gone: map[string]bool{"n2": true}}

@@ -14,7 +14,7 @@ import (
 
 const byGateway = "advertisements: [{layer2: {interfaces: [eth1], gateways: [198.51.100.1/24, '2001:db8:2::1/64']}}]\n"
 
-// askForEgress makes the pods of all nodes the Service's.
+// askForEgress enables egress for the Service, and adds the pods of all nodes to it.
 func (l *lan) askForEgress() {
 	svc := &l.snapshot.Services[0]
 	svc.Egress = true
@@ -23,8 +23,8 @@ func (l *lan) askForEgress() {
 	}
 }
 
-// announceOnSecondLink has the router send the Service's packets to a node by that link,
-// and check all sources.
+// announceOnSecondLink makes the router send the Service's packets to n's second interface, and
+// enables source address validation on the router.
 func (l *lan) announceOnSecondLink(n *node) {
 	l.snapshot.Services[0].Endpoints.Ready = []string{n.Name}
 	l.apply(time.Now(), l.nodes...)
@@ -35,7 +35,7 @@ func (l *lan) announceOnSecondLink(n *node) {
 	load(l.router, "table ip6 check { chain out { type filter hook forward priority 0; iifname lan oifname out ip6 saddr 2001:db8:2::/64 drop; }; }")
 }
 
-// numberSecondLink gives that link addresses, and returns them.
+// numberSecondLink assigns addresses to the node's second interface, and returns them.
 func (n *node) numberSecondLink(i int) []netip.Addr {
 	own := []netip.Addr{netip.MustParseAddr(fmt.Sprint("198.51.100.1", i)), netip.MustParseAddr(fmt.Sprint("2001:db8:2::1", i))}
 	ip(n.Host, fmt.Sprintf("addr add %s/24 dev eth1\naddr add %s/64 dev eth1", own[0], own[1]))
@@ -56,7 +56,8 @@ func sees(t *testing.T, from *wire.Host, network string, to, want netip.Addr) *t
 	return talk
 }
 
-// removal returns the commands with which the manual ends, and ignores their complaints as a user would.
+// removal returns the cleanup commands at the end of docs/reference/nftables.md, as a script that
+// ignores errors, as a user would.
 func removal(t *testing.T) string {
 	page, err := os.ReadFile("../../../../docs/reference/nftables.md")
 	if err != nil {
@@ -112,7 +113,8 @@ func TestRepliesLeaveByTheLinkOfTheRequest(t *testing.T) {
 	}
 }
 
-// startFirewalld lets everything in, but for what fails its check of IPv6's reverse path.
+// startFirewalld starts firewalld with a zone that accepts everything that passes its IPv6 reverse
+// path check.
 func (n *node) startFirewalld() {
 	n.StartFirewalld(`<zone target="ACCEPT"><port port="4711" protocol="tcp"/></zone>`, "dport 4711")
 	if !strings.Contains(n.Sh("nft list table inet firewalld"), "fib saddr . mark . iif oif missing drop") {
@@ -166,7 +168,7 @@ func TestPodsLeaveWithTheAddressOnlyOnItsOwner(t *testing.T) {
 		sees(t, n1.pod, "tcp", l.snapshot.Config.Datapath.EgressExcept[family].From(), n1.own[family])
 		sees(t, n2.pod, "tcp", outside[family], n2.own[family])
 	}
-	l.snapshot.Services[0].Endpoints.Ready = []string{n2.Name} // while the announcers are away
+	l.snapshot.Services[0].Endpoints.Ready = []string{n2.Name} // while the announcers are down
 	l.restart()
 	l.moveTo(n2)
 	follow(n1.own)

@@ -13,8 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/kernel"
 )
 
-// useIPVS replaces the node's NAT by what kube-proxy sets up in that mode. The Service's
-// addresses become local, so without the table they lead to the node's own servers.
+// useIPVS replaces the node's DNAT rules with the setup of kube-proxy's IPVS mode. The Service IPs
+// become local, so without our nftables rules they lead to the node's own servers.
 func (n *node) useIPVS() {
 	load(n.Host, "flush chain inet proxy services")
 	ip(n.Host, "link add kube-ipvs0 type dummy", "addr add "+service[0].String()+" dev kube-ipvs0", "addr add "+service[1].String()+" dev kube-ipvs0")
@@ -28,7 +28,8 @@ func (n *node) useIPVS() {
 	n.Sysctl("net/ipv4/vs/conntrack", "1")
 }
 
-// addVirtualServer leads port 80 to a pod's 8080. The numbers are those of linux/ip_vs.h.
+// addVirtualServer adds an IPVS service that forwards port 80 to a pod's port 8080. The constants
+// are from linux/ip_vs.h.
 func addVirtualServer(address netip.Addr, protocol uint16, pod netip.Addr) error {
 	const newService, newDestination = 1, 5
 	ipvs, err := netlink.GenlFamilyGet("IPVS")

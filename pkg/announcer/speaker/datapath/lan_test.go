@@ -20,7 +20,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// The addresses of the Service, in the subnet of the second link, and of the client.
+// The Service IPs, which are in the subnet of the second network, and the client's IPs.
 var (
 	service = []netip.Addr{netip.MustParseAddr("198.51.100.100"), netip.MustParseAddr("2001:db8:2::100")}
 	outside = []netip.Addr{netip.MustParseAddr("203.0.113.2"), netip.MustParseAddr("2001:db8:3::2")}
@@ -31,9 +31,9 @@ const header = "apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\n" +
 
 const waitTimeout = 5 * time.Second
 
-// lan is a client behind a router, and nodes with a pod each. The router and the nodes
-// share two links; on the second only the router has addresses. Rules like those of
-// kube-proxy and a CNI lead port 80 to a node's own pod, and masquerade.
+// lan is a client behind a router, and nodes with one pod each. The router and the nodes share two
+// networks; on the second, only the router has addresses. Rules that imitate kube-proxy and a CNI
+// DNAT port 80 to the node's own pod, and masquerade.
 type lan struct {
 	t              testing.TB
 	client, router *wire.Host
@@ -151,8 +151,8 @@ func ip(h *wire.Host, commands ...string) {
 
 func load(h *wire.Host, ruleset string) { h.Sh("nft -f - <<'END'\n" + ruleset + "\nEND") }
 
-// serve answers on port 8080 with the host's name and the client's address. By TCP it
-// then sends back what it gets.
+// serve starts TCP and UDP servers on port 8080 that reply with the host's name and the client's
+// address. The TCP server then echoes its input.
 func serve(h *wire.Host) {
 	var listener net.Listener
 	var packets net.PacketConn
@@ -172,7 +172,7 @@ func serve(h *wire.Host) {
 			go func() {
 				defer conn.Close()
 				if _, err := conn.Write(greeting(conn.RemoteAddr())); err == nil {
-					_, _ = io.Copy(conn, conn) // the client sees what fails
+					_, _ = io.Copy(conn, conn) // the client notices any failure
 				}
 			}()
 		}
@@ -183,12 +183,12 @@ func serve(h *wire.Host) {
 			if err != nil {
 				return
 			}
-			_, _ = packets.WriteTo(greeting(from), from) // the client sees what fails
+			_, _ = packets.WriteTo(greeting(from), from) // the client notices any failure
 		}
 	}()
 }
 
-// moveTo has some nodes serve, and the router send them the Service's packets.
+// moveTo makes the given nodes serve the Service, and routes its packets to them.
 func (l *lan) moveTo(nodes ...*node) {
 	var names []string
 	for _, n := range nodes {
@@ -199,7 +199,7 @@ func (l *lan) moveTo(nodes ...*node) {
 	l.route(nodes...)
 }
 
-// route has the router send the Service's packets to some nodes.
+// route makes the router send the Service's packets to the given nodes.
 func (l *lan) route(nodes ...*node) {
 	for family, address := range service {
 		route := fmt.Sprint("route replace ", address)
@@ -210,7 +210,8 @@ func (l *lan) route(nodes ...*node) {
 	}
 }
 
-// apply does what the Reconciler of each node does after a pass.
+// apply updates the nftables rules of the given nodes from l.snapshot, as their Reconcilers would
+// after a pass.
 func (l *lan) apply(now time.Time, nodes ...*node) {
 	l.t.Helper()
 	for _, n := range nodes {
@@ -239,7 +240,8 @@ func (l *lan) apply(now time.Time, nodes ...*node) {
 	}
 }
 
-// maintain does what the Reconciler does every few seconds, and returns what it would report.
+// maintain calls Kernel.Maintain, as the Reconciler does every few seconds, and returns the
+// resulting Limits.
 func (n *node) maintain() (limits Limits) {
 	n.T.Helper()
 	var err error
@@ -251,7 +253,8 @@ func (n *node) maintain() (limits Limits) {
 	return limits
 }
 
-// restart forgets all that the nodes' processes know.
+// restart simulates a restart of all announcers: it discards their in-memory state, and applies the
+// snapshot again.
 func (l *lan) restart() {
 	for _, n := range l.nodes {
 		n.kernel.Close()
@@ -293,7 +296,7 @@ func (t *talk) greet(ask bool) error {
 	return err
 }
 
-// echo sends some bytes, and reads them back.
+// echo sends size bytes, and reads them back.
 func (t *talk) echo(size int) error {
 	if err := t.SetDeadline(time.Now().Add(waitTimeout + time.Duration(size>>20)*time.Second)); err != nil {
 		return err
@@ -313,7 +316,7 @@ func (t *talk) echo(size int) error {
 	return err
 }
 
-// open makes some connections to the Service in each family.
+// open opens the given number of TCP connections to the Service in each family.
 func (l *lan) open(each int) (talks []*talk) {
 	l.t.Helper()
 	for _, address := range slices.Repeat(service, each) {
@@ -333,11 +336,12 @@ func (l *lan) alive(when string, talks []*talk) {
 	}
 }
 
-// pings tells whether three echo requests of one session are answered from the address.
-// It outlasts a neighbour's resolution, which may take seconds on a new link.
+// pings reports whether three pings from one socket get a reply from the address. It waits long
+// enough for neighbour resolution, which may take seconds on a new interface.
 func pings(from *wire.Host, to netip.Addr) bool { return pingsWithin(from, to, 200) }
 
-// dropsPings is the opposite of pings, with a shorter timeout.
+// dropsPings reports whether the address fails to reply to pings. It gives up sooner than pings
+// does.
 func dropsPings(from *wire.Host, to netip.Addr) bool { return !pingsWithin(from, to, 30) }
 
 func pingsWithin(from *wire.Host, to netip.Addr, requests int) bool {

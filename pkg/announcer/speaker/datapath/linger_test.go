@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// tells checks the causes for which a node says that connections end early.
+// tells checks the reasons that the node reports for draining connections that end early. Each must
+// contain the corresponding text in want.
 func (n *node) tells(want ...string) {
 	n.T.Helper()
 	got := n.maintain().Resets
@@ -107,7 +108,8 @@ func TestFloodOfStrayACKsDoesNotCrossTheNodes(t *testing.T) {
 	l.alive("after the flood", talks)
 }
 
-// sendACKs sends the Service one TCP packet from each of some ports, and returns their number.
+// sendACKs sends the Service one stray ACK from each source port from 1 to ports, and returns their
+// number.
 func (l *lan) sendACKs(source netip.Addr, ports int) int {
 	var err error
 	l.client.Do(func() {

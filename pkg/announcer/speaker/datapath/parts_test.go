@@ -16,7 +16,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// leavesOut checks what a node says that its kernel refuses, and that nothing is left of the trials.
+// leavesOut checks which parts the node reports as rejected by its kernel, and that no temporary
+// table from testing them remains.
 func (n *node) leavesOut(want ...debugapi.LeftOut) {
 	n.T.Helper()
 	if got := n.maintain().LeftOut; !slices.Equal(got, want) {
@@ -59,7 +60,7 @@ func TestUserNamespaceLacksOnlyWhatChangesPackets(t *testing.T) {
 	}
 }
 
-// No kernel has nftables for DECnet, so that stands for the family arp.
+// No kernel has nftables for DECnet, so that family simulates a kernel without the family arp.
 func TestMissingFamilyIsNamedAndIsNoError(t *testing.T) {
 	h, arp := wire.NewHost(t, "node"), newTable(unix.NFPROTO_DECNET)
 	defer arp.Close()
@@ -81,7 +82,8 @@ func TestMissingFamilyIsNamedAndIsNoError(t *testing.T) {
 	}
 }
 
-// keepOnly leaves a node with those parts of its table, as if the kernel refused the others.
+// keepOnly rewrites the node's tables with only the named parts, as if the kernel had rejected the
+// others.
 func (n *node) keepOnly(names ...debugapi.Part) {
 	n.T.Helper()
 	others := func(p part) bool { return !slices.Contains(names, p.name) }

@@ -10,7 +10,7 @@ import (
 
 func TestUntranslatedConnectionIsResetOnlyAfterLingering(t *testing.T) {
 	l := newLAN(t, 2, "")
-	for _, n := range l.nodes { // as Calico's eBPF mode, the proxy translates only after a SYN
+	for _, n := range l.nodes { // like Calico's eBPF mode, the proxy translates only after a SYN
 		load(n.Host, "insert rule inet proxy services tcp flags & syn == 0 accept")
 	}
 	l.moveTo(l.nodes[0])
@@ -23,12 +23,12 @@ func TestUntranslatedConnectionIsResetOnlyAfterLingering(t *testing.T) {
 	l.alive("on the new owner", fresh)
 }
 
-// n1 forwards the Service's packets without translating them, and then conntrack forgets them.
+// n1 forwards the Service's packets without DNAT, and then loses their conntrack entries.
 func TestUntranslatedConnectionThatWorksIsSpared(t *testing.T) {
 	for name, c := range map[string]struct {
 		advertisement string
 		serving       int
-		toOwnPod      bool // which translates them; otherwise to n2
+		toOwnPod      bool // route to n1's pod, which translates them, instead of n2
 	}{
 		"the owner routes it to a pod":  {advertisement: "layer2: {}", toOwnPod: true},
 		"a node routes it to the owner": {advertisement: "layer2: {}", serving: 1},

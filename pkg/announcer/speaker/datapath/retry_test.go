@@ -37,7 +37,7 @@ func newRetryLAN(t *testing.T, document string) retryLAN {
 		l.moveTo(n1)
 	}
 	load(n1.Host, turns)
-	l.open(2) // so that all neighbours are known
+	l.open(2) // fills the neighbour caches
 	l.avoidSecond(decide.UnansweredFlows)
 	load(n1.Host, turns)
 	load(n2.pod, "table inet count { counter syns {}; chain in { type filter hook input priority 0; tcp flags syn counter name syns; }; }")
@@ -49,7 +49,7 @@ func newRetryLAN(t *testing.T, document string) retryLAN {
 	return retryLAN{l, n1, n2}
 }
 
-// counted returns the packets of a named counter in the table "count".
+// counted returns the packet count of the named counter in the nftables table "count".
 func counted(h *wire.Host, counter string) int {
 	n, err := strconv.Atoi(regexp.MustCompile(`packets (\d+)`).FindStringSubmatch(h.Sh("nft list counter inet count " + counter))[1])
 	h.Must(err)
@@ -109,7 +109,8 @@ func (l retryLAN) pickInTurn(endpoints ...[]netip.Addr) {
 	load(l.n1.Host, rules)
 }
 
-// countCopies counts the SYNs that arrive on n1's lo, and those among them that look relayed.
+// countCopies installs counters for the SYNs that arrive on n1's lo, and for the subset whose TTL
+// makes them look relayed.
 func (l retryLAN) countCopies() {
 	load(l.n1.Host, fmt.Sprintf(`table inet count; delete table inet count; table inet count { counter copies {}; counter relayed {};
 		chain copy { counter name copies; ip ttl <= %[1]d counter name relayed; ip6 hoplimit <= %[1]d counter name relayed; }
@@ -125,7 +126,7 @@ func (l retryLAN) bridgeFirstLink() {
 		"addr add 192.0.2.11/24 dev eth0", "addr add 2001:db8:1::11/64 dev eth0",
 		"route add default via 192.0.2.1", "route add default via 2001:db8:1::1",
 		"route add 10.244.2.0/24 via 192.0.2.12", "route add fd00:2::/64 via 2001:db8:1::12")
-	for _, pod := range l.n2.pods { // so that all neighbours are known
+	for _, pod := range l.n2.pods { // fills the neighbour caches
 		if !pings(n.Host, pod) {
 			l.t.Fatalf("%s does not answer", pod)
 		}
@@ -316,7 +317,8 @@ func TestRetryThatFailsLeavesTheConnectionToTheClient(t *testing.T) {
 	}
 }
 
-// The client has just been retried, and kube-proxy picks the dead pod for an ACK of its old connection.
+// A SYN of the client has just been retried, and kube-proxy picks the dead pod for an ACK of its
+// old connection.
 func TestRetryDoesNotSuppressTheResetOfAnotherConnection(t *testing.T) {
 	two := newTwoPods(t)
 	l := retryLAN{two, two.nodes[0], two.nodes[1]}

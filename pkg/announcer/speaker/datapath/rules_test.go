@@ -22,7 +22,7 @@ func TestRulesAsNftPrintsThem(t *testing.T) {
 	l := newLAN(t, 1, byGateway+"datapath: {egressExcept: [10.0.0.0/8, 'fd00::/8']}")
 	n := l.nodes[0]
 	n.Sysctl("net/ipv4/conf/eth0/rp_filter", "1")
-	for _, links := range []string{"all", "default"} { // a namespace inherits this from the machine
+	for _, links := range []string{"all", "default"} { // a namespace inherits this from the host
 		n.Sysctl("net/ipv4/conf/"+links+"/src_valid_mark", "0")
 	}
 	l.askForEgress()

@@ -15,12 +15,13 @@ func BenchmarkTrafficCounters(b *testing.B) { benchmarkPart(b, debugapi.PartTraf
 // BenchmarkSYNRetries measures a healthy cluster, in which no SYN is retried.
 func BenchmarkSYNRetries(b *testing.B) { benchmarkPart(b, debugapi.PartRetries) }
 
-// BenchmarkNoise compares the table with itself. Its result is the error of the other two.
+// BenchmarkNoise compares two identical rulesets. Its result is the measurement error of the other
+// two benchmarks.
 func BenchmarkNoise(b *testing.B) { benchmarkPart(b, "none") }
 
-// benchmarkPart sends one TCP stream through the table with and without a part, for
-// docs/performance.md. It takes turns, and compares the CPU time of neighbouring turns, so other
-// load on the machine matters little. The kernel forwards in the time of the sender.
+// benchmarkPart sends one TCP stream through the nftables rules with and without a part, for
+// docs/performance.md. It alternates between the two and compares the CPU time of adjacent runs, so
+// other load on the host matters little. The kernel charges forwarding to the sender's CPU time.
 func benchmarkPart(b *testing.B, measured debugapi.Part) {
 	all := []debugapi.Part{
 		debugapi.PartLingering, debugapi.PartRetries, debugapi.PartDeadNodes, debugapi.PartPing, debugapi.PartClosedPorts, debugapi.PartTraffic,

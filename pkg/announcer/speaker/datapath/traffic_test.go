@@ -18,7 +18,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// arrivals returns what a node has counted for an address.
+// arrivals returns the node's traffic counters for address.
 func (n *node) arrivals(address netip.Addr) debugapi.Arrivals {
 	n.T.Helper()
 	var traffic debugapi.Traffic
@@ -41,7 +41,8 @@ func (n *node) hasCounted(when string, want uint64) {
 	}
 }
 
-// sendDatagrams sends some with one byte to each address of the Service, and waits for their answers.
+// sendDatagrams sends the given number of one-byte datagrams to each Service IP, and waits for the
+// replies.
 func sendDatagrams(from *wire.Host, each int) {
 	from.T.Helper()
 	for _, address := range slices.Repeat(service, each) {
@@ -104,7 +105,7 @@ func TestTrafficCountsOutlastTheEndOfLingering(t *testing.T) {
 func TestTrafficOfALingeringConnectionCountsOnce(t *testing.T) {
 	l := newLAN(t, 2, "")
 	n1, n2 := l.nodes[0], l.nodes[1]
-	l.snapshot.Members[1].Links = nil // so n1 knows a relayed packet by its TTL alone
+	l.snapshot.Members[1].Links = nil // so that n1 recognizes a relayed packet by its TTL alone
 	load(l.client, "table inet sent { chain out { type filter hook output priority 0; tcp dport 80 counter; }; }")
 	l.moveTo(n1)
 	talks := l.open(1)
@@ -113,7 +114,7 @@ func TestTrafficOfALingeringConnectionCountsOnce(t *testing.T) {
 		l.client.Must(talk.echo(1))
 	}
 	total := func(n *node) uint64 { return n.arrivals(service[0]).Packets + n.arrivals(service[1]).Packets }
-	wire.Eventually(t, waitTimeout, 10*time.Millisecond, func() error { // an acknowledgement may be under way
+	wire.Eventually(t, waitTimeout, 10*time.Millisecond, func() error { // an ACK may be in flight
 		sent := regexp.MustCompile(`packets (\d+)`).FindStringSubmatch(l.client.Sh("nft list table inet sent"))[1]
 		if former, owner := total(n1), total(n2); fmt.Sprint(former+owner) != sent || owner < 40 {
 			return fmt.Errorf("the client has sent %s packets, n1 has counted %d and n2 %d", sent, former, owner)

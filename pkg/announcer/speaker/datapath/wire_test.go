@@ -93,7 +93,7 @@ func TestConnectionsAreResetWhenLingeringEnds(t *testing.T) {
 	}
 }
 
-// Nobody knows the connections of n4, and n3 at the end of the chain has no pod left.
+// No remaining node has n4's connections, and n3 at the end of the relay chain has no pod left.
 func TestUnknownConnectionIsResetAndPassesEachNodeOnce(t *testing.T) {
 	l := newLAN(t, 4, "")
 	l.moveTo(l.nodes[3])
@@ -254,7 +254,8 @@ func TestTableIsRestoredAndItsEntriesLapse(t *testing.T) {
 	}
 }
 
-// No announcer repairs the table here, so the loaded rules must do what the saved ones did.
+// No announcer repairs the rules here, so the reloaded rules must behave exactly like the saved
+// ones.
 func TestSavedRulesetLoadsAgainAndWorks(t *testing.T) {
 	l := newLAN(t, 2, byGateway+"datapath: {egressExcept: [10.0.0.0/8, 'fd00::/8']}")
 	n := l.nodes[1]
@@ -272,7 +273,7 @@ func TestSavedRulesetLoadsAgainAndWorks(t *testing.T) {
 			sees(t, n.pod, "tcp", outside[family], address)
 		}
 	}
-	check() // which fills the sets that rules add to
+	check() // fills the dynamic sets
 	n.ReloadRuleset(check)
 }
 
@@ -361,7 +362,8 @@ func TestChangeAmongManyAddressesWritesOnlyItsEntries(t *testing.T) {
 	}
 }
 
-// countElementChanges returns what tells how many elements the kernel has added or deleted since.
+// countElementChanges subscribes to the node's nftables events. The returned function counts the
+// set elements added or deleted since its last call.
 func countElementChanges(n *node) func() int {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, &netlink.Config{NetNS: int(n.Space), Groups: 1 << (unix.NFNLGRP_NFTABLES - 1)})
 	n.Must(err)
@@ -383,7 +385,7 @@ func countElementChanges(n *node) func() int {
 	}
 }
 
-// TestRelayedStream prints what the relay costs a stream, for docs/performance.md.
+// TestRelayedStream prints the overhead of relaying a TCP stream, for docs/performance.md.
 func TestRelayedStream(t *testing.T) {
 	const size, roundTrips = 256 << 20, 2000
 	l := newLAN(t, 2, "")

@@ -13,7 +13,7 @@ func TestWhoFlushesClosedConnections(t *testing.T) {
 	type step struct {
 		after   time.Duration
 		serving string
-		silent  string // a machine that is no member for this step
+		silent  string // a node that is not a member during this step
 		want    string
 	}
 	for name, c := range map[string]struct {

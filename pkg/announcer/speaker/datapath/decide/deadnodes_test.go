@@ -26,12 +26,12 @@ type deadScene struct {
 	DeadNodes
 	DeadInput
 	now     time.Time
-	answers map[netip.Addr]bool // if they are asked
-	echoes  map[netip.Addr]bool // the same, but only by an echo request
-	refuses map[netip.Addr]bool // connections
+	answers map[netip.Addr]bool // IPs that respond to any probe
+	echoes  map[netip.Addr]bool // IPs that respond only to pings
+	refuses map[netip.Addr]bool // IPs that refuse connections
 	last    Avoidance
 
-	throttled bool // no connection is sent
+	throttled bool // no TCP probe is sent
 }
 
 func newDeadScene(t *testing.T, nodes int) *deadScene {

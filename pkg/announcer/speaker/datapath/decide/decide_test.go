@@ -24,7 +24,8 @@ const byBGP = "bgp: {localASN: 64512, peers: [{name: tor, address: 192.0.2.254, 
 
 func nodeAddress(i int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}) }
 
-// cluster has the nodes n1, n2 and so on, and a Service with policy Local, as n1 sees them.
+// cluster returns n1's snapshot of a cluster with the nodes n1, n2 and so on, and a Service with
+// policy Local.
 func cluster(t *testing.T, nodes int, document string) plan.Snapshot {
 	t.Helper()
 	c, err := config.Load([]byte("apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\n" +
@@ -61,7 +62,7 @@ func TestWhoLingers(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		document      string
-		before, after func(*plan.Snapshot) // the move from n2 to n3
+		before, after func(*plan.Snapshot) // applied before and after the move from n2 to n3
 		later         time.Duration
 		silent, want  bool
 	}{
@@ -102,7 +103,7 @@ func TestWhoLingers(t *testing.T) {
 // The pod of n2 is marked not ready meanwhile, so n2 does not serve when it is back.
 func TestSilentNodeLingersOnceItIsBack(t *testing.T) {
 	for name, c := range map[string]struct {
-		drained bool // before it fell silent
+		drained bool // before it became unreachable
 		passive bool // when it is back
 		silence time.Duration
 		want    bool
@@ -137,7 +138,8 @@ func TestSilentNodeLingersOnceItIsBack(t *testing.T) {
 	}
 }
 
-// follow returns the nodes that an unknown packet passes.
+// follow returns the nodes through which a packet of an unknown connection is relayed, starting at
+// the given node.
 func follow(entries map[netip.Addr]Entry, at netip.Addr) []netip.Addr {
 	path := []netip.Addr{at}
 	for to := entries[at].First; to.IsValid() && len(path) < 100; to = entries[to].Next {
