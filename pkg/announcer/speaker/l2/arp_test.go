@@ -15,7 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// describeARP reads a frame with a codec that is not ours.
+// describeARP decodes a frame with a third-party codec, and returns its fields as text.
 func describeARP(t *testing.T, frame []byte) string {
 	t.Helper()
 	var f ethernet.Frame
@@ -163,8 +163,8 @@ func TestARPFilterDropsTheRest(t *testing.T) {
 	}
 }
 
-// FuzzJudgeARP holds our reading of a frame against that of another codec: we
-// answer requests for our addresses and nothing else, and never panic.
+// FuzzJudgeARP compares our parsing of a frame with a third-party codec. We must reply only to
+// requests for our IPs, and never panic.
 func FuzzJudgeARP(f *testing.F) {
 	for _, c := range arpCases() {
 		f.Add(c.frame)

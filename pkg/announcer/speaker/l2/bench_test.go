@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// tableOf holds claims that are answered.
+// tableOf returns a lookup table in which all the addresses are announced.
 func tableOf(addresses []netip.Addr) *lookupTable {
 	t := &lookupTable{mac: ourMAC, ownMACs: []mac{ourMAC}, claims: map[netip.Addr]*claim{}}
 	for _, a := range addresses {
@@ -21,7 +21,7 @@ func tableOf(addresses []netip.Addr) *lookupTable {
 	return t
 }
 
-// A reply costs no allocation, from the socket to the socket.
+// Reading a request and sending its reply must not allocate.
 func TestReplyAllocatesNothing(t *testing.T) {
 	for _, c := range []struct {
 		protocol protocol
@@ -60,7 +60,7 @@ func TestReplyAllocatesNothing(t *testing.T) {
 	}
 }
 
-// openFor opens a socket that hears of one address.
+// openFor opens a socket on h's eth0 that receives the frames that concern a.
 func openFor(t testing.TB, h *host, p protocol, a netip.Addr) Conn {
 	t.Helper()
 	f, err := assembleFilter(p, h.mac("eth0"), []netip.Prefix{netip.PrefixFrom(a, a.BitLen())})
@@ -74,7 +74,7 @@ func openFor(t testing.TB, h *host, p protocol, a netip.Addr) Conn {
 	return c
 }
 
-// requestBy is requestFor by another client.
+// requestBy returns an ARP or NDP request for a, sent from the given MAC.
 func requestBy(by mac, a netip.Addr) []byte {
 	if a.Is6() {
 		p := solicits(a)
@@ -92,8 +92,8 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// What a request costs in user space: one that is answered, and one for an
-// address that lies among ours but is not ours, with few and with many.
+// Measures the user-space cost of a request for one of our IPs, and for an unrelated IP that passes
+// the filter, with few and with many IPs.
 func BenchmarkJudge(b *testing.B) {
 	for _, n := range []int{10, 10000} {
 		four, six := tableOf(addressesFrom(addr("198.18.0.0"), n)), tableOf(addressesFrom(addr("2001:db8::"), n))
@@ -119,8 +119,8 @@ func BenchmarkJudge(b *testing.B) {
 	}
 }
 
-// What an unrelated request costs on the wire with few and with many
-// addresses: the filter has it, so sending it is all there is.
+// Measures the cost of an unrelated request on a real socket, with few and with many IPs. The
+// filter drops the request, so only sending it takes time.
 func BenchmarkUnrelatedOnTheWire(b *testing.B) {
 	for _, n := range []int{10, 10000} {
 		b.Run(fmt.Sprintf("addresses=%d", n), func(b *testing.B) {

@@ -26,7 +26,7 @@ func TestDeafLinkIsLoggedOnce(t *testing.T) {
 		if n := strings.Count(b.log.String(), "receives no broadcast"); n != 1 || strings.Count(b.log.String(), "\n") != 1 {
 			t.Errorf("said %d times: %s", n, b.log)
 		}
-		// Any broadcast will do, whatever it is about and whoever wakes up for it.
+		// Any broadcast counts, even if the reader's filter drops it.
 		b.net.deliver(1, requestFor(addr("203.0.113.99")))
 		b.after(2 * time.Minute)
 		if b.deaf() || !strings.Contains(b.log.String(), "receives broadcasts again") {
@@ -52,8 +52,7 @@ func TestLinkThatHearsNowAndThenIsNotDeaf(t *testing.T) {
 	})
 }
 
-// Nothing is expected on a link that is down, nor where only IPv6 is answered:
-// there broadcasts need not exist.
+// No broadcasts are expected on an interface that is down, or that announces only IPv6.
 func TestLinkIsDeafOnlyWhileItListens(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip6, eth(1)))

@@ -16,7 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// bench is a speaker on a fake network, in a bubble of fake time.
+// bench is a speaker on a fake network, in a synctest bubble.
 type bench struct {
 	t     *testing.T
 	net   *network
@@ -24,12 +24,12 @@ type bench struct {
 	log   *journal
 	kicks chan struct{}
 	start time.Time
-	nodes map[string]string // by MAC, that only the speaker's owner knows
+	nodes map[string]string // the results of Options.NodeOf, by MAC
 	proxy atomic.Bool       // every foreign host may do proxy ARP
 }
 
-// inBubble runs a test with a speaker. Everything that the speaker started must
-// have ended when the bubble does.
+// inBubble runs a test with a speaker in simulated time. All the speaker's goroutines must have
+// exited when the test ends.
 func inBubble(t *testing.T, f func(b *bench)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -46,7 +46,7 @@ func inBubble(t *testing.T, f func(b *bench)) {
 	})
 }
 
-// journal is a log that may be read at any time.
+// journal is a log buffer that is safe for concurrent use.
 type journal struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -79,7 +79,7 @@ func withoutTime(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// set asks for want and waits until everything that is due at once was done.
+// set calls Set with want, and waits until the speaker has done all immediate work.
 func (b *bench) set(want ...plan.Announcement) {
 	b.t.Helper()
 	if err := b.s.Set(context.Background(), want); err != nil {
@@ -88,13 +88,13 @@ func (b *bench) set(want ...plan.Announcement) {
 	synctest.Wait()
 }
 
-// after lets time pass.
+// after advances the simulated time by d, and waits until the speaker is idle.
 func (b *bench) after(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-// ask lets a client ask for an address on a link, and returns the MACs in the replies.
+// ask delivers a client's request for a on an interface, and returns the MACs in the replies.
 func (b *bench) ask(index int, a netip.Addr) []mac {
 	b.t.Helper()
 	before := b.net.take(index)
@@ -128,7 +128,7 @@ func replyOf(t *testing.T, frame []byte, a netip.Addr) mac {
 	return p.senderMAC
 }
 
-// answers tells whether the speaker answers for an address on a link.
+// answers reports whether the speaker replies exactly once to a request for a on an interface.
 func (b *bench) answers(index int, a netip.Addr) bool {
 	b.t.Helper()
 	return len(b.ask(index, a)) == 1
@@ -147,7 +147,8 @@ func (b *bench) kicked() int {
 	}
 }
 
-// announced returns what was sent unasked on a link: when, and in which form.
+// announced returns the time and kind of each announcement or probe sent on an interface since the
+// last call.
 func (b *bench) announced(index int) []string {
 	b.t.Helper()
 	var out []string
@@ -159,7 +160,7 @@ func (b *bench) announced(index int) []string {
 	return out
 }
 
-// describe names an unasked frame and the address that it is about.
+// describe returns the kind and the IP of an unsolicited frame, as text.
 func describe(t *testing.T, frame []byte) string {
 	t.Helper()
 	if binary.BigEndian.Uint16(frame[12:]) == etherTypeARP {
@@ -201,7 +202,7 @@ func mustNDP(t *testing.T, frame []byte) ndpPacket {
 	return p
 }
 
-// requestFor is what a client multicasts to resolve an address.
+// requestFor returns the broadcast or multicast frame with which a client resolves a.
 func requestFor(a netip.Addr) []byte {
 	if a.Is6() {
 		p := solicits(a)
@@ -225,7 +226,7 @@ func asks(a netip.Addr) arpPacket {
 	}
 }
 
-// announcementOf is what another owner of an address tells everybody.
+// announcementOf returns the frame with which a host with the MAC by announces a.
 func announcementOf(a netip.Addr, by mac, k frameKind) []byte {
 	if a.Is6() {
 		return ndpProtocol{}.frame(k, by, a)

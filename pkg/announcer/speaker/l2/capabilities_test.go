@@ -17,8 +17,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// childEnv makes the test binary a small announcer: it holds the announcements
-// as JSON.
+// childEnv is the environment variable that turns the test binary into a minimal announcer. It
+// contains the announcements as JSON.
 const childEnv = "CCM_L2_CHILD"
 
 func TestMain(m *testing.M) {
@@ -32,8 +32,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// child announces until its standard input ends. It insists on having no right
-// but NET_RAW.
+// child announces the JSON-encoded announcements until its standard input is closed. It fails
+// unless NET_RAW is its only capability.
 func child(encoded string) error {
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {
@@ -56,8 +56,8 @@ func child(encoded string) error {
 	return err
 }
 
-// startChild runs the small announcer in the node's namespace, as a user without
-// rights but one.
+// startChild runs the test binary as a minimal announcer in h's namespace, as an unprivileged user
+// with only NET_RAW.
 func startChild(t *testing.T, h *host, want ...plan.Announcement) (stop func() error) {
 	t.Helper()
 	encoded, err := json.Marshal(want)

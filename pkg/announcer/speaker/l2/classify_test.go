@@ -11,13 +11,14 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-// What the tests of both protocols share: claims, frames and what they mean, and
-// the filter before them.
+// This file contains the helpers that the ARP and NDP tests share to check frame classification and
+// filters.
 
 func testTable() *lookupTable  { return oneOfEach("192.0.2.1%d") }
 func testTable6() *lookupTable { return oneOfEach("2001:db8::1%d") }
 
-// oneOfEach holds claims in four phases; format makes an address of a digit.
+// oneOfEach returns a lookup table with one claim in each of four phases. format turns a digit into
+// an IP.
 func oneOfEach(format string) *lookupTable {
 	t := &lookupTable{mac: ourMAC, ownMACs: []mac{ourMAC, ourMAC2}, claims: map[netip.Addr]*claim{}}
 	for i, p := range []phase{announcing, yielding, probing, released} {
@@ -28,17 +29,17 @@ func oneOfEach(format string) *lookupTable {
 	return t
 }
 
-// judgeCase is a frame and what it means.
+// judgeCase is a frame and its expected classification.
 type judgeCase struct {
 	name  string
 	frame []byte
 	cause DropCause
 	reply bool
-	seen  string // address
-	all   bool   // announced
+	seen  string // the IP that the sender uses
+	all   bool   // the frame is an announcement
 }
 
-// checkJudge compares what a frame means with what it should.
+// checkJudge checks that p classifies want.frame as want describes.
 func checkJudge(t *testing.T, p protocol, tab *lookupTable, want judgeCase) {
 	t.Helper()
 	v := p.classify(tab, want.frame, make([]byte, 0, replyBufferSize))
@@ -51,9 +52,8 @@ func checkJudge(t *testing.T, p protocol, tab *lookupTable, want judgeCase) {
 	}
 }
 
-// checkFilter holds the filter of a table's addresses against what frames mean:
-// whatever judge acts on must get through, and what it drops for one of these
-// causes must not wake us up.
+// checkFilter checks the BPF filter for tab's IPs against classify. Every frame that classify acts
+// on must pass the filter. Frames that it drops for one of the given causes must not.
 func checkFilter(t *testing.T, p protocol, tab *lookupTable, cases []judgeCase, asleep ...DropCause) {
 	t.Helper()
 	vm := filterOf(t, p, slices.Collect(maps.Keys(tab.claims))...)
@@ -69,7 +69,7 @@ func checkFilter(t *testing.T, p protocol, tab *lookupTable, cases []judgeCase, 
 	}
 }
 
-// filterOf runs the filter of a protocol for addresses.
+// filterOf returns a BPF virtual machine loaded with p's filter for the addresses.
 func filterOf(t *testing.T, p protocol, addresses ...netip.Addr) *bpf.VM {
 	t.Helper()
 	f, err := assembleFilter(p, ourMAC, coveringPrefixes(addresses, maxPrefixes))

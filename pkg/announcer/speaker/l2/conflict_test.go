@@ -64,7 +64,7 @@ func TestConflictIsReportedDefendedAndForgotten(t *testing.T) {
 	})
 }
 
-// Whoever answers our probe says nothing to all, but has the address as well.
+// A host that replies to our probe uses the IP, even if it never announces it.
 func TestHostThatOnlyAnswersIsAConflict(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip, eth(1)))
@@ -92,9 +92,9 @@ func TestMemberIsExcusedAroundAChangeOfOwner(t *testing.T) {
 		b.set(a)
 		hear()
 		b.after(4 * time.Second)
-		hear() // the old owner, which has not heard yet
+		hear() // the old owner, whose gossip lags
 		b.after(3 * time.Minute)
-		hear() // the next owner, of which we have not heard yet
+		hear() // the next owner, ahead of its gossip
 		b.after(time.Second)
 		hear()
 		b.set(yielded(a))
@@ -111,7 +111,7 @@ func TestMemberIsExcusedAroundAChangeOfOwner(t *testing.T) {
 		b.net.take(1)
 		hear()
 		b.after(time.Minute)
-		hear() // it answers for good: kube-proxy in IPVS mode
+		hear() // it keeps responding: kube-proxy in IPVS mode
 		got := b.s.Conflicts()
 		if len(got) != 1 || got[0].MAC != winnerMAC.String() || got[0].Node != "n2" {
 			t.Errorf("conflicts %+v, want the kernel of n2", got)
@@ -182,7 +182,7 @@ func TestRefusedAddressIsTakenWhenTheOtherIsGone(t *testing.T) {
 		if len(got) != 1 || !got[0].Refused || got[0].MAC != foreignMAC.String() {
 			t.Errorf("conflicts %+v, want one that refused", got)
 		}
-		b.set(a) // nothing changes by passes, nor by a member that comes back
+		b.set(a) // neither another pass nor a returning member changes anything
 		a.Returns++
 		b.set(a)
 		b.after(time.Second)
@@ -236,7 +236,7 @@ func TestMemberCausesNoRefusal(t *testing.T) {
 	})
 }
 
-// Before that the old owner might answer, and turn clients back to itself.
+// The old owner might reply to an earlier probe, and redirect clients back to itself.
 func TestTakeOverProbesOnlyAfterItsAnnouncements(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := own(vip, eth(1))
@@ -253,7 +253,7 @@ func TestTakeOverProbesOnlyAfterItsAnnouncements(t *testing.T) {
 	})
 }
 
-// The other station never speaks up. It only answers probes, as a kernel does.
+// The other host never announces the IP. It only replies to probes, as a kernel does.
 func TestNewOwnerFindsALastingConflict(t *testing.T) {
 	for by, want := range map[mac]time.Duration{foreignMAC: 5 * time.Second, winnerMAC: 10 * time.Second} {
 		inBubble(t, func(b *bench) {
@@ -295,7 +295,7 @@ func TestForgedFramesAreBounded(t *testing.T) {
 	})
 }
 
-// The link comes up only after the address has been ours for a while.
+// The interface comes up only after this node has owned the IP for a while.
 func TestFirstClaimOnALateLinkProbes(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		down := eth(1)
@@ -313,8 +313,8 @@ func TestFirstClaimOnALateLinkProbes(t *testing.T) {
 	})
 }
 
-// After a stall, or when all announcers start, the gossip has not told yet, or
-// tells no more, which links a node has. It is no stranger for that.
+// After a stall, or when all announcers start, a node's MACs may be missing from the gossip. That
+// does not make the node a foreign host.
 func TestNodesOfTheClusterAreNeverForeign(t *testing.T) {
 	member := own(vip, eth(1))
 	member.Peers = map[string]string{winnerMAC.String(): "n2"}
@@ -344,8 +344,8 @@ func TestNodesOfTheClusterAreNeverForeign(t *testing.T) {
 	}
 }
 
-// A machine that has left the cluster may come back as a foreign station. One that
-// still claims the address may be a member whose gossip is cut.
+// A node that has left the cluster may come back as a foreign host. A node that keeps announcing
+// the IP may be a member whose gossip is interrupted.
 func TestMACOfAFormerMemberIsForgottenWhenItIsSilent(t *testing.T) {
 	for _, c := range []struct {
 		silence time.Duration

@@ -33,7 +33,7 @@ var (
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
-// eth returns a link that is up, number n in the fake network.
+// eth returns interface number n of the fake network, in the state up.
 func eth(n int) plan.Link {
 	return plan.Link{
 		Name: fmt.Sprintf("eth%d", n), Index: n, Up: true,
@@ -41,15 +41,15 @@ func eth(n int) plan.Link {
 	}
 }
 
-// own is an announcement of an address that this node owns.
+// own returns an Announcement that makes this node the owner of a.
 func own(a netip.Addr, links ...plan.Link) plan.Announcement {
 	return plan.Announcement{Address: a, Links: links, Action: plan.Answer, Layer2: config.Layer2{
 		GratuitousRefresh: time.Minute, ConflictDetection: config.ConflictWarn,
 	}}
 }
 
-// yielded is an announcement of an address that another member owns, whose
-// links have one of those MACs.
+// yielded returns a with the action Yield. The new owner is n2, which has winnerMAC and the given
+// MACs.
 func yielded(a plan.Announcement, members ...mac) plan.Announcement {
 	a = a.With(plan.Yield)
 	a.Peers = maps.Clone(a.Peers)
@@ -62,7 +62,7 @@ func yielded(a plan.Announcement, members ...mac) plan.Announcement {
 	return a
 }
 
-// network is a set of links without wires: the test says what arrives.
+// network is a set of fake interfaces, on which the test delivers the frames.
 type network struct {
 	mu    sync.Mutex
 	links map[int]*fakeLink
@@ -70,13 +70,13 @@ type network struct {
 }
 
 type fakeLink struct {
-	fail  error // of the next and all later attempts to open a socket
-	deaf  error // of the next and all later attempts to join or leave a group
-	jam   error // of sending
+	fail  error // returned when a socket is opened
+	deaf  error // returned when a group is joined or left
+	jam   error // returned when a frame is sent
 	conns []*fakeConn
 	sent  []sentFrame
 
-	broadcasts uint64 // that have arrived
+	broadcasts uint64 // number received
 
 	reporters []*fakeReporter
 }
@@ -88,7 +88,8 @@ type sentFrame struct {
 
 func newNetwork() *network { return &network{links: map[int]*fakeLink{}} }
 
-// link returns a link, in with n.mu held.
+// link returns the interface with the given index, and creates it if necessary. The caller must
+// hold n.mu.
 func (n *network) link(index int) *fakeLink {
 	if n.links[index] == nil {
 		n.links[index] = &fakeLink{}
@@ -96,7 +97,7 @@ func (n *network) link(index int) *fakeLink {
 	return n.links[index]
 }
 
-// change edits a link.
+// change calls f on an interface with n.mu held.
 func (n *network) change(index int, f func(*fakeLink)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -120,7 +121,7 @@ func (n *network) Packet(l plan.Link, etherType int, f []bpf.RawInstruction) (Co
 	return c, nil
 }
 
-// deliver lets a frame arrive on a link, at every socket whose filter wants it.
+// deliver passes a frame to every socket on an interface whose filter accepts it.
 func (n *network) deliver(index int, frame []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -134,7 +135,7 @@ func (n *network) deliver(index int, frame []byte) {
 	}
 }
 
-// fakeCounter counts the broadcasts that arrive, whomever they are from.
+// fakeCounter counts the delivered broadcasts, regardless of their sender.
 type fakeCounter struct {
 	net  *network
 	link *fakeLink
@@ -157,7 +158,7 @@ func (c *fakeCounter) Count() uint64 {
 
 func (c *fakeCounter) Close() {}
 
-// take returns what was sent on a link since the last call.
+// take returns the frames sent on an interface since the last call.
 func (n *network) take(index int) []sentFrame {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -167,14 +168,14 @@ func (n *network) take(index int) []sentFrame {
 	return out
 }
 
-// sockets returns how many are open on a link.
+// sockets returns the number of open sockets on an interface.
 func (n *network) sockets(index int) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.link(index).conns)
 }
 
-// member counts a membership up or down, like the kernel.
+// member adjusts the reference count of a multicast group, as the kernel does.
 func (l *fakeLink) member(groups map[string]int, group string, by int) error {
 	if l.deaf != nil {
 		return l.deaf
@@ -189,7 +190,8 @@ func (l *fakeLink) member(groups map[string]int, group string, by int) error {
 	return nil
 }
 
-// groups returns the groups that a link receives and reports.
+// groups returns the multicast groups that an interface receives, and the groups that it reports by
+// MLD.
 func (n *network) groups(index int) (received, reported []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -204,7 +206,7 @@ func (n *network) groups(index int) (received, reported []string) {
 	return received, reported
 }
 
-// reporterRoom is how many groups a fake reporter takes.
+// reporterRoom is the maximum number of groups of a fake reporter.
 const reporterRoom = 3
 
 type fakeReporter struct {
@@ -243,8 +245,8 @@ func (r *fakeReporter) Close() error {
 	return nil
 }
 
-// machine makes a virtual machine of a filter. It leaves out the question for
-// the kind of frame, which only a kernel can answer.
+// machine loads a filter into a BPF virtual machine. It omits the check of the packet type, which
+// only a kernel can evaluate.
 func machine(raw []bpf.RawInstruction) *bpf.VM {
 	ins, ok := bpf.Disassemble(raw)
 	if !ok {

@@ -10,16 +10,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// family is IPv4 with ARP, or IPv6 with NDP. What holds for one on the wire
-// holds for the other, and is tested once.
+// family is IPv4 with ARP, or IPv6 with NDP, so that one test can cover both.
 type family struct {
 	name      string
 	protocol  protocol
-	number    int // of netlink
+	number    int // netlink's address family
 	vip, vip2 netip.Addr
 	clientIP  netip.Addr
 	offSubnet netip.Addr
-	kernel    netip.Addr // of the node
+	kernel    netip.Addr // the node's own IP
 	bits      string     // prefix length of the subnet
 }
 
@@ -34,7 +33,7 @@ var families = []family{
 	},
 }
 
-// eachFamily runs a test for both.
+// eachFamily runs a test for IPv4 and for IPv6, in parallel.
 func eachFamily(t *testing.T, test func(t *testing.T, f family)) {
 	t.Parallel()
 	for _, f := range families {
@@ -45,7 +44,8 @@ func eachFamily(t *testing.T, test func(t *testing.T, f family)) {
 	}
 }
 
-// station returns one on a link of a host that gets the client's address.
+// station assigns the client's IP to an interface of h, and returns a station that sends and
+// records frames on it.
 func (f family) station(h *host, link string) *station {
 	h.T.Helper()
 	h.Address(link, f.clientIP.String()+f.bits)
@@ -71,7 +71,7 @@ func newPair(t testing.TB, f family) pair {
 	return p
 }
 
-// own is an announcement on the node's link as it is now.
+// own returns an Announcement of a on the node's eth0, with the interface's current state.
 func (p pair) own(a netip.Addr) plan.Announcement { return own(a, p.node.link("eth0")) }
 
 // segment is a switch with nodes n1 and n2, a speaker on each, and a client.
@@ -93,7 +93,7 @@ func newSegment(t testing.TB, f family) segment {
 	return s
 }
 
-// own is an announcement on a node's link, in a cluster of both nodes.
+// own returns an Announcement of a on node's eth0, with the other node as a member.
 func (s segment) own(node *host, a netip.Addr) plan.Announcement {
 	an := own(a, node.link("eth0"))
 	an.Peers = map[string]string{}
@@ -111,7 +111,7 @@ func (s segment) yielded(node *host, a netip.Addr) plan.Announcement {
 	return an
 }
 
-// question is what this station sends to all to resolve an address.
+// question returns the broadcast or multicast frame with which this station resolves a.
 func (s *station) question(a netip.Addr) []byte {
 	if a.Is4() {
 		return s.request(a).appendTo(nil)
@@ -120,8 +120,8 @@ func (s *station) question(a netip.Addr) []byte {
 	return p.appendTo(nil)
 }
 
-// probing is what this station sends to one MAC to find out whether an address
-// is still there.
+// probing returns the unicast request with which this station checks that a is still at the given
+// MAC.
 func (s *station) probing(a netip.Addr, to mac) []byte {
 	if a.Is4() {
 		p := s.request(a)
@@ -146,18 +146,17 @@ func (s *station) solicitation(a netip.Addr) ndpPacket {
 	return p
 }
 
-// saying is what a frame says about an address.
+// saying is a received frame that maps an IP to a MAC.
 type saying struct {
 	at    time.Time
 	by    mac
-	toAll bool // an announcement, or else an answer
+	toAll bool // an announcement, as opposed to a reply
 	toUs  bool
 	arp   arpPacket
 	ndp   ndpPacket
 }
 
-// said returns what was heard about an address so far, other than questions
-// and probes.
+// said returns the replies and announcements for a that the station has received so far.
 func (s *station) said(a netip.Addr) []saying {
 	var out []saying
 	for _, f := range s.all() {
@@ -181,7 +180,7 @@ func (s *station) said(a netip.Addr) []saying {
 	return out
 }
 
-// answers returns the answers to this station about an address.
+// answers returns the replies for a that were sent to this station.
 func (s *station) answers(a netip.Addr) []saying {
 	var out []saying
 	for _, v := range s.said(a) {
@@ -203,7 +202,7 @@ func (s *station) announcements(a netip.Addr, by mac) []saying {
 	return out
 }
 
-// count counts the answers about an address by one MAC, to whomever.
+// count returns the number of replies for a from the MAC by, to any destination.
 func (s *station) count(by mac, a netip.Addr) int {
 	n := 0
 	for _, v := range s.said(a) {
@@ -214,9 +213,8 @@ func (s *station) count(by mac, a netip.Addr) int {
 	return n
 }
 
-// resolve asks for an address until it is answered, and returns by which MAC.
-// It asks again only after a time in which an answer must have come, so that
-// tests can count answers.
+// resolve sends requests for a until it gets a reply, and returns the MAC in that reply. It retries
+// only after a long timeout, so that tests can count replies.
 func (s *station) resolve(a netip.Addr) mac {
 	s.host.T.Helper()
 	before := len(s.answers(a))
@@ -232,8 +230,8 @@ func (s *station) resolve(a netip.Addr) mac {
 	return mac{}
 }
 
-// unanswered asks for an address and fails if there is an answer. The answer to
-// a request for sentinel, sent later, proves that there was time for one.
+// unanswered sends requests for a, and fails the test if there is a reply. The reply to a later
+// request for sentinel proves that the speaker has processed them.
 func (s *station) unanswered(a, sentinel netip.Addr) {
 	s.host.T.Helper()
 	before := len(s.answers(a))

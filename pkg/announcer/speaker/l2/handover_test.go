@@ -33,7 +33,7 @@ func TestLoserAnswersUntilTheWinnerAnnounces(t *testing.T) {
 			if n := b.kicked(); n != 0 {
 				t.Errorf("kicked %d times before the end", n)
 			}
-			// The very next request after the announcement finds the loser silent.
+			// The former owner ignores the very next request after the announcement.
 			b.net.deliver(1, announcementOf(vip, winnerMAC, k))
 			if b.answers(1, vip) {
 				t.Error("the loser answers after the winner's announcement")
@@ -41,7 +41,7 @@ func TestLoserAnswersUntilTheWinnerAnnounces(t *testing.T) {
 			if n := b.kicked(); n != 1 {
 				t.Errorf("kicked %d times, want once", n)
 			}
-			b.set(yielded(own(vip, eth(1)))) // the next pass still says so
+			b.set(yielded(own(vip, eth(1)))) // the next pass still has the action Yield
 			if b.answers(1, vip) || len(b.s.Answering()) != 0 || b.net.sockets(1) != 0 {
 				t.Error("the loser came back")
 			}
@@ -71,8 +71,7 @@ func TestLoserGivesUpOnASilentWinner(t *testing.T) {
 	})
 }
 
-// The winner may hear of its victory, and announce it, before the loser hears
-// of its loss.
+// The gossip may reach the new owner first, so that it announces before the former owner yields.
 func TestWinnerThatWasHeardBeforeEndsTheHandOverAtOnce(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := own(vip, eth(1))
@@ -88,7 +87,7 @@ func TestWinnerThatWasHeardBeforeEndsTheHandOverAtOnce(t *testing.T) {
 		if b.answers(1, vip) || len(b.s.Answering()) != 0 || b.kicked() != 1 {
 			t.Error("the hand-over goes on")
 		}
-		b.set(a) // and back: what was heard before does not count any more
+		b.set(a) // the IP moves back, so the earlier announcement no longer counts
 		b.set(yielded(a))
 		if !b.answers(1, vip) {
 			t.Error("silent before the next winner was heard")
@@ -96,8 +95,8 @@ func TestWinnerThatWasHeardBeforeEndsTheHandOverAtOnce(t *testing.T) {
 	})
 }
 
-// A former owner goes on announcing until the news reaches it. That says nothing
-// about the next one.
+// A previous owner keeps announcing until the gossip reaches it. Its frames must not be mistaken
+// for the next owner's.
 func TestFormerOwnerIsNotTakenForTheWinner(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := own(vip, eth(1))
@@ -208,8 +207,8 @@ func TestHandOverEndsOnEachLinkByItself(t *testing.T) {
 	})
 }
 
-// Two speakers in one network: the winner's first announcement ends the
-// loser's answers, whatever the number of addresses, and no request is lost.
+// With two speakers in one network, the new owner's first announcement stops the former owner's
+// replies, for any number of IPs, and no request is lost.
 func TestNoRequestIsLostWhenAnAddressMoves(t *testing.T) {
 	const addresses = 200
 	inBubble(t, func(loser *bench) {
@@ -217,7 +216,8 @@ func TestNoRequestIsLostWhenAnAddressMoves(t *testing.T) {
 		winner.s = New(Options{Sockets: winner.net})
 		defer winner.s.Close()
 
-		// The loser is on eth1, the winner on eth2, of networks joined here.
+		// The former owner is on eth1 and the new owner on eth2. This test forwards frames between
+		// them.
 		var owned, lost, won []plan.Announcement
 		all := addressesFrom(addr("198.18.0.0"), addresses)
 		for _, a := range all {

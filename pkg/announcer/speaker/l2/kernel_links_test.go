@@ -48,7 +48,7 @@ func bondAndVLAN(t *testing.T, f family) {
 	p.station.unanswered(f.vip2, f.vip)
 }
 
-// parentIgnoresItsVLAN checks that the parent does not take the frames of a VLAN for its own.
+// parentIgnoresItsVLAN checks that a parent interface ignores the frames of a VLAN on top of it.
 func parentIgnoresItsVLAN(t *testing.T, f family) {
 	p := newPair(t, f)
 	p.node.vlan("eth0")
@@ -64,8 +64,8 @@ func parentIgnoresItsVLAN(t *testing.T, f family) {
 }
 
 // bondFailoverIsAnnounced checks the announcements after a bond's failover. The kernel announces a
-// failover only on links that have an address. The test's switch has one table for all VLANs, so
-// only the announcements tell.
+// failover only on interfaces that have an address. The test's switch has one MAC table for all
+// VLANs, so only the announcements themselves can be checked.
 func bondFailoverIsAnnounced(t *testing.T, f family) {
 	node, client := bondedPair(t, netlink.BOND_MODE_ACTIVE_BACKUP)
 	node.vlan("bond0")
@@ -73,11 +73,11 @@ func bondFailoverIsAnnounced(t *testing.T, f family) {
 	tagged, mac := f.station(client, "vlan20"), node.mac("vlan20")
 	node.announceWatched(f.vip, "vlan20")
 	tagged.resolve(f.vip)
-	time.Sleep(6 * time.Second) // the rounds of the take-over
+	time.Sleep(6 * time.Second) // until the initial announcements are over
 	before := len(tagged.announcements(f.vip, mac))
 
 	node.Down("eth0")
-	wire.Eventually(t, 20*time.Second, 10*time.Millisecond, func() error { // the next round by itself comes after 35 s
+	wire.Eventually(t, 20*time.Second, 10*time.Millisecond, func() error { // without the failover, the next round comes after 35 s
 		if len(tagged.announcements(f.vip, mac)) < before+4 {
 			return errors.New("the address was not announced again")
 		}
@@ -85,8 +85,8 @@ func bondFailoverIsAnnounced(t *testing.T, f family) {
 	})
 }
 
-// balancingBondKnowsItsPorts tests a bond that balances load. Such a bond sends with the MACs of
-// its ports, and hears itself through the switch.
+// balancingBondKnowsItsPorts checks that a load-balancing bond recognizes its own frames. Such a
+// bond sends with the MACs of its ports, and receives those frames back through the switch.
 func balancingBondKnowsItsPorts(t *testing.T, f family) {
 	node, client := bondedPair(t, netlink.BOND_MODE_BALANCE_ALB)
 	st := f.station(client, "eth0")
@@ -132,8 +132,8 @@ func openVSwitch(t *testing.T, f family) {
 	newTalker(p.client).resolves("eth0", f.vip, p.node.mac("br-ex"))
 }
 
-// bondedPair returns a node with a bond of two ports and a client, on one switch. The
-// node's links have no addresses.
+// bondedPair returns a node with a bond of two ports and a client, on one switch. The node's
+// interfaces have no addresses.
 func bondedPair(t *testing.T, mode netlink.BondMode) (node, client *host) {
 	sw := newLAN(t)
 	node, client = newHost(t, "node"), newHost(t, "client")
@@ -145,16 +145,16 @@ func bondedPair(t *testing.T, mode netlink.BondMode) (node, client *host) {
 	return node, client
 }
 
-// announceWatched announces an address on a link as the real watcher of links describes
-// it, until the test ends.
+// announceWatched announces a on the named interface until the test ends, and feeds the speaker the
+// interface's state from a real links.Watcher.
 func (h *host) announceWatched(a netip.Addr, name string) *Speaker {
 	s, ctx := h.speaker(), h.T.Context()
 	var w *links.Watcher
 	w = links.NewWatcher(func() {
-		table, _ := w.Table() // it has one when it kicks
+		table, _ := w.Table() // always available in the callback
 		for _, l := range table.Links {
 			if l.Name == name && !l.Virtual {
-				_ = s.Set(ctx, []plan.Announcement{own(a, l.Link)}) // the client will tell
+				_ = s.Set(ctx, []plan.Announcement{own(a, l.Link)}) // the client notices any failure
 			}
 		}
 	}, slog.New(slog.DiscardHandler))
@@ -163,7 +163,7 @@ func (h *host) announceWatched(a netip.Addr, name string) *Speaker {
 	return s
 }
 
-// bond makes bond0 of some links.
+// bond creates bond0 with the given ports.
 func (h *host) bond(mode netlink.BondMode, ports ...string) {
 	h.T.Helper()
 	bond := netlink.NewLinkBond(netlink.LinkAttrs{Name: "bond0"})
@@ -176,14 +176,14 @@ func (h *host) bond(mode netlink.BondMode, ports ...string) {
 	h.raise("bond0")
 }
 
-// vlan makes vlan20 on a link.
+// vlan creates vlan20 on the parent interface.
 func (h *host) vlan(parent string) {
 	h.T.Helper()
 	h.Must(h.Net.LinkAdd(&netlink.Vlan{VlanId: 20, LinkAttrs: netlink.LinkAttrs{Name: "vlan20", ParentIndex: h.Link(parent).Attrs().Index}}))
 	h.raise("vlan20")
 }
 
-// raise sets a link up and waits for its carrier.
+// raise sets an interface up and waits for its carrier.
 func (h *host) raise(name string) {
 	h.T.Helper()
 	h.Up(name)

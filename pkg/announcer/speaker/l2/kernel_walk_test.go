@@ -14,27 +14,26 @@ import (
 
 const kernelWalkLinks = 3
 
-// kernelWalk is a node with real links, each to a station on a host of its own.
+// kernelWalk is a node with real interfaces, each connected to an interface of a second host.
 type kernelWalk struct {
 	*testing.T
 	node    *host
 	far     *host
 	speaker *Speaker
 	r       *rand.Rand
-	made    int // links so far
+	made    int // number of interfaces created
 	names   [kernelWalkLinks]string
 }
 
-// The walk of TestRandomWalkEndsWithTheLastWantedSet with real links and
-// sockets: links go down and up, get other names and MACs, and are replaced.
-// The kernel is asked which groups each link is in, and a station on its other
-// end who answers for what.
+// Like TestRandomWalkEndsWithTheLastWantedSet, but with real interfaces and sockets. Interfaces go
+// down and up, get new names and MACs, and are replaced. The test then checks the kernel's
+// multicast groups, and which IPs get replies on each interface.
 func TestRandomWalkInTheKernel(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			w := kernelWalk{T: t, node: newHost(t, "node"), far: newHost(t, "far"), r: rand.New(rand.NewPCG(seed, 1))}
-			w.node.Sysctl("net/ipv6/conf/default/addr_gen_mode", "1") // no groups that come late
+			w.node.Sysctl("net/ipv6/conf/default/addr_gen_mode", "1") // no link-local address, whose groups would appear late
 			w.speaker = w.node.speaker()
 			for i := range kernelWalkLinks {
 				w.replace(i)
@@ -47,7 +46,7 @@ func TestRandomWalkInTheKernel(t *testing.T) {
 	}
 }
 
-// replace makes a link, instead of the one that was there.
+// replace creates interface i, and deletes its predecessor first.
 func (w *kernelWalk) replace(i int) {
 	if w.names[i] != "" {
 		w.node.Must(w.node.Net.LinkDel(w.node.Link(w.names[i])))
@@ -82,7 +81,7 @@ func (w *kernelWalk) stumble() {
 	time.Sleep(time.Duration(w.r.IntN(15)) * time.Millisecond)
 }
 
-// want draws a wanted set on the links as they are now.
+// want returns random announcements on the current interfaces.
 func (w *kernelWalk) want() []plan.Announcement {
 	var out []plan.Announcement
 	for i := range walkAddresses {
@@ -103,7 +102,7 @@ func (w *kernelWalk) want() []plan.Announcement {
 	return out
 }
 
-// arrive mends everything, asks for a last set, and compares.
+// arrive brings all interfaces up, applies a final set of announcements, and checks the result.
 func (w *kernelWalk) arrive() {
 	for i, name := range w.names {
 		w.node.Up(name)
@@ -151,7 +150,7 @@ func (w *kernelWalk) arrive() {
 	}
 }
 
-// heard asks on every link for every address.
+// heard sends a request for every IP on every interface, and returns the MACs that replied.
 func (w *kernelWalk) heard() map[string]string {
 	out := map[string]string{}
 	for i, name := range w.names {
@@ -174,8 +173,8 @@ func (w *kernelWalk) heard() map[string]string {
 	return out
 }
 
-// settle waits until whatever was going to be answered on a link was: the
-// reader takes frames one after the other, and the answers come in that order.
+// settle waits until all expected replies on an interface have arrived. The reader handles frames
+// in order, so it is enough to wait for the last reply.
 func (w *kernelWalk) settle(name string, st *station) {
 	var last netip.Addr
 	for _, a := range w.speaker.Answering() {
@@ -191,8 +190,8 @@ func (w *kernelWalk) settle(name string, st *station) {
 	time.Sleep(50 * time.Millisecond)
 }
 
-// checkGroups compares the groups that the kernel has for each link with those
-// that it has without us.
+// checkGroups checks which multicast groups the speaker has joined on each interface, by comparing
+// the kernel's groups before and after closing the speaker.
 func (w *kernelWalk) checkGroups(want map[string]map[string]bool) {
 	before := map[string]map[string]bool{}
 	for _, name := range w.names {

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// pinger asks one question at a time and measures how long the answer takes.
+// pinger sends one ARP or NDP request at a time, and measures the reply's latency.
 type pinger struct {
 	*station
 	conn  *packetConn
@@ -34,7 +34,7 @@ func newPinger(p pair, f family) *pinger {
 	return &pinger{station: p.station, conn: c.(*packetConn), frame: make([]byte, frameBufferSize)}
 }
 
-// ping returns how long the answer to one question took, at most limit.
+// ping sends one request for a, and returns the reply's latency, or limit after a timeout.
 func (p *pinger) ping(a netip.Addr, limit time.Duration) time.Duration {
 	t := p.host.T
 	t.Helper()
@@ -56,7 +56,7 @@ func (p *pinger) ping(a netip.Addr, limit time.Duration) time.Duration {
 	}
 }
 
-// latency is what many pings took, ascending.
+// latency is a list of reply latencies, in ascending order.
 type latency []time.Duration
 
 func (l latency) percentile(p int) time.Duration { return l[(len(l)-1)*p/100] }
@@ -65,12 +65,12 @@ func (l latency) String() string {
 	return fmt.Sprintf("p50 %s, p99 %s, at most %s", l.percentile(50), l.percentile(99), l[len(l)-1])
 }
 
-// comparison is how long answers of the kernel took, of the speaker, and of a
-// bare loop that reads and writes, which shows what the scheduler adds.
+// comparison contains the reply latencies of the kernel, of the speaker, and of a minimal
+// read-write loop, which shows the scheduler's overhead.
 type comparison struct{ kernel, ours, bare latency }
 
-// compare asks for an address of each in turn, so that all suffer from
-// whatever else the machine does.
+// compare measures the reply latencies of the kernel, the speaker and a minimal loop. It
+// interleaves their requests, so that other load on the host affects all equally.
 func compare(p pair, f family, n int, every time.Duration) comparison {
 	p.client.T.Helper()
 	set(p.client.T, p.speaker, p.own(f.vip))
@@ -89,7 +89,7 @@ func compare(p pair, f family, n int, every time.Duration) comparison {
 			next = next.Add(every)
 			time.Sleep(time.Until(next))
 		}
-		order = append(order[1:], order[0]) // who is asked first is asked when all threads sleep
+		order = append(order[1:], order[0]) // rotate, because the first request finds all threads asleep
 	}
 	for _, l := range of {
 		slices.Sort(*l)
@@ -97,7 +97,7 @@ func compare(p pair, f family, n int, every time.Duration) comparison {
 	return c
 }
 
-// answerBarely answers for the second address with a frame that was made before.
+// answerBarely starts a minimal loop that replies to requests for f.vip2 with a precomputed frame.
 func answerBarely(p pair, f family) {
 	t, own := p.node.T, p.node.mac("eth0")
 	c := openFor(t, p.node, f.protocol, f.vip2)
@@ -118,10 +118,10 @@ func answerBarely(p pair, f family) {
 	t.Cleanup(func() { c.Close(); <-done })
 }
 
-// The kernel answers from within the sender's own system call; we have to be
-// woken. The goal is five times its p99. Where others want the CPU as well it is
-// the scheduler that decides, so what fails is more than ten times the kernel's
-// and also three times that of a bare loop, in each of six rounds.
+// The kernel replies within the sender's own system call, while the speaker must be woken. The goal
+// is five times the kernel's p99. Under CPU contention the scheduler dominates, so the test fails
+// only if, in each of six rounds, the p99 exceeds both ten times the kernel's and three times a
+// minimal loop's.
 func TestReplyLatencyComparedWithTheKernel(t *testing.T) {
 	for _, f := range families {
 		t.Run(f.name, func(t *testing.T) {
@@ -143,9 +143,9 @@ func TestReplyLatencyComparedWithTheKernel(t *testing.T) {
 	}
 }
 
-// Eight processes want all the CPUs there are: the answers come late, but they
-// come, and most of them soon. The goals are 100 ms for p99 and 1 s for all,
-// what fails is twice that in each of four rounds: others may want the CPUs too.
+// Eight busy processes compete for the CPUs. Replies may be late, but must arrive. The goals are
+// 100 ms for the p99 and 1 s for the maximum. The host may have other load too, so the test fails
+// only at twice those values in each of four rounds.
 func TestRepliesWithStolenCPU(t *testing.T) {
 	for range 8 {
 		loop := exec.Command("/bin/sh", "-c", "while :; do :; done")

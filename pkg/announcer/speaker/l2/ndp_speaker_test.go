@@ -93,8 +93,8 @@ func TestBothFamiliesShareThePaceOfALink(t *testing.T) {
 	})
 }
 
-// The groups of a link are derived from what is wanted, on whatever link, at
-// whatever time.
+// An interface's multicast groups always follow from the desired IPs, regardless of the order of
+// changes.
 func TestGroupsFollowTheWantedSet(t *testing.T) {
 	twin := addr("2001:db8:7::10") // in the group of vip6
 	const group, all = "33:33:ff:00:00:10", "33:33:00:00:00:01"
@@ -109,7 +109,7 @@ func TestGroupsFollowTheWantedSet(t *testing.T) {
 		}
 		b.set(own(vip6, eth(1)), own(twin, eth(1)))
 		check(1, all+" "+group, "ff02::1:ff00:10")
-		b.set(own(vip6, eth(1), eth(2))) // a late link; one of two in the group goes
+		b.set(own(vip6, eth(1), eth(2))) // an interface is added, and one of the group's two IPs is removed
 		check(1, all+" "+group, "ff02::1:ff00:10")
 		check(2, all+" "+group, "ff02::1:ff00:10")
 		moved := eth(1)

@@ -18,7 +18,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// describeNDP reads a frame with codecs that are not ours.
+// describeNDP decodes a frame with third-party codecs, and returns its fields as text.
 func describeNDP(t *testing.T, frame []byte) string {
 	t.Helper()
 	var e ethernet.Frame
@@ -67,7 +67,7 @@ func TestNDPFramesGolden(t *testing.T) {
 	golden.Check(t, filepath.Join("testdata", "ndp-frames.txt"), out.String())
 }
 
-// seal corrects the checksum of a frame that was changed by hand.
+// seal recomputes the ICMPv6 checksum of a modified frame.
 func seal(frame []byte) []byte {
 	binary.BigEndian.PutUint16(frame[icmpSumAt:], 0)
 	binary.BigEndian.PutUint16(frame[icmpSumAt:], checksum(frame))
@@ -189,15 +189,15 @@ func TestGroupsOfAddresses(t *testing.T) {
 	}
 }
 
-// FuzzJudgeNDP holds our reading of a frame against that of another codec: we
-// answer solicitations for our addresses and nothing else, and never panic.
+// FuzzJudgeNDP compares our parsing of a frame with a third-party codec. We must reply only to
+// solicitations for our IPs, and never panic.
 func FuzzJudgeNDP(f *testing.F) {
 	for _, c := range ndpCases() {
 		f.Add(c.frame, false)
 		f.Add(c.frame, true)
 	}
 	f.Fuzz(func(t *testing.T, frame []byte, mend bool) {
-		if mend && len(frame) >= optionsAt { // or else no checksum is ever right
+		if mend && len(frame) >= optionsAt { // random input almost never has a valid checksum
 			frame = bytes.Clone(frame)
 			frame[hopLimitAt] = hopLimit
 			if end := icmpAt + int(binary.BigEndian.Uint16(frame[payloadAt:])); end >= optionsAt && end <= len(frame) {
@@ -238,8 +238,8 @@ func FuzzJudgeNDP(f *testing.F) {
 	})
 }
 
-// parsed reads a message. Options that the other codec knows better than
-// RFC 4861 wants are none of our business.
+// parsed decodes an NDP message with the third-party codec. If that fails, it retries without the
+// options, which that codec validates more strictly than RFC 4861 requires.
 func parsed(t *testing.T, b []byte) ndp.Message {
 	t.Helper()
 	m, err := ndp.ParseMessage(b)

@@ -16,8 +16,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// patience is how long a wire test waits for what must come. Only a test that
-// fails waits that long.
+// patience is how long a test on real sockets waits for an expected event. Only a failing test
+// waits that long.
 const patience = 60 * time.Second
 
 // host is a host on which speakers run.
@@ -28,7 +28,7 @@ func newHost(t testing.TB, name string) *host {
 	return &host{wire.NewHost(t, name)}
 }
 
-// proc reads a file of the namespace below /proc/net.
+// proc reads a file under /proc/net in the host's namespace.
 func (h *host) proc(name string) string {
 	h.T.Helper()
 	var b []byte
@@ -38,7 +38,7 @@ func (h *host) proc(name string) string {
 	return string(b)
 }
 
-// link describes a link as the source of a real announcer would.
+// link returns the current state of the named interface, as an announcer would observe it.
 func (h *host) link(name string) plan.Link {
 	h.T.Helper()
 	a := h.Link(name).Attrs()
@@ -77,7 +77,7 @@ func newLAN(t testing.TB) lan {
 	return sw
 }
 
-// plug connects a host by a new link.
+// plug connects h to the switch through a new interface with the given name.
 func (l lan) plug(h *host, link string) {
 	l.T.Helper()
 	port := h.Name + "-" + link
@@ -110,13 +110,13 @@ func (h *host) Packet(l plan.Link, etherType int, f []bpf.RawInstruction) (c Con
 	return c, err
 }
 
-// Counter opens a real one in the namespace.
+// Counter opens a real counting socket in the namespace.
 func (h *host) Counter(l plan.Link, etherType int, f []bpf.RawInstruction) (c Counter, err error) {
 	h.Do(func() { c, err = systemSockets{}.Counter(l, etherType, f) })
 	return c, err
 }
 
-// Reporter opens a real one in the namespace.
+// Reporter opens a real MLD socket in the namespace.
 func (h *host) Reporter(l plan.Link) (r Reporter, err error) {
 	h.Do(func() { r, err = systemSockets{}.Reporter(l) })
 	return r, err

@@ -56,7 +56,7 @@ func TestOwnersFindEachOtherAfterAHeal(t *testing.T) {
 	}
 }
 
-// Gossip gets a second to settle the matter. Until then clients keep the MAC that they have.
+// Gossip gets a second to resolve the split brain. Until then, clients keep their cached MAC.
 func TestOwnerThatGivesWayToARivalRedirectsItsClients(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := own(vip, eth(1))
@@ -75,7 +75,8 @@ func TestOwnerThatGivesWayToARivalRedirectsItsClients(t *testing.T) {
 	})
 }
 
-// rivalAnswers lets another station answer each probe for a time. It returns the other frames.
+// rivalAnswers makes another host reply to each probe for the duration d. It returns the frames
+// other than probes that the speaker sent.
 func (b *bench) rivalAnswers(d time.Duration) (others []arpPacket) {
 	for end := time.Now().Add(d); time.Now().Before(end); b.after(time.Millisecond) {
 		for _, sent := range b.net.take(1) {
@@ -142,7 +143,8 @@ func TestMinorityLearnsOfAHealAlthoughTwoAnswersAreLost(t *testing.T) {
 	})
 }
 
-// inMinority returns so many announcements of a node that misses members.
+// inMinority returns the given number of announcements, for a node that is missing members and so
+// always probes.
 func inMinority(addresses int) (want []plan.Announcement) {
 	for _, address := range addressesFrom(vip, addresses) {
 		a := own(address, eth(1))
@@ -176,7 +178,7 @@ func TestHomeKeepsItsAddressInASplitBrain(t *testing.T) {
 			first, second := d.ranked()
 			first.want.Home, second.want.Home = second.name, second.name
 			want, within := second, 20*time.Second
-			if !agree { // each takes itself for the home
+			if !agree { // each considers itself the home
 				first.want.Home, want, within = first.name, first, 40*time.Second
 			}
 			if d.dispute(t, within); d.owners() != want.name+" " {

@@ -37,8 +37,8 @@ func TestCover(t *testing.T) {
 	}
 }
 
-// Whatever the addresses are, the prefixes hold all of them, are few and
-// disjoint, and their filter lets every one through.
+// For any addresses, the prefixes are few and disjoint, they contain every address, and their
+// filter accepts every address.
 func TestCoverHoldsEveryAddress(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 300 {
@@ -75,7 +75,7 @@ func TestCoverHoldsEveryAddress(t *testing.T) {
 	}
 }
 
-// However many addresses are announced, a frame meets no longer filter.
+// The filter's length does not grow with the number of IPs.
 func TestFilterIsNoLongerForManyAddresses(t *testing.T) {
 	for _, f := range families {
 		length := func(n int) int {

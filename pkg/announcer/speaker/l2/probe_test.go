@@ -14,15 +14,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// doubted is an announcement of a node that does not know whether the old
-// owner, n2, is alive.
+// doubted returns a with the action ProbeThenAnswer, as when the old owner, n2, may still be alive.
 func doubted(a plan.Announcement) plan.Announcement {
 	a = a.With(plan.ProbeThenAnswer)
 	a.Peers = map[string]string{winnerMAC.String(): "n2"}
 	return a
 }
 
-// answerTo is what whoever has an address answers to a question of ours.
+// answerTo returns the reply of a host with the MAC by to our probe for a.Address.
 func answerTo(a plan.Announcement, by mac) []byte {
 	if a.Address.Is6() {
 		q := solicits(a.Address)
@@ -72,8 +71,7 @@ func TestClaimInDoubtProbesThreeTimesBeforeItAnnounces(t *testing.T) {
 	}
 }
 
-// Who waits for an address to be answered for is told when it is, be it one or
-// many; and not so often that looking is all that they do.
+// The caller is notified when probed IPs are taken. With many IPs, the notifications are batched.
 func TestUnansweredProbesKickTheCaller(t *testing.T) {
 	for _, n := range []int{1, 2000} {
 		inBubble(t, func(b *bench) {
@@ -111,7 +109,7 @@ func TestUnansweredProbesKickTheCaller(t *testing.T) {
 	}
 }
 
-// The station falls silent just after it has answered a probe.
+// The other host stops responding just after it has replied to a probe.
 func TestWithheldAddressIsTakenWithinFiveSecondsOfTheLastAnswer(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := doubted(own(vip, eth(1)))
@@ -126,10 +124,11 @@ func TestWithheldAddressIsTakenWithinFiveSecondsOfTheLastAnswer(t *testing.T) {
 	})
 }
 
-// answerAfter is how long the host of answerProbes takes at most.
+// answerAfter is the maximum delay of the replies in answerProbes.
 const answerAfter = 20 * time.Millisecond
 
-// answerProbes lets a host answer all that is sent for a time, and returns what was sent.
+// answerProbes makes a host reply to every unsolicited frame for the given duration, and returns
+// those frames.
 func (b *bench) answerProbes(a plan.Announcement, by mac, long time.Duration) (sent []string) {
 	for range long / answerAfter {
 		b.after(answerAfter)
@@ -160,7 +159,7 @@ func TestClaimInDoubtDefersToAHostThatAnswers(t *testing.T) {
 			inBubble(t, func(b *bench) {
 				b.set(a)
 				since := time.Now()
-				// The other answers each question, for ten minutes.
+				// The other host replies to each probe for ten minutes.
 				questions := b.answerProbes(a, by.mac, 10*time.Minute)
 				if b.answers(1, a.Address) {
 					t.Fatal("answers for what another has")
@@ -183,7 +182,7 @@ func TestClaimInDoubtDefersToAHostThatAnswers(t *testing.T) {
 				if n := strings.Count(b.log.String(), "\n"); n != 1 {
 					t.Errorf("%d lines in the log: %s", n, b.log)
 				}
-				// It answers no longer.
+				// Then it stops replying.
 				b.after(6 * time.Second)
 				if !b.answers(1, a.Address) {
 					t.Error("not claimed although nobody answers any more")
@@ -193,7 +192,7 @@ func TestClaimInDoubtDefersToAHostThatAnswers(t *testing.T) {
 	}
 }
 
-// The answers to thousands of questions may be too many at a time.
+// The replies to thousands of probes may overflow the sighting queue.
 func TestAnswerThatTheLoopHasMissedPreventsAClaim(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(doubted(own(vip, eth(1))))
@@ -217,7 +216,7 @@ func TestAnswerThatTheLoopHasMissedPreventsAClaim(t *testing.T) {
 	})
 }
 
-// With more than half of the announcers in view again there is no doubt left.
+// Once a majority of the announcers is reachable again, no probes are needed.
 func TestDoubtThatEndsClaimsAtOnce(t *testing.T) {
 	for _, answered := range []bool{false, true} {
 		inBubble(t, func(b *bench) {
@@ -241,7 +240,8 @@ func TestDoubtThatEndsClaimsAtOnce(t *testing.T) {
 	}
 }
 
-// The owner's own doubts change nothing: it goes on.
+// An owner that already announces continues without probes when its action changes to
+// ProbeThenAnswer.
 func TestOwnerInDoubtSendsNoProbes(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip, eth(1)))
@@ -252,7 +252,7 @@ func TestOwnerInDoubtSendsNoProbes(t *testing.T) {
 		if !b.answers(1, vip) || len(b.announced(1)) != 0 {
 			t.Error("the owner does not just go on")
 		}
-		// Not even when it gets back what it was handing over.
+		// It does not probe either when it regains an IP during the handover.
 		b.set(yielded(own(vip, eth(1))))
 		b.set(doubted(own(vip, eth(1))))
 		if !b.answers(1, vip) {
@@ -261,8 +261,8 @@ func TestOwnerInDoubtSendsNoProbes(t *testing.T) {
 	})
 }
 
-// Somebody who may be alive is asked first, and refused addresses stay refused
-// when the doubt is over.
+// An IP that was refused because of a conflict stays refused when the action no longer requires
+// probes.
 func TestDoubtAndRefusal(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := doubted(own(vip, eth(1)))
@@ -288,7 +288,7 @@ func TestDoubtAndRefusal(t *testing.T) {
 	})
 }
 
-// What nobody could hear is asked again.
+// Probes that may have been lost while the interface was down are repeated.
 func TestProbesRestartWhenTheLinkComesUp(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		down := eth(1)
@@ -327,8 +327,8 @@ func TestWithheldAddressesAreWithdrawnLikeOthers(t *testing.T) {
 	})
 }
 
-// An owner that hears a member announce its address has the last word, once,
-// and two that both take themselves for the owner do not shout at each other.
+// An owner repeats its announcement once after a member has announced its IP. Two owners do not
+// trigger each other endlessly.
 func TestOwnerRepeatsOnceAfterAMemberHasAnnounced(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := own(vip, eth(1))
@@ -338,7 +338,7 @@ func TestOwnerRepeatsOnceAfterAMemberHasAnnounced(t *testing.T) {
 		b.after(time.Minute)
 		b.net.take(1)
 		b.start = time.Now()
-		for _, at := range rounds[:5] { // of a new owner, who then learns better
+		for _, at := range rounds[:5] { // from a node that briefly considers itself the owner
 			b.after(time.Until(b.start.Add(at)))
 			b.net.deliver(1, announcementOf(vip, winnerMAC, request))
 			b.net.deliver(1, announcementOf(vip, winnerMAC, gratuitousReply))
@@ -354,7 +354,7 @@ func TestOwnerRepeatsOnceAfterAMemberHasAnnounced(t *testing.T) {
 		if got := b.s.Conflicts(); len(got) != 0 {
 			t.Errorf("conflicts %+v", got)
 		}
-		// A stranger is a conflict instead, defended at once.
+		// A foreign host is a conflict instead, and the IP is defended immediately.
 		b.start = time.Now()
 		b.net.deliver(1, announcementOf(vip, foreignMAC, request))
 		b.after(5 * time.Second)
@@ -376,7 +376,7 @@ func TestForeignAnnouncementEndsNoHandOver(t *testing.T) {
 		if !b.answers(1, vip) {
 			t.Error("a stranger has silenced the loser before the winner was heard")
 		}
-		// A member that was not known for one when it was heard first.
+		// The host is later recognized as a member.
 		late := yielded(own(vip, eth(1)), foreignMAC)
 		b.set(late)
 		b.net.deliver(1, announcementOf(vip, foreignMAC, gratuitousReply))
@@ -386,8 +386,8 @@ func TestForeignAnnouncementEndsNoHandOver(t *testing.T) {
 	})
 }
 
-// Kube-proxy in IPVS mode without strictARP has the kernels answer, which never
-// announce anything.
+// With kube-proxy in IPVS mode and without strictARP, the nodes' kernels reply to requests, but
+// never send announcements.
 func TestCauseOfAConflict(t *testing.T) {
 	for name, c := range map[string]struct {
 		by    mac
@@ -420,8 +420,7 @@ func TestCauseOfAConflict(t *testing.T) {
 
 func announces(a plan.Announcement, by mac) []byte { return announcementOf(a.Address, by, request) }
 
-// 400 addresses are announced within the promise of a take-over, a doubtful one
-// included.
+// 400 IPs are announced within the promised takeover time, even if they must be probed first.
 func TestFourHundredAddressesAreTakenOverInTime(t *testing.T) {
 	for _, ask := range []bool{false, true} {
 		inBubble(t, func(b *bench) {
@@ -446,7 +445,7 @@ func TestFourHundredAddressesAreTakenOverInTime(t *testing.T) {
 			}
 			limit := 410 * time.Millisecond
 			if ask {
-				limit = 1700 * time.Millisecond // three questions each at the same pace
+				limit = 1700 * time.Millisecond // three probes per IP, at the same rate
 			}
 			last := time.Duration(0)
 			for _, at := range first {

@@ -135,7 +135,8 @@ func TestProxyCheckThatFailsDecidesNothing(t *testing.T) {
 	})
 }
 
-// The proxy's conflict alone would tell the controller that the address is announced.
+// If only the proxy's conflict were reported, the controller would conclude that the address is
+// announced.
 func TestMachineBehindAProxyKeepsItsAddress(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.checkProxies()

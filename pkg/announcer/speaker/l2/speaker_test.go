@@ -33,7 +33,7 @@ func TestNewOwnerAnnouncesInRoundsAndThenRefreshes(t *testing.T) {
 		}
 		b.after(100 * time.Second)
 		want = []string{
-			"35s request 192.0.2.10", "35s reply 192.0.2.10", // the link was new as well
+			"35s request 192.0.2.10", "35s reply 192.0.2.10", // the interface was new as well
 			"1m35s request 192.0.2.10", "1m35s probe 192.0.2.10",
 		}
 		if diff := cmp.Diff(want, b.announced(1)); diff != "" {
@@ -164,7 +164,7 @@ func TestUnreportedLinkFlapRepeatsTheAnnouncements(t *testing.T) {
 		b.after(time.Minute)
 		b.net.take(1)
 		b.start = time.Now()
-		// The link goes down: the socket says so, and a new one cannot be opened.
+		// The interface goes down: reading fails, and no new socket can be opened.
 		var old *fakeConn
 		b.net.change(1, func(l *fakeLink) {
 			l.fail = syscall.ENETDOWN

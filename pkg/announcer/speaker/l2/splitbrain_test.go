@@ -43,7 +43,7 @@ func (r rivals) close() {
 	}
 }
 
-// claims makes a node take itself for the owner, in doubt or not.
+// claims makes the node act as the owner of the IP, with probes first if doubt is set.
 func (d *disputant) claims(t *testing.T, doubt bool) {
 	t.Helper()
 	switch {
@@ -59,14 +59,14 @@ func (d *disputant) claims(t *testing.T, doubt bool) {
 	synctest.Wait()
 }
 
-// yields tells a node that another one owns the address.
+// yields makes the node hand the IP over.
 func (d *disputant) yields(t *testing.T) {
 	t.Helper()
 	d.want = d.want.With(plan.Yield)
 	d.claims(t, false)
 }
 
-// dispute has two nodes claim the address for a while, and returns them as ranked does.
+// dispute makes two nodes claim the IP for the given duration, and returns them in rank order.
 func (r rivals) dispute(t *testing.T, long time.Duration) (first, second *disputant) {
 	t.Helper()
 	first, second = r.ranked()
@@ -76,7 +76,7 @@ func (r rivals) dispute(t *testing.T, long time.Duration) (first, second *disput
 	return first, second
 }
 
-// pass carries frames over the wire for a while, and returns how many.
+// pass forwards frames between the nodes for the given duration, and returns their number.
 func (r rivals) pass(long time.Duration) (frames int) {
 	for end := time.Now().Add(long); time.Now().Before(end); {
 		for _, from := range r {
@@ -95,7 +95,7 @@ func (r rivals) pass(long time.Duration) (frames int) {
 	return frames
 }
 
-// owners returns who answers.
+// owners returns the names of the nodes that respond for the IP, each followed by a space.
 func (r rivals) owners() string {
 	out := ""
 	for _, x := range r {
@@ -106,7 +106,7 @@ func (r rivals) owners() string {
 	return out
 }
 
-// ranked returns two nodes, the one that ranks first for the address first.
+// ranked returns the first two nodes in the election's order for the IP.
 func (r rivals) ranked() (first, second *disputant) {
 	if name, _ := election.Owner([]string{r[0].name, r[1].name}, vip); name == r[0].name {
 		return r[0], r[1]
@@ -114,14 +114,14 @@ func (r rivals) ranked() (first, second *disputant) {
 	return r[1], r[0]
 }
 
-// The gossip between two parts of a cluster is cut, and the LAN is not. Each
-// part elects an owner, and which of them is in doubt when is a matter of luck.
+// The gossip between two parts of a cluster is interrupted while the LAN works. Each part elects an
+// owner, and timing decides which of them has to probe first.
 func TestSplitBrainLeavesOneOwner(t *testing.T) {
 	for _, c := range []struct {
 		what                      string
 		firstDoubts, secondDoubts bool
-		late                      bool // it is the first that claims what the second has
-		stays                     bool // the one that ranks first
+		late                      bool // the first-ranked node claims the IP last
+		stays                     bool // the first-ranked node keeps the IP
 		within                    time.Duration
 	}{
 		{"two halves", true, true, false, true, 1500 * time.Millisecond},
@@ -142,7 +142,7 @@ func TestSplitBrainLeavesOneOwner(t *testing.T) {
 				}
 				old.claims(t, false)
 				d.pass(time.Minute)
-				late.claims(t, false) // it has lost the old one, and still sees most others
+				late.claims(t, false) // it has lost contact with the old owner, but still sees a majority
 				first.claims(t, c.firstDoubts)
 				second.claims(t, c.secondDoubts)
 				d.pass(c.within)
@@ -164,7 +164,7 @@ func TestSplitBrainLeavesOneOwner(t *testing.T) {
 	}
 }
 
-// An owner that hears no gossip misses that another node has settled and is elected.
+// An owner that receives no gossip misses that another node has finished settling and is elected.
 func TestIsolatedOwnerGivesWayAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newRivals(2)
@@ -183,7 +183,7 @@ func TestIsolatedOwnerGivesWayAtOnce(t *testing.T) {
 	})
 }
 
-// Whatever the nodes of a whole LAN believe, in the end one of them answers.
+// Regardless of each node's view of the cluster, exactly one node responds in the end.
 func TestOneOwnerIsLeftWhateverTheGossipBelieves(t *testing.T) {
 	worst := time.Duration(0)
 	for seed := range uint64(30) {
@@ -220,8 +220,8 @@ func TestOneOwnerIsLeftWhateverTheGossipBelieves(t *testing.T) {
 	t.Logf("one owner after %s at worst", worst)
 }
 
-// Who gave way takes the address back when the other is gone, and at once when
-// the gossip has brought them together: then the other waits to hear it.
+// The node that gave way takes the IP back when the other node disappears. It does so immediately
+// if the gossip has reconnected them, because the other node then waits for its announcement.
 func TestLoserOfASplitBrainTakesTheAddressBack(t *testing.T) {
 	for _, together := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -267,7 +267,7 @@ func TestAddressStaysAnsweredWhenTheWinnerOfASplitBrainHandsItOver(t *testing.T)
 	}
 }
 
-// The winner's rounds are long over when the news reaches the former owner.
+// The new owner's announcements are long over when the gossip reaches the former owner.
 func TestLateHandOverEndsWhenTheWinnerAnswersAProbe(t *testing.T) {
 	for lag := 6 * time.Second; lag < 15*time.Second; lag += time.Second {
 		synctest.Test(t, func(t *testing.T) {
@@ -286,8 +286,8 @@ func TestLateHandOverEndsWhenTheWinnerAnswersAProbe(t *testing.T) {
 	}
 }
 
-// An owner that was cut off stays in doubt for as long as a hand-over lasts. It must
-// not wait that out once its successor is a member again, and must wait until then.
+// An owner that was cut off keeps probing for as long as a handover lasts. It must take the IP back
+// as soon as its successor is a member again, and not before.
 func TestOwnerInDoubtTakesOverFromASuccessorThatReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newRivals(2)
@@ -351,7 +351,7 @@ func TestReturnOfAMemberEndsItsConflict(t *testing.T) {
 			t.Errorf("conflicts after the return: %+v", got)
 		}
 		b.after(10 * time.Millisecond)
-		hear() // the member's last word must not stand
+		hear() // clients must not be left with the member's MAC
 		b.net.take(1)
 		b.after(handOverTimeout)
 		if len(b.net.take(1)) == 0 {

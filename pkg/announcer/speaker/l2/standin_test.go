@@ -10,7 +10,8 @@ import (
 
 var awayMAC = mac{2, 0, 0, 0, 0, 0xaa}
 
-// asStandIn runs a test for both families, with an announcement for a machine that is away.
+// asStandIn runs a test for both families, with an Announcement that makes this node the stand-in
+// (proxy ARP) for a node whose announcer is down.
 func asStandIn(t *testing.T, test func(*bench, plan.Announcement)) {
 	for _, address := range []netip.Addr{vip, vip6} {
 		a := own(address, eth(1)).With(plan.StandIn)
@@ -20,8 +21,8 @@ func asStandIn(t *testing.T, test func(*bench, plan.Announcement)) {
 	}
 }
 
-// wantTold wants that the frames since the last call give one MAC for an address, or
-// that there are none, and that all come from this node.
+// wantTold checks that the frames sent since the last call map a to the MAC want, and have this
+// node's Ethernet source. A zero MAC means that no frame is expected.
 func (b *bench) wantTold(a netip.Addr, want mac) {
 	b.t.Helper()
 	b.after(0)
@@ -92,7 +93,7 @@ func TestStandInGivesWayToAnotherOwner(t *testing.T) {
 	})
 }
 
-// This node hears no gossip. The others have given the address to it, and stand in for it.
+// This node receives no gossip. The other nodes have elected it as the owner, and stand in for it.
 func TestStandInGivesWayToItsOwnStandIn(t *testing.T) {
 	for _, sender := range []mac{winnerMAC, awayMAC} {
 		asStandIn(t, func(b *bench, a plan.Announcement) {
@@ -139,7 +140,7 @@ func TestStandInThatProbesFirstLeavesAnAddressThatHasMoved(t *testing.T) {
 	})
 }
 
-// The node is the owner for a moment, while members disagree. The real one may have to probe first.
+// The node is briefly the owner while the members disagree. The real owner may have to probe first.
 func TestStandInThatProbesToBecomeTheOwnerStillHandsOver(t *testing.T) {
 	asStandIn(t, func(b *bench, a plan.Announcement) {
 		b.set(a)
@@ -156,7 +157,7 @@ func TestStandInThatProbesToBecomeTheOwnerStillHandsOver(t *testing.T) {
 	})
 }
 
-// A node that was cut off would take silence for consent, and announce.
+// Without a reply, a node that was cut off would conclude that the IP is free, and announce it.
 func TestHandOverAnswersOnlyTheProbesOfFormerMembers(t *testing.T) {
 	for address, p := range map[netip.Addr]protocol{vip: arpProtocol{}, vip6: ndpProtocol{}} {
 		inBubble(t, func(b *bench) {

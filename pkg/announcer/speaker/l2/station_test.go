@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// station sends and records frames of one EtherType on a link.
+// station sends and records frames of one EtherType on an interface.
 type station struct {
 	host *host
 	mac  mac
@@ -61,14 +61,14 @@ func (s *station) send(frame []byte) {
 	}
 }
 
-// all returns what was heard so far.
+// all returns the frames received so far.
 func (s *station) all() []heardFrame {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.heard[:len(s.heard):len(s.heard)]
 }
 
-// neighbour returns what the kernel of the host believes of an address.
+// neighbour returns the MAC and the state of the host's neighbour cache entry for a.
 func (h *host) neighbour(link string, a netip.Addr) (mac, int) {
 	h.T.Helper()
 	family := netlink.FAMILY_V4
@@ -85,7 +85,7 @@ func (h *host) neighbour(link string, a netip.Addr) (mac, int) {
 	return mac{}, netlink.NUD_NONE
 }
 
-// forgetNeighbour removes what the kernel of the host believes of an address.
+// forgetNeighbour deletes the host's neighbour cache entry for a.
 func (h *host) forgetNeighbour(link string, a netip.Addr) {
 	h.T.Helper()
 	family := netlink.FAMILY_V4
@@ -118,7 +118,7 @@ func (tk talker) talkTo(a netip.Addr) {
 	_, _ = tk.conn.WriteToUDPAddrPort([]byte("hello"), netip.AddrPortFrom(a, 9))
 }
 
-// resolves waits until the kernel has found out the MAC of an address.
+// resolves waits until the host's kernel has resolved a to the MAC want.
 func (tk talker) resolves(link string, a netip.Addr, want mac) {
 	tk.h.T.Helper()
 	tk.h.eventually(fmt.Sprintf("%s at %s", a, want), func() bool {

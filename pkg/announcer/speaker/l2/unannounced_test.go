@@ -11,7 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// marked is an address in the link's subnet that the controller has just chosen.
+// marked returns an Announcement for an IP in the interface's subnet that the controller has marked
+// as never announced.
 func marked(address netip.Addr) plan.Announcement {
 	a := own(address, eth(1))
 	a.Links[0].Prefixes = []netip.Prefix{netip.PrefixFrom(address, address.BitLen()-8).Masked()}
@@ -60,7 +61,8 @@ func TestUnannouncedAddressIsWithheldUntilItsHostIsSilent(t *testing.T) {
 	}
 }
 
-// Each reason counts from the start, and also if it comes while the address is withheld.
+// Each reason applies if it exists from the start, and also if it arises while the address is
+// withheld.
 func TestUnannouncedAddressIsTakenDespiteAnAnswer(t *testing.T) {
 	for name, reason := range map[string]func(*bench, *plan.Announcement){
 		"it has no mark":        func(_ *bench, a *plan.Announcement) { a.Unannounced = false },

@@ -26,7 +26,7 @@ const (
 	walkAddresses = 8
 )
 
-// walkAddress returns one of the addresses; the last two are in one group.
+// walkAddress returns the random walk's IP number i. The last two share a multicast group.
 func walkAddress(i int) netip.Addr {
 	return []netip.Addr{
 		vip, vip2, addr("198.51.100.1"), addr("203.0.113.1"),
@@ -34,8 +34,8 @@ func walkAddress(i int) netip.Addr {
 	}[i]
 }
 
-// Any sequence of wanted sets, whatever happens to the links meanwhile, ends
-// with exactly the last wanted set answered, on exactly the right links.
+// After any sequence of Set calls and interface failures, the speaker responds for exactly the IPs
+// of the last call, on exactly the right interfaces.
 func TestRandomWalkEndsWithTheLastWantedSet(t *testing.T) {
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -55,7 +55,7 @@ type walk struct {
 	r *rand.Rand
 }
 
-// stumble makes one random step.
+// stumble performs one random step of the walk.
 func (w *walk) stumble() {
 	link := 1 + w.r.IntN(walkLinks)
 	switch w.r.IntN(9) {
@@ -90,7 +90,7 @@ func (w *walk) trouble() error {
 	return []error{nil, nil, errors.New("bad luck"), syscall.ENETDOWN, syscall.ENODEV}[w.r.IntN(5)]
 }
 
-// drawAction returns one of an owner's actions, or Yield.
+// drawAction randomly returns Answer, ProbeThenAnswer or Yield.
 func drawAction(r *rand.Rand) plan.Action {
 	switch {
 	case r.IntN(4) == 0:
@@ -101,8 +101,8 @@ func drawAction(r *rand.Rand) plan.Action {
 	return plan.Answer
 }
 
-// want draws a wanted set: any addresses, on any links, each link with its own
-// of two MACs and up or not.
+// want returns random announcements on random interfaces. Each interface has one of two MACs, and
+// may be down.
 func (w *walk) want() []plan.Announcement {
 	var links []plan.Link
 	for i := range walkLinks {
@@ -137,7 +137,7 @@ func (w *walk) want() []plan.Announcement {
 	return out
 }
 
-// arrive mends everything, asks for a last set, and compares.
+// arrive clears all injected errors, applies a final set of announcements, and checks the result.
 func (w *walk) arrive() {
 	for i := range walkLinks {
 		w.net.change(i+1, func(l *fakeLink) { l.fail, l.jam, l.deaf = nil, nil, nil })
@@ -161,11 +161,11 @@ func (w *walk) arrive() {
 	w.compare(want)
 }
 
-// ending is how a walk should end.
+// ending is the expected final state of a walk.
 type ending struct {
-	macs    map[string]string       // by address and link
-	sockets map[int]int             // bits of the families, by link
-	groups  map[int]map[string]bool // by link
+	macs    map[string]string       // by address and interface
+	sockets map[int]int             // bit mask of families, by interface
+	groups  map[int]map[string]bool // by interface
 }
 
 func (e *ending) add(a plan.Announcement) {
@@ -213,7 +213,7 @@ func (w *walk) compare(want ending) {
 	}
 }
 
-// checkGroups compares the memberships of a link with the groups wanted.
+// checkGroups checks that an interface has joined exactly the multicast groups in want.
 func (w *walk) checkGroups(link int, want map[string]bool) {
 	reported := slices.Sorted(maps.Keys(want))
 	var received []string

@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A switch that snoops MLD forwards what it has seen a report for, and only there.
+// A switch with MLD snooping forwards a group only to the ports on which it has seen a report.
 func TestSnoopingSwitchLearnsTheGroup(t *testing.T) {
 	t.Parallel()
 	sw := newLAN(t)
@@ -67,8 +67,8 @@ func (h *host) run(name string, args ...string) string {
 	return string(out)
 }
 
-// memberships returns the IPv6 groups of a link as the kernel has them: those
-// that it reports, and the Ethernet groups that it receives.
+// memberships returns the kernel's multicast groups on an interface: the IPv6 groups that it
+// reports by MLD, and the Ethernet groups that it receives.
 func (h *host) memberships(link string) (reported, received map[string]bool) {
 	h.T.Helper()
 	index := fmt.Sprint(h.Link(link).Attrs().Index)
@@ -86,12 +86,12 @@ func (h *host) memberships(link string) (reported, received map[string]bool) {
 	return reported, received
 }
 
-// The kernel has exactly the groups of the wanted set, on whatever link and
-// however it came to be.
+// On every interface and after any change, the kernel has exactly the multicast groups of the
+// desired IPs.
 func TestGroupsInTheKernel(t *testing.T) {
 	t.Parallel()
 	p := pair{node: newHost(t, "node"), client: newHost(t, "client")}
-	p.node.Sysctl("net/ipv6/conf/default/addr_gen_mode", "1") // no groups of its own that come late
+	p.node.Sysctl("net/ipv6/conf/default/addr_gen_mode", "1") // no link-local address, whose groups would appear late
 	cable(p.node, "eth0", p.client, "eth0")
 	p.speaker = p.node.speaker()
 	twin, other := addr("2001:db8:7::10"), addr("2001:db8::bb:cccc")
@@ -126,7 +126,7 @@ func TestGroupsInTheKernel(t *testing.T) {
 		t.Helper()
 		text := differs(link, want...)
 		for end := time.Now().Add(patience); text != "" && time.Now().Before(end); text = differs(link, want...) {
-			time.Sleep(10 * time.Millisecond) // a reader that is still on its way out keeps its socket open
+			time.Sleep(10 * time.Millisecond) // the socket stays open until its reader has exited
 		}
 		if text != "" {
 			t.Error(text)
@@ -150,7 +150,7 @@ func TestGroupsInTheKernel(t *testing.T) {
 	check("eth1")
 }
 
-// More groups than one socket may have are spread over several.
+// Groups beyond the limit of one socket are spread over several sockets.
 func TestThousandsOfGroups(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, families[1])
@@ -169,7 +169,7 @@ func TestThousandsOfGroups(t *testing.T) {
 	}
 	p.station.resolve(want[n-1].Address)
 	set(t, p.speaker)
-	eventually(t, "leave of all groups", func() bool { // a socket is closed when whoever reads it has seen that
+	eventually(t, "leave of all groups", func() bool { // a socket stays open until its reader has exited
 		reported, _ = p.node.memberships("eth0")
 		return len(reported) == base
 	})

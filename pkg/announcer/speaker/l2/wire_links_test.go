@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// The address lies in no subnet of the node, and its link has no address at all.
+// The IP is outside the node's subnets, and the interface has no address at all.
 func TestOffSubnetAddressOnALinkWithoutAddress(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		node, client := newHost(t, "node"), newHost(t, "client")
@@ -36,7 +36,7 @@ func TestOffSubnetAddressOnALinkWithoutAddress(t *testing.T) {
 	})
 }
 
-// Two networks: only the link that was asked for answers, each with its MAC.
+// With two networks, each IP gets replies only on its own interface, with that interface's MAC.
 func TestOnlyTheWantedLinkAnswers(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		node, c0, c1 := newHost(t, "node"), newHost(t, "c0"), newHost(t, "c1")
@@ -56,8 +56,8 @@ func TestOnlyTheWantedLinkAnswers(t *testing.T) {
 	})
 }
 
-// Two links in one network: one MAC for the address, and the other link of the
-// same node is no foreign station.
+// With two interfaces in one network, the IP resolves to a single MAC, and the node's other
+// interface does not count as a foreign host.
 func TestTwoLinksInOneNetwork(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		sw := newLAN(t)
@@ -78,15 +78,15 @@ func TestTwoLinksInOneNetwork(t *testing.T) {
 		if len(macs) != 1 || macs[node.mac("eth0")] == 0 {
 			t.Errorf("answered by %v, want only %s", macs, node.mac("eth0"))
 		}
-		time.Sleep(200 * time.Millisecond) // two rounds of announcements on both links
+		time.Sleep(200 * time.Millisecond) // two rounds of announcements on both interfaces
 		if got := s.Conflicts(); len(got) != 0 {
 			t.Errorf("conflicts with ourselves: %+v", got)
 		}
 	})
 }
 
-// A link that is added later, renamed, replaced, and flaps, is answered on and
-// announced on every time, and no file descriptor is left behind.
+// An interface is added, renamed and replaced, and flaps. The speaker replies and announces after
+// each change, and leaks no file descriptor.
 func TestLinkLife(t *testing.T) {
 	for _, f := range families {
 		t.Run(f.name, func(t *testing.T) { linkLife(t, f) })
@@ -112,7 +112,7 @@ func linkLife(t *testing.T, f family) {
 		st.resolve(f.vip)
 		st.conn.Close()
 		p.node.Must(p.node.Net.LinkDel(p.node.Link("lan5")))
-		p.station.resolve(f.vip) // the other link does not mind, nor before the next pass
+		p.station.resolve(f.vip) // the other interface works, even before the next Set
 		set(t, p.speaker, p.own(f.vip))
 		p.station.resolve(f.vip)
 	}
@@ -125,7 +125,7 @@ func linkLife(t *testing.T, f family) {
 	heard := len(p.station.announcements(f.vip, p.node.mac("eth0")))
 	p.station.resolve(f.vip)
 	eventually(t, "announcements after the flap", func() bool {
-		return len(p.station.announcements(f.vip, p.node.mac("eth0"))) >= heard+6 // more than was left of the last take-over
+		return len(p.station.announcements(f.vip, p.node.mac("eth0"))) >= heard+6 // more than remained of the last takeover
 	})
 	eventually(t, "the old file descriptors to be closed", func() bool { return openFiles(t) <= before })
 }
@@ -139,7 +139,7 @@ func openFiles(t *testing.T) int {
 	return len(all)
 }
 
-// After a new MAC every answer has it, and a client's entry follows.
+// After a MAC change, every reply has the new MAC, and a client's cache entry is updated.
 func TestMACChangeOnTheWire(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		p := newPair(t, f)
@@ -163,7 +163,7 @@ func TestMACChangeOnTheWire(t *testing.T) {
 	})
 }
 
-// One of two links cannot be opened: the other works, the failure is reported once.
+// If one of two interfaces cannot be opened, the other works, and the failure is reported once.
 func TestFailingLinkOnTheWire(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		p := newPair(t, f)
@@ -179,8 +179,8 @@ func TestFailingLinkOnTheWire(t *testing.T) {
 	})
 }
 
-// On a bridge and on a MACVLAN the answers carry their own MAC, and requests
-// sent to that MAC arrive.
+// On a bridge and on a MACVLAN, replies carry that interface's own MAC, and requests sent to that
+// MAC arrive.
 func TestBridgeAndMACVLAN(t *testing.T) {
 	for name, build := range map[string]func(node *host){
 		"br0": func(node *host) {
@@ -207,7 +207,7 @@ func TestBridgeAndMACVLAN(t *testing.T) {
 	}
 }
 
-// The kernel also gives a link's sockets the frames for a MACVLAN on it.
+// The kernel also delivers a MACVLAN's frames to the sockets of its parent interface.
 func TestParentIgnoresItsMACVLAN(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		p := newPair(t, f)
@@ -229,8 +229,8 @@ func TestParentIgnoresItsMACVLAN(t *testing.T) {
 	})
 }
 
-// answersOn announces on a link that others make up, and checks that it answers
-// with its MAC, once for each request, and that the links below are silent.
+// answersOn announces an IP on a stacked interface, such as a bond. It checks that each request
+// gets one reply with that interface's MAC, and none from the interfaces below.
 func (p pair) answersOn(f family, name string, below ...string) {
 	t := p.node.T
 	t.Helper()
@@ -268,11 +268,11 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	if got := p.node.state(); got != before {
 		t.Errorf("links and addresses after Close:\n%s\nbefore:\n%s", got, before)
 	}
-	// A reader that is still on its way out keeps its socket open.
+	// A socket stays open until its reader has exited.
 	eventually(t, "no socket to be left", func() bool { return p.node.packetSockets() == 0 })
 }
 
-// state describes links and addresses.
+// state returns the host's interfaces and addresses as text.
 func (h *host) state() string {
 	h.T.Helper()
 	links, err := h.Net.LinkList()

@@ -11,8 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A router's unicast check is answered, whatever source it has, each field as
-// it should be.
+// A router's unicast reachability check gets a reply with the right fields, for any source address.
 func TestUnicastSolicitationsAreAnswered(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, families[1])
@@ -43,7 +42,7 @@ func TestUnicastSolicitationsAreAnswered(t *testing.T) {
 	}
 }
 
-// A link without any address, not even a link-local one, answers both families.
+// Both families work on an interface that has no address, not even a link-local one.
 func TestLinkWithoutAnyAddress(t *testing.T) {
 	t.Parallel()
 	node, client := newHost(t, "node"), newHost(t, "client")
@@ -63,7 +62,7 @@ func TestLinkWithoutAnyAddress(t *testing.T) {
 	talk.resolves("eth0", vip6, node.mac("eth1"))
 }
 
-// IPv6 is switched off on the link: the kernel joins nothing, we still answer.
+// With IPv6 disabled on the interface, the kernel joins no group, but the speaker still replies.
 func TestLinkWithIPv6SwitchedOff(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, families[1])
@@ -74,7 +73,7 @@ func TestLinkWithIPv6SwitchedOff(t *testing.T) {
 	newTalker(p.client).resolves("eth0", vip6, p.node.mac("eth0"))
 }
 
-// Each kind of solicitation, unusual but legal or plain garbage, ten times.
+// Sends each kind of unusual or invalid solicitation ten times.
 func TestUnusualSolicitations(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, families[1])
@@ -126,7 +125,7 @@ func TestUnusualSolicitations(t *testing.T) {
 	}
 }
 
-// A host that gives itself our address finds out that it is taken.
+// A host that configures our IP detects the duplicate.
 func TestDuplicateAddressDetectionFindsUs(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, families[1])

@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A planned move: every request is answered by somebody, in the end by the winner.
+// In a planned move, every request gets a reply, eventually from the new owner.
 func TestHandOverLosesNoRequestOnTheWire(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		s := newSegment(t, f)
@@ -41,15 +41,14 @@ func TestHandOverLosesNoRequestOnTheWire(t *testing.T) {
 				t.Errorf("move %d: answered by %s, want the winner", move, got)
 			}
 			s.checkOrder(f.vip, s.station.all()[heard:], nodes[loser].mac("eth0"), nodes[winner].mac("eth0"))
-			// The next winner's entry must not be taken for a claimant's.
+			// Keep this move's announcements from being mistaken for the next move's.
 			time.Sleep(50 * time.Millisecond)
 		}
 	})
 }
 
-// checkOrder looks at a hand-over from the client: the loser's last answer must
-// not come before the winner has made itself heard, and no question must have
-// been put to nobody between the two.
+// checkOrder checks the order of a handover's frames at the client. The former owner must not stop
+// replying before the new owner has announced the IP, so that no request in between is lost.
 func (s segment) checkOrder(a netip.Addr, frames []heardFrame, loser, winner mac) {
 	s.client.T.Helper()
 	lastLoser, announced := -1, -1
@@ -74,8 +73,8 @@ func (s segment) checkOrder(a netip.Addr, frames []heardFrame, loser, winner mac
 	}
 }
 
-// The kernel of a member answers for the address: kube-proxy in IPVS mode
-// without strictARP. An address on lo with arp_ignore 0 stands in for kube-ipvs0.
+// A member's kernel responds for the IP, as with kube-proxy in IPVS mode without strictARP. An
+// address on lo with arp_ignore 0 simulates kube-ipvs0.
 func TestKernelOfAMemberThatAnswersIsNamed(t *testing.T) {
 	t.Parallel()
 	s := newSegment(t, families[0])
@@ -104,7 +103,7 @@ func TestKernelOfAMemberThatAnswersIsNamed(t *testing.T) {
 	}
 }
 
-// Somebody has the address already: with refuse it is not announced.
+// With conflictDetection set to refuse, an IP that another host already uses is not announced.
 func TestRefusedOnTheWire(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		s := newSegment(t, f)

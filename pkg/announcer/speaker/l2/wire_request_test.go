@@ -12,9 +12,9 @@ func vlan(id uint16, frame []byte) []byte {
 	return append(out, frame[12:]...)
 }
 
-// Each kind of request, unusual but legal or plain garbage, ten times. Frames
-// with a tag stand in for a VLAN sub-interface, which not every kernel has: a
-// priority tag is answered, a foreign VLAN is not.
+// Sends each kind of unusual or invalid request ten times. Tagged frames simulate a VLAN
+// sub-interface, which not every kernel supports: a priority tag gets a reply, and another VLAN
+// does not.
 func TestUnusualRequests(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, families[0])

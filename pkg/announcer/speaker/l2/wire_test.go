@@ -11,8 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A client that forgets the entry again and again is answered every time, long
-// after the announcements of the take-over.
+// A client that keeps deleting its cache entry gets a reply every time, even after the initial
+// announcements.
 func TestEveryRequestIsAnswered(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		p := newPair(t, f)
@@ -23,13 +23,13 @@ func TestEveryRequestIsAnswered(t *testing.T) {
 		for time.Now().Before(stop) {
 			p.client.forgetNeighbour("eth0", f.vip)
 			talk.resolves("eth0", f.vip, node)
-			for range 10 { // another one asks as well
+			for range 10 { // the station sends requests too
 				asked++
 				p.station.send(p.station.question(f.vip))
 				time.Sleep(2 * time.Millisecond)
 			}
 		}
-		// The kernel of the client asks with the same MAC.
+		// The client's kernel sends its requests from the same MAC.
 		eventually(t, "an answer to each request", func() bool { return len(p.station.answers(f.vip)) >= asked })
 		eventually(t, "as many replies as requests", func() bool {
 			st := p.speaker.Stats()
@@ -38,8 +38,7 @@ func TestEveryRequestIsAnswered(t *testing.T) {
 	})
 }
 
-// The owner dies without a word: a client that has just heard it follows the
-// announcements of the next one alone.
+// The owner crashes. The next owner's announcements alone must update a client's fresh cache entry.
 func TestEntryFollowsAFailOver(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		s := newSegment(t, f)
@@ -60,8 +59,8 @@ func TestEntryFollowsAFailOver(t *testing.T) {
 	})
 }
 
-// Every field of the announcements, of both forms of ARP, so that a receiver
-// that understands only one of them follows as well.
+// Checks every field of the announcements, in both ARP forms, because some receivers understand
+// only one form.
 func TestFieldsOfAnnouncements(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		p := newPair(t, f)
@@ -91,7 +90,7 @@ func TestFieldsOfAnnouncements(t *testing.T) {
 	})
 }
 
-// Linux lets go of an owner that it has heard a moment ago for either form.
+// Either form of gratuitous ARP overrides a cache entry that Linux has only just updated.
 func TestEachFormMovesAFreshKernelEntry(t *testing.T) {
 	for name, k := range map[string]frameKind{"request": request, "reply": gratuitousReply} {
 		t.Run(name, func(t *testing.T) {
@@ -173,8 +172,8 @@ func TestFourHundredEntriesFollowATakeOver(t *testing.T) {
 	}
 }
 
-// A node that cannot know whether the owner is alive asks, leaves the address
-// to it, and claims it when it is gone.
+// A node that must probe first leaves the IP to a live owner, and takes it when the owner
+// disappears.
 func TestDoubtfulTakeOverOnTheWire(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		s := newSegment(t, f)
@@ -206,8 +205,8 @@ func TestDoubtfulTakeOverOnTheWire(t *testing.T) {
 	})
 }
 
-// What the filter keeps away does not wake us but is counted, and what belongs
-// to us comes through while the filter is replaced over and over.
+// Filtered frames are counted without waking the reader, and no request for our IPs is lost while
+// the filter is replaced repeatedly.
 func TestFilterIsReplacedWithoutLosingRequests(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, families[0])
@@ -239,7 +238,7 @@ func TestFilterIsReplacedWithoutLosingRequests(t *testing.T) {
 	eventually(t, "an answer to each request", func() bool { return len(p.station.answers(vip)) == asked })
 }
 
-// The counter counts each broadcast of another station once, and nothing else.
+// The counter counts each broadcast of another host once, and nothing else.
 func TestCounterOnTheWire(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, families[0])
