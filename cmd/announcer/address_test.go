@@ -12,8 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// Nobody reaches an announcer whose host has got another address, and all that
-// it goes on announcing is announced twice.
+// An announcer whose host has changed its IP is unreachable by gossip, so each of its addresses
+// would be announced by two nodes.
 func TestAnAnnouncerWhoseNodeGetsAnotherAddressStartsAgain(t *testing.T) {
 	h := wire.NewHost(t, "n1")
 	h.Address("lo", "192.0.2.1/32")
@@ -35,10 +35,10 @@ func TestAnAnnouncerWhoseNodeGetsAnotherAddressStartsAgain(t *testing.T) {
 	}
 	says(`msg="gossip started" address=192.0.2.1 `)
 
-	// As long as the host has the old address the gossip goes on.
+	// The gossip continues as long as the host still has the old IP.
 	h.Address("lo", "192.0.2.2/32")
 	api.Put(nodeAt("192.0.2.2"))
-	time.Sleep(3 * time.Second) // it looks once a second
+	time.Sleep(3 * time.Second) // the announcer checks once a second
 	if log := r.log.String(); strings.Contains(log, "msg=leaving") {
 		t.Fatal("it leaves although others can reach it")
 	}

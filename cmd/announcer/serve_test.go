@@ -27,12 +27,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// asAnnouncer makes the test binary be the announcer, so that tests can start
-// one, send it signals and see how it ends.
+// asAnnouncer is the environment variable that makes the test binary run as the announcer, so that
+// tests can send it signals and check how it exits.
 const asAnnouncer = "CCM_TEST_AS_ANNOUNCER"
 
 func TestMain(m *testing.M) {
-	os.Unsetenv("NODE_NAME") // of the machine that runs the tests
+	os.Unsetenv("NODE_NAME") // ignore the test host's value
 	if os.Getenv(asAnnouncer) != "" {
 		main()
 		return
@@ -60,11 +60,11 @@ func nodeAt(address string) *corev1.Node {
 	}
 }
 
-// running is an announcer at work.
+// running is a running announcer process.
 type running struct {
 	public, debug string
 	process       *os.Process
-	ended         chan error // what became of the process, for everybody who asks
+	ended         chan error // the exit status; readers put it back
 	log           *wire.Log
 }
 
@@ -94,7 +94,7 @@ func start(t *testing.T, api string, args ...string) *running {
 	r.process = cmd.Process
 	go func() { r.ended <- cmd.Wait() }()
 	t.Cleanup(func() {
-		_ = r.process.Kill() // unless it has ended
+		_ = r.process.Kill() // it may have exited already
 		<-r.ended
 		if t.Failed() {
 			t.Log(r.log)
@@ -103,7 +103,7 @@ func start(t *testing.T, api string, args ...string) *running {
 	return r
 }
 
-// ends waits for the end of the process.
+// ends waits up to a minute for the process to exit, and returns its exit error.
 func (r *running) ends(t *testing.T) error {
 	t.Helper()
 	select {
@@ -123,11 +123,11 @@ func (r *running) signal(t *testing.T, s os.Signal) {
 	}
 }
 
-// givenPorts are those that port has returned.
+// givenPorts contains the ports that port has already tried.
 var givenPorts sync.Map
 
-// port returns one that is free, and that the kernel gives to nobody who asks for
-// any: it lies below those.
+// port returns a free TCP port below the ephemeral range, so that the kernel does not assign it to
+// another socket.
 func port(t *testing.T) string {
 	t.Helper()
 	for range 1000 {
@@ -148,7 +148,7 @@ func port(t *testing.T) string {
 	return ""
 }
 
-// says waits until a path of the announcer answers with a text that contains part.
+// says polls path on the announcer's public port until the response contains part.
 func (r *running) says(t *testing.T, path, part string) {
 	t.Helper()
 	last := ""

@@ -15,7 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Of these, n1 ranks first for .101 (then n3), n2 for .103.
+// n1 ranks first for .101, followed by n3. n2 ranks first for .103.
 const (
 	mine   = "192.0.2.101"
 	theirs = "192.0.2.103"
@@ -35,7 +35,7 @@ func wantAnswering(t *testing.T, r *rig, want string) {
 	}
 }
 
-// finish ends the announcer and returns what Run returned.
+// finish stops the announcer and returns the result of Run.
 func (r *rig) finish() error {
 	r.end()
 	return <-r.done
@@ -138,7 +138,7 @@ func TestPassiveUntilEverythingIsKnown(t *testing.T) {
 	})
 }
 
-// slow is a speaker that takes its time.
+// slow is a speaker whose Set takes five seconds.
 type slow struct{ wire }
 
 func (s *slow) Set(ctx context.Context, want []plan.Announcement) error {
@@ -177,7 +177,7 @@ func TestOneFailingSpeakerStopsNoOther(t *testing.T) {
 			`level=INFO msg=announcing address=192.0.2.101 node=n1 links=eth0 was=n3 because=NotOwner service=shop/s0 cause="node available"`)
 
 		broken.set(nil)
-		sleep(2 * time.Second) // without a kick
+		sleep(2 * time.Second) // the retry needs no trigger
 		synctest.Wait()
 		if got := broken.String(); got != mine {
 			t.Errorf("the repaired speaker answers for %q", got)
@@ -235,7 +235,7 @@ func TestNobodyAnnouncesIsSaidByOneNode(t *testing.T) {
 		})
 		r.kickAndWait()
 		wantAnswering(t, r, "")
-		// .103 is n2's to tell.
+		// n2 is responsible for logging .103.
 		wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now="" was=n1 because=NoEndpoints service=shop/s0 cause="no endpoints"`)
 		r.world.change(func(s *plan.Snapshot) {
 			for i := range s.Services {
@@ -268,7 +268,7 @@ func TestAloneAmongNodesItWaitsForContactBeforeItClaims(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)
 		all := r.world.members()
-		r.world.change(lose("n2", "n3")) // not met yet
+		r.world.change(lose("n2", "n3")) // not discovered yet
 		r.start(t)
 		defer r.finish()
 		sleep(selfstate.FirstContactTimeout - time.Second)
@@ -304,7 +304,8 @@ func TestOnASingleNodeItClaimsAtOnce(t *testing.T) {
 	})
 }
 
-// first tells for which addresses the last Set said that nobody had them before.
+// first returns the First flag of each announced address, which is true if the address had no
+// previous owner.
 func (w *wire) first() map[string]bool {
 	out := map[string]bool{}
 	for _, a := range w.Answering() {
@@ -330,7 +331,7 @@ func TestOnlyANewAddressIsAClaimToBeProbed(t *testing.T) {
 		r.wire.set(nil)
 		sleep(2 * retryInterval)
 		synctest.Wait()
-		// The first two are taken over from n3 and n2, the failure notwithstanding.
+		// The first two addresses count as takeovers from n3 and n2, despite the failure.
 		want := map[string]bool{mine: false, theirs: false, fresh: true}
 		if diff := cmp.Diff(want, r.wire.first()); diff != "" {
 			t.Errorf("first claims (-want +got):\n%s", diff)
@@ -338,7 +339,8 @@ func TestOnlyANewAddressIsAClaimToBeProbed(t *testing.T) {
 	})
 }
 
-// returns is what the wire was last told of returns for an address.
+// returns returns the Returns counter of the current announcement for address, or -1 if there is
+// none.
 func (w *wire) returns(address string) int {
 	for _, a := range w.Answering() {
 		if a.Address.String() == address {

@@ -16,7 +16,7 @@ func (r *rig) setLink(up, recovering bool) {
 	r.kickAndWait()
 }
 
-// n2 has taken the address. Then it is in the middle of a hand-over, in which it answers no probe.
+// n2 takes the address, and then starts a handover, during which it ignores probes.
 func TestRecoveringLinkDoesNotProbeForWhatAMemberHasTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
@@ -36,7 +36,7 @@ func TestRecoveringLinkDoesNotProbeForWhatAMemberHasTaken(t *testing.T) {
 	})
 }
 
-// n2 has taken the address, and says so. But no client hears it.
+// n2 has taken the address and gossips that, but clients cannot reach it.
 func TestRecoveringLinkIsPromotedOnceIfTheOwnerIsUnheard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)

@@ -10,7 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// own edits the Node object of n1.
+// own returns a snapshot edit that applies edit to the Node object of the local node, n1.
 func own(edit func(*plan.Node)) func(*plan.Snapshot) {
 	return func(s *plan.Snapshot) {
 		s.Nodes = slices.Clone(s.Nodes)
@@ -18,8 +18,7 @@ func own(edit func(*plan.Node)) func(*plan.Snapshot) {
 	}
 }
 
-// Whoever takes a Node away tells its announcer in one of these ways, and in
-// each of them nothing is lost.
+// Each way of taking a Node out of service must lead to a lossless handover.
 func TestNodeThatIsToLeaveHandsOverAndComesBack(t *testing.T) {
 	tainted := func(key string) func(*plan.Node) { return func(n *plan.Node) { n.Taints = []string{key} } }
 	for name, way := range map[string]struct {
@@ -94,7 +93,8 @@ func TestIgnoredExcludeLabelIsNoReasonToLeave(t *testing.T) {
 	})
 }
 
-// homeOn gives each Service's address a home, in the order of the Services.
+// homeOn returns a snapshot edit that makes nodes[i] the home (assigned node) of the address of
+// Service i.
 func homeOn(nodes ...string) func(*plan.Snapshot) {
 	return func(s *plan.Snapshot) {
 		s.Services = slices.Clone(s.Services)
@@ -104,8 +104,8 @@ func homeOn(nodes ...string) func(*plan.Snapshot) {
 	}
 }
 
-// The hash would send the address to n3. It goes to n2 at once, however long the
-// controller takes for all homes.
+// The hash would send the address to n3. It must go directly to n2, however long the controller
+// takes to assign all homes.
 func TestDrainWaitsForNewHomes(t *testing.T) {
 	for name, ask := range map[string]func(*plan.Node){
 		"annotation": func(n *plan.Node) { n.Drain = true },

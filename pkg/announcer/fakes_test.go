@@ -20,7 +20,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// world is a cluster that a test changes under a running announcer.
+// world is a fake Source whose cluster state a test can change while the announcer runs.
 type world struct {
 	mu    sync.Mutex
 	state plan.Snapshot
@@ -64,12 +64,11 @@ func (w *world) passes() int {
 	return w.asked
 }
 
-// wire is a speaker without a network. It answers for a yielded address as
-// long as it did before and nobody took it over.
+// wire is a fake layer 2 speaker. During a handover it keeps responding until takenOver is called.
 type wire struct {
 	mu     sync.Mutex
 	err    error
-	stuck  bool // neither answers for new addresses nor says so
+	stuck  bool // silently ignore new addresses
 	answer []plan.Announcement
 	events []string // starts and stops, in their order
 }
@@ -110,7 +109,7 @@ func (w *wire) Answering() []plan.Announcement {
 	return slices.Clone(w.answer)
 }
 
-// takenOver is the wire seeing another node announce all that is yielded.
+// takenOver simulates another node announcing all addresses that are being handed over.
 func (w *wire) takenOver() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -128,7 +127,7 @@ func (w *wire) set(err error) {
 	w.err = err
 }
 
-// String is what the wire answers for.
+// String lists the announced addresses, and marks the addresses that are being handed over.
 func (w *wire) String() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -149,14 +148,14 @@ func (w *wire) history() string {
 	return strings.Join(w.events, ", ")
 }
 
-// rig is a running announcer of node n1 with everything around it faked. It
-// must be made inside a synctest bubble.
+// rig is the announcer of node n1 with fake dependencies. It must be created inside a synctest
+// bubble.
 type rig struct {
 	*Announcer
 	world *world
 	wire  *wire
 	route *routers
-	other Router // instead of route, if any
+	other Router // if set, replaces route
 	end   context.CancelFunc
 	done  chan error
 	kicks chan struct{}
@@ -170,8 +169,8 @@ type rig struct {
 	changes []plan.Change
 }
 
-// newRig makes a cluster of n1, n2 and n3, of which only n1 is simulated, with
-// one Service on each of the addresses.
+// newRig creates a cluster of n1, n2 and n3 with one Service per address. Only n1 runs an
+// announcer.
 func newRig(t *testing.T, addresses ...string) *rig {
 	t.Helper()
 	c, err := config.Load([]byte(config.Smallest))
@@ -194,14 +193,14 @@ func newRig(t *testing.T, addresses ...string) *rig {
 	return &rig{world: &world{state: s}, wire: &wire{}, route: &routers{}, done: make(chan error, 1)}
 }
 
-// routers are what this node speaks BGP with. Leaving them takes a while.
+// routers is a fake Router with a slow Leave.
 type routers struct {
-	takes time.Duration // to leave
+	takes time.Duration // duration of Leave
 
 	mu   sync.Mutex
 	want []plan.Peering
 	sets int
-	left bool // for good
+	left bool // Leave has finished
 }
 
 func (r *routers) Set(want []plan.Peering) {
@@ -221,7 +220,7 @@ func (r *routers) Leave(ctx context.Context) {
 	r.left = true
 }
 
-// told returns what the routers are told, as text.
+// told returns the advertised routes as a comma-separated list of "PEER PREFIX".
 func (r *routers) told() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -234,7 +233,8 @@ func (r *routers) told() string {
 	return strings.Join(out, ", ")
 }
 
-// start runs the announcer; more speakers come before the rig's own.
+// start runs the announcer in the background. The speakers in more are called before the rig's own
+// speaker.
 func (r *rig) start(t *testing.T, more ...Speaker) {
 	ctx, cancel := context.WithCancel(t.Context())
 	r.end, r.kicks = cancel, make(chan struct{}, 1)
@@ -251,7 +251,8 @@ func (r *rig) start(t *testing.T, more ...Speaker) {
 	synctest.Wait()
 }
 
-// publish is the gossip: it knows at once that n1 is not passive any more.
+// publish fakes the gossip. It records s, and immediately applies its Passive flag to the member
+// n1.
 func (r *rig) publish(s detector.State) {
 	r.mu.Lock()
 	r.said = append(r.said, s)
@@ -287,13 +288,14 @@ func (r *rig) kick() {
 	}
 }
 
-// sleep also waits for the passes that are due at its end. They would race with what the test does next.
+// sleep advances the fake clock by d, and waits for the passes that are then due, so that they do
+// not race with the test.
 func sleep(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-// kickAndWait lets the announcer see the world, and settle.
+// kickAndWait triggers a reconcile pass, and waits until the announcer is idle.
 func (r *rig) kickAndWait() {
 	r.kick()
 	synctest.Wait()
@@ -334,7 +336,7 @@ func withoutTime(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// lose takes members away.
+// lose returns a snapshot edit that removes the named members.
 func lose(names ...string) func(*plan.Snapshot) {
 	return func(s *plan.Snapshot) {
 		s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m plan.Member) bool { return slices.Contains(names, m.Name) })

@@ -24,7 +24,7 @@ func TestLeavingHandsOverBeforeItFallsSilent(t *testing.T) {
 		if said := r.lastSaid(); !said.Draining || said.Passive || len(said.Links) != 1 {
 			t.Errorf("published %+v", said)
 		}
-		// Gossip has told nobody yet, and still this node knows that it drains.
+		// The node acts on its own drain before the gossip has spread it.
 		wantAnswering(t, r, mine+" (yielding)")
 
 		sleep(300 * time.Millisecond)
@@ -148,7 +148,7 @@ func TestLeavingReportsWhatCouldNotBeWithdrawn(t *testing.T) {
 	})
 }
 
-// broken fails whatever it is asked for.
+// broken is a speaker whose Set always fails.
 type broken struct{}
 
 func (broken) Set(context.Context, []plan.Announcement) error {
@@ -157,8 +157,8 @@ func (broken) Set(context.Context, []plan.Announcement) error {
 
 func (broken) Answering() []plan.Announcement { return nil }
 
-// The kubelet kills who takes longer than its grace period: routers would be left
-// without a word, and addresses without an owner.
+// The kubelet kills a pod that exceeds its grace period. BGP sessions would then end abruptly, and
+// addresses would be left without an owner.
 func TestKubeletWaitsForTheLongestLeave(t *testing.T) {
 	const longest = 15 * time.Second
 	for pause, accepted := range map[time.Duration]bool{longest: true, longest + time.Second: false} {

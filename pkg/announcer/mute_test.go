@@ -23,13 +23,13 @@ advertisements: [{layer2: {}, bgp: {}}]
 bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}]}
 `
 
-// near gives a pipe the address that a session looks for.
+// near wraps a pipe to give it the local TCP address that a BGP session requires.
 type near struct{ net.Conn }
 
 func (near) LocalAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)} }
 
-// A router that accepts connections and says nothing takes a minute to be given
-// up. Layer 2 has every change in the pass that decides it, and its end too.
+// A router that accepts connections but never responds takes a minute to time out. That must delay
+// neither layer 2 changes nor the layer 2 shutdown.
 func TestMuteRouterDelaysNothingOnLayer2(t *testing.T) {
 	for name, far := range map[string]func(net.Conn){
 		"it reads":         func(c net.Conn) { _, _ = io.Copy(io.Discard, c) },
@@ -61,7 +61,7 @@ func muteRouter(t *testing.T, far func(net.Conn)) {
 	r.world.change(lose("n2", "n3"))
 	r.other = speaker
 	r.start(t)
-	sleep(selfstate.FirstContactTimeout) // with another announcer
+	sleep(selfstate.FirstContactTimeout) // the wait for another announcer
 	synctest.Wait()
 
 	at := func(state bgp.State, services []plan.Service, want string) {
@@ -80,7 +80,7 @@ func muteRouter(t *testing.T, far func(net.Conn)) {
 	at(bgp.Opening, all[:2], "192.0.2.10, 192.0.2.11")
 	sleep(30 * time.Second)
 	at(bgp.Opening, all[1:2], "192.0.2.11")
-	for range 60 { // until it has been given up once
+	for range 60 { // until the session has timed out once
 		sleep(time.Second)
 		synctest.Wait()
 		if speaker.Sessions()[0].State == bgp.Idle {

@@ -12,9 +12,9 @@ func TestNetworkUnavailableMakesUnfit(t *testing.T) {
 	const never = time.Hour
 	for name, c := range map[string]struct {
 		home  string
-		start func(*plan.Member) // the condition is set before the start, and this is the own member
+		start func(*plan.Member) // if set, edits the local member, and the condition is set before the start
 		after time.Duration
-		taint bool // Cilium's, in place of the condition
+		taint bool // use Cilium's taint instead of the condition
 	}{
 		"an owner":                          {home: "n1", after: time.Minute},
 		"a node without addresses":          {home: "n2"},

@@ -14,7 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// missing loses members whose Nodes are Ready, so that they may well be alive.
+// missing returns a snapshot edit that removes the named members and marks all Nodes as Ready, as
+// in a partition.
 func missing(names ...string) func(*plan.Snapshot) {
 	return func(s *plan.Snapshot) {
 		s.Nodes = slices.Clone(s.Nodes)
@@ -25,7 +26,8 @@ func missing(names ...string) func(*plan.Snapshot) {
 	}
 }
 
-// wantAsked compares what the speaker was last told about an address.
+// wantAsked checks whether the speaker's current instruction for address is to probe before
+// announcing.
 func wantAsked(t *testing.T, r *rig, address string, want bool) {
 	t.Helper()
 	for _, a := range r.wire.Answering() {
@@ -44,11 +46,11 @@ func TestMinorityAsksTheWireBeforeAnUnplannedTakeover(t *testing.T) {
 		r := newRig(t, mine, theirs)
 		r.start(t)
 		defer r.finish()
-		r.kickAndWait() // it has asked for what it took at its start
+		r.kickAndWait() // get past the probes at startup
 		wantAsked(t, r, mine, false)
 		r.world.change(missing("n3"))
 		r.kickAndWait()
-		wantAsked(t, r, mine, false) // two of three
+		wantAsked(t, r, mine, false) // two of three are a majority
 		r.world.change(missing("n2"))
 		r.kickAndWait()
 		wantAsked(t, r, theirs, true)
@@ -60,7 +62,7 @@ func TestMinorityAsksAlsoWhenAMemberHandsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)
 		r.world.change(func(s *plan.Snapshot) {
-			s.Members[2].Settling = true // so that n1 is the next
+			s.Members[2].Settling = true // makes n1 the next candidate
 			for i := range 5 {
 				name := fmt.Sprint("n", 4+i)
 				s.Nodes = append(s.Nodes, plan.Node{Name: name})
@@ -75,7 +77,7 @@ func TestMinorityAsksAlsoWhenAMemberHandsOver(t *testing.T) {
 		r.kickAndWait()
 		wantAsked(t, r, theirs, true)
 
-		// Without n2 there is nobody to say whether it is handed over.
+		// Without n2, no member can confirm the handover.
 		r.wire.takenOver()
 		r.world.change(missing("n2"))
 		r.kickAndWait()
@@ -83,8 +85,8 @@ func TestMinorityAsksAlsoWhenAMemberHandsOver(t *testing.T) {
 	})
 }
 
-// A node that hears no gossip may have missed a move. It would then answer for the
-// former owner, beside the new one.
+// A node that receives no gossip may have missed a move. Without a probe, it would do proxy ARP for
+// the former owner while the new owner also responds.
 func TestOnlyAnIsolatedStandInAsksTheWire(t *testing.T) {
 	for _, isolated := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -102,7 +104,7 @@ func TestOnlyAnIsolatedStandInAsksTheWire(t *testing.T) {
 	}
 }
 
-// Members can count differently, for example when only some have heard a good-bye.
+// Members can disagree about the quorum, for example when only some have received a leave message.
 func TestAnnouncerWithoutQuorumTellsTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)

@@ -18,7 +18,7 @@ advertisements: [{bgp: {}}]
 bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}]}
 `
 
-// newRoutedRig is a rig whose addresses are advertised to the router r1.
+// newRoutedRig returns a rig whose addresses are advertised to the BGP router r1.
 func newRoutedRig(t *testing.T, addresses ...string) *rig {
 	r := newRig(t, addresses...)
 	c, err := config.Load([]byte(routed))
@@ -72,8 +72,8 @@ func TestRouteOfANewAddressWaitsForTheDataPath(t *testing.T) {
 	})
 }
 
-// Routers keep what a restarting announcer has told them. Hearing from it
-// that it has nothing, before it knows anything, would take that away.
+// Routers retain the routes of a restarting announcer. Advertising an empty set before the sources
+// have synced would make them drop these routes.
 func TestRoutersHearNothingBeforeEverythingIsKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRoutedRig(t, "192.0.2.10")
@@ -89,7 +89,7 @@ func TestRoutersHearNothingBeforeEverythingIsKnown(t *testing.T) {
 			t.Errorf("told %q", got)
 		}
 
-		// Nor when something gets unknown again.
+		// The routes also stay if a source fails later.
 		r.world.fail(errors.New("unknown"))
 		r.kickAndWait()
 		if got := r.route.told(); got != "r1 192.0.2.10/32" {

@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// longAfterAMove is when clients surely know the owner of an address.
+// longAfterAMove is a time after which clients are assumed to have the new owner's MAC.
 const longAfterAMove = 20 * time.Second
 
 func TestMachineThatStaysHandsNothingOver(t *testing.T) {

@@ -27,7 +27,7 @@ func TestFirstRoutesWaitForTheTable(t *testing.T) {
 			sleep(want - time.Millisecond)
 			r.kickAndWait()
 			r.route.mu.Lock()
-			sets := r.route.sets // even one without routes would end a graceful restart
+			sets := r.route.sets // even a Set without routes would end a graceful restart
 			r.route.mu.Unlock()
 			if sets > 0 || !r.lastSaid().Passive {
 				t.Errorf("before %s: the router was set %d times, and the gossip has %+v", want, sets, r.lastSaid())

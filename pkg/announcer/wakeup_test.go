@@ -8,7 +8,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// No kick comes when the settling is over.
+// Nothing triggers a pass when the settling ends, so the loop needs its own timer.
 func TestLoopEndsItsSettlingInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)

@@ -19,7 +19,7 @@ func TestShutdownCheckKeepsRoutesOnlyWithoutDoubt(t *testing.T) {
 	for name, tt := range map[string]struct {
 		node               plan.Node
 		apiErr, kubeletErr error
-		after              time.Duration // until then, all is well
+		after              time.Duration // when the case's state takes effect; the node is healthy before
 		want               bool
 	}{
 		"rollout":                           {node: ready, after: time.Second, want: true},

@@ -14,8 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/status"
 )
 
-// An API server takes a patch with an empty UID for one of whatever Service has
-// the name, so a Service that is not known any more must not be written.
+// The API server applies a patch with an empty UID to any Service of that name, so a Service that
+// is no longer in the cache must not be patched.
 func TestConditionOfAnUnknownServiceIsNotWritten(t *testing.T) {
 	sink := conditionSink{cluster: &kube.Watcher{}} // without a client: a request would panic
 	err := sink.write(t.Context(), "shop/web", status.Condition{}, status.Condition{Status: "True", Reason: status.AnnouncedByLayer2})

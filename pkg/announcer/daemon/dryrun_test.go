@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// said returns a log, and what was said since the last call.
+// said returns a logger, and a function that returns the log output since its previous call.
 func said() (log *slog.Logger, since func() string) {
 	var out bytes.Buffer
 	drop := func(_ []string, a slog.Attr) slog.Attr {

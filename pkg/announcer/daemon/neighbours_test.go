@@ -10,7 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// A node that this announcer has never gossiped with is known all the same.
+// A node is recognized by its MAC even if it has never been a gossip member.
 func TestNodesAreKnownByTheirMAC(t *testing.T) {
 	h := wire.NewHost(t, "n1")
 	h.Must(h.Net.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "switch"}))

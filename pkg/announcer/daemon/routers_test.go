@@ -10,7 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// fakeBackend remembers what it was told last.
+// fakeBackend is a BGP backend that records its last peers and how it was stopped.
 type fakeBackend struct {
 	peers []string
 	ended []string
@@ -34,7 +34,7 @@ func (f *fakeBackend) Sessions() []bgp.Session {
 	return out
 }
 
-// yieldingBackend remembers whose routers are another's.
+// yieldingBackend also records the peers that belong to other backends.
 type yieldingBackend struct {
 	fakeBackend
 	yielded []string
@@ -47,7 +47,7 @@ func (y *yieldingBackend) Yield(others []plan.Peering) {
 	}
 }
 
-// A document that chooses another backend makes the one before take leave.
+// When the configuration switches backends, the previous backend must lose its peerings.
 func TestEachBackendGetsOnlyItsOwnPeerings(t *testing.T) {
 	one, two := &yieldingBackend{}, &fakeBackend{}
 	all := routers{config.Embedded: one, config.FRR: two}

@@ -14,8 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The rankings were computed with printf and sha256sum. An announcer that
-// ranks otherwise would not agree with those of other releases.
+// The rankings were computed with printf and sha256sum. Changing them would make this release elect
+// different owners than other releases.
 func TestRankNeverChanges(t *testing.T) {
 	candidates := []string{"n1", "n2", "n3", "node-a", "worker-7.example.net"}
 	for address, want := range map[string]string{
@@ -109,7 +109,7 @@ func TestAddressesSpreadOverTheNodes(t *testing.T) {
 	}
 }
 
-// naiveRank is the reference system's way: the hash inside the comparator.
+// naiveRank is the reference implementation of Rank. It hashes inside the sort's comparator.
 func naiveRank(candidates []string, address netip.Addr) []string {
 	out := slices.Clone(candidates)
 	hash := func(node string) string {
@@ -151,7 +151,7 @@ func BenchmarkRank500Nodes(b *testing.B) {
 	}
 }
 
-// BenchmarkNaive500Nodes is the yardstick: what a hash inside the comparator costs.
+// BenchmarkNaive500Nodes is the baseline: it hashes inside the sort's comparator.
 func BenchmarkNaive500Nodes(b *testing.B) {
 	candidates, address := benchNodes(500), netip.MustParseAddr("192.0.2.10")
 	less := func(x, y string) int {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// Whoever comes and goes, and whoever is a candidate: the favourites give what
-// an election from nothing gives, or say that they cannot.
+// After any changes to the nodes and candidates, the cache must either match an uncached election
+// or report a miss.
 func TestFavouritesFollowTheNodes(t *testing.T) {
 	told, silent := 0, 0
 	for seed := range uint64(200) {
@@ -52,7 +52,7 @@ func TestFavouritesFollowTheNodes(t *testing.T) {
 			}
 		}
 	}
-	if silent > told/2 { // a quarter of the nodes is too few
+	if silent > told/2 { // misses are expected when only a quarter of the nodes are candidates
 		t.Errorf("no answer %d times, an answer only %d times", silent, told)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// The hasher takes the sum out of a hash in its own way: it is the sum of
-// SHA-256 all the same, whatever the length of the text.
+// The hasher pads by hand and reads the hash's internal state. The result must equal sha256.Sum256
+// for every input length.
 func TestHasherSumsLikeSHA256(t *testing.T) {
 	for _, a := range []string{"0.0.0.0", "192.0.2.10", "2001:db8:51::40", "2001:db8:1111:2222:3333:4444:5555:6666"} {
 		address := netip.MustParseAddr(a)

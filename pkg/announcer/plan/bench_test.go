@@ -30,7 +30,7 @@ func benchDecide(b *testing.B, s Snapshot) {
 	}
 }
 
-// BenchmarkNaive5000AddressesOn50Nodes is the yardstick.
+// BenchmarkNaive5000AddressesOn50Nodes is the baseline for the benchmarks of Decide.
 func BenchmarkNaive5000AddressesOn50Nodes(b *testing.B) {
 	s := largeCluster(b, 5000, 50, false)
 	for b.Loop() {
@@ -38,8 +38,8 @@ func BenchmarkNaive5000AddressesOn50Nodes(b *testing.B) {
 	}
 }
 
-// naiveRanking is the rule of others: per Service the nodes are filtered and
-// then sorted with a hash inside the comparator.
+// naiveRanking runs an unoptimized election, as other load balancers do: for each Service it
+// filters the nodes, and sorts them with a comparator that hashes.
 func naiveRanking(s Snapshot) {
 	for _, svc := range s.Services {
 		a := svc.Addresses[0]
@@ -58,8 +58,8 @@ func naiveRanking(s Snapshot) {
 	}
 }
 
-// largeCluster has one Service per address with four endpoints, and a node in
-// fifty that is left out.
+// largeCluster returns a snapshot with one Service per address, each with four endpoints. One node
+// in fifty is excluded. local selects externalTrafficPolicy Local.
 func largeCluster(b testing.TB, addresses, nodes int, local bool) Snapshot {
 	configs, err := loadDocuments()
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// twoNodes has one address, at home on a, with pods on a and b.
+// twoNodes returns a snapshot with nodes a and b, and one Service that has pods on both. Its
+// address's home (assigned node) is a.
 func twoNodes(t *testing.T) Snapshot {
 	s := Snapshot{Node: "b", Config: causeConfig(t, "")}
 	for _, name := range []string{"a", "b"} {
@@ -44,7 +45,7 @@ func TestChangesHaveTheirCause(t *testing.T) {
 	}
 	for _, c := range []struct {
 		edit        func(*Snapshot)
-		there, back Cause // back: of the opposite change
+		there, back Cause // the causes of the edit and of its reversal
 	}{
 		{gone(CauseMachineSilent), CauseMachineSilent, CauseNodeAvailable},
 		{gone(CauseStandInEnded), CauseStandInEnded, CauseNodeAvailable},

@@ -12,12 +12,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// censusOf makes a snapshot with one Ready Node for each word. The first is this node.
-// Each letter says something about its Node or announcer:
+// censusOf returns a snapshot with one Node for each space-separated word. The first is the local
+// node. Nodes are Ready by default, and each letter sets a property:
 //
-//	m member    h held      r held, restarts     d member, drains
-//	- unseen    x departed while it drained      l left
-//	n NotReady  u unreachable   w Windows        o other than the advertisement selects
+//	m  member               h  announcer down         r  announcer restarting
+//	d  draining member      -  never seen             x  departed while draining
+//	l  shut down cleanly    n  NotReady               u  tainted as unreachable
+//	w  Windows              o  not selected by the advertisement
 func censusOf(t *testing.T, words string) Snapshot {
 	t.Helper()
 	c, err := config.Load([]byte(documentHead + defaultPools + "advertisements: [{name: lan, nodeSelector: '!other', layer2: {}}]"))
@@ -110,7 +111,7 @@ func TestConfidenceNeverMakesTwoMajorities(t *testing.T) {
 	}
 }
 
-// A node that may be cut off must not ask the controller to replace a home that it misses.
+// A node that may be partitioned must not make the controller replace a home that it cannot reach.
 func TestOnlyASureAnnouncerAsksForAnotherHome(t *testing.T) {
 	address := netip.MustParseAddr("192.0.2.10")
 	for _, c := range []struct {
@@ -137,7 +138,7 @@ func TestOnlyASureAnnouncerAsksForAnotherHome(t *testing.T) {
 	}
 }
 
-// A preferred node may take an address just as it is cut off. The home goes on serving it then.
+// A preferred node may win an address just as it is cut off, while the home keeps serving it.
 func TestAnnouncerThatIsBeingCutOffAsksForNoPreferredHome(t *testing.T) {
 	address := netip.MustParseAddr("192.0.2.10")
 	c, err := config.Load([]byte(documentHead + defaultPools + "advertisements: [{name: lan, layer2: {prefer: edge}}]"))
@@ -158,7 +159,8 @@ func TestAnnouncerThatIsBeingCutOffAsksForNoPreferredHome(t *testing.T) {
 	}
 }
 
-// A node that says that it is unplugged has no vote, unless this one may be the same.
+// A node that reports a lost management carrier has no vote, unless the local node may have lost
+// its own too.
 func TestConfidenceBesideAnUnpluggedNode(t *testing.T) {
 	for _, c := range []struct {
 		what, nodes string

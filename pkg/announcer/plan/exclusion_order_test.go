@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// flaw is one thing that keeps a node from announcing.
+// flaw is a defect that excludes or demotes a node, and the reason that it should produce.
 type flaw struct {
 	reason Reason
 	apply  func(*flawed)
@@ -22,11 +22,11 @@ type flawed struct {
 	Node
 	Member
 	absent, mute bool // no Node object, no announcer
-	ready        bool // the endpoint is there
+	ready        bool // the node has a ready endpoint
 }
 
-// flaws are sorted: what comes first keeps the node out whatever comes later, and
-// the last ones only put it behind.
+// flaws is sorted by precedence. An earlier flaw excludes the node regardless of later flaws, and
+// the last flaws only lower its rank.
 var flaws = []flaw{
 	{NoAnnouncer, func(n *flawed) { n.mute = true }},
 	{Passive, func(n *flawed) { n.Passive = true }},
@@ -53,7 +53,7 @@ func TestNoWeakerReasonHidesAStrongerOne(t *testing.T) {
 	for i, stronger := range flaws {
 		for _, weaker := range flaws[i:] {
 			if stronger.reason == NoAnnouncer && weaker.reason == NodeMissing {
-				continue // nobody knows of such a node
+				continue // such a node is not in the snapshot at all
 			}
 			s := flawedCluster(t, stronger, weaker)
 			v := Decide(s)[0]
@@ -64,7 +64,7 @@ func TestNoWeakerReasonHidesAStrongerOne(t *testing.T) {
 				t.Errorf("%s and %s: counted as %v", stronger.reason, weaker.reason, v.LeftOut)
 			}
 			if i > slices.IndexFunc(flaws, func(f flaw) bool { return f.reason == NoLocalEndpoint }) {
-				continue // routers hear nothing of a node that drains, and something of the others where nobody else serves
+				continue // for BGP, a draining node advertises nothing, and the others are a last resort
 			}
 			for _, h := range Advertisers(s, v.Address) {
 				ofLinks := stronger.reason == NoInterface || stronger.reason == NotInSubnet
@@ -76,7 +76,7 @@ func TestNoWeakerReasonHidesAStrongerOne(t *testing.T) {
 	}
 }
 
-// flawedCluster has a node with some flaws and one without any.
+// flawedCluster returns a snapshot with one node that has the given flaws, and one healthy node.
 func flawedCluster(t *testing.T, flaws ...flaw) Snapshot {
 	t.Helper()
 	c, err := config.Load([]byte(documentHead + defaultPools + `

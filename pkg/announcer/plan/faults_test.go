@@ -10,8 +10,8 @@ import (
 	"golang.org/x/tools/txtar"
 )
 
-// cluster reads a cluster in the form of the scenarios, under a configuration
-// in the form that users write.
+// cluster builds a snapshot from document, a configuration in YAML, and text, a cluster in the
+// format of the scenario files.
 func cluster(t *testing.T, document, text string) Snapshot {
 	t.Helper()
 	return parseScenario(t, &txtar.Archive{Files: []txtar.File{
@@ -19,7 +19,7 @@ func cluster(t *testing.T, document, text string) Snapshot {
 	}})
 }
 
-// wantDeeds compares what the announcers of all nodes do.
+// wantDeeds checks that the layer 2 actions of all nodes in s match the lines in want.
 func wantDeeds(t *testing.T, s Snapshot, want ...string) {
 	t.Helper()
 	got := strings.Split(strings.TrimSuffix(deeds(s), "\n"), "\n")
@@ -29,8 +29,8 @@ func wantDeeds(t *testing.T, s Snapshot, want ...string) {
 }
 
 func TestAddressesPutIntoAStatusByHandAreNeverAnnounced(t *testing.T) {
-	// The router's address is nobody's that we know of: it is the CCM that does
-	// not confirm it. The others are refused even if it did.
+	// The announcer cannot recognize the router's IP, and rejects it only because the controller
+	// has not confirmed it. The other IPs are rejected even if they are confirmed.
 	s := cluster(t, ``, `
 nodes: {n1: {addresses: [192.0.2.1]}, n2: {addresses: [192.0.2.2]}}
 services:
@@ -47,8 +47,8 @@ services:
   shop/http: {addresses: [192.0.2.40], local: true, ready: [n1, n3]}
   shop/https: {addresses: [192.0.2.40], local: true, ready: [n2, n3]}
 `)
-	// n1 and n2 serve one of the Services each. That is enough to answer until
-	// n3 does, and not enough to be its rival.
+	// n1 and n2 each serve one of the Services. That lets them respond until n3 takes over, but
+	// does not make them candidates.
 	wantDeeds(t, s,
 		"n1 would hand over 192.0.2.40 on eth0", "n2 would hand over 192.0.2.40 on eth0", "n3 announces 192.0.2.40 on eth0")
 }
@@ -90,7 +90,7 @@ services:
   shop/web: {addresses: [192.0.2.10], ready: [n1]}
 `)
 	before := Decide(s)
-	s.Services = nil // it became ExternalName: the source does not bring it any more
+	s.Services = nil // the Service became ExternalName, so the source omits it
 	wantDeeds(t, s, "")
 	want := []Change{{Address: netip.MustParseAddr("192.0.2.10"), From: "n2", Cause: Released}}
 	if got := Diff(before, Decide(s)); !reflect.DeepEqual(got, want) {
@@ -258,9 +258,8 @@ services:
 	wantDeeds(t, s, "n1 announces 192.0.2.40 on eth1", "n1 announces 198.51.100.40 on eth0")
 }
 
-// The rule is documented: who comes back has settled before it takes its
-// addresses back, so that one failure breaks long sessions once and not twice
-// in a row.
+// As documented, a returning node finishes its hold-down before it takes its addresses back, so
+// that one failure does not break long-lived connections twice in a row.
 func TestReturnedNodeTakesNothingBackWhileItSettles(t *testing.T) {
 	text := `
 nodes: {n1: {}, n2: {STATE}, n3: {}}

@@ -10,7 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// forwardingPair returns the view of node a, which has forwarding off on eth0 and on on eth1.
+// forwardingPair returns a two-node snapshot as seen from node a, which has IP forwarding disabled
+// on eth0 and enabled on eth1. advertisement is the YAML of the advertisements.
 func forwardingPair(t *testing.T, advertisement string) Snapshot {
 	t.Helper()
 	c, err := config.Load([]byte("apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + `
@@ -72,7 +73,7 @@ func TestEffectOfSysctls(t *testing.T) {
 	}
 }
 
-// Earlier releases know neither reason, so the owner must be the same as with an unknown one.
+// Earlier releases define neither reason, so the owner must be the same as for an unknown reason.
 func TestForwardingFaultsMoveTheOwnerAndOnlySysctlsWithdrawRoutes(t *testing.T) {
 	for reason, routes := range map[Reason]int{ForwardingOff: 0, NotForwarding: 1, "Unknown": 0} {
 		s := forwardingPair(t, "{name: l, layer2: {}}, {name: r, bgp: {}}")
@@ -94,7 +95,7 @@ func TestForwardingFaultsMoveTheOwnerAndOnlySysctlsWithdrawRoutes(t *testing.T) 
 func TestSysctlsCountOnTheLinksToBGPPeers(t *testing.T) {
 	for peer, everywhere := range map[string]bool{
 		"192.0.2.254":   true,  // a neighbour on eth0
-		"203.0.113.254": false, // no neighbour, so its packets may also arrive on eth1
+		"203.0.113.254": false, // not directly connected, so its packets may also arrive on eth1
 	} {
 		s := forwardingPair(t, "{name: r, bgp: {}}")
 		s.Config.BGP.Peers[0].Address = netip.MustParseAddr(peer)

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// The naive rules check homes that are Keeping among eight nodes. This has more nodes than a Verdict names.
+// The reference implementation covers Keeping homes with eight nodes. This test uses more nodes
+// than a Verdict lists.
 func TestKeepingHomeRanksAsIfItHadSettled(t *testing.T) {
 	for _, oneSettledIn := range []int{3, 10, 1000} {
 		keeping := withHomes(largeCluster(t, 60, 60, false), 1)

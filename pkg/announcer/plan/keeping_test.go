@@ -26,7 +26,7 @@ func TestKeepingMovesNoAddress(t *testing.T) {
 	}
 }
 
-// The next announcer may decide before this one has noticed that it is no longer alone.
+// A second announcer may run its election before the first has noticed it.
 func TestAnnouncerInAMinorityKeepsItsHomesOnlyAsTheFirst(t *testing.T) {
 	s := censusOf(t, "m - - -")
 	s.Members[0].Settling = true

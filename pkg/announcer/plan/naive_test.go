@@ -19,8 +19,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// The rules once more, without anything that makes them fast: every address,
-// every node and every Service is looked at anew.
+// naiveDecide is the reference implementation of Decide. It evaluates every address, node and
+// Service from scratch, without caches.
 
 func naiveDecide(s Snapshot) []Verdict {
 	addresses := map[netip.Addr]bool{}
@@ -123,7 +123,7 @@ func naiveMinority(s Snapshot) bool {
 	return missed && cmp.Or(votes, len(s.Members)+tieBreak) <= 0
 }
 
-// naiveRules is the lowest number of rules that a member knows.
+// naiveRules returns the newest version of the election rules that all members support.
 func naiveRules(s Snapshot) int {
 	rules := []int{election.Rules}
 	for _, m := range s.Members {
@@ -179,8 +179,8 @@ func naiveMatching(s Snapshot, a netip.Addr, svc Service) []config.Advertisement
 	return out
 }
 
-// naivePoll fills in candidates, best first, and exclusions; it returns the
-// Services that decided.
+// naivePoll fills in v's candidates, best first, and excluded nodes for address a. It returns the
+// subset of the given Services that determined the candidates.
 func naivePoll(s Snapshot, a netip.Addr, heard []Service, v *Verdict) []Service {
 	order := []Reason{"", Settling, Stale, Draining, NodeNotReady, NetworkUnavailable, DataPathDown, LinkDown}
 	inSubnet := false
@@ -235,7 +235,8 @@ func naivePoll(s Snapshot, a netip.Addr, heard []Service, v *Verdict) []Service 
 	return heard
 }
 
-// naiveGroups returns which Services may decide together, first without the parting ones.
+// naiveGroups returns the subsets of the Services on address a for which to seek a node, in two
+// rounds. Services that an edit has made incompatible are tried alone only in the second round.
 func naiveGroups(s Snapshot, a netip.Addr, heard []Service) [2][][]Service {
 	var atHome, ordered []Service
 	for _, svc := range heard {
@@ -260,8 +261,8 @@ func naiveGroups(s Snapshot, a netip.Addr, heard []Service) [2][][]Service {
 	return [2][][]Service{append([][]Service{heard, matching}, alone...), parting}
 }
 
-// naiveSuits tells whether a Node is selected for a Service, and has an endpoint for it. Unless
-// links is nil, one of them must do too.
+// naiveSuits reports whether the named Node is selected for svc and has the endpoint that svc
+// needs. If links is not nil, it must also contain a usable interface.
 func naiveSuits(s Snapshot, a netip.Addr, name string, links []Link, svc Service) bool {
 	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == name })
 	return i >= 0 && naiveServiceFault(s, a, s.Nodes[i], links, svc, naiveRules(s)) == ""
@@ -317,7 +318,7 @@ func naiveMember(s Snapshot, name string) Member {
 	return m
 }
 
-// naiveLinksDown tells whether a member's links for a Service are there but down.
+// naiveLinksDown reports whether member m has interfaces for address a of svc, but they are down.
 func naiveLinksDown(s Snapshot, a netip.Addr, m Member, svc Service) bool {
 	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == m.Name })
 	var wishes []config.Layer2
@@ -394,8 +395,8 @@ func naiveFault(s Snapshot, a netip.Addr, name string, services []Service, lastR
 	return ""
 }
 
-// naiveAstray tells whether a node would announce an address for a Service
-// outside of its subnet, or may do so.
+// naiveAstray reports whether the named node would announce address a of svc on an interface
+// outside the address's subnet.
 func naiveAstray(s Snapshot, a netip.Addr, name string, svc Service) bool {
 	for _, n := range s.Nodes {
 		for _, ad := range naiveMatching(s, a, svc) {
@@ -415,7 +416,8 @@ func naiveAstray(s Snapshot, a netip.Addr, name string, svc Service) bool {
 	return true
 }
 
-// naiveRemoval says how a Node is going to be removed.
+// naiveRemoval returns NodeDeleting or Tainted if the named Node is about to be removed, and ""
+// otherwise.
 func naiveRemoval(s Snapshot, name string) Reason {
 	for _, n := range s.Nodes {
 		switch {
@@ -468,7 +470,8 @@ func TestDecideAgreesWithTheNaiveRules(t *testing.T) {
 	}
 }
 
-// difference is empty for deeply equal values. Looking for it is slow.
+// difference returns a diff of want and got, or "" if they are deeply equal. It checks equality
+// first, because diffing is slow.
 func difference(want, got any) string {
 	if reflect.DeepEqual(want, got) {
 		return ""
@@ -476,7 +479,7 @@ func difference(want, got any) string {
 	return gocmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{}, netip.Prefix{}), cmpopts.IgnoreUnexported(Verdict{}))
 }
 
-// documents are the configurations to draw from. None of the pools holds 198.51.100.0/24.
+// documents lists the configurations for random snapshots. No pool contains 198.51.100.0/24.
 var documents = []string{
 	``,
 	`excludeLabel: ignore
@@ -518,8 +521,8 @@ var loadDocuments = sync.OnceValues(func() ([]config.Config, error) {
 	return out, nil
 })
 
-// randomSnapshot draws from few values, so that Services share addresses and
-// nodes fail filters often, and combinations of that occur.
+// randomSnapshot returns a pseudo-random cluster for seed. It draws from few values, so that shared
+// addresses, excluded nodes and their combinations are common.
 func randomSnapshot(t testing.TB, seed uint64) Snapshot {
 	r := rand.New(rand.NewPCG(seed, 1))
 	configs, err := loadDocuments()

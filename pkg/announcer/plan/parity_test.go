@@ -2,10 +2,9 @@ package plan
 
 import "testing"
 
-// TestParityOwnersFollowSelectorsAndNodes: what users of MetalLB rely on when
-// they edit labels of nodes and Services and selectors of advertisements. The
-// owner of the address at each step follows from the cluster at that step
-// alone, so what moves away comes back.
+// TestParityOwnersFollowSelectorsAndNodes covers the behaviour that MetalLB users rely on when they
+// edit labels and selectors. At each step the owner depends only on the current cluster state, so
+// undoing an edit moves the address back.
 func TestParityOwnersFollowSelectorsAndNodes(t *testing.T) {
 	const service = `services: {shop/web: {addresses: [192.0.2.10], ready: [n1, n2], labels: {app: web}}}`
 	const three = "nodes: {n1: {labels: {name: n1}}, n2: {labels: {name: n2}}, n3: {labels: {name: n3}}}\n"

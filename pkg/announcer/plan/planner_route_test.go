@@ -27,7 +27,7 @@ bgp:
   - {name: r4, address: 192.0.15.254, asn: 64501, localASN: 65010}
 `
 
-// routedCluster is a largeCluster whose nodes speak with four routers.
+// routedCluster returns a largeCluster whose nodes peer with four BGP routers.
 func routedCluster(t testing.TB, addresses, nodes int, local bool) Snapshot {
 	t.Helper()
 	s := largeCluster(t, addresses, nodes, local)
@@ -38,8 +38,7 @@ func routedCluster(t testing.TB, addresses, nodes int, local bool) Snapshot {
 	return s
 }
 
-// aggregated is the document of routedCluster with prefixes instead of single
-// addresses.
+// aggregated returns the configuration of routedCluster with the given aggregation length.
 func aggregated(t *testing.T, length int) config.Config {
 	t.Helper()
 	c, err := config.Load([]byte(strings.Replace(fourRouters, "bgp: {", fmt.Sprintf("bgp: {aggregationLength: %d, ", length), 1)))
@@ -49,7 +48,7 @@ func aggregated(t *testing.T, length int) config.Config {
 	return c
 }
 
-// An aggregate is there for as long as any address in it is.
+// An aggregate is advertised as long as any address in it is in use.
 func TestAggregateIsToldWhileAnyMemberIs(t *testing.T) {
 	s := routedCluster(t, 6, 3, false)
 	s.Config = aggregated(t, 30)
@@ -96,7 +95,7 @@ func TestPlannerTellsRoutersWhatPeeringsDoes(t *testing.T) {
 		s := all
 		var p Planner
 		for step := range 25 {
-			s.Config = all.Config // happen changes it
+			s.Config = all.Config // the random change may have replaced it
 			p.Decide(s)
 			want := Peerings(s)
 			if got := p.Peerings(); !reflect.DeepEqual(got, want) {
@@ -116,14 +115,14 @@ func TestPlannerTellsRoutersWhatPeeringsDoes(t *testing.T) {
 	}
 }
 
-// unfit has all members take themselves for unfit.
+// unfit marks all members as unfit, in place.
 func unfit(members []Member) {
 	for i := range members {
 		members[i].Unfit = [...]Reason{NodeNotReady, DataPathDown}[i%2]
 	}
 }
 
-// What a node says of all others is what they do.
+// Advertisers, computed on one node, must match the routes that each node computes for itself.
 func TestAdvertisersAreThoseWhoTellRouters(t *testing.T) {
 	compared := 0
 	for seed := range uint64(20) {
@@ -164,8 +163,8 @@ func TestAdvertisersAreThoseWhoTellRouters(t *testing.T) {
 	}
 }
 
-// A Service says of how many nodes routers hear of it, also where it shares its
-// address and a node can serve it but not the others.
+// The number of advertising nodes must be right for each Service, even if it shares its address and
+// a node can serve only some of the Services.
 func TestServicesSayHowManyNodesTellRouters(t *testing.T) {
 	fewer := 0
 	for seed := range uint64(20) {
@@ -227,8 +226,8 @@ func BenchmarkPlanner2000ServicesWith4Routers(b *testing.B) {
 	}
 }
 
-// BenchmarkPlannerChangedEndpointByBGP has 1,000 Services, of which one gets another
-// endpoint in each pass.
+// BenchmarkPlannerChangedEndpointByBGP measures a pass with 1,000 Services in which one endpoint
+// has changed.
 func BenchmarkPlannerChangedEndpointByBGP(b *testing.B) {
 	for _, nodes := range []int{10, 100, 1000} {
 		for _, policy := range []string{"Cluster", "Local"} {
@@ -243,7 +242,8 @@ func BenchmarkPlannerChangedEndpointByBGP(b *testing.B) {
 	}
 }
 
-// endpointChanger returns a function that moves one endpoint of 1,000 Services and decides.
+// endpointChanger returns a function that moves one endpoint in a cluster of 1,000 Services, and
+// reruns the election.
 func endpointChanger(t testing.TB, nodes int, local bool) func() (Snapshot, []Verdict) {
 	s := routedCluster(t, 1000, nodes, local)
 	other := s
@@ -261,8 +261,8 @@ func endpointChanger(t testing.TB, nodes int, local bool) func() (Snapshot, []Ve
 	}
 }
 
-// The work for each Service must not grow with the nodes. Allocated bytes measure it, because
-// the machine's load does not change them. A list of 1,000 nodes for each would be 8 MB.
+// The work per Service must not grow with the number of nodes. The test measures allocated bytes,
+// which do not depend on CPU load. A list of 1,000 nodes per Service would take 8 MB.
 func TestChangedEndpointByBGPCostsNoListOfNodesPerService(t *testing.T) {
 	allocated := func(nodes int) int64 {
 		pass := endpointChanger(t, nodes, false)

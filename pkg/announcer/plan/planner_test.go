@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// Whatever happens, in whatever order: a Planner that remembers decides what
-// one decides who has forgotten everything.
+// After any sequence of changes, a Planner must return the same results as the uncached Decide.
 func TestPlannerDecidesLikeDecide(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 9))
@@ -24,7 +23,7 @@ func TestPlannerDecidesLikeDecide(t *testing.T) {
 		var p Planner
 		for step := range 25 {
 			want := Decide(s)
-			for range 1 + r.IntN(2) { // now and then nothing has changed
+			for range 1 + r.IntN(2) { // sometimes repeat the pass without a change
 				if got := p.Decide(s); !reflect.DeepEqual(got, want) {
 					t.Fatalf("seed %d, step %d:\n%s", seed, step, difference(want, got))
 				}
@@ -34,7 +33,8 @@ func TestPlannerDecidesLikeDecide(t *testing.T) {
 	}
 }
 
-// happen lets one random thing happen. It changes no list in place.
+// happen returns s with one random change, such as a lost member. all is the initial snapshot, from
+// which removed items are restored. No slice is modified in place.
 func happen(t *testing.T, r *rand.Rand, s, all Snapshot, seed uint64) Snapshot {
 	switch r.IntN(8) {
 	case 0, 1:

@@ -14,7 +14,7 @@ import (
 
 const seeds = 500
 
-// asSeenBy returns the snapshot that another node has when all have the same view.
+// asSeenBy returns s with node as the local node.
 func asSeenBy(s Snapshot, node string) Snapshot {
 	s.Node, s.Links = node, nil
 	for _, m := range s.Members {
@@ -25,7 +25,8 @@ func asSeenBy(s Snapshot, node string) Snapshot {
 	return s
 }
 
-// told gives every member links, because a node always knows its own.
+// told returns s with each member's unknown interfaces replaced by an empty list. All nodes then
+// have the same view, because a node's own interfaces are never unknown to it.
 func told(s Snapshot) Snapshot {
 	s.Members = slices.Clone(s.Members)
 	for i := range s.Members {
@@ -69,7 +70,7 @@ func TestNodesWithOneViewAgreeOnOneOwner(t *testing.T) {
 	}
 }
 
-// common leaves out what each node says for itself.
+// common returns a copy of verdicts without the fields that are specific to the local node.
 func common(verdicts []Verdict) []Verdict {
 	out := slices.Clone(verdicts)
 	for i := range out {
@@ -106,7 +107,7 @@ func shuffle[T any](r *rand.Rand, list []T) []T {
 	return list
 }
 
-// oneRelease returns a snapshot whose members all know the same rules.
+// oneRelease returns s with all members on the current version of the election rules.
 func oneRelease(s Snapshot) Snapshot {
 	s.Members = slices.Clone(s.Members)
 	for i := range s.Members {
@@ -115,8 +116,8 @@ func oneRelease(s Snapshot) Snapshot {
 	return s
 }
 
-// A node that has just come may be given what it leaves again once it has told its
-// links; so the next two are about nodes that have.
+// A node that has just joined may win addresses that it loses again once it has gossiped its
+// interfaces. The next two tests therefore use only nodes with known interfaces.
 
 func TestLosingANodeMovesOnlyItsAddresses(t *testing.T) {
 	for seed := range uint64(seeds) {
@@ -195,7 +196,7 @@ func TestAtMostOneLinkPerLAN(t *testing.T) {
 	}
 }
 
-// Diff applied to what was gives what is: nothing that happened is missing.
+// Applying Diff to the old owners must give the new owners.
 func TestDiffLeadsFromOnePassToTheNext(t *testing.T) {
 	for seed := range uint64(seeds) {
 		before, after := Decide(randomSnapshot(t, seed)), Decide(randomSnapshot(t, seed+1))
@@ -249,8 +250,8 @@ func TestExplainGivesTheSameVerdictWithTheWholeRanking(t *testing.T) {
 	}
 }
 
-// A rolling update: as long as one announcer is of the release before, those of
-// the new one decide as it does, though they know more.
+// During a rolling update, new announcers must elect the same owners as the old release while any
+// old announcer remains.
 func TestReleasesSideBySideAgreeOnEachOwner(t *testing.T) {
 	mixed := 0
 	for seed := range uint64(4 * seeds) {
@@ -263,7 +264,7 @@ func TestReleasesSideBySideAgreeOnEachOwner(t *testing.T) {
 		old := s
 		old.Members = slices.Clone(s.Members)
 		for i := range old.Members {
-			old.Members[i].Rules = rulesOf(s.Members) // all that it can hear
+			old.Members[i].Rules = rulesOf(s.Members) // the old release supports no newer version
 		}
 		if got, want := owners(Decide(s)), owners(naiveDecide(old)); !maps.Equal(got, want) {
 			t.Fatalf("seed %d: the old release elects\n%v\nthe new one\n%v", seed, want, got)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestEveryReasonHasAMeaning reads the reasons from where they are declared.
+// TestEveryReasonHasAMeaning finds the reasons by parsing reason.go.
 func TestEveryReasonHasAMeaning(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "reason.go", nil, 0)
 	if err != nil {

@@ -19,8 +19,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// TestScenarios decides what the files in testdata describe and compares with
-// what they say, first one node's verdicts, then what every node does.
+// TestScenarios runs the election for each file in testdata, and compares one node's verdicts and
+// every node's actions with the expected output in the file.
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txtar")
 	if err != nil || len(files) == 0 {
@@ -54,7 +54,8 @@ func runScenario(t *testing.T, file string) {
 	golden.Check(t, file, string(txtar.Format(archive)))
 }
 
-// deeds says what the announcer of each node does, all having the same view.
+// deeds describes, one line per address and node, what each running announcer does by layer 2 if
+// all see the cluster as s.
 func deeds(s Snapshot) string {
 	var b strings.Builder
 	links := map[string][]Link{s.Node: s.Links}
@@ -87,7 +88,8 @@ func deeds(s Snapshot) string {
 	return b.String()
 }
 
-// heraldsOf says of each address who tells routers of it, and why others do not.
+// heraldsOf describes, one line per address, the BGP peers to which each node advertises it, or the
+// reason why the node does not.
 func heraldsOf(s Snapshot) string {
 	var b strings.Builder
 	for _, v := range Decide(s) {
@@ -104,7 +106,7 @@ func heraldsOf(s Snapshot) string {
 	return b.String()
 }
 
-// routes says what the announcer of each node tells its routers.
+// routes describes the BGP sessions and routes of each member as text.
 func routes(s Snapshot) string {
 	var b strings.Builder
 	for _, m := range s.Members {
@@ -133,14 +135,14 @@ func routes(s Snapshot) string {
 	return b.String()
 }
 
-// The cluster of a scenario, in a form that is quick to read. What is left out
-// is as it should be: a node has a Node object, a live announcer, and a link
-// eth0 in 192.0.2.0/24 and 2001:db8::/64.
+// These types define the compact cluster format of the scenario files. Omitted fields default to a
+// healthy node, with a Node object, a live announcer, and an interface eth0 in 192.0.2.0/24 and
+// 2001:db8::/64.
 type (
 	scenarioDoc struct {
 		View     string // the node whose verdicts are shown; default n1
 		Reserved []netip.Addr
-		NextHops []netip.Addr // of all nodes
+		NextHops []netip.Addr // the same on all nodes
 		Nodes    map[string]nodeDoc
 		Services map[string]serviceDoc // by namespace/name
 	}
@@ -151,7 +153,7 @@ type (
 		Object             string // missing, deleting
 		NetworkUnavailable bool
 		Drain, Cordoned    bool
-		Announcer          string // none, away, awaited, passive, draining, departed; for the last the Node must be ready to be missed
+		Announcer          string // none, away, awaited, passive, draining, departed (counts as missing only if Ready)
 		Standing           string // settling, keeping, stale, noSession, or the reason why it is unfit
 		Rules              int    // default: the newest
 		Ready              bool
@@ -170,7 +172,7 @@ type (
 	serviceDoc struct {
 		Addresses   []netip.Addr
 		Labels      map[string]string
-		Homes       []string // of the addresses, in their order
+		Homes       []string // parallel to Addresses
 		Age         int      // minutes
 		Local       bool
 		StayWithPod bool

@@ -13,7 +13,8 @@ func naiveSpreads(s Snapshot) bool {
 	return naiveRules(s) >= 3 && s.Config.Placement == config.PlaceSpread
 }
 
-// naiveHome returns the home of an address, where homes count.
+// naiveHome returns the home (assigned node) of address a, or "" if it has none or homes are
+// ignored.
 func naiveHome(s Snapshot, a netip.Addr) (home string) {
 	for _, svc := range naiveHolders(s, a) {
 		if svc.Allocated && !svc.Deleting && naiveRules(s) >= 3 && s.Config.Placement == config.PlaceSpread {
@@ -23,7 +24,8 @@ func naiveHome(s Snapshot, a netip.Addr) (home string) {
 	return home
 }
 
-// naiveOrder sorts candidates that the hash has ranked by weight and home.
+// naiveOrder re-sorts v's candidates, which are in hash order, by preference weight and home
+// (assigned node).
 func naiveOrder(s Snapshot, v *Verdict, deciding []Service) {
 	v.Home = naiveHome(s, v.Address)
 	advertisements := map[string]config.Advertisement{}
@@ -44,12 +46,14 @@ func naiveOrder(s Snapshot, v *Verdict, deciding []Service) {
 	slices.SortStableFunc(v.Candidates, func(a, b string) int { return cmp.Or(naiveCompare(v, a, b), trueFirst(a == v.Home, b == v.Home)) })
 }
 
-// naiveCompare is 0 for candidates that are equally good.
+// naiveCompare orders candidates a and b by health tier and preference weight, best first. It
+// returns 0 if they are equally good.
 func naiveCompare(v *Verdict, a, b string) int {
 	return cmp.Or(slices.Index(tierReasons[:], v.Behind[a])-slices.Index(tierReasons[:], v.Behind[b]), v.Weights[b]-v.Weights[a])
 }
 
-// naiveSpread takes the addresses of each Service apart, the oldest Service first.
+// naiveSpread moves the addresses of each Service to different nodes, starting with the oldest
+// Service.
 func naiveSpread(s Snapshot, verdicts []Verdict) {
 	done := map[netip.Addr]bool{}
 	byAge := func(a, b Service) int { return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.Name, b.Name)) }
@@ -91,9 +95,9 @@ func naiveSeparate(s Snapshot, group []*Verdict, done map[netip.Addr]bool) {
 	}
 }
 
-// withoutSiblings gives each address a Service of its own. Siblings that are both
-// away from home can displace each other; package placement tests them with the
-// controller, which prevents that.
+// withoutSiblings returns s with a separate Service for each address. Two addresses of one Service
+// that are both off their assigned nodes can displace each other. The controller prevents that, and
+// package placement tests it.
 func withoutSiblings(s Snapshot) Snapshot {
 	all := s.Services
 	s.Services = nil
@@ -107,8 +111,8 @@ func withoutSiblings(s Snapshot) Snapshot {
 	return s
 }
 
-// withHomes makes Services with size addresses out of those of a large cluster,
-// gives each address a home, and prefers nine nodes in ten.
+// withHomes merges the Services of a largeCluster into Services with size addresses each. It gives
+// every address a home (assigned node), and prefers nine nodes in ten.
 func withHomes(s Snapshot, size int) Snapshot {
 	s = oneRelease(s)
 	configs, _ := loadDocuments() // largeCluster has checked them
@@ -177,7 +181,7 @@ func TestSurplusIsWhatANodeCouldGiveAway(t *testing.T) {
 	for name, c := range map[string]struct {
 		homes []int // how many addresses each node has
 		spoil func(*Snapshot)
-		want  int // of the first node
+		want  int // the surplus of the first node
 	}{
 		"all on one node":      {homes: []int{30, 0, 0}, want: 20},
 		"one node is empty":    {homes: []int{22, 8, 0}, want: 12},
@@ -220,7 +224,7 @@ func TestSurplusIsWhatANodeCouldGiveAway(t *testing.T) {
 	}
 }
 
-// Hashing leaves the nodes uneven, and no home can change that.
+// Placement by hash is uneven, but a rebalance cannot change it.
 func TestSurplusIsZeroWhileHomesAreIgnored(t *testing.T) {
 	for placement, want := range map[config.Placement]bool{config.PlaceSpread: true, config.PlaceByHash: false} {
 		s := oneRelease(largeCluster(t, 300, 3, false))

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// What is supposed is what later happens: the member is gone, or drains.
+// Lose and Drain must predict the owners after a member really dies or drains.
 func TestSupposedChangesAreThoseThatHappen(t *testing.T) {
 	for seed := range uint64(seeds) {
 		s := randomSnapshot(t, seed)

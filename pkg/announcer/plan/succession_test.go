@@ -19,7 +19,7 @@ func TestSuccessionsCompareClaimsWithVerdicts(t *testing.T) {
 	}
 }
 
-// Pools are runs of addresses, in which a linear sum would collide.
+// Pools consist of consecutive addresses, for which a linear checksum would collide.
 func TestDigestsOfNeighbouringAddressesDiffer(t *testing.T) {
 	seen := map[Digest]bool{0: true}
 	for set := range 1 << 12 {

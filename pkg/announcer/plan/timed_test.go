@@ -13,11 +13,10 @@ import (
 
 const manyAddresses = 10000
 
-// The bounds that the product promises for a pass with 10,000 addresses and
-// 1,000 nodes; a test accepts twice as much. What counts is the time of the
-// processor per worker: machines that run tests have other things to do.
-// A cold pass must hash each pair of node and address. On a processor without
-// instructions for SHA-256 that alone takes over a second, and is the bound then.
+// The test checks the documented time limits for a pass with 10,000 addresses and 1,000 nodes, with
+// a margin of a factor of two. It measures CPU time per worker, because test hosts have other load.
+// A cold pass must hash every pair of node and address. Without SHA-256 instructions that alone
+// takes over a second, and the hashing time then becomes the limit.
 func TestLargeClusterIsDecidedInTime(t *testing.T) {
 	s := largeCluster(t, manyAddresses, 1000, false)
 	t.Run("Hash", func(t *testing.T) { decidedInTime(t, s) })
@@ -51,7 +50,7 @@ func decidedInTime(t *testing.T, s Snapshot) {
 	}
 }
 
-// A pass with 2,000 Services and four routers; the bound is doubled as in
+// The test times a pass with 2,000 Services and four routers, with the same margin as
 // TestLargeClusterIsDecidedInTime.
 func TestPassWithFourRoutersIsDecidedInTime(t *testing.T) {
 	s := routedCluster(t, 2000, 100, false)
@@ -81,8 +80,8 @@ func TestPassWithFourRoutersIsDecidedInTime(t *testing.T) {
 	}
 }
 
-// hashingTime returns what this machine needs for n short hashes. It takes a sample on
-// as many workers as a pass has, because they may share a core.
+// hashingTime estimates the CPU time for n short SHA-256 hashes on this host. It samples with as
+// many workers as a pass uses, because they may share a core.
 func hashingTime(t *testing.T, n int) time.Duration {
 	const oneIn = 4
 	text := []byte(nodeName(1) + "#192.0.2.1")
@@ -91,7 +90,7 @@ func hashingTime(t *testing.T, n int) time.Duration {
 	return oneIn * (processorTime(t) - before)
 }
 
-// processorTime returns what this process has used of the processors.
+// processorTime returns the user and system CPU time that this process has used.
 func processorTime(t *testing.T) time.Duration {
 	t.Helper()
 	var u syscall.Rusage

@@ -21,11 +21,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/statetable"
 )
 
-// TestScenarios plays the stories in testdata, with the real election, as node n1 of three sees them.
+// TestScenarios runs the scenarios in testdata with the real election, on node n1 of three.
 //
-// A line that begins with a time is input: the events of that moment, which are listed in events
-// below. The indented lines are what then changes, and make update rewrites them. Passes run only after
-// events and at the times that State asks for.
+// A line that begins with a time is input, and lists entries of the events map. The indented lines
+// are the resulting changes, which make update rewrites. Passes run only after events and at the
+// times that State.Next returns.
 func TestScenarios(t *testing.T) {
 	for _, file := range scenarioFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
@@ -73,7 +73,8 @@ func readScenario(t *testing.T, file string) *txtar.Archive {
 	return archive
 }
 
-// events is all that a story can say. NODE and IP stand for names, which are passed in order.
+// events defines the events that a scenario can contain. NODE and IP are placeholders, whose values
+// are passed in order.
 var events = map[string]func(c *cluster, arg []string){
 	"nothing happens":             func(*cluster, []string) {},
 	"show (digest|gains|refresh)": func(c *cluster, arg []string) { c.shows[arg[0]] = true },
@@ -119,7 +120,7 @@ var events = map[string]func(c *cluster, arg []string){
 
 var placeholders = strings.NewReplacer("NODE", `(n\d)`, "IP", `([\d.]+)`)
 
-// cluster is the world of a story, and the loop of n1.
+// cluster simulates the cluster of a scenario, and the reconcile loop of n1.
 type cluster struct {
 	t          *testing.T
 	began, now time.Time
@@ -131,12 +132,12 @@ type cluster struct {
 	left     []string
 	isolated bool
 	gossip   plan.GossipTimes
-	report   string // the message of every condition Announced
+	report   string // the message of every Service's Announced condition
 
 	state     State
 	in        Input
-	owned     map[netip.Addr]bool // by the speaker
-	probesEnd bool                // the speaker takes what it probes for
+	owned     map[netip.Addr]bool // the addresses that the speaker announces as their owner
+	probesEnd bool                // the speaker's probes finish without a reply in the next pass
 
 	shows map[string]bool
 	shown map[string]string // the last line about each subject
@@ -163,7 +164,7 @@ func newCluster(t *testing.T) *cluster {
 	return c
 }
 
-// play returns a story with its indented lines written anew.
+// play runs a scenario, and returns its text with the indented result lines regenerated.
 func (c *cluster) play(story string) string {
 	for line := range strings.Lines(story) {
 		if strings.HasPrefix(line, " ") {
@@ -188,7 +189,7 @@ func (c *cluster) play(story string) string {
 	return c.out.String()
 }
 
-// runUntil runs the passes that State asks for before a time.
+// runUntil advances the clock to end, running every pass that State.Next schedules before then.
 func (c *cluster) runUntil(end time.Time) {
 	for next := c.state.Next(c.now); !next.IsZero() && next.Before(end); next = c.state.Next(c.now) {
 		c.now = next
@@ -226,7 +227,7 @@ func (c *cluster) hold(node string, held bool) {
 	c.members[node].Stopped = held
 }
 
-// agree gives a member the digest that n1 expects of it now.
+// agree makes node gossip the digest of exactly the addresses that n1's election assigns to it.
 func (c *cluster) agree(node string) {
 	digest := plan.DigestOf(nil)
 	for _, v := range plan.Decide(c.snapshot(c.members["n1"].Links)) {
@@ -261,7 +262,8 @@ func (c *cluster) snapshot(links []plan.Link) plan.Snapshot {
 	return s
 }
 
-// pass does what the announcer's loop does, and writes down what has changed.
+// pass runs one reconcile pass like the announcer's loop, and prints the changes with the prefix
+// when.
 func (c *cluster) pass(when string) {
 	links, reclaim := c.state.RankLinks(c.now, c.members["n1"].Links)
 	before := plan.Outcome{Snapshot: c.in.Snapshot, Verdicts: c.in.Verdicts}
@@ -295,7 +297,8 @@ func (c *cluster) pass(when string) {
 	}
 }
 
-// speak is the speaker. What it has to probe for, it takes only when the story says so.
+// speak simulates the layer 2 speaker. It takes an address that needs probes only when the scenario
+// ends the probing.
 func (c *cluster) speak(announcements []plan.Announcement) {
 	owned := map[netip.Addr]bool{}
 	for _, a := range announcements {
@@ -306,7 +309,8 @@ func (c *cluster) speak(announcements []plan.Announcement) {
 	c.probesEnd = false
 }
 
-// show writes a line if it differs from the last one about its subject.
+// show prints a line about subject with the prefix when, unless text is unchanged since the last
+// call for that subject.
 func (c *cluster) show(when, subject, text string) {
 	if c.shown[subject] != text {
 		fmt.Fprintf(&c.out, "    %s%s %s\n", when, subject, text)
@@ -349,7 +353,7 @@ func describeOrder(order Order, v plan.Verdict, out Output) string {
 	return text
 }
 
-// describeDigest finds the set of addresses that the published digest stands for.
+// describeDigest lists the addresses in the published digest, which it finds by trying all subsets.
 func (c *cluster) describeDigest() string {
 	addresses := slices.Sorted(maps.Keys(c.services))
 	for set := range 1 << len(addresses) {

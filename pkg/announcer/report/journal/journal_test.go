@@ -36,7 +36,7 @@ func start(t *testing.T, file string) (j *Journal, stop func()) {
 	}
 }
 
-// atRest is a pass of n1 with three members.
+// atRest returns a reconcile pass of n1 with three members and no changes.
 func atRest() announcer.Pass {
 	p := announcer.Pass{Started: time.Now(), Snapshot: plan.Snapshot{Node: "n1"}, Verdicts: []plan.Verdict{{Address: address, Owner: "n3"}}}
 	p.Snapshot.Config.Hash = "aa"
@@ -47,7 +47,7 @@ func atRest() announcer.Pass {
 	return p
 }
 
-// death is a pass in which n3 loses n addresses to n2.
+// death returns a reconcile pass in which n3 dies and n addresses move to n2.
 func death(n int) announcer.Pass {
 	p := atRest()
 	p.Snapshot.Members, p.Snapshot.Absent = p.Snapshot.Members[:2], []plan.Absence{{Name: "n3", Cause: plan.CauseMachineSilent, Since: p.Started}}
@@ -90,7 +90,7 @@ func TestJournalNotesEachChangeOnceAndOutlivesItsProcess(t *testing.T) {
 		j, stop = start(t, file)
 		defer stop()
 		unknown := death(0)
-		unknown.Snapshot.Absent = nil // a new process has never met n3
+		unknown.Snapshot.Absent = nil // a new process has never seen n3
 		j.Observe(unknown, nil)
 		if got := j.Outages(); len(got) != 1 || time.Since(got[0].Since) != time.Hour || len(got[0].Addresses) != 1 {
 			t.Errorf("outages: %+v", got)

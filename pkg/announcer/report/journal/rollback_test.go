@@ -11,8 +11,8 @@ import (
 // releaseWithoutSessions is v0.6.0, the last release whose journal has no BGP entries.
 const releaseWithoutSessions = "b13b59ff4c3b901b39baf3dbbf5883b37d2afbb0"
 
-// journalReader opens a journal as the announcer does, and prints its warnings, the kinds that it
-// serves, and what the plugin's history makes of them.
+// journalReader is a program that opens a journal as the announcer does. It prints the warnings,
+// the kinds of entries served, and the plugin's history for them.
 const journalReader = `package main
 
 import (

@@ -27,7 +27,8 @@ var epoch = time.Date(2026, 1, 1, 3, 0, 0, 0, time.UTC)
 
 func at(seconds int) time.Time { return epoch.Add(time.Duration(seconds) * time.Second) }
 
-// routedPass is a pass of n1 in which three nodes advertise one address, after some changes.
+// routedPass returns a reconcile pass of n1 in which three nodes advertise one address by BGP. It
+// applies changes to the snapshot before the election.
 func routedPass(t *testing.T, changes ...func(*plan.Snapshot)) announcer.Pass {
 	p := atRest()
 	s := &p.Snapshot

@@ -12,9 +12,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// During an upgrade two releases write and read the same conditions. The messages
-// in this file are those of commit f22124c, where these tests pass too. Do not
-// edit them: a parser would miss a changed one, or two writers would fight over it.
+// During an upgrade, two releases write and read the same conditions. The messages in this file
+// come from commit f22124c, where these tests pass too. Do not edit them: a parser would miss a
+// changed message, or two writers would keep overwriting each other.
 
 var v4, v6 = netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")
 

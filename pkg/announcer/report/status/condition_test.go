@@ -122,7 +122,7 @@ func TestConditionPatchNamesOneConditionOnly(t *testing.T) {
 	}
 }
 
-// routed is the usual configuration with one advertisement and a router.
+// routed returns the test configuration with a BGP peer and the given advertisement in YAML.
 func routed(t *testing.T, advertisement string) config.Config {
 	t.Helper()
 	c, err := config.Load([]byte(document + "bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}]}\nadvertisements: [" + advertisement + "]\n"))

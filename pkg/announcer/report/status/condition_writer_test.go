@@ -25,11 +25,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// board is an API server as far as the condition is concerned.
+// board is a fake store for the Announced conditions of Services.
 type board struct {
 	mu         sync.Mutex
 	err        error
-	refuses    string // a Service
+	refuses    string // the Service whose writes are rejected
 	refusals   int
 	conditions map[string]Condition
 	writes     []string
@@ -64,7 +64,8 @@ func (b *board) set(service string, c Condition) {
 	b.conditions[service] = c
 }
 
-// refuse has the writes of one Service refused, and returns how many were.
+// refuse makes writes for service fail from now on, and returns the number of writes rejected so
+// far.
 func (b *board) refuse(service string) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -78,7 +79,7 @@ func (b *board) fails(err error) {
 	b.err = err
 }
 
-// lines returns what was written since it was last called.
+// lines returns the condition writes since its previous call.
 func (b *board) lines() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -87,7 +88,7 @@ func (b *board) lines() []string {
 	return out
 }
 
-// writer is the Conditions of a node with everything around it faked.
+// writer is one node's Conditions with fake dependencies.
 type writer struct {
 	*Conditions
 	*board
@@ -96,7 +97,7 @@ type writer struct {
 	conflicts []Conflict
 }
 
-// withConditions runs a test with the Conditions of a node.
+// withConditions calls test with a running condition writer that writes to b.
 func withConditions(t *testing.T, b *board, test func(w *writer)) {
 	w := &writer{board: b}
 	w.Conditions = NewConditions(ConditionOptions{
@@ -115,7 +116,8 @@ func withConditions(t *testing.T, b *board, test func(w *writer)) {
 
 func newBoard() *board { return &board{conditions: map[string]Condition{}} }
 
-// passes lets a node see a world whose announcements are answered.
+// passes feeds the writer a reconcile pass for s, with a speaker that announces every elected
+// address whose interface is up.
 func (w *writer) passes(s plan.Snapshot) {
 	p := pass(s, nil)
 	deaf := func(a plan.Announcement) bool { return !a.Links[0].Up }
@@ -130,7 +132,7 @@ func (w *writer) wantWritten(t *testing.T, want ...string) {
 	}
 }
 
-// asSeenBy returns the world of another node with the same view.
+// asSeenBy returns s with node as the local node.
 func asSeenBy(s plan.Snapshot, node string) plan.Snapshot {
 	s.Node = node
 	return s
@@ -188,7 +190,7 @@ func TestConditionIsWrittenAfterThePackets(t *testing.T) {
 			s := world(t)
 			s.Services = s.Services[:1]
 			p := pass(s, nil)
-			w.Observe(p, nil, nil) // owned, not answered
+			w.Observe(p, nil, nil) // elected, but not announced
 			time.Sleep(44 * time.Second)
 			w.wantWritten(t)
 			w.passes(s)
@@ -197,8 +199,8 @@ func TestConditionIsWrittenAfterThePackets(t *testing.T) {
 	})
 }
 
-// A socket that cannot be opened, say, must not be hidden behind what the owner of
-// before has said.
+// A failure, such as a socket that cannot be opened, must not stay hidden behind the condition that
+// a former owner wrote.
 func TestOwnerThatDoesNotAnswerSaysSo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withConditions(t, newBoard(), func(w *writer) {
@@ -208,7 +210,7 @@ func TestOwnerThatDoesNotAnswerSaysSo(t *testing.T) {
 			w.passes(s)
 			time.Sleep(time.Minute)
 			w.wantWritten(t, "web/s101 True Layer2: announcing 192.0.2.101 from n1, eth0")
-			for range 4 { // passes do not start the time anew
+			for range 4 { // further passes do not restart the delay
 				w.Observe(p, nil, nil)
 				time.Sleep(11 * time.Second)
 			}
@@ -219,7 +221,7 @@ func TestOwnerThatDoesNotAnswerSaysSo(t *testing.T) {
 	})
 }
 
-// silentWorld has one Service that no node can announce.
+// silentWorld returns a snapshot with one Service that no node can announce.
 func silentWorld(t *testing.T) plan.Snapshot {
 	s := world(t)
 	s.Services = slices.Clone(s.Services[:1])
@@ -243,7 +245,7 @@ func TestUnannouncedAddressIsReportedAfterThreeSeconds(t *testing.T) {
 				w.passes(s)
 				time.Sleep(2900 * time.Millisecond)
 				w.wantWritten(t)
-				w.passes(s) // a pass in between does not start the time anew
+				w.passes(s) // another pass does not restart the delay
 				time.Sleep(200 * time.Millisecond)
 				w.wantWritten(t, "web/s101 False NoEligibleNode: not announcing 192.0.2.101: every node is left out: 3 NoLocalEndpoint")
 				if diff := cmp.Diff([]string{"web/s101 NoEligibleNode"}, w.warnings); diff != "" {
@@ -310,7 +312,7 @@ func TestMoveThereAndBackEndsWithTheOwner(t *testing.T) {
 					time.Sleep(pause)
 					see(s)
 					time.Sleep(time.Second)
-					see(s) // whatever was written in between is seen
+					see(s) // both nodes see the writes made in between
 					time.Sleep(time.Minute)
 					want := Condition{metav1.ConditionTrue, "Layer2", "announcing 192.0.2.101 from n1, eth0"}
 					if got := b.observed("web/s101"); got != want {
@@ -322,8 +324,8 @@ func TestMoveThereAndBackEndsWithTheOwner(t *testing.T) {
 	})
 }
 
-// crowd returns a world with many Services on an address that n1 announces, all
-// of which say that n2 does.
+// crowd returns a snapshot with 500 extra Services on an address that n1 owns. It sets their
+// conditions in b to name n2, so that all of them need an update.
 func crowd(t *testing.T, b *board) plan.Snapshot {
 	t.Helper()
 	s := world(t)
@@ -448,8 +450,8 @@ func TestForeignWriterIsCorrectedWithBackoff(t *testing.T) {
 	})
 }
 
-// ccm-baremetal says NoAnnouncer when it sees no announcer that is ready. One
-// that lives all the same says what it knows, each time at once.
+// The controller writes NoAnnouncer when no announcer is Ready. An announcer that is running anyway
+// overwrites it each time, without backoff.
 func TestNoAnnouncerIsOverwrittenAndIsNoFight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBoard()
@@ -580,11 +582,12 @@ func TestConditionIsWrittenSoonAfterAFailedWriteBecameNeedless(t *testing.T) {
 	})
 }
 
-// The controller follows the note, and must not find an outdated one after a rebalance.
+// The controller acts on the report of an unsuitable home, and must not find an outdated report
+// after a rebalance.
 func TestPassedOverHomeIsWrittenAndTakenBackAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBoard()
-		s := crowd(t, b) // whose moves must not be in the way
+		s := crowd(t, b) // these pending moves must not delay the report
 		s.Services[2].Endpoints.Ready, s.Services[2].Local = []string{"n1"}, true
 		b.set("web/s103", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.103 from n2, eth0"})
 		withConditions(t, b, func(w *writer) {
@@ -634,7 +637,8 @@ bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}]}
 	}
 }
 
-// restsAt keeps only the first Service, and lets its home announce it for a minute.
+// restsAt returns s with only its first Service, whose address is assigned to and announced by
+// home. It lets the writer observe that state for a minute.
 func (w *writer) restsAt(home string, s plan.Snapshot) plan.Snapshot {
 	s.Services = s.Services[:1]
 	s.Services[0].Homes = config.Homes{{Address: s.Services[0].Addresses[0], Node: home}}
@@ -660,7 +664,7 @@ func TestAbsentHomeIsReportedOnceTheMembersAreSteady(t *testing.T) {
 	})
 }
 
-// The majority has taken an address of this node, which misses the others one by one.
+// The majority has taken over an address of this node, which loses the other members one by one.
 func TestNodeThatIsCutOffLeavesTheMajoritysReportToTheController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withConditions(t, newBoard(), func(w *writer) {
@@ -683,7 +687,7 @@ func TestNodeThatIsCutOffLeavesTheMajoritysReportToTheController(t *testing.T) {
 	})
 }
 
-// This node may be about to find that it is on the same side.
+// This node may be about to find that it is in the same minority.
 func TestHomeWithoutQuorumIsReportedOnceTheMembersAreSteady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withConditions(t, newBoard(), func(w *writer) {

@@ -11,8 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// withPair runs the Conditions of n1 and n2. Its see lets both pass over a world
-// once a second for a time.
+// withPair calls test with running condition writers for n1 and n2. The function see feeds both a
+// snapshot once a second for the given duration.
 func withPair(t *testing.T, test func(one, two *writer, see func(plan.Snapshot, time.Duration))) {
 	b := newBoard()
 	withConditions(t, b, func(one *writer) {

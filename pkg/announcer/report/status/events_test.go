@@ -21,7 +21,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// sink is an API server as far as events are concerned.
+// sink is a fake record.EventSink.
 type sink struct {
 	mu     sync.Mutex
 	err    error
@@ -60,8 +60,8 @@ func (s *sink) String() string {
 	return strings.Join(lines, "\n")
 }
 
-// withEvents runs a test with Events that write to a sink, and that have been
-// given some notes before they run.
+// withEvents calls test with a running event writer and its fake sink. The notes in early are
+// queued before the writer starts.
 func withEvents(t *testing.T, early []Note, test func(t *testing.T, e *Events, s *sink, log *bytes.Buffer)) {
 	synctest.Test(t, func(t *testing.T) {
 		s, log := &sink{}, &bytes.Buffer{}
@@ -80,7 +80,8 @@ func withEvents(t *testing.T, early []Note, test func(t *testing.T, e *Events, s
 	})
 }
 
-// observed knows of one Service that its condition says all there is to say.
+// observed fakes the lookup of the Announced condition. Only the Service web/told has a condition,
+// which already names its owners.
 func observed(service string) Condition {
 	if service != "web/told" {
 		return Condition{}
@@ -139,7 +140,7 @@ func TestEventsArePacedAndOfEachAddressOnlyTheNewestIsWritten(t *testing.T) {
 		}
 	}
 	for i := range byte(30) {
-		early = append(early, note("n2", 70+i)) // lost again before it was told
+		early = append(early, note("n2", 70+i)) // lost again before the event was written
 	}
 	withEvents(t, early, func(t *testing.T, _ *Events, s *sink, _ *bytes.Buffer) {
 		began := time.Now()

@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// publicPort serves on loopback. Its function asks for /healthz from 127.0.0.N, over a new
-// connection that stays open, and returns the status code: 0 if the connection was closed.
+// publicPort starts a status server on loopback. The returned function requests /healthz from
+// source IP 127.0.0.n, with header as padding, over a new connection that it leaves open. The
+// status code is 0 if the server closed the connection.
 func publicPort(t *testing.T) func(n byte, header string) (int, net.Conn) {
 	public, debug := listen(t), listen(t)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -31,7 +32,7 @@ func publicPort(t *testing.T) func(n byte, header string) (int, net.Conn) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = conn.Close() })
-		_, _ = fmt.Fprintf(conn, "GET /healthz HTTP/1.1\r\nHost: n1\r\nPadding: %s\r\n\r\n", header) // reading fails too
+		_, _ = fmt.Fprintf(conn, "GET /healthz HTTP/1.1\r\nHost: n1\r\nPadding: %s\r\n\r\n", header) // if this fails, so does the read
 		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
 		if err != nil {
 			return 0, conn

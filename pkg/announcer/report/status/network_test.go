@@ -11,7 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// oneService is a world with web/s101, whose address 192.0.2.101 n1 owns.
+// oneService returns a snapshot with only the Service web/s101, whose address 192.0.2.101 is owned
+// by n1.
 func oneService(t *testing.T) plan.Snapshot {
 	s := world(t)
 	s.Services = slices.Clone(s.Services[:1])

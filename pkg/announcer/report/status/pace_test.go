@@ -44,8 +44,7 @@ func TestInheritedWarningIsRepeatedBeforeItsEventExpires(t *testing.T) {
 	})
 }
 
-// The first announcer that knows all Services answers for every address until the
-// others know them too.
+// The first announcer to sync announces every address until the others have synced too.
 func TestStartOfAllAnnouncersWritesNoCondition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withPair(t, func(one, _ *writer, see func(plan.Snapshot, time.Duration)) {

@@ -14,8 +14,9 @@ import (
 
 const noSessionText = "not advertising 192.0.2.101 to routers: no node that should advertise it has a BGP session (kubectl baremetal bgp says why)"
 
-// routedWorld has one Service, and a member for each letter: it has a session (s), none (.),
-// drains (d), ends (e), is away (a), or is still passive (p).
+// routedWorld returns a snapshot with one Service, a BGP peer, and one member per character of
+// members: with a session (s), without a session (.), draining (d), exiting (e), with its announcer
+// down (a), or still passive (p).
 func routedWorld(t *testing.T, advertisement, members string) plan.Snapshot {
 	s := world(t)
 	s.Config, s.Services = routed(t, advertisement), s.Services[:1]
@@ -31,7 +32,8 @@ func routedWorld(t *testing.T, advertisement, members string) plan.Snapshot {
 	return s
 }
 
-// reports lets the node that speaks for the Service see a world for some time.
+// reports feeds the writer a pass for s as seen from the node that writes the first Service's
+// condition, and then sleeps for the given duration.
 func (w *writer) reports(s plan.Snapshot, during time.Duration) {
 	w.passes(asSeenBy(s, plan.Reporter(plan.Decide(s)[0], s.Members)))
 	time.Sleep(during)
@@ -122,7 +124,7 @@ func TestAnnouncedOutlastsTheRestartOfTheOnlyAdvertiser(t *testing.T) {
 	}
 }
 
-// Allocated bytes measure the work, because the machine's load does not change them.
+// The test measures allocated bytes, which do not depend on CPU load.
 func TestRestartOfTheOnlyAdvertiserCostsTheSameForEachService(t *testing.T) {
 	bytesPerService := func(services int) uint64 {
 		s := routedWorld(t, "{bgp: {}}", "da")

@@ -22,7 +22,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// serve runs the servers of a Status and returns a client for both.
+// serve starts the public and debug servers of s. The returned function GETs a path from either,
+// and returns the status code and body.
 func serve(t *testing.T, s *Status) func(debug bool, path string) (int, string) {
 	t.Helper()
 	public, debug := listen(t), listen(t)
@@ -238,8 +239,7 @@ func TestMetricNamesFollowTheConventions(t *testing.T) {
 	}
 }
 
-// A drained node has no session, nor has one that only observes: nobody is to be
-// called for that.
+// A drained node and a dry run have no BGP session, and neither should trigger an alert.
 func TestSessionsThatShouldNotBeUpAreNotDown(t *testing.T) {
 	r := newRig()
 	r.bgp = []BGPSession{{Peer: "tor-a", State: "Left"}, {Peer: "tor-b", State: "Idle"}, {Peer: "tor-c", State: "Leaving"}}
@@ -268,7 +268,7 @@ func TestStaleSeriesAreRemoved(t *testing.T) {
 		}
 		return n
 	}
-	if got := count(); got != 1 { // the other one would only be handed over
+	if got := count(); got != 1 { // the other address is only being handed over
 		t.Errorf("%d addresses announced, want 1", got)
 	}
 	r.answering = nil
@@ -310,11 +310,11 @@ func TestTakeoverIsTimedUntilItIsAnswered(t *testing.T) {
 	s := world(t)
 	first := pass(s, nil)
 	r.answers(&first)
-	r.Observe(first) // .101 is new, and no takeover
+	r.Observe(first) // .101 is new, which is not a takeover
 	s.Members = append([]plan.Member{}, s.Members...)
 	s.Members[1].Draining = true
 	second := pass(s, first.Verdicts)
-	r.Observe(second) // .103 is ours, and not answered yet
+	r.Observe(second) // n1 has won .103, but does not announce it yet
 	third := pass(s, second.Verdicts)
 	third.Started = second.Started.Add(40 * time.Millisecond)
 	r.answers(&second)

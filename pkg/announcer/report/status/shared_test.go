@@ -53,7 +53,8 @@ func TestNodeThatRoutesViaAnEstablishedAddressIsWarnedOf(t *testing.T) {
 	})
 }
 
-// The controller and the announcers judge a next hop by what this package writes.
+// The controller and the announcers parse these messages to decide whether a next hop is an
+// established Service IP.
 func TestEvidenceIsReadFromEveryKindOfPart(t *testing.T) {
 	address := netip.MustParseAddr("2001:db8::10")
 	verdict := &plan.Verdict{Address: address, Owner: "n1", Holders: []plan.Holder{{Reason: plan.Honoured}}}

@@ -25,7 +25,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	klog.SetSlogLogger(slog.New(slog.DiscardHandler)) // client-go's view of the trouble that tests make
+	klog.SetSlogLogger(slog.New(slog.DiscardHandler)) // silence client-go's logs about injected failures
 	os.Exit(m.Run())
 }
 
@@ -34,8 +34,8 @@ kind: CloudConfig
 pools: [{name: public, addresses: [192.0.2.100-192.0.2.199]}]
 `
 
-// world returns the view of n1 of a cluster with three nodes, of which n3
-// drains. n1 ranks first for .101, n2 for .103; .102 is not allocated.
+// world returns n1's snapshot of a cluster with three nodes, of which n3 is draining. n1 ranks
+// first for .101 and n2 for .103, and .102 is not allocated.
 func world(t *testing.T) plan.Snapshot {
 	t.Helper()
 	c, err := config.Load([]byte(document))
@@ -62,14 +62,14 @@ func world(t *testing.T) plan.Snapshot {
 	return s
 }
 
-// pass decides a world as the loop does.
+// pass runs the election for s, and returns a Pass with the changes since the verdicts in before.
 func pass(s plan.Snapshot, before []plan.Verdict) Pass {
 	verdicts := plan.Decide(s)
 	changes := plan.Changes(plan.Outcome{Snapshot: s, Verdicts: before}, plan.Outcome{Snapshot: s, Verdicts: verdicts})
 	return Pass{Snapshot: s, Verdicts: verdicts, Changes: changes, Started: time.Now(), Took: 3 * time.Millisecond}
 }
 
-// rig is a Status whose surroundings a test sets.
+// rig is a Status with fake data sources.
 type rig struct {
 	*Status
 	answering []plan.Announcement
@@ -111,7 +111,8 @@ func describe(n Note) string {
 	return strings.Join(n.Services, " ") + " " + n.text()
 }
 
-// answers makes the speaker answer at once for what a pass announces.
+// answers makes the fake speaker announce p's addresses immediately, and fills in p.Gained and
+// p.Lost.
 func (r *rig) answers(p *Pass) {
 	r.answering = samples.Announcements(p.Verdicts, p.Snapshot)
 	for _, c := range p.Changes {
@@ -132,7 +133,7 @@ func TestOnlyAnAnsweredGainIsTold(t *testing.T) {
 	}
 	r.answers(&p)
 	r.Observe(p)
-	p.Gained[0].From = p.Gained[0].To // only its links have changed
+	p.Gained[0].From = p.Gained[0].To // only the interfaces have changed
 	r.Observe(p)
 	if diff := cmp.Diff([]string{"web/s101 announcing 192.0.2.101 from n1, eth0; cause: allocated"}, r.moved); diff != "" {
 		t.Error(diff)
@@ -187,7 +188,7 @@ func TestMovesAreRemembered(t *testing.T) {
 	s.Members[1].Draining = true
 	second := pass(s, first.Verdicts)
 	r.Observe(second)
-	r.Observe(pass(s, second.Verdicts)) // at rest
+	r.Observe(pass(s, second.Verdicts)) // no changes
 	want := []Move{{Time: second.Started, Address: netip.MustParseAddr("192.0.2.103"), From: "n2", To: "n1", Cause: plan.Draining, Services: []string{"web/s103"}, Why: plan.CauseDrained}}
 	if diff := cmp.Diff(want, r.Plan().Moves, cmpopts.EquateComparable(netip.Addr{})); diff != "" {
 		t.Error(diff)
@@ -215,7 +216,7 @@ func TestHealth(t *testing.T) {
 		t.Error("healthy though no pass has ended since the start")
 	}
 	p := pass(world(t), nil)
-	p.Err = errors.New("a speaker failed") // the loop is alive all the same
+	p.Err = errors.New("a speaker failed") // the loop is still alive
 	r.Observe(p)
 	if err := r.Healthy(p.Started.Add(time.Minute)); err != nil {
 		t.Errorf("after a pass: %v", err)
@@ -281,7 +282,7 @@ func TestReady(t *testing.T) {
 	}
 }
 
-// Two nodes, one of which dies: the other is all that there is.
+// If one of two nodes dies, the survivor must stay ready.
 func TestReadinessSurvivesTheLossOfAllPeers(t *testing.T) {
 	r, s := newRig(), world(t)
 	r.Observe(pass(s, nil))

@@ -11,7 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// countingRig has counted for one of its three addresses, and for one that no Service holds any more.
+// countingRig returns a rig with traffic counters for one of its three addresses, and for a
+// released address.
 func countingRig(t *testing.T) *rig {
 	r := newRig()
 	r.o.Traffic = func() debugapi.Traffic {
