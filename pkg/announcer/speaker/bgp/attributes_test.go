@@ -24,7 +24,7 @@ var refusedAttributes = map[config.Backend]map[string]string{
 	config.FRRK8s: {"ASPathPrepend": "asPathPrepend: 1"},
 }
 
-// backendOutputs returns for each backend what it makes of a peering.
+// backendOutputs contains, for each backend, a function that returns its output for a peering.
 var backendOutputs = map[config.Backend]func(*testing.T, plan.Peering) any{
 	config.Embedded: func(t *testing.T, p plan.Peering) any {
 		s := sender{
@@ -103,7 +103,7 @@ bgp: {backend: %s, localASN: 64500, peers: [{address: 192.0.2.1, asn: 64501}]}`,
 	}
 }
 
-// setNonZero gives a value, and each of its parts, a content other than zero.
+// setNonZero sets v, and recursively each of its parts, to a non-zero value.
 func setNonZero(t *testing.T, v reflect.Value) {
 	t.Helper()
 	switch {

@@ -32,7 +32,7 @@ var bfdRouters = map[string]func(*host) bfdRouter{
 	"BIRD": birdWithBFD("bfd on; error wait time 1, 1;"),
 }
 
-// frrWithBFD returns when FRR waits for both sessions.
+// frrWithBFD starts FRR with BFD, and waits until it is ready for both sessions.
 func frrWithBFD(h *host) bfdRouter {
 	f := newFRR(h, frrBFDConfiguration, "bfdd")
 	eventually(h.T, func() error {
@@ -111,7 +111,8 @@ func (b *bird) bfdUp(interval time.Duration, multiplier int) error {
 
 const bfdInterval = 300 * time.Millisecond
 
-// bfdMultiplier is for the tests that judge no time. Beside other tests it leaves room for a stall.
+// bfdMultiplier returns the detect multiplier for tests that do not check timing. Outside the soak
+// it is high, to tolerate stalls caused by other tests.
 func bfdMultiplier() int {
 	if soak() {
 		return 3
@@ -182,7 +183,8 @@ func (l *bfdLAN) waitUp(interval time.Duration) {
 	l.waitRoutes(waitTimeout, 2)
 }
 
-// waitBFD waits until all sessions are established, with BFD in a state.
+// waitBFD waits until all sessions are established, with the given BFD state and a Why that
+// contains why.
 func waitBFD(t testing.TB, s *bgp.Speaker, state, why string) {
 	t.Helper()
 	eventually(t, func() error {
@@ -216,7 +218,7 @@ func (l *bfdLAN) waitRoutes(within time.Duration, want int) {
 	})
 }
 
-// keepsRoutes fails if the router loses a route within some time.
+// keepsRoutes fails the test if the router loses a route within d.
 func (l *bfdLAN) keepsRoutes(d time.Duration) {
 	l.t.Helper()
 	for began := time.Now(); time.Since(began) < d; time.Sleep(10 * time.Millisecond) {
@@ -226,7 +228,7 @@ func (l *bfdLAN) keepsRoutes(d time.Duration) {
 	}
 }
 
-// pastDetection is longer than the router needs to notice a silent node.
+// pastDetection returns a duration that exceeds the router's BFD detection time.
 func pastDetection() time.Duration { return time.Duration(bfdMultiplier())*bfdInterval + time.Second }
 
 func (l *bfdLAN) wantNoReset() {
@@ -242,7 +244,7 @@ func (l *bfdLAN) wantNoReset() {
 	}
 }
 
-// isolate pulls the node's cable. A spare port keeps the router's link up, as a switch would.
+// isolate pulls the node's cable. A spare port keeps the router's interface up, as a switch would.
 func (l *bfdLAN) isolate() (restore func()) {
 	r := l.router
 	r.Must(r.Net.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "spare", MasterIndex: r.Link("br0").Attrs().Index}, PeerName: "spare-end"}))

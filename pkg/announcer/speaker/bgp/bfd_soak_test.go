@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Any Down on either side resets BGP, so sessions that came up once had none.
-// CCM_LOAD is the number of busy processes to run beside them.
+// A BFD Down on either side resets BGP, so a session that came up only once had no Down. CCM_LOAD
+// is the number of busy processes to run during the test.
 func TestBFDHasNoFalseDownInAnHour(t *testing.T) {
 	if !soak() {
 		t.Skip("takes an hour: set CCM_SOAK=1")

@@ -23,7 +23,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// fakeBFD is a bfd.Conn whose router is the test.
+// fakeBFD is a bfd.Conn on which the test plays the router.
 type fakeBFD struct {
 	local netip.Addr
 	in    chan []byte // the first byte is the TTL
@@ -89,8 +89,9 @@ type bfdBubble struct {
 	waited time.Duration // for BFD to start, after BGP was up
 }
 
-// inBFDBubble runs a test. With refuse, the router accepts BGP only after BFD has
-// started. The kernel would choose another source address for BFD than BGP has.
+// inBFDBubble runs a test with an established BGP session and fake BFD sockets, in simulated time.
+// If refuse is set, the router accepts BGP only after BFD has started. BFD's default source address
+// differs from BGP's.
 func inBFDBubble(t *testing.T, refuse bool, test func(*testing.T, *bfdBubble)) {
 	synctest.Test(t, func(t *testing.T) {
 		ends := make(chan *far, 100)

@@ -78,7 +78,7 @@ func TestBFDWithGracefulRestartKeepsRoutes(t *testing.T) {
 	}
 }
 
-// With bfd graceful, BIRD cannot tell a dead node from a restart.
+// With "bfd graceful", BIRD cannot distinguish a dead node from a restart.
 func TestBFDGracefulInBIRDKeepsTheRoutesOfADeadNode(t *testing.T) {
 	t.Parallel()
 	l := newBFDLAN(t, birdWithBFD("bfd graceful;"), keptFor(2*time.Minute))
@@ -86,8 +86,8 @@ func TestBFDGracefulInBIRDKeepsTheRoutesOfADeadNode(t *testing.T) {
 	l.keepsRoutes(pastDetection())
 }
 
-// BIRD 2.0 takes AdminDown for a failure, and drops the routes. It must not also refuse
-// the next announcer for its error wait time.
+// BIRD 2.0 treats AdminDown as a failure, and drops the routes. It must not also refuse the next
+// announcer for its error wait time.
 func TestBFDRolloutIsNotPenalizedByBIRD(t *testing.T) {
 	t.Parallel()
 	for name, edit := range map[string]func(*config.Peer){"plain": nil, "graceful restart": keptFor(2 * time.Minute)} {
@@ -112,7 +112,7 @@ func TestBFDProfileChangesResetNoSession(t *testing.T) {
 		l.wantNoReset()
 
 		l.speaker.Set(bfdPeerings(func(p *config.Peer) { p.BFD = nil }))
-		eventually(t, func() error { // BGP is not judged: these routers reset it on AdminDown
+		eventually(t, func() error { // BGP is not checked: these routers reset it on AdminDown
 			if out := l.nodes[0].run("ss", "-Huan"); out != "" {
 				return fmt.Errorf("UDP sockets are still open:\n%s", out)
 			}
@@ -200,7 +200,7 @@ protocol bgp n1c from node { local fe80::1%br0; neighbor fe80::11%br0 as 64500; 
 	}
 }
 
-// BIRD takes an internal peer for a multihop one. The manual and doctor give this remedy.
+// BIRD treats an internal peer as multihop. The manual and doctor recommend this fix.
 func TestBFDOnAnInternalSessionOfBIRDNeedsDirect(t *testing.T) {
 	t.Parallel()
 	for settings, up := range map[string]bool{"bfd on;": false, "bfd on; direct;": true} {

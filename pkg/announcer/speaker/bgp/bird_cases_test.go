@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// external is a session of BIRD with the node n1, with more settings.
+// external returns BIRD's configuration for an eBGP session with n1, with extra settings.
 func external(local, neighbour, settings string) string {
 	return fmt.Sprintf(`
 protocol bgp n1 {
@@ -31,14 +31,14 @@ func (b *bird) waitWithout(prefix string) {
 	b.T.Helper()
 	eventually(b.T, func() error {
 		out, err := b.ask("show route for " + prefix)
-		if err != nil && strings.Contains(err.Error(), "Network not found") { // birdc ends with 1
+		if err != nil && strings.Contains(err.Error(), "Network not found") { // birdc exits with status 1
 			return nil
 		}
 		return errors.Join(err, errors.New(out))
 	})
 }
 
-// established tells whether BIRD has the session up.
+// established reports whether BIRD's session with n1 is up.
 func (b *bird) established() bool {
 	b.T.Helper()
 	out, err := b.ask("show protocols n1")
@@ -84,7 +84,7 @@ func TestIPv4RoutesOverAnIPv6NextHopInBIRD(t *testing.T) {
 	waitNextHops(l.router, "2001:db8:1::1", 1)
 }
 
-// While no announcer runs BIRD keeps the routes, and the next one confirms them.
+// BIRD retains the routes while no announcer runs, and the next announcer refreshes them.
 func TestRestartLosesNoRouteInBIRD(t *testing.T) {
 	l := newLAN(t, 1)
 	b := newBIRD(l.router, external("192.0.2.1", "192.0.2.11", ""))

@@ -19,7 +19,8 @@ type bird struct {
 	dir string
 }
 
-// newBIRD runs BIRD with some protocols besides those that fill the kernel.
+// newBIRD runs BIRD with the given protocols, plus the protocols that install its routes in the
+// kernel.
 func newBIRD(h *host, protocols string) *bird {
 	h.T.Helper()
 	return runBIRD(h, `
@@ -51,7 +52,7 @@ func (b *bird) ask(command string) (string, error) {
 	return b.output(filepath.Join(b.birdDir, "birdc"), "-s", filepath.Join(b.dir, "ctl"), command)
 }
 
-// waitRoute waits until BIRD has a route, and says of it all that is wanted.
+// waitRoute waits until BIRD has a route for prefix whose details contain every text in want.
 func (b *bird) waitRoute(prefix string, want ...string) {
 	b.T.Helper()
 	eventually(b.T, func() error {

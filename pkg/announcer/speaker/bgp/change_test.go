@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A router that accepts and says nothing has frozen everything else elsewhere.
+// A router that accepts a connection and then sends nothing must not block other sessions or Set.
 func TestMuteRouterDelaysNothing(t *testing.T) {
 	t.Parallel()
 	mute := newRouter(t, func(r *router) { r.mute = true })
@@ -28,7 +28,7 @@ func TestMuteRouterDelaysNothing(t *testing.T) {
 		s.Set([]plan.Peering{silent, r.to(nil, []string{"198.51.100.1/32", "198.51.100.2/32"}[:1+(i+1)%2]...)})
 		took = append(took, time.Since(began))
 	}
-	if least := slices.Min(took); least > 100*time.Millisecond { // of ten: the machine may be busy
+	if least := slices.Min(took); least > 100*time.Millisecond { // best of ten, because the host may be busy
 		t.Errorf("Set takes %s", least)
 	}
 	began := time.Now()
@@ -48,8 +48,8 @@ func TestMuteRouterDelaysNothing(t *testing.T) {
 	})
 }
 
-// The bound is 50 ms; a test accepts twice that, in one of a few rounds: the
-// machine may have delayed the others.
+// The bound is 50 ms. The test accepts twice that in any one of a few rounds, because the host may
+// be busy.
 func TestMuteRouterDelaysNoChangeOfAnother(t *testing.T) {
 	mute := newRouter(t, func(r *router) { r.mute = true })
 	silent := mute.to(nil, "198.51.100.1/32")

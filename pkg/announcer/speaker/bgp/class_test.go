@@ -15,8 +15,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// dialled returns the connection of a session with a router that the node has
-// made as the settings of the peer want it.
+// dialled starts a Speaker with one peer, modified by edit, and returns the first TCP connection
+// that it opens.
 func (h *host) dialled(address string, edit func(*config.Peer)) *net.TCPConn {
 	h.T.Helper()
 	made := make(chan *net.TCPConn, 1)
@@ -44,12 +44,11 @@ func (h *host) dialled(address string, edit func(*config.Peer)) *net.TCPConn {
 	}
 }
 
-// RFC 4271, appendix E: under a flood the packets of the session come first.
-// Without multihop they go no further than one hop, and TTL security
-// wants them to begin with 255 (RFC 5082, section 3).
+// RFC 4271, appendix E: the session's packets have priority under a flood. Their TTL is 1 without
+// multihop, and 255 with TTL security (RFC 5082, section 3).
 func TestPacketsHaveTheNetworkControlClass(t *testing.T) {
 	l := newLAN(t, 1)
-	l.router.Sysctl("net/ipv4/ip_default_ttl", "255") // else TTL security drops what it says
+	l.router.Sysctl("net/ipv4/ip_default_ttl", "255") // or TTL security drops the router's packets
 	l.router.Sysctl("net/ipv6/conf/br0/hop_limit", "255")
 	type options struct{ level, class, ttl, minimum int }
 	for address, o := range map[string]options{
@@ -68,7 +67,7 @@ func TestPacketsHaveTheNetworkControlClass(t *testing.T) {
 			"usual":                    {nil, 1, 0},
 			"a hop more":               {func(p *config.Peer) { p.Multihop = 2 }, 2, 0},
 			"as far as can be":         {func(p *config.Peer) { p.Multihop = 255 }, 255, 0},
-			"internal":                 {internal, 64, 0}, // the kernel's own
+			"internal":                 {internal, 64, 0}, // the kernel's default
 			"TTL security":             {func(p *config.Peer) { p.TTLSecurity = 1 }, 255, 255},
 			"TTL security, three hops": {func(p *config.Peer) { p.TTLSecurity = 3 }, 255, 253},
 		} {
@@ -82,7 +81,7 @@ func TestPacketsHaveTheNetworkControlClass(t *testing.T) {
 
 const networkControl = 0xc0 // CS6
 
-// optionsOf returns options of a socket.
+// optionsOf returns the values of the given integer socket options.
 func optionsOf(t *testing.T, conn *net.TCPConn, level int, options ...int) []int {
 	t.Helper()
 	raw, err := conn.SyscallConn()

@@ -10,19 +10,20 @@ import (
 	wire "github.com/osrg/gobgp/v4/pkg/packet/bgp"
 )
 
-// downstream is a neighbour of the router in AS 64502, and is told whenever the router gains or
-// loses its only route. That works with routers that do not fill the kernel's table, and needs no
-// polling.
+// downstream is a neighbour of the router in AS 64502, which receives an UPDATE whenever the router
+// gains or loses its only route. That works with routers that do not install routes in the kernel,
+// and needs no polling.
 type downstream struct {
 	*host
 
 	mu        sync.Mutex
 	routed    bool
-	withdrawn time.Time     // when the route last went; zero: it never has
+	withdrawn time.Time     // time of the last withdrawal, or zero
 	gaps      time.Duration // from each withdrawal until the route was back
 }
 
-// newDownstream returns when its session with the router is up.
+// newDownstream connects h to the router as a downstream neighbour, and waits until the session is
+// up.
 func newDownstream(h *host) *downstream {
 	h.T.Helper()
 	d := &downstream{host: h}
@@ -115,7 +116,8 @@ func (d *downstream) note(update *wire.BGPUpdate) {
 	}
 }
 
-// waitRouted returns how long it takes until the router has the route, or has none.
+// waitRouted waits until the router has the route, or lacks it if want is false, and returns how
+// long that took.
 func (d *downstream) waitRouted(want bool) time.Duration {
 	d.T.Helper()
 	began := time.Now()

@@ -14,8 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// A tableRouter is a row of the table. It has its default settings, accepts n1 in AS 64500, and
-// passes its routes on to n2 in AS 64502.
+// A tableRouter is a row of the table of routers in docs/bgp.md. It has its default settings,
+// accepts n1 in AS 64500, and re-advertises its routes to n2 in AS 64502.
 type tableRouter struct {
 	name   string
 	start  func(*host)
@@ -57,7 +57,7 @@ var tableRouters = []tableRouter{
 	{name: "BIRD", start: tableBIRD(""), bounds: addsRestartTime},
 	{name: "BIRD 3", start: tableBIRD("/opt/bird-trixie"), bounds: addsRestartTime},
 	{name: "OpenBGPD", start: tableOpenBGPD, bounds: dropsAtHoldTime},
-	{name: "GoBGP", start: tableGoBGP, bounds: addsRestartTime, pause: 5 * time.Second}, // its idle hold time,
+	{name: "GoBGP", start: tableGoBGP, bounds: addsRestartTime, pause: 5 * time.Second}, // its idle hold time
 	{
 		name: "pausing, at first", start: tablePausingFRR, pause: routerPause,
 		bounds: costs{
@@ -71,7 +71,7 @@ var tableRouters = []tableRouter{
 	},
 }
 
-// A measurement plays an event, and returns for how long the route was missing or wrong.
+// A measurement triggers an event, and returns how long the route was missing or wrong.
 type measurement func(*routedNode, *downstream, tableRouter) time.Duration
 
 // tableEvents are the columns of the table.
@@ -237,7 +237,7 @@ allow to 192.0.2.12
 	h.start("unshare", "--mount", "sh", "-c", `mount --bind "$1/passwd" /etc/passwd && exec "$0" -d -f "$1/bgpd.conf"`, bgpd, dir)
 }
 
-// GoBGP helps with graceful restart only if it is told to.
+// tableGoBGP starts GoBGP. Its graceful restart helper mode must be enabled explicitly.
 func tableGoBGP(h *host) {
 	const gobgpd = unpackedRouters + "/usr/bin/gobgpd"
 	wire.Need(h.T, gobgpd)

@@ -14,7 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// waitSession waits until a session is up for so many times.
+// waitSession waits until the session with peer is up, and has been established the given number of
+// times.
 func waitSession(t testing.TB, s *bgp.Speaker, peer string, times uint64) {
 	t.Helper()
 	eventually(t, func() error {
@@ -27,8 +28,7 @@ func waitSession(t testing.TB, s *bgp.Speaker, peer string, times uint64) {
 	})
 }
 
-// A password is changed where it stands: the Secret has another content, the
-// name that peers know it by stays.
+// The password changes inside the Secret, whose name stays the same.
 func TestPasswordIsReplacedInPlace(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t, 1)
@@ -54,8 +54,8 @@ func TestPasswordIsReplacedInPlace(t *testing.T) {
 	router.waitPrefixes("198.51.100.1/32", "2001:db8:1::1/128")
 }
 
-// numbersRouter knows three nodes: two of another AS with a number of four
-// bytes, one of its own.
+// numbersRouter configures three nodes: two in another AS with a four-byte number, and one in the
+// router's own AS.
 const numbersRouter = `
 router bgp 4200000001
  bgp router-id 10.0.0.1
@@ -79,7 +79,7 @@ router bgp 4200000001
 func (f *frr) identifiers() map[string]netip.Addr {
 	f.T.Helper()
 	out := f.vtysh("show bgp neighbors json")
-	var all map[string]json.RawMessage // there is more in it than neighbours
+	var all map[string]json.RawMessage // not every key is a neighbour
 	f.Must(json.Unmarshal([]byte(out), &all))
 	found := map[string]netip.Addr{}
 	for address, raw := range all {
@@ -98,7 +98,7 @@ func (f *frr) identifiers() map[string]netip.Addr {
 	return found
 }
 
-// waitIdentifiers waits for sessions with so many nodes.
+// waitIdentifiers waits until want sessions are up, and returns the nodes' router IDs by address.
 func (f *frr) waitIdentifiers(want int) map[string]netip.Addr {
 	f.T.Helper()
 	var found map[string]netip.Addr
@@ -111,8 +111,8 @@ func (f *frr) waitIdentifiers(want int) map[string]netip.Addr {
 	return found
 }
 
-// AS numbers of four bytes and router IDs of nodes without IPv4, as a real
-// router sees them: with the number itself, internal and external.
+// Checks four-byte AS numbers, and the router IDs of nodes without IPv4, against a real router. The
+// peer's asn is given as a number, as external and as internal.
 func TestRouterSeesNumbersAndRouterIDsOfNodesWithoutIPv4(t *testing.T) {
 	t.Parallel()
 	const ours, its = 4200000000, 4200000001
@@ -181,8 +181,7 @@ func TestRouterSeesNumbersAndRouterIDsOfNodesWithoutIPv4(t *testing.T) {
 	router.waitPrefixes(prefixes[1])
 }
 
-// The plug of a node is pulled, and put in again when the router has forgotten
-// what the node had told it.
+// The node is unplugged, and plugged in again after the router has dropped its routes.
 func TestReconnectedNodeResendsAllRoutes(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t, 1)
@@ -194,7 +193,7 @@ func TestReconnectedNodeResendsAllRoutes(t *testing.T) {
 	s := l.nodes[0].speaker(nil)
 	s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, all...)})
 	router.waitPrefixes(all...)
-	if out := l.nodes[0].run("ss", "-Hltn"); out != "" { // an open port 179 is in the way of other speakers
+	if out := l.nodes[0].run("ss", "-Hltn"); out != "" { // listening on port 179 would conflict with other BGP speakers
 		t.Errorf("the node of the announcer has open ports:\n%s", out)
 	}
 	l.router.run("ip", "link", "set", "n1", "down")

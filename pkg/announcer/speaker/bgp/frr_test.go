@@ -21,7 +21,7 @@ func (h *host) frrProgram(name string) string {
 	return filepath.Join(cmp.Or(h.frrDir, wire.FRRDir), name)
 }
 
-// frr is FRR on a host, and its tables are the judge.
+// frr is an FRR router on a host. Tests check its routing tables.
 type frr struct {
 	*host
 	dir     string
@@ -49,11 +49,11 @@ func newFRR(h *host, configuration string, more ...string) *frr {
 		eventually(h.T, func() error { _, err := os.Stat(filepath.Join(dir, name+".vty")); return err })
 	}
 	f.daemon("bgpd")
-	eventually(h.T, func() error { _, err := f.output2("show bgp summary"); return err }) // zebra alone would answer less
+	eventually(h.T, func() error { _, err := f.output2("show bgp summary"); return err }) // this command needs bgpd
 	return f
 }
 
-// own gives a path to the user that FRR runs as.
+// own changes the owner of path to FRR's user.
 func (f *frr) own(path string) {
 	f.T.Helper()
 	u, err := user.Lookup("frr")
@@ -126,7 +126,7 @@ func (f *frr) vtysh(commands ...string) string {
 	return out
 }
 
-// path is a path of a prefix as FRR has it.
+// path is one BGP path in FRR's JSON output.
 type path struct {
 	Valid     bool
 	Stale     bool
@@ -162,7 +162,7 @@ func (f *frr) prefixes() []string {
 	return out
 }
 
-// waitPrefixes waits until FRR has exactly some prefixes.
+// waitPrefixes waits until FRR has exactly the given prefixes.
 func (f *frr) waitPrefixes(want ...string) {
 	f.T.Helper()
 	slices.Sort(want)
@@ -174,7 +174,7 @@ func (f *frr) waitPrefixes(want ...string) {
 	})
 }
 
-// detail returns what FRR says of one prefix.
+// detail returns the output of FRR's "show bgp" for prefix.
 func (f *frr) detail(prefix string) string {
 	f.T.Helper()
 	family := "ipv4"

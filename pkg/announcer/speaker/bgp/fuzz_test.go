@@ -15,7 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// frame puts a header before a body.
+// frame returns a BGP message with the given type and body.
 func frame(kind uint8, body ...byte) []byte {
 	size := headerSize + len(body)
 	return slices.Concat(bytes.Repeat([]byte{0xff}, 16), []byte{byte(size >> 8), byte(size), kind}, body)
@@ -61,7 +61,7 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// Whatever a router sends in a session ends in an error that is fit for a log.
+// Any input from a router results in an error that is safe to log.
 func FuzzEstablished(f *testing.F) {
 	f.Add(slices.Concat(frame(bgp.BGP_MSG_KEEPALIVE), frame(bgp.BGP_MSG_UPDATE, 0, 0, 0, 0), frame(bgp.BGP_MSG_ROUTE_REFRESH, 0, 1, 0, 1)))
 	f.Add(frame(bgp.BGP_MSG_NOTIFICATION, bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN, 3, 'a', '\n', 0x1b))

@@ -11,15 +11,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/gobgpd"
 )
 
-// newGoBGPD runs gobgpd on a host, with an AS number and a neighbour for each
-// address. The settings are more of each neighbour's.
+// newGoBGPD runs gobgpd on h, with the given AS number and neighbour addresses. settings is added
+// to each neighbour's configuration.
 func newGoBGPD(h *host, asn uint32, settings string, neighbours ...string) *gobgpd.Router {
 	h.T.Helper()
 	where := gobgpd.Host{Start: func(program string, args ...string) { h.start(program, args...) }, Output: h.output}
 	return gobgpd.New(h.T, where, gobgpd.Options{ASN: asn, Password: "hush", Settings: settings, Neighbours: neighbours})
 }
 
-// guarded is a session with everything that gobgpd is asked for here.
+// guarded returns a peering with a password, graceful restart and both families.
 func guarded(address string, more func(*config.Peer), prefixes ...string) plan.Peering {
 	return peering("r1", address, func(p *config.Peer) {
 		both(p)

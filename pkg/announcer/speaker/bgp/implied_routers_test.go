@@ -18,7 +18,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// frrWith starts FRR with the manual's configuration, and more lines for its router section.
+// frrWith returns a function that starts FRR with the manual's configuration, and extra lines in
+// its router section.
 func frrWith(lines string) func(*host) {
 	return func(h *host) {
 		newFRR(h, frrOfTheManual(h.T)+" exit-address-family\n "+lines+"\n")
@@ -38,7 +39,7 @@ type routedNode struct {
 	want     []plan.Peering
 	speaker  *bgp.Speaker
 	refusals storedRefusals
-	stays    bool // what the speaker is told when it stops
+	stays    bool // the result of Options.NodeStays
 
 	stalledUntil atomic.Pointer[time.Time]
 }
@@ -53,7 +54,7 @@ func newRoutedNode(t *testing.T, router func(*host), keys string) *routedNode {
 
 // newNodeBehind returns a node whose router runs, and whose announcer does not yet.
 func newNodeBehind(t *testing.T, router func(*host), keys string) *routedNode {
-	n := &routedNode{lan: newLAN(t, 2), t: t, want: written(t, keys), stays: true} // n2 keeps the router's link up
+	n := &routedNode{lan: newLAN(t, 2), t: t, want: written(t, keys), stays: true} // n2 keeps the router's bridge up
 	r := n.router
 	r.Must(r.Net.LinkSetHardwareAddr(r.Link("br0"), net.HardwareAddr{2, 0, 0, 0, 0, 1})) // with the MAC of port n1, a cut would leak
 	router(r)
@@ -78,7 +79,7 @@ func (n *routedNode) dial(ctx context.Context, to bgp.Target) (bgp.Transport, er
 	return via, err
 }
 
-// stall is as if the announcer's process got no CPU for a while. Its kernel goes on.
+// stall simulates an announcer that gets no CPU for the duration d, while its kernel keeps running.
 func (n *routedNode) stall(d time.Duration) {
 	end := time.Now().Add(d)
 	n.stalledUntil.Store(&end)
@@ -107,13 +108,13 @@ func (c stallingConn) Write(b []byte) (int, error) {
 	return c.TCPConn.Write(b)
 }
 
-// edit gives the peer other optional keys.
+// edit reconfigures the peer with the given optional YAML keys.
 func (n *routedNode) edit(keys string) {
 	n.want = written(n.t, keys)
 	n.speaker.Set(n.want)
 }
 
-// powerOff lasts until heal and start.
+// powerOff simulates a power cut of the node, until heal and start are called.
 func (n *routedNode) powerOff() {
 	n.cut()
 	n.nodes[0].Sysctl("net/ipv4/tcp_orphan_retries", "1") // its socket must not outlive the cut
@@ -123,11 +124,12 @@ func (n *routedNode) powerOff() {
 func (n *routedNode) stop() { n.speaker.Leave(n.t.Context()) }
 func (n *routedNode) kill() { n.speaker.Close() }
 
-// cut drops all packets of the node, while its link keeps its carrier.
+// cut drops all packets of the node, while its interface keeps its carrier.
 func (n *routedNode) cut()  { n.router.run("ip", "link", "set", "n1", "nomaster") }
 func (n *routedNode) heal() { n.router.run("ip", "link", "set", "n1", "master", "br0") }
 
-// waitRouted returns how long it takes until the router's kernel has the route, or has none.
+// waitRouted waits until the router's kernel has the route, or lacks it if want is false, and
+// returns how long that took.
 func (n *routedNode) waitRouted(want bool) time.Duration {
 	n.t.Helper()
 	began := time.Now()
@@ -140,7 +142,8 @@ func (n *routedNode) waitRouted(want bool) time.Duration {
 	return 0
 }
 
-// wantWithdrawn fails unless the route goes before the short restart time is over.
+// wantWithdrawn fails the test unless the router drops the route before the short restart time is
+// over.
 func (n *routedNode) wantWithdrawn() {
 	n.t.Helper()
 	if took := n.waitRouted(false); took > 7*time.Second {
@@ -148,7 +151,8 @@ func (n *routedNode) wantWithdrawn() {
 	}
 }
 
-// restartKeepsRoute ends the announcer, and starts another after a pause.
+// restartKeepsRoute stops the announcer by calling end, and starts another after pause. It fails
+// the test if the router drops the route.
 func (n *routedNode) restartKeepsRoute(end func(), pause time.Duration) {
 	n.t.Helper()
 	n.keepsRoute(func() {

@@ -36,7 +36,8 @@ bgp: {localASN: 64500, peers: [{address: 192.0.2.1, asn: 64501, ` + keys + `}]}`
 	return c
 }
 
-// written returns the peering of a peer that has only these optional keys, with a route to 198.51.100.1.
+// written returns a peering loaded from a configuration in which the peer has only the given
+// optional keys. It has a route to 198.51.100.1.
 func written(t *testing.T, keys string) []plan.Peering {
 	t.Helper()
 	w := peering("r1", "192.0.2.1", nil, "198.51.100.1/32")
@@ -44,7 +45,7 @@ func written(t *testing.T, keys string) []plan.Peering {
 	return []plan.Peering{w}
 }
 
-// expectHoldTime reads an OPEN, which must offer so many seconds.
+// expectHoldTime reads an OPEN, and checks that it offers a hold time of want seconds.
 func (f *far) expectHoldTime(want uint16) {
 	f.t.Helper()
 	if got := binary.BigEndian.Uint16(f.expect(wire.BGP_MSG_OPEN)[3:]); got != want {
@@ -52,7 +53,8 @@ func (f *far) expectHoldTime(want uint16) {
 	}
 }
 
-// establish brings a session up, and then only reads.
+// establish brings a session up with the given OPEN, and then discards all messages in the
+// background.
 func (f *far) establish(open []byte) {
 	f.t.Helper()
 	f.answer(open)

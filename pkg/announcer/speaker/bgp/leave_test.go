@@ -49,8 +49,8 @@ func TestGracefulRestartSendsNoNotification(t *testing.T) {
 	}
 }
 
-// A router that may keep routes is connected to once more when its node leaves,
-// also if there is nothing to tell it, and never again.
+// A draining node connects exactly once to a router that may retain its routes, even if it has no
+// routes to advertise.
 func TestLeaveWithoutRoutesHappensOnce(t *testing.T) {
 	r := newRouter(t, func(r *router) { r.keeps = true })
 	s := newSpeaker(t, onLoopback)
@@ -78,8 +78,8 @@ func restartFlags(o *wire.BGPOpen) uint8 {
 	return 0
 }
 
-// Removing a peer, draining and the end of an announcer all ask the router to
-// avoid the routes, wait, withdraw, and close with a word.
+// Removing a peer, draining the node and stopping the announcer all send GRACEFUL_SHUTDOWN, wait,
+// withdraw the routes, and close with a NOTIFICATION.
 func TestLeaveSendsGracefulShutdownThenWithdrawsThenCloses(t *testing.T) {
 	const pause = 700 * time.Millisecond
 	wanted := func(r *router) plan.Peering {

@@ -16,8 +16,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
 )
 
-// withoutMD5 makes the kernel know no TCP MD5 for the calling thread, for good:
-// setsockopt of that option fails as it does in a kernel that was built without.
+// withoutMD5 installs a permanent seccomp filter on the calling thread, so that setting the TCP MD5
+// option fails as on a kernel built without it.
 func withoutMD5() error {
 	load := func(offset uint32) unix.SockFilter {
 		return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
@@ -28,7 +28,7 @@ func withoutMD5() error {
 	end := func(verdict uint32) unix.SockFilter {
 		return unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: verdict}
 	}
-	const level, option = 16 + 8, 16 + 16 // where the second and the third argument are (struct seccomp_data)
+	const level, option = 16 + 8, 16 + 16 // offsets of the second and third argument in struct seccomp_data
 	filter := []unix.SockFilter{
 		load(0), unless(unix.SYS_SETSOCKOPT, 5),
 		load(level), unless(unix.IPPROTO_TCP, 3),
@@ -55,7 +55,7 @@ func TestKernelWithoutMD5OpensNoSessionWithoutIt(t *testing.T) {
 	type outcome struct{ filter, guarded, open error }
 	done, more := make(chan outcome), make(chan bool)
 	go func() {
-		runtime.LockOSThread() // for good: the thread ends with the goroutine
+		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		var o outcome
 		if o.filter = withoutMD5(); o.filter == nil {
 			_, o.guarded = bgp.Dial(t.Context(), guarded)

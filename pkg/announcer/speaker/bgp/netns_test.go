@@ -24,12 +24,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// waitTimeout is how long a wire test waits for what must come. Only a test that
-// fails waits that long.
+// waitTimeout is how long a test on real sockets waits for an expected event. Only a failing test
+// waits that long.
 const waitTimeout = 3 * time.Minute
 
-// host is a host on which speakers, routers and programs run. Its programs end
-// with the test too.
+// host is a network namespace in which speakers, routers and programs run. Its programs are stopped
+// when the test ends.
 type host struct {
 	*wire.Host
 
@@ -79,7 +79,7 @@ func newLAN(t testing.TB, nodes int) *lan {
 // command prepares a program that runs in the namespace.
 func (h *host) command(name string, args ...string) *exec.Cmd {
 	cmd := exec.Command(name, args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // with the thread of the namespace
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // when the namespace's thread exits
 	return cmd
 }
 
@@ -104,7 +104,7 @@ func (h *host) start(name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// output runs a program to its end.
+// output runs a program in the namespace, and returns its combined output.
 func (h *host) output(name string, args ...string) (string, error) {
 	cmd := h.command(name, args...)
 	var out []byte
@@ -123,7 +123,7 @@ func (h *host) run(name string, args ...string) string {
 	return out
 }
 
-// dial is bgp.Dial from within the namespace.
+// dial calls bgp.Dial in the host's namespace.
 func (h *host) dial(ctx context.Context, target bgp.Target) (via bgp.Transport, err error) {
 	type result struct {
 		via bgp.Transport
@@ -131,7 +131,7 @@ func (h *host) dial(ctx context.Context, target bgp.Target) (via bgp.Transport, 
 	}
 	done := make(chan result, 1)
 	go func() {
-		runtime.LockOSThread() // for good, like that of newHost
+		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		if err := netns.Set(h.Space); err != nil {
 			done <- result{err: err}
 			return
@@ -143,7 +143,7 @@ func (h *host) dial(ctx context.Context, target bgp.Target) (via bgp.Transport, 
 	return r.via, r.err
 }
 
-// dialBFD is bfd.Dial from within the namespace.
+// dialBFD calls bfd.Dial in the host's namespace.
 func (h *host) dialBFD(local, remote netip.Addr) (conn bfd.Conn, err error) {
 	h.Do(func() { conn, err = bfd.Dial(local, remote) })
 	return conn, err
@@ -155,7 +155,8 @@ func eventually(t testing.TB, check func() error) {
 	wire.Eventually(t, waitTimeout, 20*time.Millisecond, check)
 }
 
-// speaker returns a Speaker on the node, which ends with the test.
+// speaker returns a Speaker on the node, with the given passwords by Secret name. It is closed when
+// the test ends.
 func (h *host) speaker(passwords map[string]string) *bgp.Speaker {
 	return h.speakerThatAsks(func(secret string) (string, error) {
 		if p, ok := passwords[secret]; ok {
@@ -165,7 +166,8 @@ func (h *host) speaker(passwords map[string]string) *bgp.Speaker {
 	})
 }
 
-// speakerThatAsks is speaker with passwords that may change.
+// speakerThatAsks returns a Speaker on the node that gets its passwords from a callback, so they
+// can change.
 func (h *host) speakerThatAsks(password func(secret string) (string, error)) *bgp.Speaker {
 	var w io.Writer = io.Discard
 	if testing.Verbose() {

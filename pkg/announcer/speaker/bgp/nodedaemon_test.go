@@ -16,7 +16,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// leafRouter gives the nodes their default routes. Its neighbours are missing.
+// leafRouter is the configuration of a router that advertises default routes to the nodes. The
+// placeholder is for its neighbours.
 const leafRouter = `
 router bgp 64501
  bgp router-id 10.0.0.1
@@ -51,7 +52,7 @@ func TestRecipeFRROrBIRDOnTheNode(t *testing.T) {
 			client.run("ip", "route", "add", "default", "via", "2001:db8:c::1")
 			n1 := newHostBehind(leaf, "n1", "192.0.2.", "2001:db8::")
 			n2 := newHostBehind(leaf, "n2", "192.0.3.", "2001:db8:2::")
-			n2.Address("lo", "10.0.0.12/32") // as many nodes of a fabric have, and then the next hop
+			n2.Address("lo", "10.0.0.12/32") // common in a fabric, and then used as the next hop
 			n2.Address("lo", "2001:db8:ff::12/128")
 			newFRR(leaf, fmt.Sprintf(leafRouter, tt.neighbours))
 
@@ -99,7 +100,7 @@ func waitAllEstablished(t *testing.T, s *bgp.Speaker) {
 	})
 }
 
-// newHostBehind links a new host to a router, which gets the address 1 of both subnets.
+// newHostBehind connects a new host to a router, which gets the address 1 in both subnets.
 func newHostBehind(router *host, name, subnet4, subnet6 string) *host {
 	h := newHost(router.T, name)
 	router.Must(router.Net.LinkAdd(&netlink.Veth{
@@ -127,8 +128,8 @@ func startFRRWith(h *host, configuration string) {
 	h.run(h.frrProgram("vtysh"), "--vty_socket", f.dir, "-f", file)
 }
 
-// serveName stands in for kube-proxy and a pod: the node answers each connection to the Service with
-// its name. No interface has the addresses.
+// serveName simulates kube-proxy and a pod: the node replies to each connection to the Service with
+// its name. The Service IPs are not assigned to any interface.
 func serveName(node *host) {
 	for _, address := range recipeAddresses {
 		node.run("ip", "route", "add", "local", address, "dev", "lo")
@@ -177,8 +178,8 @@ func waitAnswers(client *host, node string) {
 	})
 }
 
-// waitNoRoute waits until the main table has no route to an address. One to a placeholder would keep
-// the node's own programs from connecting to the Service.
+// waitNoRoute waits until the main table has no route to an address. A route to a placeholder would
+// keep the node's own programs from connecting to the Service.
 func waitNoRoute(node *host, address string) {
 	node.T.Helper()
 	family := "-4"

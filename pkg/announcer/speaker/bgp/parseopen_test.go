@@ -19,13 +19,13 @@ var (
 	speaksSix = []byte{1, 4, 0, wire.AFI_IP6, 0, wire.SAFI_UNICAST}
 )
 
-// parameter is an optional parameter with capabilities in it.
+// parameter returns an optional OPEN parameter that contains the capabilities.
 func parameter(capabilities ...[]byte) []byte {
 	all := slices.Concat(capabilities...)
 	return append([]byte{wire.BGP_OPT_CAPABILITY, byte(len(all))}, all...)
 }
 
-// extended is an OPEN whose parameters have lengths of two bytes (RFC 9072).
+// extended returns an OPEN whose parameters have two-byte lengths (RFC 9072).
 func extended(parameters ...[]byte) []byte {
 	var all []byte
 	for _, p := range parameters {
@@ -100,7 +100,7 @@ func TestInvalidOpensGetTheRightNotification(t *testing.T) {
 	}
 }
 
-// What a router refuses an OPEN for is shown in words that lead to the cause.
+// The reason why a router refuses our OPEN is shown with a hint at the cause.
 func TestRefusalsOfARouterAreShown(t *testing.T) {
 	for why, want := range map[[2]byte]string{
 		{wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_BAD_BGP_IDENTIFIER}:             "Bad BGP Identifier, it or one of its other peers has our router ID",

@@ -17,26 +17,28 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// far is a router's end of a connection without a network or a kernel: what it
-// does not read holds the other side up at once. Time is the test's own
-// (testing/synctest), so a test knows what has happened by when.
+// far is the router's end of an in-memory connection. It has no buffer, so the speaker's writes
+// block until the test reads. Time is simulated (testing/synctest), so tests can check exact
+// timing.
 type far struct {
 	net.Conn
 	t *testing.T
 }
 
-// near gives a pipe the address that a session looks for.
+// near is the speaker's end of a pipe, with the local TCP address that a session needs.
 type near struct{ net.Conn }
 
 func (near) LocalAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 11)} }
 
-// inPipe returns a Speaker, and the routers' ends of what it connects to.
+// inPipe returns a Speaker that connects through pipes, and a channel that delivers the router's
+// end of each connection.
 func inPipe(t *testing.T) (*bgp.Speaker, <-chan *far) {
 	dial, ends := dialPipes(t)
 	return newSpeaker(t, dial), ends
 }
 
-// dialPipes returns a bgp.Options.Dial, and the routers' ends of what it connects to.
+// dialPipes returns a bgp.Options.Dial that creates pipes, and a channel that delivers the router's
+// end of each.
 func dialPipes(t *testing.T) (func(context.Context, bgp.Target) (bgp.Transport, error), <-chan *far) {
 	ends := make(chan *far, 100)
 	return func(context.Context, bgp.Target) (bgp.Transport, error) {
@@ -46,23 +48,22 @@ func dialPipes(t *testing.T) (func(context.Context, bgp.Target) (bgp.Transport, 
 	}, ends
 }
 
-// framed returns a message around a body.
+// framed returns a BGP message with the given type and body.
 func framed(kind uint8, body ...byte) []byte {
 	b := append(slices.Repeat([]byte{0xff}, 16), 0, 0, kind)
 	binary.BigEndian.PutUint16(b[16:], uint16(19+len(body)))
 	return append(b, body...)
 }
 
-// opening returns an OPEN of AS 64501 with a hold time, and optional parameters
-// as they are on the wire, after their length.
+// opening returns an OPEN from AS 64501 with the given hold time and encoded optional parameters.
 func opening(hold uint8, parameters ...byte) []byte {
 	return framed(wire.BGP_MSG_OPEN, append([]byte{4, 64501 >> 8, 64501 & 0xff, 0, hold, 10, 0, 0, 1, byte(len(parameters))}, parameters...)...)
 }
 
-// usual is the OPEN of a router that knows AS numbers of four bytes.
+// usual returns the OPEN of a router that supports four-byte AS numbers.
 func usual(hold uint8) []byte { return opening(hold, 2, 6, 65, 4, 0, 0, 64501>>8, 64501&0xff) }
 
-// write sends bytes as they are.
+// write sends raw bytes to the speaker.
 func (f *far) write(b []byte) {
 	f.t.Helper()
 	if _, err := f.Write(b); err != nil {
@@ -80,7 +81,7 @@ func (f *far) next() (kind uint8, body []byte) {
 	return b[18], b[19:]
 }
 
-// expect reads the next message, which must be of a type.
+// expect reads the next message, checks that its type is kind, and returns its body.
 func (f *far) expect(kind uint8) []byte {
 	f.t.Helper()
 	got, body := f.next()
@@ -90,7 +91,8 @@ func (f *far) expect(kind uint8) []byte {
 	return body
 }
 
-// answer brings a session up with an OPEN, as far as the first UPDATE.
+// answer completes the OPEN and KEEPALIVE exchange, with open as the router's OPEN. It reads no
+// UPDATE.
 func (f *far) answer(open []byte) {
 	f.t.Helper()
 	f.expect(wire.BGP_MSG_OPEN)
@@ -99,7 +101,8 @@ func (f *far) answer(open []byte) {
 	f.write(framed(wire.BGP_MSG_KEEPALIVE))
 }
 
-// expectNotification reads a NOTIFICATION, and then the end.
+// expectNotification checks that the next message is the given NOTIFICATION, and that the
+// connection then closes.
 func (f *far) expectNotification(code, subcode uint8, data ...byte) {
 	f.t.Helper()
 	got := f.expect(wire.BGP_MSG_NOTIFICATION)
@@ -111,7 +114,7 @@ func (f *far) expectNotification(code, subcode uint8, data ...byte) {
 	}
 }
 
-// inBubble runs tests of sessions in pipes.
+// inBubble runs a test in simulated time, with a Speaker that connects through pipes.
 func inBubble(t *testing.T, test func(t *testing.T, s *bgp.Speaker, ends <-chan *far)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -121,7 +124,7 @@ func inBubble(t *testing.T, test func(t *testing.T, s *bgp.Speaker, ends <-chan 
 	})
 }
 
-// graceful is the OPEN of a router that keeps routes over a restart.
+// graceful returns the OPEN of a router that supports graceful restart.
 func graceful() []byte { return gracefulWith(90) }
 
 func gracefulWith(hold uint8) []byte {

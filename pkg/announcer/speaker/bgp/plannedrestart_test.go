@@ -20,14 +20,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// restartOffer is what an OPEN says of graceful restart.
+// restartOffer contains the graceful restart settings of an OPEN.
 type restartOffer struct {
 	seconds   uint16
 	restarted bool
 	longLived bool // with a stale time of 0, and the forwarding state kept
 }
 
-// accept brings a session up with a router that helps, and reads as far as End-of-RIB.
+// accept brings a session up as a router that supports graceful restart, and reads up to
+// End-of-RIB. It returns the restart settings that the speaker offered.
 func (f *far) accept() (got restartOffer) {
 	f.t.Helper()
 	open, err := wire.ParseBGPMessage(framed(wire.BGP_MSG_OPEN, f.expect(wire.BGP_MSG_OPEN)...))
@@ -79,8 +80,8 @@ func refuseFor(d time.Duration, ends <-chan *far) *far {
 	}
 }
 
-// onStayingNode is inBubble for a node that goes on forwarding. Its Secret can be read only once:
-// after that the API server hangs.
+// onStayingNode runs a test like inBubble, but with a node that keeps forwarding after the
+// announcer stops. The Secret can be read only once: after that the API server hangs.
 func onStayingNode(t *testing.T, test func(t *testing.T, s *bgp.Speaker, ends <-chan *far)) {
 	synctest.Test(t, func(t *testing.T) {
 		var read atomic.Bool
@@ -101,7 +102,7 @@ func onStayingNode(t *testing.T, test func(t *testing.T, s *bgp.Speaker, ends <-
 	})
 }
 
-// leave stops the speaker. The result delivers how long that took.
+// leave calls s.Leave in the background. The returned channel delivers how long it took.
 func leave(t *testing.T, s *bgp.Speaker) <-chan time.Duration {
 	took := make(chan time.Duration, 1)
 	go func() {
@@ -202,7 +203,7 @@ func TestEditClosesAsForARestartOnlyIfTheRouterSeesTheSameNeighbour(t *testing.T
 				tt.edit(&w[0].Peer)
 				s.Set(w)
 				if !tt.keeps {
-					f.expect(wire.BGP_MSG_UPDATE) // to be avoided
+					f.expect(wire.BGP_MSG_UPDATE) // graceful shutdown
 					f.expect(wire.BGP_MSG_UPDATE) // withdrawn
 					f.expectNotification(wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_OTHER_CONFIGURATION_CHANGE)
 					return
@@ -274,7 +275,7 @@ func TestDrainJustAfterAnEditWithdrawsTheKeptRoutes(t *testing.T) {
 	})
 }
 
-// halfCloser is a pipe that tells when the session closes its half.
+// halfCloser is a pipe that signals when the session calls CloseWrite.
 type halfCloser struct {
 	net.Conn
 	closed chan<- struct{}
@@ -341,7 +342,7 @@ func TestEditThatAddsAPasswordNeverConnectsWithoutIt(t *testing.T) {
 	})
 }
 
-// A written restart time can be longer than the pod's grace period.
+// An explicitly configured restart time can be longer than the pod's grace period.
 func TestPlannedRestartJustAfterAnEditGivesUpAfterTenSeconds(t *testing.T) {
 	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		s.Set(written(t, "gracefulRestart: 120s"))
@@ -363,7 +364,7 @@ func TestWrittenRestartTimeNeedsARouterThatKeepsRoutes(t *testing.T) {
 		f.expect(wire.BGP_MSG_UPDATE)
 		f.expect(wire.BGP_MSG_UPDATE) // End-of-RIB
 		leave(t, s)
-		f.expect(wire.BGP_MSG_UPDATE) // to be avoided
+		f.expect(wire.BGP_MSG_UPDATE) // graceful shutdown
 		f.expect(wire.BGP_MSG_UPDATE) // withdrawn
 		f.expectNotification(wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN)
 	})

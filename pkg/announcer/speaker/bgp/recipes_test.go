@@ -14,10 +14,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// recipeAddresses are those of the one Service. Most recipes announce only the first.
+// recipeAddresses are the IPs of the test's Service. Most recipes announce only the first.
 var recipeAddresses = []string{"198.51.100.1", "2001:db8:1::1"}
 
-// example returns the first block of a language after a heading of the manual.
+// example returns the first code block in the given language after a heading of docs/bgp.md.
 func example(t testing.TB, heading, language string) string {
 	t.Helper()
 	page, err := os.ReadFile("../../../../docs/bgp.md")

@@ -33,7 +33,7 @@ func (r *storedRefusals) has(kind bgp.Refusal) bool {
 
 type dialFunc = func(context.Context, bgp.Target) (bgp.Transport, error)
 
-// failsWith returns a router that cannot be connected to.
+// failsWith returns a dial function that always fails with err.
 func failsWith(err error) dialFunc {
 	return func(context.Context, bgp.Target) (bgp.Transport, error) { return bgp.Transport{}, err }
 }
@@ -88,7 +88,7 @@ func (c *refusalScene) start(keys string) (*bgp.Speaker, *far, uint16) {
 	return s, f, offer.seconds
 }
 
-// during makes the router behave in one way for a while from now on, and in another way afterwards.
+// during makes the speaker's connections use first for the next d, and afterwards from then on.
 func (c *refusalScene) during(d time.Duration, first, afterwards dialFunc) {
 	end := time.Now().Add(d)
 	router := func(ctx context.Context, target bgp.Target) (bgp.Transport, error) {

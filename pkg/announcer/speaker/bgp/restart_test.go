@@ -14,8 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
 )
 
-// What a router keeps for the next announcer is what this one would have told
-// it, had there been time.
+// Pending withdrawals are sent before the session closes, so the router retains only current
+// routes.
 func TestRouterThatKeepsRoutesLosesThoseThatGoLast(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		two := peering("r1", "192.0.2.1", keptFor(2*time.Minute), "198.51.100.1/32", "198.51.100.2/32")
@@ -41,7 +41,8 @@ func TestRouterThatKeepsRoutesLosesThoseThatGoLast(t *testing.T) {
 
 var avoid = []byte{0xc0, byte(wire.BGP_ATTR_TYPE_COMMUNITIES), 4, 0xff, 0xff, 0, 0} // graceful-shutdown
 
-// takesLeave reads what a router hears of a node that leaves it.
+// takesLeave checks that the router receives a graceful shutdown: routes with GRACEFUL_SHUTDOWN,
+// End-of-RIB, their withdrawal, and a Cease with subcode.
 func (f *far) takesLeave(subcode uint8) {
 	f.t.Helper()
 	if body := f.expect(wire.BGP_MSG_UPDATE); !bytes.Contains(body, avoid) {
@@ -62,8 +63,8 @@ func draining(kept time.Duration) plan.Peering {
 	return w
 }
 
-// An announcer that starts on a node that drains must take leave of routers
-// that keep what the one before has told them.
+// An announcer that starts on a draining node must withdraw the routes that routers retain from the
+// previous announcer.
 func TestDrainReachesRoutersThatKeepRoutesOverARestart(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		s.Set([]plan.Peering{draining(2 * time.Minute)})
@@ -103,7 +104,7 @@ func TestDrainLeavesRoutersAloneThatKeepNothing(t *testing.T) {
 			w := draining(2 * time.Minute)
 			w.Peer.ConnectTime = 30 * time.Second
 			s.Set([]plan.Peering{w})
-			time.Sleep(4 * time.Minute) // two, the hold time, and an attempt that nobody answers
+			time.Sleep(4 * time.Minute) // restart time, hold time, and one attempt that times out
 			if got := s.Sessions()[0]; got.State != bgp.Left {
 				t.Errorf("got %s because of %q", got.State, got.Why)
 			}

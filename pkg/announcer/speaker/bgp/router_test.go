@@ -17,16 +17,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// router is a router by hand, on the loopback: it does exactly what a test
-// says, and remembers everything.
+// router is a scripted BGP router on the loopback interface. It records every message.
 type router struct {
 	t        testing.TB
 	listener net.Listener
 	asn      uint32
 	hold     uint16
 	id       netip.Addr
-	narrow   bool // knows AS numbers of two bytes only
-	mute     bool // accepts and says nothing
+	narrow   bool // supports only two-byte AS numbers
+	mute     bool // accepts connections, but sends nothing
 	keeps    bool // graceful restart
 	families []wire.Family
 
@@ -35,10 +34,11 @@ type router struct {
 	opens    []*wire.BGPOpen
 	updates  [][]byte // whole messages
 	notified []*wire.BGPNotification
-	ended    []error // of connections
+	ended    []error // why each connection ended
 }
 
-// newRouter returns a router that has not begun to listen for messages.
+// newRouter starts a scripted router on a free loopback port. edit, if not nil, changes its
+// settings first.
 func newRouter(t testing.TB, edit func(*router)) *router {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -57,7 +57,7 @@ func newRouter(t testing.TB, edit func(*router)) *router {
 	return r
 }
 
-// peer makes a peer the router.
+// peer points p at the router's port.
 func (r *router) peer(p *config.Peer) { p.Port = r.listener.Addr().(*net.TCPAddr).Port }
 
 func (r *router) accept() {
@@ -146,7 +146,7 @@ func (r *router) take(b []byte) {
 	}
 }
 
-// write sends a message on the connection there is.
+// write sends a message on the current connection.
 func (r *router) write(m *wire.BGPMessage) error {
 	b, err := m.Serialize()
 	if err != nil {
@@ -167,7 +167,7 @@ func (r *router) hangUp() {
 	}
 }
 
-// told is a route as the router has it, or nothing after its withdrawal.
+// told contains the attributes of a route that the router has received.
 type told struct {
 	hop                string
 	path               []uint32
@@ -175,7 +175,7 @@ type told struct {
 	communities, large string
 }
 
-// table returns what all UPDATEs so far come to.
+// table returns the routes that result from all UPDATEs so far, by prefix.
 func (r *router) table() map[string]told {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -230,8 +230,7 @@ func read(u *wire.BGPUpdate) (told, []wire.PathNLRI) {
 	return route, nlri
 }
 
-// counts returns how many UPDATEs there were that are no End-of-RIB, and how
-// many that are.
+// counts returns the number of ordinary UPDATEs and of End-of-RIB markers received.
 func (r *router) counts() (updates, ends int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -268,7 +267,7 @@ func (r *router) endings() int {
 	return len(r.ended)
 }
 
-// waitTable waits until the router has exactly so many prefixes.
+// waitTable waits until the router has exactly want prefixes, and returns its routes.
 func (r *router) waitTable(want int) map[string]told {
 	r.t.Helper()
 	var table map[string]told
@@ -293,7 +292,7 @@ func (r *router) waitNotified(code, subcode uint8) {
 	})
 }
 
-// quiet fails if the router gets an UPDATE within some time.
+// quiet fails the test if the router receives an UPDATE within d.
 func (r *router) quiet(d time.Duration) {
 	r.t.Helper()
 	before, _ := r.counts()

@@ -10,8 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A new ID resets the sessions of a node, so only those that began with 127 may differ
-// from the IDs of earlier releases.
+// A new router ID resets a node's sessions, so only IDs that began with 127 may differ from earlier
+// releases.
 func TestDerivedRouterIDIsAHostAddressAndStaysTheSame(t *testing.T) {
 	for i := range 5000 {
 		node := fmt.Sprint("node-", i)

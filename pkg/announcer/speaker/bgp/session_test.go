@@ -33,7 +33,7 @@ func prefixesIn(t *testing.T, body []byte) (announced, withdrawn []string) {
 	return announced, withdrawn
 }
 
-// told reads UPDATEs until the session rests, and returns what they come to.
+// told reads UPDATEs until the session is idle, and applies them to the set of prefixes in known.
 func (f *far) told(known map[string]bool) {
 	f.t.Helper()
 	read := make(chan []byte, 1)
@@ -57,7 +57,7 @@ func (f *far) told(known map[string]bool) {
 				known[p] = true
 			}
 		default:
-			return // and one reader waits, for nothing
+			return // the last reader goroutine stays blocked
 		}
 	}
 }
@@ -76,10 +76,10 @@ var (
 	refreshIPv6 = framed(wire.BGP_MSG_ROUTE_REFRESH, 0, wire.AFI_IP6, 0, wire.SAFI_UNICAST)
 )
 
-// A router that asks for everything in the moment in which a route goes must
-// hear of that all the same: it would keep the route until the session ends.
+// A ROUTE-REFRESH that coincides with the removal of a route must not suppress the withdrawal. The
+// router would keep the route until the session ends.
 func TestRouteRefreshHidesNoWithdrawal(t *testing.T) {
-	for range 20 { // what comes first is chance
+	for range 20 { // the order is random
 		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 			two := peering("r1", "192.0.2.1", nil, "198.51.100.1/32", "198.51.100.2/32")
 			s.Set([]plan.Peering{two})
@@ -115,8 +115,8 @@ func TestRouteRefreshForAnotherFamilyIsIgnored(t *testing.T) {
 	})
 }
 
-// A router that does not read must hold up neither the end of a session that
-// it closes with a word, nor what that word says.
+// A router's NOTIFICATION ends the session immediately and is reported, even while a write to that
+// router blocks.
 func TestNotificationIsReadWhileAWriteBlocks(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", func(p *config.Peer) { p.HoldTime, p.KeepaliveTime = time.Hour, time.Minute }, "198.51.100.1/32")})
@@ -132,8 +132,7 @@ func TestNotificationIsReadWhileAWriteBlocks(t *testing.T) {
 	})
 }
 
-// With many UPDATEs to send, a router that reads slowly is silent for longer
-// than the hold time before the last one.
+// The router reads slowly and sends nothing, so the hold timer expires before the last UPDATE.
 func TestHoldTimeEndsASessionInTheMiddleOfManyUpdates(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		w := peering("r1", "192.0.2.1", nil)
@@ -160,16 +159,16 @@ func TestHoldTimeEndsASessionInTheMiddleOfManyUpdates(t *testing.T) {
 	})
 }
 
-// What follows a message that has been cut off would be taken for its rest.
+// The router would mistake any bytes after a truncated message for the rest of that message.
 func TestNothingFollowsAMessageThatWasCutOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, "198.51.100.1/32")})
 		f := <-ends
 		f.answer(usual(90))
-		if _, err := io.ReadFull(f, make([]byte, 5)); err != nil { // of an UPDATE
+		if _, err := io.ReadFull(f, make([]byte, 5)); err != nil { // part of an UPDATE
 			t.Fatal(err)
 		}
-		f.write(make([]byte, 19)) // no BGP
+		f.write(make([]byte, 19)) // an invalid header
 		synctest.Wait()
 		if rest, err := io.ReadAll(f); len(rest) != 0 || err != nil {
 			t.Errorf("got %x, %v", rest, err)
@@ -191,8 +190,7 @@ func TestCloseDoesNotWaitForARouterThatReadsNothing(t *testing.T) {
 	})
 }
 
-// The hold time is that of whole messages: one that comes byte by byte must be
-// there within it, and is no sign of life before.
+// Only a complete message restarts the hold timer. Single bytes do not.
 func TestMessagesThatComeByteByByte(t *testing.T) {
 	update := framed(wire.BGP_MSG_UPDATE, 0, 0, 0, 0)
 	for pause, up := range map[time.Duration]bool{100 * time.Millisecond: true, time.Second: false} {
@@ -272,7 +270,7 @@ func TestUnexpectedMessagesGetTheRightNotification(t *testing.T) {
 	})
 }
 
-// RFC 4271, section 10: the nodes of a cluster are not to speak all at once.
+// RFC 4271, section 10: the nodes of a cluster should not all send at once.
 func TestKeepalivesAreJittered(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", func(p *config.Peer) { p.HoldTime, p.KeepaliveTime = time.Hour, 20*time.Minute })})
@@ -311,7 +309,7 @@ func TestBlockedWriteEndsTheSessionAfterTheHoldTime(t *testing.T) {
 	})
 }
 
-// RFC 9003. What a router says goes to logs and terminals.
+// RFC 9003. The router's text ends up in logs and terminals, so it must be escaped.
 func TestShutdownCommunicationIsShown(t *testing.T) {
 	for said, want := range map[string]string{
 		"\x05until":       `administrative shutdown, with the message "until"`,
@@ -334,8 +332,8 @@ func TestShutdownCommunicationIsShown(t *testing.T) {
 	}
 }
 
-// A router that has just started has many nodes to answer, and would never come
-// to an end if they hung up and began anew.
+// A router that has just started must respond to many nodes, and would never catch up if they kept
+// reconnecting.
 func TestRouterThatIsSlowToOpenIsWaitedFor(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil)})
@@ -360,8 +358,7 @@ func TestRouterThatIsSlowToOpenIsWaitedFor(t *testing.T) {
 	})
 }
 
-// Attempts become rarer as long as none brings a session that lasts, however
-// long each takes.
+// The backoff grows until a session stays up, regardless of how long each attempt takes.
 func TestBackoffGrowsUntilASessionLasts(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", func(p *config.Peer) { p.ConnectTime = 30 * time.Second })})
@@ -398,8 +395,8 @@ func TestBackoffGrowsUntilASessionLasts(t *testing.T) {
 	})
 }
 
-// Whatever comes first, the end of an announcer or the session: both sides come
-// to an end, and nothing goes on (which a bubble would not forgive).
+// The announcer stops while the session comes up. In either order, the connection closes and no
+// goroutine leaks, which synctest would detect.
 func TestShutdownWhileASessionComesUp(t *testing.T) {
 	for i := range 60 {
 		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
@@ -410,7 +407,7 @@ func TestShutdownWhileASessionComesUp(t *testing.T) {
 			f.expect(wire.BGP_MSG_KEEPALIVE)
 			end := []func(){func() { s.Leave(t.Context()) }, func() { s.Set(nil) }, s.Close}[i%3]
 			go end()
-			f.Write(framed(wire.BGP_MSG_KEEPALIVE)) // which may find the end
+			f.Write(framed(wire.BGP_MSG_KEEPALIVE)) // the connection may already be closed
 			io.Copy(io.Discard, f)
 			s.Leave(t.Context())
 			if len(ends) != 0 {

@@ -22,8 +22,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// onLoopback connects as Dial does, and gives the session next hops, which
-// the loopback has none of.
+// onLoopback calls bgp.Dial, and sets fixed next hops that are not loopback addresses.
 func onLoopback(ctx context.Context, target bgp.Target) (bgp.Transport, error) {
 	via, err := bgp.Dial(ctx, target)
 	via.IPv4, via.IPv6 = netip.MustParseAddr("192.0.2.11"), netip.MustParseAddr("2001:db8::11")
@@ -43,7 +42,7 @@ func newSpeaker(t testing.TB, dial func(context.Context, bgp.Target) (bgp.Transp
 	return s
 }
 
-// to is a peering with a router by hand.
+// to returns a peering with this router that advertises the prefixes.
 func (r *router) to(edit func(*config.Peer), prefixes ...string) plan.Peering {
 	return peering("r1", "127.0.0.1", func(p *config.Peer) {
 		r.peer(p)
@@ -131,8 +130,7 @@ func TestCommunitiesAreSentAndChangesReplaceInPlace(t *testing.T) {
 	r.quiet(500 * time.Millisecond)
 }
 
-// All routers of the reference get one message for each prefix, and withdrawals
-// that are too long for one are sent all the same.
+// Prefixes share UPDATEs, and withdrawals that exceed one message are split.
 func TestTenThousandPrefixesShareMessagesThatFit(t *testing.T) {
 	r := newRouter(t, nil)
 	s := newSpeaker(t, onLoopback)
@@ -232,7 +230,7 @@ func TestRoutesOfTheRouterAreDroppedUnread(t *testing.T) {
 	s := newSpeaker(t, onLoopback)
 	s.Set([]plan.Peering{r.to(nil, "198.51.100.1/32")})
 	r.waitTable(1)
-	garbage := []byte{0, 0, 0, 3, 0xff, 0xff, 0xff} // an UPDATE that no parser likes
+	garbage := []byte{0, 0, 0, 3, 0xff, 0xff, 0xff} // a malformed UPDATE
 	message := append(slices.Repeat([]byte{0xff}, 16), 0, byte(19+len(garbage)), wire.BGP_MSG_UPDATE)
 	r.mu.Lock()
 	conn := r.conn
@@ -284,7 +282,7 @@ func TestGarbageEndsTheSessionWithANotification(t *testing.T) {
 	r.waitNotified(wire.BGP_ERROR_MESSAGE_HEADER_ERROR, wire.BGP_ERROR_SUB_CONNECTION_NOT_SYNCHRONIZED)
 }
 
-// The end of a random walk is the state that was asked for last.
+// After random changes, the router has exactly the last desired routes.
 func TestRandomChangesConverge(t *testing.T) {
 	r := newRouter(t, nil)
 	s := newSpeaker(t, onLoopback)
@@ -301,7 +299,7 @@ func TestRandomChangesConverge(t *testing.T) {
 		})
 		s.Set([]plan.Peering{r.to(nil, last...)})
 		if i%17 == 0 {
-			r.hangUp() // and all that has been told is void
+			r.hangUp() // which invalidates all advertised routes
 			r.mu.Lock()
 			r.updates = nil
 			r.mu.Unlock()
@@ -336,8 +334,8 @@ func TestPasswordThatCannotBeReadOpensNothing(t *testing.T) {
 	}
 }
 
-// The kernel drops what has come over more hops than allowed: on the loopback
-// packets have a TTL of 64.
+// The kernel drops packets whose TTL is below the minimum. On the loopback interface, the TTL is
+// 64.
 func TestPacketsFromTooFarAwayAreDropped(t *testing.T) {
 	r := newRouter(t, nil)
 	var p config.Peer

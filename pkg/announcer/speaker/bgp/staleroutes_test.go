@@ -18,8 +18,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// lose brings a session up, keeps it for longer than what an announcer before
-// may have left counts, and loses it.
+// lose brings a session up, keeps it until any previous announcer's routes would have expired, and
+// then drops the connection. It returns the peering.
 func lose(t *testing.T, s *bgp.Speaker, ends <-chan *far) plan.Peering {
 	t.Helper()
 	w := peering("r1", "192.0.2.1", keptFor(2*time.Minute), "198.51.100.1/32")
@@ -41,8 +41,8 @@ func loseFrom(s *bgp.Speaker, ends <-chan *far, w plan.Peering, open []byte) {
 	synctest.Wait()
 }
 
-// attempts hangs up on each attempt to connect, and returns how long after now
-// the last one was.
+// attempts closes each new connection until none arrives for an hour. It returns the time from the
+// call to the last connection.
 func attempts(ends <-chan *far) time.Duration {
 	began, last := time.Now(), time.Duration(0)
 	for {
@@ -56,8 +56,8 @@ func attempts(ends <-chan *far) time.Duration {
 	}
 }
 
-// A router counts from when it notices, and where a link was cut that is up to
-// its hold time after us.
+// A router starts the restart timer when it notices the failure. If a cable was cut, that is up to
+// one hold time after this node does.
 func TestLeaveIsRetriedForHoldTimePlusRestartTime(t *testing.T) {
 	const restart = 30 * time.Second
 	patient := func(p *config.Peer) { p.GracefulRestart, p.HoldTime = restart, 90*time.Second }
@@ -93,8 +93,8 @@ func TestLeaveIsRetriedForHoldTimePlusRestartTime(t *testing.T) {
 	})
 }
 
-// The router keeps routes of a peer that goes while the session is down, as
-// long as nobody tells it that they are gone.
+// If a peer is removed while its session is down, the router retains the routes until they are
+// withdrawn.
 func TestPeerRemovedWhileDownGetsItsRoutesWithdrawn(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		lose(t, s, ends)
@@ -117,7 +117,7 @@ func TestRemovedPeerIsForgottenAfterTheRestartTime(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		lose(t, s, ends)
 		s.Set(nil)
-		time.Sleep(4 * time.Minute) // two, the hold time, and an attempt that nobody answers
+		time.Sleep(4 * time.Minute) // restart time, hold time, and one attempt that times out
 		before := len(ends)
 		time.Sleep(time.Hour)
 		if all := s.Sessions(); len(all) != 0 || len(ends) != before || before == 0 {
@@ -137,8 +137,7 @@ func TestRemovedPeerIsForgottenAfterTheRestartTime(t *testing.T) {
 	})
 }
 
-// What the router keeps is replaced by the session with other settings, which
-// does not wait for anything.
+// The session with the new settings starts immediately, and replaces the retained routes.
 func TestChangedSettingsOfADownSessionApplyAtOnce(t *testing.T) {
 	for name, edit := range map[string]func(*plan.Peering){
 		"settings": func(w *plan.Peering) { w.Peer.HoldTime = 30 * time.Second },
@@ -162,7 +161,7 @@ func TestChangedSettingsOfADownSessionApplyAtOnce(t *testing.T) {
 	}
 }
 
-// A node that drains has to take leave of what was told by settings of before.
+// A draining node must also withdraw the routes that it advertised with earlier settings.
 func TestChangedSettingsInheritStaleRoutes(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		w := lose(t, s, ends)
@@ -199,8 +198,7 @@ func TestShutdownDuringADrainWithdrawsStaleRoutes(t *testing.T) {
 	})
 }
 
-// A session of another Speaker with the router would be taken for dead when a
-// second one comes.
+// A second connection would make the router drop the other Speaker's session.
 func TestRoutersOfOtherSpeakersAreYielded(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		w := lose(t, s, ends)
@@ -240,7 +238,7 @@ func TestEditedPeerLeavesFirstWithoutGracefulRestart(t *testing.T) {
 		f.expect(wire.BGP_MSG_UPDATE)
 		w.Peer.HoldTime = 30 * time.Second
 		s.Set([]plan.Peering{w})
-		f.expect(wire.BGP_MSG_UPDATE) // to be avoided
+		f.expect(wire.BGP_MSG_UPDATE) // graceful shutdown
 		synctest.Wait()
 		if len(ends) != 0 {
 			t.Error("there is another connection while the session takes leave")
@@ -251,8 +249,8 @@ func TestEditedPeerLeavesFirstWithoutGracefulRestart(t *testing.T) {
 	})
 }
 
-// FRR keeps the routes of a session that is lost, and loses them by the leave:
-// long before the time of their restart is over.
+// FRR retains the routes of a lost session. The graceful shutdown removes them long before the
+// restart time is over.
 func TestRemovedPeerLeavesNoStaleRoutesInFRR(t *testing.T) {
 	l := newLAN(t, 1)
 	router := newFRR(l.router, openRouter)

@@ -14,8 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// The router between says that the time of the packet was over, for which Linux
-// has no words of its own, or it says nothing.
+// An intermediate router either sends Time Exceeded, which Linux reports as EHOSTUNREACH, or sends
+// nothing.
 func TestDistantRouterGetsTheMultihopHint(t *testing.T) {
 	const hint = "needs multihop"
 	refused, away := syscall.ECONNREFUSED, syscall.EHOSTUNREACH
@@ -23,7 +23,7 @@ func TestDistantRouterGetsTheMultihopHint(t *testing.T) {
 		address string
 		edit    func(*config.Peer)
 		err     error
-		want    string // what it ends with
+		want    string // suffix of the error
 	}{
 		"NoRoute":     {"192.0.2.1", nil, away, hint},
 		"Silence":     {"192.0.2.1", nil, os.ErrDeadlineExceeded, hint},

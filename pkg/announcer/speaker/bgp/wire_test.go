@@ -17,7 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// peering returns a peer with usual settings, changed as edit says, and routes.
+// peering returns a peering with default settings, modified by edit, that advertises the prefixes.
 func peering(name, address string, edit func(*config.Peer), prefixes ...string) plan.Peering {
 	p := config.Peer{
 		Name: name, Address: netip.MustParseAddr(address), Port: 179, ASN: 64501, LocalASN: 64500, Multihop: 1,
@@ -36,7 +36,7 @@ func peering(name, address string, edit func(*config.Peer), prefixes ...string) 
 
 func both(p *config.Peer) { p.Families = []config.Family{config.IPv4, config.IPv6} }
 
-// waitState waits until the only session is in a state.
+// waitState waits until the only session has the state want and a Why that contains why.
 func waitState(t testing.TB, s *bgp.Speaker, want bgp.State, why string) {
 	t.Helper()
 	eventually(t, func() error {
@@ -117,7 +117,7 @@ func waitNextHops(h *host, prefix string, want int) {
 	})
 }
 
-// Paths that differ in an attribute would leave the router with one.
+// If the paths differed in an attribute, the router would use only one of them.
 func TestRouterSharesTrafficAmongThreeNodes(t *testing.T) {
 	l := newLAN(t, 3)
 	router := newFRR(l.router, openRouter)
@@ -135,7 +135,7 @@ func TestRouterSharesTrafficAmongThreeNodes(t *testing.T) {
 	if strings.Count(detail, "65000:7") != 3 || strings.Count(detail, "65000:1:2") != 3 {
 		t.Errorf("not three times both communities:\n%s", detail)
 	}
-	// A node that can serve no more withdraws, and another one dies.
+	// One node withdraws its routes, and another crashes.
 	speakers[0].Set([]plan.Peering{peering("r1", "192.0.2.1", both)})
 	waitNextHops(l.router, "198.51.100.1", 2)
 	speakers[1].Close()
@@ -167,8 +167,8 @@ func TestPasswordsThatDifferNeverOpenASession(t *testing.T) {
 	router.waitPrefixes("198.51.100.1/32")
 }
 
-// A node without an IPv4 address is a next hop all the same where the router
-// can have an IPv6 one for IPv4 (RFC 8950).
+// A node without an IPv4 address can advertise IPv4 routes if the router accepts IPv6 next hops
+// (RFC 8950).
 func TestIPv4RoutesOverAnIPv6NextHop(t *testing.T) {
 	l := newLAN(t, 1)
 	n := l.nodes[0]
@@ -182,8 +182,7 @@ func TestIPv4RoutesOverAnIPv6NextHop(t *testing.T) {
 	}
 }
 
-// By default a session has the routes of its own family; a family without a
-// next hop is left out, and that is said.
+// A configured family without a next hop is omitted, and the session's state reports that.
 func TestFamilyWithoutNextHopIsOmittedAndReported(t *testing.T) {
 	l := newLAN(t, 1)
 	n := l.nodes[0]
@@ -230,7 +229,7 @@ func TestTTLSecurityIsAgreedOnWithFRR(t *testing.T) {
 	router.waitPrefixes("198.51.100.1/32")
 }
 
-// A large cluster meets a real router: its table, not ours, says when all is there.
+// A real router's own table decides when all prefixes have arrived.
 func TestTenThousandPrefixesReachFRR(t *testing.T) {
 	const many = 10_000
 	l := newLAN(t, 1)
@@ -278,7 +277,7 @@ func TestRestartLosesNoRouteInFRR(t *testing.T) {
 	if nextHopsOf(l.router, "198.51.100.1") != 1 || nextHopsOf(l.router, "2001:db8:1::1") != 1 {
 		t.Error("the kernel of the router has lost a route")
 	}
-	// The one that comes back serves only one of them.
+	// The next announcer advertises only one of the routes.
 	graceful.Routes = graceful.Routes[:1]
 	again := l.nodes[0].speaker(nil)
 	again.Set([]plan.Peering{graceful})
@@ -286,7 +285,7 @@ func TestRestartLosesNoRouteInFRR(t *testing.T) {
 	if got := router.table("ipv4")["198.51.100.1/32"]; got[0].Stale {
 		t.Errorf("still stale: %+v", got)
 	}
-	// Taken out of the configuration, it is gone at once.
+	// Removing the peer withdraws that route immediately.
 	again.Set(nil)
 	router.waitPrefixes()
 }
@@ -319,7 +318,7 @@ func TestRouteRefreshOfFRRGetsAllRoutes(t *testing.T) {
 	}
 }
 
-// echo answers UDP on an address of the node, as a Service there would.
+// echo assigns address to the node, and runs a UDP echo server on it to simulate a Service.
 func (h *host) echo(address string) {
 	h.T.Helper()
 	h.Address("lo", address+"/32")

@@ -11,8 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// What a document may ask for, FRR can be told: it knows a local-as for routers
-// of other ASes only.
+// Every valid configuration must render to a file that FRR accepts. FRR supports local-as only for
+// external peers.
 func TestAcceptedASNumbersAreValidForFRR(t *testing.T) {
 	forms := []string{
 		"asn: 1", "asn: 2", "asn: internal", "asn: external",

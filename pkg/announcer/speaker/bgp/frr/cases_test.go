@@ -15,7 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// places are the ways to say where a peer is.
+// places are the ways to address a peer.
 var places = map[string]func(*config.Peer){
 	"v4":   func(p *config.Peer) { p.Address = netip.MustParseAddr("192.0.2.1") },
 	"v6":   func(p *config.Peer) { p.Address = netip.MustParseAddr("2001:db8::1") },
@@ -23,13 +23,12 @@ var places = map[string]func(*config.Peer){
 	"wire": func(p *config.Peer) { p.Interface = "eth1" },
 }
 
-// families are the ways to say what is advertised.
+// families are the combinations of address families.
 var families = map[string][]config.Family{
 	"four": {config.IPv4}, "six": {config.IPv6}, "both": {config.IPv4, config.IPv6},
 }
 
-// policies are what a session can be asked for besides. Each is for all peers
-// of a file.
+// policies are optional session settings. Each applies to all peers of a file.
 var policies = map[string]func(*config.Peer){
 	"plain":        func(*config.Peer) {},
 	"internal":     func(p *config.Peer) { p.ASN = 64500 },
@@ -82,7 +81,7 @@ var policies = map[string]func(*config.Peer){
 			p.LocalASN = 4200000000
 		}
 	},
-	"crossed-as": func(p *config.Peer) { // both numbers that we have are those of routers
+	"crossed-as": func(p *config.Peer) { // each local AS number is also some router's number
 		if p.Address.Is4() {
 			p.ASN, p.LocalASN = 64500, 64501
 		}
@@ -90,7 +89,7 @@ var policies = map[string]func(*config.Peer){
 	"id": func(p *config.Peer) { p.RouterID = netip.MustParseAddr("10.0.0.7") },
 }
 
-// advertisements are what is advertised.
+// advertisements are the sets of routes to advertise.
 var advertisements = map[string][]plan.Route{
 	"nothing": nil,
 	"plain":   {route("198.51.100.1/32", 100), route("2001:db8:1::1/128", 100)},
@@ -118,7 +117,7 @@ func route(prefix string, preference uint32, communities ...string) plan.Route {
 	return r
 }
 
-// peering is a session that asks for nothing.
+// peering returns a peering with default settings.
 func peering(name string) plan.Peering {
 	return plan.Peering{Backend: config.FRR, ASN: 64500, Peer: config.Peer{
 		Name: name, Port: 179, ASN: 64501, LocalASN: 64500, Multihop: 1,
@@ -126,7 +125,7 @@ func peering(name string) plan.Peering {
 	}}
 }
 
-// file is the configuration of a policy and an advertisement: a peer for each
+// file renders FRR's configuration for the named policy and advertisement, with a peer for each
 // place and family.
 func file(policy, advertisement string, leaving plan.Reason, closed bool) string {
 	in := frr.Input{RouterID: netip.MustParseAddr("10.1.2.3"), Passwords: map[string]string{"tor": "s3-_.:+*/=@%&(){}[]<>,;~^|$"}}
@@ -153,8 +152,8 @@ func file(policy, advertisement string, leaving plan.Reason, closed bool) string
 	return frr.Render(in)
 }
 
-// goldens are all files by name: every policy with the richest advertisement,
-// every advertisement and a leave with two policies.
+// goldens returns the golden files by name: every policy with the richest advertisement, and two
+// policies with every advertisement and a graceful shutdown.
 func goldens() map[string]string {
 	out := map[string]string{"empty": frr.Render(frr.Input{})}
 	for policy := range policies {
@@ -181,7 +180,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// Another number after router bgp resets all sessions of a VRF.
+// Changing the number in "router bgp" resets all sessions of the VRF.
 func TestLocalASNumberDoesNotDependOnPeers(t *testing.T) {
 	peer := func(asn, localASN uint32) config.Peer {
 		return config.Peer{Name: fmt.Sprint(asn, "-", localASN), ASN: asn, LocalASN: localASN, Port: 179, Multihop: 1}
@@ -192,21 +191,21 @@ func TestLocalASNumberDoesNotDependOnPeers(t *testing.T) {
 		document uint32
 		peers    []config.Peer
 		want     uint32
-		told     int // sessions with a number of their own
+		told     int // number of sessions with local-as
 	}{
 		{64500, []config.Peer{usual}, 64500, 0},
 		{64500, []config.Peer{other, usual}, 64500, 1},
 		{64500, []config.Peer{usual, other}, 64500, 1},
 		{64500, []config.Peer{other}, 64500, 1},
 		{64500, []config.Peer{usual, peer(64500, 64500)}, 64500, 0},
-		{64500, []config.Peer{other, usual, peer(65011, 65011)}, 65011, 2}, // FRR knows no local-as for a router of our own AS
+		{64500, []config.Peer{other, usual, peer(65011, 65011)}, 65011, 2}, // FRR refuses local-as for an internal peer
 		{64500, []config.Peer{other, usual, anyone}, 65011, 2},
-		{64500, []config.Peer{peer(64500, 65010)}, 65010, 0}, // nor for one that has the number
+		{64500, []config.Peer{peer(64500, 65010)}, 65010, 0}, // and for a peer with FRR's own number
 		{64500, []config.Peer{peer(64500, 65010), peer(65011, 65011)}, 65011, 1},
 		{0, []config.Peer{other, usual}, 65010, 1},
 		{65010, []config.Peer{peer(65010, 65011), peer(65011, 65010)}, 4294967294, 2},
 		{65010, []config.Peer{peer(65010, 65011), peer(65011, 65010), peer(4294967294, 65010)}, 4294967293, 3},
-		{64500, []config.Peer{peer(65010, 65010), peer(65011, 65011)}, 65010, 1}, // what FRR cannot do
+		{64500, []config.Peer{peer(65010, 65010), peer(65011, 65011)}, 65010, 1}, // impossible in FRR
 	} {
 		in := frr.Input{RouterID: netip.MustParseAddr("10.1.2.3")}
 		for i, p := range test.peers {
@@ -220,8 +219,7 @@ func TestLocalASNumberDoesNotDependOnPeers(t *testing.T) {
 	}
 }
 
-// Sessions that still take leave would end at once if the router became another
-// one.
+// Changing FRR's AS number or router ID would reset the sessions that are still shutting down.
 func TestLeavingPeersKeepTheirLocalASNumber(t *testing.T) {
 	staying, leaving := peering("staying"), peering("leaving")
 	staying.Peer.Address, leaving.Peer.Address = netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")

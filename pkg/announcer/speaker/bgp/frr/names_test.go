@@ -9,15 +9,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp/frr"
 )
 
-// FRR takes two route maps of one name for one, and would tell two routers the
-// same.
+// FRR merges route maps with the same name, and would advertise the same routes to both routers.
 func TestNoTwoRoutersShareARouteMap(t *testing.T) {
 	render := func(places ...[2]string) string {
 		in := frr.Input{RouterID: netip.MustParseAddr("10.1.2.3")}
 		for i, at := range places {
 			p := peering(fmt.Sprint("p", i))
 			p.Peer.VRF, p.Peer.Interface, p.Peer.Families = at[0], at[1], families["four"]
-			if i == 0 { // the others have none, so that its tag stays what it is
+			if i == 0 { // only the first peer has a route, so that the tag is stable
 				p.Routes = advertisements["plain"][:1]
 			}
 			in.Peerings = append(in.Peerings, frr.Peering{Peering: p})
@@ -39,7 +38,7 @@ func TestNoTwoRoutersShareARouteMap(t *testing.T) {
 		}
 		kind[name] = use
 	}
-	if want := len(places) + 2; len(kind) != want { // what is let in, and the tag
+	if want := len(places) + 2; len(kind) != want { // plus the inbound map and the tag's map
 		t.Errorf("%d names of route maps, want %d:\n%s", len(kind), want, text)
 	}
 }

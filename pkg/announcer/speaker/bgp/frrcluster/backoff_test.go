@@ -14,8 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// What is heard meanwhile is no reason to try again: neither what frr-k8s tells
-// of sessions, nor the same request once more, nor what others do to the object.
+// Session state updates, repeated calls of Set and other writers' changes to the object do not
+// shorten the backoff.
 func TestWatchEventsKeepTheBackoff(t *testing.T) {
 	want := []plan.Peering{peering(nil, "198.51.100.1/32")}
 	for name, c := range map[string]struct {
@@ -41,7 +41,7 @@ func TestWatchEventsKeepTheBackoff(t *testing.T) {
 			func(*fakeAPI) {},
 			func(_ *fakeAPI, set func([]plan.Peering), i int) {
 				set([]plan.Peering{peering(nil, fmt.Sprintf("198.51.100.%d/32", i%200))})
-			}, 5*60*4/3 + 1, // one each second, less what jitter takes
+			}, 5*60*4/3 + 1, // one per second, shortened by jitter
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestWatchEventsKeepTheBackoff(t *testing.T) {
 	}
 }
 
-// foreign makes the object what somebody else wants.
+// foreign overwrites the FRRConfiguration, as another writer would.
 func foreign(a *fakeAPI, i int) {
 	a.put(own, map[string]any{
 		"metadata": map[string]any{"name": "ccm-baremetal-n1", "uid": "u-2"},
@@ -75,7 +75,7 @@ func foreign(a *fakeAPI, i int) {
 	})
 }
 
-// What a new document asks for may be taken, and is tried within a second.
+// A changed configuration may be accepted, so it is tried within a second.
 func TestChangedPeeringsAreTriedSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
@@ -119,8 +119,8 @@ func TestContestedObjectIsRepairedSlowly(t *testing.T) {
 	})
 }
 
-// A node that gets other routers, under another number of ours, takes leave of
-// the old ones first: FRR has one number, and would cut them off.
+// If new routers need another local AS number, the old sessions shut down first. FRR has only one
+// number, and would reset them.
 func TestSessionsOfAnotherRouterWaitForThoseThatLeave(t *testing.T) {
 	for name, edit := range map[string]func(*config.Peer){
 		"another AS number of ours": func(p *config.Peer) { p.LocalASN = 64600 },
@@ -154,8 +154,8 @@ func TestSessionsOfAnotherRouterWaitForThoseThatLeave(t *testing.T) {
 	}
 }
 
-// With the number of the document all sessions are other ones. That one of them
-// has nothing to take leave of does not cut the others short.
+// A new global AS number replaces all sessions. A session without routes finishes first, but must
+// not cut the other graceful shutdowns short.
 func TestChangedASNumberLetsLeavesFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
@@ -178,7 +178,7 @@ func TestChangedASNumberLetsLeavesFinish(t *testing.T) {
 	})
 }
 
-// What never began has nothing to take leave of.
+// A session that never started needs no graceful shutdown.
 func TestRemovedWaitingSessionIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)

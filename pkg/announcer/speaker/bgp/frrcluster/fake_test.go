@@ -32,9 +32,9 @@ const (
 type fakeAPI struct {
 	mu        sync.Mutex
 	installed bool
-	refuse    error            // of writes
-	deny      map[string]error // of reads, by path
-	quiet     bool             // those who follow hear nothing new
+	refuse    error            // returned by writes
+	deny      map[string]error // returned by reads, by path
+	quiet     bool             // watches receive no events
 	objects   map[string]map[string]any
 	version   int
 	writes    []string // verb and path
@@ -48,7 +48,7 @@ func newAPI(installed bool) *fakeAPI {
 	return a
 }
 
-// register makes the Node another one.
+// register recreates the Node with the given UID.
 func (a *fakeAPI) register(uid string) {
 	a.put("/api/v1/nodes/n1", map[string]any{"metadata": map[string]any{
 		"name": "n1", "uid": uid, "labels": map[string]any{"kubernetes.io/hostname": "host-1"},
@@ -89,7 +89,7 @@ func (a *fakeAPI) Get(_ context.Context, p string, _ url.Values) ([]byte, error)
 	return json.Marshal(map[string]any{"metadata": map[string]any{"resourceVersion": fmt.Sprint(a.version)}, "items": items})
 }
 
-// Watch hands on what is there, all at first and then what is other.
+// Watch delivers the selected objects: first a full list, and then each change.
 func (a *fakeAPI) Watch(ctx context.Context, what frrcluster.Selection, texts frrcluster.ObjectStore, tell func(error)) {
 	below := path.Join(groupPath, "namespaces", what.Namespace, what.Resource)
 	if what.Namespace == "" {
@@ -128,8 +128,8 @@ func handOn(texts frrcluster.ObjectStore, had, has map[string][]byte) {
 	}
 }
 
-// below returns the objects below a path, nil if their kind is not known, and
-// what is closed when something changes.
+// below returns the objects under a path, or nil if their resource is not installed. The channel is
+// closed at the next change.
 func (a *fakeAPI) below(p string) (map[string][]byte, <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -150,7 +150,7 @@ func (a *fakeAPI) below(p string) (map[string][]byte, <-chan struct{}) {
 	return out, a.news
 }
 
-// changed tells those who follow. The mutex is held.
+// changed wakes the watches. The caller must hold a.mu.
 func (a *fakeAPI) changed() {
 	if a.quiet {
 		return
@@ -159,7 +159,7 @@ func (a *fakeAPI) changed() {
 	a.news = make(chan struct{})
 }
 
-// put stores an object as somebody else would.
+// put stores an object as another client would.
 func (a *fakeAPI) put(p string, o map[string]any) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -228,7 +228,7 @@ func (a *fakeAPI) written() []string {
 	return slices.Clone(a.writes)
 }
 
-// set changes how the API server answers.
+// set calls change with a.mu held, and wakes the watches.
 func (a *fakeAPI) set(change func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -236,7 +236,7 @@ func (a *fakeAPI) set(change func()) {
 	a.changed()
 }
 
-// text returns an object as text, empty if there is none.
+// text returns the object at path p as JSON, or "" if there is none.
 func (a *fakeAPI) text(p string) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -250,7 +250,7 @@ func (a *fakeAPI) text(p string) string {
 	return string(b)
 }
 
-// newSpeaker returns a Speaker that ends with the test.
+// newSpeaker returns a Speaker that is closed when the test ends.
 func newSpeaker(t *testing.T, api frrcluster.API) *frrcluster.Speaker {
 	t.Helper()
 	w := io.Discard
@@ -279,7 +279,8 @@ func eventually(t *testing.T, check func() error) {
 	}
 }
 
-// waitText waits until an object has some texts, and not those after a "!".
+// waitText waits until the JSON of the object at p contains every text in want. A text with the
+// prefix "!" must be absent.
 func (a *fakeAPI) waitText(t *testing.T, p string, want ...string) {
 	t.Helper()
 	eventually(t, func() error {
@@ -304,7 +305,8 @@ func (a *fakeAPI) waitGone(t *testing.T, p string) {
 	})
 }
 
-// waitSession waits for a state of the only session, with some text in why.
+// waitSession waits until the only session has the given state and a Why that contains why, and
+// returns it.
 func waitSession(t *testing.T, s *frrcluster.Speaker, state bgp.State, why string) bgp.Session {
 	t.Helper()
 	var x bgp.Session

@@ -12,7 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp/frrcluster"
 )
 
-// collect does as the garbage collector: an object goes with its owner.
+// collect simulates the garbage collector: it deletes the FRRConfiguration unless the Node with
+// this UID owns it.
 func (a *fakeAPI) collect(uid string) {
 	if text := a.text(own); text != "" && !strings.Contains(text, fmt.Sprintf(`"name":"n1","uid":%q`, uid)) {
 		a.remove(own)

@@ -18,7 +18,7 @@ func TestPauseEndsWhenThereIsSomethingToDo(t *testing.T) {
 	const (
 		stays = iota + 1
 		leaves
-		has // left
+		has // has left
 	)
 	for name, c := range map[string]struct {
 		peer      int
@@ -26,7 +26,7 @@ func TestPauseEndsWhenThereIsSomethingToDo(t *testing.T) {
 		relook    time.Time
 		err       error
 		deadline  time.Time
-		want      time.Duration // with err: less what jitter takes
+		want      time.Duration // with err, before jitter
 	}{
 		"nothing":                            {},
 		"a Secret that nobody has looked at": {peer: stays},

@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// FRR would edit the session that is up: break it off, or not use the settings.
+// FRR would edit the running session, and either reset it or ignore the new settings.
 func TestChangedSettingsLeaveGracefullyFirst(t *testing.T) {
 	slow := peering(nil, "198.51.100.1/32")
 	fast := peering(func(p *config.Peer) { p.HoldTime, p.KeepaliveTime = 9*time.Second, 3*time.Second }, "198.51.100.1/32")
@@ -64,7 +64,7 @@ func TestRevertedSettingsLoseNoRoute(t *testing.T) {
 	})
 }
 
-// A node that is drained with other settings ends the session that it has.
+// If a drain coincides with new settings, the existing session shuts down with its old settings.
 func TestDrainWithChangedSettingsEndsTheExistingSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)

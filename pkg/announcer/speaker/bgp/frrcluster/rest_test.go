@@ -11,8 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// mostInAnHour is how many attempts there are in an hour at most: one each 45
-// seconds, and those before.
+// mostInAnHour is the maximum number of attempts in an hour: one every 45 s, plus the initial
+// faster retries.
 const mostInAnHour = 90
 
 func TestPasswordLookupsKeepTheBackoff(t *testing.T) {
@@ -35,7 +35,7 @@ func TestPasswordLookupsKeepTheBackoff(t *testing.T) {
 				api := newAPI(true)
 				api.set(func() { c.begin(api) })
 				s := newSpeaker(t, api)
-				// The Secret of another peer is missed, and looked for every five seconds.
+				// Another peer's Secret is missing, and is polled every five seconds.
 				missed := peering(func(p *config.Peer) { p.Name, p.Address, p.PasswordSecret = "r2", p.Address.Next(), "none" })
 				want := []plan.Peering{c.want}
 				if c.want.Leaving == "" {
@@ -70,8 +70,7 @@ func TestDrainedNodeReadsNoPassword(t *testing.T) {
 	})
 }
 
-// What is not ours to see is left alone: manifests/base gives no right to
-// anything of frr-k8s.
+// Forbidden is normal, because manifests/base grants no access to frr-k8s's objects.
 func TestForbiddenReadsAreRetriedRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)

@@ -13,7 +13,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// guarded is a peering whose session has a password.
+// guarded returns a peering with a password.
 func guarded() plan.Peering {
 	return peering(func(p *config.Peer) { p.PasswordSecret = "tor" }, "198.51.100.1/32")
 }
@@ -59,8 +59,7 @@ func TestUnreadableSecretEndsNoSession(t *testing.T) {
 	}
 }
 
-// Where nothing has the session yet, a peer with an unknown Secret would be a
-// danger to the others.
+// Adding a peer whose Secret may not exist would put the other sessions at risk.
 func TestSecretThatWasNeverReadIsNotReferenced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)

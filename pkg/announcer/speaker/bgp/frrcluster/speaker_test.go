@@ -15,7 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// peering is a session with routes.
+// peering returns a peering with default settings, modified by edit, that advertises the prefixes.
 func peering(edit func(*config.Peer), prefixes ...string) plan.Peering {
 	p := plan.Peering{Backend: config.FRRK8s, Pause: 3 * time.Second, Peer: config.Peer{
 		Name: "r1", Address: netip.MustParseAddr("192.0.2.1"), Port: 179, ASN: 64501, LocalASN: 64500, Multihop: 1,
@@ -108,14 +108,15 @@ func TestRefusedWriteIsReportedAndRetried(t *testing.T) {
 	api.waitText(t, own, "198.51.100.1/32")
 }
 
-// session is what frr-k8s tells of the session with r1.
+// session returns a BGPSessionState for the session with r1.
 func session(state, bfd string) map[string]any {
 	return map[string]any{"metadata": map[string]any{"name": "n1-x7"}, "status": map[string]any{
 		"node": "n1", "peer": "192.0.2.1", "vrf": "", "bgpStatus": state, "bfdStatus": bfd,
 	}}
 }
 
-// state is what frr-k8s tells of the node's FRR.
+// state returns the node's FRRNodeState, with the given conversion result and running
+// configuration.
 func state(conversion, running string) map[string]any {
 	return map[string]any{"metadata": map[string]any{"name": "n1"}, "status": map[string]any{
 		"runningConfig": running, "lastConversionResult": conversion, "lastReloadResult": "success",
@@ -159,8 +160,8 @@ func secret(kind string) map[string]any {
 	return map[string]any{"metadata": map[string]any{"name": "tor"}, "type": kind, "data": map[string]any{"password": []byte("hush")}}
 }
 
-// A Secret that is not there would make frr-k8s take nothing of what the node
-// has: the peer is left out, and others are not.
+// A missing Secret would make frr-k8s reject all configurations of the node. So that peer is
+// omitted, and the others stay.
 func TestPeerWhosePasswordIsMissingIsLeftOutAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
@@ -240,8 +241,7 @@ func TestCancelledLeaveLosesNoRoute(t *testing.T) {
 	})
 }
 
-// end lets a speaker leave as an announcer does that ends, and returns how long
-// it took.
+// end calls leave with the deadline of a stopping announcer, and returns how long it took.
 func end(t *testing.T, leave func(context.Context)) time.Duration {
 	ctx, cancel := context.WithTimeout(t.Context(), 17*time.Second)
 	defer cancel()
@@ -302,8 +302,7 @@ func TestShutdownWithoutAnAPIServerIsBounded(t *testing.T) {
 	})
 }
 
-// A document that names another backend while the announcer is down leaves an
-// object behind.
+// Switching to another backend while the announcer is down leaves an FRRConfiguration behind.
 func TestLeftoverObjectIsDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)

@@ -18,20 +18,20 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// mute drops all that a host sends, without its peers' links going down.
+// mute drops all packets that the host sends, while its interfaces stay up.
 func (h *host) mute() {
 	h.t.Helper()
 	h.inside("nft", "add table inet mute; add chain inet mute out { type filter hook output priority 0; policy drop; }")
 }
 
-// reaches tells whether the kernel of a host has a route to a prefix.
+// reaches reports whether the host's kernel has a route to prefix.
 func (h *host) reaches(prefix string) bool {
 	out, err := exec.Command("ip", "-n", h.ns, "route", "show", prefix).Output()
 	return err != nil || len(out) > 0
 }
 
-// A node that dies takes no link of the router down. Without BFD its routes
-// would stay for the hold time. scripts/test runs this when nothing else runs.
+// The router's interface stays up when a node dies. Without BFD, the node's routes would stay for
+// the hold time. scripts/test runs this when nothing else runs.
 func TestRouterLeavesADeadNodeByBFD(t *testing.T) {
 	wire.Need(t, "nft")
 	node, tor := newHost(t, "n"), newHost(t, "t")
@@ -75,7 +75,7 @@ func TestRouterLeavesADeadNodeByBFD(t *testing.T) {
 	}
 }
 
-// bfdPeer is what FRR has for one router. Times are in milliseconds.
+// bfdPeer is FRR's state of one BFD session. Times are in milliseconds.
 type bfdPeer struct {
 	Peer     string
 	Status   string
@@ -89,7 +89,7 @@ type bfdPeer struct {
 	RemoteMultiply int `json:"remote-detect-multiplier"`
 }
 
-// bfdPeer returns the only session of BFD there is.
+// bfdPeer returns FRR's only BFD session.
 func (h *host) bfdPeer() (bfdPeer, error) {
 	text := h.vtysh("show bfd peers json")
 	var all []bfdPeer
@@ -99,8 +99,8 @@ func (h *host) bfdPeer() (bfdPeer, error) {
 	return all[0], nil
 }
 
-// What a profile says is what the session with a router has, and not only what
-// FRR has written down; writing it again changes nothing.
+// The running BFD session, and not just FRR's configuration, has every value of the profile.
+// Applying the profile again changes nothing.
 func TestFRRHasEveryParameterOfABFDProfile(t *testing.T) {
 	t.Parallel()
 	node, tor := newHost(t, "n"), newHost(t, "t")

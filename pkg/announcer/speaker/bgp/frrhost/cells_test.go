@@ -22,8 +22,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// allWays is a router with which a node has several sessions, each of another
-// kind.
+// allWays configures a router that has several kinds of sessions with one node.
 const allWays = `
 router bgp 4200000001
  bgp router-id 10.0.0.1
@@ -51,7 +50,7 @@ router bgp 4200000001
  exit-address-family
 `
 
-// linkWay is another one, which knows the node by a link-local address.
+// linkWay configures a second router, which peers with the node's link-local address.
 const linkWay = `
 router id 10.0.0.2;
 protocol device {}
@@ -65,8 +64,8 @@ protocol bgp node {
 }
 `
 
-// ways are peers for both, one for each way to have a session. Their
-// document has the number 64500.
+// ways returns one peer for each kind of session with the two test routers. The configuration's
+// global AS number is 64500.
 func ways() []config.Peer {
 	common := config.Peer{
 		Port: 179, LocalASN: 64500, ASN: 4200000001, Multihop: 1, HoldTime: 90 * time.Second, KeepaliveTime: 30 * time.Second,
@@ -85,7 +84,7 @@ func ways() []config.Peer {
 	return []config.Peer{passive, link, unnumbered, far, ours, away}
 }
 
-// path is what a router has been told of a prefix.
+// path is one BGP path in FRR's JSON output.
 type path struct {
 	AS struct {
 		Path string `json:"string"`
@@ -97,7 +96,7 @@ type path struct {
 	Nexthops []struct{ IP netip.Addr }
 }
 
-// ask decodes what a command has FRR say.
+// ask runs a vtysh command, and decodes its JSON output.
 func ask[T any](h *host, command string) (out T) {
 	h.t.Helper()
 	text := h.vtysh(command)
@@ -107,9 +106,8 @@ func ask[T any](h *host, command string) (out T) {
 	return out
 }
 
-// hears waits until a router has a path for a prefix from each of some
-// neighbours, with its AS path and its next hop; where no next hop is given it
-// has to be link-local.
+// hears waits until the router has a path for prefix from each neighbour in want, with the given AS
+// path and next hop. An empty next hop stands for any link-local address.
 func (h *host) hears(prefix string, want map[string][2]string) {
 	h.t.Helper()
 	family := map[bool]string{false: "ipv4", true: "ipv6"}[strings.Contains(prefix, ":")]
@@ -129,7 +127,7 @@ func (h *host) hears(prefix string, want map[string][2]string) {
 	})
 }
 
-// side is what FRR says of its end of a session.
+// side is FRR's state of one BGP session.
 type side struct {
 	State    string `json:"bgpState"`
 	Port     int    `json:"portForeign"`
@@ -148,8 +146,7 @@ func (h *host) side(neighbour string) side {
 	return ask[map[string]side](h, "show bgp neighbors "+neighbour+" json")[neighbour]
 }
 
-// attempts returns how many connections to a port that is closed have been
-// begun.
+// attempts returns the number of connection attempts to the closed port.
 func (h *host) attempts() int {
 	h.t.Helper()
 	out := h.inside("nft", "list", "table", "inet", "attempts")
@@ -160,8 +157,8 @@ func (h *host) attempts() int {
 	return n
 }
 
-// Each cell of the table in docs/reference/bgp-backends.md that says that FRR
-// can, and that no other test shows by the table of a router.
+// Covers each FRR feature in the table of docs/reference/bgp-backends.md that no other test checks
+// against a real router.
 func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
 	t.Parallel()
 	node, router, neighbour := newHost(t, "n"), newHost(t, "r"), newHost(t, "l")
@@ -203,7 +200,7 @@ func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
 	router.hears("203.0.113.0/24", map[string][2]string{
 		"192.0.2.11": {"64500", "192.0.2.11"},
 		"192.0.2.12": {"4200000005", "192.0.2.12"},
-		"eth1":       {"64500", ""}, // an IPv6 one (RFC 8950)
+		"eth1":       {"64500", ""}, // an IPv6 next hop (RFC 8950)
 	})
 	router.hears("2001:db8:1::/64", map[string][2]string{"192.0.2.12": {"4200000005", "2001:db8::11"}, "eth1": {"64500", ""}})
 	neighbour.eventually(func() error {
@@ -238,7 +235,7 @@ func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
 			}
 			return nil
 		})
-		if took := time.Since(began); took > 90*time.Second { // with FRR's own of 120 s only one
+		if took := time.Since(began); took > 90*time.Second { // FRR's default of 120 s would allow only one
 			t.Errorf("four attempts took %s", took)
 		}
 	})
@@ -290,11 +287,11 @@ func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
 		})
 	})
 
-	// FRR gets another number of its own, and would reset the far session, which
-	// does not have it.
+	// FRR's own AS number changes. That would reset the session "far", although it uses another
+	// local number.
 	t.Run("AnotherNumberOfTheDocumentTakesLeaveOfTheOthers", func(t *testing.T) {
 		next := slices.Clone(want[3:5])
-		next[1].Peer.ASN, next[1].Peer.Kind = 64500, config.ByNumber // which is that of the document no more
+		next[1].Peer.ASN, next[1].Peer.Kind = 64500, config.ByNumber // no longer the global AS number
 		for i := range next {
 			next[i].ASN, next[i].Pause = 64600, 15*time.Second // long enough to be seen
 		}

@@ -29,9 +29,9 @@ func (h *host) gobgpd(o gobgpd.Options) *gobgpd.Router {
 	}, o)
 }
 
-// One life of a node's FRR with two routers, each with a password and both
-// families: one of another AS over IPv4, with TTL security and graceful
-// restart, and one of our own over IPv6, whose number nobody has said.
+// Runs a node's FRR through its life cycle with two routers, each with a password and both
+// families. One is external, over IPv4, with TTL security and graceful restart. The other is
+// internal, over IPv6, without an explicit AS number.
 func TestRoutesOfARealFRRReachGoBGP(t *testing.T) {
 	t.Parallel()
 	node, outside, inside := newHost(t, "n"), newHost(t, "o"), newHost(t, "i")
@@ -72,7 +72,7 @@ func TestRoutesOfARealFRRReachGoBGP(t *testing.T) {
 		t.Errorf("no restart time of 180 s is agreed on: %v in\n%s", err, out)
 	}
 
-	// What gobgpd keeps while FRR is away, FRR confirms when it is back.
+	// gobgpd retains the routes while FRR is down, and FRR refreshes them when it is back.
 	node.kill("bgpd")
 	far.WaitGone()
 	far.WaitPaths("203.0.113.1/32", 1)
@@ -87,7 +87,7 @@ func TestRoutesOfARealFRRReachGoBGP(t *testing.T) {
 	far.WaitPaths("203.0.113.1/32", 0)
 	far.WaitPaths("2001:db8:1::/64", 1, "2001:db8::11")
 
-	// A peer that is removed takes leave, and the other does not notice.
+	// A removed peer shuts down gracefully, without affecting the other peer.
 	node.waitPeer(s, "near", 1)
 	times := session(s, "near").TimesEstablished
 	s.Set(want(all[2:])[1:])
@@ -95,7 +95,7 @@ func TestRoutesOfARealFRRReachGoBGP(t *testing.T) {
 	far.WaitPaths("2001:db8:1::/64", 0)
 	far.WaitGone()
 	near.WaitPaths("2001:db8:1::/64", 1, "{LocalPref: 250}")
-	node.eventually(func() error { // on a busy machine nothing may have been heard of FRR for a while
+	node.eventually(func() error { // on a busy host, FRR's state may be out of date for a while
 		if x := session(s, "near"); x.State != bgp.Established || x.TimesEstablished != times {
 			return fmt.Errorf("the other session: %s %q, come up %d times, was %d", x.State, x.Why, x.TimesEstablished, times)
 		}

@@ -13,10 +13,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp/frr"
 )
 
-// A real FRR takes each configuration that can be written, after another one's
-// leftovers, and then has exactly that: asking for the difference finds none.
-// Some are given twice, and the second time change nothing, and some to an FRR
-// that has nothing.
+// A real FRR accepts each golden file on top of the previous one, and its running configuration
+// then equals the file. Some files are applied twice, which must change nothing, and some to an
+// empty FRR.
 func TestFRRHasWhatEveryGoldenFileSays(t *testing.T) { withEachFRR(t, hasEveryGoldenFile) }
 
 func hasEveryGoldenFile(t *testing.T, library string) {
@@ -48,7 +47,7 @@ func hasEveryGoldenFile(t *testing.T, library string) {
 	}
 }
 
-// give makes a text the configuration, and waits until FRR has it.
+// give writes text to frr.conf, and waits until FRR has applied it.
 func (h *host) give(text []byte) {
 	h.t.Helper()
 	conf := filepath.Join(h.dir, "frr.conf")

@@ -19,7 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// waitTimeout is how long a test waits for what takes a moment on a busy machine.
+// waitTimeout is how long a test waits for an expected event. It allows for a very busy host.
 const waitTimeout = 4 * time.Minute
 
 // library is the directory with FRR's daemons and vtysh. CCM_FRR selects another release.
@@ -28,7 +28,7 @@ var library = cmp.Or(os.Getenv("CCM_FRR"), wire.FRRDir)
 // later is where scripts/need puts a later FRR than Debian 12 has.
 const later = "/opt/frr-trixie"
 
-// withEachFRR runs a test with the FRR that all tests have, and with a later one.
+// withEachFRR runs a test with the default FRR, and with a later release.
 func withEachFRR(t *testing.T, test func(t *testing.T, library string)) {
 	t.Parallel()
 	for name, at := range map[string]string{"Usual": library, "Later": later} {
@@ -44,13 +44,13 @@ func withEachFRR(t *testing.T, test func(t *testing.T, library string)) {
 type host struct {
 	t       *testing.T
 	ns      string
-	dir     string // FRR's, and the one that it shares
+	dir     string // FRR's run directory, also shared with the Speaker
 	library string // where the programs of FRR are
 
 	daemons map[string]*exec.Cmd
 }
 
-// hosts is how many there have been.
+// hosts counts the hosts created so far.
 var hosts atomic.Int64
 
 func newHost(t *testing.T, name string) *host {
@@ -77,7 +77,8 @@ func (h *host) must(command ...string) string {
 	return string(out)
 }
 
-// cable joins two hosts by a link of one name, and gives both ends addresses.
+// cable connects two hosts with a veth pair, and gives both ends the same name and an address in
+// each subnet.
 func cable(a, b *host, link, net4, net6 string) {
 	a.t.Helper()
 	a.must("ip", "-n", a.ns, "link", "add", link, "type", "veth", "peer", "name", link, "netns", b.ns)
@@ -96,7 +97,7 @@ func (h *host) command(command ...string) *exec.Cmd {
 	return cmd
 }
 
-// inside runs a command in the namespace, and returns what it says.
+// inside runs a command in the namespace, and returns its output.
 func (h *host) inside(command ...string) string {
 	h.t.Helper()
 	out, err := h.command(command...).CombinedOutput()
@@ -150,8 +151,8 @@ func (h *host) frr(configuration string) {
 	}
 }
 
-// seeing is the beginning of a command that has a directory as FRR's own, as in a
-// pod: options move only some of FRR's sockets.
+// seeing returns a command prefix that mounts the directory run on /run/frr, as in a pod. FRR's
+// options can move only some of its sockets.
 func seeing(run string) []string {
 	return []string{"sh", "-c", `mount --bind "$0" /run/frr && exec "$@"`, run}
 }
@@ -170,14 +171,14 @@ func (h *host) daemon(name string) {
 	})
 }
 
-// restart lets a daemon of FRR die, and starts another one.
+// restart kills the named FRR daemon, and starts it again.
 func (h *host) restart(name string) {
 	h.t.Helper()
 	h.kill(name)
 	h.daemon(name)
 }
 
-// kill lets a daemon of FRR die.
+// kill kills the named FRR daemon, and waits for it to exit.
 func (h *host) kill(name string) {
 	h.t.Helper()
 	group := -h.daemons[name].Process.Pid
@@ -190,7 +191,7 @@ func (h *host) kill(name string) {
 	})
 }
 
-// own gives a path to the user that FRR runs as.
+// own changes the owner of path to FRR's user.
 func (h *host) own(path string) {
 	h.t.Helper()
 	u, err := user.Lookup("frr")
@@ -213,7 +214,7 @@ func (h *host) vtysh(commands ...string) string {
 	return h.inside(args...)
 }
 
-// reloader runs what runs beside FRR.
+// reloader starts reload.py for the host's FRR.
 func (h *host) reloader() *exec.Cmd {
 	h.t.Helper()
 	script, err := filepath.Abs("../../../../../manifests/bgp-frr/reload.py")
@@ -223,7 +224,7 @@ func (h *host) reloader() *exec.Cmd {
 	return h.start([]string{"FRR_RUN=" + h.dir, "FRR_CONFIG=" + h.dir}, "python3", script, h.dir)
 }
 
-// table returns the prefixes of both families, with the family that each is of.
+// table returns the prefixes in FRR's BGP table, each mapped to its address family.
 func (h *host) table() map[string]string {
 	h.t.Helper()
 	out := map[string]string{}
@@ -240,8 +241,8 @@ func (h *host) table() map[string]string {
 	return out
 }
 
-// waitTable waits until the router has exactly some prefixes, and of each the
-// words in the text that FRR has for it.
+// waitTable waits until the router has exactly the prefixes in want, and FRR's details for each
+// contain the given words.
 func (h *host) waitTable(want map[string][]string) {
 	h.t.Helper()
 	h.eventually(func() error {

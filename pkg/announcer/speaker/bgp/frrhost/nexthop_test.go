@@ -16,7 +16,7 @@ func (h *host) linkAddresses() ([][]netip.Prefix, error) {
 	return parseLinks(string(out)), err
 }
 
-// parseLinks reads the addresses of one link from each line.
+// parseLinks parses the addresses of one interface from each line.
 func parseLinks(text string) (links [][]netip.Prefix) {
 	for line := range strings.Lines(text) {
 		var link []netip.Prefix
@@ -30,7 +30,7 @@ func parseLinks(text string) (links [][]netip.Prefix) {
 	return links
 }
 
-// bothFamilies is a session with 192.0.2.1 that has a route of each family.
+// bothFamilies returns a peering with 192.0.2.1 that has a route of each family.
 func bothFamilies() []plan.Peering {
 	p, _ := peers()
 	p.BFD, p.PasswordSecret = nil, ""

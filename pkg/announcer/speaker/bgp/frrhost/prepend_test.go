@@ -9,7 +9,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// The session has an AS number of its own, so the path must not show that of FRR's router.
+// The session has its own local AS number, so the path must not contain the number of FRR's "router
+// bgp".
 func TestASPathPrependByARealFRRChangesInPlace(t *testing.T) {
 	t.Parallel()
 	node, tor := newHost(t, "n"), newHost(t, "t")

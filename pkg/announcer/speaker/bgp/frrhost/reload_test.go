@@ -13,8 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// babbler is a vtysh that shows the configuration to whoever asks for anything,
-// and cannot do it. It knows all clients of zebra, so that it is asked on.
+// babbler is a fake vtysh that fails every command and prints the password. It lists all clients of
+// zebra, so that reload.py proceeds.
 const babbler = `#!/bin/sh
 case "$*" in *"client summary"*) echo "bgp 1"; echo "bfd 1"; [ ! -e "$FRR_RUN/unready" ]; exit ;; esac
 echo " neighbor 192.0.2.1 password s3cret"
@@ -22,8 +22,8 @@ echo "% line 7: neighbor 192.0.2.1 password s3cret" >&2
 exit 1
 `
 
-// beside runs what runs beside FRR, with another vtysh, and returns the
-// directory that it shares, FRR's, and what it says.
+// beside starts reload.py with the given script as vtysh. It returns a host with the shared
+// directory, FRR's run directory, and the output of reload.py.
 func beside(t *testing.T, vtysh string) (h *host, run string, log *wire.Log) {
 	t.Helper()
 	wire.Need(t, "python3", "sh")
@@ -55,8 +55,8 @@ func beside(t *testing.T, vtysh string) (h *host, run string, log *wire.Log) {
 	return h, run, log
 }
 
-// says waits until a file has words in it, and fails if it ever has the
-// password.
+// says waits until the named file contains all the words. It fails the test if the file ever
+// contains the password.
 func (h *host) says(name string, words ...string) {
 	h.t.Helper()
 	h.eventually(func() error {
@@ -93,7 +93,7 @@ func TestTheReloaderOutlivesFilesThatItCannotWrite(t *testing.T) {
 	h.says("result.json", "FRR differs")
 	for _, name := range []string{"result.json", "state.json"} {
 		path := filepath.Join(h.dir, name)
-		h.eventually(func() error { // until it is not just being replaced
+		h.eventually(func() error { // retry if the file is just being replaced
 			return errors.Join(os.RemoveAll(path), os.MkdirAll(filepath.Join(path, "full"), 0o755))
 		})
 		h.eventually(func() error {
@@ -138,7 +138,7 @@ func TestTheReloaderWritesNoFileOfOthers(t *testing.T) {
 	}
 }
 
-// recorder is a vtysh that has no configuration, and writes down what it is told to read.
+// recorder is a fake vtysh with an empty configuration that records the commands that it is given.
 const recorder = `#!/bin/sh
 case "$*" in
 *"client summary"*) echo "bgp 1" ;;

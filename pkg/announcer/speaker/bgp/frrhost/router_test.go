@@ -21,10 +21,10 @@ import (
 
 const password = "s3cret"
 
-// speaker returns a Speaker for the host's FRR, and what it logs.
+// speaker returns a Speaker for the host's FRR, and its log.
 func (h *host) speaker() (*frrhost.Speaker, *wire.Log) { return h.speakerIn(h.dir) }
 
-// speakerIn is speaker with a directory of its own to share.
+// speakerIn returns a Speaker that shares dir with FRR, and its log.
 func (h *host) speakerIn(dir string) (*frrhost.Speaker, *wire.Log) {
 	log := &wire.Log{}
 	s := frrhost.New(frrhost.Options{
@@ -41,7 +41,7 @@ func (h *host) speakerIn(dir string) (*frrhost.Speaker, *wire.Log) {
 	return s, log
 }
 
-// peers are an external router with everything, and an internal one.
+// peers returns an external peer with a password and BFD, and an internal peer.
 func peers() (external, internal config.Peer) {
 	common := config.Peer{
 		Port: 179, LocalASN: 64500, Multihop: 1, HoldTime: 9 * time.Second, KeepaliveTime: 3 * time.Second, ConnectTime: time.Second,
@@ -98,7 +98,7 @@ protocol bgp node {
 }
 `
 
-// bird runs BIRD on a host, and returns what asks it.
+// bird runs BIRD on the host, and returns a function that runs birdc.
 func (h *host) bird(configuration string) func(...string) string {
 	h.t.Helper()
 	wire.Need(h.t, "bird", "birdc")
@@ -116,7 +116,7 @@ func (h *host) bird(configuration string) func(...string) string {
 	}
 }
 
-// sessions is what knows sessions.
+// sessions is any speaker that reports its sessions.
 type sessions interface{ Sessions() []bgp.Session }
 
 // session returns a session by the name of its peer.
@@ -129,8 +129,8 @@ func session(s sessions, peer string) bgp.Session {
 	return bgp.Session{}
 }
 
-// waitSessions waits until both sessions are up, have told so many prefixes and
-// have nothing to complain of.
+// waitSessions waits until both sessions and BFD are up, and each session has advertised the given
+// number of prefixes and reports no problem.
 func (h *host) waitSessions(s *frrhost.Speaker, told int) {
 	h.t.Helper()
 	h.eventually(func() error {
@@ -159,8 +159,8 @@ func (h *host) bfdDowns() int {
 	return *peers[0].Downs
 }
 
-// One life of a node's FRR, judged by the routers' own tables: a router of
-// another AS with a password and BFD, and one of our own.
+// Runs a node's FRR through its life cycle, and checks the tables of two routers: an external
+// router with a password and BFD, and an internal router.
 func TestRoutersOfARealFRR(t *testing.T) {
 	node, tor, reflector := newHost(t, "n"), newHost(t, "t"), newHost(t, "b")
 	cable(node, tor, "eth0", "192.0.2.", "2001:db8::")
@@ -211,7 +211,7 @@ func TestRoutersOfARealFRR(t *testing.T) {
 			}
 			tor.waitTable(want)
 			for range 200 {
-				s.Set(peerings(more)) // heart-beats of nodes change nothing
+				s.Set(peerings(more)) // Node heartbeats change nothing
 			}
 			reloads("one Service", 1, 1)
 		}
@@ -260,7 +260,7 @@ func TestRoutersOfARealFRR(t *testing.T) {
 		s.Set(slow[1:])
 		tor.waitTable(map[string][]string{"203.0.113.1/32": {"64500:7 graceful-shutdown"}, "2001:db8:1::/64": {"graceful-shutdown"}})
 		tor.waitTable(nil)
-		node.eventually(func() error { // what FRR says may be too old for a moment; how often a session came up is never less
+		node.eventually(func() error { // FRR's state may briefly be stale; TimesEstablished never decreases
 			if x := session(s, "bird"); x.State != bgp.Established || x.TimesEstablished != 1 {
 				return fmt.Errorf("the other session: %s (%q), come up %d times", x.State, x.Why, x.TimesEstablished)
 			}
@@ -284,7 +284,7 @@ func TestRoutersOfARealFRR(t *testing.T) {
 	if ctx.Err() != nil {
 		t.Error("the leave did not end")
 	}
-	reflector.eventually(func() error { // FRR has said so; BIRD may still be reading it
+	reflector.eventually(func() error { // BIRD may still be processing FRR's withdrawal
 		if got := birdc("show", "route"); strings.Contains(got, "203.0.113.1") {
 			return fmt.Errorf("after the leave the router has %s", got)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// many are prefixes that nobody else has.
+// many returns n distinct host routes.
 func many(n int) []plan.Route {
 	out := make([]plan.Route, n)
 	a := netip.MustParseAddr("10.0.0.1")
@@ -24,8 +24,8 @@ func many(n int) []plan.Route {
 	return out
 }
 
-// How long it takes until a router has many prefixes from a node's FRR, and
-// then one more, and what memory FRR takes.
+// Measures how long a router takes to get many prefixes from a node's FRR, then one more prefix,
+// and how much memory FRR uses.
 func TestThousandsOfPrefixesReachARouter(t *testing.T) {
 	t.Parallel()
 	n := 1000

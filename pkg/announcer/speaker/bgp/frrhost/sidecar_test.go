@@ -19,8 +19,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// capabilities returns what the overlay gives to the container of FRR, in the
-// words of setpriv.
+// capabilities returns the capabilities of the FRR container in manifests/bgp-frr, in setpriv's
+// syntax.
 func capabilities(t *testing.T) string {
 	t.Helper()
 	text, err := os.ReadFile("../../../../../manifests/bgp-frr/frr.yaml")
@@ -38,8 +38,8 @@ func capabilities(t *testing.T) string {
 	return out
 }
 
-// sidecar runs FRR and what is beside it as the container of the overlay does:
-// as root that has the capabilities of the overlay and can gain no others.
+// sidecar runs FRR and reload.py as the container in manifests/bgp-frr does: as root, with only
+// that container's capabilities and no way to gain others.
 func (h *host) sidecar(dirs ...string) *exec.Cmd {
 	h.t.Helper()
 	script, err := filepath.Abs("../../../../../manifests/bgp-frr/reload.py")
@@ -50,7 +50,7 @@ func (h *host) sidecar(dirs ...string) *exec.Cmd {
 		"python3", script, "--daemons", dirs[1])...)
 }
 
-// volumes makes directories as Kubernetes makes empty volumes.
+// volumes creates directories with the permissions of emptyDir volumes, and returns their paths.
 func (h *host) volumes(names ...string) (out []string) {
 	h.t.Helper()
 	h.must("chmod", "755", h.dir)
@@ -62,9 +62,8 @@ func (h *host) volumes(names ...string) (out []string) {
 	return out
 }
 
-// With the rights of the overlay FRR has a session with a password and BFD.
-// When the pod is replaced, a router that has agreed to graceful restart keeps
-// the routes throughout.
+// The sidecar's capabilities are enough for a session with a password and BFD. When the pod is
+// replaced, a router that has agreed to graceful restart keeps the routes throughout.
 func TestTheSidecarOfTheOverlayIsReplacedWithoutALostRoute(t *testing.T) {
 	withEachFRR(t, replaceSidecar)
 }
@@ -129,8 +128,8 @@ func replaceSidecar(t *testing.T, library string) {
 	}
 }
 
-// waitPeer waits until a session is up, has told so many prefixes, and has
-// nothing to complain of.
+// waitPeer waits until the session with peer is up, has advertised the given number of prefixes,
+// and reports no problem.
 func (h *host) waitPeer(s sessions, peer string, told int) {
 	h.t.Helper()
 	h.eventually(func() error {
@@ -141,8 +140,8 @@ func (h *host) waitPeer(s sessions, peer string, told int) {
 	})
 }
 
-// watch asks a router for a prefix again and again. What it returns ends that,
-// and says how often the router had none.
+// watch polls the router for prefix in the background. The returned function stops the polling, and
+// returns how often the prefix was missing.
 func (h *host) watch(prefix string) func() int {
 	ctx, cancel := context.WithCancel(context.Background())
 	missing, done := 0, make(chan struct{})

@@ -23,8 +23,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// shared is a directory, and whoever writes and reads there, in the time of a
-// bubble.
+// shared is the directory that a Speaker shares with a fake reload.py, in simulated time.
 type shared struct {
 	t     *testing.T
 	dir   string
@@ -43,7 +42,7 @@ func (sh *shared) speaker(password func(context.Context, string) (string, error)
 	return s
 }
 
-// warnings returns how often something has been complained of.
+// warnings returns the number of warnings logged.
 func (sh *shared) warnings() int { return strings.Count(sh.log.String(), "level=WARN") }
 
 func (sh *shared) conf() string {
@@ -54,7 +53,7 @@ func (sh *shared) conf() string {
 	return string(text)
 }
 
-// answer says of what is in the file that FRR has it.
+// answer writes a successful result for the current frr.conf, as reload.py would.
 func (sh *shared) answer() {
 	sum := sha256.Sum256([]byte(sh.conf()))
 	text, err := json.Marshal(map[string]string{"hash": hex.EncodeToString(sum[:]), "error": ""})
@@ -69,7 +68,7 @@ func (sh *shared) answer() {
 	}
 }
 
-// follow answers until the test ends.
+// follow acknowledges every frr.conf in the background, until the test ends.
 func (sh *shared) follow() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -83,7 +82,7 @@ func (sh *shared) follow() {
 	sh.t.Cleanup(func() { cancel(); <-done })
 }
 
-// pass lets time pass, and everybody do what is due.
+// pass advances the simulated time by d, and waits until all goroutines are idle.
 func pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
@@ -96,7 +95,7 @@ func bubble(t *testing.T, test func(t *testing.T, d *shared)) {
 
 func given(context.Context, string) (string, error) { return password, nil }
 
-// hang is an API server that does not answer.
+// hang is a password lookup that blocks until ctx is done, like an unresponsive API server.
 func hang(ctx context.Context, _ string) (string, error) {
 	<-ctx.Done()
 	return "", ctx.Err()
@@ -194,7 +193,7 @@ func TestHangingAPIServerBlocksNothing(t *testing.T) {
 		}
 		before, began := asked.Load(), time.Now()
 		s.Leave(t.Context())
-		if took := time.Since(began); took > 4*time.Second { // the pause of 1 s, what FRR takes, and a look
+		if took := time.Since(began); took > 4*time.Second { // the pause of 1 s, FRR's propagation delay, and one poll
 			t.Errorf("the leave took %s", took)
 		}
 		if got := asked.Load(); got != before {
@@ -225,14 +224,13 @@ func TestUnknownPasswordDelaysNoOtherSession(t *testing.T) {
 	})
 }
 
-// Unknown is not absent: what a restart finds is good until the API server says
-// otherwise.
+// After a restart, the passwords in frr.conf stay valid until the Secret can be read.
 func TestARestartWithoutTheAPIServerKeepsSessionsWithPasswords(t *testing.T) {
 	none := bgp.NoPasswordError{Why: "there is no Secret"}
 	for name, test := range map[string]struct {
 		value string
 		err   error
-		has   string // what the file has in the end of the peer; "": nothing
+		has   string // the peer's final line in the file; empty if the peer is removed
 	}{
 		"Unchanged": {value: password, has: "password " + password + "\n"},
 		"Changed":   {value: "other", has: "password other\n"},
@@ -243,7 +241,7 @@ func TestARestartWithoutTheAPIServerKeepsSessionsWithPasswords(t *testing.T) {
 			bubble(t, func(t *testing.T, d *shared) {
 				d.follow()
 				want := peerings(routes("203.0.113.1/32"))
-				want[0].Peer.VRF = "red" // names of routers are each VRF's own
+				want[0].Peer.VRF = "red" // neighbour names are scoped to a VRF
 				first := d.speaker(given)
 				first.Set(want)
 				pass(time.Second)

@@ -17,7 +17,7 @@ import (
 
 var both = []config.Family{config.IPv4, config.IPv6}
 
-// rendered is the FRRConfiguration of some peerings.
+// rendered returns the FRRConfiguration for the peerings.
 func rendered(peerings ...plan.Peering) frrk8s.Object {
 	return frrk8s.Render(frrk8s.Input{Node: node, Namespace: "frr-k8s-system", Peerings: peerings})
 }
@@ -30,8 +30,8 @@ func TestOrderOfTheDocumentMakesNoDifference(t *testing.T) {
 	}
 }
 
-// frr-k8s takes nothing of an object in which one VRF has two AS numbers, two
-// router IDs or a neighbor twice.
+// frr-k8s rejects the whole object if one VRF has two AS numbers, two router IDs or a duplicate
+// neighbour.
 func TestLeavingPeerYieldsInAConflict(t *testing.T) {
 	for name, differ := range map[string]func(*config.Peer){
 		"another AS number": func(p *config.Peer) { p.Address, p.LocalASN = p.Address.Next(), 64999 },
@@ -73,7 +73,7 @@ func TestNoRouteIsAcceptedFromPeers(t *testing.T) {
 	}
 }
 
-// live is an object as an API server returns it, after some changes.
+// live returns o as the API server would, after change has edited its JSON.
 func live(t *testing.T, o frrk8s.Object, change func(neighbor map[string]any, whole map[string]any)) *frrk8s.Live {
 	t.Helper()
 	text, err := json.Marshal(o)
@@ -223,8 +223,8 @@ func TestSecretsThatFRRCannotUseAreNotReferredTo(t *testing.T) {
 	}
 }
 
-// Profiles of one name that differ, ours or somebody else's, would make frr-k8s
-// take nothing.
+// frr-k8s rejects all configurations if two different profiles, from any writer, have the same
+// name.
 func TestBFDProfilesThatDifferHaveOtherNames(t *testing.T) {
 	var peerings []plan.Peering
 	for i := range 3 {

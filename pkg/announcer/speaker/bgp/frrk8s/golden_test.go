@@ -16,14 +16,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// places are the ways to say where a peer is.
+// places are the ways to address a peer.
 var places = map[string]func(*config.Peer){
 	"four": func(p *config.Peer) { p.Address = netip.MustParseAddr("192.0.2.1") },
 	"six":  func(p *config.Peer) { p.Address = netip.MustParseAddr("2001:db8::1") },
 	"wire": func(p *config.Peer) { p.Interface = "eth1" },
 }
 
-// policies are what sessions can be asked for besides.
+// policies are optional session settings.
 var policies = map[string]func(*config.Peer){
 	"plain":        func(*config.Peer) {},
 	"internal":     func(p *config.Peer) { p.ASN = 64500 },
@@ -50,7 +50,7 @@ var policies = map[string]func(*config.Peer){
 	"id":       func(p *config.Peer) { p.RouterID = netip.MustParseAddr("10.0.0.7") },
 }
 
-// inPlace are the policies that make no sense for a session of every kind.
+// inPlace maps the policies that apply to only one place to that place.
 var inPlace = map[string]string{"source": "four", "multihop": "four"}
 
 func route(prefix string, preference uint32, communities ...string) plan.Route {
@@ -66,7 +66,7 @@ func route(prefix string, preference uint32, communities ...string) plan.Route {
 	return r
 }
 
-// routes are what is advertised, of both families.
+// routes are the sets of routes to advertise, in both families.
 var routes = map[string][]plan.Route{
 	"nothing": nil,
 	"plain":   {route("198.51.100.1/32", 100), route("2001:db8:1::1/128", 100)},
@@ -77,7 +77,8 @@ var routes = map[string][]plan.Route{
 	},
 }
 
-// peering is a session that asks for nothing, with routes of its families.
+// peering returns a peering with default settings, and the routes of the named set that are in its
+// families.
 func peering(place string, families []config.Family, advertised string) plan.Peering {
 	p := plan.Peering{Backend: config.FRRK8s, Peer: config.Peer{
 		Name: fmt.Sprint(place, len(families)), Port: 179, ASN: 64501, LocalASN: 64500, Multihop: 1, Families: families,
@@ -94,8 +95,8 @@ func peering(place string, families []config.Family, advertised string) plan.Pee
 
 var node = frrk8s.Node{Name: "n1", UID: "6f1c", Hostname: "host-1"}
 
-// object is the FRRConfiguration of a policy and an advertisement, with a peer
-// for each place and family.
+// object returns the FRRConfiguration for the named policy and routes, with a peer for each place
+// and family.
 func object(policy, advertised string, leaving plan.Reason) frrk8s.Object {
 	in := frrk8s.Input{Node: node, Namespace: "frr-k8s-system"}
 	for place := range places {

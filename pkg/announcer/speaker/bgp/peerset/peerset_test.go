@@ -19,7 +19,8 @@ const (
 	pause          = 3 * time.Second
 )
 
-// Two programs: one that closes sessions, and one that forgets them.
+// The rules of two backends: one shuts a session down before removing it, and the other removes it
+// directly.
 var (
 	closes  = peerset.Rules{PropagationDelay: spread, ConfirmTimeout: confirmTimeout, Closes: true, Excludes: otherNumber}
 	forgets = peerset.Rules{PropagationDelay: spread, ConfirmTimeout: confirmTimeout, ReconnectDelay: between, Excludes: otherNumber}
@@ -35,7 +36,8 @@ func peering(name string, restart time.Duration, leaving plan.Reason, routes int
 	return p
 }
 
-// lines shows who has a session and in what mood.
+// lines formats the configured entries: name, number of routes, reason for leaving, and whether the
+// session is closed.
 func lines(r *peerset.Set) string {
 	out := ""
 	for _, m := range r.Configured() {
@@ -48,7 +50,7 @@ func lines(r *peerset.Set) string {
 	return out
 }
 
-// play is a peer set in the time of a test.
+// play is a peer set with a fake clock.
 type play struct {
 	*testing.T
 	peerset.Set
@@ -59,8 +61,8 @@ func begin(t *testing.T, r peerset.Rules) *play {
 	return &play{t, peerset.New(r), time.Unix(1000, 0)}
 }
 
-// step lets time pass, and asks for peerings; with applied the program has taken
-// what was there before.
+// step advances the clock by wait, calls Update with wanted, and checks that the configured entries
+// equal want. If applied is set, the backend first confirms the previous configuration.
 func (p *play) step(wait time.Duration, ending, applied bool, want string, wanted ...plan.Peering) {
 	p.Helper()
 	p.now = p.now.Add(wait)
@@ -80,8 +82,8 @@ func TestLeaveEndsOnePauseAfterItWasApplied(t *testing.T) {
 	p := begin(t, closes)
 	a, b, kept := peering("a", 0, "", 1), peering("b", 0, "", 0), peering("kept", time.Minute, "", 1)
 	p.step(0, false, false, "a 1 ;b 0 ;kept 1 ;", a, b, kept)
-	p.step(0, false, false, "b 0 ;kept 1 ;a 1 Draining;", b, kept)          // removed: its routes are to be avoided
-	p.step(time.Second, false, true, "b 0 ;kept 1 ;a 1 Draining;", b, kept) // it has been taken
+	p.step(0, false, false, "b 0 ;kept 1 ;a 1 Draining;", b, kept)          // removed, so its graceful shutdown begins
+	p.step(time.Second, false, true, "b 0 ;kept 1 ;a 1 Draining;", b, kept) // the backend confirms
 	p.step(4*time.Second, false, true, "b 0 ;kept 1 ;a 1 Draining;", b, kept)
 	p.step(time.Second, false, true, "b 0 ;kept 1 ;a 1 Draining closed;", b, kept)
 	p.step(0, false, false, "b 0 ;kept 1 ;a 1 Draining closed;", b, kept)
@@ -89,13 +91,13 @@ func TestLeaveEndsOnePauseAfterItWasApplied(t *testing.T) {
 	p.step(0, false, false, "a 1 ;b 0 ;kept 1 ;", a, b, kept) // it returns
 
 	excluded := []plan.Peering{peering("a", 0, plan.ExcludeLabel, 1), peering("b", 0, plan.ExcludeLabel, 0), peering("kept", time.Minute, plan.ExcludeLabel, 1)}
-	p.step(0, false, false, "a 1 ExcludeLabel;b 0 ExcludeLabel closed;kept 1 ExcludeLabel;", excluded...) // without routes there is nothing to ask for
+	p.step(0, false, false, "a 1 ExcludeLabel;b 0 ExcludeLabel closed;kept 1 ExcludeLabel;", excluded...) // a session without routes closes immediately
 	p.step(0, false, true, "a 1 ExcludeLabel;kept 1 ExcludeLabel;", excluded...)
 	p.step(0, false, false, "a 1 ;kept 1 ;", a, kept) // the label is gone again
 
 	p.step(0, true, false, "a 1 Draining;kept 1 ;", a, kept)
 	p.step(9*time.Second, true, false, "a 1 Draining;kept 1 ;", a, kept)
-	p.step(time.Second, true, false, "a 1 Draining closed;kept 1 ;", a, kept) // nobody takes it: each step is bounded
+	p.step(time.Second, true, false, "a 1 Draining closed;kept 1 ;", a, kept) // without a confirmation, each phase times out
 	if !p.Leaving() {
 		t.Error("the leave is over too early")
 	}
@@ -139,7 +141,7 @@ func TestChangedSettingsNeedANewSession(t *testing.T) {
 
 	p := begin(t, closes)
 	p.step(0, false, true, "a 1 ;", old)
-	p.step(0, false, true, "b 1 ;", renamed) // the router does not know its name
+	p.step(0, false, true, "b 1 ;", renamed) // the name is not part of the session
 	p.step(0, false, true, "b 1 Draining;", slower)
 	p.step(time.Second, false, true, "b 1 Draining;", slower)
 	p.step(5*time.Second, false, true, "b 1 Draining closed;", slower)
@@ -153,7 +155,7 @@ func TestChangedSettingsNeedANewSession(t *testing.T) {
 	p.step(0, false, true, "a 1 Draining;", slower)
 	p.step(0, false, true, "a 1 Draining;", slower)
 	p.step(pause+spread, false, true, "", slower)
-	p.step(time.Minute, false, false, "", slower) // it is there still, as far as is known
+	p.step(time.Minute, false, false, "", slower) // the removal is not confirmed yet
 	p.step(0, false, true, "", slower)
 	p.step(between-1, false, true, "", slower)
 	if got := p.Next(p.now).Sub(p.now); got != 1 {
@@ -162,10 +164,10 @@ func TestChangedSettingsNeedANewSession(t *testing.T) {
 	p.step(1, false, false, "a 1 ;", slower)
 
 	p.step(0, false, true, "a 1 Draining;", old)
-	p.step(0, false, true, "a 1 ;", slower)        // taken back: nothing is lost
-	p.step(0, false, true, "a 1 Draining;", old)   // and again
-	p.step(0, false, true, "a 1 Draining;", old)   // it has been taken
-	p.step(pause+spread, false, true, "", drained) // and is over, when the node drains
+	p.step(0, false, true, "a 1 ;", slower)        // reverted, so no route is lost
+	p.step(0, false, true, "a 1 Draining;", old)   // changed again
+	p.step(0, false, true, "a 1 Draining;", old)   // the backend confirms
+	p.step(pause+spread, false, true, "", drained) // the shutdown ends as the node drains
 	p.step(0, false, true, "", drained)
 	p.step(time.Hour, false, true, "", drained)
 	if !p.Next(p.now).IsZero() {
@@ -173,7 +175,7 @@ func TestChangedSettingsNeedANewSession(t *testing.T) {
 	}
 }
 
-// What ends is the session that there is.
+// The existing session shuts down with its old settings.
 func TestDrainingNodeKeepsItsOldSettings(t *testing.T) {
 	p := begin(t, closes)
 	old := peering("a", 0, "", 1)
@@ -205,7 +207,7 @@ func TestHurryEndsAllLeaves(t *testing.T) {
 	}
 }
 
-// Sessions of a new document begin when those of the old one have left.
+// The sessions of a new configuration begin when the conflicting old sessions have shut down.
 func TestConflictingPeerWaitsForLeavingOnes(t *testing.T) {
 	old, beside, next := peering("a", 0, "", 1), peering("b", 0, "", 1), peering("b", 0, "", 1)
 	old.ASN, beside.ASN, next.ASN = 64500, 64500, 64600
@@ -232,8 +234,8 @@ func TestConflictingPeerWaitsForLeavingOnes(t *testing.T) {
 	}
 }
 
-// Nothing is known of a session with a router that appears on a node which drains:
-// to close what may be there must not end the leaves of others.
+// A peer that is added to a draining node may have a leftover session. Closing that session must
+// not interrupt other graceful shutdowns.
 func TestNewPeerOnADrainingNodeLetsLeavesFinish(t *testing.T) {
 	a, stranger := peering("a", 0, "", 1), peering("b", 0, plan.Draining, 1)
 	drained := a
@@ -279,8 +281,8 @@ func TestRemovedWaitingPeerNeverStarts(t *testing.T) {
 	}
 }
 
-// All sessions of a program are others when its own number is: those that differ
-// in nothing else take leave too, and begin when all have left.
+// A new AS number for the backend replaces all sessions, even if nothing else has changed. The new
+// sessions begin when all old sessions have shut down.
 func TestChangedLocalASNumberRenewsAllSessions(t *testing.T) {
 	p := begin(t, closes)
 	a, b := peering("a", 0, "", 1), peering("b", 0, "", 1)
@@ -299,5 +301,5 @@ func TestChangedLocalASNumberRenewsAllSessions(t *testing.T) {
 	b.ASN = 0
 	p.step(time.Second, false, true, "a 1 Draining;b 1 Draining;", a, b)
 	a.ASN, b.ASN = 64600, 64600
-	p.step(time.Second, false, true, "a 1 ;b 1 ;", a, b) // taken back: nothing is reset
+	p.step(time.Second, false, true, "a 1 ;b 1 ;", a, b) // reverted, so nothing is reset
 }

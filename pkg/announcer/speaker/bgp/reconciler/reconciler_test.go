@@ -11,8 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp/reconciler"
 )
 
-// program is a backend that a reconciler runs: it takes note of what is wanted, and takes
-// leave in a minute.
+// program is a fake backend that records each desired state, and takes a minute to shut down.
 type program struct {
 	reconciler *reconciler.Reconciler
 	heard      chan reconciler.Desired
@@ -105,7 +104,7 @@ func TestSessionsHaveTheTimeOfTheirState(t *testing.T) {
 	})
 }
 
-// Whoever passes while the reconciler is closed must not take it for a leave.
+// A reconcile pass that runs during Close must not start a graceful shutdown.
 func TestCloseSkipsTheGracefulLeave(t *testing.T) {
 	var at reconciler.Desired
 	var k *reconciler.Reconciler
@@ -119,5 +118,5 @@ func TestCloseSkipsTheGracefulLeave(t *testing.T) {
 	if now := k.Desired(); at.Stopping || len(at.Peerings) != 1 || now.Stopping || len(now.Peerings) != 1 {
 		t.Errorf("asks for %+v, and then %+v", at, now)
 	}
-	k.Leave(t.Context()) // it has ended, and says so at once
+	k.Leave(t.Context()) // returns immediately, because the goroutine has exited
 }
