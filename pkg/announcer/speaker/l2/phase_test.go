@@ -15,17 +15,17 @@ var (
 	}
 	eventNames = map[event]string{
 		started:          "Socket opens, or owner's MAC changes",
-		answered:         "A holder answers",
-		unanswered:       "No answer for 200 ms",
-		probeInvalidated: "Link comes up, an answer is lost, or a proxy check is running",
+		answered:         "A host that takes precedence (the holder) replies",
+		unanswered:       "No reply for 200 ms",
+		probeInvalidated: "Interface comes up, a reply is lost, or a proxy check is running",
 		reprobeDue:       "Up to 5 s pass",
 		holderChanged:    "Holder's conflict expires, or it turns out to be a member, a proxy or another program",
-		doubtEnded:       "Doubt ends",
+		doubtEnded:       "The reason to probe or defer ends",
 		splitBrainLost:   "Another member wins a split brain",
 		lost:             "Plan names another owner",
-		successorHeard:   "A member announces, or answers a probe",
+		successorHeard:   "A member announces, or replies to a probe",
 		regained:         "Plan names this node again",
-		removed:          "Unwanted, or hand-over ends",
+		removed:          "IP is removed, or handover ends",
 	}
 )
 
@@ -41,7 +41,7 @@ func TestTransitionTableInTheReadmeIsCurrent(t *testing.T) {
 		}
 		on := eventNames[row.on]
 		if row.inDoubt {
-			on += ", in doubt"
+			on += ", and the claim must probe"
 		}
 		rows = append(rows, []string{strings.Join(from, ", "), on, phaseNames[row.to]})
 	}
