@@ -67,7 +67,7 @@ func (c Client) Subnets(ctx context.Context, node string, announcer netip.AddrPo
 		return nil, fmt.Errorf("decode the report: %w", err)
 	}
 	if report.Node != node {
-		return nil, fmt.Errorf("the report is of node %.64q", report.Node)
+		return nil, fmt.Errorf("the report is for node %.64q", report.Node)
 	}
 	return report.Subnets, nil
 }
