@@ -16,7 +16,7 @@ import (
 
 var (
 	errLeft = errors.New("it has left")
-	errDied = errors.New("it was declared dead and has not begun a new life")
+	errDied = errors.New("it was declared dead and has not raised its incarnation number")
 )
 
 // live reports whether m is Alive, or may still refute a report of its death.

@@ -13,11 +13,11 @@ type ReleaseReason string
 
 // Reasons from package healthcheck.
 const (
-	NodeGone       ReleaseReason = "nothing of Kubernetes answers on it"
+	NodeGone       ReleaseReason = "its kubelet and pods do not respond"
 	NotForwarding  ReleaseReason = "it no longer answers a SYN"
 	NoSign         ReleaseReason = "neither a Service nor its kubelet answers"
 	MACUnanswered  ReleaseReason = "it no longer answers at its MAC"
-	StandInUnheard ReleaseReason = "a third node does not hear its stand-in"
+	StandInUnheard ReleaseReason = "a third node gets no reply from its stand-in"
 	AnswersDropped ReleaseReason = "the network drops the answers of stand-ins"
 )
 
@@ -32,19 +32,19 @@ const (
 	nodeTainted  ReleaseReason = "its Node is tainted for shutdown or removal"
 
 	// remoteLimit replaces the reasons above on the wire, where they share one code.
-	remoteLimit ReleaseReason = "another member allows it no stand-in"
+	remoteLimit ReleaseReason = "another member does not allow a stand-in for it"
 )
 
 // Reasons from this package.
 const (
-	machineSilent    ReleaseReason = "the machine is silent"
+	machineSilent    ReleaseReason = "the host has stopped answering pings"
 	announcerDrained ReleaseReason = "its announcer had drained"
 	announcerLeft    ReleaseReason = "its announcer has left for good"
 	holdExpired      ReleaseReason = "membership.standIn has passed"
-	memberReleased   ReleaseReason = "another member has released it"
-	memberTooOld     ReleaseReason = "a member sends no echo requests"
-	noEchoReply      ReleaseReason = "the machine answers no echo requests"
-	linksUnknown     ReleaseReason = "its links are not known"
+	memberReleased   ReleaseReason = "another member has ended its stand-in"
+	memberTooOld     ReleaseReason = "a member does not ping other hosts"
+	noEchoReply      ReleaseReason = "the host does not answer pings"
+	linksUnknown     ReleaseReason = "its interfaces are not known"
 	notReviewed      ReleaseReason = "its announcer had only just started"
 )
 

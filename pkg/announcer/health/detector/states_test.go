@@ -30,6 +30,6 @@ func rows[S interface {
 func TestStateTableInTheReadmeIsCurrent(t *testing.T) {
 	table := [][]string{{"Of", "From", "Event", "If", "To"}}
 	table = append(table, rows("Process", processTable)...)
-	table = append(table, rows("Machine", machineTable)...)
+	table = append(table, rows("Host", machineTable)...)
 	statetable.Check(t, "## Members", append(table, rows("Hold", holdTable)...))
 }

@@ -44,24 +44,24 @@ func firstRow[S comparable](table []row[S], state S, on event, s *step, m *membe
 const (
 	reportedAlive   event = "gossip reports it alive"
 	reportedDead    event = "gossip reports it dead"
-	pingAnswered    event = "it answers a ping"
+	pingAnswered    event = "it answers a gossip ping"
 	notRefuted      event = "its death is not refuted"
 	goodByeArrived  event = "its good-bye arrives"
 	majorityLost    event = "this node loses half of the members, or is in a minority"
 	uplinkLost      event = "this node has neither a gateway nor an API server"
-	nobodyHeard     event = "this node hears no member"
-	othersHaveIt    event = "another member still has it, long after its loss"
+	nobodyHeard     event = "this node receives no gossip"
+	othersHaveIt    event = "another member still lists it, long after its loss"
 	nodeUnlisted    event = "its Node is deleted"
 	replied         event = "it replies"
-	vouchedFor      event = "this process starts, and a member holds the machine"
+	vouchedFor      event = "this process starts, and a member vouches for the host"
 	missesCounted   event = "a round ends"
-	judged          event = "its silence is judged"
-	addressChanged  event = "its echo address changes"
-	stoppedWatching event = "its announcer sends no echo requests"
+	judged          event = "its missed pings are evaluated"
+	addressChanged  event = "its ping address changes"
+	stoppedWatching event = "its announcer does not ping other hosts"
 	announcerActive event = "its announcer is active"
 	announcerGone   event = "its announcer stops, is lost or is passive"
 	missedReturned  event = "its Missed announcer returns"
-	newerHoldShared event = "a member holds it for a later instance or incarnation"
+	newerHoldShared event = "a member vouches for a later instance or incarnation"
 	exitNoticed     event = "the connection to its announcer breaks"
 	holdBegan       event = "the hold begins"
 	reviewed        event = "it is reviewed"
@@ -71,9 +71,9 @@ const (
 var (
 	always guard
 
-	saidGoodBye    = guard{"it has said good-bye", func(_ *step, m *member) bool { return m.meta.leaving }}
-	machineReplies = guard{"its machine shows nothing wrong, and it has not said good-bye", (*step).machineLooksHealthy}
-	justHeard      = guard{"it was just heard, and has not said good-bye", (*step).justHeard}
+	saidGoodBye    = guard{"it has sent a good-bye", func(_ *step, m *member) bool { return m.meta.leaving }}
+	machineReplies = guard{"its host looks healthy, and it has sent no good-bye", (*step).machineLooksHealthy}
+	justHeard      = guard{"it has just sent a packet, but no good-bye", (*step).justHeard}
 	maybeOurFault  = guard{"it had just answered, or this node may be cut off", (*step).mayBeOwnFault}
 )
 
@@ -101,25 +101,25 @@ var processTable = []row[Process]{
 
 // The guards of machineTable.
 var (
-	rateLimitOver = guard{"it has answered 100 requests at full pace", func(_ *step, m *member) bool { return m.machine.rateTest.passed() }}
-	vouchedSince  = guard{"a member has told since that it would hold it", func(_ *step, m *member) bool { return m.machine.vouchedAt.After(m.machine.suspectedAt) }}
-	missedFew     = guard{"it has missed 4 requests in a row", func(_ *step, m *member) bool { return m.machine.misses.suspect() }}
-	missedMany    = guard{"it has missed 10", func(_ *step, m *member) bool { return m.machine.misses.silent() }}
-	filteredAgain = guard{"its announcer is heard, for the second time in a minute", (*step).silentButHeardAgain}
-	filtered      = guard{"its announcer is heard", (*step).silentButHeard}
-	allFiltered   = guard{"no machine replies here, though announcers are heard", (*step).filteredLikeAll}
-	witnessed     = guard{"another member misses it too, and most machines reply here", (*step).hasWitness}
-	allSilent     = guard{"its announcer is gone, and half of the machines are silent here", func(s *step, m *member) bool {
+	rateLimitOver = guard{"it has answered 100 pings at the full rate", func(_ *step, m *member) bool { return m.machine.rateTest.passed() }}
+	vouchedSince  = guard{"a member has vouched for it since the suspicion", func(_ *step, m *member) bool { return m.machine.vouchedAt.After(m.machine.suspectedAt) }}
+	missedFew     = guard{"it has missed 4 pings in a row", func(_ *step, m *member) bool { return m.machine.misses.suspect() }}
+	missedMany    = guard{"it has missed 10 pings in a row", func(_ *step, m *member) bool { return m.machine.misses.silent() }}
+	filteredAgain = guard{"its announcer responds, and it was already Filtered in the last minute", (*step).silentButHeardAgain}
+	filtered      = guard{"its announcer responds", (*step).silentButHeard}
+	allFiltered   = guard{"no host answers pings, but gossip arrives", (*step).filteredLikeAll}
+	witnessed     = guard{"another member confirms the failure, and most hosts reply", (*step).hasWitness}
+	allSilent     = guard{"its announcer is down, and half of the hosts do not reply", func(s *step, m *member) bool {
 		return s.silentWithoutAnnouncer(m) && !s.mostMachinesReply()
 	}}
-	allUnheard       = guard{"its announcer is not heard either, and half of the machines are silent here", (*step).silentWithHalf}
-	mostReply        = guard{"most machines reply here again", func(s *step, _ *member) bool { return s.mostMachinesReply() }}
+	allUnheard       = guard{"its announcer does not respond, and half of the hosts do not reply", (*step).silentWithHalf}
+	mostReply        = guard{"most hosts reply again", func(s *step, _ *member) bool { return s.mostMachinesReply() }}
 	newIncarnation   = guard{"it has a new instance or incarnation", func(_ *step, m *member) bool { return m.machine.meta.supersededBy(m.meta) }}
 	holdReleased     = guard{"its hold is Released", func(_ *step, m *member) bool { return m.machine.hold == Released }}
 	deathUnconfirmed = guard{"gossip has not confirmed the death", func(s *step, m *member) bool {
 		return !m.machine.away() && s.overdue(m.machine.diedAt)
 	}}
-	deathExcused = guard{"its announcer is heard, and is spared its death notice", func(s *step, m *member) bool {
+	deathExcused = guard{"its announcer responds, and no death notice is pending", func(s *step, m *member) bool {
 		heardSinceDeath := s.connectivity.lastPacketFrom[m.address.Addr()].After(m.machine.diedAt)
 		return m.live() && m.deathNotice == nil && heardSinceDeath
 	}}
@@ -129,7 +129,7 @@ var (
 	abandonedWrongly = guard{"its hold is Abandoned, and gossip has not confirmed the exit", func(s *step, m *member) bool {
 		return m.machine.hold == Abandoned && s.overdue(m.machine.holdSince)
 	}}
-	nothingLeft = guard{"its announcer is gone, and it has no Node or never replies", func(_ *step, m *member) bool {
+	nothingLeft = guard{"its announcer is down, and it has no Node or never replies", func(_ *step, m *member) bool {
 		hasNoNode := m.machine.limit.Refused == nodeDeleted
 		neverReplies := m.machine.noEcho() && !m.machine.borrowed
 		return m.machine.away() && (hasNoNode || neverReplies)

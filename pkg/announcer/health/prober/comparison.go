@@ -78,7 +78,7 @@ func (r *request) conn(l plan.Link) *linkConn {
 	}
 	w, err := r.openOwnConn(l)
 	if err != nil {
-		r.o.Log.Warn("cannot try addresses through other nodes on this interface", "link", l.Name, "err", err)
+		r.o.Log.Warn("cannot probe addresses through other nodes on this interface", "link", l.Name, "err", err)
 	}
 	r.ownConns[l.Index] = w
 	return w

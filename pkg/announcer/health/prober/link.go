@@ -194,7 +194,7 @@ func (r *runState) setFindings(l *link, next plan.Findings) {
 	}
 	for _, report := range next.Forwarding {
 		if !slices.Contains(l.findings.Forwarding, report) {
-			r.o.Log.Info("telling the members what became of SYNs through a node", "member", report.Node, "report", string(report.Kind), "link", l.Name)
+			r.o.Log.Info("reporting the result of SYN probes through a node", "member", report.Node, "report", string(report.Kind), "link", l.Name)
 		}
 	}
 	l.findings = next

@@ -74,7 +74,7 @@ func openLinkConn(sockets l2.Sockets, link links.Link, standsIn func(note) bool)
 	w.byEtherType = map[int]l2.Conn{}
 	w.listeners = map[chan answer]func(answer) bool{}
 	if w.mac == nil {
-		return nil, fmt.Errorf("%q is no Ethernet address", link.MAC)
+		return nil, fmt.Errorf("%q is not an Ethernet address", link.MAC)
 	}
 	for etherType, filter := range l2.ReplyFilters(link.Index) {
 		c, err := w.open(link.Link, etherType, filter)
@@ -255,7 +255,7 @@ func (lc *linkConn) probeSYNs(ctx context.Context, mac string, to netip.AddrPort
 		return errNoSource
 	}
 	if ownerMAC == nil {
-		return fmt.Errorf("%q is no Ethernet address", mac)
+		return fmt.Errorf("%q is not an Ethernet address", mac)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

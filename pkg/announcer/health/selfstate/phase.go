@@ -50,14 +50,14 @@ var transitions = []transition{
 	{[]Phase{Serving}, "the process stops, and other nodes can stand in", (*step).restarts, Restarting, nil},
 	{[]Phase{Syncing, Awaiting, Meeting, Serving, Rehoming, Drained}, "the process stops", (*step).stops, Leaving, nil},
 	{[]Phase{Syncing}, "it has read the cluster from the API server, and gossip runs", (*step).synced, Awaiting, nil},
-	{[]Phase{Awaiting}, "it has asked the kubelets of the machines that it awaits", (*step).kubeletsProbed, Meeting, nil},
-	{[]Phase{Meeting}, "it knows another announcer, or there is no other Node", (*step).hasContact, Serving, nil},
+	{[]Phase{Awaiting}, "it has probed the kubelets of the nodes that it waits for", (*step).kubeletsProbed, Meeting, nil},
+	{[]Phase{Meeting}, "it has found another announcer, or there is no other Node", (*step).hasContact, Serving, nil},
 	{[]Phase{Meeting}, "2 s have passed", (*step).contactTimedOut, Serving, nil},
 	{[]Phase{Serving}, "its Node is drained, and is the home of addresses that can move", (*step).awaitsHomes, Rehoming, (*step).waitForHomes},
 	{[]Phase{Serving}, "its Node is drained, excluded or tainted for removal", (*step).shouldDrain, Drained, nil},
-	{[]Phase{Rehoming, Drained}, "its Node is none of these any more", (*step).shouldServe, Serving, nil},
+	{[]Phase{Rehoming, Drained}, "its Node is no longer drained, excluded or tainted for removal", (*step).shouldServe, Serving, nil},
 	{[]Phase{Rehoming}, "an address has got a new home", (*step).lostAHome, Rehoming, (*step).waitForHomes},
-	{[]Phase{Rehoming}, "the last home left 0.3 s ago, or none has left for 3 s", (*step).rehomed, Drained, nil},
+	{[]Phase{Rehoming}, "its last address was reassigned 0.3 s ago, or none was for 3 s", (*step).rehomed, Drained, nil},
 }
 
 // advance applies phase transitions and their actions until no row of the table matches.

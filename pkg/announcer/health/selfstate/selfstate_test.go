@@ -324,7 +324,7 @@ func TestPhaseTableInTheReadmeIsCurrent(t *testing.T) {
 }
 
 func TestRankTableInTheReadmeIsCurrent(t *testing.T) {
-	rows := [][]string{{"It says", "When"}}
+	rows := [][]string{{"Finding", "When"}}
 	for _, row := range rules {
 		rows = append(rows, []string{"`" + words(row.finds.standing()) + "`", row.when})
 	}

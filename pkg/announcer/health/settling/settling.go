@@ -111,14 +111,14 @@ var takingPart = []Phase{Founding, Resuming, Settling, Established}
 // table lists all transitions. Step applies the first matching row, repeatedly, until none matches.
 var table = []transition{
 	{takingPart, "it stops cleanly", (*step).stops, Stopped, (*step).recordStop},
-	{[]Phase{Starting}, "it syncs, and its machine was held", (*step).resumes, Resuming, (*step).resume},
+	{[]Phase{Starting}, "it syncs, and its node has kept its addresses", (*step).resumes, Resuming, (*step).resume},
 	{[]Phase{Starting}, "it syncs in a new cluster, after one departure at most", (*step).founds, Founding, (*step).join},
 	{[]Phase{Starting}, "it syncs otherwise", (*step).runs, Settling, (*step).joinLate},
 	{takingPart, "other members have declared it dead", (*step).died, Settling, (*step).recordDeath},
 	{[]Phase{Founding, Resuming}, "`settle` has passed", (*step).settlePassed, Established, func(*step) {}},
-	{[]Phase{Founding}, "it meets an established member after 2 s in a majority", (*step).precededLate, Established, func(*step) {}},
-	{[]Phase{Founding}, "it meets one sooner", (*step).preceded, Settling, (*step).beginWait},
-	{[]Phase{Settling}, "half the members settle, or it has stand-ins and its trouble is recent: the wait shrinks to three times `settle`", (*step).waitsTooLong, Settling, (*step).shorten},
+	{[]Phase{Founding}, "it finds an established member after 2 s in a majority", (*step).precededLate, Established, func(*step) {}},
+	{[]Phase{Founding}, "it finds an established member sooner", (*step).preceded, Settling, (*step).beginWait},
+	{[]Phase{Settling}, "half the members settle, or it has stand-ins and its failures began recently: the wait shrinks to three times `settle`", (*step).waitsTooLong, Settling, (*step).shorten},
 	{[]Phase{Settling}, "it left cleanly, its Node is Ready, and it forwards", (*step).backFromCleanStop, Established, func(*step) {}},
 	{[]Phase{Settling}, "the wait is over", (*step).waitOver, Established, func(*step) {}},
 }

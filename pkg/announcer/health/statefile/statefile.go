@@ -23,7 +23,7 @@ type File struct {
 func Open(path string, log *slog.Logger) (*File, settling.History) {
 	history, err := load(path)
 	if err != nil {
-		log.Warn("cannot read this node's record, starting a new one", "file", path, "err", err)
+		log.Warn("cannot read this node's state file, starting a new one", "file", path, "err", err)
 	}
 	return &File{path, log, make(chan settling.History, 1)}, history
 }
@@ -48,7 +48,7 @@ func (f *File) Run(ctx context.Context) error {
 		case history := <-f.pending:
 			err := store(f.path, history)
 			if err != nil && !failing {
-				f.log.Warn("cannot write this node's record, so a restart will forget its history", "file", f.path, "err", err)
+				f.log.Warn("cannot write this node's state file, so a restart will lose its history", "file", f.path, "err", err)
 			}
 			failing = err != nil
 		}
