@@ -66,7 +66,7 @@ func (a *announcer) find(node string) {
 	a.Changed.Notify()
 }
 
-func TestNextWaitsForNews(t *testing.T) {
+func TestNextWaitsForAChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, begin := newAnnouncer("key"), time.Now()
 		c := Client{serve(a), keys("key")}
@@ -171,7 +171,7 @@ func TestRecordedAndEditedAnswersAreRefused(t *testing.T) {
 	}
 }
 
-func TestErrorsSayWhyThereIsNoReport(t *testing.T) {
+func TestErrorsExplainWhyThereIsNoReport(t *testing.T) {
 	starting := &Server{Changed: new(Signal), Dead: func() (map[string]Finding, error) { return nil, errors.New("starting") }}
 	for want, h := range map[string]http.Handler{
 		"too old":    http.NotFoundHandler(),

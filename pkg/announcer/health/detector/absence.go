@@ -13,19 +13,19 @@ func (m *member) absence() plan.Absence {
 	if m.meta.leaving || m.meta.restarting {
 		a.Cause = plan.CauseAnnouncerStopped
 	}
-	switch mach := m.machine; {
+	switch host := m.host; {
 	case !m.silentSince.IsZero():
 		a.Cause = plan.CauseMachineSilent
 		a.Since = m.silentSince
-	case mach == nil: // there is no host record
-	case mach.reason == machineSilent, mach.state == Suspect, mach.state == Silent, mach.state == Unreachable:
+	case host == nil: // there is no host record
+	case host.reason == hostSilent, host.state == Suspect, host.state == Silent, host.state == Unreachable:
 		a.Cause = plan.CauseMachineSilent
-		a.Since = mach.suspectedAt
-	case mach.remoteReason == machineSilent:
+		a.Since = host.suspectedAt
+	case host.remoteReason == hostSilent:
 		a.Cause = plan.CauseMachineSilent
-		a.Since = cmp.Or(mach.reportedSuspectAt, m.since)
-	case mach.holdAllowed():
-		reason := cmp.Or(mach.remoteReason, mach.reason)
+		a.Since = cmp.Or(host.reportedSuspectAt, m.since)
+	case host.holdAllowed():
+		reason := cmp.Or(host.remoteReason, host.reason)
 		a.Cause = cmp.Or(releaseCauses[reason], a.Cause)
 	}
 	return a

@@ -7,7 +7,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-func TestAbsenceOfASilentMachine(t *testing.T) {
+func TestAbsenceOfASilentHost(t *testing.T) {
 	for _, n := range []int{2, 3, 12} {
 		inLAN(t, n, func(l *simLAN) {
 			l.hosts[0].off = true

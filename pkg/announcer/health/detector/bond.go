@@ -57,9 +57,9 @@ func (d *Detector) excusedMisses(meta metadata) int {
 // outdated report. memberlist sends nothing to a dropped member, so this node has to ping and
 // rejoin it.
 func (d *Detector) mayRefute(m *member) bool {
-	machineWasHealthy := m.process == Pinged || m.process == Refuting
+	hostWasHealthy := m.process == Pinged || m.process == Refuting
 	awaitsBond := m.process == Suspected && d.bondGrace(m.meta) > 0
-	return machineWasHealthy || awaitsBond
+	return hostWasHealthy || awaitsBond
 }
 
 // graceOver reports whether a suspected member's deadline to refute its death has passed. The
@@ -67,8 +67,8 @@ func (d *Detector) mayRefute(m *member) bool {
 // packet after a possible bond failover.
 func (s *step) graceOver(m *member) bool {
 	end := m.graceEnd
-	heardAfterBondFailover := s.bondGrace(m.meta) > 0 && s.connectivity.lastPacketFrom[m.address.Addr()].After(m.since)
-	if m.process == Refuting || heardAfterBondFailover {
+	packetAfterBondFailover := s.bondGrace(m.meta) > 0 && s.connectivity.lastPacketFrom[m.address.Addr()].After(m.since)
+	if m.process == Refuting || packetAfterBondFailover {
 		end = end.Add(rejoinGrace)
 	}
 	return !s.now.Before(end)

@@ -70,22 +70,22 @@ func TestHoldOutlastsABondFailoverAtEitherEnd(t *testing.T) {
 func TestGossipWaitsForABond(t *testing.T) {
 	const silence = 1500 * time.Millisecond
 	contacts := map[string]netip.Addr{"A": otherAddress.Addr()}
-	for heardAgain, kept := range map[bool]time.Duration{false: grace + silence, true: grace + silence + rejoinGrace} {
+	for respondsAgain, kept := range map[bool]time.Duration{false: grace + silence, true: grace + silence + rejoinGrace} {
 		r := newRig("B")
 		r.join("A", metadata{instanceID: 1, bondDelay: silence})
-		r.do(Heard{otherAddress.Addr()})
+		r.do(PacketReceived{otherAddress.Addr()})
 		r.sleep(time.Second)
 		r.lose("A")
 		if len(r.do(Tick{}).Ping) != 1 || len(r.ToJoin(*r.now, contacts, 7956)) != 1 {
 			t.Error("it is not pinged and joined")
 		}
-		if r.sleep(silence - time.Second); heardAgain {
-			r.do(Heard{otherAddress.Addr()})
+		if r.sleep(silence - time.Second); respondsAgain {
+			r.do(PacketReceived{otherAddress.Addr()})
 		}
 		r.sleep(kept - silence - time.Millisecond)
 		for _, want := range []string{"A B", "B"} {
 			if r.do(Tick{}); r.sees() != want {
-				t.Errorf("heard again: %t; after %s it sees %s, want %s", heardAgain, r.now.Sub(epoch), r.sees(), want)
+				t.Errorf("heard again: %t; after %s it sees %s, want %s", respondsAgain, r.now.Sub(epoch), r.sees(), want)
 			}
 			r.sleep(time.Millisecond)
 		}
@@ -121,7 +121,7 @@ func TestSilenceOnTheWire(t *testing.T) {
 	}
 }
 
-func TestPortMACsAreTold(t *testing.T) {
+func TestPortMACsArePublished(t *testing.T) {
 	ports := []string{"02:00:00:00:00:01", "02:00:00:00:00:02"}
 	got := newLinkTable("A", 1, 1, []plan.Link{{Name: "eno1"}, {Name: "bond0", PortMACs: ports}}).links
 	if got[0].PortMACs != nil || !slices.Equal(got[1].PortMACs, ports) {

@@ -46,7 +46,7 @@ func TestMetadataRoundTrip(t *testing.T) {
 		{},
 		{passive: true, rules: 1, instanceID: 0xfeedfacefeedface, incarnation: 3, seq: 12, linksSeq: 4},
 		{draining: true, leaving: true, rules: maxRules, instanceID: 1<<64 - 1, incarnation: 1<<64 - 1, seq: 1<<64 - 1, linksSeq: 1<<64 - 1},
-		{watchesMachines: true, restarting: true, echoAddress: netip.MustParseAddr("2001:db8::7")},
+		{watchesHosts: true, restarting: true, echoAddress: netip.MustParseAddr("2001:db8::7")},
 		{digest: 1<<64 - 1},
 		{digest: 1, bondDelay: time.Second},
 		{settling: true, noSession: true, config: "0123456789ab", keyIDs: "abcd"},
@@ -81,7 +81,7 @@ func TestMetadataIsReadOneVersionBack(t *testing.T) {
 		t.Errorf("wrote %v, which does not begin like %v", got, first)
 	}
 	withoutEcho := append(first, "\x0c0123456789ab\x00\x00"...)
-	if got, err := decodeMetadata(withoutEcho); err != nil || got.watchesMachines || got.config != want.config || !bytes.HasPrefix(want.encode(), withoutEcho) {
+	if got, err := decodeMetadata(withoutEcho); err != nil || got.watchesHosts || got.config != want.config || !bytes.HasPrefix(want.encode(), withoutEcho) {
 		t.Errorf("of a release that watches no machines: read %+v, %v", got, err)
 	}
 }
@@ -275,18 +275,18 @@ func TestDeathNoticeKeepsItsFormat(t *testing.T) {
 
 // v0.1.0 sends these bytes, and its members may run alongside this release.
 func TestWireKeepsItsBytes(t *testing.T) {
-	said := metadata{
+	meta := metadata{
 		draining: true, rules: 3, instanceID: 5, incarnation: 1, seq: 300, linksSeq: 2, settling: true, established: true,
-		config: "ab12", unfit: "DataPathDown", keyIDs: "abcd", watchesMachines: true, echoAddress: netip.MustParseAddr("192.0.2.7"),
+		config: "ab12", unfit: "DataPathDown", keyIDs: "abcd", watchesHosts: true, echoAddress: netip.MustParseAddr("192.0.2.7"),
 	}
 	links := newLinkTable("n1", 5, 2, exampleLinks())
-	held := sharedHold{"n1", netip.MustParseAddr("192.0.2.1"), said, 90 * time.Second}
+	held := sharedHold{"n1", netip.MustParseAddr("192.0.2.1"), meta, 90 * time.Second}
 	for _, c := range []struct {
 		what string
 		got  []byte
 		want string
 	}{
-		{"state", message{kind: kindMetadata, name: "n1", meta: said}.encode(), "0101026e312d014a03000000000000000501ac02020004616231320c4461746150617468446f776e04616263640104c0000207"},
+		{"state", message{kind: kindMetadata, name: "n1", meta: meta}.encode(), "0101026e312d014a03000000000000000501ac02020004616231320c4461746150617468446f776e04616263640104c0000207"},
 		{"links", message{kind: kindLinks, links: links}.encode(), "0102026e310000000000000005020228070465746830020602000000000164021804c0000207401020010db8000000000000000000000007140008626f6e64302e313207060200000000020000"},
 		{"death", message{kind: kindDead, name: "n1", instanceID: 5}.encode(), "0108026e310000000000000005"},
 		{"exchange", encodeState([]linkTable{newLinkTable("n1", 5, 2, nil)}, held), "01010d026e31000000000000000502000137026e3104c00002012d014a03000000000000000501ac02020004616231320c4461746150617468446f776e04616263640104c00002075a"},

@@ -53,7 +53,7 @@ type Detector struct {
 
 	// nearby lists the hosts that followed this node on the hash ring at the last review, nearest
 	// first. Some may have been Forgotten since.
-	nearby []*machine
+	nearby []*hostRecord
 
 	fullPollActive bool      // a poll of all hosts is still waiting for results: see poll.go
 	lastExchange   time.Time // the time of the last push/pull; zero if there was none
@@ -94,9 +94,9 @@ type member struct {
 	wasMissed   bool         // the member has returned, and needs a kindMissed message
 	deathNotice *deathNotice // nil if no notice is due
 
-	// machine is nil until the member's announcer has been active with pings enabled, and again
+	// host is nil until the member's announcer has been active with pings enabled, and again
 	// once the host is Forgotten.
-	machine *machine
+	host *hostRecord
 
 	// silentSince is when the host became Suspect, if it was then Forgotten because no peer could
 	// confirm its death. Otherwise it is zero.
@@ -105,7 +105,7 @@ type member struct {
 
 // New returns a Detector with no other members. This announcer starts passive: it takes no IPs yet.
 func New(now time.Time, s Settings) *Detector {
-	own := metadata{passive: true, rules: s.Rules, instanceID: s.InstanceID, seq: 1, watchesMachines: s.WatchesMachines}
+	own := metadata{passive: true, rules: s.Rules, instanceID: s.InstanceID, seq: 1, watchesHosts: s.WatchesMachines}
 	return &Detector{
 		settings:     s,
 		self:         self{metadata: own},
@@ -121,8 +121,8 @@ func (d *Detector) Step(now time.Time, e Event) Effects {
 	s := step{Detector: d, now: now}
 	s.noteIsolation()
 	switch e := e.(type) {
-	case Heard:
-		s.Search = d.hearsNobody(now)
+	case PacketReceived:
+		s.Search = d.receivesNothing(now)
 		d.connectivity.notePacket(e.From, now)
 	case ProbeAnswered:
 		s.noteProbeAnswer(e)

@@ -11,8 +11,8 @@ type Event interface{ event() }
 // Events from gossip. memberlist holds its locks while it delivers most of them, so their effects
 // must not call back into memberlist.
 type (
-	// Heard reports an authenticated gossip packet from an address.
-	Heard struct{ From netip.Addr }
+	// PacketReceived reports an authenticated gossip packet from an address.
+	PacketReceived struct{ From netip.Addr }
 
 	// ProbeAnswered reports that a member answered one of memberlist's periodic probes.
 	ProbeAnswered struct {
@@ -88,26 +88,26 @@ type (
 	}
 )
 
-func (Heard) event()         {}
-func (ProbeAnswered) event() {}
-func (PingAnswered) event()  {}
-func (Offered) event()       {}
-func (Joined) event()        {}
-func (Updated) event()       {}
-func (ReportedDead) event()  {}
-func (Received) event()      {}
-func (Exchanged) event()     {}
-func (NodesListed) event()   {}
-func (Published) event()     {}
-func (Rekeyed) event()       {}
-func (Leaving) event()       {}
-func (Flush) event()         {}
-func (Tick) event()          {}
-func (Sweep) event()         {}
-func (Round) event()         {}
-func (Review) event()        {}
-func (ProcessExited) event() {}
-func (Release) event()       {}
+func (PacketReceived) event() {}
+func (ProbeAnswered) event()  {}
+func (PingAnswered) event()   {}
+func (Offered) event()        {}
+func (Joined) event()         {}
+func (Updated) event()        {}
+func (ReportedDead) event()   {}
+func (Received) event()       {}
+func (Exchanged) event()      {}
+func (NodesListed) event()    {}
+func (Published) event()      {}
+func (Rekeyed) event()        {}
+func (Leaving) event()        {}
+func (Flush) event()          {}
+func (Tick) event()           {}
+func (Sweep) event()          {}
+func (Round) event()          {}
+func (Review) event()         {}
+func (ProcessExited) event()  {}
+func (Release) event()        {}
 
 // A Contact is the name and the gossip address of another announcer, member or not.
 type Contact struct {
@@ -141,7 +141,7 @@ type Effects struct {
 	Urgent  bool // a host's state is undecided, so run the next Round soon
 
 	Send    []Message    // direct messages to send now
-	Ping    []Contact    // targets of gossip pings; a reply comes back as Heard and PingAnswered
+	Ping    []Contact    // targets of gossip pings; a reply comes back as PacketReceived and PingAnswered
 	Echo    []netip.Addr // targets of ICMP pings
 	Watched []Watched    // all watched hosts; set only by Review
 

@@ -36,14 +36,14 @@ func (d *Detector) Exchange(now time.Time) []byte {
 			tables = append(tables, links)
 		}
 	}
-	for mach := range d.machines() {
-		if !d.holds(mach) || !mach.verified() {
+	for host := range d.hosts() {
+		if !d.mayHold(host) || !host.verified() {
 			continue
 		}
-		h := sharedHold{name: mach.contact.Name, address: mach.contact.Address.Addr(), meta: mach.meta}
-		if mach.away() {
-			h.awayTime = now.Sub(mach.holdSince)
-			tables = append(tables, mach.links)
+		h := sharedHold{name: host.contact.Name, address: host.contact.Address.Addr(), meta: host.meta}
+		if host.away() {
+			h.awayTime = now.Sub(host.holdSince)
+			tables = append(tables, host.links)
 		}
 		holds = append(holds, h)
 	}
@@ -60,7 +60,7 @@ func (s *step) mergeState(b []byte) {
 		s.putLinks(links)
 		s.excuseIfKnown(links)
 	}
-	s.syncAllMachines()
+	s.syncAllHosts()
 	if !s.settings.WatchesMachines || len(holds) == 0 {
 		return
 	}
@@ -74,7 +74,7 @@ func (s *step) mergeState(b []byte) {
 	if s.self.covered != wasCovered || s.self.passive {
 		s.Changed = true
 	}
-	s.syncAllMachines()
+	s.syncAllHosts()
 }
 
 // mergeHold merges one hold from a push/pull: another member's statement that a node may keep its
@@ -92,24 +92,24 @@ func (s *step) mergeHold(h sharedHold, tables []linkTable) {
 	if m == nil {
 		return
 	}
-	if m.machine != nil && m.machine.meta.supersededBy(h.meta) {
-		forgotten := s.moveMachine(m, newerHoldShared)
+	if m.host != nil && m.host.meta.supersededBy(h.meta) {
+		forgotten := s.moveHost(m, newerHoldShared)
 		s.Changed = s.Changed || forgotten
 	}
-	if m.machine != nil {
-		m.machine.vouchedAt = s.now
+	if m.host != nil {
+		m.host.vouchedAt = s.now
 	}
 	away := h.awayTime > 0
 	release := message{kind: kindReleased, name: h.name, instanceID: h.meta.instanceID}
-	switch mach := m.machine; {
-	case mach == nil && away && s.hasFailedOver(m, h):
+	switch host := m.host; {
+	case host == nil && away && s.hasFailedOver(m, h):
 		s.self.pendingReleases = append(s.self.pendingReleases, release)
-	case mach == nil:
+	case host == nil:
 		s.adoptHold(m, h, tables)
-	case s.self.passive && !mach.misses.suspect():
-		s.moveMachine(m, vouchedFor)
-		mach.limit.Refused = ""
-	case mach.released() && away: // the sender has missed the release
+	case s.self.passive && !host.misses.suspect():
+		s.moveHost(m, vouchedFor)
+		host.limit.Refused = ""
+	case host.released() && away: // the sender has missed the release
 		s.self.pendingReleases = append(s.self.pendingReleases, release)
 	case away && s.Isolated(s.now):
 		// Gossip would need a second to catch up, and the other members already rely on this node
@@ -137,7 +137,7 @@ func (s *step) mergeOwnHold(h sharedHold, tables []linkTable) {
 // stable membership for long enough to take over m's IPs. Accepting another member's hold h for m
 // would then move the IPs back.
 func (s *step) hasFailedOver(m *member, h sharedHold) bool {
-	connected := !s.self.minority && s.mostMachinesReply() && !s.Isolated(s.now)
+	connected := !s.self.minority && s.mostHostsReply() && !s.Isolated(s.now)
 	membersStable := s.now.Sub(s.lastJoin) >= rejoinPeriod
 	dropped := !m.silentSince.IsZero() && m.meta.instanceID == h.meta.instanceID
 	return connected && membersStable && dropped
@@ -146,7 +146,7 @@ func (s *step) hasFailedOver(m *member, h sharedHold) bool {
 // adoptHold creates m's host record from the hold h and the interface lists that another member has
 // sent. The record starts in the state for a node whose announcer is down.
 func (s *step) adoptHold(m *member, h sharedHold, tables []linkTable) {
-	mach := &machine{
+	host := &hostRecord{
 		contact:   Contact{h.name, netip.AddrPortFrom(h.address, 0)},
 		meta:      h.meta,
 		hold:      Away,
@@ -154,14 +154,14 @@ func (s *step) adoptHold(m *member, h sharedHold, tables []linkTable) {
 	}
 	for _, links := range tables {
 		if links.name == h.name {
-			mach.links = links
-			mach.links.encoded = bytes.Clone(links.encoded) // avoids retaining the whole push/pull buffer
+			host.links = links
+			host.links.encoded = bytes.Clone(links.encoded) // avoids retaining the whole push/pull buffer
 		}
 	}
-	m.machine = mach
+	m.host = host
 	s.chooseEchoAddress(m)
 	if s.self.passive {
-		s.moveMachine(m, vouchedFor)
+		s.moveHost(m, vouchedFor)
 	}
 }
 

@@ -32,7 +32,7 @@ type connectivity struct {
 	lastPacketFrom map[netip.Addr]time.Time // the last authenticated packet from each sender
 
 	// These times are zero until their condition has been true once.
-	lastSilence    time.Time // when hearsNobody was last true
+	lastSilence    time.Time // when receivesNothing was last true
 	lastUnanswered time.Time // when pingsUnanswered was last true
 	lastEchoLoss   time.Time // when half of the hosts last missed their pings
 
@@ -55,12 +55,12 @@ func (c *connectivity) notePacket(from netip.Addr, now time.Time) {
 // other members, live or lost. It stays true for two seconds after packets resume, because members
 // return one at a time.
 func (d *Detector) Isolated(now time.Time) bool {
-	return d.hearsNobody(now) || now.Sub(d.connectivity.lastSilence) < rejoinPeriod
+	return d.receivesNothing(now) || now.Sub(d.connectivity.lastSilence) < rejoinPeriod
 }
 
-// hearsNobody reports whether no gossip packet has arrived for IsolationTimeout plus this node's
+// receivesNothing reports whether no gossip packet has arrived for IsolationTimeout plus this node's
 // bond delay, although some member should be sending.
-func (d *Detector) hearsNobody(now time.Time) bool {
+func (d *Detector) receivesNothing(now time.Time) bool {
 	timedOut := now.Sub(d.connectivity.lastPacket) >= d.settings.IsolationTimeout+d.self.bondDelay
 	shouldSend := func(m *member) bool { return m.process != Unknown && m.process != Left }
 	return timedOut && slices.ContainsFunc(d.members, shouldSend)
@@ -86,9 +86,9 @@ func (s *step) noteIsolation() {
 	if s.pingsUnanswered(s.now) {
 		s.connectivity.lastUnanswered = s.now
 	}
-	if s.hearsNobody(s.now) {
+	if s.receivesNothing(s.now) {
 		s.connectivity.lastSilence = s.now
-		s.excuseAll(nobodyHeard)
+		s.excuseAll(nothingReceived)
 		s.reportIsolationChange()
 	}
 }
@@ -115,8 +115,8 @@ func (s *step) mayBeOwnFault(m *member) bool {
 	if justAnswered || s.Isolated(s.now) || latelyUnanswered {
 		return true
 	}
-	echoLost := s.echoCeased() || !s.mostMachinesReply()
-	confirmedDead := m.machine != nil && m.machine.state == Dead
+	echoLost := s.echoCeased() || !s.mostHostsReply()
+	confirmedDead := m.host != nil && m.host.state == Dead
 	return echoLost && !confirmedDead
 }
 
@@ -175,16 +175,16 @@ func (s *step) excuseIfKnown(links linkTable) {
 
 // noteEchoLoss sets lastEchoLoss to now if at least half of the hosts are missing their pings.
 func (s *step) noteEchoLoss() {
-	machines, missing := s.countMissing()
-	machines++ // this node
+	hosts, missing := s.countMissing()
+	hosts++ // this node
 	if missing > 0 {
 		// Gossip drops the members behind a partition one at a time. Keep counting the first
 		// members until it has dropped the last.
-		dropped := s.count(s.droppedWithoutWitness)
-		machines += dropped
+		dropped := s.count(s.droppedUnconfirmed)
+		hosts += dropped
 		missing += dropped
 	}
-	halfMissing := 2*missing >= machines
+	halfMissing := 2*missing >= hosts
 
 	// If gossip has lost a member too, treat an apparent firewall as a partition.
 	latelyMissed := func(m *member) bool { return m.process == Missed && s.now.Sub(m.since) < recentLossPeriod }
@@ -193,24 +193,24 @@ func (s *step) noteEchoLoss() {
 	}
 }
 
-// droppedWithoutWitness reports whether m recently lost its IPs because it stopped answering pings,
+// droppedUnconfirmed reports whether m recently lost its IPs because it stopped answering pings,
 // without a peer confirming that the fault was on m's side.
-func (s *step) droppedWithoutWitness(m *member) bool {
-	mach := m.machine
-	if mach == nil {
+func (s *step) droppedUnconfirmed(m *member) bool {
+	host := m.host
+	if host == nil {
 		return s.now.Sub(m.silentSince) < recentLossPeriod
 	}
-	releasedUnconfirmed := mach.hold == Released && mach.state != Dead
-	latelySilent := mach.misses.suspect() && s.now.Sub(mach.suspectedAt) < recentLossPeriod
+	releasedUnconfirmed := host.hold == Released && host.state != Dead
+	latelySilent := host.misses.suspect() && s.now.Sub(host.suspectedAt) < recentLossPeriod
 	return releasedUnconfirmed && latelySilent
 }
 
 // echoBlocked reports whether a firewall seems to block all of this node's pings: no nearby host
 // replies, although at least one non-replying host has an active announcer.
 func (d *Detector) echoBlocked() bool {
-	replies := func(mach *machine) bool { return mach.state == Replying && !mach.misses.suspect() }
-	activeWithoutEcho := func(mach *machine) bool { return mach.noEcho() && !mach.away() }
-	return !slices.ContainsFunc(d.nearby, replies) && d.countMachines(activeWithoutEcho) > 0
+	replies := func(host *hostRecord) bool { return host.state == Replying && !host.misses.suspect() }
+	activeWithoutEcho := func(host *hostRecord) bool { return host.noEcho() && !host.away() }
+	return !slices.ContainsFunc(d.nearby, replies) && d.countHosts(activeWithoutEcho) > 0
 }
 
 // echoCeased reports whether all of this node's pings seem to be blocked, and that began recently.
@@ -227,20 +227,20 @@ func (s *step) borrowHolds() {
 	// holds would fake a majority.
 	behindFirewall := s.echoBlocked() && !s.lostHalf()
 	staying := s.Staying()
-	for mach := range s.machines() {
-		hasThirdNode := staying > 1 || (staying == 1 && mach.away())
-		vouched := s.now.Sub(mach.vouchedAt) < vouchTimeout && s.now.Sub(mach.reportedDeadAt) >= vouchTimeout
+	for host := range s.hosts() {
+		hasThirdNode := staying > 1 || (staying == 1 && host.away())
+		vouched := s.now.Sub(host.vouchedAt) < vouchTimeout && s.now.Sub(host.reportedDeadAt) >= vouchTimeout
 		borrowed := behindFirewall && hasThirdNode && vouched
-		if borrowed != mach.borrowed && mach.hold != Attended {
+		if borrowed != host.borrowed && host.hold != Attended {
 			s.Changed = true
 		}
-		mach.borrowed = borrowed
+		host.borrowed = borrowed
 	}
 }
 
-// mostMachinesReply reports whether a majority of hosts have been answering pings, so that a
+// mostHostsReply reports whether a majority of hosts have been answering pings, so that a
 // missing reply points to the remote host and not to this node.
-func (s *step) mostMachinesReply() bool { return !s.lostEchoLately(s.now) }
+func (s *step) mostHostsReply() bool { return !s.lostEchoLately(s.now) }
 
 // lostEchoLately reports whether at least half of the hosts missed their pings in the last few
 // seconds. With a slow detection preset, the window grows to outlast the interval between two

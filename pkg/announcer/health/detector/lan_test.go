@@ -148,8 +148,8 @@ func (l *simLAN) host(a netip.Addr) *simHost {
 
 func (l *simLAN) act(h *simHost, e Effects) {
 	l.requests += len(e.Echo)
-	for _, news := range e.Log {
-		if news.Kind == FailedOver {
+	for _, rejoined := range e.Log {
+		if rejoined.Kind == FailedOver {
 			l.drops++
 		}
 	}
@@ -160,7 +160,7 @@ func (l *simLAN) act(h *simHost, e Effects) {
 	}
 	for _, p := range e.Ping {
 		if to := l.host(p.Address.Addr()); !to.stopped && l.arrives(h, to) && l.arrives(to, h) {
-			h.Step(l.now.Add(time.Millisecond), Heard{to.address})
+			h.Step(l.now.Add(time.Millisecond), PacketReceived{to.address})
 			h.Step(l.now.Add(time.Millisecond), PingAnswered{to.name, l.now})
 		}
 	}

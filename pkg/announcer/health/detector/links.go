@@ -55,9 +55,9 @@ type linkTable struct {
 
 // newLinkTable builds this announcer's interface list. It encodes links and decodes them again, so
 // that this node runs the election on exactly the data that other members receive.
-func newLinkTable(name string, life, seq uint64, links []plan.Link) linkTable {
+func newLinkTable(name string, instanceID, seq uint64, links []plan.Link) linkTable {
 	b := appendChunk(nil, name)
-	b = binary.BigEndian.AppendUint64(b, life)
+	b = binary.BigEndian.AppendUint64(b, instanceID)
 	b = binary.AppendUvarint(b, seq)
 	links = truncateLinks(links)
 	b = binary.AppendUvarint(b, uint64(len(links)))

@@ -29,7 +29,7 @@ const (
 
 // wireReasons lists the reasons that a release message can carry, encoded by index. They are
 // informational and affect no decision. Append new reasons at the end.
-var wireReasons = []ReleaseReason{machineSilent, remoteLimit, NotForwarding, NoSign, MACUnanswered, NodeGone}
+var wireReasons = []ReleaseReason{hostSilent, remoteLimit, NotForwarding, NoSign, MACUnanswered, NodeGone}
 
 // message is a direct message between two members. Only the fields that its kind uses are set.
 type message struct {

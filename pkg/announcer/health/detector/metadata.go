@@ -79,10 +79,10 @@ type metadata struct {
 	unfit  string // a plan.Reason
 	keyIDs string // the IDs of the announcer's gossip keys, concatenated
 
-	watchesMachines bool       // the announcer pings other hosts
-	terminating     bool       // the announcer is draining because its process is stopping
-	restarting      bool       // the process is stopping, and its node should keep its IPs
-	echoAddress     netip.Addr // where to ping the host; invalid means its gossip address
+	watchesHosts bool       // the announcer pings other hosts
+	terminating  bool       // the announcer is draining because its process is stopping
+	restarting   bool       // the process is stopping, and its node should keep its IPs
+	echoAddress  netip.Addr // where to ping the host; invalid means its gossip address
 
 	bondDelay time.Duration // how long the host's bond may take to fail over, in whole milliseconds
 	digest    plan.Digest   // summarizes the IPs that the member announces
@@ -126,7 +126,7 @@ func (md metadata) flags() byte {
 
 // moreFlags returns the second byte of flags.
 func (md metadata) moreFlags() byte {
-	return flag(md.watchesMachines, flagWatches) | flag(md.bondDelay > 0, flagBondDelay) | flag(md.noSession, flagNoSession) |
+	return flag(md.watchesHosts, flagWatches) | flag(md.bondDelay > 0, flagBondDelay) | flag(md.noSession, flagNoSession) |
 		flag(md.digest != 0, flagDigest) | flag(md.keeping, flagKeeping) | flag(md.terminating, flagTerminating) |
 		flag(md.sysctlsOff, flagSysctlsOff)
 }
@@ -184,7 +184,7 @@ func decodeMetadata(b []byte) (metadata, error) {
 	}
 	if len(r.buf) > 0 {
 		more := r.byte()
-		md.watchesMachines = more&flagWatches != 0
+		md.watchesHosts = more&flagWatches != 0
 		md.keeping = more&flagKeeping != 0
 		md.terminating = more&flagTerminating != 0
 		md.noSession = more&flagNoSession != 0

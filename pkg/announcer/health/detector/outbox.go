@@ -125,7 +125,7 @@ func (s *step) sendDeathNotice(m *member) {
 	// In a large cluster the notice must stay queued until the slower gossip drops the member. If
 	// all members sent it meanwhile, a dead rack would cost each of them hundreds of packets a
 	// second.
-	awaitsGossip := s.settings.LargeCluster && s.deadAndUnheard(m)
+	awaitsGossip := s.settings.LargeCluster && s.noPacketSinceDeath(m)
 	if awaitsGossip {
 		n.queued = s.now
 	}
@@ -143,14 +143,14 @@ func (s *step) sendDeathNotice(m *member) {
 	}
 }
 
-// deadAndUnheard reports whether gossip still lists m as live, although its host was declared Dead
+// noPacketSinceDeath reports whether gossip still lists m as live, although its host was declared Dead
 // and no packet has arrived from it since.
-func (d *Detector) deadAndUnheard(m *member) bool {
-	mach := m.machine
-	if !m.live() || mach == nil || mach.state != Dead {
+func (d *Detector) noPacketSinceDeath(m *member) bool {
+	host := m.host
+	if !m.live() || host == nil || host.state != Dead {
 		return false
 	}
-	return !d.connectivity.lastPacketFrom[m.address.Addr()].After(mach.diedAt)
+	return !d.connectivity.lastPacketFrom[m.address.Addr()].After(host.diedAt)
 }
 
 // sweep requests the interface lists that are missing or outdated. It also discards expired lists
@@ -173,6 +173,6 @@ func (s *step) sweep() {
 		s.send(m.contact(), message{kind: kindLinksRequest, name: s.settings.Name}, false)
 	}
 	s.members = slices.DeleteFunc(s.members, func(m *member) bool {
-		return m.process == Unknown && m.machine == nil && m.links.encoded == nil
+		return m.process == Unknown && m.host == nil && m.links.encoded == nil
 	})
 }

@@ -9,10 +9,10 @@ package detector
 // pollNearby schedules one ping for each host that is nearby on the hash ring, and for each Silent
 // or Unreachable host.
 func (s *step) pollNearby() {
-	for mach := range s.machines() {
-		givenUp := mach.state == Silent || mach.state == Unreachable
-		if mach.nearby || givenUp {
-			mach.probeDue = true
+	for host := range s.hosts() {
+		givenUp := host.state == Silent || host.state == Unreachable
+		if host.nearby || givenUp {
+			host.probeDue = true
 		}
 	}
 	s.Urgent = true
@@ -20,16 +20,16 @@ func (s *step) pollNearby() {
 
 // pollOnSuspicion is called when a host becomes Suspect. It schedules pings to no other hosts, to a
 // sample or to all of them, to find out whether this node is behind a partition.
-func (s *step) pollOnSuspicion(suspect *machine) {
+func (s *step) pollOnSuspicion(suspect *hostRecord) {
 	if s.fullPollActive {
 		return
 	}
-	urgent := s.judgesFirst(suspect)
+	urgent := s.checksFirst(suspect)
 	othersAreNearer := !suspect.nearby && len(s.nearby) == maxExtraProbes
 	if othersAreNearer && !urgent {
 		return
 	}
-	if urgent || s.countMachines((*machine).missing) > 1 {
+	if urgent || s.countHosts((*hostRecord).missing) > 1 {
 		s.pollNearby()
 	}
 	if s.quarterOfNearbyMissing() {
@@ -37,10 +37,10 @@ func (s *step) pollOnSuspicion(suspect *machine) {
 	}
 }
 
-// judgesFirst reports whether this node must check a suspect host immediately, because it watches
+// checksFirst reports whether this node must check a suspect host immediately, because it watches
 // the host or would take over its IPs. Such a node gets no other evidence of a partition in time.
-func (d *Detector) judgesFirst(mach *machine) bool {
-	return mach.watched || d.self.backupFor[mach.contact.Name]
+func (d *Detector) checksFirst(host *hostRecord) bool {
+	return host.watched || d.self.backupFor[host.contact.Name]
 }
 
 // quarterOfNearbyMissing reports whether at least a quarter of a full sample of 64 nearby hosts are
@@ -48,8 +48,8 @@ func (d *Detector) judgesFirst(mach *machine) bool {
 // a million.
 func (d *Detector) quarterOfNearbyMissing() bool {
 	missing := 0
-	for _, mach := range d.nearby {
-		if mach.missing() {
+	for _, host := range d.nearby {
+		if host.missing() {
 			missing++
 		}
 	}
@@ -59,11 +59,11 @@ func (d *Detector) quarterOfNearbyMissing() bool {
 // pollAll schedules a ping for every host outside the nearby sample that is presumed to be up. No
 // host is declared dead until each of them has replied or counts as missing.
 func (s *step) pollAll() {
-	for mach := range s.machines() {
-		presumedUp := mach.monitored() && !mach.missing()
-		if !mach.nearby && presumedUp {
-			mach.awaitedByPoll = true
-			mach.probeDue = true
+	for host := range s.hosts() {
+		presumedUp := host.monitored() && !host.missing()
+		if !host.nearby && presumedUp {
+			host.awaitedByPoll = true
+			host.probeDue = true
 			s.fullPollActive = true
 		}
 	}
@@ -71,36 +71,36 @@ func (s *step) pollAll() {
 
 // countMissing returns the number of hosts that are monitored by pings, and how many of them have
 // stopped replying. It also updates fullPollActive.
-func (s *step) countMissing() (machines, missing int) {
+func (s *step) countMissing() (hosts, missing int) {
 	s.fullPollActive = false
 	for _, m := range s.members {
-		mach := m.machine
-		if mach == nil || !mach.monitored() {
+		host := m.host
+		if host == nil || !host.monitored() {
 			continue
 		}
-		machines++
-		if mach.misses.suspect() {
+		hosts++
+		if host.misses.suspect() {
 			missing++
-			mach.awaitedByPoll = false
+			host.awaitedByPoll = false
 		}
-		s.fullPollActive = s.fullPollActive || mach.awaitedByPoll
+		s.fullPollActive = s.fullPollActive || host.awaitedByPoll
 	}
-	return machines, missing
+	return hosts, missing
 }
 
 // isReporter reports whether this node is responsible for notifying all members when the host is
 // suspect or dead. That is the job of the host's three watchers. They may have died with it, so the
 // next nodes on the hash ring take their place.
-func (d *Detector) isReporter(mach *machine) bool {
-	if mach.watched || !mach.nearby {
-		return mach.watched
+func (d *Detector) isReporter(host *hostRecord) bool {
+	if host.watched || !host.nearby {
+		return host.watched
 	}
 
 	// nearer counts the working announcers between this node and the host on the ring.
 	nearer := 0
 	for _, other := range d.nearby[:min(len(d.nearby), maxWatched)] {
-		if other == mach {
-			return nearer < watchersPerMachine
+		if other == host {
+			return nearer < watchersPerHost
 		}
 		if !other.away() && !other.misses.suspect() {
 			nearer++

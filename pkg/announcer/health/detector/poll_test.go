@@ -22,7 +22,7 @@ func TestBackupInAMinorityDeclaresNoOwnerDead(t *testing.T) {
 				for range 100 {
 					l.run(10 * time.Millisecond)
 					for _, h := range minority {
-						if dead := h.countMachines(func(c *machine) bool { return c.state == Dead }); dead > 0 {
+						if dead := h.countHosts(func(c *hostRecord) bool { return c.state == Dead }); dead > 0 {
 							t.Fatalf("%s has declared %d machines dead", h.name, dead)
 						}
 					}

@@ -57,7 +57,7 @@ func (s *step) admit(e Offered) error {
 	case m == nil: // a new member
 	case m.process == Left && m.meta.instanceID == meta.instanceID:
 		return errLeft // old gossip that another member still has
-	case m.process == Lost && !m.meta.supersededBy(meta) && !s.holds(m.machine):
+	case m.process == Lost && !m.meta.supersededBy(meta) && !s.mayHold(m.host):
 		s.queueDeathNotice(m, e.Contact, m.meta)
 		return errDied
 	}
@@ -94,7 +94,7 @@ func (s *step) join(e Joined) {
 	}
 	if knownInstance && m.process == Missed {
 		s.noteMissedReturn(m)
-		s.moveMachine(m, missedReturned) // it gets no death notice, and would stay Absent
+		s.moveHost(m, missedReturned) // it gets no death notice, and would stay Absent
 	}
 	if meta.established && !knownInstance {
 		s.self.preceded = true
@@ -103,7 +103,7 @@ func (s *step) join(e Joined) {
 	m.deathNotice = nil
 	s.lastJoin = s.now
 	s.logMember(kind, m)
-	s.syncMachine(m)
+	s.syncHost(m)
 }
 
 // noteReturn records that this node and a member are in contact again after a separation. It
@@ -173,14 +173,14 @@ func (s *step) mergeMetadata(m *member, meta metadata) {
 			s.Changed = s.Changed || left
 		}
 	case meta.seq > m.meta.seq:
-		saysGoodBye := meta.leaving && !m.meta.leaving
-		if m.process == Alive && saysGoodBye {
+		isGoodBye := meta.leaving && !m.meta.leaving
+		if m.process == Alive && isGoodBye {
 			m.since = s.now
 		}
 		s.Changed = s.Changed || m.meta.significant() != meta.significant()
 		m.meta = meta
 	}
-	s.syncMachine(m)
+	s.syncHost(m)
 }
 
 // handleReportedDead handles memberlist's report that a member is dead, by removing the member now
@@ -200,7 +200,7 @@ func (s *step) handleReportedDead(name string) {
 		return
 	}
 	m.since = s.now
-	m.graceEnd = s.heardUntil(m)
+	m.graceEnd = s.provenAliveUntil(m)
 	s.logMember(MemberSuspected, m)
 	if m.process == Pinged {
 		if answerBy := s.now.Add(s.settings.Grace / 4); answerBy.After(m.graceEnd) {
@@ -210,22 +210,24 @@ func (s *step) handleReportedDead(name string) {
 	}
 }
 
-// heardUntil returns the time until which m's last packet counts as proof that m is alive.
-func (d *Detector) heardUntil(m *member) time.Time {
+// provenAliveUntil returns the time until which m's last packet counts as proof that m is alive.
+func (d *Detector) provenAliveUntil(m *member) time.Time {
 	return d.connectivity.lastPacketFrom[m.address.Addr()].Add(d.settings.Grace + d.bondGrace(m.meta))
 }
 
-// justHeard reports whether m has sent a packet recently enough to contradict a report of its
+// recentPacket reports whether m has sent a packet recently enough to contradict a report of its
 // death. It is false if m is leaving.
-func (s *step) justHeard(m *member) bool { return !m.meta.leaving && s.now.Before(s.heardUntil(m)) }
+func (s *step) recentPacket(m *member) bool {
+	return !m.meta.leaving && s.now.Before(s.provenAliveUntil(m))
+}
 
-// machineLooksHealthy reports whether nothing but gossip suggests that m is dead: it has sent no
+// hostLooksHealthy reports whether nothing but gossip suggests that m is dead: it has sent no
 // good-bye, no process exit was detected, and its host answers pings.
-func (s *step) machineLooksHealthy(m *member) bool {
-	if m.meta.leaving || m.machine == nil {
+func (s *step) hostLooksHealthy(m *member) bool {
+	if m.meta.leaving || m.host == nil {
 		return false
 	}
-	return m.machine.state == Replying && m.machine.hold == Attended
+	return m.host.state == Replying && m.host.hold == Attended
 }
 
 // notePingAnswer handles the reply to a gossip ping. If the member was reported dead, the reply
@@ -265,7 +267,7 @@ func (s *step) depart(m *member) {
 	s.Changed = true
 	s.dropLinks(m)
 	s.excuseMassLoss()
-	s.syncMachine(m)
+	s.syncHost(m)
 }
 
 // forgetDeleted resets departed members to Unknown if they are missing from contacts, the list of
@@ -299,7 +301,7 @@ func (s *step) receive(b []byte) {
 	case kindLinks:
 		s.putLinks(msg.links)
 		if m := s.find(msg.links.name); m != nil {
-			s.syncMachine(m)
+			s.syncHost(m)
 		}
 	case kindLinksRequest:
 		if m := s.find(msg.name); m != nil && m.live() && s.self.links.seq > 0 {

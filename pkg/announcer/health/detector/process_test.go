@@ -28,8 +28,8 @@ func TestLostProcessIsRefusedUntilItRaisesItsIncarnation(t *testing.T) {
 	if err := r.offer("b", metadata{instanceID: 1, incarnation: 1}); err != nil {
 		t.Errorf("the next life: %v", err)
 	}
-	if news := r.join("b", metadata{instanceID: 1, incarnation: 1}).Log; news[0].Kind != MemberReturned {
-		t.Errorf("news are %+v", news)
+	if rejoined := r.join("b", metadata{instanceID: 1, incarnation: 1}).Log; rejoined[0].Kind != MemberReturned {
+		t.Errorf("news are %+v", rejoined)
 	}
 	notices(time.Second, "")
 	r.lose("b")
@@ -91,7 +91,7 @@ func TestSuspicionEnds(t *testing.T) {
 	} {
 		r := newRig("a")
 		r.joinAll("b", "c", "d")
-		if r.do(Heard{otherAddress.Addr()}); c.answers {
+		if r.do(PacketReceived{otherAddress.Addr()}); c.answers {
 			r.do(ProbeAnswered{"b", *r.now})
 		}
 		r.sleep(grace / 4)
@@ -169,7 +169,7 @@ func TestIsolationBeginsAndEnds(t *testing.T) {
 	}
 	r.deaf = true
 	tick(time.Minute, false, false) // alone from the beginning
-	r.do(Heard{bystander})
+	r.do(PacketReceived{bystander})
 	r.joinAll("b")
 	tick(quiet-1, false, false)
 	tick(1, true, true)
@@ -217,12 +217,12 @@ func TestReportedDeathOfAMemberThatAnswersIsNoLoss(t *testing.T) {
 }
 
 // The member's gossip port is blocked in one direction, so it can never refute the report.
-func TestReportedDeathOfAMemberThatIsOnlyHeardIsALoss(t *testing.T) {
+func TestReportedDeathOfAMemberThatCanOnlySendIsALoss(t *testing.T) {
 	inLAN(t, 5, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]
 		a.stopped = true
 		l.reportDead(a)
-		b.do(Heard{a.address})
+		b.do(PacketReceived{a.address})
 		if b.do(Tick{}); b.sees() != "(A) B C D E" {
 			t.Errorf("B sees %s", b.sees())
 		}
@@ -230,7 +230,7 @@ func TestReportedDeathOfAMemberThatIsOnlyHeardIsALoss(t *testing.T) {
 }
 
 // The member saw no departure, so without the message it would not correct the clients' ARP caches.
-func TestMemberThatWasMissedIsTold(t *testing.T) {
+func TestMissedMemberIsNotified(t *testing.T) {
 	a, b := newRig("a"), newRig("b")
 	a.joinAll("b")
 	b.joinAll("a")
@@ -238,11 +238,11 @@ func TestMemberThatWasMissedIsTold(t *testing.T) {
 	a.sleep(quiet)
 	a.lose("b")
 	a.joinAll("b")
-	to, told := a.sent(Flush{}, kindMissed)
+	to, notices := a.sent(Flush{}, kindMissed)
 	if again, _ := a.sent(Tick{}, kindMissed); strings.Join(to, " ") != "b" || len(again) > 0 {
 		t.Fatalf("%v are told, and %v again", to, again)
 	}
-	first := b.receive(told[0])
+	first := b.receive(notices[0])
 	if v := b.view(); !first.Changed || v.Returns != 1 || v.Arrival.Deaths != 0 {
 		t.Errorf("changed %t, %+v", first.Changed, v)
 	}
@@ -262,7 +262,7 @@ func TestNodeWhosePingsGoUnansweredCountsNoMemberAsLost(t *testing.T) {
 }
 
 // With detection: wan, ping rounds are up to 3 s apart.
-func TestNodeThatMissesHalfOfTheMachinesCountsNoMemberAsLostBetweenRounds(t *testing.T) {
+func TestNodeThatMissesHalfOfTheHostsCountsNoMemberAsLostBetweenRounds(t *testing.T) {
 	r := newRig("a")
 	r.settings.EchoRetryInterval = 2500 * time.Millisecond
 	r.joinAll("b", "c", "d", "e")
@@ -290,7 +290,7 @@ func TestNodeThatIsAnsweredAgainCountsNoMemberAsLostAtOnce(t *testing.T) {
 	}
 }
 
-func TestMissedMemberWhoseMachineWasDeadIsAMemberAtOnce(t *testing.T) {
+func TestMissedMemberWhoseHostWasDeadIsAMemberAtOnce(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]
 		a.off = true
@@ -309,7 +309,7 @@ func TestSecondReportOfADeathChangesNothing(t *testing.T) {
 	r := newRig("a")
 	r.joinAll("b", "c", "d")
 	r.lose("b")
-	r.do(Heard{otherAddress.Addr()})
+	r.do(PacketReceived{otherAddress.Addr()})
 	if e := r.lose("b"); e.Changed || len(e.Log) > 0 || r.find("b").process != Lost {
 		t.Errorf("it is %s, with the effects %+v", r.find("b").process, e)
 	}
@@ -317,10 +317,10 @@ func TestSecondReportOfADeathChangesNothing(t *testing.T) {
 
 // The gossip ping timeout can extend the grace period of a member whose host replies, but never
 // shorten it.
-func TestMemberThatWasJustHeardGetsItsWholeGrace(t *testing.T) {
+func TestMemberWithARecentPacketGetsItsWholeGrace(t *testing.T) {
 	inLAN(t, 5, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]
-		b.do(Heard{a.address})
+		b.do(PacketReceived{a.address})
 		b.lose(a.name)
 		b.sleep(grace - 1)
 		if b.do(Tick{}); b.find(a.name).process != Pinged {

@@ -37,7 +37,7 @@ const (
 
 // Reasons from this package.
 const (
-	machineSilent    ReleaseReason = "the host has stopped answering pings"
+	hostSilent       ReleaseReason = "the host has stopped answering pings"
 	announcerDrained ReleaseReason = "its announcer had drained"
 	announcerLeft    ReleaseReason = "its announcer has left for good"
 	holdExpired      ReleaseReason = "membership.standIn has passed"
@@ -77,17 +77,17 @@ func HoldLimitOf(n plan.Node, standIn time.Duration) HoldLimit {
 }
 
 // holdRefusal returns why a host may not keep its IPs while its announcer is down, or "" if it may.
-func (d *Detector) holdRefusal(mach *machine) ReleaseReason {
+func (d *Detector) holdRefusal(host *hostRecord) ReleaseReason {
 	switch {
-	case mach.limit.Refused != "":
-		return mach.limit.Refused
-	case !d.allWatchMachines():
+	case host.limit.Refused != "":
+		return host.limit.Refused
+	case !d.allWatchHosts():
 		return memberTooOld
-	case mach.state == Unreachable:
-		return machineSilent
-	case !mach.verified() && !mach.borrowed:
+	case host.state == Unreachable:
+		return hostSilent
+	case !host.verified() && !host.borrowed:
 		return noEchoReply
-	case mach.links.seq == 0:
+	case host.links.seq == 0:
 		return linksUnknown
 	}
 	return ""

@@ -40,7 +40,7 @@ func TestHoldEndsForTheOneReasonThatApplies(t *testing.T) {
 	}
 }
 
-func TestRefusedHoldSaysWhy(t *testing.T) {
+func TestRefusedHoldLogsItsReason(t *testing.T) {
 	for name, c := range map[string]struct {
 		before func(*simLAN)
 		want   []ReleaseReason

@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// watchersPerMachine is how many active announcers ping each host in every round. An announcer
+	// watchersPerHost is how many active announcers ping each host in every round. An announcer
 	// also covers for watchers that are down, and watches up to maxWatched hosts in total.
-	watchersPerMachine = 3
-	maxWatched         = 8
+	watchersPerHost = 3
+	maxWatched      = 8
 
 	// maxRetries is how many non-replying hosts are pinged again in one review.
 	maxRetries = 8
@@ -31,8 +31,8 @@ func (s *step) review(limits map[string]HoldLimit) {
 	s.self.pendingReleases = nil
 	var silent []*member
 	for _, m := range s.members {
-		mach := m.machine
-		if mach == nil {
+		host := m.host
+		if host == nil {
 			continue
 		}
 		limit, exists := limits[m.name]
@@ -40,37 +40,37 @@ func (s *step) review(limits map[string]HoldLimit) {
 			limit.Refused = nodeDeleted
 		}
 		s.reviewHold(m, limit)
-		forgotten := s.moveMachine(m, reviewed)
+		forgotten := s.moveHost(m, reviewed)
 		switch {
 		case forgotten:
 			s.Changed = true
-		case mach.misses.silent() && !mach.finished():
+		case host.misses.silent() && !host.finished():
 			silent = append(silent, m)
 		}
 	}
 	s.reviews++
 	for _, m := range roundRobin(silent, maxRetries, s.reviews) {
-		m.machine.probeDue = true
+		m.host.probeDue = true
 	}
 	s.chooseWatched()
-	s.syncAllMachines()
+	s.syncAllHosts()
 }
 
 // reviewHold stores the limit on how long m may keep its IPs without an announcer, and ends m's
 // hold if the limit forbids it or has expired.
 func (s *step) reviewHold(m *member, limit HoldLimit) {
-	mach := m.machine
-	wasHeld := s.holds(mach)
-	wasAllowed := mach.holdAllowed()
-	mach.limit = limit
+	host := m.host
+	wasHeld := s.mayHold(host)
+	wasAllowed := host.holdAllowed()
+	host.limit = limit
 	moved := s.moveHold(m, reviewed)
-	if moved && mach.hold == Released {
-		s.reportRelease(mach, wasHeld)
+	if moved && host.hold == Released {
+		s.reportRelease(host, wasHeld)
 	}
-	if mach.hold == Away {
-		mach.probeDue = true // every member pings a held host, not only its watchers
+	if host.hold == Away {
+		host.probeDue = true // every member pings a held host, not only its watchers
 	}
-	presenceMayChange := mach.hold != Attended && mach.holdAllowed() != wasAllowed
+	presenceMayChange := host.hold != Attended && host.holdAllowed() != wasAllowed
 	if moved || presenceMayChange {
 		s.Changed = true
 	}
@@ -85,12 +85,12 @@ func (s *step) overdue(found time.Time) bool {
 // reportRelease handles the end of a host's hold, and logs a failover if wasHeld is true. If this
 // node watches the host, it notifies all members so that they agree: a wrong release only moves an
 // IP, but disagreement gives it two owners.
-func (s *step) reportRelease(mach *machine, wasHeld bool) {
-	if mach.watched {
-		s.sendAll(mach.releaseMessage(mach.reason), false)
+func (s *step) reportRelease(host *hostRecord, wasHeld bool) {
+	if host.watched {
+		s.sendAll(host.releaseMessage(host.reason), false)
 	}
 	if wasHeld {
-		s.noteFailover(mach, mach.reason)
+		s.noteFailover(host, host.reason)
 	}
 	s.Changed = true
 }
@@ -100,37 +100,37 @@ func (s *step) reportRelease(mach *machine, wasHeld bool) {
 // with consecutive names from watching only itself.
 func (s *step) chooseWatched() {
 	type place struct {
-		*machine
+		*hostRecord
 		distance uint32 // clockwise from this node; the subtraction wraps around
 	}
 	var ring []place
 	own := crc32.ChecksumIEEE([]byte(s.settings.Name))
-	for mach := range s.machines() {
-		mach.watched = false
-		mach.nearby = false
-		if !mach.finished() && !mach.noEcho() {
-			ring = append(ring, place{mach, crc32.ChecksumIEEE([]byte(mach.contact.Name)) - own})
+	for host := range s.hosts() {
+		host.watched = false
+		host.nearby = false
+		if !host.finished() && !host.noEcho() {
+			ring = append(ring, place{host, crc32.ChecksumIEEE([]byte(host.contact.Name)) - own})
 		}
 	}
 	slices.SortStableFunc(ring, func(a, b place) int { return cmp.Compare(a.distance, b.distance) })
 
 	// The first hosts on the ring are the sample for pollNearby.
 	s.nearby = nil
-	for _, mach := range ring[:min(len(ring), maxExtraProbes)] {
-		mach.nearby = true
-		s.nearby = append(s.nearby, mach.machine)
+	for _, host := range ring[:min(len(ring), maxExtraProbes)] {
+		host.nearby = true
+		s.nearby = append(s.nearby, host.hostRecord)
 	}
 
 	// An announcer that is down pings no hosts, so this node also watches the hosts that follow it.
 	active := 0
-	for _, mach := range ring[:min(len(ring), maxWatched)] {
-		if active == watchersPerMachine {
+	for _, host := range ring[:min(len(ring), maxWatched)] {
+		if active == watchersPerHost {
 			break
 		}
-		if !mach.away() {
+		if !host.away() {
 			active++
 		}
-		mach.watched = true
-		s.Watched = append(s.Watched, Watched{mach.contact, mach.meta.instanceID, mach.away()})
+		host.watched = true
+		s.Watched = append(s.Watched, Watched{host.contact, host.meta.instanceID, host.away()})
 	}
 }

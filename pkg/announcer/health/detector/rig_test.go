@@ -33,13 +33,13 @@ func newRig(name string) *rig {
 	return newRigAt(&now, name, 1)
 }
 
-func newRigAt(now *time.Time, name string, life uint64) *rig {
-	return &rig{Detector: New(*now, Settings{Name: name, InstanceID: life, Rules: 3, WatchesMachines: true, Grace: grace, GossipTimeout: grace, IsolationTimeout: quiet, EchoRetryInterval: echoRetry}), now: now}
+func newRigAt(now *time.Time, name string, instanceID uint64) *rig {
+	return &rig{Detector: New(*now, Settings{Name: name, InstanceID: instanceID, Rules: 3, WatchesMachines: true, Grace: grace, GossipTimeout: grace, IsolationTimeout: quiet, EchoRetryInterval: echoRetry}), now: now}
 }
 
 func (r *rig) do(e Event) Effects {
 	if !r.deaf {
-		r.Step(*r.now, Heard{bystander})
+		r.Step(*r.now, PacketReceived{bystander})
 	}
 	return r.Step(*r.now, e)
 }

@@ -20,33 +20,33 @@ const (
 // the next round's pings to the effects.
 func (s *step) round(replies []netip.Addr) {
 	for _, m := range s.members {
-		if m.machine != nil {
-			s.countReply(m, slices.Contains(replies, m.machine.address))
+		if m.host != nil {
+			s.countReply(m, slices.Contains(replies, m.host.address))
 		}
 	}
 	s.noteEchoLoss()
 	s.reportIsolationChange()
 	extraProbes := 0
 	for _, m := range s.members {
-		mach := m.machine
-		if mach == nil || mach.finished() {
+		host := m.host
+		if host == nil || host.finished() {
 			continue
 		}
-		if mach.verified() && mach.misses.suspect() {
-			s.judge(m)
+		if host.verified() && host.misses.suspect() {
+			s.evaluateHost(m)
 		}
-		if !mach.probeAt.IsZero() && s.now.After(mach.probeAt) {
-			mach.probeDue = true
-			mach.probeAt = time.Time{}
+		if !host.probeAt.IsZero() && s.now.After(host.probeAt) {
+			host.probeDue = true
+			host.probeAt = time.Time{}
 		}
-		s.Urgent = s.Urgent || mach.probeDue || mach.misses.undecided()
+		s.Urgent = s.Urgent || host.probeDue || host.misses.undecided()
 
 		// Watched and undecided hosts are always pinged. The others share a budget.
 		switch {
-		case mach.watched || mach.misses.undecided():
-			s.sendEcho(mach)
-		case mach.probeDue && extraProbes < maxExtraProbes:
-			s.sendEcho(mach)
+		case host.watched || host.misses.undecided():
+			s.sendEcho(host)
+		case host.probeDue && extraProbes < maxExtraProbes:
+			s.sendEcho(host)
 			extraProbes++
 		}
 	}
@@ -54,58 +54,58 @@ func (s *step) round(replies []netip.Addr) {
 }
 
 // sendEcho adds a ping to the effects, and records that the host's reply is pending.
-func (s *step) sendEcho(mach *machine) {
-	mach.probeDue = false
-	mach.misses.sent()
-	s.Echo = append(s.Echo, mach.address)
+func (s *step) sendEcho(host *hostRecord) {
+	host.probeDue = false
+	host.misses.sent()
+	s.Echo = append(s.Echo, host.address)
 }
 
 // countReply updates the miss count and state of m's host after a round. reply is true if a ping
 // reply arrived from the host.
 func (s *step) countReply(m *member, reply bool) {
-	mach := m.machine
-	wasVerified := mach.verified()
-	hadNoEcho := mach.noEcho()
+	host := m.host
+	wasVerified := host.verified()
+	hadNoEcho := host.noEcho()
 	switch {
-	case reply && mach.state == Unreachable:
+	case reply && host.state == Unreachable:
 		// The member is back once its announcer is, or once another member vouches for it.
-		s.Ping = append(s.Ping, mach.contact)
-	case reply && mach.state == Silent:
+		s.Ping = append(s.Ping, host.contact)
+	case reply && host.state == Silent:
 		s.pollNearby() // other silent hosts may be back too
 	}
 	if reply {
-		mach.awaitedByPoll = false
+		host.awaitedByPoll = false
 	}
-	if mach.state == RateLimited {
-		again := mach.rateTest.count(reply)
-		mach.probeDue = mach.probeDue || again
+	if host.state == RateLimited {
+		again := host.rateTest.count(reply)
+		host.probeDue = host.probeDue || again
 	}
 	if reply {
-		accepted := s.moveMachine(m, replied)
+		accepted := s.moveHost(m, replied)
 		if accepted {
-			mach.vouchedAt = s.now
-			mach.rateTest = rateLimitTest{}
-			mach.misses.replied()
+			host.vouchedAt = s.now
+			host.rateTest = rateLimitTest{}
+			host.misses.replied()
 		}
 	}
-	mach.misses.expire()
-	mach.misses.excused = s.excusedMisses(mach.meta)
+	host.misses.expire()
+	host.misses.excused = s.excusedMisses(host.meta)
 
 	// Fall back to the gossip address if the member's preferred ping address never replies.
-	neverReplied := mach.state == Unverified && mach.misses.silent()
-	if neverReplied && mach.address == mach.meta.echoAddress {
-		mach.failedAddress = mach.address
+	neverReplied := host.state == Unverified && host.misses.silent()
+	if neverReplied && host.address == host.meta.echoAddress {
+		host.failedAddress = host.address
 		s.chooseEchoAddress(m)
 	}
-	presenceMayChange := mach.hold != Attended && mach.verified() != wasVerified
-	if mach.noEcho() != hadNoEcho || presenceMayChange {
+	presenceMayChange := host.hold != Attended && host.verified() != wasVerified
+	if host.noEcho() != hadNoEcho || presenceMayChange {
 		s.Changed = true
 	}
 }
 
 // noEcho reports whether the host fails to answer pings for a harmless reason: it never has
 // answered, or a firewall drops or rate-limits them.
-func (mach *machine) noEcho() bool {
-	silenceProvesNothing := mach.state == Unverified || mach.state == Filtered || mach.state == RateLimited
-	return silenceProvesNothing && mach.misses.silent()
+func (host *hostRecord) noEcho() bool {
+	silenceProvesNothing := host.state == Unverified || host.state == Filtered || host.state == RateLimited
+	return silenceProvesNothing && host.misses.silent()
 }

@@ -31,11 +31,11 @@ func TestNextHopsTravelAfterWhatEarlierReleasesRead(t *testing.T) {
 
 func TestNextHopsOfAllLinksAreBounded(t *testing.T) {
 	link := plan.Link{RoutesVia: slices.Repeat([]netip.Addr{netip.MustParseAddr("2001:db8::10")}, 300)}
-	told := 0
+	notices := 0
 	for _, l := range newLinkTable("n1", 1, 1, slices.Repeat([]plan.Link{link}, maxLinks)).links {
-		told += len(l.RoutesVia)
+		notices += len(l.RoutesVia)
 	}
-	if told != maxRoutesVia {
-		t.Errorf("%d next hops are told, want %d", told, maxRoutesVia)
+	if notices != maxRoutesVia {
+		t.Errorf("%d next hops are told, want %d", notices, maxRoutesVia)
 	}
 }

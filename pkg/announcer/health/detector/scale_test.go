@@ -80,7 +80,7 @@ func TestMinorityKnowsThatItIsOne(t *testing.T) {
 					if members := len(h.view().Members); members != size {
 						t.Fatalf("%s counts %d members", h.name, members)
 					}
-					if dead := h.countMachines(func(c *machine) bool { return c.state == Dead }); dead > 0 {
+					if dead := h.countHosts(func(c *hostRecord) bool { return c.state == Dead }); dead > 0 {
 						t.Fatalf("%s has declared %d machines dead", h.name, dead)
 					}
 				}
@@ -104,26 +104,26 @@ func TestMinorityKnowsThatItIsOne(t *testing.T) {
 // that they share.
 func rigAmong(members int) (*rig, metadata) {
 	r := newRig("self")
-	said := metadata{instanceID: 1, seq: 1, linksSeq: 1, watchesMachines: true}
+	meta := metadata{instanceID: 1, seq: 1, linksSeq: 1, watchesHosts: true}
 	for i := range members {
-		r.join(hostName(i), said)
-		r.links(newLinkTable(hostName(i), said.instanceID, said.linksSeq, []plan.Link{{Name: "eth0", Up: true}}))
+		r.join(hostName(i), meta)
+		r.links(newLinkTable(hostName(i), meta.instanceID, meta.linksSeq, []plan.Link{{Name: "eth0", Up: true}}))
 	}
-	return r, said
+	return r, meta
 }
 
 // A member gossips each update three times with different padding, and may also send it directly.
-func TestUpdateThatSaysNothingNewChangesNothing(t *testing.T) {
-	r, said := rigAmong(3)
-	said.seq++
-	said.stale = true
-	if !r.state("A", said).Changed {
+func TestRepeatedUpdateChangesNothing(t *testing.T) {
+	r, meta := rigAmong(3)
+	meta.seq++
+	meta.stale = true
+	if !r.state("A", meta).Changed {
 		t.Fatal("the first update is no change")
 	}
-	said.padding = 7
+	meta.padding = 7
 	for name, effects := range map[string]Effects{
-		"gossip":         r.update("A", said),
-		"direct message": r.state("A", said),
+		"gossip":         r.update("A", meta),
+		"direct message": r.state("A", meta),
 		"links":          r.links(r.find("A").links),
 	} {
 		if effects.Changed || effects.Gossip || len(effects.Send) > 0 {
@@ -135,10 +135,10 @@ func TestUpdateThatSaysNothingNewChangesNothing(t *testing.T) {
 func BenchmarkUpdate(b *testing.B) {
 	for _, members := range []int{50, 1000, 5000} {
 		b.Run(fmt.Sprint(members, " members"), func(b *testing.B) {
-			r, said := rigAmong(members)
+			r, meta := rigAmong(members)
 			for b.Loop() {
-				said.seq++
-				r.update("A", said)
+				meta.seq++
+				r.update("A", meta)
 			}
 		})
 	}

@@ -132,7 +132,7 @@ func (s *step) publish(state State) {
 	if s.linksDiffer(state.Links) {
 		next.linksSeq++
 		s.self.links = newLinkTable(s.settings.Name, next.instanceID, next.linksSeq, state.Links)
-		s.syncAllMachines() // the ping addresses depend on this node's subnets
+		s.syncAllHosts() // the ping addresses depend on this node's subnets
 	}
 	s.setMetadata(next)
 }

@@ -73,13 +73,13 @@ func TestPromotionPingsAMemberAtOnce(t *testing.T) {
 func TestDeathNoticeRaisesTheIncarnationOnce(t *testing.T) {
 	r := newRig("a")
 	for i, step := range []struct {
-		life, counter uint64
-		news          bool
-		want          uint64
+		instanceID, counter uint64
+		rejoined            bool
+		want                uint64
 	}{{2, 0, false, 0}, {1, 0, true, 1}, {1, 0, false, 1}, {1, 1, true, 2}, {1, 7, true, 8}} {
-		e := r.receive(message{kind: kindDeathNotice, instanceID: step.life, incarnation: step.counter})
-		if news := len(e.Log) == 1 && e.Log[0].Kind == Rejoined; news != step.news || r.self.incarnation != step.want {
-			t.Errorf("step %d: news is %t and the counter %d, want %+v", i, news, r.self.incarnation, step)
+		e := r.receive(message{kind: kindDeathNotice, instanceID: step.instanceID, incarnation: step.counter})
+		if rejoined := len(e.Log) == 1 && e.Log[0].Kind == Rejoined; rejoined != step.rejoined || r.self.incarnation != step.want {
+			t.Errorf("step %d: news is %t and the counter %d, want %+v", i, rejoined, r.self.incarnation, step)
 		}
 	}
 	if got := r.view(); got.Returns != 3 || got.Arrival.Deaths != 3 {

@@ -15,20 +15,20 @@ const (
 	Missed                   // lost while this node may have been cut off; it may return without settling
 )
 
-// Machine is the state of a member's host, according to pings.
-type Machine uint8
+// HostState is the state of a member's host, according to pings.
+type HostState uint8
 
 // The states of a host.
 const (
-	Unverified  Machine = iota // has never replied, so missed pings prove nothing
-	Replying                   // answers pings
-	Suspect                    // has missed more pings than packet loss explains
-	Silent                     // the host or the path to it is down
-	Filtered                   // misses pings while its announcer responds, which indicates a firewall
-	RateLimited                // a firewall lets only some pings through, so replies are ignored
-	Unreachable                // neither host nor announcer responds, like half of the cluster: this node may be cut off
-	Dead                       // silent, and a peer confirms that
-	Forgotten                  // the record is removed; an active announcer gets a new one
+	Unverified  HostState = iota // has never replied, so missed pings prove nothing
+	Replying                     // answers pings
+	Suspect                      // has missed more pings than packet loss explains
+	Silent                       // the host or the path to it is down
+	Filtered                     // misses pings while its announcer responds, which indicates a firewall
+	RateLimited                  // a firewall lets only some pings through, so replies are ignored
+	Unreachable                  // neither host nor announcer responds, like half of the cluster: this node may be cut off
+	Dead                         // silent, and a peer confirms that
+	Forgotten                    // the record is removed; an active announcer gets a new one
 )
 
 // Hold tracks whether a node needs a stand-in (proxy ARP by another node) to keep its IPs, and
@@ -58,23 +58,23 @@ const (
 // presence combines m's process, host and hold states into Present, Held or Absent. It is the only
 // place that decides whether a node counts as a member.
 func (d *Detector) presence(m *member) Presence {
-	mach := m.machine
-	down := mach != nil && (mach.state == Dead || mach.state == Unreachable || mach.hold == Abandoned)
+	host := m.host
+	down := host != nil && (host.state == Dead || host.state == Unreachable || host.hold == Abandoned)
 	switch {
-	case d.holds(mach) && mach.hold != Attended:
+	case d.mayHold(host) && host.hold != Attended:
 		return Held
 	case !m.live() || m.meta.leaving:
 		return Absent
-	case down && !mach.meta.supersededBy(m.meta): // the finding does not apply to a later incarnation
+	case down && !host.meta.supersededBy(m.meta): // the finding does not apply to a later incarnation
 		return Absent
 	}
 	return Present
 }
 
-// holds reports whether a host keeps its IPs while its announcer is down, or would if the announcer
+// mayHold reports whether a host keeps its IPs while its announcer is down, or would if the announcer
 // stopped now. It is false for a nil record.
-func (d *Detector) holds(mach *machine) bool {
-	return mach != nil && !mach.released() && d.holdRefusal(mach) == ""
+func (d *Detector) mayHold(host *hostRecord) bool {
+	return host != nil && !host.released() && d.holdRefusal(host) == ""
 }
 
 // String returns the name of the state.
@@ -83,7 +83,7 @@ func (p Process) String() string {
 }
 
 // String returns the name of the state.
-func (m Machine) String() string {
+func (m HostState) String() string {
 	return [...]string{"Unverified", "Replying", "Suspect", "Silent", "Filtered", "RateLimited", "Unreachable", "Dead", "Forgotten"}[m]
 }
 

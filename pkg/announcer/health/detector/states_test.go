@@ -12,7 +12,7 @@ import (
 // sets has short names for long lists of states.
 var sets = map[string]string{
 	fmt.Sprint(anyProcess): "any", fmt.Sprint(liveProcess): "live",
-	fmt.Sprint(anyMachine): "any", fmt.Sprint(notDead): "any but Dead",
+	fmt.Sprint(anyHost): "any", fmt.Sprint(notDead): "any but Dead",
 }
 
 func rows[S interface {
@@ -30,6 +30,6 @@ func rows[S interface {
 func TestStateTableInTheReadmeIsCurrent(t *testing.T) {
 	table := [][]string{{"Of", "From", "Event", "If", "To"}}
 	table = append(table, rows("Process", processTable)...)
-	table = append(table, rows("Host", machineTable)...)
+	table = append(table, rows("Host", hostTable)...)
 	statetable.Check(t, "## Members", append(table, rows("Hold", holdTable)...))
 }

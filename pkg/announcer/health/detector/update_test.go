@@ -22,17 +22,17 @@ func TestUpdateIsAChangeOnlyIfADecisionCanDependOnIt(t *testing.T) {
 			now := time.Unix(1_000_000, 0)
 			table := New(now, Settings{Name: "self", InstanceID: 1, WatchesMachines: true, Grace: time.Second, IsolationTimeout: time.Minute})
 			other := Contact{"other", netip.MustParseAddrPort("192.0.2.2:7956")}
-			said := metadata{instanceID: 2, seq: 1, watchesMachines: true}
-			table.Step(now, Joined{Contact: other, Metadata: said.encode()})
+			meta := metadata{instanceID: 2, seq: 1, watchesHosts: true}
+			table.Step(now, Joined{Contact: other, Metadata: meta.encode()})
 
-			said.seq++
-			c.edit(&said)
-			effects := table.Step(now, Updated{Contact: other, Metadata: said.encode()})
+			meta.seq++
+			c.edit(&meta)
+			effects := table.Step(now, Updated{Contact: other, Metadata: meta.encode()})
 			if effects.Err != nil || effects.Changed != c.changed {
 				t.Errorf("Changed is %t with the error %v, want %t", effects.Changed, effects.Err, c.changed)
 			}
-			if ids, _ := table.KeyIDs(now); ids[0] != said.keyIDs {
-				t.Errorf("the table has the keys %q, want %q", ids[0], said.keyIDs)
+			if ids, _ := table.KeyIDs(now); ids[0] != meta.keyIDs {
+				t.Errorf("the table has the keys %q, want %q", ids[0], meta.keyIDs)
 			}
 		})
 	}

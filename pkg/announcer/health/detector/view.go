@@ -50,13 +50,13 @@ func (d *Detector) View(now time.Time) View {
 		Returns:  d.returns,
 		Isolated: d.Isolated(now),
 		InDoubt:  d.inDoubt(now),
-		Holdable: d.allWatchMachines() && slices.ContainsFunc(d.members, (*member).live),
+		Holdable: d.allWatchHosts() && slices.ContainsFunc(d.members, (*member).live),
 		Answered: d.self.lastAnswered,
 		Gossip:   d.gossipTimes(),
 		Arrival: plan.Arrival{
 			Preceded: d.self.preceded,
 			Resumed:  d.self.predecessor != nil && !d.self.predecessor.settling,
-			Covered:  d.allWatchMachines() && d.self.covered,
+			Covered:  d.allWatchHosts() && d.self.covered,
 			Deaths:   d.self.deaths,
 		},
 	}
@@ -65,7 +65,7 @@ func (d *Detector) View(now time.Time) View {
 		case Present:
 			v.Members = append(v.Members, m.asPresent())
 		case Held:
-			v.Members = append(v.Members, m.machine.meta.asHeld(m.name, m.machine.links.links))
+			v.Members = append(v.Members, m.host.meta.asHeld(m.name, m.host.links.links))
 		case Absent:
 			if m.process != Unknown {
 				v.Absent = append(v.Absent, m.absence())
@@ -93,7 +93,7 @@ func (m *member) asPresent() plan.Member {
 		out.Links = links.links
 	}
 	out.Draining = m.meta.draining || m.meta.restarting
-	out.NoEcho = m.machine != nil && m.machine.noEcho()
+	out.NoEcho = m.host != nil && m.host.noEcho()
 	return out
 }
 
@@ -115,13 +115,13 @@ func (d *Detector) Dead(now time.Time) map[string]time.Time {
 	}
 	dead := map[string]time.Time{}
 	for _, m := range d.members {
-		mach := m.machine
-		if mach == nil || mach.reason != machineSilent {
+		host := m.host
+		if host == nil || host.reason != hostSilent {
 			continue
 		}
-		isBack := m.live() && mach.meta.supersededBy(m.meta)
+		isBack := m.live() && host.meta.supersededBy(m.meta)
 		if !isBack {
-			dead[m.name] = mach.suspectedAt
+			dead[m.name] = host.suspectedAt
 		}
 	}
 	return dead

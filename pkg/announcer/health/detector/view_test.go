@@ -15,7 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-func TestNewTableIsAloneAndPassive(t *testing.T) {
+func TestNewDetectorIsAloneAndPassive(t *testing.T) {
 	want := View{Members: []plan.Member{{Name: "b", Rules: 3, Passive: true}}}
 	if d := cmp.Diff(want, newRig("b").view()); d != "" {
 		t.Error(d)
@@ -74,8 +74,8 @@ func TestFounderHasMetNobodyWhoWasEstablished(t *testing.T) {
 func TestLinksBelongToAProcess(t *testing.T) {
 	r := newRig("a")
 	r.join("b", metadata{instanceID: 1, linksSeq: 2})
-	if asked, _ := r.sent(Sweep{}, kindLinksRequest); !slices.Equal(asked, []string{"b"}) || r.member(t, "b").Links != nil {
-		t.Errorf("before any were told it asks %v, and has %v", asked, r.member(t, "b").Links)
+	if requested, _ := r.sent(Sweep{}, kindLinksRequest); !slices.Equal(requested, []string{"b"}) || r.member(t, "b").Links != nil {
+		t.Errorf("before any were told it asks %v, and has %v", requested, r.member(t, "b").Links)
 	}
 	links := exampleLinks()
 	if !r.links(newLinkTable("b", 1, 2, links)).Changed {
@@ -87,8 +87,8 @@ func TestLinksBelongToAProcess(t *testing.T) {
 	if d := cmp.Diff(links, r.member(t, "b").Links, cmpopts.EquateComparable(netip.Prefix{}, netip.Addr{})); d != "" {
 		t.Error(d)
 	}
-	if asked, _ := r.sent(Sweep{}, kindLinksRequest); len(asked) != 0 {
-		t.Errorf("it still asks %v", asked)
+	if requested, _ := r.sent(Sweep{}, kindLinksRequest); len(requested) != 0 {
+		t.Errorf("it still asks %v", requested)
 	}
 	r.update("b", metadata{instanceID: 2, linksSeq: 1})
 	if got := r.member(t, "b").Links; got != nil {
@@ -99,23 +99,23 @@ func TestLinksBelongToAProcess(t *testing.T) {
 	}
 }
 
-func TestLinksAreAskedOfAllMembersInTurn(t *testing.T) {
+func TestLinksAreRequestedFromAllMembersInTurn(t *testing.T) {
 	r := newRig("a")
 	for i := range 100 {
 		r.join(fmt.Sprint("n", i), metadata{instanceID: 1, linksSeq: 1})
 	}
-	asked := map[string]bool{}
+	requested := map[string]bool{}
 	for range 4 {
 		to, _ := r.sent(Sweep{}, kindLinksRequest)
 		for _, name := range to {
-			asked[name] = true
+			requested[name] = true
 		}
 		if len(to) != maxLinksRequests {
 			t.Errorf("one sweep asks %d members", len(to))
 		}
 	}
-	if len(asked) != 100 {
-		t.Errorf("four sweeps ask %d of 100 members", len(asked))
+	if len(requested) != 100 {
+		t.Errorf("four sweeps ask %d of 100 members", len(requested))
 	}
 }
 
@@ -204,7 +204,7 @@ func TestNewProcessJoinsAMemberThatItKnowsOnlyByGossip(t *testing.T) {
 	}
 }
 
-func TestNodeThatWasApartAsksForTheHolds(t *testing.T) {
+func TestNodeThatWasCutOffRequestsTheHolds(t *testing.T) {
 	contacts := map[string]netip.Addr{"b": otherAddress.Addr()}
 	for name, meetAgain := range map[string]func(*rig) Effects{
 		"the member was missed": func(r *rig) Effects {
@@ -215,7 +215,7 @@ func TestNodeThatWasApartAsksForTheHolds(t *testing.T) {
 		"this node heard nobody": func(r *rig) Effects {
 			r.deaf = true
 			r.sleep(quiet)
-			return r.do(Heard{bystander})
+			return r.do(PacketReceived{bystander})
 		},
 	} {
 		r := newRig("a")

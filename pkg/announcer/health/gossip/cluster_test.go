@@ -66,8 +66,8 @@ func freePort(t *testing.T) int {
 	return port
 }
 
-// know adds contacts without starting their members.
-func (c *cluster) know(names ...string) {
+// addContacts adds contacts without starting their members.
+func (c *cluster) addContacts(names ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, name := range names {
@@ -81,7 +81,7 @@ func (c *cluster) know(names ...string) {
 
 // options returns the Options for the named member, and adds it to the contacts.
 func (c *cluster) options(name string) Options {
-	c.know(name)
+	c.addContacts(name)
 	return Options{
 		Name: name, Address: c.contacts[name], Port: c.port,
 		Log:   c.log,
@@ -125,7 +125,7 @@ func (c *cluster) run(m *Members) *running {
 // startAll starts members and waits until they all see each other.
 func (c *cluster) startAll(names ...string) {
 	c.t.Helper()
-	c.know(names...)
+	c.addContacts(names...)
 	for _, name := range names {
 		c.start(c.options(name))
 	}
@@ -199,11 +199,11 @@ func (c *cluster) eventually(wrong func() string) time.Duration {
 
 func eventually(t *testing.T, wrong func() string) time.Duration {
 	t.Helper()
-	return eventuallyEvery(t, 5*time.Millisecond, wrong)
+	return eventuallyWithInterval(t, 5*time.Millisecond, wrong)
 }
 
-// eventuallyEvery is like eventually, with a custom polling interval.
-func eventuallyEvery(t *testing.T, pace time.Duration, wrong func() string) time.Duration {
+// eventuallyWithInterval is like eventually, with a custom polling interval.
+func eventuallyWithInterval(t *testing.T, pace time.Duration, wrong func() string) time.Duration {
 	t.Helper()
 	begin := time.Now()
 	for {

@@ -252,7 +252,7 @@ func (m *Members) SetKeys(secrets [][]byte) error {
 // logged.
 func (m *Members) notePacket(from netip.Addr, cause string) {
 	if cause == "" {
-		m.step(detector.Heard{From: from})
+		m.step(detector.PacketReceived{From: from})
 		return
 	}
 	m.counts.refused.Add(1)

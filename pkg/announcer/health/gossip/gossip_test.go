@@ -83,7 +83,7 @@ func TestPortInUseIsAnErrorThatNamesIt(t *testing.T) {
 func TestFiveMembersFindEachOther(t *testing.T) {
 	noLeak(t)
 	c := newCluster(t)
-	c.know("off1", "off2")
+	c.addContacts("off1", "off2")
 	c.startAll("a", "b", "c", "d", "e")
 	for name, r := range c.live {
 		if s := r.Stats(); len(r.Members.Members()) != 5 || s.Garbled != 0 || s.Rejected != 0 {
@@ -95,19 +95,19 @@ func TestFiveMembersFindEachOther(t *testing.T) {
 	}
 }
 
-func TestFirstMetadataOfAProcessSaysPassive(t *testing.T) {
+func TestFirstMetadataOfAProcessIsPassive(t *testing.T) {
 	c := newCluster(t)
 	var mu sync.Mutex
 	var seen []string
 	o := c.options("a")
 	var a *running
-	kicked := make(chan struct{}, 1)
-	o.Kick = func() { signal(kicked) }
+	changed := make(chan struct{}, 1)
+	o.Kick = func() { signal(changed) }
 	a = c.start(o)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for range kicked {
+		for range changed {
 			for _, m := range a.Members.Members() {
 				mu.Lock()
 				if s := fmt.Sprintf("%s passive=%v", m.Name, m.Passive); m.Name == "b" && (len(seen) == 0 || seen[len(seen)-1] != s) {
@@ -135,7 +135,7 @@ func TestFirstMetadataOfAProcessSaysPassive(t *testing.T) {
 	awaitSeen(2)
 
 	c.kill("a")
-	close(kicked)
+	close(changed)
 	<-done
 	if got := strings.Join(seen, ", "); got != "b passive=true, b passive=false" {
 		t.Errorf("saw %s", got)
@@ -180,7 +180,7 @@ func TestARestartIsNoReturn(t *testing.T) {
 func TestSimultaneousUpdatesArriveEverywhere(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.WAN
-	c.know(numbered(20)...)
+	c.addContacts(numbered(20)...)
 	for _, name := range numbered(20) {
 		o := c.options(name)
 		s, err := memberlistConfig(o)
@@ -205,7 +205,7 @@ func TestSimultaneousUpdatesArriveEverywhere(t *testing.T) {
 		for _, r := range c.live {
 			r.Publish(State{Passive: passive})
 		}
-		eventuallyEvery(t, 50*time.Millisecond, func() string {
+		eventuallyWithInterval(t, 50*time.Millisecond, func() string {
 			for name, r := range c.live {
 				for _, m := range r.Members.Members() {
 					if m.Passive != passive {
@@ -386,7 +386,7 @@ func TestLinksReachEverybody(t *testing.T) {
 
 // Neither the direct message nor a push/pull arrives. Only the gossiped metadata reveals the
 // change.
-func TestLostLinksAreAskedFor(t *testing.T) {
+func TestLostLinksAreRequested(t *testing.T) {
 	c := newCluster(t)
 	c.startAll("a", "b")
 	a, b := c.live["a"], c.live["b"]

@@ -75,7 +75,7 @@ type keys struct {
 	ring *memberlist.Keyring // nil: clear text
 
 	mu         sync.Mutex
-	held       []key
+	accepted   []key
 	signer     string // the ID of the current signing key
 	nextSigner string // the ID of the key that should sign once all members have it
 }
@@ -87,17 +87,17 @@ func newKeys(secrets [][]byte) (*keys, error) {
 	if secrets == nil {
 		return k, nil
 	}
-	held, err := derive(secrets)
+	known, err := derive(secrets)
 	if err != nil {
 		return nil, err
 	}
-	last := held[len(held)-1]
+	last := known[len(known)-1]
 	k.ring, err = memberlist.NewKeyring(nil, last.bytes)
 	if err != nil {
 		return nil, fmt.Errorf("make the keyring: %w", err)
 	}
 	k.signer = last.id
-	return k, k.set(held, time.Time{})
+	return k, k.set(known, time.Time{})
 }
 
 // derive returns one key for each distinct secret. It requires 1 to maxKeys secrets.
@@ -124,7 +124,7 @@ func (k *keys) set(wanted []key, now time.Time) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	next := slices.Clone(wanted)
-	for _, old := range k.held {
+	for _, old := range k.accepted {
 		if slices.ContainsFunc(wanted, func(w key) bool { return w.id == old.id }) {
 			continue
 		}
@@ -134,7 +134,7 @@ func (k *keys) set(wanted []key, now time.Time) error {
 		}
 		next = append(next, old)
 	}
-	k.held = next
+	k.accepted = next
 	k.nextSigner = wanted[0].id
 	for _, one := range wanted {
 		if err := k.ring.AddKey(one.bytes); err != nil {
@@ -149,7 +149,7 @@ func (k *keys) wantedIDs() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var out strings.Builder
-	for _, one := range k.held {
+	for _, one := range k.accepted {
 		if one.wanted {
 			out.WriteString(one.id)
 		}
@@ -162,21 +162,21 @@ func (k *keys) wantedIDs() string {
 func (k *keys) rotationPending() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.ring != nil && (k.signer != k.nextSigner || slices.ContainsFunc(k.held, func(one key) bool { return !one.wanted }))
+	return k.ring != nil && (k.signer != k.nextSigner || slices.ContainsFunc(k.accepted, func(one key) bool { return !one.wanted }))
 }
 
 // rotate advances a key rotation, and reports whether the signing key changed. It switches to the
 // next signing key once all other members have it, or once the current key has expired. It also
-// removes expired keys. The slice contains the concatenated key IDs of each other member.
-func (k *keys) rotate(holdings []string, now time.Time) (changed bool, err error) {
+// removes expired keys. memberKeyIDs contains the concatenated key IDs of each other member.
+func (k *keys) rotate(memberKeyIDs []string, now time.Time) (changed bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	signer := k.find(k.signer)
 
 	// An announcer that starts now has only the configured keys. So a lone member stops signing
 	// with a removed key at once, or no announcer could join it.
-	signerExpired := !signer.wanted && (len(holdings) == 0 || !now.Before(signer.expiry))
-	if k.signer != k.nextSigner && (allHold(holdings, k.nextSigner) || signerExpired) {
+	signerExpired := !signer.wanted && (len(memberKeyIDs) == 0 || !now.Before(signer.expiry))
+	if k.signer != k.nextSigner && (allHaveKey(memberKeyIDs, k.nextSigner) || signerExpired) {
 		if err := k.ring.UseKey(k.find(k.nextSigner).bytes); err != nil {
 			return false, fmt.Errorf("sign with another gossip key: %w", err)
 		}
@@ -184,7 +184,7 @@ func (k *keys) rotate(holdings []string, now time.Time) (changed bool, err error
 		changed = true
 	}
 	var kept []key
-	for _, one := range k.held {
+	for _, one := range k.accepted {
 		if one.wanted || now.Before(one.expiry) || one.id == k.signer {
 			kept = append(kept, one)
 			continue
@@ -193,7 +193,7 @@ func (k *keys) rotate(holdings []string, now time.Time) (changed bool, err error
 			return changed, fmt.Errorf("remove a gossip key: %w", err)
 		}
 	}
-	k.held = kept
+	k.accepted = kept
 	return changed, nil
 }
 
@@ -218,18 +218,18 @@ func (k *keys) drop(one key) error {
 
 // find returns the key with the given ID. It panics if there is none.
 func (k *keys) find(id string) key {
-	return k.held[slices.IndexFunc(k.held, func(one key) bool { return one.id == id })]
+	return k.accepted[slices.IndexFunc(k.accepted, func(one key) bool { return one.id == id })]
 }
 
-// allHold reports whether every other member lists id among its key IDs. It is false without other
+// allHaveKey reports whether every other member lists id among its key IDs. It is false without other
 // members, because they may exist and be unable to decrypt this node's packets.
-func allHold(holdings []string, id string) bool {
-	return len(holdings) > 0 && !slices.ContainsFunc(holdings, func(held string) bool { return !contains(held, id) })
+func allHaveKey(memberKeyIDs []string, id string) bool {
+	return len(memberKeyIDs) > 0 && !slices.ContainsFunc(memberKeyIDs, func(ids string) bool { return !contains(ids, id) })
 }
 
 // contains reports whether a member's concatenated key IDs include id.
-func contains(held, id string) bool {
-	for part := range slices.Chunk([]byte(held), keyIDBytes) {
+func contains(ids, id string) bool {
+	for part := range slices.Chunk([]byte(ids), keyIDBytes) {
 		if bytes.Equal(part, []byte(id)) {
 			return true
 		}
@@ -245,9 +245,9 @@ func (k *keys) authentic(payload, label []byte) bool {
 		return false
 	}
 	k.mu.Lock()
-	held := k.held
+	known := k.accepted
 	k.mu.Unlock()
-	for _, one := range held {
+	for _, one := range known {
 		if _, err := one.aead.Open(nil, payload[version:version+nonce], payload[version+nonce:], label); err == nil {
 			return true
 		}

@@ -52,8 +52,8 @@ func (k *keys) accepts(t *testing.T, texts ...string) string {
 		}
 		nonce := make([]byte, 12)
 		packet := one.aead.Seal(append([]byte{1}, nonce...), nonce, []byte("ping"), []byte("label"))
-		if door := k.authentic(packet, []byte("label")); door != ring {
-			t.Errorf("%s: the ring takes it: %v, the door: %v", texts[i], ring, door)
+		if transport := k.authentic(packet, []byte("label")); transport != ring {
+			t.Errorf("%s: the ring takes it: %v, the door: %v", texts[i], ring, transport)
 		}
 		if k.authentic(packet, []byte("another label")) {
 			t.Errorf("%s: taken with another label", texts[i])
@@ -65,7 +65,7 @@ func (k *keys) accepts(t *testing.T, texts ...string) string {
 	return strings.TrimSpace(out)
 }
 
-func TestAKeySignsOnlyWhenAllHoldIt(t *testing.T) {
+func TestKeySignsOnlyWhenAllMembersHaveIt(t *testing.T) {
 	all := []string{"old", "new", "third"}
 	now := time.Now()
 	k, err := newKeys(secrets("old"))
@@ -74,13 +74,13 @@ func TestAKeySignsOnlyWhenAllHoldIt(t *testing.T) {
 	}
 	old, both := k.wantedIDs(), ""
 	steps := []struct {
-		what      string
-		set       []string // nil: as before
-		after     time.Duration
-		holdings  []string // the keys of each other member: old or both
-		signs     string
-		accepts   string
-		unpending bool
+		what         string
+		set          []string // nil: as before
+		after        time.Duration
+		memberKeyIDs []string // the keys of each other member: old or both
+		signs        string
+		accepts      string
+		unpending    bool
 	}{
 		{"at first", nil, 0, []string{"old", "old"}, "old", "old", true},
 		{"a new one comes", []string{"new", "old"}, 0, []string{"old", "old"}, "old", "old new", false},
@@ -105,11 +105,11 @@ func TestAKeySignsOnlyWhenAllHoldIt(t *testing.T) {
 				both = k.wantedIDs()
 			}
 		}
-		var holdings []string
-		for _, h := range s.holdings {
-			holdings = append(holdings, map[string]string{"old": old, "both": both}[h])
+		var memberKeyIDs []string
+		for _, h := range s.memberKeyIDs {
+			memberKeyIDs = append(memberKeyIDs, map[string]string{"old": old, "both": both}[h])
 		}
-		if _, err := k.rotate(holdings, now); err != nil {
+		if _, err := k.rotate(memberKeyIDs, now); err != nil {
 			t.Fatal(err)
 		}
 		if got := k.signs(t, all...); got != s.signs {
@@ -125,7 +125,7 @@ func TestAKeySignsOnlyWhenAllHoldIt(t *testing.T) {
 }
 
 // The other members may not have read the new key yet.
-func TestWhoStartsSignsWithTheOldestKey(t *testing.T) {
+func TestNewMemberSignsWithTheOldestKey(t *testing.T) {
 	k, err := newKeys(secrets("new", "middle", "old"))
 	if err != nil {
 		t.Fatal(err)
@@ -241,7 +241,7 @@ func TestUselessKeysAreRefused(t *testing.T) {
 }
 
 // Rejected packets are counted exactly, although their log lines are rate-limited.
-func TestPacketsAreCountedByTheDoor(t *testing.T) {
+func TestTransportCountsRejectedPackets(t *testing.T) {
 	c := newCluster(t)
 	c.startAll("a")
 	a := c.live["a"]
@@ -282,7 +282,7 @@ func TestPacketsAreCountedByTheDoor(t *testing.T) {
 	}
 }
 
-func FuzzDoor(f *testing.F) {
+func FuzzAuthTransport(f *testing.F) {
 	k, err := newKeys(secrets("a secret"))
 	if err != nil {
 		f.Fatal(err)
@@ -296,10 +296,10 @@ func FuzzDoor(f *testing.F) {
 	})
 }
 
-func TestHoldingsAreReadOneByOne(t *testing.T) {
-	for held, want := range map[string]bool{"": false, "abcd": true, "xxxxabcd": true, "xabcdxxx": false, "abc": false} {
-		if got := contains(held, "abcd"); got != want {
-			t.Errorf("%q: %v", held, got)
+func TestKeyIDsAreComparedOneByOne(t *testing.T) {
+	for keyIDs, want := range map[string]bool{"": false, "abcd": true, "xxxxabcd": true, "xabcdxxx": false, "abc": false} {
+		if got := contains(keyIDs, "abcd"); got != want {
+			t.Errorf("%q: %v", keyIDs, got)
 		}
 	}
 }

@@ -64,7 +64,7 @@ func beginMessage(conn net.Conn) {
 func startWithKnownNodes(t *testing.T) (*cluster, *running) {
 	c := newCluster(t)
 	c.detection = config.WAN
-	c.know("a", "b")
+	c.addContacts("a", "b")
 	a := c.startPatient("a")
 	c.eventually(func() string {
 		if len(*a.transport.limits.nodes.Load()) == 0 {

@@ -69,7 +69,7 @@ func (a *logAdapter) Write(line []byte) (int, error) {
 		a.log.Debug("memberlist message", "text", text)
 		return len(line), nil
 	}
-	if repeated, say := a.countWarning(text, time.Now()); say {
+	if repeated, shouldLog := a.countWarning(text, time.Now()); shouldLog {
 		a.log.Warn("memberlist warning", "text", text, "repeated", repeated)
 	} else {
 		a.log.Debug("memberlist warning repeated", "text", text)
@@ -89,7 +89,7 @@ func isExpected(text string) bool {
 // countWarning rate-limits a memberlist warning, and counts it if it is about rejected input. It
 // returns how many similar warnings were suppressed since the last one was logged, and whether to
 // log this one.
-func (a *logAdapter) countWarning(text string, now time.Time) (repeated int, say bool) {
+func (a *logAdapter) countWarning(text string, now time.Time) (repeated int, shouldLog bool) {
 	if isRejection(text) {
 		a.mu.Lock()
 		a.rejected++
@@ -101,7 +101,7 @@ func (a *logAdapter) countWarning(text string, now time.Time) (repeated int, say
 // rateLimit allows one warning of each kind per warningInterval. It returns how many were
 // suppressed since the last one was logged, and whether to log this one. Kinds beyond
 // maxWarningKinds share one limit.
-func (a *logAdapter) rateLimit(kind string, now time.Time) (repeated int, say bool) {
+func (a *logAdapter) rateLimit(kind string, now time.Time) (repeated int, shouldLog bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c, known := a.warnings[kind]
@@ -130,8 +130,8 @@ func isRejection(text string) bool {
 
 // refused logs a rejected packet, at most once a minute for each source and cause.
 func (a *logAdapter) refused(from netip.Addr, member, cause string) {
-	repeated, say := a.rateLimit("refused "+cause+" "+from.String(), time.Now())
-	if say {
+	repeated, shouldLog := a.rateLimit("refused "+cause+" "+from.String(), time.Now())
+	if shouldLog {
 		a.log.Warn("refused a gossip packet", "from", from, "member", member, "because", cause, "repeated", repeated)
 	}
 }

@@ -19,7 +19,7 @@ func plainLog(b *bytes.Buffer, level slog.Level) *slog.Logger {
 	}}))
 }
 
-func TestComplaintsAreLoggedAsEdges(t *testing.T) {
+func TestRepeatedWarningsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		l := newLogAdapter(plainLog(&out, slog.LevelInfo)).logger()
@@ -58,7 +58,7 @@ level=DEBUG msg="memberlist message" text="no level"
 	}
 }
 
-func TestKindsOfComplaintAreBounded(t *testing.T) {
+func TestKindsOfWarningAreBounded(t *testing.T) {
 	b := newLogAdapter(slog.New(slog.DiscardHandler))
 	for i := range 1000 {
 		b.countWarning(strings.Repeat("x", i), time.Now())

@@ -62,10 +62,10 @@ func beMember(spec string) error {
 	if err := json.Unmarshal([]byte(spec), &s); err != nil {
 		return err
 	}
-	kicked := make(chan struct{}, 1)
+	changed := make(chan struct{}, 1)
 	o := Options{
 		Name: s.Name, Address: s.Contacts[s.Name], Port: 7956, Label: "test", Keys: [][]byte{[]byte("a secret")},
-		Detection: s.Detection, Kick: func() { signal(kicked) },
+		Detection: s.Detection, Kick: func() { signal(changed) },
 		Contacts: func() (map[string]netip.Addr, error) { return s.Contacts, nil },
 	}
 	c, err := memberlistConfig(o)
@@ -82,7 +82,7 @@ func beMember(spec string) error {
 	m.Publish(State{Links: exampleLinks()})
 	ended := make(chan error, 3)
 	go func() { ended <- m.Run(context.Background()) }()
-	go func() { ended <- m.reportTo(os.Stdout, kicked) }()
+	go func() { ended <- m.reportTo(os.Stdout, changed) }()
 	go func() {
 		_, err := io.Copy(io.Discard, os.Stdin)
 		ended <- err
@@ -91,9 +91,9 @@ func beMember(spec string) error {
 }
 
 // reportTo prints a report after each change notification.
-func (m *Members) reportTo(w io.Writer, kicked chan struct{}) error {
+func (m *Members) reportTo(w io.Writer, changed chan struct{}) error {
 	out := json.NewEncoder(w)
-	for range kicked {
+	for range changed {
 		r := report{Returns: m.Returns(), Deaths: m.View().Arrival.Deaths}
 		for _, member := range m.Members() {
 			r.Members = append(r.Members, member.Name)
@@ -246,13 +246,13 @@ func (l *lan) host(side string, s memberSpec) {
 func (l *lan) deafen(space netns.NsHandle) {
 	l.t.Helper()
 	cmd := exec.Command("nft", "table inet deaf { chain in { type filter hook input priority 0; meta l4proto udp drop; }; }")
-	var said bytes.Buffer
-	cmd.Stderr = &said
+	var logged bytes.Buffer
+	cmd.Stderr = &logged
 	if err := startIn(space, cmd); err != nil {
 		l.t.Fatalf("no nft: %v", err)
 	}
 	if err := cmd.Wait(); err != nil {
-		l.t.Fatalf("nft: %v: %s", err, &said)
+		l.t.Fatalf("nft: %v: %s", err, &logged)
 	}
 }
 
@@ -388,7 +388,7 @@ func TestPartitionHeals(t *testing.T) {
 }
 
 // A frozen process cannot detect by itself that other members have taken over.
-func TestWhoWasOnlyStalledLearnsThatItReturned(t *testing.T) {
+func TestStalledMemberDetectsItsReturn(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
 	all := []string{"a", "b", "c"}
@@ -413,7 +413,7 @@ func TestWhoWasOnlyStalledLearnsThatItReturned(t *testing.T) {
 
 // A firewall drops a member's incoming UDP, so both the member list and its death notice must
 // arrive over TCP.
-func TestWhoHearsNoPacketsIsToldByConnections(t *testing.T) {
+func TestMemberWithoutUDPIsNotifiedOverTCP(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
 	all := []string{"a", "b", "c"}

@@ -71,12 +71,12 @@ func (m *Members) rotateKeys() {
 	}
 	now := time.Now()
 	m.mu.Lock()
-	held, known := m.detector.KeyIDs(now)
+	keyIDs, known := m.detector.KeyIDs(now)
 	m.mu.Unlock()
 	if !known {
 		return
 	}
-	switch changed, err := m.keys.rotate(held, now); {
+	switch changed, err := m.keys.rotate(keyIDs, now); {
 	case err != nil:
 		m.opts.Log.Error("cannot rotate the gossip keys", "err", err)
 	case changed:

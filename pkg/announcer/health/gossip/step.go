@@ -58,10 +58,10 @@ func (m *Members) step(e detector.Event) detector.Effects {
 }
 
 // read runs a query on the detector while holding the lock, and returns its result.
-func read[T any](m *Members, ask func(*detector.Detector, time.Time) T) T {
+func read[T any](m *Members, query func(*detector.Detector, time.Time) T) T {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return ask(m.detector, time.Now())
+	return query(m.detector, time.Now())
 }
 
 // countStaying returns how many other announcers are live and are not leaving.

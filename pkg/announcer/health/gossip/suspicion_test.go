@@ -32,21 +32,21 @@ func TestGraceIsShorterThanADetection(t *testing.T) {
 
 // A member that was cut off spreads an outdated report that a live member is dead. The live member
 // stays, and does not have to settle.
-func TestOldNewsOfADeathChangeNothing(t *testing.T) {
+func TestOutdatedDeathReportChangesNothing(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.WAN
-	said := &spy{}
-	c.log = slog.New(said)
-	c.know("a", "b", "c")
+	logged := &spy{}
+	c.log = slog.New(logged)
+	c.addContacts("a", "b", "c")
 	for _, name := range []string{"a", "b", "c"} {
 		o := c.options(name)
 		o.Keys = nil // unencrypted, so that the test can send as a
 		c.start(o)
 	}
 	c.converge()
-	for said.times("member reported dead") == 0 {
+	for logged.times("member reported dead") == 0 {
 		time.Sleep(time.Second) // lets each member send a packet
-		c.tell("c", deathOf("b", "a"))
+		c.sendPacket("c", deathOf("b", "a"))
 		time.Sleep(100 * time.Millisecond)
 	}
 	c.eventually(func() string {
@@ -57,15 +57,15 @@ func TestOldNewsOfADeathChangeNothing(t *testing.T) {
 	})
 	c.converge()
 	time.Sleep(3 * tickInterval) // long enough for b to get a death notice
-	if lost, died := said.times("member lost"), said.times("rejoined"); lost > 0 || died > 0 {
+	if lost, died := logged.times("member lost"), logged.times("rejoined"); lost > 0 || died > 0 {
 		t.Errorf("%d members were lost, %d take themselves for dead", lost, died)
 	}
 }
 
 // spy is a log handler that records messages.
 type spy struct {
-	mu   sync.Mutex
-	said []string
+	mu     sync.Mutex
+	logged []string
 }
 
 func (s *spy) Enabled(context.Context, slog.Level) bool { return true }
@@ -75,7 +75,7 @@ func (s *spy) WithGroup(string) slog.Handler            { return s }
 func (s *spy) Handle(_ context.Context, r slog.Record) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.said = append(s.said, r.Message)
+	s.logged = append(s.logged, r.Message)
 	return nil
 }
 
@@ -84,7 +84,7 @@ func (s *spy) times(text string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := 0
-	for _, m := range s.said {
+	for _, m := range s.logged {
 		if strings.HasPrefix(m, text) {
 			n++
 		}
@@ -99,8 +99,8 @@ func deathOf(name, from string) []byte {
 	return []byte("\x05\x83" + text("Incarnation") + later + text("Node") + text(name) + text("From") + text(from))
 }
 
-// tell sends an unencrypted memberlist packet to a member.
-func (c *cluster) tell(name string, message []byte) {
+// sendPacket sends an unencrypted memberlist packet to a member.
+func (c *cluster) sendPacket(name string, message []byte) {
 	c.t.Helper()
 	packet, err := memberlist.AddLabelHeaderToPacket(message, "test")
 	if err != nil {

@@ -67,9 +67,9 @@ func TestStandingTravels(t *testing.T) {
 func TestIsolationIsNoticed(t *testing.T) {
 	c := newCluster(t)
 	c.detection = "fast"
-	kicked := make(chan struct{}, 1)
+	changed := make(chan struct{}, 1)
 	o := c.options("a")
-	o.Kick = func() { signal(kicked) }
+	o.Kick = func() { signal(changed) }
 	a := c.start(o)
 	if a.Isolated() {
 		t.Error("alone from the beginning is no isolation")
@@ -84,8 +84,8 @@ func TestIsolationIsNoticed(t *testing.T) {
 	c.kill("b")
 	c.kill("c")
 	cut := time.Now()
-	for len(kicked) > 0 {
-		<-kicked
+	for len(changed) > 0 {
+		<-changed
 	}
 	c.eventually(func() string {
 		if !a.Isolated() {
@@ -100,8 +100,8 @@ func TestIsolationIsNoticed(t *testing.T) {
 	if !a.Isolated() {
 		t.Error("not isolated any more since the others are given up")
 	}
-	for len(kicked) > 0 {
-		<-kicked
+	for len(changed) > 0 {
+		<-changed
 	}
 	c.start(c.options("b"))
 	c.converge()
@@ -114,13 +114,13 @@ func TestIsolationIsNoticed(t *testing.T) {
 }
 
 // mirror is an Echo for which every host replies.
-type mirror struct{ asked []netip.Addr }
+type mirror struct{ pinged []netip.Addr }
 
-func (m *mirror) Request(to netip.Addr) { m.asked = append(m.asked, to) }
+func (m *mirror) Request(to netip.Addr) { m.pinged = append(m.pinged, to) }
 
 func (m *mirror) Replies() []netip.Addr {
-	replies := m.asked
-	m.asked = nil
+	replies := m.pinged
+	m.pinged = nil
 	return replies
 }
 
@@ -129,7 +129,7 @@ func (m *mirror) Replies() []netip.Addr {
 func TestCrashIsKnownAtOnceAndHeldUntilReleased(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.LAN
-	c.know("a", "b")
+	c.addContacts("a", "b")
 	for _, name := range []string{"a", "b"} {
 		o := c.options(name)
 		o.Machines = &Machines{

@@ -218,7 +218,7 @@ func StandIns(s plan.Snapshot, verdicts []plan.Verdict) []StandIn {
 // Asker returns the node that should probe v's IP as a client would. That node is in the owner's
 // LAN, and is neither the owner nor its stand-in. The result is "" if there is no such node.
 func Asker(s plan.Snapshot, v *plan.Verdict) string {
-	for name := range askers(s, v) {
+	for name := range probeSources(s, v) {
 		if name != v.Owner && name != v.StandIn {
 			return name
 		}
@@ -226,10 +226,10 @@ func Asker(s plan.Snapshot, v *plan.Verdict) string {
 	return ""
 }
 
-// askers iterates over the nodes that can send probes in the LAN of v's owner, possibly with
+// probeSources iterates over the nodes that can send probes in the LAN of v's owner, possibly with
 // duplicates. Nodes that are certainly in that LAN come before nodes that may be. Within each
 // group, candidates for the IP come first.
-func askers(s plan.Snapshot, v *plan.Verdict) iter.Seq[string] {
+func probeSources(s plan.Snapshot, v *plan.Verdict) iter.Seq[string] {
 	surely := func(owners plan.Link, links []plan.Link) bool {
 		return slices.ContainsFunc(owners.Facing(links), func(l plan.Link) bool { return len(l.Prefixes) > 0 || l.Name == owners.Name })
 	}

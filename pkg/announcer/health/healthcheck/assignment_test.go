@@ -33,13 +33,13 @@ func threeNodes(t *testing.T, viewer int) plan.Snapshot {
 
 // A timeout on an interface that other nodes cannot reach proves nothing about the owner.
 func TestOwnerMACsAreNotProbedByAnUnheardLink(t *testing.T) {
-	for unheard, want := range map[bool]int{false: 1, true: 0} {
+	for unreachable, want := range map[bool]int{false: 1, true: 0} {
 		s := threeNodes(t, 2)
 		s.Services[0].Endpoints.Ready = []string{"n1", "n2"}
 		s.Services[0].Homes = config.Homes{{Address: address(100), Node: "n1"}}
-		s.Links[0].Unheard = unheard
+		s.Links[0].Unheard = unreachable
 		if got := ownerMACs(s, "n1", plan.Decide(s)); len(got) != want {
-			t.Errorf("unheard is %t: it asks %v, want %d stations", unheard, got, want)
+			t.Errorf("unheard is %t: it asks %v, want %d stations", unreachable, got, want)
 		}
 	}
 }

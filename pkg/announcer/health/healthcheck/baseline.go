@@ -14,24 +14,24 @@ const (
 	failed                            // the announcer is down, and the probe has stopped working
 )
 
-// baselineFacts are the inputs to baselineTable.
-type baselineFacts struct {
+// baselineInputs are the inputs to baselineTable.
+type baselineInputs struct {
 	held     bool // the owner's announcer is down
 	answered bool // the last probe round got a reply
 	failures int  // consecutive failed probe rounds
 }
 
-var baselineTable = table[baselineState, baselineFacts]{
-	{[]baselineState{unproven}, func(f baselineFacts) bool { return f.held }, heldUnproven},
-	{[]baselineState{proven}, func(f baselineFacts) bool { return f.held }, heldProven},
-	{[]baselineState{heldUnproven}, func(f baselineFacts) bool { return !f.held }, unproven},
-	{[]baselineState{heldProven, failed}, func(f baselineFacts) bool { return !f.held }, proven},
+var baselineTable = table[baselineState, baselineInputs]{
+	{[]baselineState{unproven}, func(f baselineInputs) bool { return f.held }, heldUnproven},
+	{[]baselineState{proven}, func(f baselineInputs) bool { return f.held }, heldProven},
+	{[]baselineState{heldUnproven}, func(f baselineInputs) bool { return !f.held }, unproven},
+	{[]baselineState{heldProven, failed}, func(f baselineInputs) bool { return !f.held }, proven},
 
-	{[]baselineState{unproven}, func(f baselineFacts) bool { return f.answered }, proven},
+	{[]baselineState{unproven}, func(f baselineInputs) bool { return f.answered }, proven},
 	// One failure keeps the baseline, because its cause may be about to stop the announcer too.
-	{[]baselineState{proven}, func(f baselineFacts) bool { return f.failures > 1 }, unproven},
-	{[]baselineState{heldUnproven, failed}, func(f baselineFacts) bool { return f.answered }, heldProven},
-	{[]baselineState{heldProven}, func(f baselineFacts) bool { return f.failures >= failureThreshold }, failed},
+	{[]baselineState{proven}, func(f baselineInputs) bool { return f.failures > 1 }, unproven},
+	{[]baselineState{heldUnproven, failed}, func(f baselineInputs) bool { return f.answered }, heldProven},
+	{[]baselineState{heldProven}, func(f baselineInputs) bool { return f.failures >= failureThreshold }, failed},
 }
 
 // baselineCheck tracks one kind of probe to an owner. While the owner's announcer runs, it
@@ -49,7 +49,7 @@ func (c *baselineCheck) held() bool { return c.state != unproven && c.state != p
 // makes the next probe round due at once.
 func (c *baselineCheck) setHeld(held bool) {
 	if held != c.held() {
-		*c = baselineCheck{state: baselineTable.next(c.state, baselineFacts{held: held})}
+		*c = baselineCheck{state: baselineTable.next(c.state, baselineInputs{held: held})}
 	}
 }
 
@@ -59,7 +59,7 @@ func (c *baselineCheck) record(answered bool) {
 	if answered {
 		c.failures = 0
 	}
-	c.state = baselineTable.next(c.state, baselineFacts{held: c.held(), answered: answered, failures: c.failures})
+	c.state = baselineTable.next(c.state, baselineInputs{held: c.held(), answered: answered, failures: c.failures})
 }
 
 // reset discards all probe results, so that the probe is no longer known to work.

@@ -49,8 +49,8 @@
 //  1. Write a type with a Due method, which reports when to probe, and a Record method, which takes
 //     the result and returns the conclusion. Use a baselineCheck if a healthy node may not reply.
 //  2. Choose its targets, and the node that runs it, in assignment.go.
-//  3. In prober/checks.go, add a list to checkSet, fill it in update, and handle it in startTrials,
-//     checksHold and startTrial. A probe that opens a TCP connection also needs a Kind and a rate
+//  3. In prober/checks.go, add a list to checkSet, fill it in update, and handle it in startRounds,
+//     targetIsHeld and startRound. A probe that opens a TCP connection also needs a Kind and a rate
 //     limit in prober/tcp.go.
 //  4. Act on the conclusion. To pass an interface's state to the election, add a field to
 //     plan.Findings. To end a hold, call prober.Options.Release with a new detector.ReleaseReason.

@@ -55,7 +55,7 @@ func TestServicesThatGiveEvidence(t *testing.T) {
 	}
 }
 
-func TestServiceWithoutEvidenceCanOnlySpeakForTheSuspect(t *testing.T) {
+func TestServiceWithoutEvidenceCanOnlyClearTheSuspect(t *testing.T) {
 	s := suspectedOwner(t, plan.ReportSuspected, "n1 n2 n3")
 	sticky := s.Services[0]
 	sticky.Name, sticky.Affinity = "with-affinity", true

@@ -9,9 +9,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// TrialTimeout is how long a probe round waits for replies. After a timeout, the next round starts
+// ProbeTimeout is how long a probe round waits for replies. After a timeout, the next round starts
 // on the following tick, so an unanswered round takes two ticks.
-const TrialTimeout = 400 * time.Millisecond
+const ProbeTimeout = 400 * time.Millisecond
 
 const (
 	// The baseline is renewed every baselineInterval, because a NetworkPolicy or a firewall may
@@ -38,12 +38,12 @@ const (
 	// checks fail. That takes 3 s.
 	failureThreshold = 6
 
-	// unheardThreshold is the number of probe rounds without a reply after which the network is
+	// droppedThreshold is the number of probe rounds without a reply after which the network is
 	// assumed to drop a stand-in's replies.
-	unheardThreshold = 3
+	droppedThreshold = 3
 
-	// ProbesPerTrial is how many ARP requests or neighbour solicitations one probe round sends.
-	ProbesPerTrial = 3
+	// ProbesPerRound is how many ARP requests or neighbour solicitations one probe round sends.
+	ProbesPerRound = 3
 )
 
 // A ForwardingCheck tests whether one owner still forwards traffic to its Services. While the
@@ -63,8 +63,8 @@ type ForwardingCheck struct {
 	// until a probe succeeds or a hold begins. Otherwise it is empty.
 	suspicion plan.ReportKind
 
-	// unwitnessed is true if Owner.Evidence was zero at some point during the suspicion.
-	unwitnessed bool
+	// lackedEvidence is true if Owner.Evidence was zero at some point during the suspicion.
+	lackedEvidence bool
 }
 
 // Next reports whether a probe round for o is due, and returns its SYN targets. The caller sends
@@ -115,7 +115,7 @@ func (c *ForwardingCheck) update(o Owner) {
 	} else {
 		c.noSigns = 0
 	}
-	c.unwitnessed = c.suspicion != "" && (c.unwitnessed || !o.Evidence.To.IsValid())
+	c.lackedEvidence = c.suspicion != "" && (c.lackedEvidence || !o.Evidence.To.IsValid())
 	c.firstTarget = first
 }
 
@@ -158,7 +158,7 @@ func (c *ForwardingCheck) Record(now time.Time, o Owner, s ForwardingResult) (wh
 		if len(o.Targets) == 0 && s.Kubernetes == Silent {
 			// This round sent nothing and finished at once. Wait as long as a NodeCheck round
 			// takes.
-			c.syn.due = now.Add(TrialTimeout)
+			c.syn.due = now.Add(ProbeTimeout)
 		}
 		return c.verdict(o, s)
 	}
@@ -179,7 +179,7 @@ func (c *ForwardingCheck) suspect() {
 }
 
 // Report returns the suspicion to gossip if o's announcer runs but SYN probes through o fail. A
-// WitnessCheck on another node then locates the fault. Report returns false if o is not suspected,
+// PeerCheck on another node then locates the fault. Report returns false if o is not suspected,
 // or if that node would have no Service to compare.
 func (c *ForwardingCheck) Report(o Owner) (plan.ForwardingReport, bool) {
 	if c.suspicion == "" || !o.Evidence.To.IsValid() {
@@ -188,7 +188,7 @@ func (c *ForwardingCheck) Report(o Owner) (plan.ForwardingReport, bool) {
 	kind := c.suspicion
 	// A new Service or pod made a comparison possible only after the probes began to fail. The
 	// owner's kube-proxy may not have synced it yet, so the probing peer must allow more time.
-	if c.unwitnessed {
+	if c.lackedEvidence {
 		kind = plan.ReportUnanswered
 	}
 	return plan.ForwardingReport{Kind: kind, Node: o.Name, Target: o.Evidence.To}, true
@@ -234,20 +234,20 @@ func (c *StandInCheck) Due(now time.Time) bool { return !now.Before(c.due) }
 // the stand-in's reply to a hello on the same interface. A round with neither proves nothing. ends
 // is true if the stand-in does not work, so that the owner's IPs must fail over. dropped is true if
 // the cause is that the network drops the replies of stand-ins.
-func (c *StandInCheck) Record(now time.Time, heard bool, reply Reply) (ends, dropped bool) {
+func (c *StandInCheck) Record(now time.Time, replied bool, reply Reply) (ends, dropped bool) {
 	switch {
-	case heard && reply == Denies: // another node has answered, such as an owner that is about to stop
+	case replied && reply == Denies: // another node has answered, such as an owner that is about to stop
 		*c = StandInCheck{due: now.Add(heldInterval)}
-	case heard:
+	case replied:
 		*c = StandInCheck{due: now.Add(standInInterval)}
 	case reply == Confirms:
 		c.silences++
 	case reply == Denies:
 		c.denials++
 	default:
-		c.due = now.Add(TrialTimeout)
+		c.due = now.Add(ProbeTimeout)
 	}
-	dropped = c.silences >= unheardThreshold
+	dropped = c.silences >= droppedThreshold
 	return dropped || c.denials >= failureThreshold, dropped
 }
 

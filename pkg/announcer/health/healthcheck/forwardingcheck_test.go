@@ -20,9 +20,9 @@ func someTargets(lasts ...int) []Target {
 	return out
 }
 
-// machine is a fake owner. It accepts SYNs for the IP numbered forwards, or for none if that is
+// fakeOwner is a fake owner. It accepts SYNs for the IP numbered forwards, or for none if that is
 // zero.
-type machine struct {
+type fakeOwner struct {
 	forwards int
 	kubelet  PortResult
 }
@@ -36,8 +36,8 @@ type watched struct {
 
 // run simulates probe rounds for the given duration. It returns after how long the hold ended, and
 // why.
-func (w *watched) run(long time.Duration, o Owner, m machine) (time.Duration, detector.ReleaseReason) {
-	for began := w.now; w.now.Sub(began) < long; w.now = w.now.Add(2 * RoundInterval) {
+func (w *watched) run(long time.Duration, o Owner, m fakeOwner) (time.Duration, detector.ReleaseReason) {
+	for began := w.now; w.now.Sub(began) < long; w.now = w.now.Add(2 * TickInterval) {
 		syns, due := w.Next(w.now, o)
 		if !due {
 			continue
@@ -49,7 +49,7 @@ func (w *watched) run(long time.Duration, o Owner, m machine) (time.Duration, de
 			}
 		}
 		if why, ends := w.Record(w.now, o, signs); ends {
-			return w.now.Add(2 * RoundInterval).Sub(began), why
+			return w.now.Add(2 * TickInterval).Sub(began), why
 		}
 	}
 	return 0, ""
@@ -59,20 +59,20 @@ func TestHoldNeedsASign(t *testing.T) {
 	many := someTargets(1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16)
 	for name, test := range map[string]struct {
 		before, during []Target
-		was, is        machine
+		was, is        fakeOwner
 		stopped        bool
 		after          time.Duration
 		why            detector.ReleaseReason
 	}{
-		"a SYN still works":            {before: many, during: many, was: machine{1, Silent}, is: machine{1, Silent}},
-		"only another Service answers": {before: many, during: many, was: machine{1, Silent}, is: machine{16, Silent}},
-		"there was no baseline":        {during: many, is: machine{9, Silent}},
-		"a SYN never worked":           {before: many, during: many, is: machine{0, Open}},
-		"the proven Service is gone":   {before: many, during: many[1:], was: machine{1, Open}, is: machine{0, Open}},
-		"only the kubelet is left":     {before: many, during: many, was: machine{1, Open}, is: machine{0, Open}, after: 2500 * time.Millisecond, why: detector.NotForwarding},
+		"a SYN still works":            {before: many, during: many, was: fakeOwner{1, Silent}, is: fakeOwner{1, Silent}},
+		"only another Service answers": {before: many, during: many, was: fakeOwner{1, Silent}, is: fakeOwner{16, Silent}},
+		"there was no baseline":        {during: many, is: fakeOwner{9, Silent}},
+		"a SYN never worked":           {before: many, during: many, is: fakeOwner{0, Open}},
+		"the proven Service is gone":   {before: many, during: many[1:], was: fakeOwner{1, Open}, is: fakeOwner{0, Open}},
+		"only the kubelet is left":     {before: many, during: many, was: fakeOwner{1, Open}, is: fakeOwner{0, Open}, after: 2500 * time.Millisecond, why: detector.NotForwarding},
 		"no sign after a crash":        {after: 2500 * time.Millisecond, why: detector.NoSign},
 		"no sign after a stop":         {stopped: true, after: 10 * time.Second, why: detector.NoSign},
-		"the kubelet stopped too":      {stopped: true, is: machine{0, Closed}, after: 2500 * time.Millisecond, why: detector.NoSign},
+		"the kubelet stopped too":      {stopped: true, is: fakeOwner{0, Closed}, after: 2500 * time.Millisecond, why: detector.NoSign},
 	} {
 		w := watched{now: time.Unix(0, 0)}
 		if _, why := w.run(time.Minute, Owner{Targets: test.before}, test.was); why != "" {
@@ -87,16 +87,16 @@ func TestHoldNeedsASign(t *testing.T) {
 
 func TestBaselineIsFreshAndForgetsWhatNoLongerWorks(t *testing.T) {
 	o, w := Owner{Targets: someTargets(1, 2)}, watched{now: time.Unix(0, 0)}
-	if w.run(time.Minute, o, machine{forwards: 1}); w.syns != 6 {
+	if w.run(time.Minute, o, fakeOwner{forwards: 1}); w.syns != 6 {
 		t.Errorf("%d SYNs in a minute, want 6", w.syns)
 	}
-	w.run(minBaselineRetry+time.Second, o, machine{})
+	w.run(minBaselineRetry+time.Second, o, fakeOwner{})
 	o.Away = true
-	if _, why := w.run(time.Minute, o, machine{kubelet: Open}); why != "" {
+	if _, why := w.run(time.Minute, o, fakeOwner{kubelet: Open}); why != "" {
 		t.Errorf("a NetworkPolicy of some seconds ago ends a hold: %s", why)
 	}
 	o.Away, w.syns = false, 0
-	if w.run(time.Hour, o, machine{}); w.syns > 15 {
+	if w.run(time.Hour, o, fakeOwner{}); w.syns > 15 {
 		t.Errorf("%d SYNs in an hour without an answer, want at most 15", w.syns)
 	}
 }
@@ -124,7 +124,7 @@ func TestForwardingCheckReportsAnOwnerThatDoesNotAnswer(t *testing.T) {
 		{"it stops again", owner(1, 2, 3), 0, time.Minute, plan.ReportSuspected},
 		{"it is held", Owner{Away: true, Evidence: someTargets(1)[0]}, 0, time.Second, ""},
 	} {
-		w.run(step.long, step.owner, machine{forwards: step.forwards})
+		w.run(step.long, step.owner, fakeOwner{forwards: step.forwards})
 		if r, has := w.Report(step.owner); has != (step.want != "") || (has && r.Kind != step.want) {
 			t.Errorf("%s: got %+v, %t, want %q", step.what, r, has, step.want)
 		}
@@ -134,21 +134,21 @@ func TestForwardingCheckReportsAnOwnerThatDoesNotAnswer(t *testing.T) {
 func TestStandInCheckCountsOnlySilenceWithAReply(t *testing.T) {
 	// One letter per round. h: the ARP reply arrives. Otherwise the hello gets no reply (n), a
 	// confirmation (c) or a denial (d).
-	for trials, want := range map[string]struct{ ends, dropped bool }{
+	for rounds, want := range map[string]struct{ ends, dropped bool }{
 		"cchnnncc": {}, "cchnnnccc": {true, true}, "nnnnnnnnnn": {}, "dddddhddddd": {}, "ddddcdd": {true, false},
 	} {
 		var a StandInCheck
 		var ends, dropped bool
-		for _, letter := range trials {
+		for _, letter := range rounds {
 			ends, dropped = a.Record(time.Time{}, letter == 'h', map[rune]Reply{'c': Confirms, 'd': Denies}[letter])
 		}
 		if ends != want.ends || dropped != want.dropped {
-			t.Errorf("%s: ends %t, dropped %t", trials, ends, dropped)
+			t.Errorf("%s: ends %t, dropped %t", rounds, ends, dropped)
 		}
 	}
 }
 
-func TestNoSYNWhereItCannotTell(t *testing.T) {
+func TestNoSYNToUntestableServices(t *testing.T) {
 	for name, test := range map[string]struct {
 		service plan.Service
 		check   config.DataPathCheck

@@ -14,9 +14,9 @@ const (
 	// interfaces.
 	maxNeighbours = 8
 
-	// accuserThreshold is how many members must report an interface as unreachable before the
+	// reporterThreshold is how many members must report an interface as unreachable before the
 	// reports count.
-	accuserThreshold = 2
+	reporterThreshold = 2
 )
 
 // A Neighbour is another member's interface in the same LAN.
@@ -34,14 +34,14 @@ type LAN struct {
 	// probe each member does not grow with the cluster.
 	Neighbours []Neighbour
 
-	// Accused is true if at least two members report this node's interface as unreachable, and
+	// Reported is true if at least two members report this node's interface as unreachable, and
 	// fewer than half of the LAN's members are reported in that way. In a Pair one report is
 	// enough, unless this node cannot reach the other member either.
-	Accused bool
+	Reported bool
 
 	Pair bool // the LAN has only one other member, so the gateway has to break the tie
 
-	TellUnplugged []string // the MACs to which this node must send its UnpluggedNote
+	NotifyUnplugged []string // the MACs to which this node must send its UnpluggedNote
 
 	Incomplete bool // an expected announcer is missing, so this node may be behind a partition
 
@@ -57,8 +57,8 @@ func DescribeLAN(s plan.Snapshot, own plan.Link) LAN {
 
 	// A stalled announcer answers no hello either, so wait until gossip would have detected a
 	// stall.
-	lan.MissThreshold = max(missThreshold(s.Config.Membership.Detection), int(s.Gossip.Detection/RoundInterval))
-	lan.TellUnplugged = toTellUnplugged(s, own)
+	lan.MissThreshold = max(missThreshold(s.Config.Membership.Detection), int(s.Gossip.Detection/TickInterval))
+	lan.NotifyUnplugged = unpluggedRecipients(s, own)
 
 	type ringEntry struct {
 		Neighbour
@@ -96,19 +96,19 @@ func DescribeLAN(s plan.Snapshot, own plan.Link) LAN {
 			}
 		}
 	}
-	lan.MissThreshold += int(silence / RoundInterval) // a bond may be changing its port
+	lan.MissThreshold += int(silence / TickInterval) // a bond may be changing its port
 
 	// If half of the LAN is reported, no single interface is at fault.
 	missed := 0
 	for _, n := range missedBy {
-		if n >= accuserThreshold {
+		if n >= reporterThreshold {
 			missed++
 		}
 	}
-	lan.Accused = missedBy[own.MAC] >= accuserThreshold && 2*missed < members
+	lan.Reported = missedBy[own.MAC] >= reporterThreshold && 2*missed < members
 	lan.Pair = members == 2
 	if lan.Pair {
-		lan.Accused = missedBy[own.MAC] > 0 && len(own.Misses) == 0
+		lan.Reported = missedBy[own.MAC] > 0 && len(own.Misses) == 0
 	}
 
 	slices.SortStableFunc(ring, func(a, b ringEntry) int { return cmp.Compare(a.distance, b.distance) })
@@ -122,10 +122,10 @@ func DescribeLAN(s plan.Snapshot, own plan.Link) LAN {
 // idle reports whether m's announcer is down, starting or stopping, and so answers no hello probes.
 func idle(m *plan.Member) bool { return m.Away || m.Passive || m.Stopped }
 
-// AccusationRefuted reports whether this node's previous announcer process considered the interface
+// FailureReportRefuted reports whether this node's previous announcer process considered the interface
 // own reachable. If other members report it as unreachable anyway, that process must have had
 // replies from the gateway. The result is false unless the node kept its IPs across the restart.
-func AccusationRefuted(s plan.Snapshot, own plan.Link) bool {
+func FailureReportRefuted(s plan.Snapshot, own plan.Link) bool {
 	former := member(s, s.Node)
 	return former.Away && slices.ContainsFunc(former.Links, func(l plan.Link) bool { return l.Name == own.Name && !l.Unheard })
 }

@@ -19,7 +19,7 @@ func TestHellosOutlastTheRunningGossip(t *testing.T) {
 	} {
 		s := plan.Snapshot{Nodes: make([]plan.Node, test.nodes), Gossip: plan.GossipTimes{Detection: test.gossip}}
 		s.Config.Membership.Detection = config.Fast
-		if got := time.Duration(DescribeLAN(s, plan.Link{}).MissThreshold) * RoundInterval; got != test.want {
+		if got := time.Duration(DescribeLAN(s, plan.Link{}).MissThreshold) * TickInterval; got != test.want {
 			t.Errorf("%s: a neighbour may be silent for %s, want %s", name, got, test.want)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// RoundInterval is the interval between the prober's ticks. On each tick it steps every
+// TickInterval is the interval between the prober's ticks. On each tick it steps every
 // LinkMonitor, and starts the probe rounds that are due.
-const RoundInterval = 250 * time.Millisecond
+const TickInterval = 250 * time.Millisecond
 
 const (
 	// While all is well, a neighbour is probed every neighbourInterval, and the gateway every
@@ -39,7 +39,7 @@ const (
 
 // host is the probe state of one neighbour, or of the gateway.
 type host struct {
-	heard     bool      // the host has answered this node at least once
+	replied   bool      // the host has answered this node at least once
 	proven    bool      // the host is known to be in this LAN, so missed probes count
 	pending   bool      // the last probe has no answer yet
 	lastProbe time.Time // when the last probe was sent; zero: none was
@@ -58,7 +58,7 @@ func (h *host) silent() bool  { return h.proven && h.misses >= silentThreshold }
 func (h *host) record(answered bool) {
 	switch {
 	case answered:
-		*h = host{heard: true, proven: true, lastProbe: h.lastProbe}
+		*h = host{replied: true, proven: true, lastProbe: h.lastProbe}
 	case h.pending && h.proven:
 		h.misses++
 		h.trustedMisses++
@@ -72,7 +72,7 @@ func (h *host) record(answered bool) {
 // confirm the failure.
 func (h *host) adoptMiss(missed bool, threshold int) {
 	switch {
-	case h.heard: // this node has its own evidence
+	case h.replied: // this node has its own evidence
 	case missed == h.proven: // nothing has changed
 	case missed:
 		*h = host{proven: true, trustedMisses: threshold - silentThreshold}
@@ -119,13 +119,13 @@ type LinkMonitor struct {
 	configChanged time.Time // when config last changed; zero if it never has
 }
 
-// NewLinkMonitor returns a monitor for an interface that has not been probed yet. The boolean is
+// NewLinkMonitor returns a monitor for an interface that has not been probed yet. unreachable is
 // true if the interface is already known to be unreachable from other nodes.
-func NewLinkMonitor(lan LAN, unheard bool) *LinkMonitor {
+func NewLinkMonitor(lan LAN, unreachable bool) *LinkMonitor {
 	return &LinkMonitor{
 		hosts:       map[string]*host{},
 		missedSince: map[string]time.Time{},
-		own:         newOwnLink(unheard),
+		own:         newOwnLink(unreachable),
 		config:      lan.Config,
 		noStandIn:   lan.NoStandIn,
 	}
@@ -165,11 +165,11 @@ func (m *LinkMonitor) Step(now time.Time, lan LAN, answered LinkProbes) LinkProb
 		isSilent := s != nil && s.silent()
 		return n.Unheard && isSilent
 	})
-	m.own.step(now, linkFacts{
-		accused: lan.Accused,
-		works:   m.gateway.answers() || neighboursAnswer,
-		alone:   len(active) == 0,
-		needed:  needed,
+	m.own.step(now, linkInputs{
+		reported: lan.Reported,
+		works:    m.gateway.answers() || neighboursAnswer,
+		alone:    len(active) == 0,
+		needed:   needed,
 	})
 	m.updateNoStandIn(now, lan)
 	return m.dueProbes(now, lan, active)
@@ -191,7 +191,7 @@ func (m *LinkMonitor) updateHosts(now time.Time, lan LAN) (active []string) {
 		missedByOthers := n.Unheard || missedLately
 		// If another interface of that node replies here, the reported interface may be in another
 		// LAN.
-		m.hosts[n.MAC].adoptMiss(missedByOthers && !m.hearsNode(lan, n.Node), lan.MissThreshold)
+		m.hosts[n.MAC].adoptMiss(missedByOthers && !m.nodeHasReplied(lan, n.Node), lan.MissThreshold)
 		if !n.Idle {
 			active = append(active, n.MAC)
 		}
@@ -200,9 +200,9 @@ func (m *LinkMonitor) updateHosts(now time.Time, lan LAN) (active []string) {
 	// Reset the misses of a host that cannot reply, unless this node is already reporting it.
 	for mac, s := range m.hosts {
 		listed := slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool { return n.MAC == mac })
-		staysAccused := listed && s.trustedMisses >= lan.MissThreshold
-		if !slices.Contains(active, mac) && !staysAccused {
-			*s = host{heard: s.heard, proven: s.proven, lastProbe: s.lastProbe}
+		staysReported := listed && s.trustedMisses >= lan.MissThreshold
+		if !slices.Contains(active, mac) && !staysReported {
+			*s = host{replied: s.replied, proven: s.proven, lastProbe: s.lastProbe}
 		}
 	}
 
@@ -214,12 +214,12 @@ func (m *LinkMonitor) updateHosts(now time.Time, lan LAN) (active []string) {
 	return active
 }
 
-// hearsNode reports whether any interface of node has ever replied on the monitored interface.
-func (m *LinkMonitor) hearsNode(lan LAN, node string) bool {
+// nodeHasReplied reports whether any interface of node has ever replied on the monitored interface.
+func (m *LinkMonitor) nodeHasReplied(lan LAN, node string) bool {
 	return slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool {
 		s := m.hosts[n.MAC]
-		wasHeard := s != nil && s.heard
-		return n.Node == node && wasHeard
+		hasReplied := s != nil && s.replied
+		return n.Node == node && hasReplied
 	})
 }
 
@@ -258,11 +258,11 @@ func (m *LinkMonitor) dueProbes(now time.Time, lan LAN, active []string) LinkPro
 	// undecided reports whether a host has missed at least minMisses probes, and more probes can
 	// still change the outcome.
 	undecided := func(s *host, minMisses int) bool {
-		mayBeAccused := m.healthy && s.trustedMisses < lan.MissThreshold
-		worthProbing := s.misses < backOffThreshold || mayBeAccused
+		mayBeReported := m.healthy && s.trustedMisses < lan.MissThreshold
+		worthProbing := s.misses < backOffThreshold || mayBeReported
 		return s.misses >= minMisses && worthProbing
 	}
-	alert := m.own.state == accused ||
+	alert := m.own.state == reported ||
 		slices.ContainsFunc(active, func(mac string) bool { return undecided(m.hosts[mac], alertThreshold) })
 
 	var q LinkProbes
@@ -280,7 +280,7 @@ func (m *LinkMonitor) dueProbes(now time.Time, lan LAN, active []string) LinkPro
 	// The gateway shows which side is at fault, so it is probed more often while anything is wrong.
 	interval := gatewayInterval
 	neighboursMissing := m.anySilent || lan.Incomplete
-	ownLinkInDoubt := lan.Accused || m.own.unheard() || m.gateway.silent()
+	ownLinkInDoubt := lan.Reported || m.own.unreachable() || m.gateway.silent()
 	if neighboursMissing || ownLinkInDoubt {
 		interval = neighbourInterval
 	}
@@ -293,15 +293,15 @@ func (m *LinkMonitor) dueProbes(now time.Time, lan LAN, active []string) LinkPro
 // or is removed.
 func (m *LinkMonitor) ForgetGateway() { m.gateway = host{} }
 
-// StandInUnheard records that this interface's network drops the proxy ARP replies of stand-ins.
-func (m *LinkMonitor) StandInUnheard() { m.noStandIn = true }
+// RecordStandInDropped records that this interface's network drops the proxy ARP replies of stand-ins.
+func (m *LinkMonitor) RecordStandInDropped() { m.noStandIn = true }
 
 // Findings returns the monitor's current conclusions about the interface, its neighbours and its
 // gateway.
 func (m *LinkMonitor) Findings() plan.Findings {
 	return plan.Findings{
 		Misses:      m.misses,
-		Unheard:     m.own.unheard(),
+		Unheard:     m.own.unreachable(),
 		NoStandIn:   m.noStandIn,
 		NoGateway:   m.gateway.silent(),
 		NoNeighbour: m.anySilent,

@@ -10,9 +10,9 @@ import (
 // listener is a LinkMonitor with a fake clock, in a LAN with the neighbours a, b and c.
 type listener struct {
 	*LinkMonitor
-	lan   LAN
-	now   time.Time
-	asked LinkProbes
+	lan    LAN
+	now    time.Time
+	probed LinkProbes
 }
 
 // newListener returns a listener that has had replies from all neighbours, and from the hosts named
@@ -26,16 +26,16 @@ func newListener(also string) *listener {
 
 // run advances the clock while the named hosts answer every probe.
 func (l *listener) run(long time.Duration, answering string) {
-	stations := strings.Fields(answering)
-	for end := l.now.Add(long); l.now.Before(end); l.now = l.now.Add(RoundInterval) {
-		l.asked = l.Step(l.now, l.lan, LinkProbes{
-			Neighbours: slices.DeleteFunc(l.asked.Neighbours, func(mac string) bool { return !slices.Contains(stations, mac) }),
-			Gateway:    l.asked.Gateway && slices.Contains(stations, "gateway"),
+	hosts := strings.Fields(answering)
+	for end := l.now.Add(long); l.now.Before(end); l.now = l.now.Add(TickInterval) {
+		l.probed = l.Step(l.now, l.lan, LinkProbes{
+			Neighbours: slices.DeleteFunc(l.probed.Neighbours, func(mac string) bool { return !slices.Contains(hosts, mac) }),
+			Gateway:    l.probed.Gateway && slices.Contains(hosts, "gateway"),
 		})
 	}
 }
 
-func TestLinkMonitorAccusesOnlyWhileItsOwnLinkWorks(t *testing.T) {
+func TestLinkMonitorReportsOnlyWhileItsOwnLinkWorks(t *testing.T) {
 	for name, test := range map[string]struct{ gateway, answering, want string }{
 		"one neighbour is silent":      {"gateway", "a b gateway", "c"},
 		"the gateway is silent too":    {"gateway", "a b", ""},
@@ -50,10 +50,10 @@ func TestLinkMonitorAccusesOnlyWhileItsOwnLinkWorks(t *testing.T) {
 	}
 }
 
-func TestLinkMonitorBelievesAnAccusationUnlessItsLinkWorks(t *testing.T) {
+func TestLinkMonitorAcceptsAReportUnlessItsLinkWorks(t *testing.T) {
 	for answering, want := range map[string]bool{"": true, "a": true, "a b": false, "gateway": false} {
 		l := newListener("gateway")
-		l.lan.Accused = true
+		l.lan.Reported = true
 		if l.run(10*time.Second, answering); l.Findings().Unheard != want {
 			t.Errorf("%q answer: unheard is %t, want %t", answering, !want, want)
 		}
@@ -62,7 +62,7 @@ func TestLinkMonitorBelievesAnAccusationUnlessItsLinkWorks(t *testing.T) {
 
 // The neighbour has two interfaces in this LAN. Its announcer stops before the unreachable
 // interface was ever probed.
-func TestLinkMonitorIgnoresAnIdleLinkThatItHasNeverAsked(t *testing.T) {
+func TestLinkMonitorIgnoresAnIdleLinkThatItHasNeverProbed(t *testing.T) {
 	l := newListener("")
 	l.lan.Neighbours = append(l.lan.Neighbours, Neighbour{MAC: "d", Idle: true, Unheard: true})
 	if l.run(10*time.Second, "a b c"); len(l.Findings().Misses) > 0 || l.Findings().NoNeighbour {
@@ -72,9 +72,9 @@ func TestLinkMonitorIgnoresAnIdleLinkThatItHasNeverAsked(t *testing.T) {
 
 func TestLinkMonitorTrustsALinkAgainAfterHalfAMinute(t *testing.T) {
 	l := newListener("gateway")
-	l.lan.Accused = true
+	l.lan.Reported = true
 	l.run(10*time.Second, "")
-	l.lan.Accused = false
+	l.lan.Reported = false
 	if l.run(29*time.Second, "a b c gateway"); !l.Findings().Unheard {
 		t.Error("the link counts as heard after 29 s")
 	}
@@ -84,7 +84,7 @@ func TestLinkMonitorTrustsALinkAgainAfterHalfAMinute(t *testing.T) {
 }
 
 // Switch ports may be isolated from each other.
-func TestLinkMonitorNeverAccusesANeighbourThatNeverAnswered(t *testing.T) {
+func TestLinkMonitorNeverReportsANeighbourThatNeverAnswered(t *testing.T) {
 	l := newListener("gateway")
 	l.lan.Neighbours = append(l.lan.Neighbours, Neighbour{MAC: "d"})
 	if l.run(5*time.Minute, "a b c gateway"); len(l.Findings().Misses) > 0 {
@@ -94,7 +94,7 @@ func TestLinkMonitorNeverAccusesANeighbourThatNeverAnswered(t *testing.T) {
 
 // This process has just started, and another member reports d. On interfaces without addresses, d
 // may be in another LAN.
-func TestLinkMonitorBelievesThatOthersHaveHeardALink(t *testing.T) {
+func TestLinkMonitorConfirmsAnotherMembersReport(t *testing.T) {
 	for node, want := range map[string]string{"unheard": "d", "heard": ""} {
 		l := newListener("")
 		l.lan.Neighbours[0].Node = "heard"

@@ -30,19 +30,19 @@ func TestUnicastEndsAHoldOnlyIfItHasWorked(t *testing.T) {
 	} {
 		var u MACCheck
 		var after time.Duration
-		now, asked := time.Unix(0, 0), 0
+		now, probed := time.Unix(0, 0), 0
 		for _, p := range test.phases {
-			for began := now; now.Sub(began) < p.long && after == 0; now = now.Add(2 * RoundInterval) {
+			for began := now; now.Sub(began) < p.long && after == 0; now = now.Add(2 * TickInterval) {
 				if !u.Due(now, p.away) {
 					continue
 				}
-				if asked++; u.Record(now, p.answered) {
-					after = now.Add(2 * RoundInterval).Sub(began)
+				if probed++; u.Record(now, p.answered) {
+					after = now.Add(2 * TickInterval).Sub(began)
 				}
 			}
 		}
-		if after != test.after || asked > test.most {
-			t.Errorf("%s: ends after %s and %d questions, want %s and at most %d", name, after, asked, test.after, test.most)
+		if after != test.after || probed > test.most {
+			t.Errorf("%s: ends after %s and %d questions, want %s and at most %d", name, after, probed, test.after, test.most)
 		}
 	}
 }

@@ -27,9 +27,9 @@ const (
 	kubeletMissThreshold = 3
 
 	// After a failed probe round, the next round opens kubeletProbesPerRetry connections to the
-	// kubelet, and one to each of up to maxPodsPerTrial pods.
+	// kubelet, and one to each of up to maxPodsPerRound pods.
 	kubeletProbesPerRetry = 3
-	maxPodsPerTrial       = 16
+	maxPodsPerRound       = 16
 )
 
 // nodeState is the observed state of the kubelet and pods on another node.
@@ -51,39 +51,39 @@ const (
 type outcome uint8
 
 const (
-	noTrial outcome = iota
+	notProbed outcome = iota
 	kubeletAccepted
 	podAccepted
 	nothingAccepted
 )
 
-// nodeFacts are the inputs to nodeTable.
-type nodeFacts struct {
+// nodeInputs are the inputs to nodeTable.
+type nodeInputs struct {
 	NodeView
 	outcome  outcome
 	failures int           // consecutive failed probe rounds
 	absent   time.Duration // the time since the node was last a member
 }
 
-var nodeTable = table[nodeState, nodeFacts]{
-	{[]nodeState{unknown, unwatched}, func(f nodeFacts) bool { return !f.Away }, unreached},
-	{[]nodeState{kubeletAnswers, podsAnswer, failing, gone}, func(f nodeFacts) bool { return !f.Away }, reached},
+var nodeTable = table[nodeState, nodeInputs]{
+	{[]nodeState{unknown, unwatched}, func(f nodeInputs) bool { return !f.Away }, unreached},
+	{[]nodeState{kubeletAnswers, podsAnswer, failing, gone}, func(f nodeInputs) bool { return !f.Away }, reached},
 
-	{[]nodeState{unreached}, func(f nodeFacts) bool { return f.Away }, unknown},
-	{[]nodeState{unreached}, func(f nodeFacts) bool { return f.outcome == kubeletAccepted }, reached},
-	{[]nodeState{reached}, func(f nodeFacts) bool { return f.Away && !f.Stopped }, failing},
-	{[]nodeState{reached}, func(f nodeFacts) bool { return f.Away }, kubeletAnswers},
-	{[]nodeState{reached}, func(f nodeFacts) bool { return f.failures >= kubeletMissThreshold }, unreached},
+	{[]nodeState{unreached}, func(f nodeInputs) bool { return f.Away }, unknown},
+	{[]nodeState{unreached}, func(f nodeInputs) bool { return f.outcome == kubeletAccepted }, reached},
+	{[]nodeState{reached}, func(f nodeInputs) bool { return f.Away && !f.Stopped }, failing},
+	{[]nodeState{reached}, func(f nodeInputs) bool { return f.Away }, kubeletAnswers},
+	{[]nodeState{reached}, func(f nodeInputs) bool { return f.failures >= kubeletMissThreshold }, unreached},
 
-	{[]nodeState{unknown, podsAnswer, failing, gone}, func(f nodeFacts) bool { return f.outcome == kubeletAccepted }, kubeletAnswers},
-	{[]nodeState{failing, gone}, func(f nodeFacts) bool { return f.outcome == podAccepted }, podsAnswer},
-	{[]nodeState{kubeletAnswers, podsAnswer}, func(f nodeFacts) bool { return f.outcome == nothingAccepted }, failing},
-	{[]nodeState{failing}, func(f nodeFacts) bool {
+	{[]nodeState{unknown, podsAnswer, failing, gone}, func(f nodeInputs) bool { return f.outcome == kubeletAccepted }, kubeletAnswers},
+	{[]nodeState{failing, gone}, func(f nodeInputs) bool { return f.outcome == podAccepted }, podsAnswer},
+	{[]nodeState{kubeletAnswers, podsAnswer}, func(f nodeInputs) bool { return f.outcome == nothingAccepted }, failing},
+	{[]nodeState{failing}, func(f nodeInputs) bool {
 		return f.outcome == nothingAccepted && (f.Silent || f.failures >= f.FailureThreshold)
 	}, gone},
-	{[]nodeState{gone}, func(f nodeFacts) bool { return f.Unplugged }, failing},
+	{[]nodeState{gone}, func(f nodeInputs) bool { return f.Unplugged }, failing},
 
-	{[]nodeState{unknown, kubeletAnswers, podsAnswer}, func(f nodeFacts) bool { return f.absent >= absentCheckPeriod }, unwatched},
+	{[]nodeState{unknown, kubeletAnswers, podsAnswer}, func(f nodeInputs) bool { return f.absent >= absentCheckPeriod }, unwatched},
 }
 
 // A NodeCheck detects that another node is gone: its announcer, kubelet and pods have all stopped
@@ -102,8 +102,8 @@ type NodeCheck struct {
 	cursor       int            // the next pod to probe, in round-robin order
 }
 
-// A NodeTrial lists the connections of one probe round of a NodeCheck. They are opened in parallel.
-type NodeTrial struct {
+// A NodeRound lists the connections of one probe round of a NodeCheck. They are opened in parallel.
+type NodeRound struct {
 	Kubelet int // how many connections go to the kubelet
 	Pods    []netip.AddrPort
 
@@ -111,7 +111,7 @@ type NodeTrial struct {
 	state nodeState // the state of the check when the round began
 }
 
-// NodeResult is the result of a NodeTrial.
+// NodeResult is the result of a NodeRound.
 type NodeResult struct {
 	Kubelet PortResult     // Open if any connection was accepted, else Closed if any was refused
 	Pod     netip.AddrPort // a pod that accepted a connection; invalid if none did
@@ -119,13 +119,13 @@ type NodeResult struct {
 
 // Targets returns the destination of each connection in the round: the kubelet's address t.Kubelet
 // times, followed by the pods.
-func (t NodeTrial) Targets(kubelet netip.AddrPort) []netip.AddrPort {
+func (t NodeRound) Targets(kubelet netip.AddrPort) []netip.AddrPort {
 	return append(slices.Repeat([]netip.AddrPort{kubelet}, t.Kubelet), t.Pods...)
 }
 
 // Result combines the outcomes of the round's connections into the kubelet's best result and the
 // first pod that accepted. outcomes must be in the order of Targets.
-func (t NodeTrial) Result(outcomes []PortResult) (a NodeResult) {
+func (t NodeRound) Result(outcomes []PortResult) (a NodeResult) {
 	switch kubelet := outcomes[:t.Kubelet]; {
 	case slices.Contains(kubelet, Open):
 		a.Kubelet = Open
@@ -154,7 +154,7 @@ func (c *NodeCheck) Update(now time.Time, s NodeView) {
 	}
 	c.view = s
 	before := c.state
-	c.step(now, noTrial)
+	c.step(now, notProbed)
 	if before == reached && c.state == failing {
 		// The loss of the announcer counts as the first failure.
 		c.failures = 1
@@ -165,17 +165,17 @@ func (c *NodeCheck) Update(now time.Time, s NodeView) {
 // step advances the check's state by the first matching row of nodeTable, given the outcome of a
 // probe round.
 func (c *NodeCheck) step(now time.Time, o outcome) {
-	c.state = nodeTable.next(c.state, nodeFacts{c.view, o, c.failures, now.Sub(c.lastMember)})
+	c.state = nodeTable.next(c.state, nodeInputs{c.view, o, c.failures, now.Sub(c.lastMember)})
 }
 
 // Next returns the next probe round, and whether it is due. pods returns the TCP endpoints of the
 // node's pods. The caller must record the round's result before it calls Next again.
-func (c *NodeCheck) Next(now time.Time, pods func() []netip.AddrPort) (NodeTrial, bool) {
+func (c *NodeCheck) Next(now time.Time, pods func() []netip.AddrPort) (NodeRound, bool) {
 	suspended := c.state == unwatched || c.view.Unplugged
 	if suspended || now.Before(c.due) {
-		return NodeTrial{}, false
+		return NodeRound{}, false
 	}
-	k := NodeTrial{Kubelet: 1, began: now, state: c.state}
+	k := NodeRound{Kubelet: 1, began: now, state: c.state}
 	switch c.state {
 	case podsAnswer:
 		k.Pods = []netip.AddrPort{c.lastPod}
@@ -188,15 +188,15 @@ func (c *NodeCheck) Next(now time.Time, pods func() []netip.AddrPort) (NodeTrial
 	return k, true
 }
 
-// nextPods returns the pods to probe in this round: up to maxPodsPerTrial in round-robin order,
+// nextPods returns the pods to probe in this round: up to maxPodsPerRound in round-robin order,
 // plus the pod that last accepted a connection.
 func (c *NodeCheck) nextPods(pods []netip.AddrPort) []netip.AddrPort {
-	if len(pods) <= maxPodsPerTrial {
+	if len(pods) <= maxPodsPerRound {
 		return pods
 	}
 	c.cursor %= len(pods)
-	next := slices.Concat(pods[c.cursor:], pods[:c.cursor])[:maxPodsPerTrial]
-	c.cursor += maxPodsPerTrial
+	next := slices.Concat(pods[c.cursor:], pods[:c.cursor])[:maxPodsPerRound]
+	c.cursor += maxPodsPerRound
 	if slices.Contains(pods, c.lastPod) && !slices.Contains(next, c.lastPod) {
 		next = append(next, c.lastPod)
 	}
@@ -205,7 +205,7 @@ func (c *NodeCheck) nextPods(pods []netip.AddrPort) []netip.AddrPort {
 
 // Record applies the result of a probe round, and schedules the next round. It ignores the result
 // if the check's state has changed since the round began, or if this node has no interface up.
-func (c *NodeCheck) Record(now time.Time, k NodeTrial, a NodeResult) {
+func (c *NodeCheck) Record(now time.Time, k NodeRound, a NodeResult) {
 	if k.state != c.state || c.view.Unplugged {
 		return
 	}
@@ -241,7 +241,7 @@ func (c *NodeCheck) interval(now time.Time) time.Duration {
 	case c.state == unreached, c.state == reached, longGone:
 		return max(baselineInterval, others*time.Second)
 	}
-	return max(TrialTimeout, others*10*time.Millisecond)
+	return max(ProbeTimeout, others*10*time.Millisecond)
 }
 
 // A GoneFinding describes a node whose announcer, kubelet and pods have stopped responding.

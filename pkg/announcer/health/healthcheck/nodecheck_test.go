@@ -20,7 +20,7 @@ type period struct {
 
 // play simulates the periods. It returns how far into the last period the node was found gone, or
 // zero if it is not gone at the end, and the number of probe rounds. Each round takes one tick.
-func (c *NodeCheck) play(periods []period) (after time.Duration, trials int) {
+func (c *NodeCheck) play(periods []period) (after time.Duration, rounds int) {
 	var pods []netip.AddrPort
 	for i := range 40 {
 		pods = append(pods, netip.AddrPortFrom(address(i+1), 80))
@@ -28,7 +28,7 @@ func (c *NodeCheck) play(periods []period) (after time.Duration, trials int) {
 	now := time.Unix(0, 0)
 	for _, p := range periods {
 		after = 0
-		for began := now; now.Sub(began) < p.long; now = now.Add(RoundInterval) {
+		for began := now; now.Sub(began) < p.long; now = now.Add(TickInterval) {
 			c.Update(now, p.subject)
 			if k, due := c.Next(now, func() []netip.AddrPort { return pods }); due {
 				a := NodeResult{Kubelet: p.kubelet}
@@ -36,16 +36,16 @@ func (c *NodeCheck) play(periods []period) (after time.Duration, trials int) {
 					a.Pod = pod
 				}
 				c.Record(now, k, a)
-				trials++
+				rounds++
 			}
 			if _, is := c.Gone(); !is {
 				after = 0
 			} else if after == 0 {
-				after = now.Add(RoundInterval).Sub(began)
+				after = now.Add(TickInterval).Sub(began)
 			}
 		}
 	}
-	return after, trials
+	return after, rounds
 }
 
 func TestNodeCheckFindsANodeGone(t *testing.T) {
@@ -64,21 +64,21 @@ func TestNodeCheckFindsANodeGone(t *testing.T) {
 		periods []period
 		after   time.Duration
 	}{
-		"it shuts down":                   {[]period{sound, dead}, 3 * RoundInterval},
-		"its announcer is lost":           {[]period{sound, {time.Minute, held, Silent, 0}}, 2 * RoundInterval},
-		"its machine is silent":           {[]period{sound, {time.Minute, silent, Silent, 0}}, RoundInterval},
-		"its bond may be failing over":    {[]period{{time.Minute, bonded, Open, 1}, dead}, 6 * RoundInterval},
-		"its kubelet ends first":          {[]period{sound, {15 * time.Second, present, Closed, 1}, dead}, 3 * RoundInterval},
-		"its pod ends last":               {[]period{sound, {time.Minute, left, Closed, 7}, dead}, 4 * RoundInterval},
-		"it dies late in a long hold":     {[]period{sound, {time.Hour, held, Open, 1}, dead}, 3 * RoundInterval},
+		"it shuts down":                   {[]period{sound, dead}, 3 * TickInterval},
+		"its announcer is lost":           {[]period{sound, {time.Minute, held, Silent, 0}}, 2 * TickInterval},
+		"its machine is silent":           {[]period{sound, {time.Minute, silent, Silent, 0}}, TickInterval},
+		"its bond may be failing over":    {[]period{{time.Minute, bonded, Open, 1}, dead}, 6 * TickInterval},
+		"its kubelet ends first":          {[]period{sound, {15 * time.Second, present, Closed, 1}, dead}, 3 * TickInterval},
+		"its pod ends last":               {[]period{sound, {time.Minute, left, Closed, 7}, dead}, 4 * TickInterval},
+		"it dies late in a long hold":     {[]period{sound, {time.Hour, held, Open, 1}, dead}, 3 * TickInterval},
 		"it dies long after it left":      {[]period{sound, {absentCheckPeriod, left, Open, 1}, dead}, 0},
 		"its announcer runs":              {[]period{sound, {time.Minute, present, Closed, 0}}, 0},
 		"its kubelet was never reached":   {[]period{{time.Minute, present, Closed, 1}, dead}, 0},
 		"its kubelet was filtered lately": {[]period{sound, {time.Minute, present, Silent, 1}, dead}, 0},
 		"one pod of many answers":         {[]period{sound, {time.Minute, held, Closed, 40}}, 0},
 		"its kubelet is back":             {[]period{sound, dead, {time.Second, left, Open, 0}}, 0},
-		"its announcer is back":           {[]period{sound, dead, {RoundInterval, present, Closed, 0}}, 0},
-		"this node loses its carrier":     {[]period{sound, dead, {RoundInterval, unplugged, Silent, 0}}, 0},
+		"its announcer is back":           {[]period{sound, dead, {TickInterval, present, Closed, 0}}, 0},
+		"this node loses its carrier":     {[]period{sound, dead, {TickInterval, unplugged, Silent, 0}}, 0},
 	} {
 		if after, _ := new(NodeCheck).play(test.periods); after != test.after {
 			t.Errorf("%s: gone after %s, want %s", name, after, test.after)
@@ -86,10 +86,10 @@ func TestNodeCheckFindsANodeGone(t *testing.T) {
 	}
 }
 
-func TestNodeCheckAsksOneKubeletASecondAtMost(t *testing.T) {
+func TestNodeCheckProbesOneKubeletASecondAtMost(t *testing.T) {
 	for others, want := range map[int]int{2: 360, 10: 360, 600: 6} {
-		if _, trials := new(NodeCheck).play([]period{{time.Hour, NodeView{Member: true, Others: others}, Open, 0}}); trials != want {
-			t.Errorf("one of %d nodes is asked %d times in an hour, want %d", others, trials, want)
+		if _, rounds := new(NodeCheck).play([]period{{time.Hour, NodeView{Member: true, Others: others}, Open, 0}}); rounds != want {
+			t.Errorf("one of %d nodes is asked %d times in an hour, want %d", others, rounds, want)
 		}
 	}
 }

@@ -56,9 +56,9 @@ func NodeViews(s plan.Snapshot) map[string]NodeView {
 
 		// An unanswered probe round takes two ticks, so a quarter of the threshold lasts half as
 		// long as a LinkMonitor waits. Add the bond failover time, rounded up to whole rounds.
-		const trialDuration = 2 * RoundInterval
-		bondTrials := int((max(ownSilence, m.Silence) + trialDuration - 1) / trialDuration)
-		view.FailureThreshold = missThreshold(s.Config.Membership.Detection)/4 + bondTrials
+		const roundDuration = 2 * TickInterval
+		bondRounds := int((max(ownSilence, m.Silence) + roundDuration - 1) / roundDuration)
+		view.FailureThreshold = missThreshold(s.Config.Membership.Detection)/4 + bondRounds
 		views[name] = view
 	}
 	return views

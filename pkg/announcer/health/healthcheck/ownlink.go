@@ -3,9 +3,9 @@ package healthcheck
 import "time"
 
 const (
-	// accusationGrace is how long other members must keep reporting an interface before it counts
+	// reportGrace is how long other members must keep reporting an interface before it counts
 	// as unreachable. A report may have been in flight when the interface recovered.
-	accusationGrace = 2 * RoundInterval
+	reportGrace = 2 * TickInterval
 
 	// recoveryPeriod is how long an unreachable interface must work before it counts as reachable
 	// again. This hold-down prevents flapping.
@@ -16,15 +16,15 @@ const (
 type linkState uint8
 
 const (
-	heard      linkState = iota
-	accused              // other members report the interface, and nothing shows that it works
-	unheard              // this node gossips the interface as Unheard, and ranks last on it
-	recovering           // the interface works again, but is still gossiped as Unheard
+	reachable   linkState = iota
+	reported              // other members report the interface, and nothing shows that it works
+	unreachable           // this node gossips the interface as Unheard, and ranks last on it
+	recovering            // the interface works again, but is still gossiped as Unheard
 )
 
-// linkFacts are the inputs to linkTable for one tick.
-type linkFacts struct {
-	accused bool // see LAN.Accused
+// linkInputs are the inputs to linkTable for one tick.
+type linkInputs struct {
+	reported bool // see LAN.Reported
 
 	// works is true if the gateway or most neighbours reply. An interface that reaches its gateway
 	// works whatever the neighbours report, because their switch ports may be isolated from it.
@@ -40,14 +40,14 @@ type linkFacts struct {
 	inState time.Duration // the time spent in the current state
 }
 
-var linkTable = table[linkState, linkFacts]{
-	{[]linkState{heard}, func(f linkFacts) bool { return f.accused && !f.works }, accused},
-	{[]linkState{accused}, func(f linkFacts) bool { return !f.accused || f.works }, heard},
-	{[]linkState{accused}, func(f linkFacts) bool { return f.inState >= accusationGrace }, unheard},
-	{[]linkState{unheard}, func(f linkFacts) bool { return f.works }, recovering},
-	{[]linkState{recovering}, func(f linkFacts) bool { return f.alone }, heard},
-	{[]linkState{recovering}, func(f linkFacts) bool { return !f.works }, unheard},
-	{[]linkState{recovering}, func(f linkFacts) bool { return f.inState >= recoveryPeriod || f.needed }, heard},
+var linkTable = table[linkState, linkInputs]{
+	{[]linkState{reachable}, func(f linkInputs) bool { return f.reported && !f.works }, reported},
+	{[]linkState{reported}, func(f linkInputs) bool { return !f.reported || f.works }, reachable},
+	{[]linkState{reported}, func(f linkInputs) bool { return f.inState >= reportGrace }, unreachable},
+	{[]linkState{unreachable}, func(f linkInputs) bool { return f.works }, recovering},
+	{[]linkState{recovering}, func(f linkInputs) bool { return f.alone }, reachable},
+	{[]linkState{recovering}, func(f linkInputs) bool { return !f.works }, unreachable},
+	{[]linkState{recovering}, func(f linkInputs) bool { return f.inState >= recoveryPeriod || f.needed }, reachable},
 }
 
 // ownLink is the reachability state of one of this node's interfaces.
@@ -56,15 +56,15 @@ type ownLink struct {
 	since time.Time // when the state began; zero for the first state
 }
 
-func newOwnLink(isUnheard bool) ownLink {
-	if isUnheard {
-		return ownLink{state: unheard}
+func newOwnLink(isUnreachable bool) ownLink {
+	if isUnreachable {
+		return ownLink{state: unreachable}
 	}
-	return ownLink{state: heard}
+	return ownLink{state: reachable}
 }
 
 // step advances the interface's state by the first matching row of linkTable.
-func (l *ownLink) step(now time.Time, f linkFacts) {
+func (l *ownLink) step(now time.Time, f linkInputs) {
 	f.inState = now.Sub(l.since)
 	next := linkTable.next(l.state, f)
 	if next != l.state {
@@ -73,6 +73,6 @@ func (l *ownLink) step(now time.Time, f linkFacts) {
 	}
 }
 
-// unheard reports whether this node gossips that other nodes cannot reach the interface. That
+// unreachable reports whether this node gossips that other nodes cannot reach the interface. That
 // includes the hold-down after a recovery.
-func (l *ownLink) unheard() bool { return l.state == unheard || l.state == recovering }
+func (l *ownLink) unreachable() bool { return l.state == unreachable || l.state == recovering }

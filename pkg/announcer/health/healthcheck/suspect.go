@@ -8,12 +8,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// This file decides which nodes run a WitnessCheck on a suspect, and which targets they probe.
+// This file decides which nodes run a PeerCheck on a suspect, and which targets they probe.
 
 const (
-	// maxWitnesses is how many peers probe a suspect. The first may be the only other candidate,
+	// maxProbingPeers is how many peers probe a suspect. The first may be the only other candidate,
 	// which has no node to compare with, and another may be faulty itself.
-	maxWitnesses = 3
+	maxProbingPeers = 3
 
 	// maxControls is the number of other candidates through which a peer probes each IP, for
 	// comparison.
@@ -87,7 +87,7 @@ func Suspects(s plan.Snapshot, verdicts []plan.Verdict) []Suspect {
 			services = synServices(s, verdicts)
 		}
 		testable := suspect.testable(verdicts, services)
-		if !slices.Contains(suspect.witnesses(s, verdicts, testable), s.Node) {
+		if !slices.Contains(suspect.probingPeers(s, verdicts, testable), s.Node) {
 			continue
 		}
 		for _, at := range testable {
@@ -114,7 +114,7 @@ func reporters(members []plan.Member, kind plan.ReportKind) map[string][]string 
 // recovered. That needs a peer in its LAN and a Service to probe.
 func CanClear(s plan.Snapshot, verdicts []plan.Verdict) bool {
 	self := Suspect{Name: s.Node, RankedDown: true}
-	return len(self.witnesses(s, verdicts, self.testable(verdicts, synServices(s, verdicts)))) > 0
+	return len(self.probingPeers(s, verdicts, self.testable(verdicts, synServices(s, verdicts)))) > 0
 }
 
 // testable returns the indexes of up to maxTargets verdicts whose IPs should respond through the
@@ -141,17 +141,17 @@ func (sus *Suspect) testable(verdicts []plan.Verdict, services []*plan.Service) 
 	return all[:min(len(all), maxTargets)]
 }
 
-// witnesses returns up to maxWitnesses nodes that should probe the suspect. They are in the LAN of
+// probingPeers returns up to maxProbingPeers nodes that should probe the suspect. They are in the LAN of
 // the IP in verdicts[testable[0]].
-func (sus *Suspect) witnesses(s plan.Snapshot, verdicts []plan.Verdict, testable []int) (names []string) {
+func (sus *Suspect) probingPeers(s plan.Snapshot, verdicts []plan.Verdict, testable []int) (names []string) {
 	if len(testable) == 0 {
 		return nil
 	}
-	for name := range askers(s, &verdicts[testable[0]]) {
+	for name := range probeSources(s, &verdicts[testable[0]]) {
 		if name != sus.Name && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
-		if len(names) == maxWitnesses {
+		if len(names) == maxProbingPeers {
 			break
 		}
 	}

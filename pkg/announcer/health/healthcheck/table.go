@@ -11,9 +11,9 @@ type table[S comparable, F any] []struct {
 }
 
 // next returns the target state of the first matching row, or state if no row matches.
-func (t table[S, F]) next(state S, facts F) S {
+func (t table[S, F]) next(state S, inputs F) S {
 	for _, row := range t {
-		if slices.Contains(row.from, state) && row.when(facts) {
+		if slices.Contains(row.from, state) && row.when(inputs) {
 			return row.to
 		}
 	}

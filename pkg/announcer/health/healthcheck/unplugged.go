@@ -29,13 +29,13 @@ func UnpluggedNote(node string) (note [6]byte) {
 	return note
 }
 
-// SaysUnplugged reports whether a hello's payload means that the sender's management interface has
+// IsUnpluggedNote reports whether a hello's payload means that the sender's management interface has
 // no carrier. See UnpluggedNote.
-func SaysUnplugged(note [6]byte) bool { return [2]byte(note[:]) == unpluggedMark }
+func IsUnpluggedNote(note [6]byte) bool { return [2]byte(note[:]) == unpluggedMark }
 
-// toTellUnplugged returns the MACs of the nodes to notify, through the interface own, that s.Node's
+// unpluggedRecipients returns the MACs of the nodes to notify, through the interface own, that s.Node's
 // management interface has no carrier. It returns nil if that interface has a carrier.
-func toTellUnplugged(s plan.Snapshot, own plan.Link) (macs []string) {
+func unpluggedRecipients(s plan.Snapshot, own plan.Link) (macs []string) {
 	if !s.Unplugged() {
 		return nil
 	}

@@ -10,7 +10,7 @@ import (
 
 // An owner does not yield an IP to the ARP replies of an unplugged node. If that lasted after the
 // cable is repaired, the next partition would give the IP two owners.
-func TestNodeCountsAsUnpluggedUntilTwoSecondsAfterItSaidSo(t *testing.T) {
+func TestUnpluggedNoteExpiresAfterTwoSeconds(t *testing.T) {
 	nodes := []plan.Node{{Name: "n1"}, {Name: "n2"}}
 	hello := map[[6]byte]string{UnpluggedNote("n2"): "02:00:00:00:00:02"}
 	unplugged := map[string]string{"n2": "02:00:00:00:00:02"}

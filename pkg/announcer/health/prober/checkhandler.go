@@ -47,7 +47,7 @@ func (p *Prober) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	p.checking.Lock()
-	checks := p.answer(r.Context(), d, questions)
+	checks := p.runChecks(r.Context(), d, questions)
 	p.checking.Unlock()
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(checks); err != nil {
@@ -63,7 +63,7 @@ type request struct {
 	running  sync.WaitGroup
 
 	ownConns     map[int]*linkConn         // opened for this request, by interface index
-	heard        map[neighbour]func() bool // memoized reachability, so that each neighbour is probed once
+	replied      map[neighbour]func() bool // memoized reachability, so that each neighbour is probed once
 	throughPorts int                       // ports probed so far: see maxThroughPorts
 }
 
@@ -75,12 +75,12 @@ type neighbour struct {
 }
 
 func (p *Prober) newRequest(d *decision) *request {
-	return &request{Prober: p, decision: d, ownConns: map[int]*linkConn{}, heard: map[neighbour]func() bool{}}
+	return &request{Prober: p, decision: d, ownConns: map[int]*linkConn{}, replied: map[neighbour]func() bool{}}
 }
 
-// answer runs the requested probes in parallel, and returns one result for each question. If this
+// runChecks runs the requested probes in parallel, and returns one result for each question. If this
 // announcer was short of CPU meanwhile, probes that timed out are reported as not tried.
-func (p *Prober) answer(ctx context.Context, d *decision, questions []debugapi.Question) []debugapi.Check {
+func (p *Prober) runChecks(ctx context.Context, d *decision, questions []debugapi.Question) []debugapi.Check {
 	r := p.newRequest(d)
 	defer r.closeConns()
 	stopMeasuring := measureDelay()
@@ -136,7 +136,7 @@ func (r *request) startAsClient(ctx context.Context, c *debugapi.Check, v *plan.
 			continue
 		}
 		r.running.Go(func() { l.Answers, l.Hello = w.resolve(ctx, d, v, path.MAC) })
-		r.startHearing(ctx, &l.Heard, w, v.Owner, path.MAC)
+		r.startReachabilityProbe(ctx, &l.Heard, w, v.Owner, path.MAC)
 		r.startPorts(ctx, l.Ports, w, v.Address, path.MAC)
 	}
 }

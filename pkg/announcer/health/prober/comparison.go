@@ -46,7 +46,7 @@ func (r *request) startThrough(ctx context.Context, c *debugapi.Check, v *plan.V
 		}
 		c.Through = append(c.Through, debugapi.CheckedNode{Node: node, Ports: r.withinLimit(portsOf(d, v))})
 		n := &c.Through[len(c.Through)-1]
-		r.startHearing(ctx, &n.Heard, w, node, path.MAC)
+		r.startReachabilityProbe(ctx, &n.Heard, w, node, path.MAC)
 		r.startPorts(ctx, n.Ports, w, v.Address, path.MAC)
 	}
 }
@@ -106,21 +106,21 @@ func (r *request) closeConns() {
 	}
 }
 
-// startHearing starts an ARP or NDP probe for node's own address at mac, and stores through the
+// startReachabilityProbe starts an ARP or NDP probe for node's own address at mac, and stores through the
 // pointer whether node replied. If it did not, failed probes through that node prove nothing about
 // the Service.
-func (r *request) startHearing(ctx context.Context, heard *bool, w *linkConn, node, mac string) {
+func (r *request) startReachabilityProbe(ctx context.Context, replied *bool, w *linkConn, node, mac string) {
 	at := neighbour{w, mac}
-	if r.heard[at] == nil {
-		r.heard[at] = sync.OnceValue(func() bool { return w.hears(ctx, mac, r.decision.addressesOf(node)) })
+	if r.replied[at] == nil {
+		r.replied[at] = sync.OnceValue(func() bool { return w.reaches(ctx, mac, r.decision.addressesOf(node)) })
 	}
-	hears := r.heard[at]
-	r.running.Go(func() { *heard = hears() })
+	reaches := r.replied[at]
+	r.running.Go(func() { *replied = reaches() })
 }
 
-// hears reports whether the host with the given MAC replies to a unicast ARP or NDP request for
+// reaches reports whether the host with the given MAC replies to a unicast ARP or NDP request for
 // addresses[0]. It makes up to queryAttempts attempts.
-func (lc *linkConn) hears(ctx context.Context, mac string, addresses []netip.Addr) bool {
+func (lc *linkConn) reaches(ctx context.Context, mac string, addresses []netip.Addr) bool {
 	if len(addresses) == 0 {
 		return false
 	}

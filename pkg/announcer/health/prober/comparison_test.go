@@ -23,16 +23,16 @@ func webDecision(ports int) *decision {
 	return &decision{plan.Snapshot{Node: "n1", Services: []plan.Service{svc}}, []plan.Verdict{{Address: webAddress, Owner: "n1"}}}
 }
 
-// askForPods requests probes of the pods on the given nodes, in a cluster with perNode pods on each
+// requestPodProbes requests probes of the pods on the given nodes, in a cluster with perNode pods on each
 // node.
-func askForPods(t *testing.T, f *fakePorts, d *decision, perNode int, nodes ...string) (c debugapi.Check, connections int) {
+func requestPodProbes(t *testing.T, f *fakePorts, d *decision, perNode int, nodes ...string) (c debugapi.Check, connections int) {
 	pods := []plan.Endpoint{{Address: netip.MustParseAddr("2001:db8::1"), Node: "n1", TCPPort: 8080}}
 	for i, to := range hostsAt(8080, 6*perNode) {
 		pods = append(pods, plan.Endpoint{Address: to.Addr(), Node: "n" + string(rune('1'+i/perNode)), TCPPort: to.Port()})
 	}
 	synctest.Test(t, func(t *testing.T) {
 		p := New(Options{TCP: NewTCP(f.dial), ReadyPods: func(string, uint16) []plan.Endpoint { return pods }})
-		c = p.answer(t.Context(), d, []debugapi.Question{{Address: webAddress, PodsOn: nodes}})[0]
+		c = p.runChecks(t.Context(), d, []debugapi.Question{{Address: webAddress, PodsOn: nodes}})[0]
 	})
 	for _, n := range f.dials {
 		connections += n
@@ -44,7 +44,7 @@ func TestCheckTriesThePodsOnTheNamedNodes(t *testing.T) {
 	f, pods := newFakePorts(), hostsAt(8080, 3)
 	f.reply(healthcheck.Open, pods[0])
 	f.reply(healthcheck.Closed, pods[1])
-	c, connections := askForPods(t, f, webDecision(1), 1, "n1", "n2", "n3")
+	c, connections := requestPodProbes(t, f, webDecision(1), 1, "n1", "n2", "n3")
 	want := []debugapi.CheckedPod{
 		{Service: "shop/web", Port: 80, Target: pods[0], Node: "n1", Sent: 5, Opened: 5},
 		{Service: "shop/web", Port: 80, Target: pods[1], Node: "n2", Sent: 5, Refused: 5},
@@ -72,7 +72,7 @@ func TestCheckOfPodsIsBounded(t *testing.T) {
 	} {
 		d := webDecision(test.ports)
 		test.change(d)
-		if c, connections := askForPods(t, newFakePorts(), d, test.perNode, all...); len(c.Pods) != test.pods || connections != test.connections {
+		if c, connections := requestPodProbes(t, newFakePorts(), d, test.perNode, all...); len(c.Pods) != test.pods || connections != test.connections {
 			t.Errorf("%s: %d connections to %d pods, want %d to %d", name, connections, len(c.Pods), test.connections, test.pods)
 		}
 	}
@@ -86,30 +86,30 @@ func TestCheckThroughNodesIsBounded(t *testing.T) {
 	}
 }
 
-func TestCheckHearsANodeAtItsOwnMACOnly(t *testing.T) {
+func TestCheckReachesANodeAtItsOwnMACOnly(t *testing.T) {
 	a, b := pair(t)
 	address := b.link.Addresses[0]
 	await(t, a.linkConn, answer{address: address, mac: b.link.MAC}, func() { a.sendQuery("", address) })
 	for mac, want := range map[string]bool{b.link.MAC: true, "02:00:00:00:00:99": false} {
-		if got := a.hears(t.Context(), mac, b.link.Addresses); got != want {
+		if got := a.reaches(t.Context(), mac, b.link.Addresses); got != want {
 			t.Errorf("%s is heard: %t", mac, got)
 		}
 	}
 }
 
 // The VLAN interfaces of a node have one MAC, and a switch may carry only some of the VLANs.
-func TestCheckHearsANodeOnEachLinkSeparately(t *testing.T) {
+func TestCheckProbesANodeOnEachLinkSeparately(t *testing.T) {
 	a, b := pair(t)
 	elsewhere, _ := pair(t)
 	address := b.link.Addresses[0]
 	await(t, a.linkConn, answer{address: address, mac: b.link.MAC}, func() { a.sendQuery("", address) })
 	r := New(Options{}).newRequest(&decision{Snapshot: plan.Snapshot{Nodes: []plan.Node{{Name: "b", Addresses: b.link.Addresses}}}})
-	var heardElsewhere, heard bool
-	r.startHearing(t.Context(), &heardElsewhere, elsewhere.linkConn, "b", b.link.MAC)
+	var repliedElsewhere, replied bool
+	r.startReachabilityProbe(t.Context(), &repliedElsewhere, elsewhere.linkConn, "b", b.link.MAC)
 	r.running.Wait()
-	r.startHearing(t.Context(), &heard, a.linkConn, "b", b.link.MAC)
+	r.startReachabilityProbe(t.Context(), &replied, a.linkConn, "b", b.link.MAC)
 	r.running.Wait()
-	if !heard || heardElsewhere {
-		t.Errorf("the node is heard on its link: %t, and on another: %t", heard, heardElsewhere)
+	if !replied || repliedElsewhere {
+		t.Errorf("the node is heard on its link: %t, and on another: %t", replied, repliedElsewhere)
 	}
 }

@@ -27,7 +27,7 @@ func TestSlowAnnouncerReportsPodsAsNotTried(t *testing.T) {
 		pods = append(pods, plan.Endpoint{Address: to.Addr(), Node: "n1", TCPPort: to.Port()})
 	}
 	p := New(Options{TCP: NewTCP(spinningDial), ReadyPods: func(string, uint16) []plan.Endpoint { return pods }})
-	c := p.answer(t.Context(), webDecision(1), []debugapi.Question{{Address: webAddress, PodsOn: []string{"n1"}}})[0]
+	c := p.runChecks(t.Context(), webDecision(1), []debugapi.Question{{Address: webAddress, PodsOn: []string{"n1"}}})[0]
 	if len(c.Pods) != len(pods) {
 		t.Fatalf("got %d pods, want %d", len(c.Pods), len(pods))
 	}

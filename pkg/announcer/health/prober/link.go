@@ -72,7 +72,7 @@ func (r *runState) stepLink(now time.Time, l *link) {
 		return
 	}
 	answered, unplugged := l.takeAnswers()
-	for _, mac := range l.lan.TellUnplugged {
+	for _, mac := range l.lan.NotifyUnplugged {
 		l.conn.sendHello(mac, healthcheck.UnpluggedNote(r.decision.Node))
 	}
 	q := l.monitor.Step(now, l.lan, answered)
@@ -85,7 +85,7 @@ func (r *runState) stepLink(now time.Time, l *link) {
 	}
 	next := l.monitor.Findings()
 	next.DropsIPv4 = l.findings.DropsIPv4
-	next.Forwarding = r.trials.reportsOn(l.Index)
+	next.Forwarding = r.checks.reportsOn(l.Index)
 	next.Unplugged = l.unpluggedNodes.Step(now, r.decision.Nodes, unplugged)
 	r.setFindings(l, next)
 }
@@ -103,7 +103,7 @@ func (l *link) takeAnswers() (q healthcheck.LinkProbes, unplugged map[note]strin
 			continue
 		}
 		q.Neighbours = append(q.Neighbours, a.mac)
-		if healthcheck.SaysUnplugged(a.note) {
+		if healthcheck.IsUnpluggedNote(a.note) {
 			unplugged[a.note] = a.mac
 		}
 	}

@@ -158,7 +158,7 @@ func (lc *linkConn) handleFrame(frame []byte) {
 	case isHello && h.Reply:
 		lc.deliver(answer{mac: h.From.String(), note: h.Note})
 	case isHello:
-		if healthcheck.SaysUnplugged(h.Note) {
+		if healthcheck.IsUnpluggedNote(h.Note) {
 			lc.deliver(answer{mac: h.From.String(), note: h.Note})
 		}
 		if !lc.standsIn(h.Note) {

@@ -61,12 +61,12 @@ func pair(t *testing.T) (a, b testHost) {
 
 // await repeats a probe until the wanted reply arrives, because a new interface takes a moment to
 // come up.
-func await(t *testing.T, w *linkConn, want answer, ask func()) {
+func await(t *testing.T, w *linkConn, want answer, probe func()) {
 	t.Helper()
 	answers, stop := w.listen(func(a answer) bool { return a == want })
 	defer stop()
 	for range 100 {
-		ask()
+		probe()
 		select {
 		case <-answers:
 			return
@@ -97,7 +97,7 @@ func TestHelloConfirmsOnlyAStandIn(t *testing.T) {
 	}
 }
 
-func TestSYNTellsPortsApartAndLeavesNothing(t *testing.T) {
+func TestSYNDistinguishesPortsAndLeavesNothing(t *testing.T) {
 	hosts.Need(t, "ss", "nft")
 	a, b := pair(t)
 	run := func(h *hosts.Host, argv ...string) string {

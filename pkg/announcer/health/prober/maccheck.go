@@ -19,7 +19,7 @@ type macCheck struct {
 
 // macChecksOf returns a check for each MAC of forwarding's owner, reusing existing checks so that
 // they keep their state.
-func (t *trials) macChecksOf(forwarding *forwardingCheck) (out []*macCheck) {
+func (t *checkSet) macChecksOf(forwarding *forwardingCheck) (out []*macCheck) {
 	for _, s := range forwarding.owner.MACs {
 		check := findOrNew(t.macChecks, func(check *macCheck) bool {
 			samePath := check.to.MAC == s.MAC && check.to.Link.Index == s.Link.Index
@@ -32,9 +32,9 @@ func (t *trials) macChecksOf(forwarding *forwardingCheck) (out []*macCheck) {
 	return out
 }
 
-// startMACTrial starts a round of ARP or NDP probes to one of an owner's MACs if a round is due,
+// startMACRound starts a round of ARP or NDP probes to one of an owner's MACs if a round is due,
 // and reports whether it did. If the check then fails, the owner's IPs fail over.
-func (r *runState) startMACTrial(ctx context.Context, now time.Time, check *macCheck) bool {
+func (r *runState) startMACRound(ctx context.Context, now time.Time, check *macCheck) bool {
 	to := check.to
 	conn := r.connOf(to.Link)
 	if check.busy || conn == nil {
@@ -44,12 +44,12 @@ func (r *runState) startMACTrial(ctx context.Context, now time.Time, check *macC
 	if !due {
 		return false
 	}
-	r.trials.start(ctx, &check.busy, func(ctx context.Context) func() {
+	r.checks.start(ctx, &check.busy, func(ctx context.Context) func() {
 		answered := conn.probeMAC(ctx, to)
 		return func() {
 			ends := check.Record(time.Now(), answered)
 			// The check may have been reassigned to another node during the round.
-			if !ends || !slices.Contains(r.trials.macChecks, check) {
+			if !ends || !slices.Contains(r.checks.macChecks, check) {
 				return
 			}
 			// A SYN that was accepted through this MAC overrides the failure.
@@ -68,7 +68,7 @@ func (r *runState) startMACTrial(ctx context.Context, now time.Time, check *macC
 func (lc *linkConn) probeMAC(ctx context.Context, s healthcheck.OwnerMAC) bool {
 	answers, stop := lc.listen(func(a answer) bool { return a.address == s.Address })
 	defer stop()
-	for range healthcheck.ProbesPerTrial {
+	for range healthcheck.ProbesPerRound {
 		lc.sendQuery(s.MAC, s.Address)
 	}
 	_, answered := nextAnswer(ctx, answers)

@@ -22,7 +22,7 @@ type nodeCheck struct {
 
 // updateNodeChecks syncs t.nodeChecks with the other current and former members in d. Existing
 // checks keep their state.
-func (t *trials) updateNodeChecks(d *decision) {
+func (t *checkSet) updateNodeChecks(d *decision) {
 	views := healthcheck.NodeViews(d.Snapshot)
 	all := make([]*nodeCheck, 0, len(views))
 	for _, name := range slices.Sorted(maps.Keys(views)) {
@@ -34,18 +34,18 @@ func (t *trials) updateNodeChecks(d *decision) {
 }
 
 // nodeCheckOf returns the existing check for node, or a new check that is not yet in the list.
-func (t *trials) nodeCheckOf(node string) *nodeCheck {
+func (t *checkSet) nodeCheckOf(node string) *nodeCheck {
 	if i, found := slices.BinarySearchFunc(t.nodeChecks, node, func(v *nodeCheck, node string) int { return cmp.Compare(v.node, node) }); found {
 		return t.nodeChecks[i]
 	}
 	return &nodeCheck{node: node}
 }
 
-// startNodeTrials starts the kubelet and pod probe rounds that are due, as far as the TCP rate
+// startNodeRounds starts the kubelet and pod probe rounds that are due, as far as the TCP rate
 // limits allow. The other rounds stay due and are not queued, so that a queued baseline cannot
 // delay the probes of a node whose announcer has just stopped.
-func (r *runState) startNodeTrials(ctx context.Context, now time.Time) {
-	t := r.trials
+func (r *runState) startNodeRounds(ctx context.Context, now time.Time) {
+	t := r.checks
 	start := func(kind Kind, next *cursor) {
 		away := kind == AwayNode
 		for i := range next.over(len(t.nodeChecks)) {
@@ -56,24 +56,24 @@ func (r *runState) startNodeTrials(ctx context.Context, now time.Time) {
 			if r.o.TCP.Throttled(kind) {
 				return
 			}
-			r.startNodeTrial(ctx, now, kind, v)
+			r.startNodeRound(ctx, now, kind, v)
 		}
 	}
 	start(AwayNode, &t.awayNodeCursor)
 	start(NodeBaseline, &t.baselineNodeCursor)
 }
 
-// startNodeTrial starts a round of TCP probes to a node's kubelet and pods, if a round is due. kind
+// startNodeRound starts a round of TCP probes to a node's kubelet and pods, if a round is due. kind
 // selects the rate limit.
-func (r *runState) startNodeTrial(ctx context.Context, now time.Time, kind Kind, v *nodeCheck) {
-	trial, due := v.Next(now, func() []netip.AddrPort { return r.o.Pods(v.node) })
+func (r *runState) startNodeRound(ctx context.Context, now time.Time, kind Kind, v *nodeCheck) {
+	round, due := v.Next(now, func() []netip.AddrPort { return r.o.Pods(v.node) })
 	if !due {
 		return
 	}
-	wait := r.o.TCP.Start(ctx, kind, trial.Targets(r.o.Kubelet(v.node)))
-	r.trials.start(ctx, &v.busy, func(context.Context) func() {
-		answers := trial.Result(wait())
-		return func() { v.Record(time.Now(), trial, answers) }
+	wait := r.o.TCP.Start(ctx, kind, round.Targets(r.o.Kubelet(v.node)))
+	r.checks.start(ctx, &v.busy, func(context.Context) func() {
+		answers := round.Result(wait())
+		return func() { v.Record(time.Now(), round, answers) }
 	})
 }
 
@@ -82,7 +82,7 @@ func (r *runState) startNodeTrial(ctx context.Context, now time.Time, kind Kind,
 // its IPs fail over.
 func (r *runState) actOnGone() {
 	gone := map[string]healthcheck.GoneFinding{}
-	for _, v := range r.trials.nodeChecks {
+	for _, v := range r.checks.nodeChecks {
 		if f, isGone := v.Gone(); isGone {
 			gone[v.node] = f
 		}
@@ -95,8 +95,8 @@ func (r *runState) actOnGone() {
 		r.logGone(before, gone)
 		r.o.GoneChanged()
 	}
-	for _, h := range r.trials.forwardingChecks {
-		if h.owner.Away && r.trials.nodeCheckOf(h.owner.Name).EndsHold() {
+	for _, h := range r.checks.forwardingChecks {
+		if h.owner.Away && r.checks.nodeCheckOf(h.owner.Name).EndsHold() {
 			r.o.Release(h.owner.Name, detector.NodeGone)
 		}
 	}

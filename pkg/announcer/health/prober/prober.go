@@ -123,7 +123,7 @@ func (p *Prober) Annotate(s plan.Snapshot) plan.Snapshot {
 	for i, l := range s.Links {
 		if starting {
 			lan := healthcheck.DescribeLAN(s, l)
-			p.findings[l.Index] = plan.Findings{Unheard: lan.Accused && !healthcheck.AccusationRefuted(s, l), NoStandIn: lan.NoStandIn}
+			p.findings[l.Index] = plan.Findings{Unheard: lan.Reported && !healthcheck.FailureReportRefuted(s, l), NoStandIn: lan.NoStandIn}
 		}
 		s.Links[i].Findings = p.findings[l.Index]
 		s.Links[i].ForwardingOff = p.forwardingOff[l.Index]
@@ -133,21 +133,21 @@ func (p *Prober) Annotate(s plan.Snapshot) plan.Snapshot {
 
 // Run sends probes until ctx is done. It always returns nil.
 func (p *Prober) Run(ctx context.Context) error {
-	r := &runState{Prober: p, links: map[int]*link{}, unplugged: map[int]*healthcheck.LinkMonitor{}, trials: newTrials()}
+	r := &runState{Prober: p, links: map[int]*link{}, unplugged: map[int]*healthcheck.LinkMonitor{}, checks: newCheckSet()}
 	defer r.updateLinks(nil)
-	defer r.trials.running.Wait()
-	tick := time.NewTicker(healthcheck.RoundInterval)
+	defer r.checks.running.Wait()
+	tick := time.NewTicker(healthcheck.TickInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case finish := <-r.trials.done:
+		case finish := <-r.checks.done:
 			r.applyDecision(time.Now()) // the node may have rejoined during the probe round
 			finish()
 			r.actOnGone()
 		case <-tick.C:
-			r.round(ctx)
+			r.tick(ctx)
 		}
 	}
 }
@@ -159,7 +159,7 @@ type runState struct {
 
 	links     map[int]*link                    // the interfaces that could carry a Service IP, by index
 	unplugged map[int]*healthcheck.LinkMonitor // the monitors of interfaces without a carrier, by index
-	trials    *trials
+	checks    *checkSet
 
 	sysctlsRead time.Time // when refreshSysctls last read them
 }
@@ -171,16 +171,16 @@ func (r *runState) applyDecision(now time.Time) {
 		d := r.last.Load()
 		r.decision = &decision{Snapshot: d.Snapshot}
 		r.updateLinks(plan.UsedLinks(d.verdicts))
-		r.trials.update(d)
+		r.checks.update(d)
 	}
-	for _, v := range r.trials.nodeChecks {
+	for _, v := range r.checks.nodeChecks {
 		v.Update(now, v.view)
 	}
 }
 
-// round does the prober's periodic work: it probes the neighbours on every interface, publishes the
+// tick does the prober's periodic work: it probes the neighbours on every interface, publishes the
 // findings, and starts the probe rounds that are due.
-func (r *runState) round(ctx context.Context) {
+func (r *runState) tick(ctx context.Context) {
 	now := time.Now()
 	findings := map[int]plan.Findings{}
 	r.applyDecision(now)
@@ -191,10 +191,10 @@ func (r *runState) round(ctx context.Context) {
 	if r.decision != nil {
 		r.publish(findings)
 		r.refreshSysctls(now)
-		r.startNodeTrials(ctx, now)
+		r.startNodeRounds(ctx, now)
 		r.actOnGone()
-		r.startTrials(ctx, now)
-		r.startWitnessTrial(ctx, now)
+		r.startRounds(ctx, now)
+		r.startPeerRound(ctx, now)
 	}
 }
 
@@ -217,7 +217,7 @@ func (r *runState) publish(findings map[int]plan.Findings) {
 // standsInFor returns the set of IPs, per interface, for which this node responds to ARP or NDP
 // with another node's MAC.
 func (r *runState) standsInFor() map[standInKey]bool {
-	if !r.trials.standsIn {
+	if !r.checks.standsIn {
 		return nil
 	}
 	out := map[standInKey]bool{}

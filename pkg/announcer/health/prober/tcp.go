@@ -38,12 +38,12 @@ type limit struct {
 // bucket, so different kinds never delay each other.
 func limits() [kinds]limit {
 	return [kinds]limit{
-		// Eight kubelets in each healthcheck.RoundInterval.
-		NodeBaseline: {perSecond: 32, burst: 8, timeout: healthcheck.TrialTimeout},
-		// Eight failing nodes in each healthcheck.RoundInterval, with 20 connections to each.
-		AwayNode: {perSecond: 640, burst: 160, timeout: healthcheck.TrialTimeout},
+		// Eight kubelets in each healthcheck.TickInterval.
+		NodeBaseline: {perSecond: 32, burst: 8, timeout: healthcheck.ProbeTimeout},
+		// Eight failing nodes in each healthcheck.TickInterval, with 20 connections to each.
+		AwayNode: {perSecond: 640, burst: 160, timeout: healthcheck.ProbeTimeout},
 		// 64 dead nodes in each decide.DeadProbeInterval, with five connections to each.
-		DeadPod: {perSecond: 800, burst: 320, timeout: healthcheck.TrialTimeout},
+		DeadPod: {perSecond: 800, burst: 320, timeout: healthcheck.ProbeTimeout},
 		// Clients wait for the result, so the attempts are short and follow each other closely.
 		NewAddress: {perSecond: 160, burst: 8, timeout: 50 * time.Millisecond},
 		// Three Services, as often as kube-proxy writes its rules.

@@ -136,7 +136,7 @@ func TestTCPProbeNeverWaitsForAnotherKind(t *testing.T) {
 func TestTCPLimitMakesNoTargetLookSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, targets := newFakePorts(), hostsAt(80, 100) // they take three seconds
-		f.latency = healthcheck.TrialTimeout - time.Millisecond
+		f.latency = healthcheck.ProbeTimeout - time.Millisecond
 		f.reply(healthcheck.Open, targets[:98]...)
 		f.reply(healthcheck.Closed, targets[98])
 		got := NewTCP(f.dial).Start(t.Context(), NodeBaseline, targets)()
@@ -157,7 +157,7 @@ func TestTCPProbesThatAreGivenUpAreUnsentAndCostNoTokens(t *testing.T) {
 		if got := wait(); slices.Contains(got[:8], healthcheck.Unsent) || !slices.Equal(slices.Compact(got[8:]), []healthcheck.PortResult{healthcheck.Unsent}) {
 			t.Errorf("want all but the first eight unsent: %v", got)
 		}
-		time.Sleep(healthcheck.RoundInterval)
+		time.Sleep(healthcheck.TickInterval)
 		tcp.Start(t.Context(), NodeBaseline, targets)
 		f.wantAfter(t, 0, 16, targets...)
 	})
@@ -225,30 +225,30 @@ func TestProberChecksAnAwayNodeBeforeAllBaselines(t *testing.T) {
 		})
 		p.Observe(s, nil)
 		runUntilTheEnd(t, p.Run)
-		f.wantAfter(t, 4*healthcheck.RoundInterval, 32, kubelets...)
+		f.wantAfter(t, 4*healthcheck.TickInterval, 32, kubelets...)
 
 		s.Members = slices.Clone(s.Members)
 		s.Members[999].Away = true
 		p.Observe(s, nil)
-		f.wantAfter(t, healthcheck.RoundInterval, 1, kubelets[999])
+		f.wantAfter(t, healthcheck.TickInterval, 1, kubelets[999])
 		f.wantAfter(t, 0, 40, kubelets[:999]...)
 	})
 }
 
-func TestTrialsOfHeldMachinesGoBeforeAllBaselines(t *testing.T) {
+func TestProbesOfHeldNodesGoBeforeAllBaselines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &runState{Prober: New(Options{}), decision: &decision{}, trials: newTrials()}
+		r := &runState{Prober: New(Options{}), decision: &decision{}, checks: newCheckSet()}
 		for i := range 100 {
 			owner := healthcheck.Owner{Away: i >= 97, Targets: []healthcheck.Target{{}}}
-			r.trials.forwardingChecks = append(r.trials.forwardingChecks, &forwardingCheck{owner: owner})
+			r.checks.forwardingChecks = append(r.checks.forwardingChecks, &forwardingCheck{owner: owner})
 		}
 		for _, want := range [][]int{
 			{0, 1, 2, 3, 4, 97, 98, 99},
 			{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 97, 98, 99},
 		} {
-			r.startTrials(t.Context(), time.Now())
+			r.startRounds(t.Context(), time.Now())
 			var started []int
-			for i, h := range r.trials.forwardingChecks {
+			for i, h := range r.checks.forwardingChecks {
 				if h.busy {
 					started = append(started, i)
 				}

@@ -59,12 +59,12 @@ func (s *step) fitToServe() bool {
 	if !healthy || onlyCordoned {
 		return false
 	}
-	return !s.homeOfOthers()
+	return !s.isHomeOfMovedIP()
 }
 
-// homeOfOthers reports whether this node is still the home (assigned node) of an IP that another
+// isHomeOfMovedIP reports whether this node is still the home (assigned node) of an IP that another
 // node now owns. That IP would move back, and its connections would be reset a second time.
-func (s *step) homeOfOthers() bool {
+func (s *step) isHomeOfMovedIP() bool {
 	w := &s.World
 	return slices.ContainsFunc(w.Services, func(svc plan.Service) bool {
 		return slices.ContainsFunc(svc.Homes, func(h config.Home) bool {

@@ -54,8 +54,8 @@ const (
 // updateHealth records when the local Node became NotReady, and when it lost its pod network. Each
 // time is reset on recovery.
 func (s *step) updateHealth() {
-	s.notReadySince = holdsSince(s.notReadySince, s.NotReady, s.now)
-	s.noNetworkSince = holdsSince(s.noNetworkSince, s.World.Own().LacksNetwork(), s.now)
+	s.notReadySince = trueSince(s.notReadySince, s.NotReady, s.now)
+	s.noNetworkSince = trueSince(s.noNetworkSince, s.World.Own().LacksNetwork(), s.now)
 }
 
 func (s *step) longNotReady() bool { return s.lasted(s.notReadySince, notReadyGrace) }

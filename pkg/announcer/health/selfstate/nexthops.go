@@ -14,10 +14,10 @@ import (
 // Otherwise a pool contains a router's address: this node reports that, and the controller gives
 // the Service another IP.
 
-// judgeNextHops recomputes establishedHops. For each of this node's next hops that is also a
+// classifyNextHops recomputes establishedHops. For each of this node's next hops that is also a
 // Service IP, it decides whether the IP really belongs to the Service (true) or to a router
 // (false).
-func (s *step) judgeNextHops() {
+func (s *step) classifyNextHops() {
 	established := map[netip.Addr]bool{}
 	var contested []netip.Addr
 	for i := range s.World.Services {
@@ -59,7 +59,7 @@ func (s *step) isEstablished(svc *plan.Service, e config.Evidence, address netip
 	if slices.Contains(svc.KeptNextHops, address) || slices.Contains(e.Kept, address) {
 		return true
 	}
-	if established, judged := s.establishedHops[address]; judged {
+	if established, classified := s.establishedHops[address]; classified {
 		return established
 	}
 	return slices.Contains(e.Served, address) && s.lasted(e.Since, config.EstablishedAfter)

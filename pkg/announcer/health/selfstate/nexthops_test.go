@@ -53,12 +53,12 @@ func TestNextHopIsEstablishedOnlyByEvidence(t *testing.T) {
 				n.Announced = func(string) Condition { return condition }
 				s = n.after(10 * time.Minute).Snapshot
 			}
-			routers, told := []netip.Addr{gateway, vip}, []netip.Addr(nil)
+			routers, published := []netip.Addr{gateway, vip}, []netip.Addr(nil)
 			if c.established {
-				routers, told = []netip.Addr{gateway}, []netip.Addr{vip}
+				routers, published = []netip.Addr{gateway}, []netip.Addr{vip}
 			}
-			if !slices.Equal(s.NextHops, routers) || !slices.Equal(s.Links[1].RoutesVia, told) {
-				t.Errorf("it takes %v for routers and tells %v, want %v and %v", s.NextHops, s.Links[1].RoutesVia, routers, told)
+			if !slices.Equal(s.NextHops, routers) || !slices.Equal(s.Links[1].RoutesVia, published) {
+				t.Errorf("it takes %v for routers and tells %v, want %v and %v", s.NextHops, s.Links[1].RoutesVia, routers, published)
 			}
 			if n.World.Links[1].RoutesVia != nil {
 				t.Error("the facts were changed")

@@ -18,10 +18,10 @@ const (
 	// change on all nodes would move the addresses to the one that notices last.
 	sysctlGrace = 5 * time.Second
 
-	// accusationHoldDown is the minimum time for which a failure report lowers the rank. It is
+	// failureReportHoldDown is the minimum time for which a failure report lowers the rank. It is
 	// needed because an overloaded node recovers as soon as its IPs have moved. No other node
 	// accepts a failure report during that time, so the IPs do not move on.
-	accusationHoldDown = 10 * time.Minute
+	failureReportHoldDown = 10 * time.Minute
 )
 
 // updateSysctls records when disabled forwarding sysctls became a reason to rank lower, which
@@ -33,7 +33,7 @@ func (s *step) updateSysctls() {
 		s.sysctls.Everywhere = held.SysctlsOff
 	}
 	isReason := s.sysctlsOff() && s.sysctls.Needed && s.sysctls.Replaceable
-	s.sysctlsOffSince = holdsSince(s.sysctlsOffSince, isReason, s.now)
+	s.sysctlsOffSince = trueSince(s.sysctlsOffSince, isReason, s.now)
 }
 
 // sysctlsOff reports whether sysctls disable forwarding on every interface on which this node would
@@ -53,52 +53,52 @@ func (s *step) forwardingStillOff() bool {
 	return rankedLower && s.sysctlsOff()
 }
 
-// accusation is a peer's report, accepted by this node, that Services do not respond through this
+// failureReport is a peer's report, accepted by this node, that Services do not respond through this
 // node.
-type accusation struct {
+type failureReport struct {
 	since time.Time // when this process accepted it
 	seen  string    // the peer's observation, as shown to users
 }
 
-func (s *step) accused() bool { return !s.accusation.since.IsZero() }
+func (s *step) reportedFailing() bool { return !s.failureReport.since.IsZero() }
 
-// updateAccusation accepts a peer's report that this node does not forward, or drops the current
+// updateFailureReport accepts a peer's report that this node does not forward, or drops the current
 // report once its hold-down has passed and the node is cleared. A report carries over from the
 // previous announcer process.
-func (s *step) updateAccusation() {
+func (s *step) updateFailureReport() {
 	w := &s.World
 	held, _ := s.heldSelf()
-	s.updateOthersAccused()
+	s.updateOthersReported()
 	switch {
 	case w.Config.SYNCheck == config.DataPathOff:
-		s.accusation = accusation{}
-	case s.accused():
-		if s.lasted(s.accusation.since, accusationHoldDown) && s.cleared() {
-			s.accusation = accusation{}
+		s.failureReport = failureReport{}
+	case s.reportedFailing():
+		if s.lasted(s.failureReport.since, failureReportHoldDown) && s.cleared() {
+			s.failureReport = failureReport{}
 		}
 	case held.Unfit == plan.NotForwarding:
-		s.accusation = accusation{s.now, "other nodes got no answer from Services through it before its announcer restarted"}
-	case !s.otherJustAccused() && !s.sysctlsOff():
-		s.acceptAccusation()
+		s.failureReport = failureReport{s.now, "other nodes got no answer from Services through it before its announcer restarted"}
+	case !s.otherJustReported() && !s.sysctlsOff():
+		s.acceptFailureReport()
 	}
 }
 
-// updateOthersAccused records when this process first saw each other member rank as NotForwarding,
+// updateOthersReported records when this process first saw each other member rank as NotForwarding,
 // and forgets members that have recovered.
-func (s *step) updateOthersAccused() {
-	before := s.othersAccused
-	s.othersAccused = map[string]time.Time{}
+func (s *step) updateOthersReported() {
+	before := s.othersReported
+	s.othersReported = map[string]time.Time{}
 	for i := range s.World.Members {
 		if m := &s.World.Members[i]; m.Unfit == plan.NotForwarding && m.Name != s.World.Node {
-			s.othersAccused[m.Name] = holdsSince(before[m.Name], true, s.now)
+			s.othersReported[m.Name] = trueSince(before[m.Name], true, s.now)
 		}
 	}
 }
 
-// lastOtherAccused returns the most recent time at which another member became NotForwarding, or
+// lastOtherReported returns the most recent time at which another member became NotForwarding, or
 // zero if none is now.
-func (s *step) lastOtherAccused() (last time.Time) {
-	for _, since := range s.othersAccused {
+func (s *step) lastOtherReported() (last time.Time) {
+	for _, since := range s.othersReported {
 		if since.After(last) {
 			last = since
 		}
@@ -106,15 +106,15 @@ func (s *step) lastOtherAccused() (last time.Time) {
 	return last
 }
 
-func (s *step) otherJustAccused() bool {
-	return len(s.othersAccused) > 0 && !s.lasted(s.lastOtherAccused(), accusationHoldDown)
+func (s *step) otherJustReported() bool {
+	return len(s.othersReported) > 0 && !s.lasted(s.lastOtherReported(), failureReportHoldDown)
 }
 
-// acceptAccusation stores the first gossiped report that this node does not forward, if any. It
+// acceptFailureReport stores the first gossiped report that this node does not forward, if any. It
 // skips reports about Services whose failure does not prove a fault of this node.
-func (s *step) acceptAccusation() {
+func (s *step) acceptFailureReport() {
 	node := s.World.Node
-	for witness, r := range healthcheck.Reports(s.World.Members, plan.ReportAccused) {
+	for peer, r := range healthcheck.Reports(s.World.Members, plan.ReportAccused) {
 		if r.Node != node {
 			continue
 		}
@@ -122,11 +122,11 @@ func (s *step) acceptAccusation() {
 		if !isEvidence {
 			continue
 		}
-		seen := fmt.Sprintf("%s got no answer from %s through %s, but got one through %s", witness, r.Target, node, r.Control)
+		seen := fmt.Sprintf("%s got no answer from %s through %s, but got one through %s", peer, r.Target, node, r.Control)
 		if svc.Local {
 			seen += fmt.Sprintf(" (with the policy Local, the fault may be in the pods of %s/%s on %s)", svc.Namespace, svc.Name, node)
 		}
-		s.accusation = accusation{s.now, seen}
+		s.failureReport = failureReport{s.now, seen}
 		return
 	}
 }
@@ -149,8 +149,8 @@ func (s *step) forwardingFault() string {
 	for _, sysctl := range s.sysctls.Off {
 		parts = append(parts, sysctl+" is 0")
 	}
-	if s.accused() {
-		parts = append(parts, s.accusation.seen)
+	if s.reportedFailing() {
+		parts = append(parts, s.failureReport.seen)
 	}
 	return strings.Join(parts, "; ")
 }

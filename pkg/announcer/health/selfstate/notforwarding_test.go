@@ -40,59 +40,59 @@ func (n *node) decide(sysctls plan.SysctlEffect) {
 	n.RecordDecision(plan.Decide(n.after(0).Snapshot), nil, sysctls)
 }
 
-// witnessSays sets n1's forwarding report.
-func (n *node) witnessSays(kind plan.ReportKind, about string) {
+// peerReports sets n1's forwarding report.
+func (n *node) peerReports(kind plan.ReportKind, about string) {
 	n.World.Members[1].Links[0].Forwarding = []plan.ForwardingReport{{Kind: kind, Node: about, Target: shopTarget, Control: "n2"}}
 }
 
-func TestAccusationLastsTenMinutesAndUntilItIsCleared(t *testing.T) {
+func TestFailureReportLastsTenMinutesAndUntilItIsCleared(t *testing.T) {
 	for _, early := range []bool{true, false} {
 		n := newCandidate(t)
-		n.witnessSays(plan.ReportAccused, "n2")
-		n.says(0, "Serving")
-		n.witnessSays(plan.ReportAccused, "n0")
-		n.says(0, "Serving NotForwarding")
+		n.peerReports(plan.ReportAccused, "n2")
+		n.publishes(0, "Serving")
+		n.peerReports(plan.ReportAccused, "n0")
+		n.publishes(0, "Serving NotForwarding")
 		if early {
-			n.witnessSays(plan.ReportCleared, "n0")
-			n.says(accusationHoldDown-1, "Serving NotForwarding")
+			n.peerReports(plan.ReportCleared, "n0")
+			n.publishes(failureReportHoldDown-1, "Serving NotForwarding")
 		} else {
-			n.witnessSays(plan.ReportCleared, "n2")
-			n.says(time.Hour, "Serving NotForwarding")
-			n.witnessSays(plan.ReportCleared, "n0")
+			n.peerReports(plan.ReportCleared, "n2")
+			n.publishes(time.Hour, "Serving NotForwarding")
+			n.peerReports(plan.ReportCleared, "n0")
 		}
-		n.says(1, "Serving")
+		n.publishes(1, "Serving")
 	}
 }
 
-func TestAccusationWaitsTenMinutesAfterThatOfAnotherNode(t *testing.T) {
+func TestFailureReportWaitsTenMinutesAfterAnotherNodeFailed(t *testing.T) {
 	n := newCandidate(t)
 	n.World.Members[2].Unfit = plan.NotForwarding
-	n.says(time.Minute, "Serving")
-	n.witnessSays(plan.ReportAccused, "n0")
-	n.says(accusationHoldDown-time.Minute-1, "Serving")
-	n.says(1, "Serving NotForwarding")
+	n.publishes(time.Minute, "Serving")
+	n.peerReports(plan.ReportAccused, "n0")
+	n.publishes(failureReportHoldDown-time.Minute-1, "Serving")
+	n.publishes(1, "Serving NotForwarding")
 }
 
 // The sysctls explain the peer's report, and the rank must recover as soon as they are fixed.
-func TestAccusationIsIgnoredWhileSysctlsAreOff(t *testing.T) {
+func TestFailureReportIsIgnoredWhileSysctlsAreOff(t *testing.T) {
 	n := newCandidate(t)
 	n.decide(plan.SysctlEffect{Everywhere: true})
-	n.witnessSays(plan.ReportAccused, "n0")
-	n.says(time.Minute, "Serving")
+	n.peerReports(plan.ReportAccused, "n0")
+	n.publishes(time.Minute, "Serving")
 }
 
-func TestAccusationWithoutEvidenceIsIgnored(t *testing.T) {
+func TestFailureReportWithoutEvidenceIsIgnored(t *testing.T) {
 	n := newCandidate(t)
 	n.World.Services[0].Affinity = true
-	n.witnessSays(plan.ReportAccused, "n0")
-	n.says(time.Minute, "Serving")
+	n.peerReports(plan.ReportAccused, "n0")
+	n.publishes(time.Minute, "Serving")
 }
 
-func TestAccusationNamesThePodsOfALocalService(t *testing.T) {
+func TestFailureReportNamesThePodsOfALocalService(t *testing.T) {
 	for _, local := range []bool{false, true} {
 		n := newCandidate(t)
 		n.World.Services[0].Local = local
-		n.witnessSays(plan.ReportAccused, "n0")
+		n.peerReports(plan.ReportAccused, "n0")
 		if fault := n.after(0).ForwardingFault; fault == "" || strings.Contains(fault, "the pods of shop/web on n0") != local {
 			t.Errorf("with Local %t it says %q", local, fault)
 		}

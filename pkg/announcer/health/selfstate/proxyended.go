@@ -39,8 +39,8 @@ func (s *step) updateProxyWatch() {
 		w.state = plan.ProxyEnded
 	}
 	behind := w.state == plan.ProxyEnded && plan.ReplacementHasProxy(s.before.Snapshot, s.verdicts)
-	w.behindSince = holdsSince(w.behindSince, behind, s.now)
-	w.levelSince = holdsSince(w.levelSince, !behind, s.now)
+	w.behindSince = trueSince(w.behindSince, behind, s.now)
+	w.levelSince = trueSince(w.levelSince, !behind, s.now)
 }
 
 func (s *step) proxyLongEnded() bool { return s.lasted(s.proxyWatch.behindSince, proxyEndedGrace) }

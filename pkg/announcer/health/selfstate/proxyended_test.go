@@ -26,8 +26,8 @@ func newWithoutProxy(t *testing.T) *node {
 	if got := n.after(0).Proxy; got != plan.ProxyEnded {
 		t.Errorf("at first it says %q of kube-proxy", got)
 	}
-	n.says(proxyEndedGrace-1, proxyUp)
-	n.says(1, proxyDown)
+	n.publishes(proxyEndedGrace-1, proxyUp)
+	n.publishes(1, proxyDown)
 	return n
 }
 
@@ -38,31 +38,31 @@ func TestRankForAnEndedProxyEndsAMinuteAfterItsCause(t *testing.T) {
 	} {
 		n := newWithoutProxy(t)
 		end(n)
-		n.says(ProxyRecoveryPeriod-1, proxyDown)
+		n.publishes(ProxyRecoveryPeriod-1, proxyDown)
 		n.proxies(Refused, plan.ProxyAnswers)
-		n.says(time.Minute, proxyDown)
+		n.publishes(time.Minute, proxyDown)
 		end(n)
-		n.says(ProxyRecoveryPeriod-1, proxyDown)
-		n.says(1, proxyUp)
+		n.publishes(ProxyRecoveryPeriod-1, proxyDown)
+		n.publishes(1, proxyUp)
 	}
 	n := newWithoutProxy(t)
 	n.World.Config.DataPathCheck = config.DataPathOff
-	n.says(0, proxyUp)
+	n.publishes(0, proxyUp)
 }
 
 func TestProxyThatNeverAnsweredHasNotEnded(t *testing.T) {
 	n := newCandidate(t)
 	n.proxies(Refused, plan.ProxyAnswers)
-	n.says(time.Hour, proxyUp)
+	n.publishes(time.Hour, proxyUp)
 }
 
 func TestProxyThatEndsEverywhereLowersNoRank(t *testing.T) {
 	n := newCandidate(t)
 	n.proxies(Answered, plan.ProxyAnswers)
 	n.proxies(Refused, plan.ProxyEnded)
-	n.says(time.Hour, proxyUp)
+	n.publishes(time.Hour, proxyUp)
 	n.proxies(Refused, plan.ProxyAnswers) // it comes back on the others first
-	n.says(proxyEndedGrace-1, proxyUp)
+	n.publishes(proxyEndedGrace-1, proxyUp)
 }
 
 func TestEndedProxyIsRememberedOverARestart(t *testing.T) {
@@ -73,6 +73,6 @@ func TestEndedProxyIsRememberedOverARestart(t *testing.T) {
 		n.proxies(Unchecked, plan.ProxyAnswers)
 		self.Away, self.Standing = false, plan.Standing{}
 		n.proxies(Refused, plan.ProxyAnswers)
-		n.says(wait, proxyDown)
+		n.publishes(wait, proxyDown)
 	}
 }

@@ -57,7 +57,7 @@ var rules = []rule{
 	{hasForwardingOff, "sysctls have turned all its forwarding off for 5 s, a Service needs it, and another node has it on", (*step).longForwardingOff},
 	{hasForwardingOff, "it ranked lower for its sysctls, and they have not changed", (*step).forwardingStillOff},
 	{hasNoQuorum, "it is in a minority, and the configuration requires a majority", (*step).lacksQuorum},
-	{isNotForwarding, "another node has reported that it does not forward; this lasts for at least 10 minutes, and until it is cleared", (*step).accused},
+	{isNotForwarding, "another node has reported that it does not forward; this lasts for at least 10 minutes, and until it is cleared", (*step).reportedFailing},
 	{isStale, "most members have had an API server for 30 s, and it has not", (*step).longStale},
 	{isStale, "it was cut off, and has rejoined without the API server that the others have", (*step).rejoinedStale},
 	{isStale, "it was stale, and still has no API server", (*step).stillStale},
@@ -103,9 +103,9 @@ func (s *step) rank() {
 	s.updateHealth()
 	s.updateProxyWatch()
 	s.updateSysctls()
-	s.updateAccusation()
+	s.updateFailureReport()
 	s.updateAPITimes()
-	s.self.Settled = s.settling.Step(s.now, s.settlingFacts())
+	s.self.Settled = s.settling.Step(s.now, s.settlingInputs())
 	s.found = 0
 	s.self.Reason = ""
 	for _, r := range rules {
@@ -129,22 +129,22 @@ func (s *step) rank() {
 // ping, or promotionTimeout expires. If no member received the new rank, this node would take IPs
 // that their owners still announce.
 func (s *step) deferPromotion() {
-	told := s.before.Standing // the standing that was last published
+	published := s.before.Standing // the standing that was last published
 	next := &s.self.Standing
 	if s.World.Arrival.Deaths > s.before.Snapshot.Arrival.Deaths {
 		// The detector has already published this in response to the death notice.
-		told.Settling = true
-		told.Keeping = false
+		published.Settling = true
+		published.Keeping = false
 	}
-	settlingEnds := told.Settling && !next.Settling
-	staleEnds := told.Stale && !next.Stale
-	keepingBegins := !told.Keeping && next.Keeping
+	settlingEnds := published.Settling && !next.Settling
+	staleEnds := published.Stale && !next.Stale
+	keepingBegins := !published.Keeping && next.Keeping
 	promoted := settlingEnds || staleEnds || keepingBegins
 	hasOthers := len(s.World.Members) > 1 || len(s.World.Absent) > 0
 	othersKnowRank := hasOthers && !s.before.Passive
 
 	// Without a promotion began is zero, which counts as answered.
-	began := holdsSince(s.before.PromotionPendingSince, promoted && othersKnowRank, s.now)
+	began := trueSince(s.before.PromotionPendingSince, promoted && othersKnowRank, s.now)
 	answered := !s.LastPingAnswered.Before(began)
 	if answered || s.lasted(began, promotionTimeout) {
 		s.self.PromotionPendingSince = time.Time{}
@@ -154,16 +154,16 @@ func (s *step) deferPromotion() {
 
 	// Keeping cannot begin during the wait, but it continues while the end of Settling is delayed.
 	mayGoOnKeeping := next.Keeping || !next.Settling
-	next.Keeping = told.Keeping && mayGoOnKeeping
-	next.Settling = next.Settling || told.Settling
-	next.Stale = next.Stale || told.Stale
+	next.Keeping = published.Keeping && mayGoOnKeeping
+	next.Settling = next.Settling || published.Settling
+	next.Stale = next.Stale || published.Stale
 	if s.self.Reason == "" {
 		s.self.Reason = "no member has answered a ping yet"
 	}
 }
 
-// settlingFacts builds the input for the hold-down state machine of package settling.
-func (s *step) settlingFacts() settling.Facts {
+// settlingInputs builds the input for the hold-down state machine of package settling.
+func (s *step) settlingInputs() settling.Facts {
 	w := &s.World
 	f := settling.Facts{
 		Settle:   w.Config.Membership.Settle,

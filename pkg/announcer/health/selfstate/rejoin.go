@@ -45,7 +45,7 @@ func (s *step) updateRejoin() {
 	m.members = w.Members
 
 	confidence := s.withDeparted().Confidence()
-	m.connectedSince = holdsSince(m.connectedSince, !confidence.OthersMayDecide(), s.now)
+	m.connectedSince = trueSince(m.connectedSince, !confidence.OthersMayDecide(), s.now)
 	inDoubt := wasApart || confidence != plan.Sure
 	switch {
 	case !returned: // keep the current schedule
@@ -101,8 +101,8 @@ func hasNewActiveMember(before, after []plan.Member) bool {
 // anyReturned reports whether any of the former members is a member of the snapshot again, with a
 // running announcer.
 func anyReturned(former []plan.Member, now *plan.Snapshot) bool {
-	heard := plan.MemberNames(now.Members, func(m *plan.Member) bool { return m.Name != now.Node && !m.Away })
-	return slices.ContainsFunc(former, func(m plan.Member) bool { return heard[m.Name] })
+	running := plan.MemberNames(now.Members, func(m *plan.Member) bool { return m.Name != now.Node && !m.Away })
+	return slices.ContainsFunc(former, func(m plan.Member) bool { return running[m.Name] })
 }
 
 // departed returns the former members that are not members of current but whose Nodes still exist,

@@ -36,9 +36,9 @@ func clusterOf(nodes string) plan.Snapshot {
 type node struct {
 	*State
 	Facts
-	t       *testing.T
-	now     time.Time
-	unheard bool // no member answers its pings
+	t         *testing.T
+	now       time.Time
+	pingsLost bool // no member answers its pings
 }
 
 func newNode(t *testing.T, nodes string, h settling.History) *node {
@@ -50,25 +50,25 @@ func newNode(t *testing.T, nodes string, h settling.History) *node {
 // after runs a step now and at each deadline that the State returns, until d has passed.
 func (n *node) after(d time.Duration) SelfState {
 	for end := n.now.Add(d); ; n.now = n.self.Next {
-		if !n.unheard {
+		if !n.pingsLost {
 			n.LastPingAnswered = n.now
 		}
-		if said := n.Step(n.now, n.Facts); said.Next.IsZero() || said.Next.After(end) {
+		if state := n.Step(n.now, n.Facts); state.Next.IsZero() || state.Next.After(end) {
 			n.now = end
-			return said
+			return state
 		}
 	}
 }
 
-// says advances the clock by d, and checks the state that the node then publishes.
-func (n *node) says(d time.Duration, want string) {
+// publishes advances the clock by d, and checks the state that the node then publishes.
+func (n *node) publishes(d time.Duration, want string) {
 	n.t.Helper()
-	said := n.after(d)
-	if got := describe(said); got != want {
+	state := n.after(d)
+	if got := describe(state); got != want {
 		n.t.Errorf("after %s it says %q, want %q", n.now.Sub(noon), got, want)
 	}
-	if said.Snapshot.Self != said.Standing {
-		n.t.Errorf("the election gets %+v, and the gossip %+v", said.Snapshot.Self, said.Standing)
+	if state.Snapshot.Self != state.Standing {
+		n.t.Errorf("the election gets %+v, and the gossip %+v", state.Snapshot.Self, state.Standing)
 	}
 }
 

@@ -103,8 +103,8 @@ type State struct {
 	proxyWatch     proxyWatch
 
 	sysctlsOffSince time.Time            // when the sysctls became a reason to rank lower; zero: they are not
-	accusation      accusation           // zero unless a peer has reported this node as failing
-	othersAccused   map[string]time.Time // when each other member became NotForwarding
+	failureReport   failureReport        // zero unless a peer has reported this node as failing
+	othersReported  map[string]time.Time // when each other member became NotForwarding
 
 	// The last decision, from RecordDecision.
 	decided  bool // RecordDecision has been called
@@ -149,7 +149,7 @@ func (s *State) Step(now time.Time, f Facts) SelfState {
 		s.self.Resuming = f.World.Presence(f.World.Node) == plan.Held
 		st.updateRejoin()
 		st.rank()
-		st.judgeNextHops()
+		st.classifyNextHops()
 		s.self.Snapshot = st.snapshot()
 		s.self.ServicesToProbe = st.servicesToProbe()
 	}
@@ -206,8 +206,8 @@ func (s *step) nextDeadline() time.Time {
 		s.proxyRankEnds(),                                        // DataPathDown ends
 		deadline(s.noNetworkSince, podNetworkGrace),              // NetworkUnavailable begins
 		deadline(s.sysctlsOffSince, sysctlGrace),                 // ForwardingOff begins
-		deadline(s.accusation.since, accusationHoldDown),         // NotForwarding may end
-		deadline(s.lastOtherAccused(), accusationHoldDown),       // NotForwarding may begin
+		deadline(s.failureReport.since, failureReportHoldDown),   // NotForwarding may end
+		deadline(s.lastOtherReported(), failureReportHoldDown),   // NotForwarding may begin
 		deadline(s.self.PromotionPendingSince, promotionTimeout), // a promotion stops waiting for its gossip ping
 		deadline(s.api.uplinkReturned, rejoinPeriod),             // Stranded ends
 	)
@@ -224,12 +224,12 @@ func EarliestAfter(now time.Time, times ...time.Time) (first time.Time) {
 	return first
 }
 
-// holdsSince returns the time at which a condition became true, given the previous result before
+// trueSince returns the time at which a condition became true, given the previous result before
 // and the condition's current value. That is before if the condition is still true, now if it has
 // just become true, and zero if it is false.
-func holdsSince(before time.Time, holds bool, now time.Time) time.Time {
+func trueSince(before time.Time, isTrue bool, now time.Time) time.Time {
 	switch {
-	case !holds:
+	case !isTrue:
 		return time.Time{}
 	case before.IsZero():
 		return now

@@ -27,21 +27,21 @@ func returned(t *testing.T) *node {
 
 func TestSettlingOutlastsALostAPIServer(t *testing.T) {
 	n := returned(t)
-	n.says(10*sec, "Serving Settling")
+	n.publishes(10*sec, "Serving Settling")
 	n.APILostAt = n.now
-	n.says(plan.NoAPIAfter-1, "Serving Settling")
-	n.says(1, "Serving NoAPI Settling")
-	n.says(25*sec-1, "Serving NoAPI Settling")
-	n.says(1, "Serving NoAPI Settling Stale")
+	n.publishes(plan.NoAPIAfter-1, "Serving Settling")
+	n.publishes(1, "Serving NoAPI Settling")
+	n.publishes(25*sec-1, "Serving NoAPI Settling")
+	n.publishes(1, "Serving NoAPI Settling Stale")
 	n.APILostAt = time.Time{}
-	n.says(0, "Serving")
+	n.publishes(0, "Serving")
 }
 
 func TestSettlingEndsIfNobodyHasAnAPIServer(t *testing.T) {
 	n := returned(t)
 	n.World.Members, n.APILostAt = clusterOf("nnn").Members, noon
-	n.says(30*sec-1, "Serving NoAPI Settling")
-	n.says(1, "Serving NoAPI")
+	n.publishes(30*sec-1, "Serving NoAPI Settling")
+	n.publishes(1, "Serving NoAPI")
 }
 
 func TestNodeThatLeftCleanlyServesOnceItForwards(t *testing.T) {
@@ -71,7 +71,7 @@ func TestNodeThatLeftCleanlyServesOnceItForwards(t *testing.T) {
 			n.RecordDecision([]plan.Verdict{{Address: address, Owner: "n1"}}, nil, plan.SysctlEffect{})
 			n.Forwards = true
 			c.edit(n)
-			n.says(sec, c.want)
+			n.publishes(sec, c.want)
 		})
 	}
 }
@@ -80,38 +80,38 @@ func TestLoneNodeSettlesUntilItMeetsAnother(t *testing.T) {
 	for settle, want := range map[time.Duration]string{30 * sec: "Serving Settling", 0: "Serving"} {
 		n := newNode(t, "y--", nil)
 		n.World.Config.Membership.Settle = settle
-		n.says(0, "Meeting")
+		n.publishes(0, "Meeting")
 		if due := n.now.Add(FirstContactTimeout); !n.self.Next.Equal(due) {
 			t.Errorf("the next step is due at %s, want %s", n.self.Next, due)
 		}
-		n.says(FirstContactTimeout-1, "Meeting")
-		n.says(time.Hour, want)
+		n.publishes(FirstContactTimeout-1, "Meeting")
+		n.publishes(time.Hour, want)
 		n.World.Members = clusterOf("yy-").Members
-		n.says(0, "Serving")
+		n.publishes(0, "Serving")
 	}
 }
 
 func TestStrandedNeedsBothLosses(t *testing.T) {
 	n := newNode(t, "yy-", nil)
 	n.World.Links = []plan.Link{{Findings: plan.Findings{NoGateway: true}}}
-	n.says(time.Minute, "Serving")
+	n.publishes(time.Minute, "Serving")
 	n.APILostAt = n.now
-	n.says(0, "Serving Stranded")
+	n.publishes(0, "Serving Stranded")
 	n.APILostAt = time.Time{}
-	n.says(rejoinPeriod-1, "Serving Stranded")
+	n.publishes(rejoinPeriod-1, "Serving Stranded")
 	if got := n.self.Snapshot.Confidence(); got != plan.Unsure {
 		t.Errorf("with a missing member it is %s", got)
 	}
-	n.says(1, "Serving")
+	n.publishes(1, "Serving")
 }
 
 func TestNotReadyCountsAfterAMinute(t *testing.T) {
 	n := newNode(t, "yyy", nil)
 	n.NotReady = true
-	n.says(time.Minute-1, "Serving")
-	n.says(1, "Serving NodeNotReady")
+	n.publishes(time.Minute-1, "Serving")
+	n.publishes(1, "Serving NodeNotReady")
 	n.NotReady = false
-	n.says(0, "Serving")
+	n.publishes(0, "Serving")
 }
 
 func TestProxyCannotFlap(t *testing.T) {
@@ -126,7 +126,7 @@ func TestProxyCannotFlap(t *testing.T) {
 		{Proxy{Health: Recovered, For: time.Minute}, up}, {Proxy{Health: Failing, For: 15 * sec}, down}, {Proxy{}, up},
 	} {
 		n.Proxy = step.proxy
-		n.says(time.Minute, step.want)
+		n.publishes(time.Minute, step.want)
 	}
 }
 
@@ -145,11 +145,11 @@ func TestMissingPodNetworkCountsAtOnceOnlyWithoutClients(t *testing.T) {
 			n.after(0)
 			n.RecordDecision(c.verdicts, c.peerings, plan.SysctlEffect{})
 			if n.World.Nodes[0].NetworkUnavailable = true; c.grace > 0 {
-				n.says(c.grace-1, "Serving")
+				n.publishes(c.grace-1, "Serving")
 			}
-			n.says(1, "Serving NetworkUnavailable")
+			n.publishes(1, "Serving NetworkUnavailable")
 			n.RecordDecision(atHome, nil, plan.SysctlEffect{}) // as the last resort
-			n.says(0, "Serving NetworkUnavailable")
+			n.publishes(0, "Serving NetworkUnavailable")
 		})
 	}
 }
@@ -159,64 +159,64 @@ func TestElectionGetsWhatIsPublished(t *testing.T) {
 	n.World.Config.Membership.Quorum = config.QuorumMajority
 	n.after(0)
 	n.World.Members = n.World.Members[:1]
-	said := n.after(0)
-	if own := said.Snapshot.Members[0]; said.Unfit != plan.NoQuorum || own.Standing != said.Standing {
-		t.Errorf("it publishes %+v, and is elected as %+v", said.Standing, own.Standing)
+	state := n.after(0)
+	if own := state.Snapshot.Members[0]; state.Unfit != plan.NoQuorum || own.Standing != state.Standing {
+		t.Errorf("it publishes %+v, and is elected as %+v", state.Standing, own.Standing)
 	}
-	if !strings.Contains(said.Reason, "minority") {
-		t.Errorf("the cause is %q", said.Reason)
+	if !strings.Contains(state.Reason, "minority") {
+		t.Errorf("the cause is %q", state.Reason)
 	}
 	if n.World.Members[0].Unfit != "" {
 		t.Error("it has changed its facts")
 	}
 }
 
-func TestPromotionWaitsUntilTheNodeIsHeard(t *testing.T) {
+func TestPromotionWaitsForAPingReply(t *testing.T) {
 	n := returned(t)
-	n.unheard = true
-	n.says(31*sec, "Serving Settling")
+	n.pingsLost = true
+	n.publishes(31*sec, "Serving Settling")
 	if got := n.self.PromotionPendingSince; !got.Equal(noon.Add(30 * sec)) {
 		t.Errorf("it asks for a ping since %s", got)
 	}
 	n.LastPingAnswered = n.self.PromotionPendingSince.Add(-1)
-	n.says(0, "Serving Settling")
+	n.publishes(0, "Serving Settling")
 	n.LastPingAnswered = n.self.PromotionPendingSince
-	n.says(0, "Serving")
+	n.publishes(0, "Serving")
 
 	n.APILostAt = n.now
-	n.says(time.Minute, "Serving NoAPI Stale")
+	n.publishes(time.Minute, "Serving NoAPI Stale")
 	n.APILostAt = time.Time{}
-	n.says(promotionTimeout-1, "Serving Stale")
-	n.says(1, "Serving") // the network may only allow TCP
+	n.publishes(promotionTimeout-1, "Serving Stale")
+	n.publishes(1, "Serving") // the network may only allow TCP
 }
 
 // The detector publishes Settling after a death notice, even if settling is disabled.
 func TestDeathIsADemotionWithoutSettling(t *testing.T) {
 	n := newNode(t, "yyy", nil)
-	n.World.Config.Membership.Settle, n.unheard = 0, true
-	n.says(sec, "Serving")
+	n.World.Config.Membership.Settle, n.pingsLost = 0, true
+	n.publishes(sec, "Serving")
 	n.World.Arrival.Deaths++
-	n.says(sec, "Serving Settling")
+	n.publishes(sec, "Serving Settling")
 	n.LastPingAnswered = n.now
-	n.says(0, "Serving")
+	n.publishes(0, "Serving")
 }
 
-func TestKeepingBeginsWhenHeardAndEndsWithADeath(t *testing.T) {
+func TestKeepingBeginsWithAPingReplyAndEndsWithADeath(t *testing.T) {
 	n := returned(t)
-	n.unheard = true
+	n.pingsLost = true
 	n.after(0)
-	n.says(sec, "Serving Settling")
+	n.publishes(sec, "Serving Settling")
 	if !n.RecordDecision(atHome, nil, plan.SysctlEffect{}) {
 		t.Error("it asks for no step")
 	}
-	n.says(sec, "Serving Settling")
+	n.publishes(sec, "Serving Settling")
 	if n.RecordDecision(atHome, nil, plan.SysctlEffect{}) {
 		t.Error("it asks for steps without end")
 	}
 	n.LastPingAnswered = n.now
-	n.says(sec, "Serving Keeping Settling")
+	n.publishes(sec, "Serving Keeping Settling")
 	n.World.Arrival.Deaths++
-	n.says(0, "Serving Settling")
+	n.publishes(0, "Serving Settling")
 }
 
 func TestKeepingLastsWhileTheEndOfSettlingWaits(t *testing.T) {
@@ -224,15 +224,15 @@ func TestKeepingLastsWhileTheEndOfSettlingWaits(t *testing.T) {
 	n.after(0)
 	n.after(0)
 	n.RecordDecision(atHome, nil, plan.SysctlEffect{})
-	n.says(sec, "Serving Keeping Settling")
-	n.unheard = true
-	n.says(30*sec, "Serving Keeping Settling")
+	n.publishes(sec, "Serving Keeping Settling")
+	n.pingsLost = true
+	n.publishes(30*sec, "Serving Keeping Settling")
 }
 
 func TestKeepingOutlivesARestart(t *testing.T) {
 	n := returned(t)
 	n.World.Members[0].Away, n.World.Members[0].Standing = true, plan.Standing{Settling: true, Keeping: true}
-	n.says(0, "Serving Keeping Settling")
+	n.publishes(0, "Serving Keeping Settling")
 }
 
 func TestDrainWaitsForEachHome(t *testing.T) {
@@ -240,14 +240,14 @@ func TestDrainWaitsForEachHome(t *testing.T) {
 	n.after(0)
 	n.RecordDecision(slices.Repeat(atHome, 2), nil, plan.SysctlEffect{})
 	n.World.Nodes[0].Drain = true
-	n.says(rehomeTimeout-1, "Rehoming")
+	n.publishes(rehomeTimeout-1, "Rehoming")
 	n.RecordDecision(atHome, nil, plan.SysctlEffect{})
-	n.says(rehomeTimeout-1, "Rehoming")
+	n.publishes(rehomeTimeout-1, "Rehoming")
 	n.RecordDecision(nil, nil, plan.SysctlEffect{})
-	n.says(homeSpreadDelay-1, "Rehoming")
-	n.says(1, "Drained")
+	n.publishes(homeSpreadDelay-1, "Rehoming")
+	n.publishes(1, "Drained")
 	n.World.Nodes[0].Drain = false
-	n.says(0, "Serving")
+	n.publishes(0, "Serving")
 }
 
 func TestStop(t *testing.T) {
@@ -259,8 +259,8 @@ func TestStop(t *testing.T) {
 		n := newNode(t, c.nodes, nil)
 		n.World.Nodes[0].Drain = c.drained
 		passive := n.after(0).Passive
-		if said := n.Stop(n.now, c.holdable); said.Phase != c.want || said.Passive != passive {
-			t.Errorf("%+v: %s, passive: %t", c, said.Phase, said.Passive)
+		if state := n.Stop(n.now, c.holdable); state.Phase != c.want || state.Passive != passive {
+			t.Errorf("%+v: %s, passive: %t", c, state.Phase, state.Passive)
 		}
 	}
 }
@@ -279,8 +279,8 @@ func TestNodeThatWasCutOffAnnouncesAgainWhenItHasRegrouped(t *testing.T) {
 		n.World = clusterOf(c.during)
 		n.after(time.Minute)
 		n.World = clusterOf(c.after)
-		if said := n.after(0); said.Snapshot.Returns != 1 || c.wait > 0 && n.after(c.wait-1).Reannouncements != 0 {
-			t.Errorf("%s: too early, it has %d returns and %d repeats", name, said.Snapshot.Returns, n.self.Reannouncements)
+		if state := n.after(0); state.Snapshot.Returns != 1 || c.wait > 0 && n.after(c.wait-1).Reannouncements != 0 {
+			t.Errorf("%s: too early, it has %d returns and %d repeats", name, state.Snapshot.Returns, n.self.Reannouncements)
 		}
 		if first, later := n.after(1).Reannouncements, n.after(time.Hour).Reannouncements; first != 1 || later != 1 {
 			t.Errorf("%s: %d repeats in time, and %d in the end", name, first, later)
@@ -310,10 +310,10 @@ func TestPhaseTableInTheReadmeIsCurrent(t *testing.T) {
 			from = append(from, p.String())
 		}
 		publishes := "its rank"
-		switch said := (SelfState{Phase: row.to}); {
+		switch state := (SelfState{Phase: row.to}); {
 		case !row.to.takesPart():
 			publishes = "that it is passive"
-		case said.Draining():
+		case state.Draining():
 			publishes += ", and that it drains"
 		case row.to == Restarting:
 			publishes += ", and that it restarts"

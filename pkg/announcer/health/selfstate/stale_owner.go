@@ -65,8 +65,8 @@ func (offered offers) update(now time.Time, s plan.Snapshot, before, after []pla
 func (s *step) unaware() (nodes map[netip.Addr]string) {
 	withoutAPI := plan.MemberNames(s.World.Members, func(m *plan.Member) bool { return m.NoAPI && !m.Away })
 	for address, o := range s.offers {
-		knowsBetter := withoutAPI[o.node] && s.APILostAt.IsZero()
-		timedOut := knowsBetter && s.lasted(o.since, offerTimeout)
+		hasNewerData := withoutAPI[o.node] && s.APILostAt.IsZero()
+		timedOut := hasNewerData && s.lasted(o.since, offerTimeout)
 		switch {
 		case o.passedOver && !withoutAPI[o.node]:
 			delete(s.offers, address)

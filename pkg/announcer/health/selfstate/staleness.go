@@ -52,10 +52,10 @@ func (s *step) updateAPITimes() {
 	case s.lacksAPI() && s.lasted(a.cutOffSince, plan.NoAPIAfter):
 		a.lastIsolated = s.now
 	}
-	a.cutOffSince = holdsSince(a.cutOffSince, s.rejoin.connectedSince.IsZero(), s.now)
-	a.majoritySince = holdsSince(a.majoritySince, s.apiLead() > 0, s.now)
+	a.cutOffSince = trueSince(a.cutOffSince, s.rejoin.connectedSince.IsZero(), s.now)
+	a.majoritySince = trueSince(a.majoritySince, s.apiLead() > 0, s.now)
 	// lacksAPI becomes true only after plan.NoAPIAfter, so the loss began that much earlier.
-	a.lackingSince = holdsSince(a.lackingSince, s.lacksAPI(), s.now.Add(-plan.NoAPIAfter))
+	a.lackingSince = trueSince(a.lackingSince, s.lacksAPI(), s.now.Add(-plan.NoAPIAfter))
 	hadNoUplink := a.noUplink
 	a.noUplink = !s.APILostAt.IsZero() && slices.ContainsFunc(s.World.Links, func(l plan.Link) bool { return l.NoGateway })
 	if hadNoUplink && !a.noUplink {

@@ -51,32 +51,32 @@ func TestWhoIsAwaited(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := coldStart(t, c.history, Condition{})
 			c.before(n)
-			if said := n.after(0); len(said.KubeletsToProbe) > 0 {
-				if said.Phase != Awaiting {
-					t.Errorf("it is %s before it has asked the machines", said.Phase)
+			if state := n.after(0); len(state.KubeletsToProbe) > 0 {
+				if state.Phase != Awaiting {
+					t.Errorf("it is %s before it has asked the machines", state.Phase)
 				}
 				n.Kubelets = map[string][]plan.Link{}
-				for _, name := range said.KubeletsToProbe {
+				for _, name := range state.KubeletsToProbe {
 					n.Kubelets[name] = []plan.Link{{}}
 				}
 			}
 			c.after(n)
 			n.after(c.at)
-			said := n.after(0)
+			state := n.after(0)
 			var got, alive []string
-			for _, m := range said.Snapshot.Awaited {
+			for _, m := range state.Snapshot.Awaited {
 				if got = append(got, m.Name+strings.Repeat("+", len(m.Links))); m.Links != nil {
 					alive = append(alive, m.Name)
 				}
 			}
-			if said.Phase != Serving || strings.Join(got, " ") != c.want || strings.Join(said.KubeletsToProbe, " ") != strings.Join(alive, " ") {
-				t.Errorf("it is %s, awaits %v and asks %v; want %q", said.Phase, got, said.KubeletsToProbe, c.want)
+			if state.Phase != Serving || strings.Join(got, " ") != c.want || strings.Join(state.KubeletsToProbe, " ") != strings.Join(alive, " ") {
+				t.Errorf("it is %s, awaits %v and asks %v; want %q", state.Phase, got, state.KubeletsToProbe, c.want)
 			}
 		})
 	}
 }
 
-func TestAwaitedMachineNeedNotSettle(t *testing.T) {
+func TestAwaitedNodeNeedNotSettle(t *testing.T) {
 	for _, c := range []struct {
 		home, status string
 		history      settling.History
@@ -85,6 +85,6 @@ func TestAwaitedMachineNeedNotSettle(t *testing.T) {
 		n := coldStart(t, c.history, Condition{Status: c.status})
 		n.World.Members, n.World.Arrival.Preceded = clusterOf("yyy").Members, true
 		n.World.Services[0].Homes = config.Homes{{Node: c.home}}
-		n.says(0, c.want)
+		n.publishes(0, c.want)
 	}
 }

@@ -126,7 +126,7 @@ var table = []transition{
 // Step advances the hold-down state machine with the observed state, and returns the result. The
 // first call marks the moment when the announcer joins the election.
 func (s *State) Step(now time.Time, f Facts) Result {
-	st := &step{State: s, now: now, facts: f}
+	st := &step{State: s, now: now, inputs: f}
 	if s.phase == Starting {
 		s.deaths = f.Deaths // earlier deaths do not count, because the process owned nothing
 		s.clean = s.history.leftCleanly(f.Settle)
@@ -152,7 +152,7 @@ func (s *State) Step(now time.Time, f Facts) Result {
 type step struct {
 	*State
 	now    time.Time
-	facts  Facts
+	inputs Facts
 	result Result
 }
 
@@ -170,17 +170,17 @@ func (s *step) advance() bool {
 
 // Guards for table. The text of each row describes its guard.
 
-func (s *step) stops() bool        { return s.facts.Stopping }
-func (s *step) runs() bool         { return !s.facts.Stopping }
-func (s *step) resumes() bool      { return s.runs() && s.facts.Resumed }
-func (s *step) preceded() bool     { return s.facts.Preceded }
-func (s *step) died() bool         { return s.deaths < s.facts.Deaths }
-func (s *step) settlePassed() bool { return s.now.Sub(s.joined) >= s.facts.Settle }
+func (s *step) stops() bool        { return s.inputs.Stopping }
+func (s *step) runs() bool         { return !s.inputs.Stopping }
+func (s *step) resumes() bool      { return s.runs() && s.inputs.Resumed }
+func (s *step) preceded() bool     { return s.inputs.Preceded }
+func (s *step) died() bool         { return s.deaths < s.inputs.Deaths }
+func (s *step) settlePassed() bool { return s.now.Sub(s.joined) >= s.inputs.Settle }
 func (s *step) waitOver() bool     { return !s.now.Before(s.waitEnds) }
 
-func (s *step) backFromCleanStop() bool { return s.clean && s.facts.Fit }
+func (s *step) backFromCleanStop() bool { return s.clean && s.inputs.Fit }
 
-func (s *step) precededLate() bool { return s.preceded() && s.facts.InMajority >= founderServingDelay }
+func (s *step) precededLate() bool { return s.preceded() && s.inputs.InMajority >= founderServingDelay }
 
 // founds reports whether the announcer may skip the hold-down because it starts in a new cluster
 // and has not been flapping.
@@ -194,7 +194,7 @@ func (s *step) founds() bool {
 
 // shortWait returns the length of a shortened hold-down, three times Settle. It applies when IPs
 // should soon be spread evenly again.
-func (s *step) shortWait() time.Duration { return 3 * s.facts.Settle }
+func (s *step) shortWait() time.Duration { return 3 * s.inputs.Settle }
 
 // waitsTooLong reports whether the current hold-down should be shortened. If half of the members
 // are settling, the cause is not this node, and the others would carry too much load. And if this
@@ -204,7 +204,7 @@ func (s *step) waitsTooLong() bool { return s.shortenedEnd().Before(s.waitEnds) 
 // shortenedEnd returns when the hold-down would end if it were shortened, or waitEnds if there is
 // no reason to shorten it.
 func (s *step) shortenedEnd() time.Time {
-	switch f := s.facts; {
+	switch f := s.inputs; {
 	case f.Covered && !s.history.Chronic(s.now):
 		return s.waitBegan.Add(s.shortWait()) // regardless of when Covered became true
 	case f.Settling > 1 && 2*f.Settling >= f.Members:
@@ -226,7 +226,7 @@ func (s *step) beginWait() {
 	s.result.Began = true
 	s.result.Departures = s.history.Departures(s.now)
 	s.waitBegan = s.now
-	if until := s.now.Add(s.history.Wait(s.now, s.facts.Settle)); until.After(s.waitEnds) {
+	if until := s.now.Add(s.history.Wait(s.now, s.inputs.Settle)); until.After(s.waitEnds) {
 		s.waitEnds = until
 	}
 	s.result.Wait = s.waitEnds.Sub(s.now)
@@ -243,7 +243,7 @@ func (s *step) join() {
 func (s *step) joinLate() {
 	s.join()
 	s.beginWait()
-	s.readyAt = s.now.Add(s.facts.Settle)
+	s.readyAt = s.now.Add(s.inputs.Settle)
 }
 
 // resume records a start after which the node still has its IPs. Such a restart is not a departure,
@@ -252,7 +252,7 @@ func (s *step) joinLate() {
 func (s *step) resume() {
 	s.joined = s.now
 	if s.preceded() {
-		s.readyAt = s.now.Add(s.facts.Settle)
+		s.readyAt = s.now.Add(s.inputs.Settle)
 	}
 	if last := len(s.history) - 1; last >= 0 && s.history[last].Kind == Stop {
 		s.history = s.history[:last]

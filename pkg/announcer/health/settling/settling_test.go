@@ -15,7 +15,7 @@ type node struct {
 	*State
 	now    time.Time
 	stored History
-	facts  Facts
+	inputs Facts
 	last   Result
 }
 
@@ -23,26 +23,26 @@ func newNode(f Facts) *node { return (&node{now: noon}).start(f) }
 
 // start starts another process a second later, and lets it take part.
 func (n *node) start(f Facts) *node {
-	n.now, n.facts = n.now.Add(time.Second), f
-	n.facts.Settle, n.State = settle, New(n.now, n.stored)
+	n.now, n.inputs = n.now.Add(time.Second), f
+	n.inputs.Settle, n.State = settle, New(n.now, n.stored)
 	return n.after(0)
 }
 
 func (n *node) after(d time.Duration) *node {
 	n.now = n.now.Add(d)
-	if n.last = n.Step(n.now, n.facts); n.last.History != nil {
+	if n.last = n.Step(n.now, n.inputs); n.last.History != nil {
 		n.stored = n.last.History
 	}
 	return n
 }
 
 func (n *node) die() *node {
-	n.facts.Deaths++
+	n.inputs.Deaths++
 	return n.after(0)
 }
 
 func (n *node) stop() {
-	n.facts.Stopping = true
+	n.inputs.Stopping = true
 	n.after(0)
 }
 
@@ -62,7 +62,7 @@ func TestFounderDoesNotSettle(t *testing.T) {
 	n := newNode(Facts{})
 	n.want(t, Founding, settle, 0)
 	n.after(settle).want(t, Established, 0, 0)
-	n.facts.Preceded = true
+	n.inputs.Preceded = true
 	n.after(0).want(t, Established, 0, 0)
 }
 
@@ -75,18 +75,18 @@ func TestJoinerSettles(t *testing.T) {
 
 func TestFounderSettlesWhenItMeetsAnEstablishedMember(t *testing.T) {
 	n := newNode(Facts{})
-	n.facts.Preceded = true
+	n.inputs.Preceded = true
 	n.after(5*time.Second).want(t, Settling, settle, 0)
 	n.after(settle).want(t, Established, 0, 0)
 }
 
 func TestFounderThatServesWithAMajorityDoesNotSettle(t *testing.T) {
 	n := newNode(Facts{})
-	n.facts.InMajority, n.facts.Preceded = founderServingDelay-1, true
+	n.inputs.InMajority, n.inputs.Preceded = founderServingDelay-1, true
 	n.after(0).want(t, Settling, settle, 0)
 
 	n = newNode(Facts{})
-	n.facts.InMajority, n.facts.Preceded = founderServingDelay, true
+	n.inputs.InMajority, n.inputs.Preceded = founderServingDelay, true
 	n.after(0).want(t, Established, 0, 0)
 }
 
@@ -151,7 +151,7 @@ func TestFitNodeEndsItsWaitOnlyAfterACleanStop(t *testing.T) {
 			n := newNode(late)
 			c.before(n)
 			n.start(late).want(t, Settling, n.stored.Wait(n.now, settle), settle)
-			if n.facts.Fit = true; n.after(0).last.Settling == c.ends || n.last.ReadyAt != n.now.Add(settle) {
+			if n.inputs.Fit = true; n.after(0).last.Settling == c.ends || n.last.ReadyAt != n.now.Add(settle) {
 				t.Errorf("once it is fit: %+v", n.last)
 			}
 			if n.die(); !n.last.Settling {
@@ -179,10 +179,10 @@ func TestAnnouncerThatNeverTookPartLeavesNoTrace(t *testing.T) {
 
 func TestLongWaitIsShortened(t *testing.T) {
 	for _, c := range []struct {
-		what  string
-		facts Facts
-		age   time.Duration // of its first death
-		want  time.Duration
+		what   string
+		inputs Facts
+		age    time.Duration // of its first death
+		want   time.Duration
 	}{
 		{"one of two settles", Facts{Members: 2, Settling: 1}, 0, time.Hour},
 		{"the only one settles", Facts{Members: 1, Settling: 1}, 0, time.Hour},
@@ -193,8 +193,8 @@ func TestLongWaitIsShortened(t *testing.T) {
 		{"it has stand-ins, and its trouble is old", Facts{Covered: true}, 91 * time.Minute, time.Hour},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			n := newNode(c.facts).after(time.Hour).die().after(c.age)
-			n.facts.Deaths += 4
+			n := newNode(c.inputs).after(time.Hour).die().after(c.age)
+			n.inputs.Deaths += 4
 			n.after(0).want(t, Settling, c.want, 0)
 			if n.last.Wait != c.want || n.after(time.Minute).last.Wait != 0 {
 				t.Errorf("the wait is not told exactly once: %+v", n.last)
@@ -223,7 +223,7 @@ func TestFirstProcessLeavesARecordAlsoIfItResumes(t *testing.T) {
 	}
 }
 
-func TestTroubleBecomesChronicAndIsForgotten(t *testing.T) {
+func TestFailuresBecomeChronicAndExpire(t *testing.T) {
 	h := History{{noon, Start}, {noon, Death}}
 	for hours, want := range []bool{false, false, true, true, true, true, false} {
 		if got := h.Chronic(noon.Add(time.Duration(hours) * time.Hour)); got != want {
@@ -246,8 +246,8 @@ func TestStateTableInTheReadmeIsCurrent(t *testing.T) {
 
 func TestWaitIsShortenedFromItsStart(t *testing.T) {
 	n := newNode(Facts{}).after(time.Hour)
-	n.facts.Deaths += 4
+	n.inputs.Deaths += 4
 	n.after(0).after(20 * time.Second)
-	n.facts.Covered = true
+	n.inputs.Covered = true
 	n.after(0).want(t, Settling, 3*settle-20*time.Second, 0)
 }

@@ -19,7 +19,7 @@ const (
 	synsThroughSuspect = 32
 )
 
-// A WitnessCheck determines whether a node whose announcer runs is at fault for failed SYN probes.
+// A PeerCheck determines whether a node whose announcer runs is at fault for failed SYN probes.
 // The zero value is ready to use. Moving the node's IPs involves three nodes, and each step is
 // gossiped:
 //
@@ -30,25 +30,25 @@ const (
 //     owner as failing. evidence.go defines which Services and candidates count.
 //  3. The owner lowers its own rank: see package selfstate. The peers keep probing through it, and
 //     clear it once any Service responds.
-type WitnessCheck struct {
+type PeerCheck struct {
 	suspect Suspect
 	due     time.Time // when the next probe round is due; zero: at once
 
-	against   int                   // consecutive rounds in which only the suspect failed
+	failures  int                   // consecutive rounds in which only the suspect failed
 	allFailed bool                  // in some round, probes failed through every node
 	backoff   time.Duration         // the delay after the last round that did not count against the suspect
 	report    plan.ForwardingReport // the report to gossip; zero: none
 }
 
-// A WitnessTrial lists the SYNs of one probe round. They are sent all at once, together with hellos
+// A PeerRound lists the SYNs of one probe round. They are sent all at once, together with hellos
 // to the suspect.
-type WitnessTrial struct {
+type PeerRound struct {
 	Targets  []Target
 	Controls []Control
 }
 
 // SYNs returns the targets, followed by the controls.
-func (t WitnessTrial) SYNs() []Target {
+func (t PeerRound) SYNs() []Target {
 	syns := slices.Clone(t.Targets)
 	for _, c := range t.Controls {
 		syns = append(syns, c.Target)
@@ -58,13 +58,13 @@ func (t WitnessTrial) SYNs() []Target {
 
 // Update replaces the description of the suspect. A change of RankedDown restarts the check, and a
 // new reporter or target makes the next probe round due at once.
-func (w *WitnessCheck) Update(u Suspect) {
+func (w *PeerCheck) Update(u Suspect) {
 	isNew := func(t Target) bool {
 		return !slices.ContainsFunc(w.suspect.Targets, func(known Target) bool { return known.To == t.To })
 	}
 	switch {
 	case u.RankedDown != w.suspect.RankedDown:
-		*w = WitnessCheck{}
+		*w = PeerCheck{}
 	case len(u.SuspectedBy) > len(w.suspect.SuspectedBy), slices.ContainsFunc(u.Targets, isNew):
 		w.due = time.Time{}
 		w.backoff = 0
@@ -74,15 +74,15 @@ func (w *WitnessCheck) Update(u Suspect) {
 
 // Next returns the next probe round, and whether it is due. The caller must record the round's
 // result before it calls Next again.
-func (w *WitnessCheck) Next(now time.Time) (WitnessTrial, bool) {
+func (w *PeerCheck) Next(now time.Time) (PeerRound, bool) {
 	if now.Before(w.due) {
-		return WitnessTrial{}, false
+		return PeerRound{}, false
 	}
 	u := &w.suspect
 	if u.RankedDown {
-		return WitnessTrial{Targets: repeated(u.Targets, synsPerRetry)}, true
+		return PeerRound{Targets: repeated(u.Targets, synsPerRetry)}, true
 	}
-	return WitnessTrial{repeated(u.Targets, synsThroughSuspect), repeated(u.Controls, synsPerRetry)}, true
+	return PeerRound{repeated(u.Targets, synsThroughSuspect), repeated(u.Controls, synsPerRetry)}, true
 }
 
 // repeated concatenates copies of list until the result has at least n entries. It returns nil for
@@ -95,10 +95,10 @@ func repeated[T any](list []T, n int) []T {
 }
 
 // Record applies the result of a probe round, updates the report to gossip, and schedules the next
-// round. outcomes is in the order of t.SYNs. The boolean is true if the suspect replied to a hello.
+// round. outcomes is in the order of t.SYNs. replied is true if the suspect replied to a hello.
 // If not, the node is paused or its interface has failed, which other checks handle, so the round
 // does not count against it.
-func (w *WitnessCheck) Record(now time.Time, t WitnessTrial, outcomes []PortResult, heard bool) {
+func (w *PeerCheck) Record(now time.Time, t PeerRound, outcomes []PortResult, replied bool) {
 	answers := w.anyAnswer(t.Targets, outcomes)
 	control := slices.Index(outcomes[len(t.Targets):], Open)
 	onlyOthersAnswer := !answers && control >= 0
@@ -110,15 +110,15 @@ func (w *WitnessCheck) Record(now time.Time, t WitnessTrial, outcomes []PortResu
 			w.report = plan.ForwardingReport{Kind: plan.ReportCleared, Node: w.suspect.Name}
 		}
 		w.due = now.Add(baselineInterval)
-	case onlyOthersAnswer && heard:
-		w.against++
-		if w.against >= w.threshold() {
+	case onlyOthersAnswer && replied:
+		w.failures++
+		if w.failures >= w.threshold() {
 			c := t.Controls[control]
 			w.report = plan.ForwardingReport{Kind: plan.ReportAccused, Node: w.suspect.Name, Target: c.To, Control: c.Node}
 			w.due = now.Add(minBaselineRetry)
 		}
 	default:
-		w.against = 0
+		w.failures = 0
 		w.backoff = min(max(2*w.backoff, minBaselineRetry), maxBaselineInterval)
 		w.due = now.Add(w.backoff)
 	}
@@ -126,7 +126,7 @@ func (w *WitnessCheck) Record(now time.Time, t WitnessTrial, outcomes []PortResu
 
 // threshold returns the number of consecutive failed probe rounds after which the suspect is
 // reported as failing.
-func (w *WitnessCheck) threshold() int {
+func (w *PeerCheck) threshold() int {
 	if w.suspect.HasAnswered && !w.allFailed {
 		return failureThreshold
 	}
@@ -135,7 +135,7 @@ func (w *WitnessCheck) threshold() int {
 
 // anyAnswer reports whether any SYN through the suspect reached a pod. outcomes[i] is the result
 // for targets[i].
-func (w *WitnessCheck) anyAnswer(targets []Target, outcomes []PortResult) bool {
+func (w *PeerCheck) anyAnswer(targets []Target, outcomes []PortResult) bool {
 	for i, target := range targets {
 		// A pod that refuses, as in a rollout, has been reached.
 		podRefused := outcomes[i] == Closed || (outcomes[i] == Rejected && w.suspect.OnHost[target.To.Addr()])
@@ -148,4 +148,4 @@ func (w *WitnessCheck) anyAnswer(targets []Target, outcomes []PortResult) bool {
 
 // Report returns the report to gossip, that the suspect is failing or has recovered, and whether
 // there is one.
-func (w *WitnessCheck) Report() (plan.ForwardingReport, bool) { return w.report, w.report.Kind != "" }
+func (w *PeerCheck) Report() (plan.ForwardingReport, bool) { return w.report, w.report.Kind != "" }

@@ -13,18 +13,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// maxTrialsPerRound limits how many probe rounds on packet sockets start in one tick. It bounds a
+// maxRoundsPerTick limits how many probe rounds on packet sockets start in one tick. It bounds a
 // node's probe traffic, however many announcers are down.
-const maxTrialsPerRound = 8
+const maxRoundsPerTick = 8
 
-// trials contains this node's checks of other nodes and their stand-ins. Each probe round waits for
+// checkSet contains this node's checks of other nodes and their stand-ins. Each probe round waits for
 // replies in its own goroutine, but only Run's goroutine modifies a check.
-type trials struct {
+type checkSet struct {
 	nodeChecks       []*nodeCheck // sorted by name
 	forwardingChecks []*forwardingCheck
 	macChecks        []*macCheck
 	standInChecks    []*standInCheck
-	witnessChecks    []*witnessCheck
+	peerChecks       []*peerCheck
 	standsIn         bool // this node stands in for some address
 
 	// Cursors into nodeChecks.
@@ -33,7 +33,7 @@ type trials struct {
 	// Cursors into the concatenation of forwardingChecks, macChecks and standInChecks.
 	heldCursor, baselineCursor cursor
 
-	witnessCursor cursor // into witnessChecks
+	peerCursor cursor // into peerChecks
 
 	running sync.WaitGroup // the probe rounds in progress
 	done    chan func()    // a finished round sends the function that records its result
@@ -71,13 +71,13 @@ type standInCheck struct {
 	busy    bool // a probe round is running
 }
 
-func newTrials() *trials { return &trials{done: make(chan func())} }
+func newCheckSet() *checkSet { return &checkSet{done: make(chan func())} }
 
 // update syncs all lists with the checks that this node must run according to d. Existing checks
 // keep their state.
-func (t *trials) update(d *decision) {
+func (t *checkSet) update(d *decision) {
 	t.updateNodeChecks(d)
-	t.updateWitnessChecks(d)
+	t.updatePeerChecks(d)
 	var forwardingChecks []*forwardingCheck
 	var macChecks []*macCheck
 	for _, o := range healthcheck.Owners(d.Snapshot, d.verdicts) {
@@ -109,20 +109,20 @@ func findOrNew[T any](known []*T, is func(*T) bool) *T {
 	return new(T)
 }
 
-// startTrials starts up to maxTrialsPerRound due probe rounds of the forwarding, MAC and stand-in
+// startRounds starts up to maxRoundsPerTick due probe rounds of the forwarding, MAC and stand-in
 // checks. Checks of nodes whose announcer is down take priority over baselines.
-func (r *runState) startTrials(ctx context.Context, now time.Time) {
-	t := r.trials
+func (r *runState) startRounds(ctx context.Context, now time.Time) {
+	t := r.checks
 	started := 0
 	start := func(held bool, next *cursor) {
 		for i := range next.over(len(t.forwardingChecks) + len(t.macChecks) + len(t.standInChecks)) {
-			if started == maxTrialsPerRound {
+			if started == maxRoundsPerTick {
 				return
 			}
-			if t.checksHold(i) != held {
+			if t.targetIsHeld(i) != held {
 				continue
 			}
-			wasDue := r.startTrial(ctx, now, i)
+			wasDue := r.startRound(ctx, now, i)
 			if wasDue {
 				started++
 			}
@@ -132,9 +132,9 @@ func (r *runState) startTrials(ctx context.Context, now time.Time) {
 	start(false, &t.baselineCursor)
 }
 
-// checksHold reports whether check i concerns a node whose announcer is down. i indexes the
+// targetIsHeld reports whether check i concerns a node whose announcer is down. i indexes the
 // concatenation of forwardingChecks, macChecks and standInChecks.
-func (t *trials) checksHold(i int) bool {
+func (t *checkSet) targetIsHeld(i int) bool {
 	switch {
 	case i < len(t.forwardingChecks):
 		return t.forwardingChecks[i].owner.Away
@@ -144,27 +144,27 @@ func (t *trials) checksHold(i int) bool {
 	return true // only such a node has a stand-in
 }
 
-// startTrial starts a probe round of check i if one is due, and reports whether it did. i indexes
+// startRound starts a probe round of check i if one is due, and reports whether it did. i indexes
 // the concatenation of forwardingChecks, macChecks and standInChecks.
-func (r *runState) startTrial(ctx context.Context, now time.Time, i int) bool {
-	t := r.trials
+func (r *runState) startRound(ctx context.Context, now time.Time, i int) bool {
+	t := r.checks
 	if i < len(t.forwardingChecks) {
-		return r.startForwardingTrial(ctx, now, t.forwardingChecks[i])
+		return r.startForwardingRound(ctx, now, t.forwardingChecks[i])
 	}
 	i -= len(t.forwardingChecks)
 	if i < len(t.macChecks) {
-		return r.startMACTrial(ctx, now, t.macChecks[i])
+		return r.startMACRound(ctx, now, t.macChecks[i])
 	}
-	return r.startStandInTrial(ctx, now, t.standInChecks[i-len(t.macChecks)])
+	return r.startStandInRound(ctx, now, t.standInChecks[i-len(t.macChecks)])
 }
 
-// start runs one probe round. It calls probe in a new goroutine, with a timeout of TrialTimeout.
+// start runs one probe round. It calls probe in a new goroutine, with a timeout of ProbeTimeout.
 // probe returns a function that records the result, which is then called in Run's goroutine. *busy
 // is true until then.
-func (t *trials) start(ctx context.Context, busy *bool, probe func(context.Context) (record func())) {
+func (t *checkSet) start(ctx context.Context, busy *bool, probe func(context.Context) (record func())) {
 	*busy = true
 	t.running.Go(func() {
-		waiting, cancel := context.WithTimeout(ctx, healthcheck.TrialTimeout)
+		waiting, cancel := context.WithTimeout(ctx, healthcheck.ProbeTimeout)
 		record := probe(waiting)
 		cancel()
 		finish := func() {
@@ -178,10 +178,10 @@ func (t *trials) start(ctx context.Context, busy *bool, probe func(context.Conte
 	})
 }
 
-// startForwardingTrial starts a round of SYN probes through an owner if a round is due, and reports
+// startForwardingRound starts a round of SYN probes through an owner if a round is due, and reports
 // whether it did. If the check then fails while the owner's announcer is down, the owner's IPs fail
 // over.
-func (r *runState) startForwardingTrial(ctx context.Context, now time.Time, h *forwardingCheck) bool {
+func (r *runState) startForwardingRound(ctx context.Context, now time.Time, h *forwardingCheck) bool {
 	if h.busy {
 		return false
 	}
@@ -191,16 +191,16 @@ func (r *runState) startForwardingTrial(ctx context.Context, now time.Time, h *f
 	}
 	name := h.owner.Name
 	own := r.decision.ownAddresses()
-	r.trials.start(ctx, &h.busy, func(ctx context.Context) func() {
+	r.checks.start(ctx, &h.busy, func(ctx context.Context) func() {
 		outcomes := r.probeTargets(ctx, syns, own)
 		return func() {
-			signs := healthcheck.ForwardingResult{Kubernetes: r.trials.nodeCheckOf(name).LastResult()}
+			signs := healthcheck.ForwardingResult{Kubernetes: r.checks.nodeCheckOf(name).LastResult()}
 			if i := slices.Index(outcomes, healthcheck.Open); i >= 0 {
 				signs.Forwarded = syns[i].To
 			}
 			why, ends := h.Record(time.Now(), h.owner, signs)
 			// The check may have been reassigned to another node during the round.
-			if ends && slices.Contains(r.trials.forwardingChecks, h) {
+			if ends && slices.Contains(r.checks.forwardingChecks, h) {
 				r.o.Release(name, why)
 			}
 		}
@@ -211,20 +211,20 @@ func (r *runState) startForwardingTrial(ctx context.Context, now time.Time, h *f
 // probeTargets sends a SYN to each target in parallel, and returns the outcomes in the same order
 // once all have replied or ctx is done. own contains this node's fallback source addresses.
 func (p *Prober) probeTargets(ctx context.Context, syns []healthcheck.Target, own []netip.Addr) []healthcheck.PortResult {
-	var asking sync.WaitGroup
+	var probing sync.WaitGroup
 	outcomes := make([]healthcheck.PortResult, len(syns))
 	for i, target := range syns {
 		if w := p.connOf(target.Link); w != nil {
-			asking.Go(func() { outcomes[i], _ = w.probeSYN(ctx, target.MAC, target.To, own) }) // a send error counts as a timeout
+			probing.Go(func() { outcomes[i], _ = w.probeSYN(ctx, target.MAC, target.To, own) }) // a send error counts as a timeout
 		}
 	}
-	asking.Wait()
+	probing.Wait()
 	return outcomes
 }
 
-// startStandInTrial starts a round that tests a stand-in's proxy ARP replies if a round is due, and
+// startStandInRound starts a round that tests a stand-in's proxy ARP replies if a round is due, and
 // reports whether it did. If the check then fails, the owner's IPs fail over.
-func (r *runState) startStandInTrial(ctx context.Context, now time.Time, a *standInCheck) bool {
+func (r *runState) startStandInRound(ctx context.Context, now time.Time, a *standInCheck) bool {
 	standIn := a.standIn
 	l := r.links[standIn.Link.Index]
 	hasConn := l != nil && l.conn != nil
@@ -233,12 +233,12 @@ func (r *runState) startStandInTrial(ctx context.Context, now time.Time, a *stan
 		return false
 	}
 	w := l.conn
-	r.trials.start(ctx, &a.busy, func(ctx context.Context) func() {
-		heard, reply := w.probeStandIn(ctx, standIn)
+	r.checks.start(ctx, &a.busy, func(ctx context.Context) func() {
+		replied, reply := w.probeStandIn(ctx, standIn)
 		return func() {
-			ends, dropped := a.Record(time.Now(), heard, reply)
+			ends, dropped := a.Record(time.Now(), replied, reply)
 			if dropped {
-				l.monitor.StandInUnheard()
+				l.monitor.RecordStandInDropped()
 			}
 			if ends {
 				r.o.Release(standIn.Owner, detector.StandInUnheard)
@@ -252,16 +252,16 @@ func (r *runState) startStandInTrial(ctx context.Context, now time.Time, a *stan
 // whether it stands in for that IP. If the node denies that, another node may respond, so the
 // request is also broadcast. It returns whether an ARP or NDP reply arrived, and the reply to the
 // hello.
-func (lc *linkConn) probeStandIn(ctx context.Context, s healthcheck.StandIn) (heard bool, reply healthcheck.Reply) {
+func (lc *linkConn) probeStandIn(ctx context.Context, s healthcheck.StandIn) (replied bool, reply healthcheck.Reply) {
 	confirmation := answer{mac: s.MAC, note: noteOf(s.Address)}
 	denial := answer{mac: s.MAC}
 	answers, stop := lc.listen(func(a answer) bool { return a.address == s.Address || a == confirmation || a == denial })
 	defer stop()
-	for range healthcheck.ProbesPerTrial {
+	for range healthcheck.ProbesPerRound {
 		lc.sendQuery(s.MAC, s.Address)
 	}
 	lc.sendHello(s.MAC, confirmation.note)
-	askedAll := false
+	broadcast := false
 	for {
 		a, ok := nextAnswer(ctx, answers)
 		switch {
@@ -269,13 +269,13 @@ func (lc *linkConn) probeStandIn(ctx context.Context, s healthcheck.StandIn) (he
 			return false, reply
 		case a == confirmation:
 			reply = healthcheck.Confirms
-		case a != denial && askedAll:
+		case a != denial && broadcast:
 			return true, healthcheck.Denies // the answer may be another node's
 		case a != denial:
 			return true, reply
 		case reply == healthcheck.NoReply: // the reply to another hello looks the same
 			reply = healthcheck.Denies
-			askedAll = true
+			broadcast = true
 			lc.sendQuery("", s.Address)
 		}
 	}

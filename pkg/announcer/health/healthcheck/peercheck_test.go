@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-func TestWitnessCheckReports(t *testing.T) {
+func TestPeerCheckReports(t *testing.T) {
 	web := Target{To: netip.MustParseAddrPort("192.0.2.100:80")}
 	mail := Target{To: netip.MustParseAddrPort("192.0.2.101:25")}
 	for name, test := range map[string]struct {
@@ -29,7 +29,7 @@ func TestWitnessCheckReports(t *testing.T) {
 		"one Service answers again": {mail: Open, control: Open, rankedDown: true, want: plan.ReportCleared},
 		"nothing shows a repair":    {rankedDown: true},
 	} {
-		var w WitnessCheck
+		var w PeerCheck
 		w.Update(Suspect{
 			Name: "a", HasAnswered: true, RankedDown: test.rankedDown, OnHost: map[netip.Addr]bool{web.To.Addr(): test.onHost},
 			Targets: []Target{web, mail}, Controls: []Control{{web, "b"}, {mail, "b"}},
@@ -40,10 +40,10 @@ func TestWitnessCheckReports(t *testing.T) {
 				t.Errorf("%s: it accuses after %d trials", name, i)
 			}
 			now = now.Add(maxBaselineInterval)
-			trial, _ := w.Next(now)
-			targets := slices.Repeat([]PortResult{test.web, test.mail}, len(trial.Targets)/2)
-			controls := slices.Repeat([]PortResult{test.control}, len(trial.Controls))
-			w.Record(now, trial, slices.Concat(targets, controls), !test.paused)
+			round, _ := w.Next(now)
+			targets := slices.Repeat([]PortResult{test.web, test.mail}, len(round.Targets)/2)
+			controls := slices.Repeat([]PortResult{test.control}, len(round.Controls))
+			w.Record(now, round, slices.Concat(targets, controls), !test.paused)
 		}
 		if r, _ := w.Report(); r.Kind != test.want {
 			t.Errorf("%s: got %+v, want %q", name, r, test.want)
@@ -51,27 +51,27 @@ func TestWitnessCheckReports(t *testing.T) {
 	}
 }
 
-// witnessed is a WitnessCheck with its clock.
-type witnessed struct {
-	WitnessCheck
+// peerCheckRig is a PeerCheck with its clock.
+type peerCheckRig struct {
+	PeerCheck
 	now time.Time
 }
 
-func newWitnessed(hasAnswered bool) *witnessed {
-	w := &witnessed{now: time.Unix(0, 0)}
+func newPeerCheckRig(hasAnswered bool) *peerCheckRig {
+	w := &peerCheckRig{now: time.Unix(0, 0)}
 	w.Update(Suspect{Name: "a", HasAnswered: hasAnswered, Targets: someTargets(1), Controls: []Control{{someTargets(1)[0], "b"}}})
 	return w
 }
 
 // try runs the next probe round, in which all SYNs through the suspect time out.
-func (w *witnessed) try(control PortResult) WitnessTrial {
+func (w *peerCheckRig) try(control PortResult) PeerRound {
 	w.now = w.now.Add(maxBaselineInterval)
-	trial, _ := w.Next(w.now)
-	w.Record(w.now, trial, append(make([]PortResult, len(trial.Targets)), slices.Repeat([]PortResult{control}, len(trial.Controls))...), true)
-	return trial
+	round, _ := w.Next(w.now)
+	w.Record(w.now, round, append(make([]PortResult, len(round.Targets)), slices.Repeat([]PortResult{control}, len(round.Controls))...), true)
+	return round
 }
 
-func TestWitnessIsQuickOnlyIfTheSuspectAloneHasStoppedAnswering(t *testing.T) {
+func TestPeerCheckIsQuickOnlyIfTheSuspectAloneHasStoppedAnswering(t *testing.T) {
 	for name, test := range map[string]struct {
 		stopped, allFailed bool
 		want               int
@@ -80,28 +80,28 @@ func TestWitnessIsQuickOnlyIfTheSuspectAloneHasStoppedAnswering(t *testing.T) {
 		"it has never answered":     {want: slowThreshold},
 		"the workload was repaired": {stopped: true, allFailed: true, want: slowThreshold},
 	} {
-		w := newWitnessed(test.stopped)
+		w := newPeerCheckRig(test.stopped)
 		if test.allFailed {
 			w.try(Silent)
 		}
-		trials := 0
-		for ; w.report.Kind != plan.ReportAccused && trials < 100; trials++ {
+		rounds := 0
+		for ; w.report.Kind != plan.ReportAccused && rounds < 100; rounds++ {
 			w.try(Open)
 		}
-		if trials != test.want {
-			t.Errorf("%s: it accuses after %d trials, want %d", name, trials, test.want)
+		if rounds != test.want {
+			t.Errorf("%s: it accuses after %d trials, want %d", name, rounds, test.want)
 		}
 	}
 }
 
-func TestWitnessGivesKubeProxyManyChoices(t *testing.T) {
-	if trial := newWitnessed(true).try(Open); len(trial.Targets) != synsThroughSuspect || len(trial.Controls) != synsPerRetry {
-		t.Errorf("%d SYNs go through the suspect, and %d through the control", len(trial.Targets), len(trial.Controls))
+func TestPeerCheckGivesKubeProxyManyChoices(t *testing.T) {
+	if round := newPeerCheckRig(true).try(Open); len(round.Targets) != synsThroughSuspect || len(round.Controls) != synsPerRetry {
+		t.Errorf("%d SYNs go through the suspect, and %d through the control", len(round.Targets), len(round.Controls))
 	}
 }
 
 func TestNewAddressOfASuspectDoesNotWaitForTheBackoff(t *testing.T) {
-	w := newWitnessed(false)
+	w := newPeerCheckRig(false)
 	w.try(Silent)
 	suspect := w.suspect
 	for _, targets := range [][]Target{someTargets(1), someTargets(1, 2)} {

@@ -8,37 +8,37 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// witnessCheck is the check of one node that has its announcer, and may not forward.
-type witnessCheck struct {
-	healthcheck.WitnessCheck
+// peerCheck is the check of one node that has its announcer, and may not forward.
+type peerCheck struct {
+	healthcheck.PeerCheck
 	node string
 	path plan.Path // where hellos go; the report is gossiped with that link
 	busy bool      // a trial is running
 }
 
-// updateWitnessChecks keeps a check for each suspect of a decision. A check that stays keeps its state.
-func (t *trials) updateWitnessChecks(d *decision) {
-	var all []*witnessCheck
+// updatePeerChecks keeps a check for each suspect of a decision. A check that stays keeps its state.
+func (t *checkSet) updatePeerChecks(d *decision) {
+	var all []*peerCheck
 	for _, suspect := range healthcheck.Suspects(d.Snapshot, d.verdicts) {
-		w := findOrNew(t.witnessChecks, func(w *witnessCheck) bool { return w.node == suspect.Name })
+		w := findOrNew(t.peerChecks, func(w *peerCheck) bool { return w.node == suspect.Name })
 		w.node = suspect.Name
 		w.path = suspect.Targets[0].Path
 		w.Update(suspect)
 		all = append(all, w)
 	}
-	t.witnessChecks = all
+	t.peerChecks = all
 }
 
-// startWitnessTrial starts one trial that is due. It has many SYNs, so others wait for the next round.
-func (r *runState) startWitnessTrial(ctx context.Context, now time.Time) {
-	t := r.trials
-	for i := range t.witnessCursor.over(len(t.witnessChecks)) {
-		w := t.witnessChecks[i]
+// startPeerRound starts one trial that is due. It has many SYNs, so others wait for the next round.
+func (r *runState) startPeerRound(ctx context.Context, now time.Time) {
+	t := r.checks
+	for i := range t.peerCursor.over(len(t.peerChecks)) {
+		w := t.peerChecks[i]
 		conn := r.connOf(w.path.Link)
 		if w.busy || conn == nil {
 			continue
 		}
-		trial, due := w.Next(now)
+		round, due := w.Next(now)
 		if !due {
 			continue
 		}
@@ -47,12 +47,12 @@ func (r *runState) startWitnessTrial(ctx context.Context, now time.Time) {
 		t.start(ctx, &w.busy, func(ctx context.Context) func() {
 			replies, stop := conn.listen(func(a answer) bool { return a == answer{mac: mac} })
 			defer stop()
-			for range healthcheck.ProbesPerTrial {
+			for range healthcheck.ProbesPerRound {
 				conn.sendHello(mac, note{})
 			}
-			outcomes := r.probeTargets(ctx, trial.SYNs(), own)
-			_, heard := nextAnswer(ctx, replies)
-			return func() { w.Record(time.Now(), trial, outcomes, heard) }
+			outcomes := r.probeTargets(ctx, round.SYNs(), own)
+			_, replied := nextAnswer(ctx, replies)
+			return func() { w.Record(time.Now(), round, outcomes, replied) }
 		})
 		return
 	}
@@ -60,8 +60,8 @@ func (r *runState) startWitnessTrial(ctx context.Context, now time.Time) {
 
 // reportsOn returns the forwarding reports of a link, by its index. Suspicions come last, because
 // the gossip has room for only a few.
-func (t *trials) reportsOn(link int) (reports []plan.ForwardingReport) {
-	for _, w := range t.witnessChecks {
+func (t *checkSet) reportsOn(link int) (reports []plan.ForwardingReport) {
+	for _, w := range t.peerChecks {
 		if report, has := w.Report(); has && w.path.Link.Index == link {
 			reports = append(reports, report)
 		}

@@ -11,12 +11,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-func TestDeadMachineIsDroppedByItsBackupIn240msAndEverywhereIn300(t *testing.T) {
+func TestDeadHostIsDroppedByItsBackupIn240msAndEverywhereIn300(t *testing.T) {
 	for _, n := range []int{3, 4, 12, 50} {
 		inLAN(t, n, func(l *simLAN) {
 			l.requests = 0
 			l.run(time.Second)
-			if got, want := l.requests/n, 20*min(watchersPerMachine, n-1); got != want {
+			if got, want := l.requests/n, 20*min(watchersPerHost, n-1); got != want {
 				t.Errorf("%d nodes: each sends %d requests a second at rest, want %d", n, got, want)
 			}
 			backup := l.hosts[1]
@@ -36,8 +36,8 @@ func TestSuspicionIsCheckedLaterByOthers(t *testing.T) {
 	inLAN(t, 12, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]
 		a.firewall = true
-		if l.run(300 * time.Millisecond); b.find("A").machine.watched || b.find("A").machine.misses.undecided() {
-			t.Errorf("B knows of A: %+v", b.find("A").machine)
+		if l.run(300 * time.Millisecond); b.find("A").host.watched || b.find("A").host.misses.undecided() {
+			t.Errorf("B knows of A: %+v", b.find("A").host)
 		}
 		l.want(500*time.Millisecond, "A? B C D E F G H I J K L", a)
 	})
@@ -45,9 +45,9 @@ func TestSuspicionIsCheckedLaterByOthers(t *testing.T) {
 
 // With two of its watchers stalled, no member reports a host dead, because no peer confirms the
 // third watcher's suspicion.
-func TestOneWatcherIsWitnessEnough(t *testing.T) {
+func TestOneWatcherIsEnoughToConfirmADeath(t *testing.T) {
 	inLAN(t, 12, func(l *simLAN) {
-		watching := slices.DeleteFunc(slices.Clone(l.hosts[1:]), func(h *simHost) bool { return !h.find("A").machine.watched })
+		watching := slices.DeleteFunc(slices.Clone(l.hosts[1:]), func(h *simHost) bool { return !h.find("A").host.watched })
 		watching[0].stopped, watching[1].stopped, l.hosts[0].off = true, true, true
 		l.want(700*time.Millisecond, "B C D E F G H I J K L", watching[2])
 	})
@@ -77,7 +77,7 @@ func TestLossAndStallsDropNobody(t *testing.T) {
 	})
 }
 
-func TestNodeThatIsCutOffAccusesNobody(t *testing.T) {
+func TestNodeThatIsCutOffReportsNoFailure(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		a := l.hosts[0]
 		l.cut = func(from, _ *simHost) bool { return from == a }
@@ -130,7 +130,7 @@ func TestHoldEnds(t *testing.T) {
 	}
 }
 
-func TestOnlyASilentMachineIsDead(t *testing.T) {
+func TestOnlyASilentHostIsDead(t *testing.T) {
 	inLAN(t, 6, func(l *simLAN) {
 		l.limits["B"] = HoldLimit{Refused: nodeCordoned}
 		l.lose(l.hosts[1])
@@ -143,7 +143,7 @@ func TestOnlyASilentMachineIsDead(t *testing.T) {
 	})
 }
 
-func TestMissedReleaseIsToldAgain(t *testing.T) {
+func TestMissedReleaseIsSentAgain(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		a, b, c := l.hosts[0], l.hosts[1], l.hosts[2]
 		l.lose(a)
@@ -154,7 +154,7 @@ func TestMissedReleaseIsToldAgain(t *testing.T) {
 	})
 }
 
-func TestMachineWithoutEchoIsJudgedByGossip(t *testing.T) {
+func TestHostWithoutPingIsMonitoredByGossip(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		a := l.hosts[0]
 		a.firewall = true
@@ -208,7 +208,7 @@ func TestEchoGoesToTheLinkOfTheAddresses(t *testing.T) {
 	for subnet, want := range map[string]string{"203.0.113.0/24": "203.0.113.7", "198.51.100.0/24": "192.0.2.1"} {
 		v := newRig("a")
 		v.publish(State{Links: []plan.Link{{Prefixes: []netip.Prefix{netip.MustParsePrefix(subnet)}}}})
-		v.join("b", metadata{instanceID: 1, watchesMachines: true, echoAddress: netip.MustParseAddr("203.0.113.7")})
+		v.join("b", metadata{instanceID: 1, watchesHosts: true, echoAddress: netip.MustParseAddr("203.0.113.7")})
 		v.do(Review{})
 		if got := v.do(Round{}).Echo; fmt.Sprint(got) != "["+want+"]" {
 			t.Errorf("from %s requests go to %v, want %s", subnet, got, want)
@@ -297,7 +297,7 @@ func TestHoldLastsUntilTheMemberHasAQuorumAgain(t *testing.T) {
 
 // Neither half can be sure that the other is dead, although a peer confirms each watcher's
 // suspicion.
-func TestEvenPartitionDeclaresNoMachineDead(t *testing.T) {
+func TestEvenPartitionDeclaresNoHostDead(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		l.cut = func(a, b *simHost) bool { return a.name < "C" && b.name >= "C" }
 		l.want(time.Second, "A B C D")
@@ -305,7 +305,7 @@ func TestEvenPartitionDeclaresNoMachineDead(t *testing.T) {
 }
 
 // A drained node has given up its IPs, so it needs no stand-in.
-func TestDrainedMachineIsNotHeld(t *testing.T) {
+func TestDrainedNodeIsNotHeld(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		a := l.hosts[0]
 		a.publish(State{Draining: true})
