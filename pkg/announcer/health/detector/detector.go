@@ -40,8 +40,8 @@ type Settings struct {
 	IsolationTimeout time.Duration
 }
 
-// Detector is the failure detector of one announcer: its own state, and a record of each other member.
-// Only Step changes it. It is not safe for concurrent use.
+// Detector is the failure detector of one announcer: its own state, and a record of each other
+// member. Only Step changes it. It is not safe for concurrent use.
 type Detector struct {
 	settings     Settings
 	self         self
@@ -201,7 +201,8 @@ func (d *Detector) findOrAdd(name string) *member {
 	return d.members[i]
 }
 
-// evictIfFull removes the oldest record of a node that is not live, if there are maxMembers records.
+// evictIfFull removes the oldest record of a node that is not live, if there are maxMembers
+// records.
 func (d *Detector) evictIfFull() {
 	if len(d.members) < maxMembers {
 		return

@@ -1,8 +1,8 @@
 package detector
 
-// evaluateHost decides the state of a host that has stopped answering pings, and acts on the result. The
-// host is Dead if it has missed enough pings, a peer confirms that, and its announcer answers no
-// gossip ping. The guards that hostTable uses for this decision are defined below.
+// evaluateHost decides the state of a host that has stopped answering pings, and acts on the
+// result. The host is Dead if it has missed enough pings, a peer confirms that, and its announcer
+// answers no gossip ping. The guards that hostTable uses for this decision are defined below.
 func (s *step) evaluateHost(m *member) {
 	host := m.host
 	s.escalate(m)

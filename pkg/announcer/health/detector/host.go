@@ -10,8 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// hostRecord is this node's record of a member's host. It outlives the member's announcer, so that the
-// node can keep its IPs while the announcer is down.
+// hostRecord is this node's record of a member's host. It outlives the member's announcer, so that
+// the node can keep its IPs while the announcer is down.
 type hostRecord struct {
 	// Copied while the announcer was last active.
 	contact Contact

@@ -58,8 +58,8 @@ func (d *Detector) Isolated(now time.Time) bool {
 	return d.receivesNothing(now) || now.Sub(d.connectivity.lastSilence) < rejoinPeriod
 }
 
-// receivesNothing reports whether no gossip packet has arrived for IsolationTimeout plus this node's
-// bond delay, although some member should be sending.
+// receivesNothing reports whether no gossip packet has arrived for IsolationTimeout plus this
+// node's bond delay, although some member should be sending.
 func (d *Detector) receivesNothing(now time.Time) bool {
 	timedOut := now.Sub(d.connectivity.lastPacket) >= d.settings.IsolationTimeout+d.self.bondDelay
 	shouldSend := func(m *member) bool { return m.process != Unknown && m.process != Left }

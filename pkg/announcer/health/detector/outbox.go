@@ -143,8 +143,8 @@ func (s *step) sendDeathNotice(m *member) {
 	}
 }
 
-// noPacketSinceDeath reports whether gossip still lists m as live, although its host was declared Dead
-// and no packet has arrived from it since.
+// noPacketSinceDeath reports whether gossip still lists m as live, although its host was declared
+// Dead and no packet has arrived from it since.
 func (d *Detector) noPacketSinceDeath(m *member) bool {
 	host := m.host
 	if !m.live() || host == nil || host.state != Dead {

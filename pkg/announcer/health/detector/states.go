@@ -71,8 +71,8 @@ func (d *Detector) presence(m *member) Presence {
 	return Present
 }
 
-// mayHold reports whether a host keeps its IPs while its announcer is down, or would if the announcer
-// stopped now. It is false for a nil record.
+// mayHold reports whether a host keeps its IPs while its announcer is down, or would if the
+// announcer stopped now. It is false for a nil record.
 func (d *Detector) mayHold(host *hostRecord) bool {
 	return host != nil && !host.released() && d.holdRefusal(host) == ""
 }

@@ -177,7 +177,8 @@ func (m *Members) join(ctx context.Context, a detector.Contact) error {
 			}
 			return err
 		}
-		// A member that started at the same time may have displaced our metadata in the gossip queue.
+		// A member that started at the same time may have displaced our metadata in the gossip
+		// queue.
 		signal(m.changed)
 		if m.live(a.Name) {
 			return nil

@@ -221,8 +221,8 @@ func (k *keys) find(id string) key {
 	return k.accepted[slices.IndexFunc(k.accepted, func(one key) bool { return one.id == id })]
 }
 
-// allHaveKey reports whether every other member lists id among its key IDs. It is false without other
-// members, because they may exist and be unable to decrypt this node's packets.
+// allHaveKey reports whether every other member lists id among its key IDs. It is false without
+// other members, because they may exist and be unable to decrypt this node's packets.
 func allHaveKey(memberKeyIDs []string, id string) bool {
 	return len(memberKeyIDs) > 0 && !slices.ContainsFunc(memberKeyIDs, func(ids string) bool { return !contains(ids, id) })
 }

@@ -19,7 +19,8 @@ const (
 	maxAcceptedPerSource = 32
 	maxAccepted          = 256
 
-	// A member keeps one exit watch open. After a power cut, its former watch stays open for a while.
+	// A member keeps one exit watch open. After a power cut, its former watch stays open for a
+	// while.
 	maxExitWatchesPerSource = 4
 	maxExitWatches          = 64
 

@@ -14,7 +14,7 @@ const (
 	repeatInterval = 100 * time.Millisecond
 
 	tickInterval  = 100 * time.Millisecond // of detector.Tick: suspicions expire, death notices repeat
-	sweepInterval = 500 * time.Millisecond // of detector.Sweep: missing links are requested
+	sweepInterval = 500 * time.Millisecond // of detector.Sweep: missing interface lists are requested
 )
 
 // runPublisher gossips metadata changes, sends direct messages, and drives the detector's timers

@@ -8,7 +8,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A short timeout makes a late answer cost indirect probes and a connection, however rare probes are.
+// A short timeout makes a late answer cost indirect probes and a connection, however rare probes
+// are.
 func TestLargeClusterProbesAsPatientlyAsMemberlistRecommends(t *testing.T) {
 	lan, wan := memberlist.DefaultLANConfig(), memberlist.DefaultWANConfig()
 	probes := func(c *memberlist.Config) [3]any { return [3]any{c.ProbeInterval, c.ProbeTimeout, c.SuspicionMult} }

@@ -122,9 +122,10 @@ func DescribeLAN(s plan.Snapshot, own plan.Link) LAN {
 // idle reports whether m's announcer is down, starting or stopping, and so answers no hello probes.
 func idle(m *plan.Member) bool { return m.Away || m.Passive || m.Stopped }
 
-// FailureReportRefuted reports whether this node's previous announcer process considered the interface
-// own reachable. If other members report it as unreachable anyway, that process must have had
-// replies from the gateway. The result is false unless the node kept its IPs across the restart.
+// FailureReportRefuted reports whether this node's previous announcer process considered the
+// interface own reachable. If other members report it as unreachable anyway, that process must have
+// had replies from the gateway. The result is false unless the node kept its IPs across the
+// restart.
 func FailureReportRefuted(s plan.Snapshot, own plan.Link) bool {
 	former := member(s, s.Node)
 	return former.Away && slices.ContainsFunc(former.Links, func(l plan.Link) bool { return l.Name == own.Name && !l.Unheard })

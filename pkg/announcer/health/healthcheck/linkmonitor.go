@@ -33,7 +33,8 @@ const (
 	// reports alive.
 	secondHandExpiry = 30 * time.Second
 
-	// configSpreadGrace is how long other members may still gossip findings from the former configuration.
+	// configSpreadGrace is how long other members may still gossip findings from the former
+	// configuration.
 	configSpreadGrace = 10 * time.Second
 )
 
@@ -293,7 +294,8 @@ func (m *LinkMonitor) dueProbes(now time.Time, lan LAN, active []string) LinkPro
 // or is removed.
 func (m *LinkMonitor) ForgetGateway() { m.gateway = host{} }
 
-// RecordStandInDropped records that this interface's network drops the proxy ARP replies of stand-ins.
+// RecordStandInDropped records that this interface's network drops the proxy ARP replies of
+// stand-ins.
 func (m *LinkMonitor) RecordStandInDropped() { m.noStandIn = true }
 
 // Findings returns the monitor's current conclusions about the interface, its neighbours and its

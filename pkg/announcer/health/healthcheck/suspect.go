@@ -141,8 +141,8 @@ func (sus *Suspect) testable(verdicts []plan.Verdict, services []*plan.Service) 
 	return all[:min(len(all), maxTargets)]
 }
 
-// probingPeers returns up to maxProbingPeers nodes that should probe the suspect. They are in the LAN of
-// the IP in verdicts[testable[0]].
+// probingPeers returns up to maxProbingPeers nodes that should probe the suspect. They are in the
+// LAN of the IP in verdicts[testable[0]].
 func (sus *Suspect) probingPeers(s plan.Snapshot, verdicts []plan.Verdict, testable []int) (names []string) {
 	if len(testable) == 0 {
 		return nil

@@ -29,12 +29,12 @@ func UnpluggedNote(node string) (note [6]byte) {
 	return note
 }
 
-// IsUnpluggedNote reports whether a hello's payload means that the sender's management interface has
-// no carrier. See UnpluggedNote.
+// IsUnpluggedNote reports whether a hello's payload means that the sender's management interface
+// has no carrier. See UnpluggedNote.
 func IsUnpluggedNote(note [6]byte) bool { return [2]byte(note[:]) == unpluggedMark }
 
-// unpluggedRecipients returns the MACs of the nodes to notify, through the interface own, that s.Node's
-// management interface has no carrier. It returns nil if that interface has a carrier.
+// unpluggedRecipients returns the MACs of the nodes to notify, through the interface own, that
+// s.Node's management interface has no carrier. It returns nil if that interface has a carrier.
 func unpluggedRecipients(s plan.Snapshot, own plan.Link) (macs []string) {
 	if !s.Unplugged() {
 		return nil

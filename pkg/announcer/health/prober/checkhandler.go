@@ -78,8 +78,8 @@ func (p *Prober) newRequest(d *decision) *request {
 	return &request{Prober: p, decision: d, ownConns: map[int]*linkConn{}, replied: map[neighbour]func() bool{}}
 }
 
-// runChecks runs the requested probes in parallel, and returns one result for each question. If this
-// announcer was short of CPU meanwhile, probes that timed out are reported as not tried.
+// runChecks runs the requested probes in parallel, and returns one result for each question. If
+// this announcer was short of CPU meanwhile, probes that timed out are reported as not tried.
 func (p *Prober) runChecks(ctx context.Context, d *decision, questions []debugapi.Question) []debugapi.Check {
 	r := p.newRequest(d)
 	defer r.closeConns()

@@ -17,8 +17,8 @@ import (
 // node's probe traffic, however many announcers are down.
 const maxRoundsPerTick = 8
 
-// checkSet contains this node's checks of other nodes and their stand-ins. Each probe round waits for
-// replies in its own goroutine, but only Run's goroutine modifies a check.
+// checkSet contains this node's checks of other nodes and their stand-ins. Each probe round waits
+// for replies in its own goroutine, but only Run's goroutine modifies a check.
 type checkSet struct {
 	nodeChecks       []*nodeCheck // sorted by name
 	forwardingChecks []*forwardingCheck

@@ -106,9 +106,9 @@ func (r *request) closeConns() {
 	}
 }
 
-// startReachabilityProbe starts an ARP or NDP probe for node's own address at mac, and stores through the
-// pointer whether node replied. If it did not, failed probes through that node prove nothing about
-// the Service.
+// startReachabilityProbe starts an ARP or NDP probe for node's own address at mac, and stores the
+// result in *replied. If node does not reply, failed probes through it prove nothing about the
+// Service.
 func (r *request) startReachabilityProbe(ctx context.Context, replied *bool, w *linkConn, node, mac string) {
 	at := neighbour{w, mac}
 	if r.replied[at] == nil {

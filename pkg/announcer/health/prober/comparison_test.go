@@ -23,8 +23,8 @@ func webDecision(ports int) *decision {
 	return &decision{plan.Snapshot{Node: "n1", Services: []plan.Service{svc}}, []plan.Verdict{{Address: webAddress, Owner: "n1"}}}
 }
 
-// requestPodProbes requests probes of the pods on the given nodes, in a cluster with perNode pods on each
-// node.
+// requestPodProbes requests probes of the pods on the given nodes, in a cluster with perNode pods
+// on each node.
 func requestPodProbes(t *testing.T, f *fakePorts, d *decision, perNode int, nodes ...string) (c debugapi.Check, connections int) {
 	pods := []plan.Endpoint{{Address: netip.MustParseAddr("2001:db8::1"), Node: "n1", TCPPort: 8080}}
 	for i, to := range hostsAt(8080, 6*perNode) {

@@ -36,7 +36,8 @@ func measureDelay() (stop func() time.Duration) {
 				return
 			case <-time.After(time.Until(due)):
 			}
-			// The scheduler prefers a goroutine that a timer has woken. Wait in line as the probes do.
+			// The scheduler prefers a goroutine that a timer has woken. Wait in line as the probes
+			// do.
 			runtime.Gosched()
 			longest = max(longest, time.Since(due))
 			due = time.Now().Add(delaySampleInterval)

@@ -8,15 +8,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// peerCheck is the check of one node that has its announcer, and may not forward.
+// peerCheck is a PeerCheck together with the suspect that it probes.
 type peerCheck struct {
 	healthcheck.PeerCheck
 	node string
-	path plan.Path // where hellos go; the report is gossiped with that link
-	busy bool      // a trial is running
+	path plan.Path // the path for hellos; the report is gossiped with its interface
+	busy bool      // a probe round is running
 }
 
-// updatePeerChecks keeps a check for each suspect of a decision. A check that stays keeps its state.
+// updatePeerChecks syncs t.peerChecks with the nodes that this node must probe because they are
+// suspected of not forwarding. Existing checks keep their state.
 func (t *checkSet) updatePeerChecks(d *decision) {
 	var all []*peerCheck
 	for _, suspect := range healthcheck.Suspects(d.Snapshot, d.verdicts) {
@@ -29,7 +30,8 @@ func (t *checkSet) updatePeerChecks(d *decision) {
 	t.peerChecks = all
 }
 
-// startPeerRound starts one trial that is due. It has many SYNs, so others wait for the next round.
+// startPeerRound starts at most one due probe round that compares SYNs through a suspect with SYNs
+// through other nodes. Such a round sends many SYNs, so other suspects wait for the next tick.
 func (r *runState) startPeerRound(ctx context.Context, now time.Time) {
 	t := r.checks
 	for i := range t.peerCursor.over(len(t.peerChecks)) {
@@ -58,8 +60,8 @@ func (r *runState) startPeerRound(ctx context.Context, now time.Time) {
 	}
 }
 
-// reportsOn returns the forwarding reports of a link, by its index. Suspicions come last, because
-// the gossip has room for only a few.
+// reportsOn returns the forwarding reports to gossip for the interface with the given index.
+// Unconfirmed suspicions come last, because gossip has room for only a few reports.
 func (t *checkSet) reportsOn(link int) (reports []plan.ForwardingReport) {
 	for _, w := range t.peerChecks {
 		if report, has := w.Report(); has && w.path.Link.Index == link {

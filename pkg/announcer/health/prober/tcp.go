@@ -50,7 +50,8 @@ func limits() [kinds]limit {
 		Forwarding: {perSecond: 3, burst: 3, timeout: time.Second},
 		// All nodes at once, because the announcer stays passive until they have replied.
 		AwaitedKubelet: {perSecond: 200, burst: healthcheck.MaxAwaited, timeout: 500 * time.Millisecond},
-		// A whole request at once. The kernel repeats a SYN after a second, which would hide a loss.
+		// A whole request at once. The kernel repeats a SYN after a second, which would hide a
+		// loss.
 		RequestedPod: {perSecond: 2000, burst: maxPodConnections, timeout: 950 * time.Millisecond},
 	}
 }

@@ -53,8 +53,8 @@ func (s *step) forwardingStillOff() bool {
 	return rankedLower && s.sysctlsOff()
 }
 
-// failureReport is a peer's report, accepted by this node, that Services do not respond through this
-// node.
+// failureReport is a peer's report, accepted by this node, that Services do not respond through
+// this node.
 type failureReport struct {
 	since time.Time // when this process accepted it
 	seen  string    // the peer's observation, as shown to users

@@ -68,8 +68,8 @@ type SelfState struct {
 	// or zero if none is waiting.
 	PromotionPendingSince time.Time
 
-	KubeletsToProbe []string         // the nodes whose kubelets to probe, for Facts.Kubelets
-	ServicesToProbe []netip.AddrPort // the Services to connect to, for Facts.Forwards
+	KubeletsToProbe []string         // the nodes whose probes determine the input Kubelets
+	ServicesToProbe []netip.AddrPort // the Services whose probes determine the input Forwards
 	Next            time.Time        // when the next timer expires; zero: never
 }
 

@@ -61,7 +61,7 @@ type Facts struct {
 type State struct {
 	phase     Phase
 	history   History
-	deaths    int       // how many of Facts.Deaths have been handled
+	deaths    int       // how many death notices have been handled
 	joined    time.Time // when the announcer began to take part; zero while Starting
 	waitBegan time.Time // when the last wait began; zero: there was none
 	waitEnds  time.Time // while Settling, when the wait ends; otherwise when the last one was to end
@@ -77,8 +77,8 @@ type Result struct {
 	Phase    Phase
 	Settling bool // other nodes are to be preferred
 
-	// LeftCleanly is true if the node is Settling after a clean stop, so that Facts.Fit would end
-	// the wait.
+	// LeftCleanly is true if the node is Settling after a clean stop, so that the wait ends as soon
+	// as it is Fit.
 	LeftCleanly bool
 
 	// Next is when the current phase times out, or zero if it never does.
