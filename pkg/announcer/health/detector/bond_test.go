@@ -26,7 +26,7 @@ func TestBondFailoverIsNoDeath(t *testing.T) {
 				for range 3 {
 					l.cut = func(from, _ *simHost) bool { return from == a }
 					if l.run(silence); len(b.Dead(l.now)) > 0 {
-						t.Errorf("%d nodes, %s: the controller is told of a death", n, silence)
+						t.Errorf("%d nodes, %s: the controller is notified of a death", n, silence)
 					}
 					l.cut = func(_, _ *simHost) bool { return false }
 					l.want(3*time.Second, all)
@@ -37,7 +37,7 @@ func TestBondFailoverIsNoDeath(t *testing.T) {
 
 				a.off = true
 				if l.want(silence+300*time.Millisecond, all[len("A "):]); len(b.Dead(l.now)) != 1 {
-					t.Errorf("%d nodes, %s: the controller is not told of the death", n, silence)
+					t.Errorf("%d nodes, %s: the controller is not notified of the death", n, silence)
 				}
 			})
 		}

@@ -82,7 +82,7 @@ func TestMetadataIsReadOneVersionBack(t *testing.T) {
 	}
 	withoutEcho := append(first, "\x0c0123456789ab\x00\x00"...)
 	if got, err := decodeMetadata(withoutEcho); err != nil || got.watchesHosts || got.config != want.config || !bytes.HasPrefix(want.encode(), withoutEcho) {
-		t.Errorf("of a release that watches no machines: read %+v, %v", got, err)
+		t.Errorf("of a release that sends no pings: read %+v, %v", got, err)
 	}
 }
 
@@ -258,7 +258,7 @@ func FuzzOwnLinks(f *testing.F) {
 		got := newLinkTable("node-a", 1, 1, []plan.Link{l})
 		again := newLinkTable("node-a", 1, 1, got.links)
 		if !bytes.Equal(got.encoded, again.encoded) {
-			t.Errorf("%+v changes when it is told again", got.links)
+			t.Errorf("%+v changes when it is encoded again", got.links)
 		}
 	})
 }

@@ -108,7 +108,7 @@ func TestHoldEnds(t *testing.T) {
 		"the time is up":       func(l *simLAN) { l.limits["A"] = HoldLimit{Duration: time.Minute} },
 		"the Node is cordoned": func(l *simLAN) { l.limits["A"] = HoldLimit{Refused: nodeCordoned} },
 		"the Node is deleted":  func(l *simLAN) { delete(l.limits, "A") },
-		"the machine reboots":  func(l *simLAN) { l.hosts[0].off = true; l.run(time.Second); l.hosts[0].off = false },
+		"the host reboots":     func(l *simLAN) { l.hosts[0].off = true; l.run(time.Second); l.hosts[0].off = false },
 	} {
 		for rest, n := range map[string]int{"B": 2, "B C D E F": 6} {
 			t.Run(fmt.Sprint(name, n), func(t *testing.T) {

@@ -23,7 +23,7 @@ func TestBackupInAMinorityDeclaresNoOwnerDead(t *testing.T) {
 					l.run(10 * time.Millisecond)
 					for _, h := range minority {
 						if dead := h.countHosts(func(c *hostRecord) bool { return c.state == Dead }); dead > 0 {
-							t.Fatalf("%s has declared %d machines dead", h.name, dead)
+							t.Fatalf("%s has declared %d hosts dead", h.name, dead)
 						}
 					}
 				}

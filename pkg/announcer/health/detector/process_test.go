@@ -240,7 +240,7 @@ func TestMissedMemberIsNotified(t *testing.T) {
 	a.joinAll("b")
 	to, notices := a.sent(Flush{}, kindMissed)
 	if again, _ := a.sent(Tick{}, kindMissed); strings.Join(to, " ") != "b" || len(again) > 0 {
-		t.Fatalf("%v are told, and %v again", to, again)
+		t.Fatalf("%v are notified, and %v again", to, again)
 	}
 	first := b.receive(notices[0])
 	if v := b.view(); !first.Changed || v.Returns != 1 || v.Arrival.Deaths != 0 {

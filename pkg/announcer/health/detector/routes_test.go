@@ -36,6 +36,6 @@ func TestNextHopsOfAllLinksAreBounded(t *testing.T) {
 		notices += len(l.RoutesVia)
 	}
 	if notices != maxRoutesVia {
-		t.Errorf("%d next hops are told, want %d", notices, maxRoutesVia)
+		t.Errorf("%d next hops are published, want %d", notices, maxRoutesVia)
 	}
 }

@@ -81,7 +81,7 @@ func TestMinorityKnowsThatItIsOne(t *testing.T) {
 						t.Fatalf("%s counts %d members", h.name, members)
 					}
 					if dead := h.countHosts(func(c *hostRecord) bool { return c.state == Dead }); dead > 0 {
-						t.Fatalf("%s has declared %d machines dead", h.name, dead)
+						t.Fatalf("%s has declared %d hosts dead", h.name, dead)
 					}
 				}
 				if got := l.reportExactly(majority, minority); got != len(majority) {

@@ -18,7 +18,7 @@ func TestPublishCountsOnlyChanges(t *testing.T) {
 		{"still passive", State{Passive: true}, false, 0},
 		{"passive with links", State{Passive: true, Links: exampleLinks()}, true, 1},
 		{"the same again", State{Passive: true, Links: exampleLinks()}, false, 1},
-		{"active, links not told", State{}, true, 1},
+		{"active, links not published", State{}, true, 1},
 		{"no links any more", State{Links: []plan.Link{}}, true, 2},
 		{"draining", State{Draining: true, Links: []plan.Link{}}, true, 2},
 	} {
@@ -59,13 +59,13 @@ func TestPromotionPingsAMemberAtOnce(t *testing.T) {
 		}
 	}
 	if !r.do(PingAnswered{"b", began}).Changed {
-		t.Error("the answer causes no kick")
+		t.Error("the answer triggers no pass")
 	}
 	if r.do(ProbeAnswered{"b", began.Add(-time.Second)}); !r.view().Answered.Equal(began) {
 		t.Errorf("the last answered ping is that of %s", r.view().Answered)
 	}
 	if r.publish(State{}); r.do(ProbeAnswered{"b", began}).Changed {
-		t.Error("an answer causes a kick at rest")
+		t.Error("an answer triggers a pass while idle")
 	}
 }
 

@@ -75,7 +75,7 @@ func TestLinksBelongToAProcess(t *testing.T) {
 	r := newRig("a")
 	r.join("b", metadata{instanceID: 1, linksSeq: 2})
 	if requested, _ := r.sent(Sweep{}, kindLinksRequest); !slices.Equal(requested, []string{"b"}) || r.member(t, "b").Links != nil {
-		t.Errorf("before any were told it asks %v, and has %v", requested, r.member(t, "b").Links)
+		t.Errorf("before any were published it requests from %v, and has %v", requested, r.member(t, "b").Links)
 	}
 	links := exampleLinks()
 	if !r.links(newLinkTable("b", 1, 2, links)).Changed {

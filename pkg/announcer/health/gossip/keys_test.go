@@ -53,7 +53,7 @@ func (k *keys) accepts(t *testing.T, texts ...string) string {
 		nonce := make([]byte, 12)
 		packet := one.aead.Seal(append([]byte{1}, nonce...), nonce, []byte("ping"), []byte("label"))
 		if transport := k.authentic(packet, []byte("label")); transport != ring {
-			t.Errorf("%s: the ring takes it: %v, the door: %v", texts[i], ring, transport)
+			t.Errorf("%s: the ring takes it: %v, the transport: %v", texts[i], ring, transport)
 		}
 		if k.authentic(packet, []byte("another label")) {
 			t.Errorf("%s: taken with another label", texts[i])

@@ -460,7 +460,7 @@ func TestNodeThatWasCutOffRaisesItsIncarnation(t *testing.T) {
 	})
 	for _, name := range []string{"a", "b", "d", "e"} {
 		if n := deaths(name); n != 0 {
-			t.Errorf("%s was told %d times that it had died", name, n)
+			t.Errorf("%s was notified %d times that it had died", name, n)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func TestOwnerMACsAreNotProbedByAnUnheardLink(t *testing.T) {
 		s.Services[0].Homes = config.Homes{{Address: address(100), Node: "n1"}}
 		s.Links[0].Unheard = unreachable
 		if got := ownerMACs(s, "n1", plan.Decide(s)); len(got) != want {
-			t.Errorf("unheard is %t: it asks %v, want %d stations", unreachable, got, want)
+			t.Errorf("unheard is %t: it probes %v, want %d MACs", unreachable, got, want)
 		}
 	}
 }

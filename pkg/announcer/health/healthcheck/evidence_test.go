@@ -50,7 +50,7 @@ func TestServicesThatGiveEvidence(t *testing.T) {
 		}
 		s.Node = "n1"
 		if _, got := Evidence(s, verdicts, someTargets(100)[0].To); got != test.want || CanClear(s, verdicts) != test.want {
-			t.Errorf("%s: n1 would accept an accusation: %t, and would wait to be cleared: %t", name, got, CanClear(s, verdicts))
+			t.Errorf("%s: n1 would accept a failure report: %t, and would wait to be cleared: %t", name, got, CanClear(s, verdicts))
 		}
 	}
 }

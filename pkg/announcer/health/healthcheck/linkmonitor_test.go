@@ -45,7 +45,7 @@ func TestLinkMonitorReportsOnlyWhileItsOwnLinkWorks(t *testing.T) {
 		l := newListener(test.gateway)
 		l.run(10*time.Second, test.answering)
 		if got := strings.Join(l.Findings().Misses, " "); got != test.want {
-			t.Errorf("%s: it accuses %q, want %q", name, got, test.want)
+			t.Errorf("%s: it reports %q, want %q", name, got, test.want)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func TestLinkMonitorNeverReportsANeighbourThatNeverAnswered(t *testing.T) {
 	l := newListener("gateway")
 	l.lan.Neighbours = append(l.lan.Neighbours, Neighbour{MAC: "d"})
 	if l.run(5*time.Minute, "a b c gateway"); len(l.Findings().Misses) > 0 {
-		t.Errorf("it accuses %v", l.Findings().Misses)
+		t.Errorf("it reports %v", l.Findings().Misses)
 	}
 }
 
@@ -101,10 +101,10 @@ func TestLinkMonitorConfirmsAnotherMembersReport(t *testing.T) {
 		l.lan.Neighbours = append(l.lan.Neighbours, Neighbour{Node: node, MAC: "d", Missed: true})
 		l.run(2*time.Second, "a b c")
 		if got := strings.Join(l.Findings().Misses, " "); got != want {
-			t.Errorf("with a link of the %s node it accuses %q, want %q", node, got, want)
+			t.Errorf("with a link of the %s node it reports %q, want %q", node, got, want)
 		}
 		if l.run(secondHandExpiry, "a b c"); len(l.Findings().Misses) > 0 {
-			t.Errorf("with a link of the %s node it goes on accusing %q", node, l.Findings().Misses)
+			t.Errorf("with a link of the %s node it keeps reporting %q", node, l.Findings().Misses)
 		}
 	}
 }

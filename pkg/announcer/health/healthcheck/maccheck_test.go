@@ -42,7 +42,7 @@ func TestUnicastEndsAHoldOnlyIfItHasWorked(t *testing.T) {
 			}
 		}
 		if after != test.after || probed > test.most {
-			t.Errorf("%s: ends after %s and %d questions, want %s and at most %d", name, after, probed, test.after, test.most)
+			t.Errorf("%s: ends after %s and %d rounds, want %s and at most %d", name, after, probed, test.after, test.most)
 		}
 	}
 }

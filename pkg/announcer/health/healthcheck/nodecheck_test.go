@@ -66,7 +66,7 @@ func TestNodeCheckFindsANodeGone(t *testing.T) {
 	}{
 		"it shuts down":                   {[]period{sound, dead}, 3 * TickInterval},
 		"its announcer is lost":           {[]period{sound, {time.Minute, held, Silent, 0}}, 2 * TickInterval},
-		"its machine is silent":           {[]period{sound, {time.Minute, silent, Silent, 0}}, TickInterval},
+		"its host is silent":              {[]period{sound, {time.Minute, silent, Silent, 0}}, TickInterval},
 		"its bond may be failing over":    {[]period{{time.Minute, bonded, Open, 1}, dead}, 6 * TickInterval},
 		"its kubelet ends first":          {[]period{sound, {15 * time.Second, present, Closed, 1}, dead}, 3 * TickInterval},
 		"its pod ends last":               {[]period{sound, {time.Minute, left, Closed, 7}, dead}, 4 * TickInterval},

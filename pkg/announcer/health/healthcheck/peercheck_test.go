@@ -24,7 +24,7 @@ func TestPeerCheckReports(t *testing.T) {
 		"a pod refuses":             {web: Closed, control: Open},
 		"the firewall refuses":      {web: Rejected, control: Open, want: plan.ReportAccused},
 		"a pod on the host refuses": {web: Rejected, control: Open, onHost: true},
-		"the machine is paused":     {control: Open, paused: true},
+		"the host is paused":        {control: Open, paused: true},
 		"it is repaired":            {web: Open, mail: Open, rankedDown: true, want: plan.ReportCleared},
 		"one Service answers again": {mail: Open, control: Open, rankedDown: true, want: plan.ReportCleared},
 		"nothing shows a repair":    {rankedDown: true},
@@ -37,7 +37,7 @@ func TestPeerCheckReports(t *testing.T) {
 		now := time.Unix(0, 0)
 		for i := range failureThreshold {
 			if r, _ := w.Report(); r.Kind == plan.ReportAccused {
-				t.Errorf("%s: it accuses after %d trials", name, i)
+				t.Errorf("%s: it reports after %d rounds", name, i)
 			}
 			now = now.Add(maxBaselineInterval)
 			round, _ := w.Next(now)
@@ -89,7 +89,7 @@ func TestPeerCheckIsQuickOnlyIfTheSuspectAloneHasStoppedAnswering(t *testing.T) 
 			w.try(Open)
 		}
 		if rounds != test.want {
-			t.Errorf("%s: it accuses after %d trials, want %d", name, rounds, test.want)
+			t.Errorf("%s: it reports after %d rounds, want %d", name, rounds, test.want)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func TestWhoIsAwaited(t *testing.T) {
 		"the wait is over":       {nil, nothing, nothing, newNodeGrace, ""},
 		"one has arrived":        {nil, nothing, meets("n1", false), sec, "n2+"},
 		"one has not synced":     {nil, nothing, meets("n1", true), sec, "n1+ n2+"},
-		"a machine dies":         {nil, nothing, func(n *node) { delete(n.Kubelets, "n1") }, 2 * sec, "n1 n2+"},
+		"a host dies":            {nil, nothing, func(n *node) { delete(n.Kubelets, "n1") }, 2 * sec, "n1 n2+"},
 		"a Node is not Ready":    {nil, func(n *node) { n.World.Nodes[1].Ready = false }, nothing, 2 * sec, "n2+"},
 		"a Node expects none":    {nil, func(n *node) { n.World.Nodes[1].Deleting = true }, nothing, 2 * sec, "n2+"},
 		"stand-ins are off":      {nil, func(n *node) { n.World.Config.Membership.StandIn = 0 }, nothing, 2 * sec, "n1 n2"},
@@ -53,7 +53,7 @@ func TestWhoIsAwaited(t *testing.T) {
 			c.before(n)
 			if state := n.after(0); len(state.KubeletsToProbe) > 0 {
 				if state.Phase != Awaiting {
-					t.Errorf("it is %s before it has asked the machines", state.Phase)
+					t.Errorf("it is %s before it has probed the kubelets", state.Phase)
 				}
 				n.Kubelets = map[string][]plan.Link{}
 				for _, name := range state.KubeletsToProbe {

@@ -190,14 +190,14 @@ func TestLongWaitIsShortened(t *testing.T) {
 		{"two of five settle", Facts{Members: 5, Settling: 2}, 0, time.Hour},
 		{"two of four settle", Facts{Members: 4, Settling: 2}, 0, 3 * settle},
 		{"it has stand-ins", Facts{Covered: true}, 90 * time.Minute, 3 * settle},
-		{"it has stand-ins, and its trouble is old", Facts{Covered: true}, 91 * time.Minute, time.Hour},
+		{"it has stand-ins, and its failures are chronic", Facts{Covered: true}, 91 * time.Minute, time.Hour},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			n := newNode(c.inputs).after(time.Hour).die().after(c.age)
 			n.inputs.Deaths += 4
 			n.after(0).want(t, Settling, c.want, 0)
 			if n.last.Wait != c.want || n.after(time.Minute).last.Wait != 0 {
-				t.Errorf("the wait is not told exactly once: %+v", n.last)
+				t.Errorf("the wait is not reported exactly once: %+v", n.last)
 			}
 			n.want(t, Settling, c.want-time.Minute, 0)
 		})
