@@ -71,7 +71,7 @@ func (e *exchange) run(ctx context.Context) error {
 			e.expire()
 		case <-giveUp:
 			return nil
-		case <-e.s.kick:
+		case <-e.s.wakeup:
 		case <-ctx.Done():
 		}
 	}
@@ -123,14 +123,14 @@ func (e *exchange) timer() <-chan time.Time {
 func (e *exchange) transmit() {
 	for _, p := range e.machine.Transmit(time.Now(), rand.Float64()) {
 		if err := e.conn.Send(p.Marshal()); err != nil {
-			e.explain(fmt.Errorf("send: %w", err))
+			e.setDownReason(fmt.Errorf("send: %w", err))
 		}
 	}
 }
 
 // receive passes a packet to the state machine, and publishes the resulting status.
 func (e *exchange) receive(d datagram) {
-	if e.isForeign(d) {
+	if e.fromWrongInterface(d) {
 		return
 	}
 	var t protocol.Transition
@@ -138,11 +138,11 @@ func (e *exchange) receive(d datagram) {
 		t, d.err = e.machine.Receive(time.Now(), d.packet)
 	}
 	if d.err != nil {
-		e.explain(fmt.Errorf("discarded a packet of the router: %w", d.err))
+		e.setDownReason(fmt.Errorf("discarded a packet of the router: %w", d.err))
 		return
 	}
 	if t.Event == protocol.RemoteAdminDown {
-		e.explain(e.reason(t))
+		e.setDownReason(e.reason(t))
 	}
 	// From now on, only packets from this interface can take the session down. The interface is
 	// learned from a packet with our discriminator, so no route lookup is needed.
@@ -152,11 +152,11 @@ func (e *exchange) receive(d datagram) {
 	e.publish(t)
 }
 
-// isForeign reports whether d must be ignored because it arrived on the wrong interface and could
+// fromWrongInterface reports whether d must be ignored because it arrived on the wrong interface and could
 // disturb a session that is up (RFC 5881, section 3). A pod can spoof the router's address with TTL
 // 255, and a Down packet needs no discriminator. An Up packet needs our discriminator, so it is
 // accepted on any interface: a router may have two paths to this node.
-func (e *exchange) isForeign(d datagram) bool {
+func (e *exchange) fromWrongInterface(d datagram) bool {
 	return e.machine.State() == protocol.Up && d.link != e.link && d.packet.State != protocol.Up
 }
 
@@ -176,9 +176,9 @@ func (e *exchange) expire() {
 	}
 }
 
-// explain records in the session's status why the session does not come up, if it is Down or Init.
+// setDownReason records in the session's status why the session does not come up, if it is Down or Init.
 // It logs nothing, because anyone can forge the packets that cause such errors.
-func (e *exchange) explain(why error) {
+func (e *exchange) setDownReason(why error) {
 	if state := e.machine.State(); state == protocol.Down || state == protocol.Init {
 		e.s.setStatus(Status{state, why})
 	}

@@ -59,8 +59,8 @@ type Status struct {
 
 // Session is a BFD session with one router. It is safe for concurrent use.
 type Session struct {
-	o    Options
-	kick chan struct{} // signals that want has changed; capacity 1
+	o      Options
+	wakeup chan struct{} // signals that want has changed; capacity 1
 
 	holdDownEnd time.Time // end of portHoldDown; used only by run's goroutine
 
@@ -71,7 +71,7 @@ type Session struct {
 }
 
 // New returns a Session with BFD turned off. Set starts it.
-func New(o Options) *Session { return &Session{o: o, kick: make(chan struct{}, 1)} }
+func New(o Options) *Session { return &Session{o: o, wakeup: make(chan struct{}, 1)} }
 
 // Set turns BFD on or off, or changes its timers, and does not block. Turning BFD off sends
 // AdminDown. When ctx is cancelled, the session stops without notifying the router, as in a crash.
@@ -89,7 +89,7 @@ func (s *Session) Set(ctx context.Context, c Config) {
 		go s.run(ctx)
 	}
 	select {
-	case s.kick <- struct{}{}:
+	case s.wakeup <- struct{}{}:
 	default:
 	}
 }
@@ -158,7 +158,7 @@ func (s *Session) run(ctx context.Context) {
 		}
 		select {
 		case <-time.After(redialInterval):
-		case <-s.kick:
+		case <-s.wakeup:
 		case <-ctx.Done():
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bfd/protocol"
 )
 
-// patient has a detection time that is long enough even for a busy host.
-var patient = bfd.Config{Config: protocol.Config{Timers: protocol.Timers{
+// slowTimers has a detection time that is long enough even for a busy host.
+var slowTimers = bfd.Config{Config: protocol.Config{Timers: protocol.Timers{
 	DesiredMinTx: 300 * time.Millisecond, RequiredMinRx: 300 * time.Millisecond, DetectMult: 200,
 }}}
 
@@ -53,12 +53,12 @@ func TestPortOfAnotherDaemonIsTakenOnlyAfterAFreeMinute(t *testing.T) {
 		var p port
 		s := bfd.New(bfd.Options{Dial: p.dial, Failed: func(error) {}, Log: slog.New(slog.DiscardHandler)})
 		p.foreign.Store(true)
-		s.Set(t.Context(), patient)
+		s.Set(t.Context(), slowTimers)
 		for restart := range 3 {
 			time.Sleep(10 * time.Second)
 			synctest.Wait()
 			p.foreign.Store(false)
-			changed := patient
+			changed := slowTimers
 			changed.DetectMult += uint8(1 + restart)
 			s.Set(t.Context(), changed) // does not end the wait
 			time.Sleep(58 * time.Second)

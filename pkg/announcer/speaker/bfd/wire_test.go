@@ -101,7 +101,7 @@ func (s *site) start(h *wire.Host, remote netip.Addr, failed func(error), wrap f
 			return wrap(c), nil
 		},
 	})
-	session.Set(s.t.Context(), patient)
+	session.Set(s.t.Context(), slowTimers)
 	s.t.Cleanup(session.Wait)
 	return session
 }
@@ -120,7 +120,7 @@ func (s *site) eventually(what string, is func() bool) {
 // node has read it. yours is the packet's Your Discriminator.
 func (s *site) stray(from *wire.Host, state protocol.State, yours uint32) {
 	s.t.Helper()
-	p := protocol.Packet{State: state, MyDiscriminator: s.last.Load() + 1, YourDiscriminator: yours, Timers: patient.Timers}
+	p := protocol.Packet{State: state, MyDiscriminator: s.last.Load() + 1, YourDiscriminator: yours, Timers: slowTimers.Timers}
 	p.DetectMult = strayMultiplier
 	var c net.Conn
 	var err error

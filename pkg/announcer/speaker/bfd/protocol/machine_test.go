@@ -176,7 +176,7 @@ func TestAdminDownIsNoFailureEvenIfPacketsAreLost(t *testing.T) {
 	p.want(AdminDown, Down, 0, 0)
 }
 
-func TestPassiveSideSendsOnlyWhileItHearsTheOther(t *testing.T) {
+func TestPassiveSideSendsOnlyWhileItReceives(t *testing.T) {
 	p := newPair(t, Config{usual.Timers, true}, usual)
 	for range 2 {
 		p.b.drop = all
