@@ -141,9 +141,9 @@ func (b *peerBFD) failed(err error) {
 	b.fail(&protocolError{bgp.BGP_ERROR_CEASE, ceaseBFDDown, nil, "BFD failed: " + err.Error()})
 }
 
-// show adds the BFD state to s. If BGP is established and BFD is not up, it also puts the reason in
+// addStatus adds the BFD state to s. If BGP is established and BFD is not up, it also puts the reason in
 // s.Why.
-func (b *peerBFD) show(s *Session) {
+func (b *peerBFD) addStatus(s *Session) {
 	status := b.session.Status()
 	if status.State == protocol.AdminDown {
 		if b.pending() {

@@ -95,7 +95,7 @@ func (f *frr) bfdUp(interval time.Duration, multiplier int) error {
 }
 
 func (b *bird) bfdUp(interval time.Duration, multiplier int) error {
-	out, err := b.ask("show bfd sessions")
+	out, err := b.birdc("show bfd sessions")
 	b.Must(err)
 	up := 0
 	for line := range strings.Lines(out) { // address, interface, state, since, interval, timeout

@@ -83,7 +83,7 @@ type bfdBubble struct {
 	*bgp.Speaker
 	t      *testing.T
 	want   plan.Peering
-	router *far
+	router *routerConn
 	conn   *fakeBFD
 	conns  chan *fakeBFD
 	waited time.Duration // for BFD to start, after BGP was up
@@ -94,7 +94,7 @@ type bfdBubble struct {
 // differs from BGP's.
 func inBFDBubble(t *testing.T, refuse bool, test func(*testing.T, *bfdBubble)) {
 	synctest.Test(t, func(t *testing.T) {
-		ends := make(chan *far, 100)
+		ends := make(chan *routerConn, 100)
 		b := &bfdBubble{t: t, conns: make(chan *fakeBFD, 100)}
 		b.Speaker = bgp.New(bgp.Options{
 			Node: "n1", Log: slog.New(slog.DiscardHandler),
@@ -103,8 +103,8 @@ func inBFDBubble(t *testing.T, refuse bool, test func(*testing.T, *bfdBubble)) {
 					return bgp.Transport{}, syscall.ECONNREFUSED
 				}
 				a, z := net.Pipe()
-				ends <- &far{z, t}
-				return bgp.Transport{Conn: near{a}, IPv4: netip.MustParseAddr("192.0.2.11")}, nil
+				ends <- &routerConn{z, t}
+				return bgp.Transport{Conn: speakerConn{a}, IPv4: netip.MustParseAddr("192.0.2.11")}, nil
 			},
 			DialBFD: func(local, _ netip.Addr) (bfd.Conn, error) {
 				if !local.IsValid() {

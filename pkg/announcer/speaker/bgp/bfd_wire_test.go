@@ -129,7 +129,7 @@ func TestBFDPortInUseIsReportedAndCostsNoRoute(t *testing.T) {
 		"bfdd": func(h *host) func() { return newFRR(h, "", "bfdd").stop },
 		"BIRD": func(h *host) func() {
 			b := newBIRD(h, "protocol bfd {}\n")
-			return func() { _, err := b.ask("down"); h.Must(err) }
+			return func() { _, err := b.birdc("down"); h.Must(err) }
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -30,7 +30,7 @@ protocol bgp n1 {
 func (b *bird) waitWithout(prefix string) {
 	b.T.Helper()
 	eventually(b.T, func() error {
-		out, err := b.ask("show route for " + prefix)
+		out, err := b.birdc("show route for " + prefix)
 		if err != nil && strings.Contains(err.Error(), "Network not found") { // birdc exits with status 1
 			return nil
 		}
@@ -41,7 +41,7 @@ func (b *bird) waitWithout(prefix string) {
 // established reports whether BIRD's session with n1 is up.
 func (b *bird) established() bool {
 	b.T.Helper()
-	out, err := b.ask("show protocols n1")
+	out, err := b.birdc("show protocols n1")
 	b.Must(err)
 	return strings.Contains(out, "Established")
 }
@@ -95,7 +95,7 @@ func TestRestartLosesNoRouteInBIRD(t *testing.T) {
 	here := func() {
 		t.Helper()
 		for _, prefix := range []string{"198.51.100.1/32", "2001:db8:1::1/128"} {
-			if out, err := b.ask("show route for " + prefix); err != nil || !strings.Contains(out, "[n1") {
+			if out, err := b.birdc("show route for " + prefix); err != nil || !strings.Contains(out, "[n1") {
 				t.Errorf("BIRD has lost %s: %v\n%s", prefix, err, out)
 			}
 		}

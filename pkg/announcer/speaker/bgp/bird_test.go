@@ -43,12 +43,12 @@ func runBIRD(h *host, configuration string) *bird {
 	file := filepath.Join(dir, "bird.conf")
 	h.Must(os.WriteFile(file, []byte(configuration), 0o644))
 	h.start(filepath.Join(h.birdDir, "bird"), "-f", "-c", file, "-s", filepath.Join(dir, "ctl"), "-P", filepath.Join(dir, "pid"))
-	eventually(h.T, func() error { _, err := b.ask("show status"); return err })
+	eventually(h.T, func() error { _, err := b.birdc("show status"); return err })
 	return b
 }
 
-// ask runs a command of birdc.
-func (b *bird) ask(command string) (string, error) {
+// birdc runs a command of birdc.
+func (b *bird) birdc(command string) (string, error) {
 	return b.output(filepath.Join(b.birdDir, "birdc"), "-s", filepath.Join(b.dir, "ctl"), command)
 }
 
@@ -56,7 +56,7 @@ func (b *bird) ask(command string) (string, error) {
 func (b *bird) waitRoute(prefix string, want ...string) {
 	b.T.Helper()
 	eventually(b.T, func() error {
-		out, err := b.ask("show route all for " + prefix)
+		out, err := b.birdc("show route all for " + prefix)
 		if err != nil {
 			return err
 		}
@@ -125,7 +125,7 @@ protocol bgp n3 from node { neighbor 192.0.2.13 as 64500; }
 		s.Set([]plan.Peering{edited})
 	}
 	eventually(t, func() error {
-		if out, err := b.ask("show route"); err != nil || strings.Contains(out, "198.51.100.1/32") {
+		if out, err := b.birdc("show route"); err != nil || strings.Contains(out, "198.51.100.1/32") {
 			return fmt.Errorf("%v, and the routes are:\n%s", err, out)
 		}
 		return nil

@@ -33,7 +33,7 @@ const (
 // connect dials the router, establishes a session and runs it until it ends. It returns why the
 // attempt failed or the session ended.
 func (p *peer) connect() error {
-	ctx, cancel := p.begin()
+	ctx, cancel := p.beginAttempt()
 	defer cancel()
 	target, err := p.target(ctx)
 	if err != nil {
@@ -43,7 +43,7 @@ func (p *peer) connect() error {
 	defer stop()
 	via, err := p.o.Dial(dialing, target)
 	if err != nil {
-		return transportError{p.unreachable(err, target)}
+		return transportError{p.dialError(err, target)}
 	}
 	defer via.disconnect()
 	local := via.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
@@ -64,9 +64,9 @@ func (p *peer) connect() error {
 	return err
 }
 
-// begin starts a connection attempt: it enters the state Connecting, and returns the attempt's
+// beginAttempt starts a connection attempt: it enters the state Connecting, and returns the attempt's
 // context. Stopping the peer can cancel that context.
-func (p *peer) begin() (context.Context, context.CancelFunc) {
+func (p *peer) beginAttempt() (context.Context, context.CancelFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	ctx, cancel := p.attemptContext()
@@ -112,13 +112,13 @@ func (p *peer) target(ctx context.Context) (Target, error) {
 		return t, nil
 	}
 	w, _ := p.wanted()
-	fresh := p.password != "" && time.Since(p.passwordAskedAt) < passwordInterval
+	fresh := p.password != "" && time.Since(p.passwordReadAt) < passwordInterval
 	resumes := p.password != "" && p.mustResume() // a slow API server must not let the retained routes expire
 	if resumes || fresh && w.Peer.Implied.RedialTime > 0 {
 		t.Password = p.password
 		return t, nil
 	}
-	p.passwordAskedAt = time.Now()
+	p.passwordReadAt = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	password, err := p.o.Password(ctx, c.PasswordSecret)
@@ -136,9 +136,9 @@ func (p *peer) target(ctx context.Context) (Target, error) {
 	return t, nil
 }
 
-// unreachable converts an error of Dial into an error for users that names the likely cause. It
+// dialError converts an error of Dial into an error for users that names the likely cause. It
 // returns errShutdown if the attempt was aborted.
-func (p *peer) unreachable(err error, t Target) error {
+func (p *peer) dialError(err error, t Target) error {
 	if p.ctx.Err() == nil && errors.Is(err, context.Canceled) {
 		return errShutdown
 	}

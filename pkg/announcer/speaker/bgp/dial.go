@@ -150,9 +150,9 @@ func linkAddresses(links []net.Interface) []link {
 	return out
 }
 
-// holds reports whether a is assigned to the interface. Several interfaces may have the same
+// hasAddress reports whether a is assigned to the interface. Several interfaces may have the same
 // link-local address, so the zone of a, if any, must match too.
-func (l link) holds(a netip.Addr) bool {
+func (l link) hasAddress(a netip.Addr) bool {
 	return (a.Zone() == "" || a.Zone() == l.name) &&
 		slices.ContainsFunc(l.addresses, func(p netip.Prefix) bool { return p.Addr() == a.WithZone("") })
 }
@@ -162,7 +162,7 @@ func (l link) holds(a netip.Addr) bool {
 // address of the same interface.
 func nextHops(t Transport, local, router netip.Addr, links []link) Transport {
 	t.add(local.WithZone(""))
-	i := slices.IndexFunc(links, func(l link) bool { return l.holds(local) })
+	i := slices.IndexFunc(links, func(l link) bool { return l.hasAddress(local) })
 	if i < 0 {
 		return t
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // refuse closes the next connection before the router's OPEN, as FRR does after its prefix limit.
-func refuse(ends <-chan *far) {
+func refuse(ends <-chan *routerConn) {
 	f := <-ends
 	f.expect(wire.BGP_MSG_OPEN)
 	_ = f.Close()
@@ -20,7 +20,7 @@ func refuse(ends <-chan *far) {
 }
 
 func TestEndReasonIsKeptUntilTheNextSession(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil)})
 		f := <-ends
 		f.answer(usual(90))
@@ -44,7 +44,7 @@ func TestEndReasonIsKeptUntilTheNextSession(t *testing.T) {
 
 // A router that restarts without its configuration sends no NOTIFICATION.
 func TestNeighbourAdviceFollowsAnEndWithoutNotification(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil)})
 		f := <-ends
 		f.answer(usual(90))

@@ -39,7 +39,7 @@ func TestPasswordIsReplacedInPlace(t *testing.T) {
 `).Replace(openRouter))
 	var password atomic.Value
 	password.Store("before")
-	s := l.nodes[0].speakerThatAsks(func(string) (string, error) { return password.Load().(string), nil })
+	s := l.nodes[0].speakerWithPasswords(func(string) (string, error) { return password.Load().(string), nil })
 	s.Set([]plan.Peering{
 		peering("r1", "192.0.2.1", func(p *config.Peer) { p.PasswordSecret = "bgp" }, "198.51.100.1/32"),
 		peering("r2", "2001:db8::1", nil, "2001:db8:1::1/128"),

@@ -49,7 +49,7 @@ func newFRR(h *host, configuration string, more ...string) *frr {
 		eventually(h.T, func() error { _, err := os.Stat(filepath.Join(dir, name+".vty")); return err })
 	}
 	f.daemon("bgpd")
-	eventually(h.T, func() error { _, err := f.output2("show bgp summary"); return err }) // this command needs bgpd
+	eventually(h.T, func() error { _, err := f.tryVtysh("show bgp summary"); return err }) // this command needs bgpd
 	return f
 }
 
@@ -110,8 +110,8 @@ func (f *frr) stop() {
 	})
 }
 
-// output2 runs a command of vtysh.
-func (f *frr) output2(commands ...string) (string, error) {
+// tryVtysh runs a command of vtysh.
+func (f *frr) tryVtysh(commands ...string) (string, error) {
 	args := []string{"--vty_socket", f.dir}
 	for _, c := range commands {
 		args = append(args, "-c", c)
@@ -121,7 +121,7 @@ func (f *frr) output2(commands ...string) (string, error) {
 
 func (f *frr) vtysh(commands ...string) string {
 	f.T.Helper()
-	out, err := f.output2(commands...)
+	out, err := f.tryVtysh(commands...)
 	f.Must(err)
 	return out
 }

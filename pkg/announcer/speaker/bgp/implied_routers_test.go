@@ -54,7 +54,7 @@ func newRoutedNode(t *testing.T, router func(*host), keys string) *routedNode {
 
 // newNodeBehind returns a node whose router runs, and whose announcer does not yet.
 func newNodeBehind(t *testing.T, router func(*host), keys string) *routedNode {
-	n := &routedNode{lan: newLAN(t, 2), t: t, want: written(t, keys), stays: true} // n2 keeps the router's bridge up
+	n := &routedNode{lan: newLAN(t, 2), t: t, want: configuredPeering(t, keys), stays: true} // n2 keeps the router's bridge up
 	r := n.router
 	r.Must(r.Net.LinkSetHardwareAddr(r.Link("br0"), net.HardwareAddr{2, 0, 0, 0, 0, 1})) // with the MAC of port n1, a cut would leak
 	router(r)
@@ -110,7 +110,7 @@ func (c stallingConn) Write(b []byte) (int, error) {
 
 // edit reconfigures the peer with the given optional YAML keys.
 func (n *routedNode) edit(keys string) {
-	n.want = written(n.t, keys)
+	n.want = configuredPeering(n.t, keys)
 	n.speaker.Set(n.want)
 }
 

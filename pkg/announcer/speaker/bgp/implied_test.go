@@ -36,9 +36,9 @@ bgp: {localASN: 64500, peers: [{address: 192.0.2.1, asn: 64501, ` + keys + `}]}`
 	return c
 }
 
-// written returns a peering loaded from a configuration in which the peer has only the given
+// configuredPeering returns a peering loaded from a configuration in which the peer has only the given
 // optional keys. It has a route to 198.51.100.1.
-func written(t *testing.T, keys string) []plan.Peering {
+func configuredPeering(t *testing.T, keys string) []plan.Peering {
 	t.Helper()
 	w := peering("r1", "192.0.2.1", nil, "198.51.100.1/32")
 	w.Peer = configWithPeer(t, keys).BGP.Peers[0]
@@ -46,7 +46,7 @@ func written(t *testing.T, keys string) []plan.Peering {
 }
 
 // expectHoldTime reads an OPEN, and checks that it offers a hold time of want seconds.
-func (f *far) expectHoldTime(want uint16) {
+func (f *routerConn) expectHoldTime(want uint16) {
 	f.t.Helper()
 	if got := binary.BigEndian.Uint16(f.expect(wire.BGP_MSG_OPEN)[3:]); got != want {
 		f.t.Errorf("the OPEN offers a hold time of %d s, want %d", got, want)
@@ -55,7 +55,7 @@ func (f *far) expectHoldTime(want uint16) {
 
 // establish brings a session up with the given OPEN, and then discards all messages in the
 // background.
-func (f *far) establish(open []byte) {
+func (f *routerConn) establish(open []byte) {
 	f.t.Helper()
 	f.answer(open)
 	go func() { _, _ = io.Copy(io.Discard, f) }()
@@ -75,8 +75,8 @@ func TestImpliedHoldTimeDoesNotShortenTheRoutersSilence(t *testing.T) {
 		routers uint8
 		want    time.Duration
 	}{{"", 180, 90 * time.Second}, {"", 30, 30 * time.Second}, {"holdTime: 9s", 180, 9 * time.Second}} {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-			s.Set(written(t, tt.keys))
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+			s.Set(configuredPeering(t, tt.keys))
 			(<-ends).establish(usual(tt.routers))
 			time.Sleep(tt.want - time.Millisecond)
 			wantTimers(t, s, bgp.Timers{Hold: 9 * time.Second, Keepalive: 3 * time.Second})
@@ -90,8 +90,8 @@ func TestImpliedHoldTimeDoesNotShortenTheRoutersSilence(t *testing.T) {
 
 func TestRefusedHoldTimeIsReplacedOnlyIfImplied(t *testing.T) {
 	for keys, offers := range map[string][]uint16{"": {9, 90, 90}, "holdTime: 9s": {9, 9}} {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-			s.Set(written(t, keys))
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+			s.Set(configuredPeering(t, keys))
 			var last uint16
 			for _, offer := range offers {
 				began := time.Now()
@@ -108,17 +108,17 @@ func TestRefusedHoldTimeIsReplacedOnlyIfImplied(t *testing.T) {
 }
 
 func TestPauseBetweenAttemptsGrowsOnlyAfterRejections(t *testing.T) {
-	hangsUp := func(f *far) { _ = f.Close() }
-	rejects := func(f *far) {
+	hangsUp := func(f *routerConn) { _ = f.Close() }
+	rejects := func(f *routerConn) {
 		f.write(framed(wire.BGP_MSG_NOTIFICATION, wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_CONNECTION_REJECTED))
 	}
 	for _, tt := range []struct {
 		keys   string
-		router func(*far)
+		router func(*routerConn)
 		want   time.Duration
 	}{{"", hangsUp, 2 * time.Second}, {"", rejects, 30 * time.Second}, {"connectTime: 30s", hangsUp, 30 * time.Second}} {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-			s.Set(written(t, tt.keys))
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+			s.Set(configuredPeering(t, tt.keys))
 			var pause time.Duration
 			for range 10 {
 				began := time.Now()
@@ -135,8 +135,8 @@ func TestPauseBetweenAttemptsGrowsOnlyAfterRejections(t *testing.T) {
 }
 
 func TestRouterThatHangsUpAtOnceGetsARemedy(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-		wantRemedy := func(f *far, want bool) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+		wantRemedy := func(f *routerConn, want bool) {
 			_ = f.Close()
 			synctest.Wait()
 			why := s.Sessions()[0].Why
@@ -144,7 +144,7 @@ func TestRouterThatHangsUpAtOnceGetsARemedy(t *testing.T) {
 				t.Errorf("the session is down because %s", why)
 			}
 		}
-		s.Set(written(t, ""))
+		s.Set(configuredPeering(t, ""))
 		f := <-ends
 		f.expect(wire.BGP_MSG_OPEN)
 		wantRemedy(f, true)
@@ -176,7 +176,7 @@ func TestRedialsSpareTheAPIServer(t *testing.T) {
 			},
 		})
 		defer s.Close()
-		s.Set(written(t, "passwordSecret: tor"))
+		s.Set(configuredPeering(t, "passwordSecret: tor"))
 		time.Sleep(time.Minute)
 		if dials.Load() < 30 || reads.Load() < 5 || reads.Load() > 7 {
 			t.Errorf("%d attempts and %d reads of the Secret in a minute", dials.Load(), reads.Load())
@@ -185,8 +185,8 @@ func TestRedialsSpareTheAPIServer(t *testing.T) {
 }
 
 func TestAnnouncerThatStartsOnADrainedNodeAdvertisesNothing(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-		w := written(t, "")
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+		w := configuredPeering(t, "")
 		w[0].Leaving = plan.Draining
 		s.Set(w)
 		f := <-ends
@@ -199,8 +199,8 @@ func TestAnnouncerThatStartsOnADrainedNodeAdvertisesNothing(t *testing.T) {
 }
 
 func TestAnnouncerThatStartsOnAnExcludedNodeDoesNotConnect(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-		w := written(t, "")
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+		w := configuredPeering(t, "")
 		w[0].Leaving = plan.ExcludeLabel
 		s.Set(w)
 		time.Sleep(time.Minute)
@@ -211,9 +211,9 @@ func TestAnnouncerThatStartsOnAnExcludedNodeDoesNotConnect(t *testing.T) {
 }
 
 func TestPeerThatWasAddedByMistakeGoesAtOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		s.Set(nil)
-		s.Set(written(t, ""))
+		s.Set(configuredPeering(t, ""))
 		_ = (<-ends).Close()
 		s.Set(nil)
 		synctest.Wait()
@@ -224,19 +224,19 @@ func TestPeerThatWasAddedByMistakeGoesAtOnce(t *testing.T) {
 }
 
 func TestImpliedTimesResetASessionOnlyIfTheirKeysChange(t *testing.T) {
-	slowerDetection := written(t, "")
+	slowerDetection := configuredPeering(t, "")
 	slowerDetection[0].Peer.Implied.HoldTime = 0
 	for _, tt := range []struct {
 		next   []plan.Peering
 		resets int
 	}{
 		{slowerDetection, 0},
-		{written(t, "connectTime: 30s"), 0},
-		{written(t, "holdTime: 90s"), 1},
-		{written(t, "disableGracefulRestart: true"), 1},
+		{configuredPeering(t, "connectTime: 30s"), 0},
+		{configuredPeering(t, "holdTime: 90s"), 1},
+		{configuredPeering(t, "disableGracefulRestart: true"), 1},
 	} {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-			s.Set(written(t, ""))
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+			s.Set(configuredPeering(t, ""))
 			(<-ends).establish(graceful())
 			s.Set(tt.next)
 			time.Sleep(10 * time.Second)
@@ -249,8 +249,8 @@ func TestImpliedTimesResetASessionOnlyIfTheirKeysChange(t *testing.T) {
 
 func TestSessionsWithoutImpliedTimes(t *testing.T) {
 	controlPlane := plan.FixedPeerings(configWithPeer(t, ""), []netip.Addr{netip.MustParseAddr("198.51.100.1")})
-	for _, w := range [][]plan.Peering{controlPlane, written(t, noImpliedTimes)} {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	for _, w := range [][]plan.Peering{controlPlane, configuredPeering(t, noImpliedTimes)} {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 			s.Set(w)
 			(<-ends).establish(graceful())
 			wantTimers(t, s, bgp.Timers{Hold: 90 * time.Second, Keepalive: 30 * time.Second})

@@ -158,7 +158,7 @@ func eventually(t testing.TB, check func() error) {
 // speaker returns a Speaker on the node, with the given passwords by Secret name. It is closed when
 // the test ends.
 func (h *host) speaker(passwords map[string]string) *bgp.Speaker {
-	return h.speakerThatAsks(func(secret string) (string, error) {
+	return h.speakerWithPasswords(func(secret string) (string, error) {
 		if p, ok := passwords[secret]; ok {
 			return p, nil
 		}
@@ -166,9 +166,9 @@ func (h *host) speaker(passwords map[string]string) *bgp.Speaker {
 	})
 }
 
-// speakerThatAsks returns a Speaker on the node that gets its passwords from a callback, so they
+// speakerWithPasswords returns a Speaker on the node that gets its passwords from a callback, so they
 // can change.
-func (h *host) speakerThatAsks(password func(secret string) (string, error)) *bgp.Speaker {
+func (h *host) speakerWithPasswords(password func(secret string) (string, error)) *bgp.Speaker {
 	var w io.Writer = io.Discard
 	if testing.Verbose() {
 		w = os.Stderr

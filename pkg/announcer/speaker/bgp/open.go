@@ -30,10 +30,10 @@ type negotiated struct {
 	// without graceful restart.
 	restart time.Duration
 
-	// silence is how long we wait for a message from the router. The implied hold time does not
+	// readTimeout is how long we wait for a message from the router. The implied hold time does not
 	// shorten it, because some routers accept that hold time and still send KEEPALIVEs at their
 	// configured interval.
-	silence time.Duration
+	readTimeout time.Duration
 }
 
 // offer contains the values of our OPEN that can differ between sessions with the same peer.
@@ -124,20 +124,20 @@ func (p *peer) negotiate(ours offer, body []byte) (negotiated, error) {
 	if err != nil {
 		return negotiated{}, err
 	}
-	t := negotiated{asn: uint32(o.asn), hold: min(ours.hold, o.hold), silence: min(p.config.HoldTime, o.hold)}
-	spoken := map[bgp.Family]bool{}
+	t := negotiated{asn: uint32(o.asn), hold: min(ours.hold, o.hold), readTimeout: min(p.config.HoldTime, o.hold)}
+	supported := map[bgp.Family]bool{}
 	multiprotocol := false
 	for _, c := range o.capabilities {
 		if mp, ok := c.(*bgp.CapMultiProtocol); ok {
 			multiprotocol = true
-			spoken[mp.CapValue] = true
+			supported[mp.CapValue] = true
 		}
 		t.addCapability(ours, c)
 	}
 	// A router without the multiprotocol capability supports only IPv4 (RFC 4760, section 8).
-	spoken[bgp.RF_IPv4_UC] = spoken[bgp.RF_IPv4_UC] || !multiprotocol
+	supported[bgp.RF_IPv4_UC] = supported[bgp.RF_IPv4_UC] || !multiprotocol
 	for _, f := range p.config.Families {
-		if spoken[families[f]] {
+		if supported[families[f]] {
 			t.families = append(t.families, f)
 		}
 	}

@@ -51,7 +51,7 @@ func TestValidOpensAreAccepted(t *testing.T) {
 		"an unreadable version of it":       {opening(90, parameter([]byte{75, 2, 80, 'x'}, speaksSix)...), []config.Family{config.IPv6}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+			inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 				s.Set([]plan.Peering{peering("r1", "192.0.2.1", both)})
 				f := <-ends
 				f.answer(test.open)
@@ -89,7 +89,7 @@ func TestInvalidOpensGetTheRightNotification(t *testing.T) {
 		"no family that is asked for":    {opening(90, parameter(speaksSix, fourBytes)...), nil, wire.BGP_ERROR_SUB_UNSUPPORTED_CAPABILITY, []byte{1, 4, 0, wire.AFI_IP, 0, wire.SAFI_UNICAST}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+			inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 				s.Set([]plan.Peering{peering("r1", "192.0.2.1", test.peer)})
 				f := <-ends
 				f.expect(wire.BGP_MSG_OPEN)
@@ -112,7 +112,7 @@ func TestRefusalsOfARouterAreShown(t *testing.T) {
 		{wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_UNSUPPORTED_VERSION_NUMBER}:     "unsupported version number",
 		{wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_UNSUPPORTED_OPTIONAL_PARAMETER}: "it does not support capabilities (RFC 5492)",
 	} {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 			s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil)})
 			f := <-ends
 			f.expect(wire.BGP_MSG_OPEN)

@@ -34,7 +34,7 @@ type peer struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	done   chan struct{}
-	kick   chan struct{} // signals a change of want or stopReason; capacity 1
+	wakeup chan struct{} // signals a change of want or stopReason; capacity 1
 	bfd    *peerBFD
 
 	mu         sync.Mutex
@@ -55,7 +55,7 @@ type peer struct {
 
 	// Only the peer's goroutine uses these.
 	password         string    // the last password that was read successfully
-	passwordAskedAt  time.Time // time of the last attempt to read the Secret
+	passwordReadAt   time.Time // time of the last attempt to read the Secret
 	lastFailure      string    // the error that was logged last
 	neverEstablished bool      // no session of this peer has come up, so the OPEN sets the restart bit
 	establishedAt    time.Time // when the latest attempt established a session; zero if it did not
@@ -71,7 +71,7 @@ func newPeer(o Options, w plan.Peering, atStart bool) *peer {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &peer{
 		o: o, config: w.Peer, ctx: ctx, cancel: cancel, want: w, neverEstablished: true,
-		done: make(chan struct{}), kick: make(chan struct{}, 1),
+		done: make(chan struct{}), wakeup: make(chan struct{}, 1),
 		routesKeptUntil: earlierRoutesKeptUntil(time.Now(), w, atStart),
 	}
 	p.bfd = newPeerBFD(ctx, o, w.Peer)
@@ -161,7 +161,7 @@ func (p *peer) skipsBackoff() bool {
 
 func (p *peer) wake() {
 	select {
-	case p.kick <- struct{}{}:
+	case p.wakeup <- struct{}{}:
 	default:
 	}
 }
@@ -216,7 +216,7 @@ func (p *peer) session() Session {
 	if reason := s.endReason(); retrying && reason != "" && reason != s.Why {
 		s.Why = strings.TrimSuffix(reason+lastAttempt+s.Why, lastAttempt)
 	}
-	p.bfd.show(&s)
+	p.bfd.addStatus(&s)
 	return s
 }
 
@@ -265,7 +265,7 @@ func (p *peer) run() {
 		if _, over, _ := p.desired(); over {
 			continue
 		}
-		if redial := w.Peer.Implied.RedialTime; redial > 0 && p.foundNoRouter(err) {
+		if redial := w.Peer.Implied.RedialTime; redial > 0 && p.failedInTCP(err) {
 			p.wait(time.After(Jitter(redial)))
 			continue
 		}
@@ -277,10 +277,10 @@ func (p *peer) run() {
 	}
 }
 
-// foundNoRouter reports whether the latest connection attempt failed at the TCP level with err, as
+// failedInTCP reports whether the latest connection attempt failed at the TCP level with err, as
 // opposed to a BGP rejection by either side. That includes a router that accepts the connection and
 // closes it, as routers do while they start.
-func (p *peer) foundNoRouter(err error) bool {
+func (p *peer) failedInTCP(err error) bool {
 	return p.establishedAt.IsZero() && errors.As(err, new(transportError))
 }
 
@@ -293,7 +293,7 @@ func (p *peer) wait(over <-chan time.Time) {
 			return
 		case <-p.ctx.Done():
 			return
-		case <-p.kick:
+		case <-p.wakeup:
 			if over == nil || p.skipsBackoff() {
 				return
 			}

@@ -17,34 +17,34 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// far is the router's end of an in-memory connection. It has no buffer, so the speaker's writes
+// routerConn is the router's end of an in-memory connection. It has no buffer, so the speaker's writes
 // block until the test reads. Time is simulated (testing/synctest), so tests can check exact
 // timing.
-type far struct {
+type routerConn struct {
 	net.Conn
 	t *testing.T
 }
 
-// near is the speaker's end of a pipe, with the local TCP address that a session needs.
-type near struct{ net.Conn }
+// speakerConn is the speaker's end of a pipe, with the local TCP address that a session needs.
+type speakerConn struct{ net.Conn }
 
-func (near) LocalAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 11)} }
+func (speakerConn) LocalAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 11)} }
 
 // inPipe returns a Speaker that connects through pipes, and a channel that delivers the router's
 // end of each connection.
-func inPipe(t *testing.T) (*bgp.Speaker, <-chan *far) {
+func inPipe(t *testing.T) (*bgp.Speaker, <-chan *routerConn) {
 	dial, ends := dialPipes(t)
 	return newSpeaker(t, dial), ends
 }
 
 // dialPipes returns a bgp.Options.Dial that creates pipes, and a channel that delivers the router's
 // end of each.
-func dialPipes(t *testing.T) (func(context.Context, bgp.Target) (bgp.Transport, error), <-chan *far) {
-	ends := make(chan *far, 100)
+func dialPipes(t *testing.T) (func(context.Context, bgp.Target) (bgp.Transport, error), <-chan *routerConn) {
+	ends := make(chan *routerConn, 100)
 	return func(context.Context, bgp.Target) (bgp.Transport, error) {
 		a, b := net.Pipe()
-		ends <- &far{b, t}
-		return bgp.Transport{Conn: near{a}, IPv4: netip.MustParseAddr("192.0.2.11"), IPv6: netip.MustParseAddr("2001:db8::11")}, nil
+		ends <- &routerConn{b, t}
+		return bgp.Transport{Conn: speakerConn{a}, IPv4: netip.MustParseAddr("192.0.2.11"), IPv6: netip.MustParseAddr("2001:db8::11")}, nil
 	}, ends
 }
 
@@ -64,7 +64,7 @@ func opening(hold uint8, parameters ...byte) []byte {
 func usual(hold uint8) []byte { return opening(hold, 2, 6, 65, 4, 0, 0, 64501>>8, 64501&0xff) }
 
 // write sends raw bytes to the speaker.
-func (f *far) write(b []byte) {
+func (f *routerConn) write(b []byte) {
 	f.t.Helper()
 	if _, err := f.Write(b); err != nil {
 		f.t.Fatalf("send to the session: %v", err)
@@ -72,7 +72,7 @@ func (f *far) write(b []byte) {
 }
 
 // next returns the type and the body of the next message.
-func (f *far) next() (kind uint8, body []byte) {
+func (f *routerConn) next() (kind uint8, body []byte) {
 	f.t.Helper()
 	b, err := readWhole(f)
 	if err != nil {
@@ -82,7 +82,7 @@ func (f *far) next() (kind uint8, body []byte) {
 }
 
 // expect reads the next message, checks that its type is kind, and returns its body.
-func (f *far) expect(kind uint8) []byte {
+func (f *routerConn) expect(kind uint8) []byte {
 	f.t.Helper()
 	got, body := f.next()
 	if got != kind {
@@ -93,7 +93,7 @@ func (f *far) expect(kind uint8) []byte {
 
 // answer completes the OPEN and KEEPALIVE exchange, with open as the router's OPEN. It reads no
 // UPDATE.
-func (f *far) answer(open []byte) {
+func (f *routerConn) answer(open []byte) {
 	f.t.Helper()
 	f.expect(wire.BGP_MSG_OPEN)
 	f.write(open)
@@ -103,7 +103,7 @@ func (f *far) answer(open []byte) {
 
 // expectNotification checks that the next message is the given NOTIFICATION, and that the
 // connection then closes.
-func (f *far) expectNotification(code, subcode uint8, data ...byte) {
+func (f *routerConn) expectNotification(code, subcode uint8, data ...byte) {
 	f.t.Helper()
 	got := f.expect(wire.BGP_MSG_NOTIFICATION)
 	if want := append([]byte{code, subcode}, data...); !slices.Equal(got, want) {
@@ -115,7 +115,7 @@ func (f *far) expectNotification(code, subcode uint8, data ...byte) {
 }
 
 // inBubble runs a test in simulated time, with a Speaker that connects through pipes.
-func inBubble(t *testing.T, test func(t *testing.T, s *bgp.Speaker, ends <-chan *far)) {
+func inBubble(t *testing.T, test func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s, ends := inPipe(t)

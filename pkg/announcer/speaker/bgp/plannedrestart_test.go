@@ -29,7 +29,7 @@ type restartOffer struct {
 
 // accept brings a session up as a router that supports graceful restart, and reads up to
 // End-of-RIB. It returns the restart settings that the speaker offered.
-func (f *far) accept() (got restartOffer) {
+func (f *routerConn) accept() (got restartOffer) {
 	f.t.Helper()
 	open, err := wire.ParseBGPMessage(framed(wire.BGP_MSG_OPEN, f.expect(wire.BGP_MSG_OPEN)...))
 	if err != nil {
@@ -60,7 +60,7 @@ func (f *far) accept() (got restartOffer) {
 }
 
 // expectSilentClose returns how long it takes until the connection ends. No message may come before.
-func (f *far) expectSilentClose() time.Duration {
+func (f *routerConn) expectSilentClose() time.Duration {
 	f.t.Helper()
 	began := time.Now()
 	if rest, err := io.ReadAll(f); len(rest) > 0 || err != nil {
@@ -70,7 +70,7 @@ func (f *far) expectSilentClose() time.Duration {
 }
 
 // refuseFor hangs up on each connection for a while, and returns the first one after that.
-func refuseFor(d time.Duration, ends <-chan *far) *far {
+func refuseFor(d time.Duration, ends <-chan *routerConn) *routerConn {
 	for began := time.Now(); ; {
 		f := <-ends
 		if time.Since(began) >= d {
@@ -82,7 +82,7 @@ func refuseFor(d time.Duration, ends <-chan *far) *far {
 
 // onStayingNode runs a test like inBubble, but with a node that keeps forwarding after the
 // announcer stops. The Secret can be read only once: after that the API server hangs.
-func onStayingNode(t *testing.T, test func(t *testing.T, s *bgp.Speaker, ends <-chan *far)) {
+func onStayingNode(t *testing.T, test func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn)) {
 	synctest.Test(t, func(t *testing.T) {
 		var read atomic.Bool
 		dial, ends := dialPipes(t)
@@ -115,8 +115,8 @@ func leave(t *testing.T, s *bgp.Speaker) <-chan time.Duration {
 
 func TestPlannedRestartReopensWithTheLongTime(t *testing.T) {
 	for _, pause := range []time.Duration{0, 5 * time.Second} {
-		onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-			s.Set(written(t, "passwordSecret: tor, holdTime: 90s"))
+		onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+			s.Set(configuredPeering(t, "passwordSecret: tor, holdTime: 90s"))
 			first := <-ends
 			if got, want := first.accept(), (restartOffer{8, true, true}); got != want {
 				t.Errorf("at rest the offer is %+v, want %+v", got, want)
@@ -139,9 +139,9 @@ func TestPlannedRestartReopensWithTheLongTime(t *testing.T) {
 }
 
 func TestPlannedRestartGivesUpWithTheShortTime(t *testing.T) {
-	for name, router := range map[string]func(*far){"hangs up": func(f *far) { _ = f.Close() }, "is mute": func(*far) {}} {
-		onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-			s.Set(written(t, "connectTime: 30s"))
+	for name, router := range map[string]func(*routerConn){"hangs up": func(f *routerConn) { _ = f.Close() }, "is mute": func(*routerConn) {}} {
+		onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+			s.Set(configuredPeering(t, "connectTime: 30s"))
 			(<-ends).accept()
 			time.Sleep(time.Second)
 			took := leave(t, s)
@@ -161,8 +161,8 @@ func TestPlannedRestartGivesUpWithTheShortTime(t *testing.T) {
 }
 
 func TestWrittenRestartTimeIsTheOnlyOne(t *testing.T) {
-	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-		s.Set(written(t, "gracefulRestart: 20s"))
+	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+		s.Set(configuredPeering(t, "gracefulRestart: 20s"))
 		f := <-ends
 		if got, want := f.accept(), (restartOffer{seconds: 20, restarted: true}); got != want {
 			t.Errorf("the offer is %+v, want %+v", got, want)
@@ -195,8 +195,8 @@ func TestEditClosesAsForARestartOnlyIfTheRouterSeesTheSameNeighbour(t *testing.T
 		{"another port", func(p *config.Peer) { p.Port = 1179 }, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-				w := written(t, "")
+			onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+				w := configuredPeering(t, "")
 				s.Set(w)
 				f := <-ends
 				f.accept()
@@ -223,12 +223,12 @@ func TestEditClosesAsForARestartOnlyIfTheRouterSeesTheSameNeighbour(t *testing.T
 
 // A router may keep the stale routes of a family that the next session lacks.
 func TestEditWithdrawsUnwantedRoutesBeforeItCloses(t *testing.T) {
-	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-		s.Set(written(t, ""))
+	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+		s.Set(configuredPeering(t, ""))
 		f := <-ends
 		f.accept()
 		time.Sleep(2 * time.Second) // a younger session stays up, and sends the change anyway
-		w := written(t, "families: [IPv6]")
+		w := configuredPeering(t, "families: [IPv6]")
 		w[0].Routes = nil
 		s.Set(w)
 		if _, withdrawn := prefixesIn(t, f.expect(wire.BGP_MSG_UPDATE)); !slices.Equal(withdrawn, []string{"198.51.100.1/32"}) {
@@ -240,11 +240,11 @@ func TestEditWithdrawsUnwantedRoutesBeforeItCloses(t *testing.T) {
 
 // An upgrade may change the configuration and replace the pod at once.
 func TestPlannedRestartJustAfterAnEditGetsTheLongTime(t *testing.T) {
-	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-		s.Set(written(t, ""))
+	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+		s.Set(configuredPeering(t, ""))
 		f := <-ends
 		f.accept()
-		s.Set(written(t, "holdTime: 12s"))
+		s.Set(configuredPeering(t, "holdTime: 12s"))
 		f.expectSilentClose()
 		_ = (<-ends).Close()
 		synctest.Wait()
@@ -259,11 +259,11 @@ func TestPlannedRestartJustAfterAnEditGetsTheLongTime(t *testing.T) {
 }
 
 func TestDrainJustAfterAnEditWithdrawsTheKeptRoutes(t *testing.T) {
-	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-		s.Set(written(t, ""))
+	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+		s.Set(configuredPeering(t, ""))
 		f := <-ends
 		f.accept()
-		w := written(t, "holdTime: 12s")
+		w := configuredPeering(t, "holdTime: 12s")
 		s.Set(w)
 		f.expectSilentClose()
 		w[0].Leaving = plan.Draining
@@ -300,7 +300,7 @@ func TestPlannedRestartReopensOnlyAfterTheRouterHasClosed(t *testing.T) {
 			},
 		})
 		defer s.Close()
-		s.Set(written(t, ""))
+		s.Set(configuredPeering(t, ""))
 		first := <-ends
 		first.accept()
 		time.Sleep(time.Second)
@@ -333,9 +333,9 @@ func TestEditThatAddsAPasswordNeverConnectsWithoutIt(t *testing.T) {
 			},
 		})
 		defer s.Close()
-		s.Set(written(t, ""))
+		s.Set(configuredPeering(t, ""))
 		(<-ends).accept()
-		s.Set(written(t, "passwordSecret: tor"))
+		s.Set(configuredPeering(t, "passwordSecret: tor"))
 		if before, after := <-passwords, <-passwords; before != "" || after != "secret" {
 			t.Errorf("the passwords are %q and %q", before, after)
 		}
@@ -344,10 +344,10 @@ func TestEditThatAddsAPasswordNeverConnectsWithoutIt(t *testing.T) {
 
 // An explicitly configured restart time can be longer than the pod's grace period.
 func TestPlannedRestartJustAfterAnEditGivesUpAfterTenSeconds(t *testing.T) {
-	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-		s.Set(written(t, "gracefulRestart: 120s"))
+	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+		s.Set(configuredPeering(t, "gracefulRestart: 120s"))
 		(<-ends).accept()
-		s.Set(written(t, "gracefulRestart: 120s, holdTime: 12s"))
+		s.Set(configuredPeering(t, "gracefulRestart: 120s, holdTime: 12s"))
 		_ = (<-ends).Close()
 		synctest.Wait()
 		if took := <-leave(t, s); took > 10*time.Second {
@@ -357,8 +357,8 @@ func TestPlannedRestartJustAfterAnEditGivesUpAfterTenSeconds(t *testing.T) {
 }
 
 func TestWrittenRestartTimeNeedsARouterThatKeepsRoutes(t *testing.T) {
-	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-		s.Set(written(t, "gracefulRestart: 20s"))
+	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+		s.Set(configuredPeering(t, "gracefulRestart: 20s"))
 		f := <-ends
 		f.answer(usual(90))
 		f.expect(wire.BGP_MSG_UPDATE)

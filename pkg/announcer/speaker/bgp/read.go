@@ -23,11 +23,11 @@ func (s *session) read() {
 	for {
 		var deadline time.Time
 		if s.agreed.hold > 0 {
-			deadline = time.Now().Add(s.agreed.silence)
+			deadline = time.Now().Add(s.agreed.readTimeout)
 		}
 		err := s.readOne(buffer, deadline)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			err = &protocolError{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0, nil, fmt.Sprintf("hold timer expired: no message from the router for %s", s.agreed.silence)}
+			err = &protocolError{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0, nil, fmt.Sprintf("hold timer expired: no message from the router for %s", s.agreed.readTimeout)}
 		}
 		if err != nil {
 			s.readErr = err
@@ -74,8 +74,8 @@ func (s *session) handle(m message) error {
 // refreshes reports whether body, a ROUTE-REFRESH message, is for a negotiated family. Requests for
 // other families are ignored (RFC 2918, section 4).
 func (n negotiated) refreshes(body []byte) bool {
-	asked := bgp.NewFamily(binary.BigEndian.Uint16(body), body[3])
-	return slices.ContainsFunc(n.families, func(f config.Family) bool { return families[f] == asked })
+	requested := bgp.NewFamily(binary.BigEndian.Uint16(body), body[3])
+	return slices.ContainsFunc(n.families, func(f config.Family) bool { return families[f] == requested })
 }
 
 var errHungUp = errors.New("the router closed the connection")

@@ -58,7 +58,7 @@ func closesAfter(t *testing.T, messages ...[]byte) dialFunc {
 type refusalScene struct {
 	t        *testing.T
 	refusals storedRefusals
-	ends     <-chan *far // the connections that the router accepts
+	ends     <-chan *routerConn // the connections that the router accepts
 	accept   dialFunc
 	router   atomic.Pointer[dialFunc]
 	stays    bool
@@ -71,7 +71,7 @@ func newRefusalScene(t *testing.T) *refusalScene {
 }
 
 // start runs an announcer until its session is up, and returns the restart time that it offered.
-func (c *refusalScene) start(keys string) (*bgp.Speaker, *far, uint16) {
+func (c *refusalScene) start(keys string) (*bgp.Speaker, *routerConn, uint16) {
 	c.router.Store(&c.accept)
 	s := bgp.New(bgp.Options{
 		Node: "n1", Log: slog.New(slog.DiscardHandler), Refusals: &c.refusals,
@@ -81,7 +81,7 @@ func (c *refusalScene) start(keys string) (*bgp.Speaker, *far, uint16) {
 		},
 	})
 	c.t.Cleanup(s.Close)
-	s.Set(written(c.t, keys))
+	s.Set(configuredPeering(c.t, keys))
 	f := <-c.ends
 	offer := f.accept()
 	time.Sleep(time.Second)
@@ -206,7 +206,7 @@ func TestReconnectRefusedIsStoredAfterAnEdit(t *testing.T) {
 		c := newRefusalScene(t)
 		s, _, _ := c.start("")
 		c.during(10*time.Second, failsWith(syscall.ECONNREFUSED), c.accept)
-		s.Set(written(t, "holdTime: 12s"))
+		s.Set(configuredPeering(t, "holdTime: 12s"))
 		if got := (<-c.ends).accept(); got.seconds != 30 {
 			t.Errorf("the offer is %+v", got)
 		}

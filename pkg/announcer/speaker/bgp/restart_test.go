@@ -17,7 +17,7 @@ import (
 // Pending withdrawals are sent before the session closes, so the router retains only current
 // routes.
 func TestRouterThatKeepsRoutesLosesThoseThatGoLast(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		two := peering("r1", "192.0.2.1", keptFor(2*time.Minute), "198.51.100.1/32", "198.51.100.2/32")
 		s.Set([]plan.Peering{two})
 		f := <-ends
@@ -29,7 +29,7 @@ func TestRouterThatKeepsRoutesLosesThoseThatGoLast(t *testing.T) {
 		go s.Leave(t.Context())
 		synctest.Wait()
 		known := map[string]bool{"198.51.100.1/32": true, "198.51.100.2/32": true}
-		f.told(known)
+		f.readUpdates(known)
 		if got := keys(known); !slices.Equal(got, []string{"198.51.100.1/32"}) {
 			t.Errorf("the router keeps %v", got)
 		}
@@ -41,9 +41,9 @@ func TestRouterThatKeepsRoutesLosesThoseThatGoLast(t *testing.T) {
 
 var avoid = []byte{0xc0, byte(wire.BGP_ATTR_TYPE_COMMUNITIES), 4, 0xff, 0xff, 0, 0} // graceful-shutdown
 
-// takesLeave checks that the router receives a graceful shutdown: routes with GRACEFUL_SHUTDOWN,
+// expectGracefulShutdown checks that the router receives a graceful shutdown: routes with GRACEFUL_SHUTDOWN,
 // End-of-RIB, their withdrawal, and a Cease with subcode.
-func (f *far) takesLeave(subcode uint8) {
+func (f *routerConn) expectGracefulShutdown(subcode uint8) {
 	f.t.Helper()
 	if body := f.expect(wire.BGP_MSG_UPDATE); !bytes.Contains(body, avoid) {
 		f.t.Errorf("got %x, want routes to be avoided", body)
@@ -66,11 +66,11 @@ func draining(kept time.Duration) plan.Peering {
 // An announcer that starts on a draining node must withdraw the routes that routers retain from the
 // previous announcer.
 func TestDrainReachesRoutersThatKeepRoutesOverARestart(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		s.Set([]plan.Peering{draining(2 * time.Minute)})
 		f := <-ends
 		f.answer(graceful())
-		f.takesLeave(wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN)
+		f.expectGracefulShutdown(wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN)
 		synctest.Wait()
 		if got := s.Sessions()[0]; got.State != bgp.Left || got.Why != string(plan.Draining) {
 			t.Errorf("got %s because of %q", got.State, got.Why)
@@ -79,19 +79,19 @@ func TestDrainReachesRoutersThatKeepRoutesOverARestart(t *testing.T) {
 }
 
 func TestDrainReachesRoutersThatKeepRoutesOfALostSession(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		w := lose(t, s, ends)
 		w.Leaving = plan.Draining
 		s.Set([]plan.Peering{w})
 		f := <-ends
 		f.answer(graceful())
-		f.takesLeave(wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN)
+		f.expectGracefulShutdown(wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN)
 	})
 }
 
 func TestDrainLeavesRoutersAloneThatKeepNothing(t *testing.T) {
 	t.Run("no graceful restart", func(t *testing.T) {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 			s.Set([]plan.Peering{draining(0)})
 			synctest.Wait()
 			if got := s.Sessions()[0]; got.State != bgp.Left || len(ends) != 0 {
@@ -100,7 +100,7 @@ func TestDrainLeavesRoutersAloneThatKeepNothing(t *testing.T) {
 		})
 	})
 	t.Run("not any more", func(t *testing.T) {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 			w := draining(2 * time.Minute)
 			w.Peer.ConnectTime = 30 * time.Second
 			s.Set([]plan.Peering{w})

@@ -167,8 +167,8 @@ func (r *router) hangUp() {
 	}
 }
 
-// told contains the attributes of a route that the router has received.
-type told struct {
+// receivedRoute contains the attributes of a route that the router has received.
+type receivedRoute struct {
 	hop                string
 	path               []uint32
 	localPref          *uint32
@@ -176,10 +176,10 @@ type told struct {
 }
 
 // table returns the routes that result from all UPDATEs so far, by prefix.
-func (r *router) table() map[string]told {
+func (r *router) table() map[string]receivedRoute {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	table := map[string]told{}
+	table := map[string]receivedRoute{}
 	for _, b := range r.updates {
 		m, err := wire.ParseBGPMessage(b)
 		if err != nil {
@@ -204,8 +204,8 @@ func (r *router) table() map[string]told {
 	return table
 }
 
-func read(u *wire.BGPUpdate) (told, []wire.PathNLRI) {
-	var route told
+func read(u *wire.BGPUpdate) (receivedRoute, []wire.PathNLRI) {
+	var route receivedRoute
 	nlri := u.NLRI
 	for _, a := range u.PathAttributes {
 		switch a := a.(type) {
@@ -268,9 +268,9 @@ func (r *router) endings() int {
 }
 
 // waitTable waits until the router has exactly want prefixes, and returns its routes.
-func (r *router) waitTable(want int) map[string]told {
+func (r *router) waitTable(want int) map[string]receivedRoute {
 	r.t.Helper()
-	var table map[string]told
+	var table map[string]receivedRoute
 	eventually(r.t, func() error {
 		if table = r.table(); len(table) != want {
 			return fmt.Errorf("the router has %d prefixes, want %d", len(table), want)

@@ -37,7 +37,7 @@ type session struct {
 	resendAll     bool             // a ROUTE-REFRESH has not been answered yet
 	partialWrite  bool             // a write failed midway, so no further message may be sent
 	withdrawTimer <-chan time.Time // ends the pause of a graceful shutdown; nil otherwise
-	young         <-chan time.Time // fires at minSessionAge; nil after that
+	minAgeTimer   <-chan time.Time // fires at minSessionAge; nil after that
 	refresh       chan struct{}    // signals a received ROUTE-REFRESH; capacity 1
 	reading       bool             // the reader's goroutine was started
 	readErr       error            // why the reader stopped; valid once ended is closed
@@ -125,8 +125,8 @@ func (s *session) writeBytes(b []byte) error {
 func (s *session) serve() error {
 	defer context.AfterFunc(s.p.ctx, s.via.disconnect)() // even in the middle of a write
 	s.path = s.p.bfd.watch()
-	defer context.AfterFunc(s.path, s.limitWrite)()
-	s.up()
+	defer context.AfterFunc(s.path, s.shortenWriteDeadline)()
+	s.markEstablished()
 	s.limitRetransmission()
 	s.reading = true
 	go s.read()
@@ -142,7 +142,7 @@ func (s *session) serve() error {
 			return s.cause(err)
 		}
 		select {
-		case <-s.p.kick:
+		case <-s.p.wakeup:
 		case <-keepalive:
 			if err := s.keepalive(); err != nil {
 				return s.cause(err)
@@ -150,8 +150,8 @@ func (s *session) serve() error {
 			keepalive = time.After(Jitter(s.agreed.keepalive))
 		case <-s.refresh:
 			s.resendAll = true
-		case <-s.young:
-			s.young = nil
+		case <-s.minAgeTimer:
+			s.minAgeTimer = nil
 		case <-s.withdrawTimer:
 			return s.finishShutdown()
 		case <-s.ended:
@@ -166,7 +166,7 @@ func (s *session) serve() error {
 // unacknowledged for the hold time. The router has dropped the session by then. Otherwise TCP's
 // retransmission backoff would hide that until long after the router is back.
 func (s *session) limitRetransmission() {
-	if s.agreed.silence == s.agreed.hold {
+	if s.agreed.readTimeout == s.agreed.hold {
 		return // our own hold timer expires just as soon
 	}
 	if err := s.via.setAckTimeout(s.agreed.hold); err != nil {
@@ -174,9 +174,9 @@ func (s *session) limitRetransmission() {
 	}
 }
 
-// limitWrite shortens the write deadline to closeTimeout, so that a write to a dead router does not
+// shortenWriteDeadline shortens the write deadline to closeTimeout, so that a write to a dead router does not
 // block for the hold time.
-func (s *session) limitWrite() { _ = s.via.SetWriteDeadline(time.Now().Add(closeTimeout)) }
+func (s *session) shortenWriteDeadline() { _ = s.via.SetWriteDeadline(time.Now().Add(closeTimeout)) }
 
 // cause returns the best explanation for the write error err. It waits up to closeTimeout for a
 // read error or a BFD failure, and prefers either to err, because a router that closed the
@@ -192,9 +192,9 @@ func (s *session) cause(err error) error {
 	}
 }
 
-// up prepares a newly established session for sending UPDATEs, publishes the state Established with
+// markEstablished prepares a newly established session for sending UPDATEs, publishes the state Established with
 // the negotiated parameters, and logs it.
-func (s *session) up() {
+func (s *session) markEstablished() {
 	p := s.p
 	s.send, s.skippedFamilies = newSender(p.config, s.agreed, s.via)
 	p.neverEstablished = false
@@ -237,7 +237,7 @@ func (s *session) step(first bool) error {
 	restarts := (ending == restarting || ending == edited) && w.Leaving == "" && s.agreed.restart > 0
 	leaving := !restarts && (ending != notStopped || w.Leaving != "")
 	switch {
-	case restarts && !first && s.young == nil:
+	case restarts && !first && s.minAgeTimer == nil:
 		return s.closeForRestart(routes)
 	case leaving && first && w.Peer.Implied.GracefulRestart > 0:
 		// This session exists only to clear routes that the router may have retained, and most
@@ -265,7 +265,7 @@ func (s *session) step(first bool) error {
 	if err := s.sendEndOfRIB(); err != nil {
 		return err
 	}
-	s.young = time.After(minSessionAge)
+	s.minAgeTimer = time.After(minSessionAge)
 	return nil
 }
 
@@ -380,7 +380,7 @@ func (s *session) keepalive() error {
 // counts as dead. It returns an error if the session has already failed. The caller must not write
 // then, because an exiting reader aborts only a write that is already in progress.
 func (s *session) setWriteDeadline() error {
-	timeout := cmp.Or(s.agreed.silence, s.p.config.HoldTime)
+	timeout := cmp.Or(s.agreed.readTimeout, s.p.config.HoldTime)
 	_ = s.via.SetWriteDeadline(time.Now().Add(timeout)) // fails on a closed connection, and so does the write
 	select {
 	case <-s.ended:

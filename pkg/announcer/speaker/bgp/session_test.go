@@ -33,8 +33,8 @@ func prefixesIn(t *testing.T, body []byte) (announced, withdrawn []string) {
 	return announced, withdrawn
 }
 
-// told reads UPDATEs until the session is idle, and applies them to the set of prefixes in known.
-func (f *far) told(known map[string]bool) {
+// readUpdates reads UPDATEs until the session is idle, and applies them to the set of prefixes in known.
+func (f *routerConn) readUpdates(known map[string]bool) {
 	f.t.Helper()
 	read := make(chan []byte, 1)
 	for {
@@ -80,7 +80,7 @@ var (
 // router would keep the route until the session ends.
 func TestRouteRefreshHidesNoWithdrawal(t *testing.T) {
 	for range 20 { // the order is random
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 			two := peering("r1", "192.0.2.1", nil, "198.51.100.1/32", "198.51.100.2/32")
 			s.Set([]plan.Peering{two})
 			f := <-ends
@@ -92,7 +92,7 @@ func TestRouteRefreshHidesNoWithdrawal(t *testing.T) {
 			one.Routes = one.Routes[:1]
 			s.Set([]plan.Peering{one})
 			known := map[string]bool{"198.51.100.1/32": true, "198.51.100.2/32": true}
-			f.told(known)
+			f.readUpdates(known)
 			if got := keys(known); !slices.Equal(got, []string{"198.51.100.1/32"}) {
 				t.Errorf("the router has %v", got)
 			}
@@ -101,11 +101,11 @@ func TestRouteRefreshHidesNoWithdrawal(t *testing.T) {
 }
 
 func TestRouteRefreshForAnotherFamilyIsIgnored(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, "198.51.100.1/32")})
 		f := <-ends
 		f.answer(usual(90))
-		f.told(map[string]bool{})
+		f.readUpdates(map[string]bool{})
 		before := s.Sessions()[0].UpdatesSent
 		f.write(refreshIPv6)
 		synctest.Wait()
@@ -118,7 +118,7 @@ func TestRouteRefreshForAnotherFamilyIsIgnored(t *testing.T) {
 // A router's NOTIFICATION ends the session immediately and is reported, even while a write to that
 // router blocks.
 func TestNotificationIsReadWhileAWriteBlocks(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", func(p *config.Peer) { p.HoldTime, p.KeepaliveTime = time.Hour, time.Minute }, "198.51.100.1/32")})
 		f := <-ends
 		f.answer(usual(0))
@@ -134,7 +134,7 @@ func TestNotificationIsReadWhileAWriteBlocks(t *testing.T) {
 
 // The router reads slowly and sends nothing, so the hold timer expires before the last UPDATE.
 func TestHoldTimeEndsASessionInTheMiddleOfManyUpdates(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		w := peering("r1", "192.0.2.1", nil)
 		for i := range 100 {
 			w.Routes = append(w.Routes, plan.Route{
@@ -161,7 +161,7 @@ func TestHoldTimeEndsASessionInTheMiddleOfManyUpdates(t *testing.T) {
 
 // The router would mistake any bytes after a truncated message for the rest of that message.
 func TestNothingFollowsAMessageThatWasCutOff(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, "198.51.100.1/32")})
 		f := <-ends
 		f.answer(usual(90))
@@ -177,7 +177,7 @@ func TestNothingFollowsAMessageThatWasCutOff(t *testing.T) {
 }
 
 func TestCloseDoesNotWaitForARouterThatReadsNothing(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, "198.51.100.1/32")})
 		f := <-ends
 		f.answer(usual(90))
@@ -194,7 +194,7 @@ func TestCloseDoesNotWaitForARouterThatReadsNothing(t *testing.T) {
 func TestMessagesThatComeByteByByte(t *testing.T) {
 	update := framed(wire.BGP_MSG_UPDATE, 0, 0, 0, 0)
 	for pause, up := range map[time.Duration]bool{100 * time.Millisecond: true, time.Second: false} {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 			s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, "198.51.100.1/32")})
 			f := <-ends
 			f.answer(usual(9))
@@ -235,7 +235,7 @@ func TestMalformedMessagesGetTheRightNotification(t *testing.T) {
 		"a second OPEN":      {opening(90), wire.BGP_ERROR_FSM_ERROR, wire.BGP_ERROR_SUB_RECEIVE_UNEXPECTED_MESSAGE_IN_ESTABLISHED_STATE, []byte{wire.BGP_MSG_OPEN}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+			inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 				s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil)})
 				f := <-ends
 				f.answer(usual(90))
@@ -249,7 +249,7 @@ func TestMalformedMessagesGetTheRightNotification(t *testing.T) {
 
 func TestUnexpectedMessagesGetTheRightNotification(t *testing.T) {
 	t.Run("instead of OPEN", func(t *testing.T) {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 			s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil)})
 			f := <-ends
 			f.expect(wire.BGP_MSG_OPEN)
@@ -258,7 +258,7 @@ func TestUnexpectedMessagesGetTheRightNotification(t *testing.T) {
 		})
 	})
 	t.Run("instead of KEEPALIVE", func(t *testing.T) {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 			s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil)})
 			f := <-ends
 			f.expect(wire.BGP_MSG_OPEN)
@@ -272,7 +272,7 @@ func TestUnexpectedMessagesGetTheRightNotification(t *testing.T) {
 
 // RFC 4271, section 10: the nodes of a cluster should not all send at once.
 func TestKeepalivesAreJittered(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", func(p *config.Peer) { p.HoldTime, p.KeepaliveTime = time.Hour, 20*time.Minute })})
 		f := <-ends
 		f.answer(usual(90)) // so they come every 30 s at most
@@ -291,7 +291,7 @@ func TestKeepalivesAreJittered(t *testing.T) {
 }
 
 func TestBlockedWriteEndsTheSessionAfterTheHoldTime(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, "198.51.100.1/32")})
 		f := <-ends
 		f.answer(usual(90)) // ours is 9 s
@@ -311,7 +311,7 @@ func TestBlockedWriteEndsTheSessionAfterTheHoldTime(t *testing.T) {
 
 // RFC 9003. The router's text ends up in logs and terminals, so it must be escaped.
 func TestShutdownCommunicationIsShown(t *testing.T) {
-	for said, want := range map[string]string{
+	for payload, want := range map[string]string{
 		"\x05until":       `administrative shutdown, with the message "until"`,
 		"\x06five\n\x1b":  `administrative shutdown, with the message "five\n\x1b"`,
 		"\x00":            "administrative shutdown",
@@ -319,14 +319,14 @@ func TestShutdownCommunicationIsShown(t *testing.T) {
 		"":                "administrative shutdown",
 		"\x05until later": `administrative shutdown, with the message "until"`,
 	} {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 			s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil)})
 			f := <-ends
 			f.answer(usual(90))
-			f.write(framed(wire.BGP_MSG_NOTIFICATION, append([]byte{wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN}, said...)...))
+			f.write(framed(wire.BGP_MSG_NOTIFICATION, append([]byte{wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN}, payload...)...))
 			synctest.Wait()
 			if why := s.Sessions()[0].Why; !strings.HasSuffix(why, want) {
-				t.Errorf("%q became %q", said, why)
+				t.Errorf("%q became %q", payload, why)
 			}
 		})
 	}
@@ -335,7 +335,7 @@ func TestShutdownCommunicationIsShown(t *testing.T) {
 // A router that has just started must respond to many nodes, and would never catch up if they kept
 // reconnecting.
 func TestRouterThatIsSlowToOpenIsWaitedFor(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil)})
 		f := <-ends
 		f.expect(wire.BGP_MSG_OPEN)
@@ -360,9 +360,9 @@ func TestRouterThatIsSlowToOpenIsWaitedFor(t *testing.T) {
 
 // The backoff grows until a session stays up, regardless of how long each attempt takes.
 func TestBackoffGrowsUntilASessionLasts(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", func(p *config.Peer) { p.ConnectTime = 30 * time.Second })})
-		attempt := func(least, most time.Duration) *far {
+		attempt := func(least, most time.Duration) *routerConn {
 			began := time.Now()
 			f := <-ends
 			if took := time.Since(began); took < least || took > most {
@@ -370,7 +370,7 @@ func TestBackoffGrowsUntilASessionLasts(t *testing.T) {
 			}
 			return f
 		}
-		mute := func(f *far) {
+		mute := func(f *routerConn) {
 			f.expect(wire.BGP_MSG_OPEN)
 			f.expectNotification(wire.BGP_ERROR_HOLD_TIMER_EXPIRED, 0)
 		}
@@ -399,7 +399,7 @@ func TestBackoffGrowsUntilASessionLasts(t *testing.T) {
 // goroutine leaks, which synctest would detect.
 func TestShutdownWhileASessionComesUp(t *testing.T) {
 	for i := range 60 {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 			s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, "198.51.100.1/32")})
 			f := <-ends
 			f.expect(wire.BGP_MSG_OPEN)

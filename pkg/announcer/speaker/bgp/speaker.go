@@ -136,7 +136,7 @@ func stopReasonOf(p *peer, begin map[netip.AddrPort]plan.Peering) stopReason {
 // still shutting down, the goroutine waits for it, because routers refuse a second connection. The
 // new session then replaces any routes that the router has retained.
 func (s *Speaker) start(w plan.Peering) *peer {
-	before := s.replaced(w)
+	before := s.replaceRetiring(w)
 	p := newPeer(s.o, w, !s.started)
 	go func() {
 		defer close(p.done)
@@ -149,9 +149,9 @@ func (s *Speaker) start(w plan.Peering) *peer {
 	return p
 }
 
-// replaced returns the peers that are still shutting down and have the same router as the new
+// replaceRetiring returns the peers that are still shutting down and have the same router as the new
 // peering by. It also stops them from reconnecting.
-func (s *Speaker) replaced(by plan.Peering) []*peer {
+func (s *Speaker) replaceRetiring(by plan.Peering) []*peer {
 	var out []*peer
 	for old := range s.retiring {
 		if old.router() == by.Peer.Address {
@@ -171,7 +171,7 @@ func (s *Speaker) Yield(others []plan.Peering) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, w := range others {
-		s.replaced(w)
+		s.replaceRetiring(w)
 	}
 }
 

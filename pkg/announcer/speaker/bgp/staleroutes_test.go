@@ -20,7 +20,7 @@ import (
 
 // lose brings a session up, keeps it until any previous announcer's routes would have expired, and
 // then drops the connection. It returns the peering.
-func lose(t *testing.T, s *bgp.Speaker, ends <-chan *far) plan.Peering {
+func lose(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) plan.Peering {
 	t.Helper()
 	w := peering("r1", "192.0.2.1", keptFor(2*time.Minute), "198.51.100.1/32")
 	w.Peer.ConnectTime = 30 * time.Second
@@ -28,7 +28,7 @@ func lose(t *testing.T, s *bgp.Speaker, ends <-chan *far) plan.Peering {
 	return w
 }
 
-func loseFrom(s *bgp.Speaker, ends <-chan *far, w plan.Peering, open []byte) {
+func loseFrom(s *bgp.Speaker, ends <-chan *routerConn, w plan.Peering, open []byte) {
 	s.Set([]plan.Peering{w})
 	f := <-ends
 	f.answer(open)
@@ -43,7 +43,7 @@ func loseFrom(s *bgp.Speaker, ends <-chan *far, w plan.Peering, open []byte) {
 
 // attempts closes each new connection until none arrives for an hour. It returns the time from the
 // call to the last connection.
-func attempts(ends <-chan *far) time.Duration {
+func attempts(ends <-chan *routerConn) time.Duration {
 	began, last := time.Now(), time.Duration(0)
 	for {
 		select {
@@ -60,8 +60,8 @@ func attempts(ends <-chan *far) time.Duration {
 // one hold time after this node does.
 func TestLeaveIsRetriedForHoldTimePlusRestartTime(t *testing.T) {
 	const restart = 30 * time.Second
-	patient := func(p *config.Peer) { p.GracefulRestart, p.HoldTime = restart, 90*time.Second }
-	judge := func(t *testing.T, last, hold time.Duration) {
+	longHoldTime := func(p *config.Peer) { p.GracefulRestart, p.HoldTime = restart, 90*time.Second }
+	check := func(t *testing.T, last, hold time.Duration) {
 		t.Helper()
 		if want := hold + restart; last > want || last < want-2*time.Second {
 			t.Errorf("the last attempt was after %s, want up to %s", last, want)
@@ -76,19 +76,19 @@ func TestLeaveIsRetriedForHoldTimePlusRestartTime(t *testing.T) {
 		"none":                   {0, 90 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-				loseFrom(s, ends, peering("r1", "192.0.2.1", patient, "198.51.100.1/32"), gracefulWith(c.offered))
+			inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+				loseFrom(s, ends, peering("r1", "192.0.2.1", longHoldTime, "198.51.100.1/32"), gracefulWith(c.offered))
 				s.Set(nil)
-				judge(t, attempts(ends), c.hold)
+				check(t, attempts(ends), c.hold)
 			})
 		})
 	}
 	t.Run("of an announcer before", func(t *testing.T) {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
-			w := peering("r1", "192.0.2.1", patient, "198.51.100.1/32")
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+			w := peering("r1", "192.0.2.1", longHoldTime, "198.51.100.1/32")
 			w.Leaving = plan.Draining
 			s.Set([]plan.Peering{w})
-			judge(t, attempts(ends), 90*time.Second)
+			check(t, attempts(ends), 90*time.Second)
 		})
 	})
 }
@@ -96,7 +96,7 @@ func TestLeaveIsRetriedForHoldTimePlusRestartTime(t *testing.T) {
 // If a peer is removed while its session is down, the router retains the routes until they are
 // withdrawn.
 func TestPeerRemovedWhileDownGetsItsRoutesWithdrawn(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		lose(t, s, ends)
 		s.Set(nil)
 		f := <-ends
@@ -105,7 +105,7 @@ func TestPeerRemovedWhileDownGetsItsRoutesWithdrawn(t *testing.T) {
 			t.Errorf("meanwhile it is %+v", all)
 		}
 		f.answer(graceful())
-		f.takesLeave(wire.BGP_ERROR_SUB_PEER_DECONFIGURED)
+		f.expectGracefulShutdown(wire.BGP_ERROR_SUB_PEER_DECONFIGURED)
 		time.Sleep(time.Hour)
 		if all := s.Sessions(); len(all) != 0 || len(ends) != 0 {
 			t.Errorf("after it there is %+v, and %d attempts", all, len(ends))
@@ -114,7 +114,7 @@ func TestPeerRemovedWhileDownGetsItsRoutesWithdrawn(t *testing.T) {
 }
 
 func TestRemovedPeerIsForgottenAfterTheRestartTime(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		lose(t, s, ends)
 		s.Set(nil)
 		time.Sleep(4 * time.Minute) // restart time, hold time, and one attempt that times out
@@ -125,7 +125,7 @@ func TestRemovedPeerIsForgottenAfterTheRestartTime(t *testing.T) {
 		}
 	})
 	t.Run("at once without graceful restart", func(t *testing.T) {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 			s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, "198.51.100.1/32")})
 			<-ends
 			s.Set(nil)
@@ -144,7 +144,7 @@ func TestChangedSettingsOfADownSessionApplyAtOnce(t *testing.T) {
 		"and name": func(w *plan.Peering) { w.Peer.Name, w.Peer.Multihop = "r2", 2 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+			inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 				w := lose(t, s, ends)
 				edit(&w)
 				began := time.Now()
@@ -152,7 +152,7 @@ func TestChangedSettingsOfADownSessionApplyAtOnce(t *testing.T) {
 				f := <-ends
 				f.answer(graceful())
 				known := map[string]bool{}
-				f.told(known)
+				f.readUpdates(known)
 				if all := s.Sessions(); !known["198.51.100.1/32"] || len(all) != 1 || all[0].State != bgp.Established || time.Since(began) != 0 || len(ends) != 0 {
 					t.Errorf("after %s there is %+v", time.Since(began), all)
 				}
@@ -163,18 +163,18 @@ func TestChangedSettingsOfADownSessionApplyAtOnce(t *testing.T) {
 
 // A draining node must also withdraw the routes that it advertised with earlier settings.
 func TestChangedSettingsInheritStaleRoutes(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		w := lose(t, s, ends)
 		w.Peer.GracefulRestart, w.Leaving = 0, plan.Draining
 		s.Set([]plan.Peering{w})
 		f := <-ends
 		f.answer(usual(90))
-		f.takesLeave(wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN)
+		f.expectGracefulShutdown(wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN)
 	})
 }
 
 func TestShutdownDuringADrainWithdrawsStaleRoutes(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		w := lose(t, s, ends)
 		w.Leaving = plan.Draining
 		s.Set([]plan.Peering{w})
@@ -183,11 +183,11 @@ func TestShutdownDuringADrainWithdrawsStaleRoutes(t *testing.T) {
 		synctest.Wait()
 		f := <-ends
 		f.answer(graceful())
-		f.takesLeave(wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN)
+		f.expectGracefulShutdown(wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN)
 		<-left
 	})
 	t.Run("and of no others", func(t *testing.T) {
-		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 			lose(t, s, ends)
 			began := time.Now()
 			s.Leave(t.Context()) // the next announcer confirms them
@@ -200,7 +200,7 @@ func TestShutdownDuringADrainWithdrawsStaleRoutes(t *testing.T) {
 
 // A second connection would make the router drop the other Speaker's session.
 func TestRoutersOfOtherSpeakersAreYielded(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		w := lose(t, s, ends)
 		s.Set(nil)
 		synctest.Wait()
@@ -214,7 +214,7 @@ func TestRoutersOfOtherSpeakersAreYielded(t *testing.T) {
 }
 
 func TestNewNameResetsNoSession(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		w := peering("r1", "192.0.2.1", nil, "198.51.100.1/32")
 		s.Set([]plan.Peering{w})
 		(<-ends).establish(usual(90))
@@ -229,7 +229,7 @@ func TestNewNameResetsNoSession(t *testing.T) {
 
 // A router refuses a second connection, so there is one session at a time.
 func TestEditedPeerLeavesFirstWithoutGracefulRestart(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
 		w := peering("r1", "192.0.2.1", nil, "198.51.100.1/32")
 		s.Set([]plan.Peering{w})
 		f := <-ends

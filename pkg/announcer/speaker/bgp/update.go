@@ -144,7 +144,7 @@ func (s sender) announcement(like plan.Route, prefixes []netip.Prefix) ([][]byte
 	for len(prefixes) > 0 {
 		var some []netip.Prefix
 		some, prefixes = splitToFit(prefixes, size)
-		b, err := s.reach(f, attributes, some)
+		b, err := s.encodeUpdate(f, attributes, some)
 		if err != nil {
 			return nil, err
 		}
@@ -153,9 +153,9 @@ func (s sender) announcement(like plan.Route, prefixes []netip.Prefix) ([][]byte
 	return out, nil
 }
 
-// reach encodes one UPDATE that advertises prefixes with the given attributes and the session's
+// encodeUpdate encodes one UPDATE that advertises prefixes with the given attributes and the session's
 // next hop.
-func (s sender) reach(f config.Family, attributes []bgp.PathAttributeInterface, prefixes []netip.Prefix) ([]byte, error) {
+func (s sender) encodeUpdate(f config.Family, attributes []bgp.PathAttributeInterface, prefixes []netip.Prefix) ([]byte, error) {
 	nlri, err := toNLRI(prefixes)
 	if err != nil {
 		return nil, err

@@ -125,8 +125,8 @@ func notificationError(body []byte) error {
 // or reset NOTIFICATION (RFC 9003), quoted as a suffix for an error text. It returns "" if there is
 // no message.
 func shutdownCommunication(body []byte) string {
-	told := body[0] == bgp.BGP_ERROR_CEASE && (body[1] == bgp.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN || body[1] == bgp.BGP_ERROR_SUB_ADMINISTRATIVE_RESET)
-	if !told || len(body) < 3 || body[2] == 0 || len(body) < 3+int(body[2]) {
+	administrative := body[0] == bgp.BGP_ERROR_CEASE && (body[1] == bgp.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN || body[1] == bgp.BGP_ERROR_SUB_ADMINISTRATIVE_RESET)
+	if !administrative || len(body) < 3 || body[2] == 0 || len(body) < 3+int(body[2]) {
 		return ""
 	}
 	return fmt.Sprintf(", with the message %q", body[3:3+int(body[2])])

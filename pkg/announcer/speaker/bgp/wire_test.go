@@ -339,17 +339,17 @@ func (h *host) echo(address string) {
 	}()
 }
 
-// asker sends datagrams from many ports of a host, a thousand a second, and
+// udpClient sends datagrams from many ports of a host, a thousand a second, and
 // counts the answers.
-type asker struct {
+type udpClient struct {
 	sent, answered atomic.Int64
 	stop           func()
 }
 
-func newAsker(h *host, address string) *asker {
+func newUDPClient(h *host, address string) *udpClient {
 	h.T.Helper()
 	const ports = 40
-	a := &asker{}
+	a := &udpClient{}
 	ctx, cancel := context.WithCancel(context.Background())
 	var senders sync.WaitGroup
 	for range ports {
@@ -402,7 +402,7 @@ func TestPlannedLeaveLosesNoDatagram(t *testing.T) {
 		speakers = append(speakers, s)
 	}
 	waitNextHops(l.router, vip, 2)
-	a := newAsker(l.router, vip)
+	a := newUDPClient(l.router, vip)
 	time.Sleep(300 * time.Millisecond)
 	left := make(chan struct{})
 	go func() { defer close(left); speakers[0].Leave(t.Context()) }()

@@ -188,10 +188,10 @@ func TestLocalASNumberDoesNotDependOnPeers(t *testing.T) {
 	usual, other := peer(64501, 64500), peer(64501, 65010)
 	anyone := config.Peer{Name: "any", Kind: config.Internal, LocalASN: 65011}
 	for _, test := range []struct {
-		document uint32
-		peers    []config.Peer
-		want     uint32
-		told     int // number of sessions with local-as
+		globalASN   uint32
+		peers       []config.Peer
+		want        uint32
+		withLocalAS int // number of sessions with local-as
 	}{
 		{64500, []config.Peer{usual}, 64500, 0},
 		{64500, []config.Peer{other, usual}, 64500, 1},
@@ -210,11 +210,11 @@ func TestLocalASNumberDoesNotDependOnPeers(t *testing.T) {
 		in := frr.Input{RouterID: netip.MustParseAddr("10.1.2.3")}
 		for i, p := range test.peers {
 			p.Address = netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + i)})
-			in.Peerings = append(in.Peerings, frr.Peering{Peering: plan.Peering{ASN: test.document, Peer: p}})
+			in.Peerings = append(in.Peerings, frr.Peering{Peering: plan.Peering{ASN: test.globalASN, Peer: p}})
 		}
 		got := frr.Render(in)
-		if !strings.Contains(got, fmt.Sprintf("\nrouter bgp %d\n", test.want)) || strings.Count(got, " local-as ") != test.told {
-			t.Errorf("want %d, and %d others, of %d, %v:\n%s", test.want, test.told, test.document, test.peers, got)
+		if !strings.Contains(got, fmt.Sprintf("\nrouter bgp %d\n", test.want)) || strings.Count(got, " local-as ") != test.withLocalAS {
+			t.Errorf("want %d, and %d others, of %d, %v:\n%s", test.want, test.withLocalAS, test.globalASN, test.peers, got)
 		}
 	}
 }

@@ -166,13 +166,13 @@ func routerASN(peerings []Peering) uint32 {
 func WithRouterASN(all []plan.Peering) []plan.Peering {
 	out := slices.Clone(all)
 	for i, p := range all {
-		var beside []Peering
+		var sameVRF []Peering
 		for _, other := range all {
 			if other.Peer.VRF == p.Peer.VRF {
-				beside = append(beside, Peering{Peering: other})
+				sameVRF = append(sameVRF, Peering{Peering: other})
 			}
 		}
-		out[i].ASN = routerASN(beside)
+		out[i].ASN = routerASN(sameVRF)
 	}
 	return out
 }

@@ -27,12 +27,12 @@ type backoff struct {
 // record updates the backoff with the result of a reconcile pass. A success resets it, and each
 // further failure of the same request doubles the delay. The callback returns the key of the
 // request, and is called only after a failure.
-func (b *backoff) record(now time.Time, asked func() string, err error) {
+func (b *backoff) record(now time.Time, requestKey func() string, err error) {
 	if err == nil {
 		*b = backoff{}
 		return
 	}
-	if this := asked(); this != b.request {
+	if this := requestKey(); this != b.request {
 		b.failures = 0
 		b.request = this
 	}
@@ -44,11 +44,11 @@ func (b *backoff) record(now time.Time, asked func() string, err error) {
 // next returns the earliest time for the next attempt, or zero if the last one succeeded. The
 // callback returns the key of the current request. A request that differs from the failed one may
 // succeed, so it is tried sooner.
-func (b *backoff) next(asked func() string) time.Time {
+func (b *backoff) next(requestKey func() string) time.Time {
 	switch {
 	case b.failures == 0:
 		return time.Time{}
-	case b.request != asked():
+	case b.request != requestKey():
 		return b.last.Add(min(b.delay, minBackoff))
 	}
 	return b.last.Add(b.delay)
@@ -56,7 +56,9 @@ func (b *backoff) next(asked func() string) time.Time {
 
 // waiting reports whether it is too early for another attempt. The callback returns the key of the
 // current request.
-func (b *backoff) waiting(now time.Time, asked func() string) bool { return now.Before(b.next(asked)) }
+func (b *backoff) waiting(now time.Time, requestKey func() string) bool {
+	return now.Before(b.next(requestKey))
+}
 
 // requestKey returns a key by which the backoff recognizes a repeated request. The key changes
 // whenever the desired FRRConfiguration or the error of its watch changes.

@@ -100,16 +100,16 @@ func TestContestedObjectIsRepairedSlowly(t *testing.T) {
 		s := newSpeaker(t, api)
 		s.Set([]plan.Peering{peering(nil, "198.51.100.1/32")})
 		time.Sleep(time.Minute)
-		told := false
+		reported := false
 		for i := range 10 * 60 * 10 {
 			foreign(api, i)
 			time.Sleep(100 * time.Millisecond)
-			told = told || strings.Contains(s.Sessions()[0].Why, "another writer keeps changing it")
+			reported = reported || strings.Contains(s.Sessions()[0].Why, "another writer keeps changing it")
 		}
 		if n := len(api.written()); n < 25 || n > 1+5*11 {
 			t.Errorf("wrote %d times in ten minutes", n)
 		}
-		if !told {
+		if !reported {
 			t.Error("the session does not say that somebody else changes the object")
 		}
 		time.Sleep(2 * time.Minute)

@@ -90,7 +90,7 @@ func (a *fakeAPI) Get(_ context.Context, p string, _ url.Values) ([]byte, error)
 }
 
 // Watch delivers the selected objects: first a full list, and then each change.
-func (a *fakeAPI) Watch(ctx context.Context, what frrcluster.Selection, texts frrcluster.ObjectStore, tell func(error)) {
+func (a *fakeAPI) Watch(ctx context.Context, what frrcluster.Selection, texts frrcluster.ObjectStore, onResult func(error)) {
 	below := path.Join(groupPath, "namespaces", what.Namespace, what.Resource)
 	if what.Namespace == "" {
 		below = path.Join(groupPath, what.Resource)
@@ -100,9 +100,9 @@ func (a *fakeAPI) Watch(ctx context.Context, what frrcluster.Selection, texts fr
 		has, news := a.below(below)
 		switch {
 		case has == nil:
-			tell(frrcluster.ErrAbsent)
+			onResult(frrcluster.ErrAbsent)
 		case had == nil:
-			tell(nil)
+			onResult(nil)
 			texts.Replace(maps.Clone(has))
 		default:
 			handOn(texts, had, has)

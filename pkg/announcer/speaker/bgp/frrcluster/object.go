@@ -17,8 +17,8 @@ const (
 	configurations = "frrconfigurations"
 )
 
-// object returns the API path of this node's FRRConfiguration.
-func (s *Speaker) object() string {
+// objectPath returns the API path of this node's FRRConfiguration.
+func (s *Speaker) objectPath() string {
 	return group + "/namespaces/" + url.PathEscape(s.o.Namespace) + "/" + configurations + "/" + url.PathEscape(frrk8s.Name(s.o.Node))
 }
 
@@ -93,11 +93,11 @@ const hostname = "kubernetes.io/hostname"
 // write applies the FRRConfiguration for peerings, unless the object in known, the watcher's cache,
 // is up to date. Without peerings, it deletes the object.
 func (s *Speaker) write(ctx context.Context, now time.Time, peerings []plan.Peering, known watcherState) error {
-	there := known.items[frrk8s.Name(s.o.Node)]
+	cached := known.items[frrk8s.Name(s.o.Node)]
 	if len(peerings) == 0 {
-		return s.remove(ctx, there, known.events)
+		return s.remove(ctx, cached, known.events)
 	}
-	if err := s.loadNode(ctx, there == nil && s.written.events != known.events); err != nil {
+	if err := s.loadNode(ctx, cached == nil && s.written.events != known.events); err != nil {
 		return err
 	}
 	want := frrk8s.Render(frrk8s.Input{Node: s.self, Namespace: s.o.Namespace, Peerings: peerings})
@@ -108,7 +108,7 @@ func (s *Speaker) write(ctx context.Context, now time.Time, peerings []plan.Peer
 	if s.written == (written{string(text), known.events}) {
 		return nil
 	}
-	if same, err := s.agrees(want, text, there, known.lists); err != nil || same {
+	if same, err := s.upToDate(want, text, cached, known.lists); err != nil || same {
 		return err
 	}
 	name := frrk8s.Name(s.o.Node)
@@ -116,7 +116,7 @@ func (s *Speaker) write(ctx context.Context, now time.Time, peerings []plan.Peer
 	if repair && s.repairs.exhausted(now) {
 		return fmt.Errorf("write FRRConfiguration %s/%s: another writer keeps changing it", s.o.Namespace, name)
 	}
-	answer, err := s.o.API.Apply(ctx, s.object(), frrk8s.Manager, text)
+	answer, err := s.o.API.Apply(ctx, s.objectPath(), frrk8s.Manager, text)
 	switch {
 	case errors.Is(err, ErrAbsent):
 		return fmt.Errorf("write FRRConfiguration %s/%s: is frr-k8s in that namespace? %w", s.o.Namespace, name, err)
@@ -138,8 +138,8 @@ func (s *Speaker) write(ctx context.Context, now time.Time, peerings []plan.Peer
 
 // remove deletes the FRRConfiguration if it exists. It takes the cached object, or nil, and the
 // watcher's event count, because an object that was just written may not be in the cache yet.
-func (s *Speaker) remove(ctx context.Context, there []byte, events uint64) error {
-	exists := there != nil
+func (s *Speaker) remove(ctx context.Context, cached []byte, events uint64) error {
+	exists := cached != nil
 	if s.written.events == events { // the cache predates the last write
 		exists = s.written.want != ""
 	}
@@ -147,7 +147,7 @@ func (s *Speaker) remove(ctx context.Context, there []byte, events uint64) error
 		return nil
 	}
 	name := frrk8s.Name(s.o.Node)
-	if err := s.o.API.Delete(ctx, s.object()); err != nil && !errors.Is(err, ErrAbsent) {
+	if err := s.o.API.Delete(ctx, s.objectPath()); err != nil && !errors.Is(err, ErrAbsent) {
 		return fmt.Errorf("delete FRRConfiguration %s/%s: %w", s.o.Namespace, name, err)
 	}
 	s.written = written{"", events}
@@ -156,18 +156,18 @@ func (s *Speaker) remove(ctx context.Context, there []byte, events uint64) error
 	return nil
 }
 
-// agrees reports whether the live FRRConfiguration needs no write, because it matches want or is
+// upToDate reports whether the live FRRConfiguration needs no write, because it matches want or is
 // the unchanged result of writing want. The two byte slices are want and the live object as JSON,
 // and lists is the watcher's count of full lists.
-func (s *Speaker) agrees(want frrk8s.Object, text, there []byte, lists uint64) (bool, error) {
-	if there == nil {
+func (s *Speaker) upToDate(want frrk8s.Object, text, cached []byte, lists uint64) (bool, error) {
+	if cached == nil {
 		return false, nil
 	}
-	now := lastMatch{string(text), string(there)}
+	now := lastMatch{string(text), string(cached)}
 	if s.lastMatch == now {
 		return true, nil
 	}
-	live, err := frrk8s.ReadLive(there)
+	live, err := frrk8s.ReadLive(cached)
 	if err != nil {
 		return false, err
 	}

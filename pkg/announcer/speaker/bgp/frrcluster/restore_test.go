@@ -18,11 +18,11 @@ type listingAPI struct {
 	configurations chan frrcluster.ObjectStore
 }
 
-func (a listingAPI) Watch(ctx context.Context, what frrcluster.Selection, texts frrcluster.ObjectStore, tell func(error)) {
+func (a listingAPI) Watch(ctx context.Context, what frrcluster.Selection, texts frrcluster.ObjectStore, onResult func(error)) {
 	if what.Resource == "frrconfigurations" {
 		a.configurations <- texts
 	}
-	a.fakeAPI.Watch(ctx, what, texts, tell)
+	a.fakeAPI.Watch(ctx, what, texts, onResult)
 }
 
 func TestObjectIsWrittenAgainAfterARestoreOfEtcd(t *testing.T) {

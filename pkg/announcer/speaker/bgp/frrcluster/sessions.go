@@ -35,12 +35,12 @@ const (
 // returns the errors by peer name. frr-k8s would otherwise reject all FRRConfigurations of this
 // node, including other programs'. A peering whose Secret the announcer could never read is kept if
 // the live FRRConfiguration, given as JSON, already refers to that Secret.
-func (s *Speaker) withUsablePasswords(ctx context.Context, all []plan.Peering, there []byte, now time.Time) ([]plan.Peering, map[string]error) {
+func (s *Speaker) withUsablePasswords(ctx context.Context, all []plan.Peering, cached []byte, now time.Time) ([]plan.Peering, map[string]error) {
 	var out []plan.Peering
 	why := map[string]error{}
 	for _, p := range all {
 		if name := p.Peer.PasswordSecret; name != "" {
-			if c := s.checkSecret(ctx, name, now); c.err != nil && (c.seen || !refers(there, name)) {
+			if c := s.checkSecret(ctx, name, now); c.err != nil && (c.seen || !refers(cached, name)) {
 				why[p.Peer.Name] = fmt.Errorf("the password: %w", c.err)
 				continue
 			}
@@ -177,9 +177,9 @@ func (s *Speaker) publish(now time.Time, last outcome) {
 		}
 		old, known := before[x.Peer]
 		if up(x.State) && !(known && up(old.State)) {
-			s.times[peerset.Key(m.Peer)]++
+			s.timesEstablished[peerset.Key(m.Peer)]++
 		}
-		x.TimesEstablished = s.times[peerset.Key(m.Peer)]
+		x.TimesEstablished = s.timesEstablished[peerset.Key(m.Peer)]
 		out = append(out, x)
 	}
 	s.reconciler.Publish(now, out)
@@ -196,11 +196,11 @@ func (s *Speaker) session(m peerset.Entry, reported reportedState) bgp.Session {
 	if !configured {
 		return x
 	}
-	told, ok := reported.sessions[sessionKey(p.VRF, frrk8s.PeerName(p))]
+	status, ok := reported.sessions[sessionKey(p.VRF, frrk8s.PeerName(p))]
 	switch {
 	case ok:
-		x.State = cmp.Or(reconciler.States[told.BGP], bgp.Idle)
-		x.BFD = told.BFD
+		x.State = cmp.Or(reconciler.States[status.BGP], bgp.Idle)
+		x.BFD = status.BFD
 	case reported.errorText == "":
 		x.Why = "frr-k8s has not reported this session yet"
 	}

@@ -26,7 +26,7 @@ type API interface {
 	// Watch keeps the store in sync with the selected objects until ctx is cancelled. The store
 	// keeps its contents while the objects cannot be read. Watch passes the result of each attempt
 	// to the callback.
-	Watch(ctx context.Context, s Selection, texts ObjectStore, tell func(error))
+	Watch(ctx context.Context, s Selection, texts ObjectStore, onResult func(error))
 
 	// Apply writes an object by server-side apply, with force, and returns the result.
 	Apply(ctx context.Context, path, manager string, object []byte) ([]byte, error)
@@ -55,31 +55,31 @@ type Speaker struct {
 	configurations, states, node *watcher
 
 	// Only run's goroutine uses these.
-	watching        sync.WaitGroup
-	stop            context.CancelFunc // stops the watchers; nil while they are not running
-	leftoverChecked bool               // the check for a previous announcer's object is done
-	recheck         time.Time          // when to repeat that check after ErrForbidden
-	peers           peerset.Set
-	self            frrk8s.Node // zero until loadNode has read it
-	passwords       map[string]secretCheck
-	links           bgp.Links
-	noIPv6          map[string]bool // names of the peers without an IPv6 next hop
-	lastMatch       lastMatch
-	applied         applied
-	written         written
-	repairs         repairs
-	times           map[string]uint64 // how often each session has come up, by peerset.Key
-	backoff         backoff
-	outcome         outcome
-	lastFailure     string // the last error that was logged
+	watching         sync.WaitGroup
+	stop             context.CancelFunc // stops the watchers; nil while they are not running
+	leftoverChecked  bool               // the check for a previous announcer's object is done
+	recheck          time.Time          // when to repeat that check after ErrForbidden
+	peers            peerset.Set
+	self             frrk8s.Node // zero until loadNode has read it
+	passwords        map[string]secretCheck
+	links            bgp.Links
+	noIPv6           map[string]bool // names of the peers without an IPv6 next hop
+	lastMatch        lastMatch
+	applied          applied
+	written          written
+	repairs          repairs
+	timesEstablished map[string]uint64 // how often each session has come up, by peerset.Key
+	backoff          backoff
+	outcome          outcome
+	lastFailure      string // the last error that was logged
 }
 
 // New returns a Speaker without sessions.
 func New(o Options) *Speaker {
-	s := &Speaker{o: o, peers: peerset.New(rules), passwords: map[string]secretCheck{}, times: map[string]uint64{}}
+	s := &Speaker{o: o, peers: peerset.New(rules), passwords: map[string]secretCheck{}, timesEstablished: map[string]uint64{}}
 	s.links.Read = o.LinkAddresses
 	s.reconciler = reconciler.New(s.run)
-	follow := func(what Selection) *watcher { return &watcher{selection: what, kick: s.reconciler.Wake} }
+	follow := func(what Selection) *watcher { return &watcher{selection: what, notify: s.reconciler.Wake} }
 	s.configurations = follow(Selection{Resource: configurations, Namespace: o.Namespace, Fields: "metadata.name=" + frrk8s.Name(o.Node)})
 	s.states = follow(Selection{Resource: "bgpsessionstates", Namespace: o.Namespace, Labels: frrk8s.NodeLabel + "=" + o.Node})
 	s.node = follow(Selection{Resource: "frrnodestates", Fields: "metadata.name=" + o.Node})
@@ -210,29 +210,29 @@ func (s *Speaker) pass(runCtx context.Context, now time.Time) (why map[string]er
 	if err := s.startWatchers(ctx, runCtx); err != nil {
 		return nil, err
 	}
-	there := s.configurations.state()
-	peerings, why = s.withUsablePasswords(ctx, peerings, there.items[frrk8s.Name(s.o.Node)], now)
+	cached := s.configurations.state()
+	peerings, why = s.withUsablePasswords(ctx, peerings, cached.items[frrk8s.Name(s.o.Node)], now)
 	switch {
-	case errors.Is(there.err, ErrAbsent) && idle:
+	case errors.Is(cached.err, ErrAbsent) && idle:
 		s.peers.Applied(time.Now()) // not the start of the pass: the API server may be slow
 		s.stopWatchers()
 		return why, nil
-	case errors.Is(there.err, ErrAbsent):
+	case errors.Is(cached.err, ErrAbsent):
 		return why, errNotInstalled
-	case there.err != nil:
-		return why, fmt.Errorf("read the FRRConfiguration: %w", there.err)
-	case !there.synced:
+	case cached.err != nil:
+		return why, fmt.Errorf("read the FRRConfiguration: %w", cached.err)
+	case !cached.synced:
 		return why, nil // the watcher triggers a pass when it has synced
 	}
-	unread := s.dropIPv6(peerings, now)
-	if err := s.write(ctx, now, peerings, there); err != nil {
+	linksErr := s.dropIPv6(peerings, now)
+	if err := s.write(ctx, now, peerings, cached); err != nil {
 		return why, err
 	}
 	s.peers.Applied(time.Now()) // not the start of the pass: the API server may be slow
 	if idle {
 		s.stopWatchers()
 	}
-	return why, unread
+	return why, linksErr
 }
 
 // stopWatchers stops the watches and clears their caches, once no session is desired. It also
@@ -243,7 +243,7 @@ func (s *Speaker) stopWatchers() {
 	s.watching.Wait()
 	s.stop = nil
 	for _, f := range s.watchers() {
-		f.forget()
+		f.reset()
 	}
 }
 
@@ -259,10 +259,10 @@ func (s *Speaker) deleteLeftover(ctx context.Context, now time.Time) error {
 	if _, err := s.o.API.Get(ctx, group, nil); err != nil {
 		return s.leftoverError(err, now)
 	}
-	if _, err := s.o.API.Get(ctx, s.object(), nil); err != nil {
+	if _, err := s.o.API.Get(ctx, s.objectPath(), nil); err != nil {
 		return s.leftoverError(err, now)
 	}
-	if err := s.o.API.Delete(ctx, s.object()); err != nil {
+	if err := s.o.API.Delete(ctx, s.objectPath()); err != nil {
 		return s.leftoverError(err, now)
 	}
 	s.leftoverChecked = true

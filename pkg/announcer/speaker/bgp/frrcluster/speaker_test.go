@@ -275,12 +275,12 @@ func TestShutdown(t *testing.T) {
 				if took := end(t, s.Leave); took < c.took || took > c.took+time.Second {
 					t.Errorf("took %s, want %s", took, c.took)
 				}
-				if there := api.text(own) != ""; there != c.stays {
-					t.Errorf("the object is there: %t; wrote %v", there, api.written())
+				if cached := api.text(own) != ""; cached != c.stays {
+					t.Errorf("the object is there: %t; wrote %v", cached, api.written())
 				}
 				s.Set(nil)
 				time.Sleep(time.Minute)
-				if there := api.text(own) != ""; there != c.stays {
+				if cached := api.text(own) != ""; cached != c.stays {
 					t.Error("it is not at an end")
 				}
 			})
@@ -330,7 +330,7 @@ func TestLeftoverObjectIsDeleted(t *testing.T) {
 	})
 }
 
-func TestSessionsAreUnknownWhileFRRK8sCannotBeAsked(t *testing.T) {
+func TestSessionsAreUnknownWhileFRRK8sIsUnreadable(t *testing.T) {
 	api := newAPI(true)
 	api.deny = map[string]error{groupPath: frrcluster.ErrForbidden}
 	s := newSpeaker(t, api)

@@ -24,7 +24,7 @@ type ObjectStore interface {
 // watcher caches the objects of a selection. It keeps them while the API server cannot be read.
 type watcher struct {
 	selection Selection
-	kick      func()
+	notify    func()
 
 	mu sync.Mutex
 	watcherState
@@ -45,8 +45,8 @@ func (w *watcher) state() watcherState {
 	return watcherState{maps.Clone(w.items), w.synced, w.events, w.lists, w.err}
 }
 
-// forget empties the cache. The watch must not be running.
-func (w *watcher) forget() {
+// reset empties the cache. The watch must not be running.
+func (w *watcher) reset() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.items = nil
@@ -64,7 +64,7 @@ func (w *watcher) setError(err error) {
 	}
 	w.mu.Unlock()
 	if changed {
-		w.kick()
+		w.notify()
 	}
 }
 
@@ -97,5 +97,5 @@ func (w *watcher) update(change func()) {
 	change()
 	w.events++
 	w.mu.Unlock()
-	w.kick()
+	w.notify()
 }

@@ -137,7 +137,7 @@ func TestFRRHasEveryParameterOfABFDProfile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	node.give(append(text, "! again\n"...))
+	node.applyConfig(append(text, "! again\n"...))
 	if after := node.vtysh("show running-config"); before != after {
 		t.Errorf("FRR has been changed by what it had: before\n%s\nafter\n%s", before, after)
 	}

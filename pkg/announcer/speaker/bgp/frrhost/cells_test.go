@@ -22,8 +22,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// allWays configures a router that has several kinds of sessions with one node.
-const allWays = `
+// multiSessionRouter configures a router that has several kinds of sessions with one node.
+const multiSessionRouter = `
 router bgp 4200000001
  bgp router-id 10.0.0.1
  no bgp ebgp-requires-policy
@@ -50,8 +50,8 @@ router bgp 4200000001
  exit-address-family
 `
 
-// linkWay configures a second router, which peers with the node's link-local address.
-const linkWay = `
+// linkLocalRouter configures a second router, which peers with the node's link-local address.
+const linkLocalRouter = `
 router id 10.0.0.2;
 protocol device {}
 protocol bgp node {
@@ -64,9 +64,9 @@ protocol bgp node {
 }
 `
 
-// ways returns one peer for each kind of session with the two test routers. The configuration's
+// peersOfEachKind returns one peer for each kind of session with the two test routers. The configuration's
 // global AS number is 64500.
-func ways() []config.Peer {
+func peersOfEachKind() []config.Peer {
 	common := config.Peer{
 		Port: 179, LocalASN: 64500, ASN: 4200000001, Multihop: 1, HoldTime: 90 * time.Second, KeepaliveTime: 30 * time.Second,
 		ConnectTime: time.Second, Families: []config.Family{config.IPv4, config.IPv6}, RouterID: netip.MustParseAddr("10.0.0.99"),
@@ -96,8 +96,8 @@ type path struct {
 	Nexthops []struct{ IP netip.Addr }
 }
 
-// ask runs a vtysh command, and decodes its JSON output.
-func ask[T any](h *host, command string) (out T) {
+// vtyshJSON runs a vtysh command, and decodes its JSON output.
+func vtyshJSON[T any](h *host, command string) (out T) {
 	h.t.Helper()
 	text := h.vtysh(command)
 	if err := json.Unmarshal([]byte(text), &out); err != nil {
@@ -106,18 +106,18 @@ func ask[T any](h *host, command string) (out T) {
 	return out
 }
 
-// hears waits until the router has a path for prefix from each neighbour in want, with the given AS
+// waitPaths waits until the router has a path for prefix from each neighbour in want, with the given AS
 // path and next hop. An empty next hop stands for any link-local address.
-func (h *host) hears(prefix string, want map[string][2]string) {
+func (h *host) waitPaths(prefix string, want map[string][2]string) {
 	h.t.Helper()
 	family := map[bool]string{false: "ipv4", true: "ipv6"}[strings.Contains(prefix, ":")]
 	h.eventually(func() error {
-		got := ask[struct{ Paths []path }](h, "show bgp "+family+" unicast "+prefix+" json").Paths
+		got := vtyshJSON[struct{ Paths []path }](h, "show bgp "+family+" unicast "+prefix+" json").Paths
 		for _, p := range got {
 			from := cmp.Or(p.Peer.Interface, p.Peer.PeerID)
-			told, known := want[from]
-			if hop := p.Nexthops[0].IP; !known || p.AS.Path != told[0] || hop.String() != told[1] && (told[1] != "" || !hop.IsLinkLocalUnicast()) {
-				return fmt.Errorf("%s from %s by %q over %s, want %q", prefix, from, p.AS.Path, hop, told)
+			advertised, known := want[from]
+			if hop := p.Nexthops[0].IP; !known || p.AS.Path != advertised[0] || hop.String() != advertised[1] && (advertised[1] != "" || !hop.IsLinkLocalUnicast()) {
+				return fmt.Errorf("%s from %s by %q over %s, want %q", prefix, from, p.AS.Path, hop, advertised)
 			}
 		}
 		if len(got) != len(want) {
@@ -143,7 +143,7 @@ type side struct {
 
 func (h *host) side(neighbour string) side {
 	h.t.Helper()
-	return ask[map[string]side](h, "show bgp neighbors "+neighbour+" json")[neighbour]
+	return vtyshJSON[map[string]side](h, "show bgp neighbors "+neighbour+" json")[neighbour]
 }
 
 // attempts returns the number of connection attempts to the closed port.
@@ -159,7 +159,7 @@ func (h *host) attempts() int {
 
 // Covers each FRR feature in the table of docs/reference/bgp-backends.md that no other test checks
 // against a real router.
-func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
+func TestRealFRRSupportsEveryKindOfSession(t *testing.T) {
 	t.Parallel()
 	node, router, neighbour := newHost(t, "n"), newHost(t, "r"), newHost(t, "l")
 	wire.Need(t, "nft")
@@ -180,8 +180,8 @@ func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
 	node.must("ip", "-n", node.ns, "route", "add", "198.51.100.1", "via", "192.0.2.1")
 	router.inside("nft",
 		"add table inet attempts; add chain inet attempts in { type filter hook input priority 0; }; add rule inet attempts in ip daddr 192.0.2.3 tcp dport 1179 tcp flags syn counter")
-	router.frr(allWays)
-	birdc := neighbour.bird(linkWay)
+	router.frr(multiSessionRouter)
+	birdc := neighbour.bird(linkLocalRouter)
 	node.frr("")
 	node.reloader()
 
@@ -193,16 +193,16 @@ func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
 	})
 	t.Cleanup(s.Close)
 	var want []plan.Peering
-	for _, p := range ways() {
+	for _, p := range peersOfEachKind() {
 		want = append(want, plan.Peering{Backend: config.FRR, ASN: 64500, Peer: p, Routes: routes("203.0.113.0/24", "2001:db8:1::/64"), Pause: time.Second})
 	}
 	s.Set(want)
-	router.hears("203.0.113.0/24", map[string][2]string{
+	router.waitPaths("203.0.113.0/24", map[string][2]string{
 		"192.0.2.11": {"64500", "192.0.2.11"},
 		"192.0.2.12": {"4200000005", "192.0.2.12"},
 		"eth1":       {"64500", ""}, // an IPv6 next hop (RFC 8950)
 	})
-	router.hears("2001:db8:1::/64", map[string][2]string{"192.0.2.12": {"4200000005", "2001:db8::11"}, "eth1": {"64500", ""}})
+	router.waitPaths("2001:db8:1::/64", map[string][2]string{"192.0.2.12": {"4200000005", "2001:db8::11"}, "eth1": {"64500", ""}})
 	neighbour.eventually(func() error {
 		got := birdc("show", "route", "all")
 		for _, w := range []string{"203.0.113.0/24", "2001:db8:1::/64", "from fe80::11", "via 2001:db8:2::11 on eth2", "BGP.as_path: 64500"} {
@@ -246,7 +246,7 @@ func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
 		}
 		for _, family := range []string{"ipv4", "ipv6"} {
 			router.eventually(func() error {
-				of := ask[summary](router, "show bgp "+family+" unicast summary json").Peers["192.0.2.12"]
+				of := vtyshJSON[summary](router, "show bgp "+family+" unicast summary json").Peers["192.0.2.12"]
 				if of.PfxSnt == 0 || of.PfxRcd != 1 {
 					return fmt.Errorf("%s: the router has offered %d, and has %d", family, of.PfxSnt, of.PfxRcd)
 				}
@@ -297,7 +297,7 @@ func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
 		}
 		s.Set(next)
 		router.eventually(func() error {
-			got := ask[struct{ Paths []path }](router, "show bgp ipv4 unicast 203.0.113.0/24 json").Paths
+			got := vtyshJSON[struct{ Paths []path }](router, "show bgp ipv4 unicast 203.0.113.0/24 json").Paths
 			if !slices.ContainsFunc(got, func(p path) bool {
 				return p.Peer.PeerID == "192.0.2.12" && strings.Contains(p.Community.Words, "graceful-shutdown")
 			}) {
@@ -305,6 +305,6 @@ func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
 			}
 			return nil
 		})
-		router.hears("203.0.113.0/24", map[string][2]string{"192.0.2.12": {"4200000005", "192.0.2.12"}, "192.0.2.13": {"64999", "192.0.2.13"}})
+		router.waitPaths("203.0.113.0/24", map[string][2]string{"192.0.2.12": {"4200000005", "192.0.2.12"}, "192.0.2.13": {"64999", "192.0.2.13"}})
 	})
 }

@@ -16,7 +16,7 @@ import (
 // A real FRR accepts each golden file on top of the previous one, and its running configuration
 // then equals the file. Some files are applied twice, which must change nothing, and some to an
 // empty FRR.
-func TestFRRHasWhatEveryGoldenFileSays(t *testing.T) { withEachFRR(t, hasEveryGoldenFile) }
+func TestFRRAppliesEveryGoldenFile(t *testing.T) { withEachFRR(t, hasEveryGoldenFile) }
 
 func hasEveryGoldenFile(t *testing.T, library string) {
 	h := newHost(t, "g")
@@ -32,23 +32,23 @@ func hasEveryGoldenFile(t *testing.T, library string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.give(text)
+		h.applyConfig(text)
 		switch i % 5 {
 		case 1:
 			before := h.vtysh("show running-config")
-			h.give(append(bytes.Clone(text), "! again\n"...))
+			h.applyConfig(append(bytes.Clone(text), "! again\n"...))
 			if after := h.vtysh("show running-config"); before != after {
 				t.Errorf("%s: FRR has been changed by what it had", name)
 			}
 		case 3:
-			h.give([]byte(frr.Empty))
-			h.give(text)
+			h.applyConfig([]byte(frr.Empty))
+			h.applyConfig(text)
 		}
 	}
 }
 
-// give writes text to frr.conf, and waits until FRR has applied it.
-func (h *host) give(text []byte) {
+// applyConfig writes text to frr.conf, and waits until FRR has applied it.
+func (h *host) applyConfig(text []byte) {
 	h.t.Helper()
 	conf := filepath.Join(h.dir, "frr.conf")
 	if err := os.WriteFile(conf+".new", text, 0o600); err != nil {
@@ -59,12 +59,12 @@ func (h *host) give(text []byte) {
 	}
 	sum := sha256.Sum256(text)
 	h.eventually(func() error {
-		said, err := os.ReadFile(filepath.Join(h.dir, "result.json"))
+		output, err := os.ReadFile(filepath.Join(h.dir, "result.json"))
 		if err != nil {
 			return err
 		}
 		var r struct{ Hash, Error string }
-		if err := json.Unmarshal(said, &r); err != nil {
+		if err := json.Unmarshal(output, &r); err != nil {
 			return err
 		}
 		if r.Error != "" && r.Hash == hex.EncodeToString(sum[:]) {

@@ -13,18 +13,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// babbler is a fake vtysh that fails every command and prints the password. It lists all clients of
+// leakyVtysh is a fake vtysh that fails every command and prints the password. It lists all clients of
 // zebra, so that reload.py proceeds.
-const babbler = `#!/bin/sh
+const leakyVtysh = `#!/bin/sh
 case "$*" in *"client summary"*) echo "bgp 1"; echo "bfd 1"; [ ! -e "$FRR_RUN/unready" ]; exit ;; esac
 echo " neighbor 192.0.2.1 password s3cret"
 echo "% line 7: neighbor 192.0.2.1 password s3cret" >&2
 exit 1
 `
 
-// beside starts reload.py with the given script as vtysh. It returns a host with the shared
+// startReloader starts reload.py with the given script as vtysh. It returns a host with the shared
 // directory, FRR's run directory, and the output of reload.py.
-func beside(t *testing.T, vtysh string) (h *host, run string, log *wire.Log) {
+func startReloader(t *testing.T, vtysh string) (h *host, run string, log *wire.Log) {
 	t.Helper()
 	wire.Need(t, "python3", "sh")
 	dir, bin := t.TempDir(), t.TempDir()
@@ -55,9 +55,9 @@ func beside(t *testing.T, vtysh string) (h *host, run string, log *wire.Log) {
 	return h, run, log
 }
 
-// says waits until the named file contains all the words. It fails the test if the file ever
+// waitFileContains waits until the named file contains all the words. It fails the test if the file ever
 // contains the password.
-func (h *host) says(name string, words ...string) {
+func (h *host) waitFileContains(name string, words ...string) {
 	h.t.Helper()
 	h.eventually(func() error {
 		text, err := os.ReadFile(filepath.Join(h.dir, name))
@@ -75,13 +75,13 @@ func (h *host) says(name string, words ...string) {
 
 func TestReloaderErrorsLeakNoPassword(t *testing.T) {
 	t.Parallel()
-	h, run, log := beside(t, babbler)
-	h.says("result.json", "FRR does not say what it has", "line 7", "password ***")
-	h.says("state.json", "line 7", "password ***")
+	h, run, log := startReloader(t, leakyVtysh)
+	h.waitFileContains("result.json", "FRR does not say what it has", "line 7", "password ***")
+	h.waitFileContains("state.json", "line 7", "password ***")
 	if err := os.WriteFile(filepath.Join(run, "unready"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	h.says("result.json", "FRR is not ready")
+	h.waitFileContains("result.json", "FRR is not ready")
 	if strings.Contains(log.String(), password) {
 		t.Errorf("the password is in what it says:\n%s", log.String())
 	}
@@ -89,8 +89,8 @@ func TestReloaderErrorsLeakNoPassword(t *testing.T) {
 
 func TestTheReloaderOutlivesFilesThatItCannotWrite(t *testing.T) {
 	t.Parallel()
-	h, _, log := beside(t, strings.Replace(babbler, "exit 1", "exit 0", 1))
-	h.says("result.json", "FRR differs")
+	h, _, log := startReloader(t, strings.Replace(leakyVtysh, "exit 1", "exit 0", 1))
+	h.waitFileContains("result.json", "FRR differs")
 	for _, name := range []string{"result.json", "state.json"} {
 		path := filepath.Join(h.dir, name)
 		h.eventually(func() error { // retry if the file is just being replaced
@@ -107,7 +107,7 @@ func TestTheReloaderOutlivesFilesThatItCannotWrite(t *testing.T) {
 		if err := os.RemoveAll(filepath.Join(h.dir, name)); err != nil {
 			t.Fatal(err)
 		}
-		h.says(name, word)
+		h.waitFileContains(name, word)
 	}
 	if got := strings.Count(log.String(), "\n"); got != 2 {
 		t.Errorf("it has said %d lines:\n%s", got, log.String())
@@ -116,8 +116,8 @@ func TestTheReloaderOutlivesFilesThatItCannotWrite(t *testing.T) {
 
 func TestTheReloaderWritesNoFileOfOthers(t *testing.T) {
 	t.Parallel()
-	h, _, log := beside(t, babbler)
-	h.says("state.json", "password ***")
+	h, _, log := startReloader(t, leakyVtysh)
+	h.waitFileContains("state.json", "password ***")
 	victim := filepath.Join(t.TempDir(), "victim")
 	if err := os.WriteFile(victim, []byte("mine"), 0o666); err != nil {
 		t.Fatal(err)
@@ -131,7 +131,7 @@ func TestTheReloaderWritesNoFileOfOthers(t *testing.T) {
 			}
 			return nil
 		})
-		h.says(name, "password ***")
+		h.waitFileContains(name, "password ***")
 	}
 	if got, err := os.ReadFile(victim); string(got) != "mine" || log.String() != "" {
 		t.Errorf("the symbolic link was followed: %q (%v) %s", got, err, log.String())
@@ -148,7 +148,7 @@ esac
 
 func TestTheReloaderStartsANewNeighbourAfterItsLastLine(t *testing.T) {
 	t.Parallel()
-	h, run, _ := beside(t, recorder)
+	h, run, _ := startReloader(t, recorder)
 	const wanted = `router bgp 64500
  neighbor 192.0.2.1 remote-as 64501
  neighbor 192.0.2.2 remote-as 64501
@@ -176,9 +176,9 @@ exit
 		t.Fatal(err)
 	}
 	h.eventually(func() error {
-		told, err := os.ReadFile(filepath.Join(run, "told"))
-		if err == nil && string(told) != want {
-			err = fmt.Errorf("FRR is told:\n%s", told)
+		advertised, err := os.ReadFile(filepath.Join(run, "told"))
+		if err == nil && string(advertised) != want {
+			err = fmt.Errorf("FRR is told:\n%s", advertised)
 		}
 		return err
 	})

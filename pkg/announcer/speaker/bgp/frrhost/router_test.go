@@ -131,11 +131,11 @@ func session(s sessions, peer string) bgp.Session {
 
 // waitSessions waits until both sessions and BFD are up, and each session has advertised the given
 // number of prefixes and reports no problem.
-func (h *host) waitSessions(s *frrhost.Speaker, told int) {
+func (h *host) waitSessions(s *frrhost.Speaker, advertised int) {
 	h.t.Helper()
 	h.eventually(func() error {
 		for _, peer := range []string{"tor", "bird"} {
-			if x := session(s, peer); x.State != bgp.Established || len(x.Advertised) != told || x.Why != "" {
+			if x := session(s, peer); x.State != bgp.Established || len(x.Advertised) != advertised || x.Why != "" {
 				return fmt.Errorf("%s: %s %q, told %d of %d", peer, x.State, x.Why, len(x.Advertised), x.Wanted)
 			}
 		}
@@ -150,7 +150,7 @@ func (h *host) waitSessions(s *frrhost.Speaker, told int) {
 // also while BGP is still connecting.
 func (h *host) bfdDowns() int {
 	h.t.Helper()
-	peers := ask[[]struct {
+	peers := vtyshJSON[[]struct {
 		Downs *int `json:"session-down"`
 	}](h, "show bfd peers counters json")
 	if len(peers) != 1 || peers[0].Downs == nil {

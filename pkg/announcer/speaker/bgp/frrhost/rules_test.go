@@ -12,8 +12,8 @@ import (
 // FRR has one AS number and one router ID, and would end all sessions to change
 // them.
 func TestVRFWideChangesConflictWithLeaves(t *testing.T) {
-	number := func(document, local uint32) plan.Peering {
-		alone := []plan.Peering{{ASN: document, Peer: config.Peer{LocalASN: local, ASN: 64501}}}
+	number := func(globalASN, local uint32) plan.Peering {
+		alone := []plan.Peering{{ASN: globalASN, Peer: config.Peer{LocalASN: local, ASN: 64501}}}
 		return frr.WithRouterASN(alone)[0]
 	}
 	identified, elsewhere := number(64500, 64500), number(64600, 64600)

@@ -40,7 +40,7 @@ func TestThousandsOfPrefixesReachARouter(t *testing.T) {
 	s, _ := node.speakerIn(dirs[1])
 	external, _ := peers()
 	external.Families = []config.Family{config.IPv4}
-	tell := func(routes []plan.Route) time.Duration {
+	advertise := func(routes []plan.Route) time.Duration {
 		began := time.Now()
 		s.Set([]plan.Peering{{Peer: external, Routes: routes, Pause: time.Second}})
 		tor.eventually(func() error {
@@ -52,14 +52,14 @@ func TestThousandsOfPrefixesReachARouter(t *testing.T) {
 		return time.Since(began)
 	}
 	all := many(n + 1)
-	t.Logf("session: %s", tell(all[:1]))
-	took := tell(all[:n])
+	t.Logf("session: %s", advertise(all[:1]))
+	took := advertise(all[:n])
 	t.Logf("%d prefixes: %s", n, took)
 	if took > 30*time.Second { // 5 s for 10,000, and the machine may be busy
 		t.Errorf("%d prefixes took %s", n, took)
 	}
-	t.Logf("one more: %s", tell(all))
+	t.Logf("one more: %s", advertise(all))
 	out, _ := exec.Command("sh", "-c", "for p in $(ip netns pids "+node.ns+"); do echo $(cat /proc/$p/comm) $(grep VmRSS /proc/$p/status); done").Output()
 	t.Logf("%s", out)
-	t.Logf("none: %s", tell(nil))
+	t.Logf("none: %s", advertise(nil))
 }

@@ -130,10 +130,10 @@ func replaceSidecar(t *testing.T, library string) {
 
 // waitPeer waits until the session with peer is up, has advertised the given number of prefixes,
 // and reports no problem.
-func (h *host) waitPeer(s sessions, peer string, told int) {
+func (h *host) waitPeer(s sessions, peer string, advertised int) {
 	h.t.Helper()
 	h.eventually(func() error {
-		if x := session(s, peer); x.State != bgp.Established || len(x.Advertised) != told || x.Why != "" {
+		if x := session(s, peer); x.State != bgp.Established || len(x.Advertised) != advertised || x.Why != "" {
 			return fmt.Errorf("%s: %s %q, told %d of %d", peer, x.State, x.Why, len(x.Advertised), x.Wanted)
 		}
 		return nil

@@ -124,7 +124,7 @@ func (s *Speaker) run(ctx context.Context) {
 // reload or a graceful shutdown is in progress, unless frr.conf cannot be written or reload.py does
 // not respond.
 func (s *Speaker) nextPassDelay(now time.Time) time.Duration {
-	if s.current && !s.unanswered(now) && (!s.acknowledged() || s.peers.Leaving()) {
+	if s.current && !s.reloadOverdue(now) && (!s.acknowledged() || s.peers.Leaving()) {
 		return busyPollInterval
 	}
 	return idlePollInterval
@@ -134,9 +134,9 @@ func (s *Speaker) nextPassDelay(now time.Time) time.Duration {
 // frr.conf.
 func (s *Speaker) acknowledged() bool { return s.result.Hash == hashOf(s.written) }
 
-// unanswered reports whether reload.py has failed to write a result for the current frr.conf within
+// reloadOverdue reports whether reload.py has failed to write a result for the current frr.conf within
 // staleThreshold.
-func (s *Speaker) unanswered(now time.Time) bool {
+func (s *Speaker) reloadOverdue(now time.Time) bool {
 	return s.current && !s.acknowledged() && now.Sub(s.since) >= staleThreshold
 }
 
@@ -157,7 +157,7 @@ func (s *Speaker) pass(ctx context.Context, desired reconciler.Desired) error {
 	switch {
 	case s.acknowledged() && s.result.Error != "":
 		err = errors.Join(err, errors.New("FRR could not apply its configuration: "+s.result.Error))
-	case s.unanswered(now):
+	case s.reloadOverdue(now):
 		err = errors.Join(err, errors.New("FRR's configuration was not applied: does reload.py run beside FRR, with this directory?"))
 	}
 	s.publish(now, passwordErrs, err)
@@ -170,14 +170,14 @@ func (s *Speaker) loadExisting(now time.Time) error {
 	if s.loaded {
 		return nil
 	}
-	there, err := readConf(s.o.Dir)
+	text, err := readConf(s.o.Dir)
 	if err != nil {
 		return err
 	}
 	s.loaded = true
-	s.written = there
+	s.written = text
 	s.since = now
-	s.inheritedPasswords = passwordsIn(there)
+	s.inheritedPasswords = passwordsIn(text)
 	return nil
 }
 

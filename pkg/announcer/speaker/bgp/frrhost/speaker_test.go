@@ -169,9 +169,9 @@ func TestUnappliedFileIsLoggedOnce(t *testing.T) {
 func TestHangingAPIServerBlocksNothing(t *testing.T) {
 	bubble(t, func(t *testing.T, d *shared) {
 		d.follow()
-		var asked atomic.Int64
+		var reads atomic.Int64
 		s := d.speaker(func(ctx context.Context, name string) (string, error) {
-			if asked.Add(1) == 1 {
+			if reads.Add(1) == 1 {
 				return password, nil
 			}
 			return hang(ctx, name)
@@ -188,15 +188,15 @@ func TestHangingAPIServerBlocksNothing(t *testing.T) {
 			pass(1300 * time.Millisecond)
 		}
 		pass(5 * time.Minute)
-		if got := asked.Load(); got < 5 || got > 12 {
+		if got := reads.Load(); got < 5 || got > 12 {
 			t.Errorf("the Secret was asked for %d times in 6 minutes, want once in 30 s at most", got)
 		}
-		before, began := asked.Load(), time.Now()
+		before, began := reads.Load(), time.Now()
 		s.Leave(t.Context())
 		if took := time.Since(began); took > 4*time.Second { // the pause of 1 s, FRR's propagation delay, and one poll
 			t.Errorf("the leave took %s", took)
 		}
-		if got := asked.Load(); got != before {
+		if got := reads.Load(); got != before {
 			t.Errorf("at the end the Secret was asked for %d times", got-before)
 		}
 		if strings.Contains(d.log.String(), password) {

@@ -47,7 +47,7 @@ var familyNames = map[config.Family]string{config.IPv4: "ipv4Unicast", config.IP
 
 // publish updates the session states that Sessions returns, from FRR's state. A peer's password
 // error, or else the error of the whole reconcile pass, is shown in Session.Why.
-func (s *Speaker) publish(now time.Time, passwordErrs map[string]error, trouble error) {
+func (s *Speaker) publish(now time.Time, passwordErrs map[string]error, passErr error) {
 	var out []bgp.Session
 	for _, m := range s.peers.Entries() {
 		x := s.session(m, now)
@@ -55,8 +55,8 @@ func (s *Speaker) publish(now time.Time, passwordErrs map[string]error, trouble 
 		case m.Phase == peerset.Waiting:
 		case err != nil:
 			x.Why = "the password: " + err.Error()
-		case trouble != nil:
-			x.Why = trouble.Error()
+		case passErr != nil:
+			x.Why = passErr.Error()
 		}
 		out = append(out, x)
 	}

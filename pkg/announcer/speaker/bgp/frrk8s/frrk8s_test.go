@@ -22,7 +22,7 @@ func rendered(peerings ...plan.Peering) frrk8s.Object {
 	return frrk8s.Render(frrk8s.Input{Node: node, Namespace: "frr-k8s-system", Peerings: peerings})
 }
 
-func TestOrderOfTheDocumentMakesNoDifference(t *testing.T) {
+func TestOrderOfPeersMakesNoDifference(t *testing.T) {
 	a, b, c := peering("four", both, "rich"), peering("six", both, "plain"), peering("wire", both, "rich")
 	b.Peer.VRF = "red"
 	if diff := cmp.Diff(rendered(a, b, c), rendered(c, b, a)); diff != "" {

@@ -194,7 +194,7 @@ func TestImmediateShutdownKeepsGracefulRestartPeers(t *testing.T) {
 	p.step(0, true, false, "kept 1 ;a 0 Draining closed;", peering("kept", time.Minute, "", 1), peering("a", 0, "", 1))
 }
 
-func TestHurryEndsAllLeaves(t *testing.T) {
+func TestAbortLeavesEndsAllLeaves(t *testing.T) {
 	for _, rules := range []peerset.Rules{closes, forgets} {
 		p := begin(t, rules)
 		a, b := peering("a", 0, "", 1), peering("b", 0, "", 1)

@@ -21,7 +21,7 @@ type Reconciler struct {
 	cancel context.CancelFunc
 	run    func(context.Context)
 	done   chan struct{}
-	kick   chan struct{} // interrupts Wait; capacity 1
+	wakeup chan struct{} // interrupts Wait; capacity 1
 
 	mu       sync.Mutex
 	started  bool
@@ -40,7 +40,7 @@ type Desired struct {
 // New returns a Reconciler that starts run in a goroutine at the first Set. run must return when it
 // has shut its sessions down after Leave, or when its context is cancelled.
 func New(run func(context.Context)) *Reconciler {
-	k := &Reconciler{run: run, done: make(chan struct{}), kick: make(chan struct{}, 1)}
+	k := &Reconciler{run: run, done: make(chan struct{}), wakeup: make(chan struct{}, 1)}
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 	return k
 }
@@ -78,7 +78,7 @@ func (r *Reconciler) runOnce() {
 // block.
 func (r *Reconciler) Wake() {
 	select {
-	case r.kick <- struct{}{}:
+	case r.wakeup <- struct{}{}:
 	default:
 	}
 }
@@ -92,7 +92,7 @@ func (r *Reconciler) Wait(pause time.Duration) {
 	}
 	select {
 	case <-r.ctx.Done():
-	case <-r.kick:
+	case <-r.wakeup:
 	case <-over:
 	}
 }

@@ -14,15 +14,15 @@ import (
 // program is a fake backend that records each desired state, and takes a minute to shut down.
 type program struct {
 	reconciler *reconciler.Reconciler
-	heard      chan reconciler.Desired
+	received   chan reconciler.Desired
 }
 
 func newProgram() *program {
-	p := &program{heard: make(chan reconciler.Desired, 100)}
+	p := &program{received: make(chan reconciler.Desired, 100)}
 	p.reconciler = reconciler.New(func(ctx context.Context) {
 		for ctx.Err() == nil {
 			desired := p.reconciler.Desired()
-			p.heard <- desired
+			p.received <- desired
 			if desired.Stopping {
 				p.reconciler.Wait(time.Minute)
 				return
@@ -51,9 +51,9 @@ func TestSetTakesEffectUntilShutdown(t *testing.T) {
 			t.Errorf("the leave took %s", took)
 		}
 		p.reconciler.Set(nil) // has no effect
-		close(p.heard)
+		close(p.received)
 		var most []int
-		for desired := range p.heard {
+		for desired := range p.received {
 			most = append(most, len(desired.Peerings))
 			if desired.Stopping != !desired.Deadline.IsZero() || desired.Stopping && !desired.Deadline.Equal(began.Add(time.Hour)) {
 				t.Errorf("heard %+v", desired)
@@ -84,7 +84,7 @@ func TestShutdownIsBounded(t *testing.T) {
 		idle := newProgram()
 		idle.reconciler.Leave(t.Context())
 		idle.reconciler.Close()
-		if len(idle.heard) > 0 {
+		if len(idle.received) > 0 {
 			t.Error("what nobody has asked for anything runs")
 		}
 	})
