@@ -34,10 +34,10 @@ func addresses(v4, v6 string) []netip.Addr {
 	return []netip.Addr{netip.MustParseAddr(v4), netip.MustParseAddr(v6)}
 }
 
-func newNeighbourhood(t *testing.T, document string) *neighbourhood {
+func newNeighbourhood(t *testing.T, configYAML string) *neighbourhood {
 	storage := wire.NewHost(t, "storage")
 	l := &neighbourhood{
-		lan: newLAN(t, 2, document), server: storage, storage: addresses("172.16.0.9", "2001:db8:4::9"),
+		lan: newLAN(t, 2, configYAML), server: storage, storage: addresses("172.16.0.9", "2001:db8:4::9"),
 		byOverlay: addresses("10.244.20.2", "fd00:20::2"), byThirdLink: addresses("10.244.30.2", "fd00:30::2"),
 	}
 	ip(storage, "link add san type bridge", "link set san up", "addr add 172.16.0.9/24 dev san", "addr add 2001:db8:4::9/64 dev san")
@@ -65,7 +65,7 @@ func newNeighbourhood(t *testing.T, document string) *neighbourhood {
 	}
 	n2.Sh(`ip -6 rule add from fd00:20::2 lookup 20; ip route add fd00:1::/64 via 2001:db8:5::1 table 20
 		ip -6 rule add from fd00:30::2 lookup 30; ip route add fd00:1::/64 via 2001:db8:4::1 table 30`) // symmetric return paths, for firewalld
-	l.askForEgress()
+	l.enableEgress()
 	l.announceOnSecondLink(n1)
 	return l
 }
@@ -87,7 +87,7 @@ const watcher = `table FAMILY watch {
 func (n *neighbourhood) observe() (seen []string) {
 	n.t.Helper()
 	n1, n2 := n.nodes[0], n.nodes[1]
-	ask := func(from *wire.Host, to []netip.Addr) {
+	connectAll := func(from *wire.Host, to []netip.Addr) {
 		for _, address := range to {
 			talk, err := connect(from, "tcp", address, 8080)
 			if err != nil {
@@ -101,9 +101,9 @@ func (n *neighbourhood) observe() (seen []string) {
 		load(n1.Host, strings.NewReplacer(f...).Replace(watcher))
 	}
 	for _, to := range [][]netip.Addr{n2.pods, n.byOverlay, n.byThirdLink, n.storage, n2.own} {
-		ask(n1.pod, to)
+		connectAll(n1.pod, to)
 	}
-	ask(n2.pod, n1.pods)
+	connectAll(n2.pod, n1.pods)
 	for _, address := range n1.own {
 		seen = append(seen, fmt.Sprint(address, " answers ping: ", pings(n.client, address)))
 	}
@@ -111,8 +111,8 @@ func (n *neighbourhood) observe() (seen []string) {
 		load(n1.Host, fmt.Sprintf(`table inet marks; delete table inet marks; table inet marks {
 			chain out { type route hook output priority -200; meta l4proto tcp meta mark set %d; }
 			chain save { type filter hook output priority -150; meta l4proto tcp ct mark set %[1]d; }; }`, mark))
-		ask(n1.Host, outside)
-		ask(n.client, n1.own)
+		connectAll(n1.Host, outside)
+		connectAll(n.client, n1.own)
 	}
 	listed := n1.Sh("for f in ip ip6; do nft list set $f watch routed; nft list set $f watch headers; done\n" +
 		"nft 'delete table ip watch; delete table ip6 watch; delete table inet marks'")

@@ -116,7 +116,7 @@ func TestConnectionThatReusesAPortSurvivesTheReturnOfACrashedAnnouncer(t *testin
 func TestEgressConnectionThatReusesAPortSurvivesTheNextMove(t *testing.T) {
 	l := newLAN(t, 2, "")
 	n1, n2 := l.nodes[0], l.nodes[1]
-	l.askForEgress()
+	l.enableEgress()
 	l.moveTo(n1)
 	l.closeBothEnds(openFromOnePort(n1.pod, outside, 8080))
 	n1.waitStates(bothInTimeWait)
@@ -197,7 +197,7 @@ func (r *rig) flushesAfter(d time.Duration) (flushes int) {
 }
 
 func TestReconcilerFlushesClosedConnectionsOnceForAMove(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		r.host.with(func() { r.host.flushErr = os.ErrPermission })
 		r.pass("n1")
 		if got := r.flushesAfter(time.Hour); got != 0 {
@@ -216,9 +216,9 @@ func TestReconcilerFlushesClosedConnectionsOnceForAMove(t *testing.T) {
 	})
 }
 
-func TestSlowFlushHoldsUpNoWriteAndIsFollowedByAPause(t *testing.T) {
+func TestSlowFlushBlocksNoWriteAndIsFollowedByAPause(t *testing.T) {
 	for takes, pause := range map[time.Duration]time.Duration{10 * time.Millisecond: 200 * time.Millisecond, time.Second: 2 * time.Second} {
-		withKeeper(t, func(t *testing.T, r *rig) {
+		withReconciler(t, func(t *testing.T, r *rig) {
 			r.host.with(func() { r.host.flushTime = takes })
 			for _, owner := range []string{"n1", "n2", "n1", "n2", "n1"} {
 				r.pass(owner)
@@ -239,9 +239,9 @@ func TestSlowFlushHoldsUpNoWriteAndIsFollowedByAPause(t *testing.T) {
 // The announcer exits right after the move, before its flush. Without lingering, the nftables sets
 // no longer show that n1 has served the address.
 func TestNextAnnouncerCompletesAnInterruptedFlush(t *testing.T) {
-	for name, document := range map[string]string{"with lingering": "", "without": "advertisements: [{layer2: {}, linger: 0s}]"} {
+	for name, configYAML := range map[string]string{"with lingering": "", "without": "advertisements: [{layer2: {}, linger: 0s}]"} {
 		t.Run(name, func(t *testing.T) {
-			l := newLAN(t, 2, document)
+			l := newLAN(t, 2, configYAML)
 			n1 := l.nodes[0]
 			l.moveTo(n1)
 			l.closeBothEnds(l.open(1))
@@ -256,7 +256,7 @@ func TestNextAnnouncerCompletesAnInterruptedFlush(t *testing.T) {
 }
 
 func TestFlushStopsWhenTheAnnouncerBeginsToStop(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		r.host.with(func() { r.host.flushTime = time.Minute })
 		r.pass("n1")
 		r.pass("n2")

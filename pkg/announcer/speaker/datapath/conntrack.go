@@ -213,7 +213,7 @@ func changeFlows(ctx context.Context, matches func(flow) bool, change func(connt
 // conntrack table. It includes connections from clients behind the interfaces named in links, and
 // pods' connections that use the address as their egress IP.
 func (*Kernel) Connections(ctx context.Context, addresses []netip.Addr, links []string) (map[netip.Addr]int, error) {
-	inside, err := behindOtherLinks(links)
+	inside, err := nodeAndPodIPs(links)
 	if err != nil {
 		return nil, fmt.Errorf("count connections: %w", err)
 	}
@@ -239,10 +239,10 @@ func (*Kernel) Connections(ctx context.Context, addresses []netip.Addr, links []
 	return counts, nil
 }
 
-// behindOtherLinks returns the IPs of this node and its pods: local addresses, and networks
+// nodeAndPodIPs returns the IPs of this node and its pods: local addresses, and networks
 // directly connected to any interface not in names. Their connections to a Service IP need no
 // draining, because kube-proxy DNATs them locally regardless of which node announces the IP.
-func behindOtherLinks(names []string) (*netipx.IPSet, error) {
+func nodeAndPodIPs(names []string) (*netipx.IPSet, error) {
 	links, err := netlink.LinkList()
 	if err != nil {
 		return nil, err

@@ -41,9 +41,9 @@ func (f flow) shouldFlush(targets []decide.Target) bool {
 	if status&statusDNAT == 0 {
 		return false
 	}
-	_, asked := f.original()
+	_, destination := f.original()
 	endpoint, _ := f.ends(nl.CTA_TUPLE_REPLY)
-	target := decide.Target{Address: asked.Addr(), Port: plan.Port{Protocol: f.protocol(), Number: asked.Port()}, Endpoint: endpoint}
+	target := decide.Target{Address: destination.Addr(), Port: plan.Port{Protocol: f.protocol(), Number: destination.Port()}, Endpoint: endpoint}
 	i, found := slices.BinarySearchFunc(targets, target, decide.Target.Compare)
 	switch {
 	case !found:

@@ -30,7 +30,7 @@ type fakeHost struct {
 	dead    bool
 	replies []netip.Addr
 
-	forgotten []decide.Target
+	flushed []decide.Target
 
 	flushes   []map[netip.Addr]bool // the arguments of FlushClosed
 	flushTime time.Duration
@@ -79,7 +79,7 @@ func (h *fakeHost) Traffic() (t debugapi.Traffic, err error) {
 }
 
 func (h *fakeHost) FlushFlows(_ context.Context, targets []decide.Target) error {
-	h.with(func() { h.forgotten = append(h.forgotten, targets...) })
+	h.with(func() { h.flushed = append(h.flushed, targets...) })
 	return nil
 }
 
@@ -114,15 +114,15 @@ func (h *fakeHost) Replies() (out []netip.Addr) {
 // rig is the Reconciler of n1, in a cluster with n2.
 type rig struct {
 	*Reconciler
-	host     fakeHost
-	cluster  fakeCluster
-	log      wire.Log
-	snapshot plan.Snapshot
-	kicks    atomic.Int32
-	stopping chan struct{}
+	host          fakeHost
+	cluster       fakeCluster
+	log           wire.Log
+	snapshot      plan.Snapshot
+	notifications atomic.Int32
+	stopping      chan struct{}
 }
 
-func withKeeper(t *testing.T, test func(*testing.T, *rig)) {
+func withReconciler(t *testing.T, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := config.Load([]byte(header))
 		if err != nil {
@@ -138,7 +138,7 @@ func withKeeper(t *testing.T, test func(*testing.T, *rig)) {
 		}}
 		r.Reconciler = New(Options{
 			Host: &r.host, Pinger: &r.host, Dead: r.cluster.options(), Stopping: r.stopping,
-			Kick: func() { r.kicks.Add(1) }, Log: slog.New(slog.NewTextHandler(&r.log, nil)),
+			Kick: func() { r.notifications.Add(1) }, Log: slog.New(slog.NewTextHandler(&r.log, nil)),
 		})
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error)
@@ -166,15 +166,15 @@ func (r *rig) relaysAfter(d time.Duration) (relays bool) {
 }
 
 func TestReconcilerWritesOnlyAfterAChange(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		r.Observe(plan.Snapshot{}, nil)
 		if synctest.Wait(); !r.Report().Starting || r.Started() {
 			t.Error("it has followed a pass that knew nothing")
 		}
 		r.Observe(r.snapshot, r.pass("n1"))
 		time.Sleep(time.Hour)
-		if !r.Started() || r.kicks.Load() != 1 {
-			t.Errorf("Started is %t after %d kicks, want one for the first write", r.Started(), r.kicks.Load())
+		if !r.Started() || r.notifications.Load() != 1 {
+			t.Errorf("Started is %t after %d kicks, want one for the first write", r.Started(), r.notifications.Load())
 		}
 		r.host.with(func() {
 			if r.host.writes != 1 {
@@ -185,7 +185,7 @@ func TestReconcilerWritesOnlyAfterAChange(t *testing.T) {
 }
 
 func TestReconcilerEndsLingeringOnTimeAndCountsItsOwn(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		r.pass("n1")
 		r.pass("n2")
 		if l := r.Report().Lingering; len(l) != 1 || l[0].Node != "n1" || l[0].Connections == nil || *l[0].Connections != 7 {
@@ -199,7 +199,7 @@ func TestReconcilerEndsLingeringOnTimeAndCountsItsOwn(t *testing.T) {
 }
 
 func TestReconcilerReportsNoCountWithCalicosEBPF(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		r.snapshot.Links = append(r.snapshot.Links, plan.Link{Name: "bpfin.cali"})
 		r.pass("n1")
 		r.pass("n2")
@@ -210,7 +210,7 @@ func TestReconcilerReportsNoCountWithCalicosEBPF(t *testing.T) {
 }
 
 func TestReconcilerCountsAnAddressAsSoonAsItLingers(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		addresses := []netip.Addr{service[0], service[0].Next()}
 		for _, owners := range [][]string{{"n1", "n1"}, {"n2", "n1"}, {"n2", "n2"}} {
 			r.snapshot.Services = nil
@@ -229,7 +229,7 @@ func TestReconcilerCountsAnAddressAsSoonAsItLingers(t *testing.T) {
 }
 
 func TestReconcilerWatchesAFormerOwnerWithoutAnnouncer(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		r.pass("n2")
 		r.pass("n1")
 		r.snapshot.Members = r.snapshot.Members[:1]
@@ -244,7 +244,7 @@ func TestReconcilerWatchesAFormerOwnerWithoutAnnouncer(t *testing.T) {
 }
 
 func TestReconcilerReportsAnErrorUntilItIsOver(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		r.host.with(func() { r.host.err = os.ErrPermission })
 		if r.pass("n1"); r.Works() || r.Report().Error == "" {
 			t.Errorf("the error is hidden: %+v", r.Report())
@@ -257,7 +257,7 @@ func TestReconcilerReportsAnErrorUntilItIsOver(t *testing.T) {
 }
 
 func TestReportHasResetCausesAlsoAsTextForOlderPlugins(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		causes := []debugapi.ResetCause{{Cause: "rp_filter is 1", Remedy: "set it to 2"}}
 		r.host.with(func() { r.host.limits.Resets = causes })
 		r.pass("n1")
@@ -268,7 +268,7 @@ func TestReportHasResetCausesAlsoAsTextForOlderPlugins(t *testing.T) {
 }
 
 func TestReconcilerNamesALeftOutPartOnceAndClaimsNothingOfIt(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		leaveOut := func(part debugapi.Part) {
 			r.host.with(func() {
 				r.host.limits.LeftOut = append(r.host.limits.LeftOut, debugapi.LeftOut{Part: part, Cause: "no module"})

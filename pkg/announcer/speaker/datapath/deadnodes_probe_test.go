@@ -86,8 +86,8 @@ func (c *fakeCluster) dial(ctx context.Context, _, address string) (net.Conn, er
 	return nil, ctx.Err()
 }
 
-// find declares the nodes in gone dead, and runs a reconcile pass with unchanged verdicts.
-func (r *rig) find(verdicts []plan.Verdict, gone map[string]bool) {
+// declareDead declares the nodes in gone dead, and runs a reconcile pass with unchanged verdicts.
+func (r *rig) declareDead(verdicts []plan.Verdict, gone map[string]bool) {
 	r.cluster.with(func() { r.cluster.gone = gone })
 	r.Observe(r.snapshot, verdicts)
 	synctest.Wait()
@@ -99,7 +99,7 @@ const unanswered, udp, everything = decide.UnansweredFlows, decide.UDPFlows, dec
 
 // wantAfter waits for d, and then checks the Flush values of the targets in the table and of all
 // targets flushed so far.
-func (r *rig) wantAfter(t *testing.T, d time.Duration, table, forgotten flows) {
+func (r *rig) wantAfter(t *testing.T, d time.Duration, table, flushed flows) {
 	t.Helper()
 	time.Sleep(d)
 	synctest.Wait()
@@ -107,32 +107,32 @@ func (r *rig) wantAfter(t *testing.T, d time.Duration, table, forgotten flows) {
 		return slices.EqualFunc(targets, want, func(t decide.Target, forget decide.Flows) bool { return t.Flush == forget })
 	}
 	r.host.with(func() {
-		if !same(r.host.table.Dead, table) || !same(r.host.forgotten, forgotten) {
-			t.Errorf("the table has %v, and %v were forgotten; want %v and %v", r.host.table.Dead, r.host.forgotten, table, forgotten)
+		if !same(r.host.table.Dead, table) || !same(r.host.flushed, flushed) {
+			t.Errorf("the table has %v, and %v were forgotten; want %v and %v", r.host.table.Dead, r.host.flushed, table, flushed)
 		}
 	})
 }
 
 func TestReconcilerAvoidsANodeWithForwardingOffAndResetsNothing(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		verdicts := r.pass("n1")
 		healthy := r.snapshot.Members
 		r.snapshot.Members = slices.Clone(healthy)
 		r.snapshot.Members[1].Unfit = plan.ForwardingOff
-		r.find(verdicts, nil)
+		r.declareDead(verdicts, nil)
 		r.wantAfter(t, 0, flows{unanswered}, flows{unanswered})
 		r.wantAfter(t, time.Minute, flows{unanswered}, flows{unanswered})
 		if report := r.Report(); len(report.DeadNodes) != 0 || len(report.ForwardingOff) != 1 {
 			t.Errorf("it reports %+v", report)
 		}
 		r.snapshot.Members = healthy
-		r.find(verdicts, nil)
+		r.declareDead(verdicts, nil)
 		r.wantAfter(t, 0, nil, flows{unanswered})
 	})
 }
 
 func TestReconcilerAvoidsADeadNodeAtOnceAndResetsLater(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		r.snapshot.NextHops = []netip.Addr{netip.MustParseAddr("192.0.2.1")}
 		verdicts := r.pass("n1")
 		r.wantAfter(t, time.Hour, nil, nil)
@@ -141,7 +141,7 @@ func TestReconcilerAvoidsADeadNodeAtOnceAndResetsLater(t *testing.T) {
 				t.Errorf("%d calls at rest", r.cluster.calls)
 			}
 		})
-		r.find(verdicts, map[string]bool{"n2": true})
+		r.declareDead(verdicts, map[string]bool{"n2": true})
 		r.wantAfter(t, 0, flows{unanswered}, flows{unanswered})
 		r.wantAfter(t, 2*time.Second, flows{unanswered}, flows{unanswered}) // the gateway has answered in the first round
 		r.wantAfter(t, decide.DeadProbeInterval, flows{udp}, flows{unanswered, udp})
@@ -151,7 +151,7 @@ func TestReconcilerAvoidsADeadNodeAtOnceAndResetsLater(t *testing.T) {
 			t.Errorf("it reports %+v", d)
 		}
 		r.wantAfter(t, time.Hour, flows{everything}, flows{unanswered, udp, everything})
-		r.find(verdicts, nil)
+		r.declareDead(verdicts, nil)
 		r.wantAfter(t, 0, nil, flows{unanswered, udp, everything})
 		if log := r.log.String(); strings.Count(log, "node=n2") != 4 {
 			t.Errorf("want a line for each of four changes:\n%s", log)
@@ -160,10 +160,10 @@ func TestReconcilerAvoidsADeadNodeAtOnceAndResetsLater(t *testing.T) {
 }
 
 func TestReconcilerSparesTheConnectionsOfAPodThatRefusesNewOnes(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		r.snapshot.NextHops = []netip.Addr{netip.MustParseAddr("192.0.2.1")}
 		r.cluster.with(func() { r.cluster.refuses = true })
-		r.find(r.pass("n1"), map[string]bool{"n2": true})
+		r.declareDead(r.pass("n1"), map[string]bool{"n2": true})
 		r.wantAfter(t, time.Hour, flows{unanswered}, flows{unanswered})
 		r.cluster.with(func() { r.cluster.refuses = false })
 		r.wantAfter(t, 11*time.Second, flows{everything}, flows{unanswered, udp, everything})
@@ -172,10 +172,10 @@ func TestReconcilerSparesTheConnectionsOfAPodThatRefusesNewOnes(t *testing.T) {
 
 // The controller has marked the pod not ready by the time of the reset.
 func TestReconcilerLogsWhoseConnectionsItResets(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		r.snapshot.NextHops = []netip.Addr{netip.MustParseAddr("192.0.2.1")}
 		r.cluster.with(func() { r.cluster.marked = true })
-		r.find(r.pass("n1"), map[string]bool{"n2": true, "without-pods": true})
+		r.declareDead(r.pass("n1"), map[string]bool{"n2": true, "without-pods": true})
 		r.wantAfter(t, time.Minute, flows{everything}, flows{unanswered, udp, everything})
 		log := r.log.String()
 		if !strings.Contains(log, `resetting the connections to the pods of a dead node" node=n2 endpoints=1`) || strings.Contains(log, "without-pods") {
@@ -185,7 +185,7 @@ func TestReconcilerLogsWhoseConnectionsItResets(t *testing.T) {
 }
 
 func TestReconcilerAvoidsADeadNodeForAnAddressThatOnlyBGPAnnounces(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		var err error
 		r.snapshot.Config, err = config.Load([]byte(header +
 			"bgp: {localASN: 64512, peers: [{name: tor, address: 192.0.2.1, asn: 64513}]}\nadvertisements: [{bgp: {}}]\n"))
@@ -197,7 +197,7 @@ func TestReconcilerAvoidsADeadNodeForAnAddressThatOnlyBGPAnnounces(t *testing.T)
 		if v := verdicts[0]; v.Owner != "" || v.Routed == nil {
 			t.Fatalf("not announced by BGP alone: %+v", v)
 		}
-		r.find(verdicts, map[string]bool{"n2": true})
+		r.declareDead(verdicts, map[string]bool{"n2": true})
 		r.wantAfter(t, 0, flows{unanswered}, flows{unanswered})
 		r.host.with(func() {
 			ip := rules{Family: families()[0], want: &r.host.table}
@@ -212,8 +212,8 @@ func TestReconcilerAvoidsADeadNodeForAnAddressThatOnlyBGPAnnounces(t *testing.T)
 }
 
 func TestReconcilerUsesAPodAgainWithinASecondOfItsAnswer(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
-		r.find(r.pass("n1"), map[string]bool{"n2": true})
+	withReconciler(t, func(t *testing.T, r *rig) {
+		r.declareDead(r.pass("n1"), map[string]bool{"n2": true})
 		r.wantAfter(t, 5*decide.DeadProbeInterval+time.Millisecond, flows{unanswered}, flows{unanswered}) // the pod has just been probed
 		r.cluster.with(func() { r.cluster.accepts = true })
 		r.wantAfter(t, 800*time.Millisecond, nil, flows{unanswered})
@@ -221,15 +221,15 @@ func TestReconcilerUsesAPodAgainWithinASecondOfItsAnswer(t *testing.T) {
 	})
 }
 
-func TestReconcilerForgetsNothingUnlessTheTableAvoidsTheNode(t *testing.T) {
+func TestReconcilerFlushesNothingUnlessTheRulesAvoidTheNode(t *testing.T) {
 	for name, hinder := range map[string]func(*fakeHost){
 		"the write fails":      func(h *fakeHost) { h.err = errors.New("no memory") },
 		"the part is left out": func(h *fakeHost) { h.limits.LeftOut = []debugapi.LeftOut{{Part: debugapi.PartDeadNodes}} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withKeeper(t, func(t *testing.T, r *rig) {
+			withReconciler(t, func(t *testing.T, r *rig) {
 				r.host.with(func() { hinder(&r.host) })
-				r.find(r.pass("n1"), map[string]bool{"n2": true})
+				r.declareDead(r.pass("n1"), map[string]bool{"n2": true})
 				r.wantAfter(t, time.Minute, flows{unanswered}, nil)
 				if d := r.Report(); d.AvoidsDeadNodes || len(d.DeadNodes) > 0 {
 					t.Errorf("it reports %+v", d)
@@ -242,9 +242,9 @@ func TestReconcilerForgetsNothingUnlessTheTableAvoidsTheNode(t *testing.T) {
 }
 
 func TestReconcilerLeavesADeadNodeAloneIfThatIsTurnedOff(t *testing.T) {
-	withKeeper(t, func(t *testing.T, r *rig) {
+	withReconciler(t, func(t *testing.T, r *rig) {
 		r.snapshot.Config.Datapath.AvoidDeadNodes = false
-		r.find(r.pass("n1"), map[string]bool{"n2": true})
+		r.declareDead(r.pass("n1"), map[string]bool{"n2": true})
 		r.wantAfter(t, time.Minute, nil, nil)
 	})
 }

@@ -162,7 +162,7 @@ func TestUnansweredConnectionsAndUDPFlowsLeaveADeadNode(t *testing.T) {
 	}
 }
 
-func TestEstablishedConnectionsToADeadNodeAreResetOnlyWhenAsked(t *testing.T) {
+func TestEstablishedConnectionsToADeadNodeAreResetOnlyByAllFlows(t *testing.T) {
 	l := newTwoPods(t)
 	n1, n2 := l.nodes[0], l.nodes[1]
 	doomed, ofAnotherService := slices.Concat(l.toSecond("tcp", 80), l.toSecond("tcp", 80)), l.toSecond("tcp", 81)

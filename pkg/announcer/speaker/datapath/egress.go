@@ -24,7 +24,7 @@ func (r rules) addEgress(l *nft.Layout) {
 	if r.Size == 4 {
 		nextHop.Key = expr.RtNexthop4
 	}
-	byExit := nft.All(r.source(), nft.Expr{&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: r.behindAddress()}}, in(setExits))
+	byExit := nft.All(r.source(), nft.Expr{&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: r.registerAfterAddress()}}, in(setExits))
 	l.Add(sourceNAT(), lacksStatus(statusDNAT), byExit, r.leavesCluster(), nft.Expr{nextHop}, notIn(setCluster), r.source(), mapped(mapEgress),
 		nft.Expr{&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(r.Table), RegAddrMin: nft.Register}})
 	for _, g := range r.gateways() {
@@ -44,11 +44,11 @@ func (r rules) addEgressVia(l *nft.Layout, g decide.Gateway) {
 			m.setOnConnection(), m.setOnPacket())
 	}
 	for _, c := range []nft.Chain{afterFirewall(), output()} {
-		l.Add(c, m.going(original), m.setOnPacket())
+		l.Add(c, m.inDirection(original), m.setOnPacket())
 	}
 	// Unmark a connection that was not SNATed. Only routing reveals that it leads to a pod on
 	// another node behind that interface.
-	l.Add(beforeSending(), state(expr.CtStateBitNEW), m.going(original), lacksStatus(statusSNAT), mark{0, m.mask}.setOnConnection(), m.takeOffPacket())
+	l.Add(beforeSending(), state(expr.CtStateBitNEW), m.inDirection(original), lacksStatus(statusSNAT), mark{0, m.mask}.setOnConnection(), m.clearFromPacket())
 }
 
 // leavesCluster returns an expression that matches the destinations to which egress SNAT applies:

@@ -14,8 +14,8 @@ import (
 
 const byGateway = "advertisements: [{layer2: {interfaces: [eth1], gateways: [198.51.100.1/24, '2001:db8:2::1/64']}}]\n"
 
-// askForEgress enables egress for the Service, and adds the pods of all nodes to it.
-func (l *lan) askForEgress() {
+// enableEgress enables egress for the Service, and adds the pods of all nodes to it.
+func (l *lan) enableEgress() {
 	svc := &l.snapshot.Services[0]
 	svc.Egress = true
 	for _, n := range l.nodes {
@@ -83,7 +83,7 @@ func TestRepliesLeaveByTheLinkOfTheRequest(t *testing.T) {
 				t.Fatal("the router lets replies pass by the wrong link")
 			}
 			l.configure(byGateway + "datapath: {markBit: 4}")
-			l.askForEgress()
+			l.enableEgress()
 			l.announceOnSecondLink(n1)
 			l.checkPingAndClosedPort(8080)
 			for family, address := range service {
@@ -129,7 +129,7 @@ func TestGatewaysWorkWhereTheReversePathIsCheckedWithMarks(t *testing.T) {
 	for _, setting := range []string{"all/src_valid_mark", "veth/rp_filter", "eth0/rp_filter"} {
 		n1.Sysctl("net/ipv4/conf/"+setting, "1")
 	}
-	l.askForEgress()
+	l.enableEgress()
 	l.announceOnSecondLink(n1)
 	l.checkPingAndClosedPort(8080)
 	talks := l.open(1)
@@ -158,7 +158,7 @@ func TestPodsLeaveWithTheAddressOnlyOnItsOwner(t *testing.T) {
 			}
 		}
 	}
-	l.askForEgress()
+	l.enableEgress()
 	l.moveTo(n1)
 	follow(service)
 	for family, address := range service {

@@ -78,7 +78,7 @@ func (r rules) addEntry(out nft.Elements, e decide.Entry, now time.Time) {
 		out.Add(setFormer, slices.Concat(address, former.Address.AsSlice()), nil, former.Until.Sub(now))
 	}
 	for _, number := range e.Gateways {
-		out.Add(setVia(number), address, nil, elementTimeout+r.want.Hold)
+		out.Add(setVia(number), address, nil, elementTimeout+r.want.StandInTime)
 	}
 }
 

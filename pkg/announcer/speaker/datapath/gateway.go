@@ -67,17 +67,17 @@ func (m mark) setOnPacket() nft.Expr {
 	return nft.All(nft.Meta(expr.MetaKeyMARK), m.applied(), nft.SetMeta(expr.MetaKeyMARK))
 }
 
-// takeOffPacket returns an expression that matches a packet marked with m, and clears that mark.
-func (m mark) takeOffPacket() nft.Expr {
+// clearFromPacket returns an expression that matches a packet marked with m, and clears that mark.
+func (m mark) clearFromPacket() nft.Expr {
 	return nft.All(nft.Meta(expr.MetaKeyMARK), m.matches(), mark{0, m.mask}.setOnPacket())
 }
 
 // original and reply are the directions of a connection.
 const original, reply = 0, 1
 
-// going returns an expression that matches the packets in the given direction of a connection whose
+// inDirection returns an expression that matches the packets in the given direction of a connection whose
 // conntrack mark is m.
-func (m mark) going(direction byte) nft.Expr {
+func (m mark) inDirection(direction byte) nft.Expr {
 	return nft.All(connection(expr.CtKeyMARK), m.matches(), connection(expr.CtKeyDIRECTION), nft.Equals(direction))
 }
 
@@ -99,14 +99,14 @@ func (r rules) addGateways(l *nft.Layout) {
 	for _, g := range r.gateways() {
 		m := marksOf(r.want, g.Number).replies
 		l.Declare(nft.Set{Name: setVia(g.Number), Key: r.Address})
-		l.Add(beforeNAT(), arrivesBy(g.Link.Name), r.destination(), in(setVia(g.Number)), m.setOnPacket(), state(expr.CtStateBitNEW), m.setOnConnection())
+		l.Add(beforeNAT(), arrivesOn(g.Link.Name), r.destination(), in(setVia(g.Number)), m.setOnPacket(), state(expr.CtStateBitNEW), m.setOnConnection())
 		if g.Unnumbered && g.Address.Is6() { // only our routing table has a route back to these neighbours
 			const neighbourAdvertisement = 136
-			l.Add(beforeNAT(), arrivesBy(g.Link.Name), r.ICMPType(neighbourAdvertisement), m.setOnPacket())
+			l.Add(beforeNAT(), arrivesOn(g.Link.Name), r.ICMPType(neighbourAdvertisement), m.setOnPacket())
 		}
-		l.Add(afterFirewall(), arrivesBy(g.Link.Name), m.takeOffPacket())
-		l.Add(afterFirewall(), m.going(reply), m.setOnPacket())
-		l.Add(output(), m.going(reply), m.setOnPacket())
+		l.Add(afterFirewall(), arrivesOn(g.Link.Name), m.clearFromPacket())
+		l.Add(afterFirewall(), m.inDirection(reply), m.setOnPacket())
+		l.Add(output(), m.inDirection(reply), m.setOnPacket())
 	}
 }
 
@@ -115,7 +115,7 @@ func (r rules) addGateways(l *nft.Layout) {
 // the gateway may not accept on that network.
 func (r rules) addGatewayICMP(l *nft.Layout) {
 	for _, g := range r.gateways() {
-		l.Add(output(), r.ICMPType(r.Unreachable), marksOf(r.want, g.Number).replies.going(reply), lacksStatus(statusDNAT),
+		l.Add(output(), r.ICMPType(r.Unreachable), marksOf(r.want, g.Number).replies.inDirection(reply), lacksStatus(statusDNAT),
 			nft.Expr{&expr.Ct{Key: expr.CtKeyDST, Register: nft.Register, Direction: original}}, r.storeAddress(r.Source))
 	}
 }
@@ -129,7 +129,7 @@ func arpTable(want *decide.Table) ([]part, nft.Elements) {
 	unnumbered := slices.DeleteFunc(slices.Clone(want.Gateways), func(g decide.Gateway) bool { return !g.Unnumbered || !g.Address.Is4() })
 	elements := nft.Elements{}
 	for _, g := range unnumbered {
-		elements.Add(setGateways, g.Address.AsSlice(), nil, elementTimeout+want.Hold)
+		elements.Add(setGateways, g.Address.AsSlice(), nil, elementTimeout+want.StandInTime)
 	}
 	add := func(l *nft.Layout) {
 		for _, g := range unnumbered {

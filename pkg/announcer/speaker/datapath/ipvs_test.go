@@ -68,7 +68,7 @@ func TestRealKernelIPVS(t *testing.T) {
 	n1, n2 := l.nodes[0], l.nodes[1]
 	n1.useIPVS()
 	n2.useIPVS()
-	l.askForEgress()
+	l.enableEgress()
 	l.moveTo(n1)
 	l.checkPingAndClosedPort(unused)
 	ports := l.snapshot.Services[0].Ports

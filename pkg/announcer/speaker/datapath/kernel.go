@@ -80,7 +80,7 @@ func (k *Kernel) Set(now time.Time, want decide.Table) error {
 	if k.written {
 		upgradeErr := k.upgradeMarks()
 		k.oldMarks = upgradeErr != nil
-		errs = append(errs, upgradeErr, k.router.sweep(routing), k.endFlows())
+		errs = append(errs, upgradeErr, k.router.sweep(routing), k.flushEgressFlows())
 		if renew {
 			k.renewed = now
 		}
@@ -155,9 +155,9 @@ func joinDistinct(errs []error) error {
 	return errors.Join(slices.CompactFunc(errs, func(a, b error) bool { return a.Error() == b.Error() })...)
 }
 
-// endFlows deletes the UDP conntrack entries of pods whose egress IP has changed. A flow keeps its
+// flushEgressFlows deletes the UDP conntrack entries of pods whose egress IP has changed. A flow keeps its
 // initial SNAT address, and a flow with keepalives never expires.
-func (k *Kernel) endFlows() error {
+func (k *Kernel) flushEgressFlows() error {
 	changed := map[netip.Addr]bool{}
 	for _, pods := range []map[netip.Addr]netip.Addr{k.egress, k.want.Egress} {
 		for pod := range pods {

@@ -64,10 +64,10 @@ const proxyRules = `table inet proxy {
 		ip6 saddr fd00::/16 ip6 daddr != fd00::/16 masquerade; }
 }`
 
-func newLAN(t testing.TB, nodes int, document string) *lan {
+func newLAN(t testing.TB, nodes int, configYAML string) *lan {
 	wire.Need(t, "nft", "ip")
 	l := &lan{t: t, client: wire.NewHost(t, "client"), router: newRouter(t, "router")}
-	l.configure(document)
+	l.configure(configYAML)
 	join(l.router, "out", l.client, "eth0")
 	ip(l.router, "link add lan type bridge", "link add dmz type bridge", "link set lan up", "link set dmz up",
 		"addr add 192.0.2.1/24 dev lan", "addr add 2001:db8:1::1/64 dev lan", "addr add 198.51.100.1/24 dev dmz", "addr add 2001:db8:2::1/64 dev dmz",
@@ -95,9 +95,9 @@ func newRouter(t testing.TB, name string) *wire.Host {
 	return h
 }
 
-func (l *lan) configure(document string) {
+func (l *lan) configure(configYAML string) {
 	var err error
-	l.snapshot.Config, err = config.Load([]byte(header + document))
+	l.snapshot.Config, err = config.Load([]byte(header + configYAML))
 	l.router.Must(err)
 }
 
@@ -338,13 +338,13 @@ func (l *lan) alive(when string, talks []*talk) {
 
 // pings reports whether three pings from one socket get a reply from the address. It waits long
 // enough for neighbour resolution, which may take seconds on a new interface.
-func pings(from *wire.Host, to netip.Addr) bool { return pingsWithin(from, to, 200) }
+func pings(from *wire.Host, to netip.Addr) bool { return pingsUpTo(from, to, 200) }
 
 // dropsPings reports whether the address fails to reply to pings. It gives up sooner than pings
 // does.
-func dropsPings(from *wire.Host, to netip.Addr) bool { return !pingsWithin(from, to, 30) }
+func dropsPings(from *wire.Host, to netip.Addr) bool { return !pingsUpTo(from, to, 30) }
 
-func pingsWithin(from *wire.Host, to netip.Addr, requests int) bool {
+func pingsUpTo(from *wire.Host, to netip.Addr, requests int) bool {
 	var conn *ping.Conn
 	var err error
 	from.Do(func() { conn, err = ping.Open() })

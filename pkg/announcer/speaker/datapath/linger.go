@@ -114,7 +114,7 @@ func (r rules) addSentCheck(l *nft.Layout) nft.Expr {
 func (r rules) addReversePathReset(l *nft.Layout) {
 	noRouteBack := nft.All(nft.Expr{&expr.Fib{Register: nft.Register, FlagSADDR: true, FlagIIF: true, FlagMARK: r.host.sourceMarks, ResultOIF: true}},
 		nft.Equals(nft.Native(0)...))
-	l.Add(beforeNAT(), nft.Load(nft.Network, r.TTL, 1), nft.AtMost(relayedTTL), arrivesBy(r.want.RelayLink), state(expr.CtStateBitESTABLISHED),
+	l.Add(beforeNAT(), nft.Load(nft.Network, r.TTL, 1), nft.AtMost(relayedTTL), arrivesOn(r.want.RelayLink), state(expr.CtStateBitESTABLISHED),
 		r.ours(), noRouteBack, nft.Protocol(unix.IPPROTO_TCP), nft.Reset())
 }
 

@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// tells checks the reasons that the node reports for draining connections that end early. Each must
+// wantResetCauses checks the reasons that the node reports for draining connections that end early. Each must
 // contain the corresponding text in want.
-func (n *node) tells(want ...string) {
+func (n *node) wantResetCauses(want ...string) {
 	n.T.Helper()
 	got := n.maintain().Resets
 	ok := len(got) == len(want)
@@ -26,7 +26,7 @@ func (n *node) tells(want ...string) {
 	}
 }
 
-func TestLingeringBehindStrictRPFilterIsResetAndTold(t *testing.T) {
+func TestLingeringBehindStrictRPFilterIsResetAndReported(t *testing.T) {
 	l := newLAN(t, 2, "")
 	n1, n2 := l.nodes[0], l.nodes[1]
 	n1.Sysctl("net/ipv4/conf/all/rp_filter", "1")
@@ -34,13 +34,13 @@ func TestLingeringBehindStrictRPFilterIsResetAndTold(t *testing.T) {
 	talks := l.open(1)
 	l.moveTo(n2)
 	l.alive("with one link", talks)
-	n1.tells()
+	n1.wantResetCauses()
 
 	for i, n := range l.nodes { // the clients stay behind eth0
 		l.snapshot.Nodes[i].Addresses = n.numberSecondLink(i)
 	}
 	l.moveTo(n2)
-	n1.tells("rp_filter is 1 on eth1, where other nodes pass packets on, so IPv4 clients behind eth0 are reset")
+	n1.wantResetCauses("rp_filter is 1 on eth1, where other nodes pass packets on, so IPv4 clients behind eth0 are reset")
 	l.reset("with the Nodes' addresses on another link", talks[:1])
 	l.alive("by IPv6", talks[1:])
 
@@ -48,11 +48,11 @@ func TestLingeringBehindStrictRPFilterIsResetAndTold(t *testing.T) {
 	talks = l.open(1)
 	l.moveTo(n2)
 	n1.Sysctl("net/ipv4/conf/eth1/rp_filter", "2")
-	n1.tells()
+	n1.wantResetCauses()
 	l.alive("after the remedy", talks)
 }
 
-func TestLingeringBehindAFirewallOnOutputIsResetAndTold(t *testing.T) {
+func TestLingeringBehindAFirewallOnOutputIsResetAndReported(t *testing.T) {
 	l := newLAN(t, 2, "")
 	n1, n2 := l.nodes[0], l.nodes[1]
 	load(n2.Host, `table inet firewall { chain output { type filter hook output priority 0; policy drop
@@ -60,9 +60,9 @@ func TestLingeringBehindAFirewallOnOutputIsResetAndTold(t *testing.T) {
 	l.moveTo(n1)
 	early, late := l.open(1), l.open(1)
 	l.moveTo(n2)
-	n2.tells()
+	n2.wantResetCauses()
 	l.reset("behind the firewall", early)
-	n2.tells(`accept "ct state untracked"`)
+	n2.wantResetCauses(`accept "ct state untracked"`)
 	load(n2.Host, "add rule inet firewall output ct state untracked accept")
 	l.alive("after the remedy", late)
 }
@@ -76,7 +76,7 @@ func TestConnectionsLingerWhereConntrackIsStrict(t *testing.T) {
 	}
 	for _, n := range l.nodes {
 		n.Sysctl("net/netfilter/nf_conntrack_tcp_loose", "0")
-		n.tells()
+		n.wantResetCauses()
 	}
 	l.alive("after two moves", talks)
 }
@@ -104,7 +104,7 @@ func TestFloodOfStrayACKsDoesNotCrossTheNodes(t *testing.T) {
 	if t.Logf("%d of %d crossed in %s", crossed, sent, time.Since(began)); crossed < flowBurst || crossed > allowed() {
 		t.Errorf("want between %d and %d", flowBurst, allowed())
 	}
-	n1.tells("flood of ACKs")
+	n1.wantResetCauses("flood of ACKs")
 	l.alive("after the flood", talks)
 }
 

@@ -60,7 +60,7 @@ func (t *table) set(parts []part, elements nft.Elements, renew bool) error {
 }
 
 func (t *table) write(parts []part, elements nft.Elements, renew bool) error {
-	write, layout := t.Set, layoutOf(t.taken(parts)...)
+	write, layout := t.Set, layoutOf(t.accepted(parts)...)
 	if renew {
 		write = t.Renew
 	}
@@ -74,14 +74,14 @@ func (t *table) write(parts []part, elements nft.Elements, renew bool) error {
 	return err
 }
 
-func (t *table) taken(parts []part) []part {
+func (t *table) accepted(parts []part) []part {
 	return slices.DeleteFunc(slices.Clone(parts), func(p part) bool { return t.refused[p.name].cause != nil })
 }
 
 // findRefused tests each part separately against the kernel, and records the rejected parts in
 // t.refused. It reports whether it found a new one.
 func (t *table) findRefused(parts []part) (found bool) {
-	for _, p := range t.taken(parts) {
+	for _, p := range t.accepted(parts) {
 		layout := layoutOf(p)
 		if len(layout.Chains) == 0 {
 			continue

@@ -35,7 +35,7 @@ func TestUserNamespaceLacksOnlyWhatChangesPackets(t *testing.T) {
 	l := newLAN(t, 1, byGateway)
 	n := l.nodes[0]
 	n.numberSecondLink(0)
-	l.askForEgress()
+	l.enableEgress()
 	l.announceOnSecondLink(n)
 	var want []debugapi.LeftOut
 	if n.RefusesRewriting() {
@@ -103,7 +103,7 @@ func (n *node) keepOnly(names ...debugapi.Part) {
 func TestEachPartWorksAlone(t *testing.T) {
 	l := newLAN(t, 2, "")
 	n1, n2 := l.nodes[0], l.nodes[1]
-	l.askForEgress()
+	l.enableEgress()
 	l.moveTo(n1)
 	talks := l.open(1)
 	l.moveTo(n2)

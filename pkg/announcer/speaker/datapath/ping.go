@@ -53,7 +53,7 @@ func (r rules) pingKey(client uint32) nft.Expr {
 		return nft.All(nft.Expr{hash}, nft.SetMeta(expr.MetaKeyPRIORITY))
 	}
 	return nft.All(nft.Load(nft.Transport, 4, 4), hashIntoPriority(4),
-		nft.Load(nft.Network, client, r.Size), nft.Expr{&expr.Meta{Key: expr.MetaKeyPRIORITY, Register: r.behindAddress()}}, hashIntoPriority(r.Size+4),
+		nft.Load(nft.Network, client, r.Size), nft.Expr{&expr.Meta{Key: expr.MetaKeyPRIORITY, Register: r.registerAfterAddress()}}, hashIntoPriority(r.Size+4),
 		nft.Meta(expr.MetaKeyPRIORITY))
 }
 

@@ -59,7 +59,7 @@ func (r rules) addRetries(l *nft.Layout) {
 	// Step 2. The route to the dead pod may be gone, or the firewall may reject the copy. The ICMP
 	// error or reset would end a connection that the client's retransmission can still establish.
 	toClient := nft.All(connection(expr.CtKeyPROTOCOL), nft.Equals(unix.IPPROTO_TCP),
-		r.destination(), nft.Expr{&expr.Ct{Key: expr.CtKeyPROTOSRC, Register: r.behindAddress(), Direction: original}})
+		r.destination(), nft.Expr{&expr.Ct{Key: expr.CtKeyPROTOSRC, Register: r.registerAfterAddress(), Direction: original}})
 	l.Add(output(), state(expr.CtStateBitRELATED), unconfirmedDNAT(), toClient, in(setRetryFlows), nft.Drop())
 
 	// Step 3.

@@ -28,10 +28,10 @@ type retryLAN struct {
 	n1, n2 *node
 }
 
-func newRetryLAN(t *testing.T, document string) retryLAN {
-	l := newLAN(t, 2, document)
+func newRetryLAN(t *testing.T, configYAML string) retryLAN {
+	l := newLAN(t, 2, configYAML)
 	n1, n2 := l.nodes[0], l.nodes[1]
-	if document == byGateway {
+	if configYAML == byGateway {
 		l.announceOnSecondLink(n1)
 	} else {
 		l.moveTo(n1)

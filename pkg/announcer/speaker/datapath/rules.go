@@ -118,15 +118,15 @@ func (r rules) destination() nft.Expr { return nft.Load(nft.Network, r.Destinati
 
 // sourcePort returns an expression that loads the packet's source IP and port as a set key.
 func (r rules) sourcePort() nft.Expr {
-	return nft.All(r.source(), nft.Expr{&expr.Payload{DestRegister: r.behindAddress(), Base: nft.Transport, Len: 2}})
+	return nft.All(r.source(), nft.Expr{&expr.Payload{DestRegister: r.registerAfterAddress(), Base: nft.Transport, Len: 2}})
 }
 
 // destinationPort returns an expression that loads the packet's destination IP, protocol and port
 // as the key of a portSet.
 func (r rules) destinationPort() nft.Expr {
 	return nft.All(r.destination(), nft.Expr{
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: r.behindAddress()},
-		&expr.Payload{DestRegister: r.behindAddress() + 1, Base: nft.Transport, Offset: 2, Len: 2},
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: r.registerAfterAddress()},
+		&expr.Payload{DestRegister: r.registerAfterAddress() + 1, Base: nft.Transport, Offset: 2, Len: 2},
 	})
 }
 
@@ -139,9 +139,9 @@ func (r rules) storeAddress(offset uint32) nft.Expr {
 	return nft.Store(nft.Network, offset, r.Size, nft.Checksums{At: r.Checksum, Pseudo: r.ICMP == unix.IPPROTO_ICMPV6})
 }
 
-// behindAddress returns the nftables register for the second field of a concatenated key whose
+// registerAfterAddress returns the nftables register for the second field of a concatenated key whose
 // first field is an IP address.
-func (r rules) behindAddress() uint32 { return unix.NFT_REG32_00 + uint32(r.Size/4) }
+func (r rules) registerAfterAddress() uint32 { return unix.NFT_REG32_00 + uint32(r.Size/4) }
 
 func families() []nft.Family {
 	return []nft.Family{nft.FamilyOf(netip.IPv4Unspecified()), nft.FamilyOf(netip.IPv6Unspecified())}
@@ -172,7 +172,7 @@ func midStream() nft.Expr {
 	return nft.All(nft.Protocol(unix.IPPROTO_TCP), nft.TCPFlags(nft.SYN), nft.Equals(0))
 }
 
-func arrivesBy(link string) nft.Expr {
+func arrivesOn(link string) nft.Expr {
 	return nft.All(nft.Meta(expr.MetaKeyIIFNAME), nft.Equals(nft.LinkName(link)...))
 }
 

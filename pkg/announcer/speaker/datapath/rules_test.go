@@ -25,7 +25,7 @@ func TestRulesAsNftPrintsThem(t *testing.T) {
 	for _, links := range []string{"all", "default"} { // a namespace inherits this from the host
 		n.Sysctl("net/ipv4/conf/"+links+"/src_valid_mark", "0")
 	}
-	l.askForEgress()
+	l.enableEgress()
 	l.announceOnSecondLink(n)
 	n.leavesOut()
 	listed := n.Sh("for family in ip ip6 arp; do " + program + " --terse list table $family " + TableName + "; done")

@@ -15,7 +15,7 @@ func TestRealKernelLikeTalosLacksOnlyWhatCopiesPackets(t *testing.T) {
 	}
 	l := newLAN(t, 2, byGateway)
 	n1, n2 := l.nodes[0], l.nodes[1]
-	l.askForEgress()
+	l.enableEgress()
 	l.announceOnSecondLink(n1)
 	const cause = "the kernel lacks CONFIG_NFT_DUP_IPV4 and CONFIG_NFT_DUP_IPV6"
 	n1.leavesOut(debugapi.LeftOut{Part: debugapi.PartRetries, Cause: cause}, debugapi.LeftOut{Part: debugapi.PartLingering, Cause: cause})

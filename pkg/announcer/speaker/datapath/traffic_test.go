@@ -52,9 +52,9 @@ func sendDatagrams(from *wire.Host, each int) {
 }
 
 func TestTrafficIsCountedExactly(t *testing.T) {
-	for mode, document := range map[string]string{"layer 2": "", "BGP": byBGP} {
+	for mode, configYAML := range map[string]string{"layer 2": "", "BGP": byBGP} {
 		t.Run(mode, func(t *testing.T) {
-			l := newLAN(t, 2, document)
+			l := newLAN(t, 2, configYAML)
 			n1, n2 := l.nodes[0], l.nodes[1]
 			l.moveTo(n1)
 			sendDatagrams(l.client, 10)
@@ -184,7 +184,7 @@ func TestTrafficIsCountedAloneAndBeforeTheFirewall(t *testing.T) {
 	}
 }
 
-func TestTrafficSaysWhyItIsNotCounted(t *testing.T) {
+func TestTrafficReportsWhyItIsNotCounted(t *testing.T) {
 	if got := New(Options{}).Traffic().NotCounted; got != "the announcer is starting" {
 		t.Errorf("before the first write: %q", got)
 	}
@@ -195,7 +195,7 @@ func TestTrafficSaysWhyItIsNotCounted(t *testing.T) {
 		"the announcer cannot set its nftables table": func(h *fakeHost) { h.err = unix.EPERM },
 		"the announcer cannot read it":                func(h *fakeHost) { h.trafficErr = errors.New("read it") },
 	} {
-		withKeeper(t, func(t *testing.T, r *rig) {
+		withReconciler(t, func(t *testing.T, r *rig) {
 			r.host.with(func() { spoil(&r.host) })
 			r.Observe(r.snapshot, nil)
 			time.Sleep(time.Hour)

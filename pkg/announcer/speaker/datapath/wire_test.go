@@ -193,7 +193,7 @@ func TestAddressAnswersPingAndRefusesClosedPorts(t *testing.T) {
 	l.alive("on a port that only kube-proxy knows", l.open(1))
 }
 
-func TestFirewalldJudgesPingAndNothingIsOpened(t *testing.T) {
+func TestFirewalldFiltersPingAndNothingIsOpened(t *testing.T) {
 	const zone = `<zone><forward/><rule family="ipv4"><source address="203.0.113.2"/><protocol value="icmp"/><drop/></rule>
 <rule family="ipv6"><source address="2001:db8:3::2"/><protocol value="ipv6-icmp"/><drop/></rule></zone>`
 	l := newLAN(t, 2, "")
@@ -220,7 +220,7 @@ func TestFirewalldJudgesPingAndNothingIsOpened(t *testing.T) {
 func TestTableIsRestoredAndItsEntriesLapse(t *testing.T) {
 	l := newLAN(t, 2, byGateway+"datapath: {egressExcept: [10.0.0.0/8, 'fd00::/8']}")
 	n := l.nodes[1]
-	l.askForEgress()
+	l.enableEgress()
 	others := n.Sh("nft list table inet proxy")
 	l.moveTo(l.nodes[0])
 	talks := l.open(1)
@@ -262,7 +262,7 @@ func TestSavedRulesetLoadsAgainAndWorks(t *testing.T) {
 	n.Sysctl("net/ipv4/conf/eth0/rp_filter", "1") // each of these changes the rules
 	n.Sysctl("net/ipv4/conf/all/src_valid_mark", "1")
 	n.Sysctl("net/netfilter/nf_conntrack_tcp_loose", "0")
-	l.askForEgress()
+	l.enableEgress()
 	l.announceOnSecondLink(l.nodes[0])
 	talks := l.open(1)
 	l.announceOnSecondLink(n)
@@ -280,7 +280,7 @@ func TestSavedRulesetLoadsAgainAndWorks(t *testing.T) {
 func TestFirstLayoutIsTakenOverWithoutALostConnection(t *testing.T) {
 	l := newLAN(t, 2, byGateway)
 	n1, n2 := l.nodes[0], l.nodes[1]
-	l.askForEgress()
+	l.enableEgress()
 	l.announceOnSecondLink(n1)
 	talks := l.open(1)
 	l.announceOnSecondLink(n2)
@@ -391,7 +391,7 @@ func TestRelayedStream(t *testing.T) {
 	l := newLAN(t, 2, "")
 	l.moveTo(l.nodes[0])
 	stream := l.open(1)[0]
-	for _, way := range []string{"direct", "relayed"} {
+	for _, path := range []string{"direct", "relayed"} {
 		began := time.Now()
 		l.client.Must(stream.echo(size))
 		rate := size * 8 / time.Since(began).Seconds() / 1e9
@@ -399,7 +399,7 @@ func TestRelayedStream(t *testing.T) {
 		for range roundTrips {
 			l.client.Must(stream.echo(1))
 		}
-		t.Logf("%s: %.1f Gbit/s each way, round trip %s", way, rate, time.Since(began)/roundTrips)
+		t.Logf("%s: %.1f Gbit/s each way, round trip %s", path, rate, time.Since(began)/roundTrips)
 		l.moveTo(l.nodes[1])
 	}
 }

@@ -39,7 +39,7 @@ func NewPlan(s plan.Snapshot, verdicts []plan.Verdict) Plan {
 	for i, nodes := range plan.Serving(s, verdicts) {
 		out[i] = address{Verdict: &verdicts[i], Serving: nodes, Linger: -1}
 	}
-	numbers := numbersHere(s)
+	numbers := localGatewayNumbers(s)
 	for i := range s.Services {
 		for _, address := range s.Services[i].Addresses {
 			if at, found := plan.FindVerdict(verdicts, address); found {

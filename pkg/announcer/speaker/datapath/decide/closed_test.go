@@ -17,8 +17,8 @@ func TestWhoFlushesClosedConnections(t *testing.T) {
 		want    string
 	}
 	for name, c := range map[string]struct {
-		document string
-		steps    []step
+		configYAML string
+		steps      []step
 	}{
 		"nothing moves": {steps: []step{{serving: "n1"}, {after: time.Second, serving: "n1"}}},
 		"each former owner, at each move": {steps: []step{
@@ -28,7 +28,7 @@ func TestWhoFlushesClosedConnections(t *testing.T) {
 			{after: 4 * time.Minute, serving: "n3", want: "n1 n2"},
 			{after: time.Second, serving: "n1", want: "n1 n2 n3"},
 		}},
-		"without lingering": {document: "advertisements: [{layer2: {}, linger: 0s}]", steps: []step{
+		"without lingering": {configYAML: "advertisements: [{layer2: {}, linger: 0s}]", steps: []step{
 			{serving: "n1"},
 			{after: time.Hour, serving: "n2", want: "n1"},
 			{after: time.Second, want: "n2"},
@@ -38,7 +38,7 @@ func TestWhoFlushesClosedConnections(t *testing.T) {
 			{after: time.Hour, serving: "n1", silent: "n2", want: "n2"},
 			{after: time.Second, serving: "n2", want: "n1 n2"},
 		}},
-		"those that serve on, only soon after another move": {document: byBGP, steps: []step{
+		"those that serve on, only soon after another move": {configYAML: byBGP, steps: []step{
 			{serving: "n1 n2"},
 			{after: time.Hour, serving: "n1 n2 n3"},
 			{after: time.Minute, serving: "n1 n2 n3"},
@@ -50,7 +50,7 @@ func TestWhoFlushesClosedConnections(t *testing.T) {
 		var h History
 		now := start
 		for i, step := range c.steps {
-			s := cluster(t, 3, c.document)
+			s := cluster(t, 3, c.configYAML)
 			s.Services[0].Endpoints.Ready = strings.Fields(step.serving)
 			if step.silent != "" {
 				s.Members = slices.DeleteFunc(s.Members, func(m plan.Member) bool { return m.Name == step.silent })

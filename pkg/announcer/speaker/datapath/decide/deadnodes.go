@@ -54,8 +54,8 @@ const (
 	NoForwarding DeadState = "NoForwarding"
 )
 
-// deadFacts contains the inputs to one state transition of a dead node.
-type deadFacts struct {
+// transitionInput contains the inputs to one state transition of a dead node.
+type transitionInput struct {
 	forwardingOff bool // the node is alive, but has forwarding off
 
 	answered  bool // an endpoint has accepted a connection, or replied to a ping
@@ -68,43 +68,43 @@ type deadFacts struct {
 	deadAfter time.Duration // nodes.deadAfter
 }
 
-// silentFor reports whether the node has been unreachable for at least d, and also for longer than
+// unreachableFor reports whether the node has been unreachable for at least d, and also for longer than
 // both nodes.deadAfter and udpSilenceThreshold, which rules out a short pause. The second condition
 // adds one probe round, because the latest results are that old.
-func (f deadFacts) silentFor(d time.Duration) bool {
+func (f transitionInput) unreachableFor(d time.Duration) bool {
 	return f.silence >= d && f.silence >= max(f.deadAfter, udpSilenceThreshold)+DeadProbeInterval
 }
 
 // flowsToFlush returns which conntrack entries to delete for a dead node in state s. Flows that
 // have seen no reply are always deleted, because their clients lose nothing. Deleting any other
 // flow cannot be undone.
-func (f deadFacts) flowsToFlush(s DeadState) Flows {
+func (f transitionInput) flowsToFlush(s DeadState) Flows {
 	switch {
 	case s == Reset:
 		return AllFlows
-	case s == Avoided && f.silentFor(udpSilenceThreshold):
+	case s == Avoided && f.unreachableFor(udpSilenceThreshold):
 		return UDPFlows
 	}
 	return UnansweredFlows
 }
 
-// deadTable lists the state transitions. The first matching row applies. An empty from matches any
+// deadTransitions lists the state transitions. The first matching row applies. An empty from matches any
 // state.
-var deadTable = []struct {
+var deadTransitions = []struct {
 	from DeadState
-	when func(deadFacts) bool
+	when func(transitionInput) bool
 	to   DeadState
 }{
-	{"", func(f deadFacts) bool { return f.answered }, Answering},
+	{"", func(f transitionInput) bool { return f.answered }, Answering},
 	// This row keeps a node with forwarding off from ever reaching Over, because it may get new
 	// pods.
-	{"", func(f deadFacts) bool { return f.forwardingOff && f.inState >= answerTimeout }, NoForwarding},
-	{"", func(f deadFacts) bool { return !f.ready && f.inState >= staleEndpointPeriod }, Over},
-	{Answering, func(f deadFacts) bool { return f.inState >= answerTimeout }, Unsure},
-	{Unsure, func(f deadFacts) bool { return f.connected }, Avoided},
-	{Avoided, func(f deadFacts) bool { return !f.connected }, Unsure},
-	{Avoided, func(f deadFacts) bool { return f.silentFor(resetSilenceThreshold) }, Reset},
-	{Reset, func(f deadFacts) bool { return f.alive }, Avoided},
+	{"", func(f transitionInput) bool { return f.forwardingOff && f.inState >= answerTimeout }, NoForwarding},
+	{"", func(f transitionInput) bool { return !f.ready && f.inState >= staleEndpointPeriod }, Over},
+	{Answering, func(f transitionInput) bool { return f.inState >= answerTimeout }, Unsure},
+	{Unsure, func(f transitionInput) bool { return f.connected }, Avoided},
+	{Avoided, func(f transitionInput) bool { return !f.connected }, Unsure},
+	{Avoided, func(f transitionInput) bool { return f.unreachableFor(resetSilenceThreshold) }, Reset},
+	{Reset, func(f transitionInput) bool { return f.alive }, Avoided},
 }
 
 // DeadNodes tracks the nodes that are dead, and the members that have forwarding off. The zero
@@ -122,7 +122,7 @@ type DeadNodes struct {
 }
 
 type deadNode struct {
-	forwardingOff bool // see deadFacts
+	forwardingOff bool // see transitionInput
 
 	state   DeadState
 	inState time.Duration
@@ -217,9 +217,9 @@ func (d *DeadNodes) Step(now time.Time, in DeadInput) Avoidance {
 			if probesWereSent(backends, in) {
 				n.silence += passed
 			}
-			facts := n.observe(backends, in)
-			facts.connected = connected
-			n.advance(backends, facts, &out)
+			input := n.observe(backends, in)
+			input.connected = connected
+			n.advance(backends, input, &out)
 		}
 		if n.state == Unsure || n.state == Avoided {
 			out.Probes = append(out.Probes, gateways...)
@@ -239,8 +239,8 @@ func probesWereSent(s nodeBackends, in DeadInput) bool {
 
 // observe summarizes the probe results of a node and its endpoints as the inputs to its next state
 // transition. It resets n.silence if the node shows a sign of life.
-func (n *deadNode) observe(s nodeBackends, in DeadInput) deadFacts {
-	f := deadFacts{forwardingOff: n.forwardingOff, ready: len(s.services) > 0, alive: in.Replies[s.machine] == healthcheck.Open}
+func (n *deadNode) observe(s nodeBackends, in DeadInput) transitionInput {
+	f := transitionInput{forwardingOff: n.forwardingOff, ready: len(s.services) > 0, alive: in.Replies[s.pingTarget] == healthcheck.Open}
 	for _, e := range s.probeable {
 		switch in.Replies[e] {
 		case healthcheck.Open:
@@ -265,8 +265,8 @@ func (n *deadNode) observe(s nodeBackends, in DeadInput) deadFacts {
 
 // advance moves a dead node to its next state, and appends its status, its next probes and its
 // endpoints to avoid to out.
-func (n *deadNode) advance(s nodeBackends, f deadFacts, out *Avoidance) {
-	for _, row := range deadTable {
+func (n *deadNode) advance(s nodeBackends, f transitionInput, out *Avoidance) {
+	for _, row := range deadTransitions {
 		if (row.from == "" || row.from == n.state) && row.when(f) {
 			n.state = row.to
 			n.inState = 0
@@ -284,8 +284,8 @@ func (n *deadNode) advance(s nodeBackends, f deadFacts, out *Avoidance) {
 		}
 		return
 	}
-	if len(s.targets) > 0 && s.machine.IsValid() && !n.forwardingOff {
-		out.Probes = append(out.Probes, s.machine)
+	if len(s.targets) > 0 && s.pingTarget.IsValid() && !n.forwardingOff {
+		out.Probes = append(out.Probes, s.pingTarget)
 	}
 	for _, t := range s.targets {
 		t.Flush = f.flowsToFlush(n.state)
@@ -349,7 +349,7 @@ func gatewaysToPing(links []plan.Link, in DeadInput) (gateways []netip.AddrPort)
 		}
 	}
 	for _, hop := range in.Snapshot.NextHops {
-		onLink := func(l plan.Link) bool { return holds(l, hop) && l.Address != hop }
+		onLink := func(l plan.Link) bool { return inSubnet(l, hop) && l.Address != hop }
 		if len(gateways) < maxProbesPerRound && !slices.Contains(gone, hop) && slices.ContainsFunc(links, onLink) {
 			gateways = append(gateways, netip.AddrPortFrom(hop, 0))
 		}

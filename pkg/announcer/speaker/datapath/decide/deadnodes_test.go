@@ -48,14 +48,14 @@ func newDeadScene(t *testing.T, nodes int) *deadScene {
 
 func (s *deadScene) round() {
 	s.Replies = map[netip.AddrPort]healthcheck.PortResult{}
-	for _, asked := range s.last.Probes {
-		switch to, byEcho := asked.Addr(), asked.Port() == 0; {
+	for _, probed := range s.last.Probes {
+		switch to, byEcho := probed.Addr(), probed.Port() == 0; {
 		case !byEcho && s.throttled:
-			s.Replies[asked] = healthcheck.Unsent
+			s.Replies[probed] = healthcheck.Unsent
 		case s.answers[to], byEcho && s.echoes[to]:
-			s.Replies[asked] = healthcheck.Open
+			s.Replies[probed] = healthcheck.Open
 		case !byEcho && s.refuses[to]:
-			s.Replies[asked] = healthcheck.Closed
+			s.Replies[probed] = healthcheck.Closed
 		}
 	}
 	s.ForwardingOff = ForwardingOffMembers(s.Snapshot)
@@ -187,23 +187,23 @@ func TestTargetsPairAddressesAndEndpointsOfOneFamily(t *testing.T) {
 	}
 }
 
-func TestDeadNodeIsAskedLittleAndNotForEver(t *testing.T) {
-	s, asked := newDeadScene(t, 3), map[netip.AddrPort]int{}
+func TestDeadNodeProbesAreLimitedAndStop(t *testing.T) {
+	s, probed := newDeadScene(t, 3), map[netip.AddrPort]int{}
 	s.happen(t, "it has twenty more pods")
 	s.happen(t, "n2 is gone")
 	for range 21 {
 		s.round()
 		for _, e := range s.last.Probes {
-			asked[e]++
+			probed[e]++
 		}
 	}
 	machine := netip.AddrPortFrom(nodeAddress(2), 0)
-	if asked[machine] != 21 {
-		t.Errorf("the machine got %d echo requests, want one in each round", asked[machine])
+	if probed[machine] != 21 {
+		t.Errorf("the machine got %d echo requests, want one in each round", probed[machine])
 	}
-	delete(asked, machine)
-	if counts := slices.Compact(slices.Collect(maps.Values(asked))); len(asked) != 21 || !slices.Equal(counts, []int{maxProbesPerRound}) {
-		t.Errorf("want each of 21 pods asked %d times: %v", maxProbesPerRound, asked)
+	delete(probed, machine)
+	if counts := slices.Compact(slices.Collect(maps.Values(probed))); len(probed) != 21 || !slices.Equal(counts, []int{maxProbesPerRound}) {
+		t.Errorf("want each of 21 pods asked %d times: %v", maxProbesPerRound, probed)
 	}
 	s.Backends.Services = nil
 	for range (resetSilenceThreshold + staleEndpointPeriod) / DeadProbeInterval {

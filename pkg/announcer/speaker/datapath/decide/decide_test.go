@@ -26,10 +26,10 @@ func nodeAddress(i int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, b
 
 // cluster returns n1's snapshot of a cluster with the nodes n1, n2 and so on, and a Service with
 // policy Local.
-func cluster(t *testing.T, nodes int, document string) plan.Snapshot {
+func cluster(t *testing.T, nodes int, configYAML string) plan.Snapshot {
 	t.Helper()
 	c, err := config.Load([]byte("apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\n" +
-		"pools: [{name: open, addresses: [192.0.2.100-192.0.2.109], egress: true}, {name: closed, addresses: [192.0.2.110]}]\n" + document))
+		"pools: [{name: open, addresses: [192.0.2.100-192.0.2.109], egress: true}, {name: closed, addresses: [192.0.2.110]}]\n" + configYAML))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,16 +61,16 @@ func TestWhoLingers(t *testing.T) {
 		s.Members[1].Links[0].Up = false
 	}
 	for name, c := range map[string]struct {
-		document      string
+		configYAML    string
 		before, after func(*plan.Snapshot) // applied before and after the move from n2 to n3
 		later         time.Duration
 		silent, want  bool
 	}{
 		"a planned move":                   {want: true, later: 5*time.Minute - 1},
 		"the time is up":                   {later: 5 * time.Minute},
-		"the shortest linger counts":       {document: "advertisements: [{layer2: {}}, {name: b, layer2: {}, linger: 1m}]", later: time.Minute},
-		"that of another pool does not":    {document: "advertisements: [{layer2: {}}, {name: b, pools: [closed], layer2: {}, linger: 0s}]", want: true},
-		"a route is withdrawn":             {document: byBGP, want: true},
+		"the shortest linger counts":       {configYAML: "advertisements: [{layer2: {}}, {name: b, layer2: {}, linger: 1m}]", later: time.Minute},
+		"that of another pool does not":    {configYAML: "advertisements: [{layer2: {}}, {name: b, pools: [closed], layer2: {}, linger: 0s}]", want: true},
+		"a route is withdrawn":             {configYAML: byBGP, want: true},
 		"the owner has died":               {before: lost(plan.CauseMachineSilent)},
 		"its stand-in has ended":           {before: lost(plan.CauseNotForwarding), want: true},
 		"it had no stand-in":               {before: lost(plan.CauseAnnouncerLost), want: true},
@@ -84,7 +84,7 @@ func TestWhoLingers(t *testing.T) {
 		"no pod is ready any more":         {after: func(s *plan.Snapshot) { s.Services[0].Endpoints.Ready = nil }, want: true},
 		"the Service is deleted":           {after: func(s *plan.Snapshot) { s.Services = nil }},
 	} {
-		s := cluster(t, 3, c.document)
+		s := cluster(t, 3, c.configYAML)
 		s.Services[0].Endpoints.Ready = []string{"n2"}
 		h := History{}.Step(start, planOf(s), nil)
 		if s.Services[0].Endpoints.Ready = []string{"n3"}; c.before != nil {
@@ -236,9 +236,9 @@ func TestWhichPodsHaveEgress(t *testing.T) {
 		return plan.Pod{Address: netip.AddrFrom4([4]byte{10, 244, byte(i), 2}), Node: fmt.Sprint("n", i)}
 	}
 	for _, c := range []struct {
-		document string
-		change   func(*plan.Snapshot, *plan.Service)
-		want     string
+		configYAML string
+		change     func(*plan.Snapshot, *plan.Service)
+		want       string
 	}{
 		{"", func(*plan.Snapshot, *plan.Service) {}, "egress with 192.0.2.100 for 1 of 1 pods"},
 		{byBGP, func(*plan.Snapshot, *plan.Service) {}, "egress with 192.0.2.100 for 1 of 1 pods"},
@@ -256,7 +256,7 @@ func TestWhichPodsHaveEgress(t *testing.T) {
 			s.Services = append(s.Services, other)
 		}, "the address is not announced"},
 	} {
-		s := cluster(t, 2, c.document)
+		s := cluster(t, 2, c.configYAML)
 		svc := &s.Services[0]
 		svc.Egress, svc.Pods, svc.Endpoints.Ready = true, []plan.Pod{pod(1)}, []string{"n1"}
 		c.change(&s, svc)
@@ -277,12 +277,12 @@ func TestEgressAppliesOnTheLinksOfTheAddressAndTheDefaultRoute(t *testing.T) {
 	link := func(name, subnet string) plan.Link {
 		return plan.Link{Name: name, Up: true, Default: name == "uplink", Prefixes: []netip.Prefix{netip.MustParsePrefix(subnet)}}
 	}
-	for document, want := range map[string][]string{
+	for configYAML, want := range map[string][]string{
 		"":                                    {"lan", "uplink"},
 		"datapath: {egressInterfaces: ['*']}": {"lan", "uplink", "fabric", "storage"},
 		strings.Replace(byBGP, "192.0.2.254", "10.1.0.1", 1): {"uplink", "fabric"},
 	} {
-		s := cluster(t, 1, document)
+		s := cluster(t, 1, configYAML)
 		s.Links = []plan.Link{
 			link("lan", "192.0.2.0/24"), link("uplink", "198.51.100.0/24"), link("fabric", "10.1.0.0/24"), link("storage", "10.2.0.0/24"),
 			link("vxlan-v6.calico", "fd00::/64"),
@@ -291,7 +291,7 @@ func TestEgressAppliesOnTheLinksOfTheAddressAndTheDefaultRoute(t *testing.T) {
 		svc := &s.Services[0]
 		svc.Egress, svc.Pods, svc.Endpoints.Ready = true, []plan.Pod{{Address: netip.MustParseAddr("10.244.1.2"), Node: "n1"}}, []string{"n1"}
 		if got := Want(planOf(s), nil).Exits[web]; !slices.Equal(got, want) {
-			t.Errorf("with %q: got %v, want %v", document, got, want)
+			t.Errorf("with %q: got %v, want %v", configYAML, got, want)
 		}
 	}
 }

@@ -28,7 +28,7 @@ type Table struct {
 	Gateways     []Gateway     // sorted by number
 	DefaultLinks []string      // the Links with a default route, which a gateway replaces for egress
 	Numbers      int           // the highest gateway number on any node
-	Hold         time.Duration // how long this node may keep its IPs while its announcer is down
+	StandInTime  time.Duration // how long this node may keep its IPs while its announcer is down
 
 	AllowsEgress bool                      // at least one pool allows egress
 	Egress       map[netip.Addr]netip.Addr // the SNAT address of each local pod with egress
@@ -68,7 +68,7 @@ type Former struct {
 // History.Step for p.
 func Want(p Plan, h History) Table {
 	s := p.snapshot
-	t := Table{Datapath: s.Config.Datapath, Hold: s.Config.Membership.StandIn}
+	t := Table{Datapath: s.Config.Datapath, StandInTime: s.Config.Membership.StandIn}
 	for _, l := range s.Links {
 		t.Links = append(t.Links, l.Name)
 		if l.Default {
@@ -97,7 +97,7 @@ type segment struct {
 
 func newSegment(s plan.Snapshot) segment {
 	onLink := func(a netip.Addr) bool {
-		return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.Up && holds(l, a) })
+		return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.Up && inSubnet(l, a) })
 	}
 	near := segment{s.Node, map[string][]netip.Addr{}}
 	for _, n := range s.Nodes {

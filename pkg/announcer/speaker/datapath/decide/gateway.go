@@ -32,9 +32,9 @@ func gatewayNumbers(c config.Config) []int {
 	return numbers
 }
 
-// numbersHere returns the gateway number of each advertisement, or 0 if the advertisement has no
+// localGatewayNumbers returns the gateway number of each advertisement, or 0 if the advertisement has no
 // gateways or does not select this node.
-func numbersHere(s plan.Snapshot) []int {
+func localGatewayNumbers(s plan.Snapshot) []int {
 	numbers := gatewayNumbers(s.Config)
 	self := slices.IndexFunc(s.Nodes, func(n plan.Node) bool { return n.Name == s.Node })
 	for i, ad := range s.Config.Advertisements {

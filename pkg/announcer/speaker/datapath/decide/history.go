@@ -55,7 +55,7 @@ func (h Holders) allSuspended() bool {
 // A ping reply does not end a suspension. A node that has rebooted replies before it has its
 // nftables rules, and would reset the connections of the nodes after it in the relay chain.
 func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
-	members, active, died := memberNames(p.snapshot), activeNames(p.snapshot), silentMachines(p.snapshot)
+	members, active, died := memberNames(p.snapshot), activeNames(p.snapshot), unreachableNodes(p.snapshot)
 	restarts := restartTimes(p.snapshot)
 	next := make(History, len(p.addresses))
 	for _, a := range p.addresses {
@@ -189,8 +189,8 @@ func activeNames(s plan.Snapshot) map[string]bool {
 	return out
 }
 
-// silentMachines returns the former members whose host has stopped replying to pings.
-func silentMachines(s plan.Snapshot) map[string]bool {
+// unreachableNodes returns the former members whose host has stopped replying to pings.
+func unreachableNodes(s plan.Snapshot) map[string]bool {
 	out := map[string]bool{}
 	for _, a := range s.Absent {
 		out[a.Name] = a.Cause == plan.CauseMachineSilent

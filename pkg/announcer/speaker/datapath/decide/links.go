@@ -15,12 +15,12 @@ import (
 func leadsToClients(l plan.Link, v *plan.Verdict, c config.Config) bool {
 	announces := func(on plan.Link) bool { return on.Name == l.Name }
 	isThere := func(p config.Peer) bool {
-		return p.Interface == l.Name || p.Address.Zone() == l.Name || holds(l, p.Address)
+		return p.Interface == l.Name || p.Address.Zone() == l.Name || inSubnet(l, p.Address)
 	}
 	return l.Default || slices.ContainsFunc(v.Links, announces) || v.Routed != nil && slices.ContainsFunc(c.BGP.Peers, isThere)
 }
 
-func holds(l plan.Link, a netip.Addr) bool {
+func inSubnet(l plan.Link, a netip.Addr) bool {
 	return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
@@ -29,7 +29,7 @@ func holds(l plan.Link, a netip.Addr) bool {
 // IPv4 clients of an IP with connection draining. Either name is empty if there is none.
 func relayLinks(p Plan, own netip.Addr) (relay, client string) {
 	s := p.snapshot
-	at := slices.IndexFunc(s.Links, func(l plan.Link) bool { return holds(l, own) })
+	at := slices.IndexFunc(s.Links, func(l plan.Link) bool { return inSubnet(l, own) })
 	if at < 0 {
 		return "", ""
 	}

@@ -35,8 +35,8 @@ func TestFlushesOnOtherNodesDuringARestart(t *testing.T) {
 	withPeer := func(key string) string { return strings.Replace(byBGP, "asn: 64513", "asn: 64513, "+key, 1) }
 	const second, both = time.Second, "n1 n3"
 	for name, c := range map[string]struct {
-		document string
-		steps    []step
+		configYAML string
+		steps      []step
 	}{
 		"two planned restarts": {byBGP, []step{
 			{0, ending, ""}, {second, stopped, ""}, {20 * second, starting, ""}, {second, running, ""}, {second, ending, ""}, {second, running, ""},
@@ -55,7 +55,7 @@ func TestFlushesOnOtherNodesDuringARestart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			snapshot := func(change func(*plan.Snapshot)) Plan {
-				s := cluster(t, 3, c.document)
+				s := cluster(t, 3, c.configYAML)
 				s.Services[0].Endpoints.Ready = []string{"n1", "n2", "n3"}
 				change(&s)
 				return planOf(s)

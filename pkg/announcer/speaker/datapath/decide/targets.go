@@ -74,12 +74,12 @@ func (o Outcome) Why() string {
 
 // nodeBackends summarizes the Service endpoints on one dead node.
 type nodeBackends struct {
-	name      string
-	machine   netip.AddrPort // the node's ping target; invalid if its Node has no address
-	endpoints int            // the number of distinct endpoints in targets
-	targets   []Target
-	probeable []netip.AddrPort // the pods among the targets, sorted
-	services  map[string]Outcome
+	name       string
+	pingTarget netip.AddrPort // the node's ping target; invalid if its Node has no address
+	endpoints  int            // the number of distinct endpoints in targets
+	targets    []Target
+	probeable  []netip.AddrPort // the pods among the targets, sorted
+	services   map[string]Outcome
 }
 
 // backendsOn collects the endpoints to avoid and to probe on the named dead node, and the Outcome
@@ -87,7 +87,7 @@ type nodeBackends struct {
 // kube-proxy's view may be out of date.
 func backendsOn(name string, in DeadInput) nodeBackends {
 	s := nodeBackends{name: name, services: map[string]Outcome{}}
-	s.machine = netip.AddrPortFrom(pingAddress(in.Snapshot, name), 0)
+	s.pingTarget = netip.AddrPortFrom(pingAddress(in.Snapshot, name), 0)
 	ports, endpoints := map[netip.Addr]uint16{}, map[netip.Addr]bool{}
 	for i := range in.Backends.Services {
 		service := &in.Backends.Services[i]
