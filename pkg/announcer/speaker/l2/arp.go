@@ -115,8 +115,8 @@ func (arpProtocol) classify(t *lookupTable, frame, buf []byte) frameResult {
 
 	// Check whether it requests one of them.
 	c := t.claims[p.targetIP]
-	isQuestion := p.operation == arpRequest && !isAnnouncement
-	if !isQuestion || !c.answers() {
+	isRequest := p.operation == arpRequest && !isAnnouncement
+	if !isRequest || !c.answers() {
 		return result
 	}
 	isProbe := p.senderIP.IsUnspecified()

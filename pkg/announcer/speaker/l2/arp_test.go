@@ -44,19 +44,19 @@ func TestARPFramesGolden(t *testing.T) {
 	}{{"announcement, request form", request}, {"announcement, reply form", gratuitousReply}, {"probe", probe}} {
 		fmt.Fprintf(&out, "-- %s --\n%s", f.name, describeARP(t, arpProtocol{}.frame(f.kind, ourMAC, vip)))
 	}
-	probing := asks(vip)
+	probing := arpRequestFor(vip)
 	probing.senderIP = netip.IPv4Unspecified()
 	for _, f := range []struct {
 		name    string
 		request arpPacket
-	}{{"reply to a request", asks(vip)}, {"reply to a probe", probing}} {
+	}{{"reply to a request", arpRequestFor(vip)}, {"reply to a probe", probing}} {
 		v := arpProtocol{}.classify(testTable(), f.request.appendTo(nil), nil)
 		fmt.Fprintf(&out, "-- %s --\n%s", f.name, describeARP(t, v.reply))
 	}
 	golden.Check(t, filepath.Join("testdata", "arp-frames.txt"), out.String())
 }
 
-func TestProgrammeGolden(t *testing.T) {
+func TestSequenceGolden(t *testing.T) {
 	var out bytes.Buffer
 	for _, p := range []protocol{arpProtocol{}, ndpProtocol{}} {
 		fmt.Fprintf(&out, "-- %s --\n", p.name())
@@ -68,15 +68,15 @@ func TestProgrammeGolden(t *testing.T) {
 	golden.Check(t, filepath.Join("testdata", "programme.txt"), out.String())
 }
 
-func arpCases() []judgeCase {
+func arpCases() []classifyCase {
 	edit := func(f func(p *arpPacket)) []byte {
-		p := asks(vip)
+		p := arpRequestFor(vip)
 		f(&p)
 		return p.appendTo(nil)
 	}
 	raw := func(f func(b []byte) []byte) []byte { return f(requestFor(vip)) }
 	foreign := func(k frameKind) []byte { return announcementOf(vip, foreignMAC, k) }
-	return []judgeCase{
+	return []classifyCase{
 		{name: "broadcast request", frame: requestFor(vip), reply: true},
 		{name: "unicast request", frame: edit(func(p *arpPacket) { p.dst = ourMAC }), reply: true},
 		{name: "request that names our hardware address", frame: edit(func(p *arpPacket) { p.targetMAC = ourMAC }), reply: true},
@@ -123,9 +123,9 @@ func arpCases() []judgeCase {
 	}
 }
 
-func TestJudgeARP(t *testing.T) {
+func TestClassifyARP(t *testing.T) {
 	for _, c := range arpCases() {
-		t.Run(c.name, func(t *testing.T) { checkJudge(t, arpProtocol{}, testTable(), c) })
+		t.Run(c.name, func(t *testing.T) { checkClassify(t, arpProtocol{}, testTable(), c) })
 	}
 }
 
@@ -136,7 +136,7 @@ func TestARPFilterPassesRelevantFrames(t *testing.T) {
 func TestARPFilterDropsTheRest(t *testing.T) {
 	vm := filterOf(t, arpProtocol{}, vip, addr("198.51.100.7"))
 	edit := func(f func(p *arpPacket)) []byte {
-		p := asks(vip)
+		p := arpRequestFor(vip)
 		f(&p)
 		return p.appendTo(nil)
 	}
@@ -163,9 +163,9 @@ func TestARPFilterDropsTheRest(t *testing.T) {
 	}
 }
 
-// FuzzJudgeARP compares our parsing of a frame with a third-party codec. We must reply only to
+// FuzzClassifyARP compares our parsing of a frame with a third-party codec. We must reply only to
 // requests for our IPs, and never panic.
-func FuzzJudgeARP(f *testing.F) {
+func FuzzClassifyARP(f *testing.F) {
 	for _, c := range arpCases() {
 		f.Add(c.frame)
 	}

@@ -32,7 +32,7 @@ func TestReplyAllocatesNothing(t *testing.T) {
 			cable(node, "eth0", client, "eth0")
 			ours, theirs := openFor(t, node, c.protocol, c.address), openFor(t, client, c.protocol, c.address)
 			read, send := ours.Reader(), ours.Sender()
-			hear, ask := theirs.Reader(), theirs.Sender()
+			receive, sendRequest := theirs.Reader(), theirs.Sender()
 
 			r := &reader{protocol: c.protocol, stats: &familyStats{}, broadcasts: &atomic.Uint64{}, table: &atomic.Pointer[lookupTable]{}}
 			claimed := &claim{address: c.address}
@@ -43,11 +43,11 @@ func TestReplyAllocatesNothing(t *testing.T) {
 			frame, heard, buf := make([]byte, frameBufferSize), make([]byte, frameBufferSize), make([]byte, 0, replyBufferSize)
 			question := requestBy(client.mac("eth0"), c.address)
 			allocs := testing.AllocsPerRun(500, func() {
-				must(t, ask(question))
+				must(t, sendRequest(question))
 				n, err := read(frame)
 				must(t, err)
 				r.handle(frame[:n], buf, send)
-				_, err = hear(heard)
+				_, err = receive(heard)
 				must(t, err)
 			})
 			if allocs != 0 {
@@ -81,7 +81,7 @@ func requestBy(by mac, a netip.Addr) []byte {
 		p.src, p.option = by, by
 		return p.appendTo(nil)
 	}
-	p := asks(a)
+	p := arpRequestFor(a)
 	p.src, p.senderMAC = by, by
 	return p.appendTo(nil)
 }
@@ -94,7 +94,7 @@ func must(t testing.TB, err error) {
 
 // Measures the user-space cost of a request for one of our IPs, and for an unrelated IP that passes
 // the filter, with few and with many IPs.
-func BenchmarkJudge(b *testing.B) {
+func BenchmarkClassify(b *testing.B) {
 	for _, n := range []int{10, 10000} {
 		four, six := tableOf(addressesFrom(addr("198.18.0.0"), n)), tableOf(addressesFrom(addr("2001:db8::"), n))
 		for _, c := range []struct {

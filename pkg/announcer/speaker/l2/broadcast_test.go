@@ -35,7 +35,7 @@ func TestDeafLinkIsLoggedOnce(t *testing.T) {
 	})
 }
 
-func TestLinkThatHearsNowAndThenIsNotDeaf(t *testing.T) {
+func TestLinkWithOccasionalBroadcastsIsNotDeaf(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip, eth(1)))
 		for range 20 {

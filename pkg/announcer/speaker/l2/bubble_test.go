@@ -18,14 +18,14 @@ import (
 
 // bench is a speaker on a fake network, in a synctest bubble.
 type bench struct {
-	t     *testing.T
-	net   *network
-	s     *Speaker
-	log   *journal
-	kicks chan struct{}
-	start time.Time
-	nodes map[string]string // the results of Options.NodeOf, by MAC
-	proxy atomic.Bool       // every foreign host may do proxy ARP
+	t             *testing.T
+	net           *network
+	s             *Speaker
+	log           *journal
+	notifications chan struct{}
+	start         time.Time
+	nodes         map[string]string // the results of Options.NodeOf, by MAC
+	proxy         atomic.Bool       // every foreign host may do proxy ARP
 }
 
 // inBubble runs a test with a speaker in simulated time. All the speaker's goroutines must have
@@ -33,10 +33,10 @@ type bench struct {
 func inBubble(t *testing.T, f func(b *bench)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		b := &bench{t: t, net: newNetwork(), log: &journal{}, kicks: make(chan struct{}, 1000), start: time.Now()}
+		b := &bench{t: t, net: newNetwork(), log: &journal{}, notifications: make(chan struct{}, 1000), start: time.Now()}
 		b.s = New(Options{
 			Log:      slog.New(slog.NewTextHandler(b.log, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
-			Kick:     func() { b.kicks <- struct{}{} },
+			Kick:     func() { b.notifications <- struct{}{} },
 			NodeOf:   func(mac string) string { return b.nodes[mac] },
 			MayProxy: func(string) bool { return b.proxy.Load() },
 			Sockets:  b.net,
@@ -94,8 +94,8 @@ func (b *bench) after(d time.Duration) {
 	synctest.Wait()
 }
 
-// ask delivers a client's request for a on an interface, and returns the MACs in the replies.
-func (b *bench) ask(index int, a netip.Addr) []mac {
+// resolve delivers a client's request for a on an interface, and returns the MACs in the replies.
+func (b *bench) resolve(index int, a netip.Addr) []mac {
 	b.t.Helper()
 	before := b.net.take(index)
 	b.net.deliver(index, requestFor(a))
@@ -131,15 +131,15 @@ func replyOf(t *testing.T, frame []byte, a netip.Addr) mac {
 // answers reports whether the speaker replies exactly once to a request for a on an interface.
 func (b *bench) answers(index int, a netip.Addr) bool {
 	b.t.Helper()
-	return len(b.ask(index, a)) == 1
+	return len(b.resolve(index, a)) == 1
 }
 
-// kicked returns how often Kick was called since the last time.
-func (b *bench) kicked() int {
+// notified returns how often Kick was called since the last time.
+func (b *bench) notified() int {
 	n := 0
 	for {
 		select {
-		case <-b.kicks:
+		case <-b.notifications:
 			n++
 		default:
 			return n
@@ -208,7 +208,7 @@ func requestFor(a netip.Addr) []byte {
 		p := solicits(a)
 		return p.appendTo(nil)
 	}
-	return asks(a).appendTo(nil)
+	return arpRequestFor(a).appendTo(nil)
 }
 
 func solicits(a netip.Addr) ndpPacket {
@@ -219,7 +219,7 @@ func solicits(a netip.Addr) ndpPacket {
 	}
 }
 
-func asks(a netip.Addr) arpPacket {
+func arpRequestFor(a netip.Addr) arpPacket {
 	return arpPacket{
 		dst: broadcast, src: clientMAC, operation: arpRequest,
 		senderMAC: clientMAC, senderIP: clientIP, targetIP: a,

@@ -49,7 +49,7 @@ type claim struct {
 	// preProbes counts the probes that were sent ahead of the next frame. See preprobe.go.
 	preProbes int
 
-	doubt      doubt      // reset when the claim begins to announce
+	probeState probeState // reset when the claim begins to announce
 	splitBrain splitBrain // other members' announcements and replies for the address
 	contenders contenders // the other hosts that use the address
 
@@ -59,10 +59,10 @@ type claim struct {
 	announcedAt time.Time // when the claim last sent an announcement of its sequence
 
 	// These fields are valid only during a handover.
-	handOverDeadline time.Time // when the handover ends without a frame from the successor
+	handoverDeadline time.Time // when the handover ends without a frame from the successor
 	successorProbeAt time.Time // when to probe for the successor; zero if no probe is planned
 	probedSuccessor  bool      // a probe for the successor has been attempted in this handover
-	yieldedInDoubt   bool      // the claim's last Action as the owner required probing first
+	probedAsOwner    bool      // the claim's last Action as the owner required probing first
 }
 
 // newClaim returns the state for announcing address on l. It starts in the phase pending, and sends
@@ -81,7 +81,7 @@ func newClaim(l *link, address netip.Addr, a plan.Announcement) *claim {
 // socket has opened or the MAC to reply with has changed. owner is that MAC, or nil for the
 // interface's own.
 func (c *claim) start(now time.Time, owner *mac) {
-	c.doubt.first = c.want.First
+	c.probeState.first = c.want.First
 	switch {
 	case !c.mustProbe():
 		// A reader may reply as soon as the phase changes, so the MAC must be stored first.
@@ -111,12 +111,12 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 	if membersReturned {
 		c.endSplitBrain()
 	}
-	defersToDissenter := c.doubt.toDissenter && c.in(deferred, reprobing)
+	defersToDissenter := c.probeState.toDissenter && c.in(deferred, reprobing)
 	// With kube-proxy in IPVS mode, the holder may be the kernel of a third node.
-	stillDissents := slices.Contains(to.Dissenters, c.doubt.winner) || slices.Contains(to.Dissenters, c.doubt.holder.node)
+	stillDissents := slices.Contains(to.Dissenters, c.probeState.winner) || slices.Contains(to.Dissenters, c.probeState.holder.node)
 	if defersToDissenter && !stillDissents {
 		// The winner turns out to be cut off from the API server, or agrees with this node again.
-		c.doubt.gaveWay = false
+		c.probeState.gaveWay = false
 	}
 
 	owner := c.wantedOwnerMAC()
@@ -129,8 +129,8 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 		c.start(now, owner)
 	case handingOver:
 		c.step(now, regained)
-	case c.doubtIsOver():
-		c.step(now, doubtEnded)
+	case c.mayStopProbing():
+		c.step(now, probingUnneeded)
 	case c.holderReturned(from):
 		c.step(now, holderChanged)
 	case membersReturned:
@@ -143,7 +143,7 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 
 // markTaken records that this node takes the IP at now, and clears the results of earlier probes.
 func (c *claim) markTaken(now time.Time) {
-	c.doubt = doubt{}
+	c.probeState = probeState{}
 	c.takenAt = now
 	c.splitBrain.rivalAnswers = 0
 }

@@ -29,8 +29,8 @@ func oneOfEach(format string) *lookupTable {
 	return t
 }
 
-// judgeCase is a frame and its expected classification.
-type judgeCase struct {
+// classifyCase is a frame and its expected classification.
+type classifyCase struct {
 	name  string
 	frame []byte
 	cause DropCause
@@ -39,22 +39,22 @@ type judgeCase struct {
 	all   bool   // the frame is an announcement
 }
 
-// checkJudge checks that p classifies want.frame as want describes.
-func checkJudge(t *testing.T, p protocol, tab *lookupTable, want judgeCase) {
+// checkClassify checks that p classifies want.frame as want describes.
+func checkClassify(t *testing.T, p protocol, tab *lookupTable, want classifyCase) {
 	t.Helper()
 	v := p.classify(tab, want.frame, make([]byte, 0, replyBufferSize))
-	got := judgeCase{name: want.name, frame: want.frame, cause: v.cause, reply: v.reply != nil, all: v.announced}
+	got := classifyCase{name: want.name, frame: want.frame, cause: v.cause, reply: v.reply != nil, all: v.announced}
 	if v.seen != nil {
 		got.seen = v.seen.address.String()
 	}
-	if diff := cmp.Diff(want, got, cmp.AllowUnexported(judgeCase{})); diff != "" {
+	if diff := cmp.Diff(want, got, cmp.AllowUnexported(classifyCase{})); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
 
 // checkFilter checks the BPF filter for tab's IPs against classify. Every frame that classify acts
 // on must pass the filter. Frames that it drops for one of the given causes must not.
-func checkFilter(t *testing.T, p protocol, tab *lookupTable, cases []judgeCase, asleep ...DropCause) {
+func checkFilter(t *testing.T, p protocol, tab *lookupTable, cases []classifyCase, asleep ...DropCause) {
 	t.Helper()
 	vm := filterOf(t, p, slices.Collect(maps.Keys(tab.claims))...)
 	for _, c := range cases {
@@ -74,7 +74,7 @@ func filterOf(t *testing.T, p protocol, addresses ...netip.Addr) *bpf.VM {
 	t.Helper()
 	f, err := assembleFilter(p, ourMAC, coveringPrefixes(addresses, maxPrefixes))
 	must(t, err)
-	return machine(f)
+	return newFilterVM(f)
 }
 
 func passes(t *testing.T, vm *bpf.VM, frame []byte) bool {

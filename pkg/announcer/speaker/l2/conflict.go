@@ -30,13 +30,13 @@ func (s *Speaker) handleSighting(now time.Time, seen sighting) {
 		roleDecides := c.in(probing) && !c.defersToAnyone() && !c.refuses()
 		if role == roleUnknown && roleDecides {
 			// Report no conflict yet. The controller would replace the address, or record it as announced.
-			c.doubt.roleUnknown = true
+			c.probeState.roleUnknown = true
 			return
 		}
 	}
 
 	if isMember && c.gaveWayInError(now, by.node) {
-		c.doubt.gaveWay = false
+		c.probeState.gaveWay = false
 		c.step(now, holderChanged)
 	}
 	if isMember && !seen.relayed && c.noteNodeFrame(now, by.node, seen.announced) {
@@ -47,7 +47,7 @@ func (s *Speaker) handleSighting(now time.Time, seen sighting) {
 	// A handover ends when a member replies to its probe. A member's announcement gets here only if
 	// the reader did not recognize the MAC, or the claim was not yielding.
 	if isMember && (seen.announced || c.probedSuccessor) {
-		c.step(now, successorHeard)
+		c.step(now, successorSeen)
 	}
 
 	// Replies are expected from the successor of a yielding claim, and from a node whose management
@@ -63,7 +63,7 @@ func (s *Speaker) handleSighting(now time.Time, seen sighting) {
 		givesWay := c.noteMemberAnnouncement(now, by.node, s.precedence(c, by.node))
 		if givesWay {
 			c.step(now, splitBrainLost)
-			c.doubt.winner = by.node
+			c.probeState.winner = by.node
 			return
 		}
 		c.announceAfterMember(now, by.node)
@@ -85,7 +85,7 @@ func (s *Speaker) handleSighting(now time.Time, seen sighting) {
 	}
 
 	// The holder has turned out to be a node or a proxy.
-	if by.mac == c.doubt.holder.mac && !c.defersTo(by) {
+	if by.mac == c.probeState.holder.mac && !c.defersTo(by) {
 		c.step(now, holderChanged)
 	}
 
@@ -120,7 +120,7 @@ func (s *Speaker) deferTo(now time.Time, c *claim, to remoteHost) {
 	if isNew && !loggedAsConflict {
 		s.log.Info("not announcing: another host answers for the address",
 			"address", c.address, "link", c.link.Name, "mac", to.mac, "node", to.node)
-		s.kick()
+		s.notify()
 	}
 }
 
@@ -136,21 +136,21 @@ func (s *Speaker) recordConflict(now time.Time, by remoteHost, seen sighting) {
 	s.expireAt = earliest(s.expireAt, now.Add(c.contenderTimeout()))
 	if !conflict {
 		v := c.contenders[by.mac]
-		heardForFirstTime := v != nil && v.firstHeard.Equal(now)
-		if heardForFirstTime && !announced {
+		seenForFirstTime := v != nil && v.firstSeen.Equal(now)
+		if seenForFirstTime && !announced {
 			c.scheduleConflictProbe(now)
 		}
 		return
 	}
 	if isNew {
 		s.log.Warn("address conflict", "address", c.address, "link", c.link.Name,
-			"mac", by.mac, "node", by.node, "cause", cause, "refused", c.doubt.holder == by)
-		s.kick()
+			"mac", by.mac, "node", by.node, "cause", cause, "refused", c.probeState.holder == by)
+		s.notify()
 	}
 	// A member's first announcement may belong to a handover whose gossip has not arrived yet.
 	memberAnnounced := by.node != "" && announced
-	mayBeHandOver := memberAnnounced && now.Sub(c.splitBrain.since) < gossipDelay
-	if !mayBeHandOver {
+	mayBeHandover := memberAnnounced && now.Sub(c.splitBrain.since) < gossipDelay
+	if !mayBeHandover {
 		s.defend(now, c)
 	}
 }
@@ -196,7 +196,7 @@ func (s *Speaker) expireConflicts(now time.Time) time.Time {
 func (s *Speaker) expireContenders(now time.Time, c *claim) {
 	for _, by := range c.contenders.expire(now, c.contenderTimeout()) {
 		s.log.Info("address conflict resolved", "address", c.address, "link", c.link.Name, "mac", by)
-		s.kick()
+		s.notify()
 	}
 	if len(c.contenders) == 0 && !c.defersToAnyone() {
 		c.step(now, holderChanged)
@@ -215,7 +215,7 @@ func (s *Speaker) recognizeMembers(now time.Time) {
 			isMember := s.members[by.String()].node != ""
 			if isMember || slices.Contains(s.ownMACs, by) {
 				// Make the contender expire below.
-				v.lastHeard = time.Time{}
+				v.lastSeen = time.Time{}
 				s.expireAt = now
 			}
 		}
@@ -242,7 +242,7 @@ func (s *Speaker) conflicts() []Conflict {
 		}
 		for by, v := range c.contenders {
 			if !v.conflictSince.IsZero() {
-				refused := c.doubt.holder.mac == by
+				refused := c.probeState.holder.mac == by
 				out = append(out, Conflict{
 					Address: c.address, Link: c.link.Name, MAC: by.String(), Node: v.node,
 					Cause: v.cause, Since: v.conflictSince, Refused: refused, Spared: refused && c.neverAnnounced(),
@@ -278,10 +278,10 @@ func (s *Speaker) withheld() []Withheld {
 // whyWithheld returns the report for an IP that is not announced because another host may use it.
 // The report includes that host's MAC and Node if it has replied to a probe.
 func (c *claim) whyWithheld() Withheld {
-	w := Withheld{Address: c.address, Link: c.link.Name, Since: c.doubt.since}
+	w := Withheld{Address: c.address, Link: c.link.Name, Since: c.probeState.since}
 	if c.in(deferred, reprobing) {
-		w.MAC = c.doubt.holder.mac.String()
-		w.Node = c.doubt.holder.node
+		w.MAC = c.probeState.holder.mac.String()
+		w.Node = c.probeState.holder.node
 	}
 	return w
 }

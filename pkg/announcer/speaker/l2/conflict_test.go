@@ -40,7 +40,7 @@ func TestConflictIsReportedDefendedAndForgotten(t *testing.T) {
 		if !b.answers(1, vip) {
 			t.Error("the owner gave up")
 		}
-		if n := b.kicked(); n != 1 {
+		if n := b.notified(); n != 1 {
 			t.Errorf("kicked %d times, want once", n)
 		}
 		wantLog := "level=WARN msg=\"address conflict\" address=192.0.2.10 link=eth1 mac=02:00:00:00:00:ff node=\"\" cause=ForeignStation refused=false\n"
@@ -55,7 +55,7 @@ func TestConflictIsReportedDefendedAndForgotten(t *testing.T) {
 		if got := b.s.Conflicts(); len(got) != 0 {
 			t.Errorf("not forgotten: %+v", got)
 		}
-		if n := b.kicked(); n != 1 {
+		if n := b.notified(); n != 1 {
 			t.Errorf("kicked %d times at the end, want once", n)
 		}
 		if !strings.Contains(b.log.String(), "address conflict resolved") {
@@ -85,33 +85,33 @@ func TestMemberIsExcusedAroundAChangeOfOwner(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := own(vip, eth(1))
 		a.Peers = peers
-		hear := func() {
+		receive := func() {
 			b.net.deliver(1, announcementOf(vip, winnerMAC, request))
 			synctest.Wait()
 		}
 		b.set(a)
-		hear()
+		receive()
 		b.after(4 * time.Second)
-		hear() // the old owner, whose gossip lags
+		receive() // the old owner, whose gossip lags
 		b.after(3 * time.Minute)
-		hear() // the next owner, ahead of its gossip
+		receive() // the next owner, ahead of its gossip
 		b.after(time.Second)
-		hear()
+		receive()
 		b.set(yielded(a))
-		hear()
+		receive()
 		b.after(time.Minute)
 		if got := b.s.Conflicts(); len(got) != 0 {
 			t.Errorf("a hand-over is no conflict: %+v", got)
 		}
-		if n := b.kicked(); n != 1 {
+		if n := b.notified(); n != 1 {
 			t.Errorf("kicked %d times, want once at the end of the hand-over", n)
 		}
 		b.set(a)
 		b.after(time.Minute)
 		b.net.take(1)
-		hear()
+		receive()
 		b.after(time.Minute)
-		hear() // it keeps responding: kube-proxy in IPVS mode
+		receive() // it keeps responding: kube-proxy in IPVS mode
 		got := b.s.Conflicts()
 		if len(got) != 1 || got[0].MAC != winnerMAC.String() || got[0].Node != "n2" {
 			t.Errorf("conflicts %+v, want the kernel of n2", got)
@@ -119,7 +119,7 @@ func TestMemberIsExcusedAroundAChangeOfOwner(t *testing.T) {
 	})
 }
 
-func TestConflictDetectionOffSaysNothing(t *testing.T) {
+func TestConflictDetectionOffReportsNothing(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := own(vip, eth(1))
 		a.First = true
@@ -132,7 +132,7 @@ func TestConflictDetectionOffSaysNothing(t *testing.T) {
 				t.Errorf("probed: %s", line)
 			}
 		}
-		if got := b.s.Conflicts(); len(got) != 0 || b.kicked() != 0 || b.log.Len() > 0 {
+		if got := b.s.Conflicts(); len(got) != 0 || b.notified() != 0 || b.log.Len() > 0 {
 			t.Errorf("conflicts %+v, log %s", got, b.log)
 		}
 	})
@@ -362,7 +362,7 @@ func TestMACOfAFormerMemberIsForgottenWhenItIsSilent(t *testing.T) {
 				b.net.deliver(1, announcementOf(vip, winnerMAC, request))
 				b.after(0)
 			}
-			b.after(handOverGrace)
+			b.after(handoverGrace)
 			b.net.deliver(1, announcementOf(vip, winnerMAC, request))
 			b.after(0)
 			if got := b.s.Conflicts(); len(got) != 1 || got[0].Cause != c.want {

@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// handOverGrace is how long before or after a change of owner another member may respond for an
+	// handoverGrace is how long before or after a change of owner another member may respond for an
 	// address without counting as a conflict.
-	handOverGrace = 5 * time.Second
+	handoverGrace = 5 * time.Second
 
 	// defendInterval is the minimum time between two announcements that defend an address (RFC
 	// 5227, 2.4c).
@@ -23,11 +23,11 @@ type contenders map[mac]*contender
 
 // contender is another host that was seen to use a claim's address.
 type contender struct {
-	firstHeard time.Time
-	lastHeard  time.Time
+	firstSeen time.Time
+	lastSeen  time.Time
 
 	// conflictSince is when the host became a conflict. It is zero for a member that was seen only
-	// within handOverGrace.
+	// within handoverGrace.
 	conflictSince time.Time
 
 	node  string // the name of the host's Node; empty for a foreign host
@@ -36,7 +36,7 @@ type contender struct {
 
 // record records that another host uses an IP that this node took at takenAt. It reports whether
 // that is a conflict, and whether the conflict is new or has a new cause. A member is not a
-// conflict within handOverGrace.
+// conflict within handoverGrace.
 func (c contenders) record(now time.Time, by remoteHost, cause ConflictCause, takenAt time.Time) (conflict, isNew bool) {
 	isMember := by.node != ""
 	v := c[by.mac]
@@ -44,16 +44,16 @@ func (c contenders) record(now time.Time, by remoteHost, cause ConflictCause, ta
 		if len(c) == maxContenders {
 			return !isMember, false
 		}
-		v = &contender{firstHeard: now}
+		v = &contender{firstSeen: now}
 		c[by.mac] = v
 	}
-	v.lastHeard = now
+	v.lastSeen = now
 	v.node = by.node
 	causeChanged := v.cause != cause
 	v.cause = cause
 
-	mayBeHandOver := now.Before(v.firstHeard.Add(handOverGrace)) || now.Before(takenAt.Add(handOverGrace))
-	if isMember && mayBeHandOver {
+	mayBeHandover := now.Before(v.firstSeen.Add(handoverGrace)) || now.Before(takenAt.Add(handoverGrace))
+	if isMember && mayBeHandover {
 		return false, false
 	}
 	isNew = v.conflictSince.IsZero()
@@ -89,7 +89,7 @@ func (v *contender) announces() bool { return v.cause == MemberAnnounces || v.ca
 func (c contenders) expire(now time.Time, timeout time.Duration) []mac {
 	var ended []mac
 	maps.DeleteFunc(c, func(by mac, v *contender) bool {
-		gone := now.Sub(v.lastHeard) >= timeout
+		gone := now.Sub(v.lastSeen) >= timeout
 		if gone && !v.conflictSince.IsZero() {
 			ended = append(ended, by)
 		}
@@ -102,8 +102,8 @@ func (c contenders) expire(now time.Time, timeout time.Duration) []mac {
 func (c contenders) earliest() time.Time {
 	var out time.Time
 	for _, v := range c {
-		if out.IsZero() || v.lastHeard.Before(out) {
-			out = v.lastHeard
+		if out.IsZero() || v.lastSeen.Before(out) {
+			out = v.lastSeen
 		}
 	}
 	return out

@@ -70,11 +70,11 @@ type network struct {
 }
 
 type fakeLink struct {
-	fail  error // returned when a socket is opened
-	deaf  error // returned when a group is joined or left
-	jam   error // returned when a frame is sent
-	conns []*fakeConn
-	sent  []sentFrame
+	openErr  error // returned when a socket is opened
+	groupErr error // returned when a group is joined or left
+	sendErr  error // returned when a frame is sent
+	conns    []*fakeConn
+	sent     []sentFrame
 
 	broadcasts uint64 // number received
 
@@ -109,14 +109,14 @@ func (n *network) Packet(l plan.Link, etherType int, f []bpf.RawInstruction) (Co
 	defer n.mu.Unlock()
 	n.opens++
 	fl := n.link(l.Index)
-	if fl.fail != nil {
-		return nil, fl.fail
+	if fl.openErr != nil {
+		return nil, fl.openErr
 	}
 	c := &fakeConn{
 		net: n, link: fl, etherType: etherType,
 		received: map[string]int{}, in: make(chan []byte, 4096), errs: make(chan error, 1), closed: make(chan struct{}),
 	}
-	c.vm = machine(f)
+	c.vm = newFilterVM(f)
 	fl.conns = append(fl.conns, c)
 	return c, nil
 }
@@ -177,8 +177,8 @@ func (n *network) sockets(index int) int {
 
 // member adjusts the reference count of a multicast group, as the kernel does.
 func (l *fakeLink) member(groups map[string]int, group string, by int) error {
-	if l.deaf != nil {
-		return l.deaf
+	if l.groupErr != nil {
+		return l.groupErr
 	}
 	groups[group] += by
 	if groups[group] < 0 {
@@ -245,9 +245,9 @@ func (r *fakeReporter) Close() error {
 	return nil
 }
 
-// machine loads a filter into a BPF virtual machine. It omits the check of the packet type, which
+// newFilterVM loads a filter into a BPF virtual machine. It omits the check of the packet type, which
 // only a kernel can evaluate.
-func machine(raw []bpf.RawInstruction) *bpf.VM {
+func newFilterVM(raw []bpf.RawInstruction) *bpf.VM {
 	ins, ok := bpf.Disassemble(raw)
 	if !ok {
 		panic("a filter that cannot be disassembled")
@@ -287,8 +287,8 @@ func (c *fakeConn) Sender() func([]byte) error {
 	return func(frame []byte) error {
 		c.net.mu.Lock()
 		defer c.net.mu.Unlock()
-		if c.link.jam != nil {
-			return c.link.jam
+		if c.link.sendErr != nil {
+			return c.link.sendErr
 		}
 		c.link.sent = append(c.link.sent, sentFrame{time.Now(), bytes.Clone(frame)})
 		return nil
@@ -298,7 +298,7 @@ func (c *fakeConn) Sender() func([]byte) error {
 func (c *fakeConn) SetFilter(f []bpf.RawInstruction) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	c.vm = machine(f)
+	c.vm = newFilterVM(f)
 	return nil
 }
 

@@ -111,8 +111,8 @@ func (s segment) yielded(node *host, a netip.Addr) plan.Announcement {
 	return an
 }
 
-// question returns the broadcast or multicast frame with which this station resolves a.
-func (s *station) question(a netip.Addr) []byte {
+// requestFrame returns the broadcast or multicast frame with which this station resolves a.
+func (s *station) requestFrame(a netip.Addr) []byte {
 	if a.Is4() {
 		return s.request(a).appendTo(nil)
 	}
@@ -146,8 +146,8 @@ func (s *station) solicitation(a netip.Addr) ndpPacket {
 	return p
 }
 
-// saying is a received frame that maps an IP to a MAC.
-type saying struct {
+// mapping is a received frame that maps an IP to a MAC.
+type mapping struct {
 	at    time.Time
 	by    mac
 	toAll bool // an announcement, as opposed to a reply
@@ -156,11 +156,11 @@ type saying struct {
 	ndp   ndpPacket
 }
 
-// said returns the replies and announcements for a that the station has received so far.
-func (s *station) said(a netip.Addr) []saying {
-	var out []saying
+// mappings returns the replies and announcements for a that the station has received so far.
+func (s *station) mappings(a netip.Addr) []mapping {
+	var out []mapping
 	for _, f := range s.all() {
-		v := saying{at: f.at}
+		v := mapping{at: f.at}
 		if a.Is4() {
 			p, ok := parseARP(f.frame)
 			toAll := p.dst == broadcast && p.senderIP == p.targetIP
@@ -181,9 +181,9 @@ func (s *station) said(a netip.Addr) []saying {
 }
 
 // answers returns the replies for a that were sent to this station.
-func (s *station) answers(a netip.Addr) []saying {
-	var out []saying
-	for _, v := range s.said(a) {
+func (s *station) answers(a netip.Addr) []mapping {
+	var out []mapping
+	for _, v := range s.mappings(a) {
 		if v.toUs && !v.toAll {
 			out = append(out, v)
 		}
@@ -192,9 +192,9 @@ func (s *station) answers(a netip.Addr) []saying {
 }
 
 // announcements returns the announcements of an address by a MAC.
-func (s *station) announcements(a netip.Addr, by mac) []saying {
-	var out []saying
-	for _, v := range s.said(a) {
+func (s *station) announcements(a netip.Addr, by mac) []mapping {
+	var out []mapping
+	for _, v := range s.mappings(a) {
 		if v.toAll && v.by == by {
 			out = append(out, v)
 		}
@@ -205,7 +205,7 @@ func (s *station) announcements(a netip.Addr, by mac) []saying {
 // count returns the number of replies for a from the MAC by, to any destination.
 func (s *station) count(by mac, a netip.Addr) int {
 	n := 0
-	for _, v := range s.said(a) {
+	for _, v := range s.mappings(a) {
 		if !v.toAll && v.by == by {
 			n++
 		}
@@ -219,8 +219,8 @@ func (s *station) resolve(a netip.Addr) mac {
 	s.host.T.Helper()
 	before := len(s.answers(a))
 	for range 3 {
-		s.send(s.question(a))
-		for end := time.Now().Add(patience / 3); time.Now().Before(end); time.Sleep(time.Millisecond) {
+		s.send(s.requestFrame(a))
+		for end := time.Now().Add(waitTimeout / 3); time.Now().Before(end); time.Sleep(time.Millisecond) {
 			if got := s.answers(a); len(got) > before {
 				return got[before].by
 			}
@@ -236,7 +236,7 @@ func (s *station) unanswered(a, sentinel netip.Addr) {
 	s.host.T.Helper()
 	before := len(s.answers(a))
 	for range 3 {
-		s.send(s.question(a))
+		s.send(s.requestFrame(a))
 	}
 	s.resolve(sentinel)
 	if n := len(s.answers(a)) - before; n != 0 {

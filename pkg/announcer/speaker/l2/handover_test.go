@@ -30,7 +30,7 @@ func TestLoserAnswersUntilTheWinnerAnnounces(t *testing.T) {
 			if !b.answers(1, vip) {
 				t.Fatal("another address ended the hand-over")
 			}
-			if n := b.kicked(); n != 0 {
+			if n := b.notified(); n != 0 {
 				t.Errorf("kicked %d times before the end", n)
 			}
 			// The former owner ignores the very next request after the announcement.
@@ -38,7 +38,7 @@ func TestLoserAnswersUntilTheWinnerAnnounces(t *testing.T) {
 			if b.answers(1, vip) {
 				t.Error("the loser answers after the winner's announcement")
 			}
-			if n := b.kicked(); n != 1 {
+			if n := b.notified(); n != 1 {
 				t.Errorf("kicked %d times, want once", n)
 			}
 			b.set(yielded(own(vip, eth(1)))) // the next pass still has the action Yield
@@ -65,14 +65,14 @@ func TestLoserGivesUpOnASilentWinner(t *testing.T) {
 		if b.answers(1, vip) {
 			t.Error("answers after 2 s")
 		}
-		if n := b.kicked(); n != 1 {
+		if n := b.notified(); n != 1 {
 			t.Errorf("kicked %d times, want once", n)
 		}
 	})
 }
 
 // The gossip may reach the new owner first, so that it announces before the former owner yields.
-func TestWinnerThatWasHeardBeforeEndsTheHandOverAtOnce(t *testing.T) {
+func TestEarlyAnnouncementOfTheWinnerEndsTheHandoverAtOnce(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := own(vip, eth(1))
 		a.Peers = map[string]string{winnerMAC.String(): "n2"}
@@ -84,7 +84,7 @@ func TestWinnerThatWasHeardBeforeEndsTheHandOverAtOnce(t *testing.T) {
 			t.Error("the owner gave up before it was told to")
 		}
 		b.set(yielded(a))
-		if b.answers(1, vip) || len(b.s.Answering()) != 0 || b.kicked() != 1 {
+		if b.answers(1, vip) || len(b.s.Answering()) != 0 || b.notified() != 1 {
 			t.Error("the hand-over goes on")
 		}
 		b.set(a) // the IP moves back, so the earlier announcement no longer counts
@@ -116,7 +116,7 @@ func TestFormerOwnerIsNotTakenForTheWinner(t *testing.T) {
 	})
 }
 
-func TestHandOverOfManyLastsAsLongAsTheWinnersPace(t *testing.T) {
+func TestHandoverOfManyLastsAsLongAsTheWinnersPace(t *testing.T) {
 	const addresses = 3000
 	inBubble(t, func(b *bench) {
 		var owned, lost []plan.Announcement
@@ -153,7 +153,7 @@ func TestYieldOfWhatIsNotAnsweredDoesNothing(t *testing.T) {
 	})
 }
 
-func TestReturnToTheOwnerDuringAHandOver(t *testing.T) {
+func TestReturnToTheOwnerDuringAHandover(t *testing.T) {
 	for _, heard := range []bool{false, true} {
 		inBubble(t, func(b *bench) {
 			b.set(own(vip, eth(1)))
@@ -180,7 +180,7 @@ func TestReturnToTheOwnerDuringAHandOver(t *testing.T) {
 	}
 }
 
-func TestAbsentAddressEndsItsHandOver(t *testing.T) {
+func TestAbsentAddressEndsItsHandover(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip, eth(1)))
 		b.set(yielded(own(vip, eth(1))))
@@ -191,7 +191,7 @@ func TestAbsentAddressEndsItsHandOver(t *testing.T) {
 	})
 }
 
-func TestHandOverEndsOnEachLinkByItself(t *testing.T) {
+func TestHandoverEndsOnEachLinkByItself(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip, eth(1), eth(2)))
 		b.after(time.Second)

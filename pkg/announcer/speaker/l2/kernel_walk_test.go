@@ -39,9 +39,9 @@ func TestRandomWalkInTheKernel(t *testing.T) {
 				w.replace(i)
 			}
 			for range 60 {
-				w.stumble()
+				w.randomStep()
 			}
-			w.arrive()
+			w.finish()
 		})
 	}
 }
@@ -56,7 +56,7 @@ func (w *kernelWalk) replace(i int) {
 	cable(w.node, w.names[i], w.far, fmt.Sprint("far", i))
 }
 
-func (w *kernelWalk) stumble() {
+func (w *kernelWalk) randomStep() {
 	i := w.r.IntN(kernelWalkLinks)
 	switch w.r.IntN(10) {
 	case 0:
@@ -102,8 +102,8 @@ func (w *kernelWalk) want() []plan.Announcement {
 	return out
 }
 
-// arrive brings all interfaces up, applies a final set of announcements, and checks the result.
-func (w *kernelWalk) arrive() {
+// finish brings all interfaces up, applies a final set of announcements, and checks the result.
+func (w *kernelWalk) finish() {
 	for i, name := range w.names {
 		w.node.Up(name)
 		w.far.Up(fmt.Sprint("far", i))
@@ -136,12 +136,12 @@ func (w *kernelWalk) arrive() {
 		}
 		return said
 	}
-	for end := time.Now().Add(patience); !cmp.Equal(want, answering()) && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); !cmp.Equal(want, answering()) && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 	}
 	if diff := cmp.Diff(want, answering()); diff != "" {
 		w.Errorf("Answering (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff(want, w.heard()); diff != "" {
+	if diff := cmp.Diff(want, w.replies()); diff != "" {
 		w.Errorf("answers on the wire (-want +got):\n%s", diff)
 	}
 	w.checkGroups(groups)
@@ -150,8 +150,8 @@ func (w *kernelWalk) arrive() {
 	}
 }
 
-// heard sends a request for every IP on every interface, and returns the MACs that replied.
-func (w *kernelWalk) heard() map[string]string {
+// replies sends a request for every IP on every interface, and returns the MACs that replied.
+func (w *kernelWalk) replies() map[string]string {
 	out := map[string]string{}
 	for i, name := range w.names {
 		far := fmt.Sprint("far", i)
@@ -159,7 +159,7 @@ func (w *kernelWalk) heard() map[string]string {
 			st := newStation(w.far, far, f.clientIP, f.protocol.etherType())
 			for j := range walkAddresses {
 				if a := walkAddress(j); a.Is4() == f.vip.Is4() {
-					st.send(st.question(a))
+					st.send(st.requestFrame(a))
 				}
 			}
 			w.settle(name, st)

@@ -38,7 +38,7 @@ func newPinger(p pair, f family) *pinger {
 func (p *pinger) ping(a netip.Addr, limit time.Duration) time.Duration {
 	t := p.host.T
 	t.Helper()
-	question := p.question(a)
+	question := p.requestFrame(a)
 	start := time.Now()
 	must(t, p.conn.SetReadDeadline(start.Add(limit)))
 	p.send(question)
@@ -49,7 +49,7 @@ func (p *pinger) ping(a netip.Addr, limit time.Duration) time.Duration {
 			return limit
 		}
 		must(t, err)
-		heard := station{mac: p.mac, heard: []heardFrame{{frame: p.frame[:n]}}}
+		heard := station{mac: p.mac, received: []receivedFrame{{frame: p.frame[:n]}}}
 		if len(heard.answers(a)) > 0 {
 			return took
 		}
@@ -74,18 +74,18 @@ type comparison struct{ kernel, ours, bare latency }
 func compare(p pair, f family, n int, every time.Duration) comparison {
 	p.client.T.Helper()
 	set(p.client.T, p.speaker, p.own(f.vip))
-	ask := newPinger(p, f)
+	client := newPinger(p, f)
 	answerBarely(p, f)
 	var c comparison
 	of := map[netip.Addr]*latency{f.kernel: &c.kernel, f.vip: &c.ours, f.vip2: &c.bare}
 	order := []netip.Addr{f.kernel, f.vip, f.vip2}
 	for _, a := range order {
-		ask.ping(a, patience)
+		client.ping(a, waitTimeout)
 	}
 	for range n {
 		next := time.Now()
 		for _, a := range order {
-			*of[a] = append(*of[a], ask.ping(a, patience))
+			*of[a] = append(*of[a], client.ping(a, waitTimeout))
 			next = next.Add(every)
 			time.Sleep(time.Until(next))
 		}
@@ -103,7 +103,7 @@ func answerBarely(p pair, f family) {
 	c := openFor(t, p.node, f.protocol, f.vip2)
 	claimed := &claim{address: f.vip2}
 	claimed.state.Store(uint32(announcing))
-	v := f.protocol.classify(&lookupTable{mac: own, claims: map[netip.Addr]*claim{f.vip2: claimed}}, p.station.question(f.vip2), nil)
+	v := f.protocol.classify(&lookupTable{mac: own, claims: map[netip.Addr]*claim{f.vip2: claimed}}, p.station.requestFrame(f.vip2), nil)
 	read, send := c.Reader(), c.Sender()
 	done := make(chan struct{})
 	go func() {
@@ -158,17 +158,17 @@ func TestRepliesWithStolenCPU(t *testing.T) {
 		t.Run(f.name, func(t *testing.T) {
 			p := newPair(t, f)
 			set(t, p.speaker, p.own(f.vip))
-			ask := newPinger(p, f)
-			ask.ping(f.vip, patience)
+			client := newPinger(p, f)
+			client.ping(f.vip, waitTimeout)
 			fits := false
 			for round := 0; round < 4 && !fits; round++ {
 				var took latency
 				for end := time.Now().Add(2 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-					took = append(took, ask.ping(f.vip, patience))
+					took = append(took, client.ping(f.vip, waitTimeout))
 				}
 				slices.Sort(took)
 				t.Logf("%d requests: %s", len(took), took)
-				if took[len(took)-1] >= patience {
+				if took[len(took)-1] >= waitTimeout {
 					t.Fatal("a request was not answered at all")
 				}
 				fits = took[len(took)-1] < 2*time.Second && took.percentile(99) <= 200*time.Millisecond

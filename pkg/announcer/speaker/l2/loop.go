@@ -68,7 +68,7 @@ func (s *Speaker) drainSightings() {
 func (s *Speaker) runDue(now time.Time) time.Time {
 	wake := s.expireConflicts(now)
 	for _, l := range s.links {
-		wake = earliest(wake, s.finishHandOvers(now, l))
+		wake = earliest(wake, s.finishHandovers(now, l))
 		for _, r := range l.responders() {
 			if err := s.reconcileSocket(now, l, r); err != nil {
 				s.log.Warn("interface setup failed, will retry", "link", l.Name, "err", err)
@@ -96,20 +96,20 @@ func (s *Speaker) notifyTaken(now time.Time) time.Time {
 		return s.notifyAt
 	}
 	s.notifyAt = time.Time{}
-	s.kick()
+	s.notify()
 	return time.Time{}
 }
 
-// finishHandOvers removes the claims on l whose handover has ended, and notifies the caller if
+// finishHandovers removes the claims on l whose handover has ended, and notifies the caller if
 // there were any. It returns when to call it again, or zero if no handover is left.
-func (s *Speaker) finishHandOvers(now time.Time, l *link) time.Time {
-	ended, wake := l.continueHandOvers(now)
+func (s *Speaker) finishHandovers(now time.Time, l *link) time.Time {
+	ended, wake := l.continueHandovers(now)
 	for _, c := range ended {
 		s.log.Debug("handed over", "address", c.address, "link", l.Name, "heard", c.in(released))
 		l.remove(now, c)
 	}
 	if len(ended) > 0 {
-		s.kick()
+		s.notify()
 	}
 	return wake
 }

@@ -39,7 +39,7 @@ func TestNewOwnerAdvertisesInRoundsAndThenRefreshes(t *testing.T) {
 	})
 }
 
-func TestHandOverAndConflictByNDP(t *testing.T) {
+func TestHandoverAndConflictByNDP(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip6, eth(1)))
 		b.after(time.Minute)
@@ -141,7 +141,7 @@ func TestManyGroupsTakeSeveralReporters(t *testing.T) {
 
 func TestGroupThatCannotBeJoinedIsReportedOnceAndTriedAgain(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		b.net.change(1, func(l *fakeLink) { l.deaf = errors.New("bad luck") })
+		b.net.change(1, func(l *fakeLink) { l.groupErr = errors.New("bad luck") })
 		err := b.s.Set(context.Background(), []plan.Announcement{own(vip6, eth(1))})
 		if want := "on eth1: join ff02::1:ff00:10: bad luck"; err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Set: %v, want %q", err, want)
@@ -156,7 +156,7 @@ func TestGroupThatCannotBeJoinedIsReportedOnceAndTriedAgain(t *testing.T) {
 		if b.log.Len() > 0 {
 			t.Errorf("reported again: %s", b.log)
 		}
-		b.net.change(1, func(l *fakeLink) { l.deaf = nil })
+		b.net.change(1, func(l *fakeLink) { l.groupErr = nil })
 		b.after(10 * time.Second)
 		if _, reported := b.net.groups(1); len(reported) != 1 {
 			t.Errorf("groups %v, want one", reported)

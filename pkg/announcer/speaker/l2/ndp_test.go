@@ -74,7 +74,7 @@ func seal(frame []byte) []byte {
 	return frame
 }
 
-func ndpCases() []judgeCase {
+func ndpCases() []classifyCase {
 	edit := func(f func(p *ndpPacket)) []byte {
 		p := solicits(vip6)
 		f(&p)
@@ -99,7 +99,7 @@ func ndpCases() []judgeCase {
 		return p.appendTo(nil)
 	}
 	noise := bytes.Repeat([]byte{0xa5}, 40)
-	return []judgeCase{
+	return []classifyCase{
 		{name: "multicast solicitation", frame: requestFor(vip6), reply: true},
 		{name: "unicast solicitation from a global address", frame: edit(func(p *ndpPacket) { p.dst, p.destIP = ourMAC, vip6 }), reply: true},
 		{name: "unicast solicitation from a link-local address", frame: edit(func(p *ndpPacket) {
@@ -160,9 +160,9 @@ func ndpCases() []judgeCase {
 	}
 }
 
-func TestJudgeNDP(t *testing.T) {
+func TestClassifyNDP(t *testing.T) {
 	for _, c := range ndpCases() {
-		t.Run(c.name, func(t *testing.T) { checkJudge(t, ndpProtocol{}, testTable6(), c) })
+		t.Run(c.name, func(t *testing.T) { checkClassify(t, ndpProtocol{}, testTable6(), c) })
 	}
 }
 
@@ -189,15 +189,15 @@ func TestGroupsOfAddresses(t *testing.T) {
 	}
 }
 
-// FuzzJudgeNDP compares our parsing of a frame with a third-party codec. We must reply only to
+// FuzzClassifyNDP compares our parsing of a frame with a third-party codec. We must reply only to
 // solicitations for our IPs, and never panic.
-func FuzzJudgeNDP(f *testing.F) {
+func FuzzClassifyNDP(f *testing.F) {
 	for _, c := range ndpCases() {
 		f.Add(c.frame, false)
 		f.Add(c.frame, true)
 	}
-	f.Fuzz(func(t *testing.T, frame []byte, mend bool) {
-		if mend && len(frame) >= optionsAt { // random input almost never has a valid checksum
+	f.Fuzz(func(t *testing.T, frame []byte, fixChecksum bool) {
+		if fixChecksum && len(frame) >= optionsAt { // random input almost never has a valid checksum
 			frame = bytes.Clone(frame)
 			frame[hopLimitAt] = hopLimit
 			if end := icmpAt + int(binary.BigEndian.Uint16(frame[payloadAt:])); end >= optionsAt && end <= len(frame) {

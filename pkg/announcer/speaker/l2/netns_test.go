@@ -16,9 +16,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// patience is how long a test on real sockets waits for an expected event. Only a failing test
+// waitTimeout is how long a test on real sockets waits for an expected event. Only a failing test
 // waits that long.
-const patience = 60 * time.Second
+const waitTimeout = 60 * time.Second
 
 // host is a host on which speakers run.
 type host struct{ *wire.Host }
@@ -97,9 +97,9 @@ func (h *host) eventually(what string, cond func() bool) {
 
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !cond(); time.Sleep(2 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); !cond(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("waited %s in vain for: %s", patience, what)
+			t.Fatalf("waited %s in vain for: %s", waitTimeout, what)
 		}
 	}
 }

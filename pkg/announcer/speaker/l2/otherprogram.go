@@ -33,7 +33,7 @@ func (c *claim) unclaimedBy(node string) bool {
 // a program other than node's announcer. announced is true for an unsolicited announcement.
 //
 // If the IP is configured on an interface of node, that is proof enough. Otherwise the
-// announcements must continue for handOverGrace, because an announcer's frames arrive before its
+// announcements must continue for handoverGrace, because an announcer's frames arrive before its
 // gossip.
 func (c *claim) noteNodeFrame(now time.Time, node string, announced bool) (otherProgram bool) {
 	switch {
@@ -49,7 +49,7 @@ func (c *claim) noteNodeFrame(now time.Time, node string, announced bool) (other
 		*u = unclaimedAnnouncements{node: node, first: now}
 	}
 	u.last = now
-	return now.Sub(u.first) >= handOverGrace
+	return now.Sub(u.first) >= handoverGrace
 }
 
 // gaveWayInError reports whether this node gave the IP up to node in an apparent split brain,
@@ -59,8 +59,8 @@ func (c *claim) noteNodeFrame(now time.Time, node string, announced bool) (other
 // Only the node that won counts. With kube-proxy in IPVS mode, the kernel of any node may respond
 // to probes.
 func (c *claim) gaveWayInError(now time.Time, node string) bool {
-	gaveWayToNode := c.doubt.gaveWay && c.doubt.winner == node
-	return gaveWayToNode && c.unclaimedBy(node) && now.Sub(c.doubt.gaveWayAt) >= handOverGrace
+	gaveWayToNode := c.probeState.gaveWay && c.probeState.winner == node
+	return gaveWayToNode && c.unclaimedBy(node) && now.Sub(c.probeState.gaveWayAt) >= handoverGrace
 }
 
 // handleOtherProgram reacts to a frame in which a program such as kube-vip on another node uses one
@@ -68,7 +68,7 @@ func (c *claim) gaveWayInError(now time.Time, node string) bool {
 // announcing, it overrides the program's announcement and records a conflict.
 func (s *Speaker) handleOtherProgram(now time.Time, by remoteHost, seen sighting) {
 	c := seen.claim
-	if c.doubt.holder.mac == by.mac {
+	if c.probeState.holder.mac == by.mac {
 		c.step(now, holderChanged)
 	}
 	if !c.in(announcing) {

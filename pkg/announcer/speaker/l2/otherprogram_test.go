@@ -11,12 +11,12 @@ import (
 
 func TestCorrectionsOfAnotherProgramAreRateLimited(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		a, hear := disputed(b)
+		a, receive := disputed(b)
 		a.ConfiguredOn = []string{"n2"}
 		b.set(a)
 		b.net.take(1)
 		for range 1000 {
-			hear()
+			receive()
 			b.after(10 * time.Millisecond)
 		}
 		if rounds := strings.Count(strings.Join(b.announced(1), ","), "reply"); rounds != 10 {
@@ -31,12 +31,12 @@ func TestCorrectionsOfAnotherProgramAreRateLimited(t *testing.T) {
 // The next owner's first announcements arrive while its digest still agrees.
 func TestAnnouncementAheadOfItsGossipIsNotCorrected(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		a, hear := disputed(b)
+		a, receive := disputed(b)
 		a.Agreement.Known = true
 		b.set(a)
 		b.net.take(1)
 		for range 4 {
-			hear()
+			receive()
 			b.after(100 * time.Millisecond)
 		}
 		if got := b.announced(1); len(got) != 0 {
@@ -71,13 +71,13 @@ func TestLoserOfASplitBrainStaysSilentWithIPVS(t *testing.T) {
 
 func TestLoserToADissenterStaysSilentWithIPVS(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		a, hear := disputed(b)
+		a, receive := disputed(b)
 		a.Peers = map[string]string{winnerMAC.String(): "n2", foreignMAC.String(): "n3"}
 		a.Dissenters = []string{"n2"}
 		b.set(a)
-		hear()
+		receive()
 		b.after(gossipDelay)
-		hear()
+		receive()
 		b.respondToProbes(time.Second, respondsForAll) // the kernel of n3 is faster than the announcer of n2
 		b.set(a)
 		if b.answers(1, vip) {
@@ -100,7 +100,7 @@ func TestRelayedAnnouncementIsNotFromAnotherProgram(t *testing.T) {
 		b.set(a)
 		for range 2 {
 			b.net.deliver(1, sentFrom(foreignMAC, announcementOf(vip, winnerMAC, request)))
-			b.after(handOverGrace)
+			b.after(handoverGrace)
 		}
 		if got := b.s.Conflicts(); len(got) != 1 || got[0].Cause != MemberAnnounces {
 			t.Errorf("conflicts %+v, want one with an announcer", got)

@@ -108,7 +108,7 @@ func (c *claim) noteRivalAnswer(now time.Time, p precedence) {
 		return
 	}
 	c.step(now, splitBrainLost)
-	c.doubt.redirectPending = true
+	c.probeState.redirectPending = true
 }
 
 // redirectClients sends one announcement that points clients to the MAC of the other announcer,
@@ -116,15 +116,15 @@ func (c *claim) noteRivalAnswer(now time.Time, p precedence) {
 // reason to send an announcement itself. Nothing is sent while gossip may still resolve the split
 // brain.
 func (c *claim) redirectClients(now time.Time, to remoteHost) {
-	if !c.doubt.redirectPending {
+	if !c.probeState.redirectPending {
 		return
 	}
 	// If gossip reaches the rival, the election may still decide otherwise.
-	gossipMayDecide := now.Sub(c.doubt.since) < redirectDelay || slices.Contains(c.want.Members, to.node)
+	gossipMayDecide := now.Sub(c.probeState.since) < redirectDelay || slices.Contains(c.want.Members, to.node)
 	if gossipMayDecide {
 		return
 	}
-	c.doubt.redirectPending = false
+	c.probeState.redirectPending = false
 	if err := c.link.sendAs(to.mac, c, request); err != nil {
 		c.link.errors++
 	}

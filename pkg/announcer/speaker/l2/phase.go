@@ -30,21 +30,21 @@ const (
 	probeInvalidated              // the interface came up, a reply was lost or a proxy check is running
 	reprobeDue                    // it is time to probe the holder again
 	holderChanged                 // the holder's conflict has expired, or it turns out to be a member or a proxy
-	doubtEnded                    // the reason to probe or to defer is gone
+	probingUnneeded               // the reason to probe or to defer is gone
 	splitBrainLost                // another member announces the IP too, and this node gives it up
 	lost                          // the plan names another owner
-	successorHeard                // a member has announced the IP, or replied to a probe for it
+	successorSeen                 // a member has announced the IP, or replied to a probe for it
 	regained                      // the plan names this node again
 	removed                       // the IP is no longer desired, or its handover is finished
 )
 
 // transition is one row of the state table.
 type transition struct {
-	from    []phase
-	on      event
-	inDoubt bool // the row applies only if the claim must probe
-	to      phase
-	then    func(*claim, time.Time) // runs in the new phase; may be nil
+	from        []phase
+	on          event
+	ifMustProbe bool // the row applies only if the claim must probe
+	to          phase
+	then        func(*claim, time.Time) // runs in the new phase; may be nil
 }
 
 var (
@@ -55,18 +55,18 @@ var (
 // transitions is the state table of a claim, which README.md shows. The first matching row applies.
 // An event without a row changes nothing.
 var transitions = []transition{
-	{from: anyPhase, on: started, inDoubt: true, to: probing, then: (*claim).startProbes},
+	{from: anyPhase, on: started, ifMustProbe: true, to: probing, then: (*claim).startProbes},
 	{from: anyPhase, on: started, to: announcing, then: (*claim).startAnnouncing},
 	{from: probePhases, on: unanswered, to: announcing, then: (*claim).takeUnanswered},
 	{from: probePhases, on: answered, to: deferred, then: (*claim).awaitReprobe},
 	{from: probePhases, on: probeInvalidated, to: probing, then: (*claim).startProbes},
 	{from: []phase{deferred}, on: reprobeDue, to: reprobing, then: (*claim).startReprobes},
 	{from: []phase{deferred, reprobing}, on: holderChanged, to: probing, then: (*claim).startProbes},
-	{from: []phase{probing, deferred, reprobing}, on: doubtEnded, to: announcing, then: (*claim).takeBack},
+	{from: []phase{probing, deferred, reprobing}, on: probingUnneeded, to: announcing, then: (*claim).takeBack},
 	{from: []phase{announcing}, on: splitBrainLost, to: probing, then: (*claim).giveWay},
 	{from: []phase{announcing, probing}, on: lost, to: yielding, then: (*claim).stopSending},
-	{from: []phase{yielding}, on: successorHeard, to: released},
-	{from: []phase{released}, on: regained, inDoubt: true, to: probing, then: (*claim).startProbes},
+	{from: []phase{yielding}, on: successorSeen, to: released},
+	{from: []phase{released}, on: regained, ifMustProbe: true, to: probing, then: (*claim).startProbes},
 	{from: []phase{yielding, released}, on: regained, to: announcing, then: (*claim).takeBack},
 	{from: anyPhase, on: removed, to: dropped, then: (*claim).stopSending},
 }
@@ -81,7 +81,7 @@ func (c *claim) step(now time.Time, e event) bool {
 		if t.on != e || !slices.Contains(t.from, from) {
 			continue
 		}
-		if t.inDoubt && !c.mustProbe() {
+		if t.ifMustProbe && !c.mustProbe() {
 			continue
 		}
 		c.state.Store(uint32(t.to))

@@ -20,10 +20,10 @@ var (
 		probeInvalidated: "Interface comes up, a reply is lost, or a proxy check is running",
 		reprobeDue:       "Up to 5 s pass",
 		holderChanged:    "Holder's conflict expires, or it turns out to be a member, a proxy or another program",
-		doubtEnded:       "The reason to probe or defer ends",
+		probingUnneeded:  "The reason to probe or defer ends",
 		splitBrainLost:   "Another member wins a split brain",
 		lost:             "Plan names another owner",
-		successorHeard:   "A member announces, or replies to a probe",
+		successorSeen:    "A member announces, or replies to a probe",
 		regained:         "Plan names this node again",
 		removed:          "IP is removed, or handover ends",
 	}
@@ -40,7 +40,7 @@ func TestTransitionTableInTheReadmeIsCurrent(t *testing.T) {
 			from = []string{"any"}
 		}
 		on := eventNames[row.on]
-		if row.inDoubt {
+		if row.ifMustProbe {
 			on += ", and the claim must probe"
 		}
 		rows = append(rows, []string{strings.Join(from, ", "), on, phaseNames[row.to]})
@@ -59,7 +59,7 @@ func TestTransitionsHaveNoDeadRow(t *testing.T) {
 			if taken[cell{from, row.on}] {
 				t.Errorf("%s, %q: an earlier row always applies", phaseNames[from], eventNames[row.on])
 			}
-			taken[cell{from, row.on}] = !row.inDoubt
+			taken[cell{from, row.on}] = !row.ifMustProbe
 		}
 		reached[row.to] = true
 	}

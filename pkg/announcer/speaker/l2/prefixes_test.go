@@ -39,7 +39,7 @@ func TestCover(t *testing.T) {
 
 // For any addresses, the prefixes are few and disjoint, they contain every address, and their
 // filter accepts every address.
-func TestCoverHoldsEveryAddress(t *testing.T) {
+func TestCoverContainsEveryAddress(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 300 {
 		v6 := r.IntN(2) == 0
@@ -62,14 +62,14 @@ func TestCoverHoldsEveryAddress(t *testing.T) {
 			}
 		}
 		for _, a := range addresses {
-			held := 0
+			matches := 0
 			for _, p := range prefixes {
 				if p.Contains(a) {
-					held++
+					matches++
 				}
 			}
-			if held != 1 {
-				t.Fatalf("%s is in %d of %v", a, held, prefixes)
+			if matches != 1 {
+				t.Fatalf("%s is in %d of %v", a, matches, prefixes)
 			}
 		}
 	}
@@ -120,7 +120,7 @@ func TestFilterIsExactlyItsPrefixes(t *testing.T) {
 			for _, p := range prefixes {
 				want = want || p.Contains(a)
 			}
-			q := asks(a)
+			q := arpRequestFor(a)
 			q.senderIP = netip.IPv4Unspecified()
 			for _, p := range prefixes {
 				want = want || p.Contains(q.senderIP)

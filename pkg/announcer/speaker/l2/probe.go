@@ -27,8 +27,8 @@ const (
 	minNodeReprobeDelay = 250 * time.Millisecond
 )
 
-// doubt records why a claim must probe before it announces, and the results of its probes.
-type doubt struct {
+// probeState records why a claim must probe before it announces, and the results of its probes.
+type probeState struct {
 	// first is set if no node has announced the address before.
 	first bool
 
@@ -86,11 +86,11 @@ func (c *claim) mustProbe() bool { return c.defersToAnyone() || c.refuses() || c
 
 // defersToAnyone reports whether the claim leaves the IP to any host that replies to a probe, even
 // a cluster node. It does if its Action requires probing first, or after it has lost a split brain.
-func (c *claim) defersToAnyone() bool { return c.want.Action.ProbesFirst() || c.doubt.gaveWay }
+func (c *claim) defersToAnyone() bool { return c.want.Action.ProbesFirst() || c.probeState.gaveWay }
 
 // refuses reports whether the claim leaves the IP to any host outside the cluster that replies to a
 // probe, because the IP is new and conflictDetection is set to refuse.
-func (c *claim) refuses() bool { return c.doubt.first && c.detection() == config.ConflictRefuse }
+func (c *claim) refuses() bool { return c.probeState.first && c.detection() == config.ConflictRefuse }
 
 // neverAnnounced reports whether the controller has marked the IP as never announced by any node,
 // and this claim has not announced it either.
@@ -114,20 +114,20 @@ func (c *claim) defersTo(by remoteHost) bool {
 	return by.node == "" && (c.refuses() || spared)
 }
 
-// doubtIsOver reports whether a claim that is probing, or has left its IP to another host, no
+// mayStopProbing reports whether a claim that is probing, or has left its IP to another host, no
 // longer has a reason to, and so may announce now.
-func (c *claim) doubtIsOver() bool {
+func (c *claim) mayStopProbing() bool {
 	if c.in(probing) {
 		return !c.mustProbe()
 	}
-	return c.in(deferred, reprobing) && !c.defersTo(c.doubt.holder)
+	return c.in(deferred, reprobing) && !c.defersTo(c.probeState.holder)
 }
 
 // holderReturned reports whether the node to which the claim has left its IP is a gossip member
 // now, but was not in the previous desired state. That node may now hand the IP over, so the claim
 // should probe again immediately.
 func (c *claim) holderReturned(previous plan.Announcement) bool {
-	node := c.doubt.holder.node
+	node := c.probeState.holder.node
 	if node == "" || !previous.Action.ProbesFirst() {
 		return false
 	}
@@ -138,32 +138,32 @@ func (c *claim) holderReturned(previous plan.Announcement) bool {
 // attempt for now.
 func (c *claim) startProbes(now time.Time) {
 	c.answerLost.Store(false)
-	c.doubt.roleUnknown = false
-	c.doubt.probes = 0
-	c.doubt.holder = remoteHost{}
-	c.doubt.since = now
+	c.probeState.roleUnknown = false
+	c.probeState.probes = 0
+	c.probeState.holder = remoteHost{}
+	c.probeState.since = now
 	c.next = firstProbe
 	c.schedule(now)
 }
 
 // startReprobes resets the probe count, so that the probe that is due begins a new attempt.
-func (c *claim) startReprobes(time.Time) { c.doubt.probes = 0 }
+func (c *claim) startReprobes(time.Time) { c.probeState.probes = 0 }
 
 // probeSent is called after a probe was sent for an IP that is not announced yet. It schedules the
 // next probe or, after the last one, the timeout for replies.
 func (c *claim) probeSent(now time.Time) {
-	c.doubt.probes++
+	c.probeState.probes++
 	repeats := c.defersToAnyone() || c.sparesHosts()
 	switch {
 	case c.in(deferred):
 		// The IP is withheld because of a conflict. Its probes only keep the conflict from
 		// expiring.
 		c.awaitReprobe(now)
-	case repeats && c.doubt.probes < probeCount:
+	case repeats && c.probeState.probes < probeCount:
 		c.schedule(now.Add(probeInterval))
 	default:
 		// That was the last probe. The timeout counts from the first one.
-		sinceFirstProbe := time.Duration(c.doubt.probes-1) * probeInterval
+		sinceFirstProbe := time.Duration(c.probeState.probes-1) * probeInterval
 		c.next = firstRound
 		c.schedule(now.Add(probeTimeout - sinceFirstProbe))
 	}
@@ -174,7 +174,7 @@ func (c *claim) probeSent(now time.Time) {
 // probing again. timerFired reports whether the claim has taken the IP.
 func (c *claim) timerFired(now time.Time) (taken bool) {
 	probesTimedOut := c.in(probePhases...) && c.next != firstProbe
-	inconclusive := c.answerLost.Load() || c.doubt.roleUnknown
+	inconclusive := c.answerLost.Load() || c.probeState.roleUnknown
 	switch {
 	case probesTimedOut && inconclusive:
 		c.step(now, probeInvalidated)
@@ -189,7 +189,7 @@ func (c *claim) timerFired(now time.Time) (taken bool) {
 // takeUnanswered takes the IP after its probes got no reply. It skips the initial announcements if
 // clients already have the right MAC, and no other host can have changed their caches.
 func (c *claim) takeUnanswered(now time.Time) {
-	otherHostHadIt := c.doubt.gaveWay || c.doubt.holder != (remoteHost{})
+	otherHostHadIt := c.probeState.gaveWay || c.probeState.holder != (remoteHost{})
 	if c.want.Known && !otherHostHadIt {
 		c.next = c.sequence.check()
 	}
@@ -199,10 +199,10 @@ func (c *claim) takeUnanswered(now time.Time) {
 // deferTo leaves the IP to a host that has replied to a probe. It reports whether that host differs
 // from the host recorded before.
 func (c *claim) deferTo(now time.Time, to remoteHost) (isNew bool) {
-	isNew = c.doubt.holder != to
+	isNew = c.probeState.holder != to
 	if isNew {
-		c.doubt.holder = to
-		c.doubt.since = now
+		c.probeState.holder = to
+		c.probeState.since = now
 	}
 	c.step(now, answered)
 	return isNew
@@ -213,10 +213,10 @@ func (c *claim) deferTo(now time.Time, to remoteHost) (isNew bool) {
 // periodic announcements.
 func (c *claim) awaitReprobe(now time.Time) {
 	// Waiting as long as the holder has had the address so far doubles the pause.
-	doubled := max(now.Sub(c.doubt.since), minNodeReprobeDelay)
+	doubled := max(now.Sub(c.probeState.since), minNodeReprobeDelay)
 	wait := c.refreshInterval()
 	switch {
-	case c.defersToAnyone() && c.doubt.holder.node != "":
+	case c.defersToAnyone() && c.probeState.holder.node != "":
 		wait = min(doubled, reprobePause)
 	case c.defersToAnyone():
 		wait = reprobePause

@@ -14,8 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// doubted returns a with the action ProbeThenAnswer, as when the old owner, n2, may still be alive.
-func doubted(a plan.Announcement) plan.Announcement {
+// probeFirst returns a with the action ProbeThenAnswer, as when the old owner, n2, may still be alive.
+func probeFirst(a plan.Announcement) plan.Announcement {
 	a = a.With(plan.ProbeThenAnswer)
 	a.Peers = map[string]string{winnerMAC.String(): "n2"}
 	return a
@@ -37,7 +37,7 @@ func answerTo(a plan.Announcement, by mac) []byte {
 
 func TestClaimInDoubtProbesThreeTimesBeforeItAnnounces(t *testing.T) {
 	for _, detection := range []config.ConflictDetection{"off", "warn", "refuse"} {
-		for _, a := range []plan.Announcement{doubted(own(vip, eth(1))), doubted(own(vip6, eth(1)))} {
+		for _, a := range []plan.Announcement{probeFirst(own(vip, eth(1))), probeFirst(own(vip6, eth(1)))} {
 			inBubble(t, func(b *bench) {
 				a.Layer2.ConflictDetection = detection
 				b.set(a)
@@ -72,25 +72,25 @@ func TestClaimInDoubtProbesThreeTimesBeforeItAnnounces(t *testing.T) {
 }
 
 // The caller is notified when probed IPs are taken. With many IPs, the notifications are batched.
-func TestUnansweredProbesKickTheCaller(t *testing.T) {
+func TestUnansweredProbesNotifyTheCaller(t *testing.T) {
 	for _, n := range []int{1, 2000} {
 		inBubble(t, func(b *bench) {
 			var all []plan.Announcement
 			for _, a := range addressesFrom(vip, n) {
-				all = append(all, doubted(own(a, eth(1))))
+				all = append(all, probeFirst(own(a, eth(1))))
 			}
 			b.set(all...)
 			if got := b.s.Answering(); len(got) > 0 {
 				t.Fatalf("answers for %d addresses before it has asked", len(got))
 			}
-			if n := b.kicked(); n > 0 {
+			if n := b.notified(); n > 0 {
 				t.Errorf("told %d times of nothing", n)
 			}
 			var told int
 			var seen []plan.Announcement
 			for range 600 {
 				b.after(50 * time.Millisecond)
-				if k := b.kicked(); k > 0 {
+				if k := b.notified(); k > 0 {
 					told += k
 					seen = b.s.Answering()
 				}
@@ -102,7 +102,7 @@ func TestUnansweredProbesKickTheCaller(t *testing.T) {
 				t.Errorf("told %d times of %d addresses, want %d at most", told, n, most)
 			}
 			b.after(time.Minute)
-			if k := b.kicked(); k > 0 {
+			if k := b.notified(); k > 0 {
 				t.Errorf("told %d times at rest", k)
 			}
 		})
@@ -112,7 +112,7 @@ func TestUnansweredProbesKickTheCaller(t *testing.T) {
 // The other host stops responding just after it has replied to a probe.
 func TestWithheldAddressIsTakenWithinFiveSecondsOfTheLastAnswer(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		a := doubted(own(vip, eth(1)))
+		a := probeFirst(own(vip, eth(1)))
 		b.set(a)
 		b.net.deliver(1, answerTo(a, mac{2, 0, 0, 0, 0, 0x77}))
 		if b.after(4 * time.Second); b.answers(1, vip) {
@@ -143,7 +143,7 @@ func (b *bench) answerProbes(a plan.Announcement, by mac, long time.Duration) (s
 
 func TestAddressIsTakenSoonWhenTheNodeThatAnsweredHandsOver(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		a := doubted(own(vip, eth(1)))
+		a := probeFirst(own(vip, eth(1)))
 		b.set(a)
 		b.answerProbes(a, winnerMAC, 100*time.Millisecond)
 		b.after(500 * time.Millisecond)
@@ -155,7 +155,7 @@ func TestAddressIsTakenSoonWhenTheNodeThatAnsweredHandsOver(t *testing.T) {
 
 func TestClaimInDoubtDefersToAHostThatAnswers(t *testing.T) {
 	for _, by := range []remoteHost{{mac: winnerMAC, node: "n2"}, {mac: foreignMAC}} {
-		for _, a := range []plan.Announcement{doubted(own(vip, eth(1))), doubted(own(vip6, eth(1)))} {
+		for _, a := range []plan.Announcement{probeFirst(own(vip, eth(1))), probeFirst(own(vip6, eth(1)))} {
 			inBubble(t, func(b *bench) {
 				b.set(a)
 				since := time.Now()
@@ -176,7 +176,7 @@ func TestClaimInDoubtDefersToAHostThatAnswers(t *testing.T) {
 				if n := len(questions); n < 115 || n > 130 {
 					t.Errorf("asked %d times in ten minutes, want once in 5 s", n)
 				}
-				if n := b.kicked(); n != 1 {
+				if n := b.notified(); n != 1 {
 					t.Errorf("kicked %d times, want once", n)
 				}
 				if n := strings.Count(b.log.String(), "\n"); n != 1 {
@@ -195,7 +195,7 @@ func TestClaimInDoubtDefersToAHostThatAnswers(t *testing.T) {
 // The replies to thousands of probes may overflow the sighting queue.
 func TestAnswerThatTheLoopHasMissedPreventsAClaim(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		b.set(doubted(own(vip, eth(1))))
+		b.set(probeFirst(own(vip, eth(1))))
 		b.after(150 * time.Millisecond)
 		room := b.s.sightings
 		must(t, b.s.inLoop(context.Background(), func() {
@@ -220,7 +220,7 @@ func TestAnswerThatTheLoopHasMissedPreventsAClaim(t *testing.T) {
 func TestDoubtThatEndsClaimsAtOnce(t *testing.T) {
 	for _, answered := range []bool{false, true} {
 		inBubble(t, func(b *bench) {
-			a := doubted(own(vip, eth(1)))
+			a := probeFirst(own(vip, eth(1)))
 			b.set(a)
 			if answered {
 				b.net.deliver(1, answerTo(a, winnerMAC))
@@ -247,14 +247,14 @@ func TestOwnerInDoubtSendsNoProbes(t *testing.T) {
 		b.set(own(vip, eth(1)))
 		b.after(40 * time.Second)
 		b.net.take(1)
-		b.set(doubted(own(vip, eth(1))))
+		b.set(probeFirst(own(vip, eth(1))))
 		b.after(10 * time.Second)
 		if !b.answers(1, vip) || len(b.announced(1)) != 0 {
 			t.Error("the owner does not just go on")
 		}
 		// It does not probe either when it regains an IP during the handover.
 		b.set(yielded(own(vip, eth(1))))
-		b.set(doubted(own(vip, eth(1))))
+		b.set(probeFirst(own(vip, eth(1))))
 		if !b.answers(1, vip) {
 			t.Error("silent after a hand-over that did not take place")
 		}
@@ -265,7 +265,7 @@ func TestOwnerInDoubtSendsNoProbes(t *testing.T) {
 // probes.
 func TestDoubtAndRefusal(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		a := doubted(own(vip, eth(1)))
+		a := probeFirst(own(vip, eth(1)))
 		a.First = true
 		a.Layer2.ConflictDetection = config.ConflictRefuse
 		b.set(a)
@@ -293,16 +293,16 @@ func TestProbesRestartWhenTheLinkComesUp(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		down := eth(1)
 		down.Up = false
-		b.set(doubted(own(vip, eth(1))))
+		b.set(probeFirst(own(vip, eth(1))))
 		b.after(120 * time.Millisecond)
-		b.set(doubted(own(vip, down)))
+		b.set(probeFirst(own(vip, down)))
 		b.after(time.Minute)
 		if got := b.s.Answering(); len(got) != 0 {
 			t.Errorf("answering %v", got)
 		}
 		b.net.take(1)
 		b.start = time.Now()
-		b.set(doubted(own(vip, eth(1))))
+		b.set(probeFirst(own(vip, eth(1))))
 		b.after(210 * time.Millisecond)
 		got := b.announced(1)
 		if len(got) < 4 || got[2] != "100ms probe 192.0.2.10" || got[3] != "200ms request 192.0.2.10" {
@@ -313,7 +313,7 @@ func TestProbesRestartWhenTheLinkComesUp(t *testing.T) {
 
 func TestWithheldAddressesAreWithdrawnLikeOthers(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		b.set(doubted(own(vip, eth(1))), doubted(own(vip2, eth(1))))
+		b.set(probeFirst(own(vip, eth(1))), probeFirst(own(vip2, eth(1))))
 		b.net.deliver(1, answerTo(own(vip), winnerMAC))
 		synctest.Wait()
 		if withheld, answered := b.s.Withheld(), b.s.Answering(); len(withheld) != 2 || len(answered) != 0 {
@@ -364,7 +364,7 @@ func TestOwnerRepeatsOnceAfterAMemberHasAnnounced(t *testing.T) {
 	})
 }
 
-func TestForeignAnnouncementEndsNoHandOver(t *testing.T) {
+func TestForeignAnnouncementEndsNoHandover(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip, eth(1)))
 		b.after(time.Minute)
@@ -422,12 +422,12 @@ func announces(a plan.Announcement, by mac) []byte { return announcementOf(a.Add
 
 // 400 IPs are announced within the promised takeover time, even if they must be probed first.
 func TestFourHundredAddressesAreTakenOverInTime(t *testing.T) {
-	for _, ask := range []bool{false, true} {
+	for _, probesFirst := range []bool{false, true} {
 		inBubble(t, func(b *bench) {
 			var want []plan.Announcement
 			for _, a := range addressesFrom(addr("198.18.0.0"), 400) {
 				an := own(a, eth(1))
-				if ask {
+				if probesFirst {
 					an = an.With(plan.ProbeThenAnswer)
 				}
 				want = append(want, an)
@@ -444,7 +444,7 @@ func TestFourHundredAddressesAreTakenOverInTime(t *testing.T) {
 				}
 			}
 			limit := 410 * time.Millisecond
-			if ask {
+			if probesFirst {
 				limit = 1700 * time.Millisecond // three probes per IP, at the same rate
 			}
 			last := time.Duration(0)
@@ -452,7 +452,7 @@ func TestFourHundredAddressesAreTakenOverInTime(t *testing.T) {
 				last = max(last, at)
 			}
 			if len(first) != 400 || last > limit {
-				t.Errorf("ask %v: %d announced, the last after %s, want 400 within %s", ask, len(first), last, limit)
+				t.Errorf("ask %v: %d announced, the last after %s, want 400 within %s", probesFirst, len(first), last, limit)
 			}
 		})
 	}

@@ -48,9 +48,9 @@ type ProxyControls struct {
 type hostRole uint8
 
 const (
-	roleMachine hostRole = iota // the host uses the address
-	roleProxy                   // the host responds for addresses that it does not use
-	roleUnknown                 // a proxy check is running, or has failed
+	roleRealHost hostRole = iota // the host uses the address
+	roleProxy                    // the host responds for addresses that it does not use
+	roleUnknown                  // a proxy check is running, or has failed
 )
 
 // proxyCheck is the check of one host on one interface. The loop owns role and finishedAt. The
@@ -80,7 +80,7 @@ func (s *Speaker) roleOf(now time.Time, seen sighting) hostRole {
 	presumedProxy := !inSubnet || s.mayProxy(seen.by.String())
 	switch {
 	case !presumedProxy:
-		return roleMachine
+		return roleRealHost
 	case seen.proxied:
 		return roleProxy
 	}
@@ -136,14 +136,14 @@ func (s *Speaker) finishProxyCheck(now time.Time, p *proxyCheck, role hostRole) 
 		return
 	}
 	for _, c := range l.responder(p.controls.Range.From()).sorted() {
-		if c.sparesHosts() && !c.refuses() && p.covers(c, c.doubt.holder.mac) {
+		if c.sparesHosts() && !c.refuses() && p.covers(c, c.probeState.holder.mac) {
 			c.step(now, holderChanged)
 		}
 	}
 }
 
 // run probes for the control addresses on a separate socket. It returns roleProxy if the host
-// responds for all of them or for the cluster IP, and roleMachine otherwise. It returns roleUnknown
+// responds for all of them or for the cluster IP, and roleRealHost otherwise. It returns roleUnknown
 // after an error, or when quit is closed.
 func (p *proxyCheck) run(sockets Sockets, protocol protocol, stats *familyStats, quit <-chan struct{}) (hostRole, error) {
 	remaining := slices.Clone(p.controls.Addresses)
@@ -197,7 +197,7 @@ func (p *proxyCheck) run(sockets Sockets, protocol protocol, stats *familyStats,
 			}
 		}
 	}
-	return roleMachine, nil
+	return roleRealHost, nil
 }
 
 // readResponses reads ARP or NDP replies from conn, and sends each IP for which the checked host

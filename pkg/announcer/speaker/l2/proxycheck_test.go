@@ -122,12 +122,12 @@ func TestProxyCheckThatFailsDecidesNothing(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.checkProxies()
 		b.set(marked(vip))
-		b.net.change(1, func(l *fakeLink) { l.fail = errors.New("too many open files") })
+		b.net.change(1, func(l *fakeLink) { l.openErr = errors.New("too many open files") })
 		b.respondToProbes(5*time.Second, respondsForAll)
 		if b.answers(1, vip) || len(b.s.Conflicts()) > 0 || !strings.Contains(b.log.String(), "too many open files") {
 			t.Errorf("conflicts %+v, log %s", b.s.Conflicts(), b.log)
 		}
-		b.net.change(1, func(l *fakeLink) { l.fail = nil })
+		b.net.change(1, func(l *fakeLink) { l.openErr = nil })
 		b.respondToProbes(proxyResultTTL, respondsForAll)
 		if !b.answers(1, vip) {
 			t.Error("the check is not repeated")

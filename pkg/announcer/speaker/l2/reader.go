@@ -74,8 +74,8 @@ func (r *reader) run() {
 			r.handle(frame[:n], buf, send)
 			continue
 		}
-		goesOn := r.backOff(pause)
-		if !goesOn {
+		continues := r.backOff(pause)
+		if !continues {
 			return
 		}
 		pause = min(2*pause, maxReadPause)

@@ -20,11 +20,11 @@ func TestConflictEndsWhenTheHostTurnsOutToBeOurs(t *testing.T) {
 					b.net.deliver(1, announcementOf(vip, by, request))
 				}
 				b.after(100 * time.Millisecond)
-				if got := b.s.Conflicts(); len(got) != 2 || b.kicked() == 0 {
+				if got := b.s.Conflicts(); len(got) != 2 || b.notified() == 0 {
 					t.Fatalf("conflicts %+v, want two", got)
 				}
 				next(b)
-				if got := b.s.Conflicts(); len(got) != 1 || got[0].MAC != winnerMAC.String() || b.kicked() != 1 {
+				if got := b.s.Conflicts(); len(got) != 1 || got[0].MAC != winnerMAC.String() || b.notified() != 1 {
 					t.Errorf("conflicts %+v, want only the other station, and a kick", got)
 				}
 			})

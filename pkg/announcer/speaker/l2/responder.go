@@ -154,7 +154,7 @@ func (r *responder) stop() {
 // sync updates the socket's BPF filter and the reader's lookup table to match the claims. The
 // filter comes first, so that it accepts every IP in the table. If the filter cannot be set, the
 // socket is scheduled for replacement. The last parameter lists all MACs of this node.
-func (r *responder) sync(now time.Time, l *link, owns []mac) error {
+func (r *responder) sync(now time.Time, l *link, nodeMACs []mac) error {
 	if !r.isOpen() {
 		return nil
 	}
@@ -172,7 +172,7 @@ func (r *responder) sync(now time.Time, l *link, owns []mac) error {
 		}
 		r.prefixes = prefixes
 	}
-	r.publish(l.mac, owns)
+	r.publish(l.mac, nodeMACs)
 	return nil
 }
 
@@ -205,8 +205,8 @@ func (r *responder) wantedGroups() []netip.Addr {
 
 // publish atomically replaces the reader's lookup table with the current claims, the interface's
 // MAC own, and the list of all MACs of this node.
-func (r *responder) publish(own mac, owns []mac) {
-	r.table.Store(&lookupTable{mac: own, ownMACs: owns, claims: maps.Clone(r.claims)})
+func (r *responder) publish(own mac, nodeMACs []mac) {
+	r.table.Store(&lookupTable{mac: own, ownMACs: nodeMACs, claims: maps.Clone(r.claims)})
 	r.changed = false
 }
 

@@ -115,7 +115,7 @@ func (s *Speaker) withdraw(now time.Time, targets map[int]*linkTarget) {
 // adopt creates or updates the state of each interface in targets, and the claim for each of its
 // IPs.
 func (s *Speaker) adopt(now time.Time, targets map[int]*linkTarget) {
-	owns := ownMACs(targets)
+	nodeMACs := ownMACs(targets)
 	for index, w := range targets {
 		l := s.links[index]
 		if l == nil {
@@ -128,10 +128,10 @@ func (s *Speaker) adopt(now time.Time, targets map[int]*linkTarget) {
 			l.adopt(now, address, a)
 		}
 		for _, r := range l.responders() {
-			r.changed = r.changed || !slices.Equal(owns, s.ownMACs)
+			r.changed = r.changed || !slices.Equal(nodeMACs, s.ownMACs)
 		}
 	}
-	s.ownMACs = owns
+	s.ownMACs = nodeMACs
 }
 
 // adopt creates or updates the claim for address on this interface. It ignores the action Yield,

@@ -43,7 +43,7 @@ type Options struct {
 type Speaker struct {
 	self     string // this node
 	log      *slog.Logger
-	kick     func()
+	notify   func()
 	nodeOf   func(mac string) string
 	mayProxy func(mac string) bool
 	sockets  Sockets
@@ -80,7 +80,7 @@ const sightingQueueSize = 256
 // New starts a Speaker that announces nothing yet. The caller must close it.
 func New(o Options) *Speaker {
 	s := &Speaker{
-		self: o.Node, log: o.Log, kick: o.Kick, nodeOf: o.NodeOf, mayProxy: o.MayProxy, sockets: o.Sockets,
+		self: o.Node, log: o.Log, notify: o.Kick, nodeOf: o.NodeOf, mayProxy: o.MayProxy, sockets: o.Sockets,
 		proxyControls: o.ProxyControls,
 
 		calls:     make(chan func()),
@@ -95,8 +95,8 @@ func New(o Options) *Speaker {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
-	if s.kick == nil {
-		s.kick = func() {}
+	if s.notify == nil {
+		s.notify = func() {}
 	}
 	if s.nodeOf == nil {
 		s.nodeOf = func(string) string { return "" }

@@ -167,7 +167,7 @@ func TestUnreportedLinkFlapRepeatsTheAnnouncements(t *testing.T) {
 		// The interface goes down: reading fails, and no new socket can be opened.
 		var old *fakeConn
 		b.net.change(1, func(l *fakeLink) {
-			l.fail = syscall.ENETDOWN
+			l.openErr = syscall.ENETDOWN
 			old = l.conns[0]
 			old.errs <- syscall.ENETDOWN
 		})
@@ -175,7 +175,7 @@ func TestUnreportedLinkFlapRepeatsTheAnnouncements(t *testing.T) {
 		if !b.answers(1, vip) {
 			t.Error("the old socket, which lives again with its link, is not used")
 		}
-		b.net.change(1, func(l *fakeLink) { l.fail = nil })
+		b.net.change(1, func(l *fakeLink) { l.openErr = nil })
 		b.after(40 * time.Second)
 		if n := b.net.sockets(1); n != 1 {
 			t.Fatalf("%d sockets, want 1", n)
@@ -203,7 +203,7 @@ func TestNewMACIsAnswered(t *testing.T) {
 		changed := eth(1)
 		changed.MAC = winnerMAC.String()
 		b.set(own(vip, changed))
-		if replies := b.ask(1, vip); len(replies) != 1 || replies[0] != winnerMAC {
+		if replies := b.resolve(1, vip); len(replies) != 1 || replies[0] != winnerMAC {
 			t.Errorf("answered by %v, want one reply from %s", replies, winnerMAC)
 		}
 		if got := b.announced(1); len(got) < 2 || got[0] != "0s request 192.0.2.10" {
@@ -256,7 +256,7 @@ func TestEveryAddressIsAnnouncedOnceBeforeAnyTwice(t *testing.T) {
 
 func TestFailingLinkIsReportedOnceAndStopsNoOther(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		b.net.change(1, func(l *fakeLink) { l.fail = errors.New("bad luck") })
+		b.net.change(1, func(l *fakeLink) { l.openErr = errors.New("bad luck") })
 		err := b.s.Set(context.Background(), []plan.Announcement{own(vip, eth(1), eth(2))})
 		if err == nil || err.Error() != "open ARP socket on eth1: bad luck" {
 			t.Errorf("Set: %v", err)
@@ -282,7 +282,7 @@ func TestFailingLinkIsReportedOnceAndStopsNoOther(t *testing.T) {
 			t.Errorf("stats (-want +got):\n%s", diff)
 		}
 
-		b.net.change(1, func(l *fakeLink) { l.fail = nil })
+		b.net.change(1, func(l *fakeLink) { l.openErr = nil })
 		b.start = time.Now()
 		b.after(6 * time.Second)
 		if !b.answers(1, vip) {
@@ -325,7 +325,7 @@ func TestReaderSurvivesErrors(t *testing.T) {
 
 func TestFramesThatCannotBeSentAreSentLater(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		b.net.change(1, func(l *fakeLink) { l.jam = syscall.ENOBUFS })
+		b.net.change(1, func(l *fakeLink) { l.sendErr = syscall.ENOBUFS })
 		b.set(own(vip, eth(1)), own(vip2, eth(2)))
 		b.after(10 * time.Second)
 		if got := b.announced(2); len(got) != 13 {
@@ -334,7 +334,7 @@ func TestFramesThatCannotBeSentAreSentLater(t *testing.T) {
 		if n := b.s.Stats().ARP.Unsent; n < 10 || n > 20 {
 			t.Errorf("tried %d times in 10 s, want about once a second", n)
 		}
-		b.net.change(1, func(l *fakeLink) { l.jam = nil })
+		b.net.change(1, func(l *fakeLink) { l.sendErr = nil })
 		b.after(7 * time.Second)
 		if got := b.announced(1); len(got) != 13 {
 			t.Errorf("sent %d frames, want 13: %q", len(got), got)

@@ -46,7 +46,7 @@ const (
 // Each time is zero until its event has happened.
 type splitBrain struct {
 	since      time.Time // the first announcement of a member in the latest split brain
-	lastHeard  time.Time // the latest announcement of a member
+	lastSeen   time.Time // the latest announcement of a member
 	repeatedAt time.Time // when the round of repeatRound was sent, or is due
 	defendedAt time.Time // when this node last defended the address in a conflict
 
@@ -59,10 +59,10 @@ type splitBrain struct {
 // described at the top of this file.
 func (c *claim) noteMemberAnnouncement(now time.Time, node string, p precedence) (givesWay bool) {
 	split := &c.splitBrain
-	if now.Sub(split.lastHeard) > splitBrainTimeout {
+	if now.Sub(split.lastSeen) > splitBrainTimeout {
 		split.since = now
 	}
-	split.lastHeard = now
+	split.lastSeen = now
 
 	// Just after a takeover, the gossip may not have reached the former owner yet.
 	ownedFor := now.Sub(c.takenAt)
@@ -94,10 +94,10 @@ func (c *claim) noteMemberAnnouncement(now time.Time, node string, p precedence)
 	// A member that gossips with this node, and takes an address that this node has long had, has
 	// most likely read a change in the API server.
 	lasted := now.Sub(split.since)
-	hadAddressBefore := split.since.Sub(c.takenAt) > handOverTimeout
+	hadAddressBefore := split.since.Sub(c.takenAt) > handoverTimeout
 	dissenterPersists := slices.Contains(c.want.Dissenters, node) && lasted >= gossipDelay
 	if dissenterPersists && hadAddressBefore {
-		c.doubt.toDissenter = true
+		c.probeState.toDissenter = true
 		return true
 	}
 
@@ -117,8 +117,8 @@ func (c *claim) noteMemberAnnouncement(now time.Time, node string, p precedence)
 // IP to any host that replies. It takes the IP back if none does, because both sides may have given
 // it up.
 func (c *claim) giveWay(now time.Time) {
-	c.doubt.gaveWay = true
-	c.doubt.gaveWayAt = now
+	c.probeState.gaveWay = true
+	c.probeState.gaveWayAt = now
 	c.startProbes(now)
 }
 
@@ -126,7 +126,7 @@ func (c *claim) giveWay(now time.Time) {
 // nodes. It is called when a member has rejoined the gossip, so that the election decides again. A
 // split brain that persists is detected again within seconds.
 func (c *claim) endSplitBrain() {
-	c.doubt.gaveWay = false
+	c.probeState.gaveWay = false
 	c.splitBrain.repeatedAt = time.Time{}
 	maps.DeleteFunc(c.contenders, func(_ mac, v *contender) bool { return v.announces() })
 }
@@ -144,7 +144,7 @@ func (c *claim) announceAfterMember(now time.Time, node string) {
 	}
 
 	// The other node may be a former owner, so wait until its handover has ended.
-	delay := handOverTimeout
+	delay := handoverTimeout
 	switch {
 	case departed:
 		delay = roundDuration // a former member takes no part in handovers
@@ -169,13 +169,13 @@ func (c *claim) repeatRound(now time.Time, delay, interval time.Duration) {
 	c.schedule(due)
 }
 
-// scheduleConflictProbe schedules a probe for the end of handOverGrace, to check whether a member
+// scheduleConflictProbe schedules a probe for the end of handoverGrace, to check whether a member
 // that has just responded for the IP still does. The next periodic probe would confirm the conflict
 // only a minute later.
 func (c *claim) scheduleConflictProbe(now time.Time) {
-	if c.refreshing() && c.refreshInterval() > handOverGrace {
+	if c.refreshing() && c.refreshInterval() > handoverGrace {
 		c.next = c.sequence.check()
-		c.schedule(now.Add(handOverGrace))
+		c.schedule(now.Add(handoverGrace))
 	}
 }
 

@@ -268,7 +268,7 @@ func TestAddressStaysAnsweredWhenTheWinnerOfASplitBrainHandsItOver(t *testing.T)
 }
 
 // The new owner's announcements are long over when the gossip reaches the former owner.
-func TestLateHandOverEndsWhenTheWinnerAnswersAProbe(t *testing.T) {
+func TestLateHandoverEndsWhenTheWinnerAnswersAProbe(t *testing.T) {
 	for lag := 6 * time.Second; lag < 15*time.Second; lag += time.Second {
 		synctest.Test(t, func(t *testing.T) {
 			d := newRivals(2)
@@ -325,7 +325,7 @@ func TestOwnerInDoubtTakesOverFromASuccessorThatReturns(t *testing.T) {
 
 // disputed returns an announcement of the bench's speaker, and a function that lets a
 // member announce the same address.
-func disputed(b *bench) (a plan.Announcement, hear func()) {
+func disputed(b *bench) (a plan.Announcement, receive func()) {
 	a = own(vip, eth(1))
 	a.Peers = map[string]string{winnerMAC.String(): "n2"}
 	b.set(a)
@@ -338,10 +338,10 @@ func disputed(b *bench) (a plan.Announcement, hear func()) {
 
 func TestReturnOfAMemberEndsItsConflict(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		a, hear := disputed(b)
-		hear()
+		a, receive := disputed(b)
+		receive()
 		b.after(6 * time.Second)
-		hear()
+		receive()
 		if len(b.s.Conflicts()) != 1 {
 			t.Fatal("no conflict")
 		}
@@ -351,22 +351,22 @@ func TestReturnOfAMemberEndsItsConflict(t *testing.T) {
 			t.Errorf("conflicts after the return: %+v", got)
 		}
 		b.after(10 * time.Millisecond)
-		hear() // clients must not be left with the member's MAC
+		receive() // clients must not be left with the member's MAC
 		b.net.take(1)
-		b.after(handOverTimeout)
+		b.after(handoverTimeout)
 		if len(b.net.take(1)) == 0 {
 			t.Error("clients are left with the member's MAC")
 		}
 	})
 }
 
-func TestHandOverSoonAfterASplitBrainIsNotFought(t *testing.T) {
+func TestHandoverSoonAfterASplitBrainIsNotFought(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		_, hear := disputed(b)
-		hear()
+		_, receive := disputed(b)
+		receive()
 		b.after(30 * time.Second)
 		b.net.take(1)
-		hear() // the next owner, ahead of its gossip
+		receive() // the next owner, ahead of its gossip
 		b.after(gossipDelay)
 		if got := b.announced(1); len(got) != 0 {
 			t.Errorf("sent %v, which takes clients from the next owner", got)

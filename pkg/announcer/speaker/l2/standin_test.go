@@ -21,9 +21,9 @@ func asStandIn(t *testing.T, test func(*bench, plan.Announcement)) {
 	}
 }
 
-// wantTold checks that the frames sent since the last call map a to the MAC want, and have this
+// wantSentMAC checks that the frames sent since the last call map a to the MAC want, and have this
 // node's Ethernet source. A zero MAC means that no frame is expected.
-func (b *bench) wantTold(a netip.Addr, want mac) {
+func (b *bench) wantSentMAC(a netip.Addr, want mac) {
 	b.t.Helper()
 	b.after(0)
 	frames := b.net.take(1)
@@ -31,14 +31,14 @@ func (b *bench) wantTold(a netip.Addr, want mac) {
 		b.t.Errorf("%s: nothing was sent, want %s", a, want)
 	}
 	for _, f := range frames {
-		var told mac
+		var sent mac
 		if a.Is6() {
-			told = mustNDP(b.t, f.frame).option
+			sent = mustNDP(b.t, f.frame).option
 		} else {
-			told = mustARP(b.t, f.frame).senderMAC
+			sent = mustARP(b.t, f.frame).senderMAC
 		}
-		if from := mac(f.frame[6:]); told != want || from != ourMAC {
-			b.t.Errorf("%s: %s tells %s, want %s", a, from, told, want)
+		if from := mac(f.frame[6:]); sent != want || from != ourMAC {
+			b.t.Errorf("%s: %s tells %s, want %s", a, from, sent, want)
 		}
 	}
 }
@@ -48,14 +48,14 @@ func (b *bench) wantAnswer(a netip.Addr, want mac) {
 	b.after(0)
 	b.net.take(1)
 	b.net.deliver(1, requestFor(a))
-	b.wantTold(a, want)
+	b.wantSentMAC(a, want)
 }
 
 func TestStandInAnswersForTheOwnerUntilItIsBack(t *testing.T) {
 	asStandIn(t, func(b *bench, a plan.Announcement) {
 		b.set(a)
 		b.after(30 * time.Second)
-		b.wantTold(a.Address, mac{})
+		b.wantSentMAC(a.Address, mac{})
 		b.net.deliver(1, announcementOf(a.Address, awayMAC, request)) // only its gossip is cut
 		b.wantAnswer(a.Address, awayMAC)
 
@@ -72,11 +72,11 @@ func TestStandInAnnouncesEachChangeOfOwner(t *testing.T) {
 	asStandIn(t, func(b *bench, a plan.Announcement) {
 		a.Known = false
 		b.set(a)
-		b.wantTold(a.Address, awayMAC)
+		b.wantSentMAC(a.Address, awayMAC)
 		a = a.With(plan.Answer)
 		a.OwnerMACs = nil
 		b.set(a)
-		b.wantTold(a.Address, ourMAC)
+		b.wantSentMAC(a.Address, ourMAC)
 		b.wantAnswer(a.Address, ourMAC)
 	})
 }
@@ -158,7 +158,7 @@ func TestStandInThatProbesToBecomeTheOwnerStillHandsOver(t *testing.T) {
 }
 
 // Without a reply, a node that was cut off would conclude that the IP is free, and announce it.
-func TestHandOverAnswersOnlyTheProbesOfFormerMembers(t *testing.T) {
+func TestHandoverAnswersOnlyTheProbesOfFormerMembers(t *testing.T) {
 	for address, p := range map[netip.Addr]protocol{vip: arpProtocol{}, vip6: ndpProtocol{}} {
 		inBubble(t, func(b *bench) {
 			a := own(address, eth(1))
@@ -169,9 +169,9 @@ func TestHandOverAnswersOnlyTheProbesOfFormerMembers(t *testing.T) {
 			b.set(a)
 			b.net.take(1)
 			b.net.deliver(1, p.frame(probe, winnerMAC, address))
-			b.wantTold(address, mac{})
+			b.wantSentMAC(address, mac{})
 			b.net.deliver(1, p.frame(probe, awayMAC, address))
-			b.wantTold(address, ourMAC)
+			b.wantSentMAC(address, ourMAC)
 		})
 	}
 }

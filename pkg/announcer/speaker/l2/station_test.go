@@ -20,11 +20,11 @@ type station struct {
 	ip   netip.Addr
 	conn *packet.Conn
 
-	mu    sync.Mutex
-	heard []heardFrame
+	mu       sync.Mutex
+	received []receivedFrame
 }
 
-type heardFrame struct {
+type receivedFrame struct {
 	at    time.Time
 	frame []byte
 }
@@ -46,7 +46,7 @@ func newStation(h *host, link string, ip netip.Addr, etherType int) *station {
 				return
 			}
 			s.mu.Lock()
-			s.heard = append(s.heard, heardFrame{time.Now(), bytes.Clone(b[:n])})
+			s.received = append(s.received, receivedFrame{time.Now(), bytes.Clone(b[:n])})
 			s.mu.Unlock()
 		}
 	}()
@@ -62,10 +62,10 @@ func (s *station) send(frame []byte) {
 }
 
 // all returns the frames received so far.
-func (s *station) all() []heardFrame {
+func (s *station) all() []receivedFrame {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.heard[:len(s.heard):len(s.heard)]
+	return s.received[:len(s.received):len(s.received)]
 }
 
 // neighbour returns the MAC and the state of the host's neighbour cache entry for a.

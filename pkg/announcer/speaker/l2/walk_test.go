@@ -42,9 +42,9 @@ func TestRandomWalkEndsWithTheLastWantedSet(t *testing.T) {
 			inBubble(t, func(b *bench) {
 				w := walk{bench: b, r: rand.New(rand.NewPCG(seed, 0))}
 				for range 60 {
-					w.stumble()
+					w.randomStep()
 				}
-				w.arrive()
+				w.finish()
 			})
 		})
 	}
@@ -55,14 +55,14 @@ type walk struct {
 	r *rand.Rand
 }
 
-// stumble performs one random step of the walk.
-func (w *walk) stumble() {
+// randomStep performs one random step of the walk.
+func (w *walk) randomStep() {
 	link := 1 + w.r.IntN(walkLinks)
 	switch w.r.IntN(9) {
 	case 0:
-		w.net.change(link, func(l *fakeLink) { l.fail = w.trouble() })
+		w.net.change(link, func(l *fakeLink) { l.openErr = w.randomError() })
 	case 1:
-		w.net.change(link, func(l *fakeLink) { l.jam = w.trouble() })
+		w.net.change(link, func(l *fakeLink) { l.sendErr = w.randomError() })
 	case 2:
 		w.net.change(link, func(l *fakeLink) {
 			for _, c := range l.conns {
@@ -77,7 +77,7 @@ func (w *walk) stumble() {
 	case 4:
 		w.after(time.Duration(w.r.IntN(int(10 * time.Second))))
 	case 5:
-		w.net.change(link, func(l *fakeLink) { l.deaf = w.trouble() })
+		w.net.change(link, func(l *fakeLink) { l.groupErr = w.randomError() })
 	default:
 		_ = w.s.Set(context.Background(), w.want())
 	}
@@ -86,7 +86,7 @@ func (w *walk) stumble() {
 	}
 }
 
-func (w *walk) trouble() error {
+func (w *walk) randomError() error {
 	return []error{nil, nil, errors.New("bad luck"), syscall.ENETDOWN, syscall.ENODEV}[w.r.IntN(5)]
 }
 
@@ -137,10 +137,10 @@ func (w *walk) want() []plan.Announcement {
 	return out
 }
 
-// arrive clears all injected errors, applies a final set of announcements, and checks the result.
-func (w *walk) arrive() {
+// finish clears all injected errors, applies a final set of announcements, and checks the result.
+func (w *walk) finish() {
 	for i := range walkLinks {
-		w.net.change(i+1, func(l *fakeLink) { l.fail, l.jam, l.deaf = nil, nil, nil })
+		w.net.change(i+1, func(l *fakeLink) { l.openErr, l.sendErr, l.groupErr = nil, nil, nil })
 	}
 	last := w.want()
 	for i := range last {
@@ -203,7 +203,7 @@ func (w *walk) compare(want ending) {
 		}
 		w.checkGroups(link, want.groups[link])
 		for i := range walkAddresses {
-			for _, by := range w.ask(link, walkAddress(i)) {
+			for _, by := range w.resolve(link, walkAddress(i)) {
 				heard[fmt.Sprintf("%s eth%d", walkAddress(i), link)] += by.String()
 			}
 		}

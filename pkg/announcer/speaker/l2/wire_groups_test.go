@@ -125,7 +125,7 @@ func TestGroupsInTheKernel(t *testing.T) {
 	check := func(link string, want ...netip.Addr) {
 		t.Helper()
 		text := differs(link, want...)
-		for end := time.Now().Add(patience); text != "" && time.Now().Before(end); text = differs(link, want...) {
+		for end := time.Now().Add(waitTimeout); text != "" && time.Now().Before(end); text = differs(link, want...) {
 			time.Sleep(10 * time.Millisecond) // the socket stays open until its reader has exited
 		}
 		if text != "" {

@@ -122,10 +122,10 @@ func linkLife(t *testing.T, f family) {
 		time.Sleep(5 * time.Millisecond)
 	}
 	// Nobody called Set: the speaker has noticed by itself.
-	heard := len(p.station.announcements(f.vip, p.node.mac("eth0")))
+	received := len(p.station.announcements(f.vip, p.node.mac("eth0")))
 	p.station.resolve(f.vip)
 	eventually(t, "announcements after the flap", func() bool {
-		return len(p.station.announcements(f.vip, p.node.mac("eth0"))) >= heard+6 // more than remained of the last takeover
+		return len(p.station.announcements(f.vip, p.node.mac("eth0"))) >= received+6 // more than remained of the last takeover
 	})
 	eventually(t, "the old file descriptors to be closed", func() bool { return openFiles(t) <= before })
 }
@@ -239,7 +239,7 @@ func (p pair) answersOn(f family, name string, below ...string) {
 	newTalker(p.client).resolves("eth0", f.vip, want)
 	before := p.station.count(want, f.vip)
 	for range 50 {
-		p.station.send(p.station.question(f.vip))
+		p.station.send(p.station.requestFrame(f.vip))
 		p.station.send(p.station.probing(f.vip, want))
 		time.Sleep(time.Millisecond)
 	}

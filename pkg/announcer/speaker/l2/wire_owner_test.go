@@ -10,7 +10,7 @@ import (
 )
 
 // In a planned move, every request gets a reply, eventually from the new owner.
-func TestHandOverLosesNoRequestOnTheWire(t *testing.T) {
+func TestHandoverLosesNoRequestOnTheWire(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		s := newSegment(t, f)
 		speakers, nodes := []*Speaker{s.s1, s.s2}, []*host{s.n1, s.n2}
@@ -21,26 +21,26 @@ func TestHandOverLosesNoRequestOnTheWire(t *testing.T) {
 		time.Sleep(1200 * time.Millisecond)
 		for move := range 6 {
 			loser, winner := move%2, (move+1)%2
-			before, heard, asked := len(s.station.answers(f.vip)), len(s.station.all()), 0
-			ask := func(n int) {
+			before, received, requests := len(s.station.answers(f.vip)), len(s.station.all()), 0
+			sendRequests := func(n int) {
 				for range n {
-					s.station.send(s.station.question(f.vip))
-					asked++
+					s.station.send(s.station.requestFrame(f.vip))
+					requests++
 					time.Sleep(time.Millisecond)
 				}
 			}
-			ask(20)
+			sendRequests(20)
 			set(t, speakers[loser], s.yielded(nodes[loser], f.vip))
-			ask(50) // the winner has not noticed yet
+			sendRequests(50) // the winner has not noticed yet
 			set(t, speakers[winner], s.own(nodes[winner], f.vip))
-			ask(50)
+			sendRequests(50)
 			eventually(t, "the loser to end", func() bool { return len(speakers[loser].Answering()) == 0 })
-			ask(20)
-			eventually(t, "an answer to each request", func() bool { return len(s.station.answers(f.vip))-before >= asked })
+			sendRequests(20)
+			eventually(t, "an answer to each request", func() bool { return len(s.station.answers(f.vip))-before >= requests })
 			if got := s.station.resolve(f.vip); got != nodes[winner].mac("eth0") {
 				t.Errorf("move %d: answered by %s, want the winner", move, got)
 			}
-			s.checkOrder(f.vip, s.station.all()[heard:], nodes[loser].mac("eth0"), nodes[winner].mac("eth0"))
+			s.checkOrder(f.vip, s.station.all()[received:], nodes[loser].mac("eth0"), nodes[winner].mac("eth0"))
 			// Keep this move's announcements from being mistaken for the next move's.
 			time.Sleep(50 * time.Millisecond)
 		}
@@ -49,11 +49,11 @@ func TestHandOverLosesNoRequestOnTheWire(t *testing.T) {
 
 // checkOrder checks the order of a handover's frames at the client. The former owner must not stop
 // replying before the new owner has announced the IP, so that no request in between is lost.
-func (s segment) checkOrder(a netip.Addr, frames []heardFrame, loser, winner mac) {
+func (s segment) checkOrder(a netip.Addr, frames []receivedFrame, loser, winner mac) {
 	s.client.T.Helper()
 	lastLoser, announced := -1, -1
 	for i, f := range frames {
-		for _, v := range (&station{heard: []heardFrame{f}, mac: s.station.mac}).said(a) {
+		for _, v := range (&station{received: []receivedFrame{f}, mac: s.station.mac}).mappings(a) {
 			switch {
 			case v.by == winner && v.toAll && announced < 0:
 				announced = i
@@ -67,7 +67,7 @@ func (s segment) checkOrder(a netip.Addr, frames []heardFrame, loser, winner mac
 		return
 	}
 	for i := lastLoser + 1; i < announced; i++ {
-		if bytes.Equal(frames[i].frame, s.station.question(a)) {
+		if bytes.Equal(frames[i].frame, s.station.requestFrame(a)) {
 			s.client.T.Errorf("a question at %d got no answer between the loser's last (%d) and the announcement (%d)", i, lastLoser, announced)
 		}
 	}

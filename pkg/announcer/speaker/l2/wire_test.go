@@ -19,18 +19,18 @@ func TestEveryRequestIsAnswered(t *testing.T) {
 		set(t, p.speaker, p.own(f.vip))
 		talk := newTalker(p.client)
 		stop := time.Now().Add(6 * time.Second)
-		asked, node := 0, p.node.mac("eth0")
+		requests, node := 0, p.node.mac("eth0")
 		for time.Now().Before(stop) {
 			p.client.forgetNeighbour("eth0", f.vip)
 			talk.resolves("eth0", f.vip, node)
 			for range 10 { // the station sends requests too
-				asked++
-				p.station.send(p.station.question(f.vip))
+				requests++
+				p.station.send(p.station.requestFrame(f.vip))
 				time.Sleep(2 * time.Millisecond)
 			}
 		}
 		// The client's kernel sends its requests from the same MAC.
-		eventually(t, "an answer to each request", func() bool { return len(p.station.answers(f.vip)) >= asked })
+		eventually(t, "an answer to each request", func() bool { return len(p.station.answers(f.vip)) >= requests })
 		eventually(t, "as many replies as requests", func() bool {
 			st := p.speaker.Stats()
 			return st.ARP.Replies == st.ARP.Requests && st.NDP.Replies == st.NDP.Requests && st.ARP.Unsent+st.NDP.Unsent == 0
@@ -223,19 +223,19 @@ func TestFilterIsReplacedWithoutLosingRequests(t *testing.T) {
 	if st.ARP.Dropped[NotClaimed.String()]+st.ARP.Dropped[OtherOperation.String()] != 0 || st.Links[0].Filtered < 200 || st.Links[0].Broadcasts <= st.Links[0].Filtered {
 		t.Errorf("unrelated requests: %+v, want 200 of them filtered and none seen", st)
 	}
-	asked := len(p.station.answers(vip))
+	requests := len(p.station.answers(vip))
 	node := p.own(vip)
 	for i := range 300 {
 		want := []plan.Announcement{node}
 		for j := range i % 40 {
 			want = append(want, own(netip.AddrFrom4([4]byte{198, 18, byte(j), byte(i)}), node.Links...))
 		}
-		p.station.send(p.station.question(vip))
+		p.station.send(p.station.requestFrame(vip))
 		set(t, p.speaker, want...)
-		p.station.send(p.station.question(vip))
-		asked += 2
+		p.station.send(p.station.requestFrame(vip))
+		requests += 2
 	}
-	eventually(t, "an answer to each request", func() bool { return len(p.station.answers(vip)) == asked })
+	eventually(t, "an answer to each request", func() bool { return len(p.station.answers(vip)) == requests })
 }
 
 // The counter counts each broadcast of another host once, and nothing else.
