@@ -38,33 +38,33 @@ const (
 // is an API change.
 const (
 	AnnotationDrain  = "ccm-baremetal.io/drain"  // "true": move this node's addresses to other nodes
-	AnnotationIgnore = "ccm-baremetal.io/ignore" // "true": leave this Service alone
+	AnnotationIgnore = "ccm-baremetal.io/ignore" // "true": do not manage this Service
 )
 
 // Names for the pods of dead nodes. Changing one is an API change.
 const (
-	AnnotationMarkDeadPods = "ccm-baremetal.io/mark-dead-pods" // "true": mark pods of any kind on a [dead node](failover.md#dead-nodes); "false": none
+	AnnotationMarkDeadPods = "ccm-baremetal.io/mark-dead-pods" // "true": mark its pods of any kind not ready on a [dead node](failover.md#dead-nodes); "false": never mark them
 
-	ReasonNodeDead = "NodeDead"             // Kubernetes does not answer on the node, and these pods were marked not ready
+	ReasonNodeDead = "NodeDead"             // the node's Kubernetes components do not respond, and the listed pods were marked not ready
 	DeadPodReason  = "CCMBaremetalNodeDead" // the reason in a marked pod's Ready condition; the admission policy refers to it
 )
 
 // Annotations of a Service that announcers read. Changing one is an API change.
 const (
-	AnnotationEgress      = "ccm-baremetal.io/egress"        // "true": its pods [leave the cluster with its address](../datapath.md#egress)
-	AnnotationStayWithPod = "ccm-baremetal.io/stay-with-pod" // "true": with policy Local, its layer 2 address stays with a terminating pod while that serves
+	AnnotationEgress      = "ccm-baremetal.io/egress"        // "true": SNAT its pods' [outgoing traffic to its IP](../datapath.md#egress)
+	AnnotationStayWithPod = "ccm-baremetal.io/stay-with-pod" // "true": with policy Local, its layer 2 address stays with a terminating pod while the pod is serving
 )
 
 // AnnotationDecline is named after DHCPDECLINE, the message for an address that turns out to be in
 // use. Changing it is an API change.
-const AnnotationDecline = "ccm-baremetal.io/decline" // one IP address: replace it if it is [withheld](../layer2.md#conflict-detection)
+const AnnotationDecline = "ccm-baremetal.io/decline" // an IP to replace if it is [withheld](../layer2.md#conflict-detection) because another host uses it
 
 // AnnotationRefused is set on the accepted ConfigMap while the user's configuration is refused
 // because it would change too many allocations. Changing it is an API change.
 const AnnotationRefused = "ccm-baremetal.io/refused" // the hash of a configuration refused as a mass change
 
 // ReasonNotInitialized is the reason of an event on a Node. Changing it is an API change.
-const ReasonNotInitialized = "NodeNotInitialized" // why the taint of the cloud provider stays
+const ReasonNotInitialized = "NodeNotInitialized" // the Node keeps the cloud provider's taint, and the message explains why
 
 // Reasons of events on Services. Changing one is an API change.
 const (
