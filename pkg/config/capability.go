@@ -134,7 +134,7 @@ var capabilities = []capability{
 		},
 	},
 	{
-		keys: "peers[].interface", what: "an unnumbered session with the router on a link",
+		keys: "peers[].interface", what: "an unnumbered session on an interface",
 		lacks: map[Backend]string{Embedded: "connects to an address"},
 		asked: given(func(p peerDoc) placed[string] { return p.link }),
 	},
@@ -144,13 +144,13 @@ var capabilities = []capability{
 		asked: given(func(p peerDoc) placed[string] { return p.vrf }),
 	},
 	{
-		keys: "peers[].passive", what: "a session that the router opens",
+		keys: "peers[].passive", what: "a passive session, which the router opens",
 		lacks: map[Backend]string{Embedded: "listens on no port, and always connects to the router", FRRK8s: "has no such setting, and its FRR listens on no port"},
 		asked: func(q peerInContext) (place, bool) { return q.doc().passive.place, q.peer().Passive },
 	},
-	{keys: "peers[].asn", what: "AS numbers of 4 bytes, `internal`, `external`"},
+	{keys: "peers[].asn", what: "4-byte AS numbers, `internal` and `external`"},
 	{
-		keys: "localASN, peers[].localASN", what: "several AS numbers of ours on one node",
+		keys: "localASN, peers[].localASN", what: "several local AS numbers on one node",
 		note:  map[Backend]string{FRR: "by `local-as` with `no-prepend replace-as`"},
 		lacks: map[Backend]string{FRRK8s: oneAS},
 		asked: func(q peerInContext) (place, bool) {
@@ -158,7 +158,7 @@ var capabilities = []capability{
 		},
 	},
 	{
-		keys: "localASN, peers[].localASN", what: "several AS numbers of ours on one node towards internal routers",
+		keys: "localASN, peers[].localASN", what: "several local AS numbers on one node, for iBGP peers",
 		lacks: map[Backend]string{
 			FRR:    "has one AS number per node and VRF for internal routers, and another internal peer of the same nodes has a different one",
 			FRRK8s: oneAS,
@@ -170,7 +170,7 @@ var capabilities = []capability{
 		},
 	},
 	{
-		keys: "localASN, peers[].localASN", what: "an external router in the AS that internal routers of the same node are in",
+		keys: "localASN, peers[].localASN", what: "an eBGP and an iBGP peer with the same AS number on one node",
 		lacks: map[Backend]string{
 			FRR:    "treats every peer in its own AS as internal, but the same nodes have an internal and an external peer in that AS",
 			FRRK8s: oneAS,
@@ -186,9 +186,9 @@ var capabilities = []capability{
 			return q.docs[q.i].place, q.beside(func(a, b Peer) bool { return a.RouterID != b.RouterID })
 		},
 	},
-	{keys: "peers[].sourceAddress", what: "the address to connect from"},
+	{keys: "peers[].sourceAddress", what: "a fixed source address"},
 	{
-		keys: "peers[].port", what: "several routers at one address, told apart by their ports",
+		keys: "peers[].port", what: "several routers at one address, on different ports",
 		lacks: map[Backend]string{FRR: onePeer, FRRK8s: onePeer},
 		asked: func(q peerInContext) (place, bool) {
 			return q.doc().location(), q.beside(func(a, b Peer) bool { return a.sameRouter(b) && a.Port != b.Port })
@@ -199,10 +199,10 @@ var capabilities = []capability{
 		lacks: map[Backend]string{FRRK8s: portShort},
 		asked: func(q peerInContext) (place, bool) { return q.doc().port.place, q.peer().Port > maxPortFRRK8s },
 	},
-	{keys: "peers[].holdTime, keepaliveTime, connectTime", what: "the times of a session", note: map[Backend]string{
-		FRR: "`connectTime` is the pause between two attempts, without back-off", FRRK8s: "`connectTime` as with frr",
+	{keys: "peers[].holdTime, keepaliveTime, connectTime", what: "session timers", note: map[Backend]string{
+		FRR: "`connectTime` is a fixed retry interval, without backoff", FRRK8s: "`connectTime` as with frr",
 	}},
-	{keys: "peers[].multihop", what: "external routers more than a hop away", note: map[Backend]string{
+	{keys: "peers[].multihop", what: "eBGP multihop", note: map[Backend]string{
 		FRRK8s: "without a hop limit",
 	}},
 	{
@@ -211,11 +211,11 @@ var capabilities = []capability{
 		asked: given(func(p peerDoc) placed[int] { return p.security }),
 	},
 	{keys: "peers[].passwordSecret", what: "TCP MD5 with a password from a Secret, rotated without a restart", note: map[Backend]string{
-		FRR: "stored in a file that only FRR and root can read", FRRK8s: "the Secret is beside frr-k8s and of type kubernetes.io/basic-auth",
+		FRR: "stored in a file that only FRR and root can read", FRRK8s: "the Secret must be in frr-k8s's namespace, with type kubernetes.io/basic-auth",
 	}},
 	{keys: "bfdProfiles, peers[].bfdProfile", what: "BFD"},
 	{
-		keys: "peers[].bfdProfile", what: "BFD over several hops",
+		keys: "peers[].bfdProfile", what: "multihop BFD",
 		lacks: map[Backend]string{Embedded: "has BFD only for routers on the link: use the backend frr, or a short holdTime instead"},
 		asked: func(q peerInContext) (place, bool) {
 			p := q.peer()
@@ -230,7 +230,7 @@ var capabilities = []capability{
 		},
 	},
 	{keys: "peers[].gracefulRestart", what: "graceful restart (RFC 4724)", note: map[Backend]string{
-		FRRK8s: "routers that know RFC 8538 keep the routes of a dead node as long",
+		FRRK8s: "routers that implement RFC 8538 also keep a dead node's routes for the restart time",
 	}},
 	{
 		keys: "peers[].gracefulRestart", what: "several restart times on one node",
@@ -250,15 +250,15 @@ var capabilities = []capability{
 		},
 	},
 	{keys: "communities, communityAliases", what: "standard, large and well-known communities"},
-	{keys: "localPref", what: "local preference for internal routers"},
+	{keys: "localPref", what: "local preference for iBGP peers"},
 	{
-		keys: "asPathPrepend", what: "AS-path prepending for external routers",
+		keys: "asPathPrepend", what: "AS-path prepending for eBGP peers",
 		lacks:          map[Backend]string{FRRK8s: "cannot prepend to the AS path: remove the key and let routers choose by a community, or use another backend"},
 		askedForRoutes: func(a bgpAdvertisementDoc) (place, bool) { return a.prepend.place, a.prepend.value > 0 },
 	},
 	{keys: "aggregationLength, aggregationLengthV6", what: "aggregation of both families"},
-	{keys: "leavePause", what: "leaving with `graceful-shutdown`, a pause and a withdrawal"},
-	{keys: "", what: "routes that routers offer are dropped", note: map[Backend]string{
+	{keys: "leavePause", what: "the `graceful-shutdown` community and a delay before routes are withdrawn"},
+	{keys: "", what: "routes received from routers are discarded", note: map[Backend]string{
 		FRRK8s: "unless another FRRConfiguration accepts them",
 	}},
 }

@@ -13,22 +13,22 @@ import (
 // asking maps each capability that some backend lacks to peers that use it, and no other such
 // capability.
 var asking = map[string]string{
-	"a link-local address (`fe80::1%eth0`)":                                      `{address: "fe80::1%eth0", asn: 1}`,
-	"an unnumbered session with the router on a link":                            `{interface: eth0, asn: external}`,
-	"a session in a VRF of the node":                                             `{address: 203.0.113.1, asn: 1, vrf: red}`,
-	"a session that the router opens":                                            `{address: 203.0.113.1, asn: 1, passive: true}`,
-	"several AS numbers of ours on one node":                                     `{address: 203.0.113.1, asn: 1}, {name: two, address: 203.0.113.2, asn: 1, localASN: 2}`,
-	"several AS numbers of ours on one node towards internal routers":            `{address: 203.0.113.1, asn: internal}, {name: two, address: 203.0.113.2, asn: 2, localASN: 2}`,
-	"an external router in the AS that internal routers of the same node are in": `{address: 203.0.113.1, asn: 64500, localASN: 2}, {name: two, address: 203.0.113.2, asn: 64500}`,
-	"one link-local address on several interfaces of a node":                     `{address: "fe80::1%eth0", asn: 1}, {name: two, address: "fe80::1%eth1", asn: 1}`,
-	"several router IDs on one node":                                             `{address: 203.0.113.1, asn: 1}, {name: two, address: 203.0.113.2, asn: 1, routerID: 10.0.0.1}`,
-	"several routers at one address, told apart by their ports":                  `{address: 203.0.113.1, asn: 1}, {name: two, address: 203.0.113.1, asn: 1, port: 1179}`,
-	"a port above 16384":                                                         `{address: 203.0.113.1, asn: 1, port: 16385}`,
-	"TTL security (RFC 5082)":                                                    `{address: 203.0.113.1, asn: 1, ttlSecurity: 1}`,
-	"BFD over several hops":                                                      `{address: 203.0.113.1, asn: 1, bfdProfile: fast, multihop: 2}`,
-	"BFD echo":                                                                   `{address: 203.0.113.1, asn: 1, bfdProfile: echo}`,
-	"a restart time other than 120 s":                                            `{address: 203.0.113.1, asn: 1, gracefulRestart: 60s}`,
-	"several restart times on one node":                                          `{address: 203.0.113.1, asn: 1, gracefulRestart: 120s}, {name: two, address: 203.0.113.2, asn: 1, gracefulRestart: 60s}`,
+	"a link-local address (`fe80::1%eth0`)":                        `{address: "fe80::1%eth0", asn: 1}`,
+	"an unnumbered session on an interface":                        `{interface: eth0, asn: external}`,
+	"a session in a VRF of the node":                               `{address: 203.0.113.1, asn: 1, vrf: red}`,
+	"a passive session, which the router opens":                    `{address: 203.0.113.1, asn: 1, passive: true}`,
+	"several local AS numbers on one node":                         `{address: 203.0.113.1, asn: 1}, {name: two, address: 203.0.113.2, asn: 1, localASN: 2}`,
+	"several local AS numbers on one node, for iBGP peers":         `{address: 203.0.113.1, asn: internal}, {name: two, address: 203.0.113.2, asn: 2, localASN: 2}`,
+	"an eBGP and an iBGP peer with the same AS number on one node": `{address: 203.0.113.1, asn: 64500, localASN: 2}, {name: two, address: 203.0.113.2, asn: 64500}`,
+	"one link-local address on several interfaces of a node":       `{address: "fe80::1%eth0", asn: 1}, {name: two, address: "fe80::1%eth1", asn: 1}`,
+	"several router IDs on one node":                               `{address: 203.0.113.1, asn: 1}, {name: two, address: 203.0.113.2, asn: 1, routerID: 10.0.0.1}`,
+	"several routers at one address, on different ports":           `{address: 203.0.113.1, asn: 1}, {name: two, address: 203.0.113.1, asn: 1, port: 1179}`,
+	"a port above 16384":                                           `{address: 203.0.113.1, asn: 1, port: 16385}`,
+	"TTL security (RFC 5082)":                                      `{address: 203.0.113.1, asn: 1, ttlSecurity: 1}`,
+	"multihop BFD":                                                 `{address: 203.0.113.1, asn: 1, bfdProfile: fast, multihop: 2}`,
+	"BFD echo":                                                     `{address: 203.0.113.1, asn: 1, bfdProfile: echo}`,
+	"a restart time other than 120 s":                              `{address: 203.0.113.1, asn: 1, gracefulRestart: 60s}`,
+	"several restart times on one node":                            `{address: 203.0.113.1, asn: 1, gracefulRestart: 120s}, {name: two, address: 203.0.113.2, asn: 1, gracefulRestart: 60s}`,
 }
 
 // notAsking lists peers that every backend supports, but that are close to an unsupported case.
@@ -164,8 +164,8 @@ func (c capability) cell(b Backend) string {
 const backendsPage = `<!-- Generated from the source by: make update -->
 # What the BGP backends can do
 
-` + "`bgp.backend`" + ` chooses what speaks BGP. A configuration that needs more than its backend offers is
-refused, and ` + "`ccm-baremetal check-config`" + ` says why. Keys are below ` + "`bgp` or `advertisements[].bgp`" + `.
+` + "`bgp.backend`" + ` selects the BGP implementation. A configuration that uses an unsupported feature is
+rejected, and ` + "`ccm-baremetal check-config`" + ` shows why. Keys are under ` + "`bgp` or `advertisements[].bgp`" + `.
 
 All backends support:
 

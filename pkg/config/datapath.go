@@ -48,13 +48,13 @@ func defaultDatapath() datapathDoc { return datapathDoc{avoidDeadNodes: true} }
 var datapathShape = object(
 	"a mapping", "{markBit: 4}", defaultDatapath,
 	field("markBit", integer(0, 24, "4"), func(d *datapathDoc) *int { return &d.markBit },
-		"The lowest bit of the packet and connection marks for `gateways`. One advertisement takes 2 bits, three take 3, and 127 take 8. If they all lie below 0x1000, packets get that bit too."),
+		"The lowest bit of the packet and conntrack marks used for `gateways`. One advertisement needs 2 bits, three need 3, and 127 need 8. If all these bits are below 0x1000, packets are also marked with 0x1000."),
 	field("egressExcept", addresses("[10.244.0.0/16]", listRules{maxItems: 16}), func(d *datapathDoc) *itemList { return &d.egressExcept },
-		"Destinations to which egress does not apply, such as pod networks behind a router."),
+		"Destinations that are exempt from egress SNAT, such as pod networks behind a router."),
 	field("egressInterfaces", list("a list of interface names or globs", `["eth2", "vlan*"]`, interfacePattern(),
 		listRules{empty: "remove the key to use only the interfaces of the address and of the default route", distinct: true}),
 		func(d *datapathDoc) *[]string { return &d.egressInterfaces },
-		"More interfaces on which egress applies. It always applies on those of the address and of the default route."),
+		"Additional interfaces for egress SNAT. It always applies on the interfaces of the Service IP and of the default route."),
 	field("avoidDeadNodes", boolean(), func(d *datapathDoc) *bool { return &d.avoidDeadNodes },
 		"Keep new connections away from [the pods of a dead node](failover.md#the-table-avoids-dead-nodes), and reset established ones after 10 to 15 s."),
 )

@@ -17,10 +17,10 @@ type subnetDoc struct {
 var subnetShape = object(
 	"a mapping", `{within: ["fd12:3456:789a::/48"]}`, func() subnetDoc { return subnetDoc{} },
 	field("interface", interfacePattern(), func(s *subnetDoc) *string { return &s.interfaceName },
-		"The interface that has the subnet, as a name or a glob. Default: that of the Node's InternalIP, or any with `within`."),
+		"The interface whose subnet is used, as a name or a glob. Default: the interface of the Node's InternalIP, or any interface if `within` is set."),
 	field("within", list("a list of CIDRs", `["fd12:3456:789a::/48"]`, withPlace(enclosingPrefix()), listRules{empty: "remove the key to use the subnet of the Nodes"}),
 		func(s *subnetDoc) *[]placed[string] { return &s.within },
-		"A prefix that encloses the subnet, one per family. Default for IPv6: `2000::/3`."),
+		"A prefix that must contain the subnet, one per family. Default for IPv6: `2000::/3`."),
 )
 
 func enclosingPrefix() shape[string] {

@@ -35,7 +35,7 @@ var preferenceShape = object(
 	required(field("nodeSelector", selector(), func(p *Preference) *Selector { return &p.NodeSelector },
 		"Labels of the preferred Nodes.")),
 	field("weight", integer(1, MaxWeight, "10"), func(p *Preference) *int { return &p.Weight },
-		"A node's weights add up, also across the advertisements that select it. The greatest sum wins."),
+		"A node's weights are summed across all advertisements that select it. The highest total wins."),
 )
 
 // preferences returns the shape of layer2.prefer: a list of weighted node selectors, or a single

@@ -141,8 +141,8 @@ func plainText(value any) string {
 const referenceHead = `<!-- Generated from the source by: make update -->
 # Configuration
 
-The configuration is ` + "`config.yaml`" + ` in the ConfigMap ` + "`ccm-baremetal`" + `, or the file of
-` + "`--cloud-config`" + `. This is enough:
+The configuration is ` + "`config.yaml`" + ` in the ConfigMap ` + "`ccm-baremetal`" + `, or the file given by
+` + "`--cloud-config`" + `. A minimal configuration is:
 
 ` + "```yaml\n" + Smallest + "```" + `
 
@@ -153,21 +153,21 @@ The configuration is ` + "`config.yaml`" + ` in the ConfigMap ` + "`ccm-baremeta
 
 - One YAML 1.2 document in UTF-8, without aliases or merge keys. A byte order mark, CRLF and empty
   documents are ignored.
-- Unknown, repeated and valueless keys are errors. So are wrong types, and empty lists that could
-  mean "all".
-- After any error the previous configuration stays active. The first 100 are listed.
+- Unknown keys, duplicate keys and keys without a value are errors. So are wrong types, and empty
+  lists that could be mistaken for "all".
+- If there is any error, the previous configuration stays active. The first 100 errors are reported.
 - Booleans are ` + "`true` or `false`" + `, unquoted. Numbers are decimal, and may be quoted.
 - Limits: 1 MiB, 2,000 peers, 5,000 advertisements. Pools may have any size.
 
 ### Addresses
 
-Pools, exclusions and reservations take addresses, CIDRs and ranges (` + "`192.0.2.10-192.0.2.20`" + `), also
-separated by commas. First and last addresses are included. Quote an address that ends in a colon.
-These are refused:
+Pools, exclusions and reservations take addresses, CIDRs and ranges (` + "`192.0.2.10-192.0.2.20`" + `). One
+entry may list several, separated by commas. CIDRs and ranges include their first and last
+addresses. Quote an address that ends in a colon. These are rejected:
 
 - Ambiguous forms: host bits in a CIDR, reversed or shortened ranges, leading zeros, zones.
-- 0.0.0.0/8, 127.0.0.0/8, 169.254.0.0/16, 224.0.0.0/4, 240.0.0.0/4, ::, ::1, ::ffff:0:0/96,
-  fe80::/10, ff00::/8.
+- Special-purpose addresses: 0.0.0.0/8, 127.0.0.0/8, 169.254.0.0/16, 224.0.0.0/4, 240.0.0.0/4, ::,
+  ::1, ::ffff:0:0/96, fe80::/10, ff00::/8.
 - Overlaps within or between pools.
 
 ### Communities
@@ -179,14 +179,14 @@ These are refused:
 
 ### Selectors
 
-A label selector is a string as for kubectl (` + "`tier in (web, edge),!internal`" + `), or a list of which
-any may match. A missing or empty string selects everything.
+A label selector is a string in kubectl syntax (` + "`tier in (web, edge),!internal`" + `). A list of
+selectors matches if any of them does. A missing key or an empty string selects everything.
 `
 
 const referenceTail = `
 ## An example with every key
 
-It shows where each key goes, and is not meant to be copied whole. A key has its default here if it
-has a fixed one. A key in a comment does not go with the other values shown.
+This example shows where each key goes, and is not meant to be copied whole. The values are a mix of
+defaults and examples. Keys that conflict with the other values are commented out.
 
 ` + "```yaml\n%s```\n"
