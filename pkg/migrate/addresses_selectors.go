@@ -40,7 +40,7 @@ func (o *object) address(key, text string) []string {
 		item = strings.TrimSpace(item)
 		if prefix, err := netip.ParsePrefix(item); err == nil && prefix != prefix.Masked() && config.CheckAddress(prefix.Masked().String()) == nil {
 			whole := netipx.RangeOfPrefix(prefix)
-			o.note(key, "%s is not the first address of its network: it means %s-%s, as in the source", item, whole.From(), whole.To())
+			o.note(key, "%s has host bits set: read as %s-%s, as in the original product", item, whole.From(), whole.To())
 			item = prefix.Masked().String()
 		}
 		if err := config.CheckAddress(item); err != nil {

@@ -95,7 +95,7 @@ func (im *importer) needs() []string {
 		what  string
 		asked func(peer) bool
 	}{
-		{"BFD while frr-k8s holds its port", func(p peer) bool { return p.BFDProfile != "" && im.frrK8s }},
+		{"BFD while frr-k8s uses the BFD port", func(p peer) bool { return p.BFDProfile != "" && im.frrK8s }},
 		{"multihop BFD", func(p peer) bool { return p.BFDProfile != "" && p.Multihop > 1 }},
 		{"BFD echo", func(p peer) bool {
 			return slices.ContainsFunc(im.profiles, func(b bfdProfile) bool { return b.Name == p.BFDProfile && b.EchoMode })
@@ -132,13 +132,13 @@ func (im *importer) chooseBackend() {
 	im.passwords()
 }
 
-const embeddedBFD = "the announcer runs BFD itself, with routers on the node's link only: set bgp.backend: frr for others. " +
+const embeddedBFD = "the announcer runs BFD itself, but only with directly connected routers: set bgp.backend: frr for others. " +
 	"BFD stays down on a node until the old speaker has freed UDP port 3784"
 
 // whyBackend returns a note that explains the chosen BGP backend and how to install it, or "" if no
 // note is needed. needs lists the features that ruled out the embedded backend.
 func (im *importer) whyBackend(needs string) string {
-	const own = " Apply manifests/bgp-frr instead of manifests/base (chart: bgp.backend), with an image that you name. Stop MetalLB's speaker on a node first: a node can run only one FRR"
+	const own = " Apply manifests/bgp-frr instead of manifests/base (chart: bgp.backend), and specify an FRR image. Stop MetalLB's speaker on a node first: a node can run only one FRR"
 	switch {
 	case im.backend == config.FRRK8s:
 		return "frr-k8s, for " + needs + ": the embedded backend does not support that, and the cluster runs frr-k8s. Apply manifests/bgp-frr-k8s instead of manifests/base (chart: bgp.frrK8s.enabled); " +
@@ -146,14 +146,14 @@ func (im *importer) whyBackend(needs string) string {
 	case im.backend == config.FRR && im.mode == modeNative:
 		return "frr, for " + needs + ": neither the embedded backend nor MetalLB's native mode supports that. Remove it from the configuration to keep today's behavior." + own
 	case im.backend == config.FRR && im.mode == modeFRR:
-		return "frr, for " + needs + ": the embedded backend does not support that, and MetalLB runs an FRR beside its speakers too." + own
+		return "frr, for " + needs + ": the embedded backend does not support that, and MetalLB also runs FRR alongside its speakers." + own
 	case im.backend == config.FRR && !im.metallbSpeaks():
-		return "frr, for " + needs + ": the embedded backend does not support that. If the cluster runs frr-k8s for somebody else, write frr-k8s. Apply manifests/bgp-frr instead of manifests/base (chart: bgp.backend), with an image that you name"
+		return "frr, for " + needs + ": the embedded backend does not support that. If the cluster already runs frr-k8s, set frr-k8s instead. Apply manifests/bgp-frr instead of manifests/base (chart: bgp.backend), and specify an FRR image"
 	case im.backend == config.FRR:
-		return "frr, for " + needs + ": the embedded backend does not support that. The sources do not show which FRR MetalLB uses (METALLB_BGP_TYPE of its speakers): " +
-			"if it is frr-k8s, or the cluster runs that for somebody else, write frr-k8s." + own
+		return "frr, for " + needs + ": the embedded backend does not support that. The input does not show MetalLB's BGP mode (METALLB_BGP_TYPE of its speakers): " +
+			"if MetalLB or another component uses frr-k8s, set frr-k8s instead." + own
 	case im.frrK8s && len(im.peers) > 0:
-		return "the default, embedded, is enough. A router accepts one session per node: write frr-k8s if it already has a session with the same router"
+		return "the default, embedded, is enough. A router accepts one session per node, so if frr-k8s already peers with the same router, use the backend frr-k8s"
 	case im.mode == modeFRR && len(im.peers) > 0:
 		return "the default, embedded, is enough: FRR is no longer needed"
 	}
@@ -178,10 +178,10 @@ func (im *importer) passwords() {
 	for _, p := range im.peers {
 		switch r := p.password; {
 		case p.plainPassword:
-			r.Message = "a password is not written into a configuration: put it into the Secret " + p.PasswordSecret + " beside " + by + ", under the key password" + form
+			r.Message = "the configuration cannot contain a password: put it into the Secret " + p.PasswordSecret + " in the namespace of " + by + ", under the key password" + form
 			im.lose(r)
 		case p.PasswordSecret != "":
-			r.Message = "the Secret " + p.PasswordSecret + " is read in the namespace of " + by + ": copy it there" + form
+			r.Message = "the Secret " + p.PasswordSecret + " must be in the namespace of " + by + ": copy it there" + form
 			im.note(r)
 		}
 	}

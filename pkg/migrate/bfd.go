@@ -36,7 +36,7 @@ func (im *importer) metallbProfile(o *object, name string, spelled func(string) 
 		PassiveMode: o.boolean(spelled("passiveMode"), false), MinimumTTL: o.number(spelled("minimumTtl"), 254),
 	}
 	if b.Name != b.sourceName {
-		o.note("", "the BFD profile %q is called %q now", b.sourceName, b.Name)
+		o.note("", "the BFD profile %q is renamed to %q", b.sourceName, b.Name)
 	}
 	im.profiles = append(im.profiles, b)
 }
@@ -88,7 +88,7 @@ func (im *importer) bfd(o *object, p *peer, key string) {
 	}
 	i := slices.IndexFunc(im.profiles, func(b bfdProfile) bool { return b.sourceName == name })
 	if i < 0 {
-		o.lose(key, "there is no BFD profile %q in the sources: the session goes without BFD, and a failure is noticed only after the hold time", name)
+		o.lose(key, "there is no BFD profile %q in the input: the session has no BFD, so a failure is detected only after the hold time", name)
 		return
 	}
 	p.BFDProfile = im.profiles[i].Name
@@ -125,7 +125,7 @@ func (im *importer) disableEcho(b *bfdProfile, peers []*peer, shared bool) {
 		names = append(names, p.Name)
 	}
 	r := b.echo
-	r.Message = "echo mode has no effect on IPv6 or multihop sessions, in the source or here; left out for " + quoted(names)
+	r.Message = "echo mode has no effect on IPv6 or multihop sessions in either product; turned off for " + quoted(names)
 	im.note(r)
 	if !shared {
 		b.EchoMode, b.EchoInterval = false, ""

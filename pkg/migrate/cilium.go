@@ -45,7 +45,7 @@ func (im *importer) ciliumPool(o *object) {
 	case edge == "No":
 		p.Exclude = spec.ends("allowFirstLastIPs", cidrs)
 	case edge == "" && len(cidrs) > 0:
-		spec.note("allowFirstLastIPs", "not set: Cilium gives out the first and last addresses of a CIDR since 1.16, and not before. The configuration has them; if your version is older and they must not be used, list them under exclude")
+		spec.note("allowFirstLastIPs", "not set: Cilium allocates the first and last addresses of a CIDR only since 1.16. The new pool includes them; if your version is older and they must not be used, list them under exclude")
 	}
 	if spec.boolean("disabled", false) {
 		p.State = "draining"
@@ -53,7 +53,7 @@ func (im *importer) ciliumPool(o *object) {
 	spec.object("serviceSelector").ciliumServices(&p)
 	finish(o, spec)
 	if len(p.Addresses) == 0 {
-		spec.lose("", "the pool is empty, and a pool without addresses cannot be written: it is left out")
+		spec.lose("", "the pool has no addresses, so it is left out")
 		return
 	}
 	im.addPool(p)
@@ -91,10 +91,10 @@ func (o *object) ciliumServices(p *pool) {
 	p.EnforceNamespaces = len(p.Namespaces)+len(p.NamespaceSelector) > 0
 	if name != "" {
 		p.AutoAssign = newFalse()
-		o.lose("", "%s: a pool for one Service is a reservation here (pools[].reservations). The pool is given out only on request, so that nobody else gets its addresses", name)
+		o.lose("", "%s: pools cannot select a Service by name: use pools[].reservations. The pool allocates only on request, so other Services do not get its addresses automatically", name)
 	}
 	if own != "" {
-		o.lose("", "applies only to automatic allocation: a Service that asks for this pool or its addresses gets them regardless of its labels")
+		o.lose("", "applies only to automatic allocation: a Service that requests this pool or its addresses gets them regardless of its labels")
 	}
 }
 
@@ -161,7 +161,7 @@ func (im *importer) ciliumL2(o *object) {
 	balancers := spec.boolean("loadBalancerIPs", false)
 	finish(o, spec)
 	if !balancers {
-		spec.note("loadBalancerIPs", "not true: the policy announces no address of a load balancer, and there is nothing to carry over")
+		spec.note("loadBalancerIPs", "not true, so the policy announces no load balancer IPs and is not imported")
 		return
 	}
 	im.adverts = append(im.adverts, a)
@@ -185,7 +185,7 @@ func (im *importer) ciliumSelected(o *object, key, selector string, a *advertise
 		return
 	}
 	which := cmp.Or(strings.Join(namespaces.names, ", "), namespaces.selector)
-	o.lose(key, "the source announces only Services of some namespaces by it (%s), and the configuration those of all: give these namespaces a pool of their own (pools[].namespaces), and name that in the pools of the advertisement", which)
+	o.lose(key, "Cilium announces only Services in some namespaces (%s), but the new advertisement covers all namespaces: give these namespaces their own pool (pools[].namespaces), and list it in the advertisement's pools", which)
 }
 
 // dividedBy returns the names of the Cilium pools that serve only namespaces from the given list.

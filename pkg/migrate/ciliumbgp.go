@@ -67,7 +67,7 @@ func (im *importer) ciliumSelector(o *object, key string, a *advertisement) bool
 func (o *object) onlyBalancers(key string, kinds []string) bool {
 	for _, kind := range kinds {
 		if kind != "LoadBalancerIP" {
-			o.lose(key, "%s: only addresses of load balancers are advertised", kind)
+			o.lose(key, "%s: only load balancer IPs are advertised", kind)
 		}
 	}
 	return slices.Contains(kinds, "LoadBalancerIP")
@@ -139,7 +139,7 @@ func (o *object) ciliumFamilies() []string {
 		case family == "ipv6":
 			out = append(out, "IPv6")
 		default:
-			f.lose("afi", "only ipv4 and ipv6 are families of addresses of Services")
+			f.lose("afi", "only ipv4 and ipv6 are supported")
 		}
 	}
 	slices.Sort(out)
@@ -179,7 +179,7 @@ func (im *importer) ciliumBGP() {
 		im.ciliumAdvertisement(o, sessions)
 	}
 	for _, o := range im.of("cilium.io", "CiliumBGPNodeConfigOverride") {
-		o.lose("", "settings for single Nodes are peers with a nodeSelector here")
+		o.lose("", "for per-Node settings, add peers with a nodeSelector")
 	}
 }
 
@@ -193,7 +193,7 @@ func (im *importer) ciliumPeer(o *object, local uint64, nodes []string, configs 
 	o.done()
 	settings := configs[name]
 	if settings == nil && name != "" {
-		o.lose("peerConfigRef", "there is no CiliumBGPPeerConfig %q in the sources: the session has the defaults, and advertises nothing", name)
+		o.lose("peerConfigRef", "there is no CiliumBGPPeerConfig %q in the input: the session uses the defaults, and advertises nothing", name)
 	}
 	var selectors []string
 	if settings != nil {
@@ -216,11 +216,11 @@ func (o *object) ciliumRouter(p *peer) {
 	discovery := o.object("autoDiscovery")
 	p.Interface = discovery.object("unnumbered").text("interface")
 	if discovery != nil && p.Interface == "" {
-		o.lose("autoDiscovery", "routers are not discovered: write the default gateway's address")
+		o.lose("autoDiscovery", "router discovery is not supported: specify the default gateway's address")
 	}
 	if p.ASN == uint64(0) {
 		p.ASN = string(config.External)
-		o.lose("peerASN", "the source takes any AS number, and the configuration any but our own: write internal if it is ours")
+		o.lose("peerASN", "Cilium accepts any AS number, but the new peer accepts only an external AS: set asn: internal if the router is in the local AS")
 	}
 }
 
@@ -277,7 +277,7 @@ func (im *importer) ciliumAdvertisement(o *object, sessions []ciliumSession) {
 	spec := o.part("spec")
 	for _, item := range spec.items("advertisements") {
 		if kind := item.text("advertisementType"); kind != "Service" {
-			item.lose("advertisementType", "%s: only addresses of Services are advertised", kind)
+			item.lose("advertisementType", "%s: only Service IPs are advertised", kind)
 			continue
 		}
 		a := advertisement{Name: o.name, product: config.Cilium, allPools: true, BGP: &bgpRule{Peers: peers}, from: item}

@@ -38,7 +38,7 @@ func (im *importer) serveClasses(services []*object, pooled *netipx.IPSet) {
 		delete(byClass, "")
 	}
 	for class, unserved := range byClass {
-		remedy := "create it anew with that class and request its address, because the field cannot be edited"
+		remedy := "recreate it with that class and request its address, because the field cannot be edited"
 		switch {
 		case class == "":
 			remedy = "set services.handleUnclassed: true"

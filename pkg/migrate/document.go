@@ -198,14 +198,14 @@ func (im *importer) leaveToOthers() {
 	for i := range im.pools {
 		if p := &im.pools[i]; p.product == config.MetalLB {
 			p.AnnouncedByOthers = true
-			p.from.note("", "MetalLB has no advertisement in the sources, so the pool has announcedByOthers; if Calico, kube-router or the like does not announce it, import the advertisements too")
+			p.from.note("", "the input has no MetalLB advertisement, so the pool has announcedByOthers; unless another program such as Calico or kube-router announces it, import the advertisements too")
 		}
 	}
 }
 
 // routersAreLost is the note on an advertisement that is dropped because none of its peers could be
 // imported.
-const routersAreLost = "it is left out, because none of its routers is carried over: give them addresses, and import again"
+const routersAreLost = "left out, because none of its routers could be imported: give them addresses, and import again"
 
 // announcing returns the final advertisements, with unique names, dropping any that have no pools
 // or peers. If several products were imported, "all pools" becomes a list of the product's own
@@ -227,7 +227,7 @@ func (im *importer) announcing() []advertisement {
 			}
 		}
 		if a.BGP != nil && len(im.peers) == 0 {
-			why := "the sources have no router, so it advertises nothing: import the routers (BGPPeers, for MetalLB) too"
+			why := "the input has no router, so it advertises nothing: import the routers (BGPPeers, for MetalLB) too"
 			if len(im.lostPeers) > 0 {
 				why = routersAreLost
 			}
@@ -246,7 +246,7 @@ func (im *importer) announcing() []advertisement {
 		if slices.ContainsFunc(im.pools, func(p pool) bool { return p.AnnouncedByOthers }) {
 			remove = "the keys advertisements and announcedByOthers"
 		}
-		why := "the sources announce nothing"
+		why := "the input announces nothing"
 		if len(im.lostPeers) > 0 {
 			why = "no advertisement is carried over"
 		}
@@ -307,7 +307,7 @@ func (im *importer) namePools() {
 		p.Name = p.sourceName
 		if !stays[i] {
 			p.Name = uniqueName(p.sourceName, taken)
-			p.from.note("", "the pool %q is called %q now, because pool names must be unique and consist of lower-case letters, digits, - and .: Services that ask for it by name need the new one", p.sourceName, p.Name)
+			p.from.note("", "the pool %q is renamed to %q, because pool names must be unique and consist of lower-case letters, digits, - and .: update Services that request it by name", p.sourceName, p.Name)
 		}
 		renamed[string(p.product)+"/"+p.sourceName] = p.Name
 	}

@@ -77,10 +77,10 @@ func (im *importer) excludeLabel(adverts []advertisement) (value config.ExcludeL
 // noteUnknownMetalLB records a note that MetalLB's version is unknown, so the chosen excludeLabel
 // value may not match its behaviour.
 func (im *importer) noteUnknownMetalLB(value config.ExcludeLabel) {
-	const unknown = "the sources do not show MetalLB's version. Since 0.14 it does not announce from Nodes with the label " + config.LabelExclude +
+	const unknown = "the input does not show MetalLB's version. Since 0.14 it does not announce from Nodes with the label " + config.LabelExclude +
 		", which kubeadm and Talos give to control-plane nodes"
 	if value == config.IgnoreLabel {
-		im.note(Remark{Message: unknown + ". The configuration does: import the speakers' DaemonSet too"})
+		im.note(Remark{Message: unknown + ". The new configuration does announce from them: import the speakers' DaemonSet too"})
 		return
 	}
 	im.note(Remark{Message: unknown + ", and neither does the configuration. For an older MetalLB add excludeLabel: ignore, or import the speakers' DaemonSet too"})

@@ -71,7 +71,7 @@ func (im *importer) warn(c config.Config, made written) {
 		for _, u := range config.UnroutedFamilies(c) {
 			lost[u.Warning] = true
 			im.lose(made.trace(u.Warning.Path, u.Warning.Message+". MetalLB before 0.15 with FRR does advertise them, "+
-				"and the sources do not show the release or the mode (the image and METALLB_BGP_TYPE of its speakers)"))
+				"and the input does not show the release or the mode (the image and METALLB_BGP_TYPE of its speakers)"))
 		}
 	}
 	for _, w := range config.Warnings(c) {

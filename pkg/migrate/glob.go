@@ -180,7 +180,7 @@ func (o *object) globs(key, expression string) []string {
 		return nil
 	}
 	if !slices.Equal(exact, []string{expression}) {
-		o.note(key, "the expression %q is %s as globs, because it matches anywhere in a name unless it has ^ and $", expression, quoted(out))
+		o.note(key, "the regular expression %q becomes the globs %s; without ^ and $, an expression matches anywhere in a name", expression, quoted(out))
 	}
 	return out
 }

@@ -119,10 +119,10 @@ func lookupKey(schema, name string) (key, bool) {
 
 // otherTables lists the annotations of products whose configuration is not imported.
 var otherTables = []table{
-	{"annotation", "annotations of Services", []key{
+	{"annotation", "Service annotations", []key{
 		{"lb.kubesphere.io/v1alpha1", lost, "remove it", "openelb", ""},
-		{"eip.openelb.kubesphere.io/v1alpha2, projectcalico.org/ipv4pools, projectcalico.org/ipv6pools", lost, "ask for the pool by ccm-baremetal.io/pool", "lan", ""},
+		{"eip.openelb.kubesphere.io/v1alpha2, projectcalico.org/ipv4pools, projectcalico.org/ipv6pools", lost, "request the pool with ccm-baremetal.io/pool", "lan", ""},
 		{"protocol.openelb.kubesphere.io/v1alpha1", lost, "use an advertisement", "layer2", ""},
-		{"projectcalico.org/loadBalancerIPs", lost, "ask for the address by ccm-baremetal.io/addresses", "192.0.2.1", ""},
+		{"projectcalico.org/loadBalancerIPs", lost, "request the address with ccm-baremetal.io/addresses", "192.0.2.1", ""},
 	}},
 }

@@ -6,10 +6,10 @@ import "slices"
 // to 0.12, the values of its chart, and annotations of Services.
 var metallbTables = []table{
 	{"IPAddressPool", "IPAddressPool", slices.Concat(poolKeys, []key{
-		{"spec.serviceAllocation.priority", kept, "pools[].priority; renumbered, because the highest comes first here", "5", "priority: 20"},
+		{"spec.serviceAllocation.priority", kept, "pools[].priority; renumbered, because ccm-baremetal tries the highest priority first", "5", "priority: 20"},
 		{"spec.serviceAllocation.namespaces", kept, "pools[].namespaces; with `enforceNamespaces`", "[web]", "namespaces: [web]"},
 		{"spec.serviceAllocation.namespaceSelectors", kept, "pools[].namespaceSelector; with `enforceNamespaces`", "[{matchLabels: {tier: web}}]", "namespaceSelector: [tier=web]"},
-		{"spec.serviceAllocation.serviceSelectors", kept, "pools[].serviceSelector; explicit requests bypass it, which is a loss", "[{matchLabels: {tier: web}}]", "serviceSelector: [tier=web]"},
+		{"spec.serviceAllocation.serviceSelectors", kept, "pools[].serviceSelector; reported as lost, because explicit requests bypass it", "[{matchLabels: {tier: web}}]", "serviceSelector: [tier=web]"},
 	})},
 	{"AddressPool", "AddressPool, up to 0.13", slices.Concat(poolKeys, []key{
 		{"spec.protocol", kept, "advertisements[]", "bgp", "bgp: {}"},
@@ -47,7 +47,7 @@ var metallbTables = []table{
 		{"spec.nodeSelectors", kept, "bgp.peers[].nodeSelector", "[{matchLabels: {rack: a}}]", "nodeSelector: [rack=a]"},
 		{"spec.password", kept, "bgp.peers[].passwordSecret; create the Secret that the report names", "example", "passwordSecret: bgp-tor"},
 		{"spec.passwordSecret.name", kept, "bgp.peers[].passwordSecret; copy the Secret", "tor-password", "passwordSecret: tor-password"},
-		{"spec.passwordSecret.namespace", needless, "the Secret is beside what speaks BGP", "metallb-system", ""},
+		{"spec.passwordSecret.namespace", needless, "the Secret must be in the BGP backend's namespace", "metallb-system", ""},
 		{"spec.bfdProfile", kept, "bgp.peers[].bfdProfile", "fast", "bfdProfile: fast"},
 		{"spec.enableGracefulRestart", kept, "bgp.peers[].gracefulRestart; 120s, and `disableGracefulRestart` for false", "true", "gracefulRestart: 120s"},
 		{"spec.ebgpMultiHop", kept, "bgp.peers[].multihop; 254", "true", "multihop: 254"},
@@ -117,11 +117,11 @@ var metallbTables = []table{
 		{"METALLB_BGP_TYPE", kept, "bgp.backend; only if `embedded` is not enough", "", ""},
 		{"nodeSelector", lost, "use advertisements[].nodeSelector, or the chart's announcer.nodeSelector", "{edge: a}", ""},
 	}},
-	{"annotation", "annotations of Services", []key{
+	{"annotation", "Service annotations", []key{
 		{"metallb.io/loadBalancerIPs, metallb.universe.tf/loadBalancerIPs", kept, "understood", "192.0.2.1", ""},
 		{"metallb.io/address-pool, metallb.universe.tf/address-pool", kept, "understood", "lan", ""},
 		{"metallb.io/allow-shared-ip, metallb.universe.tf/allow-shared-ip", kept, "understood", "k", ""},
-		{"metallb.io/ip-allocated-from-pool, metallb.universe.tf/ip-allocated-from-pool", needless, "the product's own records", "lan", ""},
+		{"metallb.io/ip-allocated-from-pool, metallb.universe.tf/ip-allocated-from-pool", needless, "the product's internal bookkeeping", "lan", ""},
 	}},
 }
 

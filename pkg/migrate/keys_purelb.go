@@ -15,22 +15,22 @@ var purelbTables = []table{
 	}, rangeKeys("spec.local"), []key{
 		{"spec.local.skipIPv6DAD", needless, "no address is configured on an interface", "true", ""},
 	}, rangeKeys("spec.remote"), []key{
-		{"spec.netbox", lost, "addresses that NetBox gives out cannot be carried over: list them", "{url: x}", ""},
-		{"spec.external", lost, "addresses that another system gives out cannot be carried over: list them", "{provider: x, announce: local}", ""},
-		{"spec.epic, spec.acnodal, spec.ego", lost, "addresses that the gateway gives out cannot be carried over", "{url: x}", ""},
+		{"spec.netbox", lost, "allocation by NetBox is not supported: list the addresses in a pool", "{url: x}", ""},
+		{"spec.external", lost, "allocation by an external system is not supported: list the addresses in a pool", "{provider: x, announce: local}", ""},
+		{"spec.epic, spec.acnodal, spec.ego", lost, "allocation by a gateway is not supported", "{url: x}", ""},
 	})},
 	{"LBNodeAgent", "LBNodeAgent", []key{
 		{"spec.nodeSelector", kept, "advertisements[].nodeSelector", "{matchLabels: {rack: a}}", "nodeSelector: [rack=a]"},
 		{"spec.local.localInterface, spec.local.localint", kept, "advertisements[].layer2.interfaces; as globs, and `default` becomes the interface in the address's subnet", "^eth1$", "interfaces: [eth1]"},
-		{"spec.local.interfaces", kept, "advertisements[].layer2.interfaces; not needed beside `default`", "", ""},
+		{"spec.local.interfaces", kept, "advertisements[].layer2.interfaces; not needed with `default`", "", ""},
 		{"spec.local.dummyInterface, spec.local.extlbint", needless, "no address is configured on an interface", "kube-lb0", ""},
-		{"spec.local.garpConfig, spec.local.sendgarp", needless, "always sent, see `gratuitousRefresh`", "true", ""},
+		{"spec.local.garpConfig, spec.local.sendgarp", needless, "gratuitous ARP is always sent, see `gratuitousRefresh`", "true", ""},
 		{"spec.local.addressConfig", needless, "no address is configured on an interface", "{localInterface: {noPrefixRoute: true}}", ""},
 		{"spec.local.addressGuard", lost, "packets to other ports reach the node: filter them there", "{mode: enforce}", ""},
 	}},
-	{"BGPConfiguration", "BGPConfiguration, of the GoBGP that comes with it", []key{
+	{"BGPConfiguration", "BGPConfiguration of the bundled GoBGP", []key{
 		{"spec.global.asn", kept, "bgp.localASN", "64999", "localASN: 64999"},
-		{"spec.global.*", needless, "each node has a router ID of its own, and listens on no port", "x", ""},
+		{"spec.global.*", needless, "each node derives its own router ID, and listens on no port", "x", ""},
 		{"spec.neighbors[].config.neighborAddress", kept, "bgp.peers[].address", "198.51.100.77", "address: 198.51.100.77"},
 		{"spec.neighbors[].config.neighborInterface", kept, "bgp.peers[].interface", "", ""},
 		{"spec.neighbors[].config.peerAsn", kept, "bgp.peers[].asn", "64999", "asn: 64999"},
@@ -38,7 +38,7 @@ var purelbTables = []table{
 		{"spec.neighbors[].config.vrf", kept, "bgp.peers[].vrf", "red", "vrf: red"},
 		{"spec.neighbors[].config.authPassword, spec.neighbors[].config.authPasswordSecretRef", kept, "bgp.peers[].passwordSecret", "", ""},
 		{"spec.neighbors[].config.description", needless, "use a comment", "x", ""},
-		{"spec.neighbors[].config.peerGroup, spec.neighbors[].config.adminDown", lost, "write what the session has into bgp.peers", "x", ""},
+		{"spec.neighbors[].config.peerGroup, spec.neighbors[].config.adminDown", lost, "configure each session directly in bgp.peers", "x", ""},
 		{"spec.neighbors[].ebgpMultihop.enabled, spec.neighbors[].ebgpMultihop.multihopTtl", kept, "bgp.peers[].multihop", "", ""},
 		{"spec.neighbors[].timers.config.holdTime", kept, "bgp.peers[].holdTime", "30", "holdTime: 30s"},
 		{"spec.neighbors[].timers.config.keepaliveInterval", kept, "bgp.peers[].keepaliveTime", "5", "keepaliveTime: 5s"},
@@ -55,14 +55,14 @@ var purelbTables = []table{
 		{"defaultAnnouncer", kept, "services.handleUnclassed", "", ""},
 		{"*", needless, "installation settings", "{x: 1}", ""},
 	}},
-	{"annotation", "annotations of Services", []key{
+	{"annotation", "Service annotations", []key{
 		{"purelb.io/addresses", kept, "understood", "192.0.2.1", ""},
 		{"purelb.io/service-group", kept, "understood", "lan", ""},
 		{"purelb.io/allow-shared-ip", kept, "understood", "k", ""},
 		{"purelb.io/multi-pool", lost, multiPool, `"true"`, ""},
-		{"purelb.io/node-affinity", lost, "externalTrafficPolicy: Local does that", "service-endpoints", ""},
+		{"purelb.io/node-affinity", lost, "use externalTrafficPolicy: Local", "service-endpoints", ""},
 		{"purelb.io/allow-local", needless, "`externalTrafficPolicy: Local` always applies", `"true"`, ""},
-		{"purelb.io/skip-ipv6-dad, purelb.io/re-evaluate, purelb.io/allocated-by, purelb.io/allocated-from, purelb.io/pool-type, purelb.io/announcing*", needless, "the product's own records", "x", ""},
+		{"purelb.io/skip-ipv6-dad, purelb.io/re-evaluate, purelb.io/allocated-by, purelb.io/allocated-from, purelb.io/pool-type, purelb.io/announcing*", needless, "the product's internal bookkeeping", "x", ""},
 	}},
 }
 

@@ -260,18 +260,19 @@ func (t table) rows() string {
 }
 
 const keysHead = `<!-- Generated from the source by: make update -->
-# What becomes of the keys of other products
+# How other products' settings are imported
 
-` + "`ccm-baremetal import`" + ` converts these keys to [ours](configuration.md). [Moving here](../migrate.md)
-has the steps.
+` + "`ccm-baremetal import`" + ` converts these keys to a [configuration](configuration.md). The
+[migration guide](../migrate.md) has the steps.
 
-- **Lost** and unknown keys are reported with their place and a remedy. The exit code is 3.
-- **Needless** keys need no counterpart.
+- **Lost** keys cannot be converted. Like unknown keys, they are reported with their location and
+  advice, and the exit code is 3.
+- **Needless** keys need no equivalent, and are skipped.
 - **Understood** annotations [keep working](services.md#annotations).
 
-Values without effect in the product are ignored: empty strings, empty lists, ` + "`false`" + `. Input is
-YAML 1.1, with ` + "`yes`, `on`" + `, aliases and merge keys. A ` + "`*`" + ` matches keys that no other row names.
+Values that had no effect are ignored: empty strings, empty lists and ` + "`false`" + `. Input is read as
+YAML 1.1, with ` + "`yes`, `on`" + `, aliases and merge keys. A ` + "`*`" + ` matches keys that no other row lists.
 
 OpenELB's resources (Eip, BgpConf and BgpPeer) are not converted. Each is reported as lost, with
-what to write instead.
+advice on how to replace it.
 `

@@ -99,7 +99,7 @@ func (im *importer) kubeVIPMap(data *object, how kubeVIPMode) {
 func (im *importer) kubeVIPPool(data *object, key string, p pool) bool {
 	text := data.text(key)
 	if strings.Contains(text, "0.0.0.0/32") {
-		data.lose(key, "0.0.0.0/32 asks DHCP for addresses, which is not supported: write a range that the DHCP server leaves out")
+		data.lose(key, "0.0.0.0/32 selects DHCP, which is not supported: specify addresses outside the DHCP server's range")
 		return false
 	}
 	p.sourceName, p.product, p.from = key[strings.Index(key, "-")+1:], config.KubeVIP, data
@@ -109,7 +109,7 @@ func (im *importer) kubeVIPPool(data *object, key string, p pool) bool {
 		}
 	}
 	if len(p.Addresses) == 0 {
-		data.errorf(key, "there are no addresses in it")
+		data.errorf(key, "contains no addresses")
 		return false
 	}
 	if data.text("skip-end-ips-in-cidr") == "true" {
@@ -118,7 +118,7 @@ func (im *importer) kubeVIPPool(data *object, key string, p pool) bool {
 	p.Addresses = disjoint(p.Addresses)
 	p.AvoidBuggyIPs = slices.ContainsFunc(p.Addresses, hasBuggy)
 	if name := p.sourceName; name == "ipv4" || name == "ipv6" {
-		data.note(key, "this is for the namespace called %s, as in the source, not for a family", name)
+		data.note(key, "applies to the namespace %s, not to an address family, as in kube-vip", name)
 	}
 	if im.givenOnce(data, key, &p) {
 		im.addPool(p)
@@ -141,7 +141,7 @@ func (im *importer) givenOnce(data *object, key string, p *pool) bool {
 	if len(both) == 0 {
 		return true
 	}
-	data.lose(key, "%s: overlaps another key, so the source may give addresses out twice; here only the other pool has them", strings.Join(both, ", "))
+	data.lose(key, "%s: overlaps another key, so kube-vip may allocate addresses twice; the overlap now belongs only to the other pool", strings.Join(both, ", "))
 	rest := without(setOf(p.Addresses), setOf(others))
 	p.Addresses = ranges(rest)
 	p.Exclude = slices.DeleteFunc(p.Exclude, func(text string) bool { return !overlap(rest, text) })
@@ -183,7 +183,7 @@ func (o *object) firstOf(keys ...string) string {
 // kube-vip too.
 func (o *object) shadowed(key, by string) {
 	if o.has(key) && key != by {
-		o.note(key, "has no effect in the source, because of %s; it is left out", by)
+		o.note(key, "left out, because %s overrides it in kube-vip", by)
 	}
 }
 
@@ -203,7 +203,7 @@ func (o *object) ends(key string, addresses []string) []string {
 		}
 	}
 	if len(out) > 0 {
-		o.note(key, "left out, as in the source: %s", strings.Join(out, ", "))
+		o.note(key, "excluded, as in the original product: %s", strings.Join(out, ", "))
 	}
 	return out
 }

@@ -34,7 +34,7 @@ func (im *importer) kubeVIPPods() kubeVIPMode {
 		case len(alike) == 0 || same(alike[0].env.node, w.env.node):
 			alike = append(alike, w)
 		default:
-			w.env.lose("", "%s has different settings, and those were imported: use nodeSelector for settings of single Nodes", alike[0].env.path)
+			w.env.lose("", "%s has different settings, which were imported instead: use nodeSelector for per-Node settings", alike[0].env.path)
 		}
 	}
 	if len(alike) == 0 {
@@ -71,8 +71,8 @@ func kubeVIPLink(name string) string {
 var fromElsewhere = []string{"bgp_routerid", "bgp_peerpass"}
 
 // secondSession is the loss reported if kube-vip must keep its BGP sessions for the control plane.
-const secondSession = "kube-vip keeps its sessions for the control plane's address, and a router takes one session per source address: " +
-	"beside the announcers' sessions from the same nodes, the API server or the Services would lose their routes. " +
+const secondSession = "kube-vip keeps its sessions for the control plane's address, and a router accepts one session per source address: " +
+	"if announcers peer from the same nodes, the API server or the Services lose their routes. " +
 	`Run kube-vip only on the control-plane nodes, give each peer nodeSelector: "!node-role.kubernetes.io/control-plane", and let the router accept the other nodes. ` +
 	"Or give each node a second address, and a peer with that sourceAddress"
 
@@ -81,7 +81,7 @@ func (im *importer) kubeVIPEnv(w kubeVIPWorkload, nodes []string) kubeVIPMode {
 	for _, name := range env.keys() {
 		k, _ := lookupKey(env.schema, name)
 		if _, value := env.pair(name); value.Kind == yaml.MappingNode && k.fate != needless && !slices.Contains(fromElsewhere, name) {
-			env.lose(name, "its value comes from valueFrom, which is not read: write it here, and import again")
+			env.lose(name, "valueFrom is not supported: specify the value directly, and import again")
 			*value = *stringNode("", value.Line)
 		}
 	}

@@ -31,7 +31,7 @@ func (im *importer) kustomization(o *object, at place) {
 	}
 	for _, key := range o.keys() {
 		if _, value := o.pair(key); slices.Contains(inactiveKeys[2:], key) && changesUs(value) {
-			o.lose(key, "it changes objects that are read here, and is not applied: %s", renderKustomize(o.source))
+			o.lose(key, "modifies load balancer objects, but the import does not apply patches: %s", renderKustomize(o.source))
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (im *importer) checkSettings() error {
 	if total <= maxSettings {
 		return nil
 	}
-	return Faults{largest.remark("", "the sources are too large: their configuration has more than %d keys and values, and %d are here", maxSettings, most)}
+	return Faults{largest.remark("", "the input is too large: its configuration has more than %d keys and values, of which %d are here", maxSettings, most)}
 }
 
 // countSettings recursively counts the keys and values in n, which may be nil. Each part of a

@@ -41,7 +41,7 @@ func TestTooManyValuesAreRefusedWithOneError(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"a file":                    {poolOf(8_000_000), "f: too large"},
 		"aliases of many documents": {strings.Repeat(aliased, 100), "f: too large"},
-		"a pool":                    {poolOf(maxSettings), "f: IPAddressPool a: the sources are too large"},
+		"a pool":                    {poolOf(maxSettings), "f: IPAddressPool a: the input is too large"},
 	} {
 		_, err := Import([]Source{{Name: "f", Text: []byte(c.text)}})
 		if err == nil || !strings.HasPrefix(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {

@@ -69,7 +69,7 @@ func (im *importer) alias(o *object, name, value string) {
 		return
 	}
 	if before, taken := im.communities[name]; taken && before != value {
-		o.errorf("", "the name %q stands for %s already", name, before)
+		o.errorf("", "the alias %q is already defined as %s", name, before)
 		return
 	}
 	im.communities[name] = value
@@ -124,7 +124,7 @@ func (o *object) restrict(p *pool) {
 	p.ServiceSelector = o.selectors("serviceSelectors")
 	p.EnforceNamespaces = len(p.Namespaces)+len(p.NamespaceSelector) > 0
 	if len(p.ServiceSelector) > 0 {
-		o.lose("serviceSelectors", "applies only to automatic allocation: a Service that asks for this pool or its addresses gets them regardless of its labels")
+		o.lose("serviceSelectors", "applies only to automatic allocation: a Service that requests this pool or its addresses gets them regardless of its labels")
 	}
 }
 
@@ -172,7 +172,7 @@ func (im *importer) metallbIdentity(spec *object, p *peer) {
 	if im.mode == "" {
 		for _, key := range []string{"localASN", "sourceAddress"} {
 			if spec.has(key) {
-				spec.note(key, "kept; but "+ignored+", and the sources do not show the mode (METALLB_BGP_TYPE of its speakers): if it is that one, remove it from the peer")
+				spec.note(key, "kept; but "+ignored+", and the input does not show the mode (METALLB_BGP_TYPE of its speakers): if you use frr-k8s mode, remove the key from the peer")
 			}
 		}
 	}
@@ -245,9 +245,9 @@ func (o *object) multihop(p *peer, key string) {
 	}
 	switch {
 	case p.internal():
-		o.lose(key, "it has no effect on a router of our own AS, which may be any number of hops away")
+		o.lose(key, "has no effect on an iBGP peer, which may be any number of hops away")
 	case p.Interface != "":
-		o.lose(key, "it has no effect on an unnumbered session, which does not leave the link")
+		o.lose(key, "has no effect on an unnumbered session, which is always one hop")
 	default:
 		p.Multihop = ttlAnyHops
 	}
@@ -280,12 +280,12 @@ func (im *importer) addPeer(o *object, p peer) {
 		return
 	}
 	if len(p.NodeSelector) == 0 && (p.RouterID != "" || p.SourceAddress != "") {
-		o.note("", "router ID or source address are fixed, and no node selector limits the session to one Node: two Nodes with one router ID disturb each other")
+		o.note("", "the router ID or source address is fixed, but no node selector limits the session to one Node: Nodes with the same router ID conflict")
 	}
 	p.from = o
 	p.Name = uniqueName(cmp.Or(p.sourceName, "peer-"+strings.ReplaceAll(p.Address, ":", "-")), im.peerNames)
 	if p.sourceName != "" && p.Name != p.sourceName {
-		o.note("", "the peer %q is called %q now", p.sourceName, p.Name)
+		o.note("", "the peer %q is renamed to %q", p.sourceName, p.Name)
 	}
 	im.peers = append(im.peers, p)
 }
@@ -300,7 +300,7 @@ func (im *importer) peersCalled(o *object, key string) []string {
 		case i >= 0:
 			out = append(out, im.peers[i].Name)
 		case !im.lostPeers[name]:
-			o.note(key, "there is no peer %q: the source ignores that name, and so does the configuration", name)
+			o.note(key, "there is no peer %q: the name is ignored, as in MetalLB", name)
 		}
 	}
 	return out
@@ -324,7 +324,7 @@ func (im *importer) selectPools(spec *object, a *advertisement) {
 	}
 	for _, name := range names {
 		if im.poolOrigins[poolKey{config.MetalLB, name}] == nil {
-			spec.note("ipAddressPools", "there is no pool %q in the sources: the source ignores that name, and so does the configuration", name)
+			spec.note("ipAddressPools", "there is no pool %q in the input: the name is ignored, as in MetalLB", name)
 		}
 	}
 	if len(a.Pools) == 0 && !a.allPools {
@@ -347,7 +347,7 @@ func (im *importer) l2Advertisement(o *object) {
 	a.Layer2.Interfaces = spec.stringList("interfaces")
 	a.Layer2.Prefer = spec.preferences("preferredNodeSelectors")
 	if len(a.Layer2.Interfaces) == 0 {
-		spec.note("", "MetalLB answers on every interface; here it is the one interface whose subnet holds the address, so that there is one MAC per address")
+		spec.note("", "MetalLB announces on every interface; ccm-baremetal uses only the interface whose subnet contains the address, so that there is one MAC per address")
 	}
 	im.adverts = append(im.adverts, a)
 	finish(o, spec)
@@ -402,7 +402,7 @@ func (im *importer) readCommunities(o *object, key string) []string {
 		case strings.Contains(text, ":"):
 			o.errorf(key, "%q %v", text, err)
 		default:
-			o.lose(key, "%q is not a community, and the sources do not define that name: the routes go without it. Import its Community too; the defined names are %s",
+			o.lose(key, "%q is neither a community nor an alias in the input, so it is left out. Import its Community too; the defined names are %s",
 				text, cmp.Or(quoted(slices.Sorted(maps.Keys(im.communities))), "none"))
 		}
 	}

@@ -86,7 +86,7 @@ func Import(sources []Source) (Result, error) {
 	im.cilium()
 	im.purelb()
 	if why := im.exceedsLimits(); why != "" {
-		return Result{}, Faults{{Message: "the sources are too large: " + why + ". Import the files of one cluster at a time"}}
+		return Result{}, Faults{{Message: "the input is too large: " + why + ". Import the files of one cluster at a time"}}
 	}
 	im.services()
 	im.noteUnrelated()

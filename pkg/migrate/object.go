@@ -239,7 +239,7 @@ func (l *level) suggestion(name string) string {
 		return ""
 	}
 	if near := config.Suggest(name, slices.Sorted(maps.Keys(l.keys))); near != "" {
-		return "; was " + near + " meant?"
+		return "; did you mean " + near + "?"
 	}
 	return ""
 }

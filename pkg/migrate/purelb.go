@@ -127,7 +127,7 @@ func (im *importer) pureGroup(o, spec *object, bound map[string]binding) string 
 		return ""
 	}
 	if where == "remote" && len(im.of("bgp.purelb.io", "BGPConfiguration")) == 0 {
-		spec.lose("remote", "these addresses are routed, but the sources name no router: write bgp.peers, or this pool is not announced")
+		spec.lose("remote", "these addresses are routed, but the input has no router: add bgp.peers, or this pool is not announced")
 	}
 	o.pureNamespaces(&p, spec, bound)
 	im.addPool(p)
@@ -154,7 +154,7 @@ func (o *object) pureNamespaces(p *pool, spec *object, bound map[string]binding)
 	}
 	if !serves {
 		p.AutoAssign = newFalse()
-		o.note("", "as in the source, this pool is for Services that ask for it")
+		o.note("", "as in PureLB, this pool allocates only to Services that request it")
 	}
 	slices.Sort(others)
 	if len(others) > 0 && len(p.Namespaces) == 0 && serves {
@@ -197,7 +197,7 @@ func (p *pool) pureRange(o *object, remote bool) bool {
 	}
 	if prefix, err := netip.ParsePrefix(text); err == nil && prefix != prefix.Masked() {
 		text = prefix.Addr().String() + "-" + netipx.RangeOfPrefix(prefix).To().String()
-		o.note("pool", "it begins at the address that is written, as in the source: %s", text)
+		o.note("pool", "the range starts at the given address, as in PureLB: %s", text)
 	}
 	items := o.address("pool", text)
 	for _, item := range items {

@@ -43,7 +43,7 @@ func (im *importer) readSource(s Source) {
 	case invalidYAML != nil:
 		im.noConfiguration(*invalidYAML)
 	case len(roots) == 0:
-		im.noConfiguration(Remark{Source: s.Name, Message: "there is nothing in it"})
+		im.noConfiguration(Remark{Source: s.Name, Message: "it is empty"})
 	}
 	for _, n := range roots {
 		im.add(s.Name, n, 0)
@@ -150,7 +150,7 @@ func isEncrypted(n *yaml.Node) bool {
 // configuration, and a loss if it might be. Secrets need no decryption, because their content is
 // never read.
 func (im *importer) encrypted(o *object) {
-	r := Remark{Source: o.source, Message: "encrypted by SOPS: import what it decrypts, sops -d " + o.source + " | ccm-baremetal import -"}
+	r := Remark{Source: o.source, Message: "encrypted by SOPS: decrypt it first, sops -d " + o.source + " | ccm-baremetal import -"}
 	if o.source == "-" {
 		r.Message = "encrypted by SOPS: decrypt it first, sops -d FILE | ccm-baremetal import -"
 	}

@@ -21,7 +21,7 @@ func (im *importer) checkRequests() {
 		o.loseRequests(slices.Concat(addresses.Errors, pools.Errors, key.Errors, lbrequest.AddressCount(annotations).Errors))
 		for _, s := range addresses.Sources {
 			if s.Dialect == config.KubeVIP {
-				o.note("annotation "+s.Where, "read as a request for that address; where kube-vip's provider wrote it, it is a record and may be removed")
+				o.note("annotation "+s.Where, "read as a request for that address; if kube-vip's cloud provider added the annotation, you may remove it")
 			}
 		}
 		for _, s := range pools.Sources {
@@ -42,7 +42,7 @@ func (o *object) requestAnnotations() map[string]string {
 }
 
 // unfulfilled describes what happens to a Service whose request cannot be met.
-const unfulfilled = "the Service keeps the address that it has, and waits if it has none"
+const unfulfilled = "the Service keeps its current address, or stays pending if it has none"
 
 func (o *object) loseRequests(errs []lbrequest.SourceError) {
 	for _, f := range errs {
@@ -68,7 +68,7 @@ func (im *importer) checkPools(service *object, s lbrequest.Source) {
 		case i < 0:
 			missing = append(missing, name)
 		case im.pools[i].Name != name:
-			service.lose(place, "the pool %q is called %q now: name that", name, im.pools[i].Name)
+			service.lose(place, "the pool %q is renamed to %q: use the new name", name, im.pools[i].Name)
 		}
 	}
 	switch {

@@ -32,7 +32,7 @@ func (im *importer) fitRoutes(adverts []advertisement) {
 					continue
 				}
 				r, _ := a.from.cause(f.key)
-				r.Message = "a route of this length would hold addresses that are not in the pool " + p.sourceName + ", which is refused here: each address has a route of its own instead"
+				r.Message = "a route with this prefix length would extend beyond the pool " + p.sourceName + ", which is not allowed: each address is advertised as a host route instead"
 				im.lose(r)
 				*f.length = 0
 			}

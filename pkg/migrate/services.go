@@ -49,7 +49,7 @@ func (im *importer) services() {
 		}
 		o.loseAnnotations(o.object("metadata").object("annotations"))
 		for _, s := range lbrequest.SharingKey(o.labels, config.Dialects()).Sources {
-			o.note("label "+s.Where, "has no effect as a label, even in the source: it must be an annotation")
+			o.note("label "+s.Where, "has no effect as a label in either product: it must be an annotation")
 		}
 		for _, address := range o.heldAddresses() {
 			if !pooled.Contains(address) {
@@ -129,7 +129,7 @@ func (im *importer) noteUnrelated() {
 		case o.group == "metallb.io" || o.group == "purelb.io":
 			hint := ""
 			if near := config.Suggest(o.kind, kinds[o.group]); near != "" {
-				hint = "; was " + near + " meant?"
+				hint = "; did you mean " + near + "?"
 			}
 			o.lose("", "unknown kind, not carried over%s", hint)
 		case o.kind == "ConfigMap" && o.name == "bgpextras":
@@ -167,4 +167,4 @@ var lostKinds = map[string]string{
 	"CiliumEgressGatewayPolicy": egressIsForeign,
 }
 
-const egressIsForeign = "packets of pods leave with the address of their node: leave egress to the component that handles it now"
+const egressIsForeign = "pods' outgoing traffic uses their node's address: leave egress to the component that handles it now"

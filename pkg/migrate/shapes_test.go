@@ -129,7 +129,7 @@ func TestAliasesThatStandForTooMuchAreRefused(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"a list in itself":    {"&a {kind: List, items: [*a, *a, *a, *a, *a, *a, *a, *a]}", "f: the alias *a refers to itself"},
 		"in a part of itself": {"address-pools: &a\n- addresses: *a\n", "f:2: the alias *a refers to itself"},
-		"lists of lists":      {levels + "kind: List\nitems: [*l8]\n", "stand for more than 100000 values"},
+		"lists of lists":      {levels + "kind: List\nitems: [*l8]\n", "expand to more than 100000 values"},
 		"in a ConfigMap":      {"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: config}\ndata: {config: '&a {address-pools: *a}'}\n", "f:4: ConfigMap config: data.config: the alias *a refers to itself"},
 	} {
 		t.Run(name, func(t *testing.T) {

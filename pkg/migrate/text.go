@@ -196,7 +196,7 @@ func (a *aliases) follow(alias *yaml.Node) int {
 	case size == 0:
 		a.line, a.firstError = alias.Line, fmt.Sprintf("the alias *%s refers to itself", alias.Value)
 	case a.count > maxAliasedValues:
-		a.line, a.firstError = alias.Line, fmt.Sprintf("the aliases up to *%s stand for more than %d values: write out what is meant", alias.Value, maxAliasedValues)
+		a.line, a.firstError = alias.Line, fmt.Sprintf("the aliases up to *%s expand to more than %d values: write the values out", alias.Value, maxAliasedValues)
 	}
 	return size
 }

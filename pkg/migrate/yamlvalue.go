@@ -108,9 +108,9 @@ func describe(n *yaml.Node) string {
 	case n.Kind == yaml.SequenceNode:
 		return "a list"
 	case isText(n) && strings.ContainsFunc(n.Value, isOddBlank):
-		return "a text with a no-break space in it: replace it with a plain space"
+		return "a string with a no-break space: replace it with a plain space"
 	case isText(n):
-		return "a text"
+		return "a string"
 	}
 	return n.Value
 }
@@ -126,12 +126,12 @@ func unfilled(text string) string {
 	case strings.HasPrefix(mark, "{"):
 		how = ": " + renderFirst
 	case strings.HasPrefix(mark, "$"):
-		how = ": fill it in first, for example by envsubst"
+		how = ": fill it in first, for example with envsubst"
 	}
 	return "an unrendered template placeholder: " + mark + how
 }
 
-const renderFirst = "import what it renders to, helm template ... | ccm-baremetal import -"
+const renderFirst = "import the rendered result, helm template ... | ccm-baremetal import -"
 
 var template = regexp.MustCompile(`\$\{[^}]*\}|\{\{|\{%|^<[^<>]*>$`)
 
@@ -143,7 +143,7 @@ func (o *object) scalar(key string) string {
 		return ""
 	}
 	if n.Kind != yaml.ScalarNode {
-		o.errorf(key, "expected a text, got %s", describe(n))
+		o.errorf(key, "expected a string, got %s", describe(n))
 		return ""
 	}
 	if mark := unfilled(n.Value); mark != "" {
@@ -276,7 +276,7 @@ func (o *object) stringList(key string) []string {
 	var out []string
 	for i, n := range nodes {
 		if n.Kind != yaml.ScalarNode {
-			o.errorf(keys[i], "expected a text, got %s", describe(n))
+			o.errorf(keys[i], "expected a string, got %s", describe(n))
 		} else if mark := unfilled(n.Value); mark != "" {
 			o.errorf(keys[i], "%s", mark)
 		} else {

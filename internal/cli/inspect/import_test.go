@@ -46,7 +46,7 @@ func TestImportExitCodes(t *testing.T) {
 		"loss":     {lossy, []string{"-"}, 3, "loss: -:4: ConfigMap kubevip: data.allow-share-x"},
 		"allowed":  {lossy, []string{"--allow-loss", "-"}, 0, "loss: "},
 		"fault":    {"- 1", []string{"-"}, 1, "error: "},
-		"nothing":  {"", []string{"-"}, 1, "there is nothing in it"},
+		"nothing":  {"", []string{"-"}, 1, "it is empty"},
 		"no file":  {"", []string{"/no/such/file"}, 2, ""},
 		"no args":  {"", nil, 2, ""},
 		"bad flag": {kubeVIP, []string{"-", "-o", "wide"}, 2, ""},

@@ -153,7 +153,7 @@ func (a *advertised) importIt() {
 		len(got.Losses) != 1 || got.Losses[0].Path != "DaemonSet metallb-system/speaker: nodeSelector.of" {
 		a.t.Fatalf("exit code %d, %v:\n%s", code, err, out)
 	}
-	if len(got.Notes) == 0 || !strings.Contains(fmt.Sprint(got.Notes), "the Secret bgp-tor is read in the namespace of the announcer: copy it there") {
+	if len(got.Notes) == 0 || !strings.Contains(fmt.Sprint(got.Notes), "the Secret bgp-tor must be in the namespace of the announcer: copy it there") {
 		a.t.Errorf("the report does not say where the password has to be: %v", got.Notes)
 	}
 	said, err := cluster.Run(bounded(a.t), lab.ControlPlane, "sh", "-ec", copyPassword)
