@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-func TestWhoInterruptsDoesNotWaitForTheInput(t *testing.T) {
+func TestReadReturnsWhenCancelled(t *testing.T) {
 	silent, hand := io.Pipe()
 	defer hand.Close()
 	ctx, cancel := context.WithCancel(t.Context())

@@ -146,7 +146,7 @@ func resolve(document []byte, states []State) (Resolution, error) {
 func (r Resolution) withWaiting() Resolution {
 	states := indexOf(r.States)
 	r.Config = r.Config.WithWaiting(func(pool string, f config.Family) string {
-		if s := states.of(pool, f); s.Waits() {
+		if s := states.of(pool, f); s.IsWaiting() {
 			return s.Message
 		}
 		return ""

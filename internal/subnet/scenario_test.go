@@ -54,13 +54,13 @@ func TestScenarios(t *testing.T) {
 type site struct {
 	t        *testing.T
 	files    map[string]string
-	machines []*machine
+	hosts    []*host
 	starting bool
 	active   subnet.Resolution
 	shown    map[string]string // the last line about each family of each pool
 }
 
-type machine struct {
+type host struct {
 	subnet.Node
 	interfaces []subnet.Interface
 }
@@ -106,24 +106,24 @@ func (s *site) step(words []string) string {
 }
 
 func (s *site) change(name, step string, args []string) {
-	i := slices.IndexFunc(s.machines, func(m *machine) bool { return m.Name == name })
+	i := slices.IndexFunc(s.hosts, func(m *host) bool { return m.Name == name })
 	switch step {
 	case "node":
-		m := &machine{Node: subnet.Node{Name: name, Answered: true, Addresses: []netip.Addr{netip.MustParsePrefix(args[0]).Addr()}}}
+		m := &host{Node: subnet.Node{Name: name, Answered: true, Addresses: []netip.Addr{netip.MustParsePrefix(args[0]).Addr()}}}
 		m.set("eth0", args)
-		s.machines = append(s.machines, m)
+		s.hosts = append(s.hosts, m)
 	case "set":
-		s.machines[i].set(args[0], args[1:])
+		s.hosts[i].set(args[0], args[1:])
 	case "silent", "answer":
-		s.machines[i].Answered = step == "answer"
+		s.hosts[i].Answered = step == "answer"
 	case "delete":
-		s.machines = slices.Delete(s.machines, i, i+1)
+		s.hosts = slices.Delete(s.hosts, i, i+1)
 	default:
 		s.t.Fatalf("%q is no step", step)
 	}
 }
 
-func (m *machine) set(name string, words []string) {
+func (m *host) set(name string, words []string) {
 	m.interfaces = slices.DeleteFunc(m.interfaces, func(i subnet.Interface) bool { return i.Name == name })
 	i := subnet.Interface{Name: name}
 	for _, word := range words {
@@ -143,7 +143,7 @@ func (m *machine) set(name string, words []string) {
 
 func (s *site) survey() subnet.Survey {
 	survey := subnet.Survey{Complete: !s.starting}
-	for _, m := range s.machines {
+	for _, m := range s.hosts {
 		n := m.Node
 		for _, i := range m.interfaces {
 			if n.Answered {

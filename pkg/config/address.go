@@ -155,7 +155,7 @@ func parseRange(text string) (netipx.IPRange, error) {
 	last, err := parseAddr(right)
 	switch {
 	case err != nil && !strings.ContainsAny(right, ".:-") && right != "":
-		return netipx.IPRange{}, errors.New("the last address is incomplete" + wholeLast(left, right))
+		return netipx.IPRange{}, errors.New("the last address is incomplete" + fullRangeHint(left, right))
 	case err != nil:
 		return netipx.IPRange{}, err
 	case first.BitLen() != last.BitLen():
@@ -166,10 +166,10 @@ func parseRange(text string) (netipx.IPRange, error) {
 	return netipx.IPRangeFrom(first, last), nil
 }
 
-// wholeLast returns an error suffix that spells out an abbreviated range, such as ": write
+// fullRangeHint returns an error suffix that spells out an abbreviated range, such as ": write
 // 10.0.0.1-10.0.0.9" for first "10.0.0.1" and last "9". It returns "" if that yields no valid
 // address.
-func wholeLast(first, last string) string {
+func fullRangeHint(first, last string) string {
 	cut := strings.LastIndexAny(first, ".:") + 1
 	whole, err := netip.ParseAddr(first[:cut] + last)
 	if err != nil {
@@ -194,7 +194,7 @@ func parseCIDR(text string) (netipx.IPRange, error) {
 	prefix := netip.PrefixFrom(addr, bits)
 	whole := netipx.RangeOfPrefix(prefix.Masked())
 	if prefix.Masked().Addr() != addr {
-		return netipx.IPRange{}, fmt.Errorf("host bits are set: for %s write %s", show(whole), prefix.Masked())
+		return netipx.IPRange{}, fmt.Errorf("host bits are set: for %s write %s", formatRange(whole), prefix.Masked())
 	}
 	return whole, nil
 }
@@ -227,8 +227,8 @@ func reasonOf(err error) string {
 	return ": " + reason
 }
 
-// show formats r as "first-last", or as a single address if both ends are equal.
-func show(r netipx.IPRange) string {
+// formatRange formats r as "first-last", or as a single address if both ends are equal.
+func formatRange(r netipx.IPRange) string {
 	if r.From() == r.To() {
 		return r.From().String()
 	}

@@ -105,11 +105,11 @@ func TestAddressesRefused(t *testing.T) {
 		"::fffe:ffff:ffff-::1:0:0:0":    "contains addresses of ::ffff:0.0.0.0/96: IPv4-mapped",
 	} {
 		t.Run(item, func(t *testing.T) {
-			faults := faultsOf(t, documentWith("192.0.2.1", item))
-			if len(faults) != 1 {
-				t.Fatalf("got %v", faults)
+			errs := errorsOf(t, documentWith("192.0.2.1", item))
+			if len(errs) != 1 {
+				t.Fatalf("got %v", errs)
 			}
-			got := faults[0]
+			got := errs[0]
 			if got.Path != "pools[0] (lan).addresses[1]" || got.Line != 7 {
 				t.Errorf("got %s in line %d", got.Path, got.Line)
 			}
@@ -126,11 +126,11 @@ func TestAddressesRefused(t *testing.T) {
 
 // A comma-separated entry is never partially accepted.
 func TestOneBadPartOfACommaListRefusesTheDocument(t *testing.T) {
-	faults := faultsOf(t, documentWith("198.51.100.1,,198.51.100.300"))
+	errs := errorsOf(t, documentWith("198.51.100.1,,198.51.100.300"))
 	var got []string
-	for _, fault := range faults {
-		text, _, _ := strings.Cut(fault.Message, ";")
-		got = append(got, fault.Path+" "+text)
+	for _, problem := range errs {
+		text, _, _ := strings.Cut(problem.Message, ";")
+		got = append(got, problem.Path+" "+text)
 	}
 	want := []string{
 		`pools[0] (lan).addresses[0] "": the entry is empty`,

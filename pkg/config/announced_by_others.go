@@ -30,10 +30,10 @@ func (c Config) NeedsAnnouncers() bool {
 	return slices.ContainsFunc(c.Pools, func(p Pool) bool { return !p.AnnouncedByOthers })
 }
 
-// checkLeftToOthers records an error if an advertisement covers a pool with announcedByOthers. That
+// checkAnnouncedByOthers records an error if an advertisement covers a pool with announcedByOthers. That
 // includes the default advertisement, which covers all pools. Older announcers ignore the key and
 // follow only the advertisements, so they would announce the pool.
-func (d *decoder) checkLeftToOthers(doc documentDoc, c Config) {
+func (d *decoder) checkAnnouncedByOthers(doc documentDoc, c Config) {
 	remedy := "list the other pools under its pools"
 	if !c.NeedsAnnouncers() {
 		remedy = `to announce nothing, write advertisements: [{name: nobody, nodeSelector: "` + NoNode + `", layer2: {}}]`

@@ -38,7 +38,7 @@ func (d *decoder) assemble(doc documentDoc) Config {
 		if !d.readOK(doc.pools[i].path, "addresses", "hostParts") {
 			whole = nil
 		}
-		s.wholes = append(s.wholes, whole)
+		s.poolRanges = append(s.poolRanges, whole)
 	}
 	d.checkPoolsDisjoint(doc.pools, c.Pools)
 	c.BGP = d.bgp(doc.bgp, c.Membership.Detection)
@@ -51,10 +51,10 @@ func (d *decoder) assemble(doc documentDoc) Config {
 		c.Advertisements = append(c.Advertisements, advertisement)
 	}
 	c.Nodes = d.nodes(doc.nodes, c.Pools)
-	d.communities(doc.advertisements, c.Advertisements)
-	d.preferences(doc.advertisements, c)
+	d.checkCommunityCount(doc.advertisements, c.Advertisements)
+	d.checkLocalPrefs(doc.advertisements, c)
 	c.Datapath = d.datapath(doc.datapath, doc.advertisements)
-	d.checkLeftToOthers(doc, c)
+	d.checkAnnouncedByOthers(doc, c)
 	if len(c.Advertisements) == 0 {
 		layer2 := defaultLayer2()
 		c.Advertisements = []Advertisement{{Name: defaultName, Layer2: &layer2, Linger: defaultLinger}}
@@ -64,22 +64,22 @@ func (d *decoder) assemble(doc documentDoc) Config {
 
 // scope contains the definitions that advertisements refer to or are validated against.
 type scope struct {
-	pools, peers directory
-	wholes       [][]netipx.IPRange // each pool's ranges before exclusions
+	pools, peers nameList
+	poolRanges   [][]netipx.IPRange // each pool's ranges before exclusions
 	aliases      map[string]Community
 	backend      Backend
 	partial      map[aggregation][]partialAggregate
 }
 
-// directory lists the names of all pools or all peers, in file order.
-type directory struct {
+// nameList lists the names of all pools or all peers, in file order.
+type nameList struct {
 	names []string // "" for an entry without a usable name
 	known map[string]bool
 
 	complete bool // no name is missing because of an error
 }
 
-func (d *directory) add(name string) {
+func (d *nameList) add(name string) {
 	if d.names = append(d.names, name); name != "" {
 		if d.known == nil {
 			d.known = map[string]bool{}
@@ -88,9 +88,9 @@ func (d *directory) add(name string) {
 	}
 }
 
-// refer records an error if name is not defined in to. kind is "pool" or "peer". The check is
+// checkReference records an error if name is not defined in to. kind is "pool" or "peer". The check is
 // skipped if the names are incomplete or absent, because that has already caused an error.
-func (d *decoder) refer(kind string, name placed[string], to directory) {
+func (d *decoder) checkReference(kind string, name placed[string], to nameList) {
 	if to.complete && len(to.known) > 0 && !to.known[name.value] {
 		known := slices.DeleteFunc(slices.Clone(to.names), func(name string) bool { return name == "" })
 		d.fail(name.place, "there is no %s %s; the %ss are %s", kind, quote(name.value), kind, listing(known))
@@ -159,9 +159,9 @@ func (d *decoder) pool(doc poolDoc, notInPool string) (Pool, []netipx.IPRange) {
 	pool.Ranges = minus(whole, union(doc.exclude.items)).Ranges()
 	reserved := d.reservations(doc.reservations, &pool)
 	if !doc.addresses.broken {
-		d.within(doc.exclude.items, whole.Ranges(), notInPool)
-		inside := d.within(reserved, whole.Ranges(), notInPool)
-		d.within(inside, pool.Ranges, "excluded")
+		d.checkInside(doc.exclude.items, whole.Ranges(), notInPool)
+		inside := d.checkInside(reserved, whole.Ranges(), notInPool)
+		d.checkInside(inside, pool.Ranges, "excluded")
 	}
 	return pool, whole.Ranges()
 }
@@ -191,9 +191,9 @@ func (d *decoder) reservations(docs []placed[reservationDoc], pool *Pool) []item
 	return reserved
 }
 
-// within returns the items that lie entirely inside ranges. For every other item, it records an
+// checkInside returns the items that lie entirely inside ranges. For every other item, it records an
 // error that ends in problem.
-func (d *decoder) within(items []item, ranges []netipx.IPRange, problem string) []item {
+func (d *decoder) checkInside(items []item, ranges []netipx.IPRange, problem string) []item {
 	var inside []item
 	for _, it := range items {
 		addr, found := outside(ranges, it.span)
@@ -219,13 +219,13 @@ func (d *decoder) advertisement(from placed[advertisementDoc], s *scope) Adverti
 		d.fail(from.place, "has neither layer2 nor bgp, so it announces nothing; for example layer2: {}")
 	}
 	for _, name := range doc.pools {
-		d.refer("pool", name, s.pools)
+		d.checkReference("pool", name, s.pools)
 		advertisement.Pools = append(advertisement.Pools, name.value)
 	}
 	if doc.bgp.value != nil {
 		advertisement.BGP = d.bgpAdvertisement(doc.bgp.place, *doc.bgp.value, s)
 		if d.readOK(from.path, "pools") {
-			d.aggregates(*doc.bgp.value, advertisement.Pools, s)
+			d.checkAggregates(*doc.bgp.value, advertisement.Pools, s)
 		}
 	}
 	return advertisement

@@ -117,7 +117,7 @@ func (d *decoder) checkSharedBFD(docs []placed[peerDoc], peers []Peer) {
 		return b.BFD != nil && a.sameRouter(b) && a.Port != b.Port
 	}
 	for i, p := range peers {
-		if p.BFD != nil && (peerInContext{docs, peers, i}).beside(clash) {
+		if p.BFD != nil && (peerInContext{docs, peers, i}).conflictsWithEarlier(clash) {
 			d.fail(docs[i].value.profile.place, "another peer of the same nodes already has BFD with %s: keep bfdProfile on one of them", p.Router())
 		}
 	}

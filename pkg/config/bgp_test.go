@@ -16,10 +16,10 @@ func withPeers(peers string) string {
 // refused checks that loading document yields exactly one error, which contains all of words.
 func refused(t *testing.T, document string, words ...string) {
 	t.Helper()
-	faults := faultsOf(t, document)
+	errs := errorsOf(t, document)
 	for _, w := range words {
-		if len(faults) != 1 || !strings.Contains(faults[0].Error(), w) {
-			t.Errorf("got %v, want one fault with %q", faults, w)
+		if len(errs) != 1 || !strings.Contains(errs[0].Error(), w) {
+			t.Errorf("got %v, want one error with %q", errs, w)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func TestDuplicatePeerNamesOneOtherPeer(t *testing.T) {
 	const same = "{name: %s, address: 198.51.100.1, asn: 64501}"
 	_, err := config.Load([]byte(withPeers(fmt.Sprintf(same+", "+same+", "+same, "one", "two", "three"))))
 	if err == nil || strings.Count(err.Error(), "is the router of") != 2 {
-		t.Errorf("got %v, want a fault of the second peer and one of the third", err)
+		t.Errorf("got %v, want an error of the second peer and one of the third", err)
 	}
 }
 
@@ -117,14 +117,14 @@ func TestAliasesAreNamesOfNumbersOnly(t *testing.T) {
 	}
 	refused(t, document(`{blue: "65000:7"}`, "green"), `there is no community "green"`)
 	for _, loop := range []string{`{blue: blue}`, `{blue: red}`} {
-		if faults := faultsOf(t, document(loop, "no-export")); !strings.Contains(faults[0].Message, "is not a community") {
-			t.Errorf("%s: got %v", loop, faults)
+		if errs := errorsOf(t, document(loop, "no-export")); !strings.Contains(errs[0].Message, "is not a community") {
+			t.Errorf("%s: got %v", loop, errs)
 		}
 	}
 }
 
 // An IPv6 router ID has crashed other products' speakers on every node.
-func TestRouterIDIsNoIPv6Address(t *testing.T) {
+func TestRouterIDMustBeIPv4(t *testing.T) {
 	refused(t, withPeers(`{address: 192.0.2.1, asn: 2, routerID: "2001:db8::1"}`), "bgp.peers[0].routerID", "32 bits")
 }
 

@@ -20,7 +20,7 @@ func (d *decoder) bgpAdvertisement(at place, doc bgpAdvertisementDoc, s *scope) 
 		d.fail(at, "there are no peers to advertise to: list them in bgp.peers")
 	}
 	for _, name := range doc.peers {
-		d.refer("peer", name, s.peers)
+		d.checkReference("peer", name, s.peers)
 		a.Peers = append(a.Peers, name.value)
 	}
 	for _, text := range doc.communities {
@@ -66,9 +66,9 @@ func (d *decoder) allAliasesRead(aliases map[string]Community) bool {
 // and the attributes must leave room for the prefix.
 const maxCommunities = 100
 
-// communities records an error if all advertisements together use more than maxCommunities distinct
+// checkCommunityCount records an error if all advertisements together use more than maxCommunities distinct
 // communities. One route could carry them all, and must fit in an UPDATE message.
-func (d *decoder) communities(docs []placed[advertisementDoc], advertisements []Advertisement) {
+func (d *decoder) checkCommunityCount(docs []placed[advertisementDoc], advertisements []Advertisement) {
 	all := map[Community]bool{}
 	for i, a := range advertisements {
 		if a.BGP == nil {
@@ -96,10 +96,10 @@ type partialAggregate struct {
 	prefix netip.Prefix
 }
 
-// aggregates records an error if the aggregation lengths in doc yield a prefix that extends beyond
+// checkAggregates records an error if the aggregation lengths in doc yield a prefix that extends beyond
 // one of the named pools (all pools, if none is named). Such a route would attract other hosts'
 // traffic.
-func (d *decoder) aggregates(doc bgpAdvertisementDoc, pools []string, s *scope) {
+func (d *decoder) checkAggregates(doc bgpAdvertisementDoc, pools []string, s *scope) {
 	for _, f := range []struct {
 		family Family
 		length placed[int]
@@ -123,8 +123,8 @@ func (s *scope) partialAggregates(a aggregation) []partialAggregate {
 	if known {
 		return found
 	}
-	for i, whole := range s.wholes {
-		if prefix, reaches := beyond(whole, a.family, a.length); reaches {
+	for i, whole := range s.poolRanges {
+		if prefix, reaches := straddlingPrefix(whole, a.family, a.length); reaches {
 			found = append(found, partialAggregate{s.pools.names[i], prefix})
 		}
 	}
@@ -135,9 +135,9 @@ func (s *scope) partialAggregates(a aggregation) []partialAggregate {
 	return found
 }
 
-// beyond returns a prefix of the given family and length that lies partly inside and partly outside
+// straddlingPrefix returns a prefix of the given family and length that lies partly inside and partly outside
 // ranges, if there is one. The ranges must not overlap or be adjacent.
-func beyond(ranges []netipx.IPRange, family Family, length int) (netip.Prefix, bool) {
+func straddlingPrefix(ranges []netipx.IPRange, family Family, length int) (netip.Prefix, bool) {
 	for _, r := range ranges {
 		if FamilyOf(r.From()) != family {
 			continue
@@ -152,9 +152,9 @@ func beyond(ranges []netipx.IPRange, family Family, length int) (netip.Prefix, b
 	return netip.Prefix{}, false
 }
 
-// preferences records an error for each pair of advertisements that is certain to give the same
+// checkLocalPrefs records an error for each pair of advertisements that is certain to give the same
 // route different BGP local preferences.
-func (d *decoder) preferences(docs []placed[advertisementDoc], c Config) {
+func (d *decoder) checkLocalPrefs(docs []placed[advertisementDoc], c Config) {
 	var before, forAll []int // indexes of earlier advertisements with localPref, and the subset that covers all pools
 	byPool := map[string][]int{}
 	for i, a := range c.Advertisements {
@@ -173,7 +173,7 @@ func (d *decoder) preferences(docs []placed[advertisementDoc], c Config) {
 			forAll = append(forAll, i)
 		}
 		for _, j := range slices.Compact(others) {
-			if b := c.Advertisements[j]; c.collide(a, b) {
+			if b := c.Advertisements[j]; c.localPrefsConflict(a, b) {
 				d.fail(docs[i].place, "has local preference %d, and %s has %d for the same routes to the same peers",
 					*a.BGP.LocalPref, docs[j].place, *b.BGP.LocalPref)
 			}
@@ -182,21 +182,21 @@ func (d *decoder) preferences(docs []placed[advertisementDoc], c Config) {
 	}
 }
 
-// collide reports whether a and b are certain to send the same route to the same peer with
+// localPrefsConflict reports whether a and b are certain to send the same route to the same peer with
 // different local preferences. It returns false if either has a selector, because the result then
 // depends on the cluster's Services and Nodes.
-func (c Config) collide(a, b Advertisement) bool {
+func (c Config) localPrefsConflict(a, b Advertisement) bool {
 	x, y := a.BGP, b.BGP
 	plain := len(a.ServiceSelector)+len(b.ServiceSelector)+len(a.NodeSelector)+len(b.NodeSelector) == 0
-	return plain && x.LocalPref != nil && y.LocalPref != nil && *x.LocalPref != *y.LocalPref && meet(x.Peers, y.Peers) &&
+	return plain && x.LocalPref != nil && y.LocalPref != nil && *x.LocalPref != *y.LocalPref && namesIntersect(x.Peers, y.Peers) &&
 		slices.ContainsFunc([]Family{IPv4, IPv6}, func(f Family) bool {
-			return x.Length(f) == y.Length(f) && c.shared(a, b, f)
+			return x.Length(f) == y.Length(f) && c.sharePoolAndPeer(a, b, f)
 		})
 }
 
-// shared reports whether a and b have in common both a pool with addresses of family f and a peer
+// sharePoolAndPeer reports whether a and b have in common both a pool with addresses of family f and a peer
 // that carries f.
-func (c Config) shared(a, b Advertisement, f Family) bool {
+func (c Config) sharePoolAndPeer(a, b Advertisement, f Family) bool {
 	both := func(a, b []string, name string) bool {
 		return (len(a) == 0 || slices.Contains(a, name)) && (len(b) == 0 || slices.Contains(b, name))
 	}
@@ -207,7 +207,7 @@ func (c Config) shared(a, b Advertisement, f Family) bool {
 	})
 }
 
-// meet reports whether two lists have a name in common. An empty list means all names.
-func meet(a, b []string) bool {
+// namesIntersect reports whether two lists have a name in common. An empty list means all names.
+func namesIntersect(a, b []string) bool {
 	return len(a) == 0 || len(b) == 0 || slices.ContainsFunc(a, func(name string) bool { return slices.Contains(b, name) })
 }

@@ -73,19 +73,19 @@ func (d *decoder) peer(doc placed[peerDoc], b BGP, profiles profileSet) Peer {
 	case p.Address.IsValid():
 		p.Families = []Family{FamilyOf(p.Address)}
 	}
-	d.location(doc, p)
-	d.times(doc, &p)
+	d.checkPeerAddress(doc, p)
+	d.setTimers(doc, &p)
 	if p.LocalASN == 0 && d.readOK(doc.path, "localASN") && d.readOK("bgp", "localASN") {
 		d.fail(doc.place, "the local AS number is missing: set bgp.localASN, or localASN here")
 	}
-	d.hops(doc, p)
+	d.checkHops(doc, p)
 	d.bfd(v, &p, profiles)
 	return p
 }
 
-// location checks that a peer has exactly one of address and interface, and that sourceAddress is
+// checkPeerAddress checks that a peer has exactly one of address and interface, and that sourceAddress is
 // compatible with it.
-func (d *decoder) location(doc placed[peerDoc], p Peer) {
+func (d *decoder) checkPeerAddress(doc placed[peerDoc], p Peer) {
 	v := doc.value
 	switch {
 	case !d.readOK(doc.path, "address", "interface"):
@@ -102,9 +102,9 @@ func (d *decoder) location(doc placed[peerDoc], p Peer) {
 	}
 }
 
-// times sets the hold, keepalive and connect times of p from doc, and records errors for
+// setTimers sets the hold, keepalive and connect times of p from doc, and records errors for
 // conflicting timer settings. The keepalive time defaults to a third of the hold time.
-func (d *decoder) times(doc placed[peerDoc], p *Peer) {
+func (d *decoder) setTimers(doc placed[peerDoc], p *Peer) {
 	v := doc.value
 	p.HoldTime, p.KeepaliveTime = v.hold.value, v.keep.value
 	p.HoldTimeWritten = v.hold.path != "" || v.keep.path != ""
@@ -120,8 +120,8 @@ func (d *decoder) times(doc placed[peerDoc], p *Peer) {
 	}
 }
 
-// hops validates a peer's multihop and ttlSecurity settings.
-func (d *decoder) hops(doc placed[peerDoc], p Peer) {
+// checkHops validates a peer's multihop and ttlSecurity settings.
+func (d *decoder) checkHops(doc placed[peerDoc], p Peer) {
 	v := doc.value
 	onLink := p.Address.IsLinkLocalUnicast() || p.Interface != ""
 	if onLink && p.TTLSecurity > 1 {
@@ -154,16 +154,16 @@ func (d *decoder) checkDuplicatePeers(docs []placed[peerDoc], peers []Peer) {
 		}
 		at := router{p.Address, p.Interface, p.VRF, p.Port}
 		if j := slices.IndexFunc(there[at], func(j int) bool { return !disjoint(p.NodeSelector, peers[j].NodeSelector) }); j >= 0 {
-			d.fail(docs[i].value.location(), "%s port %d is the router of %s too, and a Node may match both node selectors: make them exclude each other by a label",
+			d.fail(docs[i].value.addressPlace(), "%s port %d is the router of %s too, and a Node may match both node selectors: make them exclude each other by a label",
 				p.Router(), p.Port, docs[there[at][j]].place)
 		}
 		there[at] = append(there[at], i)
 	}
 }
 
-// location returns the position in the file of the peer's interface, if set, or else of its
+// addressPlace returns the position in the file of the peer's interface, if set, or else of its
 // address.
-func (d peerDoc) location() place {
+func (d peerDoc) addressPlace() place {
 	if d.link.path != "" {
 		return d.link.place
 	}
@@ -250,17 +250,17 @@ func bgpWarnings(c Config) []Error {
 		if a.BGP == nil {
 			continue
 		}
-		if key, why := idlePreference(*a.BGP, c.BGP.Peers); key != "" {
+		if key, why := ineffectivePreference(*a.BGP, c.BGP.Peers); key != "" {
 			out = append(out, Error{Path: fmt.Sprintf("advertisements[%d] (%s).bgp.%s", i, a.Name, key), Message: "has no effect: " + why})
 		}
 	}
 	return out
 }
 
-// idlePreference finds a localPref or asPathPrepend in a that has no effect on any of its peers. It
+// ineffectivePreference finds a localPref or asPathPrepend in a that has no effect on any of its peers. It
 // returns the key and the reason, or empty strings. Setting both keys is always fine, because each
 // peer gets one of them.
-func idlePreference(a BGPAdvertisement, peers []Peer) (key, why string) {
+func ineffectivePreference(a BGPAdvertisement, peers []Peer) (key, why string) {
 	reaches := func(internal bool) bool {
 		return slices.ContainsFunc(peers, func(p Peer) bool {
 			return p.Internal() == internal && (len(a.Peers) == 0 || slices.Contains(a.Peers, p.Name))

@@ -333,7 +333,7 @@ func dictionary[T any](what, example string, item shape[T], sample string) shape
 		for i, child := range n.entries() {
 			at := child.place()
 			at.line, at.column = n.Content[2*i].Line, n.Content[2*i].Column
-			if problem := dictionaryKey(n.Content[2*i], sample); problem != "" {
+			if problem := checkAliasName(n.Content[2*i], sample); problem != "" {
 				d.fail(at, "%s", problem)
 				d.markIncomplete(n.path)
 				continue
@@ -349,9 +349,9 @@ func dictionary[T any](what, example string, item shape[T], sample string) shape
 	}}
 }
 
-// dictionaryKey returns why key is not a valid name for a community alias, or "" if it is valid.
+// checkAliasName returns why key is not a valid name for a community alias, or "" if it is valid.
 // sample is an example value for the message.
-func dictionaryKey(key *yaml.Node, sample string) string {
+func checkAliasName(key *yaml.Node, sample string) string {
 	_, taken := wellKnown[key.Value]
 	switch {
 	case key.Kind != yaml.ScalarNode || key.ShortTag() != "!!str":

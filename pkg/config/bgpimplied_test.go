@@ -16,7 +16,7 @@ membership: {detection: %s}
 `, backend, keys, detection))
 }
 
-func TestImpliedTimesYieldToWhatIsWritten(t *testing.T) {
+func TestExplicitTimersOverrideImpliedTimes(t *testing.T) {
 	const hold, restart, redial = 9 * time.Second, 30 * time.Second, 2 * time.Second
 	for _, tt := range []struct {
 		backend   Backend

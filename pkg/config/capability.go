@@ -19,11 +19,11 @@ type capability struct {
 	// feature fully.
 	note, lacks map[Backend]string
 
-	// asked reports whether a peer uses the feature, and at which position in the file.
-	// askedForRoutes does the same for an advertisement. Both are nil if all backends support the
+	// usedByPeer reports whether a peer uses the feature, and at which position in the file.
+	// usedByRoutes does the same for an advertisement. Both are nil if all backends support the
 	// feature.
-	asked          func(q peerInContext) (place, bool)
-	askedForRoutes func(a bgpAdvertisementDoc) (place, bool)
+	usedByPeer   func(q peerInContext) (place, bool)
+	usedByRoutes func(a bgpAdvertisementDoc) (place, bool)
 }
 
 // peerInContext is the peer at index i, together with all other peers.
@@ -40,15 +40,15 @@ func (c peerInContext) peer() Peer   { return c.peers[c.i] }
 // no setting is silently ignored.
 func (d *decoder) checkCapabilities(docs []placed[peerDoc], peers []Peer, backend Backend) {
 	for i := range peers {
-		said := map[string]bool{} // several features may be missing for the same reason
+		reported := map[string]bool{} // several features may be missing for the same reason
 		for _, c := range capabilities {
 			why, lacks := c.lacks[backend]
-			if !lacks || c.asked == nil || said[why] {
+			if !lacks || c.usedByPeer == nil || reported[why] {
 				continue
 			}
-			if at, asked := c.asked(peerInContext{docs, peers, i}); asked {
+			if at, asked := c.usedByPeer(peerInContext{docs, peers, i}); asked {
 				d.fail(at, "the backend %s %s", backend, why)
-				said[why] = true
+				reported[why] = true
 			}
 		}
 	}
@@ -59,36 +59,36 @@ func (d *decoder) checkCapabilities(docs []placed[peerDoc], peers []Peer, backen
 func (d *decoder) checkRouteCapabilities(doc bgpAdvertisementDoc, backend Backend) {
 	for _, c := range capabilities {
 		why, lacks := c.lacks[backend]
-		if !lacks || c.askedForRoutes == nil {
+		if !lacks || c.usedByRoutes == nil {
 			continue
 		}
-		if at, asked := c.askedForRoutes(doc); asked {
+		if at, asked := c.usedByRoutes(doc); asked {
 			d.fail(at, "the backend %s %s", backend, why)
 		}
 	}
 }
 
-// given returns a function that reports whether, and where in the file, a peer sets a key. The
+// setsKey returns a function that reports whether, and where in the file, a peer sets a key. The
 // argument selects the key's field.
-func given[T any](of func(peerDoc) placed[T]) func(peerInContext) (place, bool) {
+func setsKey[T any](of func(peerDoc) placed[T]) func(peerInContext) (place, bool) {
 	return func(q peerInContext) (place, bool) {
 		p := of(q.doc())
 		return p.place, p.path != ""
 	}
 }
 
-// beside reports whether differs(peer, other) is true for any earlier peer that is in the same VRF
+// conflictsWithEarlier reports whether differs(peer, other) is true for any earlier peer that is in the same VRF
 // and may apply to the same Node.
-func (c peerInContext) beside(differs func(a, b Peer) bool) bool {
+func (c peerInContext) conflictsWithEarlier(differs func(a, b Peer) bool) bool {
 	p := c.peer()
 	return slices.ContainsFunc(c.peers[:c.i], func(other Peer) bool {
 		return p.VRF == other.VRF && differs(p, other) && !disjoint(p.NodeSelector, other.NodeSelector)
 	})
 }
 
-// foreignIn reports whether internal is an iBGP peer, and p is an eBGP peer with the same AS
+// isExternalInASOf reports whether internal is an iBGP peer, and p is an eBGP peer with the same AS
 // number.
-func (p Peer) foreignIn(internal Peer) bool {
+func (p Peer) isExternalInASOf(internal Peer) bool {
 	return internal.Internal() && !p.Internal() && p.Kind == ByNumber && p.ASN == internal.LocalASN
 }
 
@@ -103,8 +103,8 @@ const (
 // maxPortFRRK8s is the highest port that the FRRConfiguration schema allows.
 const maxPortFRRK8s = 16384
 
-// timeFRRK8s is FRR's default graceful restart time in seconds, which frr-k8s cannot change.
-const timeFRRK8s = 120
+// restartSecondsFRRK8s is FRR's default graceful restart time in seconds, which frr-k8s cannot change.
+const restartSecondsFRRK8s = 120
 
 // capabilities lists the features of each backend. It drives both validation and the table in the
 // reference.
@@ -117,7 +117,7 @@ var capabilities = []capability{
 		keys: "peers[].address", what: "a link-local address (`fe80::1%eth0`)",
 		note:  map[Backend]string{FRR: "FRR 8.4 waits for the router to open the session"},
 		lacks: map[Backend]string{FRRK8s: noLink},
-		asked: func(q peerInContext) (place, bool) {
+		usedByPeer: func(q peerInContext) (place, bool) {
 			return q.doc().address.place, q.peer().Address.IsLinkLocalUnicast()
 		},
 	},
@@ -127,34 +127,34 @@ var capabilities = []capability{
 			FRR:    "identifies peers by address, and another peer of the same nodes has this address on another interface: use interface",
 			FRRK8s: noLink,
 		},
-		asked: func(q peerInContext) (place, bool) {
-			return q.doc().address.place, q.beside(func(a, b Peer) bool {
+		usedByPeer: func(q peerInContext) (place, bool) {
+			return q.doc().address.place, q.conflictsWithEarlier(func(a, b Peer) bool {
 				return a.Address.Zone() != b.Address.Zone() && a.Address.WithZone("") == b.Address.WithZone("")
 			})
 		},
 	},
 	{
 		keys: "peers[].interface", what: "an unnumbered session on an interface",
-		lacks: map[Backend]string{Embedded: "connects to an address"},
-		asked: given(func(p peerDoc) placed[string] { return p.link }),
+		lacks:      map[Backend]string{Embedded: "connects to an address"},
+		usedByPeer: setsKey(func(p peerDoc) placed[string] { return p.link }),
 	},
 	{
 		keys: "peers[].vrf", what: "a session in a VRF of the node",
-		lacks: map[Backend]string{Embedded: "uses only the node's default routing table"},
-		asked: given(func(p peerDoc) placed[string] { return p.vrf }),
+		lacks:      map[Backend]string{Embedded: "uses only the node's default routing table"},
+		usedByPeer: setsKey(func(p peerDoc) placed[string] { return p.vrf }),
 	},
 	{
 		keys: "peers[].passive", what: "a passive session, which the router opens",
-		lacks: map[Backend]string{Embedded: "listens on no port, and always connects to the router", FRRK8s: "has no such setting, and its FRR listens on no port"},
-		asked: func(q peerInContext) (place, bool) { return q.doc().passive.place, q.peer().Passive },
+		lacks:      map[Backend]string{Embedded: "listens on no port, and always connects to the router", FRRK8s: "has no such setting, and its FRR listens on no port"},
+		usedByPeer: func(q peerInContext) (place, bool) { return q.doc().passive.place, q.peer().Passive },
 	},
 	{keys: "peers[].asn", what: "4-byte AS numbers, `internal` and `external`"},
 	{
 		keys: "localASN, peers[].localASN", what: "several local AS numbers on one node",
 		note:  map[Backend]string{FRR: "by `local-as` with `no-prepend replace-as`"},
 		lacks: map[Backend]string{FRRK8s: oneAS},
-		asked: func(q peerInContext) (place, bool) {
-			return q.docs[q.i].place, q.beside(func(a, b Peer) bool { return a.LocalASN != b.LocalASN })
+		usedByPeer: func(q peerInContext) (place, bool) {
+			return q.docs[q.i].place, q.conflictsWithEarlier(func(a, b Peer) bool { return a.LocalASN != b.LocalASN })
 		},
 	},
 	{
@@ -163,8 +163,8 @@ var capabilities = []capability{
 			FRR:    "has one AS number per node and VRF for internal routers, and another internal peer of the same nodes has a different one",
 			FRRK8s: oneAS,
 		},
-		asked: func(q peerInContext) (place, bool) {
-			return q.docs[q.i].place, q.beside(func(a, b Peer) bool {
+		usedByPeer: func(q peerInContext) (place, bool) {
+			return q.docs[q.i].place, q.conflictsWithEarlier(func(a, b Peer) bool {
 				return a.LocalASN != b.LocalASN && a.Internal() && b.Internal()
 			})
 		},
@@ -175,29 +175,29 @@ var capabilities = []capability{
 			FRR:    "treats every peer in its own AS as internal, but the same nodes have an internal and an external peer in that AS",
 			FRRK8s: oneAS,
 		},
-		asked: func(q peerInContext) (place, bool) {
-			return q.docs[q.i].place, q.beside(func(a, b Peer) bool { return a.foreignIn(b) || b.foreignIn(a) })
+		usedByPeer: func(q peerInContext) (place, bool) {
+			return q.docs[q.i].place, q.conflictsWithEarlier(func(a, b Peer) bool { return a.isExternalInASOf(b) || b.isExternalInASOf(a) })
 		},
 	},
 	{
 		keys: "routerID, peers[].routerID", what: "several router IDs on one node",
 		lacks: map[Backend]string{FRR: oneID, FRRK8s: oneID},
-		asked: func(q peerInContext) (place, bool) {
-			return q.docs[q.i].place, q.beside(func(a, b Peer) bool { return a.RouterID != b.RouterID })
+		usedByPeer: func(q peerInContext) (place, bool) {
+			return q.docs[q.i].place, q.conflictsWithEarlier(func(a, b Peer) bool { return a.RouterID != b.RouterID })
 		},
 	},
 	{keys: "peers[].sourceAddress", what: "a fixed source address"},
 	{
 		keys: "peers[].port", what: "several routers at one address, on different ports",
 		lacks: map[Backend]string{FRR: onePeer, FRRK8s: onePeer},
-		asked: func(q peerInContext) (place, bool) {
-			return q.doc().location(), q.beside(func(a, b Peer) bool { return a.sameRouter(b) && a.Port != b.Port })
+		usedByPeer: func(q peerInContext) (place, bool) {
+			return q.doc().addressPlace(), q.conflictsWithEarlier(func(a, b Peer) bool { return a.sameRouter(b) && a.Port != b.Port })
 		},
 	},
 	{
 		keys: "peers[].port", what: "a port above 16384",
-		lacks: map[Backend]string{FRRK8s: portShort},
-		asked: func(q peerInContext) (place, bool) { return q.doc().port.place, q.peer().Port > maxPortFRRK8s },
+		lacks:      map[Backend]string{FRRK8s: portShort},
+		usedByPeer: func(q peerInContext) (place, bool) { return q.doc().port.place, q.peer().Port > maxPortFRRK8s },
 	},
 	{keys: "peers[].holdTime, keepaliveTime, connectTime", what: "session timers", note: map[Backend]string{
 		FRR: "`connectTime` is a fixed retry interval, without backoff", FRRK8s: "`connectTime` as with frr",
@@ -207,8 +207,8 @@ var capabilities = []capability{
 	}},
 	{
 		keys: "peers[].ttlSecurity", what: "TTL security (RFC 5082)",
-		lacks: map[Backend]string{FRRK8s: "has no setting for TTL security"},
-		asked: given(func(p peerDoc) placed[int] { return p.security }),
+		lacks:      map[Backend]string{FRRK8s: "has no setting for TTL security"},
+		usedByPeer: setsKey(func(p peerDoc) placed[int] { return p.security }),
 	},
 	{keys: "peers[].passwordSecret", what: "TCP MD5 with a password from a Secret, rotated without a restart", note: map[Backend]string{
 		FRR: "stored in a file that only FRR and root can read", FRRK8s: "the Secret must be in frr-k8s's namespace, with type kubernetes.io/basic-auth",
@@ -217,7 +217,7 @@ var capabilities = []capability{
 	{
 		keys: "peers[].bfdProfile", what: "multihop BFD",
 		lacks: map[Backend]string{Embedded: "has BFD only for routers on the link: use the backend frr, or a short holdTime instead"},
-		asked: func(q peerInContext) (place, bool) {
+		usedByPeer: func(q peerInContext) (place, bool) {
 			p := q.peer()
 			return q.doc().profile.place, p.BFD != nil && max(p.Multihop, p.TTLSecurity) > 1
 		},
@@ -225,7 +225,7 @@ var capabilities = []capability{
 	{
 		keys: "bfdProfiles[].echoMode", what: "BFD echo",
 		lacks: map[Backend]string{Embedded: "has no BFD echo: remove echoMode from the profile, or use the backend frr"},
-		asked: func(q peerInContext) (place, bool) {
+		usedByPeer: func(q peerInContext) (place, bool) {
 			return q.doc().profile.place, q.peer().BFD != nil && q.peer().BFD.EchoMode
 		},
 	},
@@ -235,8 +235,8 @@ var capabilities = []capability{
 	{
 		keys: "peers[].gracefulRestart", what: "several restart times on one node",
 		lacks: map[Backend]string{FRR: "has one restart time per node and VRF, and another peer of the same nodes has a different one"},
-		asked: func(q peerInContext) (place, bool) {
-			return q.doc().restart.place, q.peer().GracefulRestart > 0 && q.beside(func(a, b Peer) bool {
+		usedByPeer: func(q peerInContext) (place, bool) {
+			return q.doc().restart.place, q.peer().GracefulRestart > 0 && q.conflictsWithEarlier(func(a, b Peer) bool {
 				return b.GracefulRestart > 0 && a.GracefulRestart != b.GracefulRestart
 			})
 		},
@@ -244,17 +244,17 @@ var capabilities = []capability{
 	{
 		keys: "peers[].gracefulRestart", what: "a restart time other than 120 s",
 		lacks: map[Backend]string{FRRK8s: "supports only a restart time of 120s"},
-		asked: func(q peerInContext) (place, bool) {
+		usedByPeer: func(q peerInContext) (place, bool) {
 			s := q.peer().GracefulRestart.Seconds()
-			return q.doc().restart.place, s > 0 && s != timeFRRK8s
+			return q.doc().restart.place, s > 0 && s != restartSecondsFRRK8s
 		},
 	},
 	{keys: "communities, communityAliases", what: "standard, large and well-known communities"},
 	{keys: "localPref", what: "local preference for iBGP peers"},
 	{
 		keys: "asPathPrepend", what: "AS-path prepending for eBGP peers",
-		lacks:          map[Backend]string{FRRK8s: "cannot prepend to the AS path: remove the key and let routers choose by a community, or use another backend"},
-		askedForRoutes: func(a bgpAdvertisementDoc) (place, bool) { return a.prepend.place, a.prepend.value > 0 },
+		lacks:        map[Backend]string{FRRK8s: "cannot prepend to the AS path: remove the key and let routers choose by a community, or use another backend"},
+		usedByRoutes: func(a bgpAdvertisementDoc) (place, bool) { return a.prepend.place, a.prepend.value > 0 },
 	},
 	{keys: "aggregationLength, aggregationLengthV6", what: "aggregation of both families"},
 	{keys: "leavePause", what: "the `graceful-shutdown` community and a delay before routes are withdrawn"},

@@ -10,9 +10,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// asking maps each capability that some backend lacks to peers that use it, and no other such
+// peersUsing maps each capability that some backend lacks to peers that use it, and no other such
 // capability.
-var asking = map[string]string{
+var peersUsing = map[string]string{
 	"a link-local address (`fe80::1%eth0`)":                        `{address: "fe80::1%eth0", asn: 1}`,
 	"an unnumbered session on an interface":                        `{interface: eth0, asn: external}`,
 	"a session in a VRF of the node":                               `{address: 203.0.113.1, asn: 1, vrf: red}`,
@@ -31,8 +31,8 @@ var asking = map[string]string{
 	"several restart times on one node":                            `{address: 203.0.113.1, asn: 1, gracefulRestart: 120s}, {name: two, address: 203.0.113.2, asn: 1, gracefulRestart: 60s}`,
 }
 
-// notAsking lists peers that every backend supports, but that are close to an unsupported case.
-var notAsking = []string{
+// supportedPeers lists peers that every backend supports, but that are close to an unsupported case.
+var supportedPeers = []string{
 	`{address: "2001:db8::1", asn: 1, passive: false, gracefulRestart: 120s, port: 16384}`,
 	`{address: 203.0.113.1, asn: 1, nodeSelector: rack=a}, {name: two, address: 203.0.113.1, asn: 1, nodeSelector: rack=b, localASN: 2, routerID: 10.0.0.1, port: 1179}`,
 	`{address: 203.0.113.1, asn: internal, nodeSelector: rack=a}, {name: two, address: 203.0.113.2, asn: internal, localASN: 2, nodeSelector: rack=b}`,
@@ -40,9 +40,9 @@ var notAsking = []string{
 	`{address: 203.0.113.1, asn: 1, gracefulRestart: 120s}, {name: two, address: 203.0.113.2, asn: 1}`,
 }
 
-// faultsFor returns the validation errors for peers with the given backend, ignoring errors about
+// errorsFor returns the validation errors for peers with the given backend, ignoring errors about
 // bgp.backend itself.
-func faultsFor(t *testing.T, backend Backend, peers string) []string {
+func errorsFor(t *testing.T, backend Backend, peers string) []string {
 	t.Helper()
 	_, err := Load(fmt.Appendf(nil, "apiVersion: %s\nkind: %s\npools: [{addresses: [192.0.2.0/24]}]\nadvertisements: [{bgp: {}}]\n"+
 		"bgp: {backend: %s, localASN: 64500, bfdProfiles: [{name: fast}, {name: echo, echoMode: true}], peers: [%s]}\n", APIVersion, Kind, backend, peers))
@@ -61,41 +61,41 @@ func faultsFor(t *testing.T, backend Backend, peers string) []string {
 
 // A configuration is rejected if and only if its backend lacks a feature that it uses, and the
 // error gives the reason from capabilities.
-func TestEveryCellOfTheCapabilityTableHolds(t *testing.T) {
+func TestCapabilityTableMatchesValidation(t *testing.T) {
 	for _, c := range capabilities {
-		if (c.asked == nil && c.askedForRoutes == nil) != (len(c.lacks) == 0) {
+		if (c.usedByPeer == nil && c.usedByRoutes == nil) != (len(c.lacks) == 0) {
 			t.Errorf("%s: a question without backends that lack it, or the reverse", c.what)
 		}
-		if c.asked == nil {
+		if c.usedByPeer == nil {
 			continue
 		}
-		peers, known := asking[c.what]
+		peers, known := peersUsing[c.what]
 		if !known {
 			t.Errorf("%s: no peers ask for it in this test", c.what)
 		}
 		for _, b := range backends {
-			faults := faultsFor(t, b, peers)
+			errs := errorsFor(t, b, peers)
 			why, lacks := c.lacks[b]
 			want := fmt.Sprintf("the backend %s %s", b, why)
-			if lacks && !slices.ContainsFunc(faults, func(f string) bool { return strings.HasSuffix(f, want) && strings.Contains(f, ": bgp.peers[") }) {
-				t.Errorf("%s with %s: got %q, want one %q at a peer", c.what, b, faults, want)
+			if lacks && !slices.ContainsFunc(errs, func(f string) bool { return strings.HasSuffix(f, want) && strings.Contains(f, ": bgp.peers[") }) {
+				t.Errorf("%s with %s: got %q, want one %q at a peer", c.what, b, errs, want)
 			}
-			if !lacks && slices.ContainsFunc(faults, func(f string) bool { return !c.exempt(f, b) }) {
-				t.Errorf("%s with %s: got %q, want none", c.what, b, faults)
+			if !lacks && slices.ContainsFunc(errs, func(f string) bool { return !c.exempt(f, b) }) {
+				t.Errorf("%s with %s: got %q, want none", c.what, b, errs)
 			}
 		}
 	}
-	for _, peers := range notAsking {
+	for _, peers := range supportedPeers {
 		for _, b := range backends {
-			if faults := faultsFor(t, b, peers); len(faults) > 0 {
-				t.Errorf("%s with %s: got %q", peers, b, faults)
+			if errs := errorsFor(t, b, peers); len(errs) > 0 {
+				t.Errorf("%s with %s: got %q", peers, b, errs)
 			}
 		}
 	}
 }
 
 // Each reason is reported once per peer, at that peer's position.
-func TestCapabilityFaultsHaveTheirPlaceAndAreSaidOnce(t *testing.T) {
+func TestCapabilityErrorsAreReportedOncePerPeer(t *testing.T) {
 	for peers, want := range map[string]map[Backend][]string{
 		`{address: 203.0.113.1, asn: internal}, {name: two, address: 203.0.113.2, asn: internal, localASN: 2}`: {
 			Embedded: nil,
@@ -110,7 +110,7 @@ func TestCapabilityFaultsHaveTheirPlaceAndAreSaidOnce(t *testing.T) {
 		},
 	} {
 		for b, want := range want {
-			if got := faultsFor(t, b, peers); !slices.Equal(got, want) {
+			if got := errorsFor(t, b, peers); !slices.Equal(got, want) {
 				t.Errorf("%s with %s:\ngot  %q\nwant %q", peers, b, got, want)
 			}
 		}
@@ -119,8 +119,8 @@ func TestCapabilityFaultsHaveTheirPlaceAndAreSaidOnce(t *testing.T) {
 
 // exempt reports whether an error is an unavoidable side effect of testing c on backend b. Using
 // several restart times implies a time other than 120 s, which frr-k8s rejects.
-func (c capability) exempt(fault string, b Backend) bool {
-	return b == FRRK8s && c.what == "several restart times on one node" && strings.HasSuffix(fault, "only a restart time of 120s")
+func (c capability) exempt(problem string, b Backend) bool {
+	return b == FRRK8s && c.what == "several restart times on one node" && strings.HasSuffix(problem, "only a restart time of 120s")
 }
 
 // TestBackendReferenceIsUpToDate checks that docs/reference/bgp-backends.md matches capabilities.

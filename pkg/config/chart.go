@@ -27,9 +27,9 @@ func chartHint(path string) string {
 	return ""
 }
 
-// notASwitch wraps the shape of the datapath section so that a boolean value gets a specific error,
+// rejectBoolean wraps the shape of the datapath section so that a boolean value gets a specific error,
 // which explains that the nftables rules are enabled at installation.
-func notASwitch(s shape[datapathDoc]) shape[datapathDoc] {
+func rejectBoolean(s shape[datapathDoc]) shape[datapathDoc] {
 	read := s.read
 	s.read = func(d *decoder, n node) (datapathDoc, bool) {
 		if n.ShortTag() == "!!bool" {

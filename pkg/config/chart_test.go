@@ -8,7 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-func TestChartValuesAreInTheChartAndAreAnsweredAsSuch(t *testing.T) {
+func TestChartValuesExistAndGetAHint(t *testing.T) {
 	text, err := os.ReadFile("../../manifests/chart/values.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -39,7 +39,7 @@ func Unwrap(manifest []byte) (document []byte, before int, err error) {
 	switch {
 	case len(texts) == 0:
 		f.fail(maps[0].place(), "the ConfigMap has no data under the key %s, where the configuration would be; its keys are: %s%s",
-			ConfigMapKey, listing(others), ofOthers(maps))
+			ConfigMapKey, listing(others), configMapImportHint(maps))
 	case len(texts) > 1:
 		f.fail(texts[1].place(), "a second text under the key %s: the first is in line %d", ConfigMapKey, texts[0].Line)
 	case !texts[0].isText():
@@ -53,9 +53,9 @@ func Unwrap(manifest []byte) (document []byte, before int, err error) {
 // foreignData matches an entry of a MetalLB or kube-vip ConfigMap, formatted as "KEY: VALUE".
 var foreignData = regexp.MustCompile(`(?s)^(config: .*\baddress-pools:|(cidr|range)-[^ ]+: )`)
 
-// ofOthers returns an error suffix that suggests the import command if one of the ConfigMaps
+// configMapImportHint returns an error suffix that suggests the import command if one of the ConfigMaps
 // belongs to MetalLB or kube-vip, and "" otherwise.
-func ofOthers(maps []node) string {
+func configMapImportHint(maps []node) string {
 	for _, m := range maps {
 		for _, data := range m.under("data") {
 			if slices.ContainsFunc(data.entries(), func(child node) bool { return foreignData.MatchString(child.name + ": " + child.Value) }) {
@@ -78,7 +78,7 @@ func linesBefore(text node) int {
 // configMaps returns the ConfigMaps among the YAML documents in text, or nil if text is not valid
 // YAML.
 func configMaps(text []byte) []node {
-	text = readable(text)
+	text = stripPreamble(text)
 	if json.Valid(text) {
 		text = []byte(RewriteJSONEscapes(string(text)))
 	}

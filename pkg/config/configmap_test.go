@@ -45,7 +45,7 @@ func TestUnwrapLeavesOtherTextsAlone(t *testing.T) {
 	}
 }
 
-func TestUnwrapSaysWhyThereIsNoDocument(t *testing.T) {
+func TestUnwrapExplainsMissingConfiguration(t *testing.T) {
 	mapHead := "apiVersion: v1\nkind: ConfigMap\n"
 	for name, test := range map[string]struct{ manifest, want string }{
 		"other key": {mapHead + "data:\n  config: |\n    a\n  b: c\n",
@@ -63,8 +63,8 @@ func TestUnwrapSaysWhyThereIsNoDocument(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, _, err := config.Unwrap([]byte(test.manifest))
-			var faults config.Errors
-			if !errors.As(err, &faults) || err.Error() != test.want {
+			var errs config.Errors
+			if !errors.As(err, &errs) || err.Error() != test.want {
 				t.Errorf("got  %v\nwant %s", err, test.want)
 			}
 		})

@@ -18,12 +18,12 @@ func everyKey(t *testing.T) string {
 		if err == nil {
 			return document
 		}
-		faults, _ := errors.AsType[Errors](err)
-		i := slices.IndexFunc(faults, func(e Error) bool { return e.Line > 0 && isPlainKey(lines[e.Line-1]) })
+		errs, _ := errors.AsType[Errors](err)
+		i := slices.IndexFunc(errs, func(e Error) bool { return e.Line > 0 && isPlainKey(lines[e.Line-1]) })
 		if i < 0 {
 			t.Fatalf("the keys' examples do not fit together: %v in\n%s", err, document)
 		}
-		line := &lines[faults[i].Line-1]
+		line := &lines[errs[i].Line-1]
 		key := strings.TrimLeft(*line, " ")
 		*line = strings.TrimSuffix(*line, key) + "# " + key
 	}

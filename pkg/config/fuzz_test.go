@@ -10,8 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// shapes are fuzz seeds: other products' configuration, and unusual or broken forms of ours.
-var shapes = []string{
+// seeds are fuzz seeds: other products' configuration, and unusual or broken forms of ours.
+var seeds = []string{
 	"address-pools:\n- {name: default, protocol: layer2, addresses: [198.51.100.240-198.51.100.250]}\n",
 	"peers:\n- {peer-address: 198.51.100.2, peer-asn: 64501, my-asn: 64500 64500}\naddress-pools:\n- {name: a, avoid-buggy-ips: true, addresses: [203.0.113.0/24]}\n",
 	"configInline:\n  address-pools: [{name: default, cidr: [203.0.113.0/24]}]\n---\narpAddresses: 198.51.100.240/30\n",
@@ -40,7 +40,7 @@ func FuzzLoad(f *testing.F) {
 	for _, archive := range goldens(f) {
 		f.Add(archive.Files[0].Data)
 	}
-	for _, shape := range shapes {
+	for _, shape := range seeds {
 		f.Add([]byte(shape))
 	}
 	f.Fuzz(func(t *testing.T, document []byte) {
@@ -48,7 +48,7 @@ func FuzzLoad(f *testing.F) {
 		c, err := config.Load(document)
 		again, errAgain := config.Load(document)
 		if err != nil {
-			checkFaults(t, err)
+			checkErrors(t, err)
 			if err.Error() != errAgain.Error() {
 				t.Errorf("two readings, two results:\n%v\n%v", err, errAgain)
 			}
@@ -61,8 +61,8 @@ func FuzzLoad(f *testing.F) {
 		if c.HasHostParts() {
 			checkResolved(t, document, c)
 		}
-		if fault := schemaFault(document); fault != "" {
-			t.Errorf("by the schema: %s", fault)
+		if problem := schemaError(document); problem != "" {
+			t.Errorf("by the schema: %s", problem)
 		}
 	})
 }
@@ -79,7 +79,7 @@ func FuzzAddressItem(f *testing.F) {
 	f.Fuzz(func(t *testing.T, item string) {
 		c, err := config.Load([]byte(documentWith(item)))
 		if err != nil {
-			checkFaults(t, err)
+			checkErrors(t, err)
 			return
 		}
 		checkConfig(t, c)
@@ -93,19 +93,19 @@ func FuzzAddressItem(f *testing.F) {
 	})
 }
 
-func checkFaults(t *testing.T, err error) {
+func checkErrors(t *testing.T, err error) {
 	t.Helper()
-	var faults config.Errors
-	if !errors.As(err, &faults) || len(faults) == 0 {
+	var errs config.Errors
+	if !errors.As(err, &errs) || len(errs) == 0 {
 		t.Fatalf("no Errors: %v", err)
 	}
 	seen := map[config.Error]bool{}
 	line := 1
-	for _, fault := range faults {
-		if fault.Message == "" || fault.Line < line || seen[fault] {
-			t.Errorf("empty, out of order or repeated: %+v", fault)
+	for _, problem := range errs {
+		if problem.Message == "" || problem.Line < line || seen[problem] {
+			t.Errorf("empty, out of order or repeated: %+v", problem)
 		}
-		line, seen[fault] = fault.Line, true
+		line, seen[problem] = problem.Line, true
 	}
 }
 

@@ -70,7 +70,7 @@ func (h HostParts) Renumbered(addr netip.Addr) netip.Addr {
 func (h HostParts) String() string {
 	var ranges []string
 	for _, r := range h.Ranges {
-		ranges = append(ranges, show(r))
+		ranges = append(ranges, formatRange(r))
 	}
 	subnet := "a subnet that is not known yet"
 	if h.Subnet.IsValid() {

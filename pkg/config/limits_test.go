@@ -13,16 +13,16 @@ const start = "apiVersion: " + APIVersion + "\nkind: " + Kind + "\n"
 
 func TestErrorsAreLimitedToAHundred(t *testing.T) {
 	_, err := Load([]byte(start + "pools:\n- addresses: [" + strings.Repeat("x,", 400_000) + "]\n"))
-	var faults Errors
-	if !errors.As(err, &faults) || len(faults) != maxErrors+1 || len(err.Error()) > 100_000 {
-		t.Fatalf("%d faults in %d bytes", len(faults), len(err.Error()))
+	var errs Errors
+	if !errors.As(err, &errs) || len(errs) != maxErrors+1 || len(err.Error()) > 100_000 {
+		t.Fatalf("%d errors in %d bytes", len(errs), len(err.Error()))
 	}
-	if last := faults[maxErrors].Error(); last != "line 4: 399900 more errors not shown" {
+	if last := errs[maxErrors].Error(); last != "line 4: 399900 more errors not shown" {
 		t.Error(last)
 	}
 }
 
-func TestOneFaultQuotesNoWholeDocument(t *testing.T) {
+func TestErrorsTruncateLongValues(t *testing.T) {
 	long := strings.Repeat("1", 500_000)
 	for name, pools := range map[string]string{
 		"address":  "- addresses: [" + long + "]",
@@ -44,17 +44,17 @@ func TestOversizedInputIsRefusedAtOnce(t *testing.T) {
 		"advertisements": {start + "pools: [{addresses: [192.0.2.1]}]\nadvertisements:\n" + strings.Repeat("- {layer2: {}}\n", 5_001), "has 5001 items, and at most 5000 are read"},
 		"peers":          {start + "pools: [{addresses: [192.0.2.1]}]\nbgp:\n  peers:\n" + strings.Repeat("  - {}\n", 2_001), "has 2001 items, and at most 2000 are read"},
 	} {
-		began := used(t)
+		began := cpuTime(t)
 		_, err := Load([]byte(c.document))
-		if took := used(t) - began; err == nil || !strings.Contains(err.Error(), c.want) || strings.Count(err.Error(), "\n") > 0 || took > time.Second {
+		if took := cpuTime(t) - began; err == nil || !strings.Contains(err.Error(), c.want) || strings.Count(err.Error(), "\n") > 0 || took > time.Second {
 			t.Errorf("%s: after %s: %.300v", name, took, err)
 		}
 	}
 }
 
-// used returns the CPU time of this process, which unlike wall time does not depend on the host's
+// cpuTime returns the CPU time of this process, which unlike wall time does not depend on the host's
 // load.
-func used(t *testing.T) time.Duration {
+func cpuTime(t *testing.T) time.Duration {
 	t.Helper()
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -102,9 +102,9 @@ func TestLargestDocumentsAreReadSoon(t *testing.T) {
 			return fmt.Sprintf("  - {name: n%d, addresses: [172.16.%d.%d]}\n", i, i/250, i%250)
 		}),
 	} {
-		began := used(t)
+		began := cpuTime(t)
 		_, err := Load([]byte(document))
-		took := used(t) - began
+		took := cpuTime(t) - began
 		t.Logf("%s: %d kB in %s", name, len(document)>>10, took)
 		if err != nil || took > 5*time.Second {
 			t.Errorf("%s: after %s: %.300v", name, took, err)

@@ -35,7 +35,7 @@ func LoadAccepted(document []byte) (c Config, ignored []string, err error) {
 
 func (d *decoder) load(document []byte) (Config, error) {
 	root, ok := d.parse(document)
-	if !ok || d.foreign(root) {
+	if !ok || d.rejectForeignFormat(root) {
 		return Config{}, d.sorted()
 	}
 	read := d.read
@@ -71,10 +71,10 @@ func hashOf(document []byte) string {
 	return hex.EncodeToString(sum[:])[:12]
 }
 
-// foreign reports whether root is in another format, such as MetalLB's or a different apiVersion,
+// rejectForeignFormat reports whether root is in another format, such as MetalLB's or a different apiVersion,
 // and records an error if so. The caller should then stop, because further errors would only bury
 // that one.
-func (d *decoder) foreign(root node) bool {
+func (d *decoder) rejectForeignFormat(root node) bool {
 	if scalarUnder(root.Node, "apiVersion") == APIVersion {
 		return false
 	}

@@ -153,15 +153,15 @@ func preference(p *uint32) string {
 	return fmt.Sprint(*p)
 }
 
-// faultsOf returns the errors from loading document, and fails the test if there are none.
-func faultsOf(t *testing.T, document string) config.Errors {
+// errorsOf returns the errors from loading document, and fails the test if there are none.
+func errorsOf(t *testing.T, document string) config.Errors {
 	t.Helper()
 	_, err := config.Load([]byte(document))
-	var faults config.Errors
-	if !errors.As(err, &faults) || len(faults) == 0 {
+	var errs config.Errors
+	if !errors.As(err, &errs) || len(errs) == 0 {
 		t.Fatalf("got error %v for\n%s", err, document)
 	}
-	return faults
+	return errs
 }
 
 func load(t testing.TB, document string) config.Config {
@@ -173,7 +173,7 @@ func load(t testing.TB, document string) config.Config {
 	return c
 }
 
-func TestDoubledPoolNameNamesBothPositions(t *testing.T) {
+func TestDuplicatePoolNameReportsBothPositions(t *testing.T) {
 	document := head + `pools:
 - name: default
   addresses: [198.51.100.32-198.51.100.47]
@@ -187,7 +187,7 @@ func TestDoubledPoolNameNamesBothPositions(t *testing.T) {
 		Line:    8,
 		Message: `the pool name "default" is already used by pools[0] (default), line 4`,
 	}}
-	if diff := cmp.Diff(want, faultsOf(t, document)); diff != "" {
+	if diff := cmp.Diff(want, errorsOf(t, document)); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -225,7 +225,7 @@ func TestByteOrderMarkLineEndsAndKeyOrderDoNotMatter(t *testing.T) {
 	}
 }
 
-func TestSyntaxFaultsHaveTheirLine(t *testing.T) {
+func TestSyntaxErrorsHaveLineNumbers(t *testing.T) {
 	for name, test := range map[string]struct {
 		document string
 		line     int
@@ -248,9 +248,9 @@ func TestSyntaxFaultsHaveTheirLine(t *testing.T) {
 		"open second":    {head + "---\na: 1\nb: [\n", 5, "did not find expected node content"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			faults := faultsOf(t, test.document)
-			if len(faults) != 1 || faults[0].Line != test.line || !strings.Contains(faults[0].Message, test.message) {
-				t.Errorf("got %v, want %q in line %d", faults, test.message, test.line)
+			errs := errorsOf(t, test.document)
+			if len(errs) != 1 || errs[0].Line != test.line || !strings.Contains(errs[0].Message, test.message) {
+				t.Errorf("got %v, want %q in line %d", errs, test.message, test.line)
 			}
 		})
 	}
@@ -277,18 +277,18 @@ func TestEmptyYAMLAroundTheDocumentIsIgnored(t *testing.T) {
 	}
 }
 
-func TestEmptyDocumentIsAnsweredWithTheSmallest(t *testing.T) {
+func TestEmptyConfigurationErrorShowsAnExample(t *testing.T) {
 	for _, document := range []string{"", "\n\n", "# nothing yet\n", "---\n", "\ufeff", "null\n", "~", "  \r\n"} {
-		faults := faultsOf(t, document)
-		if len(faults) != 1 || !strings.HasPrefix(faults[0].Message, "the configuration is empty") ||
-			!strings.Contains(faults[0].Message, config.Smallest) {
-			t.Errorf("%q: got %v", document, faults)
+		errs := errorsOf(t, document)
+		if len(errs) != 1 || !strings.HasPrefix(errs[0].Message, "the configuration is empty") ||
+			!strings.Contains(errs[0].Message, config.Smallest) {
+			t.Errorf("%q: got %v", document, errs)
 		}
 	}
 }
 
 // A file of fifty pools with one bad item.
-func TestFaultInALargeDocumentNamesPoolAndItem(t *testing.T) {
+func TestErrorInLargeConfigurationNamesPoolAndItem(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(head + "pools:\n")
 	for i := range 50 {
@@ -298,13 +298,13 @@ func TestFaultInALargeDocumentNamesPoolAndItem(t *testing.T) {
 		}
 		fmt.Fprintf(&b, "- name: pool-%d\n  addresses:\n  - 10.%d.1.0/24\n  - 10.%d.2.0/24\n  - %s\n", i, i, i, last)
 	}
-	faults := faultsOf(t, b.String())
-	if len(faults) != 1 || faults[0].Path != "pools[37] (pool-37).addresses[2]" || faults[0].Line != 4+37*5+4 {
-		t.Errorf("got %v", faults)
+	errs := errorsOf(t, b.String())
+	if len(errs) != 1 || errs[0].Path != "pools[37] (pool-37).addresses[2]" || errs[0].Line != 4+37*5+4 {
+		t.Errorf("got %v", errs)
 	}
 }
 
-func TestHashIsThatOfTheBytes(t *testing.T) {
+func TestHashIsComputedFromTheBytes(t *testing.T) {
 	one, again := load(t, config.Smallest), load(t, config.Smallest)
 	other := load(t, config.Smallest+"# a comment\n")
 	if one.Hash != again.Hash || one.Hash == other.Hash || len(one.Hash) != 12 {
@@ -320,11 +320,11 @@ func TestOverlapsAreBounded(t *testing.T) {
 	}
 	overlaps := 0
 	last := ""
-	for _, fault := range faultsOf(t, document) {
-		if strings.Contains(fault.Message, "overlaps") {
+	for _, problem := range errorsOf(t, document) {
+		if strings.Contains(problem.Message, "overlaps") {
 			overlaps++
-			if strings.Contains(fault.Message, "not shown") {
-				last = fault.Message
+			if strings.Contains(problem.Message, "not shown") {
+				last = problem.Message
 			}
 		}
 	}

@@ -57,7 +57,7 @@ func (d *decoder) checkNoOverlap(items []item) {
 	for i, it := range items {
 		spans[i] = it.span
 	}
-	d.overlapping(overlaps(spans), func(i int, _ netipx.IPRange) item { return items[i] })
+	d.reportOverlaps(overlaps(spans), func(i int, _ netipx.IPRange) item { return items[i] })
 }
 
 // checkPoolsDisjoint records an error for pools that overlap after their exclusions are applied.
@@ -71,22 +71,22 @@ func (d *decoder) checkPoolsDisjoint(docs []placed[poolDoc], pools []Pool) {
 			owner = append(owner, i)
 		}
 	}
-	d.overlapping(overlaps(spans), func(i int, common netipx.IPRange) item {
+	d.reportOverlaps(overlaps(spans), func(i int, common netipx.IPRange) item {
 		items := docs[owner[i]].value.addresses.items
 		return items[slices.IndexFunc(items, func(it item) bool { return it.span.Overlaps(common) })]
 	})
 }
 
-// overlapping records an error for each overlap in found. The callback maps a span index to the
+// reportOverlaps records an error for each overlap in found. The callback maps a span index to the
 // configuration entry that contributes the common addresses.
-func (d *decoder) overlapping(found []overlap, whose func(span int, common netipx.IPRange) item) {
+func (d *decoder) reportOverlaps(found []overlap, itemOf func(span int, common netipx.IPRange) item) {
 	for n, o := range found {
 		more := ""
 		if n+1 == maxOverlaps {
 			more = fmt.Sprintf("; more than these %d overlaps are not shown", maxOverlaps)
 		}
-		first, second := whose(o.first, o.common), whose(o.second, o.common)
+		first, second := itemOf(o.first, o.common), itemOf(o.second, o.common)
 		d.fail(second.place, "%s overlaps %s of %s: both have %s%s",
-			quote(second.text), quote(first.text), first.place, show(o.common), more)
+			quote(second.text), quote(first.text), first.place, formatRange(o.common), more)
 	}
 }

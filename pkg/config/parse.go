@@ -34,7 +34,7 @@ func (d *decoder) parse(document []byte) (node, bool) {
 		d.fail(place{line: 1}, "%s", hint)
 		return node{}, false
 	}
-	lines := &lineReader{text: readable(document)}
+	lines := &lineReader{text: stripPreamble(document)}
 	yamls := yaml.NewDecoder(lines)
 	var found node
 	for {
@@ -47,7 +47,7 @@ func (d *decoder) parse(document []byte) (node, bool) {
 		case errors.Is(err, io.EOF):
 			return found, true
 		case err != nil:
-			d.reject(err, lines)
+			d.reportSyntaxError(err, lines)
 			return node{}, false
 		case (node{Node: root.Content[0]}).isNull():
 		case found.Node != nil && scalarUnder(found.Node, "apiVersion") != APIVersion && productObject.Match(document):
@@ -66,9 +66,9 @@ func (d *decoder) parse(document []byte) (node, bool) {
 // "%YAML 1.2" even though it can parse the content.
 var directive = regexp.MustCompile(`^((?:[ \t]*(?:#[^\n]*)?\r?\n)*)%(YAML[ \t]+1\.)`)
 
-// readable prepares text for the YAML parser: it strips a byte order mark and comments out a %YAML
+// stripPreamble prepares text for the YAML parser: it strips a byte order mark and comments out a %YAML
 // directive. Line numbers are preserved.
-func readable(text []byte) []byte {
+func stripPreamble(text []byte) []byte {
 	return directive.ReplaceAll(bytes.TrimPrefix(text, []byte("\ufeff")), []byte("$1#$2"))
 }
 
@@ -133,9 +133,9 @@ func findUnquotedAddress(text []byte) (line int, address string) {
 	return 0, ""
 }
 
-// reject records the YAML syntax error err, using lines to locate it. If it recognizes a likely
+// reportSyntaxError records the YAML syntax error err, using lines to locate it. If it recognizes a likely
 // cause, such as a tab or a Markdown fence, it records that instead.
-func (d *decoder) reject(err error, lines *lineReader) {
+func (d *decoder) reportSyntaxError(err error, lines *lineReader) {
 	at := place{line: max(lines.count, 1)}
 	parts := yamlError.FindStringSubmatch(err.Error())
 	if line, err := strconv.Atoi(parts[1]); err == nil && parts[2] == missingColon {

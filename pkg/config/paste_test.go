@@ -29,9 +29,9 @@ func TestPastedAndForeignTextsAreNamed(t *testing.T) {
 		"the same after ours":                {Smallest + "---\n" + metalLB, 5, "a second YAML document"},
 		"keepalived":                         {"global_defs {\n}\nvrrp_instance api {\n  state MASTER\n}\n", 1, "docs/control-plane.md"},
 	} {
-		var faults Errors
+		var errs Errors
 		_, err := Load([]byte(tt.text))
-		if !errors.As(err, &faults) || len(faults) != 1 || faults[0].Line != tt.line || !strings.Contains(faults[0].Message, tt.want) {
+		if !errors.As(err, &errs) || len(errs) != 1 || errs[0].Line != tt.line || !strings.Contains(errs[0].Message, tt.want) {
 			t.Errorf("%s: got %v, want %q in line %d", name, err, tt.want, tt.line)
 		}
 	}

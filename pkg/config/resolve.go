@@ -138,7 +138,7 @@ func writePlainPool(pool *yaml.Node, doc poolDoc) {
 func rangeTexts(list itemList) []string {
 	var out []string
 	for _, it := range list.items {
-		out = append(out, show(it.span))
+		out = append(out, formatRange(it.span))
 	}
 	return out
 }

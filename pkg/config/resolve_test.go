@@ -43,7 +43,7 @@ func checkResolved(t *testing.T, document []byte, written config.Config) {
 	for _, subnets := range [][]config.PoolSubnet{nil, someSubnets} {
 		c, accepted, err := config.Resolve(document, subnets)
 		if err != nil && subnets != nil {
-			checkFaults(t, err)
+			checkErrors(t, err)
 			continue
 		}
 		if err != nil {

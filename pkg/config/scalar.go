@@ -136,7 +136,7 @@ func oneOf[T ~string](values ...T) shape[T] {
 					return value, true
 				}
 			}
-			if d.lenient && slices.Contains(tunings, n.name) {
+			if d.lenient && slices.Contains(tuningKeys, n.name) {
 				d.ignored = append(d.ignored, n.path)
 			} else {
 				d.mismatch(n, s.nearest(n, words))
@@ -146,10 +146,10 @@ func oneOf[T ~string](values ...T) shape[T] {
 	}
 }
 
-// tunings are the keys that may fall back to their default if they have an unknown value from a
+// tuningKeys are the keys that may fall back to their default if they have an unknown value from a
 // newer release. For other keys, a fallback could allocate addresses or delete Nodes against the
 // user's intent.
-var tunings = []string{"placement", "order", "detection", "conflictDetection", "dataPathCheck", "synCheck"}
+var tuningKeys = []string{"placement", "order", "detection", "conflictDetection", "dataPathCheck", "synCheck"}
 
 // nearest returns s with its example set to the entry of words that the invalid value n most likely
 // means, if any. It suggests a quoted "off" for false, because YAML 1.1 tools convert an unquoted

@@ -38,19 +38,19 @@ func TestSchemaAgreesWithLoad(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			document := archive.Files[0].Data
 			_, err := config.Load(document)
-			fault := schemaFault(document)
-			if err == nil && fault != "" {
-				t.Errorf("Load accepts it, the schema does not: %s", fault)
+			problem := schemaError(document)
+			if err == nil && problem != "" {
+				t.Errorf("Load accepts it, the schema does not: %s", problem)
 			}
-			if slices.Contains(knows, name) && fault == "" {
+			if slices.Contains(knows, name) && problem == "" {
 				t.Error("the schema finds nothing wrong")
 			}
 		})
 	}
 }
 
-// schemaFault validates document against the JSON schema, and returns the first error or "".
-func schemaFault(document []byte) string {
+// schemaError validates document against the JSON schema, and returns the first error or "".
+func schemaError(document []byte) string {
 	var value any
 	if err := yaml.Unmarshal(bytes.TrimPrefix(document, []byte("\ufeff")), &value); err != nil {
 		return err.Error()
@@ -82,8 +82,8 @@ func validate(schema map[string]any, value any, path string) string {
 		if !ok {
 			return "unknown keyword " + keyword
 		}
-		if fault := check(schema, schema[keyword], value, path); fault != "" {
-			return fault
+		if problem := check(schema, schema[keyword], value, path); problem != "" {
+			return problem
 		}
 	}
 	return ""
@@ -150,8 +150,8 @@ func keywords() map[string]keyword {
 				if !open {
 					break // false is handled by validateProperties
 				}
-				if fault := validate(values, object[name], path+"."+name); fault != "" {
-					return fault
+				if problem := validate(values, object[name], path+"."+name); problem != "" {
+					return problem
 				}
 			}
 			return ""
@@ -218,8 +218,8 @@ func validateType(_ map[string]any, want, value any, path string) string {
 func validateItems(_ map[string]any, item, value any, path string) string {
 	list, _ := value.([]any)
 	for i, v := range list {
-		if fault := validate(item.(map[string]any), v, fmt.Sprintf("%s[%d]", path, i)); fault != "" {
-			return fault
+		if problem := validate(item.(map[string]any), v, fmt.Sprintf("%s[%d]", path, i)); problem != "" {
+			return problem
 		}
 	}
 	return ""
@@ -232,8 +232,8 @@ func validateProperties(schema map[string]any, properties, value any, path strin
 		if !known {
 			return unless(schema["additionalProperties"] != false, "%s has an unknown %s", path, name)
 		}
-		if fault := validate(property.(map[string]any), object[name], path+"."+name); fault != "" {
-			return fault
+		if problem := validate(property.(map[string]any), object[name], path+"."+name); problem != "" {
+			return problem
 		}
 	}
 	return ""

@@ -153,7 +153,7 @@ func object[T any](what, example string, defaults func() T, keys ...key[T]) shap
 			d.mismatch(n, s)
 			return value, false
 		}
-		given := d.given(n, s)
+		given := d.valuesByKey(n, s)
 		for _, k := range keys {
 			_, replaced := given[k.unless]
 			switch child, ok := given[k.name]; {
@@ -174,10 +174,10 @@ func (d *decoder) missing(n node, k keySpec) {
 	d.fail(at, "is missing; for example %s: %s", k.name, k.spec.example)
 }
 
-// given returns the values of the mapping n by key, and records errors for duplicate keys and keys
+// valuesByKey returns the values of the mapping n by key, and records errors for duplicate keys and keys
 // that s does not define. For a likely misspelling, the intended key maps to a zero node, so that
 // it is not also reported as missing.
-func (d *decoder) given(n node, s spec) map[string]node {
+func (d *decoder) valuesByKey(n node, s spec) map[string]node {
 	first := map[string]node{}
 	meant := map[string]node{}
 	for i, child := range n.entries() {
@@ -196,7 +196,7 @@ func (d *decoder) given(n node, s spec) map[string]node {
 			d.ignored = append(d.ignored, child.path)
 			continue
 		}
-		suggestion, why := d.unknown(n.Content[2*i], child.path, s)
+		suggestion, why := d.explainUnknownKey(n.Content[2*i], child.path, s)
 		if _, ok := meant[suggestion]; !ok && suggestion != "" {
 			meant[suggestion] = node{}
 			d.markInvalid(join(n.path, suggestion))
@@ -206,9 +206,9 @@ func (d *decoder) given(n node, s spec) map[string]node {
 	return meant
 }
 
-// unknown diagnoses a key that s does not define. It returns the key that the user most likely
+// explainUnknownKey diagnoses a key that s does not define. It returns the key that the user most likely
 // meant, if any, and a hint to append to the "unknown key" error.
-func (d *decoder) unknown(key *yaml.Node, path string, s spec) (suggestion, why string) {
+func (d *decoder) explainUnknownKey(key *yaml.Node, path string, s spec) (suggestion, why string) {
 	switch {
 	case key.ShortTag() == "!!merge":
 		return "", ": merge keys are not read, write the values out"

@@ -41,9 +41,9 @@ var foreignKeyNames = map[string]string{
 	"serviceselectors":      "serviceSelector",
 }
 
-// squash normalizes name for fuzzy matching: it converts to lower case and removes hyphens,
+// normalizeKey normalizes name for fuzzy matching: it converts to lower case and removes hyphens,
 // underscores and spaces.
-func squash(name string) string {
+func normalizeKey(name string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '-' || r == '_' || unicode.IsSpace(r) {
 			return -1
@@ -55,13 +55,13 @@ func squash(name string) string {
 // Suggest returns the entry of known that name most likely means, as a misspelling or as another
 // product's term. It returns "" if no entry is close.
 func Suggest(name string, known []string) string {
-	squashed := squash(shorten(name))
+	squashed := normalizeKey(shorten(name))
 	if ours := foreignKeyNames[squashed]; slices.Contains(known, ours) {
 		return ours
 	}
 	best, least := "", 3
 	for _, candidate := range known {
-		d := distance(squashed, squash(candidate))
+		d := distance(squashed, normalizeKey(candidate))
 		if d < least && 2*d < len(candidate) {
 			best, least = candidate, d
 		}

@@ -24,7 +24,7 @@ func Warnings(c Config) []Error {
 		for _, message := range p.warnings() {
 			out = append(out, Error{Path: path, Message: message})
 		}
-		if aside := c.setAside(p); len(aside) > 0 {
+		if aside := c.excludedNodeRanges(p); len(aside) > 0 {
 			out = append(out, Error{Path: path, Message: "contains addresses of nodes.excludeAddresses, which no Service gets: " + strings.Join(aside, ", ")})
 		}
 		if list := routers[p.Name]; list != "" {
@@ -82,12 +82,12 @@ func (n Nodes) warnings() []Error {
 	return out
 }
 
-// setAside returns the ranges of nodes.excludeAddresses that overlap p, formatted for a message.
-func (c Config) setAside(p Pool) []string {
+// excludedNodeRanges returns the ranges of nodes.excludeAddresses that overlap p, formatted for a message.
+func (c Config) excludedNodeRanges(p Pool) []string {
 	var out []string
 	for _, r := range c.Nodes.Exclude {
 		if slices.ContainsFunc(p.Ranges, r.Overlaps) {
-			out = append(out, show(r))
+			out = append(out, formatRange(r))
 		}
 	}
 	return out
@@ -100,7 +100,7 @@ func (p Pool) warnings() []string {
 		out = append(out, "all addresses are excluded: none can be allocated")
 	}
 	if i := slices.IndexFunc(p.Ranges, func(r netipx.IPRange) bool { return IsHostPart(r.From()) }); i >= 0 {
-		out = append(out, show(p.Ranges[i])+" has no network part, so no client can reach it: move it from addresses to hostParts")
+		out = append(out, formatRange(p.Ranges[i])+" has no network part, so no client can reach it: move it from addresses to hostParts")
 	}
 	switch p.State {
 	case Draining:

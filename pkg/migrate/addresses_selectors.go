@@ -158,8 +158,8 @@ func (o *object) duration(key string) string {
 	return fmt.Sprintf("%ds", int(d.Seconds()))
 }
 
-// oneOf returns a slice containing only text, or nil if text is empty.
-func oneOf(text string) []string {
+// listOf returns a slice containing only text, or nil if text is empty.
+func listOf(text string) []string {
 	if text == "" {
 		return nil
 	}

@@ -28,7 +28,7 @@ const (
 // even if MetalLB does not use it, because a node can run only one FRR.
 func (im *importer) metallbMode() {
 	var written, valued, running mode
-	for _, o := range im.of(groupFRRK8s, "FRRConfiguration", "FRRK8sConfiguration") {
+	for _, o := range im.objectsOf(groupFRRK8s, "FRRConfiguration", "FRRK8sConfiguration") {
 		im.frrK8s = true
 		if strings.HasPrefix(o.name, "metallb-") {
 			written = modeFRRK8s
@@ -87,13 +87,13 @@ func helmMode(values *object) mode {
 	return ""
 }
 
-// needs describes the features that the imported peers use and the embedded BGP backend does not
+// featuresNeedingFRR describes the features that the imported peers use and the embedded BGP backend does not
 // support.
-func (im *importer) needs() []string {
+func (im *importer) featuresNeedingFRR() []string {
 	var out []string
 	for _, n := range []struct {
-		what  string
-		asked func(peer) bool
+		what   string
+		usedBy func(peer) bool
 	}{
 		{"BFD while frr-k8s uses the BFD port", func(p peer) bool { return p.BFDProfile != "" && im.frrK8s }},
 		{"multihop BFD", func(p peer) bool { return p.BFDProfile != "" && p.Multihop > 1 }},
@@ -103,7 +103,7 @@ func (im *importer) needs() []string {
 		{"sessions in VRFs", func(p peer) bool { return p.VRF != "" }},
 		{"unnumbered sessions", func(p peer) bool { return p.Interface != "" }},
 	} {
-		if slices.ContainsFunc(im.peers, n.asked) {
+		if slices.ContainsFunc(im.peers, n.usedBy) {
 			out = append(out, n.what)
 		}
 	}
@@ -115,7 +115,7 @@ func (im *importer) needs() []string {
 // it, and else frr, which depends on nothing in the cluster. It then adapts AS-path prepending and
 // the password advice to the backend.
 func (im *importer) chooseBackend() {
-	needs := im.needs()
+	needs := im.featuresNeedingFRR()
 	switch {
 	case len(needs) > 0 && im.frrK8s:
 		im.backend = config.FRRK8s
@@ -129,7 +129,7 @@ func (im *importer) chooseBackend() {
 		im.note(Remark{Path: "the new configuration: bgp.bfdProfiles", Message: embeddedBFD})
 	}
 	im.fitPrepending()
-	im.passwords()
+	im.reportPasswords()
 }
 
 const embeddedBFD = "the announcer runs BFD itself, but only with directly connected routers: set bgp.backend: frr for others. " +
@@ -147,7 +147,7 @@ func (im *importer) whyBackend(needs string) string {
 		return "frr, for " + needs + ": neither the embedded backend nor MetalLB's native mode supports that. Remove it from the configuration to keep today's behavior." + own
 	case im.backend == config.FRR && im.mode == modeFRR:
 		return "frr, for " + needs + ": the embedded backend does not support that, and MetalLB also runs FRR alongside its speakers." + own
-	case im.backend == config.FRR && !im.metallbSpeaks():
+	case im.backend == config.FRR && !im.hasMetalLBPeers():
 		return "frr, for " + needs + ": the embedded backend does not support that. If the cluster already runs frr-k8s, set frr-k8s instead. Apply manifests/bgp-frr instead of manifests/base (chart: bgp.backend), and specify an FRR image"
 	case im.backend == config.FRR:
 		return "frr, for " + needs + ": the embedded backend does not support that. The input does not show MetalLB's BGP mode (METALLB_BGP_TYPE of its speakers): " +
@@ -160,17 +160,17 @@ func (im *importer) whyBackend(needs string) string {
 	return ""
 }
 
-// metallbSpeaks reports whether any BGP peer was imported from MetalLB.
-func (im *importer) metallbSpeaks() bool {
+// hasMetalLBPeers reports whether any BGP peer was imported from MetalLB.
+func (im *importer) hasMetalLBPeers() bool {
 	return slices.ContainsFunc(im.peers, func(p peer) bool {
 		return strings.HasPrefix(p.from.schema, "BGPPeer") || strings.HasPrefix(p.from.schema, "config")
 	})
 }
 
-// passwords records, for each peer with a password, where the user must put its Secret, which
+// reportPasswords records, for each peer with a password, where the user must put its Secret, which
 // depends on the backend. An inline password is reported as a loss, and an existing Secret as a
 // note.
-func (im *importer) passwords() {
+func (im *importer) reportPasswords() {
 	by, form := "the announcer", ""
 	if im.backend == config.FRRK8s {
 		by, form = "frr-k8s", ", with the type kubernetes.io/basic-auth, and name it in manifests/bgp-frr-k8s/rbac.yaml"

@@ -25,8 +25,8 @@ func frrConfiguration(name string) string {
 // MetalLB's BGP mode is taken from its speakers, then from its FRRConfigurations, then from its
 // Helm values. Other FRRConfigurations never determine the mode, but do affect the choice of
 // backend.
-func TestSpeakersTellTheModeBeforeObjectsAndValues(t *testing.T) {
-	const asked = `
+func TestBGPModePrefersSpeakersOverObjectsAndValues(t *testing.T) {
+	const base = `
 apiVersion: metallb.io/v1beta1
 kind: IPAddressPool
 metadata: {name: a}
@@ -73,7 +73,7 @@ metadata: {name: a}
 		"a DaemonSet of somebody":        {stranger + ours, true, config.FRRK8s},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, err := Import([]Source{{Name: "f", Text: []byte(asked + c.also)}})
+			r, err := Import([]Source{{Name: "f", Text: []byte(base + c.also)}})
 			if err != nil {
 				t.Fatal(err)
 			}

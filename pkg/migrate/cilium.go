@@ -16,13 +16,13 @@ const (
 
 // cilium converts Cilium's pools, layer 2 policies and BGP resources.
 func (im *importer) cilium() {
-	for _, o := range im.of("cilium.io", "CiliumLoadBalancerIPPool") {
+	for _, o := range im.objectsOf("cilium.io", "CiliumLoadBalancerIPPool") {
 		im.ciliumPool(o)
 	}
-	for _, o := range im.of("cilium.io", "CiliumL2AnnouncementPolicy") {
+	for _, o := range im.objectsOf("cilium.io", "CiliumL2AnnouncementPolicy") {
 		im.ciliumL2(o)
 	}
-	for _, o := range im.of("cilium.io", "CiliumBGPPeeringPolicy") {
+	for _, o := range im.objectsOf("cilium.io", "CiliumBGPPeeringPolicy") {
 		im.ciliumPeering(o)
 	}
 	im.ciliumBGP()
@@ -30,7 +30,7 @@ func (im *importer) cilium() {
 
 // ciliumNodes converts o's nodeSelector to a list with one selector string, or nil if it selects
 // all Nodes.
-func (o *object) ciliumNodes() []string { return oneOf(o.object("nodeSelector").selector()) }
+func (o *object) ciliumNodes() []string { return listOf(o.object("nodeSelector").selector()) }
 
 // hasIPv6 reports whether the pool has IPv6 addresses.
 func (p pool) hasIPv6() bool {
@@ -87,7 +87,7 @@ func (o *object) ciliumServices(p *pool) {
 		return
 	}
 	own, namespaces, name := splitSelector(o.selector())
-	p.Namespaces, p.NamespaceSelector, p.ServiceSelector = namespaces.names, oneOf(namespaces.selector), oneOf(own)
+	p.Namespaces, p.NamespaceSelector, p.ServiceSelector = namespaces.names, listOf(namespaces.selector), listOf(own)
 	p.EnforceNamespaces = len(p.Namespaces)+len(p.NamespaceSelector) > 0
 	if name != "" {
 		p.AutoAssign = newFalse()
@@ -172,14 +172,14 @@ func (im *importer) ciliumL2(o *object) {
 // pools divide that way. Requirements that cannot be converted are reported as losses at key in o.
 func (im *importer) ciliumSelected(o *object, key, selector string, a *advertisement) {
 	own, namespaces, name := splitSelector(selector)
-	a.ServiceSelector = oneOf(own)
+	a.ServiceSelector = listOf(own)
 	if name != "" {
 		o.lose(key, "%s: advertisements cannot select a Service by name: label the Service, and use serviceSelector", name)
 	}
 	if len(namespaces.names) == 0 && namespaces.selector == "" {
 		return
 	}
-	inside, divided := im.dividedBy(namespaces.names)
+	inside, divided := im.poolsDedicatedTo(namespaces.names)
 	if divided && namespaces.selector == "" {
 		a.allPools, a.Pools = false, inside
 		return
@@ -188,9 +188,9 @@ func (im *importer) ciliumSelected(o *object, key, selector string, a *advertise
 	o.lose(key, "Cilium announces only Services in some namespaces (%s), but the new advertisement covers all namespaces: give these namespaces their own pool (pools[].namespaces), and list it in the advertisement's pools", which)
 }
 
-// dividedBy returns the names of the Cilium pools that serve only namespaces from the given list.
+// poolsDedicatedTo returns the names of the Cilium pools that serve only namespaces from the given list.
 // divided reports whether there is such a pool and no other Cilium pool can serve these namespaces.
-func (im *importer) dividedBy(namespaces []string) (inside []string, divided bool) {
+func (im *importer) poolsDedicatedTo(namespaces []string) (inside []string, divided bool) {
 	divided = true
 	for _, p := range im.pools {
 		among := func(name string) bool { return slices.Contains(namespaces, name) }

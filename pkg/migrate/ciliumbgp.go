@@ -32,7 +32,7 @@ func (im *importer) ciliumPeering(o *object) {
 		}
 		advertised := im.ciliumSelector(router, "serviceSelector", &a)
 		if kinds := router.stringList("serviceAdvertisements"); len(kinds) > 0 {
-			advertised = router.onlyBalancers("serviceAdvertisements", kinds) && advertised
+			advertised = router.includesLoadBalancerIP("serviceAdvertisements", kinds) && advertised
 		}
 		router.done()
 		if advertised && len(a.BGP.Peers) > 0 {
@@ -62,9 +62,9 @@ func (im *importer) ciliumSelector(o *object, key string, a *advertisement) bool
 	return true
 }
 
-// onlyBalancers reports whether kinds, a list of Cilium address types, includes LoadBalancerIP.
+// includesLoadBalancerIP reports whether kinds, a list of Cilium address types, includes LoadBalancerIP.
 // Every other type is reported as a loss at key.
-func (o *object) onlyBalancers(key string, kinds []string) bool {
+func (o *object) includesLoadBalancerIP(key string, kinds []string) bool {
 	for _, kind := range kinds {
 		if kind != "LoadBalancerIP" {
 			o.lose(key, "%s: only load balancer IPs are advertised", kind)
@@ -101,7 +101,7 @@ func (o *object) ciliumHops(p *peer) {
 
 func (o *object) ciliumTimers(p *peer) {
 	p.ConnectTime = o.duration("connectRetryTimeSeconds")
-	o.times(p, "holdTimeSeconds", "keepAliveTimeSeconds")
+	o.timers(p, "holdTimeSeconds", "keepAliveTimeSeconds")
 }
 
 func (o *object) ciliumRestart(p *peer) {
@@ -156,11 +156,11 @@ type ciliumSession struct {
 // peer configs and advertisements.
 func (im *importer) ciliumBGP() {
 	configs := map[string]*object{}
-	for _, o := range im.of("cilium.io", "CiliumBGPPeerConfig") {
+	for _, o := range im.objectsOf("cilium.io", "CiliumBGPPeerConfig") {
 		configs[o.name] = o.part("spec")
 	}
 	var sessions []ciliumSession
-	for _, o := range im.of("cilium.io", "CiliumBGPClusterConfig") {
+	for _, o := range im.objectsOf("cilium.io", "CiliumBGPClusterConfig") {
 		spec := o.part("spec")
 		nodes := spec.ciliumNodes()
 		for _, instance := range spec.items("bgpInstances") {
@@ -172,13 +172,13 @@ func (im *importer) ciliumBGP() {
 		}
 		finish(o, spec)
 	}
-	for _, o := range im.of("cilium.io", "CiliumBGPPeerConfig") {
+	for _, o := range im.objectsOf("cilium.io", "CiliumBGPPeerConfig") {
 		finish(o, configs[o.name])
 	}
-	for _, o := range im.of("cilium.io", "CiliumBGPAdvertisement") {
+	for _, o := range im.objectsOf("cilium.io", "CiliumBGPAdvertisement") {
 		im.ciliumAdvertisement(o, sessions)
 	}
-	for _, o := range im.of("cilium.io", "CiliumBGPNodeConfigOverride") {
+	for _, o := range im.objectsOf("cilium.io", "CiliumBGPNodeConfigOverride") {
 		o.lose("", "for per-Node settings, add peers with a nodeSelector")
 	}
 }
@@ -224,8 +224,8 @@ func (o *object) ciliumRouter(p *peer) {
 	}
 }
 
-// ciliumDetection gives p a BFD profile if o, a CiliumBGPPeerConfig spec, enables BFD.
-func (o *object) ciliumDetection(p *peer) {
+// ciliumBFD gives p a BFD profile if o, a CiliumBGPPeerConfig spec, enables BFD.
+func (o *object) ciliumBFD(p *peer) {
 	bfd := o.object("bfd")
 	if bfd.boolean("enabled", false) {
 		interval := func(key string) string { return cmp.Or(bfd.milliseconds(key), "100ms") }
@@ -248,7 +248,7 @@ func (o *object) ciliumSettings(p *peer) []string {
 	p.Multihop = o.number("ebgpMultihop", 255)
 	o.ciliumHops(p)
 	o.ciliumRestart(p)
-	o.ciliumDetection(p)
+	o.ciliumBFD(p)
 	transport := o.object("transport")
 	p.Port = transport.number("peerPort", 65535)
 	transport.done()
@@ -282,7 +282,7 @@ func (im *importer) ciliumAdvertisement(o *object, sessions []ciliumSession) {
 		}
 		a := advertisement{Name: o.name, product: config.Cilium, allPools: true, BGP: &bgpRule{Peers: peers}, from: item}
 		which := item.object("service")
-		advertised := which.onlyBalancersOf()
+		advertised := which.advertisesLoadBalancerIP()
 		advertised = im.ciliumSelector(item, "selector", &a) && advertised
 		which.ciliumLengths(a.BGP)
 		which.done()
@@ -298,8 +298,8 @@ func (im *importer) ciliumAdvertisement(o *object, sessions []ciliumSession) {
 	finish(o, spec)
 }
 
-func (o *object) onlyBalancersOf() bool {
-	return o != nil && o.onlyBalancers("addresses", o.stringList("addresses"))
+func (o *object) advertisesLoadBalancerIP() bool {
+	return o != nil && o.includesLoadBalancerIP("addresses", o.stringList("addresses"))
 }
 
 func (o *object) ciliumLengths(r *bgpRule) {

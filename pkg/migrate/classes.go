@@ -50,7 +50,7 @@ func (im *importer) serveClasses(services []*object, pooled *netipx.IPSet) {
 			// An unknown class may belong to another load balancer that stays, so it matters only
 			// if the Service has an address from the imported pools. When importing from a cluster,
 			// the report already lists the Services that would lose an address.
-			losesAddress := o.source != Cluster && slices.ContainsFunc(o.heldAddresses(), pooled.Contains)
+			losesAddress := o.source != Cluster && slices.ContainsFunc(o.ingressAddresses(), pooled.Contains)
 			if isKnown || losesAddress {
 				o.part("spec").lose("loadBalancerClass", "the Service would not be served, because the configuration has the class %s: %s", served, remedy)
 			}

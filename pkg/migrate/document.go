@@ -130,13 +130,13 @@ func (p peer) internal() bool {
 
 // document assembles everything imported into the new configuration. It returns the YAML, and a map
 // from its entries back to the source objects.
-func (im *importer) document() ([]byte, written, error) {
+func (im *importer) document() ([]byte, sourceMap, error) {
 	im.namePools()
-	im.leaveToOthers()
-	d := document{APIVersion: config.APIVersion, Kind: config.Kind, Pools: im.pools, Advertisements: im.announcing()}
+	im.markAnnouncedByOthers()
+	d := document{APIVersion: config.APIVersion, Kind: config.Kind, Pools: im.pools, Advertisements: im.finalAdvertisements()}
 	im.fitRoutes(d.Advertisements)
 	d.ExcludeLabel = string(im.excludeLabel(d.Advertisements))
-	w := written{d.Pools, d.Advertisements, im.peers, im.profiles}
+	w := sourceMap{d.Pools, d.Advertisements, im.peers, im.profiles}
 	if im.class != "" {
 		d.Services = &services{Class: im.class, HandleUnclassed: im.handleUnclassed}
 	}
@@ -144,7 +144,7 @@ func (im *importer) document() ([]byte, written, error) {
 		d.Nodes = &nodes{Exclude: reserved}
 	}
 	if len(im.peers)+len(im.profiles) > 0 {
-		d.BGP = im.routers()
+		d.BGP = im.bgpSection()
 	}
 	var b bytes.Buffer
 	out := yaml.NewEncoder(&b)
@@ -167,10 +167,10 @@ func (im *importer) useClass(o *object, key, class string) {
 	}
 }
 
-// routers builds the bgp section. The most common local ASN becomes bgp.localASN, and only peers
+// bgpSection builds the bgp section. The most common local ASN becomes bgp.localASN, and only peers
 // with a different ASN override it. FRR uses that value for its BGP instance, so it must not depend
 // on which sessions a node has.
-func (im *importer) routers() *bgp {
+func (im *importer) bgpSection() *bgp {
 	b := &bgp{Backend: im.backend, BFDProfiles: im.profiles, Peers: slices.Clone(im.peers)}
 	count := map[uint64]int{}
 	for _, p := range im.peers {
@@ -187,10 +187,10 @@ func (im *importer) routers() *bgp {
 	return b
 }
 
-// leaveToOthers sets announcedByOthers on MetalLB's pools if there are no MetalLB advertisements
+// markAnnouncedByOthers sets announcedByOthers on MetalLB's pools if there are no MetalLB advertisements
 // and no BGP peers, as when Calico or kube-router announces. If only some pools lack an
 // advertisement, that is more likely an oversight, so nothing changes.
-func (im *importer) leaveToOthers() {
+func (im *importer) markAnnouncedByOthers() {
 	ofMetalLB := func(a advertisement) bool { return a.product == config.MetalLB }
 	if len(im.peers)+len(im.lostPeers) > 0 || slices.ContainsFunc(im.adverts, ofMetalLB) {
 		return
@@ -207,11 +207,11 @@ func (im *importer) leaveToOthers() {
 // imported.
 const routersAreLost = "left out, because none of its routers could be imported: give them addresses, and import again"
 
-// announcing returns the final advertisements, with unique names, dropping any that have no pools
+// finalAdvertisements returns the final advertisements, with unique names, dropping any that have no pools
 // or peers. If several products were imported, "all pools" becomes a list of the product's own
 // pools. If nothing remains, it returns a placeholder that selects no Node, because the default
 // would announce everything.
-func (im *importer) announcing() []advertisement {
+func (im *importer) finalAdvertisements() []advertisement {
 	products := map[config.Dialect]bool{}
 	for _, p := range im.pools {
 		products[p.product] = true
@@ -283,7 +283,7 @@ func (im *importer) addPool(p pool) {
 		return
 	}
 	im.poolOrigins[key] = p.from
-	im.poolBytes += p.leastBytes()
+	im.poolBytes += p.minBytes()
 	p.Name = p.sourceName
 	im.pools = append(im.pools, p)
 }

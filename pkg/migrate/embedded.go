@@ -28,10 +28,10 @@ func (p place) below(key string, line int) place {
 // applied as written. "properties" belongs to a JSON schema, such as a chart's values.schema.json.
 var inactiveKeys = []string{"metadata", "status", "patches", "patchesStrategicMerge", "patchesJson6902", "postRenderers", "properties"}
 
-// within searches the values of the mapping n for embedded load balancer configuration, collects
+// searchMapping searches the values of the mapping n for embedded load balancer configuration, collects
 // it, and reports whether it found any. Examples are Helm values in a HelmRelease, Application or
 // HelmChart, and manifests in a ConfigMap or machine configuration. at is the position of n.
-func (im *importer) within(at place, n *yaml.Node) bool {
+func (im *importer) searchMapping(at place, n *yaml.Node) bool {
 	found := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
@@ -59,20 +59,20 @@ func (im *importer) search(at place, n *yaml.Node) bool {
 			next.path, next.line, next.depth = fmt.Sprintf("%s[%d]", at.path, i), item.Line, at.depth+1
 			found = im.search(next, item) || found
 		}
-	case n.Kind == yaml.ScalarNode && configures.MatchString(n.Value):
+	case n.Kind == yaml.ScalarNode && configPattern.MatchString(n.Value):
 		return im.searchText(at, n)
 	case n.Kind != yaml.MappingNode || isPlaceholder(n):
 	case isObject(n):
 		im.add(at.source, n, at.depth+1)
 		return true
-	case valuesOf(n) != "":
-		im.values(at, n)
+	case detectSchema(n) != "":
+		im.addValues(at, n)
 		return true
 	case strings.HasPrefix(scalarUnder(n, "name"), "configInline"):
 		im.lose(Remark{Source: at.source, Line: n.Line, Path: at.path, Message: "configuration that is set as a parameter is not read: write it into the values, or import from the cluster"})
 	default:
 		at.depth++
-		return im.within(at, n)
+		return im.searchMapping(at, n)
 	}
 	return found
 }
@@ -134,10 +134,10 @@ func scalarUnder(n *yaml.Node, key string) string {
 	return ""
 }
 
-// valuesOf identifies a mapping that is not a Kubernetes object, such as Helm values or MetalLB's
+// detectSchema identifies a mapping that is not a Kubernetes object, such as Helm values or MetalLB's
 // legacy configuration, by its characteristic keys. It returns the name of the matching key table,
 // or "" if n is not recognized.
-func valuesOf(n *yaml.Node) string {
+func detectSchema(n *yaml.Node) string {
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return under(n, name) != nil })
 	}
@@ -170,10 +170,10 @@ func hasPrefixed(n *yaml.Node, prefixes ...string) bool {
 	})
 }
 
-// values queues n for conversion. n contains Helm values or other load balancer configuration that
+// addValues queues n for conversion. n contains Helm values or other load balancer configuration that
 // is not a Kubernetes object.
-func (im *importer) values(at place, n *yaml.Node) {
-	if o := im.object(at.source, at.path, valuesOf(n), n); o != nil {
+func (im *importer) addValues(at place, n *yaml.Node) {
+	if o := im.object(at.source, at.path, detectSchema(n), n); o != nil {
 		if at.separator != "" && at.path != "" {
 			o.separator = at.separator
 		}

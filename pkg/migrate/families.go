@@ -22,11 +22,11 @@ const firstMinorWithOneFamily = 15
 // pools, the BGP mode and MetalLB's version must have been read first.
 func (im *importer) metallbFamilies(spec *object, p *peer) {
 	disableMP := spec.boolean("disableMP", false)
-	saysOneFamily := disableMP || spec.has("dualStackAddressFamily")
+	explicitlyOneFamily := disableMP || spec.has("dualStackAddressFamily")
 	switch {
 	case spec.boolean("dualStackAddressFamily", false):
 		p.Families = []string{"IPv4", "IPv6"}
-	case saysOneFamily, im.metallbMinor >= firstMinorWithOneFamily:
+	case explicitlyOneFamily, im.metallbMinor >= firstMinorWithOneFamily:
 	case p.Interface != "": // an unnumbered session has both by default
 	case im.metallbMinor == 0:
 		p.mayCarryBoth = im.mode != modeNative
@@ -65,7 +65,7 @@ func (im *importer) hasOtherFamily(router string) bool {
 // warn records the validation warnings about the generated configuration c as notes, using made to
 // locate them in the sources. An address family that no BGP session carries is reported as a loss
 // instead, if MetalLB may have advertised it.
-func (im *importer) warn(c config.Config, made written) {
+func (im *importer) warn(c config.Config, made sourceMap) {
 	lost := map[config.Error]bool{}
 	if slices.ContainsFunc(im.peers, func(p peer) bool { return p.mayCarryBoth }) {
 		for _, u := range config.UnroutedFamilies(c) {

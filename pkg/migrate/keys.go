@@ -21,11 +21,11 @@ const (
 // key describes one key of another product. A key that is in none of the key tables is reported as
 // unknown.
 type key struct {
-	name  string // path within the table; several paths may be separated by ", "
-	fate  fate
-	here  string // if kept, our key, optionally followed by "; " and differences; otherwise the reason or advice
-	value string // an example value in YAML, for tests
-	gives string // text that the example must produce in the configuration, if kept
+	name     string // path within the table; several paths may be separated by ", "
+	fate     fate
+	detail   string // if kept, our key, optionally followed by "; " and differences; otherwise the reason or advice
+	value    string // an example value in YAML, for tests
+	produces string // text that the example must produce in the configuration, if kept
 }
 
 // table lists the keys of one kind of object.

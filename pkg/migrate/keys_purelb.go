@@ -67,8 +67,8 @@ var purelbTables = []table{
 }
 
 // below returns a copy of k with the given prefix prepended to its name.
-func (k key) below(way string) key {
-	k.name = way + k.name
+func (k key) below(prefix string) key {
+	k.name = prefix + k.name
 	return k
 }
 
@@ -78,7 +78,7 @@ func rangeKeys(below string) []key {
 	aggregation := key{"aggregation", needless, "no address is configured on an interface", "/32", ""}
 	if below == "spec.remote" {
 		aggregation.fate, aggregation.value = lost, "/24"
-		aggregation.here = "use advertisements[].bgp.aggregationLength"
+		aggregation.detail = "use advertisements[].bgp.aggregationLength"
 	}
 	var pools []key
 	for _, in := range []string{"", "v4pool.", "v6pool.", "v4pools[].", "v6pools[]."} {

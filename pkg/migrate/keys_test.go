@@ -11,9 +11,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// trials maps each key table to a base object for its examples, and the other objects that the
+// fixtures maps each key table to a base object for its examples, and the other objects that the
 // import needs.
-var trials = map[string]struct{ object, beside string }{
+var fixtures = map[string]struct{ object, others string }{
 	"IPAddressPool":               {ipAddressPool, l2Advertisement},
 	"AddressPool":                 {"apiVersion: metallb.io/v1beta1\nkind: AddressPool\nmetadata: {name: lan}\nspec: {protocol: layer2, addresses: [192.0.2.0/29, '2001:db8::/125']}\n", bgpPeer},
 	"L2Advertisement":             {l2Advertisement, ipAddressPool},
@@ -51,9 +51,9 @@ const (
 	ciliumRoutes     = "apiVersion: cilium.io/v2\nkind: CiliumBGPAdvertisement\nmetadata: {name: adv, labels: {advertise: bgp}}\nspec: {advertisements: [{advertisementType: Service, service: {addresses: [LoadBalancerIP]}, selector: {}}]}\n"
 )
 
-// instead maps key prefixes to the changes that their examples need in the base object. An empty
+// fixtureChanges maps key prefixes to the changes that their examples need in the base object. An empty
 // value removes a conflicting key.
-var instead = map[string]map[string]string{
+var fixtureChanges = map[string]map[string]string{
 	"BGPPeer.spec.interface":             {"spec.peerAddress": ""},
 	"BGPPeer.spec.dynamicASN":            {"spec.peerASN": "", "spec.dynamicASN": "external"},
 	"AddressPool.spec.bgpAdvertisements": {"spec.protocol": "bgp"},
@@ -78,8 +78,8 @@ func subnets(below string) map[string]string {
 
 // put sets the value at a key path below n, creating parents as needed. A nil value removes the
 // key.
-func put(n *yaml.Node, way []string, value *yaml.Node) {
-	name, isList := strings.CutSuffix(way[0], "[]")
+func put(n *yaml.Node, keyPath []string, value *yaml.Node) {
+	name, isList := strings.CutSuffix(keyPath[0], "[]")
 	at := slices.IndexFunc(n.Content, func(k *yaml.Node) bool { return k.Value == name })
 	if at < 0 || at%2 == 1 {
 		if value == nil {
@@ -94,14 +94,14 @@ func put(n *yaml.Node, way []string, value *yaml.Node) {
 	}
 	child := n.Content[at+1]
 	switch {
-	case len(way) == 1 && value == nil:
+	case len(keyPath) == 1 && value == nil:
 		n.Content = slices.Delete(n.Content, at, at+2)
-	case len(way) == 1:
+	case len(keyPath) == 1:
 		n.Content[at+1] = value
 	case isList:
-		put(child.Content[0], way[1:], value)
+		put(child.Content[0], keyPath[1:], value)
 	default:
-		put(child, way[1:], value)
+		put(child, keyPath[1:], value)
 	}
 }
 
@@ -114,31 +114,31 @@ func parsed(t *testing.T, text string) *yaml.Node {
 	return doc.Content[0]
 }
 
-// tried imports the base object of the key table root, with the key name set to value unless value
+// importFixture imports the base object of the key table root, with the key name set to value unless value
 // is empty. It returns the result and the input YAML.
-func tried(t *testing.T, root, name, value string) (Result, string) {
+func importFixture(t *testing.T, root, name, value string) (Result, string) {
 	t.Helper()
-	trial := trials[root]
-	n := parsed(t, trial.object)
-	for beginning, changes := range instead {
-		for way, other := range changes {
+	fixture := fixtures[root]
+	n := parsed(t, fixture.object)
+	for beginning, changes := range fixtureChanges {
+		for keyPath, other := range changes {
 			if strings.HasPrefix(root+"."+name, beginning) {
 				var to *yaml.Node
 				if other != "" {
 					to = parsed(t, other)
 				}
-				put(n, strings.Split(way, "."), to)
+				put(n, strings.Split(keyPath, "."), to)
 			}
 		}
 	}
 	if value != "" {
-		put(n, wayTo(root, name), parsed(t, value))
+		put(n, pathTo(root, name), parsed(t, value))
 	}
 	text, err := yaml.Marshal(n)
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := string(text) + "---\n" + trial.beside
+	all := string(text) + "---\n" + fixture.others
 	r, err := Import([]Source{{Name: "f", Text: []byte(all)}})
 	if err != nil {
 		t.Fatalf("%s.%s: %v\n%s", root, name, err, all)
@@ -146,8 +146,8 @@ func tried(t *testing.T, root, name, value string) (Result, string) {
 	return r, all
 }
 
-// wayTo returns the path of the key name in the base object of the key table root.
-func wayTo(root, name string) []string {
+// pathTo returns the path of the key name in the base object of the key table root.
+func pathTo(root, name string) []string {
 	name = strings.NewReplacer("interface-*", "interface-global", "*", "web").Replace(name)
 	switch root {
 	case "annotation":
@@ -162,9 +162,9 @@ func wayTo(root, name string) []string {
 	return strings.Split(name, ".")
 }
 
-// TestEveryKeyBecomesWhatItsTableSays imports each example in the key tables, and checks the
+// TestKeysAreConvertedAsDocumented imports each example in the key tables, and checks the
 // documented outcome.
-func TestEveryKeyBecomesWhatItsTableSays(t *testing.T) {
+func TestKeysAreConvertedAsDocumented(t *testing.T) {
 	count := 0
 	for _, p := range products {
 		for _, table := range p.tables {
@@ -174,9 +174,9 @@ func TestEveryKeyBecomesWhatItsTableSays(t *testing.T) {
 						continue
 					}
 					count++
-					without, _ := tried(t, table.root, name, "")
-					with, all := tried(t, table.root, name, k.value)
-					if why := k.wrong(without, with); why != "" {
+					without, _ := importFixture(t, table.root, name, "")
+					with, all := importFixture(t, table.root, name, k.value)
+					if why := k.mismatch(without, with); why != "" {
 						t.Errorf("%s, %s: %s: %s\n%s\n%s%s", p.name, table.root, name, why, all, with.Document, fmt.Sprint(with.Losses))
 					}
 				}
@@ -188,26 +188,26 @@ func TestEveryKeyBecomesWhatItsTableSays(t *testing.T) {
 	}
 }
 
-// wrong compares the import results without and with k's example. It describes how they contradict
+// mismatch compares the import results without and with k's example. It describes how they contradict
 // k's table entry, or returns "".
-func (k key) wrong(without, with Result) string {
-	said := slices.ContainsFunc(with.Losses, func(r Remark) bool { return strings.Contains(r.Message, k.here) })
+func (k key) mismatch(without, with Result) string {
+	reported := slices.ContainsFunc(with.Losses, func(r Remark) bool { return strings.Contains(r.Message, k.detail) })
 	unknown := slices.ContainsFunc(with.Losses, func(r Remark) bool {
 		return strings.Contains(r.Message, "unknown") || strings.Contains(r.Message, "no effect here, and is not carried over")
 	})
 	switch {
 	case unknown:
 		return "unknown"
-	case k.fate == lost && !said:
+	case k.fate == lost && !reported:
 		return "no loss"
 	case k.fate == needless && string(without.Document) != string(with.Document):
 		return "the configuration changes"
 	case k.fate == needless && len(with.Losses) > len(without.Losses):
 		return "a loss"
-	case k.gives != "" && !strings.Contains(string(with.Document), k.gives):
-		return "not in the configuration: " + k.gives
-	case k.gives != "" && strings.Contains(string(without.Document), k.gives):
-		return "in the configuration without it too: " + k.gives
+	case k.produces != "" && !strings.Contains(string(with.Document), k.produces):
+		return "not in the configuration: " + k.produces
+	case k.produces != "" && strings.Contains(string(without.Document), k.produces):
+		return "in the configuration without it too: " + k.produces
 	}
 	return ""
 }
@@ -229,9 +229,9 @@ func TestReferenceOfKeysIsUpToDate(t *testing.T) {
 // becomes returns the reference's table cell that describes how k is converted.
 func (k key) becomes() string {
 	if k.fate != kept {
-		return string(k.fate) + ": " + k.here
+		return string(k.fate) + ": " + k.detail
 	}
-	where, more, differs := strings.Cut(k.here, ";")
+	where, more, differs := strings.Cut(k.detail, ";")
 	if strings.Contains(where, ".") || strings.HasSuffix(where, "[]") || where == "excludeLabel" {
 		where = "`" + where + "`"
 	}

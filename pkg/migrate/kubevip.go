@@ -12,19 +12,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// kubeVIPRules are the prefixes of the pool keys in the ConfigMap of kube-vip's cloud provider.
-var kubeVIPRules = []string{"cidr-", "range-"}
+// kubeVIPPoolPrefixes are the prefixes of the pool keys in the ConfigMap of kube-vip's cloud provider.
+var kubeVIPPoolPrefixes = []string{"cidr-", "range-"}
 
 // isKubeVIP reports whether a ConfigMap's data defines pools for kube-vip's cloud provider.
 func isKubeVIP(configMap *yaml.Node) bool {
-	return hasPrefixed(under(configMap, "data"), kubeVIPRules...)
+	return hasPrefixed(under(configMap, "data"), kubeVIPPoolPrefixes...)
 }
 
 // kubevip imports kube-vip: the ConfigMaps of its cloud provider, which allocates addresses, and
 // the settings of its pods, which announce them.
 func (im *importer) kubevip() {
 	var all []*object
-	for _, o := range im.of("v1", "ConfigMap") {
+	for _, o := range im.objectsOf("v1", "ConfigMap") {
 		if o.isConfiguration() {
 			all = append(all, o.part("data"))
 			if o.name != "kubevip" && o.name != "plndr" {
@@ -66,10 +66,10 @@ func (im *importer) kubeVIPMap(data *object, how kubeVIPMode) {
 			data.shadowed("range-"+namespace, "cidr-global")
 			continue
 		}
-		data.shadowed(other(key), key)
+		data.shadowed(alternativeKey(key), key)
 		if im.kubeVIPPool(data, key, pool{Namespaces: []string{namespace}, Order: order}) {
 			own = append(own, namespace)
-			link := kubeVIPLink(cmp.Or(data.text("interface-"+namespace), data.text("interface-global"), how.link))
+			link := kubeVIPInterface(cmp.Or(data.text("interface-"+namespace), data.text("interface-global"), how.link))
 			links[link] = append(links[link], namespace)
 		}
 	}
@@ -79,14 +79,14 @@ func (im *importer) kubeVIPMap(data *object, how kubeVIPMode) {
 			p.NamespaceSelector = []string{"kubernetes.io/metadata.name notin (" + strings.Join(own, ",") + ")"}
 		}
 		if im.kubeVIPPool(data, global, p) {
-			link := kubeVIPLink(cmp.Or(data.text("interface-global"), how.link))
+			link := kubeVIPInterface(cmp.Or(data.text("interface-global"), how.link))
 			links[link] = append(links[link], "global")
 		}
-		data.shadowed(other(global), global)
+		data.shadowed(alternativeKey(global), global)
 	}
-	im.kubeVIPAnnounces(data, how, links)
+	im.kubeVIPAdvertisements(data, how, links)
 	for _, key := range data.keys() {
-		if strings.HasPrefix(key, "interface-") && !data.asked[key] && data.has(key) {
+		if strings.HasPrefix(key, "interface-") && !data.visited[key] && data.has(key) {
 			data.lose(key, "interfaces are set per advertisement: give this namespace its own pool, and an advertisement with layer2.interfaces")
 		}
 	}
@@ -120,7 +120,7 @@ func (im *importer) kubeVIPPool(data *object, key string, p pool) bool {
 	if name := p.sourceName; name == "ipv4" || name == "ipv6" {
 		data.note(key, "applies to the namespace %s, not to an address family, as in kube-vip", name)
 	}
-	if im.givenOnce(data, key, &p) {
+	if im.removeOverlap(data, key, &p) {
 		im.addPool(p)
 		im.kubeVIPTaken.add(p.Addresses)
 		return true
@@ -128,10 +128,10 @@ func (im *importer) kubeVIPPool(data *object, key string, p pool) bool {
 	return false
 }
 
-// givenOnce removes from p the addresses that belong to an earlier kube-vip pool, and reports
+// removeOverlap removes from p the addresses that belong to an earlier kube-vip pool, and reports
 // whether any remain. The overlap is reported as a loss at key, because kube-vip could allocate
 // these addresses from either pool.
-func (im *importer) givenOnce(data *object, key string, p *pool) bool {
+func (im *importer) removeOverlap(data *object, key string, p *pool) bool {
 	var both, others []string
 	for _, item := range p.Addresses {
 		if taken := im.kubeVIPTaken.overlapping(item); len(taken) > 0 {
@@ -153,7 +153,7 @@ func (im *importer) givenOnce(data *object, key string, p *pool) bool {
 func (o *object) namespaces() []string {
 	var out []string
 	for _, key := range o.keys() {
-		for _, prefix := range kubeVIPRules {
+		for _, prefix := range kubeVIPPoolPrefixes {
 			if name, ok := strings.CutPrefix(key, prefix); ok && name != "global" {
 				out = append(out, name)
 			}
@@ -163,7 +163,7 @@ func (o *object) namespaces() []string {
 	return slices.Compact(out)
 }
 
-func other(key string) string {
+func alternativeKey(key string) string {
 	if name, ok := strings.CutPrefix(key, "cidr-"); ok {
 		return "range-" + name
 	}

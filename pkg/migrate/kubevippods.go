@@ -58,17 +58,17 @@ func kubeVIPNodes(workloads []kubeVIPWorkload) []string {
 	return slices.Compact(out)
 }
 
-// kubeVIPLink converts kube-vip's interface setting to an interface name. For "auto" and "lo" it
+// kubeVIPInterface converts kube-vip's interface setting to an interface name. For "auto" and "lo" it
 // returns "", which selects the interface by the address's subnet.
-func kubeVIPLink(name string) string {
+func kubeVIPInterface(name string) string {
 	if name == "auto" || name == "lo" {
 		return ""
 	}
 	return name
 }
 
-// fromElsewhere are the environment variables for which valueFrom is supported.
-var fromElsewhere = []string{"bgp_routerid", "bgp_peerpass"}
+// valueFromSupported are the environment variables for which valueFrom is supported.
+var valueFromSupported = []string{"bgp_routerid", "bgp_peerpass"}
 
 // secondSession is the loss reported if kube-vip must keep its BGP sessions for the control plane.
 const secondSession = "kube-vip keeps its sessions for the control plane's address, and a router accepts one session per source address: " +
@@ -80,7 +80,7 @@ func (im *importer) kubeVIPEnv(w kubeVIPWorkload, nodes []string) kubeVIPMode {
 	env := w.env
 	for _, name := range env.keys() {
 		k, _ := lookupKey(env.schema, name)
-		if _, value := env.pair(name); value.Kind == yaml.MappingNode && k.fate != needless && !slices.Contains(fromElsewhere, name) {
+		if _, value := env.pair(name); value.Kind == yaml.MappingNode && k.fate != needless && !slices.Contains(valueFromSupported, name) {
 			env.lose(name, "valueFrom is not supported: specify the value directly, and import again")
 			*value = *stringNode("", value.Line)
 		}
@@ -103,10 +103,10 @@ func (im *importer) kubeVIPEnv(w kubeVIPWorkload, nodes []string) kubeVIPMode {
 	return how
 }
 
-// kubeVIPAnnounces adds the layer 2 and BGP advertisements for the pools of a kube-vip ConfigMap.
+// kubeVIPAdvertisements adds the layer 2 and BGP advertisements for the pools of a kube-vip ConfigMap.
 // links maps interface names to pool names. If no kube-vip pod was found, it assumes layer 2 from
 // all nodes.
-func (im *importer) kubeVIPAnnounces(data *object, how kubeVIPMode, links map[string][]string) {
+func (im *importer) kubeVIPAdvertisements(data *object, how kubeVIPMode, links map[string][]string) {
 	if how.env == nil {
 		how.layer2 = true
 		data.note("", "no kube-vip pod that serves Services was read, so the configuration announces by layer 2 from all nodes. "+
@@ -120,7 +120,7 @@ func (im *importer) kubeVIPAnnounces(data *object, how kubeVIPMode, links map[st
 		im.adverts = append(im.adverts, advertisement{Name: "bgp", product: config.KubeVIP, allPools: true, BGP: &bgpRule{}, from: from})
 	}
 	for _, link := range slices.Sorted(maps.Keys(links)) {
-		a := advertisement{Name: "layer2", product: config.KubeVIP, allPools: len(links) == 1, NodeSelector: how.nodes, Layer2: &layer2{Interfaces: oneOf(link)}, from: from}
+		a := advertisement{Name: "layer2", product: config.KubeVIP, allPools: len(links) == 1, NodeSelector: how.nodes, Layer2: &layer2{Interfaces: listOf(link)}, from: from}
 		if !a.allPools {
 			a.Pools = links[link]
 		}
@@ -181,14 +181,14 @@ func (im *importer) kubeVIPRouter(env *object, item string, nodes []string) {
 	if parts[5] != "" {
 		env.lose("bgp_peers", "%s: write bgp.peers[].families: [IPv4, IPv6]", parts[5])
 	}
-	p.BFDProfile = im.kubeVIPDetection(env, strings.Split(parts[6], ";"))
+	p.BFDProfile = im.kubeVIPBFD(env, strings.Split(parts[6], ";"))
 	im.kubeVIPSession(env, "bgp_peers", p, parts[3] == "true")
 }
 
-// kubeVIPDetection adds a BFD profile for the fields of kube-vip's
+// kubeVIPBFD adds a BFD profile for the fields of kube-vip's
 // "enabled;receive;transmit;multiplier" setting, and returns its name. It returns "" if BFD is
 // disabled or fields are missing.
-func (im *importer) kubeVIPDetection(env *object, parts []string) string {
+func (im *importer) kubeVIPBFD(env *object, parts []string) string {
 	if len(parts) < 4 || parts[0] != "true" {
 		return ""
 	}
@@ -211,7 +211,7 @@ const (
 func (im *importer) kubeVIPSession(env *object, key string, p peer, multihop bool) {
 	p.LocalASN = cmp.Or(env.asn("bgp_as"), kubeVIPDefaultASN)
 	p.SourceAddress = env.text("bgp_sourceip")
-	env.times(&p, "bgp_hold_time", "bgp_keepalive_interval")
+	env.timers(&p, "bgp_hold_time", "bgp_keepalive_interval")
 	if !env.has("bgp_hold_time") {
 		p.HoldTime = cmp.Or(p.HoldTime, kubeVIPDefaultHoldTime)
 	}

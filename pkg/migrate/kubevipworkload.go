@@ -80,7 +80,7 @@ func (w kubeVIPWorkload) nodes() []string {
 	slices.Sort(labels)
 	terms := spec.object("affinity").object("nodeAffinity").object("requiredDuringSchedulingIgnoredDuringExecution").selectors("nodeSelectorTerms")
 	if len(terms) == 0 {
-		return oneOf(strings.Join(labels, ","))
+		return listOf(strings.Join(labels, ","))
 	}
 	for i, term := range terms {
 		terms[i] = strings.Join(append(slices.Clone(labels), term), ",")

@@ -23,14 +23,14 @@ func (o *object) isList(key string) bool {
 // kustomization collects the configuration inside the kustomization o: generated ConfigMaps and
 // Helm values. It does not apply patches, and reports a loss if they target load balancer objects.
 func (im *importer) kustomization(o *object, at place) {
-	im.within(at, o.node)
+	im.searchMapping(at, o.node)
 	if n := under(o.node, "configMapGenerator"); n != nil {
 		for _, g := range n.Content {
 			im.generated(o.source, merged(resolved(g)))
 		}
 	}
 	for _, key := range o.keys() {
-		if _, value := o.pair(key); slices.Contains(inactiveKeys[2:], key) && changesUs(value) {
+		if _, value := o.pair(key); slices.Contains(inactiveKeys[2:], key) && patchesLoadBalancer(value) {
 			o.lose(key, "modifies load balancer objects, but the import does not apply patches: %s", renderKustomize(o.source))
 		}
 	}
@@ -44,11 +44,11 @@ func renderKustomize(source string) string {
 
 var ourKinds = regexp.MustCompile(`\b(?:` + strings.Join(slices.Concat(kinds["metallb.io"], kinds["cilium.io"], kinds["purelb.io"]), "|") + `|kubevip)\b`)
 
-// changesUs reports whether the patch n mentions a supported load balancer kind, or kube-vip's
+// patchesLoadBalancer reports whether the patch n mentions a supported load balancer kind, or kube-vip's
 // ConfigMap.
-func changesUs(n *yaml.Node) bool {
+func patchesLoadBalancer(n *yaml.Node) bool {
 	n = resolved(n)
-	return n.Kind == yaml.ScalarNode && ourKinds.MatchString(n.Value) || slices.ContainsFunc(n.Content, changesUs)
+	return n.Kind == yaml.ScalarNode && ourKinds.MatchString(n.Value) || slices.ContainsFunc(n.Content, patchesLoadBalancer)
 }
 
 // generated builds a ConfigMap from the literals of a kustomize configMapGenerator entry, and

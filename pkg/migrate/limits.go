@@ -73,8 +73,8 @@ func countSettings(n *yaml.Node) int {
 // poolOverhead is the size of a pool's YAML without its name and addresses.
 const poolOverhead = len("  - name: \n    addresses: []\n")
 
-// leastBytes returns a lower bound on the pool's size in the generated YAML.
-func (p pool) leastBytes() int {
+// minBytes returns a lower bound on the pool's size in the generated YAML.
+func (p pool) minBytes() int {
 	size := poolOverhead + len(uniqueName(p.sourceName, map[string]bool{}))
 	for _, item := range p.Addresses {
 		size += len(item)

@@ -25,16 +25,16 @@ func (im *importer) metallb() {
 	im.metallbRelease()
 	im.metallbCommunities()
 	im.metallbPools()
-	for _, o := range im.of("metallb.io", "BFDProfile") {
+	for _, o := range im.objectsOf("metallb.io", "BFDProfile") {
 		spec := o.part("spec")
 		im.metallbProfile(spec, o.name, func(key string) string { return key })
 		finish(o, spec)
 	}
 	im.metallbPeers()
-	for _, o := range im.of("metallb.io", "L2Advertisement") {
+	for _, o := range im.objectsOf("metallb.io", "L2Advertisement") {
 		im.l2Advertisement(o)
 	}
-	for _, o := range im.of("metallb.io", "BGPAdvertisement") {
+	for _, o := range im.objectsOf("metallb.io", "BGPAdvertisement") {
 		im.bgpAdvertisement(o)
 	}
 	ofResources := len(im.adverts)
@@ -51,7 +51,7 @@ func (im *importer) metallb() {
 
 func (im *importer) metallbCommunities() {
 	im.communities = map[string]string{}
-	for _, o := range im.of("metallb.io", "Community") {
+	for _, o := range im.objectsOf("metallb.io", "Community") {
 		spec := o.part("spec")
 		for _, c := range spec.items("communities") {
 			im.alias(c, c.text("name"), c.text("value"))
@@ -79,7 +79,7 @@ func (im *importer) alias(o *object, name, value string) {
 // that the highest comes first. MetalLB tries the lowest number first, then priority 0, then pools
 // without serviceAllocation.
 func (im *importer) metallbPools() {
-	objects := im.of("metallb.io", "IPAddressPool", "AddressPool")
+	objects := im.objectsOf("metallb.io", "IPAddressPool", "AddressPool")
 	ranks := map[uint64]int{0: 1}
 	var numbers []uint64
 	for _, o := range objects {
@@ -107,7 +107,7 @@ func (im *importer) metallbPools() {
 			a.done()
 		}
 		if o.kind == "AddressPool" {
-			im.oldKindAdvertises(o, spec)
+			im.addressPoolAdvertisements(o, spec)
 		}
 		im.addPool(p)
 		finish(o, spec)
@@ -128,21 +128,21 @@ func (o *object) restrict(p *pool) {
 	}
 }
 
-// oldKindAdvertises imports the advertisements embedded in a MetalLB AddressPool, the predecessor
+// addressPoolAdvertisements imports the advertisements embedded in a MetalLB AddressPool, the predecessor
 // of IPAddressPool.
-func (im *importer) oldKindAdvertises(o, spec *object) {
+func (im *importer) addressPoolAdvertisements(o, spec *object) {
 	im.oldProtocol(spec, o.name, "protocol", "bgpAdvertisements")
 }
 
 func (im *importer) metallbPeers() {
-	for _, o := range im.of("metallb.io", "BGPPeer") {
+	for _, o := range im.objectsOf("metallb.io", "BGPPeer") {
 		spec := o.part("spec")
 		p := peer{sourceName: o.name, Address: spec.text("peerAddress"), Interface: spec.text("interface"), VRF: spec.text("vrf"), Port: spec.number("peerPort", 65535)}
 		p.LocalASN = spec.requiredASN("myASN")
 		spec.peerASN(&p, "peerASN", "dynamicASN")
 		im.metallbIdentity(spec, &p)
 		p.RouterID, p.ConnectTime = spec.text("routerID"), spec.duration("connectTime")
-		spec.times(&p, "holdTime", "keepaliveTime")
+		spec.timers(&p, "holdTime", "keepaliveTime")
 		spec.multihop(&p, "ebgpMultiHop")
 		if spec.boolean("enableGracefulRestart", false) {
 			p.GracefulRestart = defaultGracefulRestart
@@ -187,10 +187,10 @@ func (im *importer) metallbIdentity(spec *object, p *peer) {
 	}
 }
 
-// times sets p's BGP hold and keepalive times from the keys named hold and keepalive. If only the
+// timers sets p's BGP hold and keepalive times from the keys named hold and keepalive. If only the
 // keepalive time is set, the hold time is three times as long, as in the source product. A
 // keepalive time above a third of the hold time is dropped and reported as a loss.
-func (o *object) times(p *peer, hold, keepalive string) {
+func (o *object) timers(p *peer, hold, keepalive string) {
 	p.HoldTime, p.KeepaliveTime = o.duration(hold), o.duration(keepalive)
 	h, _ := time.ParseDuration(p.HoldTime) // both are empty or valid
 	k, _ := time.ParseDuration(p.KeepaliveTime)
@@ -290,9 +290,9 @@ func (im *importer) addPeer(o *object, p peer) {
 	im.peers = append(im.peers, p)
 }
 
-// peersCalled maps the peer names listed under key in o to their names in the new configuration.
+// renamedPeers maps the peer names listed under key in o to their names in the new configuration.
 // Unknown peers are skipped with a note.
-func (im *importer) peersCalled(o *object, key string) []string {
+func (im *importer) renamedPeers(o *object, key string) []string {
 	var out []string
 	for _, name := range o.stringList(key) {
 		i := slices.IndexFunc(im.peers, func(p peer) bool { return p.sourceName == name })
@@ -363,7 +363,7 @@ func (im *importer) bgpAdvertisement(o *object) {
 	a.NodeSelector = spec.selectors("nodeSelectors")
 	a.ServiceSelector = spec.selectors("serviceSelectors")
 	named := spec.stringList("peers")
-	a.BGP.Peers = im.peersCalled(spec, "peers")
+	a.BGP.Peers = im.renamedPeers(spec, "peers")
 	im.route(spec, a.BGP, "aggregationLength", "aggregationLengthV6", "localPref")
 	a.BGP.ASPathPrepend = spec.number("asPathPrepend", 255)
 	finish(o, spec)

@@ -16,7 +16,7 @@ func (im *importer) helmValues(o *object) {
 		return
 	}
 	if name := o.text("existingConfigMap"); !slices.ContainsFunc(im.objects, func(o *object) bool { return o.kind == "ConfigMap" && o.name == name }) {
-		delete(o.asked, "existingConfigMap") // so that it is reported as a loss
+		delete(o.visited, "existingConfigMap") // so that it is reported as a loss
 	}
 	im.metallbOld(o.object("configInline").as("config"))
 	if text := o.text("arpAddresses"); text != "" {
@@ -63,7 +63,7 @@ func (im *importer) oldPeer(o *object, i int) {
 	p.LocalASN = o.requiredASN("my-asn")
 	p.ASN = o.requiredASN("peer-asn")
 	p.RouterID, p.SourceAddress = o.text("router-id"), o.text("source-address")
-	o.times(&p, "hold-time", "keepalive-time")
+	o.timers(&p, "hold-time", "keepalive-time")
 	o.multihop(&p, "ebgp-multihop")
 	o.passwords(&p, "")
 	p.NodeSelector = o.selectors("node-selectors")

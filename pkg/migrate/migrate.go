@@ -94,9 +94,9 @@ func Import(sources []Source) (Result, error) {
 	im.chooseBackend()
 	if len(im.errs) == 0 && len(im.pools) == 0 {
 		im.addError(Remark{Message: "no pool of addresses was found: there is nothing to convert"})
-		im.errs = append(im.errs, few(im.empty)...)
+		im.errs = append(im.errs, limitSkipped(im.empty)...)
 	} else {
-		im.notes = append(im.notes, few(im.empty)...)
+		im.notes = append(im.notes, limitSkipped(im.empty)...)
 	}
 	if len(im.errs) > 0 {
 		return im.refused(im.errs)
@@ -172,9 +172,9 @@ func sortedUnique(remarks []Remark) []Remark {
 	return slices.Compact(out)
 }
 
-// few sorts and deduplicates the notes about inputs without configuration. Notes beyond the first
+// limitSkipped sorts and deduplicates the notes about inputs without configuration. Notes beyond the first
 // 20 are replaced by a single note that counts them.
-func few(remarks []Remark) []Remark {
+func limitSkipped(remarks []Remark) []Remark {
 	const most = 20
 	all := sortedUnique(remarks)
 	if len(all) <= most {

@@ -43,8 +43,8 @@ func goldens(t testing.TB) map[string]*txtar.Archive {
 	return out
 }
 
-// shown formats the result of Import as the sections of a golden file.
-func shown(r Result, err error) []txtar.File {
+// goldenSections formats the result of Import as the sections of a golden file.
+func goldenSections(r Result, err error) []txtar.File {
 	var out []txtar.File
 	add := func(name, text string) {
 		if text != "" {
@@ -86,14 +86,14 @@ func TestGoldens(t *testing.T) {
 					got.Files = append(got.Files, f)
 				}
 			}
-			got.Files = append(got.Files, shown(r, err)...)
+			got.Files = append(got.Files, goldenSections(r, err)...)
 			golden.Check(t, name, string(txtar.Format(got)))
 		})
 	}
 }
 
 // An import yields either a configuration or an error, and every broken-* input fails.
-func TestRefusedOrWhole(t *testing.T) {
+func TestImportReturnsConfigurationOrError(t *testing.T) {
 	for name, a := range goldens(t) {
 		r, err := Import(sources(a))
 		if (err == nil) != (len(r.Document) > 0) {
@@ -112,7 +112,7 @@ func TestPasswordsAreNeverShown(t *testing.T) {
 			continue
 		}
 		seen++
-		if text := string(txtar.Format(&txtar.Archive{Files: shown(Import(sources(a)))})); strings.Contains(text, "hunter2") {
+		if text := string(txtar.Format(&txtar.Archive{Files: goldenSections(Import(sources(a)))})); strings.Contains(text, "hunter2") {
 			t.Errorf("%s: the password is shown:\n%s", name, text)
 		}
 	}
@@ -123,9 +123,9 @@ func TestPasswordsAreNeverShown(t *testing.T) {
 
 var separator = regexp.MustCompile(`(?m)^---\n`)
 
-// unplaced formats the result of Import as golden file sections without line numbers, which depend
+// goldenWithoutLines formats the result of Import as golden file sections without line numbers, which depend
 // on input order.
-func unplaced(r Result, err error) []txtar.File {
+func goldenWithoutLines(r Result, err error) []txtar.File {
 	var faults Faults
 	errors.As(err, &faults)
 	for _, remarks := range [][]Remark{r.Losses, r.Notes, faults} {
@@ -134,7 +134,7 @@ func unplaced(r Result, err error) []txtar.File {
 		}
 		slices.SortFunc(remarks, func(a, b Remark) int { return strings.Compare(a.String(), b.String()) })
 	}
-	return shown(r, err)
+	return goldenSections(r, err)
 }
 
 // The result does not depend on the order of documents, how they are split into files, CRLF line
@@ -147,12 +147,12 @@ func TestOrderAndFormDoNotMatter(t *testing.T) {
 				parts = append(parts, Source{s.Name, []byte(text)})
 			}
 		}
-		want := unplaced(Import(parts))
+		want := goldenWithoutLines(Import(parts))
 		slices.Reverse(parts)
 		for i := range parts {
 			parts[i].Text = []byte("\ufeff" + strings.ReplaceAll(string(parts[i].Text), "\n", "\r\n"))
 		}
-		if diff := cmp.Diff(string(txtar.Format(&txtar.Archive{Files: want})), string(txtar.Format(&txtar.Archive{Files: unplaced(Import(parts))}))); diff != "" {
+		if diff := cmp.Diff(string(txtar.Format(&txtar.Archive{Files: want})), string(txtar.Format(&txtar.Archive{Files: goldenWithoutLines(Import(parts))}))); diff != "" {
 			t.Errorf("%s: reversed:\n%s", name, diff)
 		}
 	}

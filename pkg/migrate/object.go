@@ -23,7 +23,7 @@ type object struct {
 	schema    string // its path in the key tables, such as "BGPPeer.spec"
 	node      *yaml.Node
 	index     map[string]int // first index of each key in node.Content
-	asked     map[string]bool
+	visited   map[string]bool
 	lenient   bool // report invalid values as losses instead of errors, as for Services
 
 	// These fields are set for a Kubernetes object, and are empty for nested mappings.
@@ -54,7 +54,7 @@ func withoutIndex(key string) string {
 
 func (o *object) mapping(path, schema string, n *yaml.Node) *object {
 	n = merged(resolved(n))
-	o = &object{im: o.im, source: o.source, path: path, separator: ".", schema: schema, node: n, asked: map[string]bool{}, lenient: o.lenient}
+	o = &object{im: o.im, source: o.source, path: path, separator: ".", schema: schema, node: n, visited: map[string]bool{}, lenient: o.lenient}
 	if n.Kind != yaml.MappingNode || isPlaceholder(n) {
 		o.errorf("", "expected a mapping, got %s", describe(n))
 		return nil
@@ -104,8 +104,8 @@ func compareBools(a, b bool) int {
 	return -1
 }
 
-// of returns the collected objects that are in the API group and have one of the given kinds.
-func (im *importer) of(group string, kinds ...string) []*object {
+// objectsOf returns the collected objects that are in the API group and have one of the given kinds.
+func (im *importer) objectsOf(group string, kinds ...string) []*object {
 	var out []*object
 	for _, o := range im.objects {
 		if o.group == group && slices.Contains(kinds, o.kind) {
@@ -133,7 +133,7 @@ func (o *object) get(name string) *yaml.Node {
 	if o == nil {
 		return nil
 	}
-	o.asked[name] = true
+	o.visited[name] = true
 	if _, value := o.pair(name); value != nil && !isNull(value) {
 		return value
 	}
@@ -220,12 +220,12 @@ func (o *object) done() {
 		k, is := lookupKey(o.schema, name)
 		_, value := o.pair(name)
 		switch {
-		case o.kind != "" && slices.Contains(commonKeys, name), all == nil && o.asked[name]:
+		case o.kind != "" && slices.Contains(commonKeys, name), all == nil && o.visited[name]:
 		case !is:
 			o.lose(name, "unknown key, not carried over%s", all.suggestion(name))
-		case o.asked[name], k.fate == needless, saysNothing(value):
+		case o.visited[name], k.fate == needless, isEmptyOrFalse(value):
 		case k.fate == lost:
-			o.lose(name, "%s", k.here)
+			o.lose(name, "%s", k.detail)
 		default:
 			o.lose(name, "it has no effect here, and is not carried over")
 		}

@@ -12,22 +12,22 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// written maps the entries of the generated configuration to their source objects, so that
+// sourceMap maps the entries of the generated configuration to their source objects, so that
 // validation errors and warnings can point to the user's input.
-type written struct {
+type sourceMap struct {
 	pools    []pool
 	adverts  []advertisement
 	peers    []peer
 	profiles []bfdProfile
 }
 
-// part matches a path in the generated configuration, such as "pools[2] (gold).addresses[0]". It
+// configPath matches a path in the generated configuration, such as "pools[2] (gold).addresses[0]". It
 // captures the list, the index and the keys that follow.
-var part = regexp.MustCompile(`\b(pools|advertisements|bgp\.peers|bgp\.bfdProfiles)\[(\d+)\](?: \([^)]*\))?((?:\.\w+)*)(?:\[\d+\])?(?:, line \d+)?`)
+var configPath = regexp.MustCompile(`\b(pools|advertisements|bgp\.peers|bgp\.bfdProfiles)\[(\d+)\](?: \([^)]*\))?((?:\.\w+)*)(?:\[\d+\])?(?:, line \d+)?`)
 
 // origin returns the source object of entry i in the named list of the generated configuration,
 // such as "pools", or nil if it is unknown.
-func (w written) origin(list string, i int) *object {
+func (w sourceMap) origin(list string, i int) *object {
 	switch {
 	case list == "pools" && i < len(w.pools):
 		return w.pools[i].from
@@ -43,8 +43,8 @@ func (w written) origin(list string, i int) *object {
 
 // trace converts an error or warning at path in the generated configuration to a Remark that points
 // to its cause in the sources. If the cause is unknown, the Remark keeps path.
-func (w written) trace(path, message string) Remark {
-	m := part.FindStringSubmatch(path)
+func (w sourceMap) trace(path, message string) Remark {
+	m := configPath.FindStringSubmatch(path)
 	if m == nil {
 		return Remark{Path: "the new configuration: " + path, Message: w.rename(message)}
 	}
@@ -53,37 +53,37 @@ func (w written) trace(path, message string) Remark {
 	if from == nil {
 		return Remark{Path: "the new configuration: " + path, Message: w.rename(message)}
 	}
-	r, _ := from.cause(m[1] + "[]" + m[3])
+	r, _ := from.sourceOf(m[1] + "[]" + m[3])
 	r.Message = w.rename(message)
 	return r
 }
 
 // rename replaces the paths of the generated configuration in message with the corresponding
 // positions in the sources.
-func (w written) rename(message string) string {
-	return part.ReplaceAllStringFunc(message, func(text string) string {
-		m := part.FindStringSubmatch(text)
+func (w sourceMap) rename(message string) string {
+	return configPath.ReplaceAllStringFunc(message, func(text string) string {
+		m := configPath.FindStringSubmatch(text)
 		i, _ := strconv.Atoi(m[2])
 		if from := w.origin(m[1], i); from != nil {
-			r, _ := from.cause(m[1] + "[]" + m[3])
+			r, _ := from.sourceOf(m[1] + "[]" + m[3])
 			return strings.TrimSpace(r.Path + " (" + r.where() + ")")
 		}
 		return text
 	})
 }
 
-// cause searches o for the source key that converts to the given key of our configuration, such as
+// sourceOf searches o for the source key that converts to the given key of our configuration, such as
 // "pools[].addresses", and returns its position. If there is none, it returns o's position and
 // false.
-func (o *object) cause(here string) (Remark, bool) {
+func (o *object) sourceOf(target string) (Remark, bool) {
 	for _, name := range o.keys() {
 		k, is := lookupKey(o.schema, name)
 		_, value := o.pair(name)
-		if is && strings.Split(k.here, ";")[0] == here {
+		if is && strings.Split(k.detail, ";")[0] == target {
 			return o.at(name), true
 		}
 		if is && value.Kind == yaml.MappingNode && !isPlaceholder(value) {
-			if r, found := o.inner(name, value).cause(here); found {
+			if r, found := o.inner(name, value).sourceOf(target); found {
 				return r, true
 			}
 		}
@@ -93,7 +93,7 @@ func (o *object) cause(here string) (Remark, bool) {
 
 // rejected converts an error from validating the generated configuration to Faults that point to
 // the sources.
-func (w written) rejected(err error) Faults {
+func (w sourceMap) rejected(err error) Faults {
 	var errs config.Errors
 	if !errors.As(err, &errs) {
 		return Faults{{Path: "the new configuration", Message: err.Error()}}

@@ -14,7 +14,7 @@ import (
 // purelb converts PureLB's service groups, node agents and BGP configuration.
 func (im *importer) purelb() {
 	im.pureValues()
-	groups := im.of("purelb.io", "ServiceGroup")
+	groups := im.objectsOf("purelb.io", "ServiceGroup")
 	bound := pureBindings(groups)
 	var local, remote []string
 	for _, o := range groups {
@@ -27,7 +27,7 @@ func (im *importer) purelb() {
 		}
 		finish(o, spec)
 	}
-	im.pureLinks(local, len(remote) > 0)
+	im.pureLayer2(local, len(remote) > 0)
 	im.pureRouters()
 	if len(remote) > 0 && len(im.peers) > 0 {
 		im.adverts = append(im.adverts, advertisement{Name: "routers", Pools: remote, product: config.PureLB, BGP: &bgpRule{}})
@@ -126,7 +126,7 @@ func (im *importer) pureGroup(o, spec *object, bound map[string]binding) string 
 		spec.lose("", "there are no addresses in the group: it is left out")
 		return ""
 	}
-	if where == "remote" && len(im.of("bgp.purelb.io", "BGPConfiguration")) == 0 {
+	if where == "remote" && len(im.objectsOf("bgp.purelb.io", "BGPConfiguration")) == 0 {
 		spec.lose("remote", "these addresses are routed, but the input has no router: add bgp.peers, or this pool is not announced")
 	}
 	o.pureNamespaces(&p, spec, bound)
@@ -212,21 +212,21 @@ func (p *pool) pureRange(o *object, remote bool) bool {
 	return true
 }
 
-// pureLinks adds a layer 2 advertisement for each PureLB LBNodeAgent, with the agent's Nodes and
+// pureLayer2 adds a layer 2 advertisement for each PureLB LBNodeAgent, with the agent's Nodes and
 // interfaces, or a default advertisement if there are no agents. local names the pools to announce.
 // others is true if there are also remote pools, which must be left out.
-func (im *importer) pureLinks(local []string, others bool) {
+func (im *importer) pureLayer2(local []string, others bool) {
 	a := advertisement{Name: "layer2", product: config.PureLB, allPools: !others, Layer2: &layer2{}}
 	if others {
 		a.Pools = local
 	}
 	before := len(im.adverts)
-	agents := im.of("purelb.io", "LBNodeAgent")
+	agents := im.objectsOf("purelb.io", "LBNodeAgent")
 	for _, o := range agents {
 		spec := o.part("spec")
 		one := a
 		one.Pools, one.from = slices.Clone(a.Pools), spec
-		one.NodeSelector = oneOf(spec.object("nodeSelector").selector())
+		one.NodeSelector = listOf(spec.object("nodeSelector").selector())
 		one.Layer2 = &layer2{Interfaces: spec.pureInterfaces()}
 		if len(agents) > 1 {
 			one.Name = o.name
@@ -268,7 +268,7 @@ func (o *object) pureInterfaces() []string {
 
 // pureRouters imports the BGP peers from the BGPConfigurations of PureLB's bundled GoBGP.
 func (im *importer) pureRouters() {
-	for _, o := range im.of("bgp.purelb.io", "BGPConfiguration") {
+	for _, o := range im.objectsOf("bgp.purelb.io", "BGPConfiguration") {
 		spec := o.part("spec")
 		global := spec.object("global")
 		asn := global.asn("asn")
@@ -278,7 +278,7 @@ func (im *importer) pureRouters() {
 			if p.LocalASN == 0 {
 				p.LocalASN = asn
 			}
-			p.NodeSelector = oneOf(n.object("nodeSelector").selector())
+			p.NodeSelector = listOf(n.object("nodeSelector").selector())
 			p.PasswordSecret, p.password = c.object("authPasswordSecretRef").text("name"), c.at("authPasswordSecretRef")
 			if c.has("authPassword") {
 				p.PasswordSecret, p.plainPassword = "bgp-"+uniqueName(p.Address, map[string]bool{}), true
@@ -311,7 +311,7 @@ func (o *object) pureHops(p *peer) {
 // section.
 func (o *object) pureTimers(p *peer) {
 	if timers := o.object("config"); timers != nil {
-		timers.times(p, "holdTime", "keepaliveInterval")
+		timers.timers(p, "holdTime", "keepaliveInterval")
 		p.ConnectTime = timers.duration("connectRetry")
 		timers.done()
 	}

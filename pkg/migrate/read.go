@@ -38,7 +38,7 @@ func (im *importer) readSource(s Source) {
 	case hint != "":
 		im.noConfiguration(Remark{Source: s.Name, Message: hint})
 		return
-	case invalidYAML != nil && configures.MatchString(t.yaml):
+	case invalidYAML != nil && configPattern.MatchString(t.yaml):
 		im.addError(*invalidYAML)
 	case invalidYAML != nil:
 		im.noConfiguration(*invalidYAML)
@@ -50,10 +50,10 @@ func (im *importer) readSource(s Source) {
 	}
 }
 
-// configures matches text that appears to contain load balancer configuration. It is used for
+// configPattern matches text that appears to contain load balancer configuration. It is used for
 // invalid YAML and for embedded strings. An indented kind counts only after an apiVersion, as in a
 // List, because patches and CustomResourceDefinitions mention kinds too.
-var configures = regexp.MustCompile(`(?m)(?:^(?:\s*- )?|[{,] ?|apiVersion"?: [^\n]*\n\s+)"?kind"?: ?["']?(?:` + strings.Join(slices.Concat(kinds["metallb.io"], kinds["cilium.io"], kinds["purelb.io"]), "|") + "|" + openELBKindPattern + `)\b` +
+var configPattern = regexp.MustCompile(`(?m)(?:^(?:\s*- )?|[{,] ?|apiVersion"?: [^\n]*\n\s+)"?kind"?: ?["']?(?:` + strings.Join(slices.Concat(kinds["metallb.io"], kinds["cilium.io"], kinds["purelb.io"]), "|") + "|" + openELBKindPattern + `)\b` +
 	`|(?:^|[\s{,])"?(?:address-pools|peer-address|configInline|arpAddresses|cidr-global|range-global)"?:`)
 
 // noConfiguration records why an input yielded no configuration. r becomes an error if the whole
@@ -107,14 +107,14 @@ func (im *importer) classify(o *object, depth int) {
 		im.objects = append(im.objects, o)
 	case o.kind == "" && o.group != "v1" && kinds[o.group] != nil:
 		o.lose("", "an object of %s without a kind: it is invalid, and is left out", o.group)
-	case o.group == "" && configures.MatchString("kind: "+o.kind):
+	case o.group == "" && configPattern.MatchString("kind: "+o.kind):
 		o.lose("", "an object without an apiVersion: it is invalid, and is left out")
-	case o.kind == "" && valuesOf(o.node) != "":
-		im.values(at, o.node)
+	case o.kind == "" && detectSchema(o.node) != "":
+		im.addValues(at, o.node)
 	case o.kind == "Secret" || o.kind == "CustomResourceDefinition":
 		im.objects = append(im.objects, o)
 	default:
-		o.containsConfig = im.within(at, o.node)
+		o.containsConfig = im.searchMapping(at, o.node)
 		if o.kind != "" {
 			im.objects = append(im.objects, o)
 			if o.containsConfig && (o.kind != "ConfigMap" || o.name != "config") {
@@ -157,7 +157,7 @@ func (im *importer) encrypted(o *object) {
 	switch {
 	case o.kind == "Secret":
 		im.objects = append(im.objects, o)
-	case o.isConfiguration() || valuesOf(o.node) != "" || o.kind == "ConfigMap" && o.name == "config":
+	case o.isConfiguration() || detectSchema(o.node) != "" || o.kind == "ConfigMap" && o.name == "config":
 		im.addError(r)
 	default: // it may or may not contain configuration
 		r.Path = o.path

@@ -10,7 +10,7 @@ import (
 // checkRequests reports as losses the Services' address, pool and sharing requests that are invalid
 // or name a missing or renamed pool. The pools must already have their final names.
 func (im *importer) checkRequests() {
-	for _, o := range im.of("v1", "Service") {
+	for _, o := range im.objectsOf("v1", "Service") {
 		spec := o.part("spec")
 		if spec.text("type") != "LoadBalancer" {
 			continue

@@ -31,7 +31,7 @@ func (im *importer) fitRoutes(adverts []advertisement) {
 				if !selected || !p.overflows(f.family, int(*f.length)) {
 					continue
 				}
-				r, _ := a.from.cause(f.key)
+				r, _ := a.from.sourceOf(f.key)
 				r.Message = "a route with this prefix length would extend beyond the pool " + p.sourceName + ", which is not allowed: each address is advertised as a host route instead"
 				im.lose(r)
 				*f.length = 0

@@ -26,7 +26,7 @@ func (o *object) loseAnnotations(annotations *object) {
 		case value == "" || value == "false":
 			continue
 		case is && k.fate == lost:
-			place.Message = "this annotation has no effect here: " + k.here
+			place.Message = "this annotation has no effect here: " + k.detail
 		case !is && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p) }):
 			place.Message = "unknown annotation"
 		default:
@@ -42,7 +42,7 @@ func (o *object) loseAnnotations(annotations *object) {
 func (im *importer) services() {
 	pooled := im.pooledAddresses()
 	var balancers []*object
-	for _, o := range im.of("v1", "Service") {
+	for _, o := range im.objectsOf("v1", "Service") {
 		o.skip("spec", "status", "metadata")
 		if o.part("spec").text("type") != "LoadBalancer" {
 			continue
@@ -51,7 +51,7 @@ func (im *importer) services() {
 		for _, s := range lbrequest.SharingKey(o.labels, config.Dialects()).Sources {
 			o.note("label "+s.Where, "has no effect as a label in either product: it must be an annotation")
 		}
-		for _, address := range o.heldAddresses() {
+		for _, address := range o.ingressAddresses() {
 			if !pooled.Contains(address) {
 				o.lose("status", "has the address %s, which is in no pool of the configuration: it will be left alone and not announced", address)
 			}
@@ -71,8 +71,8 @@ func (im *importer) pooledAddresses() *netipx.IPSet {
 	return setOf(all)
 }
 
-// heldAddresses returns the IPs in status.loadBalancer.ingress of the Service o.
-func (o *object) heldAddresses() []netip.Addr {
+// ingressAddresses returns the IPs in status.loadBalancer.ingress of the Service o.
+func (o *object) ingressAddresses() []netip.Addr {
 	var out []netip.Addr
 	for _, i := range o.object("status").object("loadBalancer").items("ingress") {
 		if address, err := netip.ParseAddr(i.text("ip")); err == nil {
@@ -86,16 +86,16 @@ func (o *object) heldAddresses() []netip.Addr {
 // annotation. These are the pools that contain its requested or allocated addresses or, if it has
 // none yet, the kube-vip pools that serve its namespace.
 func (im *importer) allowEgress(o *object) {
-	if asked := o.object("metadata").object("annotations").get(config.KubeVIPEgress); asked == nil || asked.Value != "true" {
+	if egress := o.object("metadata").object("annotations").get(config.KubeVIPEgress); egress == nil || egress.Value != "true" {
 		return
 	}
-	held := lbrequest.Addresses(o.requestAnnotations(), "", config.Dialects()).Value
-	held = append(held, o.heldAddresses()...)
+	addresses := lbrequest.Addresses(o.requestAnnotations(), "", config.Dialects()).Value
+	addresses = append(addresses, o.ingressAddresses()...)
 	named := func(p pool) bool { return slices.Contains(p.Namespaces, o.namespace) }
 	hasOwn := slices.ContainsFunc(im.pools, named)
 	for i, p := range im.pools {
 		serves := p.product == config.KubeVIP && (named(p) || !hasOwn && len(p.Namespaces) == 0)
-		if slices.ContainsFunc(held, p.has) || len(held) == 0 && serves {
+		if slices.ContainsFunc(addresses, p.has) || len(addresses) == 0 && serves {
 			im.pools[i].Egress = true
 		}
 	}
@@ -119,7 +119,7 @@ func (im *importer) noteUnrelated() {
 		useful[o.source] = useful[o.source] || o.containsConfig || o.isConfiguration() || o.lenient || isOpenELB(o.group, o.kind)
 	}
 	for _, o := range im.objects {
-		known := o.containsConfig || o.isConfiguration() || o.group == "v1" && o.kind == "Service" || slices.Contains(records[o.group], o.kind)
+		known := o.containsConfig || o.isConfiguration() || o.group == "v1" && o.kind == "Service" || slices.Contains(statusKinds[o.group], o.kind)
 		switch why, relevant := lostKinds[o.kind]; {
 		case isOpenELB(o.group, o.kind):
 			o.lose("", "OpenELB's resources are not supported, so this one is not converted: %s", openELBKinds[o.kind])
@@ -154,8 +154,8 @@ var kinds = map[string][]string{
 	"bgp.purelb.io": {"BGPConfiguration"},
 }
 
-// records lists status-only kinds by API group. They are skipped silently.
-var records = map[string][]string{
+// statusKinds lists status-only kinds by API group. They are skipped silently.
+var statusKinds = map[string][]string{
 	"metallb.io": {"ServiceL2Status", "ServiceBGPStatus", "ConfigurationState", "ConfigurationStatus"},
 	groupFRRK8s:  {"FRRNodeState", "BGPSessionState"},
 }

@@ -116,7 +116,7 @@ spec: {interfaces: [eth0]}
 
 // YAML aliases are supported, but cycles and aliases that expand to millions of values are rejected
 // before expansion.
-func TestAliasesThatStandForTooMuchAreRefused(t *testing.T) {
+func TestAliasExpansionIsLimited(t *testing.T) {
 	shared := imports(t, "address-pools:\n- {name: a, protocol: layer2, addresses: [192.0.2.0/29]}\n- {name: b, protocol: layer2, addresses: [192.0.2.8/29]}\n"+
 		"peers:\n- {peer-address: 198.51.100.1, peer-asn: 1, my-asn: 2, node-selectors: &rack [{match-labels: {rack: a}}]}\n- {peer-address: 198.51.100.2, peer-asn: 1, my-asn: 2, node-selectors: *rack}\n")
 	if text := string(shared.Document); strings.Count(text, "nodeSelector: [rack=a]") != 2 {

@@ -62,9 +62,9 @@ func decoded(raw []byte) string {
 	return string(utf16.Decode(units))
 }
 
-// foreign matches lines to ignore: Markdown fences and %YAML directives. The parser accepts only
+// ignoredLines matches lines to ignore: Markdown fences and %YAML directives. The parser accepts only
 // version 1.1, but the version makes no difference to the imported settings.
-var foreign = regexp.MustCompile("(?m)^(?:%YAML|```)[^\\n]*")
+var ignoredLines = regexp.MustCompile("(?m)^(?:%YAML|```)[^\\n]*")
 
 // documents parses t and returns the roots of its non-empty YAML documents, with line numbers
 // relative to the enclosing file. For invalid YAML it returns a Remark instead. Both results are
@@ -74,7 +74,7 @@ func (im *importer) documents(t text) ([]*yaml.Node, *Remark) {
 	if im.sourceIsTooLarge() {
 		return nil, nil
 	}
-	yamls := yaml.NewDecoder(strings.NewReader(config.RewriteJSONEscapes(foreign.ReplaceAllString(t.yaml, "#"))))
+	yamls := yaml.NewDecoder(strings.NewReader(config.RewriteJSONEscapes(ignoredLines.ReplaceAllString(t.yaml, "#"))))
 	var out []*yaml.Node
 	for !im.sourceIsTooLarge() {
 		var root yaml.Node
@@ -83,7 +83,7 @@ func (im *importer) documents(t text) ([]*yaml.Node, *Remark) {
 			return out, nil
 		}
 		if err != nil {
-			line, why := invalid(t.yaml, err)
+			line, why := explainYAMLError(t.yaml, err)
 			return nil, &Remark{Source: t.source, Line: t.line(line), Path: t.path, Message: why}
 		}
 		if len(root.Content) == 0 || isNull(root.Content[0]) {
@@ -116,15 +116,15 @@ var yamlError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
 // character after the first key's colon.
 var structural = regexp.MustCompile(`^\s*(?:-\s+)*[^\s:#]*:?.?`)
 
-// isOddBlank reports whether r is a Unicode space that YAML does not treat as whitespace. Text
+// isUnicodeSpace reports whether r is a Unicode space that YAML does not treat as whitespace. Text
 // copied from web pages and chats often contains these.
-func isOddBlank(r rune) bool {
+func isUnicodeSpace(r rune) bool {
 	return r == '\u00a0' || r == '\u202f' || r == '\u3000' || r >= '\u2000' && r <= '\u200b'
 }
 
-// invalid returns a line number and an explanation for err, the error from parsing text as YAML. It
+// explainYAMLError returns a line number and an explanation for err, the error from parsing text as YAML. It
 // prefers a likely root cause, such as an unrendered template or an invisible character.
-func invalid(text string, err error) (int, string) {
+func explainYAMLError(text string, err error) (int, string) {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		if strings.Contains(line, "{{") || strings.Contains(line, "{%") {
@@ -133,7 +133,7 @@ func invalid(text string, err error) (int, string) {
 	}
 	for i, line := range lines {
 		head := structural.FindString(line)
-		if strings.TrimSpace(line) != "" && (strings.Contains(head, "\t") || strings.ContainsFunc(head, isOddBlank) || !utf8.ValidString(line)) {
+		if strings.TrimSpace(line) != "" && (strings.Contains(head, "\t") || strings.ContainsFunc(head, isUnicodeSpace) || !utf8.ValidString(line)) {
 			if why := config.Invisible([]byte(line)); why != "" {
 				return i + 1, why
 			}

@@ -23,14 +23,14 @@ func (o *object) podSpec() *yaml.Node {
 // settings returns the environment variables and flags of the first container in workload o that
 // has a variable with one of the given prefixes, or nil. schema selects the result's key table. A
 // variable with valueFrom has a mapping as its value.
-func (o *object) settings(schema string, beginnings ...string) *object {
+func (o *object) settings(schema string, namePrefixes ...string) *object {
 	containers := under(o.podSpec(), "containers")
 	if containers == nil {
 		return nil
 	}
 	for _, c := range containers.Content {
 		c = merged(resolved(c))
-		if n := environment(c); hasPrefixed(n, beginnings...) {
+		if n := environment(c); hasPrefixed(n, namePrefixes...) {
 			return o.im.object(o.source, o.path+o.separator+"env", schema, n)
 		}
 	}
@@ -102,7 +102,7 @@ func (im *importer) speakerNodes(o *object, selector *yaml.Node) {
 	for i := 0; selector != nil && i+1 < len(selector.Content); i += 2 {
 		if name := selector.Content[i]; name.Value != "kubernetes.io/os" {
 			k, _ := lookupKey("speaker", "nodeSelector")
-			im.lose(Remark{Source: o.source, Line: name.Line, Path: o.path + o.separator + "nodeSelector." + name.Value, Message: k.here})
+			im.lose(Remark{Source: o.source, Line: name.Line, Path: o.path + o.separator + "nodeSelector." + name.Value, Message: k.detail})
 		}
 	}
 }

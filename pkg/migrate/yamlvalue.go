@@ -91,8 +91,8 @@ func parseBool(n *yaml.Node) (value, ok bool) {
 	return value, value || slices.Contains([]string{"false", "no", "off", "n"}, word)
 }
 
-// saysNothing reports whether n is null, false or empty, and so is equivalent to omitting the key.
-func saysNothing(n *yaml.Node) bool {
+// isEmptyOrFalse reports whether n is null, false or empty, and so is equivalent to omitting the key.
+func isEmptyOrFalse(n *yaml.Node) bool {
 	value, is := parseBool(n)
 	return isNull(n) || is && !value || n.Kind != yaml.ScalarNode && len(n.Content) == 0 || n.Kind == yaml.ScalarNode && (n.Value == "" || strings.EqualFold(n.Value, "false"))
 }
@@ -107,7 +107,7 @@ func describe(n *yaml.Node) string {
 		return "a mapping"
 	case n.Kind == yaml.SequenceNode:
 		return "a list"
-	case isText(n) && strings.ContainsFunc(n.Value, isOddBlank):
+	case isText(n) && strings.ContainsFunc(n.Value, isUnicodeSpace):
 		return "a string with a no-break space: replace it with a plain space"
 	case isText(n):
 		return "a string"
@@ -115,9 +115,9 @@ func describe(n *yaml.Node) string {
 	return n.Value
 }
 
-// unfilled returns an error message with advice if text contains a template placeholder, such as
+// placeholderError returns an error message with advice if text contains a template placeholder, such as
 // ${X} or {{, and "" otherwise.
-func unfilled(text string) string {
+func placeholderError(text string) string {
 	mark := template.FindString(text)
 	how := ""
 	switch {
@@ -146,7 +146,7 @@ func (o *object) scalar(key string) string {
 		o.errorf(key, "expected a string, got %s", describe(n))
 		return ""
 	}
-	if mark := unfilled(n.Value); mark != "" {
+	if mark := placeholderError(n.Value); mark != "" {
 		o.errorf(key, "%s", mark)
 		return ""
 	}
@@ -157,15 +157,15 @@ func (o *object) text(key string) string { return o.scalar(key) }
 
 // boolean returns the boolean under key. It returns the second argument if the value is missing or
 // invalid, and records an error in the latter case.
-func (o *object) boolean(key string, without bool) bool {
+func (o *object) boolean(key string, fallback bool) bool {
 	n := o.get(key)
 	if n == nil {
-		return without
+		return fallback
 	}
 	value, ok := parseBool(n)
 	if !ok {
 		o.errorf(key, "expected true or false without quotes, got %s", describe(n))
-		return without
+		return fallback
 	}
 	return value
 }
@@ -277,7 +277,7 @@ func (o *object) stringList(key string) []string {
 	for i, n := range nodes {
 		if n.Kind != yaml.ScalarNode {
 			o.errorf(keys[i], "expected a string, got %s", describe(n))
-		} else if mark := unfilled(n.Value); mark != "" {
+		} else if mark := placeholderError(n.Value); mark != "" {
 			o.errorf(keys[i], "%s", mark)
 		} else {
 			out = append(out, strings.TrimSpace(n.Value))

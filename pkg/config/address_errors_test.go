@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// verdictOn loads a configuration with the given YAML under pools. It returns the Config and the
+// loadPools loads a configuration with the given YAML under pools. It returns the Config and the
 // error text, which is "" on success.
-func verdictOn(pools string) (Config, string) {
+func loadPools(pools string) (Config, string) {
 	c, err := Load([]byte("apiVersion: " + APIVersion + "\nkind: " + Kind + "\npools:\n" + pools))
 	if err != nil {
 		return c, err.Error()
@@ -17,7 +17,7 @@ func verdictOn(pools string) (Config, string) {
 
 func refusedFor(t *testing.T, pools string, words ...string) {
 	t.Helper()
-	_, got := verdictOn(pools)
+	_, got := loadPools(pools)
 	for _, word := range words {
 		if !strings.Contains(got, word) {
 			t.Errorf("%s does not name %q: %s", pools, word, got)
@@ -27,7 +27,7 @@ func refusedFor(t *testing.T, pools string, words ...string) {
 
 func TestFormsOfAddressesAreReadOrRefusedWithTheirPlace(t *testing.T) {
 	for form, size := range map[string]uint64{"198.51.100.254": 1, "198.51.100.20 - 198.51.100.25": 6} {
-		if c, wrong := verdictOn("- addresses: [" + form + "]\n"); wrong != "" || c.Pools[0].Size(IPv4) != size {
+		if c, wrong := loadPools("- addresses: [" + form + "]\n"); wrong != "" || c.Pools[0].Size(IPv4) != size {
 			t.Errorf("%s: %s", form, wrong)
 		}
 	}
@@ -39,12 +39,12 @@ func TestReversedAndMixedRangesAreRefused(t *testing.T) {
 	refusedFor(t, "- {name: a, addresses: [198.51.100.63-198.51.100.32]}\n", "pools[0] (a).addresses[0]", "198.51.100.63-198.51.100.32")
 	refusedFor(t, "- {name: a, addresses: [\"2001:db8:51::f-2001:db8:51::1\"]}\n", "pools[0] (a).addresses[0]")
 	refusedFor(t, "- {name: a, addresses: [\"198.51.100.1-2001:db8:51::1\"]}\n", "pools[0] (a).addresses[0]")
-	if c, wrong := verdictOn("- addresses: [198.51.100.40-198.51.100.40]\n"); wrong != "" || c.Pools[0].Size(IPv4) != 1 {
+	if c, wrong := loadPools("- addresses: [198.51.100.40-198.51.100.40]\n"); wrong != "" || c.Pools[0].Size(IPv4) != 1 {
 		t.Errorf("a range of one address: %s", wrong)
 	}
 }
 
-func TestHostBitsAreNeverMaskedInSilence(t *testing.T) {
+func TestHostBitsAreNeverSilentlyMasked(t *testing.T) {
 	refusedFor(t, "- addresses: [198.51.100.200/28]\n", "198.51.100.192-198.51.100.207")
 	refusedFor(t, "- addresses: [\"2001:db8:51:100::5/120\"]\n", "2001:db8:51:100::-2001:db8:51:100::ff")
 }
@@ -52,7 +52,7 @@ func TestHostBitsAreNeverMaskedInSilence(t *testing.T) {
 func TestOverlapErrorQuotesTheUsersRanges(t *testing.T) {
 	refusedFor(t, "- {name: a, addresses: [198.51.100.32-198.51.100.60]}\n- {name: b, addresses: [198.51.100.50-198.51.100.70]}\n",
 		"(a)", "(b)", "198.51.100.50-198.51.100.60")
-	if _, wrong := verdictOn("- {name: a, addresses: [198.51.100.32-198.51.100.60]}\n- {name: b, addresses: [198.51.100.50-198.51.100.70]}\n"); strings.Contains(wrong, "/") {
+	if _, wrong := loadPools("- {name: a, addresses: [198.51.100.32-198.51.100.60]}\n- {name: b, addresses: [198.51.100.50-198.51.100.70]}\n"); strings.Contains(wrong, "/") {
 		t.Errorf("it speaks of prefixes that nobody wrote: %s", wrong)
 	}
 }
