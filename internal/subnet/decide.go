@@ -206,7 +206,8 @@ func (s State) with(v Verdict, format string, args ...any) State {
 	return s
 }
 
-// IsWaiting reports whether the pool has no subnet yet, or needs user action to move to a new subnet.
+// IsWaiting reports whether the pool has no subnet yet, or needs user action to move to a new
+// subnet.
 func (s State) IsWaiting() bool {
 	return !s.Subnet.IsValid() || slices.Contains([]Verdict{NotFound, Ambiguous, Invalid}, s.Verdict)
 }

@@ -30,9 +30,9 @@ func (c Config) NeedsAnnouncers() bool {
 	return slices.ContainsFunc(c.Pools, func(p Pool) bool { return !p.AnnouncedByOthers })
 }
 
-// checkAnnouncedByOthers records an error if an advertisement covers a pool with announcedByOthers. That
-// includes the default advertisement, which covers all pools. Older announcers ignore the key and
-// follow only the advertisements, so they would announce the pool.
+// checkAnnouncedByOthers records an error if an advertisement covers a pool with announcedByOthers.
+// That includes the default advertisement, which covers all pools. Older announcers ignore the key
+// and follow only the advertisements, so they would announce the pool.
 func (d *decoder) checkAnnouncedByOthers(doc documentDoc, c Config) {
 	remedy := "list the other pools under its pools"
 	if !c.NeedsAnnouncers() {

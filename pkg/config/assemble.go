@@ -88,8 +88,8 @@ func (d *nameList) add(name string) {
 	}
 }
 
-// checkReference records an error if name is not defined in to. kind is "pool" or "peer". The check is
-// skipped if the names are incomplete or absent, because that has already caused an error.
+// checkReference records an error if name is not defined in to. kind is "pool" or "peer". The check
+// is skipped if the names are incomplete or absent, because that has already caused an error.
 func (d *decoder) checkReference(kind string, name placed[string], to nameList) {
 	if to.complete && len(to.known) > 0 && !to.known[name.value] {
 		known := slices.DeleteFunc(slices.Clone(to.names), func(name string) bool { return name == "" })
@@ -191,8 +191,8 @@ func (d *decoder) reservations(docs []placed[reservationDoc], pool *Pool) []item
 	return reserved
 }
 
-// checkInside returns the items that lie entirely inside ranges. For every other item, it records an
-// error that ends in problem.
+// checkInside returns the items that lie entirely inside ranges. For every other item, it records
+// an error that ends in problem.
 func (d *decoder) checkInside(items []item, ranges []netipx.IPRange, problem string) []item {
 	var inside []item
 	for _, it := range items {

@@ -66,8 +66,8 @@ func (d *decoder) allAliasesRead(aliases map[string]Community) bool {
 // and the attributes must leave room for the prefix.
 const maxCommunities = 100
 
-// checkCommunityCount records an error if all advertisements together use more than maxCommunities distinct
-// communities. One route could carry them all, and must fit in an UPDATE message.
+// checkCommunityCount records an error if all advertisements together use more than maxCommunities
+// distinct communities. One route could carry them all, and must fit in an UPDATE message.
 func (d *decoder) checkCommunityCount(docs []placed[advertisementDoc], advertisements []Advertisement) {
 	all := map[Community]bool{}
 	for i, a := range advertisements {
@@ -96,9 +96,9 @@ type partialAggregate struct {
 	prefix netip.Prefix
 }
 
-// checkAggregates records an error if the aggregation lengths in doc yield a prefix that extends beyond
-// one of the named pools (all pools, if none is named). Such a route would attract other hosts'
-// traffic.
+// checkAggregates records an error if the aggregation lengths in doc yield a prefix that extends
+// beyond one of the named pools (all pools, if none is named). Such a route would attract other
+// hosts' traffic.
 func (d *decoder) checkAggregates(doc bgpAdvertisementDoc, pools []string, s *scope) {
 	for _, f := range []struct {
 		family Family
@@ -135,8 +135,8 @@ func (s *scope) partialAggregates(a aggregation) []partialAggregate {
 	return found
 }
 
-// straddlingPrefix returns a prefix of the given family and length that lies partly inside and partly outside
-// ranges, if there is one. The ranges must not overlap or be adjacent.
+// straddlingPrefix returns a prefix of the given family and length that lies partly inside and
+// partly outside ranges, if there is one. The ranges must not overlap or be adjacent.
 func straddlingPrefix(ranges []netipx.IPRange, family Family, length int) (netip.Prefix, bool) {
 	for _, r := range ranges {
 		if FamilyOf(r.From()) != family {
@@ -182,9 +182,9 @@ func (d *decoder) checkLocalPrefs(docs []placed[advertisementDoc], c Config) {
 	}
 }
 
-// localPrefsConflict reports whether a and b are certain to send the same route to the same peer with
-// different local preferences. It returns false if either has a selector, because the result then
-// depends on the cluster's Services and Nodes.
+// localPrefsConflict reports whether a and b are certain to send the same route to the same peer
+// with different local preferences. It returns false if either has a selector, because the result
+// then depends on the cluster's Services and Nodes.
 func (c Config) localPrefsConflict(a, b Advertisement) bool {
 	x, y := a.BGP, b.BGP
 	plain := len(a.ServiceSelector)+len(b.ServiceSelector)+len(a.NodeSelector)+len(b.NodeSelector) == 0
@@ -194,8 +194,8 @@ func (c Config) localPrefsConflict(a, b Advertisement) bool {
 		})
 }
 
-// sharePoolAndPeer reports whether a and b have in common both a pool with addresses of family f and a peer
-// that carries f.
+// sharePoolAndPeer reports whether a and b have in common both a pool with addresses of family f
+// and a peer that carries f.
 func (c Config) sharePoolAndPeer(a, b Advertisement, f Family) bool {
 	both := func(a, b []string, name string) bool {
 		return (len(a) == 0 || slices.Contains(a, name)) && (len(b) == 0 || slices.Contains(b, name))

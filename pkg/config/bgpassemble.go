@@ -83,8 +83,8 @@ func (d *decoder) peer(doc placed[peerDoc], b BGP, profiles profileSet) Peer {
 	return p
 }
 
-// checkPeerAddress checks that a peer has exactly one of address and interface, and that sourceAddress is
-// compatible with it.
+// checkPeerAddress checks that a peer has exactly one of address and interface, and that
+// sourceAddress is compatible with it.
 func (d *decoder) checkPeerAddress(doc placed[peerDoc], p Peer) {
 	v := doc.value
 	switch {
@@ -257,9 +257,9 @@ func bgpWarnings(c Config) []Error {
 	return out
 }
 
-// ineffectivePreference finds a localPref or asPathPrepend in a that has no effect on any of its peers. It
-// returns the key and the reason, or empty strings. Setting both keys is always fine, because each
-// peer gets one of them.
+// ineffectivePreference finds a localPref or asPathPrepend in a that has no effect on any of its
+// peers. It returns the key and the reason, or empty strings. Setting both keys is always fine,
+// because each peer gets one of them.
 func ineffectivePreference(a BGPAdvertisement, peers []Peer) (key, why string) {
 	reaches := func(internal bool) bool {
 		return slices.ContainsFunc(peers, func(p Peer) bool {

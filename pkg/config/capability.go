@@ -77,8 +77,8 @@ func setsKey[T any](of func(peerDoc) placed[T]) func(peerInContext) (place, bool
 	}
 }
 
-// conflictsWithEarlier reports whether differs(peer, other) is true for any earlier peer that is in the same VRF
-// and may apply to the same Node.
+// conflictsWithEarlier reports whether differs(peer, other) is true for any earlier peer that is in
+// the same VRF and may apply to the same Node.
 func (c peerInContext) conflictsWithEarlier(differs func(a, b Peer) bool) bool {
 	p := c.peer()
 	return slices.ContainsFunc(c.peers[:c.i], func(other Peer) bool {
@@ -103,7 +103,8 @@ const (
 // maxPortFRRK8s is the highest port that the FRRConfiguration schema allows.
 const maxPortFRRK8s = 16384
 
-// restartSecondsFRRK8s is FRR's default graceful restart time in seconds, which frr-k8s cannot change.
+// restartSecondsFRRK8s is FRR's default graceful restart time in seconds, which frr-k8s cannot
+// change.
 const restartSecondsFRRK8s = 120
 
 // capabilities lists the features of each backend. It drives both validation and the table in the

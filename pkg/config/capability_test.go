@@ -31,7 +31,8 @@ var peersUsing = map[string]string{
 	"several restart times on one node":                            `{address: 203.0.113.1, asn: 1, gracefulRestart: 120s}, {name: two, address: 203.0.113.2, asn: 1, gracefulRestart: 60s}`,
 }
 
-// supportedPeers lists peers that every backend supports, but that are close to an unsupported case.
+// supportedPeers lists peers that every backend supports, but that are close to an unsupported
+// case.
 var supportedPeers = []string{
 	`{address: "2001:db8::1", asn: 1, passive: false, gracefulRestart: 120s, port: 16384}`,
 	`{address: 203.0.113.1, asn: 1, nodeSelector: rack=a}, {name: two, address: 203.0.113.1, asn: 1, nodeSelector: rack=b, localASN: 2, routerID: 10.0.0.1, port: 1179}`,

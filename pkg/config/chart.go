@@ -27,8 +27,8 @@ func chartHint(path string) string {
 	return ""
 }
 
-// rejectBoolean wraps the shape of the datapath section so that a boolean value gets a specific error,
-// which explains that the nftables rules are enabled at installation.
+// rejectBoolean wraps the shape of the datapath section so that a boolean value gets a specific
+// error, which explains that the nftables rules are enabled at installation.
 func rejectBoolean(s shape[datapathDoc]) shape[datapathDoc] {
 	read := s.read
 	s.read = func(d *decoder, n node) (datapathDoc, bool) {

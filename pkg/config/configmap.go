@@ -53,8 +53,8 @@ func Unwrap(manifest []byte) (document []byte, before int, err error) {
 // foreignData matches an entry of a MetalLB or kube-vip ConfigMap, formatted as "KEY: VALUE".
 var foreignData = regexp.MustCompile(`(?s)^(config: .*\baddress-pools:|(cidr|range)-[^ ]+: )`)
 
-// configMapImportHint returns an error suffix that suggests the import command if one of the ConfigMaps
-// belongs to MetalLB or kube-vip, and "" otherwise.
+// configMapImportHint returns an error suffix that suggests the import command if one of the
+// ConfigMaps belongs to MetalLB or kube-vip, and "" otherwise.
 func configMapImportHint(maps []node) string {
 	for _, m := range maps {
 		for _, data := range m.under("data") {

@@ -52,8 +52,8 @@ func TestOversizedInputIsRefusedAtOnce(t *testing.T) {
 	}
 }
 
-// cpuTime returns the CPU time of this process, which unlike wall time does not depend on the host's
-// load.
+// cpuTime returns the CPU time of this process, which unlike wall time does not depend on the
+// host's load.
 func cpuTime(t *testing.T) time.Duration {
 	t.Helper()
 	var u syscall.Rusage

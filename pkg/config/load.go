@@ -71,9 +71,9 @@ func hashOf(document []byte) string {
 	return hex.EncodeToString(sum[:])[:12]
 }
 
-// rejectForeignFormat reports whether root is in another format, such as MetalLB's or a different apiVersion,
-// and records an error if so. The caller should then stop, because further errors would only bury
-// that one.
+// rejectForeignFormat reports whether root is in another format, such as MetalLB's or a different
+// apiVersion, and records an error if so. The caller should then stop, because further errors would
+// only bury that one.
 func (d *decoder) rejectForeignFormat(root node) bool {
 	if scalarUnder(root.Node, "apiVersion") == APIVersion {
 		return false

@@ -66,8 +66,8 @@ func (d *decoder) parse(document []byte) (node, bool) {
 // "%YAML 1.2" even though it can parse the content.
 var directive = regexp.MustCompile(`^((?:[ \t]*(?:#[^\n]*)?\r?\n)*)%(YAML[ \t]+1\.)`)
 
-// stripPreamble prepares text for the YAML parser: it strips a byte order mark and comments out a %YAML
-// directive. Line numbers are preserved.
+// stripPreamble prepares text for the YAML parser: it strips a byte order mark and comments out a
+// %YAML directive. Line numbers are preserved.
 func stripPreamble(text []byte) []byte {
 	return directive.ReplaceAll(bytes.TrimPrefix(text, []byte("\ufeff")), []byte("$1#$2"))
 }
@@ -133,8 +133,8 @@ func findUnquotedAddress(text []byte) (line int, address string) {
 	return 0, ""
 }
 
-// reportSyntaxError records the YAML syntax error err, using lines to locate it. If it recognizes a likely
-// cause, such as a tab or a Markdown fence, it records that instead.
+// reportSyntaxError records the YAML syntax error err, using lines to locate it. If it recognizes a
+// likely cause, such as a tab or a Markdown fence, it records that instead.
 func (d *decoder) reportSyntaxError(err error, lines *lineReader) {
 	at := place{line: max(lines.count, 1)}
 	parts := yamlError.FindStringSubmatch(err.Error())

@@ -174,9 +174,9 @@ func (d *decoder) missing(n node, k keySpec) {
 	d.fail(at, "is missing; for example %s: %s", k.name, k.spec.example)
 }
 
-// valuesByKey returns the values of the mapping n by key, and records errors for duplicate keys and keys
-// that s does not define. For a likely misspelling, the intended key maps to a zero node, so that
-// it is not also reported as missing.
+// valuesByKey returns the values of the mapping n by key, and records errors for duplicate keys and
+// keys that s does not define. For a likely misspelling, the intended key maps to a zero node, so
+// that it is not also reported as missing.
 func (d *decoder) valuesByKey(n node, s spec) map[string]node {
 	first := map[string]node{}
 	meant := map[string]node{}
@@ -206,8 +206,8 @@ func (d *decoder) valuesByKey(n node, s spec) map[string]node {
 	return meant
 }
 
-// explainUnknownKey diagnoses a key that s does not define. It returns the key that the user most likely
-// meant, if any, and a hint to append to the "unknown key" error.
+// explainUnknownKey diagnoses a key that s does not define. It returns the key that the user most
+// likely meant, if any, and a hint to append to the "unknown key" error.
 func (d *decoder) explainUnknownKey(key *yaml.Node, path string, s spec) (suggestion, why string) {
 	switch {
 	case key.ShortTag() == "!!merge":

@@ -65,7 +65,8 @@ func (d *decoder) unquoteNumbers(document []byte) []byte {
 	return append(out, document[copied:]...)
 }
 
-// cursor converts the YAML parser's lines and columns, which count characters from 1, to byte offsets.
+// cursor converts the YAML parser's lines and columns, which count characters from 1, to byte
+// offsets.
 type cursor struct {
 	text                 []byte
 	offset, line, column int

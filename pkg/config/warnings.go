@@ -82,7 +82,8 @@ func (n Nodes) warnings() []Error {
 	return out
 }
 
-// excludedNodeRanges returns the ranges of nodes.excludeAddresses that overlap p, formatted for a message.
+// excludedNodeRanges returns the ranges of nodes.excludeAddresses that overlap p, formatted for a
+// message.
 func (c Config) excludedNodeRanges(p Pool) []string {
 	var out []string
 	for _, r := range c.Nodes.Exclude {

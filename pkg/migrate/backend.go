@@ -87,8 +87,8 @@ func helmMode(values *object) mode {
 	return ""
 }
 
-// featuresNeedingFRR describes the features that the imported peers use and the embedded BGP backend does not
-// support.
+// featuresNeedingFRR describes the features that the imported peers use and the embedded BGP
+// backend does not support.
 func (im *importer) featuresNeedingFRR() []string {
 	var out []string
 	for _, n := range []struct {

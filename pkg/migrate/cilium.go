@@ -188,8 +188,9 @@ func (im *importer) ciliumSelected(o *object, key, selector string, a *advertise
 	o.lose(key, "Cilium announces only Services in some namespaces (%s), but the new advertisement covers all namespaces: give these namespaces their own pool (pools[].namespaces), and list it in the advertisement's pools", which)
 }
 
-// poolsDedicatedTo returns the names of the Cilium pools that serve only namespaces from the given list.
-// divided reports whether there is such a pool and no other Cilium pool can serve these namespaces.
+// poolsDedicatedTo returns the names of the Cilium pools that serve only namespaces from the given
+// list. divided reports whether there is such a pool and no other Cilium pool can serve these
+// namespaces.
 func (im *importer) poolsDedicatedTo(namespaces []string) (inside []string, divided bool) {
 	divided = true
 	for _, p := range im.pools {

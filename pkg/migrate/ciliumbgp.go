@@ -62,8 +62,8 @@ func (im *importer) ciliumSelector(o *object, key string, a *advertisement) bool
 	return true
 }
 
-// includesLoadBalancerIP reports whether kinds, a list of Cilium address types, includes LoadBalancerIP.
-// Every other type is reported as a loss at key.
+// includesLoadBalancerIP reports whether kinds, a list of Cilium address types, includes
+// LoadBalancerIP. Every other type is reported as a loss at key.
 func (o *object) includesLoadBalancerIP(key string, kinds []string) bool {
 	for _, kind := range kinds {
 		if kind != "LoadBalancerIP" {

@@ -187,9 +187,9 @@ func (im *importer) bgpSection() *bgp {
 	return b
 }
 
-// markAnnouncedByOthers sets announcedByOthers on MetalLB's pools if there are no MetalLB advertisements
-// and no BGP peers, as when Calico or kube-router announces. If only some pools lack an
-// advertisement, that is more likely an oversight, so nothing changes.
+// markAnnouncedByOthers sets announcedByOthers on MetalLB's pools if there are no MetalLB
+// advertisements and no BGP peers, as when Calico or kube-router announces. If only some pools lack
+// an advertisement, that is more likely an oversight, so nothing changes.
 func (im *importer) markAnnouncedByOthers() {
 	ofMetalLB := func(a advertisement) bool { return a.product == config.MetalLB }
 	if len(im.peers)+len(im.lostPeers) > 0 || slices.ContainsFunc(im.adverts, ofMetalLB) {
@@ -207,9 +207,9 @@ func (im *importer) markAnnouncedByOthers() {
 // imported.
 const routersAreLost = "left out, because none of its routers could be imported: give them addresses, and import again"
 
-// finalAdvertisements returns the final advertisements, with unique names, dropping any that have no pools
-// or peers. If several products were imported, "all pools" becomes a list of the product's own
-// pools. If nothing remains, it returns a placeholder that selects no Node, because the default
+// finalAdvertisements returns the final advertisements, with unique names, dropping any that have
+// no pools or peers. If several products were imported, "all pools" becomes a list of the product's
+// own pools. If nothing remains, it returns a placeholder that selects no Node, because the default
 // would announce everything.
 func (im *importer) finalAdvertisements() []advertisement {
 	products := map[config.Dialect]bool{}

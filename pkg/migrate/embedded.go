@@ -28,9 +28,10 @@ func (p place) below(key string, line int) place {
 // applied as written. "properties" belongs to a JSON schema, such as a chart's values.schema.json.
 var inactiveKeys = []string{"metadata", "status", "patches", "patchesStrategicMerge", "patchesJson6902", "postRenderers", "properties"}
 
-// searchMapping searches the values of the mapping n for embedded load balancer configuration, collects
-// it, and reports whether it found any. Examples are Helm values in a HelmRelease, Application or
-// HelmChart, and manifests in a ConfigMap or machine configuration. at is the position of n.
+// searchMapping searches the values of the mapping n for embedded load balancer configuration,
+// collects it, and reports whether it found any. Examples are Helm values in a HelmRelease,
+// Application or HelmChart, and manifests in a ConfigMap or machine configuration. at is the
+// position of n.
 func (im *importer) searchMapping(at place, n *yaml.Node) bool {
 	found := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -134,9 +135,9 @@ func scalarUnder(n *yaml.Node, key string) string {
 	return ""
 }
 
-// detectSchema identifies a mapping that is not a Kubernetes object, such as Helm values or MetalLB's
-// legacy configuration, by its characteristic keys. It returns the name of the matching key table,
-// or "" if n is not recognized.
+// detectSchema identifies a mapping that is not a Kubernetes object, such as Helm values or
+// MetalLB's legacy configuration, by its characteristic keys. It returns the name of the matching
+// key table, or "" if n is not recognized.
 func detectSchema(n *yaml.Node) string {
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return under(n, name) != nil })
@@ -170,8 +171,8 @@ func hasPrefixed(n *yaml.Node, prefixes ...string) bool {
 	})
 }
 
-// addValues queues n for conversion. n contains Helm values or other load balancer configuration that
-// is not a Kubernetes object.
+// addValues queues n for conversion. n contains Helm values or other load balancer configuration
+// that is not a Kubernetes object.
 func (im *importer) addValues(at place, n *yaml.Node) {
 	if o := im.object(at.source, at.path, detectSchema(n), n); o != nil {
 		if at.separator != "" && at.path != "" {

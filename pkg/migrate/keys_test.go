@@ -51,8 +51,8 @@ const (
 	ciliumRoutes     = "apiVersion: cilium.io/v2\nkind: CiliumBGPAdvertisement\nmetadata: {name: adv, labels: {advertise: bgp}}\nspec: {advertisements: [{advertisementType: Service, service: {addresses: [LoadBalancerIP]}, selector: {}}]}\n"
 )
 
-// fixtureChanges maps key prefixes to the changes that their examples need in the base object. An empty
-// value removes a conflicting key.
+// fixtureChanges maps key prefixes to the changes that their examples need in the base object. An
+// empty value removes a conflicting key.
 var fixtureChanges = map[string]map[string]string{
 	"BGPPeer.spec.interface":             {"spec.peerAddress": ""},
 	"BGPPeer.spec.dynamicASN":            {"spec.peerASN": "", "spec.dynamicASN": "external"},
@@ -114,8 +114,8 @@ func parsed(t *testing.T, text string) *yaml.Node {
 	return doc.Content[0]
 }
 
-// importFixture imports the base object of the key table root, with the key name set to value unless value
-// is empty. It returns the result and the input YAML.
+// importFixture imports the base object of the key table root, with the key name set to value
+// unless value is empty. It returns the result and the input YAML.
 func importFixture(t *testing.T, root, name, value string) (Result, string) {
 	t.Helper()
 	fixture := fixtures[root]
@@ -188,8 +188,8 @@ func TestKeysAreConvertedAsDocumented(t *testing.T) {
 	}
 }
 
-// mismatch compares the import results without and with k's example. It describes how they contradict
-// k's table entry, or returns "".
+// mismatch compares the import results without and with k's example. It describes how they
+// contradict k's table entry, or returns "".
 func (k key) mismatch(without, with Result) string {
 	reported := slices.ContainsFunc(with.Losses, func(r Remark) bool { return strings.Contains(r.Message, k.detail) })
 	unknown := slices.ContainsFunc(with.Losses, func(r Remark) bool {

@@ -12,7 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// kubeVIPPoolPrefixes are the prefixes of the pool keys in the ConfigMap of kube-vip's cloud provider.
+// kubeVIPPoolPrefixes are the prefixes of the pool keys in the ConfigMap of kube-vip's cloud
+// provider.
 var kubeVIPPoolPrefixes = []string{"cidr-", "range-"}
 
 // isKubeVIP reports whether a ConfigMap's data defines pools for kube-vip's cloud provider.

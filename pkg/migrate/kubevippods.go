@@ -58,8 +58,8 @@ func kubeVIPNodes(workloads []kubeVIPWorkload) []string {
 	return slices.Compact(out)
 }
 
-// kubeVIPInterface converts kube-vip's interface setting to an interface name. For "auto" and "lo" it
-// returns "", which selects the interface by the address's subnet.
+// kubeVIPInterface converts kube-vip's interface setting to an interface name. For "auto" and "lo"
+// it returns "", which selects the interface by the address's subnet.
 func kubeVIPInterface(name string) string {
 	if name == "auto" || name == "lo" {
 		return ""
@@ -103,9 +103,9 @@ func (im *importer) kubeVIPEnv(w kubeVIPWorkload, nodes []string) kubeVIPMode {
 	return how
 }
 
-// kubeVIPAdvertisements adds the layer 2 and BGP advertisements for the pools of a kube-vip ConfigMap.
-// links maps interface names to pool names. If no kube-vip pod was found, it assumes layer 2 from
-// all nodes.
+// kubeVIPAdvertisements adds the layer 2 and BGP advertisements for the pools of a kube-vip
+// ConfigMap. links maps interface names to pool names. If no kube-vip pod was found, it assumes
+// layer 2 from all nodes.
 func (im *importer) kubeVIPAdvertisements(data *object, how kubeVIPMode, links map[string][]string) {
 	if how.env == nil {
 		how.layer2 = true

@@ -44,8 +44,8 @@ func renderKustomize(source string) string {
 
 var ourKinds = regexp.MustCompile(`\b(?:` + strings.Join(slices.Concat(kinds["metallb.io"], kinds["cilium.io"], kinds["purelb.io"]), "|") + `|kubevip)\b`)
 
-// patchesLoadBalancer reports whether the patch n mentions a supported load balancer kind, or kube-vip's
-// ConfigMap.
+// patchesLoadBalancer reports whether the patch n mentions a supported load balancer kind, or
+// kube-vip's ConfigMap.
 func patchesLoadBalancer(n *yaml.Node) bool {
 	n = resolved(n)
 	return n.Kind == yaml.ScalarNode && ourKinds.MatchString(n.Value) || slices.ContainsFunc(n.Content, patchesLoadBalancer)

@@ -128,8 +128,8 @@ func (o *object) restrict(p *pool) {
 	}
 }
 
-// addressPoolAdvertisements imports the advertisements embedded in a MetalLB AddressPool, the predecessor
-// of IPAddressPool.
+// addressPoolAdvertisements imports the advertisements embedded in a MetalLB AddressPool, the
+// predecessor of IPAddressPool.
 func (im *importer) addressPoolAdvertisements(o, spec *object) {
 	im.oldProtocol(spec, o.name, "protocol", "bgpAdvertisements")
 }

@@ -172,8 +172,8 @@ func sortedUnique(remarks []Remark) []Remark {
 	return slices.Compact(out)
 }
 
-// limitSkipped sorts and deduplicates the notes about inputs without configuration. Notes beyond the first
-// 20 are replaced by a single note that counts them.
+// limitSkipped sorts and deduplicates the notes about inputs without configuration. Notes beyond
+// the first 20 are replaced by a single note that counts them.
 func limitSkipped(remarks []Remark) []Remark {
 	const most = 20
 	all := sortedUnique(remarks)

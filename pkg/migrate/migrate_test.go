@@ -123,8 +123,8 @@ func TestPasswordsAreNeverShown(t *testing.T) {
 
 var separator = regexp.MustCompile(`(?m)^---\n`)
 
-// goldenWithoutLines formats the result of Import as golden file sections without line numbers, which depend
-// on input order.
+// goldenWithoutLines formats the result of Import as golden file sections without line numbers,
+// which depend on input order.
 func goldenWithoutLines(r Result, err error) []txtar.File {
 	var faults Faults
 	errors.As(err, &faults)

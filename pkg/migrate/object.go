@@ -104,7 +104,8 @@ func compareBools(a, b bool) int {
 	return -1
 }
 
-// objectsOf returns the collected objects that are in the API group and have one of the given kinds.
+// objectsOf returns the collected objects that are in the API group and have one of the given
+// kinds.
 func (im *importer) objectsOf(group string, kinds ...string) []*object {
 	var out []*object
 	for _, o := range im.objects {

@@ -21,8 +21,8 @@ type sourceMap struct {
 	profiles []bfdProfile
 }
 
-// configPath matches a path in the generated configuration, such as "pools[2] (gold).addresses[0]". It
-// captures the list, the index and the keys that follow.
+// configPath matches a path in the generated configuration, such as "pools[2] (gold).addresses[0]".
+// It captures the list, the index and the keys that follow.
 var configPath = regexp.MustCompile(`\b(pools|advertisements|bgp\.peers|bgp\.bfdProfiles)\[(\d+)\](?: \([^)]*\))?((?:\.\w+)*)(?:\[\d+\])?(?:, line \d+)?`)
 
 // origin returns the source object of entry i in the named list of the generated configuration,
@@ -72,8 +72,8 @@ func (w sourceMap) rename(message string) string {
 	})
 }
 
-// sourceOf searches o for the source key that converts to the given key of our configuration, such as
-// "pools[].addresses", and returns its position. If there is none, it returns o's position and
+// sourceOf searches o for the source key that converts to the given key of our configuration, such
+// as "pools[].addresses", and returns its position. If there is none, it returns o's position and
 // false.
 func (o *object) sourceOf(target string) (Remark, bool) {
 	for _, name := range o.keys() {

@@ -62,8 +62,8 @@ func decoded(raw []byte) string {
 	return string(utf16.Decode(units))
 }
 
-// ignoredLines matches lines to ignore: Markdown fences and %YAML directives. The parser accepts only
-// version 1.1, but the version makes no difference to the imported settings.
+// ignoredLines matches lines to ignore: Markdown fences and %YAML directives. The parser accepts
+// only version 1.1, but the version makes no difference to the imported settings.
 var ignoredLines = regexp.MustCompile("(?m)^(?:%YAML|```)[^\\n]*")
 
 // documents parses t and returns the roots of its non-empty YAML documents, with line numbers
@@ -122,8 +122,8 @@ func isUnicodeSpace(r rune) bool {
 	return r == '\u00a0' || r == '\u202f' || r == '\u3000' || r >= '\u2000' && r <= '\u200b'
 }
 
-// explainYAMLError returns a line number and an explanation for err, the error from parsing text as YAML. It
-// prefers a likely root cause, such as an unrendered template or an invisible character.
+// explainYAMLError returns a line number and an explanation for err, the error from parsing text as
+// YAML. It prefers a likely root cause, such as an unrendered template or an invisible character.
 func explainYAMLError(text string, err error) (int, string) {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {

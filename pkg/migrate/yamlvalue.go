@@ -91,7 +91,8 @@ func parseBool(n *yaml.Node) (value, ok bool) {
 	return value, value || slices.Contains([]string{"false", "no", "off", "n"}, word)
 }
 
-// isEmptyOrFalse reports whether n is null, false or empty, and so is equivalent to omitting the key.
+// isEmptyOrFalse reports whether n is null, false or empty, and so is equivalent to omitting the
+// key.
 func isEmptyOrFalse(n *yaml.Node) bool {
 	value, is := parseBool(n)
 	return isNull(n) || is && !value || n.Kind != yaml.ScalarNode && len(n.Content) == 0 || n.Kind == yaml.ScalarNode && (n.Value == "" || strings.EqualFold(n.Value, "false"))
@@ -115,8 +116,8 @@ func describe(n *yaml.Node) string {
 	return n.Value
 }
 
-// placeholderError returns an error message with advice if text contains a template placeholder, such as
-// ${X} or {{, and "" otherwise.
+// placeholderError returns an error message with advice if text contains a template placeholder,
+// such as ${X} or {{, and "" otherwise.
 func placeholderError(text string) string {
 	mark := template.FindString(text)
 	how := ""
@@ -155,7 +156,7 @@ func (o *object) scalar(key string) string {
 
 func (o *object) text(key string) string { return o.scalar(key) }
 
-// boolean returns the boolean under key. It returns the second argument if the value is missing or
+// boolean returns the boolean under key. It returns fallback if the value is missing or
 // invalid, and records an error in the latter case.
 func (o *object) boolean(key string, fallback bool) bool {
 	n := o.get(key)
