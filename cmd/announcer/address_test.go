@@ -24,7 +24,7 @@ func TestAnAnnouncerWhoseNodeGetsAnotherAddressStartsAgain(t *testing.T) {
 		api.Put(nodeAt("192.0.2.1"))
 		r = start(t, api.URL, "--insecure-membership")
 	})
-	says := func(text string) {
+	waitForLog := func(text string) {
 		t.Helper()
 		wire.Eventually(t, time.Minute, 20*time.Millisecond, func() error {
 			if !strings.Contains(r.log.String(), text) {
@@ -33,7 +33,7 @@ func TestAnAnnouncerWhoseNodeGetsAnotherAddressStartsAgain(t *testing.T) {
 			return nil
 		})
 	}
-	says(`msg="gossip started" address=192.0.2.1 `)
+	waitForLog(`msg="gossip started" address=192.0.2.1 `)
 
 	// The gossip continues as long as the host still has the old IP.
 	h.Address("lo", "192.0.2.2/32")
@@ -45,9 +45,9 @@ func TestAnAnnouncerWhoseNodeGetsAnotherAddressStartsAgain(t *testing.T) {
 	old, err := netlink.ParseAddr("192.0.2.1/32")
 	h.Must(err)
 	h.Must(h.Net.AddrDel(h.Link("lo"), old))
-	if err := r.ends(t); err != nil {
+	if err := r.waitForExit(t); err != nil {
 		t.Errorf("ended with %v", err)
 	}
-	says("exiting to restart with the new one\" was=192.0.2.1 is=192.0.2.2")
-	says("msg=left")
+	waitForLog("exiting to restart with the new one\" was=192.0.2.1 is=192.0.2.2")
+	waitForLog("msg=left")
 }

@@ -20,8 +20,8 @@ func TestObserverIsReadyAndLeavesTheNodesRecordAlone(t *testing.T) {
 	}
 	api := newFakeAPI(t)
 	r := start(t, api.URL, "--insecure-membership", "--observe-only", "--record", record)
-	r.says(t, "/readyz", "200 OK ok")
-	r.says(t, "/metrics", "announcer_observe_only 1\n")
+	r.waitForResponse(t, "/readyz", "200 OK ok")
+	r.waitForResponse(t, "/metrics", "announcer_observe_only 1\n")
 	response, err := http.Get("http://" + r.debug + "/debug/plan")
 	if err != nil {
 		t.Fatal(err)
@@ -32,7 +32,7 @@ func TestObserverIsReadyAndLeavesTheNodesRecordAlone(t *testing.T) {
 		t.Errorf("observes only: %v, %v", p.ObserveOnly, err)
 	}
 	r.signal(t, syscall.SIGTERM)
-	if err := r.ends(t); err != nil {
+	if err := r.waitForExit(t); err != nil {
 		t.Errorf("ended with %v", err)
 	}
 	if now, err := os.ReadFile(record); err != nil || string(now) != past {

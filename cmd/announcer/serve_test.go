@@ -103,8 +103,8 @@ func start(t *testing.T, api string, args ...string) *running {
 	return r
 }
 
-// ends waits up to a minute for the process to exit, and returns its exit error.
-func (r *running) ends(t *testing.T) error {
+// waitForExit waits up to a minute for the process to exit, and returns its exit error.
+func (r *running) waitForExit(t *testing.T) error {
 	t.Helper()
 	select {
 	case err := <-r.ended:
@@ -148,8 +148,8 @@ func port(t *testing.T) string {
 	return ""
 }
 
-// says polls path on the announcer's public port until the response contains part.
-func (r *running) says(t *testing.T, path, part string) {
+// waitForResponse polls path on the announcer's public port until the response contains part.
+func (r *running) waitForResponse(t *testing.T, path, part string) {
 	t.Helper()
 	last := ""
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
@@ -171,13 +171,13 @@ func (r *running) says(t *testing.T, path, part string) {
 func TestMissingSecretIsWaitedFor(t *testing.T) {
 	api := newFakeAPI(t)
 	r := start(t, api.URL)
-	r.says(t, "/readyz", "503 Service Unavailable NotSynced: waiting for the gossip key: there is no Secret kube-system/ccm-baremetal-gossip yet")
-	r.says(t, "/healthz", "200 OK ok")
+	r.waitForResponse(t, "/readyz", "503 Service Unavailable NotSynced: waiting for the gossip key: there is no Secret kube-system/ccm-baremetal-gossip yet")
+	r.waitForResponse(t, "/healthz", "200 OK ok")
 	api.Put(&corev1.Secret{ObjectMeta: fakeapi.Ours("ccm-baremetal-gossip"), Data: map[string][]byte{}})
-	r.says(t, "/readyz", "the Secret kube-system/ccm-baremetal-gossip has no key")
+	r.waitForResponse(t, "/readyz", "the Secret kube-system/ccm-baremetal-gossip has no key")
 	api.Put(&corev1.Secret{ObjectMeta: fakeapi.Ours("ccm-baremetal-gossip"), Data: map[string][]byte{"key": []byte("of any length")}})
-	r.says(t, "/readyz", "200 OK ok")
-	r.says(t, "/metrics", "announcer_members 1\n")
+	r.waitForResponse(t, "/readyz", "200 OK ok")
+	r.waitForResponse(t, "/metrics", "announcer_members 1\n")
 
 	var out bytes.Buffer
 	if err := run(context.Background(), []string{"members", "--server", "http://" + r.debug}, &out, &out); err != nil {
@@ -196,7 +196,7 @@ func TestMissingSecretIsWaitedFor(t *testing.T) {
 func TestInsecureMembershipNeedsNoSecret(t *testing.T) {
 	api := newFakeAPI(t)
 	r := start(t, api.URL, "--insecure-membership")
-	r.says(t, "/readyz", "200 OK ok")
+	r.waitForResponse(t, "/readyz", "200 OK ok")
 	for _, request := range api.Requests() {
 		if strings.Contains(request.Path, "secrets") {
 			t.Errorf("asked for %s", request)
@@ -206,19 +206,19 @@ func TestInsecureMembershipNeedsNoSecret(t *testing.T) {
 
 func TestStartWithoutAPIServerWaits(t *testing.T) {
 	r := start(t, "http://127.0.0.1:"+port(t))
-	r.says(t, "/readyz", "NotSynced: waiting for EndpointSlices, Nodes, Service default/kubernetes, Services")
-	r.says(t, "/healthz", "200 OK ok")
+	r.waitForResponse(t, "/readyz", "NotSynced: waiting for EndpointSlices, Nodes, Service default/kubernetes, Services")
+	r.waitForResponse(t, "/healthz", "200 OK ok")
 	r.signal(t, syscall.SIGTERM)
-	if err := r.ends(t); err != nil {
+	if err := r.waitForExit(t); err != nil {
 		t.Errorf("ended with %v", err)
 	}
 }
 
 func TestTermEndsWithoutError(t *testing.T) {
 	r := start(t, newFakeAPI(t).URL, "--insecure-membership")
-	r.says(t, "/readyz", "200 OK ok")
+	r.waitForResponse(t, "/readyz", "200 OK ok")
 	r.signal(t, syscall.SIGTERM)
-	if err := r.ends(t); err != nil {
+	if err := r.waitForExit(t); err != nil {
 		t.Errorf("ended with %v", err)
 	}
 	if log := r.log.String(); !strings.Contains(log, "msg=leaving") || !strings.Contains(log, "msg=left") {

@@ -48,9 +48,9 @@ import (
 // A Source is the observe stage. It provides the state of the cluster, the gossip and this node's
 // interfaces.
 type Source interface {
-	// Facts returns the observed state, or an error while any part of it is unknown. After an
+	// Inputs returns the observed state, or an error while any part of it is unknown. After an
 	// error, the current announcements stay in place.
-	Facts() (selfstate.Facts, error)
+	Inputs() (selfstate.Facts, error)
 }
 
 // A Speaker announces addresses by layer 2. Set makes it announce exactly the addresses in want.
@@ -107,15 +107,15 @@ type Pass struct {
 func (p Pass) outcome() plan.Outcome { return plan.Outcome{Snapshot: p.Snapshot, Verdicts: p.Verdicts} }
 
 // Options contains the dependencies of an Announcer. Observe, KeepsAddresses, Forwarded,
-// TableStarted, History and Remember are optional.
+// DatapathStarted, History and Remember are optional.
 type Options struct {
 	Source   Source
 	Speakers []Speaker
 	Router   Router
 
-	// Kicks triggers a reconcile pass. It should have a capacity of 1 and non-blocking senders, so
+	// Trigger triggers a reconcile pass. It should have a capacity of 1 and non-blocking senders, so
 	// that triggers are coalesced.
-	Kicks <-chan struct{}
+	Trigger <-chan struct{}
 
 	// Publish gossips this announcer's state. It is called after each election and when the
 	// announcer stops. It must not block.
@@ -134,10 +134,10 @@ type Options struct {
 	// succeeded. It must not block. If it is nil, new addresses do not wait for kube-proxy.
 	Forwarded func() map[netip.Addr]bool
 
-	// TableStarted reports whether the nftables rules have been reconciled with a pass given to
+	// DatapathStarted reports whether the nftables rules have been reconciled with a pass given to
 	// Observe. It must not block, and a pass must be triggered when it becomes true. It is nil if
 	// the nftables rules are disabled.
-	TableStarted func() bool
+	DatapathStarted func() bool
 
 	// History lists this node's earlier starts and stops, which determine its settling (hold-down)
 	// time. Remember persists each new version, and must not block.
@@ -161,7 +161,7 @@ type Announcer struct {
 	last      Pass
 	log       passLog
 
-	tableDeadline time.Time // when the wait for the nftables rules ends; zero before the first election
+	datapathDeadline time.Time // when the wait for the nftables rules ends; zero before the first election
 }
 
 // New returns an Announcer. Call Run to start it.
@@ -185,7 +185,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 		next := a.pass(uncancelled)
 		select {
 		case <-ctx.Done():
-		case <-a.o.Kicks:
+		case <-a.o.Trigger:
 		case <-time.After(time.Until(next)):
 		}
 	}

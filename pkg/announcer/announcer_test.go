@@ -30,7 +30,7 @@ func wantLog(t *testing.T, r *rig, want ...string) {
 
 func wantAnswering(t *testing.T, r *rig, want string) {
 	t.Helper()
-	if got := r.wire.String(); got != want {
+	if got := r.speaker.String(); got != want {
 		t.Errorf("answering for %q, want %q", got, want)
 	}
 }
@@ -48,69 +48,69 @@ func TestOwnedAddressesAreAnnounced(t *testing.T) {
 		defer r.finish()
 		wantAnswering(t, r, mine)
 		wantLog(t, r, `level=INFO msg=announcing address=192.0.2.101 node=n1 links=eth0 was=n3 because=NotOwner service=shop/s0 cause="node available"`)
-		if said := r.lastSaid(); said.Passive || said.Draining || len(said.Links) != 1 {
-			t.Errorf("published %+v", said)
+		if published := r.lastPublished(); published.Passive || published.Draining || len(published.Links) != 1 {
+			t.Errorf("published %+v", published)
 		}
 	})
 }
 
-func TestTakeOverSaysFromWhomAndWhy(t *testing.T) {
+func TestTakeoverLogsFormerOwnerAndCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)
 		r.start(t)
 		defer r.finish()
 		r.logged()
-		r.world.change(lose("n2"))
-		r.world.change(func(s *plan.Snapshot) { s.Members = slices.Clone(s.Members); s.Members[1].Draining = true })
-		r.kickAndWait()
+		r.source.change(lose("n2"))
+		r.source.change(func(s *plan.Snapshot) { s.Members = slices.Clone(s.Members); s.Members[1].Draining = true })
+		r.triggerAndWait()
 		wantAnswering(t, r, mine+", "+theirs)
 		wantLog(t, r, `level=INFO msg=announcing address=192.0.2.103 node=n1 links=eth0 was=n2 because=NoAnnouncer service=shop/s1 cause="announcer lost"`)
 	})
 }
 
-func TestAtRestNothingIsSaid(t *testing.T) {
+func TestIdleLoopLogsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)
 		r.start(t)
 		defer r.finish()
 		r.logged()
 		r.observed()
-		passes := r.world.passes()
+		passes := r.source.passes()
 		sleep(10 * time.Minute)
 		for range 10 {
-			r.kickAndWait()
+			r.triggerAndWait()
 		}
-		if r.world.passes() < passes+20 {
-			t.Errorf("%d passes in ten minutes with ten kicks", r.world.passes()-passes)
+		if r.source.passes() < passes+20 {
+			t.Errorf("%d passes in ten minutes with ten kicks", r.source.passes()-passes)
 		}
 		wantLog(t, r)
 		if changes := r.observed(); len(changes) != 0 {
 			t.Errorf("changes at rest: %v", changes)
 		}
-		if got, want := r.wire.history(), "start "+mine; got != want {
+		if got, want := r.speaker.history(), "start "+mine; got != want {
 			t.Errorf("on the wire: %s, want %s", got, want)
 		}
 	})
 }
 
-func TestUnknownWorldKeepsWhatIsAnnounced(t *testing.T) {
+func TestSourceFailureKeepsAnnouncements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
 		r.start(t)
 		defer r.finish()
 		r.logged()
-		r.world.fail(errors.New("waiting for EndpointSlices"))
-		r.kickAndWait()
+		r.source.fail(errors.New("waiting for EndpointSlices"))
+		r.triggerAndWait()
 		sleep(time.Minute)
 		wantAnswering(t, r, mine)
 		wantLog(t, r, `level=WARN msg="reconcile failed, keeping the announcements and retrying" err="waiting for EndpointSlices"`)
 
-		r.world.fail(nil)
+		r.source.fail(nil)
 		sleep(2 * time.Second)
 		synctest.Wait()
 		wantAnswering(t, r, mine)
 		wantLog(t, r, `level=INFO msg="reconcile recovered"`)
-		if got, want := r.wire.history(), "start "+mine; got != want {
+		if got, want := r.speaker.history(), "start "+mine; got != want {
 			t.Errorf("on the wire: %s, want %s", got, want)
 		}
 	})
@@ -119,43 +119,43 @@ func TestUnknownWorldKeepsWhatIsAnnounced(t *testing.T) {
 func TestPassiveUntilEverythingIsKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
-		r.world.fail(errors.New("waiting for Nodes"))
+		r.source.fail(errors.New("waiting for Nodes"))
 		r.start(t)
 		defer r.finish()
 		sleep(time.Minute)
 		wantAnswering(t, r, "")
-		if said := r.lastSaid(); !said.Passive {
-			t.Errorf("published %+v while nothing is known", said)
+		if published := r.lastPublished(); !published.Passive {
+			t.Errorf("published %+v while nothing is known", published)
 		}
 		wantLog(t, r, `level=INFO msg="not ready to announce yet" because="waiting for Nodes"`)
 
-		r.world.fail(nil)
-		r.kickAndWait()
-		if said := r.lastSaid(); said.Passive {
-			t.Errorf("published %+v though everything is known", said)
+		r.source.fail(nil)
+		r.triggerAndWait()
+		if published := r.lastPublished(); published.Passive {
+			t.Errorf("published %+v though everything is known", published)
 		}
 		wantAnswering(t, r, mine)
 	})
 }
 
 // slow is a speaker whose Set takes five seconds.
-type slow struct{ wire }
+type slow struct{ fakeSpeaker }
 
 func (s *slow) Set(ctx context.Context, want []plan.Announcement) error {
 	sleep(5 * time.Second)
-	return s.wire.Set(ctx, want)
+	return s.fakeSpeaker.Set(ctx, want)
 }
 
-func TestKicksDuringAPassAreOneMorePass(t *testing.T) {
+func TestTriggersDuringAPassAreCoalesced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
 		r.start(t, &slow{})
 		defer r.finish()
 		for range 1000 {
-			r.kick()
+			r.trigger()
 		}
 		sleep(25 * time.Second)
-		if got := r.world.passes(); got != 2 {
+		if got := r.source.passes(); got != 2 {
 			t.Errorf("%d passes for a thousand kicks during the first, want 2", got)
 		}
 	})
@@ -164,7 +164,7 @@ func TestKicksDuringAPassAreOneMorePass(t *testing.T) {
 func TestOneFailingSpeakerStopsNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
-		broken := &wire{err: errors.New("open socket on eth0: permission denied")}
+		broken := &fakeSpeaker{err: errors.New("open socket on eth0: permission denied")}
 		r.start(t, broken)
 		defer r.finish()
 		sleep(time.Minute)
@@ -186,17 +186,17 @@ func TestOneFailingSpeakerStopsNoOther(t *testing.T) {
 	})
 }
 
-func TestAGainIsToldWhenItIsAnswered(t *testing.T) {
+func TestGainIsReportedOnceAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
-		r.wire.stuck = true
+		r.speaker.stuck = true
 		r.start(t)
 		defer r.finish()
 		wantLog(t, r)
-		r.wire.mu.Lock()
-		r.wire.stuck = false
-		r.wire.mu.Unlock()
-		r.kickAndWait()
+		r.speaker.mu.Lock()
+		r.speaker.stuck = false
+		r.speaker.mu.Unlock()
+		r.triggerAndWait()
 		wantLog(t, r, `level=INFO msg=announcing address=192.0.2.101 node=n1 links=eth0 was=n3 because=NotOwner service=shop/s0 cause="node available"`)
 	})
 }
@@ -206,43 +206,43 @@ func TestLostAddressIsHandedOver(t *testing.T) {
 		r := newRig(t, theirs)
 		r.start(t)
 		defer r.finish()
-		all := r.world.members()
-		r.world.change(lose("n2", "n3"))
-		r.kickAndWait()
+		all := r.source.members()
+		r.source.change(lose("n2", "n3"))
+		r.triggerAndWait()
 		wantAnswering(t, r, theirs)
 		r.logged()
 
-		r.world.change(func(s *plan.Snapshot) { s.Members = all }) // they come back
-		r.kickAndWait()
+		r.source.change(func(s *plan.Snapshot) { s.Members = all }) // they come back
+		r.triggerAndWait()
 		wantAnswering(t, r, theirs+" (yielding)")
 		wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.103 now=n2 was=n1 because=NotOwner service=shop/s0 cause="node available"`)
-		r.wire.takenOver()
-		r.kickAndWait()
+		r.speaker.takenOver()
+		r.triggerAndWait()
 		wantAnswering(t, r, "")
 	})
 }
 
-func TestNobodyAnnouncesIsSaidByOneNode(t *testing.T) {
+func TestAddressWithoutOwnerIsLoggedByOneNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)
 		r.start(t)
 		defer r.finish()
 		r.logged()
-		r.world.change(func(s *plan.Snapshot) {
+		r.source.change(func(s *plan.Snapshot) {
 			for i := range s.Services {
 				s.Services[i].Endpoints = plan.Endpoints{}
 			}
 		})
-		r.kickAndWait()
+		r.triggerAndWait()
 		wantAnswering(t, r, "")
 		// n2 is responsible for logging .103.
 		wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now="" was=n1 because=NoEndpoints service=shop/s0 cause="no endpoints"`)
-		r.world.change(func(s *plan.Snapshot) {
+		r.source.change(func(s *plan.Snapshot) {
 			for i := range s.Services {
 				s.Services[i].Deleting = true
 			}
 		})
-		r.kickAndWait()
+		r.triggerAndWait()
 		wantLog(t, r, `level=INFO msg="nobody announces" address=192.0.2.101 because=Deleting service=shop/s0`)
 	})
 }
@@ -253,8 +253,8 @@ func TestReleasedAddressIsSilentAtOnce(t *testing.T) {
 		r.start(t)
 		defer r.finish()
 		r.logged()
-		r.world.change(func(s *plan.Snapshot) { s.Services = nil })
-		r.kickAndWait()
+		r.source.change(func(s *plan.Snapshot) { s.Services = nil })
+		r.triggerAndWait()
 		wantAnswering(t, r, "")
 		wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now="" was=n1 because=Released service=shop/s0 cause=released`)
 		want := plan.Change{Address: netip.MustParseAddr(mine), From: "n1", Cause: plan.Released, Why: plan.CauseReleased, Services: []string{"shop/s0"}}
@@ -267,17 +267,17 @@ func TestReleasedAddressIsSilentAtOnce(t *testing.T) {
 func TestAloneAmongNodesItWaitsForContactBeforeItClaims(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)
-		all := r.world.members()
-		r.world.change(lose("n2", "n3")) // not discovered yet
+		all := r.source.members()
+		r.source.change(lose("n2", "n3")) // not discovered yet
 		r.start(t)
 		defer r.finish()
 		sleep(selfstate.FirstContactTimeout - time.Second)
 		wantAnswering(t, r, "")
-		if said := r.lastSaid(); !said.Passive {
-			t.Errorf("published %+v before it met anybody", said)
+		if published := r.lastPublished(); !published.Passive {
+			t.Errorf("published %+v before it met anybody", published)
 		}
-		r.world.change(func(s *plan.Snapshot) { s.Members = all })
-		r.kickAndWait()
+		r.source.change(func(s *plan.Snapshot) { s.Members = all })
+		r.triggerAndWait()
 		wantAnswering(t, r, mine)
 	})
 }
@@ -285,7 +285,7 @@ func TestAloneAmongNodesItWaitsForContactBeforeItClaims(t *testing.T) {
 func TestAloneAmongNodesItClaimsInTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)
-		r.world.change(lose("n2", "n3"))
+		r.source.change(lose("n2", "n3"))
 		r.start(t)
 		defer r.finish()
 		sleep(selfstate.FirstContactTimeout + retryInterval)
@@ -296,8 +296,8 @@ func TestAloneAmongNodesItClaimsInTheEnd(t *testing.T) {
 func TestOnASingleNodeItClaimsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
-		r.world.change(lose("n2", "n3"))
-		r.world.change(func(s *plan.Snapshot) { s.Nodes = s.Nodes[:1] })
+		r.source.change(lose("n2", "n3"))
+		r.source.change(func(s *plan.Snapshot) { s.Nodes = s.Nodes[:1] })
 		r.start(t)
 		defer r.finish()
 		wantAnswering(t, r, mine)
@@ -306,7 +306,7 @@ func TestOnASingleNodeItClaimsAtOnce(t *testing.T) {
 
 // first returns the First flag of each announced address, which is true if the address had no
 // previous owner.
-func (w *wire) first() map[string]bool {
+func (w *fakeSpeaker) first() map[string]bool {
 	out := map[string]bool{}
 	for _, a := range w.Answering() {
 		out[a.Address.String()] = a.First
@@ -320,20 +320,20 @@ func TestOnlyANewAddressIsAClaimToBeProbed(t *testing.T) {
 		r := newRig(t, mine, theirs)
 		r.start(t)
 		defer r.finish()
-		r.wire.set(errors.New("not yet"))
-		r.world.change(func(s *plan.Snapshot) {
+		r.speaker.set(errors.New("not yet"))
+		r.source.change(func(s *plan.Snapshot) {
 			svc := s.Services[0]
 			svc.Name, svc.Addresses = "fresh", []netip.Addr{netip.MustParseAddr(fresh)}
 			s.Services = append(slices.Clone(s.Services), svc)
 		})
-		r.world.change(lose("n2", "n3"))
-		r.kickAndWait()
-		r.wire.set(nil)
+		r.source.change(lose("n2", "n3"))
+		r.triggerAndWait()
+		r.speaker.set(nil)
 		sleep(2 * retryInterval)
 		synctest.Wait()
 		// The first two addresses count as takeovers from n3 and n2, despite the failure.
 		want := map[string]bool{mine: false, theirs: false, fresh: true}
-		if diff := cmp.Diff(want, r.wire.first()); diff != "" {
+		if diff := cmp.Diff(want, r.speaker.first()); diff != "" {
 			t.Errorf("first claims (-want +got):\n%s", diff)
 		}
 	})
@@ -341,7 +341,7 @@ func TestOnlyANewAddressIsAClaimToBeProbed(t *testing.T) {
 
 // returns returns the Returns counter of the current announcement for address, or -1 if there is
 // none.
-func (w *wire) returns(address string) int {
+func (w *fakeSpeaker) returns(address string) int {
 	for _, a := range w.Answering() {
 		if a.Address.String() == address {
 			return a.Returns
@@ -350,13 +350,13 @@ func (w *wire) returns(address string) int {
 	return -1
 }
 
-func TestOwnersRepeatTheirAnnouncementWhenStrangersCome(t *testing.T) {
+func TestOwnersRepeatTheirAnnouncementWhenUnknownMembersJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
 		r.start(t)
 		defer r.finish()
 		n4 := plan.Member{Name: "n4"}
-		told := r.wire.returns(mine)
+		previous := r.speaker.returns(mine)
 		for _, step := range []struct {
 			what   string
 			edit   func(*plan.Snapshot)
@@ -374,13 +374,13 @@ func TestOwnersRepeatTheirAnnouncementWhenStrangersCome(t *testing.T) {
 			{"one that was alive elsewhere", func(s *plan.Snapshot) { s.Members = append(slices.Clone(s.Members), n4) }, true},
 			{"gossip knows of a return", func(s *plan.Snapshot) { s.Returns++ }, true},
 		} {
-			r.world.change(step.edit)
-			r.kickAndWait()
-			now := r.wire.returns(mine)
-			if (now != told) != step.repeat {
-				t.Errorf("%s: Returns went from %d to %d", step.what, told, now)
+			r.source.change(step.edit)
+			r.triggerAndWait()
+			now := r.speaker.returns(mine)
+			if (now != previous) != step.repeat {
+				t.Errorf("%s: Returns went from %d to %d", step.what, previous, now)
 			}
-			told = now
+			previous = now
 		}
 	})
 }

@@ -21,7 +21,7 @@ func own(edit func(*plan.Node)) func(*plan.Snapshot) {
 // Each way of taking a Node out of service must lead to a lossless handover.
 func TestNodeThatIsToLeaveHandsOverAndComesBack(t *testing.T) {
 	tainted := func(key string) func(*plan.Node) { return func(n *plan.Node) { n.Taints = []string{key} } }
-	for name, way := range map[string]struct {
+	for name, tt := range map[string]struct {
 		leave func(*plan.Node)
 		cause plan.Reason
 	}{
@@ -40,20 +40,20 @@ func TestNodeThatIsToLeaveHandsOverAndComesBack(t *testing.T) {
 				r.start(t)
 				defer r.finish()
 				r.logged()
-				r.world.change(own(way.leave))
-				r.kickAndWait()
-				if !r.lastSaid().Draining {
+				r.source.change(own(tt.leave))
+				r.triggerAndWait()
+				if !r.lastPublished().Draining {
 					t.Error("it does not say that it drains")
 				}
 				wantAnswering(t, r, mine+" (yielding)")
-				wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now=n3 was=n1 because=`+string(way.cause)+" service=shop/s0 cause=drained")
-				r.wire.takenOver()
-				r.kickAndWait()
+				wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now=n3 was=n1 because=`+string(tt.cause)+" service=shop/s0 cause=drained")
+				r.speaker.takenOver()
+				r.triggerAndWait()
 				wantAnswering(t, r, "")
 
-				r.world.change(own(func(n *plan.Node) { *n = plan.Node{Name: "n1"} }))
-				r.kickAndWait()
-				if r.lastSaid().Draining {
+				r.source.change(own(func(n *plan.Node) { *n = plan.Node{Name: "n1"} }))
+				r.triggerAndWait()
+				if r.lastPublished().Draining {
 					t.Error("it still says that it drains")
 				}
 				wantAnswering(t, r, mine)
@@ -62,17 +62,17 @@ func TestNodeThatIsToLeaveHandsOverAndComesBack(t *testing.T) {
 	}
 }
 
-func TestCordonAndOtherNodesConcernNobody(t *testing.T) {
+func TestCordonAndChangesOfOtherNodesCauseNoDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
 		r.start(t)
 		defer r.finish()
-		r.world.change(func(s *plan.Snapshot) {
+		r.source.change(func(s *plan.Snapshot) {
 			own(func(n *plan.Node) { n.Cordoned, n.Taints = true, []string{"node.kubernetes.io/unschedulable"} })(s)
 			s.Nodes[1].Drain = true
 		})
-		r.kickAndWait()
-		if r.lastSaid().Draining {
+		r.triggerAndWait()
+		if r.lastPublished().Draining {
 			t.Error("it says that it drains")
 		}
 		wantAnswering(t, r, mine)
@@ -84,11 +84,11 @@ func TestIgnoredExcludeLabelIsNoReasonToLeave(t *testing.T) {
 		r := newRig(t, mine)
 		r.start(t)
 		defer r.finish()
-		r.world.change(func(s *plan.Snapshot) {
+		r.source.change(func(s *plan.Snapshot) {
 			s.Config.ExcludeLabel = config.IgnoreLabel
 			own(func(n *plan.Node) { n.Labels = map[string]string{config.LabelExclude: ""} })(s)
 		})
-		r.kickAndWait()
+		r.triggerAndWait()
 		wantAnswering(t, r, mine)
 	})
 }
@@ -107,29 +107,29 @@ func homeOn(nodes ...string) func(*plan.Snapshot) {
 // The hash would send the address to n3. It must go directly to n2, however long the controller
 // takes to assign all homes.
 func TestDrainWaitsForNewHomes(t *testing.T) {
-	for name, ask := range map[string]func(*plan.Node){
+	for name, requestDrain := range map[string]func(*plan.Node){
 		"annotation": func(n *plan.Node) { n.Drain = true },
 		"cordon":     func(n *plan.Node) { n.Cordoned = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, mine, "192.0.2.120")
-				r.world.state.Config.DrainOnCordon = true
-				r.world.change(homeOn("n1", "n1"))
+				r.source.state.Config.DrainOnCordon = true
+				r.source.change(homeOn("n1", "n1"))
 				r.start(t)
 				defer r.finish()
-				r.world.change(own(ask))
-				r.kickAndWait()
+				r.source.change(own(requestDrain))
+				r.triggerAndWait()
 				for _, homes := range [][]string{{"n1", "n3"}, {"n2", "n3"}} {
 					sleep(2 * time.Second)
 					r.logged()
-					r.world.change(homeOn(homes...))
-					if r.kickAndWait(); r.lastSaid().Draining {
+					r.source.change(homeOn(homes...))
+					if r.triggerAndWait(); r.lastPublished().Draining {
 						t.Fatalf("it says that it drains as soon as the homes are %v", homes)
 					}
 				}
 				wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now=n2 was=n1 because=Draining service=shop/s0 cause=drained`)
-				if sleep(time.Second); !r.lastSaid().Draining {
+				if sleep(time.Second); !r.lastPublished().Draining {
 					t.Error("it does not say that it drains")
 				}
 			})
@@ -140,11 +140,11 @@ func TestDrainWaitsForNewHomes(t *testing.T) {
 func TestDrainNeedsNoController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
-		r.world.change(homeOn("n1"))
+		r.source.change(homeOn("n1"))
 		r.start(t)
 		defer r.finish()
-		r.world.change(own(func(n *plan.Node) { n.Drain = true }))
-		r.kickAndWait()
+		r.source.change(own(func(n *plan.Node) { n.Drain = true }))
+		r.triggerAndWait()
 		sleep(3100 * time.Millisecond)
 		wantAnswering(t, r, mine+" (yielding)")
 	})

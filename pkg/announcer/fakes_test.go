@@ -20,18 +20,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// world is a fake Source whose cluster state a test can change while the announcer runs.
-type world struct {
+// fakeSource is a fake Source whose cluster state a test can change while the announcer runs.
+type fakeSource struct {
 	mu    sync.Mutex
 	state plan.Snapshot
 	err   error
-	asked int // how often a snapshot was taken
+	reads int // how often a snapshot was taken
 }
 
-func (w *world) Facts() (selfstate.Facts, error) {
+func (w *fakeSource) Inputs() (selfstate.Facts, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.asked++
+	w.reads++
 	if w.err != nil {
 		return selfstate.Facts{}, w.err
 	}
@@ -40,32 +40,32 @@ func (w *world) Facts() (selfstate.Facts, error) {
 	return selfstate.Facts{World: s, LastPingAnswered: time.Now()}, nil
 }
 
-func (w *world) change(edit func(*plan.Snapshot)) {
+func (w *fakeSource) change(edit func(*plan.Snapshot)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	edit(&w.state)
 }
 
-func (w *world) fail(err error) {
+func (w *fakeSource) fail(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.err = err
 }
 
-func (w *world) members() []plan.Member {
+func (w *fakeSource) members() []plan.Member {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.state.Members
 }
 
-func (w *world) passes() int {
+func (w *fakeSource) passes() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.asked
+	return w.reads
 }
 
-// wire is a fake layer 2 speaker. During a handover it keeps responding until takenOver is called.
-type wire struct {
+// fakeSpeaker is a fake layer 2 speaker. During a handover it keeps responding until takenOver is called.
+type fakeSpeaker struct {
 	mu     sync.Mutex
 	err    error
 	stuck  bool // silently ignore new addresses
@@ -73,7 +73,7 @@ type wire struct {
 	events []string // starts and stops, in their order
 }
 
-func (w *wire) Set(_ context.Context, want []plan.Announcement) error {
+func (w *fakeSpeaker) Set(_ context.Context, want []plan.Announcement) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.err != nil && want != nil {
@@ -99,18 +99,18 @@ func (w *wire) Set(_ context.Context, want []plan.Announcement) error {
 	return nil
 }
 
-func (w *wire) answers(address netip.Addr) bool {
+func (w *fakeSpeaker) answers(address netip.Addr) bool {
 	return slices.ContainsFunc(w.answer, func(a plan.Announcement) bool { return a.Address == address })
 }
 
-func (w *wire) Answering() []plan.Announcement {
+func (w *fakeSpeaker) Answering() []plan.Announcement {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.answer)
 }
 
 // takenOver simulates another node announcing all addresses that are being handed over.
-func (w *wire) takenOver() {
+func (w *fakeSpeaker) takenOver() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.answer = slices.DeleteFunc(w.answer, func(a plan.Announcement) bool {
@@ -121,14 +121,14 @@ func (w *wire) takenOver() {
 	})
 }
 
-func (w *wire) set(err error) {
+func (w *fakeSpeaker) set(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.err = err
 }
 
 // String lists the announced addresses, and marks the addresses that are being handed over.
-func (w *wire) String() string {
+func (w *fakeSpeaker) String() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var out []string
@@ -142,7 +142,7 @@ func (w *wire) String() string {
 	return strings.Join(out, ", ")
 }
 
-func (w *wire) history() string {
+func (w *fakeSpeaker) history() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return strings.Join(w.events, ", ")
@@ -152,21 +152,21 @@ func (w *wire) history() string {
 // bubble.
 type rig struct {
 	*Announcer
-	world *world
-	wire  *wire
-	route *routers
-	other Router // if set, replaces route
-	end   context.CancelFunc
-	done  chan error
-	kicks chan struct{}
+	source   *fakeSource
+	speaker  *fakeSpeaker
+	route    *fakeRouter
+	other    Router // if set, replaces route
+	end      context.CancelFunc
+	done     chan error
+	triggers chan struct{}
 
-	forwarded    func() map[netip.Addr]bool // optional
-	tableStarted func() bool                // optional
+	forwarded       func() map[netip.Addr]bool // optional
+	datapathStarted func() bool                // optional
 
-	mu      sync.Mutex
-	log     bytes.Buffer
-	said    []detector.State
-	changes []plan.Change
+	mu        sync.Mutex
+	log       bytes.Buffer
+	published []detector.State
+	changes   []plan.Change
 }
 
 // newRig creates a cluster of n1, n2 and n3 with one Service per address. Only n1 runs an
@@ -190,11 +190,11 @@ func newRig(t *testing.T, addresses ...string) *rig {
 			Addresses: []netip.Addr{netip.MustParseAddr(a)}, Endpoints: plan.Endpoints{Ready: []string{"n3"}},
 		})
 	}
-	return &rig{world: &world{state: s}, wire: &wire{}, route: &routers{}, done: make(chan error, 1)}
+	return &rig{source: &fakeSource{state: s}, speaker: &fakeSpeaker{}, route: &fakeRouter{}, done: make(chan error, 1)}
 }
 
-// routers is a fake Router with a slow Leave.
-type routers struct {
+// fakeRouter is a fake Router with a slow Leave.
+type fakeRouter struct {
 	takes time.Duration // duration of Leave
 
 	mu   sync.Mutex
@@ -203,13 +203,13 @@ type routers struct {
 	left bool // Leave has finished
 }
 
-func (r *routers) Set(want []plan.Peering) {
+func (r *fakeRouter) Set(want []plan.Peering) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.want, r.sets = want, r.sets+1
 }
 
-func (r *routers) Leave(ctx context.Context) {
+func (r *fakeRouter) Leave(ctx context.Context) {
 	select {
 	case <-time.After(r.takes):
 	case <-ctx.Done():
@@ -220,8 +220,8 @@ func (r *routers) Leave(ctx context.Context) {
 	r.left = true
 }
 
-// told returns the advertised routes as a comma-separated list of "PEER PREFIX".
-func (r *routers) told() string {
+// advertised returns the advertised routes as a comma-separated list of "PEER PREFIX".
+func (r *fakeRouter) advertised() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []string
@@ -237,14 +237,14 @@ func (r *routers) told() string {
 // speaker.
 func (r *rig) start(t *testing.T, more ...Speaker) {
 	ctx, cancel := context.WithCancel(t.Context())
-	r.end, r.kicks = cancel, make(chan struct{}, 1)
+	r.end, r.triggers = cancel, make(chan struct{}, 1)
 	router := r.other
 	if router == nil {
 		router = r.route
 	}
 	r.Announcer = New(Options{
-		Source: r.world, Speakers: append(more, r.wire), Router: router, Kicks: r.kicks, Publish: r.publish, Observe: r.observe,
-		Forwarded: r.forwarded, TableStarted: r.tableStarted,
+		Source: r.source, Speakers: append(more, r.speaker), Router: router, Trigger: r.triggers, Publish: r.publish, Observe: r.observe,
+		Forwarded: r.forwarded, DatapathStarted: r.datapathStarted,
 		Log: slog.New(slog.NewTextHandler(lockedWriter{r}, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 	})
 	go func() { r.done <- r.Run(ctx) }()
@@ -255,13 +255,13 @@ func (r *rig) start(t *testing.T, more ...Speaker) {
 // n1.
 func (r *rig) publish(s detector.State) {
 	r.mu.Lock()
-	r.said = append(r.said, s)
+	r.published = append(r.published, s)
 	r.mu.Unlock()
-	r.world.change(func(w *plan.Snapshot) {
+	r.source.change(func(w *plan.Snapshot) {
 		if w.Members[0].Passive != s.Passive {
 			w.Members = slices.Clone(w.Members)
 			w.Members[0].Passive = s.Passive
-			r.kick()
+			r.trigger()
 		}
 	})
 }
@@ -272,18 +272,18 @@ func (r *rig) observe(p Pass) {
 	r.changes = append(r.changes, p.Changes...)
 }
 
-func (r *rig) lastSaid() detector.State {
+func (r *rig) lastPublished() detector.State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.said) == 0 {
+	if len(r.published) == 0 {
 		return detector.State{Passive: true}
 	}
-	return r.said[len(r.said)-1]
+	return r.published[len(r.published)-1]
 }
 
-func (r *rig) kick() {
+func (r *rig) trigger() {
 	select {
-	case r.kicks <- struct{}{}:
+	case r.triggers <- struct{}{}:
 	default:
 	}
 }
@@ -295,9 +295,9 @@ func sleep(d time.Duration) {
 	synctest.Wait()
 }
 
-// kickAndWait triggers a reconcile pass, and waits until the announcer is idle.
-func (r *rig) kickAndWait() {
-	r.kick()
+// triggerAndWait triggers a reconcile pass, and waits until the announcer is idle.
+func (r *rig) triggerAndWait() {
+	r.trigger()
 	synctest.Wait()
 }
 

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// handOverTimeout limits the handover at shutdown. A node that has not taken over by then does
+	// handoverTimeout limits the handover at shutdown. A node that has not taken over by then does
 	// so when it detects that this announcer has exited.
-	handOverTimeout = 2 * time.Second
+	handoverTimeout = 2 * time.Second
 
 	// standInGrace is how long a restarting announcer keeps responding alongside its stand-ins. It
 	// is a fixed time, because stand-ins send no gratuitous ARP that it could wait for.
@@ -22,9 +22,9 @@ const (
 	// configuration allows, and the two reloads that FRR needs.
 	routerLeaveTimeout = 22 * time.Second
 
-	// handOverPollInterval is the interval for checking whether the speakers have handed over all
+	// handoverPollInterval is the interval for checking whether the speakers have handed over all
 	// addresses.
-	handOverPollInterval = 20 * time.Millisecond
+	handoverPollInterval = 20 * time.Millisecond
 )
 
 // leave shuts the announcer down gracefully, and closes its BGP sessions. It gossips that it is
@@ -53,7 +53,7 @@ func (a *Announcer) leave(ctx context.Context) error {
 	case a.self.Phase == selfstate.Restarting:
 		a.awaitStandIns(ctx)
 	case !a.self.Passive:
-		a.handOver(ctx, time.After(handOverTimeout))
+		a.handOver(ctx, time.After(handoverTimeout))
 	}
 	a.remember(a.selfState.End(time.Now()))
 
@@ -80,13 +80,13 @@ func (a *Announcer) awaitStandIns(ctx context.Context) {
 // until deadline fires.
 func (a *Announcer) handOver(ctx context.Context, deadline <-chan time.Time) {
 	a.pass(ctx)
-	for takeover.HandOverPending(a.last.outcome(), a.answering()) {
+	for takeover.HandoverPending(a.last.outcome(), a.answering()) {
 		select {
 		case <-deadline:
 			return
-		case <-a.o.Kicks:
+		case <-a.o.Trigger:
 			a.pass(ctx)
-		case <-time.After(handOverPollInterval):
+		case <-time.After(handoverPollInterval):
 		}
 	}
 }

@@ -21,8 +21,8 @@ func TestLeavingHandsOverBeforeItFallsSilent(t *testing.T) {
 		r.start(t)
 		r.end()
 		synctest.Wait()
-		if said := r.lastSaid(); !said.Draining || said.Passive || len(said.Links) != 1 {
-			t.Errorf("published %+v", said)
+		if published := r.lastPublished(); !published.Draining || published.Passive || len(published.Links) != 1 {
+			t.Errorf("published %+v", published)
 		}
 		// The node acts on its own drain before the gossip has spread it.
 		wantAnswering(t, r, mine+" (yielding)")
@@ -31,14 +31,14 @@ func TestLeavingHandsOverBeforeItFallsSilent(t *testing.T) {
 		synctest.Wait()
 		wantAnswering(t, r, mine+" (yielding)")
 		began := time.Now()
-		r.wire.takenOver()
+		r.speaker.takenOver()
 		if err := <-r.done; err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(began); took > handOverPollInterval {
+		if took := time.Since(began); took > handoverPollInterval {
 			t.Errorf("left %s after the last address was taken over", took)
 		}
-		if got, want := r.wire.history(), "start "+mine+", handed over "+mine; got != want {
+		if got, want := r.speaker.history(), "start "+mine+", handed over "+mine; got != want {
 			t.Errorf("on the wire: %s, want %s", got, want)
 		}
 	})
@@ -53,8 +53,8 @@ func TestLeavingEndsIfNobodyTakesOver(t *testing.T) {
 		if err := r.finish(); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(began); took != handOverTimeout {
-			t.Errorf("left after %s, want %s", took, handOverTimeout)
+		if took := time.Since(began); took != handoverTimeout {
+			t.Errorf("left after %s, want %s", took, handoverTimeout)
 		}
 		wantAnswering(t, r, "")
 		wantLog(t, r,
@@ -68,8 +68,8 @@ func TestTheOnlyCandidateAnswersToTheEndAndLeavesAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
 		r.start(t)
-		r.world.change(lose("n2", "n3"))
-		r.kickAndWait()
+		r.source.change(lose("n2", "n3"))
+		r.triggerAndWait()
 		r.logged()
 		began := time.Now()
 		if err := r.finish(); err != nil {
@@ -79,40 +79,40 @@ func TestTheOnlyCandidateAnswersToTheEndAndLeavesAtOnce(t *testing.T) {
 			t.Errorf("waited %s for nobody", took)
 		}
 		wantLog(t, r, "level=INFO msg=leaving addresses=1", "level=INFO msg=left withdrawn=1")
-		if got, want := r.wire.history(), "start "+mine+", stop "+mine; got != want {
+		if got, want := r.speaker.history(), "start "+mine+", stop "+mine; got != want {
 			t.Errorf("on the wire: %s, want %s", got, want)
 		}
 	})
 }
 
-func TestLeavingGoesOnPassing(t *testing.T) {
+func TestLeavingKeepsReconciling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)
 		r.start(t)
 		r.end()
 		synctest.Wait()
 		sleep(100 * time.Millisecond)
-		r.world.change(lose("n2", "n3")) // all others die while this one leaves
-		r.kickAndWait()
+		r.source.change(lose("n2", "n3")) // all others die while this one leaves
+		r.triggerAndWait()
 		if err := <-r.done; err != nil {
 			t.Fatal(err)
 		}
 		want := "start " + mine + ", start " + theirs + ", stop " + mine + ", stop " + theirs
-		if got := r.wire.history(); got != want {
+		if got := r.speaker.history(); got != want {
 			t.Errorf("on the wire: %s, want %s", got, want)
 		}
 	})
 }
 
-func TestLeavingInAnUnknownWorldKeepsAnsweringForItsTime(t *testing.T) {
+func TestLeavingWithFailedSourceRespondsUntilTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
 		r.start(t)
-		r.world.fail(errors.New("waiting for Nodes"))
+		r.source.fail(errors.New("waiting for Nodes"))
 		r.end()
 		synctest.Wait()
-		if said := r.lastSaid(); !said.Draining {
-			t.Errorf("published %+v", said)
+		if published := r.lastPublished(); !published.Draining {
+			t.Errorf("published %+v", published)
 		}
 		wantAnswering(t, r, mine)
 		if err := <-r.done; err != nil {
@@ -125,14 +125,14 @@ func TestLeavingInAnUnknownWorldKeepsAnsweringForItsTime(t *testing.T) {
 func TestLeavingBeforeAnythingIsKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
-		r.world.fail(errors.New("waiting for Nodes"))
+		r.source.fail(errors.New("waiting for Nodes"))
 		r.start(t)
 		began := time.Now()
 		if err := r.finish(); err != nil || time.Since(began) != 0 {
 			t.Errorf("left after %s: %v", time.Since(began), err)
 		}
-		if said := r.lastSaid(); !said.Passive || !said.Draining {
-			t.Errorf("published %+v", said)
+		if published := r.lastPublished(); !published.Passive || !published.Draining {
+			t.Errorf("published %+v", published)
 		}
 	})
 }
@@ -179,7 +179,7 @@ func TestKubeletWaitsForTheLongestLeave(t *testing.T) {
 		t.Fatal(err)
 	}
 	grace := time.Duration(*set.Spec.Template.Spec.TerminationGracePeriodSeconds) * time.Second
-	if needed := handOverTimeout + routerLeaveTimeout; grace < needed+3*time.Second {
+	if needed := handoverTimeout + routerLeaveTimeout; grace < needed+3*time.Second {
 		t.Errorf("the announcer is killed after %s, and may need %s and a moment to close", grace, needed)
 	}
 }

@@ -132,8 +132,8 @@ func hasChange(changes []plan.Change, address netip.Addr) bool {
 
 // changeAttributes returns the log attributes for c: the address, the given key-value pairs, and
 // then the former owner, reason, Services and cause.
-func changeAttributes(c plan.Change, facts ...any) []any {
-	out := append([]any{"address", c.Address}, facts...)
+func changeAttributes(c plan.Change, attrs ...any) []any {
+	out := append([]any{"address", c.Address}, attrs...)
 	switch {
 	case c.From != "":
 		out = append(out, "was", c.From, "because", string(c.Cause))

@@ -22,8 +22,8 @@ const (
 	// retryInterval replaces resyncInterval after a failed pass.
 	retryInterval = time.Second
 
-	// tableTimeout limits how long the first BGP routes wait for the nftables rules.
-	tableTimeout = 2 * time.Second
+	// datapathTimeout limits how long the first BGP routes wait for the nftables rules.
+	datapathTimeout = 2 * time.Second
 )
 
 // passiveReasons explains why an announcer is still passive although its sources have synced.
@@ -53,14 +53,14 @@ func (a *Announcer) pass(ctx context.Context) time.Time {
 // current announcements stay in place.
 func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
 	// Observe: read the state of the API server, the kernel and the gossip.
-	facts, err := a.o.Source.Facts()
+	inputs, err := a.o.Source.Inputs()
 	if err != nil {
 		return err
 	}
 
 	// Health: determine this node's rank.
-	facts.World.Links, facts.Reclaim = a.takeover.RankLinks(p.Started, facts.World.Links)
-	a.self = a.selfState.Step(p.Started, facts)
+	inputs.World.Links, inputs.Reclaim = a.takeover.RankLinks(p.Started, inputs.World.Links)
+	a.self = a.selfState.Step(p.Started, inputs)
 	if a.self.Passive {
 		return passiveReasons[a.self.Phase]
 	}
@@ -78,7 +78,7 @@ func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
 	// Takeover: decide which addresses this node may announce now.
 	in := a.takeoverInput(*p)
 	in.Changes = p.Changes
-	in.Announced = facts.Announced
+	in.Announced = inputs.Announced
 	out := a.takeover.Step(p.Started, in)
 	p.Orders = out.Orders
 	p.Lost = out.Lost
@@ -88,8 +88,8 @@ func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
 	// Speak. Update the speakers before the gossip, because the gossip makes a stand-in stop
 	// responding.
 	err = a.setSpeakers(ctx, out.Announcements)
-	a.updateTableDeadline(p.Started)
-	if p.Started.Before(a.tableDeadline) {
+	a.updateDatapathDeadline(p.Started)
+	if p.Started.Before(a.datapathDeadline) {
 		return err
 	}
 	a.publish(p.Verdicts)
@@ -97,21 +97,21 @@ func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
 	return err
 }
 
-// updateTableDeadline sets how long a starting announcer delays its gossip state and BGP routes to
+// updateDatapathDeadline sets how long a starting announcer delays its gossip state and BGP routes to
 // wait for the nftables rules. The wait starts at the first election and lasts at most
-// tableTimeout. It ends once the rules are in place, or if there are no BGP peers.
+// datapathTimeout. It ends once the rules are in place, or if there are no BGP peers.
 //
 // Without the rules, a node with BGP resets the connections of other nodes. Their packets arrive
 // from a router once it has this node's routes, and from other nodes once gossip shows this node as
 // active. No session is opened during the wait, because its End-of-RIB would make the router drop
 // the routes retained through a graceful restart.
-func (a *Announcer) updateTableDeadline(now time.Time) {
-	lacksTable := a.o.TableStarted != nil && !a.o.TableStarted()
+func (a *Announcer) updateDatapathDeadline(now time.Time) {
+	lacksRules := a.o.DatapathStarted != nil && !a.o.DatapathStarted()
 	switch {
-	case !lacksTable || len(a.planner.Peerings()) == 0:
-		a.tableDeadline = now
-	case a.tableDeadline.IsZero():
-		a.tableDeadline = now.Add(tableTimeout)
+	case !lacksRules || len(a.planner.Peerings()) == 0:
+		a.datapathDeadline = now
+	case a.datapathDeadline.IsZero():
+		a.datapathDeadline = now.Add(datapathTimeout)
 	}
 }
 
@@ -140,7 +140,7 @@ func (a *Announcer) nextPass(p Pass) time.Time {
 		interval = retryInterval
 	}
 	return selfstate.EarliestAfter(p.Started, time.Now().Add(interval),
-		a.self.Next, a.selfState.NextOfferDeadline(), a.takeover.Next(p.Started), a.tableDeadline)
+		a.self.Next, a.selfState.NextOfferDeadline(), a.takeover.Next(p.Started), a.datapathDeadline)
 }
 
 // takeoverInput builds the input for package takeover from the election results in p.

@@ -26,23 +26,23 @@ func TestNetworkUnavailableMakesUnfit(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, mine)
 				set := func(to bool) {
-					r.world.change(own(func(n *plan.Node) {
+					r.source.change(own(func(n *plan.Node) {
 						if n.NetworkUnavailable, n.Taints = to && !c.taint, nil; to && c.taint {
 							n.Taints = []string{"node.cilium.io/agent-not-ready"}
 						}
 					}))
 				}
-				r.world.change(homeOn(c.home))
+				r.source.change(homeOn(c.home))
 				if c.start != nil {
-					c.start(&r.world.state.Members[0])
+					c.start(&r.source.state.Members[0])
 					set(true)
 				}
 				r.start(t)
 				defer r.finish()
 				set(true)
-				r.kickAndWait()
+				r.triggerAndWait()
 				began := time.Now()
-				for r.lastSaid().Unfit != plan.NetworkUnavailable && time.Since(began) < never {
+				for r.lastPublished().Unfit != plan.NetworkUnavailable && time.Since(began) < never {
 					sleep(time.Second)
 					synctest.Wait()
 				}
@@ -50,8 +50,8 @@ func TestNetworkUnavailableMakesUnfit(t *testing.T) {
 					t.Errorf("unfit after %s, want %s", took, c.after)
 				}
 				set(false)
-				if r.kickAndWait(); r.lastSaid().Unfit != "" {
-					t.Errorf("still %s after the condition has cleared", r.lastSaid().Unfit)
+				if r.triggerAndWait(); r.lastPublished().Unfit != "" {
+					t.Errorf("still %s after the condition has cleared", r.lastPublished().Unfit)
 				}
 			})
 		})

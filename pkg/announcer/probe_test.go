@@ -26,11 +26,11 @@ func missing(names ...string) func(*plan.Snapshot) {
 	}
 }
 
-// wantAsked checks whether the speaker's current instruction for address is to probe before
+// wantProbesFirst checks whether the speaker's current instruction for address is to probe before
 // announcing.
-func wantAsked(t *testing.T, r *rig, address string, want bool) {
+func wantProbesFirst(t *testing.T, r *rig, address string, want bool) {
 	t.Helper()
-	for _, a := range r.wire.Answering() {
+	for _, a := range r.speaker.Answering() {
 		if a.Address == netip.MustParseAddr(address) {
 			if a.Ask != want {
 				t.Errorf("%s: asks %t, want %t", address, a.Ask, want)
@@ -41,27 +41,27 @@ func wantAsked(t *testing.T, r *rig, address string, want bool) {
 	t.Errorf("%s is not announced", address)
 }
 
-func TestMinorityAsksTheWireBeforeAnUnplannedTakeover(t *testing.T) {
+func TestMinorityProbesBeforeAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)
 		r.start(t)
 		defer r.finish()
-		r.kickAndWait() // get past the probes at startup
-		wantAsked(t, r, mine, false)
-		r.world.change(missing("n3"))
-		r.kickAndWait()
-		wantAsked(t, r, mine, false) // two of three are a majority
-		r.world.change(missing("n2"))
-		r.kickAndWait()
-		wantAsked(t, r, theirs, true)
+		r.triggerAndWait() // get past the probes at startup
+		wantProbesFirst(t, r, mine, false)
+		r.source.change(missing("n3"))
+		r.triggerAndWait()
+		wantProbesFirst(t, r, mine, false) // two of three are a majority
+		r.source.change(missing("n2"))
+		r.triggerAndWait()
+		wantProbesFirst(t, r, theirs, true)
 	})
 }
 
 // The member that hands the address over may itself have left it to a node of the majority.
-func TestMinorityAsksAlsoWhenAMemberHandsOver(t *testing.T) {
+func TestMinorityAlsoProbesInAHandover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)
-		r.world.change(func(s *plan.Snapshot) {
+		r.source.change(func(s *plan.Snapshot) {
 			s.Members[2].Settling = true // makes n1 the next candidate
 			for i := range 5 {
 				name := fmt.Sprint("n", 4+i)
@@ -71,55 +71,55 @@ func TestMinorityAsksAlsoWhenAMemberHandsOver(t *testing.T) {
 		})
 		r.start(t)
 		defer r.finish()
-		r.world.change(missing("n4", "n5", "n6", "n7", "n8"))
-		r.kickAndWait()
-		r.world.change(func(s *plan.Snapshot) { *s = plan.Drain(*s, "n2") })
-		r.kickAndWait()
-		wantAsked(t, r, theirs, true)
+		r.source.change(missing("n4", "n5", "n6", "n7", "n8"))
+		r.triggerAndWait()
+		r.source.change(func(s *plan.Snapshot) { *s = plan.Drain(*s, "n2") })
+		r.triggerAndWait()
+		wantProbesFirst(t, r, theirs, true)
 
 		// Without n2, no member can confirm the handover.
-		r.wire.takenOver()
-		r.world.change(missing("n2"))
-		r.kickAndWait()
-		wantAsked(t, r, mine, true)
+		r.speaker.takenOver()
+		r.source.change(missing("n2"))
+		r.triggerAndWait()
+		wantProbesFirst(t, r, mine, true)
 	})
 }
 
 // A node that receives no gossip may have missed a move. Without a probe, it would do proxy ARP for
 // the former owner while the new owner also responds.
-func TestOnlyAnIsolatedStandInAsksTheWire(t *testing.T) {
+func TestStandInProbesOnlyWhenIsolated(t *testing.T) {
 	for _, isolated := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, mine, theirs)
-			r.world.change(func(s *plan.Snapshot) {
+			r.source.change(func(s *plan.Snapshot) {
 				s.Members[1].Links = []plan.Link{{Name: "eth0", MAC: "02:00:00:00:00:02", Up: true, NodeIP: true, Default: true}}
 			})
 			r.start(t)
 			defer r.finish()
 			sleep(longAfterAMove)
-			r.world.change(func(s *plan.Snapshot) { s.Members[1].Away, s.Members[2].Away, s.Isolated = true, true, isolated })
-			r.kickAndWait()
-			wantAsked(t, r, theirs, isolated)
+			r.source.change(func(s *plan.Snapshot) { s.Members[1].Away, s.Members[2].Away, s.Isolated = true, true, isolated })
+			r.triggerAndWait()
+			wantProbesFirst(t, r, theirs, isolated)
 		})
 	}
 }
 
 // Members can disagree about the quorum, for example when only some have received a leave message.
-func TestAnnouncerWithoutQuorumTellsTheOthers(t *testing.T) {
+func TestAnnouncerGossipsLackOfQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)
-		r.world.change(func(s *plan.Snapshot) { s.Config.Membership.Quorum = config.QuorumMajority })
+		r.source.change(func(s *plan.Snapshot) { s.Config.Membership.Quorum = config.QuorumMajority })
 		r.start(t)
 		defer r.finish()
-		r.world.change(missing("n2", "n3"))
-		r.kickAndWait()
-		if got := r.lastSaid().Unfit; got != plan.NoQuorum || r.wire.String() != "" {
-			t.Errorf("in a minority it says %q and answers for %q", got, r.wire)
+		r.source.change(missing("n2", "n3"))
+		r.triggerAndWait()
+		if got := r.lastPublished().Unfit; got != plan.NoQuorum || r.speaker.String() != "" {
+			t.Errorf("in a minority it says %q and answers for %q", got, r.speaker)
 		}
-		r.world.change(func(s *plan.Snapshot) { s.Left = []string{"n2", "n3"} })
-		r.kickAndWait()
-		if got := r.lastSaid().Unfit; got != "" || len(r.wire.Answering()) != 2 {
-			t.Errorf("after the good-byes it says %q and answers for %q", got, r.wire)
+		r.source.change(func(s *plan.Snapshot) { s.Left = []string{"n2", "n3"} })
+		r.triggerAndWait()
+		if got := r.lastPublished().Unfit; got != "" || len(r.speaker.Answering()) != 2 {
+			t.Errorf("after the good-byes it says %q and answers for %q", got, r.speaker)
 		}
 	})
 }
@@ -128,33 +128,33 @@ func TestAnnouncerWithoutQuorumTellsTheOthers(t *testing.T) {
 func TestAnnouncerIsSettlingUntilItMeetsAnExpectedOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)
-		all := r.world.members()
-		r.world.change(missing("n2", "n3"))
+		all := r.source.members()
+		r.source.change(missing("n2", "n3"))
 		r.start(t)
 		defer r.finish()
 		sleep(2 * selfstate.FirstContactTimeout)
-		if said := r.lastSaid(); said.Passive || !said.Settling {
-			t.Errorf("alone it says %+v", said)
+		if published := r.lastPublished(); published.Passive || !published.Settling {
+			t.Errorf("alone it says %+v", published)
 		}
-		r.world.change(func(s *plan.Snapshot) { s.Members = append(s.Members, all[1]) })
-		r.kickAndWait()
-		if said := r.lastSaid(); said.Settling {
-			t.Errorf("with another founder it says %+v", said)
+		r.source.change(func(s *plan.Snapshot) { s.Members = append(s.Members, all[1]) })
+		r.triggerAndWait()
+		if published := r.lastPublished(); published.Settling {
+			t.Errorf("with another founder it says %+v", published)
 		}
 	})
 }
 
-func TestPlannedMoveAsksAnOwnerThatTellsItsClaims(t *testing.T) {
+func TestPlannedMoveProbesIfFormerOwnerGossipsADigest(t *testing.T) {
 	for claims, want := range map[plan.Digest]bool{0: false, plan.DigestOf(nil): true} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, mine, theirs)
-			r.world.change(func(s *plan.Snapshot) { s.Members[1].Claims, s.Members[2].Settling = claims, true })
+			r.source.change(func(s *plan.Snapshot) { s.Members[1].Claims, s.Members[2].Settling = claims, true })
 			r.start(t)
 			defer r.finish()
 			sleep(time.Minute)
-			r.world.change(func(s *plan.Snapshot) { *s = plan.Drain(*s, "n2") })
-			r.kickAndWait()
-			wantAsked(t, r, theirs, want)
+			r.source.change(func(s *plan.Snapshot) { *s = plan.Drain(*s, "n2") })
+			r.triggerAndWait()
+			wantProbesFirst(t, r, theirs, want)
 		})
 	}
 }

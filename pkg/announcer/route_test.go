@@ -25,20 +25,20 @@ func newRoutedRig(t *testing.T, addresses ...string) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.world.change(func(s *plan.Snapshot) { s.Config = c })
+	r.source.change(func(s *plan.Snapshot) { s.Config = c })
 	return r
 }
 
-func TestRoutersAreToldWhatThisNodeServes(t *testing.T) {
+func TestRoutesFollowTheServedAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRoutedRig(t, "192.0.2.10", "192.0.2.11")
 		r.start(t)
-		if got := r.route.told(); got != "r1 192.0.2.10/32, r1 192.0.2.11/32" {
+		if got := r.route.advertised(); got != "r1 192.0.2.10/32, r1 192.0.2.11/32" {
 			t.Errorf("told %q", got)
 		}
-		r.world.change(func(s *plan.Snapshot) { s.Services = s.Services[:1] })
-		r.kickAndWait()
-		if got := r.route.told(); got != "r1 192.0.2.10/32" {
+		r.source.change(func(s *plan.Snapshot) { s.Services = s.Services[:1] })
+		r.triggerAndWait()
+		if got := r.route.advertised(); got != "r1 192.0.2.10/32" {
 			t.Errorf("told %q", got)
 		}
 		r.end()
@@ -50,22 +50,22 @@ func TestRouteOfANewAddressWaitsForTheDataPath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRoutedRig(t, "192.0.2.10", "192.0.2.11")
 		var all []plan.Service
-		r.world.change(func(s *plan.Snapshot) { all, s.Services = s.Services, s.Services[:1] })
+		r.source.change(func(s *plan.Snapshot) { all, s.Services = s.Services, s.Services[:1] })
 		r.forwarded = func() map[netip.Addr]bool { return nil }
 		r.start(t)
-		wantTold := func(when, want string) {
+		wantAdvertised := func(when, want string) {
 			t.Helper()
-			if got := r.route.told(); got != want {
+			if got := r.route.advertised(); got != want {
 				t.Errorf("%s: told %q, want %q", when, got, want)
 			}
 		}
-		wantTold("at the start, when routers may have kept it", "r1 192.0.2.10/32")
-		r.world.change(func(s *plan.Snapshot) { s.Services = all })
-		r.kickAndWait()
+		wantAdvertised("at the start, when routers may have kept it", "r1 192.0.2.10/32")
+		r.source.change(func(s *plan.Snapshot) { s.Services = all })
+		r.triggerAndWait()
 		sleep(1499 * time.Millisecond)
-		wantTold("during the wait", "r1 192.0.2.10/32")
+		wantAdvertised("during the wait", "r1 192.0.2.10/32")
 		sleep(time.Millisecond)
-		wantTold("after the wait", "r1 192.0.2.10/32, r1 192.0.2.11/32")
+		wantAdvertised("after the wait", "r1 192.0.2.10/32, r1 192.0.2.11/32")
 		if err := r.finish(); err != nil {
 			t.Error(err)
 		}
@@ -74,25 +74,25 @@ func TestRouteOfANewAddressWaitsForTheDataPath(t *testing.T) {
 
 // Routers retain the routes of a restarting announcer. Advertising an empty set before the sources
 // have synced would make them drop these routes.
-func TestRoutersHearNothingBeforeEverythingIsKnown(t *testing.T) {
+func TestRoutesAreNotSetBeforeSourcesSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRoutedRig(t, "192.0.2.10")
-		r.world.fail(errors.New("unknown"))
+		r.source.fail(errors.New("unknown"))
 		r.start(t)
 		sleep(time.Minute)
 		if r.route.sets != 0 {
 			t.Errorf("set %d times", r.route.sets)
 		}
-		r.world.fail(nil)
-		r.kickAndWait()
-		if got := r.route.told(); got != "r1 192.0.2.10/32" {
+		r.source.fail(nil)
+		r.triggerAndWait()
+		if got := r.route.advertised(); got != "r1 192.0.2.10/32" {
 			t.Errorf("told %q", got)
 		}
 
 		// The routes also stay if a source fails later.
-		r.world.fail(errors.New("unknown"))
-		r.kickAndWait()
-		if got := r.route.told(); got != "r1 192.0.2.10/32" {
+		r.source.fail(errors.New("unknown"))
+		r.triggerAndWait()
+		if got := r.route.advertised(); got != "r1 192.0.2.10/32" {
 			t.Errorf("told %q", got)
 		}
 		r.end()
@@ -100,25 +100,25 @@ func TestRoutersHearNothingBeforeEverythingIsKnown(t *testing.T) {
 	})
 }
 
-func TestLeavingWaitsForTheRoutersAndTellsThemNothingElse(t *testing.T) {
+func TestLeavingWaitsForRoutersAndSetsNoRoutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRoutedRig(t, "192.0.2.10")
 		r.route.takes = 15 * time.Second
 		r.start(t)
-		told := r.route.sets
+		setsBefore := r.route.sets
 		began := time.Now()
 		r.end()
 		<-r.done
 		if !r.route.left || time.Since(began) != r.route.takes {
 			t.Errorf("left %t after %s", r.route.left, time.Since(began))
 		}
-		if r.route.sets != told {
+		if r.route.sets != setsBefore {
 			t.Error("told something while leaving")
 		}
 	})
 }
 
-func TestRoutersThatHangDoNotHoldUpTheEnd(t *testing.T) {
+func TestHangingRoutersDoNotBlockShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRoutedRig(t, "192.0.2.10")
 		r.route.takes = time.Hour

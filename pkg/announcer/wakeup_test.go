@@ -12,7 +12,7 @@ import (
 func TestLoopEndsItsSettlingInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
-		r.world.change(func(s *plan.Snapshot) { s.Arrival.Preceded, s.Config.Membership.Settle = true, 7*time.Second })
+		r.source.change(func(s *plan.Snapshot) { s.Arrival.Preceded, s.Config.Membership.Settle = true, 7*time.Second })
 		r.start(t)
 		defer r.finish()
 		for _, step := range []struct {
@@ -21,8 +21,8 @@ func TestLoopEndsItsSettlingInTime(t *testing.T) {
 		}{{7*time.Second - 1, true}, {1, false}} {
 			sleep(step.after)
 			synctest.Wait()
-			if said := r.lastSaid(); said.Settling != step.settling || said.Established == step.settling {
-				t.Errorf("it says %+v, want settling %t", said, step.settling)
+			if published := r.lastPublished(); published.Settling != step.settling || published.Established == step.settling {
+				t.Errorf("it says %+v, want settling %t", published, step.settling)
 			}
 		}
 	})

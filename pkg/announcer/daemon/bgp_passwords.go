@@ -27,7 +27,7 @@ func (s secrets) password(ctx context.Context, name string) (string, error) {
 	secret, err := s.api.Secret(ctx, s.namespace, name)
 	value := ""
 	if err == nil {
-		value = oneLine(secret.Data[passwordKey])
+		value = trimNewline(secret.Data[passwordKey])
 	}
 	switch {
 	case apierrors.IsNotFound(err):
@@ -42,8 +42,8 @@ func (s secrets) password(ctx context.Context, name string) (string, error) {
 	return value, nil
 }
 
-// oneLine returns password without a trailing line break, which editors and echo leave in the file
+// trimNewline returns password without a trailing line break, which editors and echo leave in the file
 // from which a Secret is created.
-func oneLine(password []byte) string {
+func trimNewline(password []byte) string {
 	return strings.TrimSuffix(strings.TrimSuffix(string(password), "\n"), "\r")
 }

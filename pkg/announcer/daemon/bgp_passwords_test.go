@@ -15,7 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-func TestPasswordIsMissingOnlyIfTheAPIServerSaysSo(t *testing.T) {
+func TestPasswordIsMissingOnlyIfTheAPIServerConfirmsIt(t *testing.T) {
 	const path = "/api/v1/namespaces/kube-system/secrets/tor"
 	secret := func(key, value string) corev1.Secret {
 		return corev1.Secret{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}, Data: map[string][]byte{key: []byte(value)}}

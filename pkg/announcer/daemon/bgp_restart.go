@@ -37,7 +37,7 @@ type shutdownCheck struct {
 // node shutdown. It implements bgp.Options.NodeStays.
 func (c shutdownCheck) nodeStays(ctx context.Context) bool {
 	for began := time.Now(); ; time.Sleep(shutdownCheckInterval) {
-		if err := c.doubt(ctx); err != nil {
+		if err := c.checkForShutdown(ctx); err != nil {
 			c.log.Info("withdrawing BGP routes, because this node may be shutting down", "reason", err)
 			return false
 		}
@@ -48,9 +48,9 @@ func (c shutdownCheck) nodeStays(ctx context.Context) bool {
 	}
 }
 
-// doubt returns an error if this node may be about to shut down: its Node is not Ready, is
+// checkForShutdown returns an error if this node may be about to shut down: its Node is not Ready, is
 // cordoned, drained or being removed, or its kubelet is unreachable.
-func (c shutdownCheck) doubt(ctx context.Context) error {
+func (c shutdownCheck) checkForShutdown(ctx context.Context) error {
 	n, err := c.node()
 	switch {
 	case err != nil:

@@ -19,7 +19,7 @@ const sessionPollInterval = time.Second
 type sessionWatch struct {
 	routers
 	journal *journal.Journal
-	kick    func()
+	notify  func()
 	log     *slog.Logger
 
 	want      atomic.Pointer[[]plan.Peering] // nil before the first Set
@@ -63,5 +63,5 @@ func (w *sessionWatch) report(noSession bool) {
 	} else {
 		w.log.Info("no longer reporting that all BGP sessions are down")
 	}
-	w.kick()
+	w.notify()
 }

@@ -38,8 +38,8 @@ func TestMessagesOfClientGoAreForDebuggingOnly(t *testing.T) {
 		}
 		handler := debugHandler{slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level, ReplaceAttr: drop})}
 		slog.New(handler.WithAttrs([]slog.Attr{slog.String("reflector", "Nodes")})).Error("Failed to watch")
-		unasked := slog.NewRecord(time.Now(), slog.LevelError, "not asked before", 0)
-		if err := handler.Handle(context.Background(), unasked); err != nil {
+		unfiltered := slog.NewRecord(time.Now(), slog.LevelError, "not asked before", 0)
+		if err := handler.Handle(context.Background(), unfiltered); err != nil {
 			t.Fatal(err)
 		}
 		if got, _, _ := strings.Cut(out.String(), "level=DEBUG msg=\"not asked before\""); got != want {

@@ -78,30 +78,30 @@ func Run(ctx context.Context, o Options, h Host) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	log := o.Log
-	kick := make(notifier, 1)
+	trigger := make(notifier, 1)
 
 	// Inputs: interfaces, the cluster, this node's history and the members.
-	linkWatcher := h.WatchLinks(kick.notify)
-	cluster := newClusterWatcher(o, h, linkWatcher, kick.notify)
+	linkWatcher := h.WatchLinks(trigger.notify)
+	cluster := newClusterWatcher(o, h, linkWatcher, trigger.notify)
 	stateFile, history := statefile.Open(o.stateFilePath(), log)
 	eventJournal := openJournal(o)
 	membersChanged := new(nodereport.Signal)
-	kickAll := func() {
-		kick.notify()
+	notifyAll := func() {
+		trigger.notify()
 		membersChanged.Notify()
 	}
-	gossip, followKeys := newGossip(o, h, gossipOptions{cluster: cluster, shutdown: end, kick: kickAll})
+	gossip, followKeys := newGossip(o, h, gossipOptions{cluster: cluster, shutdown: end, notify: notifyAll})
 
 	// Outputs: speakers, probes and the nftables rules.
-	speaker, router := newSpeakers(o, h, cluster, kick.notify)
+	speaker, router := newSpeakers(o, h, cluster, trigger.notify)
 	defer speaker.Close()
 	defer router.Close()
 	probes := newProbes(o, h, prober.Options{
 		Links: linkWatcher.Table, ReversePath: kube.ReversePath, Kubelet: cluster.Kubelet, Pods: cluster.Pods, ReadyPods: cluster.ReadyPods,
-		Answering: speaker.Answering, Release: gossip.release, Kick: kick.notify, GoneChanged: kickAll,
+		Answering: speaker.Answering, Release: gossip.release, Kick: trigger.notify, GoneChanged: notifyAll,
 	})
-	gone := &goneNodes{gossip: gossip, probes: probes, changed: membersChanged}
-	table := newDatapathTable(ctx, h, cluster, probes.tcp, gone, kick.notify, log)
+	dead := &deadNodes{gossip: gossip, probes: probes, changed: membersChanged}
+	table := newDatapathTable(ctx, h, cluster, probes.tcp, dead, trigger.notify, log)
 
 	// Reports: events, conditions and the status pages.
 	events, conditions := newReporters(o.Node, h.API, cluster, table, log)
@@ -116,7 +116,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		events:      events,
 		conditions:  conditions,
 		log:         log,
-		gone:        gone,
+		dead:        dead,
 		journal:     eventJournal,
 		probes:      probes,
 		table:       table,
@@ -124,19 +124,19 @@ func Run(ctx context.Context, o Options, h Host) error {
 	})
 
 	// The loop, which connects them.
-	watchedRouter := &sessionWatch{routers: router, journal: eventJournal, kick: kick.notify, log: log}
+	watchedRouter := &sessionWatch{routers: router, journal: eventJournal, notify: trigger.notify, log: log}
 	loop := announcer.New(announcer.Options{
-		Source:         sources{cluster.With(gossip), probes, watchedRouter, o.ObserveOnly},
-		Speakers:       []announcer.Speaker{speaker},
-		Router:         watchedRouter,
-		Kicks:          kick,
-		Publish:        gossip.Publish,
-		KeepsAddresses: gossip.Stays,
-		Forwarded:      probes.forwarded(),
-		TableStarted:   table.started,
+		Source:          sources{cluster.With(gossip), probes, watchedRouter, o.ObserveOnly},
+		Speakers:        []announcer.Speaker{speaker},
+		Router:          watchedRouter,
+		Trigger:         trigger,
+		Publish:         gossip.Publish,
+		KeepsAddresses:  gossip.Stays,
+		Forwarded:       probes.forwarded(),
+		DatapathStarted: table.started,
 		Observe: func(p announcer.Pass) {
 			cluster.NoteReturns(p.Snapshot.Returns)
-			gone.observe(p)
+			dead.observe(p)
 			probes.observe(p)
 			table.observe(p)
 			observe(p)
@@ -155,9 +155,9 @@ func Run(ctx context.Context, o Options, h Host) error {
 
 // newClusterWatcher creates the watcher for API objects and the configuration. The watcher triggers
 // a reconcile pass when they change.
-func newClusterWatcher(o Options, h Host, links kube.Links, kick func()) *kube.Watcher {
+func newClusterWatcher(o Options, h Host, links kube.Links, notify func()) *kube.Watcher {
 	return kube.New(kube.Options{
-		Node: o.Node, API: h.API, Namespace: o.Namespace, File: o.ConfigFile, Links: links, Kick: kick, Log: o.Log,
+		Node: o.Node, API: h.API, Namespace: o.Namespace, File: o.ConfigFile, Links: links, Kick: notify, Log: o.Log,
 		DryRun: o.ObserveOnly, Dial: h.Dial,
 	})
 }

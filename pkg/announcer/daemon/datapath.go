@@ -26,23 +26,23 @@ type datapathTable struct {
 
 // newDatapathTable creates the reconciler for the nftables rules, or a stub if h has no Datapath.
 // ctx is cancelled at SIGTERM.
-func newDatapathTable(ctx context.Context, h Host, cluster *kube.Watcher, tcp *prober.TCP, gone *goneNodes, kick func(), log *slog.Logger) datapathTable {
+func newDatapathTable(ctx context.Context, h Host, cluster *kube.Watcher, tcp *prober.TCP, tracker *deadNodes, notify func(), log *slog.Logger) datapathTable {
 	if h.Datapath == nil {
 		return datapathTable{run: func(context.Context) error { return nil }, observe: func(announcer.Pass) {}}
 	}
-	dead := datapath.DeadOptions{Backends: cluster.Backends, Pinger: h.DeadEcho, OthersDue: gone.othersDue}
+	dead := datapath.DeadOptions{Backends: cluster.Backends, Pinger: h.DeadEcho, OthersDue: tracker.othersDue}
 	dead.Probe = func(ctx context.Context, targets []netip.AddrPort) func() []healthcheck.PortResult {
 		return tcp.Start(ctx, prober.DeadPod, targets)
 	}
 	dead.Gone = func() map[string]bool {
-		nodes, _ := gone.findings() // empty until the gossip has started
+		nodes, _ := tracker.findings() // empty until the gossip has started
 		names := map[string]bool{}
 		for name := range nodes {
 			names[name] = true
 		}
 		return names
 	}
-	reconciler := datapath.New(datapath.Options{Host: h.Datapath, Pinger: h.DatapathEcho, Dead: dead, Kick: kick, Log: log, Stopping: ctx.Done()})
+	reconciler := datapath.New(datapath.Options{Host: h.Datapath, Pinger: h.DatapathEcho, Dead: dead, Kick: notify, Log: log, Stopping: ctx.Done()})
 	observe := func(p announcer.Pass) { reconciler.Observe(p.Snapshot, p.Verdicts) }
 	return datapathTable{reconciler.Run, observe, reconciler.Started, reconciler.Works, reconciler.Report, reconciler.Traffic}
 }

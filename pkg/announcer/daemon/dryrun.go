@@ -21,11 +21,11 @@ import (
 // announcers, so they cannot become candidates for an address.
 const observersLabel = "/observe-only"
 
-// dryRunFacts adjusts the observed state f for a dry run. No controller assigns homes (nodes for
+// dryRunInputs adjusts the observed state f for a dry run. No controller assigns homes (nodes for
 // addresses) in a dry run, so it adds the homes that would change an owner. It also drops the
 // Announced conditions, so that the announcer does not wait for other nodes, since it takes no
 // address.
-func dryRunFacts(f selfstate.Facts) selfstate.Facts {
+func dryRunInputs(f selfstate.Facts) selfstate.Facts {
 	f.World.Services = placement.AfterAdoption(f.World)
 	f.Announced = nil
 	return f

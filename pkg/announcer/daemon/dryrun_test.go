@@ -11,8 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// said returns a logger, and a function that returns the log output since its previous call.
-func said() (log *slog.Logger, since func() string) {
+// captureLog returns a logger, and a function that returns the log output since its previous call.
+func captureLog() (log *slog.Logger, since func() string) {
 	var out bytes.Buffer
 	drop := func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey || a.Key == slog.LevelKey {
@@ -31,8 +31,8 @@ func announcement(address string, yield bool) plan.Announcement {
 	return plan.Announcement{Address: netip.MustParseAddr(address), Links: []plan.Link{{Name: "eth0"}}, Yield: yield}
 }
 
-func TestSilentSpeakerLogsChanges(t *testing.T) {
-	log, since := said()
+func TestDryRunSpeakerLogsChanges(t *testing.T) {
+	log, since := captureLog()
 	s := &dryRunSpeaker{log: log}
 	set := func(want ...plan.Announcement) string {
 		if err := s.Set(context.Background(), want); err != nil {
@@ -55,8 +55,8 @@ func TestSilentSpeakerLogsChanges(t *testing.T) {
 	}
 }
 
-func TestSilentRouterLogsChanges(t *testing.T) {
-	log, since := said()
+func TestDryRunRouterLogsChanges(t *testing.T) {
+	log, since := captureLog()
 	r := &dryRunRouter{log: log}
 	want := []plan.Peering{{Peer: config.Peer{Name: "tor-a"}, Routes: []plan.Route{{Prefix: netip.MustParsePrefix("192.0.2.1/32")}}}}
 	r.Set(want)

@@ -49,7 +49,7 @@ type gossipOptions struct {
 	rules       int
 	labelSuffix string        // appended to the cluster label
 	rekey       chan struct{} // signals that the Secret has changed; capacity 1
-	kick        func()
+	notify      func()
 	shutdown    func() // stops the announcer like SIGTERM, so that its supervisor restarts it
 	log         *slog.Logger
 }
@@ -141,7 +141,7 @@ func (g *gossipRunner) start(ctx context.Context, o gossip.Options) (*gossip.Mem
 	g.set(members, errJoining)
 	time.AfterFunc(joinGrace, func() {
 		g.set(members, nil)
-		g.o.kick()
+		g.o.notify()
 	})
 	g.o.log.Info("gossip started", "address", o.Address, "port", o.Port, "cluster", o.Label, "keys", len(o.Keys),
 		"largeCluster", o.LargeCluster)
@@ -178,7 +178,7 @@ func (g *gossipRunner) knownOptions() (gossip.Options, error) {
 		Machines:  g.machines(),
 		Network:   g.o.host.Gossip,
 		Rules:     g.o.rules,
-		Kick:      g.o.kick,
+		Kick:      g.o.notify,
 		Log:       g.o.log,
 
 		LargeCluster: len(contacts) > config.SmallCluster,

@@ -82,14 +82,14 @@ func Serve(ctx context.Context, o Options, e Endpoints) error {
 		}
 		return 0
 	}
-	h.Echo = openEcho(o, link)
+	h.Echo = openPinger(o, link)
 	if o.Datapath && !o.ObserveOnly {
 		kernel := datapath.NewKernel()
 		defer kernel.Close()
 		h.Datapath = kernel
 		if h.Echo != nil {
-			h.DatapathEcho = openEcho(o, link)
-			h.DeadEcho = openEcho(o, link)
+			h.DatapathEcho = openPinger(o, link)
+			h.DeadEcho = openPinger(o, link)
 		}
 	}
 	BridgeKlog(o.Log)
@@ -109,10 +109,10 @@ func listen(e Endpoints) (public, debug net.Listener, err error) {
 	return public, debug, nil
 }
 
-// openEcho opens ICMP sockets for pings, which stay open until the process exits. link returns the
-// ifindex to use for a destination. openEcho returns nil in a dry run, or if the sockets cannot be
+// openPinger opens ICMP sockets for pings, which stay open until the process exits. link returns the
+// ifindex to use for a destination. openPinger returns nil in a dry run, or if the sockets cannot be
 // opened, as without CAP_NET_RAW.
-func openEcho(o Options, link func(netip.Addr) int) gossip.Echo {
+func openPinger(o Options, link func(netip.Addr) int) gossip.Echo {
 	if o.ObserveOnly {
 		return nil
 	}
@@ -127,7 +127,7 @@ func openEcho(o Options, link func(netip.Addr) int) gossip.Echo {
 
 // addressReplaced reports whether the host's interfaces have the IP current and no longer have the
 // IP old.
-func (h Host) addressReplaced(old, now netip.Addr) bool {
+func (h Host) addressReplaced(old, current netip.Addr) bool {
 	addresses, err := h.Addresses()
 	has := func(a netip.Addr) bool {
 		return slices.ContainsFunc(addresses, func(own net.Addr) bool {
@@ -135,5 +135,5 @@ func (h Host) addressReplaced(old, now netip.Addr) bool {
 			return ok && prefix.IP.Equal(a.AsSlice())
 		})
 	}
-	return err == nil && has(now) && !has(old)
+	return err == nil && has(current) && !has(old)
 }

@@ -18,7 +18,7 @@ type kubeletProbes struct {
 	watch      *prober.Watch
 	address    func(node string) netip.AddrPort
 	neighbours func() (map[netip.Addr][]string, error)
-	kick       func()
+	notify     func()
 
 	mu      sync.Mutex
 	targets map[string]netip.AddrPort // by node; replaced, never modified
@@ -26,8 +26,8 @@ type kubeletProbes struct {
 	links   map[string][]plan.Link    // nil before the first probe round; replaced, never modified
 }
 
-func newKubeletProbes(tcp *prober.TCP, h Host, address func(node string) netip.AddrPort, kick func()) *kubeletProbes {
-	k := &kubeletProbes{address: address, neighbours: h.Neighbours, kick: kick}
+func newKubeletProbes(tcp *prober.TCP, h Host, address func(node string) netip.AddrPort, notify func()) *kubeletProbes {
+	k := &kubeletProbes{address: address, neighbours: h.Neighbours, notify: notify}
 	k.watch = tcp.Watch(prober.WatchOptions{Kind: prober.AwaitedKubelet, Interval: time.Second, Notify: k.update})
 	return k
 }
@@ -75,6 +75,6 @@ func (k *kubeletProbes) update() {
 	sameMAC := func(a, b []plan.Link) bool { return a[0].MAC == b[0].MAC }
 	if k.links == nil || !maps.EqualFunc(k.links, links, sameMAC) {
 		k.links = links
-		k.kick()
+		k.notify()
 	}
 }

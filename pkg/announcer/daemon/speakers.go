@@ -21,7 +21,7 @@ type layer2Speaker interface {
 
 // newSpeakers creates the layer 2 speaker and the BGP backends. In a dry run it returns
 // implementations that only log.
-func newSpeakers(o Options, h Host, cluster *kube.Watcher, kick func()) (layer2Speaker, routers) {
+func newSpeakers(o Options, h Host, cluster *kube.Watcher, notify func()) (layer2Speaker, routers) {
 	api, log := h.API, o.Log
 	if o.ObserveOnly {
 		silent := routers{}
@@ -34,7 +34,7 @@ func newSpeakers(o Options, h Host, cluster *kube.Watcher, kick func()) (layer2S
 	shutdown := shutdownCheck{node: cluster.OwnNode, kubelet: cluster.Kubelet, dial: h.probeDial(), log: log}
 	presumed := &proxies{host: h, cluster: cluster}
 	speaker := l2.New(l2.Options{
-		Node: o.Node, Log: log, Kick: kick, Sockets: h.Sockets,
+		Node: o.Node, Log: log, Kick: notify, Sockets: h.Sockets,
 		NodeOf: nodeOf, MayProxy: presumed.has, ProxyControls: presumed.controls,
 	})
 	return speaker, routers{

@@ -24,7 +24,7 @@ type statusSources struct {
 	conditions  *status.Conditions
 	log         *slog.Logger
 
-	gone    *goneNodes
+	dead    *deadNodes
 	journal *journal.Journal
 	probes  *probes
 	table   datapathTable
@@ -50,7 +50,7 @@ func newStatus(p statusSources) (*status.Status, func(announcer.Pass)) {
 		Conntrack:    conntrack.Usage,
 		ObserveOnly:  p.observeOnly,
 		Reloads:      p.router.Reloads,
-		Routes:       p.subnets.withRoute(p.gone.routes()),
+		Routes:       p.subnets.withRoute(p.dead.routes()),
 		DebugRoutes:  p.subnets.withDebugRoute(p.probes.routes()),
 		Moved:        p.events.Note,
 		Version:      version.String(),

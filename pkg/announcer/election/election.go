@@ -84,23 +84,23 @@ func IsOwner(node string, candidates []string, address netip.Addr) bool {
 
 // Best returns up to limit of the highest-ranked candidates for address, best first. It is cheaper
 // than truncating the result of Rank.
-func Best(candidates []string, address netip.Addr, most int) []string {
+func Best(candidates []string, address netip.Addr, limit int) []string {
 	switch {
-	case most <= 0:
+	case limit <= 0:
 		return nil
-	case most >= len(candidates):
+	case limit >= len(candidates):
 		return Rank(candidates, address)
 	}
 	b := newHasher(address)
-	best := make([]score, 0, most)
+	best := make([]score, 0, limit)
 	for _, candidate := range candidates {
 		b.add(candidate)
-		if len(best) == most {
+		if len(best) == limit {
 			// The list is full, so the candidate must beat its last entry.
-			if bytes.Compare(b.sum, best[most-1].sum[:]) > 0 {
+			if bytes.Compare(b.sum, best[limit-1].sum[:]) > 0 {
 				continue
 			}
-			best = best[:most-1]
+			best = best[:limit-1]
 		}
 		s := b.score(candidate)
 		i, _ := slices.BinarySearchFunc(best, s, compare)

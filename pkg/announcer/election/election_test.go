@@ -49,9 +49,9 @@ func TestOwnerAndBestAgreeWithANaiveRanking(t *testing.T) {
 		if diff := cmp.Diff(want, Rank(candidates, address)); diff != "" {
 			t.Fatalf("rank for %s (-naive +got):\n%s", address, diff)
 		}
-		most := 1 + r.IntN(50)
-		if diff := cmp.Diff(want[:min(most, len(want))], Best(candidates, address, most)); diff != "" {
-			t.Fatalf("best %d for %s (-naive +got):\n%s", most, address, diff)
+		limit := 1 + r.IntN(50)
+		if diff := cmp.Diff(want[:min(limit, len(want))], Best(candidates, address, limit)); diff != "" {
+			t.Fatalf("best %d for %s (-naive +got):\n%s", limit, address, diff)
 		}
 		if owner, ok := Owner(candidates, address); !ok || owner != want[0] {
 			t.Fatalf("owner of %s is %q, want %q", address, owner, want[0])

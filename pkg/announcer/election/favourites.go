@@ -146,8 +146,8 @@ func (f *Favourites) insertionIndex(b *hasher, nodes []string, x favourite) int 
 // Best is like the package-level Best, but reads the cache instead of hashing. The candidates are
 // the nodes for whose index passes returns true, and size is their number. Best returns up to limit
 // names, and false if the cache contains too few candidates for a complete result.
-func (f *Favourites) Best(nodes []string, passes func(node int) bool, size, most int) ([]string, bool) {
-	want := min(most, size)
+func (f *Favourites) Best(nodes []string, passes func(node int) bool, size, limit int) ([]string, bool) {
+	want := min(limit, size)
 	out := make([]string, 0, max(want, 0))
 	for _, x := range f.best {
 		if len(out) >= want {

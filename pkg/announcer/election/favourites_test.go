@@ -11,7 +11,7 @@ import (
 // After any changes to the nodes and candidates, the cache must either match an uncached election
 // or report a miss.
 func TestFavouritesFollowTheNodes(t *testing.T) {
-	told, silent := 0, 0
+	hits, misses := 0, 0
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		all := make([]string, 1+r.IntN(300))
@@ -43,17 +43,17 @@ func TestFavouritesFollowTheNodes(t *testing.T) {
 			}
 			got, ok := f.Best(nodes, passes, len(candidates), 16)
 			if !ok {
-				silent++
+				misses++
 				continue
 			}
-			told++
+			hits++
 			if want := Best(candidates, address, 16); !slices.Equal(got, want) {
 				t.Fatalf("seed %d: of %d candidates\n%v\nwant\n%v", seed, len(candidates), got, want)
 			}
 		}
 	}
-	if silent > told/2 { // misses are expected when only a quarter of the nodes are candidates
-		t.Errorf("no answer %d times, an answer only %d times", silent, told)
+	if misses > hits/2 { // misses are expected when only a quarter of the nodes are candidates
+		t.Errorf("no answer %d times, an answer only %d times", misses, hits)
 	}
 }
 

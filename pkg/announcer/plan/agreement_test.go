@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAnnouncementSaysWhetherANodesAnnouncerMayClaimTheAddress(t *testing.T) {
+func TestAnnouncementShowsWhetherANodesAnnouncerMayClaimTheAddress(t *testing.T) {
 	address := netip.MustParseAddr("192.0.2.10")
 	configure := func(links []Link) []Link {
 		links = slices.Clone(links)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAnnouncementsKnowTheOtherMembersByTheirMACs(t *testing.T) {
+func TestAnnouncementsListTheMACsOfOtherMembers(t *testing.T) {
 	s := cluster(t, ``, `
 nodes: {n1: {}, n2: {}, n3: {linksUntold: true}}
 services:

@@ -110,7 +110,7 @@ func (v *view) peerings(s Snapshot) []Peering {
 			continue
 		}
 		// Building routes is expensive, so reuse the previous peer's routes if they are the same.
-		if len(out) == 0 || !v.getSameRoutes(out[len(out)-1].Peer, p) {
+		if len(out) == 0 || !v.haveSameRoutes(out[len(out)-1].Peer, p) {
 			routes = v.routes(p, local)
 			needed = v.routes(p, onlyHere)
 		}
@@ -125,9 +125,9 @@ func (v *view) peerings(s Snapshot) []Peering {
 	return out
 }
 
-// getSameRoutes reports whether BGP peers p and q receive identical routes, which is the usual
+// haveSameRoutes reports whether BGP peers p and q receive identical routes, which is the usual
 // case.
-func (v *view) getSameRoutes(p, q config.Peer) bool {
+func (v *view) haveSameRoutes(p, q config.Peer) bool {
 	return slices.Equal(p.Families, q.Families) && p.Internal() == q.Internal() &&
 		!slices.ContainsFunc(v.config.Advertisements, func(a config.Advertisement) bool { return isFor(a, p) != isFor(a, q) })
 }
@@ -217,7 +217,7 @@ func (v *view) routedServices(address netip.Addr, here []bool) []routedService {
 	}
 	pool, _ := v.config.PoolOf(address)
 	var services []routedService
-	for _, h := range v.held[address].by {
+	for _, h := range v.byAddress[address].holders {
 		if !h.active() || !h.usable {
 			continue
 		}
@@ -294,14 +294,14 @@ func (v *view) selecting(h holder, pool string, here []bool) []int {
 
 // routes returns the routes to advertise to peer p for the addresses in local, sorted by prefix.
 func (v *view) routes(p config.Peer, local []advertisedAddress) []Route {
-	told := make([]bool, len(v.config.Advertisements))
+	forPeer := make([]bool, len(v.config.Advertisements))
 	for i, a := range v.config.Advertisements {
-		told[i] = isFor(a, p)
+		forPeer[i] = isFor(a, p)
 	}
 	builders := make(map[netip.Prefix]*routeBuilder, len(local))
 	for _, a := range local {
 		if slices.Contains(p.Families, config.FamilyOf(a.address)) {
-			v.addRoutes(builders, a, told)
+			v.addRoutes(builders, a, forPeer)
 		}
 	}
 	out := make([]Route, 0, len(builders))

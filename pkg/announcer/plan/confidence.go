@@ -150,14 +150,14 @@ func (s Snapshot) countMembers() memberCount {
 		}
 		member[m.Name] = true
 	}
-	goodByes := s.goodByes()
+	cleanStops := s.cleanStops()
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if member[n.Name] {
 			c.seen += boolToInt(s.selects(n))
 			continue
 		}
-		switch absence := s.absence(n, goodByes); {
+		switch absence := s.absence(n, cleanStops); {
 		case contains(unplugged, n.Name):
 			// That node is the one cut off, so it has no vote.
 		case absence == Unaccounted:
@@ -202,8 +202,8 @@ func (c memberCount) isMinority(members int) bool {
 }
 
 // boolToInt returns 1 for true and 0 for false.
-func boolToInt(holds bool) int {
-	if holds {
+func boolToInt(b bool) int {
+	if b {
 		return 1
 	}
 	return 0

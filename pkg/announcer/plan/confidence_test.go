@@ -12,14 +12,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// censusOf returns a snapshot with one Node for each space-separated word. The first is the local
+// membershipOf returns a snapshot with one Node for each space-separated word. The first is the local
 // node. Nodes are Ready by default, and each letter sets a property:
 //
 //	m  member               h  announcer down         r  announcer restarting
 //	d  draining member      -  never seen             x  departed while draining
 //	l  shut down cleanly    n  NotReady               u  tainted as unreachable
 //	w  Windows              o  not selected by the advertisement
-func censusOf(t *testing.T, words string) Snapshot {
+func membershipOf(t *testing.T, words string) Snapshot {
 	t.Helper()
 	c, err := config.Load([]byte(documentHead + defaultPools + "advertisements: [{name: lan, nodeSelector: '!other', layer2: {}}]"))
 	if err != nil {
@@ -52,8 +52,8 @@ func censusOf(t *testing.T, words string) Snapshot {
 
 func TestConfidence(t *testing.T) {
 	for _, c := range []struct {
-		what, nodes    string
-		hears, silence Confidence
+		what, nodes             string
+		connected, whenIsolated Confidence
 	}{
 		{"alone", "m", Sure, Sure},
 		{"all are there", "m m m", Sure, Isolated},
@@ -74,24 +74,24 @@ func TestConfidence(t *testing.T) {
 		{"half are held", "m m h h", Unsure, Isolated},
 		{"half restart", "m m r r", Sure, Isolated},
 	} {
-		s := censusOf(t, c.nodes)
-		if got := s.Confidence(); got != c.hears {
-			t.Errorf("%s: %s, want %s", c.what, got, c.hears)
+		s := membershipOf(t, c.nodes)
+		if got := s.Confidence(); got != c.connected {
+			t.Errorf("%s: %s, want %s", c.what, got, c.connected)
 		}
 		s.Isolated = true
-		if got := s.Confidence(); got != c.silence {
-			t.Errorf("%s, and nothing is heard: %s, want %s", c.what, got, c.silence)
+		if got := s.Confidence(); got != c.whenIsolated {
+			t.Errorf("%s, and nothing is heard: %s, want %s", c.what, got, c.whenIsolated)
 		}
 		an := Announcements([]Verdict{{Owner: "n1", Links: []Link{{}}}}, s)[0]
 		lastOne := c.nodes == "m l"
-		if an.Ask != (c.silence != Sure) || an.Isolated != (c.silence == Isolated || c.silence == CutOff || lastOne) {
+		if an.Ask != (c.whenIsolated != Sure) || an.Isolated != (c.whenIsolated == Isolated || c.whenIsolated == CutOff || lastOne) {
 			t.Errorf("%s, and nothing is heard: Ask is %t, Isolated is %t", c.what, an.Ask, an.Isolated)
 		}
 	}
 }
 
 func TestMissingAreTheExpectedWithoutAnAnnouncer(t *testing.T) {
-	s := censusOf(t, "m d - l n u w o mo")
+	s := membershipOf(t, "m d - l n u w o mo")
 	if got, want := s.Missing(), []string{"n3", "n5"}; !slices.Equal(got, want) {
 		t.Errorf("missing are %v, want %v", got, want)
 	}
@@ -105,14 +105,14 @@ func TestConfidenceNeverMakesTwoMajorities(t *testing.T) {
 			other, sides := []string{"", "o"}[r.IntN(2)], [][2]string{{"m", "-"}, {"x", "d"}, {"d", "x"}, {"-", "m"}}[r.IntN(4)]
 			left, right = left+" "+sides[0]+other, right+" "+sides[1]+other
 		}
-		if !censusOf(t, left).Minority() && !censusOf(t, right).Minority() {
+		if !membershipOf(t, left).Minority() && !membershipOf(t, right).Minority() {
 			t.Fatalf("both %q and %q are majorities", left, right)
 		}
 	}
 }
 
 // A node that may be partitioned must not make the controller replace a home that it cannot reach.
-func TestOnlyASureAnnouncerAsksForAnotherHome(t *testing.T) {
+func TestOnlyASureAnnouncerRequestsAnotherHome(t *testing.T) {
 	address := netip.MustParseAddr("192.0.2.10")
 	for _, c := range []struct {
 		nodes      string
@@ -126,7 +126,7 @@ func TestOnlyASureAnnouncerAsksForAnotherHome(t *testing.T) {
 		{"m - -", false, Minority, ""},
 		{"m - -", true, CutOff, ""},
 	} {
-		s := censusOf(t, c.nodes)
+		s := membershipOf(t, c.nodes)
 		s.Isolated, s.Links = c.isolated, []Link{{Name: "eth0", Up: true, Default: true}}
 		s.Services = []Service{{
 			Name: "web", Addresses: []netip.Addr{address}, Allocated: true,
@@ -139,14 +139,14 @@ func TestOnlyASureAnnouncerAsksForAnotherHome(t *testing.T) {
 }
 
 // A preferred node may win an address just as it is cut off, while the home keeps serving it.
-func TestAnnouncerThatIsBeingCutOffAsksForNoPreferredHome(t *testing.T) {
+func TestAnnouncerThatIsBeingCutOffRequestsNoPreferredHome(t *testing.T) {
 	address := netip.MustParseAddr("192.0.2.10")
 	c, err := config.Load([]byte(documentHead + defaultPools + "advertisements: [{name: lan, layer2: {prefer: edge}}]"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for inDoubt, want := range map[bool]Reason{false: NotOwner, true: ""} {
-		s := censusOf(t, "m m m")
+		s := membershipOf(t, "m m m")
 		s.Config, s.InDoubt, s.Links = c, inDoubt, []Link{{Name: "eth0", Up: true, Default: true}}
 		s.Nodes[0].Labels["edge"] = "1"
 		s.Services = []Service{{
@@ -173,7 +173,7 @@ func TestConfidenceBesideAnUnpluggedNode(t *testing.T) {
 		{"this node's link is down too", "m -", Link{}, Minority},
 		{"this node's link has only just returned", "m -", Link{Recovering: true}, Minority},
 	} {
-		s := censusOf(t, c.nodes)
+		s := membershipOf(t, c.nodes)
 		c.own.NodeIP = true
 		s.Links, s.Isolated = []Link{c.own, {Up: true, Findings: Findings{Unplugged: map[string]string{"n2": "02:00:00:00:00:02"}}}}, true
 		if got := s.Confidence(); got != c.want {

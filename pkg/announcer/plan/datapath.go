@@ -81,7 +81,7 @@ func Serving(s Snapshot, verdicts []Verdict) [][]string {
 func (v *view) routingNodes(d *Verdict) []string {
 	pool, _ := v.config.PoolOf(d.Address)
 	var out []string
-	for _, h := range v.held[d.Address].by {
+	for _, h := range v.byAddress[d.Address].holders {
 		if d.Routed[h.key] == 0 {
 			continue
 		}

@@ -49,13 +49,13 @@ func (v *view) unrankedVerdicts() []Verdict {
 // fillCandidates initializes d for address and finds the candidate nodes. If the address needs no
 // election, it sets d.Reason instead, and the later steps skip d.
 func (v *view) fillCandidates(d *Verdict, address netip.Addr) {
-	held := v.held[address]
+	entry := v.byAddress[address]
 	d.Address = address
-	d.Services = held.services
-	d.unannounced = len(held.by) == 1 && slices.Contains(held.by[0].Unannounced, address)
-	d.Holders = make([]Holder, len(held.by))
+	d.Services = entry.services
+	d.unannounced = len(entry.holders) == 1 && slices.Contains(entry.holders[0].Unannounced, address)
+	d.Holders = make([]Holder, len(entry.holders))
 	demands := v.demands(address, d.Holders, nil)
-	v.fillAdvertisers(d, address, held.by)
+	v.fillAdvertisers(d, address, entry.holders)
 	for _, node := range v.nextHopOf[address] {
 		d.NextHopOf = append(d.NextHopOf, v.names[node])
 	}
@@ -72,8 +72,8 @@ func (v *view) fillCandidates(d *Verdict, address netip.Addr) {
 		demands = v.demands(address, d.Holders, v.nextHopOf[address])
 		o = v.selectCandidates(address, demands)
 	}
-	if v.keeping[held.home] {
-		o = o.withKeepingHome(held.home)
+	if v.keeping[entry.home] {
+		o = o.withKeepingHome(entry.home)
 	}
 
 	d.selection = o
@@ -85,7 +85,7 @@ func (v *view) fillCandidates(d *Verdict, address netip.Addr) {
 	d.Layer2 = o.own.layer2
 	d.Weights = o.weights
 	if v.spreads() {
-		d.Home = held.home
+		d.Home = entry.home
 	}
 	for i, demand := range demands {
 		if !o.deciding.has(i) {

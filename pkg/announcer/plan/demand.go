@@ -32,7 +32,7 @@ func (v *view) demands(address netip.Addr, reasons []Holder, routing []int) []de
 	out := v.demandBuffer[:0]
 	pool, _ := v.config.PoolOf(address)
 	ban := v.forbiddenReason(address)
-	for i, h := range v.held[address].by {
+	for i, h := range v.byAddress[address].holders {
 		matching := v.matching(h.selected, pool.Name)
 		reason := ban
 		if reason == "" {

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-func TestDiffSaysWhyAnAddressMoved(t *testing.T) {
+func TestDiffReportsWhyAnAddressMoved(t *testing.T) {
 	address := netip.MustParseAddr("192.0.2.10")
 	verdict := func(edit func(*Verdict)) []Verdict {
 		v := Verdict{Address: address, Owner: "n2", Reason: NotOwner, Candidates: []string{"n2", "n1"}, Eligible: 2}

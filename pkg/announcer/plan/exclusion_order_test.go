@@ -21,14 +21,14 @@ type flaw struct {
 type flawed struct {
 	Node
 	Member
-	absent, mute bool // no Node object, no announcer
-	ready        bool // the node has a ready endpoint
+	absent, noAnnouncer bool // no Node object, no announcer
+	ready               bool // the node has a ready endpoint
 }
 
 // flaws is sorted by precedence. An earlier flaw excludes the node regardless of later flaws, and
 // the last flaws only lower its rank.
 var flaws = []flaw{
-	{NoAnnouncer, func(n *flawed) { n.mute = true }},
+	{NoAnnouncer, func(n *flawed) { n.noAnnouncer = true }},
 	{Passive, func(n *flawed) { n.Passive = true }},
 	{NodeMissing, func(n *flawed) { n.absent = true }},
 	{ExcludeLabel, func(n *flawed) { n.Labels[config.LabelExclude] = "" }},
@@ -108,7 +108,7 @@ advertisements: [{name: lan, nodeSelector: rack=a, layer2: {}}, {name: tor, node
 		if !n.absent {
 			s.Nodes = append(s.Nodes, n.Node)
 		}
-		if !n.mute {
+		if !n.noAnnouncer {
 			s.Members = append(s.Members, n.Member)
 		}
 	}

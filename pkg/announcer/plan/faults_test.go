@@ -19,10 +19,10 @@ func cluster(t *testing.T, document, text string) Snapshot {
 	}})
 }
 
-// wantDeeds checks that the layer 2 actions of all nodes in s match the lines in want.
-func wantDeeds(t *testing.T, s Snapshot, want ...string) {
+// wantAnnouncements checks that the layer 2 actions of all nodes in s match the lines in want.
+func wantAnnouncements(t *testing.T, s Snapshot, want ...string) {
 	t.Helper()
-	got := strings.Split(strings.TrimSuffix(deeds(s), "\n"), "\n")
+	got := strings.Split(strings.TrimSuffix(describeAnnouncements(s), "\n"), "\n")
 	if !slices.Equal(got, want) {
 		t.Errorf("the announcers do\n  %s\nwant\n  %s", strings.Join(got, "\n  "), strings.Join(want, "\n  "))
 	}
@@ -37,7 +37,7 @@ services:
   shop/router: {addresses: [192.0.2.254], unallocated: true, ready: [n1]}
   shop/thief: {addresses: [192.0.2.1, 192.0.2.2, 0.0.0.0, 127.0.0.1, 224.0.0.1, "fe80::1", "::1"], ready: [n1]}
 `)
-	wantDeeds(t, s, "")
+	wantAnnouncements(t, s, "")
 }
 
 func TestSharedAddressIsOnlyWhereAllServicesHaveEndpoints(t *testing.T) {
@@ -49,7 +49,7 @@ services:
 `)
 	// n1 and n2 each serve one of the Services. That lets them respond until n3 takes over, but
 	// does not make them candidates.
-	wantDeeds(t, s,
+	wantAnnouncements(t, s,
 		"n1 would hand over 192.0.2.40 on eth0", "n2 would hand over 192.0.2.40 on eth0", "n3 announces 192.0.2.40 on eth0")
 }
 
@@ -61,9 +61,9 @@ services:
   shop/https: {addresses: [192.0.2.10], local: true, ready: [NODES]}
 `
 	before := cluster(t, ``, strings.ReplaceAll(text, "NODES", "n1, n2"))
-	wantDeeds(t, before, "n1 would hand over 192.0.2.10 on eth0", "n2 announces 192.0.2.10 on eth0")
+	wantAnnouncements(t, before, "n1 would hand over 192.0.2.10 on eth0", "n2 announces 192.0.2.10 on eth0")
 	after := cluster(t, ``, strings.ReplaceAll(text, "NODES", "n1"))
-	wantDeeds(t, after, "n1 announces 192.0.2.10 on eth0")
+	wantAnnouncements(t, after, "n1 announces 192.0.2.10 on eth0")
 }
 
 func TestNothingDependsOnNodePorts(t *testing.T) {
@@ -79,7 +79,7 @@ nodes: {n1: {}}
 services:
   shop/web: {addresses: [192.0.2.40], ready: [n1], local: `+local+`}
 `)
-		wantDeeds(t, s, "n1 announces 192.0.2.40 on eth0")
+		wantAnnouncements(t, s, "n1 announces 192.0.2.40 on eth0")
 	}
 }
 
@@ -91,7 +91,7 @@ services:
 `)
 	before := Decide(s)
 	s.Services = nil // the Service became ExternalName, so the source omits it
-	wantDeeds(t, s, "")
+	wantAnnouncements(t, s, "")
 	want := []Change{{Address: netip.MustParseAddr("192.0.2.10"), From: "n2", Cause: Released}}
 	if got := Diff(before, Decide(s)); !reflect.DeepEqual(got, want) {
 		t.Errorf("changes %+v, want %+v", got, want)
@@ -124,15 +124,15 @@ services:
 	}
 }
 
-func TestExcludeLabelLeavesANodeOutAndSaysSo(t *testing.T) {
+func TestExcludeLabelExcludesANodeWithItsReason(t *testing.T) {
 	for value, owner := range map[string]string{"": "", "true": "", "anything": "", "false": "n1", "F": "n1"} {
 		v := Decide(cluster(t, ``, `
 nodes: {n1: {labels: {node.kubernetes.io/exclude-from-external-load-balancers: "`+value+`"}}}
 services:
   shop/web: {addresses: [192.0.2.40], ready: [n1]}
 `))[0]
-		said := slices.Contains(v.Excluded, Exclusion{"n1", ExcludeLabel})
-		if v.Owner != owner || said != (owner == "") {
+		reported := slices.Contains(v.Excluded, Exclusion{"n1", ExcludeLabel})
+		if v.Owner != owner || reported != (owner == "") {
 			t.Errorf("value %q: owner %q, left out %v", value, v.Owner, v.Excluded)
 		}
 	}
@@ -144,7 +144,7 @@ nodes: {n1: {}, n2: {announcer: none}, n3: {announcer: none}}
 services:
   shop/web: {addresses: [192.0.2.40], ready: [n2, n3]}
 `)
-	wantDeeds(t, s, "n1 announces 192.0.2.40 on eth0")
+	wantAnnouncements(t, s, "n1 announces 192.0.2.40 on eth0")
 }
 
 func TestLoserOfAnEndpointIsSilentAtOnceHoweverOftenItFlips(t *testing.T) {
@@ -156,7 +156,7 @@ services:
 	for i := range 200 {
 		node := []string{"n1", "n2"}[i%2]
 		s := cluster(t, ``, strings.ReplaceAll(text, "NODE", node))
-		wantDeeds(t, s, node+" announces 192.0.2.40 on eth0")
+		wantAnnouncements(t, s, node+" announces 192.0.2.40 on eth0")
 	}
 }
 
@@ -166,7 +166,7 @@ nodes: {n1: {}, n2: {links: {eth0: {prefixes: [192.0.2.0/24], down: true}}}}
 services:
   shop/web: {addresses: [192.0.2.40], ready: [n1]}
 `)
-	wantDeeds(t, s, "n1 announces 192.0.2.40 on eth0")
+	wantAnnouncements(t, s, "n1 announces 192.0.2.40 on eth0")
 }
 
 func TestFollowerThatGoesAndComesMovesNothing(t *testing.T) {
@@ -198,9 +198,9 @@ advertisements:
 - {name: a, nodeSelector: lan=a, layer2: {}}
 `
 	s := cluster(t, document, strings.ReplaceAll(text, "STATE", `""`))
-	wantDeeds(t, s, "n1 announces 192.0.2.40 on eth0", "n3 would hand over 192.0.2.40 on eth0")
+	wantAnnouncements(t, s, "n1 announces 192.0.2.40 on eth0", "n3 would hand over 192.0.2.40 on eth0")
 	s = cluster(t, document, strings.ReplaceAll(text, "STATE", "none"))
-	wantDeeds(t, s, "")
+	wantAnnouncements(t, s, "")
 	if got := Decide(s)[0].Reason; got != NoEligibleNode {
 		t.Errorf("reason %s", got)
 	}
@@ -213,7 +213,7 @@ services:
   shop/web: {addresses: [192.0.2.41], ready: [n1]}
   shop/api: {addresses: [198.51.100.41], ready: [n1]}
 `)
-	wantDeeds(t, s, "")
+	wantAnnouncements(t, s, "")
 }
 
 func TestSharedLocalAddressHasOneOwner(t *testing.T) {
@@ -223,7 +223,7 @@ services:
   shop/http: {addresses: [192.0.2.11], local: true, ready: [n1, n2, n3]}
   shop/https: {addresses: [192.0.2.11], local: true, ready: [n1, n2, n3]}
 `)
-	wantDeeds(t, s,
+	wantAnnouncements(t, s,
 		"n1 announces 192.0.2.11 on eth0", "n2 would hand over 192.0.2.11 on eth0", "n3 would hand over 192.0.2.11 on eth0")
 }
 
@@ -240,11 +240,11 @@ nodes:
 services:
   shop/web: {addresses: [192.0.2.10], ready: [n1]}
 `
-	wantDeeds(t, cluster(t, `
+	wantAnnouncements(t, cluster(t, `
 advertisements:
 - {name: a, layer2: {interfaces: ["enp*"]}}
 `, text), "n3 announces 192.0.2.10 on enp1s0")
-	wantDeeds(t, cluster(t, ``, text),
+	wantAnnouncements(t, cluster(t, ``, text),
 		"n1 would hand over 192.0.2.10 on eth0", "n2 announces 192.0.2.10 on eno1", "n3 would hand over 192.0.2.10 on enp1s0")
 }
 
@@ -255,7 +255,7 @@ services:
   shop/a: {addresses: [192.0.2.40], ready: [n1]}
   shop/b: {addresses: [198.51.100.40], ready: [n1]}
 `)
-	wantDeeds(t, s, "n1 announces 192.0.2.40 on eth1", "n1 announces 198.51.100.40 on eth0")
+	wantAnnouncements(t, s, "n1 announces 192.0.2.40 on eth1", "n1 announces 198.51.100.40 on eth0")
 }
 
 // As documented, a returning node finishes its hold-down before it takes its addresses back, so

@@ -139,7 +139,7 @@ func (v *view) ingresses(verdicts []Verdict, toPeers []Link) iter.Seq[ingress] {
 		for i := range verdicts {
 			d := &verdicts[i]
 			pool, _ := v.config.PoolOf(d.Address)
-			for j, h := range v.held[d.Address].by {
+			for j, h := range v.byAddress[d.Address].holders {
 				reason := d.Holders[j].Reason
 				byLayer2 := reason == Honoured && d.CouldOwn(v.selfName)
 				if byLayer2 && !yield(ingress{h, d.Address, d.selection.own.links, d.Candidates}) {
@@ -171,7 +171,7 @@ func (v *view) linksToPeers(links []Link) (out []Link) {
 		}
 		i := slices.IndexFunc(links, func(l Link) bool {
 			named := l.Name == p.Interface || l.Name == p.Address.Zone()
-			return named || l.holds(p.Address)
+			return named || l.inSubnet(p.Address)
 		})
 		if i < 0 {
 			return links

@@ -28,7 +28,7 @@ func TestKeepingMovesNoAddress(t *testing.T) {
 
 // A second announcer may run its election before the first has noticed it.
 func TestAnnouncerInAMinorityKeepsItsHomesOnlyAsTheFirst(t *testing.T) {
-	s := censusOf(t, "m - - -")
+	s := membershipOf(t, "m - - -")
 	s.Members[0].Settling = true
 	verdicts := []Verdict{{Owner: s.Node, Home: s.Node}}
 	if MayKeep(s, verdicts) {

@@ -88,15 +88,15 @@ func trueFirst(a, b bool) int {
 // clients are in that LAN.
 func defaultLink(best []Link, address netip.Addr) int {
 	real := func(l Link) bool { return !IsVirtual(l.Name) }
-	i := slices.IndexFunc(best, func(l Link) bool { return l.holds(address) && real(l) })
+	i := slices.IndexFunc(best, func(l Link) bool { return l.inSubnet(address) && real(l) })
 	if i >= 0 {
 		return i
 	}
 	return slices.IndexFunc(best, func(l Link) bool { return l.Default && real(l) })
 }
 
-// holds reports whether one of the interface's subnets contains address.
-func (l Link) holds(address netip.Addr) bool { return l.subnetBits(address) >= 0 }
+// inSubnet reports whether one of the interface's subnets contains address.
+func (l Link) inSubnet(address netip.Addr) bool { return l.subnetBits(address) >= 0 }
 
 // subnetBits returns the prefix length of the interface's narrowest subnet that contains address,
 // or -1 if there is none.

@@ -86,7 +86,7 @@ func (v *Verdict) DroppingLink() (Link, bool) {
 	links := v.OwnersLinks()
 	i := slices.IndexFunc(links, func(l Link) bool { return l.DropsIPv4 })
 	drops := i >= 0 && v.Address.Is4()
-	if !drops || slices.ContainsFunc(links, func(l Link) bool { return l.holds(v.Address) }) {
+	if !drops || slices.ContainsFunc(links, func(l Link) bool { return l.inSubnet(v.Address) }) {
 		return Link{}, false
 	}
 	return links[i], true

@@ -6,7 +6,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestMayUseALinkThatIsRealOrMeant(t *testing.T) {
+func TestMayUseAcceptsPhysicalOrNamedInterfaces(t *testing.T) {
 	by := func(interfaces ...string) config.Advertisement {
 		return config.Advertisement{Layer2: &config.Layer2{Interfaces: interfaces}}
 	}

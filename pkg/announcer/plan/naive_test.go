@@ -42,12 +42,12 @@ func naiveDecide(s Snapshot) []Verdict {
 
 func naiveVerdict(s Snapshot, a netip.Addr) Verdict {
 	v := Verdict{Address: a}
-	var heard []Service
+	var honoured []Service
 	for _, svc := range naiveHolders(s, a) {
 		key := svc.Namespace + "/" + svc.Name
-		reason := naiveObjection(s, a, svc)
+		reason := naiveSkipReason(s, a, svc)
 		if reason == Honoured {
-			heard = append(heard, svc)
+			honoured = append(honoured, svc)
 		}
 		v.Services = append(v.Services, key)
 		v.Holders = append(v.Holders, Holder{key, reason})
@@ -58,23 +58,23 @@ func naiveVerdict(s Snapshot, a netip.Addr) Verdict {
 			v.NextHopOf = append(v.NextHopOf, m.Name)
 		}
 	}
-	if len(heard) == 0 {
+	if len(honoured) == 0 {
 		v.Reason = mainReason(v.Holders)
 		return v
 	}
-	all := heard
+	all := honoured
 	unpolled := v
-	heard = naivePoll(withoutRoutes(s), a, all, &v)
+	honoured = naiveCandidates(withoutRoutes(s), a, all, &v)
 	healthyWithoutRoute := func(name string) bool {
 		return !slices.Contains(v.NextHopOf, name) && slices.Contains([]Reason{"", Settling, Stale}, v.Behind[name])
 	}
 	if slices.ContainsFunc(v.Candidates, healthyWithoutRoute) {
 		v = unpolled
-		heard = naivePoll(s, a, all, &v)
+		honoured = naiveCandidates(s, a, all, &v)
 	}
 	for _, svc := range all {
 		i := slices.IndexFunc(v.Holders, func(h Holder) bool { return h.Service == svc.Namespace+"/"+svc.Name })
-		if !slices.ContainsFunc(heard, func(other Service) bool { return other.Name == svc.Name }) {
+		if !slices.ContainsFunc(honoured, func(other Service) bool { return other.Name == svc.Name }) {
 			v.Holders[i].Reason = Overruled
 		}
 	}
@@ -82,7 +82,7 @@ func naiveVerdict(s Snapshot, a netip.Addr) Verdict {
 	for _, e := range v.Excluded {
 		v.LeftOut[e.Reason]++
 	}
-	naiveOrder(s, &v, heard)
+	naiveOrder(s, &v, honoured)
 	return v
 }
 
@@ -145,7 +145,7 @@ func naiveHolders(s Snapshot, a netip.Addr) []Service {
 	return out
 }
 
-func naiveObjection(s Snapshot, a netip.Addr, svc Service) Reason {
+func naiveSkipReason(s Snapshot, a netip.Addr, svc Service) Reason {
 	for _, n := range s.Nodes {
 		if slices.Contains(n.Addresses, a) {
 			return NodeAddress
@@ -179,9 +179,9 @@ func naiveMatching(s Snapshot, a netip.Addr, svc Service) []config.Advertisement
 	return out
 }
 
-// naivePoll fills in v's candidates, best first, and excluded nodes for address a. It returns the
+// naiveCandidates fills in v's candidates, best first, and excluded nodes for address a. It returns the
 // subset of the given Services that determined the candidates.
-func naivePoll(s Snapshot, a netip.Addr, heard []Service, v *Verdict) []Service {
+func naiveCandidates(s Snapshot, a netip.Addr, honoured []Service, v *Verdict) []Service {
 	order := []Reason{"", Settling, Stale, Draining, NodeNotReady, NetworkUnavailable, DataPathDown, LinkDown}
 	inSubnet := false
 	try := func(services []Service, lastResort bool) Reason {
@@ -215,7 +215,7 @@ func naivePoll(s Snapshot, a netip.Addr, heard []Service, v *Verdict) []Service 
 		return best
 	}
 	tiers := []Reason{Stale, Draining, DataPathDown, LinkDown, "nobody else"}
-	for _, groups := range naiveGroups(s, a, heard) {
+	for _, groups := range naiveGroups(s, a, honoured) {
 		for i, lastTier := range append(tiers, tiers...) {
 			if inSubnet = i < len(tiers); inSubnet && naiveRules(s) < 3 {
 				continue
@@ -231,15 +231,15 @@ func naivePoll(s Snapshot, a netip.Addr, heard []Service, v *Verdict) []Service 
 			}
 		}
 	}
-	try(heard, false)
-	return heard
+	try(honoured, false)
+	return honoured
 }
 
 // naiveGroups returns the subsets of the Services on address a for which to seek a node, in two
 // rounds. Services that an edit has made incompatible are tried alone only in the second round.
-func naiveGroups(s Snapshot, a netip.Addr, heard []Service) [2][][]Service {
+func naiveGroups(s Snapshot, a netip.Addr, honoured []Service) [2][][]Service {
 	var atHome, ordered []Service
-	for _, svc := range heard {
+	for _, svc := range honoured {
 		if naiveRules(s) >= 6 && s.Config.Placement == config.PlaceSpread && naiveSuits(s, a, naiveHome(s, a), nil, svc) {
 			atHome = append(atHome, svc)
 		} else {
@@ -256,9 +256,9 @@ func naiveGroups(s Snapshot, a netip.Addr, heard []Service) [2][][]Service {
 		}
 	}
 	if len(matching) == 0 {
-		return [2][][]Service{append([][]Service{heard}, parting...)}
+		return [2][][]Service{append([][]Service{honoured}, parting...)}
 	}
-	return [2][][]Service{append([][]Service{heard, matching}, alone...), parting}
+	return [2][][]Service{append([][]Service{honoured, matching}, alone...), parting}
 }
 
 // naiveSuits reports whether the named Node is selected for svc and has the endpoint that svc
@@ -321,14 +321,14 @@ func naiveMember(s Snapshot, name string) Member {
 // naiveLinksDown reports whether member m has interfaces for address a of svc, but they are down.
 func naiveLinksDown(s Snapshot, a netip.Addr, m Member, svc Service) bool {
 	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == m.Name })
-	var wishes []config.Layer2
+	var settings []config.Layer2
 	for _, ad := range naiveMatching(s, a, svc) {
 		if ad.NodeSelector.Matches(s.Nodes[i].Labels) {
-			wishes = append(wishes, *ad.Layer2)
+			settings = append(settings, *ad.Layer2)
 		}
 	}
-	links := chooseLinks(m.Links, a, wishes, naiveRules(s))
-	return len(links) > 0 && (!links[0].Up || naiveRules(s) >= 4 && narrowerIsDown(m.Links, links[0], a, wishes))
+	links := chooseLinks(m.Links, a, settings, naiveRules(s))
+	return len(links) > 0 && (!links[0].Up || naiveRules(s) >= 4 && narrowerIsDown(m.Links, links[0], a, settings))
 }
 
 func naiveNodes(s Snapshot) []string {
@@ -371,7 +371,7 @@ func naiveFault(s Snapshot, a netip.Addr, name string, services []Service, lastR
 	for _, svc := range services {
 		faults = append(faults, naiveServiceFault(s, a, s.Nodes[object], links, svc, naiveRules(s)))
 	}
-	if inSubnet && !slices.ContainsFunc(services, func(svc Service) bool { return !naiveAstray(s, a, name, svc) }) {
+	if inSubnet && !slices.ContainsFunc(services, func(svc Service) bool { return !naiveOffSubnet(s, a, name, svc) }) {
 		faults = append(faults, NotInSubnet)
 	}
 	if naiveRoutesVia(s, a, name) {
@@ -395,9 +395,9 @@ func naiveFault(s Snapshot, a netip.Addr, name string, services []Service, lastR
 	return ""
 }
 
-// naiveAstray reports whether the named node would announce address a of svc on an interface
+// naiveOffSubnet reports whether the named node would announce address a of svc on an interface
 // outside the address's subnet.
-func naiveAstray(s Snapshot, a netip.Addr, name string, svc Service) bool {
+func naiveOffSubnet(s Snapshot, a netip.Addr, name string, svc Service) bool {
 	for _, n := range s.Nodes {
 		for _, ad := range naiveMatching(s, a, svc) {
 			if n.Name == name && ad.NodeSelector.Matches(n.Labels) && len(ad.Layer2.Interfaces) > 0 {
@@ -409,7 +409,7 @@ func naiveAstray(s Snapshot, a netip.Addr, name string, svc Service) bool {
 		return false
 	}
 	for _, l := range naiveMember(s, name).Links {
-		if l.holds(a) && !IsVirtual(l.Name) {
+		if l.inSubnet(a) && !IsVirtual(l.Name) {
 			return false
 		}
 	}
@@ -432,10 +432,10 @@ func naiveRemoval(s Snapshot, name string) Reason {
 }
 
 func naiveServiceFault(s Snapshot, a netip.Addr, n Node, links []Link, svc Service, rules int) Reason {
-	var wishes []config.Layer2
+	var settings []config.Layer2
 	for _, ad := range naiveMatching(s, a, svc) {
 		if ad.NodeSelector.Matches(n.Labels) {
-			wishes = append(wishes, *ad.Layer2)
+			settings = append(settings, *ad.Layer2)
 		}
 	}
 	local := svc.Endpoints.Ready
@@ -443,9 +443,9 @@ func naiveServiceFault(s Snapshot, a netip.Addr, n Node, links []Link, svc Servi
 		local = svc.Endpoints.Terminating
 	}
 	switch {
-	case len(wishes) == 0:
+	case len(settings) == 0:
 		return NotSelected
-	case links != nil && len(chooseLinks(links, a, wishes, rules)) == 0:
+	case links != nil && len(chooseLinks(links, a, settings, rules)) == 0:
 		return NoInterface
 	case svc.Local && !slices.Contains(local, n.Name):
 		return NoLocalEndpoint
@@ -479,8 +479,8 @@ func difference(want, got any) string {
 	return gocmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{}, netip.Prefix{}), cmpopts.IgnoreUnexported(Verdict{}))
 }
 
-// documents lists the configurations for random snapshots. No pool contains 198.51.100.0/24.
-var documents = []string{
+// configTexts lists the configurations for random snapshots. No pool contains 198.51.100.0/24.
+var configTexts = []string{
 	``,
 	`excludeLabel: ignore
 `,
@@ -511,7 +511,7 @@ const randomPools = `pools:
 
 var loadDocuments = sync.OnceValues(func() ([]config.Config, error) {
 	var out []config.Config
-	for _, d := range documents {
+	for _, d := range configTexts {
 		c, err := config.Load([]byte(documentHead + randomPools + d))
 		if err != nil {
 			return nil, err

@@ -85,7 +85,7 @@ func (f pendingFavourites) update(address netip.Addr) {
 // followNodes returns, for each verdict that needs an election, the cache of best nodes and the
 // node list change that must still be applied to it. It creates missing caches, and discards the
 // caches of all other addresses.
-func (p *Planner) followNodes(v *view, cases []Verdict) []pendingFavourites {
+func (p *Planner) followNodes(v *view, verdicts []Verdict) []pendingFavourites {
 	var changed *election.Renumbering
 	if !slices.Equal(p.nodes, v.names) {
 		r := election.Renumber(p.nodes, v.names)
@@ -93,10 +93,10 @@ func (p *Planner) followNodes(v *view, cases []Verdict) []pendingFavourites {
 	}
 	fresh := election.Renumber(nil, v.names)
 	known := p.cachedFavourites(v.addresses)
-	out := make([]pendingFavourites, len(cases))
-	for i := range cases {
+	out := make([]pendingFavourites, len(verdicts))
+	for i := range verdicts {
 		switch {
-		case cases[i].Reason != "":
+		case verdicts[i].Reason != "":
 			known[i] = nil
 		case known[i] == nil:
 			known[i] = &election.Favourites{}

@@ -49,7 +49,7 @@ func aggregated(t *testing.T, length int) config.Config {
 }
 
 // An aggregate is advertised as long as any address in it is in use.
-func TestAggregateIsToldWhileAnyMemberIs(t *testing.T) {
+func TestAggregateIsAdvertisedWhileAnyAddressInItIs(t *testing.T) {
 	s := routedCluster(t, 6, 3, false)
 	s.Config = aggregated(t, 30)
 	all := s.Services
@@ -84,8 +84,8 @@ func TestAggregateIsToldWhileAnyMemberIs(t *testing.T) {
 	}
 }
 
-func TestPlannerTellsRoutersWhatPeeringsDoes(t *testing.T) {
-	told := 0
+func TestPlannerPeeringsMatchUncachedPeerings(t *testing.T) {
+	advertised := 0
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 11))
 		all := routedCluster(t, 40, 5+r.IntN(20), seed%2 == 0)
@@ -102,15 +102,15 @@ func TestPlannerTellsRoutersWhatPeeringsDoes(t *testing.T) {
 				t.Fatalf("seed %d, step %d: got %+v, want %+v", seed, step, got, want)
 			}
 			for _, peering := range want {
-				told += len(peering.Routes)
+				advertised += len(peering.Routes)
 				if peering.ASN != 64500 {
 					t.Errorf("%s: the document's AS number is %d", peering.Peer.Name, peering.ASN)
 				}
 			}
-			s = happen(t, r, s, all, seed)
+			s = randomChange(t, r, s, all, seed)
 		}
 	}
-	if told == 0 {
+	if advertised == 0 {
 		t.Error("no route was compared")
 	}
 }
@@ -123,7 +123,7 @@ func unfit(members []Member) {
 }
 
 // Advertisers, computed on one node, must match the routes that each node computes for itself.
-func TestAdvertisersAreThoseWhoTellRouters(t *testing.T) {
+func TestAdvertisersMatchEachNodesPeerings(t *testing.T) {
 	compared := 0
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 12))
@@ -165,7 +165,7 @@ func TestAdvertisersAreThoseWhoTellRouters(t *testing.T) {
 
 // The number of advertising nodes must be right for each Service, even if it shares its address and
 // a node can serve only some of the Services.
-func TestServicesSayHowManyNodesTellRouters(t *testing.T) {
+func TestRoutedCountsAdvertisingNodesPerService(t *testing.T) {
 	fewer := 0
 	for seed := range uint64(20) {
 		s := routedCluster(t, 20, 5+int(seed)%10, false)
@@ -206,8 +206,8 @@ func BenchmarkPlanner2000ServicesWith4Routers(b *testing.B) {
 	one := s
 	one.Services = s.Services[1:]
 	for _, bench := range []struct {
-		name   string
-		worlds []Snapshot
+		name      string
+		snapshots []Snapshot
 	}{
 		{"Unchanged", []Snapshot{s}},
 		{"OneService", []Snapshot{one, s}},
@@ -217,7 +217,7 @@ func BenchmarkPlanner2000ServicesWith4Routers(b *testing.B) {
 			var p Planner
 			p.Decide(s)
 			for i := 0; b.Loop(); i++ {
-				p.Decide(bench.worlds[i%len(bench.worlds)])
+				p.Decide(bench.snapshots[i%len(bench.snapshots)])
 				if got := len(p.Peerings()); got != 4 {
 					b.Fatalf("%d peerings", got)
 				}

@@ -28,14 +28,14 @@ func TestPlannerDecidesLikeDecide(t *testing.T) {
 					t.Fatalf("seed %d, step %d:\n%s", seed, step, difference(want, got))
 				}
 			}
-			s = happen(t, r, s, all, seed)
+			s = randomChange(t, r, s, all, seed)
 		}
 	}
 }
 
-// happen returns s with one random change, such as a lost member. all is the initial snapshot, from
+// randomChange returns s with one random change, such as a lost member. all is the initial snapshot, from
 // which removed items are restored. No slice is modified in place.
-func happen(t *testing.T, r *rand.Rand, s, all Snapshot, seed uint64) Snapshot {
+func randomChange(t *testing.T, r *rand.Rand, s, all Snapshot, seed uint64) Snapshot {
 	switch r.IntN(8) {
 	case 0, 1:
 		if len(s.Members) > 0 {
@@ -114,8 +114,8 @@ func BenchmarkPlanner10000AddressesOn1000Nodes(b *testing.B) {
 	fewer := lost
 	fewer.Nodes = slices.DeleteFunc(slices.Clone(lost.Nodes), func(n Node) bool { return n.Name == nodeName(500) })
 	for _, bench := range []struct {
-		name   string
-		worlds []Snapshot
+		name      string
+		snapshots []Snapshot
 	}{
 		{"Unchanged", []Snapshot{s}},
 		{"LossAndJoin", []Snapshot{lost, s}},
@@ -125,7 +125,7 @@ func BenchmarkPlanner10000AddressesOn1000Nodes(b *testing.B) {
 			var p Planner
 			p.Decide(s)
 			for i := 0; b.Loop(); i++ {
-				p.Decide(bench.worlds[i%len(bench.worlds)])
+				p.Decide(bench.snapshots[i%len(bench.snapshots)])
 			}
 		})
 	}

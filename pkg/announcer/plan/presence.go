@@ -25,11 +25,11 @@ func (s Snapshot) Presence(node string) Presence {
 		}
 		return Present
 	}
-	goodByes := s.goodByes()
+	cleanStops := s.cleanStops()
 	if i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == node }); i >= 0 {
-		return s.absence(&s.Nodes[i], goodByes)
+		return s.absence(&s.Nodes[i], cleanStops)
 	}
-	if goodByes[node] {
+	if cleanStops[node] {
 		return SaidGoodBye
 	}
 	return NotExpected
@@ -40,10 +40,10 @@ func (s Snapshot) Presence(node string) Presence {
 func (s Snapshot) Missing() []string { return s.countMembers().missing }
 
 // absence classifies a Node that is not a gossip member as cleanly stopped, unexpectedly missing or
-// not expected. goodByes is the set of nodes whose announcer shut down cleanly.
-func (s Snapshot) absence(n *Node, goodByes map[string]bool) Presence {
+// not expected. cleanStops is the set of nodes whose announcer shut down cleanly.
+func (s Snapshot) absence(n *Node, cleanStops map[string]bool) Presence {
 	switch {
-	case goodByes[n.Name]:
+	case cleanStops[n.Name]:
 		return SaidGoodBye
 	case s.expects(n):
 		return Unaccounted
@@ -51,8 +51,8 @@ func (s Snapshot) absence(n *Node, goodByes map[string]bool) Presence {
 	return NotExpected
 }
 
-// goodByes returns the set of former members whose announcer reported a clean shutdown or restart.
-func (s Snapshot) goodByes() map[string]bool {
+// cleanStops returns the set of former members whose announcer reported a clean shutdown or restart.
+func (s Snapshot) cleanStops() map[string]bool {
 	left := map[string]bool{}
 	for _, name := range s.Left {
 		left[name] = true

@@ -25,9 +25,9 @@ func asSeenBy(s Snapshot, node string) Snapshot {
 	return s
 }
 
-// told returns s with each member's unknown interfaces replaced by an empty list. All nodes then
+// withKnownLinks returns s with each member's unknown interfaces replaced by an empty list. All nodes then
 // have the same view, because a node's own interfaces are never unknown to it.
-func told(s Snapshot) Snapshot {
+func withKnownLinks(s Snapshot) Snapshot {
 	s.Members = slices.Clone(s.Members)
 	for i := range s.Members {
 		if s.Members[i].Links == nil {
@@ -39,7 +39,7 @@ func told(s Snapshot) Snapshot {
 
 func TestNodesWithOneViewAgreeOnOneOwner(t *testing.T) {
 	for seed := range uint64(seeds) {
-		s := told(randomSnapshot(t, seed))
+		s := withKnownLinks(randomSnapshot(t, seed))
 		want := common(Decide(s))
 		announcing := map[netip.Addr]string{}
 		for _, node := range naiveNodes(s) {
@@ -121,7 +121,7 @@ func oneRelease(s Snapshot) Snapshot {
 
 func TestLosingANodeMovesOnlyItsAddresses(t *testing.T) {
 	for seed := range uint64(seeds) {
-		s := withoutSiblings(told(oneRelease(randomSnapshot(t, seed))))
+		s := withoutSiblings(withKnownLinks(oneRelease(randomSnapshot(t, seed))))
 		before := owners(Decide(s))
 		for _, lost := range s.Members {
 			after := s
@@ -137,7 +137,7 @@ func TestLosingANodeMovesOnlyItsAddresses(t *testing.T) {
 
 func TestAJoiningNodeTakesAddressesOnlyForItself(t *testing.T) {
 	for seed := range uint64(seeds) {
-		s := withoutSiblings(told(oneRelease(randomSnapshot(t, seed))))
+		s := withoutSiblings(withKnownLinks(oneRelease(randomSnapshot(t, seed))))
 		after := owners(Decide(s))
 		for _, joins := range s.Members {
 			before := s
@@ -235,9 +235,9 @@ func TestExplainGivesTheSameVerdictWithTheWholeRanking(t *testing.T) {
 		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.10"), netip.MustParseAddr("192.0.2.11")},
 	}}
 	short := Decide(s)[1]
-	long, held := Explain(s, short.Address)
-	if !held || len(short.Candidates) != Ranked || short.Eligible != 3*Ranked {
-		t.Fatalf("held %t, %d candidates of %d", held, len(short.Candidates), short.Eligible)
+	long, byAddress := Explain(s, short.Address)
+	if !byAddress || len(short.Candidates) != Ranked || short.Eligible != 3*Ranked {
+		t.Fatalf("held %t, %d candidates of %d", byAddress, len(short.Candidates), short.Eligible)
 	}
 	if want := election.Rank(naiveNodes(s), short.Address); !slices.Equal(long.Candidates, want) {
 		t.Errorf("explained candidates %v, want %v", long.Candidates, want)
@@ -245,7 +245,7 @@ func TestExplainGivesTheSameVerdictWithTheWholeRanking(t *testing.T) {
 	if !slices.Equal(short.Candidates, long.Candidates[:Ranked]) {
 		t.Errorf("decided candidates %v are not the first of %v", short.Candidates, long.Candidates)
 	}
-	if _, held := Explain(s, netip.MustParseAddr("192.0.2.99")); held {
+	if _, byAddress := Explain(s, netip.MustParseAddr("192.0.2.99")); byAddress {
 		t.Error("an address that no Service holds is explained")
 	}
 }
@@ -255,7 +255,7 @@ func TestExplainGivesTheSameVerdictWithTheWholeRanking(t *testing.T) {
 func TestReleasesSideBySideAgreeOnEachOwner(t *testing.T) {
 	mixed := 0
 	for seed := range uint64(4 * seeds) {
-		s := told(randomSnapshot(t, seed))
+		s := withKnownLinks(randomSnapshot(t, seed))
 		s.Config.Membership.Quorum = config.QuorumOff
 		if len(s.Members) == 0 || rulesOf(s.Members) == election.Rules {
 			continue

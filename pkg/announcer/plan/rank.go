@@ -99,7 +99,7 @@ func (v *view) rank(d *Verdict, known *election.Favourites) {
 	if d.Reason != "" {
 		return
 	}
-	wanted := min(v.maxListed, d.Eligible) + v.held[d.Address].siblings
+	wanted := min(v.maxListed, d.Eligible) + v.byAddress[d.Address].siblings
 	for _, c := range d.selection.classes {
 		if len(d.Candidates) == wanted {
 			break
@@ -133,30 +133,30 @@ const maxNodesToHash = 8
 
 // best returns up to limit nodes of class c, in hash order for d's address. c.with is the address's
 // home, so it comes first if it is set. known is an optional cache.
-func (v *view) best(d *Verdict, known *election.Favourites, c class, most int) []string {
+func (v *view) best(d *Verdict, known *election.Favourites, c class, limit int) []string {
 	switch {
 	case c.with != "":
-		return append([]string{c.with}, v.bestOfNames(d, known, c, most-1)...)
+		return append([]string{c.with}, v.bestOfNames(d, known, c, limit-1)...)
 	case c.without != "":
-		best := slices.DeleteFunc(v.bestOfNames(d, known, c, most+1), func(node string) bool { return node == c.without })
-		return best[:min(len(best), most)]
+		best := slices.DeleteFunc(v.bestOfNames(d, known, c, limit+1), func(node string) bool { return node == c.without })
+		return best[:min(len(best), limit)]
 	}
-	return v.bestOfNames(d, known, c, most)
+	return v.bestOfNames(d, known, c, limit)
 }
 
 // bestOfNames returns up to limit nodes of c.names, in hash order for d's address. For a large
 // class it uses the cache known, unless that is nil or contains too few of the nodes.
-func (v *view) bestOfNames(d *Verdict, known *election.Favourites, c class, most int) []string {
+func (v *view) bestOfNames(d *Verdict, known *election.Favourites, c class, limit int) []string {
 	if o := d.selection; known != nil && len(c.names) > maxNodesToHash {
 		passes := func(node int) bool {
 			return o.eligibility.tiers[node] == c.tier && o.exclusion(node) == "" &&
 				(o.weights == nil || v.weight(node, o.advertisements) == c.weight)
 		}
-		if best, ok := known.Best(v.names, passes, len(c.names), most); ok {
+		if best, ok := known.Best(v.names, passes, len(c.names), limit); ok {
 			return best
 		}
 	}
-	return election.Best(c.names, d.Address, most)
+	return election.Best(c.names, d.Address, limit)
 }
 
 // rule returns the criterion by which the owner won: ByPreference, ByHome, or "" for the hash.

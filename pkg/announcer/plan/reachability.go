@@ -66,9 +66,9 @@ func (v *view) linkReason(all, chosen []Link, address netip.Addr, settings []con
 // isOffSubnet reports whether none of the chosen interfaces is in the subnet of address, and
 // settings name no interfaces explicitly.
 func isOffSubnet(chosen []Link, address netip.Addr, settings []config.Layer2) bool {
-	holds := func(l Link) bool { return l.holds(address) }
+	inSubnet := func(l Link) bool { return l.inSubnet(address) }
 	names := func(w config.Layer2) bool { return len(w.Interfaces) > 0 }
-	return !slices.ContainsFunc(chosen, holds) && !slices.ContainsFunc(settings, names)
+	return !slices.ContainsFunc(chosen, inSubnet) && !slices.ContainsFunc(settings, names)
 }
 
 // linkChoice contains the interfaces and settings with which one node announces the addresses in a

@@ -143,7 +143,7 @@ func (b *balance) target(d *Verdict) (to string) {
 // addsSibling reports whether node to owns more of the same Service's other addresses in that IP
 // family than node from does, so that moving address would concentrate them.
 func (b *balance) addsSibling(address netip.Addr, from, to string) bool {
-	return slices.ContainsFunc(b.held[address].by, func(h holder) bool {
+	return slices.ContainsFunc(b.byAddress[address].holders, func(h holder) bool {
 		used := map[string]int{}
 		for _, a := range h.Addresses {
 			if a != address && a.Is4() == address.Is4() {
@@ -163,7 +163,7 @@ func (b *balance) give(address netip.Addr, to string) {
 
 // move reassigns address to node to, and appends the corresponding Step.
 func (b *balance) move(address netip.Addr, to string) {
-	holders := b.held[address].by
+	holders := b.byAddress[address].holders
 	oldest := holders[slices.IndexFunc(holders, holder.active)] // an owned address always has an active Service
 	step := Step{Address: address, From: b.owners[address], To: to, Service: oldest.key}
 	b.give(address, to)

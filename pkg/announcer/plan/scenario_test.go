@@ -37,11 +37,11 @@ func runScenario(t *testing.T, file string) {
 		t.Fatal(err)
 	}
 	s := parseScenario(t, archive)
-	got := map[string]string{"verdicts": Table(Decide(s)), "announcements": deeds(s)}
+	got := map[string]string{"verdicts": Table(Decide(s)), "announcements": describeAnnouncements(s)}
 	sections := []string{"verdicts", "announcements"}
 	if len(s.Config.BGP.Peers) > 0 {
-		got["routes"], got["heralds"] = routes(s), heraldsOf(s)
-		sections = append(sections, "routes", "heralds")
+		got["routes"], got["advertisers"] = routes(s), describeAdvertisers(s)
+		sections = append(sections, "routes", "advertisers")
 	}
 	for _, section := range sections {
 		i := slices.IndexFunc(archive.Files, func(f txtar.File) bool { return f.Name == section })
@@ -54,9 +54,9 @@ func runScenario(t *testing.T, file string) {
 	golden.Check(t, file, string(txtar.Format(archive)))
 }
 
-// deeds describes, one line per address and node, what each running announcer does by layer 2 if
+// describeAnnouncements describes, one line per address and node, what each running announcer does by layer 2 if
 // all see the cluster as s.
-func deeds(s Snapshot) string {
+func describeAnnouncements(s Snapshot) string {
 	var b strings.Builder
 	links := map[string][]Link{s.Node: s.Links}
 	for _, m := range s.Members {
@@ -88,9 +88,9 @@ func deeds(s Snapshot) string {
 	return b.String()
 }
 
-// heraldsOf describes, one line per address, the BGP peers to which each node advertises it, or the
+// describeAdvertisers describes, one line per address, the BGP peers to which each node advertises it, or the
 // reason why the node does not.
-func heraldsOf(s Snapshot) string {
+func describeAdvertisers(s Snapshot) string {
 	var b strings.Builder
 	for _, v := range Decide(s) {
 		all := Advertisers(s, v.Address)

@@ -24,7 +24,7 @@ func (v *view) sortDemands(address netip.Addr, demands []demand) {
 	if v.rules < sharingRules || len(demands) < 2 {
 		return
 	}
-	home := v.index(v.held[address].home)
+	home := v.index(v.byAddress[address].home)
 	hasHome := v.spreads() && home >= 0 && v.nodes[home].object != nil
 	atHome := func(d demand) bool { return hasHome && d.fits(home) }
 	slices.SortStableFunc(demands, func(a, b demand) int {

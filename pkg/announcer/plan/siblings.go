@@ -55,11 +55,11 @@ func (i *addressIndex) addSiblings(holders []holder) {
 func (i *addressIndex) addFamily(service string, family []netip.Addr) {
 	group := siblings{service: service}
 	for _, address := range family {
-		held := i.held[address]
-		if held.siblings == 0 {
-			held.siblings = len(family) - 1
-			held.spreadBy = service
-			i.held[address] = held
+		entry := i.byAddress[address]
+		if entry.siblings == 0 {
+			entry.siblings = len(family) - 1
+			entry.spreadBy = service
+			i.byAddress[address] = entry
 		}
 		index, _ := slices.BinarySearchFunc(i.addresses, address, netip.Addr.Compare)
 		group.indices = append(group.indices, index)
@@ -81,7 +81,7 @@ func (v *view) spread(group siblings, verdicts []Verdict) {
 		}
 		used[d.Candidates[0]]++
 		switch {
-		case v.held[d.Address].spreadBy != group.service:
+		case v.byAddress[d.Address].spreadBy != group.service:
 			// An older Service has placed this address.
 		case d.Candidates[0] == d.Home:
 			atHome = append(atHome, d)

@@ -7,7 +7,7 @@ import (
 )
 
 // Lose and Drain must predict the owners after a member really dies or drains.
-func TestSupposedChangesAreThoseThatHappen(t *testing.T) {
+func TestLoseAndDrainPredictRealChanges(t *testing.T) {
 	for seed := range uint64(seeds) {
 		s := randomSnapshot(t, seed)
 		before := randomSnapshot(t, seed)

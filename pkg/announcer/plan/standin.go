@@ -18,7 +18,7 @@ func (v *view) fillStandIn(d *Verdict, owner linkChoice) {
 	}
 	d.StandIn = v.standIn(d, owner.links)
 	if d.StandIn == "" || v.leavesLinksUnserved(d, owner.links) {
-		v.passOverAway(d)
+		v.electWithoutAway(d)
 		return
 	}
 	if d.StandIn != v.selfName {
@@ -36,9 +36,9 @@ func (v *view) leavesLinksUnserved(d *Verdict, owner []Link) bool {
 	return v.nodes[v.index(d.Owner)].presumed && len(v.ownerLinkChoice(d.StandIn, d.Address, d.selection).up()) > len(owner)
 }
 
-// passOverAway repeats the election for d's address without the nodes whose announcer is down, and
+// electWithoutAway repeats the election for d's address without the nodes whose announcer is down, and
 // stores the result in d.
-func (v *view) passOverAway(d *Verdict) {
+func (v *view) electWithoutAway(d *Verdict) {
 	present := v.withoutAway()
 	var next Verdict
 	present.fillCandidates(&next, d.Address)

@@ -106,12 +106,12 @@ func expectedDigests(verdicts []Verdict, members []Member) map[string]Digest {
 // digest. A Digest can reveal one missing address, but not several.
 func Overlooked(verdicts []Verdict, members []Member) (addresses []netip.Addr) {
 	expected := expectedDigests(verdicts, members)
-	told := map[string]Digest{}
+	gossiped := map[string]Digest{}
 	for i := range members {
-		told[members[i].Name] = members[i].Claims
+		gossiped[members[i].Name] = members[i].Claims
 	}
 	for i := range verdicts {
-		if v := &verdicts[i]; told[v.Owner] != 0 && told[v.Owner].With(v.Address) == expected[v.Owner] {
+		if v := &verdicts[i]; gossiped[v.Owner] != 0 && gossiped[v.Owner].With(v.Address) == expected[v.Owner] {
 			addresses = append(addresses, v.Address)
 		}
 	}

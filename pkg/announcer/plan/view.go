@@ -144,13 +144,13 @@ type holder struct {
 // it during a failover.
 type addressIndex struct {
 	addresses []netip.Addr // all Service IPs, sorted
-	held      map[netip.Addr]addressHolders
+	byAddress map[netip.Addr]addressHolders
 	siblings  []siblings // oldest Service first
 }
 
 // addressHolders contains the Services and the placement data of one address.
 type addressHolders struct {
-	by       []holder // oldest first
+	holders  []holder // oldest first
 	services []string // namespace/name, sorted
 	home     string   // the assigned node, if any
 	spreadBy string   // the oldest Service in which the address has siblings
@@ -159,7 +159,7 @@ type addressHolders struct {
 
 // newAddressIndex groups services by their addresses.
 func (v *view) newAddressIndex(services []Service) *addressIndex {
-	t := &addressIndex{held: make(map[netip.Addr]addressHolders, len(services))}
+	t := &addressIndex{byAddress: make(map[netip.Addr]addressHolders, len(services))}
 	var several []holder
 	for i := range services {
 		h := v.newHolder(&services[i])
@@ -167,14 +167,14 @@ func (v *view) newAddressIndex(services []Service) *addressIndex {
 			several = append(several, h)
 		}
 		for _, address := range distinct(h.Addresses) {
-			t.held[address] = addressHolders{by: append(t.held[address].by, h)}
+			t.byAddress[address] = addressHolders{holders: append(t.byAddress[address].holders, h)}
 		}
 	}
-	for address, h := range t.held {
-		slices.SortFunc(h.by, byAge)
-		t.held[address] = addressHolders{by: h.by, services: sortedKeys(h.by), home: homeOf(address, h.by)}
+	for address, h := range t.byAddress {
+		slices.SortFunc(h.holders, byAge)
+		t.byAddress[address] = addressHolders{holders: h.holders, services: sortedKeys(h.holders), home: homeOf(address, h.holders)}
 	}
-	t.addresses = slices.SortedFunc(maps.Keys(t.held), netip.Addr.Compare)
+	t.addresses = slices.SortedFunc(maps.Keys(t.byAddress), netip.Addr.Compare)
 	t.addSiblings(several)
 	return t
 }

@@ -200,7 +200,7 @@ func (outs *outages) reclaim() selfstate.Reclaim {
 // recovering interfaces, and records whether the former owners are back.
 func (outs *outages) step(s *step) {
 	for _, o := range outs.byIndex {
-		outs.forgetSparedOwners(s, o)
+		outs.forgetUnaffectedOwners(s, o)
 	}
 	outs.noteVerdicts(s)
 	for index, o := range outs.byIndex {
@@ -218,15 +218,15 @@ func (outs *outages) step(s *step) {
 	outs.demoteTakenOver(s)
 }
 
-// forgetSparedOwners removes from o the former owners that kept serving while this node had no
+// forgetUnaffectedOwners removes from o the former owners that kept serving while this node had no
 // carrier, so that this node does not wait for them. If they fail later, that is a separate fault.
-func (outs *outages) forgetSparedOwners(s *step, o *outage) {
+func (outs *outages) forgetUnaffectedOwners(s *step, o *outage) {
 	if o.gossipDue.IsZero() || s.now.Before(o.gossipDue) {
 		return
 	}
-	tooBriefToTell := o.hasCarrier() && o.carrierBack.Before(o.gossipDue)
+	inconclusive := o.hasCarrier() && o.carrierBack.Before(o.gossipDue)
 	o.gossipDue = time.Time{}
-	if tooBriefToTell || !outs.sparedManagementLink(&s.Snapshot) {
+	if inconclusive || !outs.managementLinkUnaffected(&s.Snapshot) {
 		return
 	}
 	// The verdicts of the last step were in effect until now.
@@ -239,9 +239,9 @@ func (outs *outages) forgetSparedOwners(s *step, o *outage) {
 	}
 }
 
-// sparedManagementLink reports whether the interface with the Node's IP, which carries the gossip,
+// managementLinkUnaffected reports whether the interface with the Node's IP, which carries the gossip,
 // is up and has had no recent outage.
-func (outs *outages) sparedManagementLink(s *plan.Snapshot) bool {
+func (outs *outages) managementLinkUnaffected(s *plan.Snapshot) bool {
 	return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.NodeIP && l.Up && outs.byIndex[l.Index] == nil })
 }
 
@@ -303,7 +303,7 @@ func (outs *outages) awaitsFormerOwner(o *outage, s *plan.Snapshot, v *plan.Verd
 		return false
 	}
 	// If gossip worked throughout, a node that left the membership has a different fault.
-	return !outs.sparedManagementLink(s) || s.Hears(former)
+	return !outs.managementLinkUnaffected(s) || s.Hears(former)
 }
 
 // demoteTakenOver stops a recovering interface from probing for its former addresses if a member
@@ -349,8 +349,8 @@ func (outs *outages) reclaiming(links []plan.Link, successor plan.Succession) (p
 	for _, l := range links {
 		o := outs.byIndex[l.Index]
 		successorWaits := successor == plan.Pending && !o.takenOver
-		heldDown := l.Recovering && o.phase != promoted
-		if heldDown && (firstReturn || successorWaits) {
+		inHoldDown := l.Recovering && o.phase != promoted
+		if inHoldDown && (firstReturn || successorWaits) {
 			probing = append(probing, o)
 		}
 	}

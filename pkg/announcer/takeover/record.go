@@ -15,13 +15,13 @@ const (
 	// or been detected as failed.
 	moveTimeout = 10 * time.Second
 
-	// untestedDelay is how long a new address waits for kube-proxy if no TCP probe can test it.
+	// unprobedDelay is how long a new address waits for kube-proxy if no TCP probe can test it.
 	// kube-proxy writes its rules once a second.
-	untestedDelay = 1500 * time.Millisecond
+	unprobedDelay = 1500 * time.Millisecond
 
-	// testTimeout is how long a new address waits at most for a TCP probe to succeed. kube-proxy
+	// probeTimeout is how long a new address waits at most for a TCP probe to succeed. kube-proxy
 	// takes seconds on a busy node, but a NetworkPolicy may block the probe permanently.
-	testTimeout = 5 * time.Second
+	probeTimeout = 5 * time.Second
 )
 
 // A Gain records that this node has won an address, and when.
@@ -112,7 +112,7 @@ func (a *address) save() {
 		a.ownedAfter = time.Time{}
 	case a.outage == nil:
 		// The outages concern other interfaces.
-	case electedAsOwner && !a.leavesTimeToFormerOwner():
+	case electedAsOwner && !a.waitsForFormerOwner():
 		a.ownedAfter = a.outage.carrierBack
 	default:
 		a.ownedAfter = time.Time{}
@@ -132,8 +132,8 @@ func (s *State) store(address netip.Addr, r record) {
 // forgetReleased drops the history of addresses that no longer belong to any Service.
 func (s *step) forgetReleased() {
 	maps.DeleteFunc(s.records, func(address netip.Addr, _ record) bool {
-		_, held := plan.FindVerdict(s.Verdicts, address)
-		return !held
+		_, allocated := plan.FindVerdict(s.Verdicts, address)
+		return !allocated
 	})
 	if len(s.records) == 0 {
 		s.records = map[netip.Addr]record{} // maps never shrink, and this one may have had thousands of entries
@@ -180,7 +180,7 @@ func (s *step) noteNewAddresses() {
 		if len(known) > 0 && known[0].Address == address {
 			continue
 		}
-		s.store(address, record{appeared: s.now, newUntil: s.now.Add(untestedDelay)})
+		s.store(address, record{appeared: s.now, newUntil: s.now.Add(unprobedDelay)})
 		s.outages.forget(address)
 	}
 }
@@ -193,9 +193,9 @@ func (a *address) updateKubeProxyWait() {
 		return
 	}
 	if a.now.Before(a.newUntil) {
-		a.newUntil = a.appeared.Add(untestedDelay)
-		if a.testPort() != 0 {
-			a.newUntil = a.appeared.Add(testTimeout)
+		a.newUntil = a.appeared.Add(unprobedDelay)
+		if a.probePort() != 0 {
+			a.newUntil = a.appeared.Add(probeTimeout)
 		}
 	}
 	if a.Forwarded[a.verdict.Address] || !a.now.Before(a.newUntil) {

@@ -30,8 +30,8 @@ func TestScenarios(t *testing.T) {
 	for _, file := range scenarioFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
 			archive := readScenario(t, file)
-			story := &archive.Files[0]
-			story.Data = []byte(newCluster(t).play(string(story.Data)))
+			scenario := &archive.Files[0]
+			scenario.Data = []byte(newCluster(t).play(string(scenario.Data)))
 			golden.Check(t, file, string(txtar.Format(archive)))
 		})
 	}
@@ -68,7 +68,7 @@ func scenarioFiles(t *testing.T) []string {
 func readScenario(t *testing.T, file string) *txtar.Archive {
 	archive, err := txtar.ParseFile(file)
 	if err != nil || len(archive.Files) != 1 {
-		t.Fatalf("%s: want one section, the story: %v", file, err)
+		t.Fatalf("%s: want one section, the scenario: %v", file, err)
 	}
 	return archive
 }
@@ -90,19 +90,19 @@ var events = map[string]func(c *cluster, arg []string){
 	"a connection to IP works":     func(c *cluster, arg []string) { c.in.Forwarded[netip.MustParseAddr(arg[0])] = true },
 	"nobody replies to the probes": func(c *cluster, _ []string) { c.probesEnd = true },
 
-	"NODE is lost":             func(c *cluster, arg []string) { c.lost[arg[0]] = true },
-	"NODE has said good-bye":   func(c *cluster, arg []string) { c.left = append(c.left, arg[0]) },
-	"NODE is back":             func(c *cluster, arg []string) { c.lost[arg[0]] = false },
-	"NODE rejoins":             func(c *cluster, _ []string) { c.in.Merged = c.now },
-	"NODE drains":              func(c *cluster, arg []string) { c.members[arg[0]].Draining = true },
-	"NODE settles":             func(c *cluster, arg []string) { c.members[arg[0]].Settling = true },
-	"NODE has settled":         func(c *cluster, arg []string) { c.members[arg[0]].Settling = false },
-	"NODE has no API server":   func(c *cluster, arg []string) { c.members[arg[0]].NoAPI = true },
-	"NODE stops its announcer": func(c *cluster, arg []string) { c.hold(arg[0], true) },
-	"NODE runs its announcer":  func(c *cluster, arg []string) { c.hold(arg[0], false) },
-	"NODE loses its carrier":   func(c *cluster, arg []string) { c.setLink(arg[0], false, false) },
-	"NODE has its carrier":     func(c *cluster, arg []string) { c.setLink(arg[0], false, true) },
-	"NODE has its link up":     func(c *cluster, arg []string) { c.setLink(arg[0], true, false) },
+	"NODE is lost":               func(c *cluster, arg []string) { c.lost[arg[0]] = true },
+	"NODE has shut down cleanly": func(c *cluster, arg []string) { c.left = append(c.left, arg[0]) },
+	"NODE is back":               func(c *cluster, arg []string) { c.lost[arg[0]] = false },
+	"NODE rejoins":               func(c *cluster, _ []string) { c.in.Merged = c.now },
+	"NODE drains":                func(c *cluster, arg []string) { c.members[arg[0]].Draining = true },
+	"NODE settles":               func(c *cluster, arg []string) { c.members[arg[0]].Settling = true },
+	"NODE has settled":           func(c *cluster, arg []string) { c.members[arg[0]].Settling = false },
+	"NODE has no API server":     func(c *cluster, arg []string) { c.members[arg[0]].NoAPI = true },
+	"NODE stops its announcer":   func(c *cluster, arg []string) { c.hold(arg[0], true) },
+	"NODE runs its announcer":    func(c *cluster, arg []string) { c.hold(arg[0], false) },
+	"NODE loses its carrier":     func(c *cluster, arg []string) { c.setLink(arg[0], false, false) },
+	"NODE has its carrier":       func(c *cluster, arg []string) { c.setLink(arg[0], false, true) },
+	"NODE has its link up":       func(c *cluster, arg []string) { c.setLink(arg[0], true, false) },
 
 	"NODE gossips that it agrees":               func(c *cluster, arg []string) { c.agree(arg[0]) },
 	"NODE gossips no digest":                    func(c *cluster, arg []string) { c.members[arg[0]].Claims = 0 },
@@ -113,9 +113,9 @@ var events = map[string]func(c *cluster, arg []string){
 
 	"gossip is slow": func(c *cluster, _ []string) { c.gossip.Spread = time.Second },
 
-	"n1 hears nobody":     func(c *cluster, _ []string) { c.isolated = true },
-	"n1 hears the others": func(c *cluster, _ []string) { c.isolated = false },
-	"n1 restarts":         func(c *cluster, _ []string) { c.in.Restarting = true },
+	"n1 is isolated":        func(c *cluster, _ []string) { c.isolated = true },
+	"n1 reaches the others": func(c *cluster, _ []string) { c.isolated = false },
+	"n1 restarts":           func(c *cluster, _ []string) { c.in.Restarting = true },
 }
 
 var placeholders = strings.NewReplacer("NODE", `(n\d)`, "IP", `([\d.]+)`)
@@ -165,8 +165,8 @@ func newCluster(t *testing.T) *cluster {
 }
 
 // play runs a scenario, and returns its text with the indented result lines regenerated.
-func (c *cluster) play(story string) string {
-	for line := range strings.Lines(story) {
+func (c *cluster) play(scenario string) string {
+	for line := range strings.Lines(scenario) {
 		if strings.HasPrefix(line, " ") {
 			continue
 		}
@@ -222,9 +222,9 @@ func (c *cluster) setLink(node string, up, recovering bool) {
 	}}
 }
 
-func (c *cluster) hold(node string, held bool) {
-	c.members[node].Away = held
-	c.members[node].Stopped = held
+func (c *cluster) hold(node string, allocated bool) {
+	c.members[node].Away = allocated
+	c.members[node].Stopped = allocated
 }
 
 // agree makes node gossip the digest of exactly the addresses that n1's election assigns to it.

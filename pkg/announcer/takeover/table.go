@@ -52,7 +52,7 @@ var table = []*Row{
 	{
 		Name: "FormerOwnerMayReturn", Action: plan.Wait,
 		Why:  "this node's carrier has just returned, and the former owner gets " + inSeconds(othersReturnTimeout) + " to come back too",
-		fits: (*address).leavesTimeToFormerOwner,
+		fits: (*address).waitsForFormerOwner,
 	},
 	{
 		Name: "HomeIsChanging", Action: plan.Yield,
@@ -111,7 +111,7 @@ var table = []*Row{
 // kubeProxyPending is the only wait that is hidden from other nodes; see countsInDigest.
 var kubeProxyPending = &Row{
 	Name: "KubeProxyPending", Action: plan.Wait,
-	Why:  "the address is new, and kube-proxy may not have its rules yet (" + inSeconds(testTimeout) + " at most)",
+	Why:  "the address is new, and kube-proxy may not have its rules yet (" + inSeconds(probeTimeout) + " at most)",
 	fits: (*address).isNew,
 }
 
@@ -142,10 +142,10 @@ func (a *address) restarts() bool { return a.Restarting }
 // reboot no node has taken them.
 func (a *address) belongsToOther() bool { return !a.elected && len(a.reclaimedBy) == 0 }
 
-// leavesTimeToFormerOwner reports whether this node, whose carrier has just returned, should wait
+// waitsForFormerOwner reports whether this node, whose carrier has just returned, should wait
 // for the address's former owner to recover too. A rebooted switch brings its ports up one by one,
 // so the first node would otherwise take every address and reset the other nodes' connections.
-func (a *address) leavesTimeToFormerOwner() bool {
+func (a *address) waitsForFormerOwner() bool {
 	if a.outage == nil || a.outage.isOver(a.now) {
 		return false
 	}

@@ -95,7 +95,7 @@ type step struct {
 
 	briefing        plan.Briefing
 	refreshInterval time.Duration // see refresh.step
-	ports           []uint16      // by verdict; nil until testPort needs them
+	ports           []uint16      // by verdict; nil until probePort needs them
 }
 
 // RankLinks records the current state of the local interfaces, and returns the copy that the
@@ -156,7 +156,7 @@ func (a *address) addOrder(row *Row, out *Output) {
 		out.Waiting = map[netip.Addr]bool{}
 	}
 	out.Waiting[address] = true
-	if port := a.testPort(); port != 0 {
+	if port := a.probePort(); port != 0 {
 		out.Untested = append(out.Untested, netip.AddrPortFrom(address, port))
 	}
 	if a.elected || len(a.verdict.Routed) > 0 {
@@ -187,10 +187,10 @@ func (a *address) reportedAsTaken() bool {
 	return slices.Contains(condition.TakenIn(a.Announced(a.verdict.Services[0]).Message), a.verdict.Address)
 }
 
-// testPort returns the TCP port that this node probes to see whether kube-proxy serves a new
+// probePort returns the TCP port that this node probes to see whether kube-proxy serves a new
 // address, or 0 if it does not probe. A node that only advertises the address by BGP does not
 // probe, because routers may send its SYN to another node.
-func (a *address) testPort() uint16 {
+func (a *address) probePort() uint16 {
 	if !a.elected {
 		return 0
 	}
@@ -269,9 +269,9 @@ func (s *State) Digest() plan.Digest { return s.digest.published }
 // rebooted.
 func (s *State) OthersDue() time.Time { return s.outages.othersDue }
 
-// HandOverPending reports whether this node, which is shutting down, still announces an address
+// HandoverPending reports whether this node, which is shutting down, still announces an address
 // that another node could take over. The keys of answering are the addresses that it announces.
-func HandOverPending(o plan.Outcome, answering map[netip.Addr]bool) bool {
+func HandoverPending(o plan.Outcome, answering map[netip.Addr]bool) bool {
 	for address := range answering {
 		v := o.Verdict(address)
 		onlyCandidate := v.Owner == o.Snapshot.Node && v.Eligible == 1

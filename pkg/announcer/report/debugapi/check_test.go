@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestCheckQueryIsParsedAsItWasMeant(t *testing.T) {
+func TestCheckQueryRoundTrips(t *testing.T) {
 	want := []Question{
 		{Address: netip.MustParseAddr("192.0.2.1"), AsClient: true, Through: []string{"n1", "n2"}},
 		{Address: netip.MustParseAddr("2001:db8::1"), PodsOn: []string{"n3"}},

@@ -84,14 +84,14 @@ const groupingWindow = time.Second
 // AppendGrouped records event e for one address, and returns the updated list. If an entry at the
 // end of list describes the same event at about the same time, the address is added to that entry.
 // Otherwise e is appended with just that address.
-func AppendGrouped(list []Entry, e Entry, held Held) []Entry {
+func AppendGrouped(list []Entry, e Entry, address Held) []Entry {
 	for i := len(list) - 1; i >= 0 && list[i].Kind == e.Kind && e.Time.Sub(list[i].Time) < groupingWindow; i-- {
 		if o := &list[i]; o.Node == e.Node && o.From == e.From && o.To == e.To && o.Peer == e.Peer && o.Cause == e.Cause && o.Detail == e.Detail {
-			o.Addresses = append(o.Addresses, held)
+			o.Addresses = append(o.Addresses, address)
 			return list
 		}
 	}
-	e.Addresses = []Held{held}
+	e.Addresses = []Held{address}
 	return append(list, e)
 }
 

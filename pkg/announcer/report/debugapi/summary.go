@@ -112,13 +112,13 @@ func (p Plan) Summary() Summary {
 // addMembers sets the membership fields of s from p: the announcer's own gossip state, and which
 // nodes it can and cannot reach.
 func (s *Summary) addMembers(p Plan) {
-	heard := map[string]bool{}
+	reachable := map[string]bool{}
 	for _, m := range p.World.Members {
 		if m.Name == s.Node {
 			s.Member = m
 		}
 		if !m.Away {
-			heard[m.Name] = true
+			reachable[m.Name] = true
 		}
 		if m.NoEcho && len(s.NoEcho) < maxListed {
 			s.NoEcho = append(s.NoEcho, m.Name)
@@ -126,20 +126,20 @@ func (s *Summary) addMembers(p Plan) {
 	}
 	s.Member.Links = p.World.Links // more detailed than the gossiped copy
 
-	var unheard []string
+	var unreachable []string
 	for _, n := range p.World.Nodes {
-		if !heard[n.Name] {
-			unheard = append(unheard, n.Name)
+		if !reachable[n.Name] {
+			unreachable = append(unreachable, n.Name)
 		}
 	}
-	if len(unheard) < len(heard) {
-		slices.Sort(unheard)
-		s.Hears = NodeSet{AllBut: true, Names: unheard}
+	if len(unreachable) < len(reachable) {
+		slices.Sort(unreachable)
+		s.Hears = NodeSet{AllBut: true, Names: unreachable}
 	} else {
-		s.Hears = NodeSet{Names: slices.Sorted(maps.Keys(heard))}
+		s.Hears = NodeSet{Names: slices.Sorted(maps.Keys(reachable))}
 	}
 
-	if len(unheard) == 0 {
+	if len(unreachable) == 0 {
 		return
 	}
 	if snapshot, err := p.Snapshot(); err == nil && snapshot.Minority() {

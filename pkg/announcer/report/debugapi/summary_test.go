@@ -9,27 +9,27 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-func TestSummaryListsTheHeardOrTheUnheardWhicheverAreFewer(t *testing.T) {
-	for _, heard := range []int{1, 2, 9, 10} {
+func TestSummaryListsReachableOrUnreachableNodesWhicheverAreFewer(t *testing.T) {
+	for _, reachable := range []int{1, 2, 9, 10} {
 		p := Plan{World: plan.Snapshot{Node: "n0"}}
 		for i := range 10 {
 			name := fmt.Sprint("n", i)
 			p.World.Nodes = append(p.World.Nodes, plan.Node{Name: name})
-			p.World.Members = append(p.World.Members, plan.Member{Name: name, Away: i >= heard})
+			p.World.Members = append(p.World.Members, plan.Member{Name: name, Away: i >= reachable})
 		}
-		hears := p.Summary().Hears
-		if len(hears.Names) != min(heard, 10-heard) {
-			t.Errorf("%d are heard, and it lists %v", heard, hears.Names)
+		set := p.Summary().Hears
+		if len(set.Names) != min(reachable, 10-reachable) {
+			t.Errorf("%d are heard, and it lists %v", reachable, set.Names)
 		}
 		for i, n := range p.World.Nodes {
-			if hears.Has(n.Name) != (i < heard) {
-				t.Errorf("%d are heard, and %+v is wrong about %s", heard, hears, n.Name)
+			if set.Has(n.Name) != (i < reachable) {
+				t.Errorf("%d are heard, and %+v is wrong about %s", reachable, set, n.Name)
 			}
 		}
 	}
 }
 
-func TestOwnPartKeepsWhatOnlyItsNodeKnows(t *testing.T) {
+func TestOwnEntriesKeepsNodeSpecificEntries(t *testing.T) {
 	entries := []Entry{
 		{Kind: Configured, Detail: "first"},
 		{Kind: Down, Node: "b"},

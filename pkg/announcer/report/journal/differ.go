@@ -57,8 +57,8 @@ func (d *differ) remember(e debugapi.Entry) {
 		d.down[e.Node] = o
 	case debugapi.Moved:
 		if o := d.down[e.From]; o != nil {
-			for _, held := range e.Addresses {
-				o.Addresses = append(o.Addresses, held.Address)
+			for _, affected := range e.Addresses {
+				o.Addresses = append(o.Addresses, affected.Address)
 			}
 		}
 	}
@@ -225,8 +225,8 @@ func (d *differ) diffMoves(p announcer.Pass, withheld []netip.Addr) (out []debug
 // the last pass.
 func (d *differ) diffConflicts(p announcer.Pass, conflicts []Conflict) (out []debugapi.Entry) {
 	note := func(kind debugapi.Kind, c Conflict) {
-		held := debugapi.Held{Address: c.Address, Services: plan.Outcome{Verdicts: p.Verdicts}.Verdict(c.Address).Services}
-		out = append(out, debugapi.Entry{Kind: kind, Node: c.Node, Detail: c.Text, Addresses: []debugapi.Held{held}})
+		affected := debugapi.Held{Address: c.Address, Services: plan.Outcome{Verdicts: p.Verdicts}.Verdict(c.Address).Services}
+		out = append(out, debugapi.Entry{Kind: kind, Node: c.Node, Detail: c.Text, Addresses: []debugapi.Held{affected}})
 	}
 	now := map[netip.Addr]Conflict{}
 	for _, c := range conflicts {

@@ -77,10 +77,10 @@ func TestJournalNotesEachChangeOnceAndOutlivesItsProcess(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "journal")
 		j, stop := start(t, file)
 		j.Observe(atRest(), nil)
-		held := atRest()
-		held.Snapshot.Members[2].Away, held.Verdicts[0].StandIn, held.Snapshot.Nodes[1].Drain = true, "n2", true
+		affected := atRest()
+		affected.Snapshot.Members[2].Away, affected.Verdicts[0].StandIn, affected.Snapshot.Nodes[1].Drain = true, "n2", true
 		for range 2 {
-			j.Observe(held, []Conflict{{Address: address, Node: "n2"}})
+			j.Observe(affected, []Conflict{{Address: address, Node: "n2"}})
 		}
 		j.Observe(death(1), nil)
 		j.Observe(death(0), nil)

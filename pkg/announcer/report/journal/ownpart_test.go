@@ -8,7 +8,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-func TestJournalOfTheNodeLeavesOutWhatOthersKnowToo(t *testing.T) {
+func TestNodeScopeOmitsClusterWideEntries(t *testing.T) {
 	j, stop := start(t, filepath.Join(t.TempDir(), "journal"))
 	defer stop()
 	j.Observe(atRest(), nil)

@@ -27,12 +27,12 @@ func newRouteDiffer() routeDiffer {
 // remember updates the set of addresses without a route from e, a journal entry of this or an
 // earlier process.
 func (d *routeDiffer) remember(e debugapi.Entry) {
-	for _, held := range e.Addresses {
+	for _, affected := range e.Addresses {
 		switch e.Kind {
 		case debugapi.NoRoute:
-			d.unrouted[held.Address] = e.Cause
+			d.unrouted[affected.Address] = e.Cause
 		case debugapi.NoRouteEnded:
-			delete(d.unrouted, held.Address)
+			delete(d.unrouted, affected.Address)
 		}
 	}
 }

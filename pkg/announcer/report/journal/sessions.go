@@ -73,13 +73,13 @@ func (d *sessionDiffer) remember(e debugapi.Entry) {
 	switch e.Kind {
 	case debugapi.SessionDown:
 		d.down[e.Peer] = true
-		for _, held := range e.Addresses {
-			d.unadvertised[held.Address] = true
+		for _, affected := range e.Addresses {
+			d.unadvertised[affected.Address] = true
 		}
 	case debugapi.SessionUp, debugapi.SessionRemoved:
 		delete(d.down, e.Peer)
-		for _, held := range e.Addresses {
-			delete(d.unadvertised, held.Address)
+		for _, affected := range e.Addresses {
+			delete(d.unadvertised, affected.Address)
 		}
 	}
 }
@@ -132,11 +132,11 @@ func (d *sessionDiffer) addressesOnlyOn(s Session, others []Session) (out []debu
 		if v.Owner != "" || v.Routed == nil || !own.Contains(v.Address) || elsewhere.Contains(v.Address) {
 			continue
 		}
-		held := debugapi.Held{Address: v.Address, Services: v.Services}
+		affected := debugapi.Held{Address: v.Address, Services: v.Services}
 		for _, service := range v.Services {
-			held.Advertisers = max(held.Advertisers, v.Advertising(service))
+			affected.Advertisers = max(affected.Advertisers, v.Advertising(service))
 		}
-		out = append(out, held)
+		out = append(out, affected)
 	}
 	return out
 }

@@ -77,8 +77,8 @@ func bgpEntries(j *Journal) string {
 			continue
 		}
 		text := fmt.Sprintf("%.0f %s %s %s %s", e.Time.Sub(epoch).Seconds(), e.Kind, e.Peer, e.Cause, e.Detail)
-		for _, held := range e.Addresses {
-			text += fmt.Sprintf(" [%d]", held.Advertisers)
+		for _, affected := range e.Addresses {
+			text += fmt.Sprintf(" [%d]", affected.Advertisers)
 		}
 		out = append(out, strings.Join(strings.Fields(text), " "))
 	}

@@ -49,14 +49,14 @@ func TestAnnouncedOwnersKeepTheirBytes(t *testing.T) {
 		" (in no candidate's subnet: clients need a route to it) (n4 stands in for its announcer); " +
 		"not announcing 192.0.2.3 from n1, eth0: no candidate's link is up; " +
 		"n1 does not answer for 192.0.2.3, which it should announce: its log says why"
-	dark := &plan.Verdict{Address: netip.MustParseAddr("192.0.2.3"), Owner: "n1", OwnerLinks: []string{"eth0"}}
+	unreachable := &plan.Verdict{Address: netip.MustParseAddr("192.0.2.3"), Owner: "n1", OwnerLinks: []string{"eth0"}}
 	wantBytes(t, summary([]addressState{
-		announced(&plan.Verdict{Address: v4, Owner: "n1"}).toRouters(v4, 2),
+		announced(&plan.Verdict{Address: v4, Owner: "n1"}).withAdvertisers(v4, 2),
 		announced(&plan.Verdict{
 			Address: v6, Owner: "n2", OwnerLinks: []string{"eth0", "eth1"},
 			Home: "n3", HomeUnsuitable: plan.NoInterface, NoSubnet: true, StandIn: "n4",
 		}),
-		linkDown(dark), unanswered(dark),
+		linkDown(unreachable), unanswered(unreachable),
 	}).Message, message)
 	want := map[netip.Addr]config.OwnerReport{v4: {Owner: "n1"}, v6: {Owner: "n2", Unsuitable: "n3", NoSubnet: true}}
 	if got := config.ParseOwnerReports(message); !maps.Equal(got, want) {
@@ -90,7 +90,7 @@ func TestAnnouncedReasonsKeepTheirBytes(t *testing.T) {
 		plan.NoEligibleNode:  "every node is left out",
 		plan.NoInterface:     "no usable link for the address",
 	} {
-		state, _ := facts{}.withoutOwner(&plan.Verdict{Address: v4, Reason: reason})
+		state, _ := conditionInputs{}.withoutOwner(&plan.Verdict{Address: v4, Reason: reason})
 		wantBytes(t, state.text, "not announcing 192.0.2.1: "+meaning)
 	}
 }

@@ -39,9 +39,9 @@ type Condition struct {
 	Message string
 }
 
-// facts contains the inputs for computing conditions: a reconcile pass, and the actual state of
+// conditionInputs contains the inputs for computing conditions: a reconcile pass, and the actual state of
 // this node's speakers.
-type facts struct {
+type conditionInputs struct {
 	pass       Pass
 	confidence plan.Confidence
 	reporters  plan.Reporters
@@ -50,28 +50,28 @@ type facts struct {
 	egress     map[string]egressNote // by Service
 }
 
-func newFacts(p Pass, answering []plan.Announcement, conflicts []Conflict) facts {
-	f := facts{pass: p, confidence: p.Snapshot.Confidence(), answering: answering, conflicts: map[netip.Addr]Conflict{}}
-	f.reporters = plan.ReportersAmong(p.Snapshot.Members)
+func newConditionInputs(p Pass, answering []plan.Announcement, conflicts []Conflict) conditionInputs {
+	in := conditionInputs{pass: p, confidence: p.Snapshot.Confidence(), answering: answering, conflicts: map[netip.Addr]Conflict{}}
+	in.reporters = plan.ReportersAmong(p.Snapshot.Members)
 	for _, c := range conflicts {
-		if !f.conflicts[c.Address].Spared { // among several hosts, report the host that keeps the address
-			f.conflicts[c.Address] = c
+		if !in.conflicts[c.Address].Spared { // among several hosts, report the host that keeps the address
+			in.conflicts[c.Address] = c
 		}
 	}
-	return f
+	return in
 }
 
 // verdict returns the election result for address, which must belong to a Service.
-func (f facts) verdict(address netip.Addr) *plan.Verdict {
-	i, _ := plan.FindVerdict(f.pass.Verdicts, address)
-	return &f.pass.Verdicts[i]
+func (in conditionInputs) verdict(address netip.Addr) *plan.Verdict {
+	i, _ := plan.FindVerdict(in.pass.Verdicts, address)
+	return &in.pass.Verdicts[i]
 }
 
 // answers reports whether this node responds to ARP or NDP for address as its owner or stand-in,
 // and is not handing it over.
-func (f facts) answers(address netip.Addr) bool {
-	i, found := slices.BinarySearchFunc(f.answering, address, func(an plan.Announcement, a netip.Addr) int { return an.Address.Compare(a) })
-	return found && !f.answering[i].Yield
+func (in conditionInputs) answers(address netip.Addr) bool {
+	i, found := slices.BinarySearchFunc(in.answering, address, func(an plan.Announcement, a netip.Addr) int { return an.Address.Compare(a) })
+	return found && !in.answering[i].Yield
 }
 
 // addressState describes whether and how one address is announced.
@@ -100,17 +100,17 @@ type proposal struct {
 //
 // A node in a minority writes only success, or failures that do not depend on the membership,
 // because unreachable nodes may be announcing the address.
-func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool) {
+func (in conditionInputs) condition(svc *plan.Service, observed Condition) (proposal, bool) {
 	if svc.Deleting {
 		return proposal{}, false
 	}
 	if len(svc.Addresses) == 0 {
-		return f.withoutAddress(observed)
+		return in.withoutAddress(observed)
 	}
 	reported := condition.ConflictsIn(observed.Message)
-	reporter := f.isReporter(*f.verdict(svc.Addresses[0])) || f.correctsConflict(svc, reported)
-	mayWrite := reporter || f.hasReason(svc, plan.NextHop)
-	if !mayWrite || f.leftToOthers(svc) {
+	reporter := in.isReporter(*in.verdict(svc.Addresses[0])) || in.correctsConflict(svc, reported)
+	mayWrite := reporter || in.hasReason(svc, plan.NextHop)
+	if !mayWrite || in.leftToOthers(svc) {
 		return proposal{}, false
 	}
 	var states []addressState
@@ -118,7 +118,7 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 		if slices.Contains(svc.Addresses[:i], address) {
 			continue
 		}
-		state, known := f.addressState(f.verdict(address), svc, reported[address].Text)
+		state, known := in.addressState(in.verdict(address), svc, reported[address].Text)
 		if !known {
 			return proposal{}, false
 		}
@@ -128,23 +128,23 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 	if !reporter {
 		c.delay = max(c.delay, nextHopDelay)
 	}
-	if note := f.routeNote(svc); note != "" {
+	if note := in.routeNote(svc); note != "" {
 		c.Message = condition.Join(c.Message, note)
 	}
-	if note, asked := f.egress[svc.Namespace+"/"+svc.Name]; asked {
+	if note, requested := in.egress[svc.Namespace+"/"+svc.Name]; requested {
 		c.Message = condition.Join(c.Message, note.text)
 	}
 	if command := unannounced.DeclineCommand(svc.Namespace, svc.Name, svc.Unannounced, c.Message); command != "" {
 		const wait = "it is announced once that machine is silent, or with layer2.conflictDetection: warn"
 		c.Message = condition.Join(c.Message, wait, "for another address: "+command)
 	}
-	if f.confidence.HearsNobody() && condition.SameButStandIns(c.Message, observed.Message) {
+	if in.confidence.HearsNobody() && condition.SameButStandIns(c.Message, observed.Message) {
 		return proposal{}, false // it is more likely this announcer that is unreachable
 	}
-	if len(condition.ConflictsIn(c.Message)) < f.conflictsWithOthers(reported) {
+	if len(condition.ConflictsIn(c.Message)) < in.conflictsWithOthers(reported) {
 		c.delay = max(c.delay, conflictClearDelay)
 	}
-	trustworthy := c.Status == metav1.ConditionTrue || !f.confidence.InMinority() || needsNoMembers(c.Reason)
+	trustworthy := c.Status == metav1.ConditionTrue || !in.confidence.InMinority() || needsNoMembers(c.Reason)
 	return c, trustworthy
 }
 
@@ -160,16 +160,16 @@ func needsNoMembers(reason string) bool {
 
 // isReporter reports whether this node writes the Announced condition for the Services on v's
 // address.
-func (f facts) isReporter(v plan.Verdict) bool {
-	return f.reporters.Reports(f.pass.Snapshot.Node, &v)
+func (in conditionInputs) isReporter(v plan.Verdict) bool {
+	return in.reporters.Reports(in.pass.Snapshot.Node, &v)
 }
 
 // withoutAddress returns the Announced condition for a Service that has lost its address, and
 // whether this node should write it. A Service with no observed condition gets none, because the
 // controller's condition explains the missing address.
-func (f facts) withoutAddress(observed Condition) (proposal, bool) {
+func (in conditionInputs) withoutAddress(observed Condition) (proposal, bool) {
 	nobodys := plan.Verdict{Address: netip.IPv4Unspecified()}
-	if observed == (Condition{}) || !f.isReporter(nobodys) {
+	if observed == (Condition{}) || !in.isReporter(nobodys) {
 		return proposal{}, false
 	}
 	return proposal{Condition{metav1.ConditionFalse, string(plan.NotAllocated), "it has no address"}, failureDelay}, true
@@ -221,26 +221,26 @@ func announcedReason(states []addressState) string {
 // addressState returns how v's address is announced for svc, by layer 2 and by BGP, or false if
 // this node cannot determine that yet. conflict is the current condition's text about an address
 // conflict, if any. That text is preserved until the address's owner removes it.
-func (f facts) addressState(v *plan.Verdict, svc *plan.Service, conflict string) (addressState, bool) {
-	local, known := f.layer2(v, svc)
-	if conflict != "" && local.announced && v.Answerer() != f.pass.Snapshot.Node {
+func (in conditionInputs) addressState(v *plan.Verdict, svc *plan.Service, conflict string) (addressState, bool) {
+	local, known := in.layer2(v, svc)
+	if conflict != "" && local.announced && v.Answerer() != in.pass.Snapshot.Node {
 		local = notAnnounced(AddressConflict, conflict)
 	}
 	key := svc.Namespace + "/" + svc.Name
 	switch {
 	case v.Routed[key] == 0 || !known || local.reason == AddressConflict:
-		return local.awaitingRestart(f.pass.Snapshot, svc, v.Address), known
-	case local.reason == NotAnswered || f.pass.Waiting[v.Address]: // it is about to be announced
+		return local.awaitingRestart(in.pass.Snapshot, svc, v.Address), known
+	case local.reason == NotAnswered || in.pass.Waiting[v.Address]: // it is about to be announced
 		return addressState{}, false
 	case v.Advertising(key) == 0:
-		return local.withoutSession(v.Address).awaitingRestart(f.pass.Snapshot, svc, v.Address), true
+		return local.withoutSession(v.Address).awaitingRestart(in.pass.Snapshot, svc, v.Address), true
 	}
-	return local.toRouters(v.Address, v.Advertising(key)), true
+	return local.withAdvertisers(v.Address, v.Advertising(key)), true
 }
 
 // layer2 returns how v's address is announced for svc by layer 2, or false if this node cannot
 // determine that.
-func (f facts) layer2(v *plan.Verdict, svc *plan.Service) (addressState, bool) {
+func (in conditionInputs) layer2(v *plan.Verdict, svc *plan.Service) (addressState, bool) {
 	switch v.Reason {
 	case plan.NextHop:
 		return notAnnounced(v.Reason, condition.NextHopReport(v.Address)), true
@@ -250,7 +250,7 @@ func (f facts) layer2(v *plan.Verdict, svc *plan.Service) (addressState, bool) {
 	if own := holderReason(v, svc); own != plan.Honoured && own != plan.Overruled {
 		return notAnnounced(own, fmt.Sprintf("not announcing %s: %s", v.Address, own.Meaning())), true
 	}
-	if v.StandIn != "" && f.pass.Snapshot.Awaits(v.Owner) {
+	if v.StandIn != "" && in.pass.Snapshot.Awaits(v.Owner) {
 		return addressState{}, false // the owner is only presumed to be serving
 	}
 	if slices.Contains(v.Unserved, svc.Namespace+"/"+svc.Name) {
@@ -258,9 +258,9 @@ func (f facts) layer2(v *plan.Verdict, svc *plan.Service) (addressState, bool) {
 	}
 	switch v.Answerer() {
 	case "":
-		return f.withoutOwner(v)
-	case f.pass.Snapshot.Node:
-		return f.ownedHere(v)
+		return in.withoutOwner(v)
+	case in.pass.Snapshot.Node:
+		return in.ownedHere(v)
 	}
 	if v.OwnerLinkDown() {
 		return linkDown(v), true
@@ -281,11 +281,11 @@ func holderReason(v *plan.Verdict, svc *plan.Service) plan.Reason {
 
 // ownedHere returns the state of an address that this node is elected to announce, based on the
 // speaker's actual state and on conflicts. The second result is always true.
-func (f facts) ownedHere(v *plan.Verdict) (addressState, bool) {
-	if c, contested := f.conflicts[v.Address]; contested {
+func (in conditionInputs) ownedHere(v *plan.Verdict) (addressState, bool) {
+	if c, contested := in.conflicts[v.Address]; contested {
 		return notAnnounced(AddressConflict, c.Describe(v.Owner)), true
 	}
-	if f.answers(v.Address) {
+	if in.answers(v.Address) {
 		return announced(v), true
 	}
 	if v.OwnerLinkDown() {
@@ -335,7 +335,7 @@ func linkDown(v *plan.Verdict) addressState {
 
 // withoutOwner returns the failure state for an address that has no owner. It returns false if this
 // node lacks a quorum, because another node may then be announcing the address.
-func (f facts) withoutOwner(v *plan.Verdict) (addressState, bool) {
+func (in conditionInputs) withoutOwner(v *plan.Verdict) (addressState, bool) {
 	if v.Reason == plan.NoQuorum {
 		return addressState{}, false
 	}

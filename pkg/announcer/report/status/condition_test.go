@@ -88,10 +88,10 @@ func TestConditionTexts(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := newBoard()
+				b := newFakeStore()
 				b.set("web/s101", Condition{metav1.ConditionUnknown, "Old", "old"})
 				withConditions(t, b, func(w *writer) {
-					s := world(t)
+					s := testSnapshot(t)
 					s.Services = slices.Clone(s.Services[:1])
 					tt.change(&s)
 					w.conflicts = tt.conflict

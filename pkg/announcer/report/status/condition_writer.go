@@ -141,14 +141,14 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 	c.pending = map[string]pendingChange{}
 	c.warned = map[string]time.Time{}
 	ours := map[string]writtenChange{}
-	f := newFacts(p, answering, conflicts)
-	f.egress = egressNotes(p, c.o.Datapath)
-	c.members.note(now, p.Snapshot.Members, f.confidence.InMinority())
+	in := newConditionInputs(p, answering, conflicts)
+	in.egress = egressNotes(p, c.o.Datapath)
+	c.members.note(now, p.Snapshot.Members, in.confidence.InMinority())
 	for i := range p.Snapshot.Services {
 		svc := &p.Snapshot.Services[i]
 		key := svc.Namespace + "/" + svc.Name
 		observed := c.o.Observed(key)
-		want, known := f.condition(svc, observed)
+		want, known := in.condition(svc, observed)
 		if !known {
 			continue
 		}
@@ -160,13 +160,13 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		}
 		c.remind(key, observed, cmp.Or(warned[key], c.firstWarned(key, observed, now)), now)
 		if observed == want.Condition {
-			c.warnOfEgress(key, f.egress[key], warned, now)
-			c.warnAgain(key, reasonSubnetBoundary, f.boundaryWarning(svc), warned, now)
-			c.warnAgain(key, string(plan.NextHop), f.routeNote(svc), warned, now)
+			c.warnOfEgress(key, in.egress[key], warned, now)
+			c.warnAgain(key, reasonSubnetBoundary, in.boundaryWarning(svc), warned, now)
+			c.warnAgain(key, string(plan.NextHop), in.routeNote(svc), warned, now)
 			continue
 		}
-		p := f.pendingChange(now, observed, want)
-		if f.missesHome(svc) || condition.PassesOverHome(observed.Message) {
+		p := in.pendingChange(now, observed, want)
+		if in.missesHome(svc) || condition.PassesOverHome(observed.Message) {
 			p.notBefore = c.members.since.Add(membersStablePeriod)
 		}
 		c.resume(now, key, before[key], &p)

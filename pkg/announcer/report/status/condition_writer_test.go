@@ -25,8 +25,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// board is a fake store for the Announced conditions of Services.
-type board struct {
+// fakeStore is a fake store for the Announced conditions of Services.
+type fakeStore struct {
 	mu         sync.Mutex
 	err        error
 	refuses    string // the Service whose writes are rejected
@@ -36,13 +36,13 @@ type board struct {
 	at         []time.Time
 }
 
-func (b *board) observed(service string) Condition {
+func (b *fakeStore) observed(service string) Condition {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.conditions[service]
 }
 
-func (b *board) write(_ context.Context, service string, _, want Condition) error {
+func (b *fakeStore) write(_ context.Context, service string, _, want Condition) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.err != nil {
@@ -58,7 +58,7 @@ func (b *board) write(_ context.Context, service string, _, want Condition) erro
 	return nil
 }
 
-func (b *board) set(service string, c Condition) {
+func (b *fakeStore) set(service string, c Condition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.conditions[service] = c
@@ -66,21 +66,21 @@ func (b *board) set(service string, c Condition) {
 
 // refuse makes writes for service fail from now on, and returns the number of writes rejected so
 // far.
-func (b *board) refuse(service string) int {
+func (b *fakeStore) refuse(service string) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.refuses = service
 	return b.refusals
 }
 
-func (b *board) fails(err error) {
+func (b *fakeStore) fails(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.err = err
 }
 
 // lines returns the condition writes since its previous call.
-func (b *board) lines() []string {
+func (b *fakeStore) lines() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	out := b.writes
@@ -91,15 +91,15 @@ func (b *board) lines() []string {
 // writer is one node's Conditions with fake dependencies.
 type writer struct {
 	*Conditions
-	*board
+	*fakeStore
 	log       bytes.Buffer
 	warnings  []string
 	conflicts []Conflict
 }
 
 // withConditions calls test with a running condition writer that writes to b.
-func withConditions(t *testing.T, b *board, test func(w *writer)) {
-	w := &writer{board: b}
+func withConditions(t *testing.T, b *fakeStore, test func(w *writer)) {
+	w := &writer{fakeStore: b}
 	w.Conditions = NewConditions(ConditionOptions{
 		Observed: b.observed, Write: b.write, Log: slog.New(slog.NewTextHandler(&w.log, nil)),
 		Warn: func(service, reason, _ string) { w.warnings = append(w.warnings, service+" "+reason) },
@@ -114,7 +114,7 @@ func withConditions(t *testing.T, b *board, test func(w *writer)) {
 	}
 }
 
-func newBoard() *board { return &board{conditions: map[string]Condition{}} }
+func newFakeStore() *fakeStore { return &fakeStore{conditions: map[string]Condition{}} }
 
 // passes feeds the writer a reconcile pass for s, with a speaker that announces every elected
 // address whose interface is up.
@@ -138,7 +138,7 @@ func asSeenBy(s plan.Snapshot, node string) plan.Snapshot {
 	return s
 }
 
-func TestOneNodeSpeaksForEachService(t *testing.T) {
+func TestEachServiceHasOneConditionWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		want := map[string]string{
 			"web/s101": "True Layer2: announcing 192.0.2.101 from n1, eth0",
@@ -147,8 +147,8 @@ func TestOneNodeSpeaksForEachService(t *testing.T) {
 		}
 		got := map[string]string{}
 		for _, node := range []string{"n1", "n2", "n3"} {
-			withConditions(t, newBoard(), func(w *writer) {
-				w.passes(asSeenBy(world(t), node))
+			withConditions(t, newFakeStore(), func(w *writer) {
+				w.passes(asSeenBy(testSnapshot(t), node))
 				time.Sleep(time.Minute)
 				for _, line := range w.lines() {
 					service, text, _ := strings.Cut(line, " ")
@@ -165,14 +165,14 @@ func TestOneNodeSpeaksForEachService(t *testing.T) {
 	})
 }
 
-func TestUnchangedWorldAndRestartWriteNothing(t *testing.T) {
+func TestUnchangedClusterAndRestartWriteNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBoard()
+		b := newFakeStore()
 		for round := range 3 {
 			for _, node := range []string{"n1", "n2", "n3"} {
 				withConditions(t, b, func(w *writer) {
 					for range 20 {
-						w.passes(asSeenBy(world(t), node))
+						w.passes(asSeenBy(testSnapshot(t), node))
 						time.Sleep(7 * time.Second)
 					}
 					if got := w.lines(); round > 0 && len(got) > 0 {
@@ -186,8 +186,8 @@ func TestUnchangedWorldAndRestartWriteNothing(t *testing.T) {
 
 func TestConditionIsWrittenAfterThePackets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withConditions(t, newBoard(), func(w *writer) {
-			s := world(t)
+		withConditions(t, newFakeStore(), func(w *writer) {
+			s := testSnapshot(t)
 			s.Services = s.Services[:1]
 			p := pass(s, nil)
 			w.Observe(p, nil, nil) // elected, but not announced
@@ -201,10 +201,10 @@ func TestConditionIsWrittenAfterThePackets(t *testing.T) {
 
 // A failure, such as a socket that cannot be opened, must not stay hidden behind the condition that
 // a former owner wrote.
-func TestOwnerThatDoesNotAnswerSaysSo(t *testing.T) {
+func TestOwnerThatDoesNotRespondReportsNotAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withConditions(t, newBoard(), func(w *writer) {
-			s := world(t)
+		withConditions(t, newFakeStore(), func(w *writer) {
+			s := testSnapshot(t)
 			s.Services = s.Services[:1]
 			p := pass(s, nil)
 			w.passes(s)
@@ -221,9 +221,9 @@ func TestOwnerThatDoesNotAnswerSaysSo(t *testing.T) {
 	})
 }
 
-// silentWorld returns a snapshot with one Service that no node can announce.
-func silentWorld(t *testing.T) plan.Snapshot {
-	s := world(t)
+// unannouncedSnapshot returns a snapshot with one Service that no node can announce.
+func unannouncedSnapshot(t *testing.T) plan.Snapshot {
+	s := testSnapshot(t)
 	s.Services = slices.Clone(s.Services[:1])
 	s.Services[0].Local = true
 	s.Services[0].Endpoints = plan.Endpoints{Ready: []string{"elsewhere"}}
@@ -233,12 +233,12 @@ func silentWorld(t *testing.T) plan.Snapshot {
 func TestUnannouncedAddressIsReportedAfterThreeSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, node := range []string{"n1", "n2"} {
-			withConditions(t, newBoard(), func(w *writer) {
-				s := asSeenBy(silentWorld(t), node)
+			withConditions(t, newFakeStore(), func(w *writer) {
+				s := asSeenBy(unannouncedSnapshot(t), node)
 				if plan.Reporter(plan.Decide(s)[0], s.Members) != node {
 					return
 				}
-				good := asSeenBy(world(t), node)
+				good := asSeenBy(testSnapshot(t), node)
 				good.Services = nil
 				w.passes(good)
 				time.Sleep(time.Minute)
@@ -258,11 +258,11 @@ func TestUnannouncedAddressIsReportedAfterThreeSeconds(t *testing.T) {
 
 func TestDeletedServiceGetsNoCondition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBoard()
+		b := newFakeStore()
 		b.err = apierrors.NewNotFound(corev1.Resource("services"), "s101")
 		for _, node := range []string{"n1", "n2"} {
 			withConditions(t, b, func(w *writer) {
-				w.passes(asSeenBy(silentWorld(t), node))
+				w.passes(asSeenBy(unannouncedSnapshot(t), node))
 				time.Sleep(time.Minute)
 				if len(w.warnings) > 0 || w.log.Len() > 0 {
 					t.Errorf("%s said %q, and logged %s", node, w.warnings, w.log.String())
@@ -274,8 +274,8 @@ func TestDeletedServiceGetsNoCondition(t *testing.T) {
 
 func TestShortOutageWritesNoCondition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withConditions(t, newBoard(), func(w *writer) {
-			good := world(t)
+		withConditions(t, newFakeStore(), func(w *writer) {
+			good := testSnapshot(t)
 			good.Services = good.Services[:1]
 			w.passes(good)
 			time.Sleep(time.Minute)
@@ -296,10 +296,10 @@ func TestShortOutageWritesNoCondition(t *testing.T) {
 
 func TestMoveThereAndBackEndsWithTheOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBoard()
+		b := newFakeStore()
 		withConditions(t, b, func(one *writer) {
 			withConditions(t, b, func(two *writer) {
-				s := world(t)
+				s := testSnapshot(t)
 				s.Services = s.Services[:1]
 				moved := s
 				moved.Members = slices.Clone(s.Members)
@@ -326,9 +326,9 @@ func TestMoveThereAndBackEndsWithTheOwner(t *testing.T) {
 
 // crowd returns a snapshot with 500 extra Services on an address that n1 owns. It sets their
 // conditions in b to name n2, so that all of them need an update.
-func crowd(t *testing.T, b *board) plan.Snapshot {
+func crowd(t *testing.T, b *fakeStore) plan.Snapshot {
 	t.Helper()
-	s := world(t)
+	s := testSnapshot(t)
 	for i := range 500 {
 		svc := s.Services[0]
 		svc.Name = fmt.Sprintf("many%03d", i)
@@ -341,13 +341,13 @@ func crowd(t *testing.T, b *board) plan.Snapshot {
 // A node with thousands of addresses dies, and then a Service has no endpoints.
 func TestFailuresAreWrittenBeforeMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBoard()
+		b := newFakeStore()
 		withConditions(t, b, func(w *writer) {
 			s := crowd(t, b)
 			w.passes(s)
 			time.Sleep(startupDelay + moveDelay + 20*time.Second)
-			if told := len(w.lines()); told < 50 || told > 100 {
-				t.Errorf("%d moves were told", told)
+			if written := len(w.lines()); written < 50 || written > 100 {
+				t.Errorf("%d moves were told", written)
 			}
 			s.Services = slices.Clone(s.Services)
 			s.Services[0].Endpoints = plan.Endpoints{}
@@ -362,9 +362,9 @@ func TestFailuresAreWrittenBeforeMoves(t *testing.T) {
 
 func TestRestartOfAnAnnouncerWritesNoCondition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBoard()
+		b := newFakeStore()
 		withConditions(t, b, func(w *writer) {
-			s := world(t)
+			s := testSnapshot(t)
 			b.set("web/s103", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.103 from n2, eth0"})
 			w.passes(s)
 			time.Sleep(time.Minute)
@@ -384,8 +384,8 @@ func TestRestartOfAnAnnouncerWritesNoCondition(t *testing.T) {
 
 func TestWritesArePacedAndKeepOnlyTheLastState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withConditions(t, newBoard(), func(w *writer) {
-			s := world(t)
+		withConditions(t, newFakeStore(), func(w *writer) {
+			s := testSnapshot(t)
 			s.Members = s.Members[:1]
 			s.Nodes = s.Nodes[:1]
 			template := s.Services[0]
@@ -423,9 +423,9 @@ func TestWritesArePacedAndKeepOnlyTheLastState(t *testing.T) {
 
 func TestForeignWriterIsCorrectedWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBoard()
+		b := newFakeStore()
 		withConditions(t, b, func(w *writer) {
-			s := world(t)
+			s := testSnapshot(t)
 			s.Services = s.Services[:1]
 			w.passes(s)
 			time.Sleep(time.Minute)
@@ -452,12 +452,12 @@ func TestForeignWriterIsCorrectedWithBackoff(t *testing.T) {
 
 // The controller writes NoAnnouncer when no announcer is Ready. An announcer that is running anyway
 // overwrites it each time, without backoff.
-func TestNoAnnouncerIsOverwrittenAndIsNoFight(t *testing.T) {
+func TestNoAnnouncerIsOverwrittenWithoutBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBoard()
+		b := newFakeStore()
 		missed := Condition{metav1.ConditionUnknown, "NoAnnouncer", "no announcer has been ready for a minute"}
 		withConditions(t, b, func(w *writer) {
-			s := world(t)
+			s := testSnapshot(t)
 			s.Services = s.Services[:1]
 			b.set("web/s101", missed)
 			w.passes(s)
@@ -478,10 +478,10 @@ func TestNoAnnouncerIsOverwrittenAndIsNoFight(t *testing.T) {
 
 func TestConditionWaitsForTheAPI(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBoard()
+		b := newFakeStore()
 		b.fails(errors.New("no route"))
 		withConditions(t, b, func(w *writer) {
-			s := world(t)
+			s := testSnapshot(t)
 			s.Services = s.Services[:1]
 			for range 60 {
 				w.passes(s)
@@ -500,15 +500,15 @@ func TestConditionWaitsForTheAPI(t *testing.T) {
 
 func TestRefusedConditionKeepsNoOtherWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBoard()
+		b := newFakeStore()
 		b.refuse("web/s101")
 		withConditions(t, b, func(w *writer) {
-			s := world(t)
+			s := testSnapshot(t)
 			s.Services = s.Services[:1]
 			w.passes(s)
 			time.Sleep(10 * time.Second)
 			w.wantWritten(t)
-			s = silentWorld(t)
+			s = unannouncedSnapshot(t)
 			s.Services = append(s.Services, s.Services[0])
 			s.Services[1].Name = "other"
 			for range 30 * 60 {
@@ -529,10 +529,10 @@ func TestRefusedConditionKeepsNoOtherWaiting(t *testing.T) {
 	})
 }
 
-func TestMinoritySaysNothingItCannotKnow(t *testing.T) {
+func TestMinorityWritesNoUncertainCondition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withConditions(t, newBoard(), func(w *writer) {
-			s := silentWorld(t)
+		withConditions(t, newFakeStore(), func(w *writer) {
+			s := unannouncedSnapshot(t)
 			s.Nodes = slices.Clone(s.Nodes)
 			for i := range s.Nodes {
 				s.Nodes[i].Ready = true
@@ -546,10 +546,10 @@ func TestMinoritySaysNothingItCannotKnow(t *testing.T) {
 }
 
 // The DaemonSet runs on fewer Nodes than the advertisement selects.
-func TestMinoritySaysThatAServiceHasNoEndpoints(t *testing.T) {
+func TestMinorityReportsNoEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withConditions(t, newBoard(), func(w *writer) {
-			s := silentWorld(t)
+		withConditions(t, newFakeStore(), func(w *writer) {
+			s := unannouncedSnapshot(t)
 			s.Services[0].Endpoints = plan.Endpoints{}
 			s.Nodes, s.Members = slices.Clone(s.Nodes), s.Members[:1]
 			for i := range s.Nodes {
@@ -564,10 +564,10 @@ func TestMinoritySaysThatAServiceHasNoEndpoints(t *testing.T) {
 
 func TestConditionIsWrittenSoonAfterAFailedWriteBecameNeedless(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBoard()
+		b := newFakeStore()
 		b.fails(errors.New("no route"))
 		withConditions(t, b, func(w *writer) {
-			s := world(t)
+			s := testSnapshot(t)
 			s.Services = s.Services[:1]
 			w.passes(s)
 			time.Sleep(10 * time.Second)
@@ -586,7 +586,7 @@ func TestConditionIsWrittenSoonAfterAFailedWriteBecameNeedless(t *testing.T) {
 // after a rebalance.
 func TestPassedOverHomeIsWrittenAndTakenBackAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBoard()
+		b := newFakeStore()
 		s := crowd(t, b) // these pending moves must not delay the report
 		s.Services[2].Endpoints.Ready, s.Services[2].Local = []string{"n1"}, true
 		b.set("web/s103", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.103 from n2, eth0"})
@@ -606,10 +606,10 @@ func TestPassedOverHomeIsWrittenAndTakenBackAtOnce(t *testing.T) {
 	})
 }
 
-func TestAwaitedOwnerIsNotSaidToServe(t *testing.T) {
+func TestAwaitedOwnerIsNotReportedAsServing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withConditions(t, newBoard(), func(w *writer) {
-			s := world(t)
+		withConditions(t, newFakeStore(), func(w *writer) {
+			s := testSnapshot(t)
 			s.Services, s.Awaited, s.Members = s.Services[2:], s.Members[1:2], s.Members[:1]
 			w.passes(s)
 			time.Sleep(time.Minute)
@@ -618,8 +618,8 @@ func TestAwaitedOwnerIsNotSaidToServe(t *testing.T) {
 	})
 }
 
-func TestRouteThatWaitsIsNotSaidToBeAdvertised(t *testing.T) {
-	s := world(t)
+func TestDelayedRouteIsNotReportedAsAdvertised(t *testing.T) {
+	s := testSnapshot(t)
 	c, err := config.Load([]byte(config.Smallest + `advertisements: [{bgp: {}}]
 bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}]}
 `))
@@ -630,7 +630,7 @@ bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}]}
 	svc, p := &s.Services[0], pass(s, nil)
 	for _, waits := range []bool{false, true} {
 		p.Waiting = map[netip.Addr]bool{svc.Addresses[0]: waits}
-		f := newFacts(p, nil, nil)
+		f := newConditionInputs(p, nil, nil)
 		if state, known := f.addressState(f.verdict(svc.Addresses[0]), svc, ""); known == waits || state.routers == waits {
 			t.Errorf("waits %t: known %t, %+v", waits, known, state)
 		}
@@ -650,8 +650,8 @@ func (w *writer) restsAt(home string, s plan.Snapshot) plan.Snapshot {
 
 func TestAbsentHomeIsReportedOnceTheMembersAreSteady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withConditions(t, newBoard(), func(w *writer) {
-			s := w.restsAt("n2", world(t))
+		withConditions(t, newFakeStore(), func(w *writer) {
+			s := w.restsAt("n2", testSnapshot(t))
 			for _, lost := range []string{"n2", "n3"} {
 				s = plan.Lose(s, lost)
 				w.passes(s)
@@ -667,8 +667,8 @@ func TestAbsentHomeIsReportedOnceTheMembersAreSteady(t *testing.T) {
 // The majority has taken over an address of this node, which loses the other members one by one.
 func TestNodeThatIsCutOffLeavesTheMajoritysReportToTheController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withConditions(t, newBoard(), func(w *writer) {
-			s := world(t)
+		withConditions(t, newFakeStore(), func(w *writer) {
+			s := testSnapshot(t)
 			for i := range s.Nodes {
 				s.Nodes[i].Ready = true
 			}
@@ -690,8 +690,8 @@ func TestNodeThatIsCutOffLeavesTheMajoritysReportToTheController(t *testing.T) {
 // This node may be about to find that it is in the same minority.
 func TestHomeWithoutQuorumIsReportedOnceTheMembersAreSteady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withConditions(t, newBoard(), func(w *writer) {
-			s := w.restsAt("n2", world(t))
+		withConditions(t, newFakeStore(), func(w *writer) {
+			s := w.restsAt("n2", testSnapshot(t))
 			s = plan.Lose(s, "n3")
 			s.Members[1].Unfit = plan.NoQuorum
 			w.passes(s)

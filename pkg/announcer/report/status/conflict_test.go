@@ -14,7 +14,7 @@ import (
 // withPair calls test with running condition writers for n1 and n2. The function see feeds both a
 // snapshot once a second for the given duration.
 func withPair(t *testing.T, test func(one, two *writer, see func(plan.Snapshot, time.Duration))) {
-	b := newBoard()
+	b := newFakeStore()
 	withConditions(t, b, func(one *writer) {
 		withConditions(t, b, func(two *writer) {
 			test(one, two, func(s plan.Snapshot, length time.Duration) {
@@ -38,7 +38,7 @@ const claimed = ": a foreign station, 02:00:00:00:00:99, claims it on eth0"
 func TestConflictStaysInTheConditionOverAMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withPair(t, func(one, two *writer, see func(plan.Snapshot, time.Duration)) {
-			s := world(t)
+			s := testSnapshot(t)
 			s.Services = s.Services[:1]
 			one.conflicts = foreignClaim("192.0.2.101")
 			see(s, time.Minute)
@@ -59,7 +59,7 @@ func TestConflictStaysInTheConditionOverAMove(t *testing.T) {
 func TestOwnerOfASecondAddressReportsItsConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withPair(t, func(one, two *writer, see func(plan.Snapshot, time.Duration)) {
-			s := world(t)
+			s := testSnapshot(t)
 			s.Services = s.Services[:1]
 			s.Services[0].Addresses = append(s.Services[0].Addresses, netip.MustParseAddr("192.0.2.103"))
 			for _, two.conflicts = range [][]Conflict{nil, foreignClaim("192.0.2.103"), nil} {
@@ -87,7 +87,7 @@ func TestConflictsAreReadAsTheyAreWritten(t *testing.T) {
 func TestWithheldAddressNamesItsRemedies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withPair(t, func(one, _ *writer, see func(plan.Snapshot, time.Duration)) {
-			s := world(t)
+			s := testSnapshot(t)
 			s.Services = s.Services[:1]
 			s.Services[0].Unannounced = s.Services[0].Addresses
 			one.conflicts = append(foreignClaim("192.0.2.101"), foreignClaim("192.0.2.101")...)

@@ -47,7 +47,7 @@ announcer_lingering_connections{address="192.0.2.100"} 3
 	}
 }
 
-func TestServiceSaysWhichPodsHaveEgressAndWarnsOnce(t *testing.T) {
+func TestConditionShowsWhichPodsHaveEgressAndWarnsOnce(t *testing.T) {
 	c, err := config.Load([]byte("apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\npools: [{addresses: [192.0.2.100], egress: true}]"))
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func TestServiceSaysWhichPodsHaveEgressAndWarnsOnce(t *testing.T) {
 	for _, x := range []struct {
 		table    func() bool
 		pods     []plan.Pod
-		says     string
+		contains string
 		warnings int
 	}{
 		{works, []plan.Pod{here}, "from n1, eth0; egress with 192.0.2.100 for 1 of 1 pods", 0},
@@ -85,8 +85,8 @@ func TestServiceSaysWhichPodsHaveEgressAndWarnsOnce(t *testing.T) {
 		for range 3 {
 			conditions.Observe(p, samples.Announcements(p.Verdicts, s), nil)
 		}
-		if !strings.Contains(written.Message, x.says) || !slices.Equal(warnings, slices.Repeat([]string{reasonEgressIncomplete}, x.warnings)) {
-			t.Errorf("it says %q and warns of %v, want %q and %d warnings", written.Message, warnings, x.says, x.warnings)
+		if !strings.Contains(written.Message, x.contains) || !slices.Equal(warnings, slices.Repeat([]string{reasonEgressIncomplete}, x.warnings)) {
+			t.Errorf("it says %q and warns of %v, want %q and %d warnings", written.Message, warnings, x.contains, x.warnings)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func (s *Status) Plan() Plan {
 
 		VirtualMachine: s.o.VirtualMachine,
 	}
-	p.Orders = heldBack(last)
+	p.Orders = delayedOrders(last)
 	p.World.Node = s.o.Node // also before the first snapshot
 	for _, a := range s.o.Answering() {
 		a.Peers = nil // identical for all addresses, and already shown with the members
@@ -61,9 +61,9 @@ func (s *Status) Plan() Plan {
 	return p
 }
 
-// heldBack returns the orders for the addresses that this node probes for first, or does not
+// delayedOrders returns the orders for the addresses that this node probes for first, or does not
 // announce although it was elected.
-func heldBack(p *Pass) (orders []debugapi.Order) {
+func delayedOrders(p *Pass) (orders []debugapi.Order) {
 	for i, o := range p.Orders {
 		elected := p.Verdicts[i].Answerer() == p.Snapshot.Node
 		answers := o.Action == plan.Answer || o.Action == plan.StandIn

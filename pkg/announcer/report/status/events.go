@@ -69,10 +69,10 @@ func NewEvents(o EventOptions) *Events {
 // address, it drops any queued event instead, because the new owner writes its own. It does not
 // block.
 func (e *Events) Note(n Note) {
-	told := func(service string) bool {
+	alreadyInCondition := func(service string) bool {
 		return slices.Contains(condition.Parts(e.o.Observed(service).Message), n.place())
 	}
-	n.Services = slices.DeleteFunc(slices.Clone(n.Services), told)
+	n.Services = slices.DeleteFunc(slices.Clone(n.Services), alreadyInCondition)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if n.To != e.o.Node || len(n.Services) == 0 {

@@ -42,31 +42,31 @@ func publicPort(t *testing.T) func(n byte, header string) (int, net.Conn) {
 }
 
 func TestPublicPortLimitsConnectionsAndStillAnswersTheKubelet(t *testing.T) {
-	ask := publicPort(t)
+	get := publicPort(t)
 	const kubelet, firstPod, pods = 1, 2, maxRemoteConnections / maxClientConnections
 	var last net.Conn
 	for pod := byte(firstPod); pod < firstPod+pods; pod++ {
 		for i := range maxClientConnections {
 			var code int
-			if code, last = ask(pod, ""); code != http.StatusOK {
+			if code, last = get(pod, ""); code != http.StatusOK {
 				t.Fatalf("connection %d of client %d: status %d", i+1, pod, code)
 			}
 		}
-		if code, _ := ask(pod, ""); code != 0 {
+		if code, _ := get(pod, ""); code != 0 {
 			t.Fatalf("client %d got one connection too many", pod)
 		}
 	}
-	if code, _ := ask(firstPod+pods, ""); code != 0 {
+	if code, _ := get(firstPod+pods, ""); code != 0 {
 		t.Errorf("there are more than %d connections", maxRemoteConnections)
 	}
-	if code, _ := ask(kubelet, ""); code != http.StatusOK {
+	if code, _ := get(kubelet, ""); code != http.StatusOK {
 		t.Errorf("the kubelet gets status %d", code)
 	}
 	if err := last.Close(); err != nil {
 		t.Fatal(err)
 	}
 	for end := time.Now().Add(20 * time.Second); ; time.Sleep(100 * time.Millisecond) {
-		if code, _ := ask(firstPod+pods, ""); code == http.StatusOK {
+		if code, _ := get(firstPod+pods, ""); code == http.StatusOK {
 			return
 		}
 		if time.Now().After(end) {

@@ -26,7 +26,7 @@ func (m *moves) note(before *Pass, p Pass) {
 		if c.From == c.To {
 			continue
 		}
-		m.last = append(m.last, Move{Time: p.Started, Address: c.Address, From: c.From, To: c.To, Cause: c.Cause, Services: holders(p.Verdicts, c.Address), Why: c.Why})
+		m.last = append(m.last, Move{Time: p.Started, Address: c.Address, From: c.From, To: c.To, Cause: c.Cause, Services: servicesOf(p.Verdicts, c.Address), Why: c.Why})
 	}
 	m.last = slices.Clone(m.last[max(0, len(m.last)-maxMoves):]) // clone to free the array, which may have thousands of entries
 }

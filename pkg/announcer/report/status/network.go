@@ -21,16 +21,16 @@ const reasonSubnetBoundary = "SubnetBoundary" // a layer 2 address is the first 
 const nextHopDelay = 10 * time.Second
 
 // hasReason reports whether the election result for any address of svc has the given reason.
-func (f facts) hasReason(svc *plan.Service, reason plan.Reason) bool {
-	return slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return f.verdict(a).Reason == reason })
+func (in conditionInputs) hasReason(svc *plan.Service, reason plan.Reason) bool {
+	return slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return in.verdict(a).Reason == reason })
 }
 
 // routeNote returns the condition text that lists the nodes that use an address of svc as a next
 // hop, or "" if there are none.
-func (f facts) routeNote(svc *plan.Service) string {
+func (in conditionInputs) routeNote(svc *plan.Service) string {
 	var parts []string
 	for _, address := range svc.Addresses {
-		v := f.verdict(address)
+		v := in.verdict(address)
 		if len(v.NextHopOf) > 0 {
 			parts = append(parts, condition.RoutedVia(address, v.NextHopOf))
 		}
@@ -43,18 +43,18 @@ func (f facts) routeNote(svc *plan.Service) string {
 
 // leftToOthers reports whether all addresses of svc are in pools that another program announces.
 // The controller writes the Service's condition in that case.
-func (f facts) leftToOthers(svc *plan.Service) bool {
-	return !slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return !f.pass.Snapshot.Config.OthersAnnounce(a) })
+func (in conditionInputs) leftToOthers(svc *plan.Service) bool {
+	return !slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return !in.pass.Snapshot.Config.OthersAnnounce(a) })
 }
 
 // boundaryWarning returns a warning text if a layer 2 address of svc is the network or broadcast
 // address of one of this node's IPv4 subnets, and "" otherwise.
-func (f facts) boundaryWarning(svc *plan.Service) string {
+func (in conditionInputs) boundaryWarning(svc *plan.Service) string {
 	for _, address := range svc.Addresses {
-		if !address.Is4() || f.verdict(address).Owner == "" {
+		if !address.Is4() || in.verdict(address).Owner == "" {
 			continue
 		}
-		for _, subnet := range f.pass.Snapshot.OwnSubnets {
+		for _, subnet := range in.pass.Snapshot.OwnSubnets {
 			if role := boundary(subnet, address); role != "" {
 				return fmt.Sprintf("%s is the %s address of %s, so some or all clients there cannot reach it: "+
 					"exclude it from its pool, and recreate the Service or request another address", address, role, subnet)

@@ -14,7 +14,7 @@ import (
 // oneService returns a snapshot with only the Service web/s101, whose address 192.0.2.101 is owned
 // by n1.
 func oneService(t *testing.T) plan.Snapshot {
-	s := world(t)
+	s := testSnapshot(t)
 	s.Services = slices.Clone(s.Services[:1])
 	return s
 }
@@ -23,7 +23,7 @@ func TestNextHopIsReportedOnce(t *testing.T) {
 	for name, nodes := range map[string][]string{"by all": {"n1", "n2"}, "by a node that is not the reporter": {"n2"}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, b := oneService(t), newBoard()
+				s, b := oneService(t), newFakeStore()
 				s.NextHops = s.Services[0].Addresses
 				withConditions(t, b, func(first *writer) {
 					withConditions(t, b, func(second *writer) {
@@ -52,7 +52,7 @@ func TestAddressesOfOthersAreReportedOnlyBesideOurs(t *testing.T) {
 		s, theirs := oneService(t), netip.MustParseAddr("198.51.100.1")
 		s.Config, s.Members = c, s.Members[:1]
 		ours := s.Services[0].Addresses[0]
-		withConditions(t, newBoard(), func(w *writer) {
+		withConditions(t, newFakeStore(), func(w *writer) {
 			s.Services[0].Addresses = []netip.Addr{theirs}
 			w.passes(s)
 			time.Sleep(time.Minute)
@@ -80,7 +80,7 @@ func TestSubnetBoundaryIsWarnedOfByLayer2Only(t *testing.T) {
 			s := oneService(t)
 			s.Config, s.Members = routed(t, c.advertisement), s.Members[:1]
 			s.Services[0].Addresses, s.OwnSubnets = []netip.Addr{netip.MustParseAddr(c.address)}, []netip.Prefix{netip.MustParsePrefix(c.subnet)}
-			withConditions(t, newBoard(), func(w *writer) {
+			withConditions(t, newFakeStore(), func(w *writer) {
 				for range 4 {
 					w.passes(s)
 					time.Sleep(30 * time.Second)

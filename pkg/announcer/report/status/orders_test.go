@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/takeover"
 )
 
-func TestPageShowsOnlyOrdersThatHoldAnAddressBack(t *testing.T) {
+func TestPageShowsOnlyOrdersThatDelayAnAddress(t *testing.T) {
 	p := Pass{Snapshot: plan.Snapshot{Node: "n1"}}
 	var want []string
 	for i, c := range []struct {
@@ -34,7 +34,7 @@ func TestPageShowsOnlyOrdersThatHoldAnAddressBack(t *testing.T) {
 		}
 	}
 	var got []string
-	for _, o := range heldBack(&p) {
+	for _, o := range delayedOrders(&p) {
 		got = append(got, o.Row)
 	}
 	if !slices.Equal(got, want) {

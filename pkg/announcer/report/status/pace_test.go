@@ -11,12 +11,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-func TestWarningIsRepeatedWhileTheTroubleLasts(t *testing.T) {
+func TestWarningIsRepeatedWhileTheProblemLasts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withPair(t, func(one, two *writer, see func(plan.Snapshot, time.Duration)) {
-			well := world(t)
+			well := testSnapshot(t)
 			well.Services = well.Services[:1]
-			for _, s := range []plan.Snapshot{silentWorld(t), well} {
+			for _, s := range []plan.Snapshot{unannouncedSnapshot(t), well} {
 				see(s, 100*time.Minute)
 				if got := slices.Concat(one.warnings, two.warnings); !slices.Equal(got, slices.Repeat([]string{"web/s101 NoEligibleNode"}, 3)) {
 					t.Errorf("warned %q", got)
@@ -30,12 +30,12 @@ func TestInheritedWarningIsRepeatedBeforeItsEventExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var left Condition
 		withPair(t, func(one, _ *writer, see func(plan.Snapshot, time.Duration)) {
-			see(silentWorld(t), time.Minute)
+			see(unannouncedSnapshot(t), time.Minute)
 			left = one.o.Observed("web/s101")
 		})
 		withPair(t, func(one, two *writer, see func(plan.Snapshot, time.Duration)) {
 			one.set("web/s101", left)
-			see(silentWorld(t), 14*time.Minute)
+			see(unannouncedSnapshot(t), 14*time.Minute)
 			one.wantWritten(t)
 			if got := slices.Concat(one.warnings, two.warnings); !slices.Equal(got, []string{"web/s101 NoEligibleNode"}) {
 				t.Errorf("warned %q", got)
@@ -48,7 +48,7 @@ func TestInheritedWarningIsRepeatedBeforeItsEventExpires(t *testing.T) {
 func TestStartOfAllAnnouncersWritesNoCondition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withPair(t, func(one, _ *writer, see func(plan.Snapshot, time.Duration)) {
-			s := world(t)
+			s := testSnapshot(t)
 			s.Services = s.Services[2:3]
 			one.set("web/s103", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.103 from n2, eth0"})
 			s.Members[1].Passive = true

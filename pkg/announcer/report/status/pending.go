@@ -50,13 +50,13 @@ type lapsedChange struct {
 
 // pendingChange returns the update from a Service's observed condition to want, with the delay that
 // applies to this kind of change.
-func (f facts) pendingChange(now time.Time, observed Condition, want proposal) pendingChange {
+func (in conditionInputs) pendingChange(now time.Time, observed Condition, want proposal) pendingChange {
 	p := pendingChange{from: observed, want: want.Condition, delay: want.delay, since: now, ownedSince: now}
 	p.moved = observed.Status == metav1.ConditionTrue && observed.Reason == want.Reason
 	if p.moved {
 		p.delay = moveDelay
 		// A minority gives the controller time to read the majority's report.
-		retracts := condition.PassesOverHome(observed.Message) && !f.confidence.InMinority()
+		retracts := condition.PassesOverHome(observed.Message) && !in.confidence.InMinority()
 		p.rehomes = condition.PassesOverHome(want.Message) || retracts
 		if p.rehomes {
 			p.delay = rehomeDelay
@@ -91,9 +91,9 @@ func (p pendingChange) waitsSince() time.Time {
 
 // missesHome reports whether an address of svc is not on its home (assigned node) because that
 // node's announcer is down, is partitioned or has only just returned.
-func (f facts) missesHome(svc *plan.Service) bool {
+func (in conditionInputs) missesHome(svc *plan.Service) bool {
 	return slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool {
-		why := f.verdict(a).HomeUnsuitable
+		why := in.verdict(a).HomeUnsuitable
 		return why == plan.NoAnnouncer || why == plan.Passive || why == plan.Settling || why == plan.NoQuorum
 	})
 }

@@ -17,7 +17,7 @@ func writeJSON(w *bufio.Writer, p Plan) { writeValue(w, reflect.ValueOf(p), 3) }
 // w.Flush.
 func writeValue(w *bufio.Writer, v reflect.Value, depth int) {
 	switch {
-	case depth > 0 && v.Kind() == reflect.Struct && !isText(v):
+	case depth > 0 && v.Kind() == reflect.Struct && !isMarshaler(v):
 		w.WriteString("{")
 		separator := ""
 		for i := range v.NumField() {
@@ -46,8 +46,8 @@ func writeValue(w *bufio.Writer, v reflect.Value, depth int) {
 	}
 }
 
-// isText reports whether v implements json.Marshaler, as time.Time does.
-func isText(v reflect.Value) bool {
+// isMarshaler reports whether v implements json.Marshaler, as time.Time does.
+func isMarshaler(v reflect.Value) bool {
 	_, ok := v.Interface().(json.Marshaler)
 	return ok
 }

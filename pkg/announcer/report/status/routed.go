@@ -10,16 +10,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// toRouters returns s updated to show that the given number of nodes advertise address by BGP.
-func (s addressState) toRouters(address netip.Addr, nodes int) addressState {
-	told := condition.Advertised(address, nodes)
+// withAdvertisers returns s updated to show that the given number of nodes advertise address by BGP.
+func (s addressState) withAdvertisers(address netip.Addr, nodes int) addressState {
+	text := condition.Advertised(address, nodes)
 	s.layer2 = s.announced
 	s.announced = true
 	s.routers = true
 	if s.layer2 {
-		told = condition.Join(s.text, told)
+		text = condition.Join(s.text, text)
 	}
-	s.text = told
+	s.text = text
 	return s
 }
 

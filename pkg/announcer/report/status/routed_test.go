@@ -14,11 +14,11 @@ import (
 
 const noSessionText = "not advertising 192.0.2.101 to routers: no node that should advertise it has a BGP session (kubectl baremetal bgp says why)"
 
-// routedWorld returns a snapshot with one Service, a BGP peer, and one member per character of
+// routedSnapshot returns a snapshot with one Service, a BGP peer, and one member per character of
 // members: with a session (s), without a session (.), draining (d), exiting (e), with its announcer
 // down (a), or still passive (p).
-func routedWorld(t *testing.T, advertisement, members string) plan.Snapshot {
-	s := world(t)
+func routedSnapshot(t *testing.T, advertisement, members string) plan.Snapshot {
+	s := testSnapshot(t)
 	s.Config, s.Services = routed(t, advertisement), s.Services[:1]
 	s.Nodes, s.Members = nil, nil
 	for i, letter := range members {
@@ -41,14 +41,14 @@ func (w *writer) reports(s plan.Snapshot, during time.Duration) {
 
 func TestAnnouncedFollowsTheBGPSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withConditions(t, newBoard(), func(w *writer) {
+		withConditions(t, newFakeStore(), func(w *writer) {
 			for _, step := range []struct{ members, want string }{
 				{"sss", "True BGP: 3 nodes advertise 192.0.2.101 to routers"},
 				{"s..", "True BGP: 1 node advertises 192.0.2.101 to routers"},
 				{"d..", "False NoBGPSession: " + noSessionText},
 				{"s.s", "True BGP: 2 nodes advertise 192.0.2.101 to routers"},
 			} {
-				w.reports(routedWorld(t, "{bgp: {}}", step.members), time.Minute)
+				w.reports(routedSnapshot(t, "{bgp: {}}", step.members), time.Minute)
 				w.wantWritten(t, "web/s101 "+step.want)
 			}
 			if want := []string{"web/s101 NoBGPSession"}; !slices.Equal(w.warnings, want) {
@@ -60,8 +60,8 @@ func TestAnnouncedFollowsTheBGPSessions(t *testing.T) {
 
 func TestLayer2KeepsAnnouncedTrueWithoutBGPSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withConditions(t, newBoard(), func(w *writer) {
-			w.reports(routedWorld(t, "{layer2: {}, bgp: {}}", "."), time.Minute)
+		withConditions(t, newFakeStore(), func(w *writer) {
+			w.reports(routedSnapshot(t, "{layer2: {}, bgp: {}}", "."), time.Minute)
 			w.wantWritten(t, "web/s101 True Layer2: announcing 192.0.2.101 from n1, eth0; "+noSessionText)
 		})
 	})
@@ -77,14 +77,14 @@ func TestDrainsAndFlappingSessionsRewriteNoService(t *testing.T) {
 		{"ss", "s.", moveDelay - time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			withConditions(t, newBoard(), func(w *writer) {
-				w.reports(routedWorld(t, "{bgp: {}}", tt.steady), time.Minute)
+			withConditions(t, newFakeStore(), func(w *writer) {
+				w.reports(routedSnapshot(t, "{bgp: {}}", tt.steady), time.Minute)
 				if first := w.lines(); len(first) != 1 {
 					t.Fatalf("%s: wrote %q at first", tt.steady, first)
 				}
 				for range 3 {
-					w.reports(routedWorld(t, "{bgp: {}}", tt.disturbed), tt.during)
-					w.reports(routedWorld(t, "{bgp: {}}", tt.steady), time.Second)
+					w.reports(routedSnapshot(t, "{bgp: {}}", tt.disturbed), tt.during)
+					w.reports(routedSnapshot(t, "{bgp: {}}", tt.steady), time.Second)
 				}
 				w.wantWritten(t)
 			})
@@ -109,10 +109,10 @@ func TestAnnouncedOutlastsTheRestartOfTheOnlyAdvertiser(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(tt.members, " ", tt.restart), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				withConditions(t, newBoard(), func(w *writer) {
-					w.reports(routedWorld(t, "{bgp: {}}", "ds"), time.Minute)
+				withConditions(t, newFakeStore(), func(w *writer) {
+					w.reports(routedSnapshot(t, "{bgp: {}}", "ds"), time.Minute)
 					w.wantWritten(t, "web/s101 True BGP: 1 node advertises 192.0.2.101 to routers")
-					s := routedWorld(t, "{bgp: {}}", tt.members)
+					s := routedSnapshot(t, "{bgp: {}}", tt.members)
 					s.Config.BGP.Peers[0].Implied.GracefulRestart = tt.restart
 					w.reports(s, tt.after-time.Second)
 					w.wantWritten(t)
@@ -127,7 +127,7 @@ func TestAnnouncedOutlastsTheRestartOfTheOnlyAdvertiser(t *testing.T) {
 // The test measures allocated bytes, which do not depend on CPU load.
 func TestRestartOfTheOnlyAdvertiserCostsTheSameForEachService(t *testing.T) {
 	bytesPerService := func(services int) uint64 {
-		s := routedWorld(t, "{bgp: {}}", "da")
+		s := routedSnapshot(t, "{bgp: {}}", "da")
 		svc := s.Services[0]
 		s.Services = nil
 		for i := range services {
@@ -135,7 +135,7 @@ func TestRestartOfTheOnlyAdvertiserCostsTheSameForEachService(t *testing.T) {
 			svc.Addresses = []netip.Addr{netip.AddrFrom4([4]byte{10, 0, byte(i / 200), byte(1 + i%200)})}
 			s.Services = append(s.Services, svc)
 		}
-		f := newFacts(pass(s, nil), nil, nil)
+		f := newConditionInputs(pass(s, nil), nil, nil)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		for i := range s.Services {

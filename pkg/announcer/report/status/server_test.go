@@ -73,17 +73,17 @@ func TestServe(t *testing.T) {
 	if code, body := get(false, "/readyz"); code != 503 || body != "NotSynced: the first pass has not finished\n" {
 		t.Errorf("readyz while it starts: %d %s", code, body)
 	}
-	r.Observe(pass(world(t), nil))
+	r.Observe(pass(testSnapshot(t), nil))
 	if code, body := get(false, "/readyz"); code != 200 || body != "ok\n" {
 		t.Errorf("readyz: %d %s", code, body)
 	}
-	warming := pass(world(t), nil)
+	warming := pass(testSnapshot(t), nil)
 	warming.ReadyAt = time.Now().Add(12*time.Second + 400*time.Millisecond)
 	r.Observe(warming)
 	if code, body := get(false, "/readyz"); code != 503 || body != "Settling: started recently; ready in 12s\n" {
 		t.Errorf("readyz while it settles: %d %s", code, body)
 	}
-	r.Observe(pass(world(t), nil))
+	r.Observe(pass(testSnapshot(t), nil))
 	if code, body := get(false, "/metrics"); code != 200 || !strings.Contains(body, "announcer_ready 1\n") || !strings.Contains(body, "process_start_time_seconds") {
 		t.Errorf("metrics: %d %s", code, body)
 	}
@@ -102,7 +102,7 @@ func TestServe(t *testing.T) {
 
 func TestDebugPlanCanBeReplayed(t *testing.T) {
 	r := newRig()
-	s := world(t)
+	s := testSnapshot(t)
 	p := pass(s, nil)
 	r.answers(&p)
 	r.Observe(p)
@@ -140,7 +140,7 @@ func TestDebugPlanCanBeReplayed(t *testing.T) {
 
 func TestDebugPlanIsBounded(t *testing.T) {
 	r := newRig()
-	s := world(t)
+	s := testSnapshot(t)
 	for i := range 500 {
 		s.Nodes = append(s.Nodes, plan.Node{Name: fmt.Sprint("without-", i)})
 	}
@@ -162,14 +162,14 @@ func TestDebugPlanIsBounded(t *testing.T) {
 
 func TestDebugPlanAsText(t *testing.T) {
 	r := newRig()
-	r.Observe(pass(world(t), nil))
+	r.Observe(pass(testSnapshot(t), nil))
 	_, body := serve(t, r.Status)(true, "/debug/plan?format=text")
 	golden.Check(t, filepath.Join("testdata", "plan.txt"), body)
 }
 
 func TestMetrics(t *testing.T) {
 	r := newRig()
-	s := world(t)
+	s := testSnapshot(t)
 	first := pass(s, nil)
 	r.Observe(first)
 	s.Members = append([]plan.Member{}, s.Members...)
@@ -225,7 +225,7 @@ func checkMetrics(t *testing.T, r *rig, file string) {
 
 func TestMetricNamesFollowTheConventions(t *testing.T) {
 	r := newRig()
-	p := pass(world(t), nil)
+	p := pass(testSnapshot(t), nil)
 	r.answers(&p)
 	r.Observe(p)
 	r.layer2 = Layer2{Frames: map[string]Frames{"arp": {Dropped: map[string]uint64{"x": 1}}}, Links: []Layer2Link{{}}, Conflicts: []Conflict{{}}, Withheld: []Withheld{{}}}
@@ -258,7 +258,7 @@ func TestSessionsThatShouldNotBeUpAreNotDown(t *testing.T) {
 
 func TestStaleSeriesAreRemoved(t *testing.T) {
 	r := newRig()
-	p := pass(world(t), nil)
+	p := pass(testSnapshot(t), nil)
 	r.answers(&p)
 	r.Observe(p)
 	count := func() int {
@@ -277,9 +277,9 @@ func TestStaleSeriesAreRemoved(t *testing.T) {
 	}
 }
 
-func TestDebugPlanSaysWhatIsWrongOnTheWire(t *testing.T) {
+func TestDebugPlanShowsLayer2Problems(t *testing.T) {
 	r := newRig()
-	r.Observe(pass(world(t), nil))
+	r.Observe(pass(testSnapshot(t), nil))
 	since := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	r.layer2 = Layer2{
 		Links: []Layer2Link{{Name: "eth0", Open: true}, {Name: "eth1", Deaf: true}},
@@ -307,7 +307,7 @@ withheld: 192.0.2.104 is left to 02:00:00:00:00:02 of n2 on eth0 since 2026-01-0
 
 func TestTakeoverIsTimedUntilItIsAnswered(t *testing.T) {
 	r := newRig()
-	s := world(t)
+	s := testSnapshot(t)
 	first := pass(s, nil)
 	r.answers(&first)
 	r.Observe(first) // .101 is new, which is not a takeover

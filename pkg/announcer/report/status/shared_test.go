@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestServiceThatTheOwnerCannotServeSaysSo(t *testing.T) {
+func TestServiceThatTheOwnerCannotServeIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := oneService(t)
 		s.Services = slices.Repeat(s.Services, 3)
@@ -20,7 +20,7 @@ func TestServiceThatTheOwnerCannotServeSaysSo(t *testing.T) {
 			s.Services[i].Endpoints.Ready = []string{"n2"}
 		}
 		s.Services[1].Endpoints.Ready = []string{"n1"}
-		withConditions(t, newBoard(), func(w *writer) {
+		withConditions(t, newFakeStore(), func(w *writer) {
 			w.passes(s)
 			time.Sleep(time.Minute)
 			w.wantWritten(t,
@@ -39,7 +39,7 @@ func TestNodeThatRoutesViaAnEstablishedAddressIsWarnedOf(t *testing.T) {
 		s := asSeenBy(oneService(t), "n2")
 		s.Links = s.Members[1].Links
 		s.Members[0].Links[0].RoutesVia = s.Services[0].Addresses
-		withConditions(t, newBoard(), func(w *writer) {
+		withConditions(t, newFakeStore(), func(w *writer) {
 			for range 4 {
 				w.passes(s)
 				time.Sleep(30 * time.Second)
@@ -63,8 +63,8 @@ func TestEvidenceIsReadFromEveryKindOfPart(t *testing.T) {
 	byMember.Node = "n2"
 	for message, want := range map[string][3]int{ // served, contested, kept
 		announced(verdict).text:                                 {1, 0, 0},
-		addressState{}.toRouters(address, 1).text:               {1, 0, 0},
-		addressState{}.toRouters(address, 9).text:               {1, 0, 0},
+		addressState{}.withAdvertisers(address, 1).text:         {1, 0, 0},
+		addressState{}.withAdvertisers(address, 9).text:         {1, 0, 0},
 		addressState{}.withoutSession(address).text:             {},
 		overruled(verdict).text:                                 {},
 		unanswered(verdict).text:                                {},

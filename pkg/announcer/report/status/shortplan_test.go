@@ -10,7 +10,7 @@ import (
 
 func TestDebugPlanOfTheNodeIsItsSummaryAlone(t *testing.T) {
 	r := newRig()
-	p := pass(world(t), nil)
+	p := pass(testSnapshot(t), nil)
 	r.answers(&p)
 	r.Observe(p)
 	_, body := serve(t, r.Status)(true, debugapi.PlanPath+"?"+debugapi.NodeScope)

@@ -118,22 +118,22 @@ func (s *Status) Observe(p Pass) {
 // in p, and records the duration of takeovers.
 func (s *Status) publishMoves(p Pass) {
 	for _, c := range p.Lost {
-		s.o.Moved(Note{c, holders(p.Verdicts, c.Address)})
+		s.o.Moved(Note{c, servicesOf(p.Verdicts, c.Address)})
 	}
 	for _, gain := range p.Gained {
 		if gain.From == gain.To {
 			continue // only the interfaces have changed
 		}
-		s.o.Moved(Note{gain.Change, holders(p.Verdicts, gain.Address)})
+		s.o.Moved(Note{gain.Change, servicesOf(p.Verdicts, gain.Address)})
 		if gain.From != "" {
 			s.counters.takeover.Observe(p.Started.Add(p.Took).Sub(gain.Since).Seconds())
 		}
 	}
 }
 
-// holders returns the namespace/name of each Service that uses address. verdicts must be sorted by
+// servicesOf returns the namespace/name of each Service that uses address. verdicts must be sorted by
 // address.
-func holders(verdicts []plan.Verdict, address netip.Addr) []string {
+func servicesOf(verdicts []plan.Verdict, address netip.Addr) []string {
 	i, found := plan.FindVerdict(verdicts, address)
 	if !found {
 		return nil

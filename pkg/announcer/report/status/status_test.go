@@ -34,9 +34,9 @@ kind: CloudConfig
 pools: [{name: public, addresses: [192.0.2.100-192.0.2.199]}]
 `
 
-// world returns n1's snapshot of a cluster with three nodes, of which n3 is draining. n1 ranks
+// testSnapshot returns n1's snapshot of a cluster with three nodes, of which n3 is draining. n1 ranks
 // first for .101 and n2 for .103, and .102 is not allocated.
-func world(t *testing.T) plan.Snapshot {
+func testSnapshot(t *testing.T) plan.Snapshot {
 	t.Helper()
 	c, err := config.Load([]byte(document))
 	if err != nil {
@@ -125,9 +125,9 @@ func (r *rig) answers(p *Pass) {
 	}
 }
 
-func TestOnlyAnAnsweredGainIsTold(t *testing.T) {
+func TestOnlyAnAnnouncedGainIsReported(t *testing.T) {
 	r := newRig()
-	p := pass(world(t), nil)
+	p := pass(testSnapshot(t), nil)
 	if r.Observe(p); len(r.moved) != 0 {
 		t.Fatalf("told before anything is answered: %v", r.moved)
 	}
@@ -140,9 +140,9 @@ func TestOnlyAnAnsweredGainIsTold(t *testing.T) {
 	}
 }
 
-func TestMovesAreToldWithTheirCause(t *testing.T) {
+func TestMovesAreReportedWithTheirCause(t *testing.T) {
 	r := newRig()
-	s := world(t)
+	s := testSnapshot(t)
 	first := pass(s, nil)
 	r.answers(&first)
 	r.Observe(first)
@@ -178,7 +178,7 @@ func TestMovesAreToldWithTheirCause(t *testing.T) {
 
 func TestMovesAreRemembered(t *testing.T) {
 	r := newRig()
-	s := world(t)
+	s := testSnapshot(t)
 	first := pass(s, nil)
 	r.Observe(first)
 	if got := r.Plan().Moves; len(got) != 0 {
@@ -215,7 +215,7 @@ func TestHealth(t *testing.T) {
 	if err := r.Healthy(r.startedAt.Add(livenessTimeout + time.Second)); err == nil {
 		t.Error("healthy though no pass has ended since the start")
 	}
-	p := pass(world(t), nil)
+	p := pass(testSnapshot(t), nil)
 	p.Err = errors.New("a speaker failed") // the loop is still alive
 	r.Observe(p)
 	if err := r.Healthy(p.Started.Add(time.Minute)); err != nil {
@@ -228,26 +228,26 @@ func TestHealth(t *testing.T) {
 }
 
 func TestReady(t *testing.T) {
-	alone := world(t)
+	alone := testSnapshot(t)
 	alone.Members = alone.Members[:1]
-	single := world(t)
+	single := testSnapshot(t)
 	single.Members, single.Nodes = single.Members[:1], single.Nodes[:1]
-	elsewhere := world(t)
+	elsewhere := testSnapshot(t)
 	elsewhere.Members = elsewhere.Members[:1]
 	elsewhere.Nodes[1].Labels = map[string]string{"kubernetes.io/os": "windows"}
 	elsewhere.Nodes[2].Deleting = true
-	many := world(t)
+	many := testSnapshot(t)
 	many.Members = many.Members[:1]
 	for _, name := range []string{"n4", "n5"} {
 		many.Nodes = append(many.Nodes, plan.Node{Name: name})
 	}
 	outvoted := many
-	outvoted.Members, outvoted.Nodes = world(t).Members[:2], slices.Clone(many.Nodes)
+	outvoted.Members, outvoted.Nodes = testSnapshot(t).Members[:2], slices.Clone(many.Nodes)
 	outvoted.Config.Membership.Quorum = config.QuorumMajority
 	for i := range outvoted.Nodes {
 		outvoted.Nodes[i].Ready = true
 	}
-	failing := pass(world(t), nil)
+	failing := pass(testSnapshot(t), nil)
 	failing.Err = errors.New("announce on eth0: permission denied")
 	tests := []struct {
 		name string
@@ -256,7 +256,7 @@ func TestReady(t *testing.T) {
 	}{
 		{"before the first pass", nil, "NotSynced: the first pass has not finished"},
 		{"nothing known yet", &Pass{Err: errors.New("waiting for Nodes"), Started: time.Now()}, "NotSynced: waiting for Nodes"},
-		{"all well", ptr(pass(world(t), nil)), ""},
+		{"all well", ptr(pass(testSnapshot(t), nil)), ""},
 		{"a speaker fails, which no restart would mend", &failing, ""},
 		{"has met nobody", ptr(pass(alone, nil)), "MembershipIncomplete: has met no other announcer, but expects one on n2 and n3"},
 		{"has met nobody of many", ptr(pass(many, nil)), "MembershipIncomplete: has met no other announcer, but expects one on n2, n3, n4 and n5"},
@@ -284,7 +284,7 @@ func TestReady(t *testing.T) {
 
 // If one of two nodes dies, the survivor must stay ready.
 func TestReadinessSurvivesTheLossOfAllPeers(t *testing.T) {
-	r, s := newRig(), world(t)
+	r, s := newRig(), testSnapshot(t)
 	r.Observe(pass(s, nil))
 	s.Members = s.Members[:1]
 	r.Observe(pass(s, nil))
@@ -294,7 +294,7 @@ func TestReadinessSurvivesTheLossOfAllPeers(t *testing.T) {
 }
 
 func TestReadinessIgnoresDeadNodes(t *testing.T) {
-	r, s := newRig(), world(t)
+	r, s := newRig(), testSnapshot(t)
 	s.Members = s.Members[:1]
 	s.Nodes[1].Taints, s.Nodes[2].Taints = []string{"node.kubernetes.io/unreachable"}, []string{"node.kubernetes.io/out-of-service"}
 	r.Observe(pass(s, nil))

@@ -24,8 +24,8 @@ func (s *Status) traffic() debugapi.Traffic {
 func (s *Status) serveTraffic(w http.ResponseWriter, r *http.Request) {
 	t := s.traffic()
 	t.Node = s.o.Node
-	if asked := r.URL.Query()["address"]; len(asked) > 0 {
-		t.Addresses = slices.DeleteFunc(t.Addresses, func(a debugapi.Arrivals) bool { return !slices.Contains(asked, a.Address.String()) })
+	if requested := r.URL.Query()["address"]; len(requested) > 0 {
+		t.Addresses = slices.DeleteFunc(t.Addresses, func(a debugapi.Arrivals) bool { return !slices.Contains(requested, a.Address.String()) })
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(t); err != nil {
@@ -49,7 +49,7 @@ func (col collector) collectTraffic(ch chan<- prometheus.Metric, p *Pass) {
 	}
 	var packets, bytes []sample
 	for _, a := range t.Addresses {
-		services := holders(p.Verdicts, a.Address)
+		services := servicesOf(p.Verdicts, a.Address)
 		if len(services) == 0 {
 			continue // the address has been released
 		}

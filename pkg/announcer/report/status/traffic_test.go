@@ -21,7 +21,7 @@ func countingRig(t *testing.T) *rig {
 			{Address: netip.MustParseAddr("192.0.2.199"), Packets: 1, Bytes: 60},
 		}}
 	}
-	r.Observe(pass(world(t), nil))
+	r.Observe(pass(testSnapshot(t), nil))
 	return r
 }
 
@@ -52,7 +52,7 @@ announcer_traffic_packets_total{address="192.0.2.101",services="web/s101"} 3
 	}
 }
 
-func TestTrafficPageHasTheAddressesAskedFor(t *testing.T) {
+func TestTrafficPageHasTheRequestedAddresses(t *testing.T) {
 	for query, want := range map[string]int{"": 2, "?address=192.0.2.101&address=192.0.2.103": 1} {
 		_, body := serve(t, countingRig(t).Status)(true, debugapi.TrafficPath+query)
 		var got debugapi.Traffic

@@ -14,15 +14,15 @@ type sources struct {
 	observeOnly bool
 }
 
-// Facts returns the observed cluster state, combined with the probe results and the BGP session
+// Inputs returns the observed cluster state, combined with the probe results and the BGP session
 // state. It implements announcer.Source.
-func (s sources) Facts() (selfstate.Facts, error) {
+func (s sources) Inputs() (selfstate.Facts, error) {
 	f, err := s.cluster.Facts()
 	if err != nil {
 		return f, err
 	}
 	if s.observeOnly {
-		f = dryRunFacts(f)
+		f = dryRunInputs(f)
 	}
 	f.NoSession = s.sessions.noSession.Load()
 	f.Kubelets = s.probes.kubelets.exchange(f.World.Links)

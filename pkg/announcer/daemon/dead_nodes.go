@@ -10,9 +10,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 )
 
-// goneNodes is the single source of truth on dead nodes, for controllers and for the nftables
+// deadNodes is the single source of truth on dead nodes, for controllers and for the nftables
 // rules.
-type goneNodes struct {
+type deadNodes struct {
 	gossip  *gossipRunner
 	probes  *probes
 	changed *nodereport.Signal
@@ -23,7 +23,7 @@ type goneNodes struct {
 
 // routes returns the HTTP handler, keyed by its pattern, that serves signed reports of dead nodes
 // to controllers.
-func (g *goneNodes) routes() map[string]http.Handler {
+func (g *deadNodes) routes() map[string]http.Handler {
 	server := &nodereport.Server{Dead: g.report, Keys: g.gossip.signingKeys, Changed: g.changed}
 	return map[string]http.Handler{"GET " + nodereport.Path: server}
 }
@@ -31,41 +31,41 @@ func (g *goneNodes) routes() map[string]http.Handler {
 // findings returns the dead nodes by name. It combines the nodes on which package healthcheck gets
 // no response from any Kubernetes component with the nodes that package detector has declared dead,
 // which happens sooner. It fails until the gossip has started.
-func (g *goneNodes) findings() (map[string]nodereport.Finding, error) {
+func (g *deadNodes) findings() (map[string]nodereport.Finding, error) {
 	m, err := g.gossip.started()
 	if err != nil {
 		return nil, errors.New("the gossip has not started")
 	}
-	gone := map[string]nodereport.Finding{}
+	dead := map[string]nodereport.Finding{}
 	for name, f := range g.probes.Gone() {
-		gone[name] = nodereport.Finding{Since: f.Since, Alone: f.MayBeCutOff}
+		dead[name] = nodereport.Finding{Since: f.Since, Alone: f.MayBeCutOff}
 	}
 	for name, since := range m.Dead() {
-		gone[name] = nodereport.Finding{Since: since, Silent: true}
+		dead[name] = nodereport.Finding{Since: since, Silent: true}
 	}
-	return gone, nil
+	return dead, nil
 }
 
 // report returns the dead nodes to report to controllers. It returns none just after this node's
 // carrier has returned, because a switch may have rebooted and the other nodes need time to
 // recover. A node's downtime counts from the end of that wait, so controllers need not handle
 // switch reboots.
-func (g *goneNodes) report() (map[string]nodereport.Finding, error) {
-	gone, err := g.findings()
+func (g *deadNodes) report() (map[string]nodereport.Finding, error) {
+	dead, err := g.findings()
 	due := g.othersDue()
 	if time.Now().Before(due) {
 		return nil, err
 	}
-	for name, f := range gone {
+	for name, f := range dead {
 		if f.Since.Before(due) {
 			f.Since = due
-			gone[name] = f
+			dead[name] = f
 		}
 	}
-	return gone, err
+	return dead, err
 }
 
-func (g *goneNodes) othersDue() time.Time {
+func (g *deadNodes) othersDue() time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.due
@@ -73,7 +73,7 @@ func (g *goneNodes) othersDue() time.Time {
 
 // observe records p.OthersDue, the end of the grace period for other nodes after a carrier loss. It
 // wakes the controllers' long-poll requests when that period starts and when it ends.
-func (g *goneNodes) observe(p announcer.Pass) {
+func (g *deadNodes) observe(p announcer.Pass) {
 	if p.OthersDue.Equal(g.othersDue()) {
 		return
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestFirstRoutesWaitForTheTable(t *testing.T) {
+func TestFirstRoutesWaitForNftablesRules(t *testing.T) {
 	const routed = "bgp: {localASN: 64500, peers: [{name: tor, address: 203.0.113.1, asn: 64501}]}\nadvertisements: [{bgp: {}}]\n"
 	c, err := config.Load([]byte(config.Smallest + routed))
 	if err != nil {
@@ -19,22 +19,22 @@ func TestFirstRoutesWaitForTheTable(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var written atomic.Bool
 			r := newRig(t, "192.0.2.10")
-			r.world.state.Config = c
-			r.tableStarted = written.Load
+			r.source.state.Config = c
+			r.datapathStarted = written.Load
 			r.start(t)
-			defer time.AfterFunc(writeTakes, func() { written.Store(true); r.kick() }).Stop()
+			defer time.AfterFunc(writeTakes, func() { written.Store(true); r.trigger() }).Stop()
 
 			sleep(want - time.Millisecond)
-			r.kickAndWait()
+			r.triggerAndWait()
 			r.route.mu.Lock()
 			sets := r.route.sets // even a Set without routes would end a graceful restart
 			r.route.mu.Unlock()
-			if sets > 0 || !r.lastSaid().Passive {
-				t.Errorf("before %s: the router was set %d times, and the gossip has %+v", want, sets, r.lastSaid())
+			if sets > 0 || !r.lastPublished().Passive {
+				t.Errorf("before %s: the router was set %d times, and the gossip has %+v", want, sets, r.lastPublished())
 			}
 			sleep(time.Millisecond)
-			if got := r.route.told(); got != "tor 192.0.2.10/32" || r.lastSaid().Passive {
-				t.Errorf("after %s: the router has %q, and the gossip %+v", want, got, r.lastSaid())
+			if got := r.route.advertised(); got != "tor 192.0.2.10/32" || r.lastPublished().Passive {
+				t.Errorf("after %s: the router has %q, and the gossip %+v", want, got, r.lastPublished())
 			}
 			r.end()
 			<-r.done
@@ -42,12 +42,12 @@ func TestFirstRoutesWaitForTheTable(t *testing.T) {
 	}
 }
 
-func TestNodeWithoutPeersDoesNotWaitForTheTable(t *testing.T) {
+func TestNodeWithoutPeersDoesNotWaitForNftablesRules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "192.0.2.10")
-		r.tableStarted = func() bool { return false }
+		r.datapathStarted = func() bool { return false }
 		r.start(t)
-		if r.lastSaid().Passive {
+		if r.lastPublished().Passive {
 			t.Error("the node is still passive")
 		}
 		r.end()

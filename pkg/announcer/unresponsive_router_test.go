@@ -23,31 +23,31 @@ advertisements: [{layer2: {}, bgp: {}}]
 bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}]}
 `
 
-// near wraps a pipe to give it the local TCP address that a BGP session requires.
-type near struct{ net.Conn }
+// pipeWithAddr wraps a pipe to give it the local TCP address that a BGP session requires.
+type pipeWithAddr struct{ net.Conn }
 
-func (near) LocalAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)} }
+func (pipeWithAddr) LocalAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)} }
 
 // A router that accepts connections but never responds takes a minute to time out. That must delay
 // neither layer 2 changes nor the layer 2 shutdown.
-func TestMuteRouterDelaysNothingOnLayer2(t *testing.T) {
+func TestUnresponsiveRouterDelaysNothingOnLayer2(t *testing.T) {
 	for name, far := range map[string]func(net.Conn){
 		"it reads":         func(c net.Conn) { _, _ = io.Copy(io.Discard, c) },
 		"it reads nothing": func(net.Conn) {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { muteRouter(t, far) })
+			synctest.Test(t, func(t *testing.T) { unresponsiveRouter(t, far) })
 		})
 	}
 }
 
-func muteRouter(t *testing.T, far func(net.Conn)) {
+func unresponsiveRouter(t *testing.T, far func(net.Conn)) {
 	speaker := bgp.New(bgp.Options{
 		Node: "n1", Log: slog.New(slog.DiscardHandler),
 		Dial: func(context.Context, bgp.Target) (bgp.Transport, error) {
 			a, b := net.Pipe()
 			go far(b)
-			return bgp.Transport{Conn: near{a}, IPv4: netip.MustParseAddr("192.0.2.1")}, nil
+			return bgp.Transport{Conn: pipeWithAddr{a}, IPv4: netip.MustParseAddr("192.0.2.1")}, nil
 		},
 	})
 	defer speaker.Close()
@@ -56,9 +56,9 @@ func muteRouter(t *testing.T, far func(net.Conn)) {
 		t.Fatal(err)
 	}
 	r := newRig(t, "192.0.2.10", "192.0.2.11", "192.0.2.12")
-	all := r.world.state.Services
-	r.world.change(func(s *plan.Snapshot) { s.Config, s.Services = c, all[:1] })
-	r.world.change(lose("n2", "n3"))
+	all := r.source.state.Services
+	r.source.change(func(s *plan.Snapshot) { s.Config, s.Services = c, all[:1] })
+	r.source.change(lose("n2", "n3"))
 	r.other = speaker
 	r.start(t)
 	sleep(selfstate.FirstContactTimeout) // the wait for another announcer
@@ -70,8 +70,8 @@ func muteRouter(t *testing.T, far func(net.Conn)) {
 			t.Errorf("the session is %+v, want %s", got, state)
 		}
 		began := time.Now()
-		r.world.change(func(s *plan.Snapshot) { s.Services = services })
-		r.kickAndWait()
+		r.source.change(func(s *plan.Snapshot) { s.Services = services })
+		r.triggerAndWait()
 		wantAnswering(t, r, want)
 		if took := time.Since(began); took != 0 {
 			t.Errorf("it took %s", took)
@@ -91,7 +91,7 @@ func muteRouter(t *testing.T, far func(net.Conn)) {
 	r.end()
 	<-r.done
 	const want = "start 192.0.2.10, start 192.0.2.11, stop 192.0.2.10, start 192.0.2.12, stop 192.0.2.11, stop 192.0.2.12"
-	if got := r.wire.history(); got != want {
+	if got := r.speaker.history(); got != want {
 		t.Errorf("layer 2 did %s, want %s", got, want)
 	}
 }
