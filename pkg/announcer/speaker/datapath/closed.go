@@ -42,7 +42,7 @@ func (rec *Reconciler) flushClosedFlows(ctx context.Context) {
 		}
 		began := time.Now()
 		if err := rec.o.Host.FlushClosed(ctx, addresses); err != nil && ctx.Err() == nil {
-			rec.o.Log.Warn("a connection that reuses a client's port may hang if its address moves again within two minutes", "err", err)
+			rec.o.Log.Warn("cannot flush closed connections, so a connection that reuses a client's port may hang if its address moves again within two minutes", "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -68,7 +68,7 @@ func (rec *Reconciler) flushClosedSoon(addresses map[netip.Addr]bool) {
 func (*Kernel) FlushClosed(ctx context.Context, addresses map[netip.Addr]bool) error {
 	matches := func(f flow) bool { return f.closed() && f.belongsTo(addresses) }
 	if err := changeFlows(ctx, matches, conntrack.delete); err != nil {
-		return fmt.Errorf("forget closed connections: %w", err)
+		return fmt.Errorf("delete closed connections from conntrack: %w", err)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (*Kernel) FlushFlows(ctx context.Context, targets []decide.Target) error {
 		return clients.solicitACK(f.original())
 	}
 	if err := changeFlows(ctx, matches, flush); err != nil {
-		return fmt.Errorf("forget connections to dead nodes: %w", err)
+		return fmt.Errorf("delete connections to dead nodes from conntrack: %w", err)
 	}
 	return nil
 }

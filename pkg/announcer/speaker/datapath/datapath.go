@@ -210,7 +210,7 @@ func (rec *Reconciler) takePass() bool {
 	if rec.history == nil {
 		left, err := rec.o.Host.Inherit(time.Now())
 		if err != nil {
-			rec.o.Log.Warn("connections that were draining before this start are reset", "err", err)
+			rec.o.Log.Warn("cannot restore the previous announcer's state, so its draining connections are reset", "err", err)
 		}
 		rec.history = decide.Restore(p.snapshot, left)
 	}
@@ -281,7 +281,7 @@ func (rec *Reconciler) pingUnwatched() (silent bool) {
 		}
 		rec.misses[node]++ // this round's ping counts as missed until its reply arrives
 		if rec.misses[node] > missedPingThreshold {
-			rec.o.Log.Info("former owner does not answer, its draining connections are reset", "node", node)
+			rec.o.Log.Info("former owner does not reply to pings, so its draining connections are reset", "node", node)
 			silent = true
 		}
 	}
@@ -305,7 +305,7 @@ func (rec *Reconciler) recordWrite(err error) {
 	}
 	for _, l := range limits.LeftOut {
 		if !slices.Contains(known.LeftOut, l) {
-			rec.o.Log.Warn("a part of the nftables table is left out, the others work", "part", l.Part, "cause", l.Cause)
+			rec.o.Log.Warn("the kernel rejects the nftables rules of one feature, the other features work", "part", l.Part, "cause", l.Cause)
 		}
 	}
 	for _, cause := range limits.Resets {

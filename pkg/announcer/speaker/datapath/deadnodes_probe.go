@@ -91,14 +91,14 @@ func (rec *Reconciler) logDead(was, is []decide.DeadNode) {
 		delete(before, n.Name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(before)) {
-		rec.o.Log.Info("the table no longer avoids a node", "node", name)
+		rec.o.Log.Info("new connections no longer avoid a node", "node", name)
 	}
 }
 
 func deadStateMessage(s decide.DeadState) string {
 	switch s {
 	case decide.Unsure:
-		return "new connections avoid a silent node; this node may be cut off itself, so it resets none"
+		return "new connections avoid an unreachable node; this node may be cut off itself, so it resets no connections"
 	case decide.NoForwarding:
 		return "new connections avoid the pods of a node whose forwarding is off"
 	case decide.Reset:
@@ -190,7 +190,7 @@ func (rec *Reconciler) flushDeadFlows(ctx context.Context) {
 			}
 			if err := rec.o.Host.FlushFlows(ctx, targets); err != nil {
 				if retry == nil && ctx.Err() == nil {
-					rec.o.Log.Warn("connections still lead to a dead node, will retry", "err", err)
+					rec.o.Log.Warn("cannot flush the connections to a dead node, will retry", "err", err)
 				}
 				retry = time.After(maintainInterval)
 				continue

@@ -31,7 +31,7 @@ func groupByLink(want []plan.Announcement) (map[int]*linkTarget, error) {
 			continue
 		}
 		if !a.Action.Speaks() {
-			errs = append(errs, fmt.Errorf("announce %s: %q is no action for a speaker", a.Address, a.Action))
+			errs = append(errs, fmt.Errorf("announce %s: invalid action %q", a.Address, a.Action))
 			continue
 		}
 		for _, l := range a.Links {
