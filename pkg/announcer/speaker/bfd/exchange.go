@@ -152,10 +152,10 @@ func (e *exchange) receive(d datagram) {
 	e.publish(t)
 }
 
-// fromWrongInterface reports whether d must be ignored because it arrived on the wrong interface and could
-// disturb a session that is up (RFC 5881, section 3). A pod can spoof the router's address with TTL
-// 255, and a Down packet needs no discriminator. An Up packet needs our discriminator, so it is
-// accepted on any interface: a router may have two paths to this node.
+// fromWrongInterface reports whether d must be ignored because it arrived on the wrong interface
+// and could disturb a session that is up (RFC 5881, section 3). A pod can spoof the router's
+// address with TTL 255, and a Down packet needs no discriminator. An Up packet needs our
+// discriminator, so it is accepted on any interface: a router may have two paths to this node.
 func (e *exchange) fromWrongInterface(d datagram) bool {
 	return e.machine.State() == protocol.Up && d.link != e.link && d.packet.State != protocol.Up
 }
@@ -176,8 +176,8 @@ func (e *exchange) expire() {
 	}
 }
 
-// setDownReason records in the session's status why the session does not come up, if it is Down or Init.
-// It logs nothing, because anyone can forge the packets that cause such errors.
+// setDownReason records in the session's status why the session does not come up, if it is Down or
+// Init. It logs nothing, because anyone can forge the packets that cause such errors.
 func (e *exchange) setDownReason(why error) {
 	if state := e.machine.State(); state == protocol.Down || state == protocol.Init {
 		e.s.setStatus(Status{state, why})

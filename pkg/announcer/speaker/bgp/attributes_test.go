@@ -51,8 +51,8 @@ func TestEachRouteAttributeReachesEachBackend(t *testing.T) {
 			continue
 		}
 		t.Run(field.Name, func(t *testing.T) {
-			// The backends group routes with equal attributes. With two routes, a grouping that ignores
-			// the attribute gives both the value of one of them.
+			// The backends group routes with equal attributes. With two routes, a grouping that
+			// ignores the attribute gives both the value of one of them.
 			plain := []plan.Route{{Prefix: netip.MustParsePrefix("198.51.100.1/32")}, {Prefix: netip.MustParsePrefix("198.51.100.2/32")}}
 			both := slices.Clone(plain)
 			for i := range both {

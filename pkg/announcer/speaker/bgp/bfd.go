@@ -141,8 +141,8 @@ func (b *peerBFD) failed(err error) {
 	b.fail(&protocolError{bgp.BGP_ERROR_CEASE, ceaseBFDDown, nil, "BFD failed: " + err.Error()})
 }
 
-// addStatus adds the BFD state to s. If BGP is established and BFD is not up, it also puts the reason in
-// s.Why.
+// addStatus adds the BFD state to s. If BGP is established and BFD is not up, it also puts the
+// reason in s.Why.
 func (b *peerBFD) addStatus(s *Session) {
 	status := b.session.Status()
 	if status.State == protocol.AdminDown {

@@ -64,8 +64,8 @@ func (p *peer) connect() error {
 	return err
 }
 
-// beginAttempt starts a connection attempt: it enters the state Connecting, and returns the attempt's
-// context. Stopping the peer can cancel that context.
+// beginAttempt starts a connection attempt: it enters the state Connecting, and returns the
+// attempt's context. Stopping the peer can cancel that context.
 func (p *peer) beginAttempt() (context.Context, context.CancelFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

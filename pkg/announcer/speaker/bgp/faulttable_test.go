@@ -45,7 +45,8 @@ var (
 	killBound   = promises.KilledAnnouncer.Figure
 	holdBound   = promises.HoldTime.Figure
 
-	// When its hold timer expires, a router either drops the routes or keeps them for the restart time.
+	// When its hold timer expires, a router either drops the routes or keeps them for the restart
+	// time.
 	dropsAtHoldTime = costs{stall: returnBound, killed: killBound, powerCut: holdBound}
 	addsRestartTime = costs{killed: killBound, powerCut: promises.HoldAndRestartTime.Figure}
 )
@@ -179,8 +180,8 @@ func tableFRR(dir string) func(*host) {
 	}
 }
 
-// tablePausingFRR imitates a router that stays Idle after a session with n1 has closed: its firewall
-// then resets n1's connections for routerPause.
+// tablePausingFRR imitates a router that stays Idle after a session with n1 has closed: its
+// firewall then resets n1's connections for routerPause.
 func tablePausingFRR(h *host) {
 	wire.Need(h.T, "nft")
 	tableFRR("")(h)

@@ -36,8 +36,8 @@ bgp: {localASN: 64500, peers: [{address: 192.0.2.1, asn: 64501, ` + keys + `}]}`
 	return c
 }
 
-// configuredPeering returns a peering loaded from a configuration in which the peer has only the given
-// optional keys. It has a route to 198.51.100.1.
+// configuredPeering returns a peering loaded from a configuration in which the peer has only the
+// given optional keys. It has a route to 198.51.100.1.
 func configuredPeering(t *testing.T, keys string) []plan.Peering {
 	t.Helper()
 	w := peering("r1", "192.0.2.1", nil, "198.51.100.1/32")

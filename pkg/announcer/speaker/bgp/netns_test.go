@@ -166,8 +166,8 @@ func (h *host) speaker(passwords map[string]string) *bgp.Speaker {
 	})
 }
 
-// speakerWithPasswords returns a Speaker on the node that gets its passwords from a callback, so they
-// can change.
+// speakerWithPasswords returns a Speaker on the node that gets its passwords from a callback, so
+// they can change.
 func (h *host) speakerWithPasswords(password func(secret string) (string, error)) *bgp.Speaker {
 	var w io.Writer = io.Discard
 	if testing.Verbose() {

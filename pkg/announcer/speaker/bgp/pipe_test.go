@@ -17,8 +17,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// routerConn is the router's end of an in-memory connection. It has no buffer, so the speaker's writes
-// block until the test reads. Time is simulated (testing/synctest), so tests can check exact
+// routerConn is the router's end of an in-memory connection. It has no buffer, so the speaker's
+// writes block until the test reads. Time is simulated (testing/synctest), so tests can check exact
 // timing.
 type routerConn struct {
 	net.Conn

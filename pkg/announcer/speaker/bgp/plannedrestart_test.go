@@ -59,7 +59,8 @@ func (f *routerConn) accept() (got restartOffer) {
 	return got
 }
 
-// expectSilentClose returns how long it takes until the connection ends. No message may come before.
+// expectSilentClose returns how long it takes until the connection ends. No message may come
+// before.
 func (f *routerConn) expectSilentClose() time.Duration {
 	f.t.Helper()
 	began := time.Now()

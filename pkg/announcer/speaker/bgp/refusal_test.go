@@ -38,7 +38,8 @@ func failsWith(err error) dialFunc {
 	return func(context.Context, bgp.Target) (bgp.Transport, error) { return bgp.Transport{}, err }
 }
 
-// closesAfter returns a router that reads the OPEN, sends the given messages and closes the connection.
+// closesAfter returns a router that reads the OPEN, sends the given messages and closes the
+// connection.
 func closesAfter(t *testing.T, messages ...[]byte) dialFunc {
 	return func(ctx context.Context, target bgp.Target) (bgp.Transport, error) {
 		dial, ends := dialPipes(t)

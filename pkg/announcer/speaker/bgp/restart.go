@@ -30,7 +30,8 @@ const (
 	resumeTimeout  = 10 * time.Second
 )
 
-// errClosedForRestart means that this side has closed the session so that the router keeps the routes.
+// errClosedForRestart means that this side has closed the session so that the router keeps the
+// routes.
 var errClosedForRestart = errors.New("session closed for a restart")
 
 // keptUntil returns the latest time until which a router may retain our routes, if this node saw

@@ -41,8 +41,8 @@ func TestRouterThatKeepsRoutesLosesThoseThatGoLast(t *testing.T) {
 
 var avoid = []byte{0xc0, byte(wire.BGP_ATTR_TYPE_COMMUNITIES), 4, 0xff, 0xff, 0, 0} // graceful-shutdown
 
-// expectGracefulShutdown checks that the router receives a graceful shutdown: routes with GRACEFUL_SHUTDOWN,
-// End-of-RIB, their withdrawal, and a Cease with subcode.
+// expectGracefulShutdown checks that the router receives a graceful shutdown: routes with
+// GRACEFUL_SHUTDOWN, End-of-RIB, their withdrawal, and a Cease with subcode.
 func (f *routerConn) expectGracefulShutdown(subcode uint8) {
 	f.t.Helper()
 	if body := f.expect(wire.BGP_MSG_UPDATE); !bytes.Contains(body, avoid) {

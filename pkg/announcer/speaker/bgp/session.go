@@ -174,8 +174,8 @@ func (s *session) limitRetransmission() {
 	}
 }
 
-// shortenWriteDeadline shortens the write deadline to closeTimeout, so that a write to a dead router does not
-// block for the hold time.
+// shortenWriteDeadline shortens the write deadline to closeTimeout, so that a write to a dead
+// router does not block for the hold time.
 func (s *session) shortenWriteDeadline() { _ = s.via.SetWriteDeadline(time.Now().Add(closeTimeout)) }
 
 // cause returns the best explanation for the write error err. It waits up to closeTimeout for a
@@ -192,8 +192,8 @@ func (s *session) cause(err error) error {
 	}
 }
 
-// markEstablished prepares a newly established session for sending UPDATEs, publishes the state Established with
-// the negotiated parameters, and logs it.
+// markEstablished prepares a newly established session for sending UPDATEs, publishes the state
+// Established with the negotiated parameters, and logs it.
 func (s *session) markEstablished() {
 	p := s.p
 	s.send, s.skippedFamilies = newSender(p.config, s.agreed, s.via)
@@ -269,8 +269,8 @@ func (s *session) step(first bool) error {
 	return nil
 }
 
-// closeForRestart sends the last changes, and closes the session without a NOTIFICATION, which would
-// end the graceful restart (RFC 4724, section 4).
+// closeForRestart sends the last changes, and closes the session without a NOTIFICATION, which
+// would end the graceful restart (RFC 4724, section 4).
 func (s *session) closeForRestart(routes []plan.Route) error {
 	if err := s.sendRoutes(routes); err != nil {
 		return err

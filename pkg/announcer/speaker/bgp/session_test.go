@@ -33,7 +33,8 @@ func prefixesIn(t *testing.T, body []byte) (announced, withdrawn []string) {
 	return announced, withdrawn
 }
 
-// readUpdates reads UPDATEs until the session is idle, and applies them to the set of prefixes in known.
+// readUpdates reads UPDATEs until the session is idle, and applies them to the set of prefixes in
+// known.
 func (f *routerConn) readUpdates(known map[string]bool) {
 	f.t.Helper()
 	read := make(chan []byte, 1)

@@ -149,8 +149,8 @@ func (s *Speaker) start(w plan.Peering) *peer {
 	return p
 }
 
-// replaceRetiring returns the peers that are still shutting down and have the same router as the new
-// peering by. It also stops them from reconnecting.
+// replaceRetiring returns the peers that are still shutting down and have the same router as the
+// new peering by. It also stops them from reconnecting.
 func (s *Speaker) replaceRetiring(by plan.Peering) []*peer {
 	var out []*peer
 	for old := range s.retiring {

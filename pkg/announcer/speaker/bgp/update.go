@@ -153,8 +153,8 @@ func (s sender) announcement(like plan.Route, prefixes []netip.Prefix) ([][]byte
 	return out, nil
 }
 
-// encodeUpdate encodes one UPDATE that advertises prefixes with the given attributes and the session's
-// next hop.
+// encodeUpdate encodes one UPDATE that advertises prefixes with the given attributes and the
+// session's next hop.
 func (s sender) encodeUpdate(f config.Family, attributes []bgp.PathAttributeInterface, prefixes []netip.Prefix) ([]byte, error) {
 	nlri, err := toNLRI(prefixes)
 	if err != nil {

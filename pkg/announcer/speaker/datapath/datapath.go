@@ -289,7 +289,7 @@ func (rec *Reconciler) pingUnwatched() (silent bool) {
 }
 
 // recordWrite stores the error and the host's limitations after an nftables write, and logs any
-// changes. It calls Options.Kick if the result of Works has changed.
+// changes. It notifies the announcer if the result of Works has changed.
 func (rec *Reconciler) recordWrite(err error) {
 	limits, worked := rec.o.Host.Limits(), rec.Works()
 	rec.mu.Lock()

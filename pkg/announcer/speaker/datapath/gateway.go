@@ -75,8 +75,8 @@ func (m mark) clearFromPacket() nft.Expr {
 // original and reply are the directions of a connection.
 const original, reply = 0, 1
 
-// inDirection returns an expression that matches the packets in the given direction of a connection whose
-// conntrack mark is m.
+// inDirection returns an expression that matches the packets in the given direction of a connection
+// whose conntrack mark is m.
 func (m mark) inDirection(direction byte) nft.Expr {
 	return nft.All(connection(expr.CtKeyMARK), m.matches(), connection(expr.CtKeyDIRECTION), nft.Equals(direction))
 }

@@ -155,8 +155,8 @@ func joinDistinct(errs []error) error {
 	return errors.Join(slices.CompactFunc(errs, func(a, b error) bool { return a.Error() == b.Error() })...)
 }
 
-// flushEgressFlows deletes the UDP conntrack entries of pods whose egress IP has changed. A flow keeps its
-// initial SNAT address, and a flow with keepalives never expires.
+// flushEgressFlows deletes the UDP conntrack entries of pods whose egress IP has changed. A flow
+// keeps its initial SNAT address, and a flow with keepalives never expires.
 func (k *Kernel) flushEgressFlows() error {
 	changed := map[netip.Addr]bool{}
 	for _, pods := range []map[netip.Addr]netip.Addr{k.egress, k.want.Egress} {

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// wantResetCauses checks the reasons that the node reports for draining connections that end early. Each must
-// contain the corresponding text in want.
+// wantResetCauses checks the reasons that the node reports for draining connections that end early.
+// Each must contain the corresponding text in want.
 func (n *node) wantResetCauses(want ...string) {
 	n.T.Helper()
 	got := n.maintain().Resets

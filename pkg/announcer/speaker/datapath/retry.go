@@ -53,7 +53,8 @@ func (r rules) addRetries(l *nft.Layout) {
 	syn := nft.All(nft.Protocol(unix.IPPROTO_TCP), nft.TCPFlags(nft.SYN), nft.Differs(0))
 
 	// Step 1. The SYN of a local pod is not retried, because its NetworkPolicy depends on the
-	// interface by which a packet arrives. If the set is full, the rule ends and the SYN is dropped.
+	// interface by which a packet arrives. If the set is full, the rule ends and the SYN is
+	// dropped.
 	l.Add(toDeadPod(), syn, nft.Meta(expr.MetaKeyIIFNAME), in(setLinks), r.sourcePort(), remember(setRetryFlows), nft.Return())
 
 	// Step 2. The route to the dead pod may be gone, or the firewall may reject the copy. The ICMP
@@ -74,8 +75,8 @@ func (r rules) addRetries(l *nft.Layout) {
 	l.Add(beforeNAT(), hasPriority(retriedSYN), nft.Meta(expr.MetaKeyMARK), setConnection(expr.CtKeyMARK),
 		nft.Value(nft.Native(0)...), nft.SetMeta(expr.MetaKeyMARK), nft.Accept())
 
-	// A copy must not reach a socket of this host, such as that of a hostNetwork pod. The input
-	// filter has not seen the original, and firewalls accept everything from lo.
+	// A copy must not reach a socket of this host, such as a hostNetwork pod's. The input filter
+	// has not seen the original, and firewalls accept everything from lo.
 	l.Add(filter("input", unix.NF_INET_LOCAL_IN, math.MinInt32), hasPriority(retriedSYN), retry)
 }
 

@@ -139,8 +139,8 @@ func (r rules) storeAddress(offset uint32) nft.Expr {
 	return nft.Store(nft.Network, offset, r.Size, nft.Checksums{At: r.Checksum, Pseudo: r.ICMP == unix.IPPROTO_ICMPV6})
 }
 
-// registerAfterAddress returns the nftables register for the second field of a concatenated key whose
-// first field is an IP address.
+// registerAfterAddress returns the nftables register for the second field of a concatenated key
+// whose first field is an IP address.
 func (r rules) registerAfterAddress() uint32 { return unix.NFT_REG32_00 + uint32(r.Size/4) }
 
 func families() []nft.Family {

@@ -134,7 +134,7 @@ func (b *bench) answers(index int, a netip.Addr) bool {
 	return len(b.resolve(index, a)) == 1
 }
 
-// notified returns how often Kick was called since the last time.
+// notified returns how many notifications the speaker has sent since the last call.
 func (b *bench) notified() int {
 	n := 0
 	for {

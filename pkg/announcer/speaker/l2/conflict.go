@@ -29,7 +29,8 @@ func (s *Speaker) handleSighting(now time.Time, seen sighting) {
 		by.proxy = role == roleProxy
 		roleDecides := c.in(probing) && !c.defersToAnyone() && !c.refuses()
 		if role == roleUnknown && roleDecides {
-			// Report no conflict yet. The controller would replace the address, or record it as announced.
+			// Report no conflict yet. The controller would replace the address, or record it as
+			// announced.
 			c.probeState.roleUnknown = true
 			return
 		}

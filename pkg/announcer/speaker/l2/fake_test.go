@@ -245,8 +245,8 @@ func (r *fakeReporter) Close() error {
 	return nil
 }
 
-// newFilterVM loads a filter into a BPF virtual machine. It omits the check of the packet type, which
-// only a kernel can evaluate.
+// newFilterVM loads a filter into a BPF virtual machine. It omits the check of the packet type,
+// which only a kernel can evaluate.
 func newFilterVM(raw []bpf.RawInstruction) *bpf.VM {
 	ins, ok := bpf.Disassemble(raw)
 	if !ok {

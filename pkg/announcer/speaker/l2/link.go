@@ -39,7 +39,8 @@ type link struct {
 	// yielding contains the claims in a handover, until the loop has removed them.
 	yielding map[*claim]struct{}
 
-	// tookAddress is set when a claim has taken its address after probes, until notifyTaken sees it.
+	// tookAddress is set when a claim has taken its address after probes, until notifyTaken sees
+	// it.
 	tookAddress bool
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// notifyDelay is how long the speaker batches newly taken IPs before it calls Options.Kick.
+// notifyDelay is how long the speaker batches newly taken IPs before it notifies the caller.
 const notifyDelay = 100 * time.Millisecond
 
 // run is the speaker's event loop, the only goroutine that owns the links and claims. After each
@@ -82,9 +82,10 @@ func (s *Speaker) runDue(now time.Time) time.Time {
 	return earliest(wake, s.notifyTaken(now))
 }
 
-// notifyTaken calls Options.Kick notifyDelay after an IP was taken because its probes got no reply.
-// It returns when a pending call is due, or zero. The delay batches the calls: many IPs are taken
-// in quick succession, and each call triggers a reconcile pass.
+// notifyTaken notifies the Speaker's caller notifyDelay after an IP was taken because its probes
+// got no reply. It returns when a pending notification is due, or zero. The delay batches
+// notifications: many IPs are taken in quick succession, and each notification triggers a reconcile
+// pass.
 func (s *Speaker) notifyTaken(now time.Time) time.Time {
 	for _, l := range s.links {
 		if l.tookAddress && s.notifyAt.IsZero() {

@@ -176,8 +176,9 @@ func appendIPv6(b []byte, a netip.Addr) []byte {
 	return append(b, sixteen[:]...)
 }
 
-// checksum computes the ICMPv6 checksum of a frame (RFC 4443, 2.3). For a received frame, zero means
-// that its checksum is right. For a frame whose checksum field is zero, the result belongs there.
+// checksum computes the ICMPv6 checksum of a frame (RFC 4443, 2.3). For a received frame, zero
+// means that its checksum is right. For a frame whose checksum field is zero, the result belongs
+// there.
 func checksum(frame []byte) uint16 {
 	sum := uint32(len(frame)-icmpAt) + icmpv6
 	for b := frame[sourceIPAt:]; len(b) > 0; b = b[2:] {
@@ -242,7 +243,8 @@ func (ndpProtocol) classify(t *lookupTable, frame, buf []byte) frameResult {
 		return frameResult{cause: NotClaimed}
 	case p.kind == neighborAdvertisement:
 		announced := p.destIP.IsMulticast() && p.dst.group()
-		// A reply to a unicast solicitation has neither the option nor the flag, even from the owner.
+		// A reply to a unicast solicitation has neither the option nor the flag, even from the
+		// owner.
 		proxied := p.flags&override == 0 && p.option != (mac{})
 		return frameResult{seen: c, by: p.senderMAC(), announced: announced, proxied: proxied}
 	case p.sourceIP == p.target:

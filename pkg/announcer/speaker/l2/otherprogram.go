@@ -7,14 +7,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A frame with a node's MAC may come from another program on that node, such as kube-vip. That is
-// a conflict, and not a split brain: the program follows no election, so this node keeps the address.
+// A frame with a node's MAC may come from another program on that node, such as kube-vip. That is a
+// conflict, and not a split brain: the program follows no election, so this node keeps the address.
 
 // correctionInterval is the minimum time between two announcements that override another program's.
 // It is shorter than defendInterval, because kube-vip repeats its announcement every 3 s.
 const correctionInterval = time.Second
 
-// unclaimedAnnouncements records the announcements from a node whose announcer does not claim the address.
+// unclaimedAnnouncements records the announcements from a node whose announcer does not claim the
+// address.
 type unclaimedAnnouncements struct {
 	node        string
 	first, last time.Time

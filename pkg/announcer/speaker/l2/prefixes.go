@@ -12,8 +12,8 @@ import (
 const maxPrefixes = 16
 
 // coveringPrefixes returns at most limit disjoint prefixes, sorted, that contain all addresses. The
-// addresses must be of one family. It treats them as the leaves of a binary tree, and cuts that tree
-// at its highest branches. So the prefixes leave out the widest gaps between the addresses.
+// addresses must be of one family. It treats them as the leaves of a binary tree, and cuts that
+// tree at its highest branches. So the prefixes leave out the widest gaps between the addresses.
 func coveringPrefixes(addresses []netip.Addr, limit int) []netip.Prefix {
 	sorted := slices.Clone(addresses)
 	slices.SortFunc(sorted, netip.Addr.Compare)

@@ -14,7 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// probeFirst returns a with the action ProbeThenAnswer, as when the old owner, n2, may still be alive.
+// probeFirst returns a with the action ProbeThenAnswer, as when the old owner, n2, may still be
+// alive.
 func probeFirst(a plan.Announcement) plan.Announcement {
 	a = a.With(plan.ProbeThenAnswer)
 	a.Peers = map[string]string{winnerMAC.String(): "n2"}

@@ -143,8 +143,8 @@ func (s *Speaker) finishProxyCheck(now time.Time, p *proxyCheck, role hostRole) 
 }
 
 // run probes for the control addresses on a separate socket. It returns roleProxy if the host
-// responds for all of them or for the cluster IP, and roleRealHost otherwise. It returns roleUnknown
-// after an error, or when quit is closed.
+// responds for all of them or for the cluster IP, and roleRealHost otherwise. It returns
+// roleUnknown after an error, or when quit is closed.
 func (p *proxyCheck) run(sockets Sockets, protocol protocol, stats *familyStats, quit <-chan struct{}) (hostRole, error) {
 	remaining := slices.Clone(p.controls.Addresses)
 	targets := func() []netip.Addr {

@@ -50,7 +50,8 @@ func (b *bench) respondToProbes(d time.Duration, responder func(netip.Addr) mac)
 
 func respondsForAll(netip.Addr) mac { return foreignMAC }
 
-// controlAt returns a responder that has the control address at one MAC, and all others at foreignMAC.
+// controlAt returns a responder that has the control address at one MAC, and all others at
+// foreignMAC.
 func controlAt(by mac) func(netip.Addr) mac {
 	return func(a netip.Addr) mac {
 		if a == control {

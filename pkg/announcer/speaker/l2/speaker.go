@@ -16,10 +16,10 @@ type Options struct {
 	Node string       // this node's name
 	Log  *slog.Logger // nil disables logging
 
-	// Kick notifies the caller that Answering, Withheld or Conflicts may have changed. It is called
-	// when a handover ends, when an IP is left to another host or taken after its probes got no
-	// reply, and when a conflict begins or ends. It must not block and must not call the Speaker.
-	// It may be nil.
+	// Kick signals to the caller that Answering, Withheld or Conflicts may have changed. It is
+	// called when a handover ends, when an IP is left to another host or taken after its probes got
+	// no reply, and when a conflict begins or ends. It must not block and must not call the
+	// Speaker. It may be nil.
 	Kick func()
 
 	// NodeOf returns the name of the Node with the given MAC, or "". It is called for MACs that no

@@ -42,8 +42,8 @@ const (
 	splitBrainTimeout = 2 * defendInterval
 )
 
-// splitBrain records when other members announced the address of a claim, and how this node reacted.
-// Each time is zero until its event has happened.
+// splitBrain records when other members announced the address of a claim, and how this node
+// reacted. Each time is zero until its event has happened.
 type splitBrain struct {
 	since      time.Time // the first announcement of a member in the latest split brain
 	lastSeen   time.Time // the latest announcement of a member

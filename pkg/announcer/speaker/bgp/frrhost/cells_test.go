@@ -64,8 +64,8 @@ protocol bgp node {
 }
 `
 
-// peersOfEachKind returns one peer for each kind of session with the two test routers. The configuration's
-// global AS number is 64500.
+// peersOfEachKind returns one peer for each kind of session with the two test routers. The
+// configuration's global AS number is 64500.
 func peersOfEachKind() []config.Peer {
 	common := config.Peer{
 		Port: 179, LocalASN: 64500, ASN: 4200000001, Multihop: 1, HoldTime: 90 * time.Second, KeepaliveTime: 30 * time.Second,
@@ -106,8 +106,8 @@ func vtyshJSON[T any](h *host, command string) (out T) {
 	return out
 }
 
-// waitPaths waits until the router has a path for prefix from each neighbour in want, with the given AS
-// path and next hop. An empty next hop stands for any link-local address.
+// waitPaths waits until the router has a path for prefix from each neighbour in want, with the
+// given AS path and next hop. An empty next hop stands for any link-local address.
 func (h *host) waitPaths(prefix string, want map[string][2]string) {
 	h.t.Helper()
 	family := map[bool]string{false: "ipv4", true: "ipv6"}[strings.Contains(prefix, ":")]

@@ -13,8 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// leakyVtysh is a fake vtysh that fails every command and prints the password. It lists all clients of
-// zebra, so that reload.py proceeds.
+// leakyVtysh is a fake vtysh that fails every command and prints the password. It lists all clients
+// of zebra, so that reload.py proceeds.
 const leakyVtysh = `#!/bin/sh
 case "$*" in *"client summary"*) echo "bgp 1"; echo "bfd 1"; [ ! -e "$FRR_RUN/unready" ]; exit ;; esac
 echo " neighbor 192.0.2.1 password s3cret"
@@ -55,8 +55,8 @@ func startReloader(t *testing.T, vtysh string) (h *host, run string, log *wire.L
 	return h, run, log
 }
 
-// waitFileContains waits until the named file contains all the words. It fails the test if the file ever
-// contains the password.
+// waitFileContains waits until the named file contains all the words. It fails the test if the file
+// ever contains the password.
 func (h *host) waitFileContains(name string, words ...string) {
 	h.t.Helper()
 	h.eventually(func() error {

@@ -134,8 +134,8 @@ func (s *Speaker) nextPassDelay(now time.Time) time.Duration {
 // frr.conf.
 func (s *Speaker) acknowledged() bool { return s.result.Hash == hashOf(s.written) }
 
-// reloadOverdue reports whether reload.py has failed to write a result for the current frr.conf within
-// staleThreshold.
+// reloadOverdue reports whether reload.py has failed to write a result for the current frr.conf
+// within staleThreshold.
 func (s *Speaker) reloadOverdue(now time.Time) bool {
 	return s.current && !s.acknowledged() && now.Sub(s.since) >= staleThreshold
 }

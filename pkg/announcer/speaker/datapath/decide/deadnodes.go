@@ -68,9 +68,9 @@ type transitionInput struct {
 	deadAfter time.Duration // nodes.deadAfter
 }
 
-// unreachableFor reports whether the node has been unreachable for at least d, and also for longer than
-// both nodes.deadAfter and udpSilenceThreshold, which rules out a short pause. The second condition
-// adds one probe round, because the latest results are that old.
+// unreachableFor reports whether the node has been unreachable for at least d, and also for longer
+// than both nodes.deadAfter and udpSilenceThreshold, which rules out a short pause. The second
+// condition adds one probe round, because the latest results are that old.
 func (f transitionInput) unreachableFor(d time.Duration) bool {
 	return f.silence >= d && f.silence >= max(f.deadAfter, udpSilenceThreshold)+DeadProbeInterval
 }
@@ -88,8 +88,8 @@ func (f transitionInput) flowsToFlush(s DeadState) Flows {
 	return UnansweredFlows
 }
 
-// deadTransitions lists the state transitions. The first matching row applies. An empty from matches any
-// state.
+// deadTransitions lists the state transitions. The first matching row applies. An empty from
+// matches any state.
 var deadTransitions = []struct {
 	from DeadState
 	when func(transitionInput) bool

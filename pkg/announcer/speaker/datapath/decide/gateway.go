@@ -32,8 +32,8 @@ func gatewayNumbers(c config.Config) []int {
 	return numbers
 }
 
-// localGatewayNumbers returns the gateway number of each advertisement, or 0 if the advertisement has no
-// gateways or does not select this node.
+// localGatewayNumbers returns the gateway number of each advertisement, or 0 if the advertisement
+// has no gateways or does not select this node.
 func localGatewayNumbers(s plan.Snapshot) []int {
 	numbers := gatewayNumbers(s.Config)
 	self := slices.IndexFunc(s.Nodes, func(n plan.Node) bool { return n.Name == s.Node })
