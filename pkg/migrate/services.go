@@ -19,11 +19,11 @@ var prefixes = []string{"metallb.io/", "metallb.universe.tf/", "kube-vip.io/", "
 func (o *object) loseAnnotations(annotations *object) {
 	for _, name := range annotations.keys() {
 		k, is := lookupKey("annotation", name)
-		value := annotations.get(name).Value
+		value := annotations.get(name)
 		place := annotations.at(name)
 		place.Path = o.path + ": annotation " + name
 		switch {
-		case value == "" || value == "false":
+		case value == nil || value.Value == "" || value.Value == "false":
 			continue
 		case is && k.fate == lost:
 			place.Message = "this annotation has no effect here: " + k.detail
