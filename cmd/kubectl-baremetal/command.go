@@ -21,7 +21,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/version"
 )
 
-// newCommand returns the whole command line.
+// newCommand returns the root command with all its subcommands.
 func newCommand(stderr io.Writer) *cobra.Command {
 	c := cluster.New(stderr)
 	cmd := &cobra.Command{
@@ -31,8 +31,8 @@ func newCommand(stderr io.Writer) *cobra.Command {
 		Example:       examples,
 		Version:       version.String(),
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: cluster.Program},
-		SilenceUsage:  true, // it would hide the error
-		SilenceErrors: true, // main prints it
+		SilenceUsage:  true, // the usage text would bury the error
+		SilenceErrors: true, // main prints the error
 	}
 	cmd.SetErr(stderr)
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
@@ -45,7 +45,7 @@ func newCommand(stderr io.Writer) *cobra.Command {
 	cmd.AddCommand(explain.Commands(c)...)
 	cmd.AddCommand(check.NewCommand(c), history.NewCommand(c))
 	cmd.AddCommand(drain.NewCommand(c), drain.NewUndrainCommand(c), drain.NewRebalanceCommand(c), doctor.NewCommand(c), dump.NewCommand(c), ui.NewCommand(c))
-	usage.ShowOnWrongArguments(cmd.Commands()...) // the following have their own messages and exit codes
+	usage.ShowOnWrongArguments(cmd.Commands()...) // the commands added below report wrong arguments themselves
 	cmd.AddCommand(inspect.NewCheckConfigCommand(look), inspect.NewImportCommand(look), cleanup.NewCommand(look), usage.NewVersionCommand(cluster.Program))
 	c.CompleteFlags(cmd)
 	return cmd

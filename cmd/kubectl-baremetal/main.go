@@ -1,16 +1,16 @@
-// Command kubectl-baremetal is a kubectl plugin. It shows what ccm-baremetal and its announcers
-// do, and takes nodes out of service. It has no permissions of its own: it uses those of its
-// caller, and reads the announcers' debug pages by port-forward.
+// Command kubectl-baremetal is a kubectl plugin. It shows the state of ccm-baremetal and its
+// announcers, and takes nodes out of service. It runs with the user's permissions, and reads the
+// announcers' debug pages through port-forwarding.
 //
-// The code is below internal/cli. Most commands follow one flow:
+// The code is in internal/cli. Most commands work in four steps:
 //
-//  1. Package gather reads the API server and the announcers, through package cluster.
-//  2. Package model holds what was read.
+//  1. Package gather reads from the API server and the announcers, through package cluster.
+//  2. Package model stores the results.
 //  3. Package diagnose turns the model into findings.
-//  4. The command's own package prints them.
+//  4. The command's own package prints the findings with package output.
 //
-// Read command.go first, which lists all commands. A new command gets its own package. If another
-// program is to offer it too, it goes into package inspect (ccm-baremetal) or query (announcer).
+// command.go lists all commands. A new command gets its own package, unless another program offers
+// it too: then it goes into package inspect (ccm-baremetal) or query (announcer).
 package main
 
 import (
@@ -32,7 +32,7 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal kills at once
+	context.AfterFunc(ctx, stop) // a second signal kills the process immediately
 	err := run(ctx, cluster.Arguments(os.Args), os.Stdout, os.Stderr)
 	if err != nil {
 		fmt.Fprintln(sanitize.NewWriter(os.Stderr), "kubectl baremetal:", err)
@@ -40,7 +40,7 @@ func main() {
 	os.Exit(exit.Code(err))
 }
 
-// run executes the command line until it is done or ctx ends.
+// run executes the command in args, and returns when it finishes or ctx is cancelled.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	cmd := newCommand(sanitize.NewWriter(stderr))
 	cmd.SetArgs(args)

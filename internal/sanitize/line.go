@@ -8,14 +8,15 @@ import (
 	"unicode/utf8"
 )
 
-// Line returns a text as one line: what breaks it, what a terminal would obey,
-// and what reorders letters is shown as an escape, \n or \u001b for instance.
+// Line makes text safe to print on a single line. It replaces line breaks, terminal control
+// characters and bidirectional marks with visible escapes such as \n and \u001b.
 func Line(text string) string { return escape(text, "") }
 
 // Row is like Line, but keeps the tabs that separate the cells of a table row.
 func Row(text string) string { return escape(text, "\t") }
 
-// escape shows the harmful characters of a text as JSON does, but those in kept.
+// escape replaces the control characters in text with JSON-style escapes, except for the characters
+// in kept. Invalid UTF-8 becomes U+FFFD.
 func escape(text, kept string) string {
 	harms := func(r rune) bool { return harmful(r) && !strings.ContainsRune(kept, r) }
 	if utf8.ValidString(text) && !strings.ContainsFunc(text, harms) {
@@ -37,24 +38,24 @@ func escape(text, kept string) string {
 	return b.String()
 }
 
-// harmful tells whether a character is obeyed instead of shown: control
-// characters, line separators, and marks that change the direction of text.
+// harmful reports whether a terminal would interpret r instead of displaying it. That is true of
+// control characters, line separators and bidirectional marks.
 func harmful(r rune) bool {
 	return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' || unicode.Is(unicode.Bidi_Control, r)
 }
 
-// Writer lets text through to a terminal and shows as escapes what that would
-// obey, line breaks and tabs aside. JSON stays the same value.
+// Writer escapes terminal control characters, except newlines and tabs, in the text written to it.
+// JSON that passes through it still decodes to the same value.
 type Writer struct {
 	to          io.Writer
-	partialRune []byte // the beginning of a character whose end is still to come
+	partialRune []byte // an incomplete UTF-8 sequence left by the previous Write
 }
 
-// NewWriter returns a Writer to w.
+// NewWriter returns a Writer that writes to w.
 func NewWriter(w io.Writer) *Writer { return &Writer{to: w} }
 
-// Raw returns what a Writer writes to, for what is no text, and any other
-// writer as it is.
+// Raw returns the underlying writer if w is or embeds a Writer, and w itself otherwise. Use it for
+// output that must not be escaped, such as binary data.
 func Raw(w io.Writer) io.Writer {
 	if p, ok := w.(interface{ raw() io.Writer }); ok {
 		return p.raw()
@@ -64,7 +65,8 @@ func Raw(w io.Writer) io.Writer {
 
 func (w *Writer) raw() io.Writer { return w.to }
 
-// Write writes p as text.
+// Write escapes p and passes it on. An incomplete UTF-8 sequence at the end of p is buffered until
+// the next call.
 func (w *Writer) Write(p []byte) (int, error) {
 	text := append(w.partialRune, p...)
 	whole := len(text) - unfinished(text)
@@ -75,7 +77,8 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// unfinished counts the bytes at the end that begin a character and do not end it.
+// unfinished returns the length of the incomplete UTF-8 sequence at the end of text, or 0 if there
+// is none.
 func unfinished(text []byte) int {
 	for n := 1; n < utf8.UTFMax && n <= len(text); n++ {
 		if end := text[len(text)-n:]; utf8.RuneStart(end[0]) {

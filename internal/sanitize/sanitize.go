@@ -1,6 +1,6 @@
-// Package sanitize makes untrusted text safe to show: short, on one line, and without terminal
-// escapes. Text from objects and files goes in, and text for terminals, events and conditions
-// comes out. Read line.go first.
+// Package sanitize makes untrusted text from API objects and files safe to show in terminals,
+// events and conditions. It limits the length, and escapes line breaks and terminal control
+// characters.
 package sanitize
 
 import (
@@ -9,10 +9,10 @@ import (
 	"unicode/utf8"
 )
 
-// maxQuotedRunes is how many characters a quoted value keeps.
+// maxQuotedRunes is the number of characters that Short and Quote keep.
 const maxQuotedRunes = 80
 
-// Short returns the beginning of a long text, with "..." after it.
+// Short truncates text to maxQuotedRunes characters, and appends "..." if it removed any.
 func Short(text string) string {
 	if len(text) <= maxQuotedRunes {
 		return text
@@ -27,12 +27,12 @@ func Short(text string) string {
 	return text
 }
 
-// Quote returns the text in quotes, shortened, with everything escaped that
-// does not show.
+// Quote truncates text like Short, and returns it in double quotes with non-printable characters
+// escaped.
 func Quote(text string) string { return strconv.Quote(Short(text)) }
 
-// Cut returns as much of a text as fits into a number of bytes, with "..." at
-// the end if that is not all.
+// Cut truncates text to at most maxBytes without splitting a character. A truncated result ends in
+// "...", which counts towards the limit.
 func Cut(text string, maxBytes int) string {
 	if len(text) <= maxBytes {
 		return text

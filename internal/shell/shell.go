@@ -17,8 +17,8 @@ var plainWord = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.,:/=@+-]*$|^[:/.][A
 // special only in fish.
 var escaper = strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`)
 
-// Quote returns value as one word of a command. Names and IP addresses stay as they are. Control
-// characters become visible escapes, so that the command stays on one line.
+// Quote quotes value so that a shell reads it as one literal word. Names and IP addresses need no
+// quotes. Control characters become visible escapes, so that the command stays on one line.
 func Quote(value string) string {
 	if plainWord.MatchString(value) {
 		return value

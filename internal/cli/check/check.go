@@ -1,6 +1,7 @@
-// Package check has the command check, which tries addresses as a client does. It has package
-// gather ask other nodes to send ARP, NDP and TCP probes, and prints each step as probecheck.Traces
-// judges it. table.go shows the results by node and pod.
+// Package check implements the check command, which tests Service IPs the way a client reaches
+// them. Package gather makes other nodes send ARP, NDP and TCP probes, diagnose.Traces evaluates
+// the results, and this package prints them step by step. table.go prints the results by node and
+// pod.
 package check
 
 import (
@@ -65,7 +66,7 @@ const checkExamples = `  kubectl baremetal check web -n shop
   kubectl baremetal check 192.0.2.100
   kubectl baremetal check -o json | jq '.addresses[] | select(.verdict != "ok")'`
 
-// NewCommand returns the command check.
+// NewCommand returns the check command.
 func NewCommand(c *cluster.Cluster) *cobra.Command {
 	format := output.NewFlag()
 	cmd := &cobra.Command{
@@ -100,7 +101,7 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, format output.Fo
 		return slices.DeleteFunc(all, func(v plan.Verdict) bool { return !wanted(v) })
 	}
 	m := r.Read(ctx, scope)
-	services, _ := servicecheck.Services(m) // they only add causes
+	services, _ := servicecheck.Services(m) // used only to explain failures
 	result := traced{Addresses: probecheck.Traces(m, services), Pending: []pending{}, allTables: len(args) > 0}
 	switch {
 	case m.Reports.Err != nil:
@@ -132,14 +133,16 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, format output.Fo
 	return nil
 }
 
-// inNamespace chooses the addresses of a namespace, or all.
+// inNamespace returns a filter for the IPs of Services in namespace. An empty namespace matches all
+// IPs.
 func inNamespace(namespace string) func(plan.Verdict) bool {
 	return func(v plan.Verdict) bool {
 		return namespace == "" || slices.ContainsFunc(v.Services, func(s string) bool { return strings.HasPrefix(s, namespace+"/") })
 	}
 }
 
-// byName chooses by address or by NAMESPACE/SERVICE.
+// byName returns a filter for the IPs that match one of names. Each name is an IP or
+// NAMESPACE/SERVICE.
 func byName(names []string) func(plan.Verdict) bool {
 	return func(v plan.Verdict) bool {
 		return slices.ContainsFunc(names, func(name string) bool {
@@ -149,29 +152,29 @@ func byName(names []string) func(plan.Verdict) bool {
 	}
 }
 
-// traced is the output of check.
+// traced is the result of the check command.
 type traced struct {
 	Addresses []probecheck.Trace `json:"addresses"`
 	Pending   []pending          `json:"pending"`
 
-	allTables bool // also those of comparisons without a fault
+	allTables bool // print the probe tables even if they show no fault
 }
 
 func (t traced) failed() bool {
 	return slices.ContainsFunc(t.Addresses, func(t probecheck.Trace) bool { return t.Verdict == finding.Fail })
 }
 
-// pending is a Service without an address. Changing a name in it is an API change.
+// pending is a Service without an IP. Changing a JSON key is an API change.
 type pending struct {
 	Service string `json:"service"`
 	Why     string `json:"why"`
 	Do      string `json:"do"`
 }
 
-// Colours says which cells are good or bad.
+// Colours returns the terminal colours for the verdicts of the steps.
 func (traced) Colours() output.Colours { return output.VerdictColours() }
 
-// Print shows each address with its steps, and then the Services that have none.
+// Print prints the probe results for each IP step by step, and then the Services without an IP.
 func (t traced) Print(w io.Writer) {
 	var blocks []string
 	for _, trace := range t.Addresses {
@@ -195,7 +198,8 @@ func (t traced) Print(w io.Writer) {
 	fmt.Fprint(w, strings.Join(blocks, "\n"))
 }
 
-// limits says what a result without a failure does not show.
+// limits returns the closing note of a successful check, which lists the things that the probes
+// cannot test.
 func (t traced) limits() string {
 	opened := slices.ContainsFunc(t.Addresses, func(trace probecheck.Trace) bool {
 		return slices.ContainsFunc(trace.Comparisons, func(c locate.Comparison) bool { return c.Through.Sum().Opened+c.Pods.Sum().Opened > 0 })

@@ -10,8 +10,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
-// table shows how many attempts were answered. It has a column for each node that requests enter
-// by, a row for the address through these nodes, and a row for each pod as they reach it.
+// table formats the number of successful TCP probes for one port. It has a column for each node at
+// which traffic can enter. The first row is for probes to the Service IP through that node, and
+// each further row for probes from that node directly to a pod.
 func table(address netip.Addr, c locate.Comparison) string {
 	nodes := slices.Concat(c.Serving, c.Standby)
 	head := slices.Concat([]string{"ANSWERED"}, c.Serving)

@@ -20,27 +20,28 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// workloads selects the Pods of both programs.
+// workloads is the label selector for controller and announcer pods.
 const workloads = config.LabelName + " in (" + config.ControllerName + ", " + config.AnnouncerName + ")"
 
-// A cleaner removes what is left of us in a cluster.
+// A cleaner removes the conditions, finalizers and objects that ccm-baremetal left in a cluster.
 type cleaner struct {
 	options
 	client kubeclient.Client
 
-	class config.Services // which Services are ours
+	class config.Services // selects the Services that ccm-baremetal manages
 }
 
-// activity is what of ours is at work, in whatever namespace: it would lose the conditions that
-// it works by.
+// activity lists the controllers and announcers that still run, in any namespace. They block the
+// cleanup, because they depend on the conditions that it removes.
 type activity struct {
 	running       []string
-	installed     bool     // one of the running pods is not deleted
-	terminatingOn []string // the Nodes of those running pods that are deleted already
+	installed     bool     // at least one running pod is not terminating
+	terminatingOn []string // the Nodes of the running pods that are terminating
 	stranded      []strandedPod
 }
 
-// activity reads the pods of both programs, and the Lease.
+// activity finds the controllers and announcers that still run, from their pods and from the
+// leader's Lease.
 func (c *cleaner) activity(ctx context.Context, now time.Time) (activity, error) {
 	out := activity{running: []string{}, stranded: []strandedPod{}}
 	pods, err := c.client.CoreV1().Pods(metav1.NamespaceAll).List(ctx, metav1.ListOptions{LabelSelector: workloads})
@@ -78,8 +79,8 @@ func (c *cleaner) activity(ctx context.Context, now time.Time) (activity, error)
 	return out, nil
 }
 
-// unreachableNodes returns the Nodes whose kubelet has stopped reporting. Without the permission
-// to list Nodes there are none, so all pods count as running.
+// unreachableNodes reports for each Node whether its kubelet has stopped posting its status. It
+// returns nil if the user may not list Nodes, so all pods then count as running.
 func (c *cleaner) unreachableNodes(ctx context.Context) (map[string]bool, error) {
 	nodes, err := c.client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
 	if apierrors.IsForbidden(err) {
@@ -97,7 +98,7 @@ func (c *cleaner) unreachableNodes(ctx context.Context) (map[string]bool, error)
 	return out, nil
 }
 
-// leaseLeft returns how long a Lease is held for, 0 if it is not held.
+// leaseLeft returns the time until l expires, or 0 if it has expired or has no holder.
 func leaseLeft(l *coordination.Lease, now time.Time) time.Duration {
 	s := l.Spec
 	if s.HolderIdentity == nil || *s.HolderIdentity == "" || s.RenewTime == nil || s.LeaseDurationSeconds == nil {
@@ -106,13 +107,14 @@ func leaseLeft(l *coordination.Lease, now time.Time) time.Duration {
 	return max(0, s.RenewTime.Add(time.Duration(*s.LeaseDurationSeconds)*time.Second).Sub(now))
 }
 
-// lease returns the controllers' Lease, nil if there is none.
+// lease returns the controllers' leader election Lease, or nil if it does not exist.
 func (c *cleaner) lease(ctx context.Context) (*coordination.Lease, error) {
 	l, err := c.client.CoordinationV1().Leases(c.namespace).Get(ctx, config.LeaseName, metav1.GetOptions{})
 	return found(l, err, "lease "+c.namespace+"/"+config.LeaseName)
 }
 
-// found makes no object and no error out of the error that there is none.
+// found converts the results of a Get call: a NotFound error becomes (nil, nil), and any other
+// error is wrapped with the object's description, what.
 func found[T any](object *T, err error, what string) (*T, error) {
 	switch {
 	case apierrors.IsNotFound(err):
@@ -123,7 +125,8 @@ func found[T any](object *T, err error, what string) (*T, error) {
 	return object, nil
 }
 
-// traces finds the Services on which we have left something, oldest first.
+// traces returns the leftovers of ccm-baremetal (conditions, finalizer, IPs) for each Service that
+// has any. It also sets c.class from the active configuration.
 func (c *cleaner) traces(ctx context.Context) ([]balancer.Traces, error) {
 	active, err := inspect.ActiveConfig(ctx, c.client, c.namespace, "")
 	if err != nil {
@@ -150,14 +153,15 @@ func (c *cleaner) traces(ctx context.Context) ([]balancer.Traces, error) {
 	return out, nil
 }
 
-// An object is one that we have made.
+// An object is an API object that the controller created.
 type object struct {
 	kind, name string
 	uid        types.UID
 	remove     func(context.Context, string, metav1.DeleteOptions) error
 }
 
-// objects finds the objects that we have made ourselves.
+// objects returns the API objects that the controller created and that still exist: the accepted
+// ConfigMap, the gossip Secret and the Lease.
 func (c *cleaner) objects(ctx context.Context) ([]object, error) {
 	var out []object
 	maps, secrets := c.client.CoreV1().ConfigMaps(c.namespace), c.client.CoreV1().Secrets(c.namespace)
@@ -180,8 +184,9 @@ func (c *cleaner) objects(ctx context.Context) ([]object, error) {
 	return out, err
 }
 
-// remove does it, and notes in the result what failed. The objects stay as
-// long as a Service does: the accepted document says which class is ours.
+// remove cleans the Services in traces and then deletes objects, at a limited rate. It records each
+// failure in result. If a Service fails, no object is deleted, because the next run needs the
+// accepted configuration to find our load balancer class.
 func (c *cleaner) remove(ctx context.Context, result *report, traces []balancer.Traces, objects []object) error {
 	tick := time.NewTicker(time.Second / time.Duration(c.pace))
 	defer tick.Stop()
@@ -211,7 +216,8 @@ func (c *cleaner) remove(ctx context.Context, result *report, traces []balancer.
 	return nil
 }
 
-// clean removes all traces from one Service, as it is when that is done.
+// clean patches one Service to remove the leftovers in t. It waits for tick before each write.
+// After a conflict, it rereads the Service and retries.
 func (c *cleaner) clean(ctx context.Context, t balancer.Traces, tick <-chan time.Time) error {
 	const attempts = 5
 	client := c.client.CoreV1().Services(t.Service().Namespace)
@@ -246,7 +252,7 @@ func (c *cleaner) clean(ctx context.Context, t balancer.Traces, tick <-chan time
 	return errors.Join(errs...)
 }
 
-// wait waits for its turn.
+// wait blocks until tick fires, or returns an error if ctx is cancelled first.
 func wait(ctx context.Context, tick <-chan time.Time) error {
 	select {
 	case <-ctx.Done():
@@ -256,7 +262,8 @@ func wait(ctx context.Context, tick <-chan time.Time) error {
 	}
 }
 
-// describe says what is to be removed from a Service.
+// describe returns the report entry for one Service: the conditions and finalizer to remove, and
+// the IPs to release or keep.
 func (c *cleaner) describe(t balancer.Traces) cleanedService {
 	d := cleanedService{
 		Service: t.Service().Namespace + "/" + t.Service().Name, Conditions: append([]string{}, t.Conditions...), Finalizer: t.Finalizer,
@@ -275,7 +282,8 @@ func (c *cleaner) describe(t balancer.Traces) cleanedService {
 	return d
 }
 
-// what names what is removed from a Service.
+// what returns a comma-separated list of the conditions, finalizer and IPs that are removed from
+// the Service.
 func (s cleanedService) what() string {
 	parts := append([]string{}, s.Conditions...)
 	if s.Finalizer {

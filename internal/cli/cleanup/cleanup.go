@@ -1,7 +1,6 @@
-// Package cleanup has the command cleanup, which removes what an uninstall leaves in a cluster:
-// our conditions and finalizers on Services, and the objects that the controller has made. It
-// prints what it has removed, or without --yes what it would remove. Read cleanup.go first;
-// cleaner.go has the API calls.
+// Package cleanup implements the cleanup command, which removes the leftovers of an uninstall: our
+// conditions and finalizers on Services, and the objects that the controller created. Without --yes
+// it only lists them. cleaner.go has the API calls.
 package cleanup
 
 import (
@@ -78,7 +77,7 @@ const cleanupExamples = `  # 1. stop the controller and the announcers
   # or: leave no address behind either
   PROGRAM cleanup --release-addresses --yes`
 
-// NewCommand returns the command cleanup of a program.
+// NewCommand returns the cleanup command for the given program.
 func NewCommand(program inspect.Options) *cobra.Command {
 	cluster := program.Cluster()
 	o := options{}
@@ -119,22 +118,23 @@ type options struct {
 	wait         time.Duration
 }
 
-// report is what was removed or, if not Done, would be.
+// report lists the items that were removed or, if Done is false, would be removed.
 type report struct {
 	Done        bool             `json:"done"`
-	Running     []string         `json:"running"` // what must be gone first
+	Running     []string         `json:"running"` // the pods and the Lease holder that block the cleanup
 	Unreachable []strandedPod    `json:"unreachable"`
 	Services    []cleanedService `json:"services"`
 	Objects     []cleanedObject  `json:"objects"`
 
 	releases      bool
-	namespace     string        // in which objects were looked for
-	unread        bool          // a read has failed, so more may be left than the lists show
-	terminatingOn []string      // the Nodes of the pods that still run, if all of them are deleted
-	waited        time.Duration // for those pods
+	namespace     string        // the namespace that was searched for objects
+	unread        bool          // a read failed, so the lists may be incomplete
+	terminatingOn []string      // the Nodes of the running pods, if all these pods are terminating
+	waited        time.Duration // the time spent waiting for the pods to exit
 }
 
-// A strandedPod is deleted, and its Node is unreachable. So no kubelet confirms its end.
+// A strandedPod is stuck terminating, because its Node is unreachable and no kubelet confirms that
+// it has stopped.
 type strandedPod struct {
 	Pod  string `json:"pod"`
 	Node string `json:"node"`
@@ -155,8 +155,8 @@ type cleanedObject struct {
 	Error string `json:"error"`
 }
 
-// run finds out what there is to remove and, if that is wanted and nothing of
-// ours runs, removes it. The result says how far it came, also with an error.
+// run finds the leftovers in the cluster. It removes them if --yes was given and no controller or
+// announcer is running. The report is valid even if run returns an error.
 func (c *cleaner) run(ctx context.Context) (report, error) {
 	result := report{Services: []cleanedService{}, Objects: []cleanedObject{}, releases: c.release, namespace: c.namespace, unread: true}
 	began := time.Now()
@@ -194,7 +194,8 @@ func (c *cleaner) run(ctx context.Context) (report, error) {
 	return result, c.remove(ctx, &result, traces, objects)
 }
 
-// lastActivity returns what runs of ours after the time that the user gives it to end.
+// lastActivity returns the controllers and announcers that still run. With --yes, it first polls
+// for up to --wait for them to exit.
 func (c *cleaner) lastActivity(ctx context.Context) (activity, error) {
 	for began := time.Now(); ; {
 		left, err := c.activity(ctx, time.Now())

@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
-// Print says what was removed, or would be, and what that means.
+// Print lists the items that were or would be removed, followed by advice on the next step.
 func (r report) Print(w io.Writer) {
 	if len(r.Services) > 0 {
 		output.Table(w, "SERVICE\tREMOVED\tKEPT"+output.If(r.Done, "\tRESULT"), r.Services, func(s cleanedService) string {
@@ -60,7 +60,7 @@ func (r report) conclusion() string {
 	return "Nothing has been changed. With --yes all of this is removed; the addresses stay in the status, but are not announced."
 }
 
-// terminatingAdvice says what to do about pods that are deleted and still run.
+// terminatingAdvice returns the advice to print when terminating pods block the cleanup.
 func (r report) terminatingAdvice() string {
 	nodes := slices.Compact(slices.Sorted(slices.Values(r.terminatingOn)))
 	seen := "Pods are still terminating on " + output.ShortList(nodes) + ". "

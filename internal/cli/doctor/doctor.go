@@ -1,6 +1,5 @@
-// Package doctor has the command doctor. It has package gather read the whole cluster, and prints
-// the findings of diagnose.Doctor. The checks are in package diagnose, whose comment says how to
-// add one.
+// Package doctor implements the doctor command. It reads the whole cluster with package gather, and
+// prints the findings of diagnose.Doctor. To add a check, see package diagnose.
 package doctor
 
 import (
@@ -91,7 +90,7 @@ Exit code: 0; 1 if a check failed or the API server cannot be reached.`
 const doctorExamples = `  kubectl baremetal doctor
   kubectl baremetal doctor -o json | jq -r '.checks[] | select(.verdict == "fail")'`
 
-// NewCommand returns the command doctor.
+// NewCommand returns the doctor command.
 func NewCommand(c *cluster.Cluster) *cobra.Command {
 	format := output.NewFlag()
 	var tryAll bool
@@ -124,7 +123,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	return cmd
 }
 
-// Diagnosis is the output of doctor.
+// Diagnosis is the result of the doctor command.
 type Diagnosis struct {
 	Verdict finding.Verdict   `json:"verdict"` // see diagnose.Overall
 	Checks  []finding.Finding `json:"checks"`
@@ -132,7 +131,8 @@ type Diagnosis struct {
 	ServiceLB bool `json:"serviceLB,omitempty"` // k3s's own load balancer is active
 }
 
-// Examine makes all checks of a cluster. One that was interrupted knows nothing, and is an error.
+// Examine reads the cluster and runs all of doctor's checks. try selects the Service IPs to probe.
+// Examine returns an error if it is interrupted, because the results are then incomplete.
 func Examine(ctx context.Context, c *cluster.Cluster, try gather.Chooser) (Diagnosis, error) {
 	r, err := gather.New(c)
 	if err == nil {

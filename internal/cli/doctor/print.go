@@ -10,8 +10,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
-// Print shows a summary, the problems, the checks that could not be made, and then all others.
-// Failures and warnings stay in their order, in which the likeliest cause comes first.
+// Print prints a summary, then failures and warnings, then the checks that could not run, and last
+// the checks that passed. Failures and warnings keep their order, which has the likeliest cause
+// first.
 func (d Diagnosis) Print(w io.Writer) {
 	fmt.Fprintln(w, d.summary())
 	printGroup(w, d.with(finding.Fail, finding.Warn))
@@ -19,15 +20,16 @@ func (d Diagnosis) Print(w io.Writer) {
 	printGroup(w, d.with(finding.OK))
 }
 
-// Colours marks the verdicts of the checks.
+// Colours returns the terminal colours for the verdicts of the checks.
 func (Diagnosis) Colours() output.Colours { return output.VerdictColours() }
 
-// with returns the checks that have one of some verdicts.
+// with returns the checks that have any of the given verdicts.
 func (d Diagnosis) with(verdicts ...finding.Verdict) []finding.Finding {
 	return slices.DeleteFunc(slices.Clone(d.Checks), func(c finding.Finding) bool { return !slices.Contains(verdicts, c.Verdict) })
 }
 
-// summary says whether something is wrong, and counts the checks by their verdicts.
+// summary returns the first line of the output: the overall result, and the number of checks with
+// each verdict.
 func (d Diagnosis) summary() string {
 	var counts []string
 	for _, verdict := range []finding.Verdict{finding.Fail, finding.Warn, finding.Unknown, finding.OK} {
@@ -44,7 +46,8 @@ func (d Diagnosis) summary() string {
 	return headline + ". Checks: " + strings.Join(counts, ", ") + "."
 }
 
-// mergeSameReasons makes one row of the checks that could not be made for the same reason.
+// mergeSameReasons merges checks that could not run for the same reason into one row, which names
+// them all.
 func mergeSameReasons(checks []finding.Finding) (rows []finding.Finding) {
 	others := map[string][]string{} // the names of all checks but the first, by reason
 	for _, c := range checks {
@@ -62,7 +65,8 @@ func mergeSameReasons(checks []finding.Finding) (rows []finding.Finding) {
 	return rows
 }
 
-// printGroup shows some checks after an empty line, each with what to do about it.
+// printGroup prints a blank line and then checks, with advice for each check that did not pass. It
+// prints nothing if checks is empty.
 func printGroup(w io.Writer, checks []finding.Finding) {
 	if len(checks) > 0 {
 		fmt.Fprintln(w)

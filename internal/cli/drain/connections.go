@@ -20,20 +20,21 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 )
 
-// countTimeout is how long a drain that does not wait for connections waits for their number.
+// countTimeout is how long drain waits for the number of open connections if --wait-connections is
+// not set.
 const countTimeout = 5 * time.Second
 
-// lingering is the connections that a drained node still serves (connection draining).
+// lingering describes the connections that a drained node still serves (connection draining).
 type lingering struct {
 	known       bool
 	connections int
-	uncountable string    // why the service proxy hides their number; empty: it does not
-	until       time.Time // when the last of them is reset
+	uncountable string    // why they cannot be counted with this service proxy; empty if they can
+	until       time.Time // when the last connection will be reset
 	ended       tally
 }
 
-// lingering reads the node's page, which must have a Datapath. It continues the tally of the
-// earlier pages.
+// lingering returns the state of connection draining on the node, from its announcer's report p.
+// p.Datapath must not be nil. earlier counts the connections that had ended by the previous report.
 func (n drainedNode) lingering(p debugapi.Plan, earlier tally) lingering {
 	d := p.Datapath
 	open := map[netip.Addr]int{}
@@ -41,7 +42,7 @@ func (n drainedNode) lingering(p debugapi.Plan, earlier tally) lingering {
 	seesSome := slices.ContainsFunc(d.Lingering, func(one debugapi.Lingering) bool {
 		return one.Connections != nil && *one.Connections > 0
 	})
-	// Where kube-proxy may still serve, only a count of zero is in doubt.
+	// If kube-proxy may still be serving, only a count of zero is unreliable.
 	if proxy := n.proxy(p); proxy.ReplacesKubeProxy() || !seesSome {
 		l.uncountable = proxy.WhyNot(serviceproxy.CountConnections)
 	}
@@ -73,7 +74,7 @@ func (l *lingering) extendTo(until time.Time) {
 	}
 }
 
-// over tells whether it is known that the node serves no connection any more.
+// over reports whether the node is known to serve no more connections.
 func (l lingering) over() bool { return l.known && l.connections == 0 && l.until.IsZero() }
 
 func (l lingering) String() string {
@@ -94,18 +95,20 @@ func (l lingering) String() string {
 	return text
 }
 
-// drainedNode is a node whose connections are watched.
+// drainedNode is the node whose connections the drain command watches.
 type drainedNode struct {
 	name   string
 	cilium model.Known[model.Cilium]
 }
 
-// proxy returns what serves Services on the node, whose page p is.
+// proxy returns the node's service proxy, such as kube-proxy or Cilium. p is the report of the
+// node's announcer.
 func (n drainedNode) proxy(p debugapi.Plan) serviceproxy.Proxy {
 	return (&model.Cluster{Reports: reports.Set{Plan: p}, Cilium: n.cilium}).Proxy()
 }
 
-// whyReset returns why none of the node's connections lingers, or "" if they may.
+// whyReset returns the reason why connection draining is unavailable on the node, so that a drain
+// resets its connections. It returns "" if draining is available.
 func (n drainedNode) whyReset(p debugapi.Plan) string {
 	if why := n.proxy(p).WhyNot(serviceproxy.DrainConnections); why != "" {
 		return why
@@ -116,9 +119,9 @@ func (n drainedNode) whyReset(p debugapi.Plan) string {
 	return sanitize.Line(p.Datapath.Lacks(debugapi.PartLingering))
 }
 
-// watchConnections prints how many connections a drained node has left, and how the others have
-// ended. It waits up to waitTimeout for them to end, or only for their number if waitTimeout is
-// zero. Without the nftables table it prints nothing.
+// watchConnections polls a drained node, and prints how many connections are still open and how the
+// others ended. It waits up to waitTimeout for all of them to end. If waitTimeout is zero, it waits
+// only for the first count, and prints nothing if the nftables rules are not installed.
 func watchConnections(ctx context.Context, a *cluster.Announcers, n drainedNode, waitTimeout time.Duration, w io.Writer) error {
 	node, warned := n.name, false
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(waitTimeout, countTimeout))

@@ -1,7 +1,6 @@
-// Package drain has the commands that move addresses. drain and undrain set and remove an
-// annotation of a Node, and rebalance writes new homes (sticky owners) into the status of
-// Services. The announcers do the moving, and the commands follow the progress on their debug
-// pages. Read drain.go first.
+// Package drain implements the commands that move Service IPs between nodes. drain and undrain set
+// and remove a Node annotation, and rebalance writes new homes (assigned nodes) into the status of
+// Services. The announcers move the IPs, and the commands poll their debug pages for progress.
 package drain
 
 import (
@@ -92,7 +91,7 @@ type drainOptions struct {
 	connectionsTimeout time.Duration
 }
 
-// NewCommand returns the command drain.
+// NewCommand returns the drain command.
 func NewCommand(c *cluster.Cluster) *cobra.Command {
 	var o drainOptions
 	cmd := &cobra.Command{
@@ -133,7 +132,8 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	return cmd
 }
 
-// dryRunDrain says what would move, from what an announcer knows.
+// dryRunDrain prints the IPs that a drain of node would move and the IPs that would stay. It
+// simulates the drain on one announcer's state, and changes nothing.
 func dryRunDrain(ctx context.Context, c *cluster.Cluster, node string, w io.Writer) error {
 	announcers := c.ReadReports(ctx)
 	if announcers.Err != nil {
@@ -157,7 +157,7 @@ func dryRunDrain(ctx context.Context, c *cluster.Cluster, node string, w io.Writ
 	return err
 }
 
-// staying names the addresses of a node that have nowhere to go.
+// staying returns the IPs that node owns in p and that the simulated drain s does not move.
 func staying(p debugapi.Plan, s query.Simulation, node string) []string {
 	moves := func(v plan.Verdict) bool {
 		return slices.ContainsFunc(s.Moves, func(m query.Move) bool { return m.Address == v.Address })
@@ -171,7 +171,8 @@ func staying(p debugapi.Plan, s query.Simulation, node string) []string {
 	return stay
 }
 
-// drain annotates the node, and follows the drain until it is done.
+// drain sets the drain annotation on node and, unless --wait=false, prints the progress until its
+// IPs have moved. Without --force, it refuses if the node has the last BGP session for an IP.
 func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kubeclient.Client, node string, w io.Writer) error {
 	announcers := c.ReadReports(ctx)
 	if err := refuseLastSession(announcers.Plan, node); err != nil && !o.force {
@@ -205,19 +206,19 @@ func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kube
 	return err
 }
 
-// drainStage is how far a drain is.
+// drainStage is the progress of a drain.
 type drainStage int
 
 const (
 	underWay    drainStage = iota
-	exceptLocal            // it keeps addresses whose only pods are there
+	exceptLocal            // drained, except for IPs of Local Services whose only pods are on the node
 	drained
-	gone // the node has no announcer, and so no address
-	dead // likewise, and its machine is silent
+	gone // the node has no announcer, and therefore no IPs
+	dead // like gone, and the node itself is unreachable
 )
 
-// watch returns when the node has given away all that another node can take, or with
-// requireEmpty all. Progress is told when it changes.
+// watch polls until node has handed over its IPs, and prints each change in progress. It waits for
+// the IPs of Local Services whose only pods are on the node only with --require-empty.
 func (o drainOptions) watch(ctx context.Context, a *cluster.Announcers, node string, w io.Writer) (drainStage, error) {
 	last := "has not answered"
 	for {
@@ -243,7 +244,9 @@ func (o drainOptions) watch(ctx context.Context, a *cluster.Announcers, node str
 	}
 }
 
-// drainState asks the node how far it is. If it cannot say, the others may know that it is gone.
+// drainState fetches the progress of a drain from the node's announcer, as a message and a stage.
+// If that announcer is unreachable, the node counts as drained once another announcer reports it as
+// down.
 func drainState(ctx context.Context, a *cluster.Announcers, node string) (state string, stage drainStage) {
 	p, err := a.Plan(ctx, node)
 	if err == nil {
@@ -265,8 +268,9 @@ func isMember(p debugapi.Plan, node string) bool {
 	return slices.ContainsFunc(p.World.Members, func(m plan.Member) bool { return m.Name == node })
 }
 
-// progress says what a draining node still has to do, or that it is done. An address whose
-// only pods are on the node does not hold it up: it can move only after they have.
+// progress derives the progress of a drain, as a message and a stage, from the report p of the
+// node's announcer. The IP of a Local Service whose only pods are on the node does not block the
+// drain, because it can move only after the pods do.
 func progress(p debugapi.Plan, node string) (state string, stage drainStage) {
 	if p.World.Node != node {
 		return fmt.Sprintf("cannot be asked: the announcer on %s answered instead", p.World.Node), underWay
@@ -310,7 +314,7 @@ func progress(p debugapi.Plan, node string) (state string, stage drainStage) {
 	return "drained, it announces nothing", drained
 }
 
-// NewUndrainCommand returns the command undrain.
+// NewUndrainCommand returns the undrain command.
 func NewUndrainCommand(c *cluster.Cluster) *cobra.Command {
 	return &cobra.Command{
 		Use:     "undrain NODE",
@@ -334,7 +338,7 @@ func NewUndrainCommand(c *cluster.Cluster) *cobra.Command {
 	}
 }
 
-// annotate sets the annotation, or takes it away if value is empty.
+// annotate sets the drain annotation of node to value, or removes it if value is empty.
 func annotate(ctx context.Context, client kubeclient.Client, node, value string) error {
 	var wanted any
 	if value != "" {

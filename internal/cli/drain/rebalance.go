@@ -47,7 +47,7 @@ were made stay, and the next run goes on from there.`
 const rebalanceExamples = `  kubectl baremetal rebalance --dry-run
   kubectl baremetal rebalance`
 
-// settlePollInterval is how often rebalance looks at the nodes that it waits for.
+// settlePollInterval is how often rebalance polls while it waits for nodes to become eligible.
 const settlePollInterval = 2 * time.Second
 
 type rebalanceOptions struct {
@@ -55,7 +55,7 @@ type rebalanceOptions struct {
 	timeout, settleTimeout time.Duration
 }
 
-// NewRebalanceCommand returns the command rebalance.
+// NewRebalanceCommand returns the rebalance command.
 func NewRebalanceCommand(c *cluster.Cluster) *cobra.Command {
 	var o rebalanceOptions
 	cmd := &cobra.Command{
@@ -105,7 +105,9 @@ func (o rebalanceOptions) rebalance(ctx context.Context, c *cluster.Cluster, w i
 	return nil
 }
 
-// waitUntilSettled returns what an announcer knows once no node is about to take part.
+// waitUntilSettled waits until no node is starting or settling (in hold-down), and then returns one
+// announcer's report. It fails after --settle-timeout. With --dry-run or a zero timeout, it only
+// prints a note about such nodes.
 func (o rebalanceOptions) waitUntilSettled(ctx context.Context, client kubeclient.Client, a *cluster.Announcers, w io.Writer) (debugapi.Plan, error) {
 	began, told := time.Now(), ""
 	for {
@@ -136,16 +138,17 @@ func (o rebalanceOptions) waitUntilSettled(ctx context.Context, client kubeclien
 	}
 }
 
-// joiningNodes returns a sentence for each node that gets no addresses now, but soon will.
+// joiningNodes returns a message for each node that is not eligible for IPs yet but soon will be,
+// for example because its announcer is starting.
 func joiningNodes(ctx context.Context, client kubeclient.Client, p debugapi.Plan) (out []string) {
 	s, err := p.Snapshot()
 	if err != nil {
-		return nil // rebalanceSteps reports it
+		return nil // rebalanceSteps reports the error
 	}
 	for _, m := range s.Members {
-		s.Node = m.Name // plan.Leaving judges the snapshot's own node
+		s.Node = m.Name // plan.Leaving evaluates s.Node
 		switch {
-		case plan.Leaving(s), m.NoAPI: // rebalanceSteps reports the latter
+		case plan.Leaving(s), m.NoAPI: // rebalanceSteps reports NoAPI
 		case m.Settling:
 			out = append(out, "node "+m.Name+" is still settling")
 		case m.Passive || m.Away || m.Draining:
@@ -162,7 +165,9 @@ func joiningNodes(ctx context.Context, client kubeclient.Client, p debugapi.Plan
 	return out
 }
 
-// rebalanceSteps plans with what an announcer knows.
+// rebalanceSteps computes the moves that spread the IPs evenly over the nodes, from an announcer's
+// report. It fails if the announcer runs with --observe-only, or if any announcer cannot reach the
+// API server.
 func rebalanceSteps(p debugapi.Plan) ([]plan.Step, error) {
 	if p.ObserveOnly {
 		return nil, fmt.Errorf("the announcer on %s only observes: there is nothing to move", p.World.Node)
@@ -179,7 +184,8 @@ func rebalanceSteps(p debugapi.Plan) ([]plan.Step, error) {
 	return plan.Rebalance(s)
 }
 
-// move stores the homes of a step, and waits for the address to follow.
+// move assigns an IP to a new node in its Service's status, and waits up to --timeout until that
+// node announces the IP.
 func (o rebalanceOptions) move(ctx context.Context, client kubeclient.Client, a *cluster.Announcers, step plan.Step) error {
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
@@ -202,7 +208,7 @@ func (o rebalanceOptions) move(ctx context.Context, client kubeclient.Client, a 
 	}
 }
 
-// storeHomes writes the homes of a step into the Service's status.
+// storeHomes patches the status of step.Service with the new homes (assigned nodes) of its IPs.
 func storeHomes(ctx context.Context, client kubeclient.Client, step plan.Step) error {
 	namespace, name, _ := strings.Cut(step.Service, "/")
 	services := client.CoreV1().Services(namespace)
@@ -218,8 +224,8 @@ func storeHomes(ctx context.Context, client kubeclient.Client, step plan.Step) e
 	return err
 }
 
-// arrived tells whether the new home answers as the owner. If --announcer-url
-// reaches only another announcer, its verdict has to do.
+// arrived reports whether the target node of step announces the IP as its owner. If p comes from
+// another node, as it can with --announcer-url, arrived relies on that node's election result.
 func arrived(p debugapi.Plan, step plan.Step) bool {
 	if p.World.Node != step.To {
 		return slices.ContainsFunc(p.Verdicts, func(v plan.Verdict) bool { return v.Address == step.Address && v.Owner == step.To })

@@ -9,7 +9,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// rebootAdvice is the last line of a drain: whether the node may be rebooted.
+// rebootAdvice returns the last line of drain's output, which states whether the node may be
+// rebooted and what to do first.
 func rebootAdvice(ctx context.Context, a *cluster.Announcers, n drainedNode, stage drainStage) string {
 	node := n.name
 	evict := shell.Command("kubectl drain %s --ignore-daemonsets", node)
@@ -32,7 +33,8 @@ func rebootAdvice(ctx context.Context, a *cluster.Announcers, n drainedNode, sta
 	return may
 }
 
-// hasConnections tells whether a node finishes connections, or has not counted them.
+// hasConnections reports whether the node is still draining connections, or has not counted them
+// yet.
 func (n drainedNode) hasConnections(p debugapi.Plan) bool {
 	return n.whyReset(p) == "" && p.Datapath.Error == "" && !n.lingering(p, tally{}).over()
 }

@@ -9,9 +9,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// refuseLastSession returns an error if a drain would leave addresses without a route, because
-// no other node that could advertise them has a BGP session. A plan that is not known refuses
-// nothing.
+// refuseLastSession returns an error if draining node would leave IPs without a route, because no
+// other node that could advertise them has a BGP session. It returns nil if p is empty or unusable.
 func refuseLastSession(p debugapi.Plan, node string) error {
 	before, err := p.Snapshot()
 	if err != nil || len(before.Config.BGP.Peers) == 0 {
@@ -40,8 +39,9 @@ func isAdvertised(v *plan.Verdict) bool {
 	return slices.ContainsFunc(v.Services, func(service string) bool { return v.Advertising(service) > 0 })
 }
 
-// afterEviction lets any node serve the Services whose only pods are on the drained node. Their
-// addresses follow the pods, so they are no reason to refuse as long as some node has a session.
+// afterEviction returns a copy of s as if the pods on node had been evicted: any node may serve the
+// Local Services that have no pods elsewhere. Their IPs follow the pods, so they are no reason to
+// refuse a drain while some node has a BGP session.
 func afterEviction(s plan.Snapshot, node string) plan.Snapshot {
 	s.Services = slices.Clone(s.Services)
 	for i := range s.Services {

@@ -19,7 +19,8 @@ type tally struct {
 	cut      int
 }
 
-// next returns the tally after the report p, in which the node has these open connections.
+// next returns the tally updated with the announcer's next report, p. open has the number of open
+// connections for each IP that is still draining in p.
 func (t tally) next(open map[netip.Addr]int, p debugapi.Plan) tally {
 	for address, before := range t.open {
 		now, draining := open[address]

@@ -1,6 +1,6 @@
-// Package dump has the command dump. It collects API objects, debug pages and logs, masks the
-// secrets in them, and writes one archive for a bug report. Read dump.go first; mask.go masks
-// JSON, and masktext.go free text.
+// Package dump implements the dump command. It collects API objects, debug pages and logs, masks
+// the secrets in them, and writes one archive for a bug report. mask.go masks JSON, and masktext.go
+// masks free text.
 package dump
 
 import (
@@ -51,9 +51,9 @@ Ctrl-C.`
 const dumpExamples = `  kubectl baremetal dump
   kubectl baremetal dump -f - | tar tzf -`
 
-const logLines = 5000 // of each container
+const logLines = 5000 // per container
 
-// NewCommand returns the command dump.
+// NewCommand returns the dump command.
 func NewCommand(c *cluster.Cluster) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
@@ -85,11 +85,11 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	return cmd
 }
 
-// dump collects the files of an archive, packed at once: together they may be
-// more than the memory has room for. What cannot be read becomes a line in
-// errors.txt, and the rest goes on.
+// dump builds the archive. It compresses each file as it arrives, because the uncompressed files
+// may not fit in memory. A file that cannot be read becomes a line in errors.txt, and does not stop
+// the dump.
 type dump struct {
-	mu     sync.Mutex // parts are collected at once
+	mu     sync.Mutex // files are collected concurrently
 	now    time.Time
 	out    bytes.Buffer
 	packed *gzip.Writer
@@ -105,7 +105,7 @@ func newDump(now time.Time) *dump {
 	return d
 }
 
-// write packs a file. Its name is never one that a stranger chose.
+// write adds a file to the archive, without masking it. name must not come from untrusted input.
 func (d *dump) write(name string, text []byte) {
 	head := &tar.Header{Name: "ccm-baremetal/" + name, Mode: 0o600, Size: int64(len(text)), ModTime: d.now, Format: tar.FormatPAX}
 	d.mu.Lock()
@@ -120,14 +120,15 @@ func (d *dump) write(name string, text []byte) {
 	}
 }
 
-// noteError notes why there is no such file.
+// noteError records for errors.txt why the named file is missing from the archive.
 func (d *dump) noteError(name string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.errs = append(d.errs, name+": "+maskCause(err.Error())+"\n")
 }
 
-// add adds a value as masked JSON.
+// add writes value to the archive as JSON, with secrets masked. If err is not nil, it records the
+// error instead.
 func (d *dump) add(name string, value any, err error) {
 	var text []byte
 	if err == nil {
@@ -143,7 +144,8 @@ func (d *dump) add(name string, value any, err error) {
 	d.write(name, text)
 }
 
-// pack returns the archive, and how many files are in it.
+// pack collects the diagnostic data of a cluster, and returns it as a tar.gz archive, with the
+// number of files.
 func pack(ctx context.Context, c *cluster.Cluster) ([]byte, int, error) {
 	client, err := c.Connect(ctx)
 	if err != nil {
@@ -169,7 +171,7 @@ func pack(ctx context.Context, c *cluster.Cluster) ([]byte, int, error) {
 	return d.archive()
 }
 
-// plans adds the whole page of every announcer.
+// plans adds every announcer's complete /debug/plan page to the archive.
 func (d *dump) plans(ctx context.Context, c *cluster.Cluster) {
 	a, err := c.Announcers(ctx)
 	if err != nil {
@@ -179,7 +181,8 @@ func (d *dump) plans(ctx context.Context, c *cluster.Cluster) {
 	a.All(ctx, d.plan)
 }
 
-// plan adds the page of an announcer.
+// plan adds one announcer's /debug/plan page to the archive, or records why it could not be
+// fetched.
 func (d *dump) plan(h cluster.PageResult) {
 	if name := "plans/" + cmp.Or(h.Node, "announcer") + ".json"; h.Page == nil {
 		d.noteError(name, h.Err)
@@ -188,7 +191,7 @@ func (d *dump) plan(h cluster.PageResult) {
 	}
 }
 
-// history adds all that the journals have, for tools and for people.
+// history adds the merged event journals of all announcers to the archive, as JSON and as text.
 func (d *dump) history(ctx context.Context, c *cluster.Cluster) {
 	h, err := history.Read(ctx, c, 0)
 	d.add("history.json", h, err)
@@ -199,7 +202,8 @@ func (d *dump) history(ctx context.Context, c *cluster.Cluster) {
 	}
 }
 
-// objects adds what the API server knows of us and of what we serve.
+// objects adds the relevant API objects to the archive: LoadBalancer Services, Nodes,
+// EndpointSlices, events, and the installation's own objects in namespace.
 func (d *dump) objects(ctx context.Context, client kubeclient.Client, namespace string) {
 	var o metav1.ListOptions
 	core := client.CoreV1()
@@ -230,8 +234,8 @@ func (d *dump) objects(ctx context.Context, client kubeclient.Client, namespace 
 	d.add("events-"+namespace+".json", own, err)
 }
 
-// secrets adds the names of Secrets. Only metadata is asked for: no value ever
-// leaves the API server.
+// secrets adds the names of the Secrets in the installation's namespace to the archive. It requests
+// only metadata, so their data never leaves the API server.
 func (d *dump) secrets(ctx context.Context, c *cluster.Cluster) {
 	config, err := c.RESTConfig()
 	if err != nil {
@@ -255,7 +259,8 @@ func (d *dump) secrets(ctx context.Context, c *cluster.Cluster) {
 	d.add("secrets.json", names, nil)
 }
 
-// logs adds the last lines of our Pods, of the process before as well.
+// logs adds the controller and announcer pods to the archive, with the last lines of each
+// container's log. For a restarted container, it adds the previous log too.
 func (d *dump) logs(ctx context.Context, client kubeclient.Client, namespace string, idleTimeout time.Duration) {
 	pods, err := client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name in (announcer, ccm-baremetal)"})
 	d.add("pods.json", pods, err)
@@ -265,7 +270,7 @@ func (d *dump) logs(ctx context.Context, client kubeclient.Client, namespace str
 	var g errgroup.Group
 	g.SetLimit(cluster.MaxConcurrentRequests)
 	for _, p := range pods.Items {
-		// FRR beside the announcer is among the former.
+		// The FRR sidecar is an init container.
 		for _, status := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
 			for _, previous := range []bool{false, true} {
 				if previous && status.RestartCount == 0 {
@@ -295,7 +300,8 @@ func (d *dump) log(ctx context.Context, name string, idleTimeout time.Duration, 
 	d.write(name, []byte(maskText(string(text))))
 }
 
-// archive ends the archive and returns it, with how many files are in it.
+// archive adds errors.txt if needed, closes the archive, and returns its bytes and the number of
+// files.
 func (d *dump) archive() ([]byte, int, error) {
 	if len(d.errs) > 0 {
 		d.write("errors.txt", []byte(strings.Join(d.errs, "")))
@@ -306,7 +312,7 @@ func (d *dump) archive() ([]byte, int, error) {
 	return d.out.Bytes(), d.count, nil
 }
 
-// masked returns JSON with the secrets in it masked, indented.
+// masked returns the JSON in text, indented and with its secrets masked.
 func masked(text []byte) ([]byte, error) {
 	var value any
 	decoder := json.NewDecoder(bytes.NewReader(text))

@@ -6,8 +6,8 @@ import (
 
 const maskedAs = "MASKED"
 
-// A name with one of these words is that of a secret. Names of Secrets are none,
-// so that a report says which one is meant.
+// A key that matches secretWords has a secret value, unless it also matches secretNames. Such keys
+// only refer to a Secret, and a bug report should show which one.
 var (
 	secretWords = regexp.MustCompile(`(?i)password|passwd|passphrase|passcode|pwd|token|credential|authorization|cookie|secret|` +
 		`(?:api|access|private|encryption|signing|ssh|client|auth|shared|master|account|session)[-_. ]?key|` +
@@ -15,14 +15,15 @@ var (
 	secretNames = regexp.MustCompile(`(?i)^(?:(?:\w*\.)*passwordSecrets?|secretName|imagePullSecrets|secretRef|secretKeyRef|secrets|automountServiceAccountToken|serviceAccountToken|credentialsName)$`)
 )
 
-// dropped are annotations that repeat the whole object.
+// dropped lists the annotations that contain a copy of the whole object. They are masked entirely.
 var dropped = map[string]bool{
 	"kubectl.kubernetes.io/last-applied-configuration": true,
 	"objectset.rio.cattle.io/applied":                  true,
 }
 
-// mask returns a JSON value without secrets: what has the name of one, the
-// value of an environment variable or a flag with such a name, and those in texts.
+// mask replaces the secrets in a decoded JSON value, which was found under the key name. It masks
+// the values of keys, environment variables and flags whose names suggest a secret, and secrets
+// inside strings. Maps and lists are modified in place.
 func mask(name string, value any) any {
 	switch v := value.(type) {
 	case map[string]any:
@@ -41,7 +42,8 @@ func mask(name string, value any) any {
 	return maskedAs // a number
 }
 
-// maskList masks the items of a list. A flag and its value may be two.
+// maskList masks the secrets in a JSON array under the key name, in place. It also masks the item
+// after a flag such as --password.
 func maskList(name string, list []any) any {
 	follows := false
 	for i, item := range list {
@@ -65,7 +67,7 @@ func maskObject(v map[string]any) any {
 			v[key] = mask(key, inner)
 		}
 	}
-	for _, key := range []string{"name", "key"} { // of an environment variable, for instance
+	for _, key := range []string{"name", "key"} { // name/value pairs, such as environment variables
 		if name, ok := v[key].(string); ok && isSecret(name) && v["value"] != nil {
 			v["value"] = maskedAs
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Secrets that show by their own form, whatever they are called.
+// Patterns for secrets that are recognizable by their format alone.
 var (
 	pemBlock = regexp.MustCompile(`-----BEGIN [^-\n]+-----(?:(?s:.*?)-----END [^-\n]+-----|(?:[A-Za-z0-9+/=\s]|\\[nr])*)`)
 	userInfo = regexp.MustCompile(`([A-Za-z][\w+.-]*://[^\s/:@"']*:|\b[\w.%+-]+:)([^\s"']+)@([\w.\[-]+)`)
@@ -14,30 +14,31 @@ var (
 	keyToken = regexp.MustCompile(`\b(?:gh[pousr]_\w{20,}|github_pat_\w{20,}|glpat-[\w-]{16,}|xox[a-z]-[\w-]{10,}|AKIA[0-9A-Z]{16}|AGE-SECRET-KEY-1\w+)`)
 )
 
-// Places in which a secret has a name before it.
+// Patterns for secrets that are recognizable by the name before them.
 var (
 	named       = regexp.MustCompile(`((?:\b(?i:api|access|private|secret|signing) )?[A-Za-z_][\w.-]*)(\\*["'\x60]?[ \t]*(?:=>|[:=])[ \t]*)`)
 	flagged     = regexp.MustCompile(`(--?[A-Za-z][\w-]*)([ \t]+)([^\s-]\S*)`)
-	neighbor    = regexp.MustCompile(`(?m)(\b(?:neighbor \S+ password|message-digest-key \d+ md5|key-string)[ \t]+)[^\n]+`) // of FRR
+	neighbor    = regexp.MustCompile(`(?m)(\b(?:neighbor \S+ password|message-digest-key \d+ md5|key-string)[ \t]+)[^\n]+`) // FRR's configuration syntax
 	element     = regexp.MustCompile(`<([\w.:-]+)>([^<]+)</`)
 	opening     = regexp.MustCompile("^\\\\*[\"'`]")
 	blockMark   = regexp.MustCompile(`^[|>][-+0-9]*$`)
 	blockScalar = regexp.MustCompile(`^([ \t]*(?:- +)?)["']?([\w.-]+)["']?[ \t]*:[ \t]*(?:[|>][-+0-9]*)?[ \t]*(?:#.*)?$`)
 )
 
-// maskText masks the secrets in a text of any kind.
+// maskText replaces the secrets in free text, such as a log or a configuration file, with MASKED.
 func maskText(text string) string { return maskNamed(maskForms(maskBlocks(text)), false) }
 
-// maskCause masks the secrets in the text of an error. What follows a name and a
-// colon there is a sentence, which says why, unless it is a single word.
+// maskCause masks the secrets in an error message. Unlike maskText, it keeps several unquoted words
+// after a name such as "token:", because they explain the error.
 func maskCause(text string) string { return maskNamed(maskForms(text), true) }
 
-// maskForms masks what is a secret by its form.
+// maskForms masks the secrets that are recognizable by their format: PEM blocks, passwords in URLs,
+// well-known kinds of tokens, and FRR passwords.
 func maskForms(text string) string {
 	text = pemBlock.ReplaceAllString(text, maskedAs)
 	text = userInfo.ReplaceAllStringFunc(text, func(found string) string {
 		parts := userInfo.FindStringSubmatch(found)
-		if parts[3] == "sha256" { // the digest of an image, after its tag
+		if parts[3] == "sha256" { // an image reference, name:tag@sha256:...
 			return found
 		}
 		return parts[1] + maskedAs + "@" + parts[3]
@@ -47,11 +48,11 @@ func maskForms(text string) string {
 	return keyToken.ReplaceAllString(webToken.ReplaceAllString(text, maskedAs), maskedAs)
 }
 
-// maskBlocks masks the lines of YAML that belong to the name of a secret and
-// stand below it: further to the permission, or the items of a list.
+// maskBlocks masks multi-line YAML values whose key suggests a secret. It replaces the indented
+// lines or list items below the key with one MASKED line.
 func maskBlocks(text string) string {
 	var out strings.Builder
-	inside, shown := -1, false // the indentation of the name, -1: there is none; whether MASKED stands there
+	inside, shown := -1, false // the secret key's indentation, or -1; whether MASKED was written
 	for line := range strings.Lines(text) {
 		rest := strings.TrimLeft(line, " \t")
 		indent := len(line) - len(rest)
@@ -72,7 +73,8 @@ func maskBlocks(text string) string {
 	return out.String()
 }
 
-// maskNamed masks what follows the name of a secret.
+// maskNamed masks each value that follows a name such as "password", in XML elements, flags and
+// key/value pairs. If sentences is true, it keeps unquoted values of several words.
 func maskNamed(text string, sentences bool) string {
 	text = element.ReplaceAllStringFunc(text, func(found string) string {
 		if parts := element.FindStringSubmatch(found); isSecret(parts[1]) {
@@ -104,8 +106,9 @@ func maskNamed(text string, sentences bool) string {
 	}
 }
 
-// maskValue masks the value at the beginning of a text, which stands behind a
-// separator. It returns what to show of it, and what follows.
+// maskValue masks the value at the start of text, which followed a secret's name and separator,
+// such as "=" or ": ". It returns the replacement and the rest of text. If sentences is true, it
+// keeps an unquoted value of several words.
 func maskValue(text, separator string, sentences bool) (shown, after string) {
 	line, _, _ := strings.Cut(text, "\n")
 	if quote := opening.FindString(text); quote != "" {
@@ -113,7 +116,7 @@ func maskValue(text, separator string, sentences bool) (shown, after string) {
 			return quote + maskedAs + quote, text[len(quote)+end+len(quote):]
 		}
 	} else if end := strings.IndexAny(line, " \t&;\"'"); strings.HasSuffix(separator, "=") && end >= 0 {
-		line = line[:end] // of a list, a command line or a URL
+		line = line[:end] // the value is part of a list, a command line or a URL
 	}
 	value := strings.TrimSpace(line)
 	if value == "" || value == maskedAs || blockMark.MatchString(value) || sentences && strings.Contains(value, " ") {
@@ -122,7 +125,7 @@ func maskValue(text, separator string, sentences bool) (shown, after string) {
 	return maskedAs, text[len(strings.TrimRight(line, "\r")):]
 }
 
-// closing returns where a quoted text ends, -1 if it does not.
+// closing returns the index of the first unescaped quote in text, or -1 if there is none.
 func closing(text, quote string) int {
 	for from := 0; ; {
 		i := strings.Index(text[from:], quote)

@@ -1,6 +1,6 @@
-// Package explain gives the plugin the commands of package query: explain, members, bgp and
-// simulate. They answer from one announcer's plan, and this package adds what only the API server
-// and the other announcers know.
+// Package explain adapts the commands of package query (explain, members, bgp and simulate) to the
+// plugin. Those commands work on one announcer's report, and this package adds data from the API
+// server and the other announcers.
 package explain
 
 import (
@@ -27,7 +27,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// Commands returns the commands that ask an announcer.
+// Commands returns the plugin's explain, members, simulate and bgp commands.
 func Commands(c *cluster.Cluster) []*cobra.Command {
 	commands := query.Commands(query.Options{
 		Program: cluster.Program,
@@ -44,8 +44,9 @@ func Commands(c *cluster.Cluster) []*cobra.Command {
 	return commands
 }
 
-// extendExplain lets explain take Services as kubectl does, and say why one has no
-// address. That needs no announcer.
+// extendExplain adds kubectl-style Service names to the explain command's usage and completion. If
+// the command fails, it looks for the cause in the API server, such as a Service without an IP.
+// That works without an announcer.
 func extendExplain(c *cluster.Cluster, cmd *cobra.Command) {
 	explain := cmd.RunE
 	cmd.Use = "explain ADDRESS|SERVICE|service/SERVICE|NAMESPACE/SERVICE"
@@ -53,14 +54,15 @@ func extendExplain(c *cluster.Cluster, cmd *cobra.Command) {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		err := explain(cmd, args)
 		if err == nil || cmd.Flags().Changed("file") || errors.Is(err, context.DeadlineExceeded) || c.APINeverResponded(err) {
-			return err // the API server would be as silent again
+			return err // another API request would only time out again
 		}
 		return cmp.Or(WhyUnanswered(cmd.Context(), c, args[0]), err)
 	}
 }
 
-// WhyNoElection says why the announcers cannot answer a question about a Service, as far as
-// the API server knows. It returns nil if it knows no reason.
+// WhyUnanswered returns an error that explains, from the API server's data, why the announcers have
+// no information about a Service. question is the command-line argument that names the Service. The
+// result is nil if no reason is found.
 func WhyUnanswered(ctx context.Context, c *cluster.Cluster, question string) error {
 	keys := slices.DeleteFunc(c.Names(question), func(name string) bool { return !strings.Contains(name, "/") })
 	if len(keys) == 0 {
@@ -78,7 +80,8 @@ func WhyUnanswered(ctx context.Context, c *cluster.Cluster, question string) err
 	return diagnose.WhyNoElection(m, meant)
 }
 
-// reader returns one for the installation. The answer of an announcer does not wait long for it.
+// reader locates the installation and returns a gather.Reader for it. The timeout is short, so that
+// a slow API server barely delays a result that came from an announcer.
 func reader(ctx context.Context, c *cluster.Cluster) (*gather.Reader, error) {
 	r, err := gather.New(c)
 	if err != nil {
@@ -90,10 +93,11 @@ func reader(ctx context.Context, c *cluster.Cluster) (*gather.Reader, error) {
 	return r, err
 }
 
-// live implements query.Cluster.
+// live implements query.Cluster for a running cluster.
 type live struct{ c *cluster.Cluster }
 
-// Confirm asks the announcers that a page misses.
+// Confirm queries the announcers that are missing from the report p, and returns p together with
+// their own reports.
 func (l live) Confirm(ctx context.Context, p debugapi.Plan) reports.Set {
 	a, err := l.c.Announcers(ctx)
 	if err != nil {
@@ -102,7 +106,8 @@ func (l live) Confirm(ctx context.Context, p debugapi.Plan) reports.Set {
 	return a.Confirm(ctx, p, nil)
 }
 
-// AddAllSummaries asks all other announcers.
+// AddAllSummaries adds the status summary of every announcer that f lacks. Failures are recorded in
+// f.Unread.
 func (l live) AddAllSummaries(ctx context.Context, f reports.Set) {
 	a, err := l.c.Announcers(ctx)
 	if err == nil {
@@ -116,7 +121,9 @@ func (l live) AddAllSummaries(ctx context.Context, f reports.Set) {
 	}
 }
 
-// Amend asks the owners, the journals and the API server, and has the addresses tried.
+// Amend extends each explanation in answer, in place, with data that one announcer lacks: the
+// owner's own report, traffic counters, the last move, and problems found by probes or in the API
+// server.
 func (l live) Amend(ctx context.Context, f reports.Set, answer []query.Explanation) {
 	r, err := reader(ctx, l.c)
 	if err != nil {
@@ -162,7 +169,7 @@ func (l live) Amend(ctx context.Context, f reports.Set, answer []query.Explanati
 	}
 }
 
-// holders returns the Services of all addresses, each once.
+// holders returns the sorted, distinct names of the Services in answer.
 func holders(answer []query.Explanation) (keys []string) {
 	for _, e := range answer {
 		keys = append(keys, e.Services...)
@@ -171,7 +178,8 @@ func holders(answer []query.Explanation) (keys []string) {
 	return slices.Compact(keys)
 }
 
-// addService adds the findings about a Service, and a conflict that only another announcer sees.
+// addService copies into e the problems diagnosed for s, its pods that are marked not ready, and
+// any IP conflict that only the Service's condition reports.
 func addService(e *query.Explanation, s servicecheck.Service) {
 	if text := condition.ConflictsIn(s.Announced.Message)[e.Address].Text; text != "" && len(e.Conflicts) == 0 {
 		e.Conflicts = []string{text}

@@ -1,5 +1,6 @@
-// Package history has the command history. It has package gather read the announcers' journals
-// and package timeline merge them, and prints the entries that the user asks for.
+// Package history implements the history command. It reads the announcers' event journals with
+// package gather, merges them with package timeline, and prints the entries that match the user's
+// filters.
 package history
 
 import (
@@ -46,11 +47,11 @@ const historyExamples = `  kubectl baremetal history
   kubectl baremetal history web -n shop --since 168h
   kubectl baremetal history --node n1`
 
-// AddressesNamed is how many addresses a line of the history names.
+// AddressesNamed is the maximum number of IPs listed in one line of the history.
 const AddressesNamed = 3
 
-// history is the output of history. The names in it are those of the JSON output;
-// changing one is an API change. Lists are never null.
+// history is the result of the history command. Changing a JSON key is an API change. Lists are
+// never null.
 type history struct {
 	Entries []debugapi.Entry `json:"entries"`
 	Unread  []unread         `json:"unread"`
@@ -58,13 +59,13 @@ type history struct {
 	troubles []reports.Problem
 }
 
-// unread is a journal that is missing from a history.
+// unread names a node whose journal could not be read.
 type unread struct {
 	Node string `json:"node"`
 	Why  string `json:"why"`
 }
 
-// NewCommand returns the command history.
+// NewCommand returns the history command.
 func NewCommand(c *cluster.Cluster) *cobra.Command {
 	format := output.NewFlag()
 	var node string
@@ -100,8 +101,8 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	return cmd
 }
 
-// Read merges the journals of all announcers. If since is not zero, older entries about
-// addresses are left out.
+// Read fetches and merges the event journals of all announcers. If since is not zero, it omits
+// entries about IPs that are older than that. It fails if no journal can be read.
 func Read(ctx context.Context, c *cluster.Cluster, since time.Duration) (h history, err error) {
 	a, err := c.Announcers(ctx)
 	if err != nil {
@@ -126,7 +127,8 @@ func Read(ctx context.Context, c *cluster.Cluster, since time.Duration) (h histo
 	return h, nil
 }
 
-// about returns the entries about an address or a Service, which may be gone by now.
+// about filters entries by the IP or Service named in question, a command-line argument. The
+// Service need not exist any more. Configuration changes are always kept.
 func about(c *cluster.Cluster, entries []debugapi.Entry, question string) ([]debugapi.Entry, error) {
 	if address, err := netip.ParseAddr(question); err == nil {
 		return timeline.About(entries, func(h debugapi.Held) bool { return h.Address == address.Unmap() }), nil
@@ -140,10 +142,10 @@ func about(c *cluster.Cluster, entries []debugapi.Entry, question string) ([]deb
 	}), nil
 }
 
-// Print shows a line for each entry.
+// Print prints one line per entry, and abbreviates long lists of IPs.
 func (h history) Print(w io.Writer) { h.print(w, AddressesNamed) }
 
-// PrintWide names all addresses.
+// PrintWide is like Print, but lists every IP of an entry.
 func (h history) PrintWide(w io.Writer) { h.print(w, math.MaxInt) }
 
 func (h history) print(w io.Writer, addresses int) {

@@ -62,7 +62,7 @@ const allocationsExamples = `  # what is left
   # where the controller reads a file: the pools are those of that file
   PROGRAM allocations --cloud-config /etc/ccm-baremetal/config.yaml`
 
-// NewAllocationsCommand returns the command allocations.
+// NewAllocationsCommand returns the allocations command.
 func NewAllocationsCommand(o Options) *cobra.Command {
 	connection := o.Cluster()
 	format := output.NewFlag(output.Text, output.Wide, output.JSON, output.YAML)
@@ -91,15 +91,15 @@ func NewAllocationsCommand(o Options) *cobra.Command {
 	return Quiet(cmd)
 }
 
-// Quiet leaves it to main to print errors, without the usage, and gives those
-// of flags an exit code of their own.
+// Quiet stops cobra from printing cmd's errors and usage, because main prints errors. It also gives
+// flag errors the code exit.Usage. It returns cmd.
 func Quiet(cmd *cobra.Command) *cobra.Command {
 	cmd.SilenceUsage, cmd.SilenceErrors = true, true
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exit.With(exit.Usage, err) })
 	return cmd
 }
 
-// NoArguments refuses arguments, by an exit code of its own.
+// NoArguments is like cobra.NoArgs, but its error has the code exit.Usage.
 func NoArguments(_ *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return exit.With(exit.Usage, fmt.Errorf("unexpected argument %q; see --help", args[0]))
@@ -107,7 +107,7 @@ func NoArguments(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-// Allocations is what is printed.
+// Allocations is the result of the allocations command.
 type Allocations struct {
 	Hash    string    `json:"hash"`
 	Pools   []Pool    `json:"pools"`
@@ -115,7 +115,7 @@ type Allocations struct {
 	Waiting []Waiting `json:"waiting"`
 }
 
-// Pool is the use of one family of a pool.
+// Pool is the utilization of one IP family of a pool.
 type Pool struct {
 	Name    string `json:"name"`
 	State   string `json:"state"`
@@ -126,7 +126,7 @@ type Pool struct {
 	Waiting int    `json:"waiting"`
 }
 
-// Holder is a Service that has an address.
+// Holder is an IP and a Service to which it is allocated.
 type Holder struct {
 	Address string    `json:"address"`
 	Pool    string    `json:"pool"`
@@ -135,7 +135,7 @@ type Holder struct {
 	Reason  string    `json:"reason"`
 }
 
-// Waiting is a Service that does not have all that it asks for.
+// Waiting is a Service that lacks at least one of the IPs that it requested.
 type Waiting struct {
 	Service string    `json:"service"`
 	Since   time.Time `json:"since,omitzero"`
@@ -144,11 +144,12 @@ type Waiting struct {
 	Pools   []string  `json:"pools"`
 }
 
-// ErrNoActiveConfig says that a cluster has no active configuration.
+// ErrNoActiveConfig means that the cluster has no active configuration.
 var ErrNoActiveConfig = errors.New("no configuration is active")
 
-// ReadAllocations reads a cluster. The error is ErrNoActiveConfig if no document
-// is active.
+// ReadAllocations returns a cluster's pool utilization, allocated IPs and waiting Services. The
+// pools come from file if it is set, and otherwise from the accepted ConfigMap in namespace. If
+// that does not exist, the error wraps ErrNoActiveConfig.
 func ReadAllocations(ctx context.Context, client kubeclient.Client, namespace, file string) (Allocations, error) {
 	c, err := ActiveConfig(ctx, client, namespace, file)
 	if err != nil {
@@ -165,7 +166,8 @@ func ReadAllocations(ctx context.Context, client kubeclient.Client, namespace, f
 	return NewAllocations(c.Hash, surveyed.Allocations(*c, time.Now())), nil
 }
 
-// NewAllocations returns allocations as they are printed. The hash is that of their configuration.
+// NewAllocations converts from to its printable form. hash identifies the configuration that
+// defines the pools.
 func NewAllocations(hash string, from balancer.Allocations) Allocations {
 	a := Allocations{Hash: hash, Pools: []Pool{}, Holders: []Holder{}, Waiting: []Waiting{}}
 	for _, p := range from.Pools {

@@ -12,13 +12,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
 )
 
-// lookupTimeout is how long the name of the API server may take to resolve.
+// lookupTimeout limits the DNS lookup of the API server's name.
 const lookupTimeout = time.Second
 
-// ServerOf returns the URL by which a client reaches the API server.
+// ServerOf returns the API server URL that client uses.
 func ServerOf(client kubeclient.Client) *url.URL { return client.CoreV1().RESTClient().Get().URL() }
 
-// ServerAddresses returns those in the URL of an API server, none if its name does not resolve.
+// ServerAddresses resolves an API server's URL to IPs and a port. It returns nil if the name does
+// not resolve.
 func ServerAddresses(ctx context.Context, server *url.URL) (out []netip.AddrPort) {
 	port, err := strconv.ParseUint(cmp.Or(server.Port(), "443"), 10, 16)
 	if err != nil {
@@ -26,7 +27,7 @@ func ServerAddresses(ctx context.Context, server *url.URL) (out []netip.AddrPort
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	addresses, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", server.Hostname()) // it may be known only to a proxy
+	addresses, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", server.Hostname()) // perhaps only a proxy can resolve the name
 	for _, a := range addresses {
 		out = append(out, netip.AddrPortFrom(a.Unmap(), uint16(port)))
 	}

@@ -1,7 +1,6 @@
-// Package inspect has the commands that both ccm-baremetal and the plugin can offer, and that
-// change nothing: check-config, allocations and import. They read configuration files and the API
-// server, and print tables or JSON. Read cluster.go first for what a program has to supply, then
-// checkconfig.go, allocations.go or import.go.
+// Package inspect implements the read-only commands that ccm-baremetal and the plugin can both
+// offer: check-config, allocations and import. They read configuration files and the API server.
+// cluster.go defines the interface that a program must supply.
 package inspect
 
 import (
@@ -104,8 +103,8 @@ const checkConfigExamples = `  # a file in a repository, as a step of a pipeline
   # completion and checks while typing, in editors that know JSON Schema
   PROGRAM check-config --schema > ccm-baremetal.schema.json`
 
-// NewCheckConfigCommand returns the command check-config. Its error carries
-// the exit code (see exit.Code) and the summary; the errors are printed.
+// NewCheckConfigCommand returns the check-config command. The command prints the errors that it
+// finds, and returns a summary of them with an exit code.
 func NewCheckConfigCommand(o Options) *cobra.Command {
 	connection := o.Cluster()
 	format := output.NewFlag(output.Text, output.JSON, output.YAML)
@@ -149,7 +148,7 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 	return Quiet(cmd)
 }
 
-// checkedFile is what is found out about one file.
+// checkedFile is the result of checking one file.
 type checkedFile struct {
 	File           string                 `json:"file"`
 	OK             bool                   `json:"ok"`
@@ -159,13 +158,13 @@ type checkedFile struct {
 	Pools          []checkedPool          `json:"pools"`
 	Advertisements []checkedAdvertisement `json:"advertisements"`
 	Peers          []checkedPeer          `json:"peers"`
-	Impact         *impact                `json:"impact,omitempty"` // nil: not asked for, or there are errors
+	Impact         *impact                `json:"impact,omitempty"` // nil without --cluster, or if there are errors
 
 	unreadable bool
-	config     config.Config // if OK
+	config     config.Config // set only if OK
 
 	document    []byte
-	linesBefore int // of the file, before the document
+	linesBefore int // the number of lines in the file before the configuration starts
 }
 
 type checkedPool struct {
@@ -187,7 +186,7 @@ type checkedAdvertisement struct {
 	BGP    bool     `json:"bgp"`
 }
 
-// by says how an advertisement announces.
+// by returns the advertisement's protocols for display: layer 2, BGP or both.
 func (a checkedAdvertisement) by() string {
 	switch {
 	case a.Layer2 && a.BGP:
@@ -203,7 +202,7 @@ type checkedPeer struct {
 	Name    string          `json:"name"`
 	Address string          `json:"address"`
 	Port    int             `json:"port"`
-	ASN     uint32          `json:"asn"` // 0: Kind says it
+	ASN     uint32          `json:"asn"` // 0 if the peer is configured by Kind
 	Kind    config.PeerKind `json:"kind,omitempty"`
 }
 
@@ -215,8 +214,9 @@ func (p checkedPeer) row() string {
 	return fmt.Sprintf("  %s\t%s\t%d\t%s", p.Name, p.Address, p.Port, asn)
 }
 
-// checkConfig checks all files, prints the result and returns the summary as
-// an error if there is anything wrong.
+// checkConfig validates the named files, calls checkImpact for each valid one, and prints the
+// results. If a file is unreadable or invalid, or the controller would refuse it, checkConfig
+// returns a summary as an error with the matching exit code.
 func checkConfig(cmd *cobra.Command, names []string, checkImpact func(*checkedFile), format output.Format) error {
 	var files []checkedFile
 	errorCount, invalid, unreadable, refused := 0, 0, 0, 0
@@ -253,7 +253,8 @@ func checkConfig(cmd *cobra.Command, names []string, checkImpact func(*checkedFi
 	return nil
 }
 
-// someOf names the only file, or counts some of several.
+// someOf describes count of the named files for an error message: "2 of 3 files", or the file's
+// name if there is only one.
 func someOf(count int, names []string) string {
 	switch {
 	case len(names) > 1:
@@ -264,7 +265,8 @@ func someOf(count int, names []string) string {
 	return names[0]
 }
 
-// checkFile checks one file.
+// checkFile reads and validates the configuration in the named file, or in stdin if name is "-".
+// The file may be a ConfigMap manifest. Errors are recorded in the result.
 func checkFile(name string, stdin io.Reader) checkedFile {
 	text, err := readFile(name, stdin)
 	if err != nil {
@@ -294,7 +296,7 @@ func newCheckedFile(name string, document []byte, linesBefore int) checkedFile {
 	}
 }
 
-// fail records the errors of the document, with their lines in the file.
+// fail adds the errors in err to f.Errors, with line numbers relative to the whole file.
 func (f *checkedFile) fail(err error) {
 	var errs config.Errors
 	if !errors.As(err, &errs) {
@@ -306,15 +308,15 @@ func (f *checkedFile) fail(err error) {
 	}
 }
 
-// maxFileBytes is how many bytes of a file are read: manifests have more in them
-// than the document.
+// maxFileBytes limits the size of an input file. It is generous, because a manifest may contain
+// other objects besides the configuration.
 const maxFileBytes = 16 << 20
 
 func readFile(name string, stdin io.Reader) ([]byte, error) {
 	return input.Read(name, stdin, maxFileBytes)
 }
 
-// describe fills in what a document without errors says.
+// describe marks f as valid, and fills in the hash, warnings, pools, advertisements and peers of c.
 func (f *checkedFile) describe(c config.Config) {
 	f.OK, f.config = true, c
 	f.Hash = c.WrittenHash()
@@ -350,7 +352,8 @@ func (c checkedFiles) Print(w io.Writer) {
 	}
 }
 
-// write prints one file for people: its errors, or what it says.
+// write prints the file's errors as text or, if it is valid, a summary of its configuration, its
+// warnings and its impact on the cluster.
 func (f checkedFile) write(w io.Writer) {
 	for _, e := range f.Errors {
 		text, example := strings.CutSuffix(formatError(e), "\n"+config.Smallest)
@@ -381,7 +384,8 @@ func (f checkedFile) write(w io.Writer) {
 	}
 }
 
-// formatError returns an error as it is printed after the name of its file.
+// formatError formats e as "LINE: path: message", to be printed after "FILE:". An unknown line is
+// omitted.
 func formatError(e config.Error) string {
 	text := " " + config.Error{Path: e.Path, Message: e.Message}.Error()
 	if e.Line > 0 {

@@ -15,48 +15,50 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// ConnectionHelp says how the cluster is found.
+// ConnectionHelp is the help paragraph on how a command finds its kubeconfig.
 const ConnectionHelp = `The cluster is found as kubectl finds it: --kubeconfig and --context, else
 $KUBECONFIG, else ~/.kube/config, else the Pod that this runs in.`
 
-// Options is what a program supplies in order to offer these commands.
+// Options adapts the commands to the program that offers them.
 type Options struct {
-	Program string // the command line without the command: ccm-baremetal
+	Program string // the program's name in help texts, such as "ccm-baremetal"
 
-	// Cluster makes, for one command, what reaches the cluster.
+	// Cluster returns the connection to the cluster. It is called once per command.
 	Cluster func() Cluster
 }
 
-// withProgram returns a text for a program.
+// withProgram replaces the placeholder PROGRAM in a help text with the program's name.
 func (o Options) withProgram(text string) string {
 	return strings.ReplaceAll(text, "PROGRAM", o.Program)
 }
 
-// A Cluster is how a command reaches a cluster.
+// A Cluster gives a command access to the API server.
 type Cluster interface {
-	// AddFlags adds the flags that say which cluster it is.
+	// AddFlags registers the flags that select the cluster.
 	AddFlags(fs *pflag.FlagSet)
 
-	// Client returns a client. It does not connect.
+	// Client returns an API client, without sending a request.
 	Client() (kubeclient.Client, error)
 
-	// Connect is Client, and may search for the installation. Namespace then returns its own.
+	// Connect is like Client, but may search the cluster for the installation. Namespace then
+	// returns the namespace that it found.
 	Connect(ctx context.Context) (kubeclient.Client, error)
 
-	// Namespace is where our own objects are.
+	// Namespace returns the namespace in which ccm-baremetal is installed.
 	Namespace() string
 }
 
-// A Connection is how a command reaches a cluster: as whoever runs it, not as
-// the controller.
+// A Connection is a Cluster that uses the kubeconfig of the user who runs the command, rather than
+// the controller's credentials.
 type Connection struct {
 	rules     *clientcmd.ClientConfigLoadingRules
 	overrides clientcmd.ConfigOverrides
-	namespace string // of our own objects
+	namespace string // where ccm-baremetal is installed
 }
 
-// AddFlags adds the flags of kubectl, as far as their names are free here:
-// --namespace is that of our own objects, as it is for the controller.
+// AddFlags registers kubectl's connection flags, except for two whose names are taken. --cluster
+// belongs to the commands, and --namespace is the installation's namespace, as it is for the
+// controller.
 func (c *Connection) AddFlags(fs *pflag.FlagSet) {
 	c.rules = clientcmd.NewDefaultClientConfigLoadingRules()
 	fs.StringVar(&c.rules.ExplicitPath, "kubeconfig", "", "the kubeconfig file to use")
@@ -67,10 +69,10 @@ func (c *Connection) AddFlags(fs *pflag.FlagSet) {
 	fs.StringVarP(&c.namespace, "namespace", "n", metav1.NamespaceSystem, "namespace of the ConfigMap ccm-baremetal")
 }
 
-// Namespace is where our own objects are.
+// Namespace returns the namespace in which ccm-baremetal is installed, from --namespace.
 func (c *Connection) Namespace() string { return c.namespace }
 
-// Client returns a client for the API server. It does not connect.
+// Client returns an API client, without sending a request.
 func (c *Connection) Client() (kubeclient.Client, error) {
 	rest, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(c.rules, &c.overrides).ClientConfig()
 	if err != nil {
@@ -84,17 +86,21 @@ func (c *Connection) Client() (kubeclient.Client, error) {
 	return client, nil
 }
 
-// Connect does not search: --namespace says where the installation is.
+// Connect is the same as Client. It does not search for the installation, because --namespace names
+// it.
 func (c *Connection) Connect(context.Context) (kubeclient.Client, error) { return c.Client() }
 
-// ActiveConfig returns the active configuration: that of the file if one is named, or else the
-// accepted one. It returns nil if there is none.
+// ActiveConfig returns the configuration that the controller uses. It reads file if that is set,
+// and otherwise the accepted ConfigMap in namespace. It returns nil if the ConfigMap does not
+// exist.
 func ActiveConfig(ctx context.Context, client kubeclient.Client, namespace, file string) (*config.Config, error) {
 	c, _, err := activeConfigWithSubnets(ctx, client, namespace, file)
 	return c, err
 }
 
-// activeConfigWithSubnets also returns what the controller has stored about the subnets of pools.
+// activeConfigWithSubnets is like ActiveConfig, but also returns the serialized subnets that the
+// controller chose for pools with hostParts. stored is empty if the configuration comes from a
+// file.
 func activeConfigWithSubnets(ctx context.Context, client kubeclient.Client, namespace, file string) (_ *config.Config, stored string, _ error) {
 	if file != "" {
 		text, err := os.ReadFile(file)

@@ -15,14 +15,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// ControlPlane is the static pods that keep the address of the control plane.
+// ControlPlane describes the static pods that announce the API server's virtual IP.
 type ControlPlane struct {
 	Pods      []v1.Pod
 	Addresses []netip.Addr // sorted
 }
 
-// FindControlPlane returns the pods that the client can see. Most clusters have
-// none, so a client that cannot list pods finds none and gets no error.
+// FindControlPlane returns the static pods that announce the API server's virtual IPs, and those
+// IPs. Most clusters have no such pods, so a failure to list pods gives an empty result rather than
+// an error.
 func FindControlPlane(ctx context.Context, client kubeclient.Client) ControlPlane {
 	list, err := client.CoreV1().Pods(report.Namespace).List(ctx, metav1.ListOptions{LabelSelector: report.Selector})
 	if err != nil {
@@ -38,7 +39,8 @@ func FindControlPlane(ctx context.Context, client kubeclient.Client) ControlPlan
 	return ControlPlane{Pods: list.Items, Addresses: slices.Compact(addresses)}
 }
 
-// Exposed returns the addresses that a configuration would give to a Service.
+// Exposed returns the control plane's IPs that c could allocate to a Service, because they are in a
+// pool and not excluded.
 func (p ControlPlane) Exposed(c config.Config) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(p.Addresses), func(a netip.Addr) bool {
 		_, pooled := c.PoolOf(a)

@@ -24,11 +24,11 @@ var foreignPaths = [][]string{
 	{"/apis/metallb.io/v1beta1/communities"},
 	{"/apis/metallb.io/v1beta1/bfdprofiles"},
 	{"/api/v1/namespaces/metallb-system/configmaps/config"},
-	{"/apis/apps/v1/namespaces/metallb-system/daemonsets/speaker", "/apis/apps/v1/namespaces/metallb-system/daemonsets/metallb-speaker"}, // by manifests, by its chart
+	{"/apis/apps/v1/namespaces/metallb-system/daemonsets/speaker", "/apis/apps/v1/namespaces/metallb-system/daemonsets/metallb-speaker"}, // as named by its manifests, and by its chart
 	{"/apis/frrk8s.metallb.io/v1beta1/frrconfigurations"},
 	{"/api/v1/namespaces/kube-system/configmaps/kubevip"},
 	{"/api/v1/namespaces/kube-system/configmaps/plndr"},
-	{"/apis/apps/v1/namespaces/kube-system/daemonsets/kube-vip-ds", "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-vip"}, // by its generator, by its chart
+	{"/apis/apps/v1/namespaces/kube-system/daemonsets/kube-vip-ds", "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-vip"}, // as named by its generator, and by its chart
 	{"/apis/cilium.io/v2/ciliumloadbalancerippools", "/apis/cilium.io/v2alpha1/ciliumloadbalancerippools"},
 	{"/apis/cilium.io/v2/ciliuml2announcementpolicies", "/apis/cilium.io/v2alpha1/ciliuml2announcementpolicies"},
 	{"/apis/cilium.io/v2alpha1/ciliumbgppeeringpolicies"},
@@ -58,14 +58,15 @@ func isAbsentOpenELB(ctx context.Context, client rest.Interface, path string) bo
 	return apierrors.IsNotFound(err)
 }
 
-// foreignObjects is what a cluster has of other products.
+// foreignObjects is the configuration of other load balancers in a cluster.
 type foreignObjects struct {
 	sources []migrate.Source
-	unread  []migrate.Remark // what may not be read: losses, as nobody knows what is in it
-	absent  []migrate.Remark // kinds of a product that is there otherwise: notes
+	unread  []migrate.Remark // forbidden paths; reported as losses, because their content is unknown
+	absent  []migrate.Remark // kinds that an installed product lacks; reported as notes
 }
 
-// readForeign reads the objects of other products.
+// readForeign fetches the configuration objects of other load balancers, such as MetalLB, from the
+// API server. Missing kinds and denied requests are not errors.
 func readForeign(ctx context.Context, client rest.Interface) (foreignObjects, error) {
 	var out foreignObjects
 	missing, there := map[string][]string{}, map[string]bool{}
@@ -101,8 +102,8 @@ func readForeign(ctx context.Context, client rest.Interface) (foreignObjects, er
 	return out, nil
 }
 
-// groupOf returns the API group and the resource of a path to all objects of a
-// kind; not of a path to a single object.
+// groupOf splits an API path of the form /apis/GROUP/VERSION/RESOURCE. ok is false for any other
+// path, such as the path of a single object.
 func groupOf(path string) (group, resource string, ok bool) {
 	parts := strings.Split(strings.TrimPrefix(path, "/apis/"), "/")
 	if len(parts) != 3 || parts[0] == "" {

@@ -11,18 +11,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A SubnetReporter is a Cluster that can ask each announcer what its interfaces have.
+// A SubnetReporter is a Cluster that can fetch the subnets of each node from its announcer.
 type SubnetReporter interface {
-	// SubnetReports returns the subnets by node, for the announcers that answer.
+	// SubnetReports returns the subnets by node name. Unreachable announcers are omitted.
 	SubnetReports(ctx context.Context) map[string][]subnet.Subnet
 }
 
-// checkedHostParts are the host parts of one family of a pool.
+// checkedHostParts describes a pool's host parts (IP suffixes such as ::100) for one IP family.
 type checkedHostParts struct {
 	Family  config.Family `json:"family"`
 	Ranges  []string      `json:"ranges"`
-	Subnet  string        `json:"subnet"`  // empty: not known
-	Waiting string        `json:"waiting"` // why the pool would wait; empty: it would not
+	Subnet  string        `json:"subnet"`  // empty if unknown
+	Waiting string        `json:"waiting"` // why the pool would wait for a subnet; empty if it would not
 }
 
 func checkedHostPartsOf(p config.Pool) []checkedHostParts {
@@ -40,7 +40,8 @@ func checkedHostPartsOf(p config.Pool) []checkedHostParts {
 	return out
 }
 
-// writeHostParts prints what the pools with host parts resolve to.
+// writeHostParts prints a line for each pool that is defined by host parts (IP suffixes), with the
+// subnet that completes them or the reason why it is unknown.
 func (f checkedFile) writeHostParts(w io.Writer) {
 	for _, p := range f.config.Pools {
 		for _, h := range p.HostParts {
@@ -56,8 +57,8 @@ func (f checkedFile) writeHostParts(w io.Writer) {
 	}
 }
 
-// resolve puts the host parts of a valid file into the subnets that the controller would
-// choose. It tells whether the file is still valid.
+// resolve completes the host parts (IP suffixes) in the pools of a valid file with the subnets that
+// the controller would choose. It updates f, and reports whether the file is still valid.
 func (ic impactChecker) resolve(f *checkedFile) bool {
 	if !f.config.HasHostParts() {
 		return true
@@ -72,8 +73,9 @@ func (ic impactChecker) resolve(f *checkedFile) bool {
 	return true
 }
 
-// askForSubnets asks all announcers, if this program can. Without an answer, pools have the
-// subnets that the controller has stored.
+// askForSubnets fetches each node's subnets from its announcer, if connection supports that. If no
+// announcer responds, the result's Problem is set, and pools keep the subnets that the controller
+// has stored.
 func (ic impactChecker) askForSubnets(ctx context.Context, connection Cluster) subnet.Survey {
 	source, ok := connection.(SubnetReporter)
 	if !ok {

@@ -18,18 +18,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// impact is what a document would do to the Services of a cluster.
+// impact is the effect that a configuration would have on a cluster's Services.
 type impact struct {
-	ActiveHash string   `json:"inForce"` // hash; empty: no document is active
+	ActiveHash string   `json:"inForce"` // empty if no configuration is active
 	InUse      int      `json:"inUse"`
 	Affected   int      `json:"affected"`
-	Refused    string   `json:"refused"` // why the controller would refuse it; empty: it would not
+	Refused    string   `json:"refused"` // why the controller would refuse it; empty if it would not
 	Effects    []effect `json:"effects"`
 	Silent     []effect `json:"silent"`
 
 	Moves []ownerMove `json:"moves"`
 
-	NobodyAnnounces balancer.NoNodeReason `json:"nobodyAnnounces"` // why no Node would announce any pool; empty: one would
+	NobodyAnnounces balancer.NoNodeReason `json:"nobodyAnnounces"` // why no Node would announce any pool; usually empty
 }
 
 type effect struct {
@@ -40,17 +40,17 @@ type effect struct {
 	Message string `json:"message"`
 }
 
-// impactChecker works out what configurations would do to a cluster. It reads the cluster once,
-// when it is made.
+// impactChecker predicts the effect of configurations on a cluster. It reads the cluster once, when
+// it is created.
 type impactChecker struct {
 	survey       balancer.Snapshot
-	activeConfig *config.Config // nil: none
-	hosts        reports.Set    // empty: no announcer has answered
-	asked        bool           // this program has tried to learn the subnets from an announcer
+	activeConfig *config.Config // nil if there is none
+	hosts        reports.Set    // empty if no announcer responded
+	asked        bool           // this program tried to fetch the subnets from an announcer
 	uses         poolcheck.Uses
 
-	activeSubnets subnet.Resolution    // activeConfig with the states of its pools
-	reports       func() subnet.Survey // asks the announcers, once
+	activeSubnets subnet.Resolution    // activeConfig with the subnets chosen for its pools
+	reports       func() subnet.Survey // fetches the nodes' subnets on the first call
 
 	controlPlane ControlPlane
 	election     plan.Snapshot
@@ -123,7 +123,7 @@ func effects(from []balancer.Effect) []effect {
 	return out
 }
 
-// write prints the impact for people.
+// write prints, as text, how the configuration in file would affect the cluster's Services.
 func (i impact) write(w io.Writer, file string) {
 	if len(i.Effects) > 0 {
 		output.Table(w, "  SERVICE\tADDRESS\tBECOMES", i.Effects, func(e effect) string {
@@ -157,7 +157,8 @@ func (i impact) write(w io.Writer, file string) {
 	}
 }
 
-// becomes says in a word or two what becomes of the address.
+// becomes returns the table cell for the fate of a Service's IP: the new IP, "unannounced" or
+// "lost".
 func (e effect) becomes() string {
 	switch balancer.Fate(e.Fate) {
 	case balancer.Moved:

@@ -82,15 +82,14 @@ const importExamples = `  # MetalLB, from the running cluster
   # into the ConfigMap, after you have reviewed the configuration
   kubectl -n kube-system create configmap ccm-baremetal --from-file=config.yaml`
 
-// importFlags are the flags of import.
 type importFlags struct {
 	format             *output.Flag
 	report             string
 	cluster, allowLoss bool
 }
 
-// NewImportCommand returns the command import, for any program. Its error
-// carries the exit code.
+// NewImportCommand returns the import command, which converts another load balancer's
+// configuration. Its errors carry an exit code.
 func NewImportCommand(o Options) *cobra.Command {
 	f := importFlags{format: output.NewFlag(output.YAML, output.JSON)}
 	connection := o.Cluster()
@@ -124,19 +123,21 @@ func NewImportCommand(o Options) *cobra.Command {
 	return Quiet(cmd)
 }
 
-// imported is what an import came to.
+// imported is the result of the import command.
 type imported struct {
 	Document string           `json:"document"`
 	Losses   []migrate.Remark `json:"losses"`
 	Notes    []migrate.Remark `json:"notes"`
 	Errors   []migrate.Remark `json:"faults"`
-	Services []effect         `json:"services"` // that would not keep their address
-	InUse    int              `json:"inUse"`    // addresses that Services show
+	Services []effect         `json:"services"` // the Services that would not keep their IP
+	InUse    int              `json:"inUse"`    // the number of IPs in the status of Services
 
 	surveyed bool
 }
 
-// importAll reads files and, if asked for, the cluster, and imports them.
+// importAll converts another load balancer's configuration from files. If cluster is true, it also
+// reads that configuration from the cluster, and finds the Services that would not keep their IP.
+// Errors in the sources are part of the result.
 func importAll(cmd *cobra.Command, files []string, cluster bool, connection Cluster) (imported, error) {
 	read, err := readSources(files, cmd.InOrStdin())
 	if err != nil {
@@ -177,7 +178,7 @@ func importAll(cmd *cobra.Command, files []string, cluster bool, connection Clus
 	return found, nil
 }
 
-// balancers returns the Services of type LoadBalancer as sources.
+// balancers encodes each LoadBalancer Service in s as JSON input for migrate.Import.
 func balancers(s balancer.Snapshot) []migrate.Source {
 	var out []migrate.Source
 	for _, svc := range s.Services {
@@ -187,14 +188,15 @@ func balancers(s balancer.Snapshot) []migrate.Source {
 		one := svc.DeepCopy()
 		one.APIVersion, one.Kind = "v1", "Service"
 		one.ManagedFields = nil
-		if text, err := json.Marshal(one); err == nil { // a Service that was read can be written
+		if text, err := json.Marshal(one); err == nil { // encoding a decoded Service cannot fail
 			out = append(out, migrate.Source{Name: migrate.Cluster, Text: text})
 		}
 	}
 	return out
 }
 
-// show prints the document, and the report beside it.
+// show prints the converted configuration to stdout, and the report to stderr or the --report file.
+// With -o json, stdout gets both in one object.
 func (i imported) show(cmd *cobra.Command, f importFlags) error {
 	if f.report != "" {
 		if err := os.WriteFile(f.report, []byte(i.text()), 0o644); err != nil {
@@ -211,7 +213,8 @@ func (i imported) show(cmd *cobra.Command, f importFlags) error {
 	return err
 }
 
-// text is the report.
+// text formats the import's report: errors, lost settings, notes and affected Services, one per
+// line.
 func (i imported) text() string {
 	var b strings.Builder
 	for _, part := range []struct {
@@ -231,7 +234,8 @@ func (i imported) text() string {
 	return b.String()
 }
 
-// exitError is the summary and the exit code.
+// exitError returns a summary with an exit code if the import failed, a Service would not keep its
+// IP, or settings were lost without --allow-loss. Otherwise it returns nil.
 func (i imported) exitError(f importFlags) error {
 	where := "above"
 	if f.report != "" {

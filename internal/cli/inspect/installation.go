@@ -15,7 +15,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// IsInstalled tells whether a namespace has our DaemonSet or our Deployment.
+// IsInstalled reports whether namespace contains the announcer DaemonSet or the controller
+// Deployment.
 func IsInstalled(ctx context.Context, client kubeclient.Client, namespace string) (bool, error) {
 	_, err := client.AppsV1().DaemonSets(namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -27,8 +28,8 @@ func IsInstalled(ctx context.Context, client kubeclient.Client, namespace string
 	return err == nil, err
 }
 
-// OtherInstallations returns the namespaces besides one that have our Deployment or our DaemonSet,
-// sorted. ConfigMaps do not count, because an uninstall leaves them.
+// OtherInstallations returns the sorted namespaces, other than besides, that contain the controller
+// Deployment or the announcer DaemonSet. ConfigMaps do not count, because an uninstall leaves them.
 func OtherInstallations(ctx context.Context, client kubeclient.Client, besides string) ([]string, error) {
 	named := func(name string) metav1.ListOptions {
 		return metav1.ListOptions{FieldSelector: "metadata.name=" + name, LabelSelector: "app.kubernetes.io/part-of=ccm-baremetal"}
@@ -52,14 +53,14 @@ func OtherInstallations(ctx context.Context, client kubeclient.Client, besides s
 	return slices.DeleteFunc(slices.Compact(namespaces), func(namespace string) bool { return namespace == besides }), nil
 }
 
-// refuseUnreadInstallation is for a namespace without an active configuration. It fails if Services
-// may have their addresses from an installation elsewhere: without that one's configuration, every
-// change would look harmless.
+// refuseUnreadInstallation returns an error if services may have their IPs from an installation in
+// another namespace. Call it when namespace has no active configuration: with nothing to compare
+// against, every change would look harmless.
 func refuseUnreadInstallation(ctx context.Context, client kubeclient.Client, namespace string, services []*v1.Service) error {
 	if !slices.ContainsFunc(services, func(svc *v1.Service) bool { return balancer.Allocated(svc) != nil }) {
 		return nil
 	}
-	// The chart's hook may not read workloads, and always names the right namespace.
+	// The chart's hook has no permission to read workloads, but always passes the right namespace.
 	if installed, err := IsInstalled(ctx, client, namespace); installed || apierrors.IsForbidden(err) {
 		return nil
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// ownerMove is an address that another node would announce.
+// ownerMove is an IP that would move to another node.
 type ownerMove struct {
 	Address  string     `json:"address"`
 	Services []string   `json:"services"`
@@ -27,7 +27,8 @@ type ownerMove struct {
 	Cause    plan.Cause `json:"cause"`
 }
 
-// ownerMoves runs the election under the active configuration and under another.
+// ownerMoves returns the IPs that a different node would announce if c replaced the active
+// configuration.
 func (ic impactChecker) ownerMoves(c config.Config) []ownerMove {
 	moves := []ownerMove{}
 	if ic.activeConfig == nil {
@@ -43,8 +44,8 @@ func (ic impactChecker) ownerMoves(c config.Config) []ownerMove {
 	return moves
 }
 
-// electionOf returns what the API server tells of the election, without a configuration.
-// It supposes a healthy announcer and a suitable link on each Ready Node.
+// electionOf builds the input for electing the owners of IPs from API objects alone, and leaves its
+// Config unset. It assumes that each Ready Node has a healthy announcer and a suitable interface.
 func electionOf(ctx context.Context, client kubeclient.Client, survey balancer.Snapshot) (s plan.Snapshot) {
 	for _, n := range survey.Nodes {
 		node := kubenode.Convert(n)
@@ -62,7 +63,9 @@ func electionOf(ctx context.Context, client kubeclient.Client, survey balancer.S
 	return s
 }
 
-// elected returns a Service with its addresses at home on their owners, which have pods.
+// elected converts svc to election input. announced is the message of its Announced condition, and
+// pods lists the nodes with ready endpoints. Each IP's current owner is taken to be its home
+// (assigned node), and to have a ready endpoint.
 func elected(svc *v1.Service, announced string, pods []string) plan.Service {
 	out := plan.Service{
 		Namespace: svc.Namespace, Name: svc.Name, Created: svc.CreationTimestamp.Time, Labels: svc.Labels, Allocated: true,
@@ -76,7 +79,8 @@ func elected(svc *v1.Service, announced string, pods []string) plan.Service {
 	return out
 }
 
-// readyNodes returns where each Service has ready endpoints, nothing without the permission to know.
+// readyNodes returns the nodes with ready endpoints for each Service, by NAMESPACE/NAME. It returns
+// nil if EndpointSlices cannot be listed.
 func readyNodes(ctx context.Context, client kubeclient.Client) map[string][]string {
 	all, err := client.DiscoveryV1().EndpointSlices("").List(ctx, metav1.ListOptions{})
 	if err != nil {

@@ -13,8 +13,8 @@ func (a Allocations) Print(w io.Writer) { a.print(w, false) }
 // PrintWide is like Print, but adds times and explanations.
 func (a Allocations) PrintWide(w io.Writer) { a.print(w, true) }
 
-// print shows three tables; those of holders and of waiting Services only if
-// there are any.
+// print prints the table of pools and, unless they are empty, the tables of allocated IPs and
+// waiting Services.
 func (a Allocations) print(w io.Writer, wide bool) {
 	output.Table(w, "POOL\tSTATE\tFAMILY\tSIZE\tUSED\tFREE\tWAITING", a.Pools, func(p Pool) string {
 		return fmt.Sprintf("%s\t%s\t%s\t%s\t%d\t%s\t%d", p.Name, p.State, p.Family, output.PoolSize(p.Size), p.Used, output.PoolSize(p.Free), p.Waiting)

@@ -12,15 +12,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/migrate"
 )
 
-// folder is what the files below a folder come to.
+// folder collects the input files of an import.
 type folder struct {
 	sources []migrate.Source
-	unread  []migrate.Remark // files that may not be read: losses, as nobody knows what is in them
+	unread  []migrate.Remark // unreadable files; reported as losses, because their content is unknown
 	others  []string         // files that are neither YAML nor JSON
 }
 
-// readSources reads files, and of folders all YAML and JSON below them, each
-// once.
+// readSources reads the named files, and all YAML and JSON files below the named directories. The
+// name "-" means stdin. Duplicates are dropped.
 func readSources(names []string, stdin io.Reader) (folder, error) {
 	var all folder
 	for _, name := range names {
@@ -43,11 +43,11 @@ func readSources(names []string, stdin io.Reader) (folder, error) {
 	return all, nil
 }
 
-// read adds the files below a folder. Hidden ones are the business of other
-// programs, such as git.
+// read adds the configuration files below root to f, and records the files that are unreadable or
+// of another type. It skips hidden files and directories, such as .git.
 func (f *folder) read(root string) {
-	root += string(filepath.Separator)                                             // or WalkDir would not enter a root that is a symbolic link
-	_ = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error { // every error is in unread
+	root += string(filepath.Separator)                                             // makes WalkDir follow a root that is a symbolic link
+	_ = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error { // errors are recorded in f.unread
 		switch hidden := path != root && strings.HasPrefix(filepath.Base(path), "."); {
 		case err != nil:
 			f.unread = append(f.unread, migrate.Remark{Source: path, Message: "not read, and so not carried over: " + err.Error()})
@@ -68,12 +68,13 @@ func (f *folder) read(root string) {
 	})
 }
 
-// isYAML tells by its name whether a file has YAML or JSON in it.
+// isYAML reports whether a file's name indicates YAML or JSON.
 func isYAML(path string) bool {
 	return slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(path))) || filepath.Base(path) == "Kustomization"
 }
 
-// notes tells of the files that were not looked at.
+// notes returns a note that lists the files skipped because of their extension, or nil if there are
+// none.
 func (f folder) notes() []migrate.Remark {
 	if len(f.others) == 0 {
 		return nil

@@ -17,18 +17,20 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A HostSource is a Cluster that can also ask announcers, and read what the controller may not.
+// A HostSource is a Cluster that can also query announcers, and read objects that the controller
+// has no permission for.
 type HostSource interface {
-	// Hosts returns what the announcers say of their nodes. It may be empty.
+	// Hosts returns the announcers' reports about their nodes. The result may be empty.
 	Hosts(ctx context.Context) reports.Set
 
-	// APIServerAddresses returns those by which clients reach it.
+	// APIServerAddresses returns the addresses at which clients reach the API server.
 	APIServerAddresses(ctx context.Context, client kubeclient.Client) []netip.AddrPort
 }
 
-// hostWarnings names the pools with an address that is in use, and those on the wrong interface.
+// hostWarnings warns about pools that contain an IP of a node's interface or of the API server, and
+// about pools that are announced on the wrong interface.
 func (ic impactChecker) hostWarnings(c config.Config) (out []config.Error) {
-	// Other warnings name these.
+	// Other warnings already cover these IPs.
 	known := slices.Concat(slices.Collect(maps.Keys(ic.survey.Cluster.NodeAddresses)), ic.survey.Cluster.Reserved, ic.controlPlane.Exposed(c))
 	for _, w := range slices.Concat(ic.uses.InPools(c, ic.survey.Services, known), poolcheck.OnOtherInterfaces(c, ic.hosts.Plan.World.Members)) {
 		w.Message += ": " + w.Do
@@ -37,14 +39,15 @@ func (ic impactChecker) hostWarnings(c config.Config) (out []config.Error) {
 	return out
 }
 
-// subnetWarnings names the layer 2 pools outside the nodes' subnets, and the BGP-only pools inside. If the
-// subnets are not known, it goes by what announcers have written about the addresses in use, and by the Nodes.
+// subnetWarnings warns about layer 2 pools outside the nodes' subnets, and BGP-only pools inside
+// them. If no announcer has reported the subnets, it falls back on the Services' Announced
+// conditions and on subnets guessed from the Nodes' IPs.
 func (ic impactChecker) subnetWarnings(c config.Config) []config.Error {
 	if subnets := ic.hosts.Subnets(); len(subnets) > 0 {
 		return append(config.SubnetWarnings(c, subnets), config.BGPOnlyWarnings(c, subnets)...)
 	}
 	var found []string
-	reported := map[string]bool{} // pools
+	reported := map[string]bool{} // the pools with an IP in an Announced condition
 	for _, svc := range ic.survey.Services {
 		announced := meta.FindStatusCondition(svc.Status.Conditions, config.ConditionAnnounced)
 		if announced == nil {
@@ -71,8 +74,8 @@ func (ic impactChecker) subnetWarnings(c config.Config) []config.Error {
 	return append(warnings, config.Error{Path: "pools", Message: "have addresses in no subnet of the nodes that may announce them, so clients need a route to them: " + firstOf(found)})
 }
 
-// guessedSubnets returns the /24 or /64 of each Node's address, sorted. A Node does not say
-// how large its subnet is.
+// guessedSubnets returns the /24 or /64 around each Node's IP, sorted. This is a guess, because
+// Node objects have no prefix lengths.
 func (ic impactChecker) guessedSubnets() []netip.Prefix {
 	var near []netip.Prefix
 	for address := range ic.survey.Cluster.NodeAddresses {
@@ -86,7 +89,8 @@ func (ic impactChecker) guessedSubnets() []netip.Prefix {
 	return slices.Compact(near)
 }
 
-// howToKnowSubnets says what replaces a guess by the real subnets.
+// howToKnowSubnets returns a hint on how to get the real subnets, for warnings that are based on
+// guessed subnets.
 func (ic impactChecker) howToKnowSubnets() string {
 	if ic.asked {
 		return "no announcer has reported the real subnets, and kubectl baremetal doctor says why"
@@ -94,8 +98,8 @@ func (ic impactChecker) howToKnowSubnets() string {
 	return "kubectl baremetal check-config --cluster asks an announcer for the real subnets"
 }
 
-// farFromNodes warns of the pools about which no announcer has reported, and that are in none
-// of the guessed subnets.
+// farFromNodes warns about layer 2 pools that overlap none of the guessed node subnets in near. It
+// skips the pools in reported, for which announcers have supplied real data.
 func (ic impactChecker) farFromNodes(c config.Config, near []netip.Prefix, reported map[string]bool) (out []config.Error) {
 	for i, p := range c.Pools {
 		isNear := slices.ContainsFunc(p.Ranges, func(r netipx.IPRange) bool {

@@ -13,9 +13,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// clusterWarnings returns the warnings about a valid configuration that depend on the cluster:
-// pools that contain addresses of Nodes or of the API server, and addresses in use that are in no
-// pool and stay.
+// clusterWarnings warns about pools of c that contain an IP of a Node or of the API server, and
+// about IPs that Services would keep although they are in no pool. found is the predicted impact of
+// c.
 func clusterWarnings(survey balancer.Snapshot, c config.Config, found balancer.Impact, now time.Time) []config.Error {
 	out := clusterAddressWarnings(survey, c)
 	var outside []string
@@ -32,7 +32,8 @@ func clusterWarnings(survey balancer.Snapshot, c config.Config, found balancer.I
 	return out
 }
 
-// clusterAddressWarnings names, for each pool, the addresses that belong to the cluster itself.
+// clusterAddressWarnings returns a warning for each pool that contains an IP of a Node or of the
+// API server.
 func clusterAddressWarnings(survey balancer.Snapshot, c config.Config) []config.Error {
 	owners := map[netip.Addr]string{}
 	for _, a := range survey.Cluster.Reserved {
@@ -57,7 +58,7 @@ func clusterAddressWarnings(survey balancer.Snapshot, c config.Config) []config.
 	return out
 }
 
-// firstOf names the first of many.
+// firstOf joins the first ten items of list with commas, and adds ", and N more" for the rest.
 func firstOf(list []string) string {
 	const enough = 10
 	if more := len(list) - enough; more > 0 {

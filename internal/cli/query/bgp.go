@@ -17,45 +17,45 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// Sessions is the output of bgp. The names in it are those of the JSON
-// output; changing one is an API change. Lists are never null.
+// Sessions is the result of the bgp command for one node. Changing a JSON key is an API change.
+// Lists are never null.
 type Sessions struct {
-	Node     string    `json:"node"` // that was asked
+	Node     string    `json:"node"` // the queried node
 	Sessions []Session `json:"sessions"`
 
-	now time.Time // of the page
+	now time.Time // the time of the announcer's report
 }
 
-// Session is a session with a router.
+// Session is a BGP session with a router.
 type Session struct {
 	Peer     string            `json:"peer"`
 	Address  string            `json:"address"`
 	Port     int               `json:"port"`
-	ASN      uint32            `json:"asn"` // the router's, 0 before it has said it
+	ASN      uint32            `json:"asn"` // the router's ASN; 0 until the router has sent it
 	LocalASN uint32            `json:"localASN"`
-	RouterID string            `json:"routerID"` // ours; empty: what FRR chooses
-	Local    string            `json:"local"`    // our end; empty: there has been none
+	RouterID string            `json:"routerID"` // the local router ID; empty if FRR chooses it
+	Local    string            `json:"local"`    // the local address; empty if there was no connection yet
 	State    string            `json:"state"`
 	Since    time.Time         `json:"since"`
-	Why      string            `json:"why"` // what keeps it from coming up, or ended the one before
+	Why      string            `json:"why"` // why the session is down, or why the previous one ended
 	Families []string          `json:"families"`
-	Mute     map[string]string `json:"mute"` // families that are configured and not sent, with the reason
-	BFD      string            `json:"bfd"`  // up, down or another word; empty: there is none
+	Mute     map[string]string `json:"mute"` // the reason for each configured family that is not advertised
+	BFD      string            `json:"bfd"`  // the BFD state, such as up or down; empty without BFD
 	Wanted   int               `json:"wanted"`
 	Routes   []Route           `json:"routes"`
 
-	Timers *debugapi.BGPTimers `json:"timers,omitempty"` // absent: the session is down, or they are not known
+	Timers *debugapi.BGPTimers `json:"timers,omitempty"` // nil if the session is down or the timers are unknown
 }
 
-// Route is what a router has been told of one prefix.
+// Route is a prefix that is advertised to a router, with its attributes.
 type Route struct {
 	Prefix         string   `json:"prefix"`
 	Communities    []string `json:"communities"`
-	LocalPref      uint32   `json:"localPref"` // internal routers only are told
+	LocalPref      uint32   `json:"localPref"` // sent to iBGP peers only
 	ASPathPrepend  int      `json:"asPathPrepend,omitempty"`
 	Services       []string `json:"services"`
 	Advertisements []string `json:"advertisements"`
-	Conflict       []string `json:"conflict"` // advertisements whose localPref does not count
+	Conflict       []string `json:"conflict"` // advertisements whose localPref is ignored
 }
 
 func newBGPCommand(o Options) *cobra.Command {
@@ -94,7 +94,7 @@ func only(all []Session, peer string) []Session {
 	return slices.DeleteFunc(all, func(s Session) bool { return s.Peer != peer })
 }
 
-// NewSessions returns the sessions that a plan shows, by peer.
+// NewSessions converts the BGP sessions in an announcer's report to their printable form.
 func NewSessions(p debugapi.Plan) Sessions {
 	list := Sessions{Node: p.World.Node, Sessions: []Session{}, now: p.Time}
 	for _, b := range p.BGP {
@@ -128,7 +128,7 @@ func newRoute(r plan.Route) Route {
 	return out
 }
 
-// Print shows the sessions as they were at the time of the last pass.
+// Print prints each BGP session with its routes, as of the announcer's last reconcile pass.
 func (ss Sessions) Print(w io.Writer) {
 	if len(ss.Sessions) == 0 {
 		fmt.Fprintf(w, "%s has no BGP session: no peer in the configuration selects it\n", ss.Node)
@@ -192,7 +192,8 @@ func describeTimers(t debugapi.BGPTimers) string {
 	return fmt.Sprintf("%s, graceful restart %.0fs", hold, t.RestartSeconds)
 }
 
-// String shows the route to people.
+// String describes the route on one line: its prefix, Services, advertisements and non-default
+// attributes.
 func (r Route) String() string {
 	text := fmt.Sprintf("%s for %s by %s", r.Prefix, strings.Join(r.Services, ", "), strings.Join(r.Advertisements, ", "))
 	if len(r.Communities) > 0 {

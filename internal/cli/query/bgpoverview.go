@@ -16,12 +16,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// Overview is the output of bgp for a whole cluster. The names in it are those of the JSON output;
-// changing one is an API change. Lists are never null.
+// Overview is the result of the bgp command for a whole cluster. Changing a JSON key is an API
+// change. Lists are never null.
 type Overview struct {
-	Sessions // of one node, in detail; only in JSON and YAML
+	Sessions // one node's sessions in detail; only in JSON and YAML
 
-	Rows   []OverviewRow `json:"overview"` // by node, then by peer
+	Rows   []OverviewRow `json:"overview"` // sorted by node, then by peer
 	Unread []UnreadNode  `json:"unread"`
 
 	withoutPeer []string // the nodes that have no session
@@ -47,7 +47,8 @@ type UnreadNode struct {
 	Why  string `json:"why"`
 }
 
-// newOverview returns the sessions of all nodes with a peer, or with all peers if peer is empty.
+// newOverview lists every node's BGP sessions with peer, or with all peers if peer is empty.
+// detail, the full sessions of one node, is included unchanged.
 func newOverview(f reports.Set, detail Sessions, peer string, now time.Time) Overview {
 	o := Overview{Sessions: detail, Rows: []OverviewRow{}, Unread: []UnreadNode{}, now: now}
 	unread := map[string]string{}
@@ -90,7 +91,8 @@ func newOverviewRow(node string, b debugapi.BGPSession) OverviewRow {
 	return row
 }
 
-// Print shows a table, and below it each reason once with the nodes that report it.
+// Print prints a table of all BGP sessions, followed by each distinct problem with the nodes that
+// report it.
 func (o Overview) Print(w io.Writer) {
 	output.Table(w, "NODE\tPEER\tADDRESS\tSTATE\tAGE\tROUTES\tBFD", o.Rows, func(r OverviewRow) string {
 		sent := "?"
@@ -106,7 +108,8 @@ func (o Overview) Print(w io.Writer) {
 	fmt.Fprint(w, "ROUTES is sent/wanted. Add --node NODE to see a node's routes and timers.\n")
 }
 
-// notes returns the lines below the table.
+// notes returns the lines to print below the table: session problems, nodes that could not be
+// queried, and nodes without a peer.
 func (o Overview) notes() (out []string) {
 	type problem struct{ peer, why string }
 	var problems []problem

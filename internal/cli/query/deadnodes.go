@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// deadNodeLines say what the nftables table does about each dead node that has a ready endpoint.
+// deadNodeLines returns a message for each dead node that still has a ready endpoint. It states
+// that the nftables rules steer traffic away from the node's pods, or why they do not.
 func (e Endpoints) deadNodeLines() (lines []string) {
 	for _, node := range slices.Sorted(maps.Keys(e.DeadNodes)) {
 		if why := e.DeadNodes[node].Why(); why != "" {

@@ -19,50 +19,50 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Explanation is the output of explain for one address. The names in it are those of the JSON
-// output; changing one is an API change. Lists are never null.
+// Explanation is the result of the explain command for one IP. Changing a JSON key is an API
+// change. Lists are never null.
 type Explanation struct {
 	Address        netip.Addr   `json:"address"`
 	Services       []string     `json:"services"`
-	Endpoints      []Endpoints  `json:"endpoints"` // of each of them
-	Owner          string       `json:"owner"`     // empty: nobody
+	Endpoints      []Endpoints  `json:"endpoints"` // one per Service
+	Owner          string       `json:"owner"`     // empty if there is none
 	OwnerLinks     []string     `json:"ownerLinks"`
-	NoSubnet       bool         `json:"noSubnet,omitempty"` // no candidate has the address in a subnet of its links
-	Reason         plan.Reason  `json:"reason"`             // of the node that was asked
+	NoSubnet       bool         `json:"noSubnet,omitempty"` // the IP is in no candidate's subnets
+	Reason         plan.Reason  `json:"reason"`             // why the queried node does or does not announce the IP
 	Advertisements []string     `json:"advertisements"`
 	Candidates     []Candidate  `json:"candidates"` // best first
 	Excluded       []Exclusion  `json:"excluded"`
-	Overruled      []Holder     `json:"overruled"` // Services on the address that have no say
-	Links          []string     `json:"links"`     // of the node that was asked, that it would use
-	Answering      []string     `json:"answering"` // of the node that was asked, on which it answers
+	Overruled      []Holder     `json:"overruled"` // Services with this IP that the election ignores
+	Links          []string     `json:"links"`     // the interfaces that the queried node would use
+	Answering      []string     `json:"answering"` // the interfaces on which the queried node announces the IP
 	HandingOver    bool         `json:"handingOver"`
-	ObserveOnly    bool         `json:"observeOnly"` // the node that was asked announces nothing of what it decides
-	Routers        []Advertiser `json:"routers"`     // by node; empty if no node may tell any
+	ObserveOnly    bool         `json:"observeOnly"` // the queried node runs with --observe-only
+	Routers        []Advertiser `json:"routers"`     // by node; empty if no node may advertise the IP by BGP
 
-	StandIn string `json:"standIn,omitempty"` // answers for the owner, whose announcer is away
-	NoEcho  bool   `json:"noEcho,omitempty"`  // the owner answers no echo requests
+	StandIn string `json:"standIn,omitempty"` // the node that does proxy ARP while the owner's announcer is down
+	NoEcho  bool   `json:"noEcho,omitempty"`  // the owner does not respond to pings
 
 	Home      string    `json:"home,omitempty"`
-	DecidedBy plan.Rule `json:"decidedBy,omitempty"` // empty: the hash
+	DecidedBy plan.Rule `json:"decidedBy,omitempty"` // empty if the hash chose the owner
 
-	HostParts string `json:"hostParts,omitempty"` // what its pool resolves to, if it is from host parts
+	HostParts string `json:"hostParts,omitempty"` // the pool and its subnet, if the IP comes from host parts
 
-	Conflicts []string `json:"conflicts,omitempty"` // who else answers for the address
+	Conflicts []string `json:"conflicts,omitempty"` // other hosts that respond to ARP or NDP for the IP
 
-	HeldBack *HeldBack `json:"heldBack,omitempty"` // nil also if the announcer is older than v0.4.0
+	HeldBack *HeldBack `json:"heldBack,omitempty"` // always nil if the announcer is older than v0.4.0
 
-	LastMove  *debugapi.Entry `json:"lastMove,omitempty"` // nil: none is known
+	LastMove  *debugapi.Entry `json:"lastMove,omitempty"` // nil if no move is known
 	Lingering []Lingering     `json:"lingering,omitempty"`
 
-	// Only the plugin knows these.
-	AnsweredBy  []string  `json:"answeredBy,omitempty"` // the nodes that say so themselves
+	// Only the plugin sets these fields.
+	AnsweredBy  []string  `json:"answeredBy,omitempty"` // the nodes that report that they announce the IP
 	Findings    []Finding `json:"findings,omitempty"`
-	Traffic     []Traffic `json:"traffic,omitempty"` // only with the nftables table
-	confirmed   string    // what the owner says
-	partitioned bool      // announcers do not hear each other, so the ranking is one side's
+	Traffic     []Traffic `json:"traffic,omitempty"` // only with the nftables rules
+	confirmed   string    // a message on whether the owner confirms that it announces the IP
+	partitioned bool      // gossip is partitioned, so the ranking is only one side's view
 }
 
-// HeldBack says why a node does not simply answer for an address.
+// HeldBack explains why a node delays or restricts its announcement of an IP.
 type HeldBack struct {
 	Node   string      `json:"node"`
 	Action plan.Action `json:"action"`
@@ -70,68 +70,70 @@ type HeldBack struct {
 	Why    string      `json:"why"`
 }
 
-// String says it for people.
+// String returns the node's name, the action that it takes instead of announcing normally, and the
+// reason.
 func (h HeldBack) String() string {
 	return h.Node + " " + debugapi.Order{Action: h.Action, Row: h.Row, Why: h.Why}.String()
 }
 
-// Finding is what the API server knows to be wrong with a Service.
+// Finding is a problem with a Service, and advice on how to fix it.
 type Finding struct {
 	Service string `json:"service"`
 	Seen    string `json:"seen"`
 	Do      string `json:"do"`
 }
 
-// Advertiser is a node, the routers that it tells of an address, and why it tells none.
+// Advertiser is a node with the BGP peers to which it advertises an IP, or with the reason why it
+// does not.
 type Advertiser struct {
 	Node   string      `json:"node"`
 	Peers  []string    `json:"peers"`
 	Reason plan.Reason `json:"reason,omitempty"`
-	Note   string      `json:"note,omitempty"` // what its Node object says about that
+	Note   string      `json:"note,omitempty"` // the Node's label, taint or other setting behind Reason
 }
 
 // Candidate is a node that could announce an address.
 type Candidate struct {
 	Node string      `json:"node"`
-	Tier plan.Reason `json:"tier"`           // Normal, or why it stands behind others
-	Note string      `json:"note,omitempty"` // what its Node object says about that
+	Tier plan.Reason `json:"tier"`           // Normal, or why the node ranks lower
+	Note string      `json:"note,omitempty"` // the Node's label, taint or other setting behind Tier
 
-	Weight int `json:"weight,omitempty"` // by layer2.prefer
+	Weight int `json:"weight,omitempty"` // from layer2.prefer
 }
 
-// Endpoints says on which nodes a Service has endpoints.
+// Endpoints lists the nodes on which a Service has endpoints.
 type Endpoints struct {
 	Service     string   `json:"service"`
 	Policy      string   `json:"policy"` // externalTrafficPolicy
 	Ready       []string `json:"ready"`
 	Terminating []string `json:"terminating"` // still serving
-	Nodeless    bool     `json:"nodeless"`    // some name no node
+	Nodeless    bool     `json:"nodeless"`    // some endpoints have no nodeName
 
-	Marked []string `json:"marked,omitempty"` // pods on dead machines, as "POD on NODE"
+	Marked []string `json:"marked,omitempty"` // pods marked not ready because their node is dead, as "POD on NODE"
 
-	// DeadNodes says for those of Ready that are dead whether the nftables table avoids them.
+	// DeadNodes records for each dead node in Ready whether the nftables rules skip its pods.
 	DeadNodes map[string]decide.Outcome `json:"deadNodes,omitempty"`
 }
 
-// normal is the tier of a candidate that nothing is to be said against.
+// normal is the tier of a candidate whose rank is not lowered.
 const normal plan.Reason = "Normal"
 
-// Exclusion is a node that could not, with the first reason.
+// Exclusion is a node that cannot announce an IP, with the first reason that rules it out.
 type Exclusion struct {
 	Node   string      `json:"node"`
 	Reason plan.Reason `json:"reason"`
-	Note   string      `json:"note,omitempty"` // what its Node object says about that
+	Note   string      `json:"note,omitempty"` // the Node's label, taint or other setting behind Reason
 }
 
-// Holder is a Service on an address, and why it has no say.
+// Holder is a Service that has the IP but is ignored in the election, with the reason.
 type Holder struct {
 	Service string      `json:"service"`
 	Reason  plan.Reason `json:"reason"`
 }
 
-// Answer is the whole output of explain.
+// Answer is the result of the explain command.
 type Answer struct {
-	Node      string        `json:"node"` // that was asked
+	Node      string        `json:"node"` // the queried node
 	Addresses []Explanation `json:"addresses"`
 }
 
@@ -152,8 +154,9 @@ func newExplainCommand(o Options) *cobra.Command {
 	})
 }
 
-// Confirm adds what the nodes say of themselves. While announcers do not hear each other,
-// the owner is the node that answers, whatever the page has elected.
+// Confirm checks the elected owner against the announcers' own reports in f, and records which
+// nodes really announce the IP. During a gossip partition, a node that announces the IP replaces
+// the elected owner.
 func (e *Explanation) Confirm(f reports.Set) {
 	e.AnsweredBy = f.Responders(e.Address)
 	e.partitioned = f.OwnerUncertain(e.Address, e.Owner)
@@ -179,8 +182,8 @@ func (e *Explanation) Confirm(f reports.Set) {
 	}
 }
 
-// resolveName returns the first meaning of a question that is a Service in the plan, or else the
-// last meaning.
+// resolveName disambiguates the command-line argument question. Of the interpretations that o.Names
+// offers, it returns the first that names a Service in p, or else the last.
 func (o Options) resolveName(p debugapi.Plan, question string) string {
 	if o.Names == nil {
 		return question
@@ -194,9 +197,9 @@ func (o Options) resolveName(p debugapi.Plan, question string) string {
 	return names[len(names)-1]
 }
 
-// Explain answers a question about a plan: what is an address or
-// NAMESPACE/SERVICE. It decides again from the snapshot,
-// which gives the whole ranking and not only its beginning.
+// Explain works out from an announcer's report which node announces an IP, and why. what is an IP,
+// or NAMESPACE/SERVICE for all IPs of a Service. Explain reruns the election, because the report
+// contains only the top of each ranking.
 func Explain(p debugapi.Plan, what string) (Answer, error) {
 	s, err := p.Snapshot()
 	if err != nil {
@@ -236,7 +239,8 @@ func Explain(p debugapi.Plan, what string) (Answer, error) {
 	return out, nil
 }
 
-// addressesAskedFor returns the addresses that a question is about.
+// addressesAskedFor resolves what, which is an IP or NAMESPACE/SERVICE, to a list of IPs. It fails
+// if the Service is unknown or has no IP.
 func addressesAskedFor(s plan.Snapshot, what string) ([]netip.Addr, error) {
 	namespace, name, isService := strings.Cut(what, "/")
 	if !isService {
@@ -284,7 +288,7 @@ func newExplanation(s plan.Snapshot, v plan.Verdict) Explanation {
 	return e
 }
 
-// endpointsOf returns where the Services of an address have endpoints.
+// endpointsOf returns, for each Service that uses the IP of v, the nodes on which it has endpoints.
 func endpointsOf(s plan.Snapshot, v plan.Verdict) []Endpoints {
 	out := []Endpoints{}
 	for _, svc := range s.Services {
@@ -303,7 +307,8 @@ func endpointsOf(s plan.Snapshot, v plan.Verdict) []Endpoints {
 	return out
 }
 
-// note says what a Node object says that led to a reason; empty if nothing.
+// note describes the annotation, label, taints or state of the named Node that explain reason. It
+// returns "" unless reason is Draining, ExcludeLabel or Tainted.
 func note(s plan.Snapshot, name string, reason plan.Reason) string {
 	i := slices.IndexFunc(s.Nodes, func(n plan.Node) bool { return n.Name == name })
 	if i < 0 || reason != plan.Draining && reason != plan.ExcludeLabel && reason != plan.Tainted {
@@ -335,14 +340,16 @@ func note(s plan.Snapshot, name string, reason plan.Reason) string {
 	return strings.Join(facts, ", ")
 }
 
-// addOrder notes why a node holds the address back, if it does.
+// addOrder sets e.HeldBack if orders, the takeover decisions that node reported, delay or restrict
+// its announcement of the IP.
 func (e *Explanation) addOrder(node string, orders []debugapi.Order) {
 	if o, found := debugapi.FindOrder(orders, e.Address); found {
 		e.HeldBack = &HeldBack{Node: node, Action: o.Action, Row: o.Row, Why: o.Why}
 	}
 }
 
-// addAnswering notes what the speakers really do about the address.
+// addAnswering records on which interfaces the queried node announces the IP, and whether it is
+// handing the IP over. all lists that node's active announcements.
 func (e *Explanation) addAnswering(all []plan.Announcement) {
 	i := slices.IndexFunc(all, func(a plan.Announcement) bool { return a.Address == e.Address })
 	if i >= 0 {
@@ -350,7 +357,8 @@ func (e *Explanation) addAnswering(all []plan.Announcement) {
 	}
 }
 
-// hostParts says from which host parts and subnet an address is, "" if from none.
+// hostParts describes the pool, host parts (IP suffixes) and subnet from which address was formed.
+// It returns "" for an IP that does not come from host parts.
 func hostParts(c config.Config, address netip.Addr) string {
 	pool, _ := c.PoolOf(address)
 	h, _ := pool.HostPartsOf(config.FamilyOf(address))
@@ -360,8 +368,8 @@ func hostParts(c config.Config, address netip.Addr) string {
 	return fmt.Sprintf("%s, with %s", pool.Name, h)
 }
 
-// advertisements names those that are for the address and for a Service on it,
-// in the order of the document. An address in no pool belongs to all.
+// advertisements returns the names of the advertisements that select both the pool of v's IP and
+// one of its Services, in configuration order. An IP outside all pools matches any pool selection.
 func advertisements(s plan.Snapshot, v plan.Verdict) []string {
 	pool, _ := s.Config.PoolOf(v.Address)
 	matching := []string{}

@@ -16,7 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Print shows the answer to people.
+// Print prints the explanation of each IP as text.
 func (a Answer) Print(w io.Writer) {
 	for i, e := range a.Addresses {
 		if i > 0 {
@@ -37,7 +37,7 @@ func (e Explanation) print(w io.Writer, node string) {
 			line(w, "", fmt.Sprintf("%2s %s", title(i, "->"), text))
 		}
 	}
-	if e.partitioned && len(e.AnsweredBy) > 0 { // the rest is the view of one side
+	if e.partitioned && len(e.AnsweredBy) > 0 { // the remaining fields show only one side of the partition
 		line(w, "announced by", strings.Join(append([]string{e.Owner}, e.OwnerLinks...), ", "))
 		line(w, "confirmed", cmp.Or(e.confirmed, "no"))
 		return
@@ -65,12 +65,12 @@ func (e Explanation) print(w io.Writer, node string) {
 	for i, h := range e.Overruled {
 		line(w, title(i, "no say"), h.Service+": "+because(h.Reason))
 	}
-	if m := e.LastMove; m != nil && m.Cause != plan.CauseReleased { // that was by a former holder
+	if m := e.LastMove; m != nil && m.Cause != plan.CauseReleased { // a release belongs to the IP's previous Service
 		line(w, "last move", output.Clock(m.Time, time.Now())+", "+timeline.Move(*m))
 	}
 }
 
-// printOwner shows who announces the address, or why nobody does. Node is the one that was asked.
+// printOwner prints which node announces the IP, or why none does. node is the queried node.
 func (e Explanation) printOwner(w io.Writer, node string) {
 	switch {
 	case e.Reason == plan.OnlyBGP && !slices.ContainsFunc(e.Routers, func(a Advertiser) bool { return a.Reason == "" }):
@@ -101,7 +101,8 @@ func (e Explanation) printOwner(w io.Writer, node string) {
 	}
 }
 
-// printCandidates shows the nodes that could announce it, and then those that could not.
+// printCandidates prints the nodes that could announce the IP, best first, and then the excluded
+// nodes with their reasons.
 func (e Explanation) printCandidates(w io.Writer) {
 	for i, c := range e.Candidates {
 		text := fmt.Sprintf("%d. %s", i+1, c.Node)
@@ -127,7 +128,8 @@ func (e Explanation) printStandIn(w io.Writer) {
 	}
 }
 
-// printRule shows what chose the owner, unless the hash alone did.
+// printRule prints the election rule that chose the IP's owner, unless it was the hash. It also
+// prints the IP's home (assigned node) if that is not the owner.
 func (e Explanation) printRule(w io.Writer) {
 	switch e.DecidedBy {
 	case plan.ByHome:
@@ -142,7 +144,8 @@ func (e Explanation) printRule(w io.Writer) {
 	}
 }
 
-// printRouters shows who tells which routers, and then who tells none.
+// printRouters prints the nodes that advertise the IP by BGP with their peers, and then the other
+// nodes with their reasons.
 func (e Explanation) printRouters(w io.Writer) {
 	told, mute := 0, 0
 	for _, h := range e.Routers {
@@ -159,7 +162,8 @@ func (e Explanation) printRouters(w io.Writer) {
 	}
 }
 
-// here says what the node that was asked decides, and what it really does.
+// here describes the queried node's election result for the IP, and whether that node really
+// responds to ARP or NDP for it.
 func (e Explanation) here() string {
 	text := because(e.Reason)
 	switch {
@@ -181,13 +185,14 @@ func line(w io.Writer, title, text string) {
 	fmt.Fprintf(w, "  %-14s  %s\n", title, sanitize.Line(text))
 }
 
-// title is shown on the first line of a list.
+// title returns text if i is 0, and "" otherwise, so that only the first line of a list gets a
+// label.
 func title(i int, text string) string { return output.If(i == 0, text) }
 
-// because says a reason and what it means.
+// because formats r followed by its explanation.
 func because(r plan.Reason) string { return reports.DescribeReason(r, "") }
 
-// String says where the endpoints are, for people.
+// String returns the Service's name, its traffic policy, and the nodes with its endpoints.
 func (e Endpoints) String() string {
 	text := fmt.Sprintf("%s, policy %s: ready on %s", e.Service, e.Policy, output.ListOr(e.Ready, "no node"))
 	if len(e.Terminating) > 0 {

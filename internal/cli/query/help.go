@@ -2,8 +2,7 @@ package query
 
 import "strings"
 
-// The texts for people. ASKED stands for what is asked, PROGRAM for the
-// command line without the command.
+// In these help texts, ASKED stands for the source of the data, and PROGRAM for the program's name.
 
 // expand replaces the placeholders ASKED and PROGRAM in a help text.
 func (o Options) expand(text string) string {

@@ -16,8 +16,8 @@ import (
 type Lingering struct {
 	Node        string    `json:"node"`
 	Until       time.Time `json:"until"`
-	Connections *int      `json:"connections,omitempty"` // only if that node was asked
-	NotCounted  string    `json:"notCounted,omitempty"`  // why no node can count them
+	Connections *int      `json:"connections,omitempty"` // set only if Node is the queried node
+	NotCounted  string    `json:"notCounted,omitempty"`  // why the connections cannot be counted
 }
 
 func lingering(p debugapi.Plan, address netip.Addr) (out []Lingering) {
@@ -44,7 +44,8 @@ func (l Lingering) String() string {
 	return fmt.Sprintf("%s: %d left", text, *l.Connections)
 }
 
-// LimitTo removes what the nftables table reports, but cannot do or know with a service proxy.
+// LimitTo removes from e the data about nftables features that do not work with the given service
+// proxy: connection draining, connection counts, and skipping the pods of dead nodes.
 func (e *Explanation) LimitTo(proxy serviceproxy.Proxy) {
 	if proxy.WhyNot(serviceproxy.DrainConnections) != "" {
 		e.Lingering = nil

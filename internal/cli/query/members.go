@@ -15,31 +15,32 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// Members is the output of members. The names in it are those of the JSON
-// output; changing one is an API change. Lists are never null.
+// Members is the result of the members command. Changing a JSON key is an API change. Lists are
+// never null.
 type Members struct {
-	Node    string   `json:"node"` // that was asked
+	Node    string   `json:"node"` // the queried node
 	Members []Member `json:"members"`
 	Missing []string `json:"missing"` // Nodes without a live announcer
 }
 
-// Member is a live announcer, or one that is away while its machine lives.
+// Member is a node with a running announcer, or a node that is up while its announcer is down.
 type Member struct {
 	Name   string `json:"name"`
 	State  string `json:"state"` // active, away, passive, draining, settling, stale, or why it is unfit
-	Owns   int    `json:"owns"`  // addresses
+	Owns   int    `json:"owns"`  // the number of IPs
 	Rules  int    `json:"rules"`
-	Config string `json:"config"` // the hash of the configuration that it acts on; empty: it has not told
+	Config string `json:"config"` // the hash of its configuration; empty if not reported
 	Links  []Link `json:"links"`
 
-	StandIns []string `json:"standIns,omitempty"` // the nodes that answer for it while it is away
-	NoEcho   bool     `json:"noEcho,omitempty"`   // its machine answers no echo requests
+	StandIns []string `json:"standIns,omitempty"` // the nodes that do proxy ARP for it while its announcer is down
+	NoEcho   bool     `json:"noEcho,omitempty"`   // the node does not respond to pings
 }
 
-// Away is the state of a member whose machine lives without its announcer.
+// Away is the state of a node that is up while its announcer is down.
 const Away = "away"
 
-// StateText returns the state, with who stands in or that nobody can.
+// StateText returns the member's state for display. It adds the stand-ins (nodes that do proxy ARP
+// for the member), or a note if the member does not respond to pings.
 func (m Member) StateText() string {
 	switch {
 	case len(m.StandIns) > 0:
@@ -50,13 +51,13 @@ func (m Member) StateText() string {
 	return m.State
 }
 
-// Link is a link of an announcer.
+// Link is a network interface of a node.
 type Link struct {
 	Name string `json:"name"`
 	Up   bool   `json:"up"`
 }
 
-// String names the link, and says if it is down.
+// String returns the interface's name, followed by "(down)" if it is down.
 func (l Link) String() string {
 	if l.Up {
 		return l.Name
@@ -74,7 +75,8 @@ func newMembersCommand(o Options) *cobra.Command {
 	}, func(_ context.Context, s subject, _ []string) (output.Printer, error) { return NewMembers(s.Plan), nil })
 }
 
-// NewMembers returns the announcers that a plan knows.
+// NewMembers lists the gossip members in an announcer's report, and the Nodes that have no
+// announcer.
 func NewMembers(p debugapi.Plan) Members {
 	owns, standIns := map[string]int{}, map[string][]string{}
 	for _, v := range p.Verdicts {
@@ -125,7 +127,7 @@ func describeLinks(links []plan.Link) []Link {
 	return out
 }
 
-// Print shows a line for each announcer.
+// Print prints a table with a row for each announcer and for each Node without one.
 func (ms Members) Print(w io.Writer) {
 	output.Table(w, "NAME\tSTATE\tOWNS\tRULES\tCONFIG\tINTERFACES", append(slices.Clone(ms.Members), missing(ms.Missing)...), func(m Member) string {
 		if m.State == noAnnouncer {
@@ -142,7 +144,7 @@ func (ms Members) Print(w io.Writer) {
 
 const membersLegend = "\n* the announcer that was asked. RULES is the version of the election rules.\n"
 
-// noAnnouncer is what is shown for Nodes without one.
+// noAnnouncer is the state shown for a Node without an announcer.
 const noAnnouncer = "no announcer"
 
 func missing(nodes []string) []Member {
@@ -153,7 +155,7 @@ func missing(nodes []string) []Member {
 	return out
 }
 
-// Names returns the Nodes of the live announcers as kubectl names them.
+// Names returns "node/NAME" for each member, for --output name.
 func (ms Members) Names() []string {
 	var names []string
 	for _, member := range ms.Members {

@@ -1,7 +1,7 @@
-// Package query has the commands that query one announcer: explain (who announces an address, and
-// why), members, simulate (what would move after a change) and bgp. Both the announcer and the
-// plugin offer them. A /debug/plan page goes in, and text, JSON or YAML comes out, so a saved
-// page serves as well as a live announcer. Read page.go first.
+// Package query implements the commands that query one announcer: explain (which node announces an
+// IP, and why), members, simulate (which IPs a change would move) and bgp. Both the announcer and
+// the plugin offer them. Their input is the announcer's report at /debug/plan, so they also work on
+// a saved copy of that page. Start with page.go.
 package query
 
 import (
@@ -28,52 +28,52 @@ import (
 const (
 	pageTimeout = 10 * time.Second
 
-	// MaxPageBytes is how many bytes of a page are read: ten times those of a
-	// cluster with ten thousand Services and a hundred nodes.
+	// MaxPageBytes limits the size of a debug page. It is ten times the size for a cluster with
+	// 10,000 Services and 100 nodes.
 	MaxPageBytes = 128 << 20
 )
 
-// Options is what a program supplies in order to offer these commands.
+// Options adapts the commands to the program that offers them.
 type Options struct {
-	Program string // the command line without the command: announcer
-	Asked   string // whom a command asks, as part of a sentence
+	Program string // the program's name in help texts, such as "announcer"
+	Asked   string // describes the source of the data in help texts
 
-	// Pages makes, for one command, what finds the announcer.
+	// Pages returns the source of the /debug/plan page. It is called once per command.
 	Pages func() Pages
 
-	// Names returns what a question may mean, as an address or NAMESPACE/SERVICE,
-	// the likeliest first; nil: only what it says.
+	// Names returns the interpretations of a command-line argument, each an IP or
+	// NAMESPACE/SERVICE, the likeliest first. If Names is nil, the argument is taken literally.
 	Names func(question string) []string
 
-	// Cluster is nil if the program can ask one announcer only.
+	// Cluster is nil if the program can query only one announcer.
 	Cluster Cluster
 }
 
-// Cluster knows more than one page does. It is not asked about a saved page.
+// Cluster supplies data beyond one announcer's report. It is not used with a saved page.
 type Cluster interface {
-	// Confirm adds to a page what the announcers that it misses say of themselves.
+	// Confirm returns p together with the reports of the announcers that are missing from p.
 	Confirm(ctx context.Context, p debugapi.Plan) reports.Set
 
-	// AddAllSummaries adds to f the summaries of all announcers that have not been asked yet.
+	// AddAllSummaries adds to f the summaries of all announcers that have not been queried yet.
 	AddAllSummaries(ctx context.Context, f reports.Set)
 
-	// Amend adds to what the page explains.
+	// Amend extends the explanations in place, with data from the API server and other announcers.
 	Amend(ctx context.Context, f reports.Set, answer []Explanation)
 }
 
-// subject is what a command answers from.
+// subject is the input from which a command computes its result.
 type subject struct {
 	reports.Set
-	live    bool // Options.Cluster may be asked for more
-	oneNode bool // the user has chosen the announcer
+	live    bool // Options.Cluster may be used
+	oneNode bool // the user chose the announcer with --node
 }
 
-// Pages finds the page that a command is about.
+// Pages is the source of the /debug/plan page that a command reads.
 type Pages interface {
-	// AddFlags adds the flags that say which page it is.
+	// AddFlags registers the flags that select the announcer or file.
 	AddFlags(fs *pflag.FlagSet)
 
-	// Open returns the page, a /debug/plan as JSON. The caller closes it.
+	// Open returns the page's JSON. The caller must close it.
 	Open(ctx context.Context, stdin io.Reader) (io.ReadCloser, error)
 }
 
@@ -82,7 +82,8 @@ func Commands(o Options) []*cobra.Command {
 	return []*cobra.Command{newExplainCommand(o), newMembersCommand(o), newSimulateCommand(o), newBGPCommand(o)}
 }
 
-// command completes cmd: it reads a page, passes it to answer, and prints the result.
+// command adds the shared flags and a RunE to cmd, and returns it. The RunE reads an announcer's
+// report, passes it to answer, and prints the result.
 func (o Options) command(cmd *cobra.Command, answer func(context.Context, subject, []string) (output.Printer, error)) *cobra.Command {
 	pages, format := o.Pages(), output.NewFlag()
 	cmd.Long, cmd.Example = o.expand(cmd.Long), o.expand(cmd.Example)
@@ -136,7 +137,7 @@ func read(cmd *cobra.Command, pages Pages) (debugapi.Plan, error) {
 	return Read(page)
 }
 
-// NotSynced is the error of a page that shows nothing yet.
+// NotSynced is the error for an announcer that has not finished its initial sync.
 type NotSynced struct {
 	Node string
 	Why  reports.Waiting
@@ -146,7 +147,8 @@ func (s NotSynced) Error() string {
 	return fmt.Sprintf("the announcer on %s has not synced yet: %s", s.Node, s.Why)
 }
 
-// Read reads a page. One that shows nothing yet is an error.
+// Read decodes an announcer's /debug/plan page. It returns a NotSynced error if the announcer has
+// not finished its initial sync.
 func Read(page io.Reader) (debugapi.Plan, error) {
 	var p debugapi.Plan
 	text, err := input.Limited(page, "the page of the announcer", MaxPageBytes)
@@ -165,7 +167,7 @@ func Read(page io.Reader) (debugapi.Plan, error) {
 	return p, nil
 }
 
-// Server is the Pages of one announcer that is reached by its debug address, or of a saved page.
+// Server implements Pages. It reads from one announcer's debug address, or from a file.
 type Server struct{ address, file string }
 
 // AddFlags adds --server and --file.
@@ -174,12 +176,13 @@ func (s *Server) AddFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&s.file, "file", "", "read a saved /debug/plan instead; - is the standard input")
 }
 
-// Open returns the page that the flags name.
+// Open returns the /debug/plan page from --file if that is set, and otherwise from the announcer at
+// --server.
 func (s *Server) Open(ctx context.Context, stdin io.Reader) (io.ReadCloser, error) {
 	if s.file != "" {
 		return OpenFile(s.file, stdin)
 	}
-	client := &http.Client{Timeout: pageTimeout, Transport: &http.Transport{}} // no proxy knows the way to this node
+	client := &http.Client{Timeout: pageTimeout, Transport: &http.Transport{}} // bypass any HTTP proxy, which cannot reach this node
 	page, err := Get(ctx, client, s.address, debugapi.PlanPath)
 	if err != nil {
 		return nil, fmt.Errorf("%w; is it running on this node?", err)
@@ -187,7 +190,8 @@ func (s *Server) Open(ctx context.Context, stdin io.Reader) (io.ReadCloser, erro
 	return page, nil
 }
 
-// OpenFile opens a saved page; - is stdin, which is never closed.
+// OpenFile opens the named file, or returns stdin if name is "-". Closing the result does not close
+// stdin.
 func OpenFile(name string, stdin io.Reader) (io.ReadCloser, error) {
 	if name == "-" {
 		return io.NopCloser(stdin), nil
@@ -195,7 +199,8 @@ func OpenFile(name string, stdin io.Reader) (io.ReadCloser, error) {
 	return os.Open(name)
 }
 
-// Get asks the announcer with a debug address for a page. The caller closes it.
+// Get fetches path from the announcer whose debug server has the base URL address. Any status other
+// than 200 is an error. The caller must close the returned body.
 func Get(ctx context.Context, client *http.Client, address, path string) (io.ReadCloser, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(address, "/")+path, nil)
 	if err != nil {

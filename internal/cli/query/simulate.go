@@ -21,13 +21,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Simulation is the output of simulate. The names in it are those of the JSON
-// output; changing one is an API change. Lists are never null.
+// Simulation is the result of the simulate command. Changing a JSON key is an API change. Lists are
+// never null.
 type Simulation struct {
-	Addresses int    `json:"addresses"` // that Services hold
+	Addresses int    `json:"addresses"` // the number of allocated IPs
 	Moves     []Move `json:"moves"`
 
-	// Routes are the addresses that other nodes would tell routers of.
+	// Routes lists the IPs that a different set of nodes would advertise by BGP.
 	Routes []Rerouting `json:"routes"`
 }
 
@@ -35,28 +35,28 @@ type Simulation struct {
 type Rerouting struct {
 	Address  netip.Addr `json:"address"`
 	Services []string   `json:"services"`
-	Gone     []string   `json:"gone"` // nodes
+	Gone     []string   `json:"gone"` // the nodes that would stop
 	Come     []string   `json:"come"`
-	Nodes    int        `json:"nodes"` // that would tell routers of it
+	Nodes    int        `json:"nodes"` // the number of nodes that would advertise the IP
 }
 
 // Move is a change of the node that announces an address.
 type Move struct {
 	Address  netip.Addr  `json:"address"`
 	Services []string    `json:"services"`
-	From     string      `json:"from"` // empty: nobody
-	To       string      `json:"to"`   // empty: nobody
-	Tier     plan.Reason `json:"tier"` // of To: Normal, or why it stands behind others; empty without To
+	From     string      `json:"from"` // empty for no node
+	To       string      `json:"to"`   // empty for no node
+	Tier     plan.Reason `json:"tier"` // Normal, or why To ranks lower; empty without To
 	Cause    plan.Reason `json:"cause"`
-	Why      plan.Cause  `json:"why"` // as the history would say it
+	Why      plan.Cause  `json:"why"` // the cause that the history command would show
 }
 
-// Change is what Simulate is to suppose, all of it at once.
+// Change is a set of hypothetical changes that Simulate applies together.
 type Change struct {
-	Drain, Lose []string // nodes
-	Config      string   // the file of a document; empty: as it is
+	Drain, Lose []string // node names
+	Config      string   // the path of a new configuration; empty for no change
 
-	trace string // file, of what happens over time instead
+	trace string // the path of a file of events to replay instead
 }
 
 func newSimulateCommand(o Options) *cobra.Command {
@@ -77,7 +77,8 @@ func newSimulateCommand(o Options) *cobra.Command {
 	return cmd
 }
 
-// outcome simulates what the flags ask for.
+// outcome runs the simulation that the flags select on the report p: either a replay of the --trace
+// file, or a one-off change.
 func (c *Change) outcome(p debugapi.Plan) (output.Printer, error) {
 	switch {
 	case c.trace == "":
@@ -88,10 +89,11 @@ func (c *Change) outcome(p debugapi.Plan) (output.Printer, error) {
 	return replayTrace(p, c.trace)
 }
 
-// once tells whether there is anything to suppose that happens at once.
+// once reports whether c has a one-off change: --drain, --lose or --config.
 func (c Change) once() bool { return len(c.Drain)+len(c.Lose) > 0 || c.Config != "" }
 
-// Simulate decides a plan as it is and as it would be.
+// Simulate runs the election on an announcer's report with and without the change c. It returns the
+// IPs whose owner or advertising nodes would differ.
 func Simulate(p debugapi.Plan, c Change) (Simulation, error) {
 	before, err := p.Snapshot()
 	if err != nil {
@@ -107,7 +109,7 @@ func Simulate(p debugapi.Plan, c Change) (Simulation, error) {
 		if d.From == d.To {
 			continue
 		}
-		// The same addresses are held before and after.
+		// The set of allocated IPs does not change, so the search succeeds.
 		i, _ := slices.BinarySearchFunc(is, d.Address, func(v plan.Verdict, a netip.Addr) int { return v.Address.Compare(a) })
 		m := Move{Address: d.Address, Services: is[i].Services, From: d.From, To: d.To, Cause: d.Cause, Why: d.Why}
 		if d.To != "" {
@@ -119,8 +121,8 @@ func Simulate(p debugapi.Plan, c Change) (Simulation, error) {
 	return out, nil
 }
 
-// reroutings returns what differs between who tells routers of the addresses,
-// and who would.
+// reroutings returns the IPs in all whose set of advertising nodes changes. before and after map
+// each IP to the nodes that advertise it by BGP.
 func reroutings(all []plan.Verdict, before, after map[netip.Addr][]string) []Rerouting {
 	out := []Rerouting{}
 	for _, v := range all {
@@ -133,12 +135,13 @@ func reroutings(all []plan.Verdict, before, after map[netip.Addr][]string) []Rer
 	return out
 }
 
-// without returns those of a list that are not in another.
+// without returns the items of list that are not in other.
 func without(list, other []string) []string {
 	return slices.DeleteFunc(append([]string{}, list...), func(name string) bool { return slices.Contains(other, name) })
 }
 
-// apply returns the snapshot after the change.
+// apply returns s with c's nodes drained or lost, and with c's configuration loaded. It fails if c
+// is empty or names a node without an announcer.
 func (c Change) apply(s plan.Snapshot) (plan.Snapshot, error) {
 	if !c.once() {
 		return s, errors.New("nothing to simulate: give --drain, --lose, --config or --trace")
@@ -170,7 +173,8 @@ func (c Change) apply(s plan.Snapshot) (plan.Snapshot, error) {
 	return s, nil
 }
 
-// loadAfter reads a document whose pools keep the subnets that they have in the active one.
+// loadAfter parses document as the successor of the active configuration. Pools with hostParts keep
+// the subnets that they have in active.
 func loadAfter(active config.Config, document []byte) (config.Config, error) {
 	c, err := config.Load(document)
 	if err != nil {
@@ -180,8 +184,8 @@ func loadAfter(active config.Config, document []byte) (config.Config, error) {
 	return r.Config, err
 }
 
-// Print shows a line for each move, and then for each address that other nodes
-// would tell routers of.
+// Print prints a table of the IPs that would move, and a table of the IPs whose BGP routes would
+// change.
 func (s Simulation) Print(w io.Writer) {
 	fmt.Fprintf(w, "%d of %s would move\n", len(s.Moves), output.Addresses(s.Addresses))
 	s.printMoves(w)

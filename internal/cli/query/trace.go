@@ -20,28 +20,28 @@ import (
 )
 
 const (
-	maxTraceEvents = 100_000  // events
-	maxTraceBytes  = 16 << 20 // bytes
-	maxTraceErrors = 100      // that are told
+	maxTraceEvents = 100_000
+	maxTraceBytes  = 16 << 20
+	maxTraceErrors = 100 // further errors are not reported
 )
 
-// replayed is the output of simulate --trace. The names in it are those of the
-// JSON output; changing one is an API change. Lists are never null.
+// replayed is the result of simulate --trace. Changing a JSON key is an API change. Lists are never
+// null.
 type replayed struct {
-	Addresses int          `json:"addresses"` // that an announcer owns
+	Addresses int          `json:"addresses"` // the number of IPs that have an owner
 	Events    int          `json:"events"`
 	Settle    string       `json:"settle"` // membership.settle
 	Moves     []timedMove  `json:"moves"`
 	PlainHash int          `json:"plainHash"` // moves without stand-ins and settling
-	ByAddress []moveCounts `json:"byAddress"` // those that move under either rule
+	ByAddress []moveCounts `json:"byAddress"` // the IPs that move in either replay
 }
 
-// timedMove is a move some time after the beginning of a trace.
+// timedMove is a move, with its time since the start of the trace.
 type timedMove struct {
 	At      string     `json:"at"` // as time.Duration prints it
 	Address netip.Addr `json:"address"`
-	From    string     `json:"from"` // empty: nobody
-	To      string     `json:"to"`   // empty: nobody
+	From    string     `json:"from"` // empty for no node
+	To      string     `json:"to"`   // empty for no node
 }
 
 // moveCounts is how often one address moves.
@@ -51,8 +51,9 @@ type moveCounts struct {
 	PlainHash int        `json:"plainHash"`
 }
 
-// replayTrace replays the departures in a file for the announcers and the
-// addresses of a plan.
+// replayTrace replays the restarts, stalls and outages in file against the nodes and IPs in p. It
+// counts the resulting moves twice: with the cluster's configuration, and with plain hashing for
+// comparison.
 func replayTrace(p debugapi.Plan, file string) (replayed, error) {
 	s, err := p.Snapshot()
 	if err != nil {
@@ -103,8 +104,8 @@ func byAddress(moves []replay.Move) map[netip.Addr]int {
 	return counts
 }
 
-// parseTrace reads lines such as "1h5m n1 restart 4s". Empty lines and what
-// follows # do not count. It reports all errors at once, each with its line.
+// parseTrace parses lines such as "1h5m n1 restart 4s", which must name one of nodes. It skips
+// blank lines and # comments, and reports all errors together with their line numbers.
 func parseTrace(text string, nodes []string) ([]replay.Event, error) {
 	var events []replay.Event
 	var errs []error
@@ -154,7 +155,7 @@ func parseEvent(fields, nodes []string) (replay.Event, error) {
 	return replay.Event{At: at, Node: fields[1], Kind: kind, Duration: long}, errors.Join(errs...)
 }
 
-// Print shows how often each address moves.
+// Print prints the total number of moves, the number for each IP, and then each move.
 func (r replayed) Print(w io.Writer) {
 	fmt.Fprintf(w, "%s of %s in %s, settling for %s; %d without stand-ins and settling\n",
 		output.Count(len(r.Moves), "move", "moves"), output.Addresses(r.Addresses), output.Count(r.Events, "event", "events"), r.Settle, r.PlainHash)

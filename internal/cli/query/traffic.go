@@ -12,17 +12,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 )
 
-// maxTrafficNodes is how many of the nodes that advertise an address are asked for its traffic.
+// maxTrafficNodes limits the number of nodes that are queried for an IP's traffic counters.
 const maxTrafficNodes = 16
 
-// Traffic is what clients have sent to an address at one node. It has Counted or NotCounted.
+// Traffic is the client traffic that one node has received for an IP. Either Counted or NotCounted
+// is set.
 type Traffic struct {
 	Node       string   `json:"node"`
 	Counted    *Counted `json:"counted,omitempty"`
-	NotCounted string   `json:"notCounted,omitempty"` // why
+	NotCounted string   `json:"notCounted,omitempty"` // the reason why there is no count
 }
 
-// Counted is a reading of the nftables table's counter for an address.
+// Counted is a reading of the nftables counter for an IP.
 type Counted struct {
 	Packets uint64 `json:"packets"`
 	Bytes   uint64 `json:"bytes"`
@@ -31,7 +32,8 @@ type Counted struct {
 	IdleSeconds int64 `json:"idleSeconds"`
 }
 
-// receivers returns the nodes that clients send the address's packets to.
+// receivers returns the nodes that receive client traffic for the IP: its layer 2 owner, and the
+// nodes that advertise it by BGP.
 func (e Explanation) receivers() (nodes []string) {
 	if e.Owner != "" {
 		nodes = append(nodes, e.Owner)
@@ -44,13 +46,15 @@ func (e Explanation) receivers() (nodes []string) {
 	return nodes
 }
 
-// TrafficNodes returns the nodes whose pages AddTraffic needs.
+// TrafficNodes returns the nodes to query for the IP's traffic counters: up to maxTrafficNodes of
+// the nodes that receive its traffic.
 func (e Explanation) TrafficNodes() []string {
 	nodes := e.receivers()
 	return nodes[:min(len(nodes), maxTrafficNodes)]
 }
 
-// AddTraffic takes the pages of those nodes that have answered.
+// AddTraffic fills in e.Traffic with the IP's counters on each of TrafficNodes, or the reason why
+// there are none. pages has the traffic reports of the nodes that responded, by node name.
 func (e *Explanation) AddTraffic(pages map[string]debugapi.Traffic, proxy serviceproxy.Proxy) {
 	for _, node := range e.TrafficNodes() {
 		page, answered := pages[node]
@@ -78,7 +82,7 @@ func (e Explanation) printTraffic(w io.Writer) {
 	}
 }
 
-// String says it for people.
+// String describes the node's traffic counters on one line, or the reason why there are none.
 func (t Traffic) String() string {
 	c := t.Counted
 	if c == nil {

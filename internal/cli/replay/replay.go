@@ -1,7 +1,6 @@
-// Package replay computes how addresses move while announcers restart, stall or fail, for the
-// command simulate --trace. A Trace of such events goes in, and a list of moves comes out. It
-// uses the real election (package plan) and the real hold-down (package settling) on a simulated
-// clock. It is pure, and replays a day in milliseconds. Read Moves first.
+// Package replay computes how IPs move while announcers restart, stall or fail, for simulate
+// --trace. It runs the real election (package plan) and the real hold-down (package settling) on a
+// simulated clock. It is pure, and replays a day in milliseconds. Start with Moves.
 package replay
 
 import (
@@ -17,43 +16,43 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Kind says how an announcer departs.
+// Kind is the type of a failure.
 type Kind string
 
-// The kinds.
+// The types of failure.
 const (
-	Restart Kind = "restart" // it crashes and is started again
-	Stall   Kind = "stall"   // it says nothing for a while, and is the same as before
-	Outage  Kind = "outage"  // its machine is off, or off the network
+	Restart Kind = "restart" // the announcer crashes and is restarted
+	Stall   Kind = "stall"   // the announcer hangs, and then resumes with its state intact
+	Outage  Kind = "outage"  // the node is powered off or disconnected
 )
 
-// Event is one departure.
+// Event is one failure of an announcer or its node.
 type Event struct {
-	At       time.Duration // since the beginning
+	At       time.Duration // since the start of the trace
 	Node     string
 	Kind     Kind
-	Duration time.Duration // until it is back, above zero
+	Duration time.Duration // the time until recovery; must be positive
 }
 
-// Trace is what happens to a cluster.
+// Trace describes a cluster and the failures that happen in it.
 type Trace struct {
 	Nodes     []string
 	Addresses []netip.Addr
-	Homes     config.Homes // of the addresses that have one
+	Homes     config.Homes // the assigned nodes of the IPs that have one
 	Events    []Event      // in any order
 
-	// Detection is after what silence a node is taken for dead, and Sync how
-	// long a new announcer takes to know the world.
+	// Detection is the time needed to detect a dead announcer. Sync is the duration of a new
+	// announcer's initial sync.
 	Detection, Sync time.Duration
 
-	Echo time.Duration // after what silence a machine is taken for dead
+	Echo time.Duration // the time needed to detect a dead node by pings
 }
 
-// Sync is how long a new announcer takes to know the world, as measured.
+// Sync is the measured duration of a new announcer's initial sync.
 const Sync = 500 * time.Millisecond
 
-// DetectionTimes returns how long an announcer, and a machine, must be silent before it counts as dead
-// in a cluster of a few nodes.
+// DetectionTimes returns how long it takes to detect a dead announcer and a dead node with the
+// preset d, in a cluster of a few nodes.
 func DetectionTimes(d config.Detection) (announcer, machine time.Duration) {
 	switch d {
 	case config.Rapid:
@@ -68,22 +67,22 @@ func DetectionTimes(d config.Detection) (announcer, machine time.Duration) {
 	return 800 * time.Millisecond, 250 * time.Millisecond
 }
 
-// Rule says for how long a node keeps its addresses without its announcer, and
-// for how long it settles when it has lost them.
+// Rule sets how long a node keeps its IPs while its announcer is down, and how long its hold-down
+// lasts after it has lost them.
 type Rule struct {
-	Settle  time.Duration // of the configuration; zero: whoever ranks first has it at once
-	StandIn time.Duration // of the configuration; zero also stands for machines that answer no echo
+	Settle  time.Duration // membership.settle; zero means no hold-down
+	StandIn time.Duration // membership.standIn; zero also models nodes that ignore pings
 }
 
-// Move is a change of who announces an address.
+// Move is a change of the node that announces an IP.
 type Move struct {
 	At       time.Duration
 	Address  netip.Addr
-	From, To string // empty: nobody
+	From, To string // empty for no node
 }
 
-// Moves replays a trace under a rule, and returns the moves in their order. All nodes run from
-// the beginning, and do not settle then.
+// Moves replays the failures in t with the timers in r, and returns the resulting IP moves in
+// chronological order. At the start, all nodes are running and none is in hold-down.
 func Moves(t Trace, r Rule) []Move {
 	c := newCluster(t, r)
 	var moves []Move
@@ -104,7 +103,8 @@ func Moves(t Trace, r Rule) []Move {
 	}
 }
 
-// next does all that happens at the next moment at which something does.
+// next advances the simulation to the next event or timer, and runs everything that is due then. It
+// returns that time, or false if nothing is left.
 func (c *cluster) next() (at time.Duration, ok bool) {
 	at = math.MaxInt64
 	if len(c.events) > 0 {
@@ -131,23 +131,23 @@ type cluster struct {
 	trace  Trace
 	rule   Rule
 	nodes  map[string]*node
-	events []Event // still to come, by time
-	due    []timer // by time, and then in the order of planning
+	events []Event // pending events, sorted by time
+	due    []timer // sorted by time, then in the order of scheduling
 
 	snapshot      plan.Snapshot
-	ownersByState map[string][]string // owners of each state that there has been
-	ordered       []*node             // as in the trace
+	ownersByState map[string][]string // cached election results; see appendState for the key
+	ordered       []*node             // in the order of trace.Nodes
 	state         []byte              // the last key of ownersByState, kept to reuse its memory
 }
 
 // node is one announcer.
 type node struct {
-	silentUntil time.Duration // until when it says nothing; it may depart again meanwhile
+	silentUntil time.Duration // when its current failure ends
 	gone        bool
 
 	state    *settling.State
 	history  settling.History
-	deaths   int // of the process
+	deaths   int // how often the current process was declared dead
 	settling bool
 }
 
@@ -157,7 +157,7 @@ type timer struct {
 	do func()
 }
 
-// epoch is when a trace begins.
+// epoch is the simulated time at which a trace starts.
 var epoch = time.Unix(0, 0)
 
 func newCluster(t Trace, r Rule) *cluster {
@@ -173,7 +173,8 @@ func newCluster(t Trace, r Rule) *cluster {
 	return c
 }
 
-// initialSnapshot is a cluster in which every node may announce everything.
+// initialSnapshot returns the election input for the start of t, in which every node may announce
+// every IP.
 func initialSnapshot(t Trace) plan.Snapshot {
 	link := []plan.Link{{Name: "eth0", Index: 2, Up: true, NodeIP: true, Default: true}}
 	s := plan.Snapshot{Config: config.Config{
@@ -192,13 +193,14 @@ func initialSnapshot(t Trace) plan.Snapshot {
 	return s
 }
 
-// at schedules an action.
+// at schedules do to run at the simulated time when.
 func (c *cluster) at(when time.Duration, do func()) {
 	i, _ := slices.BinarySearchFunc(c.due, when+1, func(d timer, at time.Duration) int { return cmp.Compare(d.at, at) })
 	c.due = slices.Insert(c.due, i, timer{when, do})
 }
 
-// depart begins a restart, stall or outage. It does nothing if the node is away already.
+// depart starts the failure e. If it lasts long enough for the node to lose its IPs, depart
+// schedules that loss and the node's return. It does nothing if the node is already down.
 func (c *cluster) depart(e Event) {
 	n := c.nodes[e.Node]
 	if e.At < n.silentUntil {
@@ -208,7 +210,7 @@ func (c *cluster) depart(e Event) {
 	noticed := e.At + c.trace.Detection
 	if e.Kind == Restart {
 		n.silentUntil += c.trace.Sync
-		noticed = min(noticed, e.At+e.Duration) // the new process says that it is passive
+		noticed = min(noticed, e.At+e.Duration) // the new process gossips that it is passive
 	}
 	if e.Kind == Outage {
 		noticed = e.At + c.trace.Echo
@@ -216,13 +218,14 @@ func (c *cluster) depart(e Event) {
 		noticed += c.rule.StandIn
 	}
 	if noticed > n.silentUntil {
-		return // it has kept its addresses
+		return // the node is back in time to keep its IPs
 	}
 	c.at(noticed, func() { n.gone = true })
 	c.at(n.silentUntil, func() { c.comeBack(n, e.Kind) })
 }
 
-// rehome does what the controller does after a move: the owner becomes the home.
+// rehome imitates the controller after a move: for each IP that has a home (assigned node), the
+// current owner becomes the home. owners is in the order of trace.Addresses.
 func (c *cluster) rehome(owners []string) {
 	for i, owner := range owners {
 		if home := &c.snapshot.Services[i].Homes[0]; home.Node != "" && owner != "" && home.Node != owner {
@@ -232,7 +235,8 @@ func (c *cluster) rehome(owners []string) {
 	}
 }
 
-// comeBack is the end of a departure that was noticed.
+// comeBack returns n to the cluster after a failure in which it lost its IPs, and updates the
+// hold-down of every node.
 func (c *cluster) comeBack(n *node, kind Kind) {
 	n.gone = false
 	n.deaths++
@@ -240,12 +244,13 @@ func (c *cluster) comeBack(n *node, kind Kind) {
 		n.state, n.deaths = settling.New(epoch.Add(n.silentUntil), n.history), 0
 	}
 	c.settle(n, n.silentUntil)
-	for _, other := range c.ordered { // their wait depends on how many nodes settle
+	for _, other := range c.ordered { // a hold-down's length depends on how many nodes are in one
 		c.settle(other, n.silentUntil)
 	}
 }
 
-// settle takes a step in the settling of a node that is there, and plans the next one.
+// settle advances the hold-down state machine of n to now, and schedules its next step. It does
+// nothing if n is down.
 func (c *cluster) settle(n *node, now time.Duration) {
 	if n.gone {
 		return
@@ -269,7 +274,8 @@ func (c *cluster) settle(n *node, now time.Duration) {
 	}
 }
 
-// owners returns who announces each address as things are now.
+// owners returns the node that currently announces each IP, in the order of trace.Addresses. The
+// results are cached.
 func (c *cluster) owners() []string {
 	c.state = c.appendState(c.state[:0])
 	if owners, ok := c.ownersByState[string(c.state)]; ok {
@@ -295,7 +301,8 @@ func (c *cluster) owners() []string {
 	return owners
 }
 
-// appendState appends all that a decision depends on.
+// appendState appends one byte per node to b, for down, in hold-down or active. The result is the
+// cache key for election results.
 func (c *cluster) appendState(b []byte) []byte {
 	for _, n := range c.ordered {
 		switch {

@@ -34,8 +34,8 @@ Exit code: 0, or 1 if the cluster cannot be read.`
 const poolsExamples = `  kubectl baremetal pools
   kubectl baremetal pools -o json | jq -r '.pools[] | select(.free < 5) | .name'`
 
-// PoolList is the output of pools. The names in it are those of the JSON
-// output; changing one is an API change. Lists are never null.
+// PoolList is the result of the pools command. Changing a JSON key is an API change. Lists are
+// never null.
 type PoolList struct {
 	Pools   []inspect.Pool    `json:"pools"`
 	Waiting []inspect.Waiting `json:"waiting"`
@@ -43,7 +43,7 @@ type PoolList struct {
 	troubles []reports.Problem
 }
 
-// NewPoolsCommand returns the command pools.
+// NewPoolsCommand returns the pools command.
 func NewPoolsCommand(c *cluster.Cluster) *cobra.Command {
 	return watchable(c, &cobra.Command{
 		Use:     "pools",
@@ -61,7 +61,7 @@ func NewPoolsCommand(c *cluster.Cluster) *cobra.Command {
 	})
 }
 
-// readConfigured is Read for a command that has nothing to show without a configuration.
+// readConfigured is like Read, but also fails if the cluster has no active configuration.
 func readConfigured(ctx context.Context, r *gather.Reader, scope gather.Scope) (*model.Cluster, error) {
 	m, err := Read(ctx, r, scope)
 	if err != nil {
@@ -74,10 +74,10 @@ func allocations(m *model.Cluster) inspect.Allocations {
 	return inspect.NewAllocations(m.Config().Hash, m.Allocations.Value)
 }
 
-// Pools returns the use of each family of each pool.
+// Pools returns the utilization of each pool, with one entry per IP family.
 func Pools(m *model.Cluster) []inspect.Pool { return allocations(m).Pools }
 
-// Names names each pool once.
+// Names returns the distinct pool names, for --output name.
 func (l PoolList) Names() []string {
 	var names []string
 	for _, p := range l.Pools {
@@ -86,7 +86,8 @@ func (l PoolList) Names() []string {
 	return slices.Compact(names)
 }
 
-// Print shows a line for each family of each pool.
+// Print prints any node problems, the utilization of each pool by IP family, and the Services that
+// wait for an IP.
 func (l PoolList) Print(w io.Writer) {
 	query.PrintTroubles(w, l.troubles)
 	printPools(w, l.Pools)
@@ -103,7 +104,7 @@ func printPools(w io.Writer, pools []inspect.Pool) {
 	})
 }
 
-// Percent is how full a pool is, rounded down; 0 to 100.
+// Percent returns the share of p's IPs that are in use, from 0 to 100, rounded down.
 func Percent(p inspect.Pool) int {
 	if p.Size == 0 {
 		return 0
@@ -111,13 +112,13 @@ func Percent(p inspect.Pool) int {
 	return min(100, int(100*float64(p.Used)/float64(p.Size)))
 }
 
-// bar draws a percentage.
+// bar formats percent as a text progress bar: "##........ 25 %".
 func bar(percent int) string {
 	full := percent / 10
 	return fmt.Sprintf("%s%s %d %%", strings.Repeat("#", full), strings.Repeat(".", 10-full), percent)
 }
 
-// Colours says which cells are good or bad.
+// Colours returns the terminal colours: red for the reasons why Services wait for an IP.
 func (l PoolList) Colours() output.Colours {
 	v := output.Colours{}
 	for _, w := range l.Waiting {

@@ -32,7 +32,7 @@ Exit code: 0, or 1 if the cluster cannot be read.`
 const servicesExamples = `  kubectl baremetal services -w
   kubectl baremetal services -n shop -o json`
 
-// ServiceList is the output of services.
+// ServiceList is the result of the services command.
 type ServiceList struct {
 	Services []servicecheck.Service `json:"services"`
 	Others   []servicecheck.Other   `json:"others"`
@@ -40,7 +40,7 @@ type ServiceList struct {
 	troubles []reports.Problem
 }
 
-// NewServicesCommand returns the command services.
+// NewServicesCommand returns the services command.
 func NewServicesCommand(c *cluster.Cluster) *cobra.Command {
 	var all bool
 	var cmd *cobra.Command
@@ -67,19 +67,21 @@ func NewServicesCommand(c *cluster.Cluster) *cobra.Command {
 	return cmd
 }
 
-// Print shows a line for each Service: where it is announced, or what is wrong.
+// Print prints a row for each Service, with the node that announces it or with its problem.
 func (l ServiceList) Print(w io.Writer) {
 	l.print(w, "WHY", servicecheck.Service.Why)
 }
 
-// PrintWide adds the pools, and for how long each Service has been in its state.
+// PrintWide is like Print, but adds each Service's pools and the age of its current state.
 func (l ServiceList) PrintWide(w io.Writer) {
 	l.print(w, "POOLS\tSINCE\tWHY", func(s servicecheck.Service) string {
 		return strings.Join([]string{output.Cell(s.Pools...), output.Age(s.Since(), time.Now()), s.Why()}, "\t")
 	})
 }
 
-// print shows the tables, with a choice of last columns.
+// print prints any node problems, a table of the Services that ccm-baremetal manages, and a table
+// of the other load balancers. head and rest supply the headers and cells of the first table's last
+// columns.
 func (l ServiceList) print(w io.Writer, head string, rest func(servicecheck.Service) string) {
 	query.PrintTroubles(w, l.troubles)
 	if len(l.Services) == 0 {
@@ -96,7 +98,7 @@ func (l ServiceList) print(w io.Writer, head string, rest func(servicecheck.Serv
 	}
 }
 
-// Names names the Services as kubectl does.
+// Names returns "service/NAME" for each Service, for --output name.
 func (l ServiceList) Names() []string {
 	var names []string
 	for _, s := range l.Services {
@@ -106,7 +108,8 @@ func (l ServiceList) Names() []string {
 	return names
 }
 
-// Colours says which cells are good or bad.
+// Colours returns the terminal colour for each condition reason: green if the condition is True,
+// red if False, and yellow if Unknown.
 func (l ServiceList) Colours() output.Colours {
 	v, ofStatus := output.Colours{}, output.Colours{"True": output.Green, "False": output.Red, "Unknown": output.Yellow}
 	for _, s := range l.Services {

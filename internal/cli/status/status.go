@@ -1,6 +1,6 @@
-// Package status has the commands status, pools and services. Each has package gather read the
-// cluster, and prints the findings of package diagnose, once or with --watch after each change.
-// Read status.go first.
+// Package status implements the status, pools and services commands. Each reads the cluster with
+// package gather, and prints the findings of package diagnose, either once or, with --watch, after
+// each change.
 package status
 
 import (
@@ -51,16 +51,16 @@ with --exit-code, if a line says fail.`
 const statusExamples = `  kubectl baremetal status
   kubectl baremetal status -o json | jq -r '.trouble[].service'`
 
-// Summary is the output of status. The names in it are those of the JSON
-// output; changing one is an API change. Lists are never null.
+// Summary is the result of the status command. Changing a JSON key is an API change. Lists are
+// never null.
 type Summary struct {
 	Checks   []finding.Finding      `json:"checks"` // see diagnose.Status
 	Pools    []inspect.Pool         `json:"pools"`
 	Services int                    `json:"services"`
-	Tried    int                    `json:"tried"`    // how many of them nodes have tried as clients do
+	Tried    int                    `json:"tried"`    // the number of Services that were probed
 	Trouble  []servicecheck.Service `json:"trouble"`  // Services that are not served
 	Idle     []servicecheck.Service `json:"idle"`     // Services that have no pod, as when scaled to zero
-	Warnings []servicecheck.Service `json:"warnings"` // Services that may be served, and have a finding
+	Warnings []servicecheck.Service `json:"warnings"` // Services that may be served, but have a problem
 	Others   []servicecheck.Other   `json:"others"`   // Services of type LoadBalancer that are not ours
 
 	Unchecked int `json:"unchecked,omitempty"` // Services that another program announces
@@ -68,7 +68,7 @@ type Summary struct {
 	rows []finding.Finding
 }
 
-// NewCommand returns the command status.
+// NewCommand returns the status command.
 func NewCommand(c *cluster.Cluster) *cobra.Command {
 	var last Summary
 	var tryAll bool
@@ -81,7 +81,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 		Args:    cobra.NoArgs,
 	}, func(ctx context.Context, r *gather.Reader) (output.Printer, error) {
 		scope := Scope()
-		if watches, _ := cmd.Flags().GetBool("watch"); watches { // watchable has added it
+		if watches, _ := cmd.Flags().GetBool("watch"); watches { // watchable registered the flag
 			scope.Repeated = true
 			scope.Try = nil
 		}
@@ -107,12 +107,13 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	return cmd
 }
 
-// Scope returns what diagnose.Status needs.
+// Scope returns the parts of a cluster that must be read for diagnose.Status.
 func Scope() gather.Scope {
 	return gather.Scope{Pools: true, Causes: true, Installation: true, Try: gather.SampleIfAllRun, PodsAfterFailure: true}
 }
 
-// Read reads a cluster, and fails unless its Services and pools are known.
+// Read reads the parts of the cluster that scope selects. It fails if the API server is
+// unreachable, or if the Services or pools cannot be read.
 func Read(ctx context.Context, r *gather.Reader, scope gather.Scope) (*model.Cluster, error) {
 	if err := r.Ping(ctx); err != nil {
 		return nil, err
@@ -132,13 +133,13 @@ func newSummary(m *model.Cluster) Summary {
 	}
 }
 
-// Print shows what is installed, the pools, and the Services in trouble.
+// Print prints the health checks, the pools, and the Services that are not served.
 func (s Summary) Print(w io.Writer) { s.print(w, ServiceList.Print) }
 
-// PrintWide shows more of each Service.
+// PrintWide is like Print, but adds each listed Service's pools and the age of its state.
 func (s Summary) PrintWide(w io.Writer) { s.print(w, ServiceList.PrintWide) }
 
-// Names names the Services in trouble.
+// Names returns "service/NAME" for each Service that is not served, for --output name.
 func (s Summary) Names() []string { return ServiceList{Services: s.Trouble}.Names() }
 
 func (s Summary) print(w io.Writer, table func(ServiceList, io.Writer)) {
@@ -158,7 +159,7 @@ func (s Summary) print(w io.Writer, table func(ServiceList, io.Writer)) {
 	}
 }
 
-// Colours says which cells are good or bad.
+// Colours returns the terminal colours for the verdicts of checks and the reasons of conditions.
 func (s Summary) Colours() output.Colours {
 	v := ServiceList{Services: s.Trouble}.Colours()
 	maps.Copy(v, output.VerdictColours())

@@ -13,10 +13,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
-// watchInterval is how often --watch looks.
+// watchInterval is the polling interval of --watch.
 const watchInterval = 2 * time.Second
 
-// watchable makes a command print what read returns, with --output and --watch.
+// watchable sets cmd's RunE to print the result of read, adds the --output and --watch flags, and
+// returns cmd.
 func watchable(c *cluster.Cluster, cmd *cobra.Command, read func(context.Context, *gather.Reader) (output.Printer, error)) *cobra.Command {
 	format := output.NewFlag()
 	watch := cmd.Flags().BoolP("watch", "w", false, "print again after each change, until Ctrl-C")
@@ -39,8 +40,9 @@ func watchable(c *cluster.Cluster, cmd *cobra.Command, read func(context.Context
 	return cmd
 }
 
-// watchChanges prints each value that differs from the last until the command is
-// interrupted. It reports an outage once, and goes on.
+// watchChanges polls next until the command is interrupted, and prints each result that differs
+// from the previous one. last is the result that was already printed. Of consecutive errors it
+// reports only the first, and keeps polling.
 func watchChanges(cmd *cobra.Command, format output.Format, last output.Printer, next func() (output.Printer, error)) error {
 	separator := map[output.Format]string{output.Text: "\n", output.Wide: "\n", output.YAML: "---\n"}[format]
 	for {

@@ -11,9 +11,9 @@ import (
 // Other nodes can only guess why a node is unreachable. This file replaces their guess where the
 // node itself has given a reason.
 
-// ownRecord holds the entries of a node's journal that concern the node itself.
+// ownRecord contains the entries of a node's journal that concern the node itself.
 type ownRecord struct {
-	starts    []time.Time // of its announcer
+	starts    []time.Time // when its announcer started
 	linkDowns []time.Time // when it gave addresses up because their interface had no carrier
 }
 
@@ -29,14 +29,15 @@ func ownRecordOf(node string, entries []debugapi.Entry) (r ownRecord) {
 	return r
 }
 
-// outage is a time in which other nodes missed a node's announcer.
+// outage is a period in which other nodes could not reach a node's announcer.
 type outage struct {
-	lastBack   time.Time // when the outage before it ended
+	lastBack   time.Time // when the previous outage ended
 	begin, end time.Time // end is zero if the outage continues
 	stopped    bool      // it began with a clean stop
 }
 
-// outagesOf returns the outages of each node in sorted facts, oldest first.
+// outagesOf pairs Down and Up entries, which must be sorted by time, into the outages of each node,
+// oldest first.
 func outagesOf(facts []observation) map[string][]outage {
 	outages := map[string][]outage{}
 	lastBack := map[string]time.Time{}
@@ -54,14 +55,14 @@ func outagesOf(facts []observation) map[string][]outage {
 	return outages
 }
 
-// includes reports whether a time is in the outage, as far as the nodes' clocks can tell.
+// includes reports whether t falls within the outage, allowing for clock skew between nodes.
 func (o outage) includes(t time.Time) bool {
 	return t.After(o.begin.Add(-skewThreshold)) && (o.end.IsZero() || t.Before(o.end.Add(skewThreshold)))
 }
 
-// linkWasDown reports whether a node's announcer ran throughout an outage, and found its link down.
-// It records that before the other nodes notice, or when it reaches them again. A machine that
-// loses power may lose its link first, so a restart rules this cause out.
+// linkWasDown reports whether the node's announcer ran throughout the outage o and recorded that
+// its interface was down. It records that before the other nodes notice, or when it reaches them
+// again. A node that loses power may lose carrier first, so a restart rules this cause out.
 func (r ownRecord) linkWasDown(o outage) bool {
 	belongsToOutage := func(t time.Time) bool {
 		justBefore := t.Before(o.begin) && o.begin.Sub(t) < duplicateWindow
@@ -70,8 +71,9 @@ func (r ownRecord) linkWasDown(o outage) bool {
 	return slices.ContainsFunc(r.linkDowns, belongsToOutage) && !slices.ContainsFunc(r.starts, o.includes)
 }
 
-// withOwnCauses returns sorted facts in which a node's own reason replaces the causes that other
-// nodes assumed.
+// withOwnCauses corrects the causes in observations that are sorted by time. Where other nodes only
+// guessed why a node was unreachable, it substitutes the node's own reason: a clean stop, or an
+// interface that was down. It drops Down entries that become duplicates.
 func withOwnCauses(facts []observation, records map[string]ownRecord) (out []observation) {
 	outages := outagesOf(facts)
 	for _, o := range facts {
@@ -101,7 +103,8 @@ func withOwnCauses(facts []observation, records map[string]ownRecord) (out []obs
 	return out
 }
 
-// latestOutageAt returns the latest outage that has begun by a time, if it includes that time.
+// latestOutageAt returns the last outage that began at or before t, and reports whether it includes
+// t.
 func latestOutageAt(outages []outage, t time.Time) (outage, bool) {
 	for _, o := range slices.Backward(outages) {
 		if !o.begin.After(t) {

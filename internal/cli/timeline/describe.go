@@ -13,8 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// Describe puts an entry into a sentence that names up to most of its addresses. It is
-// empty for a kind of a later release.
+// Describe formats a journal entry as one line that lists no more than most IPs. It returns "" for
+// an unknown kind of entry, which a newer release may have written.
 func Describe(e debugapi.Entry, most int) string {
 	switch e.Kind {
 	case debugapi.Moved:
@@ -64,12 +64,13 @@ func Describe(e debugapi.Entry, most int) string {
 	return ""
 }
 
-// session names the BGP session of an entry. After a rollback to v0.6.0, entries have no peer.
+// session returns "NODE: BGP session with PEER" for e. After a rollback to v0.6.0, entries have no
+// peer.
 func session(e debugapi.Entry) string {
 	return fmt.Sprintf("%s: BGP session with %s", e.Node, cmp.Or(e.Peer, "a peer"))
 }
 
-// Move says from where to where addresses went, and why.
+// Move formats the journal entry of a move as "FROM -> TO, CAUSE".
 func Move(e debugapi.Entry) string {
 	return fmt.Sprintf("%s -> %s, %s", cmp.Or(e.From, "nobody"), cmp.Or(e.To, "nobody"), e.Cause)
 }
@@ -89,8 +90,8 @@ func addresses(e debugapi.Entry, most int) string {
 	return output.List(words)
 }
 
-// About returns the entries about some addresses, without their other addresses, and
-// the changes of the configuration.
+// About returns the entries that list an IP for which wanted is true, with all other IPs removed
+// from them. Configuration changes are always included.
 func About(entries []debugapi.Entry, wanted func(debugapi.Held) bool) (out []debugapi.Entry) {
 	for _, e := range entries {
 		e.Addresses = slices.DeleteFunc(slices.Clone(e.Addresses), func(h debugapi.Held) bool { return !wanted(h) })
@@ -101,12 +102,13 @@ func About(entries []debugapi.Entry, wanted func(debugapi.Held) bool) (out []deb
 	return out
 }
 
-// Concerns tells whether an entry is about a node, or about all.
+// Concerns reports whether e involves node. A configuration change involves every node.
 func Concerns(e debugapi.Entry, node string) bool {
 	return e.Node == node || e.From == node || e.To == node || e.Kind == debugapi.Configured
 }
 
-// LastMoves returns the last move of each address, without the list of addresses.
+// LastMoves returns the latest move of each IP in entries, which must be sorted by time. The
+// Addresses field of each result is cleared.
 func LastMoves(entries []debugapi.Entry) map[netip.Addr]debugapi.Entry {
 	last := map[netip.Addr]debugapi.Entry{}
 	for _, e := range entries {

@@ -1,17 +1,17 @@
-// Package timeline merges the journals of announcers into one history, and describes its entries
-// for people. It is pure. Read Merge in merge.go first.
+// Package timeline merges the announcers' event journals into one history, and formats its entries
+// as text. It is pure. Start with Merge.
 //
 // Journals overlap, and disagree during a failure. Three rules make each event appear once:
 //
 //  1. Similar entries of different journals at about the same time are one event.
-//  2. The node that takes an address, stands in or sees a conflict knows best. Others count only
-//     if that node's journal is missing or has a gap there. A node that was cut off still knows
-//     which addresses it took.
-//  3. If a node that may have been cut off blames another, and that one was running and not cut
-//     off, the entry is dropped.
+//  2. The node that takes an IP, stands in (does proxy ARP) or detects a conflict is authoritative.
+//     Other journals count only if that node's journal is missing or has a gap there. A node that
+//     was partitioned is still authoritative for the IPs that it took.
+//  3. If a node that may have been partitioned reports another node as down, but the other node
+//     was running and in the majority, the entry is dropped.
 //
-// routes.go derives from the entries about BGP sessions when an address had no route. causes.go
-// prefers a node's own reason for an outage to the cause that other nodes assumed.
+// routes.go uses the entries about BGP sessions to find the periods in which an IP had no route.
+// causes.go prefers a node's own reason for an outage to the cause that other nodes assumed.
 package timeline
 
 import (
@@ -26,29 +26,29 @@ import (
 )
 
 const (
-	// duplicateWindow is how much later than the first announcer the last may record the same
-	// event.
+	// duplicateWindow is the longest time between two announcers' records of the same event.
 	duplicateWindow = 15 * time.Second
 
-	// skewThreshold is the clock difference up to which a journal's times are not corrected. So
-	// small a difference may just be the time that its page took to arrive.
+	// skewThreshold is the largest clock offset that is left uncorrected. An offset this small may
+	// only be the latency of fetching the journal.
 	skewThreshold = 2 * time.Second
 )
 
-// Journal is an announcer's history, and when it arrived by the reader's clock.
+// Journal is an announcer's event history, with the local time at which it was received.
 type Journal struct {
 	debugapi.History
 	Received time.Time
 }
 
-// observation is an entry of one journal, about one address at most.
+// observation is an entry of one node's journal, reduced to at most one IP.
 type observation struct {
 	debugapi.Entry
 	held     debugapi.Held
 	observer string
 }
 
-// Merge returns what has happened, oldest first, by the reader's clock.
+// Merge combines journals into one history, oldest first, in which each event appears once. Times
+// are converted to the local clock.
 func Merge(journals []Journal) []debugapi.Entry {
 	var observations []observation
 	uptimes := map[string]uptime{}
@@ -63,7 +63,7 @@ func Merge(journals []Journal) []debugapi.Entry {
 	}
 	slices.SortStableFunc(observations, byTime)
 
-	// Rule 3: drop what the journal of the blamed node contradicts.
+	// Rule 3: drop reports of a failure that the affected node's own journal contradicts.
 	observations = slices.DeleteFunc(observations, func(r observation) bool { return r.Doubtful && r.refuted(uptimes) || r.keptServing(uptimes) })
 
 	// Rules 1 and 2: keep one observation of each event.
@@ -98,7 +98,8 @@ func Merge(journals []Journal) []debugapi.Entry {
 	return out
 }
 
-// byTime puts causes before their effects where the time is the same.
+// byTime compares observations by time. On a tie, events of nodes and BGP sessions sort before
+// their effects on IPs.
 func byTime(a, b observation) int {
 	isEffect := func(r observation) int {
 		if r.held.Address.IsValid() && r.Peer == "" {
@@ -109,7 +110,8 @@ func byTime(a, b observation) int {
 	return cmp.Or(a.Time.Compare(b.Time), isEffect(a)-isEffect(b))
 }
 
-// corrected returns the entries of known kinds in order, without the error of the node's clock.
+// corrected returns the journal's entries sorted by time and adjusted for the node's clock skew. It
+// drops entries of unknown kinds.
 func (j Journal) corrected() []debugapi.Entry {
 	entries := slices.DeleteFunc(slices.Clone(j.Entries), func(e debugapi.Entry) bool { return Describe(e, 0) == "" })
 	if skew := j.Received.Sub(j.Now); skew.Abs() > skewThreshold {
@@ -137,11 +139,11 @@ func appendObservations(observations []observation, observer string, entries []d
 	return observations
 }
 
-// uptime has the state of an announcer from each entry of its journal on, oldest first.
+// uptime is an announcer's state after each entry of its journal, oldest first.
 type uptime []moment
 
-// moment is the state of an announcer from one entry on. started is true if a new process began
-// with that entry, and cutOff while the announcer was cut off.
+// moment is an announcer's state after one journal entry. started is true if a new process began
+// with that entry. cutOff is true while the announcer could not reach a majority.
 type moment struct {
 	at              time.Time
 	started, cutOff bool
@@ -158,8 +160,8 @@ func uptimeOf(node string, entries []debugapi.Entry) (l uptime) {
 	return l
 }
 
-// during returns how the announcer was at a time, and whether it is known to have run.
-// Nothing is known between the last entry of a process and the start of the next.
+// during returns the announcer's state at the given time, and whether it is known to have been
+// running. Its state is unknown between the last entry of one process and the start of the next.
 func (u uptime) during(at time.Time) (m moment, ran bool) {
 	next := sort.Search(len(u), func(i int) bool { return u[i].at.After(at) })
 	if next == 0 || next < len(u) && u[next].started {
@@ -168,14 +170,16 @@ func (u uptime) during(at time.Time) (m moment, ran bool) {
 	return u[next-1], true
 }
 
-// wasConnected tells whether the announcer is known to have run at a time, and was not cut off.
+// wasConnected reports whether the announcer is known to have been running, and in contact with a
+// majority, at the given time.
 func (u uptime) wasConnected(at time.Time) bool {
 	m, ran := u.during(at)
 	return ran && !m.cutOff
 }
 
-// keptServing tells whether o says that an address lost its owner because the owner's announcer
-// was missing, although that announcer ran and only heard no other.
+// keptServing reports whether o wrongly records that an IP lost its owner because the owner's
+// announcer was down. The record is wrong if uptimes shows that this announcer was running, and
+// only partitioned from the others.
 func (o observation) keptServing(uptimes map[string]uptime) bool {
 	missed := o.Cause == plan.CauseAnnouncerLost || o.Cause == plan.CauseStandInEnded
 	if o.Kind != debugapi.Moved || o.To != "" || o.From == o.observer || !missed {
@@ -185,7 +189,8 @@ func (o observation) keptServing(uptimes map[string]uptime) bool {
 	return ran && (m.cutOff || uptimes[o.From].cutOffSoonAfter(o.Time))
 }
 
-// refuted tells whether o blames a node whose own journal shows that it ran and was with the majority.
+// refuted reports whether o records another node as unreachable although that node's own journal
+// shows that it was running, and was in the majority or about to rejoin it.
 func (o observation) refuted(uptimes map[string]uptime) bool {
 	blamed := o.Node
 	if o.Kind == debugapi.Moved {
@@ -200,8 +205,8 @@ func (o observation) refuted(uptimes map[string]uptime) bool {
 	return stayedConnected || u.wasRejoiningWithout(uptimes[o.observer], o.Time)
 }
 
-// wasRejoiningWithout tells whether the announcer was cut off at a time, and heard a majority soon
-// after, while another one stayed cut off.
+// wasRejoiningWithout reports whether this announcer was partitioned at the given time and rejoined
+// the majority soon after, while the other announcer stayed partitioned.
 func (u uptime) wasRejoiningWithout(other uptime, at time.Time) bool {
 	then, _ := u.during(at)
 	i := slices.IndexFunc(u, func(m moment) bool { return m.at.After(at) && !m.cutOff })
@@ -213,15 +218,16 @@ func (u uptime) wasRejoiningWithout(other uptime, at time.Time) bool {
 	return rejoinedSoon && later.cutOff
 }
 
-// cutOffSoonAfter tells whether the announcer found itself cut off soon after a time.
+// cutOffSoonAfter reports whether the announcer's journal shows it as partitioned from the majority
+// within duplicateWindow after the given time.
 func (u uptime) cutOffSoonAfter(at time.Time) bool {
 	return slices.ContainsFunc(u, func(m moment) bool { return m.cutOff && m.at.After(at) && m.at.Sub(at) < duplicateWindow })
 }
 
-// suspicionCauses are the causes that a node may give because it does not hear another.
+// suspicionCauses are the causes that a node may record only because it cannot reach another node.
 var suspicionCauses = []plan.Cause{plan.CauseMachineSilent, plan.CauseAnnouncerLost, plan.CauseStandInEnded, plan.CauseNotForwarding}
 
-// identity is what the observations of one event have in common.
+// identity contains the fields that are equal in all observations of one event.
 type identity struct {
 	kind             debugapi.Kind
 	node, to, detail string
@@ -239,8 +245,9 @@ func (o observation) identity() identity {
 	return id
 }
 
-// groupDuplicates groups sorted observations by event. Those of a group have the same identity,
-// are close in time, and come from different journals.
+// groupDuplicates groups observations, which must be sorted by time, by the event that they
+// describe. The members of a group have the same identity, are close in time, and come from
+// different journals.
 func groupDuplicates(observations []observation) (all [][]observation) {
 	latest := map[identity]int{}
 	for _, r := range observations {
@@ -255,7 +262,8 @@ func groupDuplicates(observations []observation) (all [][]observation) {
 	return all
 }
 
-// authority returns the node that knows best, empty if any does.
+// authority returns the node whose journal is authoritative for the event: the node that started to
+// announce the IP, or that detected the conflict. It returns "" if all journals count equally.
 func (o observation) authority() string {
 	switch o.Kind {
 	case debugapi.Moved, debugapi.StandIn:
@@ -266,8 +274,9 @@ func (o observation) authority() string {
 	return ""
 }
 
-// representative returns the observation that stands for a group, and whether the event happened
-// at all. It did not if the node that knows best was running and has not recorded it.
+// representative picks one of several observations of the same event, preferably from the
+// authoritative node, such as an IP's new owner. It returns false if that node was running and did
+// not record the event, which means that the event did not happen.
 func representative(same []observation, uptimes map[string]uptime) (observation, bool) {
 	r := same[0]
 	own := slices.IndexFunc(same, func(o observation) bool {
@@ -282,11 +291,12 @@ func representative(same []observation, uptimes map[string]uptime) (observation,
 	return r, true
 }
 
-// states is what the history has said so far, by subject.
+// states is the latest state of each IP, each node and the configuration while a history is merged.
 type states map[identity]string
 
-// changedBy records an observation, and tells whether it changes the state of its subject. An
-// announcer that was away records late what the others have recorded in time.
+// changedBy applies r to s, and reports whether it changes the state of its IP, node or
+// configuration. This filters out duplicates from an announcer that was down, and recorded an event
+// later than the others.
 func (s states) changedBy(r observation) bool {
 	subject, state := identity{kind: r.Kind, node: r.Node}, ""
 	switch r.Kind {
@@ -294,7 +304,7 @@ func (s states) changedBy(r observation) bool {
 		subject = identity{kind: r.Kind, address: r.held.Address}
 		stays := s[subject] == r.To && (r.Cause == plan.CauseAnnouncerStarted || r.Cause == plan.CauseNodeAvailable)
 		s[subject] = r.To
-		return !stays // a new process wins what its machine had all along
+		return !stays // a restarted announcer wins the IPs that its node never lost
 	case debugapi.Configured:
 		state = r.Detail
 	case debugapi.Down:
@@ -312,7 +322,7 @@ func (s states) changedBy(r observation) bool {
 	}
 	was := s[subject]
 	if was == string(plan.CauseMachineSilent) && r.Kind == debugapi.Down {
-		return false // some know only that its announcer is missing
+		return false // the node is already known to be dead; this report is less specific
 	}
 	s[subject] = state
 	return state != was || r.Kind == debugapi.Up && r.observer == r.Node

@@ -31,7 +31,7 @@ const (
 type routeState struct {
 	last        int                    // the index in routeMerger.out of its latest NoRoute or NoRouteEnded; -1: none
 	losses      map[string]observation // by node: the recent losses of sessions that are still down
-	lastSession time.Time              // of the latest session entry that lists the address
+	lastSession time.Time              // the time of the latest session entry that lists the IP
 }
 
 // routeMerger has the state of withRouteOutages.
@@ -42,8 +42,9 @@ type routeMerger struct {
 	sessionUp time.Time // when any session last came up
 }
 
-// withRouteOutages returns sorted facts with one NoRoute and one NoRouteEnded for each time that an
-// address had no route.
+// withRouteOutages normalizes the BGP outages in observations that are sorted by time. The result
+// has one NoRoute and one NoRouteEnded entry for each period in which an IP had no route. Other
+// entries are kept.
 func withRouteOutages(facts []observation) (out []observation) {
 	m := routeMerger{retracted: map[int]bool{}, states: map[netip.Addr]*routeState{}}
 	for _, o := range facts {
@@ -80,7 +81,8 @@ func (m *routeMerger) latest(s *routeState) observation {
 	return m.out[s.last]
 }
 
-// change appends o unless it repeats the state of its address.
+// change appends o, a NoRoute or NoRouteEnded entry, to the output unless the latest such entry for
+// the IP is of the same kind.
 func (m *routeMerger) change(s *routeState, o observation) {
 	if m.latest(s).Kind != o.Kind {
 		s.last = len(m.out)
@@ -88,7 +90,9 @@ func (m *routeMerger) change(s *routeState, o observation) {
 	}
 }
 
-// addRecorded adds an outage, or its end, that an announcer has derived from its plan.
+// addRecorded adds a NoRoute or NoRouteEnded entry from an announcer's journal to the output,
+// unless a recent BGP session entry supersedes it. It joins two outages that only an announcer's
+// restart separates.
 func (m *routeMerger) addRecorded(o observation) {
 	s := m.state(o.held.Address)
 	if o.Cause == debugapi.CauseNoSession && o.Time.Sub(s.lastSession) < gossipLag {
@@ -113,7 +117,8 @@ func (m *routeMerger) onlyAnnouncersRestarted(end, next observation) bool {
 	return endsAndBegins && lacksSessions && noSessionCameUp && next.Time.Sub(end.Time) < startupGrace
 }
 
-// addSession adds a session's entry, and the outage that it begins or ends.
+// addSession adds a SessionDown or SessionUp entry to the output. It also adds NoRoute if the IP
+// has lost its last BGP session, or NoRouteEnded if the session ends an outage.
 func (m *routeMerger) addSession(o observation) {
 	m.out = append(m.out, o)
 	if o.Kind == debugapi.SessionUp {
@@ -143,7 +148,7 @@ func (m *routeMerger) addSession(o observation) {
 	}
 }
 
-// derived returns an observation about the address of o, at the same time.
+// derived returns a new observation with the given kind and cause, and with the time and IP of o.
 func derived(o observation, kind debugapi.Kind, cause plan.Cause) observation {
 	return observation{
 		Entry: debugapi.Entry{Time: o.Time, Kind: kind, Cause: cause},

@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// What the page has room for.
+// The limits and dimensions of the history chart.
 const (
 	historyShown = 24 * time.Hour
 	linesShown   = 20
@@ -23,12 +23,13 @@ const (
 	ticksShown   = 6
 
 	laneHeight = 26 // pixels
-	plotLeft   = 14 // percent of the width; the names of the nodes are before it
+	plotLeft   = 14 // percent of the width; the node names are to the left
 	plotRight  = 97
 )
 
-// uiHistory is the history as a drawing, with a lane per node and a mark per move, and
-// its last entries in words. Horizontal measures are percentages, vertical ones pixels.
+// uiHistory is the page's history section: a chart with a lane per node and a mark per move, and
+// the latest entries as text. Horizontal coordinates are percentages, and vertical coordinates are
+// pixels.
 type uiHistory struct {
 	Height, Axis int
 	Lanes        []uiLane
@@ -45,7 +46,7 @@ type uiLane struct {
 
 type uiTick struct{ X, Label string }
 
-// uiBand is a time in which a node was out or drained, or had a BGP session down.
+// uiBand is a period in which a node was down or drained, or had a BGP session down.
 type uiBand struct {
 	X, Width, Class, Title string
 	Y                      int
@@ -64,7 +65,8 @@ type uiLine struct {
 	Bad  bool
 }
 
-// newHistory draws the last day, or as much of it as has entries.
+// newHistory lays out the chart and the list of recent events for the last 24 hours. The time axis
+// is shorter if the oldest event is more recent.
 func newHistory(now time.Time, nodes []uiNode, all []debugapi.Entry) uiHistory {
 	all = withoutRoutine(all)
 	entries := slices.DeleteFunc(slices.Clone(all), func(e debugapi.Entry) bool { return now.Sub(e.Time) >= historyShown })
@@ -99,7 +101,8 @@ func isFailure(e debugapi.Entry) bool {
 	return false
 }
 
-// withoutRoutine leaves out that addresses of new Services arrive, and those of deleted ones go.
+// withoutRoutine returns entries without the routine events: the first announcement of a new
+// Service's IP, and the release of a deleted Service's IP.
 func withoutRoutine(entries []debugapi.Entry) []debugapi.Entry {
 	unannounced := map[netip.Addr]bool{}
 	return slices.DeleteFunc(slices.Clone(entries), func(e debugapi.Entry) bool {
@@ -115,7 +118,7 @@ func withoutRoutine(entries []debugapi.Entry) []debugapi.Entry {
 	})
 }
 
-// drawing is a uiHistory in the making.
+// drawing builds a uiHistory.
 type drawing struct {
 	uiHistory
 	now   time.Time
@@ -134,7 +137,8 @@ func (d *drawing) title(e debugapi.Entry) string {
 	return e.Time.In(d.now.Location()).Format(time.DateTime) + " " + timeline.Describe(e, history.AddressesNamed)
 }
 
-// addLanes gives a lane to each node. Of too many, it takes those with the latest entries.
+// addLanes adds a horizontal lane to the chart for each node. If there are more than lanesShown
+// nodes, it prefers the nodes with the most recent entries.
 func (d *drawing) addLanes(nodes []uiNode, entries []debugapi.Entry) {
 	var names []string
 	add := func(name string) {
@@ -158,7 +162,7 @@ func (d *drawing) addLanes(nodes []uiNode, entries []debugapi.Entry) {
 	d.Height = d.Axis + laneHeight
 }
 
-// addTicks marks round times.
+// addTicks adds labels to the chart's time axis, at round times.
 func (d *drawing) addTicks() {
 	step := time.Minute
 	for _, minutes := range []time.Duration{2, 5, 10, 30, 60, 120, 240} {
@@ -171,7 +175,8 @@ func (d *drawing) addTicks() {
 	}
 }
 
-// bandKinds are the kinds that begin and end a band. Later bands are drawn over earlier ones.
+// bandKinds lists the kinds of entry that begin and end a band. Later bands are drawn over earlier
+// ones.
 var bandKinds = []struct {
 	begin debugapi.Kind
 	ends  []debugapi.Kind
@@ -181,7 +186,8 @@ var bandKinds = []struct {
 	{debugapi.Down, []debugapi.Kind{debugapi.Up}},
 }
 
-// addBands shades the times in which a node was drained, had a BGP session down, or was out.
+// addBands adds a shaded band to the chart for each period in which a node was drained, had a BGP
+// session down, or was down itself.
 func (d *drawing) addBands(entries []debugapi.Entry) {
 	for _, kinds := range bandKinds {
 		var open []debugapi.Entry

@@ -16,40 +16,42 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// addressesShown is how many fit on the card of a node.
+// addressesShown is the number of IPs that fit on a node's card.
 const addressesShown = 5
 
-// uiNode is the card of a node.
+// uiNode is a node's card on the status page.
 type uiNode struct {
 	Name    string
-	State   string // as members says it, or what is wrong
+	State   string // the state that the members command shows, or the node's problem
 	Tone    tone
-	LeftOut []string // reasons, each with the number of addresses
+	LeftOut []string // why the node cannot announce some IPs, with their number
 
 	links     []query.Link
-	addresses []*uiAddress // the gravest first
+	addresses []*uiAddress // worst state first
 }
 
 // uiAddress is an address that a node announces.
 type uiAddress struct {
 	Address  netip.Addr
 	Services string
-	State    state // the gravest of its Services
-	ByBGP    bool  // the node does not answer ARP or NDP for it
+	State    state // the worst state among its Services
+	ByBGP    bool  // the node announces the IP only by BGP
 }
 
-// Shown returns the addresses that fit on the card.
+// Shown returns the IPs that fit on the node's card on the status page.
 func (n uiNode) Shown() []*uiAddress { return n.addresses[:min(len(n.addresses), addressesShown)] }
 
-// More counts the other addresses.
+// More returns the number of IPs that do not fit on the node's card.
 func (n uiNode) More() int { return len(n.addresses) - len(n.Shown()) }
 
-// Owns tells whether it answers ARP or NDP for an address. Only then does a Service's row name it.
+// Owns reports whether the node announces any IP by ARP or NDP. Only then does the table of
+// Services mention the node.
 func (n uiNode) Owns() bool {
 	return slices.ContainsFunc(n.addresses, func(a *uiAddress) bool { return !a.ByBGP })
 }
 
-// Summary counts the addresses, and names the interfaces.
+// Summary returns the subtitle of the node's card: the number of its IPs and the names of its
+// interfaces.
 func (n uiNode) Summary() string {
 	parts := []string{output.Addresses(len(n.addresses))}
 	for _, l := range n.links {
@@ -58,7 +60,7 @@ func (n uiNode) Summary() string {
 	return strings.Join(parts, " · ")
 }
 
-// nodesOf returns a card for each Node, those in trouble first.
+// nodesOf returns the status page's card for each Node. Nodes with a problem come first.
 func nodesOf(f reports.Set, troubles []reports.Problem, services []uiService) []uiNode {
 	p := f.Corrected()
 	cards := map[string]uiNode{}
@@ -73,7 +75,7 @@ func nodesOf(f reports.Set, troubles []reports.Problem, services []uiService) []
 		cards[m.Name] = card
 	}
 	for _, t := range troubles {
-		// The sentence about it is above the cards.
+		// The full message is shown above the cards.
 		cards[t.Node] = uiNode{State: cmp.Or(string(t.Cause), "in trouble"), Tone: bad, links: cards[t.Node].links}
 		for _, node := range t.Partitioned {
 			cards[node] = uiNode{State: "not heard by " + p.World.Node, Tone: bad}
@@ -96,7 +98,7 @@ func nodesOf(f reports.Set, troubles []reports.Problem, services []uiService) []
 	return append(inTrouble, others...)
 }
 
-// addressesByNode returns what each node announces, by layer 2 or by BGP.
+// addressesByNode returns the IPs that each node announces by layer 2 or BGP, worst state first.
 func addressesByNode(f reports.Set, services []uiService) map[string][]*uiAddress {
 	states := map[string]state{}
 	for _, s := range services {
@@ -127,7 +129,8 @@ func addressesByNode(f reports.Set, services []uiService) map[string][]*uiAddres
 	return byNode
 }
 
-// leftOutByNode says why each node is no candidate for some addresses.
+// leftOutByNode returns, for each node, the reasons why it cannot announce some IPs. Each line has
+// a reason and the number of IPs affected.
 func leftOutByNode(p debugapi.Plan) map[string][]string {
 	counts := map[string]map[plan.Reason]int{}
 	for _, v := range p.Verdicts {
@@ -147,7 +150,8 @@ func leftOutByNode(p debugapi.Plan) map[string][]string {
 	return byNode
 }
 
-// meaning says of the exclude label what its value is: an empty one is easily missed.
+// meaning returns the value of the node's exclude-from-external-load-balancers label in parentheses
+// if r is ExcludeLabel, and "" otherwise. It spells out an empty value, which is easy to miss.
 func meaning(r plan.Reason, node string, p debugapi.Plan) string {
 	if r != plan.ExcludeLabel {
 		return ""

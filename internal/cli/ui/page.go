@@ -28,29 +28,29 @@ const (
 	idle  tone = "idle"
 )
 
-// uiPage is all that the page shows.
+// uiPage is the data for the template page.html.
 type uiPage struct {
 	Time     time.Time
-	Refresh  int // seconds; 0: the page is a file
+	Refresh  int // in seconds; 0 for a page that is saved with --once
 	Headline string
-	Tone     tone   // of the headline
-	Untested string // names the Services for which no request could be tried
-	Tried    int    // how many Services were tried
-	Sampled  bool   // others were left out because there are many
+	Tone     tone   // the headline's colour
+	Untested string // the Services that could not be probed
+	Tried    int    // the number of Services that were probed
+	Sampled  bool   // only a sample was probed, because there are many Services
 	Problems []finding.Finding
 	Hash     string
 	Pools    []uiPool
 	Services []uiService
 	Others   []servicecheck.Other
 	Versions string
-	Asked    string // the announcer that was asked; empty: none
+	Asked    string // the node whose announcer was queried; empty if none responded
 	Nodes    []uiNode
 	Sessions []query.Session
 	History  uiHistory
 
-	ControlPlane string // its address and owner; empty: it has none of ours
+	ControlPlane string // the control plane's IP and its owner; empty if we do not manage one
 
-	Observers string // the announcer that was asked, if it only observes; empty: it announces
+	Observers string // the queried node if it runs with --observe-only; otherwise empty
 }
 
 type uiPool struct {
@@ -58,15 +58,15 @@ type uiPool struct {
 	Percent int
 }
 
-// Total and Left are its sizes, as far as addresses can be counted.
+// Total returns the number of IPs in the pool, formatted for display.
 func (p uiPool) Total() string { return output.PoolSize(p.Size) }
 
 func (p uiPool) Left() string { return output.PoolSize(p.Free) }
 
-// Full tells whether the pool deserves a look.
+// Full reports whether the pool is at least 90 % used, or has Services waiting for an IP.
 func (p uiPool) Full() bool { return p.Percent >= 90 || p.Waiting > 0 }
 
-// newPage puts the page together.
+// newPage builds the status page's template data from the cluster's state.
 func newPage(m *model.Cluster) uiPage {
 	report, p := diagnose.Status(m), m.Reports.Corrected()
 	out := uiPage{Time: m.Now, Hash: m.Config().Hash, Others: report.Others, Versions: report.Check(diagnose.VersionsCheck).Seen}
@@ -81,7 +81,7 @@ func newPage(m *model.Cluster) uiPage {
 	out.Tried, out.Sampled = report.Tried, m.Sampled
 	out.ControlPlane, _, _ = strings.Cut(report.Check(diagnose.ControlPlaneCheck).Seen, "\n")
 	out.Problems = slices.DeleteFunc(report.Rows(), func(c finding.Finding) bool {
-		return c.Verdict == finding.OK || c.Name == report.Served.Name // the Services have a table
+		return c.Verdict == finding.OK || c.Name == report.Served.Name // Services have their own table
 	})
 	for _, pool := range status.Pools(m) {
 		out.Pools = append(out.Pools, uiPool{pool, status.Percent(pool)})
@@ -99,7 +99,8 @@ func newPage(m *model.Cluster) uiPage {
 	return out
 }
 
-// headline says whether everything is served. It leaves the causes to the findings below it.
+// headline returns the status page's headline and its colour. The headline states whether all
+// Services are served, or else the worst problem, without its cause.
 func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string, tone) {
 	names := map[state][]string{}
 	for _, s := range services {

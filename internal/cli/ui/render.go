@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
-// The style and the script are written into the page, so that it is one file.
+// The CSS and JavaScript are inlined, so that the page is a single file.
 var (
 	//go:embed page.html
 	pageTemplate string

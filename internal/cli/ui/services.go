@@ -20,7 +20,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// state says whether clients reach a Service. The page sorts by it, so the gravest comes first.
+// state describes whether clients can reach a Service. The page sorts by state, so the worst comes
+// first.
 type state int
 
 const (
@@ -28,37 +29,37 @@ const (
 	inDoubt
 	servedWithWarning
 	announcedWithWarning
-	announced // no request was tried
+	announced // not probed
 	served
-	notChecked // another program announces it, or no announcer could be asked
+	notChecked // another program announces it, or no announcer responded
 	noPods
 )
 
-// String returns the words on its badge.
+// String returns the label of the state's badge on the status page.
 func (s state) String() string {
 	return [...]string{"not served", "in doubt", "served, with a warning", "announced, with a warning", "announced", "served", "not checked", "no pods"}[s]
 }
 
-// Tone returns the colour of its badge.
+// Tone returns the colour of the state's badge on the status page.
 func (s state) Tone() tone { return [...]tone{bad, doubt, doubt, doubt, good, good, idle, idle}[s] }
 
 // nobody is the owner of an address that no node announces.
 const nobody = "nobody"
 
-// service is embedded by this name, because a Service has a field Service.
+// service lets uiService embed diagnose.Service without hiding that type's Service field.
 type service = servicecheck.Service
 
 // uiService is a row of the table of Services.
 type uiService struct {
 	service
 	State  state
-	Owners []string // who announces each address
+	Owners []string // the owner of each IP, for display
 
-	Ports string // empty: it has none
-	Pods  string // how many are ready
+	Ports string // empty if the Service has no ports
+	Pods  string // the ready pods, as "2 of 3"
 }
 
-// servicesOf returns the rows, the gravest first.
+// servicesOf returns the rows of the status page's table of Services, worst state first.
 func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.Outcome) (rows []uiService) {
 	ports := map[string]string{}
 	for i := range m.Services.Value {
@@ -77,7 +78,7 @@ func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.
 	return rows
 }
 
-// portsOf names the first ports of a Service, and their protocol unless it is TCP.
+// portsOf formats the ports of svc, as in "80, 53/UDP". It abbreviates a list of more than four.
 func portsOf(svc *v1.Service) string {
 	var names []string
 	for _, p := range svc.Spec.Ports {
@@ -94,8 +95,8 @@ func portsOf(svc *v1.Service) string {
 	return strings.Join(names, ", ")
 }
 
-// readyPods counts the endpoints that are ready among those that are not being deleted. A pod may be
-// in several EndpointSlices.
+// readyPods returns "READY of TOTAL" for the endpoints that are not terminating. A pod that is in
+// several EndpointSlices counts once.
 func readyPods(endpoints []discovery.Endpoint) string {
 	all, ready := map[string]bool{}, map[string]bool{}
 	for _, e := range endpoints {
@@ -111,8 +112,9 @@ func readyPods(endpoints []discovery.Endpoint) string {
 	return fmt.Sprintf("%d of %d", len(ready), len(all))
 }
 
-// stateOf says announced only if an announcer confirms the conditions, which may be out of date.
-// It says served only if requests were tried too.
+// stateOf returns the state to display for s. owners lists the owners of its IPs according to an
+// announcer. Conditions may be stale, so a Service counts as announced only if owners confirms
+// them, and as served only if it was also probed.
 func stateOf(s servicecheck.Service, owners []string) state {
 	switch {
 	case s.Idle:
@@ -133,7 +135,8 @@ func stateOf(s servicecheck.Service, owners []string) state {
 	return announced
 }
 
-// Reason returns that of the first condition that is not True, empty if there is none.
+// Reason returns the reason of the Service's Allocated or Announced condition, whichever is the
+// first that is not True. It returns "" if both are True.
 func (s uiService) Reason() string {
 	for _, c := range []servicecheck.Condition{s.Allocated, s.Announced} {
 		if c.Status != "True" {
@@ -143,7 +146,8 @@ func (s uiService) Reason() string {
 	return ""
 }
 
-// Since returns when it came into its state. That is not known of a fault that no condition shows.
+// Since returns when the Service entered its current state. It returns the zero time for a failure
+// that no condition records.
 func (s uiService) Since() time.Time {
 	if s.State <= inDoubt && s.Reason() == "" {
 		return time.Time{}
@@ -151,7 +155,8 @@ func (s uiService) Since() time.Time {
 	return s.service.Since()
 }
 
-// Problems returns the cause if it is not served, or else its findings.
+// Problems returns the problems to show in the Service's row: the cause if it is not served, and
+// otherwise its warnings. A Service without pods has none.
 func (s uiService) Problems() []finding.Finding {
 	switch {
 	case s.State == noPods:
@@ -164,7 +169,8 @@ func (s uiService) Problems() []finding.Finding {
 	return s.Findings
 }
 
-// Note returns what no other column says of a Service without Problems.
+// Note returns the Notes cell for a Service without problems: its status message if no owner is
+// known, and otherwise any informational notes.
 func (s uiService) Note() string {
 	if len(s.Owners) == 0 {
 		return s.Why()
@@ -172,10 +178,11 @@ func (s uiService) Note() string {
 	return strings.Join(s.Notes, "; ")
 }
 
-// ownersOf says who announces each address of a Service that the announcers know.
+// ownersOf returns a label for the owner of each IP of s: a node's name, "N nodes by BGP", "another
+// program" or "nobody". It skips IPs that are not in elected.
 func ownersOf(s servicecheck.Service, elected plan.Outcome) (owners []string) {
 	for _, text := range s.Addresses {
-		address, _ := netip.ParseAddr(text) // nonsense has no verdict
+		address, _ := netip.ParseAddr(text) // an invalid IP has no verdict
 		switch v := elected.Verdict(address); {
 		case !v.Address.IsValid():
 		case v.Owner != "":

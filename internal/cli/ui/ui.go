@@ -1,7 +1,7 @@
-// Package ui has the command ui, which serves a read-only status page on a loopback address. For
-// each request it reads the cluster as the command status does, and renders page.html. Read ui.go
-// first; page.go fills in the template's data from nodes.go, services.go and lanes.go (the history).
-// page.js only filters and refreshes, so the page can be read without it.
+// Package ui implements the ui command, which serves a read-only status page on a loopback address.
+// For each request it reads the cluster like the status command, and renders page.html. page.go
+// builds the template's data with nodes.go, services.go and lanes.go (the history). page.js only
+// filters and refreshes, so the page works without JavaScript.
 package ui
 
 import (
@@ -38,10 +38,10 @@ Exit code: 0 when it is stopped, 1 if it cannot listen.`
 const uiExamples = `  kubectl baremetal ui
   kubectl baremetal ui --once > status.html`
 
-// refreshSeconds is how often a browser loads the page again.
+// refreshSeconds is the interval at which the browser reloads the page.
 const refreshSeconds = 10
 
-// NewCommand returns the command ui.
+// NewCommand returns the ui command.
 func NewCommand(c *cluster.Cluster) *cobra.Command {
 	var listen string
 	var once, tryAll bool
@@ -85,7 +85,8 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	return cmd
 }
 
-// pageReader returns what reads the page as status reads its summary, for one request at a time.
+// pageReader returns a function that reads the cluster and builds the status page's data.
+// Concurrent calls of that function run one at a time.
 func pageReader(c *cluster.Cluster, scope gather.Scope) (func(context.Context) (uiPage, error), error) {
 	r, err := gather.New(c)
 	if err != nil {
@@ -103,7 +104,8 @@ func pageReader(c *cluster.Cluster, scope gather.Scope) (func(context.Context) (
 	}, nil
 }
 
-// listenLoopback refuses addresses that others can reach.
+// listenLoopback opens a TCP listener on address. It fails unless address is a loopback IP with a
+// port.
 func listenLoopback(address string) (net.Listener, error) {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -119,10 +121,10 @@ func listenLoopback(address string) (net.Listener, error) {
 	return listener, nil
 }
 
-// serve answers until ctx ends.
+// serve serves the status page on listener until ctx is cancelled. It calls read for each request.
 func serve(ctx context.Context, listener net.Listener, read func(context.Context) (uiPage, error)) error {
 	server := &http.Server{Handler: handler(listener.Addr().String(), read), ReadHeaderTimeout: 5 * time.Second}
-	stop := context.AfterFunc(ctx, func() { _ = server.Close() }) // the listener is all that could fail to close
+	stop := context.AfterFunc(ctx, func() { _ = server.Close() }) // only closing the listener can fail
 	defer stop()
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve on %s: %w", listener.Addr(), err)
@@ -130,22 +132,22 @@ func serve(ctx context.Context, listener net.Listener, read func(context.Context
 	return nil
 }
 
-// handler serves the page to whoever asks for it by its own name: a site in
-// the same browser that lets a name of its own point here gets nothing.
+// handler returns the HTTP handler for the status page. To prevent DNS rebinding, it rejects
+// requests unless their Host header is host, or localhost with the same port.
 func handler(host string, read func(context.Context) (uiPage, error)) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
 		p, err := read(r.Context())
 		if err != nil {
-			w.Header().Set("Refresh", strconv.Itoa(refreshSeconds)) // a page refreshes itself, and an error cannot
+			w.Header().Set("Refresh", strconv.Itoa(refreshSeconds)) // an error response has no script to reload it
 			http.Error(w, err.Error(), http.StatusBadGateway)
 			return
 		}
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		p.Refresh = refreshSeconds
-		_ = render(w, p) // the reader has gone
+		_ = render(w, p) // the client has disconnected
 	})
-	_, port, _ := net.SplitHostPort(host) // of a listener: always right
+	_, port, _ := net.SplitHostPort(host) // a listener's address is always valid
 	names := []string{host, "localhost:" + port}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()

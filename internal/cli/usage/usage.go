@@ -1,5 +1,5 @@
-// Package usage has what the command lines of our three programs share: the error messages for
-// wrong arguments, and the command version.
+// Package usage contains the command-line parts that all three programs share: the error messages
+// for wrong arguments, and the version command.
 package usage
 
 import (
@@ -11,8 +11,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/version"
 )
 
-// ShowOnWrongArguments makes the commands answer missing or surplus arguments with their
-// usage line, instead of cobra's "accepts 1 arg(s)". Their Args must check only the number.
+// ShowOnWrongArguments makes the commands report missing or extra arguments with their usage line,
+// instead of cobra's "accepts 1 arg(s)". Their Args functions must check only the number of
+// arguments.
 func ShowOnWrongArguments(commands ...*cobra.Command) {
 	for _, cmd := range commands {
 		if cmd.HasSubCommands() {
@@ -38,7 +39,8 @@ func withUsage(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-// NewVersionCommand returns the command version. The program is the command line before it.
+// NewVersionCommand returns the version command. program is the name to print, such as "kubectl
+// baremetal".
 func NewVersionCommand(program string) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
