@@ -11,7 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// virtualAPIAddress has another program keep the API server's address, 192.0.2.50, on n2.
+// virtualAPIAddress puts the API server's virtual IP, 192.0.2.50, on an interface of n2, as
+// keepalived would.
 func virtualAPIAddress(s *stage) {
 	s.on(func(p *debugapi.Plan) {
 		p.Host[0].Addresses = append(p.Host[0].Addresses, netip.MustParseAddr("192.0.2.50"))
@@ -21,7 +22,8 @@ func virtualAPIAddress(s *stage) {
 	}}
 }
 
-// adviceScreens are set-ups in which the obvious advice would be wrong, or nothing seems to be.
+// adviceScreens are scenarios in which the obvious advice would be wrong, or in which nothing seems
+// wrong.
 var adviceScreens = map[string]screen{
 	"service-asks-for-the-api-address": {func(s *stage) {
 		virtualAPIAddress(s)

@@ -14,14 +14,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// routedCase is the sample cluster with a router, to which n2 and n3 are to advertise.
+// routedCase is the sample cluster with one BGP router, to which n2 and n3 should advertise.
 type routedCase struct {
-	// sessions has a letter for each of the two: up (s), down and reported (.), just gone down
-	// (j), up without its BFD (b), up without IPv4 (m), the same for long enough to count as
-	// none (M), or FRR cannot be asked (?).
+	// sessions has one letter each for n2 and n3: up (s), down and gossiped (.), just gone down
+	// (j), up with BFD down (b), up without IPv4 (m), without IPv4 for long enough to count as down
+	// (M), or FRR is unreachable (?).
 	sessions string
 	layer2   bool
-	peer     string   // more keys of the peer
+	peer     string   // additional configuration keys for the peer
 	local    []string // if set, the Services have policy Local and pods on these nodes
 }
 
@@ -34,7 +34,7 @@ func (c routedCase) document() string {
 		"bgp: {localASN: 64500, bfdProfiles: [{name: fast}], peers: [{name: tor, address: 192.0.2.1, asn: 64501" + c.peer + "}]}\n"
 }
 
-// page is what the announcer of the member at an index shows.
+// page returns the /debug/plan page of the member with the index self.
 func (c routedCase) page(t *testing.T, self int) debugapi.Plan {
 	p := samples.Plan(t)
 	p.Document = c.document()
@@ -69,7 +69,8 @@ func (c routedCase) page(t *testing.T, self int) debugapi.Plan {
 	return p
 }
 
-// run runs a command line. It returns the output and the error as one line, and the writes.
+// run executes a plugin command against this cluster. It returns the output and any error as one
+// line, whether the command failed, and the patches that it sent.
 func (c routedCase) run(t *testing.T, line string) (said string, failed bool, writes []string) {
 	a := newAPI(t)
 	document := v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: c.document()}}

@@ -20,7 +20,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// sound returns a cluster without a fault, whose one Service shop/s1 selects app=web.
+// sound returns a healthy fake cluster and its only Service, shop/s1, which selects app=web.
 func sound(t *testing.T) (*api, *v1.Service) {
 	a := newAPI(t)
 	a.deploy()
@@ -57,7 +57,7 @@ func TestServiceWithoutEndpointsGetsItsCause(t *testing.T) {
 		{"web", "0 of 1 pods with app=web are ready", false, func(*api) {}},
 		{"db", "deployment/db wants 2 pods, and has none", false, deployment(2)},
 		{"db", "0 not served, 1 without pods", true, deployment(0)},
-		{"wbe", "0 not served, 1 without pods", true, func(a *api) { delete(a.objects, "/apis/apps/v1/namespaces/shop/statefulsets") }}, // it may not look
+		{"wbe", "0 not served, 1 without pods", true, func(a *api) { delete(a.objects, "/apis/apps/v1/namespaces/shop/statefulsets") }}, // StatefulSets cannot be listed
 	} {
 		a, s := sound(t)
 		s.Spec.Selector["app"] = c.app
@@ -71,7 +71,8 @@ func TestServiceWithoutEndpointsGetsItsCause(t *testing.T) {
 	}
 }
 
-// alone is the page of an announcer that has lost all others, and answers for some addresses.
+// alone serves the report of an announcer that is partitioned from all others. answers has the
+// indexes of the IPs that it announces.
 func alone(t *testing.T, node string, answers ...int) http.HandlerFunc {
 	p := samples.Plan(t)
 	p.World.Nodes[0].Labels = nil
@@ -121,7 +122,8 @@ func TestViewOfAMajorityCountsWhileOneNodeIsCutOff(t *testing.T) {
 	says(t, flags(alone(t, "n3", 1)), "explain shop/s1", "n2 and n3 each say that they answer", "!candidates")
 }
 
-// The announcer on n3 is of an older release, and the plugin knows the key.
+// The announcer on n3 runs an older release, which rejects a configuration key that the plugin
+// accepts.
 func TestStatusNamesTheKeyThatStallsARollback(t *testing.T) {
 	a, _ := sound(t)
 	pods := []v1.Pod{announcerPod("n2"), announcerPod("n3")}
@@ -150,7 +152,7 @@ func TestDeadNodeIsOneFinding(t *testing.T) {
 	first.World.Node = "n1"
 	flags := []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", samples.ByNode(t, samples.Serving(first), samples.Serving(p), http.NotFound)}
 	out, _ := command(t, append(flags, "doctor")...)
-	out = regexp.MustCompile(`(?m)^unknown +clients .*`).ReplaceAllString(out, "") // these announcers try nothing
+	out = regexp.MustCompile(`(?m)^unknown +clients .*`).ReplaceAllString(out, "") // these fake announcers send no probes
 	if found := regexp.MustCompile(`(?m)^(warn|fail|unknown) +\S+`).FindAllString(out, -1); len(found) != 1 || !strings.HasSuffix(found[0], "nodes") {
 		t.Errorf("findings: %q\n%s", found, out)
 	}
@@ -166,7 +168,7 @@ func TestDeadNodeIsOneFinding(t *testing.T) {
 	}
 }
 
-// addBackend makes the pod of a sound cluster a ready backend on n2, with the port 8080.
+// addBackend makes the fake cluster's pod a ready backend of s on n2, with target port 8080.
 func addBackend(a *api, s *v1.Service) {
 	s.Spec.Ports = []v1.ServicePort{{Protocol: v1.ProtocolTCP, Port: 80, TargetPort: intstr.FromInt32(8080)}}
 	pod := &a.objects["/api/v1/namespaces/shop/pods"].(v1.PodList).Items[0]

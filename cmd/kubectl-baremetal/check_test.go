@@ -13,14 +13,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// checking returns the URL of announcers that have found the same on every link.
+// checking starts a fake announcer and returns its URL. found adjusts the probe result for each
+// interface.
 func checking(t *testing.T, p debugapi.Plan, found func(*debugapi.CheckedLink)) string {
 	server := httptest.NewServer(probing(p, found))
 	t.Cleanup(server.Close)
 	return server.URL
 }
 
-// probing is an announcer before v0.6.0 that serves its pages, and has found the same on every link.
+// probing returns a fake announcer from before v0.6.0, which serves p and probe results. found
+// adjusts the result for each interface.
 func probing(p debugapi.Plan, found func(*debugapi.CheckedLink)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasSuffix(r.URL.Path, debugapi.CheckPath) {
@@ -80,7 +82,7 @@ func TestCheckChoosesAddresses(t *testing.T) {
 	flags := []string{"check", "--kubeconfig", newAPI(t).serve(t), "--announcer-url", checking(t, samples.Plan(t), func(*debugapi.CheckedLink) {})}
 	for _, test := range []struct {
 		args []string
-		want int // negative: an error
+		want int // the number of IPs; negative for an error
 	}{{nil, 4}, {[]string{"-n", "web"}, 0}, {[]string{"192.0.2.102"}, 1}, {[]string{"shop/s0"}, 1}, {[]string{"s0"}, -1}, {[]string{"192.0.2.9"}, -1}} {
 		out, err := command(t, append(flags, test.args...)...)
 		if got := len(regexp.MustCompile(`(?m)^192`).FindAllString(out, -1)); got != max(test.want, 0) || (err != nil) != (test.want < 0) {

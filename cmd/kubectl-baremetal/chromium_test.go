@@ -24,24 +24,23 @@ import (
 	"golang.org/x/net/html"
 )
 
-// The window, in pixels.
+// The size of the browser window, in pixels.
 const (
 	windowWidth  = 1280
 	windowHeight = 2200
 )
 
-// browserTimeout bounds one run of Chromium, which takes four seconds on a machine
-// at rest.
+// browserTimeout limits one run of Chromium, which takes four seconds on an idle machine.
 const browserTimeout = 4 * time.Minute
 
-// These tests need Chromium, and so a build tag: scripts/test ui runs them. With
-// CCM_UPDATE=1 they rewrite their golden file, and the README's screenshot.
+// These tests need Chromium, so they have a build tag. Run them with scripts/test ui. With
+// CCM_UPDATE=1 they rewrite their golden file and the README's screenshot.
 
-// browser is a headless Chromium that reaches one page. All else that it asks
-// for, whatever the host, ends at a proxy that fetches nothing and remembers it.
+// browser is a headless Chromium that can reach only the page under test. All other requests go to
+// a proxy that records them and fetches nothing.
 type browser struct {
 	mu     sync.Mutex
-	asked  []string // URLs, and of TLS host and port only
+	asked  []string // the requested URLs; for TLS, only the host and port
 	proxy  *httptest.Server
 	window image.Point
 }
@@ -59,16 +58,16 @@ func newBrowser(t *testing.T) *browser {
 	return b
 }
 
-// askedFor returns what a host was asked for. (Chromium asks for things of its
-// maker's too.)
+// askedFor returns the URLs that the browser requested from host. This filters out Chromium's own
+// background requests.
 func (b *browser) askedFor(host string) []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(b.asked), func(url string) bool { return !strings.Contains(url, host) })
 }
 
-// open shows the page at a URL, and returns the document that became of it and
-// a picture of the window, which -artifacts keeps for people.
+// open loads url, and returns the resulting DOM and a screenshot. go test -artifacts keeps the
+// screenshot.
 func (b *browser) open(t *testing.T, url string, flags ...string) (*html.Node, image.Image) {
 	t.Helper()
 	dir := profile(t)
@@ -91,7 +90,7 @@ func (b *browser) open(t *testing.T, url string, flags ...string) (*html.Node, i
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()
 	if cmd.Process != nil {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // its children, if any is left
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // kill any remaining child processes
 	}
 	if err != nil {
 		t.Fatalf("chromium: %v\n%s", err, &stderr)
@@ -103,8 +102,8 @@ func (b *browser) open(t *testing.T, url string, flags ...string) (*html.Node, i
 	return document, decode(t, picture)
 }
 
-// profile returns a directory for one run of a browser. Unlike that of t.TempDir
-// it may still be written to when the test ends.
+// profile returns a temporary directory for one browser run. Unlike t.TempDir, it tolerates writes
+// that are still going on when the test ends.
 func profile(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "ccm-baremetal-chromium-")
@@ -148,8 +147,8 @@ func colours(picture image.Image) int {
 	return len(seen)
 }
 
-// bars returns the lengths, from top to bottom, of the areas of one colour that
-// are large enough to be no letters or dots: for each the longest of its lines of pixels.
+// bars returns the widths of the solid bars of the given colour in picture, from top to bottom. It
+// ignores areas as small as letters or dots.
 func bars(picture image.Image, of color.RGBA) []int {
 	const high, long = 5, 20 // pixels
 	var lengths []int
@@ -168,8 +167,8 @@ func bars(picture image.Image, of color.RGBA) []int {
 	return lengths
 }
 
-// longestRun returns how many pixels of a line that are beside each other have
-// the colour; a line outside the picture has none.
+// longestRun returns the length of the longest run of pixels of the given colour in row y, or 0 if
+// y is outside the picture.
 func longestRun(picture image.Image, y int, of color.RGBA) int {
 	longest, run := 0, 0
 	for x := range picture.Bounds().Dx() {

@@ -11,7 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// installCilium adds its ConfigMap, as its chart writes it for a cluster without kube-proxy.
+// installCilium adds Cilium's ConfigMap, as Cilium's chart writes it for a cluster without
+// kube-proxy.
 func (a *api) installCilium(defaultIPAM string) {
 	a.objects["/api/v1/namespaces/kube-system/configmaps/cilium-config"] = v1.ConfigMap{
 		Data: map[string]string{"kube-proxy-replacement": "true", "enable-lb-ipam": "true", "default-lb-service-ipam": defaultIPAM},
@@ -20,7 +21,7 @@ func (a *api) installCilium(defaultIPAM string) {
 
 func TestDoctorWarnsOfCiliumsIPAMOnlyIfItHasAPool(t *testing.T) {
 	for name, c := range map[string]struct {
-		ipam, version string // of the pool; empty: there is none
+		ipam, version string // version is the API version of Cilium's pool; empty for no pool
 		rewritten     bool
 		want          string
 	}{
@@ -50,7 +51,7 @@ func TestDoctorWarnsOfCiliumsIPAMOnlyIfItHasAPool(t *testing.T) {
 	}
 }
 
-// The table counts no connection, because none passes it.
+// The announcer counts no connections, because Cilium bypasses the nftables rules.
 func TestDrainUnderCiliumSaysThatConnectionsWereReset(t *testing.T) {
 	a, p := newAPI(t), samples.Plan(t)
 	a.installCilium("lbipam")

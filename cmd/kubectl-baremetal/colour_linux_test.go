@@ -32,7 +32,7 @@ func onTerminal(t *testing.T, args ...string) string {
 	must(err)
 	ended := make(chan error, 1)
 	go func() { ended <- errors.Join(run(t.Context(), args, terminal, io.Discard), terminal.Close()) }()
-	out, _ := io.ReadAll(screen) // it ends with EIO
+	out, _ := io.ReadAll(screen) // reading a closed terminal returns EIO
 	must(<-ended)
 	return string(out)
 }

@@ -74,7 +74,7 @@ func TestCommandsThatAskAnAnnouncer(t *testing.T) {
 	}
 }
 
-// In a rehearsal nobody has written down that a document is in force.
+// A dry-run installation writes no accepted ConfigMap.
 func TestPageOfADryRun(t *testing.T) {
 	a := newAPI(t)
 	delete(a.objects, "/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted")
@@ -91,7 +91,7 @@ func TestPageOfADryRun(t *testing.T) {
 	}
 }
 
-// A rehearsal as it should be has nothing that fails.
+// No check fails in a healthy dry-run installation.
 func TestADryRunDoesNotLookBroken(t *testing.T) {
 	a := newAPI(t)
 	delete(a.objects, "/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted")
@@ -115,7 +115,7 @@ func TestADryRunDoesNotLookBroken(t *testing.T) {
 	}
 }
 
-// One that settles announces though it is not ready.
+// An announcer in hold-down can announce IPs although its pod is not ready.
 func TestDoctorSeesAnnouncementsOfAnnouncersThatAreNotReady(t *testing.T) {
 	a := newAPI(t)
 	a.objects["/apis/apps/v1/namespaces/kube-system/daemonsets/announcer"] = appsv1.DaemonSet{Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 3}}
@@ -238,7 +238,7 @@ func TestDoctor(t *testing.T) {
 	}
 }
 
-// An installation of manifests/base whose document has a password for a router.
+// The installation is from manifests/base, and its configuration has a BGP password.
 func TestDoctorSeesWhatRoutersNeed(t *testing.T) {
 	a := newAPI(t)
 	a.denied = "secrets"
@@ -305,7 +305,7 @@ func TestDumpHasEverythingButSecrets(t *testing.T) {
 	}
 }
 
-// unpack returns the files of an archive.
+// unpack returns the contents of a tar.gz archive by file name.
 func unpack(t *testing.T, archive []byte) map[string]string {
 	t.Helper()
 	packed, err := gzip.NewReader(bytes.NewReader(archive))

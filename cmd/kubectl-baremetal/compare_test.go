@@ -17,7 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// reply is what becomes of a connection attempt.
+// reply is the outcome of a connection attempt.
 type reply int
 
 const (
@@ -26,7 +26,8 @@ const (
 	dropped
 )
 
-// network is what announcers find that can compare nodes and pods. Each node has one pod.
+// network determines the results of the fake announcers' probes of nodes and pods. Each node has
+// one pod.
 type network struct {
 	pod      func(from, on string) reply
 	forwards func(node string) bool
@@ -37,7 +38,8 @@ var podNodes = []string{"n1", "n2", "n3"}
 
 func podAddress(node string) netip.Addr { return netip.MustParseAddr("10.244." + node[1:] + ".2") }
 
-// compares gives the stage a network in which all is well, and pods for it.
+// compares gives the fake cluster one pod per node and a healthy network, which it returns so that
+// tests can add faults.
 func (s *stage) compares() *network {
 	s.backend("web")
 	const path = "/api/v1/namespaces/shop/pods"
@@ -52,7 +54,8 @@ func (s *stage) compares() *network {
 	return s.network
 }
 
-// through returns what comes of nine attempts through a node, which gives three to each pod.
+// through returns the result of nine TCP probes of service through node, which forwards three to
+// each pod.
 func (n *network) through(node, service string) []debugapi.CheckedPort {
 	replies := map[reply]int{}
 	for _, on := range podNodes {
@@ -70,7 +73,8 @@ func (n *network) through(node, service string) []debugapi.CheckedPort {
 	return []debugapi.CheckedPort{p}
 }
 
-// announcer is like probing for an announcer that can compare.
+// announcer returns a fake announcer that serves p, and computes the results of node and pod probes
+// from n.
 func (n *network) announcer(p debugapi.Plan, found func(*debugapi.CheckedLink)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		questions, err := debugapi.ParseCheckQuery(r.URL.Query())
@@ -109,7 +113,8 @@ func (s *stage) onlyBGP() {
 	s.announced(metav1.ConditionTrue, "BGP", "advertising 203.0.113.1 from 3 nodes")
 }
 
-// podReplies makes the attempts of some nodes fail at some pods.
+// podReplies makes a probe from the node from to the pod on the node on end with r if where returns
+// true. All other probes succeed.
 func (n *network) podReplies(r reply, where func(from, on string) bool) {
 	n.pod = func(from, on string) reply {
 		if where(from, on) {
@@ -119,7 +124,8 @@ func (n *network) podReplies(r reply, where func(from, on string) bool) {
 	}
 }
 
-// comparisonScreens are faults that only a comparison locates. n1 owns the address.
+// comparisonScreens are faults that can be located only by comparing probes of several nodes and
+// pods. n1 owns the IP.
 var comparisonScreens = map[string]screen{
 	"selector-matches-a-worker": {func(s *stage) {
 		s.compares().podReplies(reset, func(_, on string) bool { return on == "n2" })

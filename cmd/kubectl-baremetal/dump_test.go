@@ -18,7 +18,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// What an announcer calls itself is no name of a file.
+// The node name that an announcer reports must not become a file name in the archive.
 func TestPageNamesNoFile(t *testing.T) {
 	p := samples.Plan(t)
 	p.World.Node = "../../../etc/cron.d/x"

@@ -23,7 +23,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// hidden is in every place where a secret could be.
+// hidden is planted wherever a secret could appear.
 const hidden = "hunter2-in-clear"
 
 // api is a static API server whose responses tests edit through objects.
@@ -37,8 +37,8 @@ func meta(namespace, name string) metav1.ObjectMeta {
 	return metav1.ObjectMeta{Namespace: namespace, Name: name, UID: "u"}
 }
 
-// newAPI returns a cluster of three Nodes, of which the first carries kubeadm's
-// label, with a Service that is announced and one that waits.
+// newAPI returns a fake cluster with one announced Service, one Service without an IP, and three
+// Nodes. The first Node has kubeadm's exclude label.
 func newAPI(t *testing.T) *api {
 	t.Helper()
 	a := &api{objects: fakeapi.Responses{}}
@@ -113,8 +113,8 @@ func newAPI(t *testing.T) *api {
 	return a
 }
 
-// secretList is what an API server answers who asks for metadata, and values
-// which no correct one would add.
+// secretList returns a metadata-only list of Secrets, with secret values added that a correct API
+// server would omit.
 func secretList() any {
 	return map[string]any{
 		"kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1", "metadata": map[string]any{},
@@ -132,12 +132,13 @@ func announcerPod(node string) v1.Pod {
 	return p
 }
 
-// lastHeartbeat makes the kubelet of the Node at an index fall silent.
+// lastHeartbeat sets the time at which the kubelet of the Node with the given index last renewed
+// its Lease.
 func (a *api) lastHeartbeat(node int, at time.Time) {
 	a.objects["/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"].(coordination.LeaseList).Items[node].Spec.RenewTime = &metav1.MicroTime{Time: at}
 }
 
-// deploy installs the Deployment with these arguments of its container.
+// deploy adds the controller's Deployment, with the given container arguments.
 func (a *api) deploy(args ...string) {
 	a.objects["/apis/apps/v1/namespaces/kube-system/deployments/ccm-baremetal"] = appsv1.Deployment{
 		ObjectMeta: meta("kube-system", "ccm-baremetal"), Spec: appsv1.DeploymentSpec{Template: runs(args...)},
@@ -169,7 +170,7 @@ func (a *api) writes() (patches []string) {
 // serve returns the path of a kubeconfig for the cluster.
 func (a *api) serve(t *testing.T) string { return fakeapi.Kubeconfig(t, a.URL) }
 
-// command runs a command line.
+// command runs the plugin with args and returns its stdout. Any output on stderr fails the test.
 func command(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer

@@ -17,7 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// plainHost is how a node of the stage has set up its interface.
+// plainHost returns the default interface settings of a node in the fake cluster.
 func plainHost(node string) debugapi.HostLink {
 	return debugapi.HostLink{
 		Name: "eth0", Kind: "device", MTU: 1500,
@@ -27,7 +27,8 @@ func plainHost(node string) debugapi.HostLink {
 	}
 }
 
-// on changes the pages of some announcers, after they have decided.
+// on registers a change to the reports of the announcers on nodes. It is applied after the
+// election.
 func (s *stage) on(change func(*debugapi.Plan), nodes ...string) {
 	s.edits = append(s.edits, func(p *debugapi.Plan) {
 		if slices.Contains(nodes, p.World.Node) {
@@ -36,7 +37,7 @@ func (s *stage) on(change func(*debugapi.Plan), nodes ...string) {
 	})
 }
 
-// opens makes only some of nine SYNs get an answer.
+// opens makes n of the nine TCP probes succeed.
 func (s *stage) opens(n int) {
 	s.answer = func(l *debugapi.CheckedLink) {
 		l.Ports[0].Sent, l.Ports[0].Opened = 9, n
@@ -46,7 +47,8 @@ func (s *stage) opens(n int) {
 	}
 }
 
-// backend gives the Service port 80 with a target, and pods on all nodes whose port 8080 is named web.
+// backend gives the Service port 80 with the given targetPort, and ready pods on all nodes. The
+// pods' port 8080 is named web.
 func (s *stage) backend(target string) {
 	s.service.Spec.Ports = []v1.ServicePort{{Protocol: v1.ProtocolTCP, Port: 80, TargetPort: intstr.Parse(target)}}
 	s.plan.World.Services[0].Endpoints.Ready = []string{"n1", "n2", "n3"}
@@ -54,8 +56,8 @@ func (s *stage) backend(target string) {
 	pod.Spec.Containers = []v1.Container{{Ports: []v1.ContainerPort{{Name: "web", Protocol: v1.ProtocolTCP, ContainerPort: 8080}}}}
 }
 
-// proxyInterface gives all nodes the nftables table and an interface of a service proxy. n2 is
-// drained, and conntrack shows it no connection.
+// proxyInterface gives all nodes the nftables rules, and the named interface, which identifies a
+// service proxy. It also drains n2, whose conntrack table shows no connections.
 func (s *stage) proxyInterface(name string) {
 	s.opens(9)
 	s.plan.World.Members[1].Draining = true
@@ -85,7 +87,8 @@ func onABridge(p *debugapi.Plan) {
 	p.Host[0].Sysctls[debugapi.BridgeFilter4] = 1
 }
 
-// externalIP adds a Service of another namespace that has our Service's address.
+// externalIP adds a Service in another namespace that lists the test Service's IP in externalIPs,
+// with the given port.
 func (s *stage) externalIP(port int32) {
 	other := v1.Service{ObjectMeta: meta("games", "chess"), Spec: v1.ServiceSpec{
 		ExternalIPs: []string{s.service.Status.LoadBalancer.Ingress[0].IP}, Ports: []v1.ServicePort{{Protocol: v1.ProtocolTCP, Port: port}},
@@ -93,7 +96,7 @@ func (s *stage) externalIP(port int32) {
 	s.objects["/api/v1/services"] = v1.ServiceList{Items: []v1.Service{*s.service, other}}
 }
 
-// renewedLease is a Lease that is served with the time that the function returns.
+// renewedLease encodes as a Lease whose renewTime is the function's result.
 type renewedLease func() time.Time
 
 func (l renewedLease) MarshalJSON() ([]byte, error) {
@@ -197,7 +200,8 @@ func TestScreensOfFaults(t *testing.T) {
 	}
 }
 
-// A private LAN without a router, a bridge that works, a named port, and an address that is shared by ports.
+// None of these deserves a warning: a private LAN without a router, a working bridge, a named port,
+// and an IP that is shared on different ports.
 func TestDoctorAcceptsWhatIsMeant(t *testing.T) {
 	s := newStage(t)
 	s.backend("web")

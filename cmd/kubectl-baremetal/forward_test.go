@@ -17,8 +17,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// kubelet forwards to an address whatever port it is asked for, in SPDY, as
-// kubelets do; a web socket it refuses, as old API servers do.
+// kubelet returns a fake port-forward endpoint that forwards every port to address over SPDY. It
+// rejects WebSocket requests, as old API servers do.
 func kubelet(t *testing.T, address string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {

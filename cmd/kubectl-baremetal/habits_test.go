@@ -121,7 +121,7 @@ func contested(s v1.Service) v1.Service {
 	return s
 }
 
-// The announcer that is asked sees one conflict, and only a condition has the other.
+// The queried announcer reports one conflict. The other appears only in a Service's condition.
 func TestConflictsAreShownEverywhere(t *testing.T) {
 	a, p := newAPI(t), samples.Plan(t)
 	s1 := contested(a.objects["/api/v1/services"].(v1.ServiceList).Items[0])

@@ -38,7 +38,7 @@ func (s *stage) installedIn(namespaces ...string) {
 	s.listedIn(namespaces...)
 }
 
-// listedIn makes a search find our Deployment in some namespaces.
+// listedIn makes a cluster-wide list return the controller's Deployment in each of namespaces.
 func (s *stage) listedIn(namespaces ...string) {
 	var list appsv1.DeploymentList
 	for _, namespace := range namespaces {
@@ -55,7 +55,8 @@ func (s *stage) pending(reason, message string, annotations map[string]string) {
 	s.objects["/api/v1/services"] = v1.ServiceList{Items: []v1.Service{db, *s.service}}
 }
 
-// terminal runs commands, and returns what a terminal shows of both output streams.
+// terminal runs the semicolon-separated plugin commands, and returns a transcript of their stdout,
+// stderr and exit codes.
 func terminal(t *testing.T, flags []string, commands string) string {
 	var seen strings.Builder
 	for line := range strings.SplitSeq(commands, "; ") {
@@ -146,7 +147,7 @@ users: [{name: a, user: {exec: {apiVersion: client.authentication.k8s.io/v1, int
 		t.Fatal(err)
 	}
 	return kubeconfig, func() int {
-		lines, _ := os.ReadFile(tally) // it has never run
+		lines, _ := os.ReadFile(tally) // a missing file means no runs
 		return len(lines)
 	}
 }

@@ -26,24 +26,25 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// What a command may need in a cluster of largeNodes. Of 200 MiB, the program's own code takes up to 50.
+// The resource limits for a command in a cluster of largeNodes. The budget is 200 MiB, of which the
+// program's code takes up to 50.
 const (
 	largeNodes = 1000
 	maxMemory  = 150 << 20
 	maxFetched = 50_000_000
 )
 
-// measuredArguments is the variable that makes the test binary run one command line, with a
-// line break after each argument, and print how much memory that took.
+// measuredArguments names the environment variable that makes the test binary run one plugin
+// command and print its memory use. The value has one argument per line.
 const measuredArguments = "CCM_TEST_PLUGIN_ARGUMENTS"
 
 func largeName(i int) string { return fmt.Sprintf("worker-%04d.rack-%02d.example.com", i, i/40) }
 
-// largeCluster has an announcer and a Service for each node. It has been rolled out once. One
-// announcer does not hear another, and has lately taken an address while it was cut off.
+// largeCluster has an announcer and a Service for each node, and has been through one rollout. One
+// announcer cannot reach another, and recently took over an IP while it was partitioned.
 type largeCluster struct {
 	plan    debugapi.Plan
-	whole   []byte // the plan as JSON, but for the name of its node
+	whole   []byte // the plan as JSON, with a placeholder for the node's name
 	journal []debugapi.Entry
 	fetched atomic.Int64
 }
@@ -108,7 +109,8 @@ func newLargeCluster(t *testing.T) (*largeCluster, *api) {
 	return l, a
 }
 
-// ServeHTTP serves /NODE/debug/..., with the announcers' own code for the short pages.
+// ServeHTTP serves each announcer's debug pages at /NODE/debug/.... It uses the real announcer code
+// to build the summaries.
 func (l *largeCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	node, path, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	short, dissents := debugapi.HasNodeScope(r.URL.RawQuery), node == largeName(dissenter)
@@ -133,14 +135,15 @@ func (l *largeCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if short {
 			samples.Serving(debugapi.ShortPlan{Summary: new(p.Summary())})(w, r)
 		} else {
-			_, _ = w.Write(bytes.Replace(l.whole, []byte(`"NODE"`), []byte(strconv.Quote(node)), 1)) // the plugin has gone
+			_, _ = w.Write(bytes.Replace(l.whole, []byte(`"NODE"`), []byte(strconv.Quote(node)), 1)) // the plugin has disconnected
 		}
 	default:
 		probing(p, func(*debugapi.CheckedLink) {})(w, r)
 	}
 }
 
-// counted adds all that a handler writes to l.fetched.
+// counted starts a server for h and returns its URL. It adds the size of each response to
+// l.fetched.
 func (l *largeCluster) counted(t *testing.T, h http.Handler) string {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { h.ServeHTTP(countingWriter{w, &l.fetched}, r) }))
 	t.Cleanup(server.Close)

@@ -28,7 +28,8 @@ const (
 	acceptedPath = userPath + "-accepted"
 )
 
-// says runs a command line, and compares what it prints with single spaces.
+// says runs a plugin command, and checks that its output and error contain each of parts. A part
+// that starts with "!" must be absent. It returns the output, in which whitespace is collapsed.
 func says(t *testing.T, flags []string, line string, parts ...string) string {
 	t.Helper()
 	out, err := command(t, append(strings.Fields(line), flags...)...)
@@ -41,7 +42,8 @@ func says(t *testing.T, flags []string, line string, parts ...string) string {
 	return out
 }
 
-// Kubernetes knows nothing yet: n3 is Ready, has a ready announcer and holds the Lease.
+// Kubernetes has not detected the failure yet: n3 is Ready, has a ready announcer and holds the
+// Lease.
 func TestCommandsNameADeadNode(t *testing.T) {
 	now, a, p := time.Now(), newAPI(t), samples.Plan(t)
 	entries := samples.Night(now)
@@ -54,8 +56,8 @@ func TestCommandsNameADeadNode(t *testing.T) {
 	}}
 	a.lastHeartbeat(2, died.Time)
 	url := samples.ByNode(t, samples.Frozen(t), samples.PagesOf(p, entries), samples.Frozen(t))
-	// A stall of this process counts as silence of n2, so the timeout is long. All
-	// commands wait for it together: t.Parallel would run only a few at a time.
+	// A stall of this process would make n2 look unreachable, so the timeout is long. All commands
+	// wait for it concurrently; t.Parallel would run only a few at a time.
 	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", url, "--request-timeout", "12s"}
 	var commands sync.WaitGroup
 	defer commands.Wait()

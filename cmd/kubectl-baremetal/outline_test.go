@@ -10,8 +10,8 @@ import (
 	"golang.org/x/net/html"
 )
 
-// elements and attributes are all that the template of the page has, besides its script and its
-// links to itself. None of them makes a browser ask for or run anything.
+// elements and attributes list everything that the page's template uses, except for its script and
+// its internal links. None of them makes a browser fetch or run anything.
 var (
 	elements = strings.Fields("html head meta title style body h1 h2 p div table tbody tr th td progress br time svg g line circle rect text " +
 		"noscript header main footer section h3 a span ul li thead input output")
@@ -19,9 +19,9 @@ var (
 		"id data-refresh type placeholder hidden")
 )
 
-// outline returns the text of a page, a line for each heading, paragraph and row
-// of a table, with the class of what has one. It fails the test if the page has an
-// element or an attribute that the template has not.
+// outline returns a page's text, with one line per heading, paragraph and table row, annotated with
+// CSS classes. It fails the test if the page has an element or attribute that the template does not
+// use.
 func outline(t *testing.T, page *html.Node) string {
 	t.Helper()
 	var out strings.Builder
@@ -60,7 +60,8 @@ func outline(t *testing.T, page *html.Node) string {
 	return out.String()
 }
 
-// shownIn returns the text in an element, marked if it is good or bad, and its bar.
+// shownIn returns the text of an element, annotated with its colour class, progress bar and
+// timestamp.
 func shownIn(n *html.Node) string {
 	text := textOf(n)
 	if bar := find(n, "progress"); bar != nil {
@@ -77,8 +78,8 @@ func shownIn(n *html.Node) string {
 	return text
 }
 
-// textOf returns the text in an element, with a space for each end of a line, and
-// without what stands for a bar where none can be drawn.
+// textOf returns the text of an element, with a space for each <br>, and without the fallback text
+// of progress bars.
 func textOf(n *html.Node) string {
 	var out strings.Builder
 	for d := range n.Descendants() {
@@ -92,7 +93,7 @@ func textOf(n *html.Node) string {
 	return strings.TrimSpace(out.String())
 }
 
-// find returns the first element of a kind in another, nil if there is none.
+// find returns the first descendant of in with the tag name kind, or nil if there is none.
 func find(in *html.Node, kind string) *html.Node {
 	for n := range in.Descendants() {
 		if n.Type == html.ElementNode && n.Data == kind {
@@ -111,7 +112,7 @@ func attribute(n *html.Node, key string) string {
 	return ""
 }
 
-// timeless removes from an outline what differs from run to run.
+// timeless replaces the times and the plugin's version in a page's text with placeholders.
 func timeless(shown string) string {
 	shown = regexp.MustCompile(`\d\w+ ago`).ReplaceAllString(shown, "AGE")
 	shown = regexp.MustCompile(`[\d-]{10}[ T][\d:]{8}(Z| [A-Z]+)?`).ReplaceAllString(shown, "TIME")

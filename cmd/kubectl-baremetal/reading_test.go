@@ -31,7 +31,7 @@ func urlOf(t *testing.T, h http.HandlerFunc) string {
 	return server.URL
 }
 
-// readerOf returns what status --watch and ui read a cluster with.
+// readerOf returns a gather.Reader for the fake API server a and the announcers at the given URL.
 func readerOf(t *testing.T, a *api, announcers string) *gather.Reader {
 	c, flags := cluster.New(t.Output()), pflag.NewFlagSet("", pflag.ContinueOnError)
 	c.AddGlobalFlags(flags)

@@ -13,7 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// planWithHomes has the first moved addresses at home on n2, and the others on n3.
+// planWithHomes returns a sample report in which the first moved IPs are assigned to n2, and the
+// rest to n3.
 func planWithHomes(t *testing.T, moved int) debugapi.Plan {
 	p := samples.Plan(t)
 	for i := range p.World.Members {
@@ -37,7 +38,7 @@ func planWithHomes(t *testing.T, moved int) debugapi.Plan {
 func TestRebalance(t *testing.T) {
 	for name, c := range map[string]struct {
 		flag            string
-		follows, writes int // how many moves the announcer makes, and how many it is asked for
+		follows, writes int // the numbers of moves that the announcer makes, and that rebalance requests
 		says            string
 	}{
 		"dry run": {"--dry-run", 2, 0, "2/2 192.0.2.101 (shop/s1) would move from n3 to n2\n"},

@@ -29,16 +29,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// stage is a cluster of three nodes with the Service shop/web, on which a mistake is made.
+// stage is a fake cluster with three nodes and the Service shop/web. Tests add a fault to it.
 type stage struct {
 	*api
 	t       *testing.T
 	service *v1.Service
 	plan    debugapi.Plan
-	answer  func(*debugapi.CheckedLink) // changes what a probe finds
-	network *network                    // nil: the announcers are too old to compare
+	answer  func(*debugapi.CheckedLink) // adjusts the result of each probe
+	network *network                    // nil for announcers that are too old to probe nodes and pods
 	edits   []func(*debugapi.Plan)      // change the page of each announcer
-	pages   http.HandlerFunc            // nil: those of the plan
+	pages   http.HandlerFunc            // nil to serve the pages from plan
 	direct  bool                        // the announcers are reached by --announcer-url
 }
 
@@ -58,7 +58,7 @@ func newStage(t *testing.T) *stage {
 	return s
 }
 
-// configure makes a configuration active.
+// configure sets the active configuration. keys is its YAML without apiVersion and kind.
 func (s *stage) configure(keys string) {
 	s.plan.Document = documentHead + keys
 	c, err := config.Load([]byte(s.plan.Document))
@@ -72,7 +72,7 @@ func (s *stage) configure(keys string) {
 	s.objects[userPath], s.objects[acceptedPath] = m, m
 }
 
-// holds gives the Service addresses of the pool lan.
+// holds allocates the given IPs from the pool lan to the Service.
 func (s *stage) holds(addresses ...string) {
 	var confirmed []config.Confirmation
 	s.service.Status.LoadBalancer.Ingress, s.plan.World.Services[0].Addresses = nil, nil
@@ -90,7 +90,8 @@ func (s *stage) announced(status metav1.ConditionStatus, reason, message string)
 	c.Status, c.Reason, c.Message = status, reason, message
 }
 
-// serve returns the flags that lead to the cluster.
+// serve starts the fake announcers, and returns the flags that connect the plugin to the fake
+// cluster.
 func (s *stage) serve() []string {
 	flags := []string{"--kubeconfig", s.api.serve(s.t), "--request-timeout", "30s"}
 	if !s.direct {
@@ -105,7 +106,7 @@ func (s *stage) serve() []string {
 		p := s.plan
 		p.World.Node, p.World.Links = m.Name, m.Links
 		samples.Redecide(s.t, &p)
-		snapshot, _ := p.Snapshot() // Redecide has reported an error
+		snapshot, _ := p.Snapshot() // Redecide has already reported any error
 		for _, w := range plan.Peerings(snapshot) {
 			p.BGP = append(p.BGP, debugapi.BGPSession{Peer: w.Peer.Name, State: "Established", Advertised: w.Routes})
 		}
@@ -124,7 +125,8 @@ func (s *stage) serve() []string {
 
 const onePeer = "advertisements: [{bgp: {}}]\nbgp: {localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501, holdTime: 9s}]}\n"
 
-// correctedPool is a Service that has kept an address of the pool that the user has just corrected.
+// correctedPool gives the Service an IP outside all pools, as if the user had just fixed a wrong
+// pool.
 func correctedPool(s *stage) {
 	s.holds("198.51.100.100")
 	s.announced(metav1.ConditionTrue, "Layer2", "announcing 198.51.100.100 from n1, eth0"+config.InNoSubnet)
@@ -144,7 +146,7 @@ func imagesCannotBePulled(s *stage) {
 	s.nothingRuns()
 }
 
-// nothingRuns leaves the cluster as it is before a controller has accepted a configuration.
+// nothingRuns resets the cluster to its state before any controller or announcer has started.
 func (s *stage) nothingRuns() {
 	s.objects["/apis/apps/v1/namespaces/kube-system/daemonsets/announcer"] = appsv1.DaemonSet{Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 3}}
 	delete(s.objects, acceptedPath)
@@ -153,7 +155,8 @@ func (s *stage) nothingRuns() {
 	s.direct = false
 }
 
-// unconfigured leaves a controller that leads, and announcers that wait for a configuration.
+// unconfigured sets up a cluster with a leading controller, and announcers that are waiting for a
+// configuration.
 func (s *stage) unconfigured() {
 	const lease = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ccm-baremetal"
 	leader := s.objects[lease]
@@ -167,13 +170,14 @@ func portIsRefused(s *stage) {
 	s.answer = func(l *debugapi.CheckedLink) { l.Ports[0].State = debugapi.PortClosed }
 }
 
-// screen is a change to the stage, and the commands that show it.
+// screen is a change to the fake cluster, and the commands whose output is compared with a golden
+// file.
 type screen struct {
 	make     func(*stage)
 	commands string
 }
 
-// screens are mistakes of a user's first hour, with the commands that he then types.
+// screens are typical mistakes of new users, with the commands that they would run next.
 var screens = map[string]screen{
 	"healthy":                 {func(s *stage) { s.compares() }, "status; doctor; explain shop/web; check; check shop/web"},
 	"corrected-pool":          {correctedPool, "status --exit-code; doctor; explain shop/web; check"},
@@ -228,7 +232,7 @@ var screens = map[string]screen{
 	}, "status"},
 }
 
-// Each golden file is what the user sees on his screen.
+// Each golden file is the terminal output that a user would see.
 func TestScreens(t *testing.T) {
 	for name, screen := range screens {
 		t.Run(name, func(t *testing.T) { screen.check(t, name) })
@@ -267,7 +271,7 @@ var (
 	pluginVersion = regexp.MustCompile(`plugin \S.*`)
 )
 
-// The controller does give a new address to a Service that is annotated as the remedy says.
+// The annotation that status recommends really makes the controller allocate a new IP.
 func TestRemedyForAnAddressInNoPoolWorks(t *testing.T) {
 	s := newStage(t)
 	correctedPool(s)
@@ -297,7 +301,8 @@ func TestPageCountsWhatStatusCounts(t *testing.T) {
 	says(t, flags, "ui --once", "1 of 1 Services is not served", "see whether the pods listen on")
 }
 
-// A page that is left open must not send SYNs at each refresh, nor forget what they found.
+// A status page that is left open must not probe at each refresh, and must keep the last probe
+// results.
 func TestRepeatedReadingTriesAddressesOnlyNowAndThen(t *testing.T) {
 	s := newStage(t)
 	var probes atomic.Int32

@@ -7,7 +7,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 )
 
-// Both conditions of such a Service are True, so neither reason tells.
+// Both conditions of such a Service are True, so neither reason reveals the problem.
 func TestServiceWithTooFewAddressesSaysSo(t *testing.T) {
 	a := newAPI(t)
 	web := a.objects["/api/v1/services"].(v1.ServiceList).Items[0]

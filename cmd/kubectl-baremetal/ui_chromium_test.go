@@ -35,7 +35,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// elsewhere is the host that hostile strings want a browser to query.
+// elsewhere is the host that the injected markup tries to contact.
 const elsewhere = "elsewhere.test"
 
 const sceneDocument = `apiVersion: ccm-baremetal.io/v1alpha1
@@ -47,8 +47,8 @@ pools:
 - {name: six, addresses: ["2001:db8:1::/64"], autoAssign: false}
 `
 
-// hostile are strings that would do something if a browser took them for markup,
-// by the place where they are put.
+// hostile maps each untrusted field to a string that would have an effect if a browser parsed it as
+// HTML.
 var hostile = map[string]string{
 	"Service":   `x"></td></tr></table><img src="http://elsewhere.test/service" onerror="document.title='ran'">`,
 	"reason":    `<script>document.title = "ran"</script>`,
@@ -62,8 +62,8 @@ var hostile = map[string]string{
 	"from":      `<base href="http://elsewhere.test/"><link rel="stylesheet" href="base">`,
 }
 
-// scene is a cluster of five nodes on a bad day, in which every string that comes
-// from somebody else is hostile somewhere.
+// scene returns a fake five-node cluster with several faults, and an announcer's report about it.
+// Each kind of untrusted field contains injected HTML at least once.
 func scene(t *testing.T) (*api, debugapi.Plan) {
 	t.Helper()
 	a := newAPI(t)
@@ -74,7 +74,7 @@ func scene(t *testing.T) (*api, debugapi.Plan) {
 	a.objects["/api/v1/services"] = v1.ServiceList{Items: []v1.Service{
 		served("shop", "web", "edge", "192.0.2.100", "announcing 192.0.2.100 from n3, eth0"),
 		served("shop", hostile["Service"], "edge", "192.0.2.101", "announcing 192.0.2.101 from n3, eth0"),
-		served("shop", "unknown", "edge", "192.0.2.102", hostile["announced"]), // no announcer knows it, so its condition is shown
+		served("shop", "unknown", "edge", "192.0.2.102", hostile["announced"]), // missing from the announcer's report, so its condition is shown
 		contested(served("media", "stream", "full", "192.0.2.200", "")),
 		served("media", "radio", "full", "192.0.2.201", "announcing 192.0.2.201 from n2, eth0"),
 		served("legacy", "ftp", "old", "192.0.2.240", "announcing 192.0.2.240 from n3, eth0"),
@@ -94,8 +94,8 @@ func waiting(namespace, name, reason, message string) v1.Service {
 	return s
 }
 
-// scenePlan is what the announcer on n2 shows: n1 carries kubeadm's label, n4 is
-// leaving, and n5 is hostile.
+// scenePlan returns the report of the announcer on n2: n1 has kubeadm's exclude label, n4 is
+// draining, and the name of n5 contains injected HTML.
 func scenePlan(t *testing.T) debugapi.Plan {
 	t.Helper()
 	c, err := config.Load([]byte(sceneDocument))
@@ -132,7 +132,7 @@ func scenePlan(t *testing.T) debugapi.Plan {
 	}
 }
 
-// sceneHistory is the last hours of the scene.
+// sceneHistory returns journal entries for three IP moves in the last three hours.
 func sceneHistory() []debugapi.Entry {
 	move := func(ago time.Duration, from, to string, cause plan.Cause, address, service string) debugapi.Entry {
 		held := debugapi.Held{Address: netip.MustParseAddr(address), Services: []string{service}}
@@ -145,7 +145,8 @@ func sceneHistory() []debugapi.Entry {
 	}
 }
 
-// startUI runs the command until the test ends, and returns the URL that it prints.
+// startUI runs the ui command against a fake cluster until the test ends, and returns the page's
+// URL.
 func startUI(t *testing.T, a *api, p debugapi.Plan, history []debugapi.Entry) string {
 	t.Helper()
 	pages := httptest.NewServer(samples.PagesOf(p, history))
@@ -154,7 +155,8 @@ func startUI(t *testing.T, a *api, p debugapi.Plan, history []debugapi.Entry) st
 	return serveUI(t, []string{"--kubeconfig", a.serve(t), "--announcer-url", pages.URL, "--request-timeout", "30s"})
 }
 
-// serveUI is startUI for the cluster that some flags lead to.
+// serveUI runs the ui command with the given connection flags until the test ends, and returns the
+// page's URL.
 func serveUI(t *testing.T, flags []string) string {
 	t.Helper()
 	args := append([]string{"ui", "--listen", "127.0.0.1:0"}, flags...)
@@ -179,8 +181,8 @@ func serveUI(t *testing.T, flags []string) string {
 	return strings.Fields(line)[0]
 }
 
-// What a person sees in a browser is the page that was meant, whatever strings are
-// in the cluster: its text is in the file, and nothing in it is of their making.
+// The page's text in a browser matches the golden file, and no string from the cluster is
+// interpreted as HTML.
 func TestChromiumShowsThePageAndTakesNoStringForMarkup(t *testing.T) {
 	b := newBrowser(t)
 	a, p := scene(t)
@@ -223,8 +225,8 @@ func TestChromiumShowsTheMistakesOfTheFirstHour(t *testing.T) {
 	}
 }
 
-// checkPicture looks for what catches the eye: the bars of the pools, and the red
-// of the one that is full. A bar is 9rem long, which is 144 pixels.
+// checkPicture checks the screenshot's size and the pools' usage bars, including the red bar of the
+// full pool. A full bar is 9rem, or 144 pixels, wide.
 func checkPicture(t *testing.T, picture image.Image) {
 	t.Helper()
 	if size := picture.Bounds().Size(); size != image.Pt(windowWidth, windowHeight) {
@@ -247,9 +249,8 @@ func checkPicture(t *testing.T, picture image.Image) {
 	}
 }
 
-// Should a string become markup after all, the policy that goes with the page keeps
-// it from running anything and from asking anybody. Without the policy the same
-// browser does both, so that a test would notice.
+// If escaping ever fails, the Content-Security-Policy still blocks scripts and requests. The case
+// without a policy proves that the test would detect both.
 func TestChromiumObeysThePolicy(t *testing.T) {
 	const markup = `<!doctype html><title>quiet</title><script>document.title = "ran"</script><img src="http://elsewhere.test/image">
 <script src="http://elsewhere.test/script"></script><style>@import "http://elsewhere.test/style";</style><iframe src="http://elsewhere.test/frame"></iframe>`
@@ -266,7 +267,7 @@ func TestChromiumObeysThePolicy(t *testing.T) {
 				if c.policy != "" {
 					w.Header().Set("Content-Security-Policy", c.policy)
 				}
-				_, _ = io.WriteString(w, markup) // the browser has gone
+				_, _ = io.WriteString(w, markup) // the browser has disconnected
 			}))
 			t.Cleanup(server.Close)
 			b := newBrowser(t)
@@ -276,7 +277,7 @@ func TestChromiumObeysThePolicy(t *testing.T) {
 			}
 			asked := b.askedFor(elsewhere)
 			slices.Sort(asked)
-			if asked = slices.Compact(asked); len(asked) != c.asked { // it may ask again
+			if asked = slices.Compact(asked); len(asked) != c.asked { // the browser may retry
 				t.Errorf("the browser asked for %q, want %d", asked, c.asked)
 			}
 		})
@@ -339,7 +340,8 @@ func TestChromiumShowsAThousandServices(t *testing.T) {
 	}
 }
 
-// An open page follows the cluster and keeps its filter. If it cannot, it no longer says "served".
+// An open page shows changes in the cluster and keeps its filter. If a refresh fails, it stops
+// showing "served".
 func TestChromiumRefreshesThePage(t *testing.T) {
 	pageOf := func(s *stage) http.HandlerFunc {
 		target, err := url.Parse(serveUI(t, s.serve()))

@@ -56,7 +56,7 @@ func fiveServices(t *testing.T) *stage {
 	return stageWith(t, "192.0.2.96/28", "dns/resolver", "ingress/traefik", "mail/smtp", "shop/api", "shop/web")
 }
 
-// portsByName has those of fiveServices.
+// portsByName has the ports of each Service in fiveServices.
 var portsByName = map[string][]v1.ServicePort{
 	"resolver": {{Port: 53}, {Port: 53, Protocol: v1.ProtocolUDP}},
 	"traefik":  {{Port: 80}, {Port: 443}},
@@ -65,7 +65,7 @@ var portsByName = map[string][]v1.ServicePort{
 	"web":      {{Port: 80}},
 }
 
-// reportOwners elects again, and writes the result into the conditions of the Services.
+// reportOwners reruns the election, and writes the owners into the Services' conditions.
 func (s *stage) reportOwners() {
 	samples.Redecide(s.t, &s.plan)
 	var list v1.ServiceList

@@ -23,7 +23,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-// leftovers are what an uninstall leaves: two Services and three objects.
+// leftovers returns a fake cluster after an uninstall, with two Services and three objects to clean
+// up.
 func leftovers(lease *coordination.Lease) *fake.Clientset {
 	foreign := fakeapi.Held("foreign", "192.0.2.5")
 	foreign.Status.Conditions[0].Type = "example.org/Ready"
@@ -34,7 +35,7 @@ func leftovers(lease *coordination.Lease) *fake.Clientset {
 	)
 }
 
-// leaseOf is a Lease that was renewed that long ago.
+// leaseOf returns a controller Lease that was last renewed age ago.
 func leaseOf(age time.Duration) *coordination.Lease {
 	who, seconds, at := "cp_1", int32(15), metav1.NewMicroTime(time.Now().Add(-age))
 	return &coordination.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "ccm-baremetal", UID: "u"},
@@ -229,14 +230,14 @@ func TestCleanupWaitsForTheLeaseToRunOut(t *testing.T) {
 	})
 }
 
-// nodeWith returns a Node whose condition Ready has a status.
+// nodeWith returns a Node whose Ready condition has the given status.
 func nodeWith(name string, ready v1.ConditionStatus) *v1.Node {
 	node := &v1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	node.Status.Conditions = []v1.NodeCondition{{Type: v1.NodeReady, Status: ready}}
 	return node
 }
 
-// announcerOn returns a running pod.
+// announcerOn returns a running announcer pod on node, which is terminating if deleted is true.
 func announcerOn(node string, deleted bool) *v1.Pod {
 	pod := &v1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "announcer-" + node, Labels: map[string]string{"app.kubernetes.io/name": "announcer"}}}
 	pod.Spec.NodeName, pod.Status.Phase = node, v1.PodRunning

@@ -39,7 +39,7 @@ func TestDrainSaysAndAwaitsWhatLingers(t *testing.T) {
 		return d
 	}
 	for name, c := range map[string]struct {
-		pages   []*debugapi.Datapath // the last one stays
+		pages   []*debugapi.Datapath // the last page is repeated
 		timeout time.Duration
 		says    string
 	}{

@@ -15,10 +15,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-// here are the commands as ccm-baremetal has them.
+// here has the options that ccm-baremetal passes to the commands.
 var here = Options{Program: "ccm-baremetal", Cluster: func() Cluster { return &Connection{} }}
 
-// result is what a run of check-config leaves behind.
+// result is the outcome of one run of check-config.
 type result struct {
 	code    int
 	summary string
@@ -51,7 +51,7 @@ func TestPoolItemsThatPeopleWrite(t *testing.T) {
 	for name, test := range map[string]struct {
 		pool string
 		code int
-		want string // of a refused document the fault, of an accepted one the IPv4 size
+		want string // the error of an invalid configuration, or else the pool's IPv4 size
 	}{
 		"bare address":     {"addresses: [198.51.100.254]", 0, "1"},
 		"blanks in range":  {"addresses: ['198.51.100.20 - 198.51.100.25']", 0, "6"},
@@ -92,8 +92,8 @@ func TestReversedRangesAreRefusedAndSingleOnesHaveOneAddress(t *testing.T) {
 	}
 }
 
-// checkPool compares a result with the only fault, or with the sizes of the
-// pool lan.
+// checkPool checks the result of check-config for the file at path. If code is not 0, want is the
+// only expected error. Otherwise want and six are the IPv4 and IPv6 sizes of the pool lan.
 func checkPool(t *testing.T, r result, path string, code int, want, six string) {
 	t.Helper()
 	if r.code != code {

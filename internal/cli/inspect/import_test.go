@@ -19,7 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-// importRun runs import with a standard input.
+// importRun runs the import command with the given standard input and arguments.
 func importRun(t *testing.T, stdin string, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
 	cmd := NewImportCommand(Options{Program: "ccm-baremetal", Cluster: func() Cluster { return &Connection{} }})
@@ -72,8 +72,8 @@ func TestImportReportGoesToItsFile(t *testing.T) {
 	}
 }
 
-// A folder stands for all YAML and JSON below it. What is not read is told, but
-// for the files of other programs.
+// import reads all YAML and JSON files below a directory. It reports the files that it skips,
+// except for hidden files.
 func TestImportReadsFolders(t *testing.T) {
 	root := t.TempDir()
 	for name, text := range map[string]string{
@@ -101,8 +101,8 @@ func TestImportReadsFolders(t *testing.T) {
 	}
 }
 
-// A live cluster with MetalLB: one Service keeps its address, one has another
-// class and would not be ours, and one kind may not be read.
+// In this MetalLB cluster, one Service keeps its IP, another has a different loadBalancerClass, and
+// access to one kind is forbidden.
 func TestImportFromAClusterSaysWhoKeepsItsAddress(t *testing.T) {
 	keeps, theirs := *fakeapi.Held("keeps", "192.0.2.1"), *fakeapi.Held("theirs", "192.0.2.2")
 	keeps.Status.Conditions, theirs.Status.Conditions = nil, nil
@@ -144,7 +144,8 @@ func TestImportFromAClusterSaysWhoKeepsItsAddress(t *testing.T) {
 	}
 }
 
-// What MetalLB's speakers run with is read too: it decides which backend has BFD.
+// import also reads the environment of MetalLB's speakers, which determines the BGP backend for
+// BFD.
 func TestImportFromAClusterSeesWhichFRRMetalLBUses(t *testing.T) {
 	list := func(kind string, spec map[string]any) map[string]any {
 		return map[string]any{"apiVersion": "metallb.io/v1beta1", "kind": kind + "List",

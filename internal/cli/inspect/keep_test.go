@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-// running is a Service that a foreign product serves.
+// running returns a Service that has the given IPs from another load balancer.
 func running(name string, annotations map[string]string, addresses ...string) v1.Service {
 	svc := v1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: name, UID: "u", Annotations: annotations}}
 	svc.Spec.Type = v1.ServiceTypeLoadBalancer
@@ -29,7 +29,7 @@ func running(name string, annotations map[string]string, addresses ...string) v1
 	return svc
 }
 
-// read returns objects of a cluster, by path, from YAML.
+// read decodes the YAML values of objects, and keeps their keys, which are API paths.
 func read(t *testing.T, objects map[string]string) map[string]any {
 	t.Helper()
 	out := map[string]any{}
@@ -43,9 +43,8 @@ func read(t *testing.T, objects map[string]string) map[string]any {
 	return out
 }
 
-// Whatever product serves a cluster, an import from it leaves each running
-// Service the addresses that its status shows; and one whose address is in none
-// of the pools is named.
+// With every supported product, each Service keeps the IPs in its status. A Service whose IP is in
+// no pool is reported.
 func TestImportLeavesRunningServicesTheirAddresses(t *testing.T) {
 	for name, c := range map[string]struct {
 		objects map[string]string
@@ -70,7 +69,7 @@ items: [{apiVersion: metallb.io/v1beta1, kind: L2Advertisement, metadata: {name:
 			running("plain", map[string]string{"metallb.io/ip-allocated-from-pool": "lan"}, "192.0.2.3"),
 			running("both", nil, "192.0.2.4", "2001:db8::4"),
 			running("asks", map[string]string{"metallb.universe.tf/loadBalancerIPs": "192.0.2.17"}, "192.0.2.17"),
-			running("renamed", map[string]string{"metallb.io/address-pool": "Of_Shop"}, "192.0.2.18"), // the loss
+			running("renamed", map[string]string{"metallb.io/address-pool": "Of_Shop"}, "192.0.2.18"), // the expected loss
 		}},
 		"MetalLB's ConfigMap": {map[string]string{
 			"/api/v1/namespaces/metallb-system/configmaps/config": `
@@ -156,7 +155,7 @@ items:
 			if got.InUse != shown || len(got.Services) != 1 || got.Services[0].Service != "shop/outside" || exit.Code(err) != exit.LossyImport {
 				t.Errorf("of %d addresses %d are known; exit code %d, not kept: %+v\n%s", shown, got.InUse, exit.Code(err), got.Services, got.Document)
 			}
-			if len(got.Losses) != c.losses+1 { // one more is the address outside
+			if len(got.Losses) != c.losses+1 { // plus one for the IP outside the pools
 				t.Errorf("losses %v", got.Losses)
 			}
 		})

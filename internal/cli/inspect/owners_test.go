@@ -21,7 +21,7 @@ func TestCheckConfigNamesTheAddressesThatAPreferenceMoves(t *testing.T) {
 		svc := fakeapi.Held(fmt.Sprint("s", i+1), address)
 		svc.Status.Conditions = append(svc.Status.Conditions, metav1.Condition{Type: config.ConditionAnnounced, Message: "announcing " + address + " from " + name + ", eth0"})
 		if survey.Services = append(survey.Services, svc); i == 3 {
-			svc.Spec.ExternalTrafficPolicy = v1.ServiceExternalTrafficPolicyLocal // n1 has no pod of it
+			svc.Spec.ExternalTrafficPolicy = v1.ServiceExternalTrafficPolicyLocal // it has no pod on n1
 			break
 		}
 		node := &v1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"name": name}}}

@@ -18,7 +18,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// pluginCluster is a cluster as the plugin reaches it: an announcer may tell the subnets.
+// pluginCluster is a Cluster that, like the plugin, can get the nodes' subnets from an announcer.
 type pluginCluster struct {
 	Connection
 	subnets []netip.Prefix

@@ -16,7 +16,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-// interrupting is a standard input that presses Ctrl-C, and then keeps its reader busy until the test ends.
+// interrupting is a standard input whose Read simulates Ctrl-C, and then blocks until the test
+// ends.
 type interrupting struct {
 	interrupt context.CancelFunc
 	testEnded <-chan struct{}

@@ -13,7 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// sessionsPage is page with three sessions: up, not up, and taking leave.
+// sessionsPage returns the sample report with three BGP sessions: established, down, and shutting
+// down.
 func sessionsPage(t *testing.T) debugapi.Plan {
 	p := page(t)
 	p.Time = time.Date(2031, 5, 4, 3, 2, 1, 0, time.UTC)

@@ -33,8 +33,8 @@ advertisements:
 - {name: rest, pools: [dmz], layer2: {}}
 `
 
-// page returns what the announcer on n1 shows of a cluster in which most
-// things happen at once: n3 is no edge, n4 drains, n5 has no announcer.
+// page returns a sample report from the announcer on n1. In it, n3 lacks the label edge, n4 is
+// draining, and n5 has no announcer.
 func page(t *testing.T) debugapi.Plan {
 	t.Helper()
 	c, err := config.Load([]byte(document))
@@ -84,7 +84,7 @@ func page(t *testing.T) debugapi.Plan {
 	return p
 }
 
-// ask runs the command line against an announcer that shows a page.
+// ask runs the command in args against a fake announcer that serves p, and returns the output.
 func ask(t *testing.T, p debugapi.Plan, args ...string) (string, error) {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -100,7 +100,7 @@ func ask(t *testing.T, p debugapi.Plan, args ...string) (string, error) {
 	return execute(append(args, "--server", server.URL+"/")...)
 }
 
-// execute runs a command line.
+// execute runs one of this package's commands, and returns its combined stdout and stderr.
 func execute(args ...string) (string, error) {
 	root := &cobra.Command{Use: "announcer", SilenceErrors: true, SilenceUsage: true}
 	root.AddCommand(Commands(Options{Program: "announcer", Asked: "somebody", Pages: func() Pages { return &Server{} }})...)

@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// trace writes a file of events.
+// trace writes text to a temporary file for --trace, and returns its path.
 func trace(t *testing.T, text string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "night.txt")

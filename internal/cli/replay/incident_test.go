@@ -10,30 +10,28 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Incident describes what happened to a real cluster: the announcer of one
-// node was restarted 360 times in a day, and what its addresses were sent to
-// changed 1,275 times. The zero values are those of that day.
+// Incident models a real incident, in which one node's announcer restarted 360 times in a day, and
+// its IPs moved 1,275 times. Zero fields default to the values of that day.
 type Incident struct {
-	Nodes     int // 0: 8
-	Addresses int // 0: 10
-	Events    int // of each bad node; 0: 360
-	Bursts    int // 0: spread over the day
+	Nodes     int // default 8
+	Addresses int // default 10
+	Events    int // per failing node; default 360
+	Bursts    int // 0 spreads the events over the day
 	Kind      Kind
-	Bad       []int // which nodes, from 0 on
+	Bad       []int // the indexes of the failing nodes
 
-	// Random returns a duration from zero up to, but without, most. Equal
-	// answers make equal traces.
+	// Random returns a duration in [0, most). The same sequence gives the same trace.
 	Random func(most time.Duration) time.Duration
 }
 
 const (
 	day = 24 * time.Hour
 
-	// pace is how close events of a burst are, on average.
+	// pace is the average interval between the events of a burst.
 	pace = 10 * time.Second
 )
 
-// Trace returns what happens in an incident.
+// Trace generates the cluster and the failures of the incident.
 func (i Incident) Trace() Trace {
 	t := Trace{Sync: Sync}
 	t.Detection, t.Echo = DetectionTimes(config.Fast)
@@ -54,7 +52,8 @@ func (i Incident) Trace() Trace {
 	return t
 }
 
-// when returns the time of an event: anywhere in the day, or in its burst.
+// when returns a random time for the event with the given index: within its burst, or within the
+// day if there are no bursts.
 func (i Incident) when(event int) time.Duration {
 	if i.Bursts == 0 {
 		return i.Random(day)
@@ -64,8 +63,8 @@ func (i Incident) when(event int) time.Duration {
 	return time.Duration(min(event/each, i.Bursts-1))*apart + i.Random(pace*time.Duration(each))
 }
 
-// long returns for how long a node is away: a stall lasts a second, and a
-// restart a few.
+// long returns the duration of one failure: one second for a stall, and otherwise one to five
+// seconds.
 func (i Incident) long() time.Duration {
 	if i.Kind == Stall {
 		return time.Second

@@ -20,14 +20,15 @@ var (
 	addressA = netip.MustParseAddr("192.0.2.10")
 )
 
-// random makes equal incidents of equal seeds.
+// random returns a deterministic generator of random durations for Incident.Random.
 func random(seed int) func(time.Duration) time.Duration {
 	r := rand.New(rand.NewPCG(uint64(seed), 3))
 	return func(most time.Duration) time.Duration { return time.Duration(r.Int64N(int64(most))) }
 }
 
-// TestIncident replays the incident over and over, whichever node it befalls,
-// and wants no move. Without stand-ins it bounds the moves; the plain hash rule stands beside it.
+// TestIncident replays the incident with many seeds and failing nodes, and expects no moves.
+// Without stand-ins, it expects a bounded number. It logs the result of plain hashing for
+// comparison.
 func TestIncident(t *testing.T) {
 	for _, c := range []struct {
 		what   string
@@ -56,7 +57,7 @@ func TestIncident(t *testing.T) {
 						t.Fatalf("360 %ss, %s, seed %d: %d moves with stand-ins", kind, c.what, seed, len(moves))
 					}
 					worst = max(worst, len(Moves(trace, settled)))
-					if seed < seeds/10 { // for the eye
+					if seed < seeds/10 { // only for the log
 						naive = max(naive, len(Moves(trace, plain)))
 					}
 				}
@@ -72,8 +73,8 @@ func TestIncident(t *testing.T) {
 	}
 }
 
-// Nobody stands in for a machine whose link flaps. It gets its addresses back soon for
-// the first 90 minutes, and then no more.
+// A node whose interface flaps gets no stand-in. For the first 90 minutes its IPs return quickly,
+// and after that they stay away.
 func TestMachineThatFlapsAllDayIsDamped(t *testing.T) {
 	worst := 0
 	for seed := range seeds {
@@ -89,7 +90,7 @@ func TestMachineThatFlapsAllDayIsDamped(t *testing.T) {
 	}
 }
 
-// three is a cluster of three with one address.
+// three returns a trace of events in a cluster with three nodes and one IP.
 func three(events ...Event) Trace {
 	return Trace{
 		Nodes: []string{"a", "b", "c"}, Addresses: []netip.Addr{addressA},
@@ -97,7 +98,8 @@ func three(events ...Event) Trace {
 	}
 }
 
-// owner is who announces the address when all is well.
+// owner returns the node that announces the IP of the three-node test cluster while all nodes are
+// healthy.
 func owner(t *testing.T) string {
 	t.Helper()
 	return newCluster(three(), settled).owners()[0]
@@ -108,7 +110,7 @@ func TestMoves(t *testing.T) {
 	for _, c := range []struct {
 		what   string
 		events []Event
-		want   []time.Duration // of the moves
+		want   []time.Duration // the times of the moves
 	}{
 		{"nothing", nil, nil},
 		{"a crash", []Event{{time.Minute, o, Restart, 5 * time.Second}}, []time.Duration{61 * time.Second, 96 * time.Second}},
@@ -161,8 +163,8 @@ func TestEqualTracesMoveEqually(t *testing.T) {
 	}
 }
 
-// Whatever meets three of four nodes a few times is no fault of one of them. The
-// fourth must not have all addresses for the hour that the others would settle.
+// Repeated failures of three nodes out of four do not indicate a flapping node. The fourth node
+// must not keep all IPs during an hour-long hold-down of the others.
 func TestAddressesAreSpreadAgainAfterFaultsOfMany(t *testing.T) {
 	for name, rule := range map[string]Rule{"stand-ins": defaults, "settling": settled} {
 		t.Run(name, func(t *testing.T) { testSpreadAgain(t, rule) })
@@ -195,8 +197,7 @@ func testSpreadAgain(t *testing.T, rule Rule) {
 	}
 }
 
-// An address leaves its home, whichever node that is. It does not return, however short
-// the outage.
+// An IP leaves its home node when that node fails, and does not return, however short the outage.
 func TestMovesFollowHomes(t *testing.T) {
 	nodes := []string{"n1", "n2", "n3"}
 	for _, home := range nodes {

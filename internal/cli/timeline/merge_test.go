@@ -33,12 +33,13 @@ func doubtful(e debugapi.Entry) debugapi.Entry {
 	return e
 }
 
-// journal is that of an announcer that started long ago.
+// journal returns a journal with the given entries, from an announcer on node that started long
+// before them.
 func journal(node string, entries ...debugapi.Entry) Journal {
 	return Journal{History: debugapi.History{Node: node, Entries: append([]debugapi.Entry{of(-1000, debugapi.Up, node)}, entries...)}}
 }
 
-// merged describes the entries after epoch, without the address.
+// merged merges journals, and formats the entries after epoch on one line, without their IP.
 func merged(journals []Journal) string {
 	var lines []string
 	for _, e := range Merge(journals) {

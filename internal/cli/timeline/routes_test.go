@@ -7,7 +7,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// lost is the loss of a node's last session for an address that so many nodes advertise.
+// lost returns a journal entry in which node loses its last BGP session for an IP. advertisers is
+// the number of nodes that advertise the IP.
 func lost(seconds float64, node string, advertisers int) debugapi.Entry {
 	e := move(seconds, "", "", "")
 	e.Kind, e.Node, e.Peer, e.Detail = debugapi.SessionDown, node, "tor", "reset"

@@ -89,15 +89,15 @@ func TestUIPage(t *testing.T) {
 	}
 }
 
-// markup returns a page without its style and its script.
+// markup replaces the inline CSS and JavaScript of page with placeholders.
 func markup(page string) string {
 	return strings.NewReplacer(string(style), "page.css", string(script), "page.js").Replace(page)
 }
 
-// wellFormed fails the test unless every element of a page ends where it has to.
+// wellFormed fails the test unless all HTML elements of page are properly nested and closed.
 func wellFormed(t *testing.T, page string) {
 	t.Helper()
-	closed := regexp.MustCompile(`<(meta|br|input)([^>]*)>`).ReplaceAllString(markup(page), "<$1$2/>") // they have no end in HTML
+	closed := regexp.MustCompile(`<(meta|br|input)([^>]*)>`).ReplaceAllString(markup(page), "<$1$2/>") // void elements have no end tag
 	d := xml.NewDecoder(strings.NewReader(closed))
 	depth := map[string]int{}
 	for {
