@@ -2,8 +2,8 @@ package main
 
 const help = `See what ccm-baremetal and its announcers do, and take nodes out of service.
 
-It is a plugin of kubectl: put it as kubectl-baremetal into a directory of your
-PATH. It finds the cluster by the flags that kubectl has, and uses your permissions.
+To install this kubectl plugin, put it on your PATH as kubectl-baremetal. It accepts
+kubectl's connection flags, and runs with your permissions.
 Only drain, undrain, rebalance and cleanup --yes change anything. For completion,
 link it into your PATH as kubectl_complete-baremetal too.
 NO_COLOR=1 turns colour off.
@@ -12,7 +12,7 @@ Where to begin:
   Something does not work         kubectl baremetal status, then doctor
   One address or Service          kubectl baremetal explain web -n shop
   What happened last night        kubectl baremetal history
-  How far a client gets           kubectl baremetal check web -n shop
+  Where a connection fails        kubectl baremetal check web -n shop
   Before you reboot a node        kubectl baremetal drain NODE --dry-run
 
 The plugin reads the announcers' debug pages, which listen only on the node's

@@ -31,36 +31,35 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-const checkHelp = `Try addresses as a client does, and show how far it gets. Without an argument it
-tries those of all Services, or of all in the namespace of -n.
+const checkHelp = `Probe Service IPs the way a client reaches them, and show which step fails. Without
+an argument, it probes all Services, or all in the namespace given by -n.
 
-The steps for an address:
-
-  owner     which node should answer, and on which interface
-  arp, ndp  who does answer, as another node in the owner's network hears it
-  tcp/PORT  how many connection attempts of other nodes are answered through the
-            owner, or with BGP alone through up to 8 nodes that advertise it
+The steps for each IP:
+  owner     which node should announce it, and on which interface
+  arp, ndp  which host responds to a probe from another node in the owner's network
+  tcp/PORT  how many TCP probes from other nodes succeed through the owner or, with
+            BGP alone, through up to 8 nodes that advertise the IP
   compare   where the port fails: a pod, a node, between two nodes, or everywhere
-  bgp       whether the nodes have sent the route, and to which routers
+  bgp       whether the nodes have advertised the route, and to which routers
 
-To compare, it also tries the address through two other candidates, and each ready
-pod from those nodes and from its own. A table shows how many attempts were answered,
-if you name the Service or if something fails. Of a large Service it tries some pods.
+To locate a failure, it also probes the IP through two other candidate nodes, and each
+ready pod from those nodes and from the pod's own node. For a large Service, it probes
+a sample of the pods. A table shows the results if you name the Service, or if
+something fails.
 
-Before these steps it reports problems with a Service's pods, address or
-annotations. A Service without an address is named with the cause.
+Before these steps, it reports problems with a Service's pods, IP or annotations.
+A Service without an IP is listed with the cause.
 
-Each connection is reset before a pod accepts it, so the application is not tried.
-Only small packets are sent, so a wrong MTU does not show.
+Each connection is reset before a pod accepts it, so the application is not tested.
+Only small packets are sent, so MTU problems go undetected. UDP ports and the path
+through a router are not tested either. With loadBalancerSourceRanges, or with Calico
+in eBPF mode, only the pods are probed. synCheck: off disables all TCP probes.
 
-One lost attempt is a warning. So is a fault of a node that gets no requests now, and
-a timeout where a network policy may admit clients but no nodes. A timeout is a failure
-if a NetworkPolicy admits no client at all to the pods' port.
+These results are only warnings: a single lost probe, a fault on a node that currently
+gets no traffic, and a timeout where a network policy may admit clients but not nodes.
+A timeout is a failure if a NetworkPolicy admits no client at all to the pods' port.
 
-UDP ports and the path through a router are not tried. With source ranges, or with
-Calico in eBPF mode, only the pods are. synCheck: off allows no connections.
-
-Exit code: 0; 1 if a step fails or the announcers cannot be asked.`
+Exit code: 0; 1 if a step fails or the announcers are unreachable.`
 
 const checkExamples = `  kubectl baremetal check web -n shop
   kubectl baremetal check 192.0.2.100
@@ -71,7 +70,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	format := output.NewFlag()
 	cmd := &cobra.Command{
 		Use:               "check [ADDRESS|SERVICE|service/SERVICE|NAMESPACE/SERVICE]",
-		Short:             "Try addresses from another node, as a client does",
+		Short:             "Probe Service IPs from other nodes, and locate failures",
 		Long:              checkHelp,
 		Example:           checkExamples,
 		Args:              cobra.MaximumNArgs(1),

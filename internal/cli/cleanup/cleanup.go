@@ -21,39 +21,39 @@ const cleanupHelp = `Remove what ccm-baremetal has left in a cluster, after it w
 
 Without --yes it changes nothing, and only shows what it would remove.
 
-  Services   our conditions (ccm-baremetal.io/...) and, on Services that are ours,
-             the finalizer service.kubernetes.io/load-balancer-cleanup, which an
-             earlier cloud controller manager may have left and which blocks their
-             deletion. It stays if the Service's reason is ForeignAddress. With
-             --release-addresses also the addresses in the status that our
-             condition confirms; those that others wrote stay.
+  Services   the ccm-baremetal.io/... conditions, and the finalizer
+             service.kubernetes.io/load-balancer-cleanup, which an earlier cloud
+             controller manager may have left and which blocks deletion. The
+             finalizer stays if the Service's reason is ForeignAddress.
+             --release-addresses also removes the IPs that ccm-baremetal allocated
+             from the status. IPs from other controllers stay.
   objects    the ConfigMap ccm-baremetal-accepted and the Secret
-             ccm-baremetal-gossip, if we made them, and the Lease ccm-baremetal.
-             Your own ConfigMap ccm-baremetal stays.
+             ccm-baremetal-gossip, if the controller created them, and the Lease
+             ccm-baremetal. Your own ConfigMap ccm-baremetal stays.
 
-A Service is ours if it carries a condition of ours or names our class. No other
-Service is touched. The objects are those in kube-system, unless you name the
-namespace of the installation: cleanup never searches for it.
+It changes only Services that have one of these conditions or ccm-baremetal's
+loadBalancerClass. It looks for the objects in kube-system, unless you name the
+installation's namespace: cleanup never searches for it.
 
 Stop the controller and the announcers first: they would restore what is removed,
 and an announcer withdraws the address of a Service without the condition. So
---yes is refused while one runs; --wait gives them time to exit. A deleted pod on an
-unreachable Node does not count: it is named, and stays until that Node is back or
-is deleted.
+--yes is refused while either runs; --wait gives them time to exit. A terminating pod
+on an unreachable Node does not block the cleanup. It is listed, and stays until that
+Node returns or is deleted.
 
 cleanup makes --pace writes per second, one at a time. It reports each failure and
 continues, and you can run it again.
 
-To undo, install again. A Service that still shows its address keeps it. One
-whose address was released gets a new one.
+To undo, install again. A Service keeps the IP in its status. If that IP was
+released, the Service gets a new one.
 
 ` + inspect.ConnectionHelp + `
 You need permission to list and get Services, to patch services/status, to list
 Pods and Nodes, to get ConfigMaps, Secrets and Leases, and to delete the three
-by name.
+objects above.
 
-With -o json or yaml the result is one object; error is "" for what was done or,
-without --yes, would be:
+With -o json or yaml the result is one object. "error" is empty unless a removal
+failed:
 
   {"done": true, "running": [],
    "unreachable": [{"pod": "kube-system/announcer-x7k2p", "node": "n3"}],
@@ -61,8 +61,8 @@ without --yes, would be:
                  "finalizer": false, "released": ["192.0.2.100"], "kept": [], "error": ""}],
    "objects":  [{"kind": "Lease", "name": "kube-system/ccm-baremetal", "error": ""}]}
 
-Exit code: 0 if nothing is left or, without --yes, nothing has been tried; 1 if
-something could not be read or removed, or something of ours still runs; 2 if the
+Exit code: 0 if everything was removed or, without --yes, listed; 1 if something could
+not be read or removed, or if a running controller or announcer blocks --yes; 2 if the
 command line is invalid.`
 
 const cleanupExamples = `  # 1. stop the controller and the announcers
@@ -104,7 +104,7 @@ func NewCommand(program inspect.Options) *cobra.Command {
 	}
 	cmd.Flags().VarP(format, "output", "o", format.Usage())
 	cmd.Flags().BoolVar(&o.yes, "yes", false, "make the changes")
-	cmd.Flags().BoolVar(&o.release, "release-addresses", false, "also remove the addresses that we gave from the status of Services")
+	cmd.Flags().BoolVar(&o.release, "release-addresses", false, "also remove the IPs that ccm-baremetal allocated from the status of Services")
 	cmd.Flags().DurationVar(&o.wait, "wait", 0, "with --yes: how long to wait for the controller and the announcers to exit")
 	cmd.Flags().IntVar(&o.pace, "pace", 10, "maximum writes per second")
 	cluster.AddFlags(cmd.Flags())

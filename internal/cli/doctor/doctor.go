@@ -16,64 +16,66 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
-const doctorHelp = `Check for problems that keep addresses from being announced, or will. It changes
+const doctorHelp = `Check for problems that keep Service IPs from being announced, now or later. It changes
 nothing. Run it before and after an installation, and when something is wrong.
 
 Each check has a verdict: ok; warn, if it works but may not be intended; fail, if
 something does not work; unknown, if it cannot be checked from here. An unknown
-check says how to find out. After a summary come the failures and warnings, with the
-likeliest cause first. Checks that could only repeat it are left out.
+check explains how to find out. The summary is followed by failures and warnings, with
+the likeliest cause first. Checks that would only repeat that cause are omitted, and
+many checks appear only if they apply.
 
-  installation        shown only if ccm-baremetal is not installed
-  internal-ips        only if Nodes have the same InternalIP
-  nodes               if a node is in trouble: since when, and where its addresses are
-  hosts               where the nodes' network settings differ; do two have one MAC
-  pods                if our pods do not run: why
-  controller          is there a leader
-  announcers          are all ready; if none is, do some still announce
-  configuration       is the one in the ConfigMap active
-  initialization      only if a Node waits for a cloud provider: why
-  host-parts          if pools have hostParts: which subnet each uses, or waits for
-  pool-addresses      only if a pool has an address of an interface or of the API server
-  exclude-label       which Nodes carry it, also with an empty value
-  gossip              do all announcers see each other
-  conntrack           only if a node's conntrack table is full
-  forwarding          only if a node says that it does not forward
-  machines            who stands in for whom, who answers no echo requests
-  detection           would the pause of a virtual machine count as its death
-  dead-nodes          which machines are dead; would their pods leave Services
-  same-configuration  do all announcers use the active configuration
-  kube-proxy          what serves Services; IPVS needs strictARP
-  pod-range           only if the nodes' LAN overlaps kube-proxy's clusterCIDR
-  ports               Pods on the host's network that have our ports
-  rights              RBAC permissions that our service accounts lack
-  policies            do admission policies confine our accounts, in this namespace
+  installation        ccm-baremetal is not installed
+  internal-ips        Nodes that have the same InternalIP
+  nodes               nodes with a problem, since when, and where their IPs are now
+  hosts               differences in the nodes' network settings, and duplicate MACs
+  pods                why controller or announcer pods are not running
+  controller          whether a controller is the leader
+  announcers          whether all are ready and, if none is, whether any still announces
+  configuration       whether the configuration in the ConfigMap is active
+  initialization      why a Node is still waiting for a cloud provider
+  host-parts          the subnet that each pool with hostParts uses or waits for
+  pool-addresses      pools that contain an IP of an interface or of the API server
+  exclude-label       Nodes labelled exclude-from-external-load-balancers, even if empty
+  gossip              whether all announcers can reach each other
+  conntrack           nodes whose conntrack table is full
+  forwarding          nodes that report that they do not forward traffic
+  machines            active stand-ins (proxy ARP), and nodes that ignore pings
+  detection           whether a paused virtual machine would be declared dead
+  dead-nodes          dead nodes, and whether their pods would be removed from Services
+  same-configuration  whether all announcers use the active configuration
+  kube-proxy          which service proxy runs; IPVS mode needs strictARP
+  pod-range           an overlap of the nodes' LAN with kube-proxy's clusterCIDR
+  ports               hostNetwork pods that use ccm-baremetal's ports
+  rights              RBAC permissions that ccm-baremetal's service accounts lack
+  policies            whether admission policies restrict those service accounts
   other-products      MetalLB, kube-vip, PureLB, OpenELB, Cilium, k3s servicelb
-  servicelb-pods      only if k3s servicelb is disabled, and its pods are left over
-  clocks              of Nodes, by their heartbeats
-  rp_filter, mtu      of the interfaces, as announcers see them
-  neighbours          only where a subnet's nodes may not fit the hosts' neighbour table
-  services            if a Service has a finding, as status and explain show it
-  clients             what check finds for a sample of addresses
-  replies             if replies leave by another interface than the requests came in on
-  stand-ins           during and after a long stand-in: its effect with EVPN
+  servicelb-pods      leftover pods of a disabled k3s servicelb
+  clocks              clock skew of Nodes, measured by their heartbeats
+  rp_filter, mtu      these settings of the nodes' interfaces
+  neighbours          subnets whose nodes may not fit in the kernel's neighbour table
+  services            problems of Services, as in status and explain
+  clients             the results of the check command for a sample of IPs
+  replies             replies that leave by a different interface than requests arrive on
+  stand-ins           the effect of a current or recent long stand-in on EVPN
   subnets             layer 2 pools outside the nodes' subnets or on the wrong interface,
                       and BGP pools inside them
-  bgp                 sessions with routers that are down, and why
-  bgp-paths           what can break routed traffic where no node sees it
+  bgp                 BGP sessions that are down, and why
+  bgp-paths           possible faults in routed traffic that no node can detect
   hold-time           BGP peers with a long hold time and no BFD
   bgp-reconnect       routers that dropped routes because they refused to reconnect
-  conflicts           addresses that another machine claims too
-  versions            do all pods run the same version
-  drained, spread     is an undrain or a rebalance due
+  conflicts           Service IPs that another host also uses
+  versions            whether all pods run the same version
+  drained, spread     whether you should run undrain or rebalance
   session-affinity    Services with ClientIP affinity that are advertised by BGP
-  datapath            if the nftables table is used or needed: does it work
-  dead-node-cost      for how long requests would fail if a node died now
-  ingress-backends    a hint, if you may list Ingresses: are their backends marked too
-  cilium-ipam         beside Cilium: does its LB-IPAM remove our addresses
-  cilium-links        beside Cilium: does it ignore an interface that we announce on
-  metal3              if it is the source of Nodes: can the controller read the hosts
-  control-plane       if static pods keep its address: who owns it, can a Service get it
+  datapath            whether the nftables rules work, if they are used or needed
+  dead-node-cost      how long requests would fail if a node died now
+  ingress-backends    whether Ingress backends on a dead node would be marked not ready;
+                      needs permission to list Ingresses
+  cilium-ipam         whether Cilium's LB-IPAM removes the allocated IPs
+  cilium-links        whether Cilium ignores an interface on which IPs are announced
+  metal3              whether the controller can read Metal3's hosts
+  control-plane       which node has the API server's IP, and whether a Service could get it
 
 You need permission to list Nodes, Pods, Services and Leases, to get ConfigMaps, the
 DaemonSet and ValidatingAdmissionPolicies with their bindings, to create
@@ -82,7 +84,8 @@ A check is unknown if you lack a permission for it.
 
 With -o json: {"verdict": "warn", "checks": [{"name": "gossip", "verdict": "ok",
 "seen": "3 announcers see each other", "do": ""}]}
-The first verdict is the gravest of all checks but bgp-paths, which is always unknown.
+The top-level verdict is the worst of all checks except bgp-paths, which is always
+unknown.
 "serviceLB": true is added if the load balancer of k3s is active.
 
 Exit code: 0; 1 if a check failed or the API server cannot be reached.`

@@ -30,39 +30,40 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-const drainHelp = `Move all addresses away from a node before it is rebooted or repaired.
+const drainHelp = `Move all Service IPs off a node before you reboot or repair it.
 
-New connections succeed throughout. Open TCP connections are reset, unless the
-nftables rules are installed (Helm value datapath=true). With the rules, the node
-goes on serving them for the advertisement's linger, and the command prints how many
-are left. --wait-connections waits for them, and prints how many finished meanwhile
-and how many were cut when linger ran out. Evict the node's pods before you wait, so
-that they close idle connections. With Calico in eBPF mode, connections cannot be
-counted: the command then waits until linger or its own time runs out, and succeeds.
+The command sets the annotation ccm-baremetal.io/drain=true on the Node, and waits until
+the node announces nothing. New connections succeed throughout. With layer 2, the node
+keeps announcing each IP until the new owner does. With BGP, it makes its routes less
+preferred, and then withdraws them. The last line of output states whether you may
+reboot the node.
 
-It sets the annotation ccm-baremetal.io/drain of the Node to true. The announcer
-there informs the others, and answers for each address until it hears the new
-owner's announcement. It asks routers to prefer other nodes, then withdraws its
-routes. The command waits until the node announces nothing, except for addresses of
-policy Local whose only pods are there: those move when the pods have, and
---require-empty waits for them too. Any other address that no other node can serve
-stays, and the drain fails. --dry-run lists both. The last line says whether the node
-may be rebooted.
+Open TCP connections are reset, unless you have enabled the nftables rules (Helm value
+datapath=true). With the rules, the node keeps serving its open connections for the time
+set by linger in the configuration's advertisement, and the command prints how many are
+left. --wait-connections waits for them, and prints how many finished and how many were
+cut when that time ran out. Evict the node's pods before you wait, so that they close
+idle connections. With Calico in eBPF mode, connections cannot be counted: the command
+then waits until linger or --wait-connections expires, and succeeds.
 
-It refuses, and changes nothing, if the node has the last BGP session for an
-address that layer 2 does not announce. --force drains it anyway.
+Some IPs cannot move. --dry-run shows them:
+  - If a Service has externalTrafficPolicy: Local and all its pods are on the node, its
+    IP moves only after the pods do. The command waits for it only with --require-empty.
+  - Any other IP that no other node can serve stays on the node, and the drain fails.
+  - If the node has the last BGP session for an IP that layer 2 does not announce, the
+    command refuses and changes nothing. --force drains the node anyway.
 
-It does not evict Pods. kubectl drain does that, and moves no address unless
-the configuration says drainOnCordon: true.
+This command does not evict pods. kubectl drain does, but it moves no IPs unless the
+configuration has drainOnCordon: true.
 
 To undo: kubectl baremetal undrain NODE
 
 You need permission to get and patch Nodes, and to port-forward to the announcers.
 
-Exit code: 0 if the node is drained (or, with --dry-run or --wait=false, asked);
+Exit code: 0 if the node is drained, or after a successful --dry-run or --wait=false;
 1 if the drain is refused, or not done within --timeout, or if connections are still
 open after --wait-connections. Connections that were cut do not change the exit code.
-After a timeout the annotation stays.`
+After a timeout, the annotation stays.`
 
 const drainExamples = `  # which addresses would move where?
   kubectl baremetal drain n1 --dry-run
@@ -75,9 +76,9 @@ const drainExamples = `  # which addresses would move where?
   kubectl uncordon n1
   kubectl baremetal undrain n1`
 
-const undrainHelp = `Let a drained node announce again: it removes the annotation ccm-baremetal.io/drain
-from the Node. Addresses that have found another home stay there until you run
-kubectl baremetal rebalance. With placement: hash they move back by themselves.
+const undrainHelp = `Let a drained node announce IPs again, by removing the annotation ccm-baremetal.io/drain
+from the Node. IPs that moved to other nodes stay there until you run
+kubectl baremetal rebalance. With placement: hash, they move back automatically.
 
 Exit code: 0, or 1 if the Node cannot be changed.`
 
@@ -96,7 +97,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	var o drainOptions
 	cmd := &cobra.Command{
 		Use:     "drain NODE",
-		Short:   "Move all addresses away from a node",
+		Short:   "Move all Service IPs off a node",
 		Long:    drainHelp,
 		Example: drainExamples,
 		Args:    cobra.ExactArgs(1),
@@ -126,7 +127,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	fs.BoolVar(&o.dryRun, "dry-run", false, "only show which addresses would move where")
 	fs.BoolVar(&o.force, "force", false, "drain even if the node has the last BGP session for an address")
 	fs.BoolVar(&o.wait, "wait", true, "wait until the node announces nothing")
-	fs.BoolVar(&o.requireEmpty, "require-empty", false, "also wait for addresses of policy Local whose only pods are on the node")
+	fs.BoolVar(&o.requireEmpty, "require-empty", false, "also wait for Services with externalTrafficPolicy: Local whose only pods are on the node")
 	fs.DurationVar(&o.timeout, "timeout", time.Minute, "maximum time to wait")
 	fs.DurationVar(&o.connectionsTimeout, "wait-connections", 0, "then wait up to this long for its TCP connections to finish; needs the Helm value datapath=true")
 	return cmd

@@ -27,22 +27,23 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 )
 
-const rebalanceHelp = `Even out the layer 2 addresses over the nodes. Run it after a node has returned
-or joined: such a node takes no addresses by itself.
+const rebalanceHelp = `Spread the layer 2 IPs evenly over the nodes. Run it after a node has returned or
+joined, because existing IPs do not move to such a node automatically.
 
-First it waits for nodes that are about to take part: those that start, settle or
-have just been undrained. Otherwise it would move addresses twice.
+It first waits for nodes that are starting, settling (in hold-down) or just undrained,
+so that no IP has to move twice.
 
-It gives one address after the other a new home, and waits until that node
-answers for it. No ARP or NDP request is lost, but without manifests/datapath
-each move resets the connections through the address. Addresses move only to
-Ready nodes that are as good as their owner, and those of one Service stay apart.
+It then assigns one IP at a time to a new node, and waits until that node announces it.
+No ARP or NDP request is lost, but each move resets the IP's open connections unless you
+have enabled the nftables rules (Helm value datapath=true). An IP moves only to a Ready
+node that is as suitable as its current owner, and the IPs of one Service stay on
+different nodes.
 
 You need permission to get Services and to patch services/status, and to
 port-forward to the announcers.
 
-Exit code: 0 if all moves were made, or with --dry-run; 1 otherwise. Moves that
-were made stay, and the next run goes on from there.`
+Exit code: 0 if all moves were made, or with --dry-run; 1 otherwise. Completed moves
+are kept, and the next run continues from there.`
 
 const rebalanceExamples = `  kubectl baremetal rebalance --dry-run
   kubectl baremetal rebalance`
@@ -60,7 +61,7 @@ func NewRebalanceCommand(c *cluster.Cluster) *cobra.Command {
 	var o rebalanceOptions
 	cmd := &cobra.Command{
 		Use:     "rebalance",
-		Short:   "Even out the addresses over the nodes, one after the other",
+		Short:   "Spread the Service IPs evenly over the nodes, one at a time",
 		Long:    rebalanceHelp,
 		Example: rebalanceExamples,
 		Args:    cobra.NoArgs,
@@ -68,7 +69,7 @@ func NewRebalanceCommand(c *cluster.Cluster) *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show which addresses would move where")
 	cmd.Flags().DurationVar(&o.timeout, "timeout", time.Minute, "maximum time to wait for each move")
-	cmd.Flags().DurationVar(&o.settleTimeout, "settle-timeout", 10*time.Minute, "maximum time to wait for nodes that start or settle; 0: go on without them")
+	cmd.Flags().DurationVar(&o.settleTimeout, "settle-timeout", 10*time.Minute, "maximum time to wait for nodes that are starting or settling; 0 does not wait")
 	return cmd
 }
 

@@ -35,15 +35,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-const dumpHelp = `Write one archive for a bug report: the diagnosis of doctor, the history, the debug
-pages of all announcers, Services of type LoadBalancer, Nodes, EndpointSlices, our objects,
-events, and the last lines of our logs.
+const dumpHelp = `Write one archive for a bug report: the output of doctor and history, the debug pages of
+all announcers, LoadBalancer Services, Nodes, EndpointSlices, events, and the objects and
+recent logs of ccm-baremetal.
 
 It reads only the names of Secrets, never their values. Everywhere else it masks
 values after names such as password, token or api_key, credentials in URLs, PEM
 blocks, and kubectl's last applied configuration.
-errors.txt lists what could not be read, with the cause. Names and
-addresses are in it: read it before you send it.
+errors.txt lists what could not be read, with the cause. The archive contains names and
+IP addresses, so review it before you send it.
 
 Exit code: 0, also if parts could not be read; 1 if there is no archive, as after
 Ctrl-C.`

@@ -31,7 +31,7 @@ import (
 func Commands(c *cluster.Cluster) []*cobra.Command {
 	commands := query.Commands(query.Options{
 		Program: cluster.Program,
-		Asked:   "the announcer on --node, or the first that answers, or a saved page (--file)",
+		Asked:   "the announcer on --node, or the first that responds, or a saved page (--file)",
 		Pages:   func() query.Pages { return cluster.NewPages(c) },
 		Names:   c.Names,
 		Cluster: live{c},

@@ -27,13 +27,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-const historyHelp = `Show what has happened, oldest first: moves with their causes, stand-ins, conflicts,
-deaths, restarts, drains, changes of the configuration, BGP sessions that were down,
-and addresses that had no route. Times are local.
+const historyHelp = `Show past events, oldest first: IP moves and their causes, stand-ins (proxy ARP by another
+node), IP conflicts, node failures, restarts, drains, configuration changes, lost BGP
+sessions, and IPs that had no route. Times are local.
 
 Each announcer keeps a journal of the whole cluster on its node. This command merges
-them, so the history outlives restarts and the loss of any one node. A journal has
-1 MiB at most, which is some thousand moves. -o wide names every address.
+them, so the history outlives restarts and the loss of any one node. A journal is limited
+to 1 MiB, or a few thousand moves. -o wide lists every IP of an entry.
 
 With -o json: {"entries": [{"time": "2026-01-31T03:00:00.25Z", "kind": "move",
 "from": "n1", "to": "n2", "cause": "machine silent", "addresses": [{"address":
@@ -72,7 +72,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	var since time.Duration
 	cmd := &cobra.Command{
 		Use:               "history [ADDRESS|SERVICE|service/SERVICE|NAMESPACE/SERVICE]",
-		Short:             "Show what has moved when, and why",
+		Short:             "Show when IPs moved between nodes, and why",
 		Long:              historyHelp,
 		Example:           historyExamples,
 		Args:              cobra.MaximumNArgs(1),
@@ -95,7 +95,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 			return output.Write(cmd.OutOrStdout(), format.Format, h)
 		},
 	}
-	cmd.Flags().StringVar(&node, "node", "", "only what concerns this `node`")
+	cmd.Flags().StringVar(&node, "node", "", "show only events that involve this `node`")
 	cmd.Flags().DurationVar(&since, "since", 24*time.Hour, "how far back to look")
 	cmd.Flags().VarP(format, "output", "o", format.Usage())
 	return cmd

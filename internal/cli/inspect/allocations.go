@@ -16,18 +16,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-const allocationsHelp = `Show the pools of a cluster, who has their addresses, and who waits for one.
+const allocationsHelp = `Show a cluster's pools, the allocated IPs, and the Services that wait for an IP.
 
 It reads the Services and the active configuration, and changes nothing. So it also
 works while no controller runs.
 
-  SIZE     addresses that can be given out, of that family
-  USED     addresses that Services hold
-  WAITING  Services that would get one if the pool had room for them
+  SIZE     allocatable IPs of that family
+  USED     IPs that are allocated to Services
+  WAITING  Services that would get an IP if the pool had room for them
 
 A waiting Service is listed with the reason of its condition ccm-baremetal.io/Allocated.
 Pending means that no controller has handled it yet: check that one runs.
--o wide adds since when and why.
+-o wide adds times and explanations.
 
 ` + ConnectionHelp + `
 It needs permission to list Services, Nodes and Namespaces, to get the
@@ -44,22 +44,22 @@ With -o json or yaml the result is one object:
                 "reason": "PoolExhausted", "message": "...", "pools": ["lan"]}]}
 
 Lists are never null. An address in no pool has "" for its pool. "since" is when it
-was allocated, or when a waiting Service was created. Sizes stop at
+was allocated, or when a waiting Service was created. Sizes are capped at
 9223372036854775807.
 
 Exit code: 0, or 1 if the cluster or the active configuration cannot be read, 2 if
 the command line is wrong.`
 
-const allocationsExamples = `  # what is left
+const allocationsExamples = `  # how many IPs are free
   PROGRAM allocations
 
-  # who waits, and why
+  # which Services wait for an IP, and why
   PROGRAM allocations -o wide
 
-  # pools that are nearly full, for a tool
+  # pools that are nearly full, for a script
   PROGRAM allocations -o json | jq '.pools[] | select(.free < 5)'
 
-  # where the controller reads a file: the pools are those of that file
+  # if the controller reads its configuration from a file
   PROGRAM allocations --cloud-config /etc/ccm-baremetal/config.yaml`
 
 // NewAllocationsCommand returns the allocations command.
@@ -69,7 +69,7 @@ func NewAllocationsCommand(o Options) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:     "allocations",
-		Short:   "Show pools, who has their addresses and who waits for one",
+		Short:   "Show pools, allocated IPs, and Services that wait for an IP",
 		Long:    o.withProgram(allocationsHelp),
 		Example: o.withProgram(allocationsExamples),
 		Args:    NoArguments,

@@ -19,13 +19,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-const checkConfigHelp = `Check configurations, with --cluster also what they would do to Services.
+const checkConfigHelp = `Validate configurations. With --cluster, also preview their effect on Services.
 
-Each FILE is a configuration, or a manifest with a ConfigMap that holds one under
-the key config.yaml; - is the standard input. All errors are shown at once, one a
+Each FILE is a configuration, or a manifest with a ConfigMap that contains one under
+the key config.yaml; - is the standard input. All errors are shown at once, one per
 line:
 
-  FILE:LINE: path: what is wrong and what would be right
+  FILE:LINE: path: the error and how to fix it
 
 For a valid configuration it shows the pools with their sizes, the advertisements
 and peers, and warnings about likely mistakes. The controller and the announcers
@@ -39,16 +39,16 @@ configuration with the active one, and shows:
     Node is selected to announce
   - whether any Node would announce anything
   - which addresses would move to another node. It assumes an announcer and a
-    suitable interface on each Ready Node; simulate --config asks the announcers
+    suitable interface on each Ready Node; simulate --config uses their real state
   - whether the controller would refuse the configuration: it does if more than
     20 %, and more than 5, of the addresses in use change, unless
     services.allowMassChange is true
   - which subnets the pools with hostParts would use
   - layer 2 pools outside the nodes' subnets, and BGP-only pools inside them.
-    kubectl baremetal asks an announcer for the subnets. Without one, it guesses
+    kubectl baremetal gets the subnets from an announcer. Without one, it guesses
     them from the Nodes' addresses
   - pools with the address by which the API server is reached
-  - if announcers answer: pools with an address that a node has on an interface, and
+  - if announcers respond: pools with an address that a node has on an interface, and
     pools that lie in one interface's subnet and are announced only on others
 
 Exit code: 0 if all configurations are valid, 1 if one has errors, 2 if a file or
@@ -75,12 +75,12 @@ With -o json or yaml the result is one object:
                    "to": "n2", "cause": "preferred"}]}}]}
 
 Lists are never null. "faults" has the errors, or why the file cannot be read; then
-there are no pools, advertisements or peers. An advertisement without pools is for
-all. Line 0 means unknown. Numbers of addresses stop at 9223372036854775807.
+there are no pools, advertisements or peers. An advertisement without pools selects
+all pools. Line 0 means unknown. Pool sizes are capped at 9223372036854775807.
 
 A pool with host parts also has "hostParts": [{"family": "IPv6", "ranges":
 ["::100-::1ff"], "subnet": "2001:db8:1::/64", "waiting": ""}]. The subnet needs
---cluster. "waiting" says why the pool would wait for one.
+--cluster. "waiting" is why the pool would wait for one.
 
 "impact" needs --cluster and a valid configuration. A fate is Lost, Moved or
 Unannounced. "inUse" and "affected" count addresses. "refused" is why the controller
@@ -97,10 +97,10 @@ const checkConfigExamples = `  # a file in a repository, as a step of a pipeline
   # what is in the cluster now
   kubectl -n kube-system get configmap ccm-baremetal -o yaml | PROGRAM check-config -
 
-  # only the errors, for a tool
+  # only the errors, for a script
   PROGRAM check-config -o json config.yaml | jq -r '.files[].faults[].message'
 
-  # completion and checks while typing, in editors that know JSON Schema
+  # completion and checks while typing, in editors that support JSON Schema
   PROGRAM check-config --schema > ccm-baremetal.schema.json`
 
 // NewCheckConfigCommand returns the check-config command. The command prints the errors that it
@@ -112,7 +112,7 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 	var schema, cluster bool
 	cmd := &cobra.Command{
 		Use:     "check-config FILE...",
-		Short:   "Check configurations, and what they would do to a cluster",
+		Short:   "Validate configurations, and preview their effect on a cluster",
 		Long:    o.withProgram(checkConfigHelp),
 		Example: o.withProgram(checkConfigExamples),
 		Args: func(_ *cobra.Command, args []string) error {
@@ -142,7 +142,7 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 	}
 	cmd.Flags().VarP(format, "output", "o", format.Usage())
 	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of the configuration and check nothing")
-	cmd.Flags().BoolVar(&cluster, "cluster", false, "say what each configuration would do to the Services of a cluster")
+	cmd.Flags().BoolVar(&cluster, "cluster", false, "preview each configuration's effect on the cluster's Services")
 	cmd.Flags().StringVar(&activeFile, "cloud-config", "", "with --cluster: the `file` from which the controller reads its configuration, if it has that flag")
 	connection.AddFlags(cmd.Flags())
 	return Quiet(cmd)

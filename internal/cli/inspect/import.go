@@ -20,9 +20,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/migrate"
 )
 
-const importHelp = `Turn the configuration of another load balancer into ours.
+const importHelp = `Convert another load balancer's configuration to ccm-baremetal's format.
 
-It reads, in any mix:
+It reads, in any combination:
 
   MetalLB   custom resources, the older ConfigMap, Helm values, the speakers' DaemonSet
   kube-vip  the ConfigMap kubevip, and the environment of its pods
@@ -30,29 +30,29 @@ It reads, in any mix:
   PureLB    ServiceGroups, LBNodeAgents, BGPConfigurations
   OpenELB   not converted: its Eips, BgpConfs and BgpPeers are reported as lost
 
-Each FILE has YAML documents or Lists. A folder stands for all YAML and JSON below
-it, and - for the standard input. Helm values in a HelmRelease or an Application,
-and manifests in a ConfigMap, are found too. --cluster reads the cluster instead,
-or as well. It changes nothing there, and reads no Secret.
+Each FILE contains YAML documents or Lists. For a directory, all YAML and JSON files
+below it are read; - is the standard input. Helm values in a HelmRelease or an
+Application, and manifests in a ConfigMap, are found too. --cluster reads from the
+cluster, instead of or in addition to files. It changes nothing, and reads no Secrets.
 
 The configuration goes to the standard output. A report goes to the standard error
 output, or to the file that --report names:
 
-  loss   a setting that was not carried over, with its place and what to do
+  loss   a setting that was not carried over, with its location and what to do
   note   something that was carried over, and is worth knowing
   error  a mistake in the sources: no configuration is written
 
 An unknown key is reported as a loss. The configuration always passes
 check-config. Multihop BFD, BFD echo, VRFs and unnumbered sessions need an FRR
 backend: the configuration then has bgp.backend, and a note explains the choice
-and its needs. Passwords are neither printed nor written: the
-configuration names a Secret, and a loss says which one to make.
+and its requirements. Passwords are neither printed nor written: the
+configuration names a Secret, and the report explains which to create.
 
 With --cluster the report also lists the Services that would lose their address,
 or get another one.
 
-  PROGRAM check-config FILE says more about the configuration.
-  docs/migrate.md has the steps of a take-over for each product, and the way back.
+  PROGRAM check-config FILE summarizes the new configuration.
+  docs/migrate.md has the migration and rollback steps for each product.
 
 Exit code: 0 if everything is carried over, 1 if there is no configuration, 2 if a
 file or the cluster cannot be read or the command line is wrong, 3 if there
@@ -70,10 +70,10 @@ With -o json the result is one object; lists are never null:
 const importExamples = `  # MetalLB, from the running cluster
   PROGRAM import --cluster > config.yaml
 
-  # from what is in a repository, with the report in a file
+  # from a repository, with the report in a file
   PROGRAM import clusters/prod --report losses.txt > config.yaml
 
-  # from what kustomize, Helm or SOPS makes of it
+  # from the output of kustomize, Helm or SOPS
   kubectl kustomize overlays/prod | PROGRAM import -
 
   # values of an old chart
@@ -95,7 +95,7 @@ func NewImportCommand(o Options) *cobra.Command {
 	connection := o.Cluster()
 	cmd := &cobra.Command{
 		Use:     "import [FILE...]",
-		Short:   "Turn the configuration of MetalLB, kube-vip, Cilium or PureLB into ours",
+		Short:   "Convert the configuration of MetalLB, kube-vip, Cilium or PureLB",
 		Long:    o.withProgram(importHelp + "\n\n" + ConnectionHelp),
 		Example: o.withProgram(importExamples),
 		Args: func(_ *cobra.Command, args []string) error {

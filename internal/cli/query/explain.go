@@ -140,7 +140,7 @@ type Answer struct {
 func newExplainCommand(o Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "explain ADDRESS|NAMESPACE/SERVICE",
-		Short:   "Explain who announces an address, and why",
+		Short:   "Explain which node announces an IP, and why",
 		Long:    explainHelp,
 		Example: explainExamples,
 		Args:    cobra.ExactArgs(1),

@@ -9,59 +9,61 @@ func (o Options) expand(text string) string {
 	return strings.NewReplacer("ASKED", o.Asked, "PROGRAM", o.Program).Replace(text)
 }
 
-const explainHelp = `Explain who announces an address, and why.
+const explainHelp = `Explain which node announces an IP, and why.
 
-It asks ASKED.
-All announcers with the same view give the same answer, except for what they say
-of themselves. For each address it shows the Services and their endpoints, the owner
-and its interfaces, the advertisements, and the candidates in order. A candidate that
-is settling, stale or draining, or whose interface is down, is marked. Every other
+It reads from ASKED.
+For each IP it shows the Services and their endpoints, the owner and its interfaces, the
+advertisements, and the candidate nodes, best first. A candidate is marked if it is
+settling (in hold-down), stale or draining, or if its interface is down. Every other
 node is listed with the first reason that rules it out. With BGP it also shows the
-peers to which each node advertises the address, or why it does not. With the
-nftables table, the plugin shows the traffic that has arrived from clients. The last
-line is the last move and its cause.
+peers to which each node advertises the IP, or why it does not. With the nftables
+rules, the plugin shows the traffic received from clients. The last line is the latest
+move and its cause.
+
+Announcers with the same view of the cluster give the same result, except for the
+details about their own node.
 
 Exit code: 0, or 1 if the Service or address is not known.`
 
 const explainExamples = `  PROGRAM explain 192.0.2.10
   PROGRAM explain shop/web -o json
 
-  # a page that somebody has sent
+  # from a saved /debug/plan page
   PROGRAM explain shop/web --file plan.json`
 
-const membersHelp = `List the live announcers as one of them sees them by gossip, the state that each
-reports, and the Nodes without an announcer.
+const membersHelp = `List the running announcers with their states, and the Nodes without an announcer,
+according to one announcer's gossip.
 
-It asks ASKED.
+It reads from ASKED.
 
-A member is active; or passive, draining, settling or stale, or says why it is
-unfit. A star marks the announcer that was asked.
+STATE is active, passive, draining, settling (in hold-down) or stale, or the reason why
+the node is unfit. A star marks the queried announcer.
 
   OWNS        how many addresses it announces by layer 2
   RULES       the version of its election rules; it differs only during an upgrade
   CONFIG      the hash of the configuration that it uses
   INTERFACES  its network interfaces
 
-"away": its announcer is not running, its machine is up, and others stand in for it.
-"no echo": its machine answers no echo requests, so no node can stand in.
+"away": the node is up but its announcer is down, so stand-ins do proxy ARP for it.
+"no ping": the node does not respond to pings, so it cannot get a stand-in.
 
-Exit code: 0, or 1 if the announcer cannot be asked.`
+Exit code: 0, or 1 if the announcer is unreachable.`
 
 const membersExamples = `  PROGRAM members
   PROGRAM members -o json | jq -r '.missing[]'`
 
-const simulateHelp = `Show which addresses would move where if nodes drained, if machines died, or if
-another configuration were accepted.
+const simulateHelp = `Show which IPs would move, and where to, if nodes were drained or failed, or if the
+configuration changed.
 
-It asks ASKED.
-It changes nothing: it decides once from what the announcer knows, and once more
+It reads from ASKED.
+It changes nothing: it runs the election on the announcer's current state, and again
 with all given changes applied. With BGP it also shows which nodes would stop or
-start advertising an address. Addresses stay with their Services; ccm-baremetal
-check-config shows what another configuration would allocate.
+start advertising an IP. Services keep their IPs in the simulation; to see how a
+configuration would change allocations, use check-config --cluster.
 
-With --trace it replays a file of restarts and stalls of announcers and of outages
-of machines. It says how often addresses move by membership.standIn and
-membership.settle, and how often they would without them:
+With --trace it replays a file of announcer restarts, announcer stalls and node outages.
+It shows how often IPs move with the configured membership.standIn and
+membership.settle, and how often they would move without them. Each line is:
 
   TIME NODE restart|stall|outage DURATION   # 1h5m n1 restart 4s
 
@@ -86,12 +88,12 @@ state, the age and the number of routes of each. With -o json, that table is in
 const bgpHelp = `Show the BGP sessions of one announcer and the routes advertised on each: every
 prefix with its communities, its Services and the advertisements that select them.
 
-It asks ASKED.
+It reads from ASKED.
 
-A session is Established, or Idle, Connecting or Opening with the reason why it
-does not come up, or Leaving or Left because the node serves nothing.
+A session's state is Established if it is up. Idle, Connecting and Opening come with the
+reason why it is down. Leaving and Left mean that the node serves no traffic.
 
-Exit code: 0, or 1 if the announcer cannot be asked.`
+Exit code: 0, or 1 if the announcer is unreachable.`
 
 const bgpExamples = `  PROGRAM bgp
   PROGRAM bgp tor-a

@@ -172,7 +172,7 @@ type Server struct{ address, file string }
 
 // AddFlags adds --server and --file.
 func (s *Server) AddFlags(fs *pflag.FlagSet) {
-	fs.StringVar(&s.address, "server", "http://127.0.0.1:7958", "debug `address` of the announcer to ask")
+	fs.StringVar(&s.address, "server", "http://127.0.0.1:7958", "debug `address` of the announcer to query")
 	fs.StringVar(&s.file, "file", "", "read a saved /debug/plan instead; - is the standard input")
 }
 

@@ -70,9 +70,9 @@ func newSimulateCommand(o Options) *cobra.Command {
 	}, func(_ context.Context, s subject, _ []string) (output.Printer, error) { return c.outcome(s.Plan) })
 	fs := cmd.Flags()
 	fs.SortFlags = false
-	fs.StringSliceVar(&c.Drain, "drain", nil, "suppose that this `node` drains; may be repeated")
-	fs.StringSliceVar(&c.Lose, "lose", nil, "suppose that the announcer on this `node` dies; may be repeated")
-	fs.StringVar(&c.Config, "config", "", "suppose that the configuration in this `file` is accepted")
+	fs.StringSliceVar(&c.Drain, "drain", nil, "simulate a drain of this `node`; may be repeated")
+	fs.StringSliceVar(&c.Lose, "lose", nil, "simulate a failure of this `node`; may be repeated")
+	fs.StringVar(&c.Config, "config", "", "simulate a change to the configuration in this `file`")
 	fs.StringVar(&c.trace, "trace", "", "replay the restarts and stalls of announcers in this `file`")
 	return cmd
 }

@@ -22,9 +22,9 @@ import (
 
 const poolsHelp = `Show how full the pools are, and which Services wait for an address, and why.
 
-  SIZE     addresses of that family that can be allocated
-  USED     those that Services have
-  WAITING  Services that would get one if the pool had room for them
+  SIZE     allocatable IPs of that family
+  USED     IPs that are allocated to Services
+  WAITING  Services that would get an IP if the pool had room for them
 
 It reads the Services and the active configuration, so it also works while no
 controller runs.

@@ -18,14 +18,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
-const servicesHelp = `Show the Services of type LoadBalancer that are ours: their addresses, whether
-they were allocated and are announced, by which node and interface, or why not.
+const servicesHelp = `Show the LoadBalancer Services that ccm-baremetal manages: their IPs, and the node and
+interface that announce them, or the reason why they are not announced.
 
-ALLOCATED and ANNOUNCED are the reasons of the conditions
-ccm-baremetal.io/Allocated and ccm-baremetal.io/Announced, WHY is the message of
-the first that is not True, else of the second. With -n only Services of that
-namespace are shown, else all. -o wide adds the pools, and the time since the
-last move or change of state. Load balancers that are not ours follow, with the reason.
+ALLOCATED and ANNOUNCED are the reasons of the conditions ccm-baremetal.io/Allocated
+and ccm-baremetal.io/Announced. WHY is the message of Allocated if that is not True, and
+otherwise the message of Announced. -o wide adds the pools, and the time since the last
+move or change of state. A second table lists the LoadBalancer Services that
+ccm-baremetal does not manage, with the reason.
+
+It covers all namespaces, unless you select one with -n.
 
 Exit code: 0, or 1 if the cluster cannot be read.`
 

@@ -22,31 +22,31 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
-const statusHelp = `Show on one screen whether everything is served. It begins with the first cause: nodes
-in trouble, our pods that do not run, or the configuration. What follows from that is
-left out. Then it shows the leader, the announcers, the checks of doctor that affect
-reachability, the versions, the pools, and each Service that is not served, with the
-cause. A Service whose workload is scaled to zero is idle, not in trouble. It always
-covers all namespaces.
+const statusHelp = `Show on one screen whether everything is served. The likely root cause comes first: a
+node with a problem, ccm-baremetal pods that are not running, or the configuration.
+Its consequences are omitted. Then come the leader, the announcers, doctor's checks that
+affect reachability, the versions, the pools, and each Service that is not served, with
+the cause. A Service whose workload is scaled to zero counts as idle, not as failing.
+The command always covers all namespaces.
 
-It tries a sample of the addresses as check does: the 16 most recently changed, and
-one of each further owner. With --watch, or while a node is gone, it tries none.
---try-all tries every address, with --watch once a minute. A Service that was not
-tried is only known to be announced.
+It probes a sample of the IPs like the check command: the 16 most recently changed, and
+one for each remaining owner node. With --watch, or while a node is down, it sends no
+probes. --try-all probes every IP; with --watch it does so once a minute. A Service
+that was not probed is only known to be announced.
 
-A Service is not served if a comparison of nodes and pods proves that some of its
-requests fail, or if a NetworkPolicy admits no client and the probes time out. After
-other timeouts it is in doubt and gets a warning: a firewall or a network policy may
-block only the nodes. A Service is also in doubt if the network does not bring its
-address to the nodes, or if another controller writes its status.
+A Service is "not served" if probes of its nodes and pods prove that some requests
+fail, or if a NetworkPolicy admits no client and the probes time out. After other
+timeouts it is "in doubt" and gets a warning, because a firewall or a network policy may
+block only the nodes. A Service is also in doubt if the network does not deliver its
+IP's traffic to the nodes, or if another controller writes its status.
 
 You need permission to list Services, Nodes, Namespaces, and to get ConfigMaps, the
 Lease and the DaemonSet in the namespace of the installation. To show versions, the
 state of nodes and the address of the control plane, it lists Pods and port-forwards
-to them. To name causes it lists EndpointSlices, workloads and NetworkPolicies.
+to them. To find causes, it lists EndpointSlices, workloads and NetworkPolicies.
 
-Exit code: 0, also if Services are in trouble; 1 if the cluster cannot be read or,
-with --exit-code, if a line says fail.`
+Exit code: 0, even if Services are not served; 1 if the cluster cannot be read or,
+with --exit-code, if a check fails.`
 
 const statusExamples = `  kubectl baremetal status
   kubectl baremetal status -o json | jq -r '.trouble[].service'`
@@ -97,7 +97,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	})
 	cmd.Flags().BoolP("all-namespaces", "A", false, "no effect: status always covers all namespaces")
 	cmd.Flags().BoolVar(&tryAll, "try-all", false, gather.TryAllUsage)
-	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 1 if a line says fail")
+	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 1 if a check fails")
 	cmd.PostRunE = func(*cobra.Command, []string) error {
 		if *exitCode && finding.Worst(last.rows) == finding.Fail {
 			return errors.New("a check failed")

@@ -23,10 +23,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/status"
 )
 
-const uiHelp = `Serve a read-only status page on this machine. It says whether everything is served,
-and shows the nodes with their addresses, the Services with a filter, the pools, BGP
-sessions and the last day's moves. Once a minute it tries a sample of the addresses,
-as status does. A Service is "served" if it was tried, and otherwise "announced".
+const uiHelp = `Serve a read-only status page on this machine. It shows whether everything is served,
+the nodes with their IPs, a filterable list of Services, the pools, BGP sessions and the
+last day's moves. Once a minute it probes a sample of the IPs, as status does. A healthy
+Service is shown as "served" if it was probed, and otherwise as "announced".
 
 The page refreshes every 10 seconds, from the API server and up to 64 announcers
 (by port-forward), with your permissions. It listens on a loopback address only.
@@ -79,7 +79,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 			return serve(cmd.Context(), listener, read)
 		},
 	}
-	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:8958", "loopback `address` and port; port 0: any")
+	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:8958", "loopback `address` and port; port 0 picks a free port")
 	cmd.Flags().BoolVar(&once, "once", false, "write the page to the standard output, and serve nothing")
 	cmd.Flags().BoolVar(&tryAll, "try-all", false, gather.TryAllUsage)
 	return cmd
