@@ -78,7 +78,7 @@ func TestHostOfTheAPIServerIsReservedIfItIsAnAddress(t *testing.T) {
 func TestNodesAloneGetADocument(t *testing.T) {
 	var objects []runtime.Object
 	for i := range 8 {
-		objects = append(objects, fakeapi.Held(fmt.Sprintf("s%d", i), fmt.Sprintf("192.0.2.%d", i)))
+		objects = append(objects, fakeapi.AllocatedService(fmt.Sprintf("s%d", i), fmt.Sprintf("192.0.2.%d", i)))
 	}
 	client := fake.NewClientset(objects...)
 	p := provider(client)

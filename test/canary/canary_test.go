@@ -15,13 +15,13 @@ type recorder struct{ strings.Builder }
 func (*recorder) Helper()                           {}
 func (r *recorder) Logf(format string, args ...any) { fmt.Fprintf(r, format+"\n", args...) }
 
-func TestTrialIsRepeatedOnlyAfterAStall(t *testing.T) {
+func TestAttemptIsRepeatedOnlyAfterAStall(t *testing.T) {
 	type run struct {
 		stall time.Duration
 		err   error
 	}
 	wrong := errors.New("wrong")
-	for name, story := range map[string][]run{
+	for name, scenario := range map[string][]run{
 		"success":                    {{0, nil}},
 		"success in spite of stall":  {{time.Second, nil}},
 		"failure":                    {{0, wrong}},
@@ -33,12 +33,12 @@ func TestTrialIsRepeatedOnlyAfterAStall(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var log recorder
 			ran := 0
-			err := trial(&log, Detection, func(time.Time) time.Duration { return story[ran-1].stall }, func() error {
+			err := retryOnStall(&log, Detection, func(time.Time) time.Duration { return scenario[ran-1].stall }, func() error {
 				ran++
-				return story[ran-1].err
+				return scenario[ran-1].err
 			})
-			if ran != len(story) || !errors.Is(err, story[ran-1].err) || strings.Count(log.String(), "VOID TRIAL") != ran-1 {
-				t.Errorf("%d runs, want %d; the result is %v, and the log:\n%s", ran, len(story), err, &log)
+			if ran != len(scenario) || !errors.Is(err, scenario[ran-1].err) || strings.Count(log.String(), "VOID TRIAL") != ran-1 {
+				t.Errorf("%d runs, want %d; the result is %v, and the log:\n%s", ran, len(scenario), err, &log)
 			}
 		})
 	}

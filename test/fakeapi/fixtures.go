@@ -31,8 +31,8 @@ func Accepted(text string) *v1.ConfigMap {
 	return &v1.ConfigMap{ObjectMeta: Ours(config.AcceptedConfigMap), Data: map[string]string{config.ConfigMapKey: text}}
 }
 
-// Held returns a Service in the namespace shop to which the controller has allocated address.
-func Held(name, address string) *v1.Service {
+// AllocatedService returns a Service in the namespace shop to which the controller has allocated address.
+func AllocatedService(name, address string) *v1.Service {
 	svc := &v1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: name}}
 	svc.Spec.Type = v1.ServiceTypeLoadBalancer
 	svc.Status.LoadBalancer.Ingress = []v1.LoadBalancerIngress{{IP: address}}
@@ -78,7 +78,7 @@ func Many(t testing.TB, n int) (kubeconfig string) {
 	t.Helper()
 	server := New(Accepted(LAN), &v1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}})
 	for i := range n {
-		server.Put(Held(fmt.Sprintf("s%d", i), fmt.Sprintf("192.0.2.%d", i)))
+		server.Put(AllocatedService(fmt.Sprintf("s%d", i), fmt.Sprintf("192.0.2.%d", i)))
 	}
 	return Kubeconfig(t, server.Start(t).URL)
 }

@@ -120,14 +120,14 @@ var build = sync.OnceValues(func() (built programs, err error) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return built, fmt.Errorf("build gobgpd: %w: %s", err, out)
 	}
-	daemon, err1 := held(filepath.Join(dir, "gobgpd"))
-	client, err2 := held(filepath.Join(dir, "gobgp"))
+	daemon, err1 := keepOpen(filepath.Join(dir, "gobgpd"))
+	client, err2 := keepOpen(filepath.Join(dir, "gobgp"))
 	return programs{daemon, client}, errors.Join(err1, err2)
 })
 
-// held returns the path of a file for the time after it has lost its name. It
+// keepOpen returns the path of a file for the time after it has lost its name. It
 // is open for as long as this process lives.
-func held(path string) (string, error) {
+func keepOpen(path string) (string, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return "", fmt.Errorf("open %s: %w", path, err)

@@ -14,7 +14,7 @@ import (
 
 // api returns an API server with all Nodes, and one Service that has an IP.
 func api(configuration string, protocol corev1.Protocol) *fakeapi.Server {
-	web := fakeapi.Held("web", serviceAddress)
+	web := fakeapi.AllocatedService("web", serviceAddress)
 	web.Spec.ClusterIP, web.Spec.ClusterIPs = "172.20.0.2", []string{"172.20.0.2"}
 	web.Spec.IPFamilies = []corev1.IPFamily{corev1.IPv4Protocol}
 	web.Spec.Ports = []corev1.ServicePort{{Port: 80, Protocol: protocol}}

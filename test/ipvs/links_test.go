@@ -17,8 +17,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// darkWithin is how long requests may fail while the owner's kernel lives.
-const darkWithin = 5 * time.Second
+// maxOutage is how long requests may fail while the owner's kernel lives.
+const maxOutage = 5 * time.Second
 
 // TestRealKernelRequestsByEachKindOfLink judges by a client's requests. To spare the emulated
 // machine, the nodes have no kube-proxy: each has the address as under IPVS, and answers itself.
@@ -180,9 +180,9 @@ func (s site) served() (by *node) {
 		}
 		return errors.Join(fmt.Errorf("%q answers", name), err)
 	})
-	dark := time.Since(began).Round(10 * time.Millisecond)
-	if s.t.Logf("%s serves after %s and %d failed requests", by.Name, dark, failed); dark > darkWithin {
-		s.t.Errorf("want at most %s", darkWithin)
+	outage := time.Since(began).Round(10 * time.Millisecond)
+	if s.t.Logf("%s serves after %s and %d failed requests", by.Name, outage, failed); outage > maxOutage {
+		s.t.Errorf("want at most %s", maxOutage)
 	}
 	return by
 }
@@ -192,7 +192,7 @@ func (s site) hold() *node {
 	s.t.Helper()
 	owner := s.served()
 	owner.Must(owner.announcer.Kill())
-	time.Sleep(darkWithin + time.Second) // longer than a hold without a sign
+	time.Sleep(maxOutage + time.Second) // longer than a hold without a sign
 	ip(s.client, "neighbour flush all")
 	if next := s.served(); next != owner {
 		s.t.Fatalf("without its announcer, %s has lost the address to %s", owner.Name, next.Name)

@@ -17,7 +17,7 @@ func TestOnlyAPassedTestCounts(t *testing.T) {
 		{"--- PASS: TestAB (0.10s)\n", "0", false},
 		{"testing: warning: no tests to run\nPASS\n", "0", false},
 	} {
-		if err := judge("TestA", c.output, c.status); (err == nil) != c.ok {
+		if err := checkPassed("TestA", c.output, c.status); (err == nil) != c.ok {
 			t.Errorf("status %s after %q: %v", c.status, c.output, err)
 		}
 	}

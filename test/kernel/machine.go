@@ -55,13 +55,13 @@ func runEmulated(t *testing.T) {
 	if err := errors.Join(ran, noOutput, noStatus); err != nil {
 		t.Fatalf("the machine did not finish the test: %v\n%s", err, console)
 	}
-	if err := judge(t.Name(), string(output), strings.TrimSpace(string(status))); err != nil {
+	if err := checkPassed(t.Name(), string(output), strings.TrimSpace(string(status))); err != nil {
 		t.Errorf("in the emulated machine: %v\n%s", err, console)
 	}
 }
 
-// judge returns why a run of a test binary does not prove that the named test passes.
-func judge(name, output, status string) error {
+// checkPassed returns why a run of a test binary does not prove that the named test passes.
+func checkPassed(name, output, status string) error {
 	switch {
 	case status != "0":
 		return fmt.Errorf("exit status %s", status)

@@ -35,7 +35,7 @@ var exact = []Claim{
 		Says: "An address leaves a node on which Kubernetes has died, or whose link the others no longer hear.",
 		Page: "docs/reference/failover.md", Words: "Kubernetes dies",
 		Conditions: "Layer 2, and another node can announce the address.",
-		Tests:      []string{"test/lab/e2e TestAddressesAreNotLeftDark"},
+		Tests:      []string{"test/lab/e2e TestAddressesDoNotStayUnreachable"},
 	},
 	{
 		Says: "A restart or one crash of the announcer changes no route.",

@@ -28,12 +28,12 @@ func (*recorder) Helper()                           {}
 func (r *recorder) Logf(format string, args ...any) { fmt.Fprintf(&r.log, format+"\n", args...) }
 
 func TestFaultThatIsSeenIsCounted(t *testing.T) {
-	dark, darker := Fault{Name: "dark"}, Fault{Name: "dark-for-long"}
+	outage, longOutage := Fault{Name: "outage"}, Fault{Name: "outage-for-long"}
 	var r recorder
-	darker.Seen(&r, errors.New("for 35 s"))
-	darker.Seen(&r, errors.New("for 11 s"))
-	want := "Of the faults in docs/reference/known-faults.md, this run met:\n   2  dark-for-long\n"
-	if got := Report([]Fault{dark, darker}, r.log.String()); got != want {
+	longOutage.Seen(&r, errors.New("for 35 s"))
+	longOutage.Seen(&r, errors.New("for 11 s"))
+	want := "Of the faults in docs/reference/known-faults.md, this run met:\n   2  outage-for-long\n"
+	if got := Report([]Fault{outage, longOutage}, r.log.String()); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }

@@ -57,20 +57,20 @@ func Plan(t *testing.T) debugapi.Plan {
 
 // Night is a history that ends with the death of n3, 77 s before now.
 func Night(now time.Time) []debugapi.Entry {
-	held := func(i int) []debugapi.Held {
+	addresses := func(i int) []debugapi.Held {
 		return []debugapi.Held{{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)}), Services: []string{fmt.Sprint("shop/s", i)}}}
 	}
 	ago := func(minutes time.Duration) time.Time { return now.Add(-minutes * time.Minute) }
 	return []debugapi.Entry{
 		{Time: ago(300), Kind: debugapi.Configured, Detail: "aa"},
-		{Time: ago(290), Kind: debugapi.Moved, To: "n1", Cause: plan.CauseAllocated, Addresses: held(1)},
+		{Time: ago(290), Kind: debugapi.Moved, To: "n1", Cause: plan.CauseAllocated, Addresses: addresses(1)},
 		{Time: ago(200), Kind: debugapi.Drained, Node: "n1"},
-		{Time: ago(200), Kind: debugapi.Moved, From: "n1", To: "n3", Cause: plan.CauseDrained, Addresses: held(1)},
+		{Time: ago(200), Kind: debugapi.Moved, From: "n1", To: "n3", Cause: plan.CauseDrained, Addresses: addresses(1)},
 		{Time: ago(170), Kind: debugapi.Undrained, Node: "n1"},
-		{Time: ago(90), Kind: debugapi.Moved, From: "n2", Cause: plan.CauseNoEndpoints, Addresses: held(2)},
-		{Time: ago(80), Kind: debugapi.Moved, To: "n2", Cause: plan.CauseEndpointsReady, Addresses: held(2)},
+		{Time: ago(90), Kind: debugapi.Moved, From: "n2", Cause: plan.CauseNoEndpoints, Addresses: addresses(2)},
+		{Time: ago(80), Kind: debugapi.Moved, To: "n2", Cause: plan.CauseEndpointsReady, Addresses: addresses(2)},
 		{Time: now.Add(-77 * time.Second), Kind: debugapi.Down, Node: "n3", Cause: plan.CauseMachineSilent},
-		{Time: now.Add(-77 * time.Second), Kind: debugapi.Moved, From: "n3", To: "n2", Cause: plan.CauseMachineSilent, Addresses: held(1)},
+		{Time: now.Add(-77 * time.Second), Kind: debugapi.Moved, From: "n3", To: "n2", Cause: plan.CauseMachineSilent, Addresses: addresses(1)},
 	}
 }
 

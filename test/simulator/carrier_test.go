@@ -9,7 +9,7 @@ import (
 )
 
 // unanswered asks for all addresses, and returns those that do not get exactly one answer.
-func (s *story) unanswered() (addresses []netip.Addr) {
+func (s *scenario) unanswered() (addresses []netip.Addr) {
 	s.change(func() { s.clients[0].ask(s.network, s.addresses) })
 	time.Sleep(10 * ms)
 	s.change(func() {
@@ -23,7 +23,7 @@ func (s *story) unanswered() (addresses []netip.Addr) {
 }
 
 // staysAnswered fails the test unless every address gets one answer throughout a time.
-func (s *story) staysAnswered(d time.Duration) {
+func (s *scenario) staysAnswered(d time.Duration) {
 	s.t.Helper()
 	for began := time.Now(); time.Since(began) < d; time.Sleep(90 * ms) {
 		if wrong := s.unanswered(); len(wrong) > 0 {
@@ -34,7 +34,7 @@ func (s *story) staysAnswered(d time.Duration) {
 }
 
 // rebootSwitch takes the carrier from all nodes, and gives it back to one after the other.
-func (s *story) rebootSwitch(port nodeFault, off, apart time.Duration) {
+func (s *scenario) rebootSwitch(port nodeFault, off, apart time.Duration) {
 	var ports []fault
 	for _, n := range s.nodes {
 		ports = append(ports, port(s.cluster, n, nil))
@@ -64,7 +64,7 @@ func TestSwitchRebootMovesNothing(t *testing.T) {
 	for _, sw := range switches {
 		for _, off := range []time.Duration{500 * ms, 5 * sec, 30 * sec} {
 			t.Run(fmt.Sprint(sw.name, "/", off), func(t *testing.T) {
-				tell(t, sw.layout, func(s *story) {
+				runScenario(t, sw.layout, func(s *scenario) {
 					s.movesOnce(func() {
 						s.rebootSwitch(sw.port, off, 400*ms)
 						if time.Sleep(500 * ms); sw.majority {
@@ -82,7 +82,7 @@ func TestPortsThatReturnSecondsApartMoveNothing(t *testing.T) {
 	for _, sw := range switches {
 		for _, off := range []time.Duration{5 * sec, 30 * sec} {
 			t.Run(fmt.Sprint(sw.name, "/", off), func(t *testing.T) {
-				tell(t, sw.layout, func(s *story) {
+				runScenario(t, sw.layout, func(s *scenario) {
 					s.movesOnce(func() { s.rebootSwitch(sw.port, off, 4*sec); time.Sleep(45 * sec) })
 				})
 			})
@@ -95,7 +95,7 @@ func TestSwitchThatFailsTwiceMovesNothing(t *testing.T) {
 	for _, sw := range switches {
 		for _, on := range []time.Duration{100 * ms, sec, 3 * sec} {
 			t.Run(fmt.Sprint(sw.name, "/", on), func(t *testing.T) {
-				tell(t, sw.layout, func(s *story) {
+				runScenario(t, sw.layout, func(s *scenario) {
 					s.movesOnce(func() {
 						s.rebootSwitch(sw.port, 5*sec, 0)
 						time.Sleep(on)
@@ -115,7 +115,7 @@ func TestFlappingLinkMovesAddressesOnce(t *testing.T) {
 	for _, sw := range switches {
 		for _, api := range []bool{true, false} {
 			t.Run(fmt.Sprint(sw.name, "/API=", api), func(t *testing.T) {
-				tell(t, sw.layout, func(s *story) {
+				runScenario(t, sw.layout, func(s *scenario) {
 					if !api {
 						s.change(apiOutage(s.cluster, nil).begin)
 					}
@@ -136,7 +136,7 @@ func TestFlappingLinkMovesAddressesOnce(t *testing.T) {
 
 // The nodes that are back take the outage for everybody's, and wait in vain.
 func TestNodeThatDiesWithTheSwitchLosesItsAddressesAfterTenSeconds(t *testing.T) {
-	tell(t, layout{workers: 3}, func(s *story) {
+	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		dead, owners := s.nodes[2], s.owners()
 		s.movesOnce(func() {
 			s.change(powerOff(s.cluster, dead, nil).begin)
@@ -153,7 +153,7 @@ func TestNodeThatDiesWithTheSwitchLosesItsAddressesAfterTenSeconds(t *testing.T)
 
 // The wait for the others ends when they are back, so the next failover is an ordinary one.
 func TestNodeThatDiesAfterTheSwitchIsReplacedAtOnce(t *testing.T) {
-	tell(t, layout{workers: 3}, func(s *story) {
+	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		s.movesOnce(func() {
 			s.rebootSwitch(unplug, 5*sec, 0)
 			time.Sleep(7 * sec)
@@ -167,7 +167,7 @@ func TestNodeThatDiesAfterTheSwitchIsReplacedAtOnce(t *testing.T) {
 // The port blocks after its carrier is back, as with the spanning tree. So nobody answers the
 // node's probes, although its addresses have moved.
 func TestNodeBehindABlockingPortTakesNothingBack(t *testing.T) {
-	tell(t, layout{workers: 3, secondLink: true}, func(s *story) {
+	runScenario(t, layout{workers: 3, secondLink: true}, func(s *scenario) {
 		n := s.nodes[0]
 		down, blocks := serviceLinkDown(s.cluster, n, nil), serviceLinkDeaf(s.cluster, n, nil)
 		s.movesOnce(func() {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
 // episode is faults that may overlap, and the rest after them.
@@ -44,7 +44,7 @@ func (e episode) oneAtATime() []episode {
 	var all []episode
 	for _, s := range e.spans {
 		if !s.joinsLast {
-			all = append(all, episode{rest: judge.Recovery})
+			all = append(all, episode{rest: checker.Recovery})
 		}
 		last := &all[len(all)-1]
 		last.spans = append(last.spans, s)

@@ -18,7 +18,7 @@ func TestFailoverTime(t *testing.T) {
 		layout        layout
 		fault         func(*cluster, *node, *rand.Rand) fault
 		apiDown       bool
-		trials        int
+		attempts      int
 		median, worst time.Duration
 	}{
 		{"cable pulled", layout{workers: 4}, unplug, false, 15, 300 * ms, 500 * ms},
@@ -35,7 +35,7 @@ func TestFailoverTime(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				c.change(func() { c.api.down = test.apiDown })
 				var times []time.Duration
-				for range test.trials {
+				for range test.attempts {
 					c.sleepUpTo(time.Second)
 					times = append(times, c.failOver(test.fault))
 				}

@@ -6,14 +6,14 @@ import (
 	"slices"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
-	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
 // fault is something that happens to a cluster, and ends. Both functions run
 // inside change.
 type fault struct {
 	name       string
-	kind       judge.Kind
+	kind       checker.Kind
 	hits       []*node
 	begin, end func()
 
@@ -24,51 +24,51 @@ func toggle(flag *bool, then func()) (begin, end func()) {
 	return func() { *flag = true; then() }, func() { *flag = false; then() }
 }
 
-func (n *node) fault(what string, kind judge.Kind, begin, end func()) fault {
+func (n *node) fault(what string, kind checker.Kind, begin, end func()) fault {
 	return fault{name: n.name + " " + what, kind: kind, hits: []*node{n}, begin: begin, end: end}
 }
 
 func powerOff(c *cluster, n *node, _ *rand.Rand) fault {
 	begin, end := toggle(&n.off, func() { c.kill(n) })
-	return n.fault("loses power", judge.PowerOff, begin, end)
+	return n.fault("loses power", checker.PowerOff, begin, end)
 }
 
 // pause stops the whole machine, as a hypervisor does.
 func pause(c *cluster, n *node, _ *rand.Rand) fault {
 	process := stall(c, n, nil)
-	return n.fault("is paused", judge.Pause, func() { n.paused = true; process.begin() }, func() { n.paused = false; process.end() })
+	return n.fault("is paused", checker.Pause, func() { n.paused = true; process.begin() }, func() { n.paused = false; process.end() })
 }
 
 func unplug(_ *cluster, n *node, _ *rand.Rand) fault {
-	return n.fault("is unplugged", judge.Unplug, n.unplug, n.plug)
+	return n.fault("is unplugged", checker.Unplug, n.unplug, n.plug)
 }
 
 // The next three need a layout with a separate link.
 
 func serviceLinkDown(_ *cluster, n *node, _ *rand.Rand) fault {
-	return n.fault("loses the carrier of its link to the clients", judge.ServiceLinkDown, n.service.cut, n.service.mend)
+	return n.fault("loses the carrier of its link to the clients", checker.ServiceLinkDown, n.service.cut, n.service.repair)
 }
 
 func serviceLinkDeaf(_ *cluster, n *node, _ *rand.Rand) fault {
 	begin, end := toggle(&n.deaf, func() {})
-	return n.fault("loses the clients' VLAN", judge.ServiceLinkDeaf, begin, end)
+	return n.fault("loses the clients' VLAN", checker.ServiceLinkDeaf, begin, end)
 }
 
 func managementLinkDown(_ *cluster, n *node, _ *rand.Rand) fault {
-	return n.fault("loses the carrier of its management link", judge.ManagementLinkDown, n.management.cut, n.management.mend)
+	return n.fault("loses the carrier of its management link", checker.ManagementLinkDown, n.management.cut, n.management.repair)
 }
 
 // down returns a fault during which the kubelet starts no announcer.
-func (c *cluster) down(n *node, what string, kind judge.Kind, stop func()) fault {
+func (c *cluster) down(n *node, what string, kind checker.Kind, stop func()) fault {
 	return n.fault(what, kind, func() { n.wanted = false; stop() }, func() { n.wanted = true; c.start(n) })
 }
 
 func crash(c *cluster, n *node, _ *rand.Rand) fault {
-	return c.down(n, "has its announcer killed", judge.Crash, func() { c.kill(n) })
+	return c.down(n, "has its announcer killed", checker.Crash, func() { c.kill(n) })
 }
 
 func restart(c *cluster, n *node, _ *rand.Rand) fault {
-	return c.down(n, "has its announcer stopped", judge.Restart, func() {
+	return c.down(n, "has its announcer stopped", checker.Restart, func() {
 		if a := n.announcer; a != nil {
 			a.terminating = true
 			a.terminate()
@@ -79,13 +79,13 @@ func restart(c *cluster, n *node, _ *rand.Rand) fault {
 // killKubernetes ends all processes and removes kube-proxy's rules, as k3s-killall.sh does.
 func killKubernetes(c *cluster, n *node, _ *rand.Rand) fault {
 	f := crash(c, n, nil)
-	return n.fault("has Kubernetes killed", judge.KubernetesDies, func() { n.gutted = true; f.begin() }, func() { n.gutted = false; f.end() })
+	return n.fault("has Kubernetes killed", checker.KubernetesDies, func() { n.gutted = true; f.begin() }, func() { n.gutted = false; f.end() })
 }
 
 // shutdown ends the kubelet and the pods as systemd does. The announcer gets SIGTERM.
 func shutdown(c *cluster, n *node, _ *rand.Rand) fault {
 	f := restart(c, n, nil)
-	return n.fault("shuts down", judge.Shutdown, func() { n.stopped = true; f.begin() }, func() { n.stopped = false; f.end() })
+	return n.fault("shuts down", checker.Shutdown, func() { n.stopped = true; f.begin() }, func() { n.stopped = false; f.end() })
 }
 
 // changeRules is a restart that upgrades or downgrades the announcer. Other
@@ -97,7 +97,7 @@ func changeRules(c *cluster, n *node, r *rand.Rand) fault {
 func (c *cluster) switchRules(n *node, older int) fault {
 	f := restart(c, n, nil)
 	stop := f.begin
-	f.name, f.kind = fmt.Sprintf("%s switches between rules %d and %d", n.name, older, election.Rules), judge.ChangeRules
+	f.name, f.kind = fmt.Sprintf("%s switches between rules %d and %d", n.name, older, election.Rules), checker.ChangeRules
 	f.begin = func() {
 		if n.rules != 0 {
 			older = 0
@@ -116,28 +116,28 @@ func stall(_ *cluster, n *node, _ *rand.Rand) fault {
 			}
 		}
 	}
-	return n.fault("has its announcer stalled", judge.Stall, set(true), set(false))
+	return n.fault("has its announcer stalled", checker.Stall, set(true), set(false))
 }
 
 // firewall returns a fault that drops packets.
-func (c *cluster) firewall(n *node, what string, kind judge.Kind, drops filter) fault {
+func (c *cluster) firewall(n *node, what string, kind checker.Kind, drops filter) fault {
 	return n.fault(what, kind, func() { c.filters[&drops] = true }, func() { delete(c.filters, &drops) })
 }
 
 func blockGossip(c *cluster, n *node, _ *rand.Rand) fault {
-	return c.firewall(n, "has its gossip port blocked", judge.BlockGossip, func(from, to *machine, p protocol) bool {
+	return c.firewall(n, "has its gossip port blocked", checker.BlockGossip, func(from, to *machine, p protocol) bool {
 		return p == gossipPackets && (from == n.machine || to == n.machine)
 	})
 }
 
 func blockEcho(c *cluster, n *node, _ *rand.Rand) fault {
-	return c.firewall(n, "answers no echo request", judge.BlockEcho, func(from, _ *machine, p protocol) bool {
+	return c.firewall(n, "answers no echo request", checker.BlockEcho, func(from, _ *machine, p protocol) bool {
 		return p == icmp && from == n.machine
 	})
 }
 
 func blockIP(c *cluster, n *node, _ *rand.Rand) fault {
-	return c.firewall(n, "exchanges only ARP with other nodes", judge.BlockIP, func(from, to *machine, _ protocol) bool {
+	return c.firewall(n, "exchanges only ARP with other nodes", checker.BlockIP, func(from, to *machine, _ protocol) bool {
 		return from == n.machine || to == n.machine
 	})
 }
@@ -154,15 +154,15 @@ func cutOneWay(c *cluster, n *node, r *rand.Rand) fault {
 }
 
 func (c *cluster) sendsNoIP(n *node) fault {
-	return c.firewall(n, "sends no IP to other nodes", judge.BlockIP, func(from, _ *machine, _ protocol) bool { return from == n.machine })
+	return c.firewall(n, "sends no IP to other nodes", checker.BlockIP, func(from, _ *machine, _ protocol) bool { return from == n.machine })
 }
 
 func (c *cluster) receivesNoIP(n *node) fault {
-	return c.firewall(n, "receives no IP from other nodes", judge.BlockIP, func(_, to *machine, _ protocol) bool { return to == n.machine })
+	return c.firewall(n, "receives no IP from other nodes", checker.BlockIP, func(_, to *machine, _ protocol) bool { return to == n.machine })
 }
 
 func (c *cluster) cutTowards(n, other *node) fault {
-	f := c.firewall(n, "sends no IP to "+other.name, judge.BlockIP, func(from, to *machine, _ protocol) bool {
+	f := c.firewall(n, "sends no IP to "+other.name, checker.BlockIP, func(from, to *machine, _ protocol) bool {
 		return from == n.machine && to == other.machine
 	})
 	f.hits = append(f.hits, other)
@@ -170,37 +170,37 @@ func (c *cluster) cutTowards(n, other *node) fault {
 }
 
 func cutAPI(c *cluster, n *node, _ *rand.Rand) fault {
-	return n.fault("is cut from the API server", judge.CutAPI, func() { c.api.cut[n.machine] = true }, func() { delete(c.api.cut, n.machine) })
+	return n.fault("is cut from the API server", checker.CutAPI, func() { c.api.cut[n.machine] = true }, func() { delete(c.api.cut, n.machine) })
 }
 
 // mark returns a fault that sets a flag of the Node object.
-func (c *cluster) mark(n *node, what string, kind judge.Kind, flag *bool) fault {
+func (c *cluster) mark(n *node, what string, kind checker.Kind, flag *bool) fault {
 	begin, end := toggle(flag, func() { c.putNode(n) })
 	return n.fault(what, kind, begin, end)
 }
 
 func drain(c *cluster, n *node, _ *rand.Rand) fault {
-	return c.mark(n, "has the drain annotation", judge.Drain, &n.drained)
+	return c.mark(n, "has the drain annotation", checker.Drain, &n.drained)
 }
 
 func cordon(c *cluster, n *node, _ *rand.Rand) fault {
 	if c.drainOnCordon {
-		return c.mark(n, "is drained by a cordon", judge.Drain, &n.cordoned)
+		return c.mark(n, "is drained by a cordon", checker.Drain, &n.cordoned)
 	}
-	return c.mark(n, "is cordoned", judge.Cordon, &n.cordoned)
+	return c.mark(n, "is cordoned", checker.Cordon, &n.cordoned)
 }
 
 func taint(c *cluster, n *node, _ *rand.Rand) fault {
-	return c.mark(n, "has the autoscaler's taint", judge.Taint, &n.tainted)
+	return c.mark(n, "has the autoscaler's taint", checker.Taint, &n.tainted)
 }
 
 func noNetwork(c *cluster, n *node, _ *rand.Rand) fault {
-	return c.mark(n, "has NetworkUnavailable", judge.NoNetwork, &n.noNetwork)
+	return c.mark(n, "has NetworkUnavailable", checker.NoNetwork, &n.noNetwork)
 }
 
 func proxyUnhealthy(_ *cluster, n *node, _ *rand.Rand) fault {
 	begin, end := toggle(&n.unhealthy, func() {})
-	return n.fault("has an unhealthy kube-proxy", judge.ProxyUnhealthy, begin, end)
+	return n.fault("has an unhealthy kube-proxy", checker.ProxyUnhealthy, begin, end)
 }
 
 // switchOff takes the carrier from all links of all machines.
@@ -212,7 +212,7 @@ func switchOff(c *cluster, _ *rand.Rand) fault {
 			}
 		}
 	}
-	return fault{name: "the switch is off", kind: judge.SwitchOff, hits: c.nodes, begin: each((*machine).unplug), end: each((*machine).plug)}
+	return fault{name: "the switch is off", kind: checker.SwitchOff, hits: c.nodes, begin: each((*machine).unplug), end: each((*machine).plug)}
 }
 
 // partition cuts up to half of the announcers off, together with the second client.
@@ -234,7 +234,7 @@ func (c *cluster) partition(far []*node, loseAPI bool) fault {
 			}
 		}
 	}
-	f := fault{name: fmt.Sprint("partition cuts off ", far), kind: judge.Partition, hits: far, begin: set(1), end: set(0)}
+	f := fault{name: fmt.Sprint("partition cuts off ", far), kind: checker.Partition, hits: far, begin: set(1), end: set(0)}
 	if loseAPI {
 		f.name += ", from the API server too"
 	}
@@ -243,7 +243,7 @@ func (c *cluster) partition(far []*node, loseAPI bool) fault {
 
 func apiOutage(c *cluster, _ *rand.Rand) fault {
 	begin, end := toggle(&c.api.down, func() {})
-	return fault{name: "the API server is down", kind: judge.APIOutage, begin: begin, end: end}
+	return fault{name: "the API server is down", kind: checker.APIOutage, begin: begin, end: end}
 }
 
 // moveEndpoints gives the Service with the policy Local other endpoints, or none.
@@ -257,7 +257,7 @@ func (c *cluster) endpointsOn(during []*node) fault {
 	s := c.services[len(c.services)-1]
 	set := func(nodes []*node) func() { return func() { s.endpoints = nodes; c.putEndpoints(s) } }
 	return fault{
-		name: fmt.Sprint(s.name, " has its endpoints on ", during), kind: judge.MoveEndpoints, hits: slices.Concat(s.endpoints, during),
+		name: fmt.Sprint(s.name, " has its endpoints on ", during), kind: checker.MoveEndpoints, hits: slices.Concat(s.endpoints, during),
 		begin: set(during), end: set(s.endpoints),
 	}
 }

@@ -11,7 +11,7 @@ import (
 // As after a migration, clients use the homes already. One announcer's image takes longer to pull.
 func TestMachineKeepsItsHomesUntilItsFirstAnnouncerStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &story{cluster: newCluster(t, layout{workers: 3}, 6)}
+		s := &scenario{cluster: newCluster(t, layout{workers: 3}, 6)}
 		late, homes := crash(s.cluster, s.nodes[2], nil), map[*service]string{}
 		s.change(func() {
 			late.begin()

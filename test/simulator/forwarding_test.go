@@ -12,7 +12,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
-	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
 // Nodes that have their announcer and do not forward, and faults that only look like that.
@@ -21,34 +21,34 @@ var hardened = plan.Sysctls{IPv4: "net.ipv4.ip_forward", IPv6: "net.ipv6.conf.al
 
 func forwardingOff(_ *cluster, n *node, _ *rand.Rand) fault {
 	begin, end := toggle(&n.hardened, func() {})
-	return n.fault("has its forwarding sysctls set to 0", judge.ForwardingOff, begin, end)
+	return n.fault("has its forwarding sysctls set to 0", checker.ForwardingOff, begin, end)
 }
 
 func dropForwarded(_ *cluster, n *node, _ *rand.Rand) fault {
 	begin, end := toggle(&n.dropsForwarded, func() {})
-	return n.fault("drops what it should forward", judge.DropForwarded, begin, end)
+	return n.fault("drops what it should forward", checker.DropForwarded, begin, end)
 }
 
 // shutOut is a NetworkPolicy, or a firewall on the asking node.
 func shutOut(_ *cluster, n *node, _ *rand.Rand) fault {
 	begin, end := toggle(&n.shutOut, func() {})
-	return n.fault("gets no answer from any Service", judge.Decoy, begin, end)
+	return n.fault("gets no answer from any Service", checker.Decoy, begin, end)
 }
 
 // podsRefuse is a rollout without readiness probes. The judge's clients ask only whether a node forwards.
 func podsRefuse(_ *cluster, n *node, _ *rand.Rand) fault {
 	begin, end := toggle(&n.podsRefuse, func() {})
-	return n.fault("reaches only pods that do not listen yet", judge.Decoy, begin, end)
+	return n.fault("reaches only pods that do not listen yet", checker.Decoy, begin, end)
 }
 
 func brokenEverywhere(c *cluster, _ *rand.Rand) fault {
 	begin, end := toggle(&c.broken, func() {})
-	return fault{name: "no Service answers through any node", kind: judge.Decoy, begin: begin, end: end}
+	return fault{name: "no Service answers through any node", kind: checker.Decoy, begin: begin, end: end}
 }
 
 func forwardingOffEverywhere(c *cluster, _ *rand.Rand) fault {
 	begin, end := toggle(&c.wiring.hardened, func() {})
-	return fault{name: "all nodes have their forwarding sysctls set to 0", kind: judge.Decoy, begin: begin, end: end}
+	return fault{name: "all nodes have their forwarding sysctls set to 0", kind: checker.Decoy, begin: begin, end: end}
 }
 
 // owns tells whether the first client sends any address to a node.
@@ -123,7 +123,7 @@ func TestUnansweredSYNsAloneMoveNothing(t *testing.T) {
 		"synCheck is off":       {layout{workers: 3, settings: "synCheck: off\n"}, first(dropForwarded)},
 		"dataPathCheck is off":  {layout{workers: 2, settings: "dataPathCheck: off\n"}, first(forwardingOff)},
 		"one path is broken": {layout{workers: 3}, func(c *cluster) []fault {
-			return []fault{c.firewall(c.nodes[0], "reaches no Service through w2", judge.Decoy, func(from, to *machine, p protocol) bool {
+			return []fault{c.firewall(c.nodes[0], "reaches no Service through w2", checker.Decoy, func(from, to *machine, p protocol) bool {
 				return p == other && from == c.machines[0] && to == c.machines[1]
 			})}
 		}},
@@ -220,7 +220,7 @@ func (s *scene) restartAll() {
 	}
 }
 
-func TestOwnerWithForwardingOffNeedsNoWitness(t *testing.T) {
+func TestOwnerWithForwardingOffNeedsNoPeerCheck(t *testing.T) {
 	for name, l := range map[string]layout{
 		"two nodes":   {workers: 2},
 		"three nodes": {workers: 3},

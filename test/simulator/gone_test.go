@@ -124,7 +124,7 @@ func TestNodeIsGoneWhenNothingOfKubernetesAnswers(t *testing.T) {
 			if t.Logf("reported after %s", took.Round(10*ms)); took > test.within {
 				t.Errorf("want at most %s", test.within)
 			}
-			s.recovers(t, darkWithin-took)
+			s.recovers(t, maxOutage-took)
 			s.movesOnlyFrom(t, n)
 			gone := s.report(t, watcher)
 			if !slices.Equal(slices.Collect(maps.Keys(gone)), []string{n.name}) || gone[n.name].Alone != test.alone {
@@ -212,7 +212,7 @@ func TestNodeWithoutCarrierReportsNobody(t *testing.T) {
 }
 
 // Such a report ends no hold, and a controller waits for the Leases.
-func TestNodeWithoutManagementLinkReportsWithoutWitnesses(t *testing.T) {
+func TestNodeWithoutManagementLinkReportsWithoutPeers(t *testing.T) {
 	atRest(t, "", layout{workers: 3, secondLink: true}, func(t *testing.T, s *scene) {
 		s.change(managementLinkDown(s.cluster, s.nodes[0], nil).begin)
 		time.Sleep(10 * time.Second)
@@ -229,7 +229,7 @@ func TestHoldEndsWithoutAnySignIfTheKubeletWasNeverReached(t *testing.T) {
 		s.change(func() { s.closePort(s.nodes[0], kubelet) })
 		time.Sleep(time.Minute)
 		s.change(killKubernetes(s.cluster, s.nodes[0], nil).begin)
-		s.recovers(t, darkWithin)
+		s.recovers(t, maxOutage)
 		s.reportsNobody(t, s.nodes[1], time.Second)
 	})
 }
@@ -243,8 +243,8 @@ func TestHoldEndsWhenOnlyForwardingStops(t *testing.T) {
 			s.wiring.forwards = func(m *machine, a netip.Addr) bool { return m != n.machine && s.forwards(m, a) }
 			crash(s.cluster, n, nil).begin()
 		})
-		if took := until(t, func() bool { m := s.served()[address]; return m != nil && m != n.machine }); took > darkWithin {
-			t.Errorf("dark for %s, want at most %s", took, darkWithin)
+		if took := until(t, func() bool { m := s.served()[address]; return m != nil && m != n.machine }); took > maxOutage {
+			t.Errorf("dark for %s, want at most %s", took, maxOutage)
 		}
 		s.reportsNobody(t, s.nodes[1], time.Second)
 	})

@@ -29,7 +29,7 @@ type group struct {
 
 // timeGossip runs a trial several times, each time in a new group whose members know
 // each other, and holds the times that it returns to bounds.
-func timeGossip(t *testing.T, size int, d config.Detection, median, worst time.Duration, trial func(*group) time.Duration) {
+func timeGossip(t *testing.T, size int, d config.Detection, median, worst time.Duration, attempt func(*group) time.Duration) {
 	t.Helper()
 	var times []time.Duration
 	for seed := range uint64(7) {
@@ -46,7 +46,7 @@ func timeGossip(t *testing.T, size int, d config.Detection, median, worst time.D
 			g.converge()
 			time.Sleep(time.Second)
 			g.sleepUpTo(2 * time.Second)
-			times = append(times, trial(g))
+			times = append(times, attempt(g))
 		})
 	}
 	within(t, median, worst, times)
@@ -165,7 +165,7 @@ func TestDepartureIsKnownToAll(t *testing.T) {
 
 func TestLinksAreKnownToAll(t *testing.T) {
 	last := func(g *group) *machine { return g.machines[len(g.machines)-1] }
-	for name, trial := range map[string]func(*group) time.Duration{
+	for name, attempt := range map[string]func(*group) time.Duration{
 		"at first":           func(g *group) time.Duration { return g.tell(2, true) },
 		"after a change":     func(g *group) time.Duration { g.tell(2, true); return g.tell(2, false) },
 		"more than a packet": func(g *group) time.Duration { return g.tell(60, true) },
@@ -176,7 +176,7 @@ func TestLinksAreKnownToAll(t *testing.T) {
 			return g.tell(60, true)
 		},
 	} {
-		t.Run(name, func(t *testing.T) { timeGossip(t, 4, config.LAN, 5*ms, 5*ms, trial) })
+		t.Run(name, func(t *testing.T) { timeGossip(t, 4, config.LAN, 5*ms, 5*ms, attempt) })
 	}
 	t.Run("after a restart", func(t *testing.T) {
 		timeGossip(t, 4, config.LAN, 600*ms, 1500*ms, func(g *group) time.Duration {

@@ -7,7 +7,7 @@ import (
 )
 
 // drainedWhileBlind drains w1 while another node has only just lost the API server.
-func (s *story) drainedWhileBlind(blind *node) {
+func (s *scenario) drainedWhileBlind(blind *node) {
 	s.change(cutAPI(s.cluster, blind, nil).begin)
 	time.Sleep(2 * sec)
 	s.change(drain(s.cluster, s.nodes[0], nil).begin)
@@ -19,7 +19,7 @@ func TestDrainLosesNothingWhileANodeHasNoAPIServer(t *testing.T) {
 	for _, workers := range []int{3, 4} {
 		for blind := 1; blind < workers; blind++ {
 			t.Run(fmt.Sprintf("w%d of %d", blind+1, workers), func(t *testing.T) {
-				tell(t, layout{workers: workers}, func(s *story) {
+				runScenario(t, layout{workers: workers}, func(s *scenario) {
 					s.drainedWhileBlind(s.nodes[blind])
 					s.staysAnswered(45 * sec)
 					for a, owner := range s.owners() {
@@ -35,7 +35,7 @@ func TestDrainLosesNothingWhileANodeHasNoAPIServer(t *testing.T) {
 
 // The former owner waits for a successor that will never take over.
 func TestHandOverGoesToAnotherNodeWhenThePendingSuccessorDies(t *testing.T) {
-	tell(t, layout{workers: 3}, func(s *story) {
+	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		s.drainedWhileBlind(s.nodes[1])
 		time.Sleep(5 * sec)
 		s.change(powerOff(s.cluster, s.nodes[1], nil).begin)

@@ -9,7 +9,7 @@ import (
 // Two nodes sit behind a dead uplink. The third keeps the clients, the router and the API server.
 func TestMajorityBehindADeadUplinkCondemnsNobody(t *testing.T) {
 	for _, hash := range []bool{false, true} {
-		tell(t, layout{workers: 3, gateway: true, hash: hash}, func(s *story) {
+		runScenario(t, layout{workers: 3, gateway: true, hash: hash}, func(s *scenario) {
 			kept, before := s.nodes[0], s.owners()
 			s.during(15*sec, s.partition(s.nodes[1:], true))()
 			if after := s.owners(); !maps.Equal(after, before) {
@@ -28,7 +28,7 @@ func TestMajorityBehindADeadUplinkCondemnsNobody(t *testing.T) {
 
 // One piece of evidence is not enough: the others lack the API server, but have their gateway.
 func TestNodeThatIsCutOffAgainAndAgainSettlesWithoutAPIServer(t *testing.T) {
-	tell(t, layout{workers: 3, gateway: true}, func(s *story) {
+	runScenario(t, layout{workers: 3, gateway: true}, func(s *scenario) {
 		s.change(apiOutage(s.cluster, nil).begin)
 		time.Sleep(15 * sec)
 		flaps := func() {
@@ -46,7 +46,7 @@ func TestNodeThatIsCutOffAgainAndAgainSettlesWithoutAPIServer(t *testing.T) {
 
 // The evidence misleads: the router and the API server are down for all, and a node really dies.
 func TestFailoverNeedsNeitherGatewayNorAPIServer(t *testing.T) {
-	tell(t, layout{workers: 3, gateway: true}, func(s *story) {
+	runScenario(t, layout{workers: 3, gateway: true}, func(s *scenario) {
 		s.change(func() {
 			apiOutage(s.cluster, nil).begin()
 			s.wiring.drops = func(from, to *machine, frame []byte) bool {

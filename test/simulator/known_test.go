@@ -8,19 +8,19 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
-	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
-// faultStory repeats a known fault of test/promises.
-type faultStory struct {
+// faultScenario repeats a known fault of test/promises.
+type faultScenario struct {
 	layout layout
 	plot   func(*cluster) episode
 
 	// symptoms are the findings by which the fault shows, unless the judge knows it by name.
-	symptoms []judge.Symptom
+	symptoms []checker.Symptom
 
 	// bound checks that the fault is no worse than the list says. It may be nil.
-	bound func(*testing.T, *judge.Run)
+	bound func(*testing.T, *checker.Run)
 }
 
 // TestKnownFaults wants the judge to reject each story at least once in twenty runs, so that no
@@ -30,10 +30,10 @@ func TestKnownFaults(t *testing.T) {
 		t.Skip("depends on chance: set CCM_SOAK=1")
 	}
 	const runs = 20
-	for _, name := range slices.Sorted(maps.Keys(faultStories)) {
+	for _, name := range slices.Sorted(maps.Keys(faultScenarios)) {
 		t.Run(name, func(t *testing.T) {
 			for run := range uint64(runs) {
-				if faultStories[name].rejected(t, promises.Known(name), run) {
+				if faultScenarios[name].rejected(t, promises.Known(name), run) {
 					return
 				}
 			}
@@ -43,11 +43,11 @@ func TestKnownFaults(t *testing.T) {
 }
 
 // rejected runs the story once, and tells whether the judge has found its fault.
-func (s faultStory) rejected(t *testing.T, known promises.Fault, seed uint64) (found bool) {
+func (s faultScenario) rejected(t *testing.T, known promises.Fault, seed uint64) (found bool) {
 	s.layout.seed = seed
 	run := recorded(t, s.layout, s.plot, func(r *recorder) {
-		var others []judge.Finding
-		for _, f := range r.judge().Findings {
+		var others []checker.Finding
+		for _, f := range r.check().Findings {
 			switch {
 			case f.Known != "":
 				found = found || f.Known == known.Name
@@ -66,21 +66,21 @@ func (s faultStory) rejected(t *testing.T, known promises.Fault, seed uint64) (f
 	return found
 }
 
-func TestKnownFaultsHaveTheirStories(t *testing.T) {
+func TestKnownFaultsHaveScenarios(t *testing.T) {
 	var want []string
 	for _, f := range promises.Faults() {
-		if f.Test == promises.Story {
+		if f.Test == promises.ScenarioTest {
 			want = append(want, f.Name)
 		}
 	}
 	slices.Sort(want)
-	if got := slices.Sorted(maps.Keys(faultStories)); !slices.Equal(got, want) {
+	if got := slices.Sorted(maps.Keys(faultScenarios)); !slices.Equal(got, want) {
 		t.Errorf("there are stories for %v, and test/promises wants them for %v", got, want)
 	}
 }
 
-// faultStories are by the name of their fault.
-var faultStories = map[string]faultStory{
+// faultScenarios are by the name of their fault.
+var faultScenarios = map[string]faultScenario{
 	"link-unheard-without-witnesses": {
 		layout: layout{workers: 2, secondLink: true},
 		plot: func(c *cluster) episode {
@@ -102,7 +102,7 @@ var faultStories = map[string]faultStory{
 			far := []*node{c.nodes[0], c.nodes[2]}
 			return episode{[]span{{c.partition(far, true), 0, 21 * sec}, {crash(c, c.nodes[2], nil), 400 * ms, 1600 * ms}}, 25 * sec}
 		},
-		bound: func(t *testing.T, run *judge.Run) {
+		bound: func(t *testing.T, run *checker.Run) {
 			answeredAfter(t, run, run.Faults[0].Until+21*sec) // it tries the API server again within 20 s
 		},
 	},
@@ -112,7 +112,7 @@ var faultStories = map[string]faultStory{
 		plot: func(c *cluster) episode {
 			return episode{[]span{{powerOff(c, c.nodes[1], nil), 0, 70 * sec}}, 5 * sec}
 		},
-		bound: func(t *testing.T, run *judge.Run) {
+		bound: func(t *testing.T, run *checker.Run) {
 			answeredAfter(t, run, run.Faults[0].From+55*sec) // its Node is NotReady by then
 		},
 	},
@@ -151,7 +151,7 @@ var faultStories = map[string]faultStory{
 	"gossip-without-echo": {
 		layout: layout{workers: 6},
 		plot: func(c *cluster) episode {
-			noPing := c.firewall(c.nodes[0], "and all others drop ping", judge.BlockEcho, func(_, _ *machine, p protocol) bool { return p == icmp })
+			noPing := c.firewall(c.nodes[0], "and all others drop ping", checker.BlockEcho, func(_, _ *machine, p protocol) bool { return p == icmp })
 			return episode{spans: []span{{noPing, 0, 30 * sec}, {c.partition(c.nodes[:1], false), 15 * sec, 25 * sec}}}
 		},
 	},
@@ -169,8 +169,8 @@ var faultStories = map[string]faultStory{
 			}
 			return episode{spans: []span{{cut, 0, 5 * sec}}}
 		},
-		symptoms: []judge.Symptom{judge.Dark},
-		bound:    func(t *testing.T, run *judge.Run) { answeredAfter(t, run, run.Faults[0].From+2*sec) },
+		symptoms: []checker.Symptom{checker.Unreachable},
+		bound:    func(t *testing.T, run *checker.Run) { answeredAfter(t, run, run.Faults[0].From+2*sec) },
 	},
 
 	// w1 cannot tell a pause from a firewall, so it is no witness, and w2 is not told that it was dead.
@@ -179,8 +179,8 @@ var faultStories = map[string]faultStory{
 		plot: func(c *cluster) episode {
 			return episode{[]span{{blockEcho(c, c.nodes[0], nil), 0, 40 * sec}, {pause(c, c.nodes[1], nil), 11 * sec, 24 * sec}}, 5 * sec}
 		},
-		symptoms: []judge.Symptom{judge.Moved},
-		bound: func(t *testing.T, run *judge.Run) {
+		symptoms: []checker.Symptom{checker.Moved},
+		bound: func(t *testing.T, run *checker.Run) {
 			paused := run.Faults[1]
 			movesOnceAtMost(t, run, paused.Until)
 			movesOnceAtMost(t, movesSince(run, paused.Until), time.Hour)
@@ -195,9 +195,9 @@ var faultStories = map[string]faultStory{
 		plot: func(c *cluster) episode {
 			return episode{[]span{{c.partition(c.nodes[1:3], false), 0, 1500 * ms}, {pause(c, c.nodes[0], nil), 560 * ms, 20 * sec}}, 5 * sec}
 		},
-		bound: func(t *testing.T, run *judge.Run) {
+		bound: func(t *testing.T, run *checker.Run) {
 			woken := run.Faults[1].Until
-			for at := woken; at < woken+4*sec; at += judge.Every {
+			for at := woken; at < woken+4*sec; at += checker.SampleInterval {
 				answeredAfter(t, run, at)
 			}
 			movesOnceAtMost(t, movesSince(run, woken), time.Hour)
@@ -210,7 +210,9 @@ var faultStories = map[string]faultStory{
 		plot: func(c *cluster) episode {
 			return episode{spans: []span{{c.cutTowards(c.nodes[1], c.nodes[0]), 0, 13600 * ms}, {stall(c, c.nodes[2], nil), 12 * sec, 20 * sec}}}
 		},
-		bound: func(t *testing.T, run *judge.Run) { answeredAfter(t, run, run.Faults[1].From+3*sec+judge.Every) },
+		bound: func(t *testing.T, run *checker.Run) {
+			answeredAfter(t, run, run.Faults[1].From+3*sec+checker.SampleInterval)
+		},
 	},
 
 	// The first client has learnt w2's MAC for all addresses, and no announcer is left that knows.
@@ -227,9 +229,9 @@ var faultStories = map[string]faultStory{
 		plot: func(c *cluster) episode {
 			return episode{spans: []span{{managementLinkDown(c, c.nodes[2], nil), 0, 25 * sec}, {crash(c, c.nodes[0], nil), 20 * sec, 50 * sec}}}
 		},
-		bound: func(t *testing.T, run *judge.Run) {
+		bound: func(t *testing.T, run *checker.Run) {
 			away := run.Faults[1]
-			for at := run.Faults[0].Until; at < away.Until; at += judge.Every {
+			for at := run.Faults[0].Until; at < away.Until; at += checker.SampleInterval {
 				answeredAfter(t, run, at)
 			}
 			movesOnceAtMost(t, movesSince(run, away.From), time.Hour)
@@ -254,7 +256,7 @@ var faultStories = map[string]faultStory{
 				{crash(c, c.nodes[1], nil), 0, sec}, {crash(c, c.nodes[2], nil), 0, sec}, {serviceLinkDeaf(c, c.nodes[0], nil), 0, 50 * sec},
 			}}
 		},
-		bound: func(t *testing.T, run *judge.Run) { answeredAfter(t, run, run.Faults[2].Until+sec) },
+		bound: func(t *testing.T, run *checker.Run) { answeredAfter(t, run, run.Faults[2].Until+sec) },
 	},
 
 	// w3 takes an address from w1 and cannot become its home. So w1 keeps none when w2 has settled.
@@ -266,10 +268,10 @@ var faultStories = map[string]faultStory{
 				{c.partition(c.nodes[:1], false), 14 * sec, 14320 * ms}, {cutAPI(c, c.nodes[2], nil), 14270 * ms, 42 * sec},
 			}, 5 * sec}
 		},
-		symptoms: []judge.Symptom{judge.Moved},
-		bound: func(t *testing.T, run *judge.Run) {
+		symptoms: []checker.Symptom{checker.Moved},
+		bound: func(t *testing.T, run *checker.Run) {
 			calm := run.Faults[1].Until + 5*sec
-			for at := calm; at < run.Faults[2].Until; at += judge.Every {
+			for at := calm; at < run.Faults[2].Until; at += checker.SampleInterval {
 				answeredAfter(t, run, at)
 			}
 			movesOnceAtMost(t, movesSince(run, calm), time.Hour)
@@ -285,10 +287,10 @@ var faultStories = map[string]faultStory{
 				{c.partition(c.nodes[3:], false), 5 * sec, 30 * sec},
 			}, 10 * sec}
 		},
-		symptoms: []judge.Symptom{judge.BothSides},
-		bound: func(t *testing.T, run *judge.Run) {
+		symptoms: []checker.Symptom{checker.BothSides},
+		bound: func(t *testing.T, run *checker.Run) {
 			at := run.Faults[2].Until + 2*sec
-			for i, address := range run.Samples[at/judge.Every].Addresses {
+			for i, address := range run.Samples[at/checker.SampleInterval].Addresses {
 				if answers := address.Views[0].Answers; answers.Len() != 1 {
 					t.Errorf("%d nodes answer for %s at %s", answers.Len(), run.Addresses[i], at)
 				}
@@ -309,8 +311,8 @@ var faultStories = map[string]faultStory{
 }
 
 // movesSince returns a copy of a run without the moves before a time.
-func movesSince(run *judge.Run, at time.Duration) *judge.Run {
+func movesSince(run *checker.Run, at time.Duration) *checker.Run {
 	later := *run
-	later.Moves = slices.DeleteFunc(slices.Clone(run.Moves), func(m judge.Move) bool { return m.At < at })
+	later.Moves = slices.DeleteFunc(slices.Clone(run.Moves), func(m checker.Move) bool { return m.At < at })
 	return &later
 }

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
 const (
@@ -19,16 +19,16 @@ const (
 	leaveWithin = 10 * time.Second
 )
 
-// story is a cluster at rest, and the moves that its client sees.
-type story struct {
+// scenario is a cluster at rest, and the moves that its client sees.
+type scenario struct {
 	*cluster
 	moves map[netip.Addr]int
 }
 
-// tell runs a test on a cluster with six Services. The last has the policy Local.
-func tell(t *testing.T, l layout, test func(*story)) {
+// runScenario runs a test on a cluster with six Services. The last has the policy Local.
+func runScenario(t *testing.T, l layout, test func(*scenario)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &story{newCluster(t, l, 6), map[netip.Addr]int{}}
+		s := &scenario{newCluster(t, l, 6), map[netip.Addr]int{}}
 		time.Sleep(s.config.Membership.Settle + leaveWithin)
 		s.owners()
 		s.change(func() { s.clients[0].moved = func(a netip.Addr, _, _ *machine) { s.moves[a]++ } })
@@ -39,7 +39,7 @@ func tell(t *testing.T, l layout, test func(*story)) {
 }
 
 // owners asks for all addresses, and returns the machine in the client's cache for each.
-func (s *story) owners() map[netip.Addr]*machine {
+func (s *scenario) owners() map[netip.Addr]*machine {
 	s.change(func() { s.clients[0].ask(s.network, s.addresses) })
 	time.Sleep(10 * time.Millisecond)
 	owners := map[netip.Addr]*machine{}
@@ -55,7 +55,7 @@ func (s *story) owners() map[netip.Addr]*machine {
 
 // movesOnce fails the test unless, during something, the addresses of some nodes move
 // once and no others move.
-func (s *story) movesOnce(do func(), from ...*node) {
+func (s *scenario) movesOnce(do func(), from ...*node) {
 	s.t.Helper()
 	before := s.owners()
 	s.change(func() { clear(s.moves) })
@@ -75,7 +75,7 @@ func (s *story) movesOnce(do func(), from ...*node) {
 }
 
 // during returns a function that lets a fault last, and waits out the settling after it.
-func (s *story) during(d time.Duration, faults ...fault) func() {
+func (s *scenario) during(d time.Duration, faults ...fault) func() {
 	return func() {
 		for _, f := range faults {
 			s.change(f.begin)
@@ -93,14 +93,14 @@ func (s *story) during(d time.Duration, faults ...fault) func() {
 
 func TestQuickRebootMovesAddressesOnce(t *testing.T) {
 	for _, workers := range []int{2, 3} {
-		tell(t, layout{workers: workers}, func(s *story) {
+		runScenario(t, layout{workers: workers}, func(s *scenario) {
 			s.movesOnce(s.during(10*time.Second, powerOff(s.cluster, s.nodes[0], nil)), s.nodes[0])
 		})
 	}
 }
 
 func TestReplacedPodMovesItsAddressOnce(t *testing.T) {
-	tell(t, layout{workers: 3}, func(s *story) {
+	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		local := s.services[len(s.services)-1]
 		all, owner := local.endpoints, s.nodeOf(s.owners()[local.address])
 		set := func(nodes []*node) func() { return func() { local.endpoints = nodes; s.putEndpoints(local) } }
@@ -116,7 +116,7 @@ func TestReplacedPodMovesItsAddressOnce(t *testing.T) {
 
 func TestNetworkUnavailableMovesAddressesOnlyIfItLasts(t *testing.T) {
 	for _, hash := range []bool{false, true} {
-		tell(t, layout{workers: 3, hash: hash}, func(s *story) {
+		runScenario(t, layout{workers: 3, hash: hash}, func(s *scenario) {
 			var all []fault
 			for _, n := range s.nodes {
 				f := noNetwork(s.cluster, n, nil)
@@ -131,7 +131,7 @@ func TestNetworkUnavailableMovesAddressesOnlyIfItLasts(t *testing.T) {
 
 // As with kured. The Service with the policy Local has pods on the first two nodes only.
 func TestCordonsInTurnKeepTheOthersEven(t *testing.T) {
-	tell(t, layout{workers: 3, drainOnCordon: true}, func(s *story) {
+	runScenario(t, layout{workers: 3, drainOnCordon: true}, func(s *scenario) {
 		for _, n := range s.nodes {
 			f := cordon(s.cluster, n, nil)
 			s.movesOnce(func() { s.change(f.begin); time.Sleep(2 * time.Second) }, n)
@@ -150,7 +150,7 @@ func TestCordonsInTurnKeepTheOthersEven(t *testing.T) {
 
 // The only two nodes with endpoints come back, and one of them finishes settling first.
 func TestSettlingOwnerKeepsItsAddress(t *testing.T) {
-	tell(t, layout{workers: 5}, func(s *story) {
+	runScenario(t, layout{workers: 5}, func(s *scenario) {
 		local := s.services[len(s.services)-1]
 		first, second := s.nodes[0], s.nodes[1]
 		if s.owners()[local.address] == first.machine {
@@ -172,7 +172,7 @@ func TestSettlingOwnerKeepsItsAddress(t *testing.T) {
 // The homes have changed while the node was cut off, and its watches recover last.
 func TestNodeThatRejoinsWithoutAPIServerTakesNothing(t *testing.T) {
 	for _, workers := range []int{2, 3} {
-		tell(t, layout{workers: workers}, func(s *story) {
+		runScenario(t, layout{workers: workers}, func(s *scenario) {
 			far := s.nodes[0]
 			cut, blind := s.partition([]*node{far}, true), cutAPI(s.cluster, far, nil)
 			s.change(func() { cut.begin(); blind.begin() })
@@ -189,7 +189,7 @@ func TestNodeThatRejoinsWithoutAPIServerTakesNothing(t *testing.T) {
 }
 
 func TestStaleNodeStaysBehindWhenAnotherDies(t *testing.T) {
-	tell(t, layout{workers: 3}, func(s *story) {
+	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		s.movesOnce(func() { s.change(cutAPI(s.cluster, s.nodes[0], nil).begin); time.Sleep(time.Minute) }, s.nodes[0])
 		s.movesOnce(func() { s.change(powerOff(s.cluster, s.nodes[2], nil).begin); time.Sleep(10 * time.Second) }, s.nodes[2])
 	})
@@ -197,7 +197,7 @@ func TestStaleNodeStaysBehindWhenAnotherDies(t *testing.T) {
 
 // The survivor took the addresses where the client could not hear it, and meets only new processes.
 func TestClientLearnsTheOwnerWhenItsSideOfAPartitionReboots(t *testing.T) {
-	tell(t, layout{workers: 2}, func(s *story) {
+	runScenario(t, layout{workers: 2}, func(s *scenario) {
 		cut, off := s.partition(s.nodes[1:], false), powerOff(s.cluster, s.nodes[0], nil)
 		for _, step := range []func(){cut.begin, off.begin, cut.end, off.end} {
 			s.change(step)
@@ -212,7 +212,7 @@ func TestClientLearnsTheOwnerWhenItsSideOfAPartitionReboots(t *testing.T) {
 }
 
 func TestNodeThatRejoinsReadsTheAPIServerAtOnce(t *testing.T) {
-	tell(t, layout{workers: 3}, func(s *story) {
+	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		cut := s.partition(s.nodes[:1], true)
 		s.change(cut.begin)
 		time.Sleep(time.Minute)
@@ -228,7 +228,7 @@ func TestNodeThatRejoinsReadsTheAPIServerAtOnce(t *testing.T) {
 
 // Its last watch would otherwise recover so late that the node has become stale.
 func TestWatchesRecoverTogether(t *testing.T) {
-	tell(t, layout{workers: 3}, func(s *story) {
+	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		n, cut := s.nodes[0], cutAPI(s.cluster, s.nodes[0], nil)
 		s.change(cut.begin)
 		time.Sleep(time.Minute)
@@ -253,7 +253,7 @@ func TestWatchesRecoverTogether(t *testing.T) {
 
 // Its wait ends while it still has the former homes.
 func TestNodeWithoutAPIServerGoesOnSettling(t *testing.T) {
-	tell(t, layout{workers: 3, noStandIns: true}, func(s *story) {
+	runScenario(t, layout{workers: 3, noStandIns: true}, func(s *scenario) {
 		blind, restarts := s.nodes[2], s.nodes[1]
 		off := powerOff(s.cluster, blind, nil)
 		s.change(off.begin)
@@ -266,7 +266,7 @@ func TestNodeWithoutAPIServerGoesOnSettling(t *testing.T) {
 }
 
 func TestFoundersKeepTheirAddressesWhenTheyMeetAnEstablishedNodeLate(t *testing.T) {
-	tell(t, layout{workers: 3}, func(s *story) {
+	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		blocked := blockGossip(s.cluster, s.nodes[2], nil)
 		first, second := powerOff(s.cluster, s.nodes[0], nil), powerOff(s.cluster, s.nodes[1], nil)
 		s.change(func() { blocked.begin(); first.begin(); second.begin() })
@@ -279,12 +279,12 @@ func TestFoundersKeepTheirAddressesWhenTheyMeetAnEstablishedNodeLate(t *testing.
 
 // The other node has rebooted and taken everything. Its new process cannot tell the owner that it was gone.
 func TestClientLearnsTheOwnerWhenItsStallEnds(t *testing.T) {
-	tell(t, layout{workers: 2}, func(s *story) {
+	runScenario(t, layout{workers: 2}, func(s *scenario) {
 		stalled, off := stall(s.cluster, s.nodes[0], nil), powerOff(s.cluster, s.nodes[1], nil)
 		for _, step := range []func(){stalled.begin, off.begin, off.end, stalled.end} {
-			for range 10 * time.Second / judge.Every { // the questions fill the stalled socket
+			for range 10 * time.Second / checker.SampleInterval { // the questions fill the stalled socket
 				s.change(func() { s.clients[0].ask(s.network, s.addresses) })
-				time.Sleep(judge.Every)
+				time.Sleep(checker.SampleInterval)
 			}
 			s.change(step)
 		}

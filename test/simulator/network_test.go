@@ -71,10 +71,10 @@ type cable struct {
 
 func (c *cable) up() bool { return c.cuts == 0 }
 func (c *cable) cut()     { c.cuts++; c.lost = time.Now() }
-func (c *cable) mend()    { c.cuts--; c.back = time.Now() }
+func (c *cable) repair()  { c.cuts--; c.back = time.Now() }
 
 func (m *machine) unplug() { m.management.cut(); m.service.cut() }
-func (m *machine) plug()   { m.management.mend(); m.service.mend() }
+func (m *machine) plug()   { m.management.repair(); m.service.repair() }
 
 // protocol is what a filter can tell apart. ARP passes every filter.
 type protocol int

@@ -14,12 +14,12 @@ import (
 )
 
 // routeVia gives a node a static route via the first address.
-func (s *story) routeVia(n *node) {
+func (s *scenario) routeVia(n *node) {
 	s.change(func() { n.nextHops = []netip.Addr{s.addresses[0]} })
 }
 
 // announcedSays fails the test unless the condition Announced of a Service has a status and a text.
-func (s *story) announcedSays(svc *service, status metav1.ConditionStatus, text string) {
+func (s *scenario) announcedSays(svc *service, status metav1.ConditionStatus, text string) {
 	s.t.Helper()
 	s.change(func() {
 		if c := s.condition(svc, config.ConditionAnnounced); c.Status != status || !strings.Contains(c.Message, text) {
@@ -29,7 +29,7 @@ func (s *story) announcedSays(svc *service, status metav1.ConditionStatus, text 
 }
 
 // neverReportedANextHop fails the test if the controller was ever asked to move a Service.
-func (s *story) neverReportedANextHop() {
+func (s *scenario) neverReportedANextHop() {
 	s.t.Helper()
 	s.change(func() {
 		for _, version := range s.api.history["services"] {
@@ -44,7 +44,7 @@ func (s *story) neverReportedANextHop() {
 func TestRouteViaAServedAddressMovesItToAnotherNode(t *testing.T) {
 	for _, hash := range []bool{false, true} {
 		t.Run(fmt.Sprint("hash ", hash), func(t *testing.T) {
-			tell(t, layout{workers: 3, hash: hash}, func(s *story) {
+			runScenario(t, layout{workers: 3, hash: hash}, func(s *scenario) {
 				time.Sleep(time.Minute)
 				vpn := s.services[0]
 				routed := s.nodeOf(s.owners()[vpn.address])
@@ -70,7 +70,7 @@ func TestRouteViaAServedAddressMovesItToAnotherNode(t *testing.T) {
 }
 
 func TestRouteViaAServedAddressOnAnotherNodeMovesNothing(t *testing.T) {
-	tell(t, layout{workers: 3}, func(s *story) {
+	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		time.Sleep(time.Minute)
 		owner := slices.Index(s.machines, s.owners()[s.addresses[0]])
 		routed, third := s.nodes[(owner+1)%3], s.nodes[(owner+2)%3]
@@ -86,7 +86,7 @@ func TestRouteViaAServedAddressOnAnotherNodeMovesNothing(t *testing.T) {
 
 // That is what a playbook for all nodes does.
 func TestRouteViaAServedAddressOnAllNodesLeavesItServed(t *testing.T) {
-	tell(t, layout{workers: 3}, func(s *story) {
+	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		time.Sleep(time.Minute)
 		for _, n := range s.nodes {
 			s.routeVia(n)
@@ -101,7 +101,7 @@ func TestRouteViaAServedAddressOnAllNodesLeavesItServed(t *testing.T) {
 func TestRouteViaAServedAddressLeavesOneOwnerBesideEarlierRules(t *testing.T) {
 	for _, rules := range []int{4, 5} {
 		t.Run(fmt.Sprint("rules ", rules), func(t *testing.T) {
-			tell(t, layout{workers: 3}, func(s *story) {
+			runScenario(t, layout{workers: 3}, func(s *scenario) {
 				owner := slices.Index(s.machines, s.owners()[s.addresses[0]])
 				routed, earlier := s.nodes[owner], s.nodes[(owner+1)%3]
 				s.during(2*sec, s.switchRules(earlier, rules))()
@@ -121,7 +121,7 @@ func TestRouteViaAServedAddressLeavesOneOwnerBesideEarlierRules(t *testing.T) {
 func TestRouteViaANewAddressIsReported(t *testing.T) {
 	for name, offset := range map[string]int{"on its owner": 0, "on another node": 1} {
 		t.Run(name, func(t *testing.T) {
-			tell(t, layout{workers: 3}, func(s *story) {
+			runScenario(t, layout{workers: 3}, func(s *scenario) {
 				owner := slices.Index(s.machines, s.owners()[s.addresses[0]])
 				s.routeVia(s.nodes[(owner+offset)%3])
 				time.Sleep(11 * sec)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
-	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
 // Episodes in which a fault meets another one, or what is left of it.
@@ -32,7 +32,7 @@ func TestHealMeetsAnAnnouncement(t *testing.T) {
 			r.play(episode{[]span{{cut, 0, 15 * sec}}, 5 * sec})
 			r.finish()
 			r.run.Faults[0].Until = healed
-			if r.verdict().Uses[judge.Use{Exemption: "heal-meets-announcement", Symptom: judge.Moved}].Times == 0 {
+			if r.verdict().Uses[checker.Use{Exemption: "heal-meets-announcement", Symptom: checker.Moved}].Times == 0 {
 				t.Error("no announcement has met the heal")
 			}
 		})
@@ -46,7 +46,7 @@ func TestDeathNoticeOfOneMemberArrivesLate(t *testing.T) {
 		deaf := c.receivesNoIP(w3)
 		return episode{[]span{{deaf, 0, 985 * ms}, {c.cutTowards(w2, w3), 20 * ms, 50 * sec}}, 5 * sec}
 	})
-	if last := run.Moves[len(run.Moves)-1]; last.At >= run.Faults[1].Until && last.From == judge.Node(2) {
+	if last := run.Moves[len(run.Moves)-1]; last.At >= run.Faults[1].Until && last.From == checker.Node(2) {
 		t.Errorf("w3 loses %s at %s", run.Addresses[last.Address], last.At)
 	}
 }
@@ -80,7 +80,7 @@ func TestLinkIsLostWhileTheOtherIsInTheWrongVLAN(t *testing.T) {
 }
 
 // w1 alone could not tell whose link is at fault.
-func TestWitnessBootsWhileOnePortIsInTheWrongVLAN(t *testing.T) {
+func TestProbingPeerBootsWhileOnePortIsInTheWrongVLAN(t *testing.T) {
 	keepsPromises(t, layout{workers: 3, bystanders: 2, secondLink: true, hash: true}, func(c *cluster) episode {
 		return episode{spans: append(c.reboot(c.nodes[2], drain, 770*ms, 59910*ms), span{serviceLinkDeaf(c, c.nodes[1], nil), 26750 * ms, 80 * sec})}
 	})
@@ -116,7 +116,7 @@ func TestOwnerLosesItsQuorumBesideAnUnfitNode(t *testing.T) {
 		deaf := c.receivesNoIP(w1)
 		return episode{spans: []span{{proxyUnhealthy(c, c.nodes[1], nil), 0, 25 * sec}, {deaf, 40 * sec, 50 * sec}}}
 	})
-	if seen := run.Samples[(run.Faults[1].From+1500*ms)/judge.Every].Addresses[len(run.Addresses)-1].Views[0]; seen.Answers != judge.Node(1) {
+	if seen := run.Samples[(run.Faults[1].From+1500*ms)/checker.SampleInterval].Addresses[len(run.Addresses)-1].Views[0]; seen.Answers != checker.Node(1) {
 		t.Errorf("after 1.5 s the answers are %b, want w2 alone", seen.Answers)
 	}
 }
@@ -142,7 +142,7 @@ func TestLinkReturnsAfterItsSuccessorsHasGoneToo(t *testing.T) {
 		first, second := c.nodesOfLocal()
 		return episode{spans: []span{{serviceLinkDown(c, first, nil), 0, 5 * sec}, {serviceLinkDown(c, second, nil), 3 * sec, 17 * sec}}}
 	})
-	if seen := run.Samples[(run.Faults[0].Until+sec)/judge.Every].Addresses[len(run.Addresses)-1].Views[0]; seen.Answers != run.Faults[0].Hits {
+	if seen := run.Samples[(run.Faults[0].Until+sec)/checker.SampleInterval].Addresses[len(run.Addresses)-1].Views[0]; seen.Answers != run.Faults[0].Hits {
 		t.Errorf("a second after the carrier is back the answers are %b, want %b", seen.Answers, run.Faults[0].Hits)
 	}
 }
@@ -195,7 +195,7 @@ func TestOnlyAnUnfitNodeHasReadTheChange(t *testing.T) {
 }
 
 // movesOnceAtMost fails if an address moves twice between the first fault and a time.
-func movesOnceAtMost(t *testing.T, run *judge.Run, until time.Duration) {
+func movesOnceAtMost(t *testing.T, run *checker.Run, until time.Duration) {
 	t.Helper()
 	moves := map[int]int{}
 	for _, m := range run.Moves {
@@ -221,7 +221,7 @@ func TestTaintDuringAnEvenSplitTakesNoHome(t *testing.T) {
 		far := []*node{c.nodes[0], c.nodes[3], c.nodes[5]}
 		return episode{spans: []span{{c.partition(far, false), 0, 13 * sec}, {taint(c, c.nodes[2], nil), 9 * sec, 9400 * ms}}}
 	})
-	before, after := run.Samples[run.Faults[0].From/judge.Every], run.Samples[run.Faults[0].Until/judge.Every]
+	before, after := run.Samples[run.Faults[0].From/checker.SampleInterval], run.Samples[run.Faults[0].Until/checker.SampleInterval]
 	for i, address := range run.Addresses {
 		if was, is := before.Addresses[i].Home, after.Addresses[i].Home; was != run.Faults[1].Hits && is != was {
 			t.Errorf("the home of %s has changed from %b to %b", address, was, is)
@@ -300,7 +300,7 @@ func TestConditionIsRepairedAfterEachOfManySplits(t *testing.T) {
 		return e
 	})
 	for _, f := range run.Faults {
-		for i, a := range run.Samples[(f.Until+15*sec)/judge.Every].Addresses {
+		for i, a := range run.Samples[(f.Until+15*sec)/checker.SampleInterval].Addresses {
 			if a.Named != a.Views[0].Answers {
 				t.Errorf("at %s, the condition of %s still names another node", f.Until+15*sec, run.Addresses[i])
 			}
@@ -364,7 +364,7 @@ func TestConflictEndsWhenTheOtherNodeBecomesTheOwner(t *testing.T) {
 		return episode{[]span{{restart(c, other, nil), 0, 6 * sec}, {blockIP(c, owner, nil), 2 * sec, 20 * sec}}, 10 * sec}
 	})
 	conflict := func(at time.Duration) bool {
-		return run.Samples[at/judge.Every].Addresses[len(run.Addresses)-1].Conflict
+		return run.Samples[at/checker.SampleInterval].Addresses[len(run.Addresses)-1].Conflict
 	}
 	if healed := run.Faults[1].Until; !conflict(healed) || conflict(healed+2*sec) {
 		t.Errorf("a conflict is reported at the heal: %t, and 2 s later: %t", conflict(healed), conflict(healed+2*sec))
@@ -396,14 +396,14 @@ func TestNodeThatNobodyHearsRegainsItsQuorumForAMoment(t *testing.T) {
 		return episode{[]span{{pause(c, c.nodes[1], nil), 0, 52 * sec}, {c.sendsNoIP(c.nodes[0]), 40 * sec, 75 * sec}}, 5 * sec}
 	})
 	for i, address := range run.Addresses {
-		var dark, longest time.Duration
-		for _, sample := range run.Samples[run.Faults[0].Until/judge.Every:] {
-			if dark += judge.Every; sample.Addresses[i].Views[0].Answers != 0 {
-				dark = 0
+		var outage, longest time.Duration
+		for _, sample := range run.Samples[run.Faults[0].Until/checker.SampleInterval:] {
+			if outage += checker.SampleInterval; sample.Addresses[i].Views[0].Answers != 0 {
+				outage = 0
 			}
-			longest = max(longest, dark)
+			longest = max(longest, outage)
 		}
-		if longest > 5*sec+judge.Every {
+		if longest > 5*sec+checker.SampleInterval {
 			t.Errorf("%s is dark for %s after w2 has woken up", address, longest)
 		}
 	}
@@ -423,7 +423,7 @@ func TestUnselectedAnnouncersDoNotOutvoteTheWorkers(t *testing.T) {
 		return episode{[]span{{c.partition(c.nodes[1:3], false), 0, 15 * sec}}, 5 * sec}
 	})
 	at := run.Faults[0].From + 10*sec
-	for i, address := range run.Samples[at/judge.Every].Addresses {
+	for i, address := range run.Samples[at/checker.SampleInterval].Addresses {
 		if address.Views[0].Answers != 0 || address.Views[1].Answers == 0 {
 			t.Errorf("at %s, want only the two workers to answer for %s: %+v", at, run.Addresses[i], address.Views)
 		}
@@ -440,7 +440,7 @@ func TestNodeIsCutOffAgainAsItRegainsItsQuorum(t *testing.T) {
 		}, 5 * sec}
 	})
 	at := run.Faults[1].From + 6*sec
-	for i, address := range run.Samples[at/judge.Every].Addresses {
+	for i, address := range run.Samples[at/checker.SampleInterval].Addresses {
 		if address.Views[1].Answers != 0 {
 			t.Errorf("the minority still answers for %s at %s", run.Addresses[i], at)
 		}
@@ -448,9 +448,9 @@ func TestNodeIsCutOffAgainAsItRegainsItsQuorum(t *testing.T) {
 }
 
 // answeredAfter checks that all addresses are answered at a time.
-func answeredAfter(t *testing.T, run *judge.Run, at time.Duration) {
+func answeredAfter(t *testing.T, run *checker.Run, at time.Duration) {
 	t.Helper()
-	for i, address := range run.Samples[at/judge.Every].Addresses {
+	for i, address := range run.Samples[at/checker.SampleInterval].Addresses {
 		if address.Views[0].Answers == 0 {
 			t.Errorf("nobody answers for %s at %s", run.Addresses[i], at)
 		}

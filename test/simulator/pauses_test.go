@@ -9,7 +9,7 @@ import (
 
 // A backup pauses one virtual machine after the other. The manual advises the preset lan for that.
 func TestMachinesThatPauseInTurnKeepTheirAddressesWithThePresetLAN(t *testing.T) {
-	tell(t, layout{workers: 3, detection: config.LAN}, func(s *story) {
+	runScenario(t, layout{workers: 3, detection: config.LAN}, func(s *scenario) {
 		s.movesOnce(func() {
 			for _, n := range s.nodes {
 				f := pause(s.cluster, n, nil)

@@ -17,7 +17,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
-	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
 func TestMain(m *testing.M) {
@@ -59,7 +59,7 @@ func TestRandomFaults(t *testing.T) {
 
 // mustPass runs seeds of which none may fail.
 func mustPass(t *testing.T, seeds ...uint64) {
-	var all judge.Tally
+	var all checker.Tally
 	for _, seed := range seeds {
 		simulate(t, seed, false, func(r *recorder) {
 			all.Add(r.verdict().Tally)
@@ -74,13 +74,13 @@ func mustPass(t *testing.T, seeds ...uint64) {
 // explore runs the seeds from the first on for a time. A seed that shows a bug fails the test.
 // Other failing seeds are rare combinations, and fail it only if there are too many.
 func explore(t *testing.T, first uint64, long time.Duration) {
-	var all judge.Tally
+	var all checker.Tally
 	var rare []uint64
 	began := time.Now()
 	for seed := first; seed == first || time.Since(began) < long; seed++ {
-		var findings []judge.Finding
+		var findings []checker.Finding
 		noBug := simulate(t, seed, false, func(r *recorder) {
-			v := r.judge()
+			v := r.check()
 			all.Add(v.Tally)
 			findings = v.Unknown()
 			r.failForBugs(findings)
@@ -105,7 +105,7 @@ func tooManyRare(seeds int) int {
 }
 
 // failForBugs fails the test if one of the findings is a bug, and otherwise only prints them.
-func (r *recorder) failForBugs(findings []judge.Finding) {
+func (r *recorder) failForBugs(findings []checker.Finding) {
 	if len(findings) == 0 {
 		return
 	}
@@ -122,7 +122,7 @@ func (r *recorder) failForBugs(findings []judge.Finding) {
 
 // simulate plays the faults of a seed in a subtest, and tells whether that has passed. With
 // oneAtATime no two faults meet, and no packet is lost.
-func simulate(t *testing.T, seed uint64, oneAtATime bool, judged func(*recorder)) bool {
+func simulate(t *testing.T, seed uint64, oneAtATime bool, atEnd func(*recorder)) bool {
 	name, again := fmt.Sprint("seed=", seed), fmt.Sprint("CCM_SEED=", seed)
 	if oneAtATime {
 		name += ",one fault at a time"
@@ -146,7 +146,7 @@ func simulate(t *testing.T, seed uint64, oneAtATime bool, judged func(*recorder)
 				}
 			}
 			r.finish()
-			judged(r)
+			atEnd(r)
 			if t.Failed() {
 				t.Logf("to repeat it until it fails again:\n%s go test ./test/simulator -run RandomFaults -count 200 -failfast", again)
 			}

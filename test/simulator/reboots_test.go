@@ -9,7 +9,7 @@ import (
 
 // rebootsCleanly shuts a node down and starts it again. It returns when the announcer has run
 // for a few seconds.
-func (s *story) rebootsCleanly(n *node) {
+func (s *scenario) rebootsCleanly(n *node) {
 	stop, off := shutdown(s.cluster, n, nil), powerOff(s.cluster, n, nil)
 	for _, step := range []func(){stop.begin, off.begin, func() { off.end(); stop.end() }} {
 		s.change(step)
@@ -18,7 +18,7 @@ func (s *story) rebootsCleanly(n *node) {
 }
 
 // shares returns how many addresses each node has.
-func (s *story) shares() map[*node]int {
+func (s *scenario) shares() map[*node]int {
 	shares := map[*node]int{}
 	for _, owner := range s.owners() {
 		shares[s.nodeOf(owner)]++
@@ -29,7 +29,7 @@ func (s *story) shares() map[*node]int {
 // The next node is drained in the moment in which the one before is released.
 func TestRebootsWithoutAPauseKeepTwoNodesServing(t *testing.T) {
 	for _, prepare := range []nodeFault{drain, cordon} {
-		tell(t, layout{workers: 3, drainOnCordon: true}, func(s *story) {
+		runScenario(t, layout{workers: 3, drainOnCordon: true}, func(s *scenario) {
 			release := func() {}
 			for _, n := range s.nodes {
 				f := prepare(s.cluster, n, nil)
@@ -47,7 +47,7 @@ func TestRebootsWithoutAPauseKeepTwoNodesServing(t *testing.T) {
 // Without drainOnCordon the addresses move only when the announcer stops, and the hash spreads
 // them. A node that still settled would get none but the one with the policy Local.
 func TestRebootAfterAPlainCordonMovesAddressesToTheNodeBefore(t *testing.T) {
-	tell(t, layout{workers: 3}, func(s *story) {
+	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		for _, n := range s.nodes[:2] {
 			f := cordon(s.cluster, n, nil)
 			s.movesOnce(func() { s.change(f.begin); time.Sleep(sec); s.rebootsCleanly(n); s.change(f.end) }, n)
@@ -60,7 +60,7 @@ func TestRebootAfterAPlainCordonMovesAddressesToTheNodeBefore(t *testing.T) {
 
 // The Node has been Ready all the time, but kube-proxy is late.
 func TestRebootedNodeTakesNothingUntilItForwards(t *testing.T) {
-	tell(t, layout{workers: 3}, func(s *story) {
+	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		late, first, second := s.nodes[2], drain(s.cluster, s.nodes[2], nil), drain(s.cluster, s.nodes[0], nil)
 		s.change(first.begin)
 		time.Sleep(2 * sec)

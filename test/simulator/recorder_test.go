@@ -17,20 +17,20 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
-	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
 // recorder plays faults on a cluster, and records for package judge what its clients and its
 // operator see.
 type recorder struct {
 	*cluster
-	run judge.Run
+	run checker.Run
 }
 
 // newRecorder takes a cluster that has just started, and lets its announcers become established.
 func newRecorder(c *cluster) *recorder {
 	r := &recorder{cluster: c}
-	r.run.Cluster = judge.Cluster{
+	r.run.Cluster = checker.Cluster{
 		Announcers: r.where(func(n *node) bool { return n.role != bystander }),
 		Workers:    r.where(func(n *node) bool { return n.role == worker }),
 		Preferred:  r.where(func(n *node) bool { return n.preferred }),
@@ -52,7 +52,7 @@ func newRecorder(c *cluster) *recorder {
 }
 
 // recorded returns the nodes that fit into a sample. Only bystanders may follow them.
-func (r *recorder) recorded() []*node { return r.nodes[:min(len(r.nodes), judge.MaxNodes)] }
+func (r *recorder) recorded() []*node { return r.nodes[:min(len(r.nodes), checker.MaxNodes)] }
 
 func (r *recorder) now() time.Duration { return time.Since(r.timeline.began) }
 
@@ -64,7 +64,7 @@ func (r *recorder) play(e episode) {
 		r.change(func() {
 			if f := s.span; s.begins {
 				from[f] = len(r.run.Faults)
-				r.run.Faults = append(r.run.Faults, judge.Fault{Kind: f.kind, From: r.now(), Hits: r.where(func(n *node) bool { return slices.Contains(f.hits, n) })})
+				r.run.Faults = append(r.run.Faults, checker.Fault{Kind: f.kind, From: r.now(), Hits: r.where(func(n *node) bool { return slices.Contains(f.hits, n) })})
 				r.timeline.notes(faultMark)("%s", f.name)
 				f.begin()
 			} else {
@@ -80,7 +80,7 @@ func (r *recorder) play(e episode) {
 // finish watches until all has been well for some seconds, so that the end of the record cuts
 // no outage short. It gives up when no exemption could last any longer.
 func (r *recorder) finish() {
-	for end := r.now() + judge.LongestAllowance; r.now() < end && !r.run.WellFor(5*time.Second); {
+	for end := r.now() + checker.LongestAllowance; r.now() < end && !r.run.WellFor(5*time.Second); {
 		r.watch(time.Second)
 	}
 	r.change(func() { r.clients[0].moved = nil })
@@ -90,7 +90,7 @@ func (r *recorder) finish() {
 func (r *recorder) watch(d time.Duration) {
 	const replyWithin = 2 * time.Millisecond
 	end := r.now() + d
-	for due := time.Duration(len(r.run.Samples)) * judge.Every; due <= end; due += judge.Every {
+	for due := time.Duration(len(r.run.Samples)) * checker.SampleInterval; due <= end; due += checker.SampleInterval {
 		time.Sleep(due - r.now())
 		r.mu.Lock()
 		for _, c := range r.clients[:1+r.clients[1].side] {
@@ -106,17 +106,17 @@ func (r *recorder) watch(d time.Duration) {
 }
 
 // verdict judges a finished run. A finding fails the test, unless it is a known fault.
-func (r *recorder) verdict() judge.Verdict {
+func (r *recorder) verdict() checker.Verdict {
 	r.t.Helper()
-	v := r.judge()
+	v := r.check()
 	r.fail(v.Unknown())
 	return v
 }
 
-// judge judges a finished run, and logs each known fault that it has met.
-func (r *recorder) judge() judge.Verdict {
+// check judges a finished run, and logs each known fault that it has met.
+func (r *recorder) check() checker.Verdict {
 	r.t.Helper()
-	v := judge.Judge(&r.run)
+	v := checker.Check(&r.run)
 	logged := map[string]bool{}
 	for _, f := range v.Findings {
 		r.timeline.insert(entry{f.At, "CHECK", f.Text})
@@ -129,7 +129,7 @@ func (r *recorder) judge() judge.Verdict {
 }
 
 // fail fails the test if there are findings. It prints the timeline up to the first.
-func (r *recorder) fail(findings []judge.Finding) {
+func (r *recorder) fail(findings []checker.Finding) {
 	r.t.Helper()
 	if len(findings) == 0 {
 		return
@@ -158,14 +158,14 @@ func (r *recorder) save() {
 
 func (r *recorder) moved(address netip.Addr, from, to *machine) {
 	r.timeline.notes("client")("%s moves from %v to %v", address, from, to)
-	r.run.Moves = append(r.run.Moves, judge.Move{At: r.now(), Address: slices.Index(r.addresses, address), From: r.set(from), To: r.set(to)})
+	r.run.Moves = append(r.run.Moves, checker.Move{At: r.now(), Address: slices.Index(r.addresses, address), From: r.set(from), To: r.set(to)})
 }
 
-func (r *recorder) sample() judge.Sample {
-	older := func(than int) judge.Set {
+func (r *recorder) sample() checker.Sample {
+	older := func(than int) checker.Set {
 		return r.where(func(n *node) bool { return n.announcer != nil && n.announcer.rules != 0 && n.announcer.rules < than })
 	}
-	s := judge.Sample{
+	s := checker.Sample{
 		Partitioned: r.clients[1].side == 1,
 		Far:         r.where(func(n *node) bool { return n.side == 1 }),
 		OnLAN:       r.where(func(n *node) bool { return n.onLAN(n.side) }),
@@ -187,10 +187,10 @@ func (r *recorder) sample() judge.Sample {
 	return s
 }
 
-func (r *recorder) sampleAddress(s *service) judge.Address {
-	named := func(name string) judge.Set { return r.where(func(n *node) bool { return n.name == name }) }
+func (r *recorder) sampleAddress(s *service) checker.Address {
+	named := func(name string) checker.Set { return r.where(func(n *node) bool { return n.name == name }) }
 	announced := r.condition(s, config.ConditionAnnounced)
-	a := judge.Address{
+	a := checker.Address{
 		Local:      s.local,
 		Forwarders: r.where(func(n *node) bool { return r.forwards(n.machine, s.address) }),
 		Home:       named(config.ParseHomes(r.condition(s, config.ConditionPlaced).Message).Of(s.address)),
@@ -202,24 +202,24 @@ func (r *recorder) sampleAddress(s *service) judge.Address {
 	}
 	for i, c := range r.clients {
 		asker := r.clients[c.side]
-		a.Views[i] = judge.View{Answers: r.set(asker.answers[s.address]...), Speakers: r.set(asker.speakers[s.address]...), Cached: r.set(c.cache[s.address])}
+		a.Views[i] = checker.View{Answers: r.set(asker.answers[s.address]...), Speakers: r.set(asker.speakers[s.address]...), Cached: r.set(c.cache[s.address])}
 	}
 	return a
 }
 
 // missed returns the nodes whose announcers have not got a version of a resource.
-func (r *recorder) missed(resource string, version int) judge.Set {
+func (r *recorder) missed(resource string, version int) checker.Set {
 	return r.where(func(n *node) bool { return n.announcer != nil && n.announcer.seen[resource] < version })
 }
 
-func (r *recorder) set(machines ...*machine) judge.Set {
+func (r *recorder) set(machines ...*machine) checker.Set {
 	return r.where(func(n *node) bool { return slices.Contains(machines, n.machine) })
 }
 
-func (r *recorder) where(is func(*node) bool) (nodes judge.Set) {
+func (r *recorder) where(is func(*node) bool) (nodes checker.Set) {
 	for i, n := range r.recorded() {
 		if is(n) {
-			nodes |= judge.Node(i)
+			nodes |= checker.Node(i)
 		}
 	}
 	return nodes

@@ -13,7 +13,7 @@ import (
 )
 
 // rollOut restarts one announcer after the other. Each is away for a time.
-func (s *story) rollOut(away time.Duration) {
+func (s *scenario) rollOut(away time.Duration) {
 	for _, n := range s.nodes {
 		f := restart(s.cluster, n, nil)
 		s.change(f.begin)
@@ -24,7 +24,7 @@ func (s *story) rollOut(away time.Duration) {
 }
 
 // warnings returns those that the announcers log during something.
-func (s *story) warnings(do func()) (lines []string) {
+func (s *scenario) warnings(do func()) (lines []string) {
 	before := len(s.timeline.whole())
 	do()
 	for line := range strings.Lines(s.timeline.whole()[before:]) {
@@ -42,7 +42,7 @@ func TestRolloutOfAHealthyClusterLogsNoWarning(t *testing.T) {
 		"without stand-ins": {workers: 3, noStandIns: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tell(t, l, func(s *story) {
+			runScenario(t, l, func(s *scenario) {
 				for _, away := range []time.Duration{sec, 8 * sec} {
 					if lines := s.warnings(func() { s.rollOut(away) }); len(lines) > 0 {
 						t.Errorf("with announcers away for %s:\n%s", away, strings.Join(lines, ""))
@@ -56,7 +56,7 @@ func TestRolloutOfAHealthyClusterLogsNoWarning(t *testing.T) {
 // The trial that finds a paused node silent may end just after the node has rejoined.
 func TestNodeThatHasRejoinedIsNotReportedSilent(t *testing.T) {
 	for length := 500 * time.Millisecond; length <= 600*time.Millisecond; length += 50 * time.Millisecond {
-		tell(t, layout{workers: 3}, func(s *story) {
+		runScenario(t, layout{workers: 3}, func(s *scenario) {
 			f := pause(s.cluster, s.nodes[0], nil)
 			lines := s.warnings(func() {
 				s.change(f.begin)
@@ -73,7 +73,7 @@ func TestNodeThatHasRejoinedIsNotReportedSilent(t *testing.T) {
 }
 
 // replaceGossipSecret deletes the Secret, and lets the controller make another after something.
-func (s *story) replaceGossipSecret(meanwhile func()) {
+func (s *scenario) replaceGossipSecret(meanwhile func()) {
 	s.change(func() { delete(s.api.objects["secrets"], config.GossipSecret) })
 	meanwhile()
 	s.change(func() {
@@ -88,7 +88,7 @@ func TestDeletedGossipSecretMovesNoAddress(t *testing.T) {
 	for _, workers := range []int{2, 4} {
 		for _, restarts := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%d nodes, one restarts meanwhile: %t", workers, restarts), func(t *testing.T) {
-				tell(t, layout{workers: workers}, func(s *story) {
+				runScenario(t, layout{workers: workers}, func(s *scenario) {
 					s.movesOnce(func() {
 						s.replaceGossipSecret(func() {
 							if restarts {

@@ -35,7 +35,7 @@ func (c cost) String() string {
 }
 
 // costOf returns what something costs the announcers that run before and after it.
-func (s *story) costOf(do func()) cost {
+func (s *scenario) costOf(do func()) cost {
 	before := s.counters()
 	do()
 	var sum cost
@@ -53,7 +53,7 @@ func (s *story) costOf(do func()) cost {
 }
 
 // counters reads those of all whole announcers that run.
-func (s *story) counters() map[*announcer]cost {
+func (s *scenario) counters() map[*announcer]cost {
 	all := map[*announcer]cost{}
 	s.mu.Lock()
 	for _, n := range s.nodes {
@@ -97,7 +97,7 @@ func (c *cluster) metric(a *announcer, name string) (sum int) {
 }
 
 // costsAtMost logs a cost, and fails the test if a count is over its limit.
-func (s *story) costsAtMost(what string, got, limit cost) {
+func (s *scenario) costsAtMost(what string, got, limit cost) {
 	s.t.Helper()
 	s.t.Logf("%s: %s per node", what, got)
 	tooMuchTraffic := got.packets > limit.packets || got.connections > limit.connections || got.echoRequests > limit.echoRequests
@@ -107,7 +107,7 @@ func (s *story) costsAtMost(what string, got, limit cost) {
 }
 
 // gossipRate lets some time pass, and returns how many packets a node sent a second, at the mean.
-func (s *story) gossipRate(during time.Duration) float64 {
+func (s *scenario) gossipRate(during time.Duration) float64 {
 	sent := func() (sum int) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -123,7 +123,7 @@ func (s *story) gossipRate(during time.Duration) float64 {
 
 // calmsDown waits until the gossip has told all its news. Each second, a node then probes once,
 // answers once, and pings up to three of the dead.
-func (s *story) calmsDown() {
+func (s *scenario) calmsDown() {
 	s.t.Helper()
 	began := time.Now()
 	for s.gossipRate(sec) > 5 {
@@ -137,7 +137,7 @@ func (s *story) calmsDown() {
 func sleeps(d time.Duration) func() { return func() { time.Sleep(d) } }
 
 // strike lets a fault hit some nodes at once, and returns what ends it.
-func (s *story) strike(draw nodeFault, nodes ...*node) (end func()) {
+func (s *scenario) strike(draw nodeFault, nodes ...*node) (end func()) {
 	var faults []fault
 	for _, n := range nodes {
 		faults = append(faults, draw(s.cluster, n, nil))
@@ -157,7 +157,7 @@ func (s *story) strike(draw nodeFault, nodes ...*node) (end func()) {
 }
 
 // strikeFor lets a fault last, and some time pass after it.
-func (s *story) strikeFor(draw nodeFault, long, after time.Duration, nodes ...*node) func() {
+func (s *scenario) strikeFor(draw nodeFault, long, after time.Duration, nodes ...*node) func() {
 	return func() {
 		end := s.strike(draw, nodes...)
 		time.Sleep(long)
@@ -167,7 +167,7 @@ func (s *story) strikeFor(draw nodeFault, long, after time.Duration, nodes ...*n
 }
 
 // every returns every nth node. It leaves out the first two, which have the pods.
-func (s *story) every(n int) (nodes []*node) {
+func (s *scenario) every(n int) (nodes []*node) {
 	for i := 2; i < len(s.nodes); i += n {
 		nodes = append(nodes, s.nodes[i])
 	}
@@ -175,7 +175,7 @@ func (s *story) every(n int) (nodes []*node) {
 }
 
 // anOwner returns the owner of an address that has none of the pods.
-func (s *story) anOwner(among []*node) *node {
+func (s *scenario) anOwner(among []*node) *node {
 	s.t.Helper()
 	owners := slices.Collect(maps.Values(s.owners()))
 	i := slices.IndexFunc(among, func(n *node) bool { return slices.Contains(owners, n.machine) && n.number > 2 })
@@ -186,13 +186,13 @@ func (s *story) anOwner(among []*node) *node {
 }
 
 // failsOver cuts the power of some nodes, and returns how long their addresses take to move.
-func (s *story) failsOver(nodes ...*node) time.Duration {
+func (s *scenario) failsOver(nodes ...*node) time.Duration {
 	s.strike(powerOff, nodes...)
 	return s.untilNoAddressIsOn(nodes...)
 }
 
 // untilNoAddressIsOn returns how long the client keeps the MAC of one of some nodes.
-func (s *story) untilNoAddressIsOn(nodes ...*node) time.Duration {
+func (s *scenario) untilNoAddressIsOn(nodes ...*node) time.Duration {
 	return until(s.t, func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -204,7 +204,7 @@ func (s *story) untilNoAddressIsOn(nodes ...*node) time.Duration {
 
 // reportDead fails the test unless all gossipers that run report exactly the machines that are
 // off, and are sure of that, and all whole announcers count the others as members.
-func (s *story) reportDead() {
+func (s *scenario) reportDead() {
 	s.t.Helper()
 	var off []string
 	var gossipers []*gossip.Members
@@ -236,7 +236,7 @@ func (s *story) reportDead() {
 }
 
 func TestOverloadEndsByItself(t *testing.T) {
-	tell(t, layout{workers: 50, noSettling: true}, func(s *story) {
+	runScenario(t, layout{workers: 50, noSettling: true}, func(s *scenario) {
 		s.movesOnce(func() {
 			s.limitCPUs(3)
 			atRest := s.gossipRate(5 * sec)
@@ -279,7 +279,7 @@ func TestFiveHundredMembers(t *testing.T) {
 // of a rack. The limits of the costs are those of one node, and grow with the members at most.
 func goesThroughFaults(t *testing.T, l layout) {
 	l.noSettling = true // that saves a minute
-	tell(t, l, func(s *story) {
+	runScenario(t, l, func(s *scenario) {
 		members := len(s.nodes)
 		limit := cost{traffic{packets: 400 + 8*members, connections: 40 + members/2, echoRequests: 1100 + 10*members}, 50 + members}
 
@@ -326,7 +326,7 @@ func goesThroughFaults(t *testing.T, l layout) {
 }
 
 // dies cuts the power of some nodes for good. Only their addresses move, and all know of it in a second.
-func (s *story) dies(what string, limit cost, nodes ...*node) {
+func (s *scenario) dies(what string, limit cost, nodes ...*node) {
 	s.t.Helper()
 	s.movesOnce(func() {
 		s.costsAtMost(what, s.costOf(func() {
@@ -346,7 +346,7 @@ func (s *story) dies(what string, limit cost, nodes ...*node) {
 func TestMembersWithDifferentTimesMoveNoAddress(t *testing.T) {
 	for name, l := range map[string]layout{"a few quick": {workers: 4}, "most quick": {workers: 4, gossipers: 28}} {
 		t.Run(name, func(t *testing.T) {
-			tell(t, l, func(s *story) {
+			runScenario(t, l, func(s *scenario) {
 				quick := s.nodes[:l.workers]
 				s.change(func() {
 					s.addNodes("new", worker, 4)
@@ -386,7 +386,7 @@ const restartRequired = "announcer_restart_required"
 // The machine is back before the slow gossip has dropped it, and still has to learn of its death.
 func TestPausedNodeOfALargeClusterSettles(t *testing.T) {
 	for _, long := range []time.Duration{sec, 4 * sec} {
-		tell(t, layout{workers: 4, bystanders: config.SmallCluster}, func(s *story) {
+		runScenario(t, layout{workers: 4, bystanders: config.SmallCluster}, func(s *scenario) {
 			owner := s.anOwner(s.nodes)
 			s.movesOnce(s.strikeFor(pause, long, 15*sec, owner), owner)
 		})
@@ -396,7 +396,7 @@ func TestPausedNodeOfALargeClusterSettles(t *testing.T) {
 // Hellos wait for as long as gossip needs to find a stalled announcer, which answers none.
 func TestLostVLANIsFoundLaterInALargeCluster(t *testing.T) {
 	for nodes, want := range map[int]time.Duration{config.SmallCluster: 6 * sec, config.SmallCluster + 1: 13 * sec} {
-		tell(t, layout{workers: 5, bystanders: nodes - 5, secondLink: true, noSettling: true}, func(s *story) {
+		runScenario(t, layout{workers: 5, bystanders: nodes - 5, secondLink: true, noSettling: true}, func(s *scenario) {
 			owner := s.anOwner(s.nodes)
 			s.strike(serviceLinkDeaf, owner)
 			took := s.untilNoAddressIsOn(owner)
@@ -410,7 +410,7 @@ func TestLostVLANIsFoundLaterInALargeCluster(t *testing.T) {
 
 // Gossip finds the announcer only in the longest stall.
 func TestStalledAnnouncerOfALargeClusterKeepsItsAddresses(t *testing.T) {
-	tell(t, layout{workers: 5, bystanders: config.SmallCluster}, func(s *story) {
+	runScenario(t, layout{workers: 5, bystanders: config.SmallCluster}, func(s *scenario) {
 		owner := s.anOwner(s.nodes)
 		for _, long := range []time.Duration{3 * sec, 5 * sec, 20 * sec} {
 			s.movesOnce(s.strikeFor(stall, long, 10*sec, owner))

@@ -22,7 +22,7 @@ func TestEditOfAServiceLeavesTheSharedAddressToTheOther(t *testing.T) {
 		"without a controller": {layout{workers: 3}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tell(t, c.layout, func(s *story) {
+			runScenario(t, c.layout, func(s *scenario) {
 				edited := s.services[len(s.services)-1]
 				untouched := &service{name: "younger", address: edited.address, local: true, endpoints: edited.endpoints}
 				s.change(func() {

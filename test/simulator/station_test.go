@@ -38,8 +38,8 @@ func TestHoldEndsWhenTheOwnersMACTakesNoFrames(t *testing.T) {
 			time.Sleep(test.after)
 			s.movesOnlyFrom(t)
 			s.change(func() { s.wiring.drops = func(_, to *machine, _ []byte) bool { return to == owner } })
-			if took := until(t, func() bool { m := s.served()[address]; return m != nil && m != owner }); took > darkWithin {
-				t.Errorf("dark for %s, want at most %s", took, darkWithin)
+			if took := until(t, func() bool { m := s.served()[address]; return m != nil && m != owner }); took > maxOutage {
+				t.Errorf("dark for %s, want at most %s", took, maxOutage)
 			}
 			s.movesOnlyFrom(t, s.nodeOf(owner))
 		})
@@ -66,7 +66,7 @@ func TestHoldEndsWhenItsStandInHoldsNothing(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			s.change(steps[1])
 			time.Sleep(time.Second)
-			s.recovers(t, darkWithin-time.Second)
+			s.recovers(t, maxOutage-time.Second)
 		})
 	}
 }

@@ -26,12 +26,12 @@ import (
 // leftovers returns a fake cluster after an uninstall, with two Services and three objects to clean
 // up.
 func leftovers(lease *coordination.Lease) *fake.Clientset {
-	foreign := fakeapi.Held("foreign", "192.0.2.5")
+	foreign := fakeapi.AllocatedService("foreign", "192.0.2.5")
 	foreign.Status.Conditions[0].Type = "example.org/Ready"
 	return fake.NewClientset(
 		fakeapi.Accepted(fakeapi.LAN), &v1.Secret{ObjectMeta: fakeapi.Ours("ccm-baremetal-gossip")}, lease,
 		&v1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "ccm-baremetal"}},
-		fakeapi.Held("a", "192.0.2.1"), fakeapi.Held("b", "192.0.2.2"), foreign,
+		fakeapi.AllocatedService("a", "192.0.2.1"), fakeapi.AllocatedService("b", "192.0.2.2"), foreign,
 	)
 }
 

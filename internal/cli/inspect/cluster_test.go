@@ -20,7 +20,7 @@ import (
 )
 
 func waiting(name string) *v1.Service {
-	svc := fakeapi.Held(name, "")
+	svc := fakeapi.AllocatedService(name, "")
 	svc.Status.LoadBalancer.Ingress = nil
 	svc.Status.Conditions[0].Status, svc.Status.Conditions[0].Reason, svc.Status.Conditions[0].Message = metav1.ConditionFalse, "PoolExhausted", "no free address"
 	svc.Annotations = map[string]string{lbrequest.AnnotationPool: "full"}
@@ -29,7 +29,7 @@ func waiting(name string) *v1.Service {
 
 func TestAllocationsArePrinted(t *testing.T) {
 	document := fakeapi.LAN + "- name: full\n  autoAssign: false\n  addresses: ['2001:db8::1', 198.51.100.1]\n"
-	client := fake.NewClientset(fakeapi.Accepted(document), fakeapi.Held("web", "192.0.2.1"), fakeapi.Held("old", "203.0.113.7"), fakeapi.Held("f", "198.51.100.1"), waiting("db"))
+	client := fake.NewClientset(fakeapi.Accepted(document), fakeapi.AllocatedService("web", "192.0.2.1"), fakeapi.AllocatedService("old", "203.0.113.7"), fakeapi.AllocatedService("f", "198.51.100.1"), waiting("db"))
 	a, err := ReadAllocations(context.Background(), client, "kube-system", "")
 	if err != nil {
 		t.Fatal(err)

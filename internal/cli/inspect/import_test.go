@@ -104,7 +104,7 @@ func TestImportReadsFolders(t *testing.T) {
 // In this MetalLB cluster, one Service keeps its IP, another has a different loadBalancerClass, and
 // access to one kind is forbidden.
 func TestImportFromAClusterSaysWhoKeepsItsAddress(t *testing.T) {
-	keeps, theirs := *fakeapi.Held("keeps", "192.0.2.1"), *fakeapi.Held("theirs", "192.0.2.2")
+	keeps, theirs := *fakeapi.AllocatedService("keeps", "192.0.2.1"), *fakeapi.AllocatedService("theirs", "192.0.2.2")
 	keeps.Status.Conditions, theirs.Status.Conditions = nil, nil
 	class := "example.com/other"
 	theirs.Spec.LoadBalancerClass = &class

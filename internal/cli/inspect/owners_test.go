@@ -18,7 +18,7 @@ func TestCheckConfigNamesTheAddressesThatAPreferenceMoves(t *testing.T) {
 	var survey balancer.Snapshot
 	for i, name := range []string{"n1", "n2", "n3", "n3"} {
 		address := fmt.Sprint("192.0.2.", i+1)
-		svc := fakeapi.Held(fmt.Sprint("s", i+1), address)
+		svc := fakeapi.AllocatedService(fmt.Sprint("s", i+1), address)
 		svc.Status.Conditions = append(svc.Status.Conditions, metav1.Condition{Type: config.ConditionAnnounced, Message: "announcing " + address + " from " + name + ", eth0"})
 		if survey.Services = append(survey.Services, svc); i == 3 {
 			svc.Spec.ExternalTrafficPolicy = v1.ServiceExternalTrafficPolicyLocal // it has no pod on n1

@@ -43,7 +43,7 @@ func oneNodeCluster(t *testing.T, accepted bool) (kubeconfig string) {
 	}
 	if accepted {
 		objects["/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted"] = fakeapi.Accepted(fakeapi.LAN)
-		objects["/api/v1/services"] = v1.ServiceList{Items: []v1.Service{*fakeapi.Held("web", "192.0.2.1"), *fakeapi.Held("db", "192.0.2.2")}}
+		objects["/api/v1/services"] = v1.ServiceList{Items: []v1.Service{*fakeapi.AllocatedService("web", "192.0.2.1"), *fakeapi.AllocatedService("db", "192.0.2.2")}}
 	}
 	return fakeapi.Serve(t, objects)
 }

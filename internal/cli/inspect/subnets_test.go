@@ -15,7 +15,7 @@ import (
 )
 
 func TestWhatIsInNoSubnetIsNamed(t *testing.T) {
-	web := fakeapi.Held("web", "192.0.2.5")
+	web := fakeapi.AllocatedService("web", "192.0.2.5")
 	web.Status.Conditions = append(web.Status.Conditions, metav1.Condition{
 		Type: config.ConditionAnnounced, Message: "announcing 192.0.2.1 from n1, eth0; announcing 192.0.2.5 from n1, eth0" + config.InNoSubnet,
 	})

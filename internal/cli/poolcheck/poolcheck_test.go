@@ -41,7 +41,7 @@ func TestInPools(t *testing.T) {
 		Interfaces: InterfacesOf(map[string]debugapi.Summary{"n1": {Host: []debugapi.HostLink{{Name: "eth0", Addresses: addresses}}}}),
 	}
 	holder := func(address string, port int32) *v1.Service {
-		svc := fakeapi.Held("web", address)
+		svc := fakeapi.AllocatedService("web", address)
 		svc.Spec.Ports = []v1.ServicePort{{Port: port}}
 		return svc
 	}

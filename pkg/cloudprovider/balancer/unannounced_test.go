@@ -23,7 +23,7 @@ func TestInUseHasOnlyWithheldAddressesThatNoClientKnows(t *testing.T) {
 		"announced beside a proxy":  {"", true, false, false},
 		"conflictDetection: refuse": {refuses, true, true, false},
 	} {
-		svc := fakeapi.Held("web", address.String())
+		svc := fakeapi.AllocatedService("web", address.String())
 		if c.marked {
 			allocated := &svc.Status.Conditions[0]
 			allocated.Message = condition.MarkUnannounced(allocated.Message, []netip.Addr{address})

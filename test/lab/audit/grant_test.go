@@ -2,7 +2,7 @@ package audit
 
 import "testing"
 
-func TestTheLastRunJudgesWhatIsUsed(t *testing.T) {
+func TestLastRunChecksWhichRightsAreUsed(t *testing.T) {
 	dir, runs := t.TempDir(), []string{"a", "b"}
 	get, list := Right{Resource: "nodes", Verb: "get"}, Right{Resource: "nodes", Verb: "list"}
 	first, err := Gather(dir, "a", runs, []Grant{{"ccm", get, true}, {"ccm", list, false}})

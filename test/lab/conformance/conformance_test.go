@@ -36,7 +36,7 @@ func TestVerdicts(t *testing.T) {
 		{"deviation passes", deviation, []outcome{{"a", "passed", ""}}, failed},
 		{"deviation passes by chance", chance, []outcome{{"a", "passed", ""}}, uncounted},
 	} {
-		if got, reason := test.spec.judge(test.outcomes); got != test.want || (reason == "") != (got == passed) {
+		if got, reason := test.spec.evaluate(test.outcomes); got != test.want || (reason == "") != (got == passed) {
 			t.Errorf("%s: %s (%q), want %s", test.name, got, reason, test.want)
 		}
 	}

@@ -81,7 +81,7 @@ func (t *tally) run(ctx context.Context, s spec, run runner) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	v, reason := s.judge(outcomes)
+	v, reason := s.evaluate(outcomes)
 	if err != nil {
 		v, reason = failed, err.Error()
 	}

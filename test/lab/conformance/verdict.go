@@ -63,8 +63,8 @@ const (
 	notRun    verdict = "not run"
 )
 
-// judge returns the verdict on a run of one spec, and the reason unless it passed.
-func (s spec) judge(outcomes []outcome) (verdict, string) {
+// evaluate returns the verdict on a run of one spec, and the reason unless it passed.
+func (s spec) evaluate(outcomes []outcome) (verdict, string) {
 	if len(outcomes) != 1 || outcomes[0].text != s.text {
 		return failed, fmt.Sprintf("the focus must match this spec alone, and it matched %q", outcomes)
 	}

@@ -206,7 +206,7 @@ func TestCleanupAfterAnUninstall(t *testing.T) {
 		}
 		return nil
 	})
-	before := held(t, "cleanup")
+	before := allocatedIPs(t, "cleanup")
 
 	if out, code := command(t, "cleanup", "--yes"); code != 1 || !strings.Contains(out, "still runs") {
 		t.Errorf("while the CCM runs: exit code %d: %s", code, out)
@@ -232,7 +232,7 @@ func TestCleanupAfterAnUninstall(t *testing.T) {
 		}
 		return nil
 	})
-	sameHoldings(t, before, held(t, "cleanup"))
+	sameAllocations(t, before, allocatedIPs(t, "cleanup"))
 	clean(t, services, 1)
 	mine := cluster.Client().CoreV1().ConfigMaps(product.Namespace)
 	if _, err := mine.Get(bounded(t), product.Accepted, metav1.GetOptions{}); !apierrors.IsNotFound(err) {
@@ -249,7 +249,7 @@ func TestCleanupAfterAnUninstall(t *testing.T) {
 		for _, s := range services {
 			waitReason(t, s, "Allocated")
 		}
-		sameHoldings(t, before, held(t, "cleanup"))
+		sameAllocations(t, before, allocatedIPs(t, "cleanup"))
 	})
 	t.Run("ReleaseAddresses", func(t *testing.T) {
 		must(t, installed.Stop(t.Context()))

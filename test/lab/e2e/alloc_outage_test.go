@@ -51,7 +51,7 @@ func TestLeaderThatLosesItsLeaseGivesNothingTwice(t *testing.T) {
 	}
 	proxy.Set()
 	t.Logf("20 Services served %s after the API server became slow for the leader", time.Since(begin).Round(time.Second))
-	distinct(t, held(t, "lost-lease"), 22)
+	distinct(t, allocatedIPs(t, "lost-lease"), 22)
 	if n := gaps(o, begin, 2*time.Second); n > 0 {
 		t.Errorf("%s was not answered for two seconds, %d times\n%s", a, n, o)
 	}
@@ -67,9 +67,9 @@ func TestAddressAnswersAfterEverythingWasOff(t *testing.T) {
 	must(t, cluster.StopAPI())
 	must(t, cluster.StopEtcd())
 	t.Cleanup(func() { startMissing(t) })
-	dark := time.Now()
+	outageBegan := time.Now()
 	time.Sleep(2 * time.Second)
-	silent(t, o, dark.Add(time.Second))
+	silent(t, o, outageBegan.Add(time.Second))
 
 	n := names()[0]
 	_, err := installed.StartAnnouncer(n)
@@ -79,7 +79,7 @@ func TestAddressAnswersAfterEverythingWasOff(t *testing.T) {
 	must(t, cluster.StartAPI(bounded(t)))
 	up := time.Now()
 	keepCCMs(t) // those that found no API server have ended
-	r, err := o.WaitReply(bounded(t), dark.Add(time.Second))
+	r, err := o.WaitReply(bounded(t), outageBegan.Add(time.Second))
 	must(t, err)
 	t.Logf("%s answers from %s %s after the API server was up", a, cluster.HostOf(r.MAC), r.Time.Sub(up).Round(time.Millisecond))
 	if took := r.Time.Sub(up); took > 2*30*time.Second {

@@ -145,7 +145,7 @@ func (s *storm) calm(t *testing.T, n int) time.Time {
 		}
 		return nil
 	})
-	distinct(t, held(t, s.namespace), n)
+	distinct(t, allocatedIPs(t, s.namespace), n)
 	return last
 }
 
@@ -237,9 +237,9 @@ func leaderKilledInTheMiddle(t *testing.T) {
 	if took := last.Sub(leads); took > crashBound {
 		t.Errorf("all were served %s after the other began to lead", took)
 	}
-	after := held(t, "crash")
+	after := allocatedIPs(t, "crash")
 	time.Sleep(2 * time.Second)
-	sameHoldings(t, after, held(t, "crash"))
+	sameAllocations(t, after, allocatedIPs(t, "crash"))
 }
 
 // everythingIsListed asks the command allocations about the storm.

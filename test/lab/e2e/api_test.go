@@ -65,7 +65,7 @@ func TestSlowListAtStartGivesNoAddressInUse(t *testing.T) {
 	for _, s := range old {
 		address(t, s)
 	}
-	before := held(t, "slow-list")
+	before := allocatedIPs(t, "slow-list")
 	proxy, kubeconfig := behindProxy(t, product.CCM)
 	withoutCCMs(t)
 	const slow = 10 * time.Second
@@ -80,10 +80,10 @@ func TestSlowListAtStartGivesNoAddressInUse(t *testing.T) {
 	if took := time.Since(begin); took < slow {
 		t.Errorf("it was decided after %s, before the list could be complete", took)
 	}
-	after := held(t, "slow-list")
+	after := allocatedIPs(t, "slow-list")
 	distinct(t, after, 6)
 	delete(after, "fresh")
-	sameHoldings(t, before, after)
+	sameAllocations(t, before, after)
 }
 
 // A fresh installation without a gossip key, and without an API server for the

@@ -21,9 +21,9 @@ import (
 
 // A fault befalls a node until it is mended.
 type fault struct {
-	name        string
-	begin, mend func(hosts ...string)
-	effect      effect
+	name          string
+	begin, repair func(hosts ...string)
+	effect        effect
 }
 
 // An effect is what a fault does to the answers for its node's addresses.
@@ -44,7 +44,7 @@ func (e effect) in(pair []fault) bool {
 
 // bounds returns for how long an address may be unanswered during two faults, and for how
 // long two MACs may answer.
-func bounds(pair []fault) (dark, twice time.Duration) {
+func bounds(pair []fault) (unreachable, twice time.Duration) {
 	if silences.in(pair) || ends.in(pair) && deafens.in(pair) {
 		return 2 * promises.FailoverByGossip.Bound(), time.Second // one takeover for each fault
 	}
@@ -125,7 +125,7 @@ func TestRandomFaults(t *testing.T) {
 		f.befall(t, r, cuts, round%8 == 1)
 		keepCCMs(t)
 		address(t, passing)
-		distinct(t, held(t, "chaos"), fleetSize+1)
+		distinct(t, allocatedIPs(t, "chaos"), fleetSize+1)
 		allKnow(t, passing, true)
 		remove(t, passing)
 		allKnow(t, passing, false) // a watch that is still away would be a third fault in the next round
@@ -183,7 +183,7 @@ func (f *fleet) befall(t *testing.T, r *rand.Rand, cuts cutLog, apiOutage bool) 
 	}
 	for _, i := range r.Perm(len(pair)) {
 		t.Logf("%s mended %s", time.Now().Format("15:04:05.000"), names()[order[i]])
-		pair[i].mend(names()[order[i]])
+		pair[i].repair(names()[order[i]])
 		pause()
 	}
 	if apiOutage {
@@ -284,7 +284,7 @@ func TestBusyMachineMovesNoAddress(t *testing.T) {
 		t.Logf("%s %s %s for %s", time.Now().Format("15:04:05.000"), fault.name, node, long)
 		fault.begin(node)
 		time.Sleep(long)
-		fault.mend(node)
+		fault.repair(node)
 		lossy(node)
 		allSeeAll(t)
 		time.Sleep(time.Duration(r.IntN(2000)) * time.Millisecond)

@@ -18,19 +18,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 )
 
-// darkWithin is how long an address may be dark after Kubernetes has died on its owner.
-const darkWithin = 5 * time.Second
+// maxOutage is how long an address may be dark after Kubernetes has died on its owner.
+const maxOutage = 5 * time.Second
 
-// TestAddressesAreNotLeftDark breaks what neither gossip nor echo requests notice, and judges
+// TestAddressesDoNotStayUnreachable breaks what neither gossip nor echo requests notice, and judges
 // by the requests of a client.
-func TestAddressesAreNotLeftDark(t *testing.T) {
+func TestAddressesDoNotStayUnreachable(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { tellLogs(t); startMissing(t) })
 	text := strings.Replace(document, "198.51.100.159]", `198.51.100.159, "2001:db8:51::100/124"]`, 1)
 	temporarily(t, text)
 	p := newPlugin(t)
-	serve(t, "dark", "web")
-	s := lab.LoadBalancer("dark", "web", "web")
+	serve(t, "checks", "web")
+	s := lab.LoadBalancer("checks", "web", "web")
 	s.Spec.IPFamilyPolicy = new(corev1.IPFamilyPolicyRequireDualStack)
 	addresses, err := cluster.WaitIngress(bounded(t), create(t, s))
 	must(t, err)
@@ -68,7 +68,7 @@ func outage(requests *observe.Series) time.Duration {
 }
 
 // movesOn disturbs the owner of an address while a client sends requests. It wants another
-// owner, and an outage within darkWithin, or twice that beside other tests.
+// owner, and an outage within maxOutage, or twice that beside other tests.
 func movesOn(t *testing.T, o *observe.Observation, a netip.Addr, disturb func()) {
 	t.Helper()
 	before, err := o.WaitReply(bounded(t), time.Now())
@@ -78,10 +78,10 @@ func movesOn(t *testing.T, o *observe.Observation, a netip.Addr, disturb func())
 	disturb()
 	_, err = o.WaitOther(bounded(t), mark, before.MAC)
 	time.Sleep(time.Second)
-	dark := outage(requests)
+	unreachable := outage(requests)
 	must(t, err)
-	if t.Logf("requests failed for %s", dark.Round(100*time.Millisecond)); dark > darkWithin*time.Duration(times(2, 1)) {
-		t.Errorf("want at most %s", darkWithin)
+	if t.Logf("requests failed for %s", unreachable.Round(100*time.Millisecond)); unreachable > maxOutage*time.Duration(times(2, 1)) {
+		t.Errorf("want at most %s", maxOutage)
 	}
 	_, err = cluster.Get(bounded(t), lab.Client, pageOf(a))
 	must(t, err)
@@ -92,7 +92,7 @@ func movesOn(t *testing.T, o *observe.Observation, a netip.Addr, disturb func())
 func testNewAddress(t *testing.T) {
 	var all []*observe.Series
 	for i := range 5 {
-		a := address(t, create(t, lab.LoadBalancer("dark", fmt.Sprint("new", i), "web")))
+		a := address(t, create(t, lab.LoadBalancer("checks", fmt.Sprint("new", i), "web")))
 		all = append(all, cluster.Connects(lab.Client, pageOf(a), 250*time.Millisecond, 10*time.Second))
 	}
 	time.Sleep(time.Second)
@@ -119,12 +119,12 @@ func (p *plugin) shows(args []string, code int, patterns ...string) {
 }
 
 func (p *plugin) testCheck() {
-	p.shows([]string{"check", "web", "-n", "dark"}, 0, `ok +arp .*the MAC of n\d`, `ok +ndp `, `(?s)ok +tcp/80 +dark/web opens.*ok +tcp/80 `)
+	p.shows([]string{"check", "web", "-n", "checks"}, 0, `ok +arp .*the MAC of n\d`, `ok +ndp `, `(?s)ok +tcp/80 +checks/web opens.*ok +tcp/80 `)
 	p.shows([]string{"doctor"}, -1, `ok +clients +no connection from another node has failed; tried [1-9]`)
-	s := lab.LoadBalancer("dark", "closed", "web")
+	s := lab.LoadBalancer("checks", "closed", "web")
 	s.Spec.Ports[0].TargetPort = intstr.FromInt32(9)
 	a := address(p.t, create(p.t, s))
-	p.shows([]string{"check", a.String()}, 1, `ok +arp`, `fail +tcp/80 +dark/closed is refused`, "targetPort")
+	p.shows([]string{"check", a.String()}, 1, `ok +arp`, `fail +tcp/80 +checks/closed is refused`, "targetPort")
 }
 
 // killKubernetes does to the owner of an address what the kill-all scripts of k3s and RKE2 do
@@ -172,7 +172,7 @@ func testKubeletIsASign(t *testing.T, a netip.Addr) {
 	kill(t)(node)
 	defer whole(t)
 	defer revive(t)(node)
-	time.Sleep(darkWithin)
+	time.Sleep(maxOutage)
 	if stoodInFor(t, node); owner(t, o) != node {
 		t.Errorf("%s has lost %s\n%s", node, a, o)
 	}
@@ -212,7 +212,7 @@ func (p *plugin) testSecondLAN(text string) {
 		reversePath(t, n, "eth1", 2)
 	}
 	enforce(t, text+secondPool+namedLinks("eth1"))
-	s := lab.LoadBalancer("dark", "second", "web")
+	s := lab.LoadBalancer("checks", "second", "web")
 	s.Annotations = map[string]string{"ccm-baremetal.io/pool": "second"}
 	a := address(t, create(t, s))
 
@@ -232,8 +232,8 @@ func (p *plugin) testSecondLAN(text string) {
 	requests := cluster.Connects(lab.Client, pageOf(a), 100*time.Millisecond, 900*time.Millisecond)
 	ipOn(t, lab.Router, "link set to-"+node+" nomaster") // the port leaves the VLAN
 	reachable(t, a)
-	dark := outage(requests)
-	if t.Logf("requests failed for %s after %s left the VLAN", dark.Round(100*time.Millisecond), node); dark < time.Second || dark > 4*darkWithin {
+	unreachable := outage(requests)
+	if t.Logf("requests failed for %s after %s left the VLAN", unreachable.Round(100*time.Millisecond), node); unreachable < time.Second || unreachable > 4*maxOutage {
 		t.Error("want about 6 s")
 	}
 }

@@ -72,13 +72,13 @@ func TestOnlyThePodsOfADeadMachineAreMarked(t *testing.T) {
 	pod, begin := markable(t, namespace)[1], time.Now()
 	t.Cleanup(func() { startMissing(t); heal(t, node) })
 	for _, f := range []fault{
-		{name: "a killed announcer", begin: kill(t), mend: revive(t)},
-		{name: "no API server", begin: func(h ...string) { must(t, cluster.CutAPI(t.Context(), h...)) }, mend: plug(t)},
-		{name: "no other nodes", begin: func(h ...string) { must(t, cluster.CutPeers(t.Context(), h...)) }, mend: plug(t)},
+		{name: "a killed announcer", begin: kill(t), repair: revive(t)},
+		{name: "no API server", begin: func(h ...string) { must(t, cluster.CutAPI(t.Context(), h...)) }, repair: plug(t)},
+		{name: "no other nodes", begin: func(h ...string) { must(t, cluster.CutPeers(t.Context(), h...)) }, repair: plug(t)},
 	} {
 		f.begin(node)
 		time.Sleep(3 * time.Second)
-		f.mend(node)
+		f.repair(node)
 		whole(t)
 		if tried := marks(t, begin); len(tried) > 0 {
 			t.Fatalf("after %s:\n%s", f.name, tried)

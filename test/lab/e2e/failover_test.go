@@ -90,11 +90,11 @@ func single(t testing.TB, o *observe.Observation, from time.Time, bound time.Dur
 func TestOwnerCutFromTheSwitchIsReplaced(t *testing.T) {
 	atRest(t)
 	_, _, o := serving(t, "cut")
-	judge(t, "from the cut to the next answer", pullPlugs(t, o, times(5, 50)))
+	checkFailoverTimes(t, "from the cut to the next answer", pullPlugs(t, o, times(5, 50)))
 	if soak() {
 		must(t, cluster.StopAPI())
 		defer func() { must(t, cluster.StartAPI(bounded(t))); keepCCMs(t) }()
-		judge(t, "the same without an API server", pullPlugs(t, o, 50))
+		checkFailoverTimes(t, "the same without an API server", pullPlugs(t, o, 50))
 	}
 }
 
@@ -127,10 +127,10 @@ func pullPlug(t testing.TB, o *observe.Observation) time.Duration {
 	return reply.Time.Sub(mark)
 }
 
-// judge prints a distribution and holds it to the bounds of a takeover.
-func judge(t *testing.T, what string, gaps []time.Duration) {
+// checkFailoverTimes prints a distribution and holds it to the bounds of a takeover.
+func checkFailoverTimes(t *testing.T, what string, gaps []time.Duration) {
 	t.Helper()
-	judgeBy(t, what, gaps, byEcho)
+	checkTimes(t, what, gaps, byEcho)
 }
 
 // takeover is how long one may take. A few have no median to speak of: they are
@@ -139,7 +139,7 @@ type takeover struct{ median, worst time.Duration }
 
 const tooFew = 4
 
-func judgeBy(t *testing.T, what string, gaps []time.Duration, bound takeover) {
+func checkTimes(t *testing.T, what string, gaps []time.Duration, bound takeover) {
 	t.Helper()
 	slices.Sort(gaps)
 	median, worst := gaps[len(gaps)/2], gaps[len(gaps)-1]
@@ -168,7 +168,7 @@ func TestHardFailureOfTheOwner(t *testing.T) {
 		who := owner(t, o)
 		must(t, installed.Announcer(who).Kill())
 		mark := time.Now()
-		judgeBy(t, "from the kill to the next answer", []time.Duration{takenOver(t, o, who, mark)}, byGossip)
+		checkTimes(t, "from the kill to the next answer", []time.Duration{takenOver(t, o, who, mark)}, byGossip)
 		_, err := installed.StartAnnouncer(who)
 		must(t, err)
 		whole(t)
@@ -178,7 +178,7 @@ func TestHardFailureOfTheOwner(t *testing.T) {
 		who := owner(t, o)
 		must(t, cluster.CutSilently(t.Context(), who))
 		mark := time.Now()
-		judge(t, "from the cut to the next answer", []time.Duration{takenOver(t, o, who, mark)})
+		checkFailoverTimes(t, "from the cut to the next answer", []time.Duration{takenOver(t, o, who, mark)})
 		heal(t, who)
 	})
 }
@@ -250,7 +250,7 @@ func TestAPIServerDownChangesNothing(t *testing.T) {
 	cut := time.Now()
 	reply, err := o.WaitOther(bounded(t), cut, macOf(who))
 	must(t, err)
-	judge(t, "from the cut to the next answer, without an API server", []time.Duration{reply.Time.Sub(cut)})
+	checkFailoverTimes(t, "from the cut to the next answer, without an API server", []time.Duration{reply.Time.Sub(cut)})
 	must(t, cluster.Heal(context.Background(), who))
 	single(t, o, time.Now(), healBound)
 

@@ -246,10 +246,10 @@ func breakOwner(t *testing.T, a netip.Addr, within promises.Promise[time.Duratio
 	runUntilTheEnd(t, node, command, repair)
 	_, err := o.WaitOther(bounded(t), mark, macOf(node))
 	time.Sleep(time.Second)
-	dark := outage(requests)
+	unreachable := outage(requests)
 	must(t, err)
-	t.Logf("requests failed for %s", dark.Round(100*time.Millisecond))
-	if dark == 0 || dark > within.Figure {
+	t.Logf("requests failed for %s", unreachable.Round(100*time.Millisecond))
+	if unreachable == 0 || unreachable > within.Figure {
 		t.Errorf("want some to fail, for %s at most", within.Figure)
 	}
 	_, err = cluster.Get(bounded(t), lab.Client, pageOf(a))

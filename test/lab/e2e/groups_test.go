@@ -14,14 +14,14 @@ import (
 
 // A group is tests that share one lab.
 type group struct {
-	gate []string // make check runs these
+	ci   []string // make check runs these
 	soak []string // make soak adds these, which are slow or repeat a quicker test
 }
 
 // groups run side by side. CCM_E2E_GROUP names the one to run; without it all tests run in one lab.
 var groups = map[string]group{
 	"ownership": { // who answers for an address during faults and a migration
-		gate: []string{
+		ci: []string{
 			"TestAPIServerDownChangesNothing",
 			"TestGossipAloneMakesNoTwoOwners",
 			"TestKeyIsReplacedWithoutRestart",
@@ -46,9 +46,9 @@ var groups = map[string]group{
 		},
 	},
 	"machines": { // addresses stay with machines that live, and leave those that do not
-		gate: []string{
+		ci: []string{
 			"TestAddressAnswersAfterEverythingWasOff",
-			"TestAddressesAreNotLeftDark",
+			"TestAddressesDoNotStayUnreachable",
 			"TestAddressesStayWithTheirMachines",
 			"TestGossipKeyIsMadeOnceWhenTheAPIServerComes",
 			"TestOwnerThatDoesNotForward",
@@ -71,7 +71,7 @@ var groups = map[string]group{
 		},
 	},
 	"allocation": { // addresses, the configuration, and Nodes
-		gate: []string{
+		ci: []string{
 			"TestAPIServersServiceAsALoadBalancer",
 			"TestAddressOfAFormerProductIsAdopted",
 			"TestAddressesOutsideThePoolsAreNeverGivenNorAnnounced",
@@ -127,7 +127,7 @@ var groups = map[string]group{
 		},
 	},
 	"routes": { // BGP, and what the product says of itself
-		gate: []string{
+		ci: []string{
 			"TestAnnouncedConditionTellsTheTruth",
 			"TestAnnouncerCannotWriteServices",
 			"TestAnnouncersAccountCanChangeOneConditionOnly",
@@ -184,7 +184,7 @@ func choose() error {
 	if err := checkGroups(); err != nil {
 		return err
 	}
-	tests := slices.Concat(g.gate, []string{inEachGroup})
+	tests := slices.Concat(g.ci, []string{inEachGroup})
 	if soak() {
 		tests = append(tests, g.soak...)
 	}
@@ -196,7 +196,7 @@ func choose() error {
 func checkGroups() error {
 	listed := map[string]int{"TestMain": 1, inEachGroup: 1}
 	for _, g := range groups {
-		for _, test := range slices.Concat(g.gate, g.soak) {
+		for _, test := range slices.Concat(g.ci, g.soak) {
 			listed[test]++
 		}
 	}

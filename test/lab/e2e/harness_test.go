@@ -233,9 +233,9 @@ func waitEvent(t *testing.T, namespace, name string, parts ...string) {
 	})
 }
 
-// held returns the addresses of all LoadBalancer Services of a namespace by
+// allocatedIPs returns the addresses of all LoadBalancer Services of a namespace by
 // their names.
-func held(t *testing.T, namespace string) map[string]string {
+func allocatedIPs(t *testing.T, namespace string) map[string]string {
 	t.Helper()
 	list, err := cluster.Client().CoreV1().Services(namespace).List(bounded(t), metav1.ListOptions{})
 	must(t, err)

@@ -296,8 +296,8 @@ func (s *scene) ask(line string, patterns ...string) (out string, code int) {
 	return out, code
 }
 
-// judge compares the reports with the table, and with what the client meets.
-func (s *scene) judge(m mistake) {
+// checkReports compares the reports with the table, and with what the client meets.
+func (s *scene) checkReports(m mistake) {
 	condition, key := s.settle(m), store+"/"+s.service.Name
 	requests, answerers := noAddress, []string(nil)
 	if addresses, _ := lab.Ingress(get(s.T, s.service)); len(addresses) > 0 { // they were parsed when it was served
@@ -331,23 +331,23 @@ func (s *scene) judge(m mistake) {
 		s.Errorf("Announced is %s, and ARP is answered by %v", condition.Status, answerers)
 	}
 	if len(answerers) == 1 {
-		s.judgeOwner(answerers[0], check, explain)
+		s.checkOwner(answerers[0], check, explain)
 	}
 	if m.stays {
-		s.judgeHistory(key)
+		s.checkHistory(key)
 	}
 }
 
-// judgeOwner wants all reports to name the node that the client hears. The condition may lag.
-func (s *scene) judgeOwner(node, check, explain string) {
+// checkOwner wants all reports to name the node that the client hears. The condition may lag.
+func (s *scene) checkOwner(node, check, explain string) {
 	if !matches(`owner `+node+` announces it`, check) || !matches(`announced by `+node+`,`, explain) {
 		s.Errorf("%s answers, and check or explain name another node", node)
 	}
 	saysAnnounced(s.T, s.service, metav1.ConditionTrue, "Layer2", " from "+node)
 }
 
-// judgeHistory wants no move since the network was broken, also when it is whole again.
-func (s *scene) judgeHistory(key string) {
+// checkHistory wants no move since the network was broken, also when it is whole again.
+func (s *scene) checkHistory(key string) {
 	for _, heals := range []bool{false, true} {
 		if heals {
 			heal(s.T, names()...)

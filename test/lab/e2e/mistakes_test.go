@@ -371,7 +371,7 @@ func TestReportsAgreeWithTheClient(t *testing.T) {
 			t.Run(m.name, func(t *testing.T) {
 				s := newScene(t, p, fmt.Sprint("web", i))
 				m.make(s)
-				s.judge(m)
+				s.checkReports(m)
 			})
 		}
 	}

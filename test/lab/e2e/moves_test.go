@@ -108,7 +108,7 @@ func startOneByOne(t *testing.T, _ string) {
 	kill(t)(names()...)
 	forgetThePast(t)
 	services := cluster.Client().CoreV1().Services("moves")
-	for name := range held(t, "moves") {
+	for name := range allocatedIPs(t, "moves") {
 		patch := fmt.Appendf(nil, `{"status":{"conditions":[{"$patch":"delete","type":%q}]}}`, announcedCondition)
 		_, err := services.Patch(bounded(t), name, types.StrategicMergePatchType, patch, metav1.PatchOptions{}, "status")
 		must(t, err)
@@ -144,7 +144,7 @@ func (f *fleet) testBriefOutage(t *testing.T) {
 	l := f.lose(t, 1, cut(t))
 	after := f.settled(t, time.Now(), healBound)
 	allAtHome(t, "moves", after)
-	f.mend(t, l, plug(t))
+	f.repair(t, l, plug(t))
 	nobodySettles(t)
 	if now := f.settled(t, time.Now(), healBound); !maps.Equal(now, after) {
 		t.Errorf("with %v back the nodes own %v, and owned %v", l.victims, shares(now), shares(after))

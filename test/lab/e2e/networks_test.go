@@ -178,7 +178,7 @@ func testBridgeLosesItsUplink(t *testing.T) {
 	for _, stop := range stops {
 		stop()
 	}
-	if t.Logf("requests failed for %s after the cable of n2 was pulled", longest.Round(100*time.Millisecond)); longest < time.Second || longest > 4*darkWithin {
+	if t.Logf("requests failed for %s after the cable of n2 was pulled", longest.Round(100*time.Millisecond)); longest < time.Second || longest > 4*maxOutage {
 		t.Error("want about 6 s")
 	}
 }

@@ -145,7 +145,7 @@ func TestMachinesOfMetal3(t *testing.T) {
 	for _, r := range table {
 		must(t, cluster.SetNodeReady(bounded(t), r.name, false))
 	}
-	judged(t, table)
+	waitForVerdicts(t, table)
 	deletionsSurviveOutages(t, management, len(all))
 	must(t, cluster.SetNodeReady(bounded(t), "row-off", true))
 	eventually(t, "the taint of a Node that is back to go", func(context.Context) error {
@@ -177,14 +177,14 @@ func labels(t *testing.T, name string, want map[string]string) {
 	})
 }
 
-// judged waits until every row has got its verdict, and then some time for
+// waitForVerdicts waits until every row has got its verdict, and then some time for
 // others that it must not have.
-func judged(t *testing.T, rows []row) {
+func waitForVerdicts(t *testing.T, rows []row) {
 	t.Helper()
 	eventually(t, "the verdicts", func(ctx context.Context) error {
 		var missing []error
 		for _, r := range rows {
-			missing = append(missing, unjudged(t, r))
+			missing = append(missing, missingVerdict(t, r))
 		}
 		return errors.Join(missing...)
 	})
@@ -203,8 +203,8 @@ func judged(t *testing.T, rows []row) {
 	}
 }
 
-// unjudged says what of its verdict a row does not have yet.
-func unjudged(t *testing.T, r row) error {
+// missingVerdict says what of its verdict a row does not have yet.
+func missingVerdict(t *testing.T, r row) error {
 	switch {
 	case r.gone != "" && !strings.Contains(suspected(t, r.name), r.gone):
 		return fmt.Errorf("%s: no event with %s", r.name, r.gone)

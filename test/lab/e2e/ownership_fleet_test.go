@@ -152,13 +152,13 @@ func (f *fleet) undisturbed(t testing.TB, l loss) {
 	}
 }
 
-// mend brings the victims back and waits until all is whole.
-func (f *fleet) mend(t testing.TB, l loss, mend func(hosts ...string)) {
+// repair brings the victims back and waits until all is whole.
+func (f *fleet) repair(t testing.TB, l loss, repair func(hosts ...string)) {
 	t.Helper()
-	mend(l.victims...)
-	mended := time.Now()
+	repair(l.victims...)
+	repaired := time.Now()
 	whole(t)
-	f.settled(t, mended, healBound)
+	f.settled(t, repaired, healBound)
 }
 
 // unmoved fails the test unless the victims, which are back, have their addresses
@@ -205,8 +205,8 @@ func (f *fleet) plannedBy(t testing.TB, most int, node string, move func()) {
 	mark := time.Now()
 	move()
 	f.settled(t, mark, 2*handOverBound+healBound) // the move may begin with the start of an announcer
-	f.judgeMove(t, mark, most, f.watcher.Of)
-	f.judgeMove(t, mark, most, func(a netip.Addr) *observe.Observation { return closely.Of(a) })
+	f.checkMove(t, mark, most, f.watcher.Of)
+	f.checkMove(t, mark, most, func(a netip.Addr) *observe.Observation { return closely.Of(a) })
 	if loss := echo.Stop(2 * time.Second); len(loss.Lost) > 0 || loss.Sent == 0 {
 		t.Errorf("through %s: %s, at %v; moved at %s\n%s", probe, loss,
 			loss.Lost[:min(1, len(loss.Lost))], mark.Format("15:04:05.000"), closely.Of(probe))
@@ -217,7 +217,7 @@ func (f *fleet) plannedBy(t testing.TB, most int, node string, move func()) {
 // handOverBound is how long two may answer in a planned move.
 const handOverBound = 2 * time.Second
 
-func (f *fleet) judgeMove(t testing.TB, mark time.Time, most int, of func(netip.Addr) *observe.Observation) {
+func (f *fleet) checkMove(t testing.TB, mark time.Time, most int, of func(netip.Addr) *observe.Observation) {
 	t.Helper()
 	end := time.Now().Add(-200 * time.Millisecond)
 	for _, a := range f.addresses {

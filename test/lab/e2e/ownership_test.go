@@ -55,10 +55,10 @@ func TestOwnership(t *testing.T) {
 // testFailures runs a scenario in which owners die, and come back. Their addresses are answered by
 // others in time, and are theirs again afterwards; those of all other nodes, at which judge looks,
 // stay where they are.
-func (f *fleet) testFailures(t *testing.T, few int, bound takeover, judge func(testing.TB, loss)) {
+func (f *fleet) testFailures(t *testing.T, few int, bound takeover, checkOthers func(testing.TB, loss)) {
 	for _, fault := range []struct {
-		name       string
-		take, mend func(testing.TB) func(hosts ...string)
+		name         string
+		take, repair func(testing.TB) func(hosts ...string)
 	}{
 		{"cut", cut, plug},
 		{"killed", kill, revive},
@@ -68,12 +68,12 @@ func (f *fleet) testFailures(t *testing.T, few int, bound takeover, judge func(t
 			var l loss
 			canary.Run(t, canary.Detection, func(t testing.TB) {
 				l = f.lose(t, 1, fault.take(t))
-				f.mend(t, l, fault.mend(t))
-				judge(t, l)
+				f.repair(t, l, fault.repair(t))
+				checkOthers(t, l)
 			})
 			gaps = append(gaps, l.gaps...)
 		}
-		judgeBy(t, fmt.Sprintf("owners %s %d times, to the next answer for each of their addresses", fault.name, times(few, 20)), gaps, bound)
+		checkTimes(t, fmt.Sprintf("owners %s %d times, to the next answer for each of their addresses", fault.name, times(few, 20)), gaps, bound)
 	}
 }
 
@@ -84,11 +84,11 @@ func (f *fleet) testHalfOfTheNodes(t *testing.T) {
 	var gaps []time.Duration
 	for range times(1, 5) {
 		l := f.lose(t, 2, cut(t))
-		f.mend(t, l, plug(t))
+		f.repair(t, l, plug(t))
 		f.unmoved(t, l)
 		gaps = append(gaps, l.gaps...)
 	}
-	judgeBy(t, "half of the nodes cut at once, to the next answer", gaps, takeover{bound, bound})
+	checkTimes(t, "half of the nodes cut at once, to the next answer", gaps, takeover{bound, bound})
 }
 
 // settling is what a cluster has by default; the shared installation has nobody
@@ -185,7 +185,7 @@ func (f *fleet) testReleasesSideBySide(t *testing.T) {
 	if after := f.settled(t, time.Now(), healBound); !maps.Equal(after, returned) {
 		t.Errorf("when %s returned the owners were\n%v\nnow they are\n%v", last, returned, after)
 	}
-	f.judgeMove(t, mark, 2, f.watcher.Of)
+	f.checkMove(t, mark, 2, f.watcher.Of)
 }
 
 // testReleasesStandInForEachOther runs a scenario in which announcers of three earlier releases, the
@@ -226,7 +226,7 @@ func (f *fleet) testReleasesStandInForEachOther(t *testing.T) {
 			_, err := f.watcher.Of(a).WaitOther(bounded(t), l.at, macOf(c.node))
 			must(t, err)
 		}
-		f.mend(t, l, plug(t))
+		f.repair(t, l, plug(t))
 		f.unmoved(t, l)
 	}
 }

@@ -56,7 +56,7 @@ func atRest(t *testing.T) {
 	former.name, former.failed, former.restless = t.Name(), true, false
 	t.Cleanup(func() { former.failed = t.Failed() })
 	if r.failed {
-		mend(t)
+		repair(t)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
@@ -251,9 +251,9 @@ func announcersAgree(ctx context.Context) error {
 	return nil
 }
 
-// mend undoes what a test that has failed may have left: cut hosts, paused or
+// repair undoes what a test that has failed may have left: cut hosts, paused or
 // ended programs, drained nodes and Services. What it cannot do it logs.
-func mend(t *testing.T) {
+func repair(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

@@ -102,7 +102,7 @@ func TestTwoHundredServicesAtOnce(t *testing.T) {
 		all = append(all, address(t, s))
 	}
 	t.Logf("%d Services created in %.1f s, all have addresses %.1f s later", n, created.Sub(mark).Seconds(), time.Since(created).Seconds())
-	distinct(t, held(t, "many"), n)
+	distinct(t, allocatedIPs(t, "many"), n)
 
 	w, err := cluster.Watch(lab.Client, 200*time.Millisecond, all...)
 	must(t, err)
@@ -130,7 +130,7 @@ func TestTwoHundredServicesAtOnce(t *testing.T) {
 
 // restartWritesNothing kills both CCMs and starts one again.
 func restartWritesNothing(t *testing.T, namespace string) {
-	before := held(t, namespace)
+	before := allocatedIPs(t, namespace)
 	must(t, installed.CCM(1).Kill())
 	mark := time.Now()
 	restartCCM(t)
@@ -140,9 +140,9 @@ func restartWritesNothing(t *testing.T, namespace string) {
 		t.Errorf("%d writes to Services after the restart, want only the one for the new Service", n)
 	}
 	remove(t, probe)
-	after := held(t, namespace)
+	after := allocatedIPs(t, namespace)
 	delete(after, "after-restart")
-	sameHoldings(t, before, after)
+	sameAllocations(t, before, after)
 	_, err := installed.StartCCM(1)
 	must(t, err)
 }
@@ -155,7 +155,7 @@ func restartCCM(t *testing.T) {
 	must(t, err)
 }
 
-func sameHoldings(t *testing.T, before, after map[string]string) {
+func sameAllocations(t *testing.T, before, after map[string]string) {
 	t.Helper()
 	for name, a := range before {
 		if after[name] != a {
@@ -206,13 +206,13 @@ func TestPoolGrownAtTheLowEndMovesNobody(t *testing.T) {
 		s.Annotations = map[string]string{"ccm-baremetal.io/pool": "narrow"}
 		address(t, create(t, s))
 	}
-	before := held(t, "grown-pool")
+	before := allocatedIPs(t, "grown-pool")
 	mark := time.Now()
 	for _, addresses := range []string{"[198.51.100.187-198.51.100.197]", "[198.51.100.187-198.51.100.195, 198.51.100.197]"} {
 		enforce(t, withPool(addresses))
 	}
 	time.Sleep(3 * time.Second)
-	sameHoldings(t, before, held(t, "grown-pool"))
+	sameAllocations(t, before, allocatedIPs(t, "grown-pool"))
 	if n := serviceWrites(t, mark); n != 0 {
 		t.Errorf("%d writes to Services", n)
 	}
@@ -274,8 +274,8 @@ func TestTwoNamespacesNeverGetTheSameAddress(t *testing.T) {
 		})
 	}
 	creators.Wait()
-	all := held(t, "tenant-a")
-	for name, a := range held(t, "tenant-b") {
+	all := allocatedIPs(t, "tenant-a")
+	for name, a := range allocatedIPs(t, "tenant-b") {
 		all[name] = a
 	}
 	distinct(t, all, 40)
@@ -329,7 +329,7 @@ func TestRestartGivesTheWaitingServiceNobodysAddress(t *testing.T) {
 	address(t, create(t, pinned("b")))
 	address(t, create(t, pinned("c")))
 	waitReason(t, create(t, pinned("a")), "PoolExhausted")
-	before := held(t, "restarted")
+	before := allocatedIPs(t, "restarted")
 	must(t, installed.CCM(1).Kill())
 	for range times(3, 20) {
 		mark := time.Now()
@@ -337,7 +337,7 @@ func TestRestartGivesTheWaitingServiceNobodysAddress(t *testing.T) {
 		probe := create(t, lab.LoadBalancer("restarted-probe", "probe", "web"))
 		address(t, probe)
 		remove(t, probe)
-		sameHoldings(t, before, held(t, "restarted"))
+		sameAllocations(t, before, allocatedIPs(t, "restarted"))
 		if n := serviceWrites(t, mark); n != 1 {
 			t.Errorf("%d writes to Services, want one: that for the probe", n)
 		}
@@ -392,7 +392,7 @@ func TestEditsRightAfterCreationLoseNoAddress(t *testing.T) {
 	for _, s := range all {
 		address(t, s)
 	}
-	distinct(t, held(t, "early-edits"), n)
+	distinct(t, allocatedIPs(t, "early-edits"), n)
 }
 
 func TestNodePortsAreNotNeeded(t *testing.T) {
@@ -468,7 +468,7 @@ func TestFrozenLeaderCannotGiveAnAddressTwice(t *testing.T) {
 	for _, s := range made {
 		address(t, s) // by the other, once the Lease has run out
 	}
-	before := held(t, "frozen")
+	before := allocatedIPs(t, "frozen")
 	distinct(t, before, 10)
 	eventually(t, "the new leader to be done", func(context.Context) error {
 		if w := serviceAttempts(t, time.Now().Add(-2*time.Second)); len(w) > 0 {
@@ -489,7 +489,7 @@ func TestFrozenLeaderCannotGiveAnAddressTwice(t *testing.T) {
 	if w := serviceAttempts(t, awake); len(w) > 0 {
 		t.Errorf("writes of services since the former leader woke up:\n%s", w)
 	}
-	if after := held(t, "frozen"); !maps.Equal(before, after) {
+	if after := allocatedIPs(t, "frozen"); !maps.Equal(before, after) {
 		t.Errorf("before it woke up: %v, after: %v", before, after)
 	}
 	for i := range 2 {

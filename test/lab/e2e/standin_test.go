@@ -234,8 +234,8 @@ func (f *fleet) testStandInEnds(t *testing.T) {
 		terminate(t, node)
 		stoodInFor(t, node)
 		l := f.lose(t, 1, cut(t))
-		judge(t, "from the death of a machine without announcer to the next owner", l.gaps)
-		f.mend(t, l, func(hosts ...string) { plug(t)(hosts...); revive(t)(hosts...) })
+		checkFailoverTimes(t, "from the death of a machine without announcer to the next owner", l.gaps)
+		f.repair(t, l, func(hosts ...string) { plug(t)(hosts...); revive(t)(hosts...) })
 		f.owns(t, node, owned(l.owners, node))
 	})
 }
@@ -249,8 +249,8 @@ func (f *fleet) testFirewall(t *testing.T) {
 		othersSee(t, node, "without echo", func(m debugMember) bool { return m.NoEcho })
 	})
 	l := f.lose(t, 1, kill(t))
-	judgeBy(t, "from the kill behind a firewall to the next owner", l.gaps, byGossip)
-	f.mend(t, l, revive(t))
+	checkTimes(t, "from the kill behind a firewall to the next owner", l.gaps, byGossip)
+	f.repair(t, l, revive(t))
 }
 
 // testSettlingEndsUnheard runs a scenario in which a node's gossip stops reaching the others just

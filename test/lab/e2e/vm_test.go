@@ -29,15 +29,15 @@ func TestDetectionForVirtualMachines(t *testing.T) {
 
 	t.Run("LiveMigration", func(t *testing.T) { testLiveMigrations(t, a, o) })
 	t.Run("PowerCut", func(t *testing.T) {
-		judgeBy(t, "requests failed after a power cut", cutOwners(t, a, o, func() {}), takeover{1500 * time.Millisecond, 2200 * time.Millisecond})
+		checkTimes(t, "requests failed after a power cut", cutOwners(t, a, o, func() {}), takeover{1500 * time.Millisecond, 2200 * time.Millisecond})
 	})
 	t.Run("PowerCutWithoutEcho", func(t *testing.T) {
-		dark := cutOwners(t, a, o, func() {
+		outages := cutOwners(t, a, o, func() {
 			node := owner(t, o)
 			must(t, cluster.Drop(t.Context(), "icmp type echo-request", node))
 			othersSee(t, node, "without echo", func(m debugMember) bool { return m.NoEcho })
 		})
-		judgeBy(t, "requests failed after a power cut that only gossip finds", dark, takeover{3 * time.Second, 5 * time.Second})
+		checkTimes(t, "requests failed after a power cut that only gossip finds", outages, takeover{3 * time.Second, 5 * time.Second})
 	})
 }
 
@@ -72,7 +72,7 @@ func testLiveMigrations(t *testing.T, a netip.Addr, o *observe.Observation) {
 
 // cutOwners takes the owner off the network again and again, and returns for how long requests
 // failed each time. The others cannot tell that from a power cut.
-func cutOwners(t *testing.T, a netip.Addr, o *observe.Observation, prepare func()) (dark []time.Duration) {
+func cutOwners(t *testing.T, a netip.Addr, o *observe.Observation, prepare func()) (outages []time.Duration) {
 	for range 7 {
 		prepare()
 		node := owner(t, o)
@@ -81,10 +81,10 @@ func cutOwners(t *testing.T, a netip.Addr, o *observe.Observation, prepare func(
 		mark := time.Now()
 		_, err := o.WaitOther(bounded(t), mark, macOf(node))
 		time.Sleep(time.Second)
-		dark = append(dark, requests.Stop().Outage(mark).Last)
+		outages = append(outages, requests.Stop().Outage(mark).Last)
 		must(t, err)
 		heal(t, node)
 		time.Sleep(2 * time.Second) // its machine is watched again
 	}
-	return dark
+	return outages
 }

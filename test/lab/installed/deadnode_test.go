@@ -106,7 +106,7 @@ func (c *cluster) pause(t *testing.T, node string) {
 // so does a trial that follows a void one.
 func (c *cluster) cutPower(t *testing.T, victim func(*testing.T) string, web, local service) {
 	var dead string
-	err := canary.Trial(t, canary.Detection, func() error {
+	err := canary.RetryOnStall(t, canary.Detection, func() error {
 		if dead != "" {
 			c.powerOn(t, dead)
 		}

@@ -85,7 +85,7 @@ func (c *tableCluster) loseNodeAndAPI(t *testing.T, promise promises.Promise[int
 		expect.Must(t, c.WaitSteady(expect.Bounded(t), urlOf(address)))
 	}
 	victim := c.owner(t, moving[0])
-	judgeConnections := c.awaitResponses(t, c.exposeElsewhere(t, victim))
+	checkConnections := c.awaitResponses(t, c.exposeElsewhere(t, victim))
 
 	var clients []*observe.Series
 	for _, address := range moving {
@@ -112,7 +112,7 @@ func (c *tableCluster) loseNodeAndAPI(t *testing.T, promise promises.Promise[int
 	if err := promises.DeadPodDelays.Check(retransmitted / len(clients)); err != nil {
 		t.Error(err)
 	}
-	judgeConnections(fault)
+	checkConnections(fault)
 }
 
 // retransmittedSYNs returns the kernel's count for all connections of the client.

@@ -27,10 +27,10 @@ import (
 func TestEverydayEvents(t *testing.T) {
 	s := newShop(t, lab.Options{}, product.Options{Config: configuration})
 	step(t, "SwitchReboots", func(t *testing.T) {
-		expect.Must(t, canary.Trial(t, canary.Detection, func() error { return s.switchReboots(t) }))
+		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.switchReboots(t) }))
 	})
 	step(t, "NodeReboots", func(t *testing.T) {
-		expect.Must(t, canary.Trial(t, canary.Detection, func() error { return s.nodeReboots(t) }))
+		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.nodeReboots(t) }))
 	})
 }
 
@@ -40,7 +40,7 @@ func TestDeadManagementLink(t *testing.T) {
 		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
 	}
 	s := newShop(t, lab.Options{SecondLink: true}, product.Options{Config: strings.ReplaceAll(configuration, "198.51.100.", "192.0.2.")})
-	expect.Must(t, canary.Trial(t, canary.Detection, func() error { return s.managementLinkDies(t) }))
+	expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.managementLinkDies(t) }))
 }
 
 // Neither node is a majority, and n1 goes on answering. Its pod is marked later than with three

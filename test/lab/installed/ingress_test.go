@@ -219,7 +219,7 @@ func wantNoDisruption(t *testing.T, clients []ingressClient, terminatedPods int)
 
 // cutPowerOfOwner turns off the node that has the IP, a Traefik pod and a backend.
 func (c ingressCluster) cutPowerOfOwner(t *testing.T) {
-	err := canary.Trial(t, canary.Detection, func() error {
+	err := canary.RetryOnStall(t, canary.Detection, func() error {
 		c.waitServing(t)
 		c.waitSpread(t)
 		owner := c.ingress.owner(t)

@@ -203,7 +203,7 @@ func (term terminal) everyCommandNames(t *testing.T, trouble string) {
 		"ui --once": `(?s).*>nodes: ` + trouble, "dump -f " + filepath.Join(t.TempDir(), "dump"): `\S+ \d+ files`,
 	}
 	time.Sleep(3 * time.Second)
-	err := canary.Trial(t, canary.Detection, func() (all error) {
+	err := canary.RetryOnStall(t, canary.Detection, func() (all error) {
 		results := make(chan error, len(commands))
 		for line, first := range commands {
 			go func() { results <- term.answers(t, line, first) }()

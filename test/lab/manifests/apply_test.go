@@ -48,7 +48,7 @@ var elsewhere = map[string]string{
 	"trial":      "the registry that make deploy applies: test/lab/installed pulls the images from it",
 }
 
-func TestEveryDirectoryOfManifestsIsJudged(t *testing.T) {
+func TestEveryDirectoryOfManifestsIsTested(t *testing.T) {
 	entries, err := os.ReadDir(filepath.Join(root, "manifests"))
 	expect.Must(t, err)
 	for _, e := range entries {

@@ -88,7 +88,7 @@ func newStage(t *testing.T) *stage {
 	forget(t)
 	t.Cleanup(func() { forget(t) })
 	apply(t, "-k", filepath.Join(root, "manifests", "base"))
-	p, err := product.Install(t.Context(), cluster, product.Options{CCMs: -1, Nodes: []string{}, Config: trialDocument(0), Out: t.Output()})
+	p, err := product.Install(t.Context(), cluster, product.Options{CCMs: -1, Nodes: []string{}, Config: numberedConfig(0), Out: t.Output()})
 	expect.Must(t, err)
 	// The roles for dead nodes overlap with those that are taken here.
 	_, err = cluster.Kubectl(expect.Bounded(t), "patch", "clusterrole", "ccm-baremetal-dead-nodes", "--patch", `{"rules": []}`)
@@ -152,7 +152,7 @@ func (s *stage) stir(t *testing.T) {
 	t.Helper()
 	s.stirred++
 	n := s.stirred
-	expect.Must(t, s.installed.Configure(expect.Bounded(t), trialDocument(n)))
+	expect.Must(t, s.installed.Configure(expect.Bounded(t), numberedConfig(n)))
 	expect.Must(t, cluster.EditNode(expect.Bounded(t), spare, func(node *corev1.Node) {
 		shutdown := corev1.Taint{Key: "node.cloudprovider.kubernetes.io/shutdown", Effect: corev1.TaintEffectNoSchedule}
 		if !slices.Contains(node.Spec.Taints, shutdown) {
@@ -226,9 +226,9 @@ func uninitialized(t *testing.T) {
 	expect.Must(t, cluster.SetNodeReady(expect.Bounded(t), name, true))
 }
 
-// trialDocument is the configuration, in an edition of it, which a label of a Node
+// numberedConfig is the configuration, in an edition of it, which a label of a Node
 // is to tell.
-func trialDocument(edition int) string {
+func numberedConfig(edition int) string {
 	return fmt.Sprintf(`apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
 membership: {settle: 0s}

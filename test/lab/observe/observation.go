@@ -266,13 +266,13 @@ func (o *Observation) wait(ctx context.Context, complaint string, find func() (R
 // String tells the story of the address: who replied, from when to when, and
 // how many of the questions nobody answered.
 func (o *Observation) String() string {
-	var story strings.Builder
-	fmt.Fprintf(&story, "%s: %d questions, %d unanswered", o.addr,
+	var timeline strings.Builder
+	fmt.Fprintf(&timeline, "%s: %d questions, %d unanswered", o.addr,
 		len(o.Questions(time.Time{}, time.Time{})), len(o.Unanswered(time.Time{}, time.Time{})))
 	for _, r := range o.Runs() {
-		fmt.Fprintf(&story, "\n  %s to %s: %d replies from %s", clock(r.First), clock(r.Last), r.Replies, r.MAC)
+		fmt.Fprintf(&timeline, "\n  %s to %s: %d replies from %s", clock(r.First), clock(r.Last), r.Replies, r.MAC)
 	}
-	return story.String()
+	return timeline.String()
 }
 
 func clock(t time.Time) string { return t.Format("15:04:05.000") }

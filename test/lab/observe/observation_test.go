@@ -152,7 +152,7 @@ func TestQuestionThatCouldNotBeSentDoesNotCount(t *testing.T) {
 	}
 }
 
-func TestWaitTellsTheStory(t *testing.T) {
+func TestWaitErrorIncludesTheTimeline(t *testing.T) {
 	x := newTape()
 	x.ask(0, 0)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)

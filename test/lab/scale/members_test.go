@@ -154,7 +154,7 @@ func allIdle(t *testing.T, all []announcer) {
 	time.Sleep(10 * time.Second)
 	share := float64(used()-before) / float64(time.Since(begin)) / members
 	t.Logf("idle: %.2f %% of a core each; the first has %s", 100*share, all[0].memory(t))
-	judgeIdle(t, share)
+	checkIdleCPU(t, share)
 }
 
 // pullOwner unplugs the owner of an address until another machine answers for it, and

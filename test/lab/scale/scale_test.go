@@ -83,7 +83,7 @@ func TestAnnouncerOfABigCluster(t *testing.T) {
 		began := time.Now()
 		api.Put(fakeapi.Accepted(allHere))
 		a.fits(t, services, allBound)
-		judgePace(t, heard, began)
+		checkPace(t, heard, began)
 	})
 }
 
@@ -118,7 +118,7 @@ const (
 	perSecond = 1000 // frames on a link
 )
 
-func judgePace(t *testing.T, heard *observe.Watcher, began time.Time) {
+func checkPace(t *testing.T, heard *observe.Watcher, began time.Time) {
 	var last time.Time
 	var frames []time.Time
 	for _, a := range heard.Addresses() {
@@ -275,7 +275,7 @@ func (a announcer) idles(t *testing.T, api *fakeapi.Server) {
 	}
 	share := float64(a.cpu(t)-before) / float64(time.Since(begin))
 	t.Logf("idle: %.2f %% of a core; %s", 100*share, a.memory(t))
-	judgeIdle(t, share)
+	checkIdleCPU(t, share)
 }
 
 // hasTimerSlack checks every thread, because each has a slack of its own.
@@ -291,9 +291,9 @@ func (a announcer) hasTimerSlack(t *testing.T) {
 	}
 }
 
-// judgeIdle fails if an idle announcer needs much more of a core than docs/performance.md has
+// checkIdleCPU fails if an idle announcer needs much more of a core than docs/performance.md has
 // measured. Only a soak has the machine to itself.
-func judgeIdle(t *testing.T, share float64) {
+func checkIdleCPU(t *testing.T, share float64) {
 	t.Helper()
 	bound := 5.0 // percent of a core
 	if os.Getenv("CCM_SOAK") != "" {

@@ -16,7 +16,7 @@ import (
 const takeoverBound = 3 * time.Second
 
 // kill cuts the power of the owner, and counts what clients lose with either policy.
-func (s *story) kill(ctx context.Context) error {
+func (s *scenario) kill(ctx context.Context) error {
 	owner, err := s.owner(ctx)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (s *story) kill(ctx context.Context) error {
 
 // localOn returns the URL of a Service with policy Local that a node announces. Addresses
 // are spread over the nodes, so one of a few Services is there.
-func (s *story) localOn(ctx context.Context, node string) (string, error) {
+func (s *scenario) localOn(ctx context.Context, node string) (string, error) {
 	for i := range 2 * replicas {
 		object := lab.LoadBalancer("default", fmt.Sprint("local-", i), "web")
 		object.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
@@ -86,7 +86,7 @@ func (s *story) localOn(ctx context.Context, node string) (string, error) {
 }
 
 // takeOver kills the owner, and returns how long another node's ARP reply took.
-func (s *story) takeOver(ctx context.Context, owner string) (time.Duration, error) {
+func (s *scenario) takeOver(ctx context.Context, owner string) (time.Duration, error) {
 	dead, err := s.lab.Host(owner)
 	if err != nil {
 		return 0, err

@@ -19,14 +19,14 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, configuration, (*story).disruptions); err != nil {
+	if err := run(ctx, configuration, (*scenario).disruptions); err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
 		os.Exit(1)
 	}
 }
 
 // run makes the cluster, tells the opening and an ending, and takes the cluster down.
-func run(ctx context.Context, config string, ending func(*story) []step) (err error) {
+func run(ctx context.Context, config string, ending func(*scenario) []step) (err error) {
 	begin := time.Now()
 	fmt.Printf("starting a cluster of three nodes while ccm-baremetal compiles\n")
 	d, err := product.Up(ctx, lab.Options{Name: "demo", Nodes: 3, DefaultTimers: true}, product.Options{Manifests: "datapath", Config: config, Out: os.Stdout})
@@ -40,8 +40,8 @@ func run(ctx context.Context, config string, ending func(*story) []step) (err er
 			fmt.Printf("==> done, everything worked (%.0f s, builds included)\n", time.Since(begin).Seconds())
 		}
 	}()
-	s := &story{lab: d.Lab, product: d, config: config}
-	if err := tell(ctx, append(s.opening(), ending(s)...)); err != nil {
+	s := &scenario{lab: d.Lab, product: d, config: config}
+	if err := runSteps(ctx, append(s.opening(), ending(s)...)); err != nil {
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
 		defer cancel()
 		fmt.Printf("\n--- what the pods have said last:\n%s", d.LastWords(last))

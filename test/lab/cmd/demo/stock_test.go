@@ -62,7 +62,7 @@ func TestStockSystem(t *testing.T) {
 }
 
 // failover is the demo's dead machine without its figures.
-func failover(s *story) []step {
+func failover(s *scenario) []step {
 	return []step{{"the machine that answers dies, and another one serves", func(ctx context.Context) error {
 		owner, err := s.owner(ctx)
 		if err != nil {

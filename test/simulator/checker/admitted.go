@@ -1,4 +1,4 @@
-package judge
+package checker
 
 import (
 	"slices"
@@ -41,8 +41,8 @@ const (
 	// strandedAfter is how long nodes take to find that they reach neither their gateway nor the API server.
 	strandedAfter = 12 * time.Second
 
-	// accusedFor is how long a node ranks lower after it forwards again, at most.
-	accusedFor = 10*time.Minute + regroupWithin
+	// notForwardingPenalty is how long a node ranks lower after it forwards again, at most.
+	notForwardingPenalty = 10*time.Minute + regroupWithin
 
 	// proxyClears is a healthy minute, and the wait for a look at kube-proxy before and after it.
 	proxyClears = 70 * time.Second
@@ -62,7 +62,7 @@ var exemptions = slices.Concat(admitted, knownFaults)
 var admitted = []exemption{
 	{ // With quorum: majority, a minority withdraws.
 		name: "no-quorum", page: "pkg/announcer/plan/README.md#partitions",
-		allows: allowances{Dark: whileItLasts, Moved: whileItLasts}, after: regroupWithin,
+		allows: allowances{Unreachable: whileItLasts, Moved: whileItLasts}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
 			if o.symptom == Moved {
 				return o.Quorum && f.disturbs() && o.within(o.regrouped(), func(p place) bool { return p.feelsMinority(o.move.From|o.move.To) != 0 })
@@ -72,19 +72,19 @@ var admitted = []exemption{
 	},
 	{ // Echo requests find a silent machine. Its addresses move once.
 		name: "failover", page: "docs/performance.md#addresses-and-resources", slower: (*Cluster).slowerPing,
-		allows: allowances{Dark: byPing, Moved: times(1)}, after: byGossip,
+		allows: allowances{Unreachable: byPing, Moved: times(1)}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			return f.cutsOff() && o.touches(f) && o.undetected(f) && (o.symptom == Moved || o.echoDecides(f))
 		},
 	},
 	{ // Gossip finds what echo requests cannot.
 		name: "detection-by-gossip", page: "docs/membership.md#failure-detection", slower: (*Cluster).slowerGossip,
-		allows: allowances{Dark: byGossip, BothSides: byGossip}, after: byGossip,
+		allows: allowances{Unreachable: byGossip, BothSides: byGossip}, after: byGossip,
 		covers: outage.awaitsGossip,
 	},
 	{ // The address fails over to a node that is gone too, and has to be found in turn.
 		name: "successor-fails-too", page: "docs/membership.md#failure-detection", slower: (*Cluster).slowerGossip,
-		allows: allowances{Dark: byGossip, Moved: times(2)}, after: byGossip,
+		allows: allowances{Unreachable: byGossip, Moved: times(2)}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			if o.symptom == Moved {
 				return f.cutsOff() && f.Hits.Len() > 1 && o.touches(f) && !o.over(f) && !o.began(f, o.regrouped())
@@ -95,7 +95,7 @@ var admitted = []exemption{
 	},
 	{ // A new announcer waits 2 s for contact with another. Then it probes, as a minority does.
 		name: "announcer-starts-alone", page: "pkg/announcer/health/detector/README.md#stand-ins",
-		allows: allowances{Dark: 3 * time.Second}, after: regroupWithin,
+		allows: allowances{Unreachable: 3 * time.Second}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
 			return f.endsProcess() && o.over(f) && f.Hits.Meets(o.candidates()) && (o.candidates() == f.Hits || o.at()-o.lasted() < f.Until-o.detected() ||
 				o.within(o.regrouped(), func(p place) bool { return !o.candidates().Meets(p.now().Running) }))
@@ -103,7 +103,7 @@ var admitted = []exemption{
 	},
 	{ // A minority leaves the address to whoever answers, and asks again every 5 s.
 		name: "minority-probes", page: "pkg/announcer/plan/README.md#partitions", slower: (*Cluster).slowerGossip,
-		allows: allowances{Dark: reprobe}, after: reprobe,
+		allows: allowances{Unreachable: reprobe}, after: reprobe,
 		covers: func(o outage, f Fault) bool {
 			return f.disturbs() && o.within(reprobe, func(p place) bool {
 				answering := p.view().Speakers & p.side() & p.now().OnLAN
@@ -113,53 +113,53 @@ var admitted = []exemption{
 	},
 	{ // A node whose carrier is back probes before it answers.
 		name: "link-returns", page: "pkg/announcer/takeover/README.md#when-a-link-returns",
-		allows: allowances{Dark: probesTake}, after: time.Second,
+		allows: allowances{Unreachable: probesTake}, after: time.Second,
 		covers: func(o outage, f Fault) bool { return f.takesCarrier() && o.over(f) && o.hitsCandidate(f) },
 	},
 	{ // It leaves an address to its former owner, whose port may come up later.
 		name: "others-return", page: "pkg/announcer/takeover/README.md#when-a-link-returns",
-		allows: allowances{Dark: othersReturn}, after: othersReturn + time.Second,
+		allows: allowances{Unreachable: othersReturn}, after: othersReturn + time.Second,
 		covers: func(o outage, f Fault) bool {
 			return (f.takesCarrier() || o.sleptThrough(f, Fault.takesCarrier)) && o.over(f) && f.Hits.Meets(o.candidates()) && o.formerOwnerIsOut(f)
 		},
 	},
 	{ // The hold ends within 3 s when the node is gone, or gives no sign of forwarding.
 		name: "kubernetes-dies", page: "docs/reference/failover.md#when-an-address-moves", slower: (*Cluster).slowerPreset,
-		allows: allowances{Dark: 3 * time.Second, Moved: times(1)}, after: byGossip,
+		allows: allowances{Unreachable: 3 * time.Second, Moved: times(1)}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			return o.touches(f) && f.is(KubernetesDies, Shutdown)
 		},
 	},
 	{ // After the loss of a management link, gossip has to miss the announcer first.
 		name: "management-link-dies", page: "pkg/cloudprovider/deadnode/README.md#dead-nodes", slower: (*Cluster).slowerGossip,
-		allows: allowances{Dark: promises.DeadManagementLink.Figure, Moved: times(1)}, after: byGossip,
+		allows: allowances{Unreachable: promises.DeadManagementLink.Figure, Moved: times(1)}, after: byGossip,
 		covers: func(o outage, f Fault) bool { return o.touches(f) && f.is(ManagementLinkDown) },
 	},
 	{ // A link that two nodes no longer hear ranks last after 6 s.
 		name: "link-unheard", page: "pkg/announcer/health/healthcheck/README.md#checks-between-nodes", slower: (*Cluster).slowerGossip,
-		allows: allowances{Dark: unheardAfter, Moved: times(1)}, after: unheardAfter,
+		allows: allowances{Unreachable: unheardAfter, Moved: times(1)}, after: unheardAfter,
 		covers: func(o outage, f Fault) bool {
-			return f.is(ServiceLinkDeaf) && (o.touches(f) || o.symptom == Dark && o.hitsCandidate(f))
+			return f.is(ServiceLinkDeaf) && (o.touches(f) || o.symptom == Unreachable && o.hitsCandidate(f))
 		},
 	},
 	{ // A node reads its own sysctls.
 		name: "forwarding-off", page: "docs/reference/failover.md#a-node-that-does-not-forward",
-		allows: allowances{Dark: promises.SysctlStopsForwarding.Figure, Moved: times(1)}, after: regroupWithin,
+		allows: allowances{Unreachable: promises.SysctlStopsForwarding.Figure, Moved: times(1)}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool { return f.is(ForwardingOff) && o.touches(f) },
 	},
 	{ // Two other nodes get no answer through the owner.
 		name: "not-forwarding", page: "docs/reference/failover.md#a-node-that-does-not-forward",
-		allows: allowances{Dark: promises.OwnerStopsForwarding.Figure, Moved: times(1)}, after: regroupWithin, long: true,
+		allows: allowances{Unreachable: promises.OwnerStopsForwarding.Figure, Moved: times(1)}, after: regroupWithin, long: true,
 		covers: func(o outage, f Fault) bool { return f.is(DropForwarded) && o.touches(f) && o.ownedBefore(f) },
 	},
 	{ // That takes longer if the owner has never answered.
 		name: "never-forwarded", page: "docs/reference/failover.md#a-node-that-does-not-forward",
-		allows: allowances{Dark: promises.NewOwnerDoesNotForward.Figure, Moved: times(1)}, after: regroupWithin, long: true,
+		allows: allowances{Unreachable: promises.NewOwnerDoesNotForward.Figure, Moved: times(1)}, after: regroupWithin, long: true,
 		covers: func(o outage, f Fault) bool { return f.is(DropForwarded) && o.touches(f) && !o.ownedBefore(f) },
 	},
 	{ // With the policy Local the address follows the pods, at the start and at the end of the fault.
 		name: "pod-goes", page: "docs/reference/failover.md#when-an-address-moves",
-		allows: allowances{Dark: 2 * Every, Moved: times(2)}, after: time.Second,
+		allows: allowances{Unreachable: 2 * SampleInterval, Moved: times(2)}, after: time.Second,
 		covers: func(o outage, f Fault) bool { return f.is(MoveEndpoints) && o.state().Local },
 	},
 	{ // An announcer is away, and nobody can stand in or the hold is over.
@@ -171,7 +171,7 @@ var admitted = []exemption{
 	},
 	{ // A switch drops a stand-in's answers. A third node has to notice that.
 		name: "arp-inspection", page: "pkg/announcer/health/detector/README.md#stand-ins", slower: (*Cluster).slowerGossip,
-		allows: allowances{Dark: auditWithin}, after: byGossip,
+		allows: allowances{Unreachable: auditWithin}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			return o.Inspection && o.StandIn > 0 && f.endsAnnouncer() && o.hitsCandidate(f)
 		},
@@ -208,7 +208,7 @@ var admitted = []exemption{
 	},
 	{ // The rules of older releases leave a node out that later ones only rank lower.
 		name: "older-rules-leave-out", page: "pkg/announcer/plan/README.md#during-an-upgrade",
-		allows: allowances{Dark: whileItLasts, Moved: times(1)}, after: probesTake,
+		allows: allowances{Unreachable: whileItLasts, Moved: times(1)}, after: probesTake,
 		covers: func(o outage, f Fault) bool {
 			return f.is(NoNetwork, Taint) && o.within(o.StandIn, func(p place) bool { return p.now().Older != 0 }) &&
 				(f.Hits == o.move.From || o.within(time.Second, func(p place) bool { return p.candidates()&^o.leftOutByOlderRules() == 0 }))
@@ -228,8 +228,8 @@ var admitted = []exemption{
 	},
 	{ // The former owner answers until it hears its successor. One sample may catch that.
 		name: "hand-over", page: "docs/operations.md#reboot-a-node",
-		allows: allowances{TwoMACs: Every, StaleCache: Every}, after: time.Hour, eachOutage: true,
-		covers: func(o outage, _ Fault) bool { return o.moves(Every) > 0 },
+		allows: allowances{TwoMACs: SampleInterval, StaleCache: SampleInterval}, after: time.Hour, eachOutage: true,
+		covers: func(o outage, _ Fault) bool { return o.moves(SampleInterval) > 0 },
 	},
 	{ // Of two owners, one in a minority yields within 2 s.
 		name: "two-owners-meet", page: "pkg/announcer/plan/README.md#partitions", slower: (*Cluster).slowerGossip,

@@ -1,4 +1,4 @@
-package judge
+package checker
 
 import (
 	"fmt"
@@ -32,20 +32,20 @@ type Finding struct {
 
 func (f Finding) String() string { return fmt.Sprintf("at %s: %s", f.At, f.Text) }
 
-// Judge charges all that was wrong in a run to exemptions.
-func Judge(r *Run) Verdict {
+// Check charges all that was wrong in a run to exemptions.
+func Check(r *Run) Verdict {
 	r = r.withEffects()
 	l := ledger{Run: r, spent: map[account]time.Duration{}}
 	l.verdict.Tally = newTally(r)
 	for address := range r.Addresses {
 		for client := range 2 {
 			for _, s := range lastingSymptoms {
-				l.follow(place{r, int(startWithin / Every), address, client}, s)
+				l.follow(place{r, int(startWithin / SampleInterval), address, client}, s)
 			}
 		}
 	}
 	for _, m := range r.Moves {
-		l.judgeMove(m)
+		l.checkMove(m)
 	}
 	slices.SortStableFunc(l.verdict.Findings, func(a, b Finding) int { return int(a.At - b.At) })
 	return l.verdict
@@ -59,7 +59,7 @@ func (r *Run) withEffects() *Run {
 	for i := range out.Faults {
 		f := &out.Faults[i]
 		f.affects, f.ended = f.Hits, f.Until
-		for p := (place{Run: r, tick: int(f.From/Every) + 1}); f.disturbs() && p.tick < len(r.Samples); p.tick++ {
+		for p := (place{Run: r, tick: int(f.From/SampleInterval) + 1}); f.disturbs() && p.tick < len(r.Samples); p.tick++ {
 			if p.at() > f.Until && (!f.endsProcess() || p.now().Running.Meets(f.Hits)) {
 				break
 			}
@@ -73,9 +73,9 @@ func (r *Run) withEffects() *Run {
 // ledger is the state of one judgement.
 type ledger struct {
 	*Run
-	spent    map[account]time.Duration
-	darkness [MaxAddresses][2]time.Duration // see darkInAll
-	verdict  Verdict
+	spent       map[account]time.Duration
+	totalOutage [MaxAddresses][2]time.Duration // see maxTotalOutage
+	verdict     Verdict
 }
 
 // account names one allowance.
@@ -90,23 +90,23 @@ type account struct {
 func (l *ledger) follow(p place, s Symptom) {
 	for p.tick < len(l.Samples) {
 		if p.has(s) {
-			p = l.judgeOutage(newOutage(p, s))
+			p = l.checkOutage(newOutage(p, s))
 		} else {
 			p.tick++
 		}
 	}
 }
 
-// judgeOutage follows an outage from its first sample, and returns the place after its last.
-func (l *ledger) judgeOutage(o outage) place {
+// checkOutage follows an outage from its first sample, and returns the place after its last.
+func (l *ledger) checkOutage(o outage) place {
 	b, charged := bill{}, map[string]time.Duration{}
 	unexcused := map[string][]outage{} // the samples by known fault; "" has those that nothing covers
 	for ; o.goesOn(); o.tick++ {
 		o.holders |= o.view().Answers | o.view().Speakers | o.view().Cached
 		e, covered := l.charge(o, b)
 		if covered {
-			charged[e.name] += Every
-			l.addDarkness(o, e)
+			charged[e.name] += SampleInterval
+			l.addToTotalOutage(o, e)
 		}
 		if !covered || e.known {
 			unexcused[e.knownAs()] = append(unexcused[e.knownAs()], o)
@@ -118,39 +118,39 @@ func (l *ledger) judgeOutage(o outage) place {
 		first, last := samples[0], samples[len(samples)-1]
 		l.verdict.Findings = append(l.verdict.Findings, Finding{
 			At: first.at(), Until: last.at(), Symptom: o.symptom, Known: known,
-			Text: fmt.Sprintf("%s. It lasts %s, and no exemption covers %s of that", first.describe(), o.lasted(), time.Duration(len(samples))*Every),
+			Text: fmt.Sprintf("%s. It lasts %s, and no exemption covers %s of that", first.describe(), o.lasted(), time.Duration(len(samples))*SampleInterval),
 		})
 	}
 	return o.place
 }
 
-// darkInAll bounds the sum of an address's darkness in one run, so that many short outages
+// maxTotalOutage bounds the sum of an address's darkness in one run, so that many short outages
 // cannot add up unnoticed. It leaves out what the manual admits without a limit.
 // It grows with a slower preset as the time of gossip does.
-const darkInAll = 30 * time.Second
+const maxTotalOutage = 30 * time.Second
 
-func (l *ledger) addDarkness(o outage, e exemption) {
-	if o.symptom != Dark || e.allows[Dark] == whileItLasts || e.long {
+func (l *ledger) addToTotalOutage(o outage, e exemption) {
+	if o.symptom != Unreachable || e.allows[Unreachable] == whileItLasts || e.long {
 		return
 	}
-	sum := &l.darkness[o.address][o.client]
-	*sum += Every
+	sum := &l.totalOutage[o.address][o.client]
+	*sum += SampleInterval
 	if l.slowerGossip() == 0 {
-		l.verdict.Darkest = max(l.verdict.Darkest, *sum)
+		l.verdict.WorstTotalOutage = max(l.verdict.WorstTotalOutage, *sum)
 	}
-	if bound := darkInAll * (l.detected() / byGossip); *sum == bound+Every {
+	if bound := maxTotalOutage * (l.detected() / byGossip); *sum == bound+SampleInterval {
 		text := fmt.Sprintf("%s has been dark for over %s in all", l.Addresses[o.address], bound)
-		l.verdict.Findings = append(l.verdict.Findings, Finding{At: o.at(), Until: o.at(), Symptom: Dark, Text: text})
+		l.verdict.Findings = append(l.verdict.Findings, Finding{At: o.at(), Until: o.at(), Symptom: Unreachable, Text: text})
 	}
 }
 
-func (l *ledger) judgeMove(m Move) {
+func (l *ledger) checkMove(m Move) {
 	if m.At < startWithin || m.From == 0 {
 		return
 	}
-	o := outage{place: place{l.Run, min(int((m.At+Every-1)/Every), len(l.Samples)-1), m.Address, 0}, symptom: Moved, move: m, holders: m.From}
+	o := outage{place: place{l.Run, min(int((m.At+SampleInterval-1)/SampleInterval), len(l.Samples)-1), m.Address, 0}, symptom: Moved, move: m, holders: m.From}
 	o.since = o.tick
-	if o.ago(Every).has(StaleCache) && o.ago(Every).view().Answers == m.To {
+	if o.ago(SampleInterval).has(StaleCache) && o.ago(SampleInterval).view().Answers == m.To {
 		return // the client has only caught up, and that outage is judged
 	}
 	if !o.within(l.detected(), func(p place) bool { return p.at() < m.At && p.view().Answers != 0 }) {
@@ -189,7 +189,7 @@ func (l *ledger) charge(o outage, b bill) (exemption, bool) {
 				p = payer{known: e.name}
 			}
 			if l.spent[a] < allowance && b.pay(p, allowance) {
-				l.spent[a] += Every
+				l.spent[a] += SampleInterval
 				return e, true
 			}
 		}
@@ -218,7 +218,7 @@ func (b bill) pay(p payer, allowance time.Duration) bool {
 	if sum.paid >= sum.largest {
 		return false
 	}
-	sum.paid += Every
+	sum.paid += SampleInterval
 	b[p] = sum
 	return true
 }

@@ -1,4 +1,4 @@
-package judge
+package checker
 
 import (
 	"math"
@@ -31,7 +31,7 @@ type exemption struct {
 	// The outage then has to begin within the time after.
 	eachOutage bool
 
-	// long is set if two or three such outages would exceed darkInAll, which therefore leaves them out.
+	// long is set if two or three such outages would exceed maxTotalOutage, which therefore leaves them out.
 	long bool
 }
 
@@ -49,7 +49,7 @@ func (e exemption) applies(o outage, f Fault) bool {
 	if e.eachOutage {
 		at = o.first().at()
 	}
-	return f.From <= o.at()+Every && at <= f.Until+e.after+o.slowerGossip() && e.covers(o, f)
+	return f.From <= o.at()+SampleInterval && at <= f.Until+e.after+o.slowerGossip() && e.covers(o, f)
 }
 
 type allowances map[Symptom]time.Duration
@@ -58,7 +58,7 @@ type allowances map[Symptom]time.Duration
 const whileItLasts = time.Duration(math.MaxInt64)
 
 // times returns the allowance for a number of moves.
-func times(moves int) time.Duration { return time.Duration(moves) * Every }
+func times(moves int) time.Duration { return time.Duration(moves) * SampleInterval }
 
 // allowance returns the allowance for a symptom with a cluster's preset.
 func (e exemption) allowance(c *Cluster, s Symptom) time.Duration {

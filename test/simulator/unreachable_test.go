@@ -16,8 +16,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// darkWithin is how long an address may be dark while its owner's kernel lives.
-const darkWithin = 5 * time.Second
+// maxOutage is how long an address may be dark while its owner's kernel lives.
+const maxOutage = 5 * time.Second
 
 // scene is a cluster at rest, and what a test has seen of it.
 type scene struct {
@@ -93,10 +93,10 @@ func cutOff(nodes ...*node) func(from, to *machine, _ []byte) bool {
 
 func TestKubernetesKilledOnAnOwner(t *testing.T) {
 	for _, test := range []struct {
-		name    string
-		layout  layout
-		apiDown bool
-		held    bool // its announcer has been away for a while
+		name          string
+		layout        layout
+		apiDown       bool
+		announcerDown bool // its announcer has been away for a while
 	}{
 		{name: "with an API server", layout: layout{workers: 4}},
 		{name: "without", layout: layout{workers: 4}, apiDown: true},
@@ -104,11 +104,11 @@ func TestKubernetesKilledOnAnOwner(t *testing.T) {
 		{name: "slow gossip", layout: layout{workers: 4, bystanders: slowGossipNodes - 4}},
 		{name: "only UDP", layout: layout{workers: 3, onlyUDP: true}},
 		{name: "IPv6", layout: layout{workers: 3, ipv6: true}},
-		{name: "during a hold", layout: layout{workers: 3}, held: true},
+		{name: "during a hold", layout: layout{workers: 3}, announcerDown: true},
 	} {
 		atRest(t, test.name, test.layout, func(t *testing.T, s *scene) {
 			n := s.nodeOf(s.served()[s.addresses[0]])
-			if test.held {
+			if test.announcerDown {
 				s.change(restart(s.cluster, n, nil).begin)
 				time.Sleep(20 * time.Second)
 				s.movesOnlyFrom(t)
@@ -117,7 +117,7 @@ func TestKubernetesKilledOnAnOwner(t *testing.T) {
 				s.api.down, n.gutted = test.apiDown, true
 				crash(s.cluster, n, nil).begin()
 			})
-			s.recovers(t, darkWithin)
+			s.recovers(t, maxOutage)
 			s.movesOnlyFrom(t, n)
 		})
 	}
@@ -160,7 +160,7 @@ func TestUnheardStandInEndsAndIsNotTriedAgain(t *testing.T) {
 			s.wiring.drops = failsInspection
 			f.begin()
 		})
-		s.recovers(t, darkWithin)
+		s.recovers(t, maxOutage)
 		s.change(f.end)
 		for _, n := range slices.Concat(s.nodes, s.nodes) { // the finding outlasts a rollout
 			time.Sleep(10 * time.Second)
@@ -188,7 +188,7 @@ func TestUnheardOwnerRanksLast(t *testing.T) {
 			before := s.served()
 			n := s.nodeOf(before[s.addresses[0]])
 			s.change(func() { s.wiring.drops = cutOff(n) })
-			s.recovers(t, 2*darkWithin)
+			s.recovers(t, 2*maxOutage)
 			s.movesOnlyFrom(t, n)
 			if l.workers > 5 {
 				return
@@ -198,7 +198,7 @@ func TestUnheardOwnerRanksLast(t *testing.T) {
 				s.change(f.begin)
 				time.Sleep(3 * time.Second)
 				s.change(f.end)
-				s.recovers(t, darkWithin)
+				s.recovers(t, maxOutage)
 			}
 			s.change(func() { s.wiring.drops = nil })
 			if time.Sleep(20 * time.Second); slices.Contains(slices.Collect(maps.Values(s.served())), n.machine) {
@@ -249,7 +249,7 @@ func TestChecksMoveNothingWithoutACause(t *testing.T) {
 		workers int
 		gateway bool
 		drops   func(*scene) func(from, to *machine, _ []byte) bool
-		dark    int // so many of the first nodes are cut off, and may lose their addresses
+		cutOff  int // so many of the first nodes are cut off, and may lose their addresses
 	}{
 		{"all ports isolated", 4, false, isolated(4), 0},
 		{"all ports isolated, with gateway", 4, true, isolated(4), 0},
@@ -263,7 +263,7 @@ func TestChecksMoveNothingWithoutACause(t *testing.T) {
 		atRest(t, test.name, layout{workers: test.workers, bareLinks: true, gateway: test.gateway, hash: true}, func(t *testing.T, s *scene) {
 			s.change(func() { s.wiring.drops = test.drops(s) })
 			time.Sleep(25 * time.Second)
-			if test.dark > 0 {
+			if test.cutOff > 0 {
 				s.change(func() { // the Service with the policy Local has no better node
 					s.addresses = s.addresses[:len(s.addresses)-1]
 				})
@@ -271,7 +271,7 @@ func TestChecksMoveNothingWithoutACause(t *testing.T) {
 			}
 			s.change(func() { s.wiring.drops = nil })
 			time.Sleep(10 * time.Second)
-			s.movesOnlyFrom(t, s.nodes[:test.dark]...)
+			s.movesOnlyFrom(t, s.nodes[:test.cutOff]...)
 		})
 	}
 }

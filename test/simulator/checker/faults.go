@@ -1,4 +1,4 @@
-package judge
+package checker
 
 import (
 	"slices"
@@ -76,10 +76,10 @@ func (o outage) hitsCandidate(f Fault) bool { return f.Hits.Meets(o.Workers & o.
 func (o outage) began(f Fault, ago time.Duration) bool { return o.at() >= f.From+ago }
 
 // before returns the place just before the fault began.
-func (o outage) before(f Fault) place { return o.ago(o.at() - f.From + 2*Every) }
+func (o outage) before(f Fault) place { return o.ago(o.at() - f.From + 2*SampleInterval) }
 
 // atEnd returns the place just before the fault ended.
-func (o outage) atEnd(f Fault) place { return o.ago(o.at() - f.Until + Every) }
+func (o outage) atEnd(f Fault) place { return o.ago(o.at() - f.Until + SampleInterval) }
 
 // healDecides tells whether a partition has ended during which no majority served the address to the first client.
 func (o outage) healDecides(f Fault) bool {
@@ -188,7 +188,7 @@ func (o outage) held(f Fault) bool {
 	forbidden := o.lately(o.regrouped(), func(other Fault) bool { return other.is(Drain, Cordon, Taint) && other.Hits.Meets(f.Hits) }) || o.unpinged(f)
 	forbidden = forbidden || o.lately(o.at()-f.From, func(other Fault) bool { return other.is(ServiceLinkDeaf) }) // the stand-in may be unheard
 	standIns := o.Workers &^ f.Hits
-	for p := o.place; p.at() >= f.From && p.tick > 0; p = p.ago(Every) {
+	for p := o.place; p.at() >= f.From && p.tick > 0; p = p.ago(SampleInterval) {
 		standIns &= p.now().Running & p.now().OnLAN
 	}
 	return o.StandIn > 0 && standIns != 0 && !o.began(f, o.StandIn) && o.metWithin(o.StandIn, f.Hits) && !forbidden && !o.now().NotReady.Meets(f.Hits) &&
@@ -214,7 +214,7 @@ func (o outage) returns(f Fault) bool {
 		wait = time.Hour
 	}
 	if f.is(DropForwarded) {
-		wait = max(wait, accusedFor)
+		wait = max(wait, notForwardingPenalty)
 	}
 	return !f.is(Cordon, BlockEcho, Decoy) && o.at() <= f.Until+wait && (o.over(f) || f.disturbs())
 }
@@ -226,9 +226,9 @@ func (o outage) ownedBefore(f Fault) bool { return o.before(f).ago(atOnce).view(
 // Service, links that they can pair, three announcers, no other fault, and no other node
 // that may have been accused in the last ten minutes. A drained or cordoned node is still a witness.
 func (o outage) lacksEvidence(f Fault) bool {
-	otherAccused := o.lately(accusedFor, func(other Fault) bool { return other.is(DropForwarded) && other.Hits != f.Hits })
-	witnesses := o.now().Running &^ o.now().Older &^ f.Hits
-	return o.OnlyUDP || o.BareLinks || witnesses.Len() < 2 || otherAccused || o.meetsAnother(f, Drain, Cordon)
+	otherReported := o.lately(notForwardingPenalty, func(other Fault) bool { return other.is(DropForwarded) && other.Hits != f.Hits })
+	peers := o.now().Running &^ o.now().Older &^ f.Hits
+	return o.OnlyUDP || o.BareLinks || peers.Len() < 2 || otherReported || o.meetsAnother(f, Drain, Cordon)
 }
 
 // settled tells whether the nodes of a fault may have come to the end of their settling.
@@ -245,8 +245,8 @@ func (o outage) prefersSuccessor() bool {
 // unheard, or may still be NotForwarding.
 func (o outage) leavesLastResort() bool {
 	leaving := o.lately(0, func(f Fault) bool { return f.is(Drain, Taint) && f.Hits.Meets(o.move.From) })
-	accused := o.lately(accusedFor, func(f Fault) bool { return f.is(DropForwarded) && f.Hits.Meets(o.move.From) })
-	return leaving || accused || o.ago(2*Every).state().Unheard
+	reported := o.lately(notForwardingPenalty, func(f Fault) bool { return f.is(DropForwarded) && f.Hits.Meets(o.move.From) })
+	return leaving || reported || o.ago(2*SampleInterval).state().Unheard
 }
 
 // leftOutByOlderRules returns the nodes that have NetworkUnavailable or the autoscaler's taint.

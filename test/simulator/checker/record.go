@@ -6,15 +6,15 @@
 // which that fault touches, and has an allowance that is never renewed. A fault pays for an
 // outage once, with the largest of its allowances. What no exemption covers is a finding. A
 // finding that is a known fault of the product has that fault's name.
-package judge
+package checker
 
 import (
 	"math/bits"
 	"time"
 )
 
-// Every is the time between two samples.
-const Every = 100 * time.Millisecond
+// SampleInterval is the time between two samples.
+const SampleInterval = 100 * time.Millisecond
 
 // The largest cluster that a Sample holds.
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
-	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
 // Episodes that once broke a promise. Package judge judges them as it does random ones.
@@ -15,12 +15,12 @@ import (
 const sec = time.Second
 
 // keepsPromises plays an episode on a cluster at rest with six Services, and judges the run.
-func keepsPromises(t *testing.T, l layout, plot func(*cluster) episode) *judge.Run {
+func keepsPromises(t *testing.T, l layout, plot func(*cluster) episode) *checker.Run {
 	return recorded(t, l, plot, func(r *recorder) { r.verdict() })
 }
 
 // recorded plays such an episode, and leaves the judgement to atEnd.
-func recorded(t *testing.T, l layout, plot func(*cluster) episode, atEnd func(*recorder)) (run *judge.Run) {
+func recorded(t *testing.T, l layout, plot func(*cluster) episode, atEnd func(*recorder)) (run *checker.Run) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecorder(newCluster(t, l, 6))
 		r.play(plot(r.cluster))
@@ -138,7 +138,7 @@ func TestAnnouncerCrashesWhileEchoIsBlockedElsewhere(t *testing.T) {
 }
 
 // staysPut fails if an address has moved since the first fault began.
-func staysPut(t *testing.T, run *judge.Run) {
+func staysPut(t *testing.T, run *checker.Run) {
 	t.Helper()
 	for _, m := range run.Moves {
 		if m.At >= run.Faults[0].From {
@@ -190,7 +190,7 @@ func TestMachineWakesWithAnOutdatedDeathNotice(t *testing.T) {
 		return episode{[]span{{c.partition(c.nodes[2:], false), 0, 20 * sec}, {pause(c, c.nodes[1], nil), 10 * sec, 70 * sec}}, 5 * sec}
 	})
 	for _, m := range run.Moves {
-		if m.At >= run.Faults[1].Until && m.From == judge.Node(2) {
+		if m.At >= run.Faults[1].Until && m.From == checker.Node(2) {
 			t.Errorf("w3 loses %s at %s", run.Addresses[m.Address], m.At)
 		}
 	}
@@ -241,7 +241,7 @@ func TestAnnouncerWithoutAStandInRestarts(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 3, bareLinks: true}, func(c *cluster) episode {
 		return episode{[]span{{crash(c, c.nodes[0], nil), 0, 1900 * time.Millisecond}}, 10 * sec}
 	})
-	if i := slices.IndexFunc(run.Moves, func(m judge.Move) bool { return m.At > run.Faults[0].Until }); i >= 0 {
+	if i := slices.IndexFunc(run.Moves, func(m checker.Move) bool { return m.At > run.Faults[0].Until }); i >= 0 {
 		t.Errorf("an address moves after the restart: %+v", run.Moves[i])
 	}
 }
@@ -254,7 +254,7 @@ func TestNodeWithoutAPIServerAnnouncesByItsOldView(t *testing.T) {
 		moves.end = func() {} // for good
 		return episode{spans: []span{{cutAPI(c, blind, nil), 0, 60 * sec}, {moves, sec, 60 * sec}, {powerOff(c, owner, nil), 6 * sec, 60 * sec}}}
 	})
-	if seen := run.Samples[(run.Faults[0].From+25*sec)/judge.Every].Addresses[len(run.Addresses)-1].Views[0]; seen.Answers != judge.Node(2) {
+	if seen := run.Samples[(run.Faults[0].From+25*sec)/checker.SampleInterval].Addresses[len(run.Addresses)-1].Views[0]; seen.Answers != checker.Node(2) {
 		t.Errorf("after 25 s the answers are %b, want w3 alone", seen.Answers)
 	}
 }

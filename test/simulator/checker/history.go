@@ -1,4 +1,4 @@
-package judge
+package checker
 
 import (
 	"slices"
@@ -9,7 +9,7 @@ import (
 
 // within tells whether something was true at any sample of the last time.
 func (p place) within(d time.Duration, is func(place) bool) bool {
-	for back := time.Duration(0); back <= d; back += Every {
+	for back := time.Duration(0); back <= d; back += SampleInterval {
 		if is(p.ago(back)) {
 			return true
 		}
@@ -31,7 +31,7 @@ func (p place) apart(nodes Set) bool {
 func (p place) feelsMinority(nodes Set) (minority Set) {
 	for i := range nodes.all {
 		met := p.Announcers
-		for back := time.Duration(0); back <= searchEvery+Every; back += Every {
+		for back := time.Duration(0); back <= searchEvery+SampleInterval; back += SampleInterval {
 			met &= p.ago(back).now().Gossip[i] & p.ago(back).now().Running
 		}
 		if p.isMinority(met | Node(i)) {
@@ -60,8 +60,8 @@ func (p place) hasRivalWriters() bool {
 // overwritten tells whether the condition has changed since the present answers began, and a fault
 // explains that: its writer had been cut off or stalled, or knew of other members.
 func (p place) overwritten() bool {
-	for q := p; q.tick > 0 && q.view().Answers == p.view().Answers; q = q.ago(Every) {
-		if now, was := q.state(), q.ago(Every).state(); now.Announced != was.Announced || now.Named != was.Named {
+	for q := p; q.tick > 0 && q.view().Answers == p.view().Answers; q = q.ago(SampleInterval) {
+		if now, was := q.state(), q.ago(SampleInterval).state(); now.Announced != was.Announced || now.Named != was.Named {
 			return q.within(p.regrouped(), func(p place) bool {
 				return p.hasRivalWriters() || p.Announcers&^(p.now().Running&p.now().API) != 0 || p.now().FreshLink != 0
 			})
@@ -73,18 +73,18 @@ func (p place) overwritten() bool {
 // metWithin tells whether some announcers have gossiped with all others during the last time. The
 // time of a stand-in counts from when the first member misses them.
 func (p place) metWithin(d time.Duration, nodes Set) bool {
-	return p.within(d-Every, func(p place) bool { return nodes&^p.now().Running == 0 && !p.apart(p.now().Running) })
+	return p.within(d-SampleInterval, func(p place) bool { return nodes&^p.now().Running == 0 && !p.apart(p.now().Running) })
 }
 
-// hasWitnesses tells whether most announcers could report that they miss some nodes on the clients' LAN.
-func (p place) hasWitnesses(of Set) bool {
+// hasProbingPeers tells whether most announcers could report that they miss some nodes on the clients' LAN.
+func (p place) hasProbingPeers(of Set) bool {
 	s := p.now()
-	witnesses := s.Running & s.OnLAN &^ s.FreshLink &^ of
+	peers := s.Running & s.OnLAN &^ s.FreshLink &^ of
 	for i := range of.all {
-		witnesses &= s.Gossip[i]
+		peers &= s.Gossip[i]
 	}
-	gatewayBreaksTie := p.Gateway && p.Announcers.Len() == 2 && witnesses&^s.Far != 0
-	return s.Older == 0 && (gatewayBreaksTie || 2*witnesses.Len() > p.Announcers.Len())
+	gatewayBreaksTie := p.Gateway && p.Announcers.Len() == 2 && peers&^s.Far != 0
+	return s.Older == 0 && (gatewayBreaksTie || 2*peers.Len() > p.Announcers.Len())
 }
 
 // hasThirdNode tells whether each possible stand-in for some nodes has another announcer that
@@ -101,7 +101,7 @@ func (p place) hasThirdNode(of Set) bool {
 
 // neverMet tells whether one of some announcers has been apart from another since it started.
 func (p place) neverMet(nodes Set) bool {
-	for q := p.ago(p.detected()); q.tick > 0 && q.apart(nodes); q = q.ago(Every) {
+	for q := p.ago(p.detected()); q.tick > 0 && q.apart(nodes); q = q.ago(SampleInterval) {
 		if nodes&^q.now().Running != 0 {
 			return true
 		}
@@ -138,8 +138,8 @@ func (o outage) rooted() bool {
 			!slices.ContainsFunc(o.Faults, func(f Fault) bool { return p.at() < f.Until && uproots(f) })
 	}
 	streak := time.Duration(0)
-	for p := o.ago(Every); p.tick > 0 && p.view().Cached == o.move.From && streak < rootWithin; p = p.ago(Every) {
-		if streak += Every; !reports(p) {
+	for p := o.ago(SampleInterval); p.tick > 0 && p.view().Cached == o.move.From && streak < rootWithin; p = p.ago(SampleInterval) {
+		if streak += SampleInterval; !reports(p) {
 			streak = 0
 		}
 	}

@@ -1,4 +1,4 @@
-package judge
+package checker
 
 import (
 	"fmt"
@@ -10,7 +10,7 @@ type Symptom string
 
 // The symptoms.
 const (
-	Dark           Symptom = "dark"              // a node could serve it, and none that does answers
+	Unreachable    Symptom = "dark"              // a node could serve it, and none that does answers
 	TwoMACs        Symptom = "two MACs"          // a request brings two
 	StaleCache     Symptom = "stale cache"       // one MAC answers, and a client has another
 	BothSides      Symptom = "both sides answer" // of a partition, despite quorum: majority
@@ -19,8 +19,8 @@ const (
 )
 
 var (
-	lastingSymptoms = []Symptom{Dark, TwoMACs, StaleCache, BothSides, WrongCondition}
-	allSymptoms     = []Symptom{Dark, TwoMACs, StaleCache, BothSides, WrongCondition, Moved}
+	lastingSymptoms = []Symptom{Unreachable, TwoMACs, StaleCache, BothSides, WrongCondition}
+	allSymptoms     = []Symptom{Unreachable, TwoMACs, StaleCache, BothSides, WrongCondition, Moved}
 )
 
 // startWithin is how long a new cluster has until it is judged.
@@ -32,14 +32,14 @@ type place struct {
 	tick, address, client int
 }
 
-func (p place) at() time.Duration { return time.Duration(p.tick) * Every }
+func (p place) at() time.Duration { return time.Duration(p.tick) * SampleInterval }
 func (p place) now() *Sample      { return &p.Samples[p.tick] }
 func (p place) state() *Address   { return &p.now().Addresses[p.address] }
 func (p place) view() View        { return p.state().Views[p.client] }
 
 // ago returns the same place at an earlier time.
 func (p place) ago(d time.Duration) place {
-	p.tick = max(0, p.tick-int(d/Every))
+	p.tick = max(0, p.tick-int(d/SampleInterval))
 	return p
 }
 
@@ -62,7 +62,7 @@ func (p place) candidates() Set { return p.serving() & p.now().Running }
 func (p place) has(s Symptom) bool {
 	v, apart := p.view(), p.client == 0 || p.now().Partitioned
 	switch s {
-	case Dark:
+	case Unreachable:
 		return apart && p.candidates() != 0 && !v.Answers.Meets(p.serving())
 	case TwoMACs:
 		return apart && v.Answers.Len() > 1
@@ -126,11 +126,11 @@ type outage struct {
 }
 
 func newOutage(p place, s Symptom) outage {
-	before := p.ago(Every).view()
+	before := p.ago(SampleInterval).view()
 	return outage{place: p, symptom: s, since: p.tick, holders: before.Answers | before.Speakers | before.Cached}
 }
 
-func (o outage) lasted() time.Duration { return time.Duration(o.tick-o.since) * Every }
+func (o outage) lasted() time.Duration { return time.Duration(o.tick-o.since) * SampleInterval }
 
 // first returns the place at which the outage began.
 func (o outage) first() place { return o.ago(o.lasted()) }
@@ -149,7 +149,7 @@ func (o outage) describe() string {
 	a, v := o.state(), o.view()
 	text := fmt.Sprintf("%s, %s for client %d: the answers are %s", o.Addresses[o.address], o.symptom, o.client+1, o.names(v.Answers))
 	switch o.symptom {
-	case Dark:
+	case Unreachable:
 		text += ", and " + o.names(o.candidates()) + " could serve"
 	case StaleCache:
 		text += ", and the cache has " + o.names(v.Cached)
@@ -161,7 +161,7 @@ func (o outage) describe() string {
 
 // WellFor tells whether no address had any symptom during the last part of the run.
 func (r *Run) WellFor(d time.Duration) bool {
-	for tick := max(0, len(r.Samples)-int(d/Every)); tick < len(r.Samples); tick++ {
+	for tick := max(0, len(r.Samples)-int(d/SampleInterval)); tick < len(r.Samples); tick++ {
 		for address := range r.Addresses {
 			for _, s := range lastingSymptoms {
 				if (place{r, tick, address, 0}).has(s) || (place{r, tick, address, 1}).has(s) {

@@ -1,4 +1,4 @@
-package judge
+package checker
 
 import (
 	"slices"
@@ -10,26 +10,26 @@ import (
 var knownFaults = []exemption{
 	{ // A link that nobody hears keeps its rank if too few nodes can report it.
 		name: "link-unheard-without-witnesses", known: true,
-		allows: allowances{Dark: whileItLasts, WrongCondition: whileItLasts},
+		allows: allowances{Unreachable: whileItLasts, WrongCondition: whileItLasts},
 		covers: func(o outage, f Fault) bool {
-			return f.is(ServiceLinkDeaf) && o.hitsCandidate(f) && o.within(unheardAfter+o.slowerGossip(), func(p place) bool { return !p.hasWitnesses(f.Hits) })
+			return f.is(ServiceLinkDeaf) && o.hitsCandidate(f) && o.within(unheardAfter+o.slowerGossip(), func(p place) bool { return !p.hasProbingPeers(f.Hits) })
 		},
 	},
 	{ // An owner drops what it should forward, and the evidence for a move is incomplete.
 		name: "not-forwarding-without-witnesses", known: true,
-		allows: allowances{Dark: whileItLasts},
+		allows: allowances{Unreachable: whileItLasts},
 		covers: func(o outage, f Fault) bool { return f.is(DropForwarded) && o.touches(f) && o.lacksEvidence(f) },
 	},
 	{ // All other announcers have started since the fault began, so none has ever heard the link.
 		name: "link-never-heard", known: true,
-		allows: allowances{Dark: whileItLasts, WrongCondition: whileItLasts},
+		allows: allowances{Unreachable: whileItLasts, WrongCondition: whileItLasts},
 		covers: func(o outage, f Fault) bool {
 			return f.is(ServiceLinkDeaf) && o.hitsCandidate(f) && o.now().Running&^f.Hits&^o.startedDuring(f) == 0
 		},
 	},
 	{ // A switch drops a stand-in's answers, and no third node of this release can notice that.
 		name: "arp-inspection-without-witness", known: true,
-		allows: allowances{Dark: whileItLasts},
+		allows: allowances{Unreachable: whileItLasts},
 		covers: func(o outage, f Fault) bool {
 			return o.Inspection && o.StandIn > 0 && f.endsAnnouncer() && o.hitsCandidate(f) && !o.began(f, o.StandIn+o.regrouped()) &&
 				o.within(o.regrouped(), func(p place) bool { return !p.hasThirdNode(f.Hits) })
@@ -44,7 +44,7 @@ var knownFaults = []exemption{
 	},
 	{ // A Node without an announcer cannot be told from one on the other side of a split.
 		name: "tie-without-announcers", known: true,
-		allows: allowances{Moved: times(1), Dark: whileItLasts, WrongCondition: whileItLasts}, after: regroupWithin,
+		allows: allowances{Moved: times(1), Unreachable: whileItLasts, WrongCondition: whileItLasts}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
 			if o.symptom == Moved {
 				return f.disturbs() && o.over(f) && o.within(o.regrouped(), place.losesTie)
@@ -61,7 +61,7 @@ var knownFaults = []exemption{
 	},
 	{ // A node without an API server misses a change, and no other that could serve the address has read it.
 		name: "nobody-has-read-it", known: true,
-		allows: allowances{Dark: whileItLasts}, after: watchReturns,
+		allows: allowances{Unreachable: whileItLasts}, after: watchReturns,
 		covers: func(o outage, f Fault) bool {
 			return f.cutsAPI() && o.within(regroupWithin, func(p place) bool {
 				informed := p.candidates() &^ p.uninformed(o.holders) & p.now().API
@@ -71,12 +71,12 @@ var knownFaults = []exemption{
 	},
 	{ // Once one has, the others pass the node over, or it gives way.
 		name: "missed-change", known: true,
-		allows: allowances{Dark: passedOverWithin, TwoMACs: handOver, StaleCache: handOver, Moved: times(2)}, after: watchReturns,
+		allows: allowances{Unreachable: passedOverWithin, TwoMACs: handOver, StaleCache: handOver, Moved: times(2)}, after: watchReturns,
 		covers: outage.missedChange,
 	},
 	{ // Gossip alone finds several lost announcers one after the other.
 		name: "gossip-without-echo", known: true, slower: (*Cluster).slowerGossip,
-		allows: allowances{Dark: 3 * time.Second, BothSides: 3 * time.Second, TwoMACs: 2 * time.Second}, after: regroupWithin,
+		allows: allowances{Unreachable: 3 * time.Second, BothSides: 3 * time.Second, TwoMACs: 2 * time.Second}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
 			noEcho := o.now().Echoless != 0 || o.lately(o.regrouped(), func(other Fault) bool { return other.is(BlockEcho) })
 			return noEcho && f.cutsOff() && o.touches(f) && o.undetected(f)
@@ -84,7 +84,7 @@ var knownFaults = []exemption{
 	},
 	{ // An announcer that wakes from a stall has yet to find what happened meanwhile.
 		name: "announcer-wakes", known: true, slower: (*Cluster).slowerGossip,
-		allows: allowances{Dark: byGossip}, after: byGossip,
+		allows: allowances{Unreachable: byGossip}, after: byGossip,
 		covers: func(o outage, f Fault) bool { return o.sleptThrough(f, Fault.disturbs) },
 	},
 	{ // A node has declared another dead, and is paused while that one returns. It sends the death notice when it wakes.
@@ -100,7 +100,7 @@ var knownFaults = []exemption{
 	},
 	{ // Two announcers have gossiped through a third, which stalls. They suspect each other first, even if their cut then heals.
 		name: "relay-stalls", known: true, slower: (*Cluster).slowerGossip,
-		allows: allowances{Dark: time.Second}, after: byGossip,
+		allows: allowances{Unreachable: time.Second}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			relayStalled := func(stall Fault) bool {
 				duringCut := f.From <= stall.From && stall.From < f.Until
@@ -116,7 +116,7 @@ var knownFaults = []exemption{
 	},
 	{ // A partition heals between the last probe of a minority and its announcement. The owner corrects that at once.
 		name: "heal-meets-announcement", known: true,
-		allows: allowances{Moved: times(2)}, after: 2 * Every,
+		allows: allowances{Moved: times(2)}, after: 2 * SampleInterval,
 		covers: func(o outage, f Fault) bool {
 			return f.is(Partition) && slices.ContainsFunc(o.Moves, func(away Move) bool {
 				back := func(m Move) bool {
@@ -149,7 +149,7 @@ var knownFaults = []exemption{
 	},
 	{ // Members can disagree for a moment when three faults come at once.
 		name: "three-faults", known: true, slower: (*Cluster).slowerGossip,
-		allows: allowances{Dark: 3 * time.Second, TwoMACs: 3 * time.Second, StaleCache: 3 * time.Second, WrongCondition: 10 * time.Second, Moved: times(3)}, after: atOnce,
+		allows: allowances{Unreachable: 3 * time.Second, TwoMACs: 3 * time.Second, StaleCache: 3 * time.Second, WrongCondition: 10 * time.Second, Moved: times(3)}, after: atOnce,
 		covers: func(o outage, f Fault) bool {
 			return (o.touches(f) || f.affects.Meets(o.holders|o.move.To)) && o.amongThree(f)
 		},

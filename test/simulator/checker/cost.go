@@ -1,4 +1,4 @@
-package judge
+package checker
 
 import "time"
 
@@ -6,12 +6,12 @@ import "time"
 // often the address moved. Unlike Judge, it applies no exemptions.
 func (r *Run) Cost(address int) (outage time.Duration, moves int) {
 	begin := r.Faults[0].From
-	for tick := int(begin / Every); tick < len(r.Samples); tick++ {
+	for tick := int(begin / SampleInterval); tick < len(r.Samples); tick++ {
 		p := place{Run: r, tick: tick, address: address}
 		// A new client uses the answer to its ARP request, and an old client uses its cache.
 		served := p.view().Answers.Meets(p.serving()) && p.view().Cached.Meets(p.serving())
 		if !served {
-			outage += Every
+			outage += SampleInterval
 		}
 	}
 	for _, m := range r.Moves {

@@ -13,8 +13,8 @@ import (
 // Detection is the shortest silence that the product's default settings take for a death.
 const Detection = 250 * time.Millisecond
 
-// runs is how often a trial runs at most.
-const runs = 3
+// maxAttempts is how often a trial runs at most.
+const maxAttempts = 3
 
 // T is the part of testing.TB that a trial reports to.
 type T interface {
@@ -22,18 +22,18 @@ type T interface {
 	Logf(format string, args ...any)
 }
 
-// Trial runs try, and returns its error. If try fails and the machine stood still for longer
+// RetryOnStall runs try, and returns its error. If try fails and the machine stood still for longer
 // than detection meanwhile, the trial is void: Trial logs that and runs try again, three times
 // in all. So try must leave things as it found them. The third result always counts, and so
 // does a success in spite of a stall.
-func Trial(t T, detection time.Duration, try func() error) error {
+func RetryOnStall(t T, detection time.Duration, try func() error) error {
 	t.Helper()
 	c := Start()
 	defer c.Stop()
-	return trial(t, detection, c.Longest, try)
+	return retryOnStall(t, detection, c.Longest, try)
 }
 
-func trial(t T, detection time.Duration, longest func(since time.Time) time.Duration, try func() error) error {
+func retryOnStall(t T, detection time.Duration, longest func(since time.Time) time.Duration, try func() error) error {
 	t.Helper()
 	for run := 1; ; run++ {
 		began := time.Now()
@@ -42,7 +42,7 @@ func trial(t T, detection time.Duration, longest func(since time.Time) time.Dura
 			return nil
 		}
 		stood := longest(began).Round(time.Millisecond)
-		if stood <= detection || run == runs {
+		if stood <= detection || run == maxAttempts {
 			t.Logf("run %d of the trial counts; the machine's longest stall in it was %s", run, stood)
 			return err
 		}
@@ -54,7 +54,7 @@ func trial(t T, detection time.Duration, longest func(since time.Time) time.Dura
 // cleanups, like a subtest. If a run that counts fails, Run ends the test.
 func Run(t testing.TB, detection time.Duration, try func(testing.TB)) {
 	t.Helper()
-	if err := Trial(t, detection, func() error { return attempt(t, try) }); err != nil {
+	if err := RetryOnStall(t, detection, func() error { return attempt(t, try) }); err != nil {
 		t.Fatal(err)
 	}
 	if t.Skipped() {
@@ -66,16 +66,16 @@ func Run(t testing.TB, detection time.Duration, try func(testing.TB)) {
 func attempt(t testing.TB, try func(testing.TB)) error {
 	ctx, cancel := context.WithCancel(t.Context())
 	r := &run{TB: t, ctx: ctx}
-	apart(func() { try(r) })
+	inGoroutine(func() { try(r) })
 	cancel()
 	for f := r.nextCleanup(); f != nil; f = r.nextCleanup() {
-		apart(f)
+		inGoroutine(f)
 	}
 	return r.err()
 }
 
-// apart calls a function that may end its goroutine, as Fatal does.
-func apart(f func()) {
+// inGoroutine calls a function that may end its goroutine, as Fatal does.
+func inGoroutine(f func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

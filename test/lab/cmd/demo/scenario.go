@@ -49,8 +49,8 @@ spec:
 // patience is what a step may take before it has failed.
 const patience = 2 * time.Minute
 
-// story is the demo from an installation that was just applied to its end.
-type story struct {
+// scenario is the demo from an installation that was just applied to its end.
+type scenario struct {
 	lab     *lab.Lab
 	product *product.Deployment
 	config  string
@@ -65,7 +65,7 @@ type step struct {
 }
 
 // opening returns the steps up to the first served request.
-func (s *story) opening() []step {
+func (s *scenario) opening() []step {
 	return []step{
 		{"ccm-baremetal was installed by `kubectl apply -k manifests/datapath` and a configuration", s.install},
 		{"three pods, and an ordinary Service of type LoadBalancer", s.create},
@@ -74,7 +74,7 @@ func (s *story) opening() []step {
 }
 
 // disruptions returns the steps that follow the opening.
-func (s *story) disruptions() []step {
+func (s *scenario) disruptions() []step {
 	return []step{
 		{"the announcer that answers is killed during a download", s.crash},
 		{"the machine that answers dies: its power is off", s.kill},
@@ -82,8 +82,8 @@ func (s *story) disruptions() []step {
 	}
 }
 
-// tell runs steps in their order and stops at the first that fails.
-func tell(ctx context.Context, steps []step) error {
+// runSteps runs steps in their order and stops at the first that fails.
+func runSteps(ctx context.Context, steps []step) error {
 	for _, step := range steps {
 		fmt.Println("\n==> " + step.title)
 		bounded, cancel := context.WithTimeout(ctx, expect.Scaled(patience))
@@ -96,7 +96,7 @@ func tell(ctx context.Context, steps []step) error {
 	return nil
 }
 
-func (s *story) install(ctx context.Context) error {
+func (s *scenario) install(ctx context.Context) error {
 	fmt.Print(indent(s.config))
 	if err := s.product.RolledOut(ctx); err != nil {
 		return err
@@ -107,7 +107,7 @@ func (s *story) install(ctx context.Context) error {
 	return s.kubectl(ctx, "get", "pods", "--namespace", product.Namespace, "-o", "wide")
 }
 
-func (s *story) create(ctx context.Context) error {
+func (s *scenario) create(ctx context.Context) error {
 	file := filepath.Join(s.lab.Dir(), "web.yaml")
 	if err := os.WriteFile(file, []byte(application), 0o600); err != nil {
 		return err
@@ -129,7 +129,7 @@ func (s *story) create(ctx context.Context) error {
 	return s.kubectl(ctx, "get", "service", "web")
 }
 
-func (s *story) use(ctx context.Context) error {
+func (s *scenario) use(ctx context.Context) error {
 	w, err := s.lab.Watch(lab.Client, 20*time.Millisecond, s.address)
 	if err != nil {
 		return err
@@ -156,18 +156,18 @@ func (s *story) use(ctx context.Context) error {
 	return s.explain(ctx)
 }
 
-func (s *story) url() string { return "http://" + s.address.String() + "/" }
+func (s *scenario) url() string { return "http://" + s.address.String() + "/" }
 
 // curl uses the address as a client would. It tries again for a while, because
 // kube-proxy takes a second to learn of a new address.
-func (s *story) curl(ctx context.Context) (string, error) {
+func (s *scenario) curl(ctx context.Context) (string, error) {
 	return s.lab.Run(ctx, lab.Client, "curl", "--silent", "--max-time", "2", "--retry", "30", "--retry-all-errors", "--retry-delay", "1", s.url())
 }
 
-func (s *story) showCurl(out string) { fmt.Printf("$ curl %s\n%s", s.url(), out) }
+func (s *scenario) showCurl(out string) { fmt.Printf("$ curl %s\n%s", s.url(), out) }
 
 // explain shows what the announcer says that answers.
-func (s *story) explain(ctx context.Context) error {
+func (s *scenario) explain(ctx context.Context) error {
 	owner, err := s.owner(ctx)
 	if err != nil {
 		return err
@@ -182,7 +182,7 @@ func (s *story) explain(ctx context.Context) error {
 }
 
 // owner returns the one node that answers.
-func (s *story) owner(ctx context.Context) (string, error) {
+func (s *scenario) owner(ctx context.Context) (string, error) {
 	mac, _, err := s.seen.WaitAlone(ctx, time.Now(), time.Second)
 	if err != nil {
 		return "", err
@@ -190,7 +190,7 @@ func (s *story) owner(ctx context.Context) (string, error) {
 	return s.lab.HostOf(mac), nil
 }
 
-func (s *story) crash(ctx context.Context) error {
+func (s *scenario) crash(ctx context.Context) error {
 	owner, err := s.owner(ctx)
 	if err != nil {
 		return err
@@ -217,7 +217,7 @@ func (s *story) crash(ctx context.Context) error {
 	return s.kubectl(ctx, "get", "pods", "--namespace", product.Namespace, "--field-selector", "spec.nodeName="+owner)
 }
 
-func (s *story) drain(ctx context.Context) error {
+func (s *scenario) drain(ctx context.Context) error {
 	owner, err := s.owner(ctx)
 	if err != nil {
 		return err
@@ -254,7 +254,7 @@ func (s *story) drain(ctx context.Context) error {
 }
 
 // kubectl shows a command and what it prints.
-func (s *story) kubectl(ctx context.Context, args ...string) error {
+func (s *scenario) kubectl(ctx context.Context, args ...string) error {
 	out, err := s.lab.Kubectl(ctx, args...)
 	fmt.Printf("$ kubectl %s\n%s", strings.Join(quoted(args), " "), out)
 	return err

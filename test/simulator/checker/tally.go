@@ -1,4 +1,4 @@
-package judge
+package checker
 
 import (
 	"fmt"
@@ -11,11 +11,11 @@ import (
 
 // Tally counts what happened in one run or in several. The zero value is empty.
 type Tally struct {
-	Runs     int
-	Faults   map[Kind]int
-	Symptoms map[Symptom]Count
-	Uses     map[Use]Count
-	Darkest  time.Duration // the largest sum that darkInAll bounds, with the default preset
+	Runs             int
+	Faults           map[Kind]int
+	Symptoms         map[Symptom]Count
+	Uses             map[Use]Count
+	WorstTotalOutage time.Duration // the largest sum that maxTotalOutage bounds, with the default preset
 }
 
 // Use is an exemption, by its name, that covered a symptom.
@@ -56,7 +56,7 @@ func (t *Tally) Add(other Tally) {
 	if t.Faults == nil {
 		t.Faults, t.Symptoms, t.Uses = map[Kind]int{}, map[Symptom]Count{}, map[Use]Count{}
 	}
-	t.Runs, t.Darkest = t.Runs+other.Runs, max(t.Darkest, other.Darkest)
+	t.Runs, t.WorstTotalOutage = t.Runs+other.Runs, max(t.WorstTotalOutage, other.WorstTotalOutage)
 	for kind, n := range other.Faults {
 		t.Faults[kind] += n
 	}
@@ -90,6 +90,6 @@ func (t Tally) String() string {
 		}
 	}
 	_ = w.Flush()
-	fmt.Fprintf(&b, "Limited exemptions of the manual left one address dark for %s of a run, of %s that are allowed.\n", t.Darkest, darkInAll)
+	fmt.Fprintf(&b, "Limited exemptions of the manual left one address dark for %s of a run, of %s that are allowed.\n", t.WorstTotalOutage, maxTotalOutage)
 	return b.String()
 }

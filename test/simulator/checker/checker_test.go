@@ -1,4 +1,4 @@
-package judge
+package checker
 
 import (
 	"os"
@@ -29,7 +29,7 @@ func atRest() *record {
 			Nodes: []string{"a", "b", "c"}, Addresses: []string{"first", "second"}, Announcers: all, Workers: all,
 			Settle: 30 * sec, StandIn: time.Minute,
 		},
-		Samples: slices.Repeat([]Sample{s}, int(10*time.Minute/Every)),
+		Samples: slices.Repeat([]Sample{s}, int(10*time.Minute/SampleInterval)),
 	}}
 	r.owner(0, a, 0)
 	r.owner(1, b, 0)
@@ -37,14 +37,14 @@ func atRest() *record {
 }
 
 func (r *record) during(from, until time.Duration, edit func(*Sample)) {
-	for tick := int(from / Every); tick < min(int(until/Every), len(r.Samples)); tick++ {
+	for tick := int(from / SampleInterval); tick < min(int(until/SampleInterval), len(r.Samples)); tick++ {
 		edit(&r.Samples[tick])
 	}
 }
 
 // owner gives an address to a node from a time on.
 func (r *record) owner(address int, n Set, from time.Duration) {
-	r.Moves = append(r.Moves, Move{from, address, r.Samples[from/Every].Addresses[address].Named, n})
+	r.Moves = append(r.Moves, Move{from, address, r.Samples[from/SampleInterval].Addresses[address].Named, n})
 	r.during(from, time.Hour, func(s *Sample) {
 		v := View{n, n, n}
 		s.Addresses[address] = Address{Forwarders: r.Workers, Home: n, Announced: true, Named: n, Views: [2]View{v, v}}
@@ -61,26 +61,28 @@ func (r *record) answers(address int, nodes Set, from, lasts time.Duration) {
 	})
 }
 
-func (r *record) dark(address int, from, lasts time.Duration) { r.answers(address, 0, from, lasts) }
+func (r *record) unreachable(address int, from, lasts time.Duration) {
+	r.answers(address, 0, from, lasts)
+}
 
 func (r *record) fault(kind Kind, hits Set, from, lasts time.Duration) {
 	r.Faults = append(r.Faults, Fault{Kind: kind, Hits: hits, From: from, Until: from + lasts})
 }
 
 // unheard mends a's link at a time, and lets the condition say for longer that nobody hears it.
-func (r *record) unheard(mended, longer time.Duration) {
-	r.fault(ServiceLinkDeaf, a, mended-10*sec, 10*sec)
-	r.during(mended, mended+longer, func(s *Sample) { s.Addresses[0].Announced, s.Addresses[0].Unheard = false, true })
+func (r *record) unheard(repaired, longer time.Duration) {
+	r.fault(ServiceLinkDeaf, a, repaired-10*sec, 10*sec)
+	r.during(repaired, repaired+longer, func(s *Sample) { s.Addresses[0].Announced, s.Addresses[0].Unheard = false, true })
 }
 
 // leftOut makes the first address dark while a, which alone could serve it, has NetworkUnavailable.
 func (r *record) leftOut(from time.Duration, older Set) {
 	r.fault(NoNetwork, a, from, 10*sec)
 	r.during(from, from+10*sec, func(s *Sample) { s.Older, s.Addresses[0].Forwarders = older, a })
-	r.dark(0, from, 10*sec)
+	r.unreachable(0, from, 10*sec)
 }
 
-func TestJudge(t *testing.T) {
+func TestCheck(t *testing.T) {
 	const at = 40 * sec
 	for _, test := range []struct {
 		name  string
@@ -88,20 +90,20 @@ func TestJudge(t *testing.T) {
 		want  string // in the first finding, after the name of its known fault; empty: there is none
 	}{
 		{"nothing happens", func(*record) {}, ""},
-		{"dark without a fault", func(r *record) { r.dark(0, at, Every) }, "first, dark"},
+		{"dark without a fault", func(r *record) { r.unreachable(0, at, SampleInterval) }, "first, dark"},
 		{"a failover in time", func(r *record) {
 			r.fault(PowerOff, a, at, 20*sec)
-			r.dark(0, at, sec/2)
+			r.unreachable(0, at, sec/2)
 			r.owner(0, c, at+sec/2)
 		}, ""},
 		{"a slow failover", func(r *record) {
 			r.fault(PowerOff, a, at, 20*sec)
-			r.dark(0, at, sec/2+Every)
+			r.unreachable(0, at, sec/2+SampleInterval)
 		}, "no exemption covers 100ms"},
 		{"a failover with a slow preset", func(r *record) {
 			r.Detection = "lan"
 			r.fault(PowerOff, a, at, 20*sec)
-			r.dark(0, at, 11*sec)
+			r.unreachable(0, at, 11*sec)
 		}, "no exemption covers 1s"},
 		{"two faults at once excuse no needless move", func(r *record) {
 			r.fault(Drain, c, at, 20*sec)
@@ -120,38 +122,38 @@ func TestJudge(t *testing.T) {
 		}, ""},
 		{"an announcement follows the heal", func(r *record) {
 			r.fault(Partition, c, at, 20*sec)
-			r.owner(0, c, at+20*sec+Every)
+			r.owner(0, c, at+20*sec+SampleInterval)
 		}, "first moves"},
 		{"a slow preset excuses no drain", func(r *record) {
 			r.Detection = "lan"
 			r.fault(Drain, a, at, 20*sec)
-			r.dark(0, at, Every)
+			r.unreachable(0, at, SampleInterval)
 		}, "first, dark"},
 		{"a fault pays once, with its largest allowance", func(r *record) {
 			r.Inspection = true
 			r.fault(KubernetesDies, a, at, 20*sec) // 3 s for that, and 5 s for the inspection
-			r.dark(0, at, 8*sec)
+			r.unreachable(0, at, 8*sec)
 		}, "no exemption covers 3s"},
 		{"it pays for another outage at its end", func(r *record) {
 			r.fault(Unplug, a, at, 20*sec)
-			r.dark(0, at, sec/2)
-			r.dark(0, at+20*sec, probesTake)
+			r.unreachable(0, at, sec/2)
+			r.unreachable(0, at+20*sec, probesTake)
 		}, ""},
 		{"two faults pay for one outage", func(r *record) {
 			r.fault(Stall, a, at, 20*sec)
 			r.fault(PowerOff, b, at+sec, 20*sec)
-			r.dark(0, at, 4*sec)
+			r.unreachable(0, at, 4*sec)
 		}, ""},
 		{"a restart behind ARP inspection", func(r *record) {
 			r.Inspection = true
 			r.fault(Restart, a, at, 20*sec)
-			r.dark(0, at, 6*sec)
+			r.unreachable(0, at, 6*sec)
 		}, "no exemption covers 1s"},
 		{"and no third node runs", func(r *record) {
 			r.Inspection = true
 			r.fault(Restart, a, at, 20*sec)
 			r.during(at, at+20*sec, func(s *Sample) { s.Running = b })
-			r.dark(0, at, 20*sec)
+			r.unreachable(0, at, 20*sec)
 		}, "arp-inspection-without-witness at 45s"},
 		{"a node takes an address back when it has settled, without homes", func(r *record) {
 			r.Hash = true
@@ -166,30 +168,30 @@ func TestJudge(t *testing.T) {
 		{"a preferred node takes its address back", func(r *record) {
 			r.Preferred = a
 			r.fault(PowerOff, a, at, 20*sec)
-			r.owner(0, c, at+Every)
+			r.owner(0, c, at+SampleInterval)
 			r.owner(0, a, at+50*sec)
 		}, ""},
 		{"dark during another node's fault", func(r *record) {
 			r.fault(PowerOff, a, at, 20*sec)
-			r.dark(1, at, Every)
+			r.unreachable(1, at, SampleInterval)
 		}, "second, dark"},
 		{"an allowance is not renewed", func(r *record) {
 			r.fault(PowerOff, a, at, 20*sec)
-			r.dark(0, at, sec/2)
-			r.dark(0, at+5*sec, Every)
+			r.unreachable(0, at, sec/2)
+			r.unreachable(0, at+5*sec, SampleInterval)
 		}, "at 45s"},
 		{"other faults restart no clock", func(r *record) {
 			r.fault(PowerOff, a, at, 20*sec)
 			r.fault(Cordon, b, at+sec/2, sec)
-			r.dark(0, at, sec)
+			r.unreachable(0, at, sec)
 		}, "no exemption covers 500ms"},
 		{"a drain loses a request", func(r *record) {
 			r.fault(Drain, a, at, 20*sec)
-			r.dark(0, at, Every)
+			r.unreachable(0, at, SampleInterval)
 		}, "first, dark"},
 		{"a restart loses a request", func(r *record) {
 			r.fault(Restart, a, at, 20*sec)
-			r.dark(0, at, Every)
+			r.unreachable(0, at, SampleInterval)
 		}, "first, dark"},
 		{"a crash moves an address", func(r *record) {
 			r.fault(Crash, a, at, 20*sec)
@@ -201,19 +203,19 @@ func TestJudge(t *testing.T) {
 		}, "second moves from b to c"},
 		{"an address goes back to a node that has only returned", func(r *record) {
 			r.fault(PowerOff, a, at, 20*sec)
-			r.owner(0, c, at+Every)
+			r.owner(0, c, at+SampleInterval)
 			r.owner(0, a, at+50*sec)
 		}, "first moves from c to a"},
-		{"two MACs without a fault", func(r *record) { r.answers(0, a|b, at, Every) }, "first, two MACs"},
+		{"two MACs without a fault", func(r *record) { r.answers(0, a|b, at, SampleInterval) }, "first, two MACs"},
 		{"a stale cache", func(r *record) {
 			r.during(at, at+sec, func(s *Sample) { s.Addresses[0].Views[1].Cached = c })
 		}, "first, stale cache for client 2"},
 		{"a wrong condition without a fault", func(r *record) {
-			r.during(at, at+Every, func(s *Sample) { s.Addresses[0].Named = c })
+			r.during(at, at+SampleInterval, func(s *Sample) { s.Addresses[0].Named = c })
 		}, "first, wrong condition"},
 		{"a wrong condition while another node is cordoned", func(r *record) {
 			r.fault(Cordon, b, at, 20*sec)
-			r.during(at, at+Every, func(s *Sample) { s.Addresses[0].Named = c })
+			r.during(at, at+SampleInterval, func(s *Sample) { s.Addresses[0].Named = c })
 		}, "first, wrong condition"},
 		{"a wrong condition long after a fault", func(r *record) {
 			r.fault(Crash, a, at, sec)
@@ -244,14 +246,14 @@ func TestJudge(t *testing.T) {
 			r.fault(Restart, a, at, sec/2)
 			r.during(at, at+3*sec, func(s *Sample) { s.Addresses[0].Forwarders = a })
 			r.during(at, at+sec/2, func(s *Sample) { s.Running &^= a })
-			r.dark(0, at, 3*sec)
+			r.unreachable(0, at, 3*sec)
 		}, ""},
 		{"the only candidate has NetworkUnavailable", func(r *record) { r.leftOut(at, 0) }, "first, dark"},
 		{"it has while an older release runs", func(r *record) { r.leftOut(at, c) }, ""},
 		{"the only node without echo requests dies", func(r *record) {
 			r.during(0, at, func(s *Sample) { s.Echoless = a })
 			r.fault(PowerOff, a, at, 20*sec)
-			r.dark(0, at, sec)
+			r.unreachable(0, at, sec)
 		}, ""},
 		{"an address fails over to a node that is cut off too", func(r *record) {
 			r.fault(Partition, a|b, at, 20*sec)
@@ -261,19 +263,19 @@ func TestJudge(t *testing.T) {
 		{"a missed change of another address", func(r *record) {
 			r.fault(CutAPI, c, at, 20*sec)
 			r.during(at, at+20*sec, func(s *Sample) { s.Addresses[1].MissedHome = c })
-			r.dark(0, at+sec, sec)
+			r.unreachable(0, at+sec, sec)
 		}, "first, dark"},
 		{"short outages add up", func(r *record) {
 			for from := at; from < 9*time.Minute; from += 20 * sec {
 				r.fault(Stall, a, from, 5*sec)
-				r.dark(0, from, 2*sec)
+				r.unreachable(0, from, 2*sec)
 			}
 		}, "first has been dark for over"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			r := atRest()
 			test.write(r)
-			findings := Judge(&r.Run).Findings
+			findings := Check(&r.Run).Findings
 			if test.want == "" && len(findings) > 0 || test.want != "" && (len(findings) == 0 || !strings.Contains(findings[0].Known+" "+findings[0].String(), test.want)) {
 				t.Errorf("the findings are %v, want %q", findings, test.want)
 			}
@@ -286,8 +288,8 @@ func TestKnownFaultHasItsBoundOnce(t *testing.T) {
 	for _, n := range []Set{a, b, c} {
 		r.fault(ProxyUnhealthy, a|n, 40*sec+time.Duration(n)*sec, sec/2)
 	}
-	r.dark(0, 45*sec, 4*sec)
-	v := Judge(&r.Run)
+	r.unreachable(0, 45*sec, 4*sec)
+	v := Check(&r.Run)
 	if unknown := v.Unknown(); len(v.Findings) != 2 || v.Findings[0].Known != "three-faults" || len(unknown) != 1 || unknown[0].At != 48*sec {
 		t.Errorf("the findings are %+v, want three-faults for 3 s and an unknown one after that", v.Findings)
 	}
@@ -300,10 +302,10 @@ func TestBugsAreToldFromRareCombinations(t *testing.T) {
 		r.fault(Drain, c, at-15*sec, 5*sec)
 	}
 	for _, test := range []struct {
-		name   string
-		faults func(*record)
-		dark   time.Duration
-		want   string // in the reason; empty: it is no bug
+		name        string
+		faults      func(*record)
+		unreachable time.Duration
+		want        string // in the reason; empty: it is no bug
 	}{
 		{"no fault", func(*record) {}, sec, "a minute after"},
 		{"one fault", func(r *record) { r.fault(Drain, b, at, 10*sec) }, sec, "one fault"},
@@ -321,8 +323,8 @@ func TestBugsAreToldFromRareCombinations(t *testing.T) {
 	} {
 		r := atRest()
 		test.faults(r)
-		r.dark(0, at, test.dark)
-		got := r.Bug(Judge(&r.Run).Unknown()[0])
+		r.unreachable(0, at, test.unreachable)
+		got := r.Bug(Check(&r.Run).Unknown()[0])
 		if (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
 			t.Errorf("%s: the reason is %q, want %q", test.name, got, test.want)
 		}
@@ -332,14 +334,14 @@ func TestBugsAreToldFromRareCombinations(t *testing.T) {
 func TestTallyCountsEachExemption(t *testing.T) {
 	r := atRest()
 	r.fault(PowerOff, a, 40*sec, 20*sec)
-	r.dark(0, 40*sec, 3*Every)
+	r.unreachable(0, 40*sec, 3*SampleInterval)
 	r.fault(PowerOff, b, 80*sec, 20*sec)
-	r.dark(1, 80*sec, 2*Every)
+	r.unreachable(1, 80*sec, 2*SampleInterval)
 	var all Tally
-	all.Add(Judge(&r.Run).Tally)
-	all.Add(Judge(&r.Run).Tally)
-	want := Count{Times: 4, Sum: sec, Longest: 3 * Every}
-	if got := all.Uses[Use{"failover", Dark}]; got != want || all.Symptoms[Dark] != want {
+	all.Add(Check(&r.Run).Tally)
+	all.Add(Check(&r.Run).Tally)
+	want := Count{Times: 4, Sum: sec, Longest: 3 * SampleInterval}
+	if got := all.Uses[Use{"failover", Unreachable}]; got != want || all.Symptoms[Unreachable] != want {
 		t.Errorf("want %+v for failover:\n%s", want, all)
 	}
 }
