@@ -113,8 +113,8 @@ type Options struct {
 	Speakers []Speaker
 	Router   Router
 
-	// Trigger triggers a reconcile pass. It should have a capacity of 1 and non-blocking senders, so
-	// that triggers are coalesced.
+	// Trigger requests a reconcile pass. It should have a capacity of 1 and non-blocking senders,
+	// so that triggers are coalesced.
 	Trigger <-chan struct{}
 
 	// Publish gossips this announcer's state. It is called after each election and when the

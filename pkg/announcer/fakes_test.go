@@ -20,7 +20,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// fakeSource is a fake Source whose cluster state a test can change while the announcer runs.
+// fakeSource is a Source whose cluster state a test can change while the announcer runs.
 type fakeSource struct {
 	mu    sync.Mutex
 	state plan.Snapshot
@@ -64,7 +64,8 @@ func (w *fakeSource) passes() int {
 	return w.reads
 }
 
-// fakeSpeaker is a fake layer 2 speaker. During a handover it keeps responding until takenOver is called.
+// fakeSpeaker is a Speaker without sockets. During a handover it keeps responding until takenOver
+// is called.
 type fakeSpeaker struct {
 	mu     sync.Mutex
 	err    error
@@ -193,7 +194,7 @@ func newRig(t *testing.T, addresses ...string) *rig {
 	return &rig{source: &fakeSource{state: s}, speaker: &fakeSpeaker{}, route: &fakeRouter{}, done: make(chan error, 1)}
 }
 
-// fakeRouter is a fake Router with a slow Leave.
+// fakeRouter is a Router with a slow Leave.
 type fakeRouter struct {
 	takes time.Duration // duration of Leave
 

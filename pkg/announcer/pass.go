@@ -97,8 +97,8 @@ func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
 	return err
 }
 
-// updateDatapathDeadline sets how long a starting announcer delays its gossip state and BGP routes to
-// wait for the nftables rules. The wait starts at the first election and lasts at most
+// updateDatapathDeadline sets how long a starting announcer delays its gossip state and BGP routes
+// to wait for the nftables rules. The wait starts at the first election and lasts at most
 // datapathTimeout. It ends once the rules are in place, or if there are no BGP peers.
 //
 // Without the rules, a node with BGP resets the connections of other nodes. Their packets arrive

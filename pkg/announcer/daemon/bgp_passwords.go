@@ -42,8 +42,8 @@ func (s secrets) password(ctx context.Context, name string) (string, error) {
 	return value, nil
 }
 
-// trimNewline returns password without a trailing line break, which editors and echo leave in the file
-// from which a Secret is created.
+// trimNewline returns password without a trailing line break, which editors and echo leave in the
+// file from which a Secret is created.
 func trimNewline(password []byte) string {
 	return strings.TrimSuffix(strings.TrimSuffix(string(password), "\n"), "\r")
 }

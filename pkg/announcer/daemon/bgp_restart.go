@@ -48,8 +48,8 @@ func (c shutdownCheck) nodeStays(ctx context.Context) bool {
 	}
 }
 
-// checkForShutdown returns an error if this node may be about to shut down: its Node is not Ready, is
-// cordoned, drained or being removed, or its kubelet is unreachable.
+// checkForShutdown returns an error if this node may be about to shut down: its Node is not Ready,
+// is cordoned, drained or being removed, or its kubelet is unreachable.
 func (c shutdownCheck) checkForShutdown(ctx context.Context) error {
 	n, err := c.node()
 	switch {

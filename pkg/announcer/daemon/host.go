@@ -109,9 +109,9 @@ func listen(e Endpoints) (public, debug net.Listener, err error) {
 	return public, debug, nil
 }
 
-// openPinger opens ICMP sockets for pings, which stay open until the process exits. link returns the
-// ifindex to use for a destination. openPinger returns nil in a dry run, or if the sockets cannot be
-// opened, as without CAP_NET_RAW.
+// openPinger opens ICMP sockets for pings, which stay open until the process exits. link returns
+// the ifindex to use for a destination. openPinger returns nil in a dry run, or if the sockets
+// cannot be opened, as without CAP_NET_RAW.
 func openPinger(o Options, link func(netip.Addr) int) gossip.Echo {
 	if o.ObserveOnly {
 		return nil

@@ -77,8 +77,8 @@ func (v *view) allLayer2Settings(among []int) []config.Layer2 {
 	return out
 }
 
-// mergeLayer2 combines the settings of several advertisements: the shortest refresh interval and the
-// strictest conflict detection win.
+// mergeLayer2 combines the settings of several advertisements: the shortest refresh interval and
+// the strictest conflict detection win.
 func mergeLayer2(settings []config.Layer2) config.Layer2 {
 	var out config.Layer2
 	for i, w := range settings {

@@ -178,7 +178,8 @@ type advertisedAddress struct {
 	services []routedService
 }
 
-// routedService is a Service on an address, with the BGP advertisements that apply to it on this node.
+// routedService is a Service on an address, with the BGP advertisements that apply to it on this
+// node.
 type routedService struct {
 	holder
 	advertisements []int // indices in the configuration

@@ -12,8 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// membershipOf returns a snapshot with one Node for each space-separated word. The first is the local
-// node. Nodes are Ready by default, and each letter sets a property:
+// membershipOf returns a snapshot with one Node for each space-separated word. The first is the
+// local node. Nodes are Ready by default, and each letter sets a property:
 //
 //	m  member               h  announcer down         r  announcer restarting
 //	d  draining member      -  never seen             x  departed while draining

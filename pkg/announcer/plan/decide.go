@@ -37,7 +37,8 @@ func (v *view) verdicts() []Verdict {
 	return verdicts
 }
 
-// unrankedVerdicts returns a Verdict for each address, with its candidates found but not yet ranked.
+// unrankedVerdicts returns a Verdict for each address, with its candidates found but not yet
+// ranked.
 func (v *view) unrankedVerdicts() []Verdict {
 	verdicts := make([]Verdict, len(v.addresses))
 	for i, address := range v.addresses {

@@ -179,8 +179,8 @@ func naiveMatching(s Snapshot, a netip.Addr, svc Service) []config.Advertisement
 	return out
 }
 
-// naiveCandidates fills in v's candidates, best first, and excluded nodes for address a. It returns the
-// subset of the given Services that determined the candidates.
+// naiveCandidates fills in v's candidates, best first, and excluded nodes for address a. It returns
+// the subset of the given Services that determined the candidates.
 func naiveCandidates(s Snapshot, a netip.Addr, honoured []Service, v *Verdict) []Service {
 	order := []Reason{"", Settling, Stale, Draining, NodeNotReady, NetworkUnavailable, DataPathDown, LinkDown}
 	inSubnet := false

@@ -33,8 +33,8 @@ func TestPlannerDecidesLikeDecide(t *testing.T) {
 	}
 }
 
-// randomChange returns s with one random change, such as a lost member. all is the initial snapshot, from
-// which removed items are restored. No slice is modified in place.
+// randomChange returns s with one random change, such as a lost member. all is the initial
+// snapshot, from which removed items are restored. No slice is modified in place.
 func randomChange(t *testing.T, r *rand.Rand, s, all Snapshot, seed uint64) Snapshot {
 	switch r.IntN(8) {
 	case 0, 1:

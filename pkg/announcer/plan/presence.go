@@ -51,7 +51,8 @@ func (s Snapshot) absence(n *Node, cleanStops map[string]bool) Presence {
 	return NotExpected
 }
 
-// cleanStops returns the set of former members whose announcer reported a clean shutdown or restart.
+// cleanStops returns the set of former members whose announcer reported a clean shutdown or
+// restart.
 func (s Snapshot) cleanStops() map[string]bool {
 	left := map[string]bool{}
 	for _, name := range s.Left {

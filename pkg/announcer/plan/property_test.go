@@ -25,8 +25,8 @@ func asSeenBy(s Snapshot, node string) Snapshot {
 	return s
 }
 
-// withKnownLinks returns s with each member's unknown interfaces replaced by an empty list. All nodes then
-// have the same view, because a node's own interfaces are never unknown to it.
+// withKnownLinks returns s with each member's unknown interfaces replaced by an empty list. All
+// nodes then have the same view, because a node's own interfaces are never unknown to it.
 func withKnownLinks(s Snapshot) Snapshot {
 	s.Members = slices.Clone(s.Members)
 	for i := range s.Members {

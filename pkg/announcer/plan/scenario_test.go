@@ -54,8 +54,8 @@ func runScenario(t *testing.T, file string) {
 	golden.Check(t, file, string(txtar.Format(archive)))
 }
 
-// describeAnnouncements describes, one line per address and node, what each running announcer does by layer 2 if
-// all see the cluster as s.
+// describeAnnouncements describes, one line per address and node, what each running announcer does
+// by layer 2 if all see the cluster as s.
 func describeAnnouncements(s Snapshot) string {
 	var b strings.Builder
 	links := map[string][]Link{s.Node: s.Links}
@@ -88,8 +88,8 @@ func describeAnnouncements(s Snapshot) string {
 	return b.String()
 }
 
-// describeAdvertisers describes, one line per address, the BGP peers to which each node advertises it, or the
-// reason why the node does not.
+// describeAdvertisers describes, one line per address, the BGP peers to which each node advertises
+// it, or the reason why the node does not.
 func describeAdvertisers(s Snapshot) string {
 	var b strings.Builder
 	for _, v := range Decide(s) {

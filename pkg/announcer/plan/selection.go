@@ -390,7 +390,8 @@ func (v *view) appendSelectionKey(key []byte, demands []demand) []byte {
 	return key
 }
 
-// appendNumbers appends a list to a cache key. Its length comes first, so that keys are unambiguous.
+// appendNumbers appends a list to a cache key. Its length comes first, so that keys are
+// unambiguous.
 func appendNumbers(key []byte, numbers []int) []byte {
 	key = binary.AppendUvarint(key, uint64(len(numbers)))
 	for _, n := range numbers {

@@ -36,8 +36,8 @@ func (v *view) leavesLinksUnserved(d *Verdict, owner []Link) bool {
 	return v.nodes[v.index(d.Owner)].presumed && len(v.ownerLinkChoice(d.StandIn, d.Address, d.selection).up()) > len(owner)
 }
 
-// electWithoutAway repeats the election for d's address without the nodes whose announcer is down, and
-// stores the result in d.
+// electWithoutAway repeats the election for d's address without the nodes whose announcer is down,
+// and stores the result in d.
 func (v *view) electWithoutAway(d *Verdict) {
 	present := v.withoutAway()
 	var next Verdict

@@ -239,8 +239,8 @@ func (outs *outages) forgetUnaffectedOwners(s *step, o *outage) {
 	}
 }
 
-// managementLinkUnaffected reports whether the interface with the Node's IP, which carries the gossip,
-// is up and has had no recent outage.
+// managementLinkUnaffected reports whether the interface with the Node's IP, which carries the
+// gossip, is up and has had no recent outage.
 func (outs *outages) managementLinkUnaffected(s *plan.Snapshot) bool {
 	return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.NodeIP && l.Up && outs.byIndex[l.Index] == nil })
 }

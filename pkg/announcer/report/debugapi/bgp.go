@@ -53,7 +53,7 @@ type BGPTimers struct {
 	RestartSeconds   float64 `json:"restartSeconds"` // 0: no graceful restart
 	HoldRefused      bool    `json:"holdRefused"`    // the router has refused the default hold time
 
-	// ReconnectRefused means that the router once refused connections until it dropped the routes, so
-	// the session has the long restart time.
+	// ReconnectRefused means that the router once refused connections until it dropped the routes,
+	// so the session has the long restart time.
 	ReconnectRefused bool `json:"reconnectRefused,omitempty"`
 }

@@ -39,8 +39,8 @@ type Condition struct {
 	Message string
 }
 
-// conditionInputs contains the inputs for computing conditions: a reconcile pass, and the actual state of
-// this node's speakers.
+// conditionInputs contains the inputs for computing conditions: a reconcile pass, and the actual
+// state of this node's speakers.
 type conditionInputs struct {
 	pass       Pass
 	confidence plan.Confidence

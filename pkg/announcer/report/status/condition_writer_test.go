@@ -25,7 +25,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// fakeStore is a fake store for the Announced conditions of Services.
+// fakeStore is an in-memory store for the Announced conditions of Services.
 type fakeStore struct {
 	mu         sync.Mutex
 	err        error

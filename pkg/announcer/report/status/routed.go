@@ -10,7 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// withAdvertisers returns s updated to show that the given number of nodes advertise address by BGP.
+// withAdvertisers returns s updated to show that the given number of nodes advertise address by
+// BGP.
 func (s addressState) withAdvertisers(address netip.Addr, nodes int) addressState {
 	text := condition.Advertised(address, nodes)
 	s.layer2 = s.announced

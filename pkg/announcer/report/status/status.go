@@ -131,8 +131,8 @@ func (s *Status) publishMoves(p Pass) {
 	}
 }
 
-// servicesOf returns the namespace/name of each Service that uses address. verdicts must be sorted by
-// address.
+// servicesOf returns the namespace/name of each Service that uses address. verdicts must be sorted
+// by address.
 func servicesOf(verdicts []plan.Verdict, address netip.Addr) []string {
 	i, found := plan.FindVerdict(verdicts, address)
 	if !found {

@@ -34,8 +34,8 @@ kind: CloudConfig
 pools: [{name: public, addresses: [192.0.2.100-192.0.2.199]}]
 `
 
-// testSnapshot returns n1's snapshot of a cluster with three nodes, of which n3 is draining. n1 ranks
-// first for .101 and n2 for .103, and .102 is not allocated.
+// testSnapshot returns n1's snapshot of a cluster with three nodes, of which n3 is draining. n1
+// ranks first for .101 and n2 for .103, and .102 is not allocated.
 func testSnapshot(t *testing.T) plan.Snapshot {
 	t.Helper()
 	c, err := config.Load([]byte(document))
