@@ -18,20 +18,21 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-const controlPlaneHelp = `Gives the API servers of a cluster one address, before there is a cluster.
+const controlPlaneHelp = `Gives the API servers one shared IP, which works before the cluster exists.
 
-Choose a free address in the machines' subnet. Put the static pod on every
-control-plane machine before kubeadm init or kubeadm join. One machine whose API
-server answers /readyz announces the address and has it on lo, behind its own
-firewall. If either fails, or the Node is cordoned, another machine takes over.
+Choose a free address in the nodes' subnet. Put the static pod on every
+control-plane node before kubeadm init or kubeadm join. One node whose API
+server passes /readyz announces the address and configures it on lo, behind its
+own firewall. If that node or its API server fails, or the Node is cordoned,
+another node takes over.
 
 It needs Linux 5.13, the capabilities NET_ADMIN and NET_RAW, and TCP and UDP port
-7960 between the machines. It reads Nodes and writes nothing. Each machine shows
+7960 between the nodes. It reads Nodes and writes nothing. Each node shows
 the owner and its own problems at http://127.0.0.1:7961/status.
 
 Keep the address out of your pools, or list it in nodes.excludeAddresses.`
 
-const controlPlaneExamples = `  # on every control-plane machine
+const controlPlaneExamples = `  # on every control-plane node
   announcer control-plane manifest --address 192.0.2.10 | tee /etc/kubernetes/manifests/control-plane-address.yaml
 
   # then on the first one
@@ -57,16 +58,16 @@ func (o *controlPlaneOptions) add() {
 	fs.Uint16Var(&o.Port, "port", 6443, "the `port` of the shared address")
 	fs.Uint16Var(&o.ExtraPort, "extra-port", 0, "another TCP `port` to serve at the address, such as RKE2's 9345")
 	fs.StringSliceVar(&o.Interfaces, "interface", nil, "`name` or glob of the interface for ARP and NDP; default: the one in the address's subnet")
-	fs.StringVar(&o.BGP, "bgp", "", "`YAML` of the configuration's key bgp; turns ARP and NDP off unless --interface is set")
-	fs.StringVar(&o.BGPAdvertisement, "bgp-advertisement", "", "`YAML` of an advertisement's key bgp, such as '{communities: [no-export]}'")
+	fs.StringVar(&o.BGP, "bgp", "", "`YAML` of the configuration's bgp section; turns ARP and NDP off unless --interface is set")
+	fs.StringVar(&o.BGPAdvertisement, "bgp-advertisement", "", "`YAML` of an advertisement's bgp section, such as '{communities: [no-export]}'")
 	fs.StringVar(&o.PasswordDir, "bgp-password-dir", "/etc/kubernetes/bgp", "`directory` with a file for each passwordSecret of --bgp")
 	fs.StringVar(&o.Kubeconfig, "kubeconfig", "/etc/kubernetes/scheduler.conf", "`file` with credentials that may list and watch Nodes")
-	fs.StringVar(&o.APIServer, "api-server", "", "`address:port` of this machine's own API server; default: as in --kubeconfig")
-	fs.StringVar(&o.KeyFile, "key-file", "/etc/kubernetes/pki/sa.key", "secret `file` that is equal on all machines; the gossip key is derived from it")
-	fs.Uint16Var(&o.GossipPort, "gossip-port", 7960, "TCP and UDP `port` between the machines")
-	fs.StringVar(&o.Detection, "detection", string(config.Fast), "`preset` for noticing a dead machine: rapid, fast, vm, lan or wan, as in membership.detection")
-	fs.BoolVar(&o.TakeOverSilent, "take-over-silent", false, "let a machine without a majority take the address from a host that answers only ARP or NDP, as a switch with ARP suppression does")
-	fs.StringVar(&o.node, "node-name", os.Getenv("NODE_NAME"), "`name` of this machine's Node; default: NODE_NAME, or the host name")
+	fs.StringVar(&o.APIServer, "api-server", "", "`address:port` of this node's own API server; default: as in --kubeconfig")
+	fs.StringVar(&o.KeyFile, "key-file", "/etc/kubernetes/pki/sa.key", "secret `file` that is identical on all nodes; the gossip key is derived from it")
+	fs.Uint16Var(&o.GossipPort, "gossip-port", 7960, "TCP and UDP `port` between the nodes")
+	fs.StringVar(&o.Detection, "detection", string(config.Fast), "`preset` for detecting a dead node: rapid, fast, vm, lan or wan, as in membership.detection")
+	fs.BoolVar(&o.TakeOverSilent, "take-over-silent", false, "let a node without a majority take the address from a host that responds only to ARP or NDP, as a switch with ARP suppression does")
+	fs.StringVar(&o.node, "node-name", os.Getenv("NODE_NAME"), "`name` of this host's Node; default: NODE_NAME, or the host name")
 }
 
 // args returns the arguments for "announcer control-plane run", with every flag that the user has
@@ -87,7 +88,7 @@ func (o *controlPlaneOptions) args() []string {
 
 func newControlPlaneCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "control-plane", Short: "Give the API servers one address that survives a machine",
+		Use: "control-plane", Short: "Give the API servers one address that survives a node failure",
 		Long: controlPlaneHelp, Example: controlPlaneExamples,
 		Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -99,11 +100,11 @@ func newControlPlaneCommand() *cobra.Command {
 		return manifest.Pod(w, image, o.args(), files)
 	})
 	pod.Flags().StringVar(&image, "image", "announcer:"+version.Tag(), "the announcer's `image`")
-	unit := o.printer("unit", "Print a systemd unit that does the same", func(w io.Writer, _ []string) error {
+	unit := o.printer("unit", "Print a systemd unit to use instead of the static pod", func(w io.Writer, _ []string) error {
 		return manifest.Unit(w, program, o.args())
 	})
-	unit.Flags().StringVar(&program, "program", "/usr/local/bin/announcer", "`path` of the announcer on the machine")
-	cmd.AddCommand(pod, unit, o.subcommand("run", "Keep the address, as the pod and the unit do", o.run))
+	unit.Flags().StringVar(&program, "program", "/usr/local/bin/announcer", "`path` of the announcer on the host")
+	cmd.AddCommand(pod, unit, o.subcommand("run", "Announce the address; the static pod and the unit run this command", o.run))
 	return cmd
 }
 

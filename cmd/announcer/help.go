@@ -2,7 +2,7 @@ package main
 
 const help = `announcer runs on every node that may receive the traffic for Services of type
 LoadBalancer. For each address in the status of such a Service, exactly one
-node answers ARP (for IPv6: NDP); when that node goes away, another one takes
+node responds to ARP (or NDP for IPv6). If that node fails, another node takes
 over within half a second. All announcers compute the same owner from the
 address and the live nodes, which they learn by gossip. With BGP there is no
 election: every node that can serve an address advertises it to bgp.peers.
@@ -21,30 +21,29 @@ What it needs:
   - a configuration that ccm-baremetal has accepted, or --cloud-config FILE
 
 What it never does:
-  - choose an address: it announces what a Service's status says and
+  - choose an address: it announces only the IPs in a Service's status that
     ccm-baremetal has confirmed in the condition ccm-baremetal.io/Allocated
-  - configure an address on an interface, or answer for an address of a Node or
+  - configure an address on an interface, or announce an address of a Node or
     of the API server
   - stop announcing because the API server, etcd or ccm-baremetal is down
   - write anything but Events, the condition ccm-baremetal.io/Announced of
     Services, the file --record on the host, with bgp.backend: frr the files in
     --frr-dir, and with frr-k8s the FRRConfiguration of its node
 
---observe-only is a dry run: it elects among the other observers, and announces
-and writes nothing. Until ccm-baremetal has seen a Service, it treats the pool
-addresses in the Service's status as confirmed.
+--observe-only is a dry run: it elects owners among the dry-run announcers, but
+announces and writes nothing. Until ccm-baremetal has seen a Service, the pool
+addresses in the Service's status count as confirmed.
 
-While something is missing at the start it waits, answers /healthz, and says on
-/readyz what it waits for. After SIGTERM other nodes stand in, and the machine
-keeps its addresses. If they cannot, as on a cordoned Node, it hands them over
-within two seconds. It also closes its BGP sessions, which takes bgp.leavePause.
-A second signal stops it at once.
+If a prerequisite is missing at startup, the announcer waits: /healthz succeeds,
+and /readyz shows what is missing. After SIGTERM the node keeps its addresses,
+and other nodes stand in by proxy ARP. If they cannot, as for a cordoned Node,
+the announcer hands the addresses over within two seconds. It also closes its
+BGP sessions, which takes bgp.leavePause. A second signal stops it immediately.
 
-On port 7957: /healthz (is the loop alive), /readyz (does it take part, else why
-not), /metrics (announcer_*). On 127.0.0.1:7958: /debug/plan (all decisions and
-what they were made from; ?format=text for people), /debug/history (the
-journal), /debug/pprof. With ?scope=node, the first two have only what concerns
-this node.`
+On port 7957: /healthz (liveness), /readyz (readiness, with the reason for a
+failure), /metrics (announcer_*). On 127.0.0.1:7958: /debug/plan (all decisions
+and their inputs; ?format=text for plain text), /debug/history (the journal),
+/debug/pprof. Add ?scope=node to limit the plan or the history to this node.`
 
 const examples = `  # as the container of a DaemonSet with hostNetwork, NODE_NAME from spec.nodeName
   announcer
@@ -52,7 +51,7 @@ const examples = `  # as the container of a DaemonSet with hostNetwork, NODE_NAM
   # on a host, outside of a cluster, with a configuration of its own
   announcer --node-name n1 --kubeconfig admin.conf --cloud-config config.yaml
 
-  # why is this address, or this Service, announced from where it is, or not at all
+  # which node announces an address or a Service, and why
   announcer explain 192.0.2.10
   announcer explain shop/web -o json
 

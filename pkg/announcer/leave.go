@@ -70,7 +70,7 @@ func (a *Announcer) leave(ctx context.Context) error {
 // awaitStandIns switches the speakers to Yield before a restart, and sleeps for standInGrace. The
 // speakers keep responding meanwhile, so that other nodes have time to start proxy ARP.
 func (a *Announcer) awaitStandIns(ctx context.Context) {
-	a.o.Log.Info("this machine keeps its addresses, other nodes stand in")
+	a.o.Log.Info("this node keeps its addresses, other nodes stand in")
 	out := a.takeover.Step(time.Now(), a.takeoverInput(a.last))
 	a.log.outcome(a.setSpeakers(ctx, out.Announcements), true)
 	time.Sleep(standInGrace)

@@ -91,7 +91,7 @@ func (l *passLog) changes(p Pass) {
 		orphaned := c.To == "" && c.Cause != plan.Released
 		switch {
 		case c.Unreachable():
-			l.Warn("address unreachable: the link is down on every candidate", changeAttributes(c)...)
+			l.Warn("address unreachable: the interface is down on every candidate", changeAttributes(c)...)
 		case c.To == node, lostHere:
 			// The loops below log these. A gain is logged once the speaker announces the address.
 		case orphaned && reporters.Reports(node, decided.Verdict(c.Address)):

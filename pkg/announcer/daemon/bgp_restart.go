@@ -64,13 +64,13 @@ func (c shutdownCheck) checkForShutdown(ctx context.Context) error {
 	}
 	kubelet := c.kubelet(n.Name)
 	if !kubelet.IsValid() {
-		return errors.New("the Node has no InternalIP at which to ask its kubelet")
+		return errors.New("the Node has no InternalIP at which to probe its kubelet")
 	}
 	ctx, cancel := context.WithTimeout(ctx, ownKubeletTimeout)
 	defer cancel()
 	conn, err := c.dial(ctx, "tcp", kubelet.String())
 	if err != nil {
-		return fmt.Errorf("the kubelet does not answer: %w", err)
+		return fmt.Errorf("the kubelet does not respond: %w", err)
 	}
 	_ = conn.Close() // nothing was written
 	return nil

@@ -272,7 +272,7 @@ func (g *gossipRunner) leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
 	if err := m.Leave(ctx); err != nil {
-		g.o.log.Warn("cannot tell the other announcers that this one is stopping", "err", err)
+		g.o.log.Warn("cannot notify the other announcers of this shutdown", "err", err)
 	}
 }
 

@@ -118,7 +118,7 @@ func openPinger(o Options, link func(netip.Addr) int) gossip.Echo {
 	}
 	conn, err := ping.Open()
 	if err != nil {
-		o.Log.Warn("cannot send echo requests, so no node stands in and failover is slower; add the capability NET_RAW", "err", err)
+		o.Log.Warn("cannot send pings, so no node stands in and failover is slower; add the capability NET_RAW", "err", err)
 		return nil
 	}
 	conn.Link = link

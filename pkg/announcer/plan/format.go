@@ -63,7 +63,7 @@ func (v Verdict) write(b *strings.Builder) {
 	}
 	writeLine(b, "to routers", routed)
 	writeLine(b, "left out", out)
-	writeLine(b, "no say", ignored)
+	writeLine(b, "ignored", ignored)
 	writeLine(b, "not served", v.Unserved)
 }
 

@@ -107,7 +107,7 @@ func (r Reason) Meaning() string {
 	case Overruled:
 		return "no node can serve all Services on the address, so another Service decides"
 	case Released:
-		return "no Service holds the address any more"
+		return "the address is no longer allocated to any Service"
 	case LinksChanged:
 		return "the same node announces it on other interfaces"
 	default:
@@ -136,11 +136,11 @@ func (r Reason) ofNode() string {
 	case NodeNotReady:
 		return "its Node has been NotReady for a minute"
 	case DataPathDown:
-		return "its kube-proxy is unhealthy or has ended"
+		return "its kube-proxy is unhealthy or has exited"
 	case ForwardingOff:
 		return "a sysctl turns its IP forwarding off"
 	case NotForwarding:
-		return "Services did not answer through it, and answered through another node"
+		return "Services did not respond through it, but did through another node"
 	case NodeMissing:
 		return "there is no such Node"
 	case NodeDeleting:

@@ -72,7 +72,7 @@ func Surplus(s Snapshot, verdicts []Verdict) (surplus int) {
 func (v *view) canRebalance() error {
 	switch {
 	case v.config.Placement != config.PlaceSpread:
-		return errors.New("the configuration says placement: hash; remove that key to give addresses homes")
+		return errors.New("the configuration sets placement: hash; remove that key to give addresses homes")
 	case !v.spreads():
 		return errors.New("an announcer of an older release ignores homes; finish the upgrade first")
 	case v.confidence != Sure:

@@ -44,7 +44,7 @@ var table = []*Row{
 	},
 	{
 		Name: "OtherOwner", Action: plan.Yield,
-		Why:  "another node is to answer for the address",
+		Why:  "another node is elected to announce the address",
 		fits: (*address).belongsToOther,
 	},
 
@@ -64,12 +64,12 @@ var table = []*Row{
 	// This node does proxy ARP for an owner whose announcer is down.
 	{
 		Name: "UnsureStandIn", Action: plan.ProbeAlwaysAndStandIn,
-		Why:  "the owner's announcer is away, but this node may have missed a move while it was cut off",
+		Why:  "the owner's announcer is down, but this node may have missed a move while it was cut off",
 		fits: (*address).mayStandInForWrongOwner,
 	},
 	{
 		Name: "StandIn", Action: plan.StandIn,
-		Why:  "the owner's announcer is away, and its machine still serves the address",
+		Why:  "the owner's announcer is down, and its node still serves the address",
 		fits: (*address).standsIn,
 	},
 

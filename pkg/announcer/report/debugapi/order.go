@@ -25,7 +25,7 @@ func (o Order) String() string {
 	case o.Action == plan.Wait, o.Action == plan.Yield:
 		does = "waits"
 	case o.Action.ProbesFirst():
-		does = "answers only if no other host does"
+		does = "announces only if no other host responds"
 	}
 	return fmt.Sprintf("%s: %s (%s)", does, o.Why, o.Row)
 }

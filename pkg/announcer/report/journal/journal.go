@@ -170,7 +170,7 @@ func (j *Journal) Run(ctx context.Context) error {
 		}
 		err := j.write()
 		if err != nil && !failing {
-			j.o.Log.Warn("cannot write this node's journal, so a restart will forget what happened", "file", j.o.File, "err", err)
+			j.o.Log.Warn("cannot write this node's journal, so a restart will lose its history", "file", j.o.File, "err", err)
 		}
 		failing = err != nil
 		select {

@@ -101,14 +101,14 @@ func (s *Status) servePlan(w http.ResponseWriter, r *http.Request) {
 // writeText writes p to w as human-readable text.
 func writeText(w io.Writer, p Plan) {
 	if p.ObserveOnly {
-		fmt.Fprintln(w, "only observing: nothing is announced, and this is what would be")
+		fmt.Fprintln(w, "only observing: nothing is announced, and this page shows what would be announced")
 	}
 	if p.Error != "" {
 		fmt.Fprintf(w, "the last pass failed: %s\n", p.Error)
 	}
 	fmt.Fprint(w, plan.Table(p.Verdicts))
 	for _, o := range p.Orders {
-		fmt.Fprintf(w, "held back: for %s, %s %s\n", o.Address, p.World.Node, o)
+		fmt.Fprintf(w, "delayed: for %s, %s %s\n", o.Address, p.World.Node, o)
 	}
 	writeLayer2(w, p.Layer2)
 }

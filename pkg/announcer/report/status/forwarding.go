@@ -28,6 +28,6 @@ func (collector) collectForwarding(ch chan<- prometheus.Metric, p *Pass) {
 		samples = append(samples, value(1, sysctl))
 	}
 	samples = append(samples, boolSample(p.Snapshot.Self.Unfit == plan.NotForwarding, "unanswered"))
-	emit(ch, prometheus.GaugeValue, "forwarding_fault", "Whether this node fails to forward to Services. The cause is a sysctl that is 0, or unanswered for the SYNs of other nodes.",
+	emit(ch, prometheus.GaugeValue, "forwarding_fault", "Whether this node fails to forward to Services. The cause label is the name of a sysctl that is 0, or unanswered if TCP probes from other nodes fail.",
 		[]string{"cause"}, samples...)
 }

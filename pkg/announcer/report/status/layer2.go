@@ -23,7 +23,7 @@ func writeLayer2(w io.Writer, l Layer2) {
 			c.Address, c.Link, describeHost(c.MAC, c.Node), c.Cause, c.Since.UTC().Format(time.RFC3339))
 	}
 	for _, h := range l.Withheld {
-		what := "is asked for"
+		what := "is being probed"
 		if h.MAC != "" {
 			what = "is left to " + describeHost(h.MAC, h.Node)
 		}

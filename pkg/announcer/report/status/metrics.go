@@ -47,7 +47,7 @@ func (s *Status) register() {
 		}, []string{"cause"}),
 		takeover: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "announcer_takeover_duration_seconds",
-			Help:    "Time from the start of the pass that took over an address until the node answers for it.",
+			Help:    "Time from the start of the pass that took over an address until the node announces it.",
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5},
 		}),
 	}
@@ -146,7 +146,7 @@ func (col collector) collectPlan(ch chan<- prometheus.Metric, p *Pass) {
 		[]string{"reason"}, byLabel(reasons)...)
 	emit(ch, prometheus.GaugeValue, "excluded_candidates", "Nodes that cannot announce an address, summed over all addresses, by reason.",
 		[]string{"reason"}, byLabel(excluded)...)
-	emit(ch, prometheus.GaugeValue, "standing_in", "Addresses that this node answers for while the owner's announcer is not running.",
+	emit(ch, prometheus.GaugeValue, "standing_in", "Addresses for which this node does proxy ARP or NDP while the owner's announcer is not running.",
 		[]string{"owner"}, byLabel(plan.StandsInFor(p.Verdicts, col.o.Node))...)
 	emit(ch, prometheus.GaugeValue, "surplus_addresses", "Addresses of this node that a rebalance could move to emptier nodes.",
 		nil, value(plan.Surplus(p.Snapshot, p.Verdicts)))
@@ -179,7 +179,7 @@ func (col collector) collectAnswering(ch chan<- prometheus.Metric) {
 		}
 	}
 	emit(ch, prometheus.GaugeValue, "announced", "An address that this node announces, and the interface.", []string{"address", "link"}, announced...)
-	emit(ch, prometheus.GaugeValue, "handing_over", "Addresses that this node still answers for until their new owner announces them.", nil, value(yielding))
+	emit(ch, prometheus.GaugeValue, "handing_over", "Addresses for which this node still responds to ARP or NDP until their new owner announces them.", nil, value(yielding))
 }
 
 func (col collector) collectGossip(ch chan<- prometheus.Metric, p *Pass) {

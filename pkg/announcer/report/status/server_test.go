@@ -297,7 +297,7 @@ func TestDebugPlanShowsLayer2Problems(t *testing.T) {
 	want := `eth1 has received no broadcast for half an hour: requests may not arrive
 conflict: 192.0.2.101 is claimed on eth0 by 02:00:00:00:00:99 (ForeignStation) since 2026-01-02T03:04:05Z
 conflict: 192.0.2.101 is claimed on eth0 by 02:00:00:00:00:03 of n3 (KernelAnswers) since 2026-01-02T03:04:05Z
-withheld: 192.0.2.103 is asked for on eth0 since 2026-01-02T03:04:05Z
+withheld: 192.0.2.103 is being probed on eth0 since 2026-01-02T03:04:05Z
 withheld: 192.0.2.104 is left to 02:00:00:00:00:02 of n2 on eth0 since 2026-01-02T03:04:05Z
 `
 	if diff := cmp.Diff(want, text.String()); diff != "" {
