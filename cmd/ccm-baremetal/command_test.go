@@ -20,7 +20,7 @@ func execute(t *testing.T, args ...string) (stdout string, err error) {
 	return out.String(), err
 }
 
-func TestRefusedCommandLinesSayWhatToDo(t *testing.T) {
+func TestInvalidCommandLinesGetAdvice(t *testing.T) {
 	broken := filepath.Join(t.TempDir(), "config.yaml")
 	if err := os.WriteFile(broken, []byte(config.Smallest+"bogus: 1\n"), 0o600); err != nil {
 		t.Fatal(err)

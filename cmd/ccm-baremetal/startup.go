@@ -152,7 +152,7 @@ func (s *startup) serve(ctx context.Context, socket string) error {
 func probe(socket string) error {
 	deadline := time.Now().Add(probeTimeout)
 	for {
-		err := ask(socket)
+		err := probeOnce(socket)
 		if err == nil || time.Now().After(deadline) {
 			return err
 		}
@@ -160,8 +160,8 @@ func probe(socket string) error {
 	}
 }
 
-// ask reads the startup state from socket once, and returns nil if the controller has started.
-func ask(socket string) error {
+// probeOnce reads the startup state from socket once, and returns nil if the controller has started.
+func probeOnce(socket string) error {
 	conn, err := net.DialTimeout("unix", socket, probeTimeout)
 	if err != nil {
 		return fmt.Errorf("no controller answers in this container: %w", err)

@@ -48,24 +48,24 @@ func (c Confirmation) String() string {
 
 // Allocated builds the message of the Allocated condition from the confirmed IPs and free-text
 // notes. The notes may quote user input, so they are escaped and can never confirm an IP.
-func Allocated(confirmed []Confirmation, remarks ...string) string {
-	parts := make([]string, 0, len(confirmed)+len(remarks))
+func Allocated(confirmed []Confirmation, notes ...string) string {
+	parts := make([]string, 0, len(confirmed)+len(notes))
 	for _, c := range confirmed {
 		parts = append(parts, onePart(c.String()))
 	}
-	for _, r := range remarks {
-		parts = append(parts, remark(r))
+	for _, r := range notes {
+		parts = append(parts, escapeNote(r))
 	}
 	return Join(parts...)
 }
 
 // WithRemark appends text to an Allocated message as a note, escaped so that it cannot confirm an
 // IP.
-func WithRemark(message, text string) string { return Join(message, remark(text)) }
+func WithRemark(message, text string) string { return Join(message, escapeNote(text)) }
 
-// remark escapes text so that it forms a single message part and does not begin with an IP, which
+// escapeNote escapes text so that it forms a single message part and does not begin with an IP, which
 // would be parsed as a Confirmation.
-func remark(text string) string {
+func escapeNote(text string) string {
 	text = onePart(text)
 	if _, confirms := confirmation(text); confirms {
 		return "address " + text

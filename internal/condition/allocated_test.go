@@ -12,7 +12,7 @@ func TestAllocatedConfirmsWhatWasGivenAndNothingElse(t *testing.T) {
 	both := []Confirmation{{Address: v4, Pool: "public"}, {Address: v6, Pool: "six"}}
 	for name, c := range map[string]struct {
 		confirmed []Confirmation
-		remarks   []string
+		notes     []string
 		message   string
 	}{
 		"nothing": {nil, []string{"no IPv4 address: there are no pools"}, "no IPv4 address: there are no pools"},
@@ -27,7 +27,7 @@ func TestAllocatedConfirmsWhatWasGivenAndNothingElse(t *testing.T) {
 		"a remark that quotes a separator": {both[:1], []string{`addresses: "x; 192.0.2.66 y" is not an address`},
 			`192.0.2.10 from pool "public"; addresses: "x, 192.0.2.66 y" is not an address`},
 	} {
-		message := Allocated(c.confirmed, c.remarks...)
+		message := Allocated(c.confirmed, c.notes...)
 		if message != c.message {
 			t.Errorf("%s: %s\nwant %s", name, message, c.message)
 		}

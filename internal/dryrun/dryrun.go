@@ -2,7 +2,7 @@
 //
 // A Filter wraps the API transport. It lets reads, token reviews and access reviews through. It
 // blocks every other request, counts it, and logs it once until its content changes. The caller
-// gets ErrWithheld as a transport error, so it does not treat the write as rejected by the API
+// gets ErrBlocked as a transport error, so it does not treat the write as rejected by the API
 // server. Only writes of events appear to succeed.
 //
 // The filter is one half of --observe-only. In a dry run the controller also takes no Lease, and
@@ -25,8 +25,8 @@ import (
 	"sync"
 )
 
-// ErrWithheld is returned for a write that a dry run has blocked.
-var ErrWithheld = errors.New("only observing")
+// ErrBlocked is returned for a write that a dry run has blocked.
+var ErrBlocked = errors.New("only observing")
 
 const (
 	maxBodyBytes   = 64 << 10 // how much of a blocked request's body is read
@@ -57,8 +57,8 @@ func New(log *slog.Logger) *Filter {
 	return &Filter{log: log, lastLogged: map[string]string{}, counts: map[Count]uint64{}}
 }
 
-// Withheld returns the counts of all writes blocked so far, sorted by resource and verb.
-func (f *Filter) Withheld() []Count {
+// Blocked returns the counts of all writes blocked so far, sorted by resource and verb.
+func (f *Filter) Blocked() []Count {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	out := make([]Count, 0, len(f.counts))
@@ -83,17 +83,17 @@ type transport struct {
 }
 
 // RoundTrip forwards a read-only request. For a write it returns at once without sending: with a
-// fake success for an event, and otherwise with ErrWithheld.
+// fake success for an event, and otherwise with ErrBlocked.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if isReadOnly(r) {
 		return t.next.RoundTrip(r)
 	}
 	body := readBody(r)
-	t.filter.withhold(r, body)
+	t.filter.recordBlocked(r, body)
 	if ResourceOf(r.URL.Path) == events {
 		return fakeEventResponse(r), nil
 	}
-	return nil, fmt.Errorf("%s %s was not sent: %w", r.Method, r.URL.Path, ErrWithheld)
+	return nil, fmt.Errorf("%s %s was not sent: %w", r.Method, r.URL.Path, ErrBlocked)
 }
 
 const events = "events"
@@ -135,10 +135,10 @@ func readBody(r *http.Request) []byte {
 	return body
 }
 
-// withhold counts a blocked write, and logs it unless it repeats the last write with the same
+// recordBlocked counts a blocked write, and logs it unless it repeats the last write with the same
 // method and path. Events always have new names, so they are logged at debug level and not
 // deduplicated.
-func (f *Filter) withhold(request *http.Request, body []byte) {
+func (f *Filter) recordBlocked(request *http.Request, body []byte) {
 	resource := ResourceOf(request.URL.Path)
 	count := Count{Verb: verbOf(request.Method), Resource: resource}
 	shown := loggableBody(request, resource, body)

@@ -26,21 +26,21 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 }
 
-// stage is a Filter with the server behind it and its log output.
-type stage struct {
+// fixture is a Filter with the server behind it and its log output.
+type fixture struct {
 	*Filter
 	t      *testing.T
 	server server
-	said   bytes.Buffer
+	logged bytes.Buffer
 }
 
-func open(t *testing.T) *stage {
-	s := &stage{t: t}
-	s.Filter = New(slog.New(slog.NewTextHandler(&s.said, nil)))
+func open(t *testing.T) *fixture {
+	s := &fixture{t: t}
+	s.Filter = New(slog.New(slog.NewTextHandler(&s.logged, nil)))
 	return s
 }
 
-func (s *stage) send(method, path, body string) error {
+func (s *fixture) send(method, path, body string) error {
 	s.t.Helper()
 	r, err := http.NewRequest(method, "https://api"+path, strings.NewReader(body))
 	if err != nil {
@@ -69,7 +69,7 @@ func (c *closing) Close() error {
 	return nil
 }
 
-func (s *stage) lines() int { return strings.Count(s.said.String(), "\n") }
+func (s *fixture) lines() int { return strings.Count(s.logged.String(), "\n") }
 
 const service = "/api/v1/namespaces/shop/services/web/status"
 
@@ -85,12 +85,12 @@ func TestReadsPass(t *testing.T) {
 			t.Errorf("%s %s: %v", r[0], r[1], err)
 		}
 	}
-	if len(s.server.got) != 4 || len(s.Withheld()) != 0 || s.lines() != 0 {
-		t.Errorf("the server got %v; withheld %v; said %s", s.server.got, s.Withheld(), &s.said)
+	if len(s.server.got) != 4 || len(s.Blocked()) != 0 || s.lines() != 0 {
+		t.Errorf("the server got %v; withheld %v; said %s", s.server.got, s.Blocked(), &s.logged)
 	}
 }
 
-func TestEveryWriteIsWithheldAndCounted(t *testing.T) {
+func TestEveryWriteIsBlockedAndCounted(t *testing.T) {
 	s := open(t)
 	for _, r := range [][2]string{
 		{http.MethodPatch, service},
@@ -105,7 +105,7 @@ func TestEveryWriteIsWithheldAndCounted(t *testing.T) {
 		{http.MethodPost, "/elsewhere"},
 	} {
 		err := s.send(r[0], r[1], "{}")
-		if event := strings.HasSuffix(r[1], "/events"); event && err != nil || !event && !errors.Is(err, ErrWithheld) {
+		if event := strings.HasSuffix(r[1], "/events"); event && err != nil || !event && !errors.Is(err, ErrBlocked) {
 			t.Errorf("%s %s: %v", r[0], r[1], err)
 		}
 	}
@@ -116,7 +116,7 @@ func TestEveryWriteIsWithheldAndCounted(t *testing.T) {
 		{"create", "configmaps", 1}, {"create", "events", 1}, {"update", "leases", 1}, {"patch", "namespaces", 1}, {"delete", "nodes", 1},
 		{"patch", "nodes/status", 1}, {"create", "other", 1}, {"create", "serviceaccounts/token", 1}, {"patch", "services/status", 2},
 	}
-	if diff := cmp.Diff(want, s.Withheld()); diff != "" {
+	if diff := cmp.Diff(want, s.Blocked()); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -127,25 +127,25 @@ func TestWriteIsLoggedOnceUntilItChanges(t *testing.T) {
 		_ = s.send(http.MethodPatch, service, `{"ip":"`+address+`","lastTransitionTime":"2026-01-02T03:04:`+time+`Z"}`)
 	}
 	patch("192.0.2.9", "05")
-	if !strings.Contains(s.said.String(), "would patch") || !strings.Contains(s.said.String(), "192.0.2.9") {
-		t.Errorf("said %s", &s.said)
+	if !strings.Contains(s.logged.String(), "would patch") || !strings.Contains(s.logged.String(), "192.0.2.9") {
+		t.Errorf("said %s", &s.logged)
 	}
 	patch("192.0.2.9", "06") // only the timestamp differs
 	if s.lines() != 1 {
-		t.Errorf("said again:\n%s", &s.said)
+		t.Errorf("said again:\n%s", &s.logged)
 	}
 	patch("192.0.2.10", "07")
 	patch("192.0.2.9", "08")
 	if s.lines() != 3 {
-		t.Errorf("%d lines, want 3:\n%s", s.lines(), &s.said)
+		t.Errorf("%d lines, want 3:\n%s", s.lines(), &s.logged)
 	}
 }
 
 func TestSecretsAreNotLogged(t *testing.T) {
 	s := open(t)
 	_ = s.send(http.MethodPost, "/api/v1/namespaces/kube-system/secrets", `{"data":{"key":"aHVzaA=="}}`)
-	if s.lines() != 1 || strings.Contains(s.said.String(), "aHVzaA") {
-		t.Errorf("said %s", &s.said)
+	if s.lines() != 1 || strings.Contains(s.logged.String(), "aHVzaA") {
+		t.Errorf("said %s", &s.logged)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestEventsAppearToSucceed(t *testing.T) {
 		t.Error(err)
 	}
 	want := []Count{{"create", "events", 1}, {"patch", "events", 1}}
-	if diff := cmp.Diff(want, s.Withheld()); diff != "" || len(s.server.got) > 0 {
+	if diff := cmp.Diff(want, s.Blocked()); diff != "" || len(s.server.got) > 0 {
 		t.Errorf("the server got %v; withheld (-want +got):\n%s", s.server.got, diff)
 	}
 }

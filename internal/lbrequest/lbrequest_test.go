@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestAllFaultsAreFound(t *testing.T) {
+func TestAddressesReportsAllErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		annotations map[string]string
 		spec        string
@@ -44,16 +44,16 @@ func TestAllFaultsAreFound(t *testing.T) {
 		"a list where there is room for one": {spec: "192.0.2.1,2001:db8::1", want: []string{`spec.loadBalancerIP | "192.0.2.1,2001:db8::1" is no address | spec.loadBalancerIP: "192.0.2.1,2001:db8::1" is no address`}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			asked := Addresses(c.annotations, c.spec, config.Dialects())
+			requested := Addresses(c.annotations, c.spec, config.Dialects())
 			var got []string
-			for _, f := range asked.Errors {
+			for _, f := range requested.Errors {
 				got = append(got, strings.Join([]string{f.Where, f.Why(), f.Error()}, " | "))
 			}
 			if !slices.Equal(got, c.want) {
 				t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(c.want, "\n"))
 			}
-			if (asked.Value == nil) != (len(c.want) > 0) || (asked.Err() == nil) != (len(c.want) == 0) {
-				t.Errorf("asks for %v, with the error %v", asked.Value, asked.Err())
+			if (requested.Value == nil) != (len(c.want) > 0) || (requested.Err() == nil) != (len(c.want) == 0) {
+				t.Errorf("asks for %v, with the error %v", requested.Value, requested.Err())
 			}
 		})
 	}

@@ -40,7 +40,7 @@ func (t *Table) choose(s Service, address netip.Addr) string {
 		// no traffic.
 		home, _ = election.Owner(candidates.selected, hashedBy(s, address))
 	default:
-		return t.emptiest(candidates.best, s, address) // the address is new
+		return t.leastLoaded(candidates.best, s, address) // the address is new
 	}
 
 	r := all.report()
@@ -57,7 +57,7 @@ func (t *Table) choose(s Service, address netip.Addr) string {
 			return r.Owner
 		}
 	case homeMustMove && all.deciding().service == s.Key: // other Services on the IP copy the choice
-		return t.emptiest(candidates.best, s, address)
+		return t.leastLoaded(candidates.best, s, address)
 	}
 	return home
 }
@@ -78,10 +78,10 @@ func dualStack(addresses []netip.Addr) bool {
 	return len(addresses) == 2 && addresses[0].Is4() != addresses[1].Is4()
 }
 
-// emptiest picks a home for address from nodes. It prefers the node with the fewest other IPs of s
+// leastLoaded picks a home for address from nodes. It prefers the node with the fewest other IPs of s
 // in the same family, then the node that is home to the fewest IPs overall. The election hash
 // breaks ties.
-func (t *Table) emptiest(nodes []string, s Service, address netip.Addr) string {
+func (t *Table) leastLoaded(nodes []string, s Service, address netip.Addr) string {
 	siblings := map[string]int{}
 	for _, a := range s.Addresses {
 		if a == address || a.Is4() != address.Is4() {

@@ -28,7 +28,7 @@ type cluster struct {
 
 type machine struct {
 	labels                       map[string]string
-	lost, silent                 bool // down according to Kubernetes, and to the announcers
+	lost, unreachable            bool // down according to Kubernetes, and to the announcers
 	otherSubnet                  bool
 	drained, noNetwork, settling bool
 }
@@ -104,7 +104,7 @@ func (c *cluster) snapshot() plan.Snapshot {
 		if !m.otherSubnet {
 			link.Prefixes = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}
 		}
-		if !m.silent {
+		if !m.unreachable {
 			out.Members = append(out.Members, plan.Member{Name: name, Rules: election.Rules, Links: []plan.Link{link}, Draining: m.drained, Standing: plan.Standing{Settling: m.settling}})
 		}
 	}

@@ -37,12 +37,12 @@ type Service struct {
 
 // A Table tracks the homes of all IPs. It is not safe for concurrent use.
 type Table struct {
-	config  config.Config
-	nodes   []Node                  // sorted by name
-	scopes  map[string]*scope       // cached by the set of matching advertisements
-	holders map[netip.Addr]holders  // no entry is empty
-	held    map[string][]netip.Addr // by Service key
-	load    map[string]int          // the number of homes on each node
+	config    config.Config
+	nodes     []Node                  // sorted by name
+	scopes    map[string]*scope       // cached by the set of matching advertisements
+	holders   map[netip.Addr]holders  // no entry is empty
+	addresses map[string][]netip.Addr // by Service key
+	load      map[string]int          // the number of homes on each node
 }
 
 // holder is one Service that uses an IP, with the home and owner that its status records for the
@@ -102,7 +102,7 @@ func (h holders) with(c holder) holders {
 
 // New returns an empty Table. It assigns no homes until Configure is called.
 func New() *Table {
-	return &Table{holders: map[netip.Addr]holders{}, held: map[string][]netip.Addr{}, load: map[string]int{}}
+	return &Table{holders: map[netip.Addr]holders{}, addresses: map[string][]netip.Addr{}, load: map[string]int{}}
 }
 
 // Configure sets the configuration and the nodes for later calls to Place.
@@ -114,7 +114,7 @@ func (t *Table) Configure(c config.Config, nodes []Node) {
 // Restore loads the IPs and homes from a Service's status into the table, without choosing any.
 // Call it for every Service before the first Place.
 func (t *Table) Restore(s Service) {
-	t.held[s.Key] = s.Held
+	t.addresses[s.Key] = s.Held
 	for _, a := range s.Held {
 		t.set(a, t.holders[a].with(holder{s.Key, s.Created, s.Stored.Of(a), s.Reports[a]}))
 	}
@@ -123,7 +123,7 @@ func (t *Table) Restore(s Service) {
 // Release removes the Service with the given key from the table.
 func (t *Table) Release(key string) {
 	t.retainOnly(key, nil)
-	delete(t.held, key)
+	delete(t.addresses, key)
 }
 
 // Place chooses and records a home (assigned node) for each IP of s, for the caller to store in the
@@ -152,12 +152,12 @@ func (t *Table) Place(s Service) (homes config.Homes, outdated []string) {
 
 // retainOnly makes addresses the only IPs recorded for the Service with the given key.
 func (t *Table) retainOnly(key string, addresses []netip.Addr) {
-	for _, a := range t.held[key] {
+	for _, a := range t.addresses[key] {
 		if !slices.Contains(addresses, a) {
 			t.set(a, t.holders[a].without(key))
 		}
 	}
-	t.held[key] = addresses
+	t.addresses[key] = addresses
 }
 
 // set replaces the Services recorded for address, and updates the per-node count of homes.

@@ -12,7 +12,7 @@ import (
 func (c *cluster) loads(now owners) []int {
 	count := map[string]int{}
 	for name, m := range c.machines {
-		if !m.silent && !m.drained {
+		if !m.unreachable && !m.drained {
 			count[name] = 0
 		}
 	}
@@ -71,7 +71,7 @@ func TestNoMoveWithoutCause(t *testing.T) {
 			c := equalNodes(t, 2+r.IntN(6))
 			before := c.settle()
 			for range 40 {
-				c.happen(r)
+				c.randomChange(r)
 				after := c.settle()
 				c.checkMoves(before, after)
 				before = after
@@ -85,12 +85,12 @@ func TestNoMoveWithoutCause(t *testing.T) {
 	}
 }
 
-// happen applies one random change to the cluster. The nodes n0 and n1 never die.
-func (c *cluster) happen(r *rand.Rand) {
+// randomChange applies one random change to the cluster. The nodes n0 and n1 never die.
+func (c *cluster) randomChange(r *rand.Rand) {
 	node, service := fmt.Sprint("n", 2+r.IntN(6)), fmt.Sprint("s", r.IntN(12))
 	switch r.IntN(10) {
 	case 0:
-		c.machines[node] = &machine{silent: true, lost: true}
+		c.machines[node] = &machine{unreachable: true, lost: true}
 	case 1:
 		delete(c.machines, node)
 	case 2:
@@ -100,7 +100,7 @@ func (c *cluster) happen(r *rand.Rand) {
 	case 4:
 		c.restart()
 	case 5:
-		c.machines["n2"] = &machine{silent: true} // only one, or the others could be a minority
+		c.machines["n2"] = &machine{unreachable: true} // only one, or the others could be a minority
 	case 6:
 		c.machines[node] = &machine{drained: true}
 	default:
@@ -116,7 +116,7 @@ func (c *cluster) checkMoves(before, after owners) {
 		}
 		moved := 0
 		for _, a := range s.Addresses {
-			if m := c.machines[before[a]]; m != nil && !m.silent && !m.drained && after[a] != before[a] {
+			if m := c.machines[before[a]]; m != nil && !m.unreachable && !m.drained && after[a] != before[a] {
 				moved++
 			}
 		}
@@ -156,7 +156,7 @@ func TestFirstHomesMoveNothing(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		c := equalNodes(t, 6)
 		for i := range 6 {
-			c.machines[fmt.Sprint("n", i)] = &machine{lost: r.IntN(4) == 0, silent: r.IntN(4) == 0, otherSubnet: r.IntN(4) == 0}
+			c.machines[fmt.Sprint("n", i)] = &machine{lost: r.IntN(4) == 0, unreachable: r.IntN(4) == 0, otherSubnet: r.IntN(4) == 0}
 		}
 		c.configure("placement: hash")
 		for i := range 20 {
@@ -174,7 +174,7 @@ func TestFirstHomesMoveNothing(t *testing.T) {
 func TestReleasedServicesLeaveNothing(t *testing.T) {
 	c := equalNodes(t, 3)
 	c.play("> service a 3; share b a\n> service a 1\n> delete a; delete b\n")
-	if n := len(c.table.holders) + len(c.table.held) + len(c.table.load); n > 0 {
+	if n := len(c.table.holders) + len(c.table.addresses) + len(c.table.load); n > 0 {
 		t.Errorf("%d entries are left", n)
 	}
 }

@@ -51,7 +51,7 @@ func (c *cluster) play(script string) string {
 
 func (c *cluster) do(verb string, args []string) {
 	states := map[string]machine{
-		"up": {}, "silent": {silent: true}, "not-ready": {lost: true}, "dead": {silent: true, lost: true},
+		"up": {}, "silent": {unreachable: true}, "not-ready": {lost: true}, "dead": {unreachable: true, lost: true},
 		"edge": {labels: map[string]string{"edge": "true"}}, "other-subnet": {otherSubnet: true},
 		"drained": {drained: true}, "no-network": {noNetwork: true}, "settling": {settling: true},
 	}

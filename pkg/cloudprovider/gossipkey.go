@@ -54,7 +54,7 @@ func (g *gossipKey) Run(ctx context.Context) {
 	for {
 		pause := gossipKeyInterval
 		switch err := g.ensure(ctx); {
-		case errors.Is(err, dryrun.ErrWithheld):
+		case errors.Is(err, dryrun.ErrBlocked):
 			return
 		case err == nil:
 			logged = ""

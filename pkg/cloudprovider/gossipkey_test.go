@@ -42,7 +42,7 @@ func TestGossipKeyIsMadeAgainAfterItsDeletion(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				client, r, log := fake.NewClientset(), &replica{}, slog.New(slog.DiscardHandler)
 				if watched {
-					r.keys = r.followKeys(client, "kube-system", log)
+					r.keys = r.watchKeys(client, "kube-system", log)
 					go r.tasks[0](t.Context())
 					synctest.Wait()
 				}
@@ -114,11 +114,11 @@ func TestGossipKeyOfTheUserIsLeftAlone(t *testing.T) {
 }
 
 // A dry run does not retry the blocked write, so it is counted once.
-func TestGossipKeyIsWithheldOnce(t *testing.T) {
+func TestGossipKeyIsTriedOnceInADryRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := fake.NewClientset()
 		client.PrependReactor("create", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) {
-			return true, nil, fmt.Errorf("create a secret: %w", dryrun.ErrWithheld)
+			return true, nil, fmt.Errorf("create a secret: %w", dryrun.ErrBlocked)
 		})
 		keepKey(t, client, slog.DiscardHandler, time.Hour)
 		if n := len(client.Actions()); n != 1 {

@@ -135,7 +135,7 @@ func (c *nodeCluster) writes() []string {
 	return out
 }
 
-func (c *nodeCluster) told() []string {
+func (c *nodeCluster) emitted() []string {
 	var out []string
 	for {
 		select {
@@ -171,8 +171,8 @@ func registered(name, ips string) *v1.Node {
 // longAgo is one day before the synctest clock starts.
 var longAgo = metav1.NewTime(time.Date(1999, 12, 31, 0, 0, 0, 0, time.UTC))
 
-// silent returns an initialized Node that has not been Ready for a day.
-func silent(name, providerID string) *v1.Node {
+// notReadyNode returns an initialized Node that has not been Ready for a day.
+func notReadyNode(name, providerID string) *v1.Node {
 	n := registered(name, "198.51.100.11")
 	n.Spec = v1.NodeSpec{ProviderID: providerID}
 	n.Status.Conditions[0].Status = v1.ConditionUnknown
@@ -188,7 +188,7 @@ func TestUpstreamNodeControllerInitializesANode(t *testing.T) {
 	n1 := registered("n1", "198.51.100.11")
 	n1.Spec.Taints = append(n1.Spec.Taints, v1.Taint{Key: "node.cluster.x-k8s.io/uninitialized", Effect: v1.TaintEffectNoSchedule})
 	inBubble(t, func(t *testing.T, c *nodeCluster) {
-		if n := c.get("n1"); len(n.Spec.Taints) != 2 || len(c.told()) > 0 {
+		if n := c.get("n1"); len(n.Spec.Taints) != 2 || len(c.emitted()) > 0 {
 			t.Fatalf("before there is a configuration: taints %v", n.Spec.Taints)
 		}
 		c.configure(inventoryConfig) // the only trigger, because the Node does not change
@@ -276,7 +276,7 @@ func TestAddressOfAServiceIsTakenOffTheNode(t *testing.T) {
 }
 
 // Without --cloud-provider=external, a kubelet overwrites any addresses that differ from its own.
-func TestKubeletThatAsksForNoCloudProviderKeepsItsAddresses(t *testing.T) {
+func TestKubeletWithoutCloudProviderKeepsItsAddresses(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *nodeCluster) {
 		c.configure("nodes: {inventory: [{name: n1, addresses: [203.0.113.7]}]}\n")
 		c.writes()
@@ -294,8 +294,8 @@ func TestKubeletThatAsksForNoCloudProviderKeepsItsAddresses(t *testing.T) {
 		if replaced != 1 {
 			t.Errorf("its addresses were replaced %d times in an hour", replaced)
 		}
-		if told := c.told(); len(told) != 1 || !strings.Contains(told[0], "--cloud-provider=external") {
-			t.Errorf("told %q", told)
+		if emitted := c.emitted(); len(emitted) != 1 || !strings.Contains(emitted[0], "--cloud-provider=external") {
+			t.Errorf("told %q", emitted)
 		}
 		c.configure("nodes: {inventory: [{name: n1, addresses: [203.0.113.8]}]}\n")
 		c.settle(6 * time.Minute)
@@ -364,12 +364,12 @@ func TestNothingUnknownIsDeleted(t *testing.T) {
 		if n := c.get("foreign"); n == nil || n.Spec.ProviderID != "other://x" || len(n.Labels) != 1 {
 			t.Errorf("the Node of another provider was touched: %+v", n)
 		}
-	}, silent("foreign", "other://x"), silent("host", "metal3://hosts/host/m"), silent("ours", "baremetal://ours"), silent("none", ""), fresh)
+	}, notReadyNode("foreign", "other://x"), notReadyNode("host", "metal3://hosts/host/m"), notReadyNode("ours", "baremetal://ours"), notReadyNode("none", ""), fresh)
 }
 
 func TestDecommissionedNodeIsDeletedIfThatIsAllowed(t *testing.T) {
 	decommissioned := "inventory: [{name: n1, decommissioned: true}, {name: n2, decommissioned: true}, {name: n3, decommissioned: true}]"
-	ready := silent("n3", "baremetal://n3")
+	ready := notReadyNode("n3", "baremetal://n3")
 	ready.Status.Conditions[0].Status = v1.ConditionTrue
 	inBubble(t, func(t *testing.T, c *nodeCluster) {
 		c.configure("nodes: {" + decommissioned + "}\n")
@@ -377,8 +377,8 @@ func TestDecommissionedNodeIsDeletedIfThatIsAllowed(t *testing.T) {
 		if w := c.writes(); slices.Contains(w, "delete") {
 			t.Errorf("without deleteGone: %v", w)
 		}
-		if told := c.told(); len(told) != 2 || !strings.Contains(told[0], "PossibleNodeDeletion") {
-			t.Errorf("told %q", told)
+		if emitted := c.emitted(); len(emitted) != 2 || !strings.Contains(emitted[0], "PossibleNodeDeletion") {
+			t.Errorf("told %q", emitted)
 		}
 		c.configure("nodes: {deleteGone: true, " + decommissioned + "}\n")
 		c.settle(9 * time.Minute)
@@ -389,19 +389,19 @@ func TestDecommissionedNodeIsDeletedIfThatIsAllowed(t *testing.T) {
 		if c.get("n1") != nil || c.get("n2") != nil || c.get("n3") == nil {
 			t.Error("not just the two that are not Ready are gone")
 		}
-	}, silent("n1", "baremetal://n1"), silent("n2", "baremetal://n2"), ready)
+	}, notReadyNode("n1", "baremetal://n1"), notReadyNode("n2", "baremetal://n2"), ready)
 }
 
-func TestNodeWithoutAddressSaysSoOnce(t *testing.T) {
+func TestNodeWithoutAddressGetsOneEvent(t *testing.T) {
 	n := registered("n1", "198.51.100.11")
 	delete(n.Annotations, "alpha.kubernetes.io/provided-node-ip")
 	n.Status.Addresses = n.Status.Addresses[1:]
 	inBubble(t, func(t *testing.T, c *nodeCluster) {
 		c.configure("")
 		c.settle(2 * time.Hour)
-		told := c.told()
-		if len(told) != 1 || !strings.Contains(told[0], "NodeNotInitialized") || !strings.Contains(told[0], "--node-ip") {
-			t.Errorf("told %q", told)
+		emitted := c.emitted()
+		if len(emitted) != 1 || !strings.Contains(emitted[0], "NodeNotInitialized") || !strings.Contains(emitted[0], "--node-ip") {
+			t.Errorf("told %q", emitted)
 		}
 		c.configure("nodes: {inventory: [{name: n1, addresses: [198.51.100.11]}]}\n")
 		if n := c.get("n1"); len(n.Spec.Taints) != 0 {

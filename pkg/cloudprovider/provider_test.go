@@ -75,7 +75,7 @@ func TestHostOfTheAPIServerIsReservedIfItIsAnAddress(t *testing.T) {
 
 // The mass-change guard applies even without the service controller, based on the Services'
 // conditions, because announcers would still apply the configuration.
-func TestNodesAloneGetADocument(t *testing.T) {
+func TestConfigIsCheckedWithoutTheServiceController(t *testing.T) {
 	var objects []runtime.Object
 	for i := range 8 {
 		objects = append(objects, fakeapi.AllocatedService(fmt.Sprintf("s%d", i), fmt.Sprintf("192.0.2.%d", i)))

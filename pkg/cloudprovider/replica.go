@@ -58,7 +58,7 @@ func newReplica(c *appconfig.CompletedConfig, unfenced *rest.Config, o Options, 
 	}
 	log := newLogger()
 	client := kubernetes.NewForConfigOrDie(unfenced) // the framework has already used this config
-	nodes := r.followNodes(client, log)
+	nodes := r.watchNodes(client, log)
 	if spreads {
 		r.spreader = antiaffinity.New(antiaffinity.Options{Client: client, Namespace: o.Namespace, Pod: o.Pod, Nodes: nodes, Log: log})
 		r.tasks = append(r.tasks, r.spreader.Run)
@@ -72,7 +72,7 @@ func newReplica(c *appconfig.CompletedConfig, unfenced *rest.Config, o Options, 
 		return r
 	}
 	accepted := &configsync.Accepted{Client: client, Namespace: o.Namespace, File: c.ComponentConfig.KubeCloudShared.CloudProvider.CloudConfigFile, Log: log}
-	r.keys = r.followKeys(client, o.Namespace, log)
+	r.keys = r.watchKeys(client, o.Namespace, log)
 	marker := deadnode.New(deadnode.Options{
 		Client: own, CloseIdle: closeIdle, Events: events, Log: log,
 		Nodes: nodes, Config: accepted.Config, Keys: r.keys,
@@ -83,9 +83,9 @@ func newReplica(c *appconfig.CompletedConfig, unfenced *rest.Config, o Options, 
 	return r
 }
 
-// followNodes adds a Node informer to r's tasks and returns a function that lists its Nodes. That
+// watchNodes adds a Node informer to r's tasks and returns a function that lists its Nodes. That
 // function returns nil until the informer has synced.
-func (r *replica) followNodes(client kubernetes.Interface, log *slog.Logger) func() []*v1.Node {
+func (r *replica) watchNodes(client kubernetes.Interface, log *slog.Logger) func() []*v1.Node {
 	informer := informer.New(client.CoreV1().Nodes(), &v1.Node{}, informer.Options{Client: client, Log: log})
 	_ = informer.SetTransform(trimNode) // fails only on a running informer
 	r.tasks = append(r.tasks, informer.RunWithContext)
@@ -103,9 +103,9 @@ func trimNode(obj any) (any, error) {
 	return obj, nil
 }
 
-// followKeys adds an informer for the gossip Secret to r's tasks and returns a function that lists
+// watchKeys adds an informer for the gossip Secret to r's tasks and returns a function that lists
 // the keys. That function returns nil while there is no Secret.
-func (r *replica) followKeys(client kubernetes.Interface, namespace string, log *slog.Logger) func() [][]byte {
+func (r *replica) watchKeys(client kubernetes.Interface, namespace string, log *slog.Logger) func() [][]byte {
 	informer := informer.New(client.CoreV1().Secrets(namespace), &v1.Secret{}, informer.Options{Client: client, Log: log,
 		Narrow: func(o *metav1.ListOptions) {
 			o.FieldSelector = fields.OneTermEqualSelector(metav1.ObjectNameField, config.GossipSecret).String()

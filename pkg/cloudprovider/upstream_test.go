@@ -50,7 +50,7 @@ func provider(client *fake.Clientset) *Provider {
 }
 
 // forNodes returns a Provider that can be used for Nodes only.
-func forNodes(client *fake.Clientset, shared informers.SharedInformerFactory, events record.EventRecorder, services instances.Holders) *Provider {
+func forNodes(client *fake.Clientset, shared informers.SharedInformerFactory, events record.EventRecorder, services instances.Allocations) *Provider {
 	i := instances.New(instances.Options{
 		Client: client, Config: &rest.Config{}, Namespace: "kube-system", Shared: shared, Services: services, Events: events, Log: slog.New(slog.DiscardHandler),
 	})

@@ -16,7 +16,7 @@ import (
 func (s Snapshot) AdoptionImpact(c config.Config, now time.Time) Impact {
 	b := s.balancer(c)
 	b.mu.Lock()
-	silent := b.silent(c, s.Services, s.Nodes)
+	notAnnounced := b.notAnnounced(c, s.Services, s.Nodes)
 	b.mu.Unlock()
 	var effects []Effect
 	inUse := map[netip.Addr]struct{}{}
@@ -33,7 +33,7 @@ func (s Snapshot) AdoptionImpact(c config.Config, now time.Time) Impact {
 			effects = append(effects, b.firstEffects(svc, shown, now)...)
 		}
 	}
-	return newImpact(len(inUse), effects, silent)
+	return newImpact(len(inUse), effects, notAnnounced)
 }
 
 // leftAlone returns an Unannounced effect for each IP in shown, the ingress of svc, if we would not

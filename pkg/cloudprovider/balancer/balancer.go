@@ -70,7 +70,7 @@ func (b *Balancer) Restore(services []*v1.Service) int {
 	defer b.mu.Unlock()
 	var requests []ipam.Request
 	for _, svc := range services {
-		if r, holds := b.heldRequest(svc); holds {
+		if r, hasAddresses := b.restoreRequest(svc); hasAddresses {
 			requests = append(requests, r)
 			b.uids[KeyOf(svc)] = svc.UID
 		} else if wantsAddresses(svc, b.config.Services) {
@@ -92,10 +92,10 @@ func (b *Balancer) Expect(svc *v1.Service) {
 	}
 }
 
-// heldRequest returns the allocator request for svc, and reports whether its status has IPs to
+// restoreRequest returns the allocator request for svc, and reports whether its status has IPs to
 // restore. That includes a Service that we no longer manage but that still has the Allocated
 // condition, because its IP is not free until it is cleaned up. b.mu must be held.
-func (b *Balancer) heldRequest(svc *v1.Service) (r ipam.Request, holds bool) {
+func (b *Balancer) restoreRequest(svc *v1.Service) (r ipam.Request, hasAddresses bool) {
 	if !IsManaged(svc, b.config.Services) && Allocated(svc) == nil {
 		return r, false
 	}
@@ -156,9 +156,9 @@ func (b *Balancer) decide(svc *v1.Service, now time.Time) Answer {
 		b.alloc.Release(key, now) // the Service was recreated under the same name
 	}
 	b.uids[key] = svc.UID
-	if host := foreignHost(svc); host != "" {
+	if host := foreignHostname(svc); host != "" {
 		b.alloc.Release(key, now)
-		return Answer{Decision: foreignHostDecision(key, host)}
+		return Answer{Decision: foreignHostnameDecision(key, host)}
 	}
 	r := b.request(svc)
 	r.InUse = inUse(svc, b.config)
@@ -174,23 +174,23 @@ func (b *Balancer) decide(svc *v1.Service, now time.Time) Answer {
 // Foreign returns the decision for a Service whose status another controller has written, and
 // that we leave alone. It returns false for any other Service. Unlike Decide, it allocates nothing.
 func (b *Balancer) Foreign(svc *v1.Service) (ipam.Decision, bool) {
-	if host := foreignHost(svc); host != "" {
-		return foreignHostDecision(KeyOf(svc), host), true
+	if host := foreignHostname(svc); host != "" {
+		return foreignHostnameDecision(KeyOf(svc), host), true
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.alloc.Foreign(b.request(svc))
 }
 
-func foreignHostDecision(key ipam.Key, host string) ipam.Decision {
+func foreignHostnameDecision(key ipam.Key, host string) ipam.Decision {
 	message := condition.Allocated(nil, fmt.Sprintf("the status names host %s, which another controller wrote", host), ipam.TakeOver(key))
 	return ipam.Decision{Foreign: true, Reason: ipam.ForeignAddress, Message: message}
 }
 
-// foreignHost returns the hostname that another load balancer wrote to the ingress of svc, or "".
+// foreignHostname returns the hostname that another load balancer wrote to the ingress of svc, or "".
 // We never write hostnames. It also returns "" if our Allocated condition is True, because we then
 // overwrite the hostname.
-func foreignHost(svc *v1.Service) string {
+func foreignHostname(svc *v1.Service) string {
 	if c := Allocated(svc); c != nil && c.Status == metav1.ConditionTrue {
 		return ""
 	}
@@ -244,7 +244,7 @@ func (b *Balancer) Revert(svc *v1.Service, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.alloc.Release(KeyOf(svc), now)
-	if r, holds := b.heldRequest(svc); holds {
+	if r, hasAddresses := b.restoreRequest(svc); hasAddresses {
 		b.alloc.Restore([]ipam.Request{r})
 	}
 }
@@ -264,9 +264,9 @@ func (b *Balancer) EarlierHolders(key ipam.Key, a netip.Addr) []ipam.Key {
 	return b.alloc.EarlierHolders(key, a)
 }
 
-// Holds reports whether we have allocated a to any Service. An IP that another controller wrote,
+// IsAllocated reports whether we have allocated a to any Service. An IP that another controller wrote,
 // and that we have not adopted, does not count. It returns ErrNotReady before Restore.
-func (b *Balancer) Holds(a netip.Addr) (bool, error) {
+func (b *Balancer) IsAllocated(a netip.Addr) (bool, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.restored {

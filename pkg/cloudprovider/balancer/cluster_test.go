@@ -13,7 +13,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-func TestClusterKnowsWhoseAddressesMustNotBeGivenOut(t *testing.T) {
+func TestClusterOfCollectsExcludedAddresses(t *testing.T) {
 	node := func(name string, addresses ...v1.NodeAddress) *v1.Node {
 		return &v1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: v1.NodeStatus{Addresses: addresses}}
 	}

@@ -32,15 +32,15 @@ func (b *Balancer) requestedExternalIPs(svc *v1.Service, r ipam.Request) []netip
 	for _, c := range r.Given {
 		has = append(has, c.Address)
 	}
-	holds := func(a netip.Addr) bool { return slices.Contains(has, a) }
+	isCurrent := func(a netip.Addr) bool { return slices.Contains(has, a) }
 	inPool := func(a netip.Addr) bool { _, ok := b.config.PoolOf(a); return ok }
 	var out []netip.Addr
 	for _, f := range r.Families {
 		inFamily := func(a netip.Addr) bool { return a.Is4() == (f == ipam.IPv4) }
 		// An allocated IP that is no longer in a pool stays requested, or the Service would lose
 		// it.
-		requested := slices.DeleteFunc(ExternalIPs(svc), func(a netip.Addr) bool { return !inFamily(a) || !inPool(a) && !holds(a) })
-		keepsOthers := r.Count == 0 && slices.ContainsFunc(has, inFamily) && !slices.ContainsFunc(requested, holds)
+		requested := slices.DeleteFunc(ExternalIPs(svc), func(a netip.Addr) bool { return !inFamily(a) || !inPool(a) && !isCurrent(a) })
+		keepsOthers := r.Count == 0 && slices.ContainsFunc(has, inFamily) && !slices.ContainsFunc(requested, isCurrent)
 		if !keepsOthers && slices.ContainsFunc(requested, inPool) {
 			out = append(out, requested...)
 		}

@@ -66,14 +66,14 @@ func (i Impact) Guarded() []string {
 
 // newImpact builds an Impact with both lists sorted. If effects has several entries for the same IP
 // and Service, it keeps the first.
-func newImpact(inUse int, effects, silent []Effect) Impact {
+func newImpact(inUse int, effects, notAnnounced []Effect) Impact {
 	same := func(a, b Effect) int {
 		return cmp.Or(a.Address.Compare(b.Address), cmp.Compare(a.Service, b.Service))
 	}
 	slices.SortStableFunc(effects, same)
 	effects = slices.CompactFunc(effects, func(a, b Effect) bool { return same(a, b) == 0 })
-	slices.SortFunc(silent, same)
-	return Impact{InUse: inUse, Effects: effects, Silent: silent}
+	slices.SortFunc(notAnnounced, same)
+	return Impact{InUse: inUse, Effects: effects, Silent: notAnnounced}
 }
 
 // Impact predicts how replacing the active configuration with c would affect the IPs in use.
@@ -107,7 +107,7 @@ func (b *Balancer) Impact(c config.Config, services []*v1.Service, nodes []*v1.N
 		}
 		effects = append(effects, e)
 	}
-	return newImpact(len(b.alloc.Holdings()), effects, b.silent(c, services, nodes))
+	return newImpact(len(b.alloc.Holdings()), effects, b.notAnnounced(c, services, nodes))
 }
 
 func effect(l ipam.Loss) Effect {
@@ -126,9 +126,9 @@ func unmanagedEffects(key ipam.Key, addresses []netip.Addr) []Effect {
 	return out
 }
 
-// silent returns an Effect for each allocated IP that nothing would announce under c: no Node is
+// notAnnounced returns an Effect for each allocated IP that nothing would announce under c: no Node is
 // selected, and its pool does not set announcedByOthers. b.mu must be held.
-func (b *Balancer) silent(c config.Config, services []*v1.Service, nodes []*v1.Node) []Effect {
+func (b *Balancer) notAnnounced(c config.Config, services []*v1.Service, nodes []*v1.Node) []Effect {
 	return slices.DeleteFunc(b.uncovered(c, services, nodes), func(e Effect) bool { return c.OthersAnnounce(e.Address) })
 }
 
@@ -176,12 +176,12 @@ func (b *Balancer) FirstImpact(c config.Config, snapshot Snapshot, now time.Time
 	b.Configure(c, snapshot.Cluster)
 	b.Restore(services)
 	b.mu.Lock()
-	silent := b.silent(c, services, snapshot.Nodes)
+	notAnnounced := b.notAnnounced(c, services, snapshot.Nodes)
 	b.mu.Unlock()
 	var effects []Effect
 	inUse := map[netip.Addr]struct{}{}
 	for _, svc := range services {
-		given := givenTo(svc)
+		given := allocatedTo(svc)
 		if len(given) == 0 {
 			continue
 		}
@@ -190,7 +190,7 @@ func (b *Balancer) FirstImpact(c config.Config, snapshot Snapshot, now time.Time
 		}
 		effects = append(effects, b.firstEffects(svc, given, now)...)
 	}
-	return newImpact(len(inUse), effects, silent)
+	return newImpact(len(inUse), effects, notAnnounced)
 }
 
 // firstEffects runs the allocator for svc and returns an Effect for each of its current IPs, given,
@@ -216,9 +216,9 @@ func (b *Balancer) firstEffects(svc *v1.Service, given []netip.Addr, now time.Ti
 	return out
 }
 
-// givenTo returns the IPs that the Allocated condition of svc confirms. It returns nil if svc is
+// allocatedTo returns the IPs that the Allocated condition of svc confirms. It returns nil if svc is
 // not of type LoadBalancer or is being deleted.
-func givenTo(svc *v1.Service) []netip.Addr {
+func allocatedTo(svc *v1.Service) []netip.Addr {
 	if svc.Spec.Type != v1.ServiceTypeLoadBalancer || svc.DeletionTimestamp != nil {
 		return nil
 	}

@@ -58,8 +58,8 @@ func (m *ConfigMap) Missing() string {
 // Run passes each change of the user's ConfigMap to k, until ctx is cancelled. It also watches the
 // accepted ConfigMap, and reverts edits to it.
 func (m *ConfigMap) Run(ctx context.Context, k *Reconciler) {
-	kick := make(chan struct{}, 1)
-	user, accepted := m.follow(ctx, config.UserConfigMap, kick, k.log), m.follow(ctx, config.AcceptedConfigMap, kick, k.log)
+	changed := make(chan struct{}, 1)
+	user, accepted := m.follow(ctx, config.UserConfigMap, changed, k.log), m.follow(ctx, config.AcceptedConfigMap, changed, k.log)
 	if !cache.WaitForCacheSync(ctx.Done(), user.HasSynced, accepted.HasSynced) {
 		return
 	}
@@ -74,7 +74,7 @@ func (m *ConfigMap) Run(ctx context.Context, k *Reconciler) {
 		} else {
 			pause = minRetryDelay
 		}
-		if !f.wait(ctx, kick, retry) {
+		if !f.wait(ctx, changed, retry) {
 			return
 		}
 	}
@@ -82,13 +82,13 @@ func (m *ConfigMap) Run(ctx context.Context, k *Reconciler) {
 
 // wait blocks until either channel fires, and meanwhile polls the nodes' subnets if a pool depends
 // on them. It returns false if ctx is cancelled.
-func (f *follower) wait(ctx context.Context, kick <-chan struct{}, retry <-chan time.Time) bool {
+func (f *follower) wait(ctx context.Context, changed <-chan struct{}, retry <-chan time.Time) bool {
 	failing := false
 	for {
 		select {
 		case <-ctx.Done():
 			return false
-		case <-kick:
+		case <-changed:
 			return true
 		case <-retry:
 			return true
@@ -104,14 +104,14 @@ func (f *follower) wait(ctx context.Context, kick <-chan struct{}, retry <-chan 
 
 // follow starts and returns an informer for the named ConfigMap. Every change causes a non-blocking
 // send on the channel.
-func (m *ConfigMap) follow(ctx context.Context, name string, kick chan<- struct{}, log *slog.Logger) cache.SharedIndexInformer {
+func (m *ConfigMap) follow(ctx context.Context, name string, changed chan<- struct{}, log *slog.Logger) cache.SharedIndexInformer {
 	informer := informer.New(m.Client.CoreV1().ConfigMaps(m.Namespace), &v1.ConfigMap{}, informer.Options{Client: m.Client, Log: log,
 		Narrow: func(o *metav1.ListOptions) {
 			o.FieldSelector = fields.OneTermEqualSelector(metav1.ObjectNameField, name).String()
 		}})
 	notify := func() {
 		select {
-		case kick <- struct{}{}:
+		case changed <- struct{}{}:
 		default:
 		}
 	}
@@ -285,7 +285,7 @@ func (f *follower) store(ctx context.Context, r subnet.Resolution) error {
 	case !f.isStored(r):
 		f.accepted, err = client.Update(ctx, f.fillAccepted(f.accepted.DeepCopy(), r), metav1.UpdateOptions{FieldManager: config.ControllerManager})
 	}
-	if errors.Is(err, dryrun.ErrWithheld) {
+	if errors.Is(err, dryrun.ErrBlocked) {
 		f.accepted = before
 		return nil // a dry run continues as if the write had succeeded
 	}

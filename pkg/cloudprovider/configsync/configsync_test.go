@@ -204,7 +204,7 @@ func storedWrites(c *fake.Clientset) int {
 	return n
 }
 
-func TestRefusedDocumentLeavesTheLastGoodOneInForce(t *testing.T) {
+func TestRefusedConfigLeavesTheLastGoodOneActive(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("default", "gold")))
 	r := start(t, c, &target{})
 	eventually(t, "the first configuration is in force", func() bool { return r.target.last() == "default+gold" && stored(c) != "" })
@@ -245,7 +245,7 @@ func TestEventOfARefusalIsOneLine(t *testing.T) {
 	}
 }
 
-func TestRestartBeginsWithTheAcceptedDocument(t *testing.T) {
+func TestRestartBeginsWithTheAcceptedConfig(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("bad", "bad")), configMap(config.AcceptedConfigMap, doc("good")))
 	r := start(t, c, &target{})
 	eventually(t, "the bad one is told", func() bool { return len(r.events.With("Warning")) == 1 })
@@ -254,7 +254,7 @@ func TestRestartBeginsWithTheAcceptedDocument(t *testing.T) {
 	}
 }
 
-func TestDocumentEditedWhileNobodyLedIsTheOnlyOneThatDecides(t *testing.T) {
+func TestConfigEditedWithoutALeaderIsTheOnlyOneApplied(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("new")), configMap(config.AcceptedConfigMap, doc("old")))
 	r := start(t, c, &target{})
 	eventually(t, "the edited one is in force", func() bool { return r.target.last() == "new" && stored(c) == doc("new") })
@@ -265,7 +265,7 @@ func TestDocumentEditedWhileNobodyLedIsTheOnlyOneThatDecides(t *testing.T) {
 	}
 }
 
-func TestEditedDocumentThatCannotBeStoredLeavesTheAcceptedOneInForce(t *testing.T) {
+func TestEditThatCannotBeStoredLeavesTheAcceptedConfigActive(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("new")), configMap(config.AcceptedConfigMap, doc("old")))
 	c.PrependReactor("update", "configmaps", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, errors.New("no") })
 	r := start(t, c, &target{})
@@ -276,7 +276,7 @@ func TestEditedDocumentThatCannotBeStoredLeavesTheAcceptedOneInForce(t *testing.
 	}
 }
 
-func TestEditedDocumentThatCannotBeJudgedLeavesTheAcceptedOneInForce(t *testing.T) {
+func TestEditThatCannotBeCheckedLeavesTheAcceptedConfigActive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClient(configMap(config.UserConfigMap, doc("new")), configMap(config.AcceptedConfigMap, doc("old")))
 		r := start(t, c, &target{waits: true})
@@ -292,7 +292,7 @@ func TestEditedDocumentThatCannotBeJudgedLeavesTheAcceptedOneInForce(t *testing.
 	})
 }
 
-func TestRestartOfAnUnchangedWorldWritesNothing(t *testing.T) {
+func TestRestartWithUnchangedConfigWritesNothing(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("a")), configMap(config.AcceptedConfigMap, doc("a")))
 	r := start(t, c, &target{})
 	eventually(t, "it is in force", func() bool { return r.target.last() == "a" })
@@ -332,8 +332,8 @@ func TestMassChangeStaysRefusedWhoeverLeads(t *testing.T) {
 	writes := storedWrites(c)
 	r = start(t, c, &target{inUse: map[string]int{"a": 100, "b": 6}})
 	eventually(t, "the accepted one is in force", func() bool { return r.target.last() == "a+b" && r.isStale() })
-	if told := r.events.With("Warning"); len(told) != 0 || storedWrites(c) != writes {
-		t.Errorf("told again: %q, written: %d", told, storedWrites(c)-writes)
+	if emitted := r.events.With("Warning"); len(emitted) != 0 || storedWrites(c) != writes {
+		t.Errorf("told again: %q, written: %d", emitted, storedWrites(c)-writes)
 	}
 	write(t, c, configMap(config.UserConfigMap, doc("a")+"# once more\n"))
 	eventually(t, "it is judged anew when edited", func() bool { return r.target.last() == "a" && !r.isStale() })
@@ -360,7 +360,7 @@ func TestGoingBackForgetsTheRefusal(t *testing.T) {
 
 // The next leader validates an invalid configuration again, because it may be a newer release that
 // accepts it.
-func TestInvalidDocumentIsNotStored(t *testing.T) {
+func TestInvalidConfigIsNotStored(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("bad", "bad")), configMap(config.AcceptedConfigMap, doc("good")))
 	r := start(t, c, &target{})
 	eventually(t, "it is told", func() bool { return len(r.events.With("Warning")) == 1 })
@@ -370,7 +370,7 @@ func TestInvalidDocumentIsNotStored(t *testing.T) {
 	}
 }
 
-func TestFirstDocumentIsJudgedByWhatTheServicesHold(t *testing.T) {
+func TestFirstConfigIsCheckedAgainstExistingAllocations(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	r := start(t, c, &target{inUse: map[string]int{"b": 6}})
 	eventually(t, "it is refused", func() bool { return len(r.events.With("Warning ConfigurationRefused")) == 1 })
@@ -388,7 +388,7 @@ func refusedHash(c *fake.Clientset) string {
 	return m.Annotations["ccm-baremetal.io/refused"]
 }
 
-func TestDeletedConfigMapKeepsTheLastDocument(t *testing.T) {
+func TestDeletedConfigMapKeepsTheLastConfig(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	r := start(t, c, &target{})
 	eventually(t, "it is in force", func() bool { return r.target.last() == "a" && stored(c) != "" })
@@ -420,7 +420,7 @@ func TestDeletedConfigMapTakesItsRefusalAlong(t *testing.T) {
 	eventually(t, "the same is told again", func() bool { return len(r.events.With("Warning ConfigurationRefused")) == 2 && r.isStale() })
 }
 
-func TestAcceptedDocumentIsPutBack(t *testing.T) {
+func TestAcceptedConfigIsRepaired(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	r := start(t, c, &target{})
 	eventually(t, "it is stored", func() bool { return stored(c) == doc("a") })
@@ -439,7 +439,7 @@ func TestAcceptedDocumentIsPutBack(t *testing.T) {
 	}
 }
 
-func TestWithoutAnyDocumentItWaitsAndIsNotReady(t *testing.T) {
+func TestReconcilerIsNotReadyWithoutAConfig(t *testing.T) {
 	c := newClient()
 	r := start(t, c, &target{})
 	eventually(t, "it has looked", func() bool { return len(c.Actions()) >= 5 })
@@ -454,14 +454,14 @@ func TestWithoutAnyDocumentItWaitsAndIsNotReady(t *testing.T) {
 	m.Data = map[string]string{"wrong-key": doc("a")}
 	write(t, c, m)
 	eventually(t, "the missing key is told", func() bool {
-		told := r.events.With("Warning")
-		return len(told) == 1 && strings.Contains(told[0], "there is no key config.yaml")
+		emitted := r.events.With("Warning")
+		return len(emitted) == 1 && strings.Contains(emitted[0], "there is no key config.yaml")
 	})
 	write(t, c, configMap(config.UserConfigMap, doc("a")))
 	eventually(t, "a configuration ends the wait", func() bool { return r.HealthChecker().Check(nil) == nil })
 }
 
-func TestDocumentThatCannotBeStoredIsNotInForceYet(t *testing.T) {
+func TestConfigIsNotActiveUntilStored(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	var mu sync.Mutex
 	down := true
@@ -484,11 +484,11 @@ func TestDocumentThatCannotBeStoredIsNotInForceYet(t *testing.T) {
 	}
 }
 
-func TestObserverAcceptsWithoutStoring(t *testing.T) {
+func TestDryRunAcceptsWithoutStoring(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	for _, verb := range []string{"create", "update"} {
 		c.PrependReactor(verb, "configmaps", func(clienttesting.Action) (bool, runtime.Object, error) {
-			return true, nil, fmt.Errorf("%s configmap: %w", verb, dryrun.ErrWithheld)
+			return true, nil, fmt.Errorf("%s configmap: %w", verb, dryrun.ErrBlocked)
 		})
 	}
 	r := start(t, c, &target{})
@@ -502,7 +502,7 @@ func TestObserverAcceptsWithoutStoring(t *testing.T) {
 	}
 }
 
-func TestStaleEndsWithTheGoodDocumentByteForByte(t *testing.T) {
+func TestStaleClearsWhenTheActiveConfigIsRestored(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	r := start(t, c, &target{})
 	eventually(t, "it is in force", func() bool { return r.target.last() == "a" && stored(c) != "" })
@@ -530,7 +530,7 @@ func TestFreshInstallationAsksForTheUsersConfigMap(t *testing.T) {
 	}
 }
 
-func TestAcceptedDocumentIsPutBackWhileTheUsersIsMissing(t *testing.T) {
+func TestAcceptedConfigIsRepairedWithoutTheUsersConfigMap(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	start(t, c, &target{})
 	for _, name := range []string{config.UserConfigMap, config.AcceptedConfigMap} {

@@ -139,7 +139,7 @@ func TestSubnetCountsOnlyOnceItIsStored(t *testing.T) {
 	})
 }
 
-func TestHostPartThatDoesNotFitRefusesTheDocument(t *testing.T) {
+func TestHostPartThatDoesNotFitIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, l := newClient(configMap(config.UserConfigMap, hostPartsDocument), configMap(config.AcceptedConfigMap, doc("old"))), &lan{}
 		l.renumber("192.168.1.1/25")
@@ -151,7 +151,7 @@ func TestHostPartThatDoesNotFitRefusesTheDocument(t *testing.T) {
 	})
 }
 
-func TestWithoutHostPartsNothingMoreIsAskedOrStored(t *testing.T) {
+func TestSubnetsAreNotQueriedOrStoredWithoutHostParts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, l := newClient(configMap(config.UserConfigMap, hostPartsDocument)), &lan{}
 		r := lead(t, c, l)

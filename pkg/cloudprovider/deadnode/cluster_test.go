@@ -40,13 +40,13 @@ const (
 
 // A cluster simulates nodes, announcers and an API server in a synctest bubble.
 type cluster struct {
-	t       *testing.T
-	api     *fake.Clientset
-	events  *record.FakeRecorder
-	nodes   []*v1.Node
-	config  config.Config
-	witness *nodereport.Server // shared by all announcers
-	serve   http.Handler       // the announcers' HTTP handler
+	t        *testing.T
+	api      *fake.Clientset
+	events   *record.FakeRecorder
+	nodes    []*v1.Node
+	config   config.Config
+	reporter *nodereport.Server // shared by all announcers
+	serve    http.Handler       // the announcers' HTTP handler
 
 	mu     sync.Mutex
 	silent map[string]bool // targets that drop packets, as NODE or NODE:PORT
@@ -60,8 +60,8 @@ type cluster struct {
 func newCluster(t *testing.T, size int) *cluster {
 	c := &cluster{t: t, api: fake.NewSimpleClientset(), events: record.NewFakeRecorder(10), silent: map[string]bool{}, closed: map[string]bool{}, dead: map[string]nodereport.Finding{}}
 	c.config.Nodes.DeadAfter = 1500 * time.Millisecond
-	c.witness = &nodereport.Server{Dead: c.reported, Keys: func() ([][]byte, error) { return gossipKeys(), nil }, Changed: new(nodereport.Signal)}
-	c.serve = c.witness
+	c.reporter = &nodereport.Server{Dead: c.reported, Keys: func() ([][]byte, error) { return gossipKeys(), nil }, Changed: new(nodereport.Signal)}
+	c.serve = c.reporter
 	var names []string
 	for i := 1; i <= size; i++ {
 		name := fmt.Sprint("n", i)
@@ -237,7 +237,7 @@ func (c *cluster) report(nodes ...string) {
 		c.dead[node] = nodereport.Finding{Since: since, Silent: true}
 	}
 	c.mu.Unlock()
-	c.witness.Changed.Notify()
+	c.reporter.Changed.Notify()
 }
 
 // reportGone makes the announcers report that no Kubernetes component responds on node. If right is
@@ -246,7 +246,7 @@ func (c *cluster) reportGone(node string, right bool) {
 	c.mu.Lock()
 	c.closed[node], c.dead[node] = right, nodereport.Finding{Since: time.Now()}
 	c.mu.Unlock()
-	c.witness.Changed.Notify()
+	c.reporter.Changed.Notify()
 }
 
 // reportAlone makes an announcer report nodes as dead without confirmation from other announcers.
@@ -256,7 +256,7 @@ func (c *cluster) reportAlone(nodes ...string) {
 		c.dead[node] = nodereport.Finding{Since: time.Now(), Alone: true}
 	}
 	c.mu.Unlock()
-	c.witness.Changed.Notify()
+	c.reporter.Changed.Notify()
 }
 
 // renew renews the Leases of nodes every 10 s, as their kubelets would, until the test ends.

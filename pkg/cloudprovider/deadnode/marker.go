@@ -117,7 +117,7 @@ func (m *Marker) passUntilDone(ctx context.Context) {
 // pass evaluates all open dead-node reports. It closes the reports with a final verdict, reads
 // Leases for the rest, and calls confirmAndMark for the nodes whose waiting time is nearly over.
 func (m *Marker) pass(ctx context.Context) error {
-	s, verdicts := m.judge(nil)
+	s, verdicts := m.evaluate(nil)
 	// Suspects are the nodes whose report stays open. The weak ones wait for their Lease to
 	// lapse, and the due ones may be marked within readAhead.
 	var suspects, weak, due []decide.Node
@@ -166,7 +166,7 @@ func (m *Marker) confirmAndMark(ctx context.Context, suspects []decide.Node) err
 	if err != nil {
 		return err
 	}
-	s, verdicts := m.judge(leases)
+	s, verdicts := m.evaluate(leases)
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(leases)) {
 		if verdicts[name] == decide.Dead {
@@ -188,7 +188,7 @@ func (m *Marker) awaitProbes(ctx context.Context, suspects []decide.Node) []deci
 	ctx, cancel := context.WithTimeout(ctx, readAhead+2*probeTimeout)
 	defer cancel()
 	for {
-		_, verdicts := m.judge(nil)
+		_, verdicts := m.evaluate(nil)
 		waiting := slices.ContainsFunc(suspects, func(n decide.Node) bool {
 			return verdicts[n.Name] == decide.Waiting || verdicts[n.Name] == decide.CutOff
 		})
@@ -202,9 +202,9 @@ func (m *Marker) awaitProbes(ctx context.Context, suspects []decide.Node) []deci
 	}
 }
 
-// judge returns the current evidence and a verdict for each node with an open dead-node report.
+// evaluate returns the current evidence and a verdict for each node with an open dead-node report.
 // leases is the result of compareLeases, or nil if the Leases have not been rechecked.
-func (m *Marker) judge(leases map[string]decide.Lease) (decide.Snapshot, map[string]decide.Verdict) {
+func (m *Marker) evaluate(leases map[string]decide.Lease) (decide.Snapshot, map[string]decide.Verdict) {
 	nodes, wait := m.watched()
 	s := m.evidence.snapshot(nodes)
 	s.Now, s.Wait = time.Now(), wait

@@ -63,7 +63,7 @@ func TestMetricsAtStart(t *testing.T) {
 	})
 }
 
-func TestDeathIsMarkedOnceAndTold(t *testing.T) {
+func TestDeadNodeIsMarkedOnceAndReported(t *testing.T) {
 	inCluster(t, 4, func(c *cluster) {
 		c.addApp("db", "StatefulSet", nil, "n1", "n2")
 		registry := metrics.NewKubeRegistry()
@@ -157,7 +157,7 @@ func TestWeakEvidenceWaitsForTheLease(t *testing.T) {
 }
 
 // Half of the nodes are down when n1 dies, but n2 comes back.
-func TestDeathIsJudgedAgainWhenFewerAreDown(t *testing.T) {
+func TestReportIsReevaluatedWhenFewerNodesAreDown(t *testing.T) {
 	inCluster(t, 4, func(c *cluster) {
 		c.start()
 		c.kill("n2")
@@ -215,7 +215,7 @@ func TestNoPodIsMarked(t *testing.T) {
 		"turned off":            {before: func(c *cluster) { c.config.Nodes.DeadAfter = 0 }},
 		"old announcers":        {before: func(c *cluster) { c.serve = http.NotFoundHandler() }, logged: "too old"},
 		"wrong key": {logged: "not signed", before: func(c *cluster) {
-			c.witness.Keys = func() ([][]byte, error) { return [][]byte{{1}}, nil }
+			c.reporter.Keys = func() ([][]byte, error) { return [][]byte{{1}}, nil }
 		}},
 		"lease is unknown": {logged: "will retry", before: func(c *cluster) { c.refuse("get", "leases", time.Hour, errors.New("down")) }},
 		"right is missing": {logged: "forbidden", before: func(c *cluster) {

@@ -93,7 +93,7 @@ func (m *Marker) watchSuspects(ctx context.Context) {
 // then wakes Run. A round lasts probeTimeout. It returns false if there was nothing to probe or ctx
 // is cancelled.
 func (m *Marker) probeRound(ctx context.Context) bool {
-	s, verdicts := m.judge(nil)
+	s, verdicts := m.evaluate(nil)
 	suspects := slices.DeleteFunc(slices.Clone(s.Nodes), func(n decide.Node) bool { v, open := verdicts[n.Name]; return !open || v.Final() })
 	if len(suspects) == 0 {
 		return false
@@ -129,7 +129,7 @@ type outcome int
 
 const (
 	unsent outcome = iota // a local error, such as a missing route
-	silent
+	noResponse
 	refused
 	accepted
 )
@@ -187,7 +187,7 @@ func (m *Marker) try(ctx context.Context, address netip.AddrPort) result {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return result{refused, port{address: address}}
 	case time.Since(sent) >= probeTimeout, errors.Is(err, syscall.EHOSTUNREACH):
-		return result{outcome: silent}
+		return result{outcome: noResponse}
 	}
 	return result{}
 }

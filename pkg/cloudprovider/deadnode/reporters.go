@@ -43,14 +43,14 @@ func (m *Marker) pollReporters(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	client := nodereport.Client{Transport: transport, Keys: m.o.Keys}
-	asked := map[string]bool{}       // the nodes that are polled now
+	polled := map[string]bool{}      // the nodes that are polled now
 	failed := map[string]time.Time{} // when the last poll of each node ended
 	ended := make(chan pollResult, maxReporters)
 	outage := outage{lastHealthy: time.Now()}
 	for sleep(ctx, scanInterval) {
 		for len(ended) > 0 {
 			h := <-ended
-			delete(asked, h.node)
+			delete(polled, h.node)
 			failed[h.node] = time.Now()
 			outage.last = h
 		}
@@ -59,8 +59,8 @@ func (m *Marker) pollReporters(ctx context.Context) {
 		clear(failed) // forgets deleted Nodes
 		for _, c := range candidates {
 			failed[c.node] = c.failed
-			if len(asked) < maxReporters && !asked[c.node] && time.Since(c.failed) > scanInterval {
-				asked[c.node] = true
+			if len(polled) < maxReporters && !polled[c.node] && time.Since(c.failed) > scanInterval {
+				polled[c.node] = true
 				tasks.Go(func() { ended <- pollResult{c.node, m.poll(ctx, client, c)} })
 			}
 		}

@@ -95,20 +95,20 @@ func (s *server) fail(err error) {
 	s.watches = nil
 }
 
-// told records the events that an informer's handler receives.
-type told struct {
+// eventLog records the events that an informer's handler receives.
+type eventLog struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (td *told) note(what string, obj any) {
+func (td *eventLog) note(what string, obj any) {
 	td.mu.Lock()
 	defer td.mu.Unlock()
 	td.lines = append(td.lines, what+" "+obj.(*v1.ConfigMap).Name)
 }
 
 // take returns the events received since the last call.
-func (td *told) take() string {
+func (td *eventLog) take() string {
 	td.mu.Lock()
 	defer td.mu.Unlock()
 	out := strings.Join(td.lines, ", ")
@@ -117,8 +117,8 @@ func (td *told) take() string {
 }
 
 // follow starts an informer on s and returns the record of its events.
-func follow(t *testing.T, s *server, log *slog.Logger) *told {
-	h := &told{}
+func follow(t *testing.T, s *server, log *slog.Logger) *eventLog {
+	h := &eventLog{}
 	informer := New(s, &v1.ConfigMap{}, Options{Client: s, Log: log})
 	if _, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc:    func(o any) { h.note("added", o) },

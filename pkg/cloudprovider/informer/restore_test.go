@@ -41,7 +41,7 @@ func (s *restoredServer) set(version int, away bool) {
 
 func (s *restoredServer) List(_ context.Context, o metav1.ListOptions) (*v1.ConfigMapList, error) {
 	version, away := s.state()
-	if asked, _ := strconv.Atoi(o.ResourceVersion); away || asked > version {
+	if requested, _ := strconv.Atoi(o.ResourceVersion); away || requested > version {
 		time.Sleep(time.Second)
 		return nil, context.DeadlineExceeded
 	}

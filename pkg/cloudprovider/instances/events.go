@@ -9,7 +9,7 @@ import (
 // Reasons of events on Nodes. Changing one is an API change.
 const (
 	reasonPossibleDeletion = "PossibleNodeDeletion"  // the machine seems to be gone
-	reasonDeletionHeld     = "NodeDeletionHeld"      // the machine is gone, but a safety limit keeps the Node
+	reasonDeletionBlocked  = "NodeDeletionHeld"      // the machine is gone, but a safety limit keeps the Node
 	reasonLabelsRefused    = "NodeLabelsNotWritten"  // the API server refused the labels
 	reasonReplaced         = "NodeAddressesReplaced" // the kubelet overwrites the addresses that we set
 )

@@ -69,24 +69,24 @@ func (i *Instances) clearSuspicion(node *v1.Node) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	m := i.stateOf(node)
-	m.gone, m.deletionHeld = decide.Suspicion{}, false
+	m.gone, m.deletionBlocked = decide.Suspicion{}, false
 	delete(m.lastEvents, reasonPossibleDeletion)
-	delete(m.lastEvents, reasonDeletionHeld)
+	delete(m.lastEvents, reasonDeletionBlocked)
 }
 
 // suspect records that node's machine seems gone, and returns the result for InstanceExists. It
 // returns false without an error only when all conditions for deleting the Node are met.
 func (i *Instances) suspect(ctx context.Context, c config.Nodes, node *v1.Node, answer decide.Answer) (exists bool, err error) {
 	now := time.Now()
-	facts, all := factsOf(node), i.allNodeFacts()
+	info, all := nodeInfoOf(node), i.allNodeInfo()
 	i.mu.Lock()
 	m := i.stateOf(node)
 	m.gone = m.gone.Again(now, i.hosts.epoch())
-	confirmed, _ := m.gone.Confirmed(facts, now, c.GoneAfter, c.GoneSightings)
+	confirmed, _ := m.gone.Confirmed(info, now, c.GoneAfter, c.GoneSightings)
 	allowed, why := false, ""
 	if confirmed && c.DeleteGone {
-		allowed, why = i.breaker.Allow(facts, all, now)
-		m.deletionHeld = !allowed
+		allowed, why = i.breaker.Allow(info, all, now)
+		m.deletionBlocked = !allowed
 	}
 	i.mu.Unlock()
 
@@ -95,7 +95,7 @@ func (i *Instances) suspect(ctx context.Context, c config.Nodes, node *v1.Node, 
 	case !confirmed || !c.DeleteGone:
 		return true, nil
 	case !allowed:
-		i.emit(node, v1.EventTypeWarning, reasonDeletionHeld, "the machine is gone, but the Node is kept: "+why)
+		i.emit(node, v1.EventTypeWarning, reasonDeletionBlocked, "the machine is gone, but the Node is kept: "+why)
 		return false, fmt.Errorf("node %s: its machine is gone, but the Node is kept: %s", node.Name, why)
 	}
 	answer = i.confirmGone(ctx, c.Metal3, node, answer)

@@ -98,7 +98,7 @@ func (i *Instances) storeHealth(ctx context.Context, state decide.SourceState) e
 	}
 	metav1.SetMetaDataAnnotation(&m.ObjectMeta, decide.AnnotationSource, string(state))
 	_, err = client.Update(ctx, m, metav1.UpdateOptions{FieldManager: config.ControllerManager})
-	if errors.Is(err, dryrun.ErrWithheld) {
+	if errors.Is(err, dryrun.ErrBlocked) {
 		return nil
 	}
 	if err != nil {

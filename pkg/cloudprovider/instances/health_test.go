@@ -27,9 +27,9 @@ import (
 )
 
 // running runs Instances against a management cluster that is down at first.
-func running(t *testing.T, test func(*testing.T, *world, *management, *fake.Clientset)) {
+func running(t *testing.T, test func(*testing.T, *fixture, *management, *fake.Clientset)) {
 	synctest.Test(t, func(t *testing.T) {
-		w, m := scene(t, "row-unavailable"), newManagement(t)
+		w, m := loadScenario(t, "row-unavailable"), newManagement(t)
 		m.down.Store(true)
 		w.hosts.configure(config.Nodes{})
 		w.hosts.configure(w.config.Nodes) // the wait for the first read begins again
@@ -48,7 +48,7 @@ func running(t *testing.T, test func(*testing.T, *world, *management, *fake.Clie
 }
 
 func TestSourceStateIsPublishedOncePerChange(t *testing.T) {
-	running(t, func(t *testing.T, w *world, m *management, client *fake.Clientset) {
+	running(t, func(t *testing.T, w *fixture, m *management, client *fake.Clientset) {
 		expect := func(state decide.SourceState, event string) {
 			t.Helper()
 			client.ClearActions()
@@ -58,8 +58,8 @@ func TestSourceStateIsPublishedOncePerChange(t *testing.T) {
 			if err != nil || stored.Annotations[decide.AnnotationSource] != string(state) || len(writes) != 1 {
 				t.Errorf("want %s by one write: annotations %v, %d writes, %v", state, stored.Annotations, len(writes), err)
 			}
-			if told := w.told(); len(told) != 1 || !strings.HasPrefix(told[0], event) {
-				t.Errorf("events %q, want %q", told, event)
+			if emitted := w.emitted(); len(emitted) != 1 || !strings.HasPrefix(emitted[0], event) {
+				t.Errorf("events %q, want %q", emitted, event)
 			}
 		}
 		expect(decide.SourceUnreachable, "Warning Metal3Unavailable the controller cannot get")
@@ -78,25 +78,25 @@ func TestNewNodeWaitsBrieflyForTheFirstRead(t *testing.T) {
 		"the hosts come late":  {2 * time.Second, 2 * time.Second, 4 * time.Second},
 		"the hosts never come": {time.Hour, firstReadTimeout, firstReadTimeout},
 	} {
-		running(t, func(t *testing.T, w *world, m *management, _ *fake.Clientset) {
+		running(t, func(t *testing.T, w *fixture, m *management, _ *fake.Clientset) {
 			node := w.nodes[0].DeepCopy()
 			node.Spec.Taints = []v1.Taint{{Key: cloudapi.TaintExternalCloudProvider}}
 			var waited atomic.Int64
-			ask := func() {
+			check := func() {
 				if _, err := w.InstanceMetadata(t.Context(), node); err == nil {
 					waited.CompareAndSwap(0, int64(time.Since(w.began))+1)
 				}
 			}
-			w.OnChange(ask)
-			ask()
+			w.OnChange(check)
+			check()
 			time.Sleep(c.downFor)
 			m.down.Store(false)
 			time.Sleep(time.Minute)
 			if got := time.Duration(waited.Load() - 1); got < c.least || got > c.most {
 				t.Errorf("%s: the Node waited %v, want %v to %v", name, got, c.least, c.most)
 			}
-			if told := strings.Join(w.told(), "\n"); strings.Contains(told, config.ReasonNotInitialized) {
-				t.Errorf("%s: events %s", name, told)
+			if emitted := strings.Join(w.emitted(), "\n"); strings.Contains(emitted, config.ReasonNotInitialized) {
+				t.Errorf("%s: events %s", name, emitted)
 			}
 		})
 	}

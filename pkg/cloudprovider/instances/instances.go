@@ -29,11 +29,11 @@ import (
 // ErrNotReady is returned until a configuration is active.
 var ErrNotReady = errors.New("not ready: no configuration yet")
 
-// Holders looks up whether IPs are allocated to Services.
-type Holders interface {
-	// Holds reports whether the IP is allocated to a Service. It does not block, and returns an
+// Allocations looks up whether IPs are allocated to Services.
+type Allocations interface {
+	// IsAllocated reports whether the IP is allocated to a Service. It does not block, and returns an
 	// error while the allocations are unknown.
-	Holds(netip.Addr) (bool, error)
+	IsAllocated(netip.Addr) (bool, error)
 }
 
 // Options configures Instances. All fields are required.
@@ -42,7 +42,7 @@ type Options struct {
 	Config    *rest.Config // the local cluster, used if it contains the BareMetalHosts itself
 	Namespace string       // where the accepted ConfigMap and the kubeconfig Secret are
 	Shared    informers.SharedInformerFactory
-	Services  Holders
+	Services  Allocations
 	Events    record.EventRecorder
 	Log       *slog.Logger
 }
@@ -54,7 +54,7 @@ type Instances struct {
 	client   kubernetes.Interface
 	shared   cache.SharedIndexInformer
 	nodes    corelisters.NodeLister
-	services Holders
+	services Allocations
 	events   record.EventRecorder
 	log      *slog.Logger
 	hosts    *metal3
@@ -73,10 +73,10 @@ type Instances struct {
 
 // A nodeState is the state kept for a Node between calls from the framework.
 type nodeState struct {
-	gone, off    decide.Suspicion
-	lastEvents   map[string]string // the last event message, by reason
-	unknown      map[string]string // the last error, by check; empty if the check succeeded
-	deletionHeld bool              // the machine is gone, but the Breaker keeps the Node
+	gone, off       decide.Suspicion
+	lastEvents      map[string]string // the last event message, by reason
+	unknown         map[string]string // the last error, by check; empty if the check succeeded
+	deletionBlocked bool              // the machine is gone, but the Breaker keeps the Node
 
 	given    []decide.Address // the addresses last returned to the framework
 	replaced bool             // these addresses were set and then overwritten
@@ -99,8 +99,8 @@ func New(o Options) *Instances {
 		namespace:  o.Namespace,
 		configured: make(chan struct{}),
 	}
-	way := &connector{client: o.Client, own: o.Config, namespace: o.Namespace}
-	i.hosts = newMetal3(way.connect, i.changed, o.Log)
+	clients := &connector{client: o.Client, own: o.Config, namespace: o.Namespace}
+	i.hosts = newMetal3(clients.connect, i.changed, o.Log)
 	return i
 }
 
@@ -197,20 +197,20 @@ func (i *Instances) forget(node *v1.Node) {
 	delete(i.states, node.UID)
 }
 
-// allNodeFacts returns, for every Node, the fields that the deletion rules use.
-func (i *Instances) allNodeFacts() []decide.NodeFacts {
+// allNodeInfo returns, for every Node, the fields that the deletion rules use.
+func (i *Instances) allNodeInfo() []decide.NodeInfo {
 	nodes, _ := i.nodes.List(labels.Everything()) // reads from memory
-	facts := make([]decide.NodeFacts, len(nodes))
+	infos := make([]decide.NodeInfo, len(nodes))
 	for n, node := range nodes {
-		facts[n] = factsOf(node)
+		infos[n] = nodeInfoOf(node)
 	}
-	return facts
+	return infos
 }
 
-// factsOf extracts the fields of node that the deletion rules use.
-func factsOf(node *v1.Node) decide.NodeFacts {
+// nodeInfoOf extracts the fields of node that the deletion rules use.
+func nodeInfoOf(node *v1.Node) decide.NodeInfo {
 	_, control := node.Labels["node-role.kubernetes.io/control-plane"]
-	f := decide.NodeFacts{
+	f := decide.NodeInfo{
 		UID:          string(node.UID),
 		Created:      node.CreationTimestamp.Time,
 		Initialized:  !Uninitialized(node),

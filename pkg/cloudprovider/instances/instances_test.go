@@ -24,18 +24,18 @@ import (
 	"golang.org/x/tools/txtar"
 )
 
-// scene sets up the named scenario from testdata.
-func scene(t *testing.T, name string) *world {
+// loadScenario sets up the named scenario from testdata.
+func loadScenario(t *testing.T, name string) *fixture {
 	t.Helper()
 	archive, err := txtar.ParseFile("testdata/" + name + ".txtar")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return newWorld(t, archive)
+	return newFixture(t, archive)
 }
 
 func TestNothingIsKnownBeforeThereIsAConfiguration(t *testing.T) {
-	w := scene(t, "steady")
+	w := loadScenario(t, "steady")
 	w.config = nil
 	ctx, node := context.Background(), w.nodes[0]
 	if exists, err := w.InstanceExists(ctx, node); exists || !errors.Is(err, ErrNotReady) {
@@ -54,7 +54,7 @@ func TestNothingIsKnownBeforeThereIsAConfiguration(t *testing.T) {
 
 func TestAwaitEndsWithTheFirstConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		configured := scene(t, "steady")
+		configured := loadScenario(t, "steady")
 		fresh := New(Options{Shared: informers.NewSharedInformerFactory(fake.NewClientset(), 0)})
 		took := func(i *Instances) time.Duration {
 			began := time.Now()
@@ -75,10 +75,10 @@ func TestAwaitEndsWithTheFirstConfiguration(t *testing.T) {
 }
 
 // The framework checks a NotReady Node every five seconds, and logs each error.
-func TestFrameworkIsNotToldWhatIsNotKnown(t *testing.T) {
+func TestFrameworkAdapterReturnsNoErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, configured := range []bool{true, false} {
-			w := scene(t, "row-unavailable")
+			w := loadScenario(t, "row-unavailable")
 			var log strings.Builder
 			w.log = slog.New(slog.NewTextHandler(&log, nil))
 			if !configured {
@@ -102,12 +102,12 @@ func TestFrameworkIsNotToldWhatIsNotKnown(t *testing.T) {
 }
 
 // begin simulates a reachable management cluster with the hosts in found.
-func (w *world) begin(found hostCache) {
+func (w *fixture) begin(found hostCache) {
 	w.hosts.begin(w.config.Nodes.Metal3, found, func(context.Context) (hostCache, error) { return found, nil })
 }
 
 // The cache may be stale, so a fresh list of the hosts decides.
-func TestLastLookDecidesWhetherANodeIsDeleted(t *testing.T) {
+func TestFreshListDecidesWhetherANodeIsDeleted(t *testing.T) {
 	for _, c := range []struct {
 		what   string
 		last   func(found hostCache) (hostCache, error)
@@ -119,7 +119,7 @@ func TestLastLookDecidesWhetherANodeIsDeleted(t *testing.T) {
 		{"in use again", func(hostCache) (hostCache, error) { return hostsFrom(t, []byte(hostText)), nil }, true, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := scene(t, "row-deprovisioning")
+			w := loadScenario(t, "row-deprovisioning")
 			found := w.hosts.hosts
 			w.hosts.read = func(context.Context) (hostCache, error) { return c.last(found) }
 			var exists bool
@@ -137,9 +137,9 @@ func TestLastLookDecidesWhetherANodeIsDeleted(t *testing.T) {
 // Observations from before an outage do not count, so the wait starts again afterwards.
 func TestOutageOfTheManagementClusterNeverDeletes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := scene(t, "row-deprovisioning")
+		w := loadScenario(t, "row-deprovisioning")
 		node := w.nodes[0]
-		ask := func(d time.Duration) (exists bool, err error) {
+		check := func(d time.Duration) (exists bool, err error) {
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(5 * time.Second) {
 				if exists, err = w.InstanceExists(context.Background(), node); err == nil && !exists {
 					return
@@ -147,16 +147,16 @@ func TestOutageOfTheManagementClusterNeverDeletes(t *testing.T) {
 			}
 			return
 		}
-		if exists, err := ask(4 * time.Minute); !exists || err != nil {
+		if exists, err := check(4 * time.Minute); !exists || err != nil {
 			t.Fatalf("suspect: %v, %v", exists, err)
 		}
 		w.hosts.end()
-		if _, err := ask(time.Hour); err == nil {
+		if _, err := check(time.Hour); err == nil {
 			t.Error("out of reach, and yet an answer")
 		}
 		w.begin(w.hosts.hosts)
 		back := time.Now()
-		if exists, _ := ask(time.Hour); exists || time.Since(back) < 5*time.Minute {
+		if exists, _ := check(time.Hour); exists || time.Since(back) < 5*time.Minute {
 			t.Errorf("exists %v, %s after the management cluster came back", exists, time.Since(back))
 		}
 	})
@@ -165,7 +165,7 @@ func TestOutageOfTheManagementClusterNeverDeletes(t *testing.T) {
 func TestMetadataNeverComesWithoutAProviderIDOrAnError(t *testing.T) {
 	for _, name := range []string{"row-unavailable", "match-none", "foreign", "provider-id-malformed", "steady", "static-no-address", "match-no-machine-yet"} {
 		synctest.Test(t, func(t *testing.T) {
-			w := scene(t, name)
+			w := loadScenario(t, name)
 			for _, node := range w.nodes {
 				m, err := w.InstanceMetadata(context.Background(), node)
 				if err == nil && (m == nil || m.ProviderID == "") || err != nil && m != nil {
@@ -176,9 +176,9 @@ func TestMetadataNeverComesWithoutAProviderIDOrAnError(t *testing.T) {
 	}
 }
 
-func TestRefusedLabelsAreToldOnceAndTriedAgain(t *testing.T) {
+func TestRefusedLabelsAreReportedOnceAndRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := scene(t, "labels-in-step")
+		w := loadScenario(t, "labels-in-step")
 		client := fake.NewClientset(w.nodes[0])
 		refuse := true
 		client.PrependReactor("patch", "nodes", func(clienttesting.Action) (bool, runtime.Object, error) {
@@ -193,8 +193,8 @@ func TestRefusedLabelsAreToldOnceAndTriedAgain(t *testing.T) {
 		for range 3 {
 			l.reconcile(t.Context(), "n1")
 		}
-		if told := w.told(); len(told) != 1 || !strings.Contains(told[0], "NodeLabelsNotWritten") {
-			t.Errorf("told %q", told)
+		if emitted := w.emitted(); len(emitted) != 1 || !strings.Contains(emitted[0], "NodeLabelsNotWritten") {
+			t.Errorf("told %q", emitted)
 		}
 		if n := l.queue.NumRequeues("n1"); n != 3 {
 			t.Errorf("tried again %d times", n)
@@ -215,7 +215,7 @@ func TestRefusedLabelsAreToldOnceAndTriedAgain(t *testing.T) {
 }
 
 func TestDeletedNodeIsForgotten(t *testing.T) {
-	w := scene(t, "row-deprovisioning")
+	w := loadScenario(t, "row-deprovisioning")
 	if _, err := w.InstanceExists(context.Background(), w.nodes[0]); err != nil {
 		t.Fatal(err)
 	}
@@ -230,7 +230,7 @@ func TestDeletedNodeIsForgotten(t *testing.T) {
 
 func TestMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := scene(t, "delete-mass")
+		w := loadScenario(t, "delete-mass")
 		for range 100 {
 			for _, node := range w.nodes {
 				_, _ = w.InstanceExists(context.Background(), node)

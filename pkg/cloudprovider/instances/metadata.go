@@ -76,38 +76,38 @@ var errNoAddress = errors.New("the Node has no address: start its kubelet with -
 // addressesOf returns the addresses that the framework should set on node, or nil if it should
 // leave them unchanged.
 func (i *Instances) addressesOf(c config.Config, node *v1.Node, m machine) ([]v1.NodeAddress, error) {
-	facts := decide.AddressFacts{Current: ipsOf(node.Status.Addresses)}
-	facts.Held = i.heldOf(facts.Current)
+	inputs := decide.AddressInputs{Current: ipsOf(node.Status.Addresses)}
+	inputs.ServiceIPs = i.serviceIPsIn(inputs.Current)
 	var err error
-	if facts.Provided, err = providedIPs(node); err != nil {
+	if inputs.Provided, err = providedIPs(node); err != nil {
 		return nil, err
 	}
 	if m.entry != nil {
-		facts.Known = m.entry.Addresses
+		inputs.Known = m.entry.Addresses
 	}
-	if len(facts.Known) == 0 && m.host != nil && c.Nodes.Metal3.HostAddresses {
-		facts.Known = m.host.Addresses
+	if len(inputs.Known) == 0 && m.host != nil && c.Nodes.Metal3.HostAddresses {
+		inputs.Known = m.host.Addresses
 	}
 	var want []v1.NodeAddress
-	for _, a := range decide.Addresses(facts, c) {
+	for _, a := range decide.Addresses(inputs, c) {
 		want = append(want, v1.NodeAddress{Type: v1.NodeAddressType(a.Type), Address: a.Addr.String()})
 	}
 	if len(want) == 0 {
 		return nil, errNoAddress
 	}
 	want = append(want, namesOf(node)...)
-	if final, err := merged(node, want); err == nil && !i.shouldSetAddresses(node, final, len(facts.Held) > 0) {
+	if final, err := merged(node, want); err == nil && !i.shouldSetAddresses(node, final, len(inputs.ServiceIPs) > 0) {
 		return nil, nil
 	}
 	return want, nil // if merged failed, the framework reports the same error
 }
 
-// heldOf returns the IPs in addresses that are allocated to Services. It returns nil while the
+// serviceIPsIn returns the IPs in addresses that are allocated to Services. It returns nil while the
 // allocations are unknown, so that the Node keeps its addresses.
-func (i *Instances) heldOf(addresses []decide.Address) []netip.Addr {
+func (i *Instances) serviceIPsIn(addresses []decide.Address) []netip.Addr {
 	var out []netip.Addr
 	for _, a := range addresses {
-		if held, err := i.services.Holds(a.Addr); err == nil && held {
+		if allocated, err := i.services.IsAllocated(a.Addr); err == nil && allocated {
 			out = append(out, a.Addr)
 		}
 	}

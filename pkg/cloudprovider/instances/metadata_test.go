@@ -17,7 +17,7 @@ func TestOnlyALostAddressIsReportedAsReplaced(t *testing.T) {
 		"a kubelet replaces the address":        {[]v1.NodeAddress{other}, 1},
 		"k3s adds an ExternalIP to the address": {[]v1.NodeAddress{given, other}, 0},
 	} {
-		w := scene(t, "steady")
+		w := loadScenario(t, "steady")
 		events := record.NewFakeRecorder(1)
 		w.Instances.events = events
 		was, is := w.nodes[0].DeepCopy(), w.nodes[0].DeepCopy()

@@ -37,7 +37,7 @@ status: {operationalStatus: OK, poweredOn: true, provisioning: {state: provision
 type management struct {
 	client *dynamicfake.FakeDynamicClient
 	down   atomic.Bool
-	asked  atomic.Int64
+	lists  atomic.Int64
 }
 
 func newManagement(t *testing.T) *management {
@@ -45,7 +45,7 @@ func newManagement(t *testing.T) *management {
 		hostResource: "BareMetalHostList", hardwareResource: "HardwareDataList",
 	}, objectFrom(t, []byte(hostText)))}
 	m.client.PrependReactor("list", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
-		m.asked.Add(1)
+		m.lists.Add(1)
 		if m.down.Load() {
 			return true, nil, errors.New("connection refused")
 		}
@@ -65,11 +65,11 @@ func (m *management) connect(context.Context, config.Metal3) (dynamic.Interface,
 }
 
 // following runs test in a synctest bubble, with a metal3 that watches a fake management cluster.
-func following(t *testing.T, test func(t *testing.T, m *management, followed *metal3, kicks *atomic.Int64)) {
+func following(t *testing.T, test func(t *testing.T, m *management, followed *metal3, notifications *atomic.Int64)) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newManagement(t)
-		var kicks atomic.Int64
-		followed := newMetal3(m.connect, func() { kicks.Add(1) }, slog.New(slog.DiscardHandler))
+		var notifications atomic.Int64
+		followed := newMetal3(m.connect, func() { notifications.Add(1) }, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { followed.Run(ctx) })
@@ -79,17 +79,17 @@ func following(t *testing.T, test func(t *testing.T, m *management, followed *me
 			time.Sleep(time.Minute) // let the informers exit
 			synctest.Wait()
 		}()
-		test(t, m, followed, &kicks)
+		test(t, m, followed, &notifications)
 	})
 }
 
 var inHosts = config.Nodes{Source: config.SourceMetal3, Metal3: config.Metal3{Namespace: "hosts"}}
 
-func TestHostsAreBelievedOnlyWhileTheManagementClusterAnswers(t *testing.T) {
-	following(t, func(t *testing.T, m *management, followed *metal3, kicks *atomic.Int64) {
+func TestHostsAreTrustedOnlyWhileTheManagementClusterResponds(t *testing.T) {
+	following(t, func(t *testing.T, m *management, followed *metal3, notifications *atomic.Int64) {
 		id := decide.ProviderID{Form: decide.FormMachine, Namespace: "hosts", Host: "host-1", Machine: "m-1"}
 		time.Sleep(time.Minute)
-		if m.asked.Load() != 0 {
+		if m.lists.Load() != 0 {
 			t.Error("asked without being told where")
 		}
 		m.down.Store(true)
@@ -98,12 +98,12 @@ func TestHostsAreBelievedOnlyWhileTheManagementClusterAnswers(t *testing.T) {
 		if h, err := followed.known(inHosts.Metal3); err == nil || h.named(id) != nil {
 			t.Errorf("out of reach from the start: %v, %v", h.named(id), err)
 		}
-		kicks.Store(0)
+		notifications.Store(0)
 		m.down.Store(false)
 		time.Sleep(maxRetryDelay + 5*time.Second)
 		h, err := followed.known(inHosts.Metal3)
-		if err != nil || h.named(id) == nil || kicks.Load() == 0 {
-			t.Errorf("within reach: %v, %v, %d kicks", h.named(id), err, kicks.Load())
+		if err != nil || h.named(id) == nil || notifications.Load() == 0 {
+			t.Errorf("within reach: %v, %v, %d kicks", h.named(id), err, notifications.Load())
 		}
 		first := followed.epoch()
 		if h, err := followed.relist(t.Context(), inHosts.Metal3); err != nil || h.named(id) == nil {
@@ -134,8 +134,8 @@ func TestHostsAreBelievedOnlyWhileTheManagementClusterAnswers(t *testing.T) {
 	})
 }
 
-func TestChangesOfHostsAreSeenAndKick(t *testing.T) {
-	following(t, func(t *testing.T, m *management, followed *metal3, kicks *atomic.Int64) {
+func TestHostChangesNotifyListeners(t *testing.T) {
+	following(t, func(t *testing.T, m *management, followed *metal3, notifications *atomic.Int64) {
 		followed.configure(inHosts)
 		time.Sleep(5 * time.Second)
 		hosts := m.client.Resource(hostResource).Namespace("hosts")
@@ -147,15 +147,15 @@ func TestChangesOfHostsAreSeenAndKick(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		kicks.Store(0)
+		notifications.Store(0)
 		update("operationalStatus: OK", "operationalStatus: OK, errorCount: 3")
-		if kicks.Load() != 0 {
+		if notifications.Load() != 0 {
 			t.Error("a change that does not count kicks")
 		}
 		update("provisioned", "deprovisioning")
 		h, err := followed.known(inHosts.Metal3)
-		if found := h.ByUID("u-1"); err != nil || len(found) != 1 || found[0].State != "deprovisioning" || kicks.Load() != 1 {
-			t.Errorf("%+v, %v, %d kicks", found, err, kicks.Load())
+		if found := h.ByUID("u-1"); err != nil || len(found) != 1 || found[0].State != "deprovisioning" || notifications.Load() != 1 {
+			t.Errorf("%+v, %v, %d kicks", found, err, notifications.Load())
 		}
 		update("m-1", "m-2")
 		h, _ = followed.known(inHosts.Metal3)
@@ -188,9 +188,9 @@ func TestAnotherNamespaceIsAnotherSetOfHosts(t *testing.T) {
 		}
 		followed.configure(config.Nodes{Source: config.SourceStatic})
 		time.Sleep(time.Second)
-		asked := m.asked.Load()
+		lists := m.lists.Load()
 		time.Sleep(time.Hour)
-		if m.asked.Load() != asked {
+		if m.lists.Load() != lists {
 			t.Error("still asked, although nobody wants to know")
 		}
 	})

@@ -41,7 +41,7 @@ type collector struct {
 
 	instances *Instances
 
-	verdicts, suspects, held, labels, up, hosts *metrics.Desc
+	verdicts, suspects, blocked, labels, up, hosts *metrics.Desc
 }
 
 // Collector returns the metrics collector, which the caller must register once.
@@ -50,7 +50,7 @@ func (i *Instances) Collector() metrics.StableCollector {
 		instances: i,
 		verdicts:  metric("node_existence_total", "Existence checks of NotReady Nodes, by verdict.", "verdict"),
 		suspects:  metric("nodes_possibly_gone", "NotReady Nodes whose machine seems gone."),
-		held:      metric("nodes_deletion_held", "Nodes whose machine is gone, but which are kept because of the deletion limit or the control plane."),
+		blocked:   metric("nodes_deletion_held", "Nodes whose machine is gone, but which are kept because of the deletion limit or the control plane."),
 		labels:    metric("node_label_patches_total", "Patches of the labels of Nodes."),
 		up:        metric("metal3_up", "Whether the BareMetalHosts of the management cluster are known. Absent without nodes.source: metal3."),
 		hosts:     metric("metal3_hosts", "BareMetalHosts that are known. Absent without nodes.source: metal3."),
@@ -59,7 +59,7 @@ func (i *Instances) Collector() metrics.StableCollector {
 
 // DescribeWithStability implements metrics.StableCollector.
 func (c *collector) DescribeWithStability(ch chan<- *metrics.Desc) {
-	for _, d := range []*metrics.Desc{c.verdicts, c.suspects, c.held, c.labels, c.up, c.hosts} {
+	for _, d := range []*metrics.Desc{c.verdicts, c.suspects, c.blocked, c.labels, c.up, c.hosts} {
 		ch <- d
 	}
 }
@@ -69,9 +69,9 @@ func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
 	gauge := func(d *metrics.Desc, value int) {
 		ch <- metrics.NewLazyConstMetric(d, metrics.GaugeValue, float64(value))
 	}
-	suspects, held := c.instances.countSuspects()
+	suspects, blocked := c.instances.countSuspects()
 	gauge(c.suspects, suspects)
-	gauge(c.held, held)
+	gauge(c.blocked, blocked)
 	if wanted, up, hosts := c.instances.hosts.state(); wanted {
 		gauge(c.up, map[bool]int{true: 1}[up])
 		gauge(c.hosts, hosts)
@@ -87,16 +87,16 @@ func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
 
 // countSuspects returns the number of Nodes whose machine seems gone, and how many of them have
 // their deletion blocked by a safety limit.
-func (i *Instances) countSuspects() (suspects, held int) {
+func (i *Instances) countSuspects() (suspects, blocked int) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	for _, m := range i.states {
 		if m.gone.Times > 0 {
 			suspects++
 		}
-		if m.deletionHeld {
-			held++
+		if m.deletionBlocked {
+			blocked++
 		}
 	}
-	return suspects, held
+	return suspects, blocked
 }

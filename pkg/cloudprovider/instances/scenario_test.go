@@ -56,32 +56,32 @@ func TestScenarios(t *testing.T) {
 // play checks every Node of a scenario every five seconds, as the framework does, and returns a
 // transcript.
 func play(t *testing.T, archive *txtar.Archive) string {
-	w := newWorld(t, archive)
+	w := newFixture(t, archive)
 	var out strings.Builder
 	for _, node := range w.nodes {
 		fmt.Fprintf(&out, "%s\n", node.Name)
 		w.describe(&out, node)
 	}
-	stories := map[string][]string{}
-	tell := func(key, now string) {
-		story := stories[key]
-		if len(story) == 0 || !strings.HasSuffix(story[len(story)-1], ": "+now) {
-			stories[key] = append(story, fmt.Sprintf("%s: %s", time.Since(w.began), now))
+	timelines := map[string][]string{}
+	observe := func(key, now string) {
+		timeline := timelines[key]
+		if len(timeline) == 0 || !strings.HasSuffix(timeline[len(timeline)-1], ": "+now) {
+			timelines[key] = append(timeline, fmt.Sprintf("%s: %s", time.Since(w.began), now))
 		}
 	}
 	for time.Since(w.began) <= 15*time.Minute {
 		for _, node := range w.nodes {
 			exists, err := w.InstanceExists(context.Background(), node)
-			tell(node.Name+" exists", verdict(exists, err))
+			observe(node.Name+" exists", verdict(exists, err))
 			off, err := w.InstanceShutdown(context.Background(), node)
-			tell(node.Name+" is off", verdict(off, err))
+			observe(node.Name+" is off", verdict(off, err))
 		}
 		time.Sleep(5 * time.Second)
 	}
-	for _, key := range slices.Sorted(maps.Keys(stories)) {
-		fmt.Fprintf(&out, "%s\n  %s\n", key, strings.Join(stories[key], "\n  "))
+	for _, key := range slices.Sorted(maps.Keys(timelines)) {
+		fmt.Fprintf(&out, "%s\n  %s\n", key, strings.Join(timelines[key], "\n  "))
 	}
-	for _, e := range w.told() {
+	for _, e := range w.emitted() {
 		fmt.Fprintf(&out, "event: %s\n", e)
 	}
 	return out.String()
@@ -94,25 +94,25 @@ func verdict(yes bool, err error) string {
 	return fmt.Sprint(yes)
 }
 
-// A world is an Instances with the Nodes and events of a scenario.
-type world struct {
+// A fixture is an Instances with the Nodes and events of a scenario.
+type fixture struct {
 	*Instances
 	nodes  []*v1.Node
 	events *record.FakeRecorder
 	began  time.Time
 }
 
-func newWorld(t *testing.T, archive *txtar.Archive) *world {
+func newFixture(t *testing.T, archive *txtar.Archive) *fixture {
 	t.Helper()
 	files := map[string][]byte{}
 	for _, f := range archive.Files {
 		files[f.Name] = f.Data
 	}
-	w := &world{events: record.NewFakeRecorder(1000), began: time.Now()}
+	w := &fixture{events: record.NewFakeRecorder(1000), began: time.Now()}
 	client := fake.NewClientset()
 	shared := informers.NewSharedInformerFactory(client, 0)
 	text, known := files["held"]
-	services := holders{known: known, held: strings.Fields(string(text))}
+	services := fakeAllocations{known: known, allocated: strings.Fields(string(text))}
 	w.Instances = New(Options{
 		Client: client, Config: &rest.Config{}, Namespace: "kube-system", Shared: shared, Services: services, Events: w.events, Log: slog.New(slog.DiscardHandler),
 	})
@@ -133,17 +133,17 @@ func newWorld(t *testing.T, archive *txtar.Archive) *world {
 	return w
 }
 
-// holders is a fake Holders with a scenario's Service IPs.
-type holders struct {
-	known bool
-	held  []string
+// fakeAllocations implements Allocations with a scenario's Service IPs.
+type fakeAllocations struct {
+	known     bool
+	allocated []string
 }
 
-func (h holders) Holds(a netip.Addr) (bool, error) {
+func (h fakeAllocations) IsAllocated(a netip.Addr) (bool, error) {
 	if !h.known {
 		return false, errors.New("not all Services have been read")
 	}
-	return slices.Contains(h.held, a.String()), nil
+	return slices.Contains(h.allocated, a.String()), nil
 }
 
 // configOf parses a minimal configuration with the YAML in nodes appended.
@@ -213,7 +213,7 @@ func objectFrom(t testing.TB, text []byte) *unstructured.Unstructured {
 }
 
 // describe prints node's instance metadata and label changes to out.
-func (w *world) describe(out *strings.Builder, node *v1.Node) {
+func (w *fixture) describe(out *strings.Builder, node *v1.Node) {
 	m, err := w.InstanceMetadata(context.Background(), node)
 	if err != nil {
 		fmt.Fprintf(out, "  metadata: error: %v\n", err)
@@ -227,8 +227,8 @@ func (w *world) describe(out *strings.Builder, node *v1.Node) {
 	}
 }
 
-// told returns the events emitted since the last call.
-func (w *world) told() []string {
+// emitted returns the events emitted since the last call.
+func (w *fixture) emitted() []string {
 	var out []string
 	for {
 		select {

@@ -39,7 +39,7 @@ func (a *Allocator) users(addr netip.Addr) iter.Seq[*service] {
 			return
 		}
 		for _, s := range h.holders {
-			if slices.Contains(s.held, addr) && !yield(s) {
+			if slices.Contains(s.assigned, addr) && !yield(s) {
 				return
 			}
 		}
@@ -63,7 +63,7 @@ func (a *Allocator) bindToPool(addr netip.Addr, h *allocation) {
 	}
 	delete(a.origins, addr)
 	p := h.segment.pool
-	p.held[familyOf(addr).index()]++
+	p.used[familyOf(addr).index()]++
 	if !a.assignable(h.segment, addr) {
 		p.unassignable[familyOf(addr).index()]++
 	}
@@ -94,7 +94,7 @@ func (a *Allocator) acquire(s *service, addr netip.Addr) {
 		h.holders = append(h.holders, s)
 	}
 	s.dropped = without(s.dropped, addr)
-	s.held = append(s.held, addr)
+	s.assigned = append(s.assigned, addr)
 	a.inheritHistory(s, addr)
 	a.share(s, addr)
 	a.markChanged(addr, s.sharing != nil)
@@ -113,7 +113,7 @@ func (a *Allocator) markChanged(addr netip.Addr, available bool) {
 // drop takes addr away from s. The address is not free until release is called, because the
 // Service's status may still list it.
 func (a *Allocator) drop(s *service, addr netip.Addr) {
-	s.held = without(s.held, addr)
+	s.assigned = without(s.assigned, addr)
 	s.dropped = append(s.dropped, addr)
 	s.forgetHistory(addr)
 	a.setJoinNumber(s, addr, 0)
@@ -159,8 +159,8 @@ func (a *Allocator) releaseDropped(s *service) {
 }
 
 func (a *Allocator) dropAll(s *service) {
-	for len(s.held) > 0 {
-		a.drop(s, s.held[0])
+	for len(s.assigned) > 0 {
+		a.drop(s, s.assigned[0])
 	}
 }
 
@@ -174,7 +174,7 @@ func (a *Allocator) free(addr netip.Addr, h *allocation) {
 		return
 	}
 	f := familyOf(addr)
-	h.segment.pool.held[f.index()]--
+	h.segment.pool.used[f.index()]--
 	if !a.assignable(h.segment, addr) {
 		h.segment.pool.unassignable[f.index()]--
 		return

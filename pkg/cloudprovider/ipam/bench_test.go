@@ -14,13 +14,13 @@ import (
 // one.
 type linear struct {
 	first, last netip.Addr
-	held        map[netip.Addr]Key
+	allocated   map[netip.Addr]Key
 }
 
 func (l *linear) allocate(key Key) (netip.Addr, bool) {
 	for addr := l.first; ; addr = addr.Next() {
-		if _, taken := l.held[addr]; !taken {
-			l.held[addr] = key
+		if _, taken := l.allocated[addr]; !taken {
+			l.allocated[addr] = key
 			return addr, true
 		}
 		if addr == l.last {
@@ -29,7 +29,7 @@ func (l *linear) allocate(key Key) (netip.Addr, bool) {
 	}
 }
 
-func wishes(n int) []Request {
+func newRequests(n int) []Request {
 	out := make([]Request, 0, n)
 	for i := range n {
 		name := fmt.Sprintf("s%d", i)
@@ -58,7 +58,7 @@ func filled(b testing.TB, pools string, requests []Request) *Allocator {
 // BenchmarkAllocate10000 allocates 10,000 addresses from a /16 in each order, and with a linear
 // scan for comparison.
 func BenchmarkAllocate10000(b *testing.B) {
-	requests := wishes(10000)
+	requests := newRequests(10000)
 	for _, order := range []string{"lowest", "highest", "hash"} {
 		b.Run(order, func(b *testing.B) {
 			for b.Loop() {
@@ -78,7 +78,7 @@ func BenchmarkAllocate10000(b *testing.B) {
 
 // BenchmarkFail requests an address from a full /16.
 func BenchmarkFail(b *testing.B) {
-	requests := wishes(1<<16 + 1)
+	requests := newRequests(1<<16 + 1)
 	last := requests[1<<16]
 	b.Run("allocator", func(b *testing.B) {
 		a := filled(b, slash16("lowest"), requests[:1<<16])
@@ -91,7 +91,7 @@ func BenchmarkFail(b *testing.B) {
 	b.Run("linear scan", func(b *testing.B) {
 		l := &linear{netip.MustParseAddr("10.1.0.0"), netip.MustParseAddr("10.1.255.255"), map[netip.Addr]Key{}}
 		for addr := l.first; addr != l.last.Next(); addr = addr.Next() {
-			l.held[addr] = "shop/s"
+			l.allocated[addr] = "shop/s"
 		}
 		for b.Loop() {
 			if _, ok := l.allocate(last.Key); ok {
@@ -105,7 +105,7 @@ func BenchmarkFail(b *testing.B) {
 func BenchmarkPoolSize(b *testing.B) {
 	for _, prefix := range []string{"10.1.0.0/28", "10.1.0.0/16", "10.0.0.0/8", "2001:db8::/112", "2001:db8::/64", "2001:db8::/48"} {
 		b.Run(prefix, func(b *testing.B) {
-			requests := wishes(11)
+			requests := newRequests(11)
 			if netip.MustParsePrefix(prefix).Addr().Is6() {
 				for i := range requests {
 					requests[i].Families = []Family{IPv6}
@@ -122,12 +122,12 @@ func BenchmarkPoolSize(b *testing.B) {
 	}
 }
 
-// BenchmarkHeld allocates and releases one address in a maximally fragmented pool, with increasing
+// BenchmarkFragmentedPool allocates and releases one address in a maximally fragmented pool, with increasing
 // numbers of existing allocations.
-func BenchmarkHeld(b *testing.B) {
+func BenchmarkFragmentedPool(b *testing.B) {
 	for _, n := range []int{10, 100, 1000, 10000, 30000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			requests := wishes(2*n + 1)
+			requests := newRequests(2*n + 1)
 			a := filled(b, slash16("lowest"), requests[:2*n])
 			for i := 0; i < 2*n; i += 2 {
 				a.Release(requests[i].Key, epoch)
@@ -187,7 +187,7 @@ func BenchmarkRestore20000(b *testing.B) {
 
 // restored returns n Services that already have every second address of a /16, and that pool.
 func restored(b testing.TB, n int) ([]Request, []config.Pool) {
-	requests := wishes(n)
+	requests := newRequests(n)
 	addr := netip.MustParseAddr("10.1.0.0")
 	for i := range requests {
 		requests[i].Held, requests[i].Given = []netip.Addr{addr}, []config.Confirmation{{Address: addr, Pool: "default"}}
@@ -230,7 +230,7 @@ func heap() uint64 {
 func BenchmarkWake(b *testing.B) {
 	for _, n := range []int{10, 1000, 10000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			requests := wishes(n + 2)
+			requests := newRequests(n + 2)
 			a := filled(b, "- {addresses: [192.0.2.1]}\n", requests[:1])
 			for _, r := range requests[1:] {
 				a.Decide(r, epoch)
@@ -256,7 +256,7 @@ func BenchmarkWake(b *testing.B) {
 // BenchmarkSharing allocates for Services with the same sharing key and the same port, so each
 // searches in vain for an address to share.
 func BenchmarkSharing(b *testing.B) {
-	requests := wishes(10000)
+	requests := newRequests(10000)
 	for i := range requests {
 		requests[i].SharingKey = "k"
 	}

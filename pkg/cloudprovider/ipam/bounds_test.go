@@ -39,7 +39,7 @@ func processorTime(t *testing.T) time.Duration {
 // TestBounds checks the Allocator's promised performance figures with a margin of a factor of two,
 // and logs them next to the figures for a linear scan.
 func TestBounds(t *testing.T) {
-	requests := wishes(1<<16 + 1)
+	requests := newRequests(1<<16 + 1)
 	within := func(what string, bound, got time.Duration, beside string) {
 		t.Helper()
 		t.Logf("%s: %v (promised: %v; %s)", what, got, bound, beside)
@@ -66,16 +66,16 @@ func TestBounds(t *testing.T) {
 		}
 	}) / tries
 	for addr := l.first; addr != l.last.Next(); addr = addr.Next() {
-		l.held[addr] = "shop/s"
+		l.allocated[addr] = "shop/s"
 	}
 	scan = spent(t, func() { l.allocate("shop/one-more") })
 	within("a failed allocation on a full /16", 10*time.Microsecond, got, "by a linear scan: "+scan.String())
 
-	held, pools := restored(t, 20000)
+	existing, pools := restored(t, 20000)
 	got = spent(t, func() {
 		a := New()
 		a.Configure(pools, Cluster{})
-		a.Restore(held)
+		a.Restore(existing)
 	})
 	within("restore of 20,000 Services", 500*time.Millisecond, got, "each at its own address")
 }
@@ -84,7 +84,7 @@ func TestBounds(t *testing.T) {
 // a large pool.
 func TestSizeOfAPoolCostsNothing(t *testing.T) {
 	cost := func(prefix string) time.Duration {
-		requests := wishes(11)
+		requests := newRequests(11)
 		for i := range requests {
 			requests[i].Families = []Family{IPv6}
 		}
@@ -107,17 +107,17 @@ func TestSizeOfAPoolCostsNothing(t *testing.T) {
 // TestMemoryPerAddress checks an Allocator's heap use per address in a maximally fragmented pool.
 func TestMemoryPerAddress(t *testing.T) {
 	const n, bound = 20000, 500
-	held, pools := restored(t, n)
+	existing, pools := restored(t, n)
 	before := heap()
 	a := New()
 	a.Configure(pools, Cluster{})
-	a.Restore(held)
-	for _, r := range held {
+	a.Restore(existing)
+	for _, r := range existing {
 		a.Decide(r, epoch)
 	}
 	got := (heap() - before) / n
 	runtime.KeepAlive(a)
-	runtime.KeepAlive(held)
+	runtime.KeepAlive(existing)
 	t.Logf("%d bytes per held address (promised: %d)", got, bound)
 	if got > bound {
 		t.Errorf("%d bytes per held address, promised are %d", got, bound)
@@ -128,7 +128,7 @@ func TestMemoryPerAddress(t *testing.T) {
 // pass per change would exceed the bound a hundredfold.
 func TestBatchCostsOnePassOverTheWaiting(t *testing.T) {
 	const changes, waiting = 1000, 10000
-	requests := wishes(waiting + changes)
+	requests := newRequests(waiting + changes)
 	for i := range waiting {
 		requests[i].Families, requests[i].Policy = []Family{IPv4, IPv6}, PreferDualStack // no pool has IPv6
 	}
@@ -155,7 +155,7 @@ func TestBatchCostsOnePassOverTheWaiting(t *testing.T) {
 
 func TestLongListsInARequestCostLinearTime(t *testing.T) {
 	const n = 50_000
-	requests := wishes(2)
+	requests := newRequests(2)
 	for i := range requests {
 		r := &requests[i]
 		r.SharingKey = "k"
@@ -164,7 +164,7 @@ func TestLongListsInARequestCostLinearTime(t *testing.T) {
 			r.Ports = append(r.Ports, Port{[]string{"TCP", "UDP"}[i], uint16(j)})
 		}
 	}
-	ofPools := wishes(3)[2]
+	ofPools := newRequests(3)[2]
 	for j := range n {
 		ofPools.Pools = append(ofPools.Pools, strconv.Itoa(j))
 	}

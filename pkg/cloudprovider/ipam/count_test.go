@@ -59,9 +59,9 @@ func (m *model) better(r Request, f Family, has []netip.Addr) []netip.Addr {
 	})
 }
 
-// judgeNumber checks that a Service has the requested number of addresses, and has kept enough of
+// checkNumber checks that a Service has the requested number of addresses, and has kept enough of
 // the addresses in before.
-func (l *life) judgeNumber(key Key, before []netip.Addr) {
+func (l *randomWalk) checkNumber(key Key, before []netip.Addr) {
 	r, d := l.objects[key].spec, l.objects[key].answer
 	if d.Foreign || contradictory(r) {
 		return
@@ -90,7 +90,7 @@ func (l *life) judgeNumber(key Key, before []netip.Addr) {
 // BenchmarkAddressCount allocates 10,000 addresses, 4 or 16 per Service.
 func BenchmarkAddressCount(b *testing.B) {
 	for _, count := range []int{4, 16} {
-		requests := wishes(10000 / count)
+		requests := newRequests(10000 / count)
 		for i := range requests {
 			requests[i].Count = count
 		}

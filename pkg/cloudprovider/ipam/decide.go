@@ -38,7 +38,7 @@ func (a *Allocator) Decide(r Request, now time.Time) Decision {
 
 // confirmStatus releases a Service's old addresses once its status lists exactly the current ones.
 func (a *Allocator) confirmStatus(r Request) {
-	if s := a.services[r.Key]; s != nil && sameAddresses(r.Held, s.held) {
+	if s := a.services[r.Key]; s != nil && sameAddresses(r.Held, s.assigned) {
 		a.releaseDropped(s)
 	}
 }
@@ -47,7 +47,7 @@ func (a *Allocator) confirmStatus(r Request) {
 func (a *Allocator) decide(s *service) Decision {
 	a.followSubnet(s)
 	if !s.ours {
-		if d, foreign := a.leaveAlone(s.key, s.held); foreign {
+		if d, foreign := a.leaveAlone(s.key, s.assigned); foreign {
 			a.setWaiting(s, d, nil)
 			return d
 		}
@@ -62,7 +62,7 @@ func (a *Allocator) decide(s *service) Decision {
 		if !slices.ContainsFunc(slots, slot.gains) || !slices.ContainsFunc(slots, slot.unmet) {
 			a.displaceJoiners(s)
 			a.updateSharingGrace(s)
-			d := a.answer(s, slots)
+			d := a.buildDecision(s, slots)
 			a.setWaiting(s, d, full)
 			return d
 		}
@@ -181,8 +181,8 @@ func (a *Allocator) violatedRule(s *service, addr netip.Addr, seg *segment) stri
 		return "it is reserved for " + string(seg.owner)
 	}
 	r := s.request()
-	asked := slices.Contains(r.addresses, addr) || slices.Contains(r.pools, p.Name)
-	if no := p.serves(s, asked); no != nil {
+	requested := slices.Contains(r.addresses, addr) || slices.Contains(r.pools, p.Name)
+	if no := p.checkSelectors(s, requested); no != nil {
 		return no.text
 	}
 	return ""
@@ -238,7 +238,7 @@ func pairs(v4, v6 []*slot, every bool) [][2]*slot {
 // acquiring addresses as needed.
 func (a *Allocator) assign(s *service, slots []slot) {
 	want := outcome(s, slots)
-	for _, addr := range slices.Clone(s.held) {
+	for _, addr := range slices.Clone(s.assigned) {
 		if !slices.Contains(want, addr) {
 			s.leftSharing = s.leftSharing || s.ours && a.lost(s, addr)
 			if a.leavesInUse(s, addr) {
@@ -249,7 +249,7 @@ func (a *Allocator) assign(s *service, slots []slot) {
 	}
 	for _, addr := range want {
 		switch {
-		case !slices.Contains(s.held, addr):
+		case !slices.Contains(s.assigned, addr):
 			a.recordJoin(s, addr)
 			a.acquire(s, addr)
 		case !s.ours:
@@ -265,11 +265,11 @@ func (a *Allocator) assign(s *service, slots []slot) {
 			a.markChanged(addr, s.sharing != nil) // an adopted address can be shared from now on
 		}
 	}
-	s.held = want
+	s.assigned = want
 	for _, t := range slots {
 		if t.gains() && t.keeps() {
-			askedToMove := t.requestsOther || a.declined[t.kept[0]]
-			s.reassigned = !askedToMove && !a.renumbered(t.kept[0]).IsValid()
+			moveRequested := t.requestsOther || a.declined[t.kept[0]]
+			s.reassigned = !moveRequested && !a.renumbered(t.kept[0]).IsValid()
 		}
 	}
 }

@@ -22,7 +22,7 @@ const maxInUseReplaced = 5
 // addr, but neither requests it nor has a reservation for it.
 func (a *Allocator) Chose(key Key, addr netip.Addr) bool {
 	s := a.services[key]
-	if s == nil || !slices.Contains(s.held, addr) || slices.Contains(s.request().addresses, addr) {
+	if s == nil || !slices.Contains(s.assigned, addr) || slices.Contains(s.request().addresses, addr) {
 		return false
 	}
 	seg := a.allocations[addr].segment
@@ -50,7 +50,7 @@ func (a *Allocator) learnDeclined(s *service, r Request) {
 		}
 	}
 	unserved := func(addr netip.Addr) bool { return !slices.Contains(r.Evidence.Served, addr) }
-	if !slices.ContainsFunc(s.held, unserved) {
+	if !slices.ContainsFunc(s.assigned, unserved) {
 		s.inUseReplaced = 0
 	}
 }

@@ -46,7 +46,7 @@ func (a *Allocator) stuckPool(s *service) *refusal {
 	if !a.hasHostParts {
 		return nil
 	}
-	for _, addr := range s.held {
+	for _, addr := range s.assigned {
 		p := a.poolOf(addr)
 		if h := p.hostParts(familyOf(addr)); h.Waiting != "" && h.Subnet.Contains(addr) {
 			return p.waitsFor(h)
@@ -65,7 +65,7 @@ func (a *Allocator) followSubnets() {
 	slices.SortFunc(all, func(x, y *service) int { return seniority(x.precedence, y.precedence) })
 	for _, s := range all {
 		a.followSubnet(s)
-		if s.asked != nil {
+		if s.explicit != nil {
 			a.requesters.set(s)
 		}
 	}
@@ -79,16 +79,16 @@ func (a *Allocator) followSubnets() {
 // without any extra state.
 func (a *Allocator) followSubnet(s *service) {
 	if a.hasHostParts && s.ours {
-		held := slices.Clone(s.held)
-		for i, old := range held {
+		assigned := slices.Clone(s.assigned)
+		for i, old := range assigned {
 			if addr := a.renumbered(old); a.isAvailableTo(s, addr) {
 				a.setJoinNumber(s, addr, a.joinNumber(s, old))
 				a.drop(s, old)
 				a.acquire(s, addr)
-				held[i] = addr
+				assigned[i] = addr
 			}
 		}
-		s.held = held
+		s.assigned = assigned
 	}
 	a.resolveRequest(s)
 }
@@ -103,7 +103,7 @@ func (a *Allocator) renumbered(addr netip.Addr) netip.Addr {
 // have moved there already, so it applies mayStayWith rather than the stricter mayShareWith.
 func (a *Allocator) isAvailableTo(s *service, addr netip.Addr) bool {
 	seg := a.segmentOf(addr)
-	if seg == nil || slices.Contains(s.held, addr) {
+	if seg == nil || slices.Contains(s.assigned, addr) {
 		return false
 	}
 	h := a.allocations[addr]
@@ -115,17 +115,17 @@ func (a *Allocator) isAvailableTo(s *service, addr netip.Addr) bool {
 // their pools' subnets. A host part without a pool or subnet stays unresolved, and is refused
 // later.
 func (a *Allocator) resolveRequest(s *service) {
-	if s.asked == nil || !slices.ContainsFunc(s.asked.written, config.IsHostPart) {
+	if s.explicit == nil || !slices.ContainsFunc(s.explicit.written, config.IsHostPart) {
 		return
 	}
-	resolved := *s.asked // a copy of the Allocator shares the original
+	resolved := *s.explicit // a copy of the Allocator shares the original
 	resolved.addresses = nil
 	for _, addr := range resolved.written {
 		inSubnet := a.poolOfHostPart(s, addr).hostParts(familyOf(addr)).Address(addr)
 		resolved.addresses = append(resolved.addresses, cmp.Or(inSubnet, addr))
 	}
 	resolved.addresses = distinct(resolved.addresses)
-	s.asked = &resolved
+	s.explicit = &resolved
 }
 
 // poolOfHostPart returns the pool in which to resolve a host part (address suffix) that s requests,
@@ -145,8 +145,8 @@ func (a *Allocator) poolOfHostPart(s *service, hostPart netip.Addr) *pool {
 		}
 	}
 	for _, suits := range []func(*pool) bool{
-		func(p *pool) bool { return slices.Contains(s.held, p.hostParts(f).Address(hostPart)) },
-		func(p *pool) bool { return p.AutoAssign && p.closed() == nil && p.serves(s, false) == nil },
+		func(p *pool) bool { return slices.Contains(s.assigned, p.hostParts(f).Address(hostPart)) },
+		func(p *pool) bool { return p.AutoAssign && p.closed() == nil && p.checkSelectors(s, false) == nil },
 		func(*pool) bool { return true },
 	} {
 		if i := slices.IndexFunc(pools, suits); i >= 0 {

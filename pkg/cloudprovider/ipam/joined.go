@@ -72,7 +72,7 @@ func (a *Allocator) joinedLater(s, other *service, addr netip.Addr) bool {
 // regardless of which was edited. That requires that requester explicitly requests addr, while
 // joiner requests nothing and came later from another namespace.
 func (a *Allocator) yields(joiner, requester *service, addr netip.Addr) bool {
-	if joiner.asked != nil || !slices.Contains(requester.request().addresses, addr) {
+	if joiner.explicit != nil || !slices.Contains(requester.request().addresses, addr) {
 		return false
 	}
 	seg := a.segmentOf(addr)
@@ -87,7 +87,7 @@ func (a *Allocator) yields(joiner, requester *service, addr netip.Addr) bool {
 // yield to it (see yields). It does so at once if their ports clash, and otherwise when the sharing
 // grace period of s ends.
 func (a *Allocator) displaceJoiners(s *service) {
-	for _, addr := range s.held {
+	for _, addr := range s.assigned {
 		for _, u := range a.conflictingUsers(s, addr) {
 			due := a.graceIsOver(s) || !s.mayShareDuringGrace(u)
 			if due && a.yields(u, s, addr) {

@@ -25,7 +25,7 @@ func given(list ...netip.Addr) []config.Confirmation {
 // had it longest keeps it, regardless of list order and of whether the pools are configured first.
 func TestRestoreSettlesDuplicates(t *testing.T) {
 	show := func(name string, since, created time.Duration) Request {
-		r := wish(t, "shop/"+name)
+		r := newRequest(t, "shop/"+name)
 		r.Held = addresses("192.0.2.10")
 		r.Created = epoch.Add(created)
 		if since > 0 {
@@ -72,9 +72,9 @@ func TestRestoreSettlesDuplicates(t *testing.T) {
 func TestLateDuplicateEvictsTheJunior(t *testing.T) {
 	a := New()
 	a.Configure(document(t, "- addresses: [192.0.2.10-192.0.2.19]\n"), Cluster{})
-	junior := wish(t, "shop/junior")
+	junior := newRequest(t, "shop/junior")
 	d := a.Decide(junior, epoch)
-	senior := wish(t, "shop/senior")
+	senior := newRequest(t, "shop/senior")
 	senior.Held, senior.Given, senior.HeldSince = d.Addresses, given(d.Addresses...), epoch.Add(-time.Hour)
 	if got := a.Decide(senior, epoch.Add(time.Second)); !slices.Equal(got.Addresses, d.Addresses) {
 		t.Errorf("the senior holder is answered %+v", got)
@@ -95,7 +95,7 @@ func TestWakeIsPrecise(t *testing.T) {
 	a := New()
 	a.Configure(document(t, "- addresses: [192.0.2.10-192.0.2.11]\n- {name: other, addresses: [198.51.100.1], namespaces: [web]}\n"), Cluster{})
 	for i := range 100 {
-		r := wish(t, fmt.Sprintf("shop/s%02d", i))
+		r := newRequest(t, fmt.Sprintf("shop/s%02d", i))
 		r.Created = epoch.Add(time.Duration(i) * time.Second)
 		a.Decide(r, epoch)
 	}
@@ -123,12 +123,12 @@ func TestNewcomerComesAfterTheWaiting(t *testing.T) {
 	a := New()
 	a.Configure(document(t, "- addresses: [192.0.2.10]\n"), Cluster{})
 	for i, name := range []string{"shop/first", "shop/waits"} {
-		r := wish(t, name)
+		r := newRequest(t, name)
 		r.Created = epoch.Add(time.Duration(i) * time.Minute)
 		a.Decide(r, epoch)
 	}
 	a.Release("shop/first", epoch)
-	late := wish(t, "shop/late")
+	late := newRequest(t, "shop/late")
 	late.Created = epoch.Add(time.Hour)
 	if d := a.Decide(late, epoch); len(d.Addresses) != 0 {
 		t.Errorf("the newcomer is answered %+v", d)
@@ -138,16 +138,16 @@ func TestNewcomerComesAfterTheWaiting(t *testing.T) {
 	}
 }
 
-// TestLossesForetellWhatHappens compares the prediction for random pools with the effect of
+// TestLossesPredictsTheActualMoves compares the prediction for random pools with the effect of
 // activating them.
-func TestLossesForetellWhatHappens(t *testing.T) {
+func TestLossesPredictsTheActualMoves(t *testing.T) {
 	for seed := range 300 {
-		l := &life{model: newModel(newWorld(t)), rand: rand.New(rand.NewPCG(uint64(seed), 99))}
+		l := &randomWalk{model: newModel(newHarness(t)), rand: rand.New(rand.NewPCG(uint64(seed), 99))}
 		for range 3 {
 			l.pools = l.somePools()
 			l.reconfigure()
 			for len(l.order) < 12 {
-				l.create(l.wish())
+				l.create(l.newRequest())
 			}
 			next := l.somePools()
 			before, waiting, usage := l.a.Holdings(), l.a.Waiting(), l.a.Usage(l.now)
@@ -180,10 +180,10 @@ func TestLossesForetellWhatHappens(t *testing.T) {
 func TestClockThatJumpsBack(t *testing.T) {
 	a := New()
 	a.Configure(document(t, "- addresses: [192.0.2.10-192.0.2.11]\n"), Cluster{})
-	a.Decide(wish(t, "shop/a"), epoch)
+	a.Decide(newRequest(t, "shop/a"), epoch)
 	a.Release("shop/a", epoch)
 	back := epoch.Add(-time.Hour)
-	if d := a.Decide(wish(t, "shop/b"), back); !slices.Equal(d.Addresses, addresses("192.0.2.10")) {
+	if d := a.Decide(newRequest(t, "shop/b"), back); !slices.Equal(d.Addresses, addresses("192.0.2.10")) {
 		t.Errorf("an hour earlier: %+v", d)
 	}
 	if u := a.Usage(back); u[0].Cooling != 0 {

@@ -11,17 +11,17 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// answer builds the Decision for s, with its reason and condition message, after its slots have
+// buildDecision builds the Decision for s, with its reason and condition message, after its slots have
 // been assigned.
-func (a *Allocator) answer(s *service, slots []slot) Decision {
-	d := Decision{Addresses: slices.Clone(s.held), Reason: a.reason(s, slots), Reassigned: s.reassigned && !slices.ContainsFunc(s.dropped, a.exclusions.has)}
-	confirmed := make([]condition.Confirmation, 0, len(s.held))
-	for _, addr := range s.held {
+func (a *Allocator) buildDecision(s *service, slots []slot) Decision {
+	d := Decision{Addresses: slices.Clone(s.assigned), Reason: a.reason(s, slots), Reassigned: s.reassigned && !slices.ContainsFunc(s.dropped, a.exclusions.has)}
+	confirmed := make([]condition.Confirmation, 0, len(s.assigned))
+	for _, addr := range s.assigned {
 		confirmed = append(confirmed, a.describe(s, addr))
 	}
-	remarks := shortfalls(s, slots)
-	if remark := a.sharingGraceRemark(s); remark != "" {
-		remarks, d.PartsAt = slices.Insert(remarks, 0, remark), s.graceEnds.time()
+	notes := shortfalls(s, slots)
+	if note := a.sharingGraceNote(s); note != "" {
+		notes, d.PartsAt = slices.Insert(notes, 0, note), s.graceEnds.time()
 	}
 	if s.leftSharing {
 		d.Parted = a.explainSharingMismatch(s, s.dropped)
@@ -33,21 +33,21 @@ func (a *Allocator) answer(s *service, slots []slot) Decision {
 		if d.Unmet == "" && d.Reason.OK() {
 			d.Unmet = t.refused.reason
 		}
-		if text := t.explain(s); !slices.Contains(remarks, text) {
-			remarks = append(remarks, text)
+		if text := t.explain(s); !slices.Contains(notes, text) {
+			notes = append(notes, text)
 		}
 	}
 	if stuck := a.stuckPool(s); stuck != nil && d.Unmet == "" && d.Reason.OK() {
 		d.Unmet = stuck.reason
-		remarks = append(remarks, stuck.text)
+		notes = append(notes, stuck.text)
 	}
-	if d.Unmet == "" && d.Reason.OK() && slices.ContainsFunc(s.held, a.isHost) {
+	if d.Unmet == "" && d.Reason.OK() && slices.ContainsFunc(s.assigned, a.isHost) {
 		d.Unmet = NodeAddress
 	}
 	if d.Unmet == "" && d.Reason.OK() && s.graceEnds != 0 {
 		d.Unmet = SharingRefused
 	}
-	d.Message = condition.Allocated(confirmed, remarks...)
+	d.Message = condition.Allocated(confirmed, notes...)
 	return d
 }
 
@@ -59,7 +59,7 @@ func shortfalls(s *service, slots []slot) []string {
 		out = append(out, "both families are required")
 	}
 	var has, wants [2]int
-	for _, addr := range s.held {
+	for _, addr := range s.assigned {
 		has[familyOf(addr).index()]++
 	}
 	for _, t := range slots {
@@ -87,7 +87,7 @@ func (sl slot) explain(s *service) string {
 
 func (a *Allocator) reason(s *service, slots []slot) Reason {
 	for _, t := range slots {
-		if t.refused != nil && len(s.held) == 0 {
+		if t.refused != nil && len(s.assigned) == 0 {
 			return t.refused.reason
 		}
 	}
@@ -95,10 +95,10 @@ func (a *Allocator) reason(s *service, slots []slot) Reason {
 	if s.lacksFamily() {
 		out = PartialFamilies
 	}
-	for _, addr := range s.held {
+	for _, addr := range s.assigned {
 		// The reason NodeAddress stops all announcements for the Service. If the family has another
 		// address, it is enough that announcers never announce a Node's address.
-		if a.isHost(addr) && len(slices.DeleteFunc(inFamily(familyOf(addr), s.held), a.isHost)) == 0 {
+		if a.isHost(addr) && len(slices.DeleteFunc(inFamily(familyOf(addr), s.assigned), a.isHost)) == 0 {
 			return NodeAddress
 		}
 		if a.allocations[addr].segment == nil {
@@ -132,6 +132,6 @@ func (a *Allocator) describe(s *service, addr netip.Addr) condition.Confirmation
 	if wrong, _ := a.mismatch(s, addr); wrong != "" {
 		notes = append(notes, "kept though "+wrong)
 	}
-	c.Note = sanitize.Cut(strings.Join(notes, ", "), noteBudget/min(len(s.held), 2*config.MaxAddressCount))
+	c.Note = sanitize.Cut(strings.Join(notes, ", "), noteBudget/min(len(s.assigned), 2*config.MaxAddressCount))
 	return c
 }

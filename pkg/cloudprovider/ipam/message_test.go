@@ -40,9 +40,9 @@ func TestMessageConfirmsEveryAddress(t *testing.T) {
 	}
 	d := check("allocated", request, Allocated)
 	request.Held, request.Given, request.HeldSince = d.Addresses, config.Confirmed(d.Message), now
-	asking := request
-	asking.Addresses = []netip.Addr{netip.MustParseAddr("2001:db8:66::1"), netip.MustParseAddr("198.51.100.66")}
-	if d := check("asking for the impossible", asking, Allocated); confirms(d.Message, asking.Addresses[0]) || confirms(d.Message, asking.Addresses[1]) {
+	requesting := request
+	requesting.Addresses = []netip.Addr{netip.MustParseAddr("2001:db8:66::1"), netip.MustParseAddr("198.51.100.66")}
+	if d := check("asking for the impossible", requesting, Allocated); confirms(d.Message, requesting.Addresses[0]) || confirms(d.Message, requesting.Addresses[1]) {
 		t.Errorf("%q confirms what was refused", d.Message)
 	}
 	a.Configure(pools("pools: [{name: b, addresses: [203.0.113.1]}]"), Cluster{})

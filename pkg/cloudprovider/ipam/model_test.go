@@ -14,15 +14,15 @@ import (
 // model is a slow, simple reference implementation of the rules, which examines every address and
 // Service. It uses nothing from the Allocator except its assignments.
 type model struct {
-	*world
+	*harness
 	freedAt map[netip.Addr]time.Time // when each used address was first seen free again
 	inUse   map[netip.Addr]bool
 	lastIn  map[netip.Addr]string // the last pool of each address in use
 	deleted map[holding]time.Time // when a Service that had an address was deleted
 }
 
-func newModel(w *world) *model {
-	return &model{world: w, freedAt: map[netip.Addr]time.Time{}, inUse: map[netip.Addr]bool{}, lastIn: map[netip.Addr]string{},
+func newModel(w *harness) *model {
+	return &model{harness: w, freedAt: map[netip.Addr]time.Time{}, inUse: map[netip.Addr]bool{}, lastIn: map[netip.Addr]string{},
 		deleted: map[holding]time.Time{}}
 }
 
@@ -31,7 +31,7 @@ func (m *model) remove(key Key) {
 	for _, addr := range m.a.Assigned(key) {
 		m.deleted[holding{key, addr}] = m.now
 	}
-	m.world.remove(key)
+	m.harness.remove(key)
 }
 
 // getsBack reports whether a Service of the same name had addr and was deleted in the last 30 s.
@@ -124,7 +124,7 @@ func avoided(p *config.Pool, addr netip.Addr) bool {
 	return p.AvoidBuggyIPs && addr.Is4() && (addr.As4()[3] == 0 || addr.As4()[3] == 255)
 }
 
-func asksFor(r Request, p *config.Pool, addr netip.Addr) bool {
+func isRequested(r Request, p *config.Pool, addr netip.Addr) bool {
 	return slices.Contains(r.Addresses, addr) || slices.Contains(r.Pools, p.Name)
 }
 
@@ -141,7 +141,7 @@ func (m *model) grantable(r Request, addr netip.Addr, joining bool) bool {
 		return false
 	case owner(p, addr) != "":
 		return owner(p, addr) == r.Key
-	case asksFor(r, p, addr):
+	case isRequested(r, p, addr):
 		return !p.EnforceNamespaces || m.forNamespace(p, r.Namespace)
 	}
 	return (p.AutoAssign || joining) && m.forNamespace(p, r.Namespace) && p.ServiceSelector.Matches(r.Labels)
@@ -160,7 +160,7 @@ func (m *model) wrong(r Request, addr netip.Addr) (offends, replace bool) {
 	case m.barred(addr), p.State == config.Disabled, avoided(p, addr), own != "" && own != r.Key:
 		offends = true
 	case own == r.Key:
-	case asksFor(r, p, addr):
+	case isRequested(r, p, addr):
 		offends = p.EnforceNamespaces && !m.forNamespace(p, r.Namespace)
 	default:
 		offends = !m.forNamespace(p, r.Namespace) || !p.ServiceSelector.Matches(r.Labels)

@@ -71,7 +71,7 @@ func (s *service) markRouted(addr netip.Addr) {
 // restoreHistories restores, from the conditions in r, since when each address of s has been served
 // and whether it is kept as a next hop.
 func (s *service) restoreHistories(r Request) {
-	for _, addr := range s.held {
+	for _, addr := range s.assigned {
 		if slices.Contains(r.KeptNextHops, addr) {
 			s.markRouted(addr)
 		}
@@ -102,7 +102,7 @@ func (a *Allocator) updateHistories(s *service, e config.Evidence) {
 			t.servedSince = 0
 		}
 	}
-	for _, addr := range s.held {
+	for _, addr := range s.assigned {
 		if slices.Contains(e.Contested, addr) {
 			a.forgetHistories(addr)
 			continue
@@ -155,7 +155,7 @@ func (a *Allocator) learnNextHops(s *service, reported []netip.Addr) {
 	}
 	excluded, learned := a.exclusions, false
 	for _, addr := range reported {
-		if !s.ours || !slices.Contains(s.held, addr) {
+		if !s.ours || !slices.Contains(s.assigned, addr) {
 			continue
 		}
 		if a.established(addr) {

@@ -19,7 +19,7 @@ type pool struct {
 	config.Pool
 	unreserved   [2]*freeRanges // by family: the free addresses outside reservations
 	size         [2]uint64      // by family: allocatable addresses, free or not
-	held         [2]int         // by family: addresses that are not free
+	used         [2]int         // by family: addresses that are not free
 	unassignable [2]int         // by family: how many of these are excluded or avoided
 	perNamespace map[string]int
 }
@@ -214,14 +214,14 @@ func (p *pool) closed() *refusal {
 	return nil
 }
 
-// serves returns nil if the pool's namespace and label selectors admit s, and otherwise a refusal.
+// checkSelectors returns nil if the pool's namespace and label selectors admit s, and otherwise a refusal.
 // The flag means that s explicitly requests the pool or one of its addresses. That overrides the
 // selectors, except for enforced namespaces.
-func (p *pool) serves(s *service, asked bool) *refusal {
+func (p *pool) checkSelectors(s *service, requested bool) *refusal {
 	switch {
-	case asked && p.EnforceNamespaces && !p.forNamespace(s):
+	case requested && p.EnforceNamespaces && !p.forNamespace(s):
 		return refuse(NamespaceNotAllowed, "%s", p.notFor(s.namespace()))
-	case asked:
+	case requested:
 		return nil
 	case !p.forNamespace(s):
 		return refuse(NoPool, "%s", p.notFor(s.namespace()))

@@ -18,9 +18,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-var lives = flag.Int("lives", 60, "how many random lives to live")
+var walks = flag.Int("walks", 60, "number of random walks")
 
-// TestRandomLives applies random changes to a cluster, and checks the Allocator against the model
+// TestRandomWalks applies random changes to a cluster, and checks the Allocator against the model
 // after every step:
 //   - no two Services have an address that they may not share, except for 30 s after an edit,
 //   - no Service waits while a suitable address is free,
@@ -31,16 +31,16 @@ var lives = flag.Int("lives", 60, "how many random lives to live")
 //   - a recreated Service gets its previous address back,
 //   - a new controller that reads the Services in any order writes nothing,
 //   - a late patch from a former leader costs no Service its address.
-func TestRandomLives(t *testing.T) {
-	n, steps := *lives, 150
+func TestRandomWalks(t *testing.T) {
+	n, steps := *walks, 150
 	arrived := 0
 	for seed := range n {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			l := &life{model: newModel(newWorld(t)), rand: rand.New(rand.NewPCG(uint64(seed), 1))}
+			l := &randomWalk{model: newModel(newHarness(t)), rand: rand.New(rand.NewPCG(uint64(seed), 1))}
 			for range steps {
 				l.step()
 				if t.Failed() {
-					t.Log("the end of this life:\n" + strings.Join(l.story[max(0, len(l.story)-20):], "\n"))
+					t.Log("the last steps:\n" + strings.Join(l.trace[max(0, len(l.trace)-20):], "\n"))
 					return
 				}
 			}
@@ -48,20 +48,20 @@ func TestRandomLives(t *testing.T) {
 		})
 	}
 	t.Logf("%d late patches arrived that were not in conflict", arrived)
-	if n == *lives && arrived == 0 {
+	if n == *walks && arrived == 0 {
 		t.Error("no late patch was put to the test")
 	}
 }
 
-// life is a random sequence of changes to a simulated cluster.
-type life struct {
+// randomWalk is a random sequence of changes to a simulated cluster.
+type randomWalk struct {
 	*model
-	rand   *rand.Rand
-	story  []string
-	target Key  // the Service that the step changes, if any
-	by     bool // another writer changed the target's status
-	re     bool // the step changed pools, Nodes or namespaces
-	rough  bool // writes were failing before or after the step
+	rand         *rand.Rand
+	trace        []string
+	target       Key  // the Service that the step changes, if any
+	foreignWrite bool // another writer changed the target's status
+	reconfigured bool // the step changed pools, Nodes or namespaces
+	writesFailed bool // writes were failing before or after the step
 
 	parting  map[Key]time.Time            // the sharing deadlines before the step
 	labelled map[string]map[string]string // the labels of namespaces before the step
@@ -79,11 +79,11 @@ type latePatch struct {
 	at      time.Time
 }
 
-func (l *life) tell(format string, args ...any) {
-	l.story = append(l.story, fmt.Sprintf(format, args...))
+func (l *randomWalk) logf(format string, args ...any) {
+	l.trace = append(l.trace, fmt.Sprintf(format, args...))
 }
 
-func (l *life) step() {
+func (l *randomWalk) step() {
 	had, shown := l.answers(), l.statuses()
 	counts := l.counts()
 	rough := l.broken
@@ -91,15 +91,15 @@ func (l *life) step() {
 	for key, o := range l.objects {
 		l.parting[key] = o.answer.PartsAt
 	}
-	l.target, l.by, l.re, l.labelled = "", false, false, maps.Clone(l.namespaces)
+	l.target, l.foreignWrite, l.reconfigured, l.labelled = "", false, false, maps.Clone(l.namespaces)
 	switch n := l.rand.IntN(100); {
 	case n < 25 && len(l.order) < 24:
-		l.create(l.wish())
+		l.create(l.newRequest())
 	case n < 32:
-		l.create(l.wish(), l.anyAddresses()...)
+		l.create(l.newRequest(), l.anyAddresses()...)
 	case n < 45 && len(l.order) > 0:
 		l.pick()
-		l.tell("delete %s", l.target)
+		l.logf("delete %s", l.target)
 		l.remove(l.target)
 	case n < 62 && len(l.order) > 0:
 		l.pick()
@@ -107,11 +107,11 @@ func (l *life) step() {
 	case n < 66 && len(l.order) > 0:
 		l.again()
 	case n < 70 && len(l.order) > 0 && !l.broken:
-		l.vandalise()
+		l.overwriteStatus()
 	case n < 80:
 		l.later(time.Duration(l.rand.IntN(40)) * time.Second)
 		l.a.Usage(l.now) // advances the Allocator's clock
-		l.tell("later: %s", l.now.Format(time.TimeOnly))
+		l.logf("later: %s", l.now.Format(time.TimeOnly))
 	case n < 84:
 		l.breakWrites()
 	case n < 90:
@@ -123,20 +123,20 @@ func (l *life) step() {
 			l.settle()
 		}
 	default:
-		l.re = true
-		l.circumstance()
+		l.reconfigured = true
+		l.changeCluster()
 	}
 	// An address from an unwritten decision is not freed until writes work again.
-	l.rough = rough || l.broken
-	l.judge(had, shown)
-	if !l.re && !l.rough {
-		l.judgeCounts(counts)
+	l.writesFailed = rough || l.broken
+	l.check(had, shown)
+	if !l.reconfigured && !l.writesFailed {
+		l.checkQuotas(counts)
 	}
 	l.note()
 }
 
 // answers returns the addresses that we have allocated to each Service, written or not.
-func (l *life) answers() map[Key][]netip.Addr {
+func (l *randomWalk) answers() map[Key][]netip.Addr {
 	out := map[Key][]netip.Addr{}
 	for key, o := range l.objects {
 		if !o.answer.Foreign {
@@ -146,18 +146,18 @@ func (l *life) answers() map[Key][]netip.Addr {
 	return out
 }
 
-func (l *life) pick() { l.target = l.order[l.rand.IntN(len(l.order))] }
+func (l *randomWalk) pick() { l.target = l.order[l.rand.IntN(len(l.order))] }
 
-func (l *life) chance(percent int) bool { return l.rand.IntN(100) < percent }
+func (l *randomWalk) chance(percent int) bool { return l.rand.IntN(100) < percent }
 
-func (l *life) create(r Request, status ...netip.Addr) {
-	l.target, l.by = r.Key, len(status) > 0
-	l.tell("create %+v, showing %v", r, status)
-	l.world.create(r, status...)
+func (l *randomWalk) create(r Request, status ...netip.Addr) {
+	l.target, l.foreignWrite = r.Key, len(status) > 0
+	l.logf("create %+v, showing %v", r, status)
+	l.harness.create(r, status...)
 }
 
-// wish returns a random request for a new Service.
-func (l *life) wish() Request {
+// newRequest returns a random request for a new Service.
+func (l *randomWalk) newRequest() Request {
 	l.born++
 	r := Request{Namespace: []string{"shop", "web"}[l.rand.IntN(2)], Name: fmt.Sprintf("s%d", l.born),
 		Families: []Family{IPv4}, Policy: SingleStack, Ports: []Port{{"TCP", uint16(80 + l.rand.IntN(3))}}}
@@ -166,7 +166,7 @@ func (l *life) wish() Request {
 	}
 	r.Key = Key(r.Namespace + "/" + r.Name)
 	if l.objects[r.Key] != nil {
-		return l.wish()
+		return l.newRequest()
 	}
 	for range l.rand.IntN(4) {
 		l.edit(&r)
@@ -175,7 +175,7 @@ func (l *life) wish() Request {
 }
 
 // edit makes one random change to r.
-func (l *life) edit(r *Request) {
+func (l *randomWalk) edit(r *Request) {
 	switch l.rand.IntN(13) {
 	case 0:
 		r.Families, r.Policy = []Family{IPv4, IPv6}, []FamilyPolicy{PreferDualStack, RequireDualStack}[l.rand.IntN(2)]
@@ -202,11 +202,11 @@ func (l *life) edit(r *Request) {
 	case 12:
 		r.Addresses = distinct(slices.Concat(r.Addresses, l.anyAddresses(), l.anyAddresses()))
 	}
-	l.tell("%s asks for %+v", r.Key, *r)
+	l.logf("%s asks for %+v", r.Key, *r)
 }
 
 // anyAddresses returns up to two random addresses in or near the pools.
-func (l *life) anyAddresses() []netip.Addr {
+func (l *randomWalk) anyAddresses() []netip.Addr {
 	var out []netip.Addr
 	if l.chance(70) {
 		out = append(out, offset(netip.MustParseAddr("192.0.2.250"), uint64(l.rand.IntN(24))))
@@ -219,9 +219,9 @@ func (l *life) anyAddresses() []netip.Addr {
 
 // again repeats Decide twice for a random Service and checks that nothing changes. Only a waiting
 // Service's message may change, because it is refreshed on Decide and not for every new obstacle.
-func (l *life) again() {
+func (l *randomWalk) again() {
 	l.pick()
-	l.tell("ask again for %s", l.target)
+	l.logf("ask again for %s", l.target)
 	was := l.objects[l.target].answer
 	l.pass(l.target)
 	now := l.objects[l.target].answer
@@ -235,15 +235,15 @@ func (l *life) again() {
 	}
 }
 
-// vandalise overwrites a random Service's status, and checks that its allocated addresses are
+// overwriteStatus overwrites a random Service's status, and checks that its allocated addresses are
 // restored.
-func (l *life) vandalise() {
+func (l *randomWalk) overwriteStatus() {
 	l.pick()
-	l.by = true
+	l.foreignWrite = true
 	o := l.objects[l.target]
 	mine := l.a.Assigned(l.target)
 	o.status = l.anyAddresses()
-	l.tell("the status of %s is now %v", l.target, o.status)
+	l.logf("the status of %s is now %v", l.target, o.status)
 	l.pass(l.target)
 	l.settle()
 	if len(mine) > 0 && !slices.Equal(o.status, mine) {
@@ -251,9 +251,9 @@ func (l *life) vandalise() {
 	}
 }
 
-func (l *life) breakWrites() {
+func (l *randomWalk) breakWrites() {
 	l.broken = !l.broken
-	l.tell("writes fail: %t", l.broken)
+	l.logf("writes fail: %t", l.broken)
 	for _, key := range slices.Clone(l.order) {
 		l.pass(key)
 	}
@@ -262,11 +262,11 @@ func (l *life) breakWrites() {
 
 // restartAnyhow restarts the controller with the Services in random order. If all decisions were
 // written, nothing may change.
-func (l *life) restartAnyhow() {
+func (l *randomWalk) restartAnyhow() {
 	order := slices.Clone(l.order)
 	l.rand.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
 	before, writes := l.statuses(), l.writes
-	l.tell("restart in the order %v", order)
+	l.logf("restart in the order %v", order)
 	if l.broken && l.chance(70) {
 		l.freeze(order)
 		return
@@ -286,8 +286,8 @@ func (l *life) restartAnyhow() {
 
 // freeze simulates a leader that freezes with unwritten decisions. One of its patches arrives after
 // the new leader has restored but before it has decided anything. The others arrive later.
-func (l *life) freeze(order []Key) {
-	l.tell("the leader freezes")
+func (l *randomWalk) freeze(order []Key) {
+	l.logf("the leader freezes")
 	for _, key := range l.order {
 		if o := l.objects[key]; !slices.Equal(o.status, o.answer.Addresses) {
 			l.late = append(l.late, latePatch{key, o.version, o.answer, l.now})
@@ -307,23 +307,23 @@ func (l *life) freeze(order []Key) {
 
 // arrive delivers a random patch from a frozen leader. It is applied only if the Service has not
 // changed since.
-func (l *life) arrive() {
+func (l *randomWalk) arrive() {
 	i := l.rand.IntN(len(l.late))
 	p := l.late[i]
 	l.late = slices.Delete(l.late, i, i+1)
 	o := l.objects[p.key]
 	if o == nil || o.version != p.version {
-		l.tell("the late patch of %s is in conflict", p.key)
+		l.logf("the late patch of %s is in conflict", p.key)
 		return
 	}
-	l.tell("the late patch of %s arrives: %+v", p.key, p.answer)
-	l.target, l.by = p.key, true
+	l.logf("the late patch of %s arrives: %+v", p.key, p.answer)
+	l.target, l.foreignWrite = p.key, true
 	l.arrived++
 	l.store(o, p.answer, p.at)
 }
 
-// circumstance makes a random change to the pools, Nodes or namespaces.
-func (l *life) circumstance() {
+// changeCluster makes a random change to the pools, Nodes or namespaces.
+func (l *randomWalk) changeCluster() {
 	switch l.rand.IntN(4) {
 	case 0:
 		addr := offset(netip.MustParseAddr("192.0.2.250"), uint64(l.rand.IntN(24)))
@@ -332,18 +332,18 @@ func (l *life) circumstance() {
 		} else {
 			l.cluster.NodeAddresses[addr] = "n1"
 		}
-		l.tell("Nodes: %v", l.cluster.NodeAddresses)
+		l.logf("Nodes: %v", l.cluster.NodeAddresses)
 	case 1:
 		l.namespaces["web"] = map[string]string{"tier": []string{"web", "db"}[l.rand.IntN(2)]}
-		l.tell("namespaces: %v", l.namespaces)
+		l.logf("namespaces: %v", l.namespaces)
 	default:
 		l.pools = l.somePools()
-		l.tell("pools: %+v", l.pools)
+		l.logf("pools: %+v", l.pools)
 	}
 	l.reconfigure()
 }
 
-func (l *life) somePools() []config.Pool {
+func (l *randomWalk) somePools() []config.Pool {
 	starts := []string{"192.0.2.252", "192.0.3.4", "192.0.3.9"}
 	var out []config.Pool
 	for i, start := range starts {
@@ -365,7 +365,7 @@ func (l *life) somePools() []config.Pool {
 	return out
 }
 
-func (l *life) restrict(p *config.Pool, v4 netipx.IPRange) {
+func (l *randomWalk) restrict(p *config.Pool, v4 netipx.IPRange) {
 	p.EnforceNamespaces = l.chance(30)
 	if l.chance(15) {
 		p.State = []config.PoolState{config.Draining, config.Disabled}[l.rand.IntN(2)]

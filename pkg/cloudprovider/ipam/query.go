@@ -20,7 +20,7 @@ func (a *Allocator) Assigned(key Key) []netip.Addr {
 	if s == nil || !s.ours {
 		return nil
 	}
-	return slices.Clone(s.held)
+	return slices.Clone(s.assigned)
 }
 
 // Usage contains the address counts for one family of a pool.
@@ -52,7 +52,7 @@ func (a *Allocator) Usage(now time.Time) []Usage {
 			if len(p.rangesOf(f)) == 0 {
 				continue
 			}
-			u := Usage{Pool: p.Name, Family: f, Size: saturatingAdd(p.size[f.index()], uint64(p.unassignable[f.index()])), Held: p.held[f.index()]}
+			u := Usage{Pool: p.Name, Family: f, Size: saturatingAdd(p.size[f.index()], uint64(p.unassignable[f.index()])), Held: p.used[f.index()]}
 			if c := cooling[p]; c != nil {
 				u.Cooling = c[f.index()]
 			}
@@ -86,8 +86,8 @@ func (a *Allocator) Holdings() []Holding {
 	return out
 }
 
-// given reports whether we have allocated or adopted addr for any Service.
-func (a *Allocator) given(addr netip.Addr) bool {
+// isAllocated reports whether we have allocated or adopted addr for any Service.
+func (a *Allocator) isAllocated(addr netip.Addr) bool {
 	for s := range a.users(addr) {
 		if s.ours {
 			return true
@@ -140,33 +140,33 @@ func (a *Allocator) LossesUnder(c config.Config) []Loss {
 }
 
 func (a *Allocator) losses(pools []config.Pool, excluded exclusions) []Loss {
-	trial := a.copy()
-	trial.configure(pools, excluded)
+	simulated := a.copy()
+	simulated.configure(pools, excluded)
 	var services []*service
 	for _, s := range a.waitingByAge() {
-		services = append(services, trial.services[s.key])
+		services = append(services, simulated.services[s.key])
 	}
 	waiting := len(services)
-	for key, s := range trial.services {
+	for key, s := range simulated.services {
 		if _, waits := a.waiting[a.services[key]]; !waits {
 			services = append(services, s)
 		}
 	}
 	slices.SortFunc(services[waiting:], byAge)
-	var held, out []Loss
+	var current, out []Loss
 	for _, s := range services {
 		for _, addr := range a.Assigned(s.key) {
-			why, _ := trial.mismatch(s, addr)
-			held = append(held, Loss{Key: s.key, Address: addr, Message: why, Renumbered: trial.renumbered(addr).IsValid()})
+			why, _ := simulated.mismatch(s, addr)
+			current = append(current, Loss{Key: s.key, Address: addr, Message: why, Renumbered: simulated.renumbered(addr).IsValid()})
 		}
 	}
 	for _, s := range services[:waiting] { // as in Wake, before any status is written
-		trial.decide(s)
+		simulated.decide(s)
 	}
-	trial.decideAll(services)
-	for _, h := range held {
-		if s := trial.services[h.Key]; !slices.Contains(s.held, h.Address) {
-			loss := lossOf(h.Key, h.Address, Replacement(h.Address, a.Assigned(h.Key), s.held), h.Message)
+	simulated.decideAll(services)
+	for _, h := range current {
+		if s := simulated.services[h.Key]; !slices.Contains(s.assigned, h.Address) {
+			loss := lossOf(h.Key, h.Address, Replacement(h.Address, a.Assigned(h.Key), s.assigned), h.Message)
 			loss.Renumbered = h.Renumbered
 			out = append(out, loss)
 		}
@@ -222,7 +222,7 @@ func (a *Allocator) copy() *Allocator {
 	out.now = a.now
 	clones := make(map[*service]*service, len(a.services))
 	for key, s := range a.services {
-		clone := &service{precedence: s.precedence, spec: s.spec, graceEnds: s.graceEnds, held: slices.Clone(s.held), dropped: slices.Clone(s.dropped)}
+		clone := &service{precedence: s.precedence, spec: s.spec, graceEnds: s.graceEnds, assigned: slices.Clone(s.assigned), dropped: slices.Clone(s.dropped)}
 		out.services[key], clones[s] = clone, clone
 	}
 	out.origins = maps.Clone(a.origins)

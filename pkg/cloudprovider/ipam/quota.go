@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// quota returns a refusal if allocating addr from p would exceed the quota of the Service's
+// checkQuota returns a refusal if allocating addr from p would exceed the quota of the Service's
 // namespace, and nil otherwise. A zero addr stands for any free address of family f. An address
 // that the namespace already has needs no quota.
-func (s *search) quota(p *pool, f Family, addr netip.Addr) *refusal {
+func (s *search) checkQuota(p *pool, f Family, addr netip.Addr) *refusal {
 	if p.MaxPerNamespace == 0 {
 		return nil
 	}

@@ -19,10 +19,10 @@ type releasedService struct {
 // rememberReleased records the addresses of s before it is released, so that a recreated Service of
 // the same name can get them back.
 func (a *Allocator) rememberReleased(s *service) {
-	if !s.ours || len(s.held) == 0 {
+	if !s.ours || len(s.assigned) == 0 {
 		return
 	}
-	a.released[s.key] = releasedService{at: a.now, addresses: slices.Clone(s.held), histories: slices.Clone(s.histories)}
+	a.released[s.key] = releasedService{at: a.now, addresses: slices.Clone(s.assigned), histories: slices.Clone(s.histories)}
 	a.cooldownQueue = append(a.cooldownQueue, cooldownEntry{released: s.key, at: a.now})
 }
 
@@ -35,7 +35,7 @@ func (s *search) previousAddress(f Family) (netip.Addr, bool) {
 			continue
 		}
 		fits := seg.owner == "" && s.assignable(seg, addr) && slices.Contains(s.pools[f.index()], seg.pool)
-		if fits && s.quota(seg.pool, f, addr) == nil && !s.passesOver(addr) {
+		if fits && s.checkQuota(seg.pool, f, addr) == nil && !s.skips(addr) {
 			return addr, true
 		}
 	}

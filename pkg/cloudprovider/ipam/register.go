@@ -22,7 +22,7 @@ func (a *Allocator) upsert(r Request) *service {
 	switch {
 	case s.ours && len(r.Given) > 0:
 		s.since = microsOf(r.HeldSince)
-	case !s.ours && len(s.dropped) == 0 && !slices.Equal(s.held, distinct(r.Held)):
+	case !s.ours && len(s.dropped) == 0 && !slices.Equal(s.assigned, distinct(r.Held)):
 		a.dropAll(s)
 		a.releaseDropped(s)
 		// We have allocated nothing to this Service, so its condition was written by someone else,
@@ -43,14 +43,14 @@ func (a *Allocator) updateSpec(s *service, t spec) {
 	if s.ours && !s.sameSharing(&t) {
 		s.graceEnds = justEdited
 	}
-	for _, addr := range s.held {
+	for _, addr := range s.assigned {
 		a.unshare(s, addr)
 	}
 	s.spec = t
-	for _, addr := range s.held {
+	for _, addr := range s.assigned {
 		a.share(s, addr)
 	}
-	for _, addr := range slices.Concat(s.held, s.dropped) {
+	for _, addr := range slices.Concat(s.assigned, s.dropped) {
 		a.markChanged(addr, true)
 	}
 }

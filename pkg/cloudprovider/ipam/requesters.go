@@ -22,7 +22,7 @@ func newRequesters() requesters {
 func (r requesters) set(s *service) {
 	r.forget(s.key)
 	for _, addr := range s.request().addresses {
-		if slices.Contains(s.held, addr) {
+		if slices.Contains(s.assigned, addr) {
 			continue
 		}
 		r.addresses[s.key] = append(r.addresses[s.key], addr)
@@ -62,7 +62,7 @@ func (s *search) neededByOther(addr netip.Addr) bool {
 // couldGet reports whether s would get addr, a free address that it requests, if it were processed
 // now. It allocates nothing.
 func (a *Allocator) couldGet(s *service, addr netip.Addr) bool {
-	if _, foreign := a.leaveAlone(s.key, s.held); foreign && !s.ours {
+	if _, foreign := a.leaveAlone(s.key, s.assigned); foreign && !s.ours {
 		return false
 	}
 	slots := a.slots(s)
@@ -75,7 +75,7 @@ func (a *Allocator) couldGet(s *service, addr netip.Addr) bool {
 		}
 	}
 	q := a.newSearch(s, slots, pair)
-	q.trial = true
+	q.checkOnly = true
 	q.run()
 	return q.found[familyOf(addr).index()] == addr && q.refused == [2]*refusal{}
 }

@@ -6,9 +6,9 @@ package ipam
 //
 // An etcd restore keeps the creation times, so these rules do not affect it.
 
-// heldSince returns when the Service got its addresses, but no earlier than its creation. It
+// allocatedSince returns when the Service got its addresses, but no earlier than its creation. It
 // returns 0 if we did not allocate them.
-func (p precedence) heldSince() micros {
+func (p precedence) allocatedSince() micros {
 	if !p.ours {
 		return 0
 	}

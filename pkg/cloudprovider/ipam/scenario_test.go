@@ -30,7 +30,7 @@ import (
 //	> change NAMESPACE/NAME key=...   changes a Service's request
 //	> unseen NAMESPACE/NAME key=...   the same while no controller runs
 //	> nexthop NAMESPACE/NAME ADDRS    has announcers report next hops ("-" none)
-//	> announced NAMESPACE/NAME STATE  has announcers report served, contested, routed, overruled or dark;
+//	> announced NAMESPACE/NAME STATE  has announcers report served, contested, routed, overruled or down;
 //	                                  with "unseen" after it, while no controller runs
 //	> offline NAMESPACE/NAME key=...  adds a Service while no controller runs
 //	> backup                          saves all Services with their status
@@ -95,7 +95,7 @@ var reasons = []Reason{Allocated, AddressOutsidePools, PartialFamilies, NoPool, 
 
 // play runs the steps in scenario, and returns the scenario with each step's output below it.
 func play(t *testing.T, archive *txtar.Archive, scenario string) string {
-	s := &stage{world: newWorld(t), files: map[string]string{}, shown: map[Key]string{}}
+	s := &stage{harness: newHarness(t), files: map[string]string{}, shown: map[Key]string{}}
 	for _, f := range archive.Files {
 		s.files[f.Name] = string(f.Data)
 	}
@@ -114,7 +114,7 @@ func play(t *testing.T, archive *txtar.Archive, scenario string) string {
 
 // stage contains the state of a running scenario.
 type stage struct {
-	*world
+	*harness
 	files map[string]string
 	shown map[Key]string // the line last printed for each Service
 	saved map[Key]object // the last backup
@@ -129,9 +129,9 @@ func (s *stage) step(words []string) string {
 	case "subnets":
 		s.subnets(s.files[args[0]], args[1:])
 	case "create":
-		s.create(wish(s.t, args[0], args[1:]...))
+		s.create(newRequest(s.t, args[0], args[1:]...))
 	case "found":
-		s.create(wish(s.t, args[0], args[2:]...), list(args[1])...)
+		s.create(newRequest(s.t, args[0], args[2:]...), list(args[1])...)
 	case "change":
 		s.edit(args)
 	case "delete":
@@ -142,7 +142,7 @@ func (s *stage) step(words []string) string {
 		s.pass(Key(args[0]))
 		s.settle()
 	case "nexthop":
-		s.objects[Key(args[0])].report("dark", s.now)
+		s.objects[Key(args[0])].report("down", s.now)
 		s.objects[Key(args[0])].nextHops = list(args[1])
 		s.pass(Key(args[0]))
 		s.settle()
@@ -153,7 +153,7 @@ func (s *stage) step(words []string) string {
 			s.settle()
 		}
 	case "offline":
-		s.add(wish(s.t, args[0], args[1:]...))
+		s.add(newRequest(s.t, args[0], args[1:]...))
 		return ""
 	case "backup":
 		s.saved = map[Key]object{}
@@ -169,19 +169,19 @@ func (s *stage) step(words []string) string {
 		s.restoreAs(Key(args[0]), args[1])
 		return ""
 	case "unseen":
-		s.ask(&s.objects[Key(args[0])].spec, args[1:])
+		s.set(&s.objects[Key(args[0])].spec, args[1:])
 	case "losses":
 		return s.losses(document(s.t, s.files[args[0]]))
 	case "show":
 		return s.show()
 	default:
-		s.circumstances(name, args)
+		s.clusterStep(name, args)
 	}
 	return s.changes()
 }
 
-// circumstances runs a scenario step that changes the cluster rather than a single Service.
-func (s *stage) circumstances(name string, args []string) {
+// clusterStep runs a scenario step that changes the cluster rather than a single Service.
+func (s *stage) clusterStep(name string, args []string) {
 	switch name {
 	case "namespace":
 		s.namespaces[args[0]] = labelSet(strings.Split(args[1], ","))
@@ -234,7 +234,7 @@ func (s *stage) circumstances(name string, args []string) {
 
 // restoreAs creates a saved Service as a backup tool does: with a new creation time and the old status.
 func (s *stage) restoreAs(saved Key, key string) {
-	o, name := s.saved[saved], wish(s.t, key)
+	o, name := s.saved[saved], newRequest(s.t, key)
 	o.spec.Key, o.spec.Namespace, o.spec.Name, o.spec.Created = name.Key, name.Namespace, name.Name, s.now
 	s.add(o.spec)
 	o.version = s.next()
@@ -242,12 +242,12 @@ func (s *stage) restoreAs(saved Key, key string) {
 }
 
 func (s *stage) edit(args []string) {
-	s.change(Key(args[0]), func(r *Request) { s.ask(r, args[1:]) })
+	s.change(Key(args[0]), func(r *Request) { s.set(r, args[1:]) })
 }
 
-func (s *stage) ask(r *Request, words []string) {
+func (s *stage) set(r *Request, words []string) {
 	for _, word := range words {
-		if err := r.ask(word); err != nil {
+		if err := r.set(word); err != nil {
 			s.t.Fatal(err)
 		}
 	}

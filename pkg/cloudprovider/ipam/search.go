@@ -16,9 +16,9 @@ type search struct {
 	gone          []netip.Addr // addresses that the Service gives up in any case
 	preferredPool *pool        // the pool of the Service's first other address, if any
 
-	trial   bool    // only checks whether the Service could be served; see couldGet
-	passed  [2]bool // by family: an address was skipped; see passesOver
-	noOther [2]bool // by family: only skipped addresses are free, so take one of them
+	checkOnly bool    // only checks whether the Service could be served; see couldGet
+	skipped   [2]bool // by family: an address was skipped; see skips
+	noOther   [2]bool // by family: only skipped addresses are free, so take one of them
 
 	pools  [2][]*pool    // by family: the eligible pools, in search order
 	others [2][]*refusal // by family: why the other pools are not eligible
@@ -32,7 +32,7 @@ type search struct {
 // of s.
 func (a *Allocator) newSearch(s *service, all []slot, pair [2]*slot) search {
 	q := search{Allocator: a, s: s, slots: pair}
-	for _, addr := range s.held {
+	for _, addr := range s.assigned {
 		if t := slotOf(all, addr); t == nil {
 			q.gone = append(q.gone, addr)
 		} else if !t.needsSearch && q.preferredPool == nil {
@@ -147,21 +147,21 @@ func (s *search) choosePools(f Family) {
 	}
 }
 
-func (s *search) considerByName(name string, f Family, asked bool) {
+func (s *search) considerByName(name string, f Family, requested bool) {
 	if p := s.byName[name]; p != nil {
-		s.consider(p, f, asked)
+		s.consider(p, f, requested)
 		return
 	}
 	s.others[f.index()] = append(s.others[f.index()], refuse(NoPool, "no pool is named %q", name))
 }
 
-func (s *search) consider(p *pool, f Family, asked bool) {
+func (s *search) consider(p *pool, f Family, requested bool) {
 	no := p.closed()
-	if no == nil && !asked && !p.AutoAssign {
+	if no == nil && !requested && !p.AutoAssign {
 		no = refuse(NoPool, "pool %q gives out addresses only on request", p.Name)
 	}
 	if no == nil {
-		no = p.serves(s.s, asked)
+		no = p.checkSelectors(s.s, requested)
 	}
 	if no != nil {
 		s.others[f.index()] = append(s.others[f.index()], no)
@@ -191,11 +191,11 @@ func (s *search) checkRequested(f Family, addr netip.Addr) *refusal {
 	if !s.poolRequested(seg) {
 		return refuse(AddressNotInPool, "%s is in pool %q, which is not requested", addr, seg.pool.Name)
 	}
-	if no := s.permits(seg, addr); no != nil {
+	if no := s.checkRules(seg, addr); no != nil {
 		return no.about(addr)
 	}
 	if seg.owner == "" {
-		if no := s.quota(seg.pool, f, addr); no != nil {
+		if no := s.checkQuota(seg.pool, f, addr); no != nil {
 			return no
 		}
 	}
@@ -211,9 +211,9 @@ func (s *search) poolRequested(seg *segment) bool {
 	return s.slots[familyOf(seg.From()).index()].acceptsPool(seg.pool)
 }
 
-// permits returns nil if the pool's rules let the Service have the requested addr, which lies in
+// checkRules returns nil if the pool's rules let the Service have the requested addr, which lies in
 // seg, and otherwise a refusal. It does not check quotas or current use.
-func (s *search) permits(seg *segment, addr netip.Addr) *refusal {
+func (s *search) checkRules(seg *segment, addr netip.Addr) *refusal {
 	if no := seg.pool.closed(); no != nil {
 		return no
 	}
@@ -223,7 +223,7 @@ func (s *search) permits(seg *segment, addr netip.Addr) *refusal {
 	if seg.owner == s.s.key {
 		return nil
 	}
-	if no := seg.pool.serves(s.s, true); no != nil {
+	if no := seg.pool.checkSelectors(s.s, true); no != nil {
 		return no
 	}
 	if seg.owner != "" {
@@ -250,7 +250,7 @@ func (s *search) reservation(f Family) (netip.Addr, bool) {
 		if familyOf(seg.From()) != f || seg.pool.closed() != nil || !s.poolRequested(&seg) {
 			continue
 		}
-		if addr, ok := seg.pool.pick(seg.free, f, s.s.key, s.passesOver); ok {
+		if addr, ok := seg.pool.pick(seg.free, f, s.s.key, s.skips); ok {
 			return addr, true
 		}
 	}
@@ -262,16 +262,16 @@ func (s *search) reservation(f Family) (netip.Addr, bool) {
 // controller wrote is not shared until we adopt it.
 func (s *search) mayShare(addr netip.Addr) bool {
 	seg := s.segmentOf(addr)
-	if seg == nil || !s.assignable(seg, addr) || seg.pool.closed() != nil || !s.poolRequested(seg) || !s.given(addr) {
+	if seg == nil || !s.assignable(seg, addr) || seg.pool.closed() != nil || !s.poolRequested(seg) || !s.isAllocated(addr) {
 		return false
 	}
 	if seg.owner != "" {
 		return seg.owner == s.s.key
 	}
-	if seg.pool.serves(s.s, len(s.s.request().pools) > 0) != nil {
+	if seg.pool.checkSelectors(s.s, len(s.s.request().pools) > 0) != nil {
 		return false
 	}
-	no := s.quota(seg.pool, familyOf(addr), addr)
+	no := s.checkQuota(seg.pool, familyOf(addr), addr)
 	if no != nil {
 		s.fullPools = append(s.fullPools, no.fullPools...)
 	}
@@ -282,10 +282,10 @@ func (s *search) mayShare(addr netip.Addr) bool {
 // declined, or that another Service requests, only if no pool has any other.
 func (s *search) fromPools(families []Family) {
 	found, refused, preferred := s.found, s.refused, s.preferredPool
-	s.passed = [2]bool{}
+	s.skipped = [2]bool{}
 	s.takeFree(families)
 	for _, f := range families {
-		s.noOther[f.index()] = s.passed[f.index()] && s.refused[f.index()] != nil
+		s.noOther[f.index()] = s.skipped[f.index()] && s.refused[f.index()] != nil
 	}
 	if s.noOther != [2]bool{} {
 		s.found, s.refused, s.preferredPool = found, refused, preferred
@@ -294,21 +294,21 @@ func (s *search) fromPools(families []Family) {
 	}
 }
 
-// passesOver reports whether the search should skip the free addr, because it was declined or
+// skips reports whether the search should skip the free addr, because it was declined or
 // another Service requests it. It records the skip, so that fromPools can fall back to such
 // addresses.
-func (s *search) passesOver(addr netip.Addr) bool {
+func (s *search) skips(addr netip.Addr) bool {
 	i := familyOf(addr).index()
 	if s.declined[addr] && s.slots[i].replacesInUse {
 		return true
 	}
-	if s.trial || s.noOther[i] {
+	if s.checkOnly || s.noOther[i] {
 		return false
 	}
 	if !s.declined[addr] && !s.neededByOther(addr) {
 		return false
 	}
-	s.passed[i] = true
+	s.skipped[i] = true
 	return true
 }
 
@@ -385,10 +385,10 @@ func (s *search) free(p *pool, f Family) (netip.Addr, *refusal) {
 	if p.size[f.index()] == 0 {
 		return netip.Addr{}, cmp.Or(p.awaitsSubnet(f), s.lacksFamily(p, f))
 	}
-	if no := s.quota(p, f, netip.Addr{}); no != nil {
+	if no := s.checkQuota(p, f, netip.Addr{}); no != nil {
 		return netip.Addr{}, no
 	}
-	addr, ok := p.pick(p.unreserved[f.index()], f, s.s.key, s.passesOver)
+	addr, ok := p.pick(p.unreserved[f.index()], f, s.s.key, s.skips)
 	if !ok {
 		return addr, refuse(PoolExhausted, "pool %q has no %s address free (of %d)", p.Name, f, p.size[f.index()]).noRoomIn(p)
 	}

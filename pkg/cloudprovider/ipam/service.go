@@ -16,8 +16,8 @@ type service struct {
 	precedence
 	spec // replaced as a whole by each request
 
-	held    []netip.Addr // current addresses, in family order; in status order if not ours
-	dropped []netip.Addr // old addresses that the status may still list
+	assigned []netip.Addr // current addresses, in family order; in status order if not ours
+	dropped  []netip.Addr // old addresses that the status may still list
 
 	reassigned  bool // the dropped addresses were replaced because of onMismatch: reassign
 	leftSharing bool // it dropped a shared address because it no longer matches the other Services
@@ -33,7 +33,7 @@ type precedence struct {
 	key     Key
 	created micros
 	ours    bool   // we allocated or adopted its addresses, and did not just find them in its status
-	since   micros // the transition time of its condition, if ours; see heldSince
+	since   micros // the transition time of its condition, if ours; see allocatedSince
 }
 
 // micros is a Unix time in microseconds. It takes a third of the memory of a time.Time.
@@ -49,7 +49,7 @@ type spec struct {
 	namespaceLabels map[string]string
 	families        []Family         // the wanted families
 	require         bool             // all families or none
-	asked           *explicitRequest // nil if any address will do
+	explicit        *explicitRequest // nil if any address will do
 	sharing         *sharing         // nil without a sharing key
 	ports           []Port
 }
@@ -87,7 +87,7 @@ func specOf(r Request) spec {
 	}
 	if len(r.Addresses)+len(r.Pools) > 0 || r.Count != 0 || r.PerPool || r.Invalid != "" {
 		written := distinct(r.Addresses)
-		t.asked = &explicitRequest{written: written, addresses: written, pools: distinct(r.Pools), count: r.Count, perPool: r.PerPool, invalid: r.Invalid}
+		t.explicit = &explicitRequest{written: written, addresses: written, pools: distinct(r.Pools), count: r.Count, perPool: r.PerPool, invalid: r.Invalid}
 	}
 	return t
 }
@@ -165,20 +165,20 @@ func seniority(a, b precedence) int {
 	case b.ours && !a.ours:
 		return 1
 	}
-	return cmp.Or(cmp.Compare(a.heldSince(), b.heldSince()), restoredLast(a, b), cmp.Compare(a.created, b.created), cmp.Compare(a.key, b.key))
+	return cmp.Or(cmp.Compare(a.allocatedSince(), b.allocatedSince()), restoredLast(a, b), cmp.Compare(a.created, b.created), cmp.Compare(a.key, b.key))
 }
 
 // request returns the addresses, pools and count that s explicitly requests, or the zero value.
 func (s *service) request() explicitRequest {
-	if s.asked == nil {
+	if s.explicit == nil {
 		return explicitRequest{}
 	}
-	return *s.asked
+	return *s.explicit
 }
 
 // has reports whether s has an address of family f.
 func (s *service) has(f Family) bool {
-	return slices.ContainsFunc(s.held, func(addr netip.Addr) bool { return familyOf(addr) == f })
+	return slices.ContainsFunc(s.assigned, func(addr netip.Addr) bool { return familyOf(addr) == f })
 }
 
 // lacksFamily reports whether s has no address in one of the families that it wants.
@@ -198,17 +198,17 @@ func (s *service) contradiction() *refusal {
 	switch {
 	case s.require && len(s.families) < 2:
 		return refuse(FamilyUnavailable, "both families are required, but the Service has only %s", s.families[0])
-	case s.asked == nil:
+	case s.explicit == nil:
 		return nil
-	case s.asked.invalid != "":
-		return refuse(InvalidRequest, "%s", s.asked.invalid)
+	case s.explicit.invalid != "":
+		return refuse(InvalidRequest, "%s", s.explicit.invalid)
 	}
-	for _, addr := range s.asked.addresses {
+	for _, addr := range s.explicit.addresses {
 		if f := familyOf(addr); !slices.Contains(s.families, f) {
 			return refuse(FamilyUnavailable, "%s is requested, but the Service has no %s", addr, f)
 		}
 	}
-	return s.asked.checkCount()
+	return s.explicit.checkCount()
 }
 
 // checkCount returns a refusal if the address count is out of range or contradicts the requested

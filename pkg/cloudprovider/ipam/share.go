@@ -92,7 +92,7 @@ func (a *Allocator) shareable(s *service, f Family, suits func(netip.Addr) bool)
 		return netip.Addr{}, false
 	}
 	for _, addr := range c.addresses {
-		if !slices.Contains(s.held, addr) && a.firstConflict(s, addr) == nil && suits(addr) {
+		if !slices.Contains(s.assigned, addr) && a.firstConflict(s, addr) == nil && suits(addr) {
 			return addr, true
 		}
 	}

@@ -56,7 +56,7 @@ func (a *Allocator) updateSharingGrace(s *service) {
 	// was ahead.
 	limit := microsOf(a.now.Add(sharingGrace + time.Second).Truncate(time.Second))
 	var at micros
-	for _, addr := range s.held {
+	for _, addr := range s.assigned {
 		if a.firstMismatchedUser(s, addr) == nil {
 			continue
 		}
@@ -96,13 +96,13 @@ func (a *Allocator) mustStopSharing(s *service, addr netip.Addr) bool {
 	return winner != s && !s.mayStayWith(winner)
 }
 
-// sharingGraceRemark returns the condition note on when and why s will stop sharing its address, or
+// sharingGraceNote returns the condition note on when and why s will stop sharing its address, or
 // "" if s is not in a grace period.
-func (a *Allocator) sharingGraceRemark(s *service) string {
+func (a *Allocator) sharingGraceNote(s *service) string {
 	if s.graceEnds == 0 {
 		return ""
 	}
-	return condition.SharingEnds(s.graceEnds.time(), a.explainSharingMismatch(s, s.held))
+	return condition.SharingEnds(s.graceEnds.time(), a.explainSharingMismatch(s, s.assigned))
 }
 
 // explainSharingMismatch returns the reason why s can no longer share the first conflicting address

@@ -47,18 +47,18 @@ func (a *Allocator) slots(s *service) []slot {
 	out := make([]slot, 0, len(s.families))
 	contradiction := s.contradiction() != nil
 	for _, f := range s.families {
-		held := a.keepable(s, f)
+		current := a.keepable(s, f)
 		if contradiction { // a typo must not cost an address
-			out = append(out, slot{constraint: constraint{family: f}, kept: held, requestsOther: true, needsSearch: true})
+			out = append(out, slot{constraint: constraint{family: f}, kept: current, requestsOther: true, needsSearch: true})
 			continue
 		}
 		first := len(out)
 		if s.request().perPool {
-			out = a.appendPerPool(out, s, f, len(held))
+			out = a.appendPerPool(out, s, f, len(current))
 		} else {
-			out = appendCounted(out, s, f, len(held))
+			out = appendCounted(out, s, f, len(current))
 		}
-		a.distribute(s, out[first:], held)
+		a.distribute(s, out[first:], current)
 	}
 	return out
 }
@@ -66,7 +66,7 @@ func (a *Allocator) slots(s *service) []slot {
 // keepable returns the addresses of family f that s has and may keep. Addresses that violate a rule
 // come last, the worst at the end, so they are dropped first when the address count shrinks.
 func (a *Allocator) keepable(s *service, f Family) []netip.Addr {
-	held := slices.DeleteFunc(inFamily(f, s.held), func(addr netip.Addr) bool { return a.lost(s, addr) })
+	current := slices.DeleteFunc(inFamily(f, s.assigned), func(addr netip.Addr) bool { return a.lost(s, addr) })
 	rank := func(addr netip.Addr) int {
 		switch wrong, move := a.mismatch(s, addr); {
 		case move:
@@ -78,21 +78,21 @@ func (a *Allocator) keepable(s *service, f Family) []netip.Addr {
 		}
 		return 0
 	}
-	slices.SortStableFunc(held, func(x, y netip.Addr) int { return rank(x) - rank(y) })
-	return held
+	slices.SortStableFunc(current, func(x, y netip.Addr) int { return rank(x) - rank(y) })
+	return current
 }
 
 // appendCounted appends a slot for each address of family f that s requests, plus further slots up
 // to its address count. If s specifies neither, it gets as many slots as it has addresses (the last
 // parameter) and at least one, because it may have been adopted with several.
-func appendCounted(out []slot, s *service, f Family, held int) []slot {
+func appendCounted(out []slot, s *service, f Family, current int) []slot {
 	r := s.request()
 	named := inFamily(f, r.addresses)
 	for _, addr := range named {
 		out = append(out, slot{constraint: constraint{f, addr, r.pools}})
 	}
 	if r.count == 0 && len(named) == 0 {
-		r.count = max(1, held)
+		r.count = max(1, current)
 	}
 	for range r.count - len(named) {
 		out = append(out, slot{constraint: constraint{family: f, pools: r.pools}})
@@ -104,7 +104,7 @@ func appendCounted(out []slot, s *service, f Family, held int) []slot {
 // number of such addresses that s has. A pool without that family gets a slot only to explain why s
 // has no address, or to keep a current address: a pool that loses its ranges must not shrink the
 // Service.
-func (a *Allocator) appendPerPool(out []slot, s *service, f Family, held int) []slot {
+func (a *Allocator) appendPerPool(out []slot, s *service, f Family, current int) []slot {
 	names := s.request().pools
 	var lacking []slot
 	for i, name := range names {
@@ -115,18 +115,18 @@ func (a *Allocator) appendPerPool(out []slot, s *service, f Family, held int) []
 			out = append(out, t)
 		}
 	}
-	missing := max(1, held) - (len(names) - len(lacking))
+	missing := max(1, current) - (len(names) - len(lacking))
 	return append(out, lacking[:max(0, min(missing, len(lacking)))]...)
 }
 
 // distribute places the current addresses of s, all of one family, in slots, and marks the slots
 // that need a search. An address that satisfies no slot occupies any empty slot until a replacement
 // is found. It modifies the slice of addresses.
-func (a *Allocator) distribute(s *service, slots []slot, held []netip.Addr) {
-	held = place(slots, held, func(c constraint, addr netip.Addr) bool { return c.address == addr || a.fits(c, addr) })
+func (a *Allocator) distribute(s *service, slots []slot, current []netip.Addr) {
+	current = place(slots, current, func(c constraint, addr netip.Addr) bool { return c.address == addr || a.fits(c, addr) })
 	// A move within a pool needs no room in its quota.
-	held = place(slots, held, func(c constraint, addr netip.Addr) bool { return a.poolOf(c.address) == a.poolOf(addr) })
-	held = place(slots, held, func(constraint, netip.Addr) bool { return true })
+	current = place(slots, current, func(c constraint, addr netip.Addr) bool { return a.poolOf(c.address) == a.poolOf(addr) })
+	current = place(slots, current, func(constraint, netip.Addr) bool { return true })
 	for i := range slots {
 		t := &slots[i]
 		switch {
@@ -139,25 +139,25 @@ func (a *Allocator) distribute(s *service, slots []slot, held []netip.Addr) {
 			}
 		default:
 			t.requestsOther, t.needsSearch = true, true
-			t.kept, held = append(t.kept, held...), nil
+			t.kept, current = append(t.kept, current...), nil
 		}
 	}
 }
 
 // place gives each empty slot the first address that suits it, and returns the
 // other addresses.
-func place(slots []slot, held []netip.Addr, suits func(constraint, netip.Addr) bool) []netip.Addr {
+func place(slots []slot, current []netip.Addr, suits func(constraint, netip.Addr) bool) []netip.Addr {
 	for i := range slots {
 		t := &slots[i]
 		if t.keeps() {
 			continue
 		}
-		if j := slices.IndexFunc(held, func(addr netip.Addr) bool { return suits(t.constraint, addr) }); j >= 0 {
-			t.kept = []netip.Addr{held[j]}
-			held = slices.Delete(held, j, j+1)
+		if j := slices.IndexFunc(current, func(addr netip.Addr) bool { return suits(t.constraint, addr) }); j >= 0 {
+			t.kept = []netip.Addr{current[j]}
+			current = slices.Delete(current, j, j+1)
 		}
 	}
-	return held
+	return current
 }
 
 // fits reports whether addr satisfies the address and pool restrictions of c. It does not check the
@@ -195,7 +195,7 @@ func openSlots(out []*slot, slots []slot, f Family) []*slot {
 func outcome(s *service, slots []slot) []netip.Addr {
 	var out []netip.Addr
 	for _, f := range s.families {
-		for _, addr := range s.held {
+		for _, addr := range s.assigned {
 			switch t := slotOf(slots, addr); {
 			case t == nil || t.family != f:
 			case !t.gains():

@@ -75,7 +75,7 @@ func TestAnnouncedConditionThatCameWhileNobodyLedIsTakenBack(t *testing.T) {
 
 // A late Announced condition on another controller's Service must not make its IP ours, even if the
 // condition cannot be removed.
-func TestLateConditionThatStaysHoldsNoAddress(t *testing.T) {
+func TestLateConditionThatStaysClaimsNoAddress(t *testing.T) {
 	other := "example.com/other"
 	api := newAPIServer()
 	api.set(func(s *apiserver) {

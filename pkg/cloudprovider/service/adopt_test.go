@@ -10,7 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestNamesakeOfADeletedServiceStartsAnew(t *testing.T) {
+func TestRecreatedServiceStartsAfresh(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, pool(3))
 	for _, name := range []string{"a", "b"} {
@@ -39,8 +39,8 @@ func TestDuplicateAddressStaysWithTheOlderHolder(t *testing.T) {
 		t.Errorf("the earlier one has %s after %d patches", got, api.patched("web/early"))
 	}
 	eventually(t, "it is told and counted", func() bool {
-		told := l.events.With("Warning DuplicateAddress web/late: 192.0.2.10 is held by web/early")
-		return len(told) == 1 && l.counts.duplicates.Load() == 1
+		emitted := l.events.With("Warning DuplicateAddress web/late: 192.0.2.10 is held by web/early")
+		return len(emitted) == 1 && l.counts.duplicates.Load() == 1
 	})
 }
 

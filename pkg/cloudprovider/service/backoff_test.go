@@ -85,7 +85,7 @@ func TestMovesTakeTurns(t *testing.T) {
 	}
 }
 
-func TestReadsNeverGoBehindAnAnswer(t *testing.T) {
+func TestMutationCacheNeverReturnsAnOlderVersion(t *testing.T) {
 	store := cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{})
 	r := newMutationCache(corelisters.NewServiceLister(store))
 	at := func(version, uid string) *v1.Service {

@@ -157,14 +157,14 @@ func given(age time.Duration, addresses ...string) func(*v1.Service) {
 		}
 		svc.Status.Conditions = []metav1.Condition{{
 			Type: ConditionAllocated, Status: metav1.ConditionTrue, Reason: "Allocated",
-			Message:            verdict(addresses...),
+			Message:            allocatedMessage(addresses...),
 			LastTransitionTime: metav1.NewTime(time.Now().Add(-age).Truncate(time.Second)),
 		}}
 	}
 }
 
-// verdict returns an Allocated message that confirms addresses from the pool "public".
-func verdict(addresses ...string) string {
+// allocatedMessage returns an Allocated message that confirms addresses from the pool "public".
+func allocatedMessage(addresses ...string) string {
 	var confirmed []config.Confirmation
 	for _, a := range addresses {
 		confirmed = append(confirmed, config.Confirmation{Address: netip.MustParseAddr(a), Pool: "public"})

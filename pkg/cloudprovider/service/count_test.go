@@ -39,7 +39,7 @@ func TestEachChangeOfTheCountIsOneWrite(t *testing.T) {
 	}
 }
 
-func TestServiceThatIsShortHoldsAndWaits(t *testing.T) {
+func TestPartlyServedServiceKeepsItsAddressesAndWaits(t *testing.T) {
 	s, _ := surveyed(t, lb("dns", withCount("3"), given(time.Hour, "192.0.2.12", "192.0.2.13")))
 	c := load(t, pool(4)) // a Node and the API server have the other two
 	got := s.Allocations(c, time.Now())

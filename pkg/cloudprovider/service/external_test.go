@@ -17,10 +17,10 @@ func external(addresses ...string) func(*v1.Service) {
 	}
 }
 
-func TestExternalIPsInConflictAreTold(t *testing.T) {
+func TestExternalIPConflictsAreReported(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, pool(3))
-	told := func(message string) {
+	wantEvent := func(message string) {
 		t.Helper()
 		eventually(t, "it is told: "+message, func() bool { return len(l.events.With("Warning ExternalIPConflict "+message)) == 1 })
 	}
@@ -28,15 +28,15 @@ func TestExternalIPsInConflictAreTold(t *testing.T) {
 	api.awaitAddress(t, "web/balanced") // .10
 	l.settle(t)
 	api.create(lb("thief", external("192.0.2.10", "203.0.113.1", "nonsense")))
-	told("web/thief: external IP 192.0.2.10 is the address of web/balanced")
+	wantEvent("web/thief: external IP 192.0.2.10 is the address of web/balanced")
 	api.create(lb("early", external("192.0.2.11")))
-	told(`web/early: external IP 192.0.2.11 lies in pool "public" and may be given to another Service`)
+	wantEvent(`web/early: external IP 192.0.2.11 lies in pool "public" and may be given to another Service`)
 	api.edit(t, "web/early", func(svc *v1.Service) { svc.Labels = map[string]string{"a": "b"} })
 
 	api.create(lb("late", func(svc *v1.Service) {
 		svc.Annotations = map[string]string{lbrequest.AnnotationAddresses: "192.0.2.11"}
 	}))
-	told("web/late: 192.0.2.11 is an external IP of web/early, which receives the traffic to its own ports")
+	wantEvent("web/late: 192.0.2.11 is an external IP of web/early, which receives the traffic to its own ports")
 	// Listing the Service's own IP is not a conflict.
 	api.edit(t, "web/balanced", func(svc *v1.Service) { svc.Spec.ExternalIPs = []string{"192.0.2.10"} })
 	l.settle(t)
@@ -65,8 +65,8 @@ func TestExternalIPOfALoadBalancerIsARequest(t *testing.T) {
 	if got := api.address(t, "web/other"); got != "192.0.2.10" {
 		t.Errorf("moved to %s", got)
 	}
-	if told := l.events.With("Warning ExternalIPConflict web/gateway"); len(told) > 0 {
-		t.Error(told)
+	if emitted := l.events.With("Warning ExternalIPConflict web/gateway"); len(emitted) > 0 {
+		t.Error(emitted)
 	}
 }
 

@@ -146,7 +146,7 @@ func TestSharedAddressCountsOnceAndIsAnnouncedIfOneOfItsServicesIs(t *testing.T)
 	}
 }
 
-func TestImpactTellsWhereServicesMove(t *testing.T) {
+func TestImpactReportsWhereServicesMove(t *testing.T) {
 	services := []*v1.Service{lb("a", given(time.Hour, "192.0.2.10")), lb("b", given(2*time.Hour, "192.0.2.11"))}
 	for i, svc := range services {
 		svc.UID = "u" + svc.UID
@@ -160,7 +160,7 @@ func TestImpactTellsWhereServicesMove(t *testing.T) {
 	}
 }
 
-func TestFirstImpactGoesByWhatTheServicesSay(t *testing.T) {
+func TestFirstImpactUsesTheAllocatedConditions(t *testing.T) {
 	class := "example.org/other"
 	services := []*v1.Service{
 		lb("kept", given(time.Hour, "192.0.2.10")),

@@ -34,7 +34,7 @@ func TestOlderServiceLeavesARequestedAddressToTheYounger(t *testing.T) {
 func TestSnapshotPredictsThatARequestedAddressIsPassedOver(t *testing.T) {
 	s, _ := surveyed(t, lb("dashboard", aged(2)), lb("dns", aged(1), requesting("192.0.2.12")))
 	waiting := s.Allocations(load(t, pool(90)), time.Now()).Waiting
-	if len(waiting) != 2 || !strings.HasSuffix(waiting[0].Message, verdict("192.0.2.13")) || !strings.HasSuffix(waiting[1].Message, verdict("192.0.2.12")) {
+	if len(waiting) != 2 || !strings.HasSuffix(waiting[0].Message, allocatedMessage("192.0.2.13")) || !strings.HasSuffix(waiting[1].Message, allocatedMessage("192.0.2.12")) {
 		t.Errorf("foretold: %+v", waiting)
 	}
 }
@@ -62,12 +62,12 @@ func TestServedAddressStaysWhenItIsReportedAsANextHop(t *testing.T) {
 		first := lead(t, api, pool(5))
 		api.create(lb("vpn"))
 		api.awaitAddress(t, "web/vpn")
-		api.edit(t, "web/vpn", announcerSays(metav1.ConditionTrue, "Layer2", "announcing 192.0.2.10 from n1, eth0"))
+		api.edit(t, "web/vpn", withAnnounced(metav1.ConditionTrue, "Layer2", "announcing 192.0.2.10 from n1, eth0"))
 		time.Sleep(50 * time.Second)
 		first.stop()
 		second := lead(t, api, pool(5))
 		time.Sleep(11 * time.Second)
-		api.edit(t, "web/vpn", announcerSays(metav1.ConditionFalse, "NextHop", config.NextHopReport(netip.MustParseAddr("192.0.2.10"))))
+		api.edit(t, "web/vpn", withAnnounced(metav1.ConditionFalse, "NextHop", config.NextHopReport(netip.MustParseAddr("192.0.2.10"))))
 		time.Sleep(time.Second)
 		api.wantAddress(t, "web/vpn", "192.0.2.10")
 

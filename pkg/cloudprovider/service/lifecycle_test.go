@@ -174,7 +174,7 @@ func TestNothingIsDecidedWithoutConfigurationAndNodeAddressesAreRefused(t *testi
 	}
 }
 
-func TestNodeThatBringsAHeldAddressSilencesIt(t *testing.T) {
+func TestNodeWithAnAllocatedAddressStopsItsAnnouncement(t *testing.T) {
 	api := newAPIServer()
 	lead(t, api, pool(2))
 	api.create(lb("s"))
@@ -277,7 +277,7 @@ func TestLeftOverFinalizerDoesNotBlockDeletion(t *testing.T) {
 	})
 }
 
-func TestHandMadeStatusIsPutRightAndAFightIsPaced(t *testing.T) {
+func TestEditedStatusIsRepairedWithBackoff(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, pool(1))
 	api.create(lb("s"))
@@ -295,7 +295,7 @@ func TestHandMadeStatusIsPutRightAndAFightIsPaced(t *testing.T) {
 	}
 }
 
-func TestUnknownAnnotationIsToldOnce(t *testing.T) {
+func TestUnknownAnnotationIsReportedOnce(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, pool(2))
 	api.create(lb("s", func(svc *v1.Service) { svc.Annotations = map[string]string{"ccm-baremetal.io/adresses": "192.0.2.11"} }))

@@ -14,8 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// announcerSays returns an edit that sets the Announced condition, as an announcer does.
-func announcerSays(status metav1.ConditionStatus, reason, message string) func(*v1.Service) {
+// withAnnounced returns an edit that sets the Announced condition, as an announcer does.
+func withAnnounced(status metav1.ConditionStatus, reason, message string) func(*v1.Service) {
 	return func(svc *v1.Service) {
 		meta.SetStatusCondition(&svc.Status.Conditions, metav1.Condition{Type: config.ConditionAnnounced, Status: status, Reason: reason, Message: message})
 	}
@@ -28,7 +28,7 @@ func TestNoServiceKeepsARoutersAddress(t *testing.T) {
 		api.create(lb("first"))
 		time.Sleep(time.Second)
 		api.wantAddress(t, "web/first", "192.0.2.11")
-		api.edit(t, "web/first", announcerSays(metav1.ConditionFalse, "NextHop", config.NextHopReport(netip.MustParseAddr("192.0.2.11"))))
+		api.edit(t, "web/first", withAnnounced(metav1.ConditionFalse, "NextHop", config.NextHopReport(netip.MustParseAddr("192.0.2.11"))))
 		api.wantAddress(t, "web/first", "192.0.2.12")
 		time.Sleep(time.Hour)
 		api.create(lb("second"))
@@ -45,7 +45,7 @@ func TestConditionAnnouncedFollowsTheSwitchToOthers(t *testing.T) {
 		l := lead(t, api, pool(10))
 		api.create(lb("s"))
 		api.awaitAddress(t, "web/s")
-		says := func(want string) {
+		wantAnnounced := func(want string) {
 			t.Helper()
 			synctest.Wait()
 			got := ""
@@ -56,11 +56,11 @@ func TestConditionAnnouncedFollowsTheSwitchToOthers(t *testing.T) {
 				t.Fatalf("Announced is %q, want %q", got, want)
 			}
 		}
-		api.edit(t, "web/s", announcerSays(metav1.ConditionTrue, "Layer2", "announcing 192.0.2.10 from n1, eth0"))
-		says("True Layer2: announcing 192.0.2.10 from n1, eth0")
+		api.edit(t, "web/s", withAnnounced(metav1.ConditionTrue, "Layer2", "announcing 192.0.2.10 from n1, eth0"))
+		wantAnnounced("True Layer2: announcing 192.0.2.10 from n1, eth0")
 
 		l.Apply(load(t, leftToOthers))
-		says("Unknown AnnouncedByOthers: others announce 192.0.2.10 (not checked)")
+		wantAnnounced("Unknown AnnouncedByOthers: others announce 192.0.2.10 (not checked)")
 		writes := api.writes()
 		time.Sleep(time.Hour)
 		if n, warnings, watched := api.writes()-writes, l.events.With("Warning"), l.Confirmed(); n+len(warnings)+len(watched) > 0 {
@@ -68,7 +68,7 @@ func TestConditionAnnouncedFollowsTheSwitchToOthers(t *testing.T) {
 		}
 
 		l.Apply(load(t, pool(10)))
-		says("")
+		wantAnnounced("")
 	})
 }
 
@@ -87,7 +87,7 @@ func TestImpactCountsTheSwitchToOthersOnce(t *testing.T) {
 	}
 }
 
-func TestSourceRangesThatShutNobodyOutAreReported(t *testing.T) {
+func TestUnenforcedSourceRangesAreReported(t *testing.T) {
 	ranges, annotation := []string{"203.0.113.0/24"}, map[string]string{v1.AnnotationLoadBalancerSourceRangesKey: "203.0.113.0/24"}
 	for name, c := range map[string]struct {
 		annotations         map[string]string
@@ -113,9 +113,9 @@ func TestSourceRangesThatShutNobodyOutAreReported(t *testing.T) {
 				time.Sleep(time.Minute)
 				api.wantAddress(t, "web/s", "192.0.2.10")
 				svc, _ := api.get("web/s")
-				remarks := config.VerdictParts(balancer.Allocated(svc).Message)[1:]
-				if got := l.events.With("Warning SourceRangesIgnored web/s"); len(got) != c.warnings || len(remarks) != c.warnings {
-					t.Errorf("warnings %q and remarks %q, want %d of each", got, remarks, c.warnings)
+				notes := config.VerdictParts(balancer.Allocated(svc).Message)[1:]
+				if got := l.events.With("Warning SourceRangesIgnored web/s"); len(got) != c.warnings || len(notes) != c.warnings {
+					t.Errorf("warnings %q and remarks %q, want %d of each", got, notes, c.warnings)
 				}
 			})
 		})

@@ -50,7 +50,7 @@ func TestReassignMovesOneServiceAfterTheOther(t *testing.T) {
 }
 
 // Users prepare DNS records and firewalls based on check-config's prediction.
-func TestReassignMovesAsForetoldWhileAWriteIsUnderWay(t *testing.T) {
+func TestReassignMovesAsPredictedWhileAWriteIsInFlight(t *testing.T) {
 	api := newAPIServer()
 	writing, written := make(chan struct{}), make(chan struct{})
 	stall := sync.OnceFunc(func() {

@@ -18,7 +18,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestRequestSaysAllThatMatters(t *testing.T) {
+func TestRequestOfTranslatesAllFields(t *testing.T) {
 	policy := v1.IPFamilyPolicyRequireDualStack
 	svc := lb("gw", given(time.Hour, "192.0.2.10"), func(svc *v1.Service) {
 		svc.Status.LoadBalancer.Ingress = append(svc.Status.LoadBalancer.Ingress, v1.LoadBalancerIngress{IP: "::ffff:192.0.2.11"})

@@ -93,7 +93,7 @@ func TestRestartMovesNothingWhateverTheOrder(t *testing.T) {
 }
 
 // A new leader restores the IPs that the Allocated condition confirms, not the edited ingress.
-func TestStatusThatWasEditedWhileNobodyLedIsPutRight(t *testing.T) {
+func TestStatusEditedWithoutALeaderIsRepaired(t *testing.T) {
 	for name, edited := range map[string][]string{
 		"cleared":                        nil,
 		"an address in no pool":          {"203.0.113.99"},

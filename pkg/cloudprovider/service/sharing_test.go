@@ -42,11 +42,11 @@ func TestServicesEditedOneAfterTheOtherKeepTheirAddress(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		api.wantAddress(t, "web/tcp", "192.0.2.10")
 		api.edit(t, "web/udp", toLocal)
-		api.edit(t, "web/tcp", announcerSays("True", "Layer2", "announcing 192.0.2.10 from n1, eth0"))
+		api.edit(t, "web/tcp", withAnnounced("True", "Layer2", "announcing 192.0.2.10 from n1, eth0"))
 		time.Sleep(time.Hour)
 		for _, key := range []string{"web/tcp", "web/udp"} {
 			api.wantAddress(t, key, "192.0.2.10")
-			if svc, _ := api.get(key); balancer.Allocated(svc).Message != verdict("192.0.2.10") {
+			if svc, _ := api.get(key); balancer.Allocated(svc).Message != allocatedMessage("192.0.2.10") {
 				t.Errorf("%s still says %s", key, balancer.Allocated(svc).Message)
 			}
 		}
@@ -74,9 +74,9 @@ func TestEditedServiceLeavesInTimeUnderANewLeader(t *testing.T) {
 		time.Sleep(time.Second)
 		api.wantAddress(t, "web/tcp", "192.0.2.11")
 		api.wantAddress(t, "web/udp", "192.0.2.10")
-		const told = "Warning SharingEnded web/tcp: this Service has left its shared address: " +
+		const emitted = "Warning SharingEnded web/tcp: this Service has left its shared address: " +
 			"192.0.2.10 is in use by web/udp (UDP 53), which has a different externalTrafficPolicy"
-		if got := l.events.With("Warning"); len(got) != 1 || got[0] != told {
+		if got := l.events.With("Warning"); len(got) != 1 || got[0] != emitted {
 			t.Errorf("warnings: %q", got)
 		}
 	})

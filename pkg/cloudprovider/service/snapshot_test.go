@@ -110,7 +110,7 @@ web/quota QuotaExceeded []
 	}
 }
 
-func TestSnapshotReadsOnlyAndSaysWhatItCannotRead(t *testing.T) {
+func TestSnapshotOnlyReadsAndReportsListErrors(t *testing.T) {
 	_, client := surveyed(t, lb("a"))
 	for _, a := range client.Actions() {
 		if a.GetVerb() != "list" && a.GetVerb() != "get" {

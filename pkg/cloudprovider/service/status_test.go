@@ -30,7 +30,7 @@ func addrs(list ...string) []netip.Addr {
 }
 
 func allocatedFrom(list ...string) ipam.Decision {
-	return ipam.Decision{Addresses: addrs(list...), Reason: ipam.Allocated, Message: verdict(list...)}
+	return ipam.Decision{Addresses: addrs(list...), Reason: ipam.Allocated, Message: allocatedMessage(list...)}
 }
 
 func refusedAs(reason ipam.Reason) ipam.Decision {
@@ -161,7 +161,7 @@ func show(svc *v1.Service) string {
 	return strings.Join(append(out, svc.Finalizers...), " ")
 }
 
-func TestTransitionTimeTellsSinceWhenAnAddressIsHeld(t *testing.T) {
+func TestTransitionTimeIsTheAllocationTime(t *testing.T) {
 	svc := lb("s", given(time.Hour, "192.0.2.10"))
 	since := balancer.Allocated(svc).LastTransitionTime
 	for name, c := range map[string]struct {
@@ -194,7 +194,7 @@ func TestEventsReportOnlyChanges(t *testing.T) {
 	unmet := allocatedFrom("192.0.2.10")
 	unmet.Unmet, unmet.Message = ipam.AddressInUse, "the request cannot be met"
 	partial := ipam.Decision{Addresses: addrs("192.0.2.10"), Reason: ipam.PartialFamilies, Unmet: ipam.PoolExhausted, Message: "half"}
-	told := func(d ipam.Decision) func(*v1.Service) {
+	withDecision := func(d ipam.Decision) func(*v1.Service) {
 		return func(svc *v1.Service) {
 			svc.Status.LoadBalancer.Ingress = ingress(svc, d)
 			svc.Status.Conditions = []metav1.Condition{*allocatedCondition(svc, d, noon)}
@@ -207,18 +207,18 @@ func TestEventsReportOnlyChanges(t *testing.T) {
 		want   string
 	}{
 		"an address":                    {lb("s"), balancer.Answer{Decision: allocatedFrom("192.0.2.10")}, "Normal Allocated"},
-		"the same again":                {lb("s", told(allocatedFrom("192.0.2.10"))), balancer.Answer{Decision: allocatedFrom("192.0.2.10")}, ""},
-		"another address":               {lb("s", told(allocatedFrom("192.0.2.10"))), balancer.Answer{Decision: allocatedFrom("192.0.2.11")}, "Normal Allocated"},
+		"the same again":                {lb("s", withDecision(allocatedFrom("192.0.2.10"))), balancer.Answer{Decision: allocatedFrom("192.0.2.10")}, ""},
+		"another address":               {lb("s", withDecision(allocatedFrom("192.0.2.10"))), balancer.Answer{Decision: allocatedFrom("192.0.2.11")}, "Normal Allocated"},
 		"none":                          {lb("s"), balancer.Answer{Decision: refusedAs(ipam.NoPool)}, "Warning NoPool"},
-		"none still":                    {lb("s", told(refusedAs(ipam.NoPool))), balancer.Answer{Decision: ipam.Decision{Reason: ipam.NoPool, Message: "in other words"}}, ""},
-		"none for another reason":       {lb("s", told(refusedAs(ipam.NoPool))), balancer.Answer{Decision: refusedAs(ipam.PoolExhausted)}, "Warning PoolExhausted"},
-		"a request that is not met":     {lb("s", told(allocatedFrom("192.0.2.10"))), balancer.Answer{Decision: unmet}, "Warning AddressInUse"},
-		"a request that is not met yet": {lb("s", told(unmet)), balancer.Answer{Decision: unmet}, ""},
+		"none still":                    {lb("s", withDecision(refusedAs(ipam.NoPool))), balancer.Answer{Decision: ipam.Decision{Reason: ipam.NoPool, Message: "in other words"}}, ""},
+		"none for another reason":       {lb("s", withDecision(refusedAs(ipam.NoPool))), balancer.Answer{Decision: refusedAs(ipam.PoolExhausted)}, "Warning PoolExhausted"},
+		"a request that is not met":     {lb("s", withDecision(allocatedFrom("192.0.2.10"))), balancer.Answer{Decision: unmet}, "Warning AddressInUse"},
+		"a request that is not met yet": {lb("s", withDecision(unmet)), balancer.Answer{Decision: unmet}, ""},
 		"one family":                    {lb("s"), balancer.Answer{Decision: partial}, "Warning PartialFamilies"},
-		"one family still":              {lb("s", told(partial)), balancer.Answer{Decision: partial}, ""},
-		"a duplicate":                   {lb("s", told(allocatedFrom("192.0.2.10"))), balancer.Answer{Decision: allocatedFrom("192.0.2.11"), Duplicate: "d"}, "Warning DuplicateAddress, Normal Allocated"},
+		"one family still":              {lb("s", withDecision(partial)), balancer.Answer{Decision: partial}, ""},
+		"a duplicate":                   {lb("s", withDecision(allocatedFrom("192.0.2.10"))), balancer.Answer{Decision: allocatedFrom("192.0.2.11"), Duplicate: "d"}, "Warning DuplicateAddress, Normal Allocated"},
 		"a mistyped annotation":         {lb("s", mistyped), balancer.Answer{Decision: allocatedFrom("192.0.2.10")}, "Normal Allocated, Warning UnknownAnnotation"},
-		"a mistyped annotation still":   {lb("s", mistyped, told(allocatedFrom("192.0.2.10"))), balancer.Answer{Decision: allocatedFrom("192.0.2.10")}, ""},
+		"a mistyped annotation still":   {lb("s", mistyped, withDecision(allocatedFrom("192.0.2.10"))), balancer.Answer{Decision: allocatedFrom("192.0.2.10")}, ""},
 	} {
 		var got []string
 		for _, e := range eventsFor(c.svc, grantedStatus(c.svc, c.answer.Decision, noon), c.answer) {
@@ -230,7 +230,7 @@ func TestEventsReportOnlyChanges(t *testing.T) {
 	}
 }
 
-func TestMessageFitsIntoTheStatusWhateverAnnotationsSay(t *testing.T) {
+func TestMessageFitsIntoTheStatusWithAnyAnnotation(t *testing.T) {
 	for name, value := range map[string]string{
 		"long":               strings.Repeat("x", 40_000),
 		"control characters": strings.Repeat("\x01", 40_000),

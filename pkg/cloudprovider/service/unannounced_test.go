@@ -35,7 +35,7 @@ const refuses = "advertisements: [{layer2: {conflictDetection: refuse}}]\n"
 const byAHost = "a foreign station, 02:00:00:00:00:99, claims it on eth0"
 
 func withholds(address string) func(*v1.Service) {
-	return announcerSays(metav1.ConditionFalse, "AddressConflict", address+" of n1: withheld: "+byAHost)
+	return withAnnounced(metav1.ConditionFalse, "AddressConflict", address+" of n1: withheld: "+byAHost)
 }
 
 func TestMarkIsOnlyOnChosenUnsharedAddresses(t *testing.T) {
@@ -69,8 +69,8 @@ func TestMarkIsOnlyOnChosenUnsharedAddresses(t *testing.T) {
 
 func TestMarkLastsUntilTheAddressIsTaken(t *testing.T) {
 	for name, end := range map[string]func(*v1.Service){
-		"announced":                announcerSays(metav1.ConditionTrue, "Layer2", "announcing 192.0.2.10 from n1, eth0"),
-		"announced beside a proxy": announcerSays(metav1.ConditionFalse, "AddressConflict", "192.0.2.10 of n1: "+byAHost),
+		"announced":                withAnnounced(metav1.ConditionTrue, "Layer2", "announcing 192.0.2.10 from n1, eth0"),
+		"announced beside a proxy": withAnnounced(metav1.ConditionFalse, "AddressConflict", "192.0.2.10 of n1: "+byAHost),
 		"requested":                ourAnnotation("addresses", "192.0.2.10"),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestMarkLastsUntilTheAddressIsTaken(t *testing.T) {
 
 				api.edit(t, "web/s", end)
 				api.wantUnannounced(t, "web/s", "")
-				api.edit(t, "web/s", announcerSays(metav1.ConditionFalse, "NoEndpoints", "not announcing 192.0.2.10"))
+				api.edit(t, "web/s", withAnnounced(metav1.ConditionFalse, "NoEndpoints", "not announcing 192.0.2.10"))
 				api.wantUnannounced(t, "web/s", "")
 				if n := api.writes(); n != 2 {
 					t.Errorf("%d writes, want one with the mark and one without", n)
@@ -104,9 +104,9 @@ func TestMarkWaitsForTheOwnerOfASecondAddress(t *testing.T) {
 		api.create(lb("s", ourAnnotation("address-count", "2")))
 		api.awaitAddress(t, "web/s")
 		const first = "announcing 192.0.2.10 from n1, eth0; "
-		api.edit(t, "web/s", announcerSays(metav1.ConditionTrue, "Layer2", first+"announcing 192.0.2.11 from n2, eth0"))
+		api.edit(t, "web/s", withAnnounced(metav1.ConditionTrue, "Layer2", first+"announcing 192.0.2.11 from n2, eth0"))
 		time.Sleep(10 * time.Second)
-		api.edit(t, "web/s", announcerSays(metav1.ConditionFalse, "PartlyAnnounced", first+"192.0.2.11 of n2: withheld: "+byAHost))
+		api.edit(t, "web/s", withAnnounced(metav1.ConditionFalse, "PartlyAnnounced", first+"192.0.2.11 of n2: withheld: "+byAHost))
 		time.Sleep(time.Minute)
 		api.wantUnannounced(t, "web/s", "192.0.2.11")
 	})
@@ -134,7 +134,7 @@ func TestDeclineReplacesOnlyAWithheldAddress(t *testing.T) {
 	})
 }
 
-func (api *apiserver) wantHeld(t *testing.T, key, want string) {
+func (api *apiserver) wantIngress(t *testing.T, key, want string) {
 	t.Helper()
 	synctest.Wait()
 	svc, _ := api.get(key)
@@ -174,19 +174,19 @@ func TestAddressInUseIsReplacedFiveTimesInARow(t *testing.T) {
 			api.edit(t, "web/s", withholds(address))
 		}
 		time.Sleep(time.Hour)
-		api.wantHeld(t, "web/s", "192.0.2.15")
+		api.wantIngress(t, "web/s", "192.0.2.15")
 
 		api.edit(t, "web/s", ourAnnotation("decline", "192.0.2.15"))
-		api.wantHeld(t, "web/s", "192.0.2.16")
+		api.wantIngress(t, "web/s", "192.0.2.16")
 
 		// Once the Service is served, the limit resets for its next address.
 		const served = "announcing 192.0.2.16 from n1, eth0"
-		api.edit(t, "web/s", announcerSays(metav1.ConditionTrue, "Layer2", served))
+		api.edit(t, "web/s", withAnnounced(metav1.ConditionTrue, "Layer2", served))
 		synctest.Wait()
 		api.edit(t, "web/s", ourAnnotation("address-count", "2"))
 		api.wantUnannounced(t, "web/s", "192.0.2.17")
-		api.edit(t, "web/s", announcerSays(metav1.ConditionFalse, "PartlyAnnounced", served+"; 192.0.2.17 of n1: withheld: "+byAHost))
-		api.wantHeld(t, "web/s", "192.0.2.16 192.0.2.18")
+		api.edit(t, "web/s", withAnnounced(metav1.ConditionFalse, "PartlyAnnounced", served+"; 192.0.2.17 of n1: withheld: "+byAHost))
+		api.wantIngress(t, "web/s", "192.0.2.16 192.0.2.18")
 	})
 }
 
@@ -213,7 +213,7 @@ func TestAddressThatClientsMayKnowIsNotReplaced(t *testing.T) {
 	shares := ourAnnotation("sharing-key", "key")
 	announce := func(message string) func(*testing.T, *apiserver) {
 		return func(t *testing.T, api *apiserver) {
-			api.edit(t, "web/s", announcerSays(metav1.ConditionTrue, "Layer2", message))
+			api.edit(t, "web/s", withAnnounced(metav1.ConditionTrue, "Layer2", message))
 		}
 	}
 	for name, c := range map[string]struct {
@@ -223,7 +223,7 @@ func TestAddressThatClientsMayKnowIsNotReplaced(t *testing.T) {
 		"requested": {before: func(t *testing.T, api *apiserver) { api.edit(t, "web/s", ourAnnotation("addresses", "192.0.2.10")) }},
 		"shared": {before: func(t *testing.T, api *apiserver) {
 			api.create(lb("second", shares, func(svc *v1.Service) { svc.Spec.Ports[0].Port = 443 }))
-			api.wantHeld(t, "web/second", "192.0.2.10")
+			api.wantIngress(t, "web/second", "192.0.2.10")
 		}},
 		"announced before":  {before: announce("announcing 192.0.2.10 from n1, eth0")},
 		"advertised before": {before: announce("1 node advertises 192.0.2.10 to routers")},
@@ -245,7 +245,7 @@ func TestAddressThatClientsMayKnowIsNotReplaced(t *testing.T) {
 				}
 				api.edit(t, "web/s", withholds("192.0.2.10"))
 				time.Sleep(time.Hour)
-				api.wantHeld(t, "web/s", "192.0.2.10")
+				api.wantIngress(t, "web/s", "192.0.2.10")
 			})
 		})
 	}

@@ -18,15 +18,15 @@ func TestEventsOfAPendingServiceDoNotRunOut(t *testing.T) {
 		api.create(lb("waits"))
 		api.awaitReason(t, "web/waits", "PoolExhausted")
 		l.settle(t)
-		writes, told := api.writes(), 1
+		writes, emitted := api.writes(), 1
 		for range 5 {
 			time.Sleep(time.Hour)
 			synctest.Wait()
 			now := len(l.events.With("Warning PoolExhausted web/waits"))
-			if now == told || now > told+2 {
-				t.Errorf("told %d times in an hour", now-told)
+			if now == emitted || now > emitted+2 {
+				t.Errorf("told %d times in an hour", now-emitted)
 			}
-			told = now
+			emitted = now
 		}
 		if n := len(l.events.With("Normal Allocated web/has")); n != 1 {
 			t.Errorf("the Service with an address was told of %d times", n)
@@ -38,8 +38,8 @@ func TestEventsOfAPendingServiceDoNotRunOut(t *testing.T) {
 		api.awaitAddress(t, "web/waits")
 		l.settle(t)
 		time.Sleep(3 * time.Hour)
-		if n := len(l.events.With("Warning PoolExhausted web/waits")); n != told {
-			t.Errorf("told %d times more after the end of the trouble", n-told)
+		if n := len(l.events.With("Warning PoolExhausted web/waits")); n != emitted {
+			t.Errorf("told %d times more after the end of the trouble", n-emitted)
 		}
 	})
 }

@@ -31,19 +31,19 @@ const (
 	gone        outcome = "gone"        // the API server returned NotFound
 	refused     outcome = "refused"     // RBAC forbids it, or the API server finds it invalid
 	unreachable outcome = "unreachable" // the write may or may not have been applied
-	withheld    outcome = "withheld"    // blocked by a dry run
+	blocked     outcome = "withheld"    // blocked by a dry run
 )
 
 func outcomes() []outcome {
-	return []outcome{written, conflict, gone, refused, unreachable, withheld}
+	return []outcome{written, conflict, gone, refused, unreachable, blocked}
 }
 
 func outcomeOf(err error) outcome {
 	switch {
 	case err == nil:
 		return written
-	case errors.Is(err, dryrun.ErrWithheld):
-		return withheld
+	case errors.Is(err, dryrun.ErrBlocked):
+		return blocked
 	case apierrors.IsConflict(err):
 		return conflict
 	case apierrors.IsNotFound(err):
@@ -79,7 +79,7 @@ func (c *Controller) write(ctx context.Context, w write) {
 	case written:
 		c.wrote(w, fresh)
 		return
-	case withheld:
+	case blocked:
 		c.queue.Forget(key) // the allocation stays, as if it had been written
 		return
 	case conflict:

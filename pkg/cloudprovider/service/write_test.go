@@ -86,8 +86,8 @@ func TestRefusedWriteGivesTheAddressBack(t *testing.T) {
 	l := lead(t, api, pool(1))
 	api.create(lb("forbidden"))
 	eventually(t, "the refusal is told", func() bool {
-		told := l.events.With("Warning StatusNotWritten web/forbidden")
-		return len(told) > 0 && strings.Contains(told[0], "a policy says no")
+		emitted := l.events.With("Warning StatusNotWritten web/forbidden")
+		return len(emitted) > 0 && strings.Contains(emitted[0], "a policy says no")
 	})
 	eventually(t, "it is tried again", func() bool { return l.counts.patched(refused) >= 3 })
 	// The only address is free again, so another Service can get it.
@@ -98,8 +98,8 @@ func TestRefusedWriteGivesTheAddressBack(t *testing.T) {
 	if got := api.awaitAddress(t, "web/forbidden"); got != address {
 		t.Errorf("got %s", got)
 	}
-	if told := l.events.With("Warning StatusNotWritten"); len(told) != 1 {
-		t.Errorf("told %q", told)
+	if emitted := l.events.With("Warning StatusNotWritten"); len(emitted) != 1 {
+		t.Errorf("told %q", emitted)
 	}
 }
 
@@ -129,9 +129,9 @@ func TestWriteThatKeepsFailingGetsOneEvent(t *testing.T) {
 			api.create(lb("s"))
 			api.awaitAddress(t, "web/s")
 			l.settle(t)
-			told := l.events.With("Warning StatusNotWritten web/s")
-			if len(told) != tt.events || len(told) > 0 && !strings.Contains(told[0], tt.err.Error()) {
-				t.Errorf("told %q", told)
+			emitted := l.events.With("Warning StatusNotWritten web/s")
+			if len(emitted) != tt.events || len(emitted) > 0 && !strings.Contains(emitted[0], tt.err.Error()) {
+				t.Errorf("told %q", emitted)
 			}
 		})
 	}
@@ -239,8 +239,8 @@ func TestNotFoundOnAWriteKeepsTheAddress(t *testing.T) {
 			if got := api.address(t, "web/waiting"); got != "" {
 				t.Fatalf("%s, which a living Service has, was given to another one", got)
 			}
-			if told := len(l.events.With("Warning StatusNotWritten web/s")); !reads && told != 1 {
-				t.Errorf("told %d times", told)
+			if emitted := len(l.events.With("Warning StatusNotWritten web/s")); !reads && emitted != 1 {
+				t.Errorf("told %d times", emitted)
 			}
 
 			api.set(func(s *apiserver) { s.onPatch, s.onGet = nil, nil })
@@ -255,23 +255,23 @@ func TestNotFoundOnAWriteKeepsTheAddress(t *testing.T) {
 	}
 }
 
-func TestObserverKeepsItsDecisions(t *testing.T) {
+func TestDryRunKeepsItsDecisions(t *testing.T) {
 	api := newAPIServer()
 	api.set(func(s *apiserver) {
 		s.onPatch = func(key string) error {
 			if key == "web/first" || key == "web/second" {
-				return fmt.Errorf("patch %s: %w", key, dryrun.ErrWithheld)
+				return fmt.Errorf("patch %s: %w", key, dryrun.ErrBlocked)
 			}
 			return nil
 		}
 	})
 	l := lead(t, api, pool(1))
 	api.create(lb("first"))
-	eventually(t, "the first is decided about", func() bool { return l.counts.patched(withheld) > 0 })
+	eventually(t, "the first is decided about", func() bool { return l.counts.patched(blocked) > 0 })
 	api.create(lb("second"))
-	eventually(t, "both are decided about", func() bool { return l.counts.patched(withheld) == 2 })
+	eventually(t, "both are decided about", func() bool { return l.counts.patched(blocked) == 2 })
 	l.settle(t)
-	if n := l.counts.patched(withheld); n != 2 {
+	if n := l.counts.patched(blocked); n != 2 {
 		t.Errorf("%d tries: what is withheld is not tried again", n)
 	}
 	state := l.Balancer().State(noon)

@@ -81,7 +81,7 @@ func (c *Collector) Survey(ctx context.Context) (subnet.Survey, error) {
 	if len(c.keys) == 0 {
 		return c.unanswered(survey, c.keyProblem, nil), nil
 	}
-	errs := c.askAll(ctx, survey.Nodes)
+	errs := c.queryAll(ctx, survey.Nodes)
 	if err := ctx.Err(); err != nil {
 		return subnet.Survey{}, err
 	}
@@ -105,16 +105,16 @@ func (c *Collector) Survey(ctx context.Context) (subnet.Survey, error) {
 	return survey, nil
 }
 
-// askAll queries the announcers concurrently and stores their subnets in nodes. It returns one
+// queryAll queries the announcers concurrently and stores their subnets in nodes. It returns one
 // error, possibly nil, per node.
-func (c *Collector) askAll(ctx context.Context, nodes []subnet.Node) []error {
+func (c *Collector) queryAll(ctx context.Context, nodes []subnet.Node) []error {
 	client := nodereport.Client{Transport: c.Transport, Keys: func() [][]byte { return c.keys }}
 	errs := make([]error, len(nodes))
 	var requests errgroup.Group
 	requests.SetLimit(concurrency)
 	for i := range nodes {
 		requests.Go(func() error {
-			errs[i] = c.ask(ctx, client, &nodes[i])
+			errs[i] = c.query(ctx, client, &nodes[i])
 			return nil
 		})
 	}
@@ -122,9 +122,9 @@ func (c *Collector) askAll(ctx context.Context, nodes []subnet.Node) []error {
 	return errs
 }
 
-// ask queries n's announcer on each of the node's IPs until one responds, and stores the subnets in
+// query queries n's announcer on each of the node's IPs until one responds, and stores the subnets in
 // n.
-func (c *Collector) ask(ctx context.Context, client nodereport.Client, n *subnet.Node) error {
+func (c *Collector) query(ctx context.Context, client nodereport.Client, n *subnet.Node) error {
 	err := errors.New("it has no InternalIP")
 	for _, address := range n.Addresses {
 		attempt, cancel := context.WithTimeout(ctx, nodeTimeout/time.Duration(len(n.Addresses)))

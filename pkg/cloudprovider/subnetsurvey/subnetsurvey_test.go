@@ -100,7 +100,7 @@ func TestSurveyHasTheReportsOfAllNodes(t *testing.T) {
 	}
 }
 
-func TestSurveySaysWhyNobodyAnswers(t *testing.T) {
+func TestSurveyExplainsWhyNoAnnouncerResponds(t *testing.T) {
 	unsigned := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(`{"node": "n1"}`)) })
 	for want, change := range map[string]func(*cluster){
 		"permission to list Secret lb/ccm-baremetal-gossip": func(c *cluster) {

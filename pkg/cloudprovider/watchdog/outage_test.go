@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestSilenceIsAnUninterruptedStretch(t *testing.T) {
+func TestOutageMustBeContinuous(t *testing.T) {
 	const none = -1
 	for _, test := range []struct {
 		name string

@@ -177,7 +177,7 @@ func (c *cluster) wantLogged(text string, times int) {
 	}
 }
 
-func TestServicesSaySoAfterAMinuteOfSilence(t *testing.T) {
+func TestServicesAreMarkedAfterAMinuteWithoutAnnouncers(t *testing.T) {
 	inBubble(t, 3, 2, func(c *cluster) {
 		c.passes(time.Hour)
 		c.announcers(3, 0)

@@ -134,7 +134,7 @@ func Machines(s Snapshot) map[string]Verdict {
 	cutOff := !s.reachesMost(s.Controls())
 	for _, n := range s.Nodes {
 		if !n.Reported.IsZero() {
-			verdicts[n.Name] = s.judge(n, weakness(n, tooMany), cutOff)
+			verdicts[n.Name] = s.evaluate(n, weakness(n, tooMany), cutOff)
 		}
 	}
 	return verdicts
@@ -152,10 +152,10 @@ func weakness(n Node, tooMany bool) Verdict {
 	return ""
 }
 
-// judge returns the verdict for a node that is reported dead. weak is the result of weakness, and
+// evaluate returns the verdict for a node that is reported dead. weak is the result of weakness, and
 // cutOff means that the controller cannot reach the other nodes either. The first matching case
 // wins.
-func (s Snapshot) judge(n Node, weak Verdict, cutOff bool) Verdict {
+func (s Snapshot) evaluate(n Node, weak Verdict, cutOff bool) Verdict {
 	due := n.Reported.Add(s.Wait)
 	p := n.probes()
 	overdue := s.Now.Sub(due)

@@ -24,19 +24,19 @@ type Address struct {
 	Addr netip.Addr
 }
 
-// AddressFacts contains the inputs for choosing a Node's addresses.
-type AddressFacts struct {
-	Provided []netip.Addr // from the kubelet's --node-ip, in order
-	Known    []netip.Addr // from the inventory or the BareMetalHost
-	Current  []Address    // from the Node's status
-	Held     []netip.Addr // the IPs in Current that are known to be allocated to Services
+// AddressInputs contains the inputs for choosing a Node's addresses.
+type AddressInputs struct {
+	Provided   []netip.Addr // from the kubelet's --node-ip, in order
+	Known      []netip.Addr // from the inventory or the BareMetalHost
+	Current    []Address    // from the Node's status
+	ServiceIPs []netip.Addr // the IPs in Current that are known to be allocated to Services
 }
 
 // Addresses returns the distinct addresses that a Node should have, most important first. The
 // kubelet's --node-ip addresses always come first, in order. They are followed by f.Known or, if
 // none of these is usable, by the Node's current addresses. Excluded addresses are omitted. A Node
 // never gains an IP from a pool, but keeps one that it already has unless it is a Service IP.
-func Addresses(f AddressFacts, c config.Config) []Address {
+func Addresses(f AddressInputs, c config.Config) []Address {
 	var out []Address
 	add := func(a Address) {
 		if !slices.ContainsFunc(out, func(b Address) bool { return a.Addr == b.Addr }) {
@@ -65,7 +65,7 @@ func Addresses(f AddressFacts, c config.Config) []Address {
 // excluded IP may not. A pool IP may only if the Node already has it, because dropping it would
 // make it available to Services. The exception is an IP that is allocated to a Service: the kubelet
 // found it on an interface and mistook it for the Node's.
-func (f AddressFacts) possible(addr netip.Addr, c config.Config) bool {
+func (f AddressInputs) possible(addr netip.Addr, c config.Config) bool {
 	if Excluded(addr, c) {
 		return false
 	}
@@ -73,7 +73,7 @@ func (f AddressFacts) possible(addr netip.Addr, c config.Config) bool {
 		return true
 	}
 	has := slices.ContainsFunc(f.Current, func(a Address) bool { return a.Addr == addr })
-	return has && !slices.Contains(f.Held, addr)
+	return has && !slices.Contains(f.ServiceIPs, addr)
 }
 
 // Excluded reports whether addr can never be a Node address, because it is in

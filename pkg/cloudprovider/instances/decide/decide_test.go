@@ -40,18 +40,18 @@ func TestAddressesKeepWhatTheKubeletWasGiven(t *testing.T) {
 		return picked[:r.IntN(4)]
 	}
 	for range 2000 {
-		f := AddressFacts{Provided: some(), Known: some()}
+		f := AddressInputs{Provided: some(), Known: some()}
 		for _, a := range some() {
 			f.Current = append(f.Current, Address{ExternalIP, a})
 		}
-		f.Held = some()
+		f.ServiceIPs = some()
 		for _, c := range []config.Config{c, open} {
 			checkAddresses(t, f, c)
 		}
 	}
 }
 
-func checkAddresses(t *testing.T, f AddressFacts, c config.Config) {
+func checkAddresses(t *testing.T, f AddressInputs, c config.Config) {
 	t.Helper()
 	got := Addresses(f, c)
 	seen := map[netip.Addr]bool{}
@@ -63,7 +63,7 @@ func checkAddresses(t *testing.T, f AddressFacts, c config.Config) {
 			t.Errorf("%+v: %s is excluded", f, a.Addr)
 		}
 		_, pooled := c.PoolOf(a.Addr)
-		own := slices.ContainsFunc(f.Current, func(b Address) bool { return b.Addr == a.Addr }) && !slices.Contains(f.Held, a.Addr)
+		own := slices.ContainsFunc(f.Current, func(b Address) bool { return b.Addr == a.Addr }) && !slices.Contains(f.ServiceIPs, a.Addr)
 		if i >= len(f.Provided) && pooled && !own {
 			t.Errorf("%+v: %s is of a pool", f, a.Addr)
 		}
@@ -86,19 +86,19 @@ func TestPoolTakesNoAddressFromItsNode(t *testing.T) {
 	}
 	pooled, other := netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("198.51.100.11")
 	for _, test := range []struct {
-		what  string
-		facts AddressFacts
-		want  []netip.Addr
+		what   string
+		inputs AddressInputs
+		want   []netip.Addr
 	}{
-		{"it has no other", AddressFacts{Current: []Address{{InternalIP, pooled}}}, []netip.Addr{pooled}},
-		{"it has another", AddressFacts{Current: []Address{{InternalIP, pooled}, {InternalIP, other}}}, []netip.Addr{pooled, other}},
-		{"a Service holds it", AddressFacts{Current: []Address{{InternalIP, pooled}, {InternalIP, other}}, Held: []netip.Addr{pooled}}, []netip.Addr{other}},
-		{"the inventory has both", AddressFacts{Known: []netip.Addr{pooled, other}, Current: []Address{{InternalIP, pooled}}}, []netip.Addr{pooled, other}},
-		{"only the inventory has it", AddressFacts{Known: []netip.Addr{pooled, other}}, []netip.Addr{other}},
-		{"a Service holds an address of no pool", AddressFacts{Current: []Address{{InternalIP, other}}, Held: []netip.Addr{other}}, []netip.Addr{other}},
+		{"it has no other", AddressInputs{Current: []Address{{InternalIP, pooled}}}, []netip.Addr{pooled}},
+		{"it has another", AddressInputs{Current: []Address{{InternalIP, pooled}, {InternalIP, other}}}, []netip.Addr{pooled, other}},
+		{"a Service holds it", AddressInputs{Current: []Address{{InternalIP, pooled}, {InternalIP, other}}, ServiceIPs: []netip.Addr{pooled}}, []netip.Addr{other}},
+		{"the inventory has both", AddressInputs{Known: []netip.Addr{pooled, other}, Current: []Address{{InternalIP, pooled}}}, []netip.Addr{pooled, other}},
+		{"only the inventory has it", AddressInputs{Known: []netip.Addr{pooled, other}}, []netip.Addr{other}},
+		{"a Service holds an address of no pool", AddressInputs{Current: []Address{{InternalIP, other}}, ServiceIPs: []netip.Addr{other}}, []netip.Addr{other}},
 	} {
 		var got []netip.Addr
-		for _, a := range Addresses(test.facts, c) {
+		for _, a := range Addresses(test.inputs, c) {
 			got = append(got, a.Addr)
 		}
 		if !slices.Equal(got, test.want) {
@@ -107,7 +107,7 @@ func TestPoolTakesNoAddressFromItsNode(t *testing.T) {
 	}
 }
 
-func TestLabelValueIsAlwaysOne(t *testing.T) {
+func TestLabelValueIsAlwaysValid(t *testing.T) {
 	for text, want := range map[string]string{
 		"PowerEdge R650 (SKU=NotProvided)": "PowerEdge-R650-SKU-NotProvided",
 		"":                                 "",
@@ -156,8 +156,8 @@ func TestLabelsChangeNothingTwice(t *testing.T) {
 	if again := Labels(now, change.Owned, d); again.Set != nil || again.Remove != nil || !slices.Equal(again.Owned, change.Owned) {
 		t.Errorf("a second time: %+v", again)
 	}
-	if silent := Labels(now, nil, Description{}); !reflect.DeepEqual(silent, LabelChange{}) {
-		t.Errorf("nobody says anything: %+v", silent)
+	if change := Labels(now, nil, Description{}); !reflect.DeepEqual(change, LabelChange{}) {
+		t.Errorf("with an empty description: %+v", change)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestOwnedLabelsOfKubernetesAreNotRemoved(t *testing.T) {
 
 func TestSuspicionStartsAgainWithTheSource(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
-	old := NodeFacts{UID: "u", Created: now.Add(-time.Hour), Initialized: true}
+	old := NodeInfo{UID: "u", Created: now.Add(-time.Hour), Initialized: true}
 	s := Suspicion{}
 	for range 20 {
 		now = now.Add(30 * time.Second)
@@ -189,7 +189,7 @@ func TestSuspicionStartsAgainWithTheSource(t *testing.T) {
 
 func TestSuspicionTakesAsManySightingsAsConfigured(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
-	old := NodeFacts{UID: "u", Created: now.Add(-time.Hour), Initialized: true}
+	old := NodeInfo{UID: "u", Created: now.Add(-time.Hour), Initialized: true}
 	for _, enough := range []int{2, 3, 7} {
 		s := Suspicion{}.Again(now, 1)
 		for seen := 1; seen < enough; seen++ {
@@ -207,9 +207,9 @@ func TestSuspicionTakesAsManySightingsAsConfigured(t *testing.T) {
 // If all machines disappear at once, at most a tenth of the Nodes is deleted in any ten minutes.
 func TestBreakerBoundsMassDeletions(t *testing.T) {
 	for _, n := range []int{1, 9, 19, 20, 100} {
-		var all []NodeFacts
+		var all []NodeInfo
 		for i := range n {
-			all = append(all, NodeFacts{UID: fmt.Sprint(i)})
+			all = append(all, NodeInfo{UID: fmt.Sprint(i)})
 		}
 		var b Breaker
 		now := time.Unix(1_000_000, 0)
@@ -219,7 +219,7 @@ func TestBreakerBoundsMassDeletions(t *testing.T) {
 			for _, node := range slices.Clone(all) {
 				if ok, _ := b.Allow(node, all, now); ok {
 					gone = append(gone, now)
-					all = slices.DeleteFunc(all, func(o NodeFacts) bool { return o.UID == node.UID })
+					all = slices.DeleteFunc(all, func(o NodeInfo) bool { return o.UID == node.UID })
 				}
 			}
 		}
@@ -241,7 +241,7 @@ func TestBreakerBoundsMassDeletions(t *testing.T) {
 }
 
 func TestBreakerCountsANodeOnce(t *testing.T) {
-	all := []NodeFacts{{UID: "a"}, {UID: "b"}}
+	all := []NodeInfo{{UID: "a"}, {UID: "b"}}
 	var b Breaker
 	now := time.Unix(1_000_000, 0)
 	for range 5 { // its deletion fails, and is tried again
@@ -262,10 +262,10 @@ func TestQuorumOfTheControlPlane(t *testing.T) {
 		members, ready int // not counting the Node to delete
 		want           bool
 	}{{0, 0, false}, {1, 1, false}, {2, 1, false}, {2, 2, true}, {4, 2, false}, {4, 3, true}} {
-		n := NodeFacts{UID: "n", ControlPlane: true}
-		all := []NodeFacts{n, {UID: "worker", Ready: true}}
+		n := NodeInfo{UID: "n", ControlPlane: true}
+		all := []NodeInfo{n, {UID: "worker", Ready: true}}
 		for i := range test.members {
-			all = append(all, NodeFacts{UID: fmt.Sprint(i), ControlPlane: true, Ready: i < test.ready})
+			all = append(all, NodeInfo{UID: fmt.Sprint(i), ControlPlane: true, Ready: i < test.ready})
 		}
 		var b Breaker
 		if ok, _ := b.Allow(n, all, time.Unix(1_000_000, 0)); ok != test.want {

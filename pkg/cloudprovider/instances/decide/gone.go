@@ -23,8 +23,8 @@ func (s Suspicion) Again(now time.Time, epoch int) Suspicion {
 	return s
 }
 
-// NodeFacts contains the fields of a Node that the deletion rules use.
-type NodeFacts struct {
+// NodeInfo contains the fields of a Node that the deletion rules use.
+type NodeInfo struct {
 	UID          string
 	Created      time.Time
 	Initialized  bool
@@ -36,7 +36,7 @@ type NodeFacts struct {
 // Confirmed reports whether n may be deleted: it is initialized, has been NotReady with its machine
 // gone for the duration after, and at least sightings checks have found the machine gone. If not,
 // why names the unmet condition.
-func (s Suspicion) Confirmed(n NodeFacts, now time.Time, after time.Duration, sightings int) (ok bool, why string) {
+func (s Suspicion) Confirmed(n NodeInfo, now time.Time, after time.Duration, sightings int) (ok bool, why string) {
 	changed := n.ReadyChanged
 	if changed.IsZero() {
 		changed = n.Created
@@ -73,7 +73,7 @@ type Breaker struct {
 // Allow reports whether n may be deleted without exceeding the rate limit or endangering the
 // control plane, and if so counts the deletion. If not, why gives the reason. all lists every Node.
 // A repeated call for an allowed Node is not counted again.
-func (b *Breaker) Allow(n NodeFacts, all []NodeFacts, now time.Time) (ok bool, why string) {
+func (b *Breaker) Allow(n NodeInfo, all []NodeInfo, now time.Time) (ok bool, why string) {
 	for uid, at := range b.allowed {
 		if now.Sub(at) >= deletionWindow {
 			delete(b.allowed, uid)
@@ -101,7 +101,7 @@ func (b *Breaker) Allow(n NodeFacts, all []NodeFacts, now time.Time) (ok bool, w
 	return true, ""
 }
 
-func contains(all []NodeFacts, uid string) bool {
+func contains(all []NodeInfo, uid string) bool {
 	for _, n := range all {
 		if n.UID == uid {
 			return true
@@ -113,7 +113,7 @@ func contains(all []NodeFacts, uid string) bool {
 // checkQuorum returns the reason why n must not be deleted, or "" if it may be. A control-plane
 // Node is kept unless the other Ready control-plane Nodes form a majority, because it may be needed
 // to recover the cluster.
-func checkQuorum(n NodeFacts, all []NodeFacts) string {
+func checkQuorum(n NodeInfo, all []NodeInfo) string {
 	if !n.ControlPlane {
 		return ""
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// judge checks the result of a step against the model. had and shown are the Services' allocations
+// check checks the result of a step against the model. had and shown are the Services' allocations
 // and statuses before the step.
-func (l *life) judge(had, shown map[Key][]netip.Addr) {
-	l.judgePairs()
+func (l *randomWalk) check(had, shown map[Key][]netip.Addr) {
+	l.checkPairs()
 	for _, key := range l.order {
 		o := l.objects[key]
 		if !l.broken {
@@ -22,16 +22,16 @@ func (l *life) judge(had, shown map[Key][]netip.Addr) {
 				l.t.Errorf("%s shows %v and not %v", key, o.status, o.answer.Addresses)
 			}
 		}
-		l.judgeWords(key)
-		l.judgeMessage(key)
-		l.judgeLosses(key, had[key])
-		l.judgeNumber(key, had[key])
-		l.judgeGains(key, slices.Concat(had[key], shown[key]), had)
+		l.checkDecision(key)
+		l.checkMessage(key)
+		l.checkLosses(key, had[key])
+		l.checkNumber(key, had[key])
+		l.checkGains(key, slices.Concat(had[key], shown[key]), had)
 	}
 }
 
-// judgePairs fails the test if two Services have an address that they may not share.
-func (l *life) judgePairs() {
+// checkPairs fails the test if two Services have an address that they may not share.
+func (l *randomWalk) checkPairs() {
 	for i, a := range l.order {
 		for _, b := range l.order[:i] {
 			for _, addr := range l.a.Assigned(a) {
@@ -45,7 +45,7 @@ func (l *life) judgePairs() {
 
 // mayDiffer reports whether two Services have no port in common and one of them is in its sharing
 // grace period.
-func (l *life) mayDiffer(a, b Key) bool {
+func (l *randomWalk) mayDiffer(a, b Key) bool {
 	soon := func(key Key) bool {
 		left := l.objects[key].answer.PartsAt.Sub(l.now)
 		return 0 < left && left <= 31*time.Second
@@ -54,8 +54,8 @@ func (l *life) mayDiffer(a, b Key) bool {
 	return !clash && (soon(a) || soon(b))
 }
 
-// judgeWords checks that the reason, message and addresses of a Service's decision are consistent.
-func (l *life) judgeWords(key Key) {
+// checkDecision checks that the reason, message and addresses of a Service's decision are consistent.
+func (l *randomWalk) checkDecision(key Key) {
 	r, d := l.objects[key].spec, l.objects[key].answer
 	switch {
 	case d.Message == "" || d.Reason == "":
@@ -75,9 +75,9 @@ func (l *life) judgeWords(key Key) {
 	}
 }
 
-// judgeMessage checks that a decision's message confirms exactly its addresses, and that the
+// checkMessage checks that a decision's message confirms exactly its addresses, and that the
 // decision is still up to date.
-func (l *life) judgeMessage(key Key) {
+func (l *randomWalk) checkMessage(key Key) {
 	d := l.objects[key].answer
 	want := d.Addresses
 	if d.Foreign || !d.Reason.OK() && d.Reason != NodeAddress {
@@ -94,9 +94,9 @@ func (l *life) judgeMessage(key Key) {
 	}
 }
 
-// judgeLosses fails the test if a Service lost an address in before without a rule that requires
+// checkLosses fails the test if a Service lost an address in before without a rule that requires
 // it. It exempts the Service that the step changed.
-func (l *life) judgeLosses(key Key, before []netip.Addr) {
+func (l *randomWalk) checkLosses(key Key, before []netip.Addr) {
 	o := l.objects[key]
 	for _, addr := range before {
 		if slices.Contains(o.answer.Addresses, addr) || key == l.target {
@@ -106,7 +106,7 @@ func (l *life) judgeLosses(key Key, before []netip.Addr) {
 		requested := false
 		for _, got := range of(familyOf(addr), o.answer.Addresses) {
 			p := l.pool(got)
-			requested = requested || p != nil && asksFor(o.spec, p, got)
+			requested = requested || p != nil && isRequested(o.spec, p, got)
 		}
 		parted := !l.parting[key].IsZero() && !l.parting[key].After(l.now)
 		if !replace && !requested && !parted && !l.displaced(o.spec, addr) {
@@ -117,14 +117,14 @@ func (l *life) judgeLosses(key Key, before []netip.Addr) {
 
 // displaced reports whether r requests nothing, and cannot share addr with a Service in another
 // namespace that requests it. The order in which they joined is covered by the scenarios.
-func (l *life) displaced(r Request, addr netip.Addr) bool {
+func (l *randomWalk) displaced(r Request, addr netip.Addr) bool {
 	return len(r.Addresses)+len(r.Pools)+r.Count == 0 && slices.ContainsFunc(l.others(r.Key, addr), func(other Request) bool {
 		return other.Namespace != r.Namespace && slices.Contains(other.Addresses, addr) && !compatible(r, other)
 	})
 }
 
-// judgeGains fails the test if a Service got a new address against the rules, or out of order.
-func (l *life) judgeGains(key Key, before []netip.Addr, had map[Key][]netip.Addr) {
+// checkGains fails the test if a Service got a new address against the rules, or out of order.
+func (l *randomWalk) checkGains(key Key, before []netip.Addr, had map[Key][]netip.Addr) {
 	o := l.objects[key]
 	if o.answer.Foreign {
 		return
@@ -135,45 +135,45 @@ func (l *life) judgeGains(key Key, before []netip.Addr, had map[Key][]netip.Addr
 		}
 		others := l.others(key, addr)
 		for _, other := range others {
-			adopted := l.by && l.objects[other.Key].answer.Foreign // we allocated it to neither
+			adopted := l.foreignWrite && l.objects[other.Key].answer.Foreign // we allocated it to neither
 			if !compatible(o.spec, other) && !adopted {
 				l.t.Errorf("%s got %s, which %s has or shows", key, addr, other.Key)
 			}
 		}
 		shared := len(others) > 0
-		if key == l.target && l.by {
+		if key == l.target && l.foreignWrite {
 			continue // an address from another writer is adopted regardless of the rules
 		}
 		// After a cluster-wide change, the Service that it joined may have left already.
-		if joining := shared || l.re && o.spec.SharingKey != ""; !l.grantable(o.spec, addr, joining) && !l.wasGrantable(o.spec, addr, joining) {
+		if joining := shared || l.reconfigured && o.spec.SharingKey != ""; !l.grantable(o.spec, addr, joining) && !l.wasGrantable(o.spec, addr, joining) {
 			l.t.Errorf("%s got %s, which is not for it", key, addr)
 			continue
 		}
 		for other, object := range l.objects { // it may have joined a Service that has moved since
-			shared = shared || l.re && slices.Contains(had[other], addr) && compatible(o.spec, object.spec)
+			shared = shared || l.reconfigured && slices.Contains(had[other], addr) && compatible(o.spec, object.spec)
 		}
 		p := l.pool(addr)
-		if shared || l.rough || slices.Contains(o.spec.Addresses, addr) || owner(p, addr) != "" {
+		if shared || l.writesFailed || slices.Contains(o.spec.Addresses, addr) || owner(p, addr) != "" {
 			continue
 		}
-		l.judgeOrder(key, p, addr)
+		l.checkOrder(key, p, addr)
 	}
 }
 
 // wasGrantable is like grantable, but uses the namespace labels from before the step. A new label
 // reaches the Services one at a time, and an earlier Service may free an address that a later one
 // is waiting for.
-func (l *life) wasGrantable(r Request, addr netip.Addr, joining bool) bool {
+func (l *randomWalk) wasGrantable(r Request, addr netip.Addr, joining bool) bool {
 	now := l.namespaces
 	defer func() { l.namespaces = now }()
 	l.namespaces = l.labelled
 	return l.grantable(r, addr, joining)
 }
 
-// judgeOrder fails the test if another free address of p should have been allocated before got. It
+// checkOrder fails the test if another free address of p should have been allocated before got. It
 // skips pools in which an address was allocated and freed within one step, because the model has
 // not seen that cool-down.
-func (l *life) judgeOrder(key Key, p *config.Pool, got netip.Addr) {
+func (l *randomWalk) checkOrder(key Key, p *config.Pool, got netip.Addr) {
 	if l.getsBack(key, got) {
 		return
 	}
@@ -200,7 +200,7 @@ func (l *life) judgeOrder(key Key, p *config.Pool, got netip.Addr) {
 }
 
 // cooling returns the number of recently freed addresses of family f in p.
-func (l *life) cooling(p *config.Pool, f Family) int {
+func (l *randomWalk) cooling(p *config.Pool, f Family) int {
 	n := 0
 	for addr := range l.freedAt {
 		if familyOf(addr) == f && contains(p.Ranges, addr) && l.cools(addr) && !l.inUse[addr] &&
@@ -213,7 +213,7 @@ func (l *life) cooling(p *config.Pool, f Family) int {
 
 // counts returns the number of unreserved addresses that each namespace has, keyed by "pool
 // namespace".
-func (l *life) counts() map[string]int {
+func (l *randomWalk) counts() map[string]int {
 	out := map[string]int{}
 	for _, p := range l.pools {
 		for _, namespace := range []string{"shop", "web"} {
@@ -232,10 +232,10 @@ func (l *life) counts() map[string]int {
 	return out
 }
 
-// judgeCounts fails the test if a namespace has grown beyond its quota since before. Reserved and
+// checkQuotas fails the test if a namespace has grown beyond its quota since before. Reserved and
 // adopted addresses do not count.
-func (l *life) judgeCounts(before map[string]int) {
-	if l.by {
+func (l *randomWalk) checkQuotas(before map[string]int) {
+	if l.foreignWrite {
 		return
 	}
 	after := l.counts()

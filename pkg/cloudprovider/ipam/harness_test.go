@@ -15,8 +15,8 @@ import (
 // epoch is the start time of every test.
 var epoch = time.Date(2026, time.March, 1, 8, 0, 0, 0, time.UTC)
 
-// world drives an Allocator as the service controller does, with a map in place of the API server.
-type world struct {
+// harness drives an Allocator as the service controller does, with a map in place of the API server.
+type harness struct {
 	t          *testing.T
 	a          *Allocator
 	now        time.Time
@@ -62,8 +62,8 @@ func (o *object) report(state string, now time.Time) {
 	}
 }
 
-func newWorld(t *testing.T) *world {
-	return &world{
+func newHarness(t *testing.T) *harness {
+	return &harness{
 		t: t, a: New(), now: epoch,
 		cluster:    Cluster{NodeAddresses: map[netip.Addr]string{}},
 		namespaces: map[string]map[string]string{},
@@ -86,12 +86,12 @@ func document(t testing.TB, pools string) []config.Pool {
 }
 
 // configure activates pools and reconciles every Service.
-func (w *world) configure(pools []config.Pool) {
+func (w *harness) configure(pools []config.Pool) {
 	w.pools = pools
 	w.reconfigure()
 }
 
-func (w *world) reconfigure() {
+func (w *harness) reconfigure() {
 	w.a.Configure(w.pools, w.cluster)
 	w.settle()
 	oldest := slices.Clone(w.order)
@@ -106,7 +106,7 @@ func (w *world) reconfigure() {
 
 // create adds and reconciles a Service. status contains any addresses that another controller
 // wrote.
-func (w *world) create(spec Request, status ...netip.Addr) {
+func (w *harness) create(spec Request, status ...netip.Addr) {
 	w.t.Helper()
 	w.add(spec, status...)
 	w.pass(spec.Key)
@@ -114,7 +114,7 @@ func (w *world) create(spec Request, status ...netip.Addr) {
 }
 
 // add adds a Service without reconciling it.
-func (w *world) add(spec Request, status ...netip.Addr) {
+func (w *harness) add(spec Request, status ...netip.Addr) {
 	w.t.Helper()
 	if w.objects[spec.Key] != nil {
 		w.t.Fatalf("%s exists already", spec.Key)
@@ -126,14 +126,14 @@ func (w *world) add(spec Request, status ...netip.Addr) {
 	w.order = append(w.order, spec.Key)
 }
 
-func (w *world) change(key Key, edit func(*Request)) {
+func (w *harness) change(key Key, edit func(*Request)) {
 	edit(&w.objects[key].spec)
 	w.objects[key].version = w.next()
 	w.pass(key)
 	w.settle()
 }
 
-func (w *world) remove(key Key) {
+func (w *harness) remove(key Key) {
 	delete(w.objects, key)
 	w.order = slices.DeleteFunc(w.order, func(k Key) bool { return k == key })
 	w.a.Release(key, w.now)
@@ -142,7 +142,7 @@ func (w *world) remove(key Key) {
 
 // later advances the clock by d, and reconciles the Services whose sharing grace period has
 // expired.
-func (w *world) later(d time.Duration) {
+func (w *harness) later(d time.Duration) {
 	w.now = w.now.Add(d)
 	for _, key := range w.order {
 		if at := w.objects[key].answer.PartsAt; !at.IsZero() && !at.After(w.now) {
@@ -153,7 +153,7 @@ func (w *world) later(d time.Duration) {
 }
 
 // request builds a Service's Request from its spec and status, as the controller would.
-func (w *world) request(key Key) Request {
+func (w *harness) request(key Key) Request {
 	o := w.objects[key]
 	r := o.spec
 	r.NamespaceLabels = w.namespaces[r.Namespace]
@@ -169,7 +169,7 @@ func (w *world) request(key Key) Request {
 
 // pass calls Decide for a Service and writes the result. After a write it repeats, as it would
 // after an informer event.
-func (w *world) pass(key Key) {
+func (w *harness) pass(key Key) {
 	for range 3 {
 		o := w.objects[key]
 		o.answer = w.a.Decide(w.request(key), w.now)
@@ -181,7 +181,7 @@ func (w *world) pass(key Key) {
 }
 
 // write stores o's last decision in its status, and reports whether the status changed.
-func (w *world) write(o *object) bool {
+func (w *harness) write(o *object) bool {
 	d := o.answer
 	if o.reason == d.Reason && o.message == d.Message && slices.Equal(o.status, d.Addresses) {
 		return false
@@ -192,7 +192,7 @@ func (w *world) write(o *object) bool {
 }
 
 // store writes the decision d, made at the time at, to o's status.
-func (w *world) store(o *object, d Decision, at time.Time) {
+func (w *harness) store(o *object, d Decision, at time.Time) {
 	kept := slices.ContainsFunc(o.status, func(a netip.Addr) bool { return slices.Contains(d.Addresses, a) })
 	if o.reason == "" || o.reason.OK() != d.Reason.OK() || !kept {
 		o.since = at
@@ -202,13 +202,13 @@ func (w *world) store(o *object, d Decision, at time.Time) {
 }
 
 // next returns a new resourceVersion.
-func (w *world) next() int {
+func (w *harness) next() int {
 	w.version++
 	return w.version
 }
 
 // settle reconciles the Services that Wake returns, until it returns none.
-func (w *world) settle() {
+func (w *harness) settle() {
 	for range 100 {
 		keys := w.a.Wake()
 		if len(keys) == 0 {
@@ -222,7 +222,7 @@ func (w *world) settle() {
 }
 
 // restart replaces the Allocator, and then restores and reconciles the Services in the given order.
-func (w *world) restart(order []Key) {
+func (w *harness) restart(order []Key) {
 	w.restore(order)
 	for _, key := range order {
 		w.pass(key)
@@ -232,7 +232,7 @@ func (w *world) restart(order []Key) {
 
 // restore replaces the Allocator and restores the Services in the given order, without calling
 // Decide.
-func (w *world) restore(order []Key) {
+func (w *harness) restore(order []Key) {
 	w.a = New()
 	w.a.Configure(w.pools, w.cluster)
 	var requests []Request
@@ -247,7 +247,7 @@ func (w *world) restore(order []Key) {
 }
 
 // statuses returns the addresses in each Service's status.
-func (w *world) statuses() map[Key][]netip.Addr {
+func (w *harness) statuses() map[Key][]netip.Addr {
 	out := map[Key][]netip.Addr{}
 	for key, o := range w.objects {
 		out[key] = slices.Clone(o.status)
@@ -255,8 +255,8 @@ func (w *world) statuses() map[Key][]netip.Addr {
 	return out
 }
 
-// wish builds a Request for the Service key from name=value settings.
-func wish(t *testing.T, key string, words ...string) Request {
+// newRequest builds a Request for the Service key from name=value settings.
+func newRequest(t *testing.T, key string, words ...string) Request {
 	t.Helper()
 	namespace, name, ok := strings.Cut(key, "/")
 	if !ok {
@@ -265,15 +265,15 @@ func wish(t *testing.T, key string, words ...string) Request {
 	r := Request{Key: Key(key), Namespace: namespace, Name: name,
 		Families: []Family{IPv4}, Policy: SingleStack, Ports: []Port{{"TCP", 80}}}
 	for _, word := range words {
-		if err := r.ask(word); err != nil {
+		if err := r.set(word); err != nil {
 			t.Fatalf("%s: %v", key, err)
 		}
 	}
 	return r
 }
 
-// ask applies one name=value setting to r.
-func (r *Request) ask(word string) error {
+// set applies one name=value setting to r.
+func (r *Request) set(word string) error {
 	name, value, _ := strings.Cut(word, "=")
 	list := strings.FieldsFunc(value, func(c rune) bool { return c == ',' })
 	switch name {

@@ -20,10 +20,10 @@ func TestGrownOrSplitPoolMovesNobody(t *testing.T) {
 				pool := func(addresses string) string {
 					return fmt.Sprintf("- {addresses: [%s], order: %s, onMismatch: %s}\n", addresses, order, mismatch)
 				}
-				w := newWorld(t)
+				w := newHarness(t)
 				w.configure(document(t, pool("198.51.100.120-198.51.100.127")))
 				for i := range 5 {
-					w.create(wish(t, fmt.Sprintf("shop/s%d", i)))
+					w.create(newRequest(t, fmt.Sprintf("shop/s%d", i)))
 				}
 				before, writes := w.statuses(), w.writes
 				w.configure(document(t, pool("198.51.100.117-198.51.100.127")))
@@ -40,10 +40,10 @@ func TestGrownOrSplitPoolMovesNobody(t *testing.T) {
 
 // withHole returns the ranges that remain of 198.51.100.117 to .127 after removing one unallocated
 // address from the middle.
-func withHole(held map[Key][]netip.Addr) string {
+func withHole(allocated map[Key][]netip.Addr) string {
 	for addr := netip.MustParseAddr("198.51.100.121"); ; addr = addr.Next() {
 		used := false
-		for _, list := range held {
+		for _, list := range allocated {
 			used = used || slices.Contains(list, addr)
 		}
 		if !used {
@@ -53,7 +53,7 @@ func withHole(held map[Key][]netip.Addr) string {
 }
 
 func TestGlobalPoolGivesEachServiceItsOwnAddress(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	w.configure(document(t, "- addresses: [198.51.100.32-198.51.100.71]\n"))
 	// Calls to the allocator are serialized, but may come in any order.
 	var keys []string
@@ -63,7 +63,7 @@ func TestGlobalPoolGivesEachServiceItsOwnAddress(t *testing.T) {
 	rand.New(rand.NewPCG(1, 2)).Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
 	holder := map[netip.Addr]Key{}
 	for _, key := range keys {
-		w.create(wish(t, key))
+		w.create(newRequest(t, key))
 		status := w.objects[Key(key)].status
 		if len(status) != 1 {
 			t.Fatalf("%s has %v", key, status)
@@ -79,7 +79,7 @@ func TestGlobalPoolGivesEachServiceItsOwnAddress(t *testing.T) {
 }
 
 func TestRequestOutsideThePoolsIsRefused(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	w.configure(document(t, "- addresses: [198.51.100.32-198.51.100.63, \"2001:db8::/120\"]\n"))
 	w.cluster.NodeAddresses[netip.MustParseAddr("198.51.100.11")] = "n1"
 	w.cluster.NodeAddresses[netip.MustParseAddr("198.51.100.40")] = "n2"
@@ -88,7 +88,7 @@ func TestRequestOutsideThePoolsIsRefused(t *testing.T) {
 	outside := []string{"198.51.100.111", "198.51.100.1", "198.51.100.11", "0.0.0.0", "127.0.0.1", "224.0.0.1",
 		"255.255.255.255", "fe80::1", "::1", "::", "ff02::1", "fe80::1%eth0", "2001:db8::1%eth0", "::ffff:198.51.100.50"}
 	for i, address := range outside {
-		r := wish(t, fmt.Sprintf("shop/s%d", i), "families=v4")
+		r := newRequest(t, fmt.Sprintf("shop/s%d", i), "families=v4")
 		if strings.Contains(address, ":") {
 			r.Families = []Family{IPv6}
 		}
@@ -100,14 +100,14 @@ func TestRequestOutsideThePoolsIsRefused(t *testing.T) {
 		}
 	}
 	for address, reason := range map[string]Reason{"198.51.100.40": NodeAddress, "198.51.100.41": AddressInUse} {
-		w.create(wish(t, "shop/"+address, "addresses="+address))
+		w.create(newRequest(t, "shop/"+address, "addresses="+address))
 		if o := w.objects[Key("shop/"+address)]; len(o.status) != 0 || o.reason != reason {
 			t.Errorf("%s was requested: %+v", address, o.answer)
 		}
 	}
 	// If such an address is written to a status by hand, it is left alone. It is never announced,
 	// because the reason is not OK.
-	w.create(wish(t, "shop/by-hand"), netip.MustParseAddr("198.51.100.111"))
+	w.create(newRequest(t, "shop/by-hand"), netip.MustParseAddr("198.51.100.111"))
 	if o := w.objects["shop/by-hand"]; o.reason != ForeignAddress || o.reason.OK() || len(w.a.Assigned("shop/by-hand")) != 0 {
 		t.Errorf("a status with a foreign address: %+v", o.answer)
 	}
@@ -115,24 +115,24 @@ func TestRequestOutsideThePoolsIsRefused(t *testing.T) {
 
 func TestRestartMovesNobodyAndServesNobodyOutOfTurn(t *testing.T) {
 	for _, variant := range []struct {
-		name           string
-		pool           string
-		held, services int
+		name                string
+		pool                string
+		allocated, services int
 	}{
 		{"two addresses, a waits", "- addresses: [192.0.2.10-192.0.2.11]\n", 2, 3},
 		{"forty addresses, fifty Services", "- addresses: [192.0.2.10-192.0.2.49]\n", 40, 50},
 	} {
 		t.Run(variant.name, func(t *testing.T) {
-			w := newWorld(t)
+			w := newHarness(t)
 			w.configure(document(t, variant.pool))
 			// The youngest Services sort first by name.
 			for i := range variant.services {
-				w.create(wish(t, fmt.Sprintf("shop/s%02d", variant.services-i)))
+				w.create(newRequest(t, fmt.Sprintf("shop/s%02d", variant.services-i)))
 				w.now = w.now.Add(time.Second)
 			}
 			before, writes := w.statuses(), w.writes
-			if n := served(before); n != variant.held {
-				t.Fatalf("%d Services have an address, not %d", n, variant.held)
+			if n := served(before); n != variant.allocated {
+				t.Fatalf("%d Services have an address, not %d", n, variant.allocated)
 			}
 			r := rand.New(rand.NewPCG(23, 23))
 			for range 20 {
@@ -158,11 +158,11 @@ func served(statuses map[Key][]netip.Addr) int {
 }
 
 func TestEqualPortOnOneAddressIsRefused(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	w.configure(document(t, "- addresses: [198.51.100.40-198.51.100.41]\n"))
-	w.create(wish(t, "shop/s1", "addresses=198.51.100.40", "key=k"))
-	w.create(wish(t, "shop/s2", "addresses=198.51.100.40"))
-	w.create(wish(t, "shop/s3", "addresses=198.51.100.40", "key=k"))
+	w.create(newRequest(t, "shop/s1", "addresses=198.51.100.40", "key=k"))
+	w.create(newRequest(t, "shop/s2", "addresses=198.51.100.40"))
+	w.create(newRequest(t, "shop/s3", "addresses=198.51.100.40", "key=k"))
 	for key, reason := range map[Key]Reason{"shop/s2": AddressInUse, "shop/s3": SharingRefused} {
 		o := w.objects[key]
 		if len(o.status) != 0 || o.reason != reason {
@@ -177,7 +177,7 @@ func TestEqualPortOnOneAddressIsRefused(t *testing.T) {
 }
 
 func TestManualPoolKeepsItsServices(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	for _, pools := range []string{
 		"- {name: build, addresses: [198.51.100.32/28]}\n",
 		"- {name: build, addresses: [198.51.100.32/28], autoAssign: false}\n- {name: qa, addresses: [198.51.100.64/28], autoAssign: false}\n",
@@ -187,7 +187,7 @@ func TestManualPoolKeepsItsServices(t *testing.T) {
 		w.configure(document(t, pools))
 		if len(w.order) == 0 {
 			for i := range 3 {
-				w.create(wish(t, fmt.Sprintf("shop/s%d", i)))
+				w.create(newRequest(t, fmt.Sprintf("shop/s%d", i)))
 			}
 		}
 		before, writes := w.statuses(), w.writes
@@ -202,14 +202,14 @@ func TestManualPoolKeepsItsServices(t *testing.T) {
 }
 
 func TestLargePoolsCostNoMoreThanSmallOnes(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	w.configure(document(t, `- {name: large, addresses: ["2001:db8:100::/64", "203.0.113.0/24"], avoidBuggyIPs: true}
 - {name: larger, addresses: ["2001:db8:8000::/48"], autoAssign: false}
 `))
 	for i := range 5000 {
-		w.create(wish(t, fmt.Sprintf("shop/s%d", i), "families=v6"))
+		w.create(newRequest(t, fmt.Sprintf("shop/s%d", i), "families=v6"))
 	}
-	w.create(wish(t, "shop/last", "families=v6", "addresses=2001:db8:100::ffff:ffff:ffff:ffff"))
+	w.create(newRequest(t, "shop/last", "families=v6", "addresses=2001:db8:100::ffff:ffff:ffff:ffff"))
 	if got := w.objects["shop/last"].status; len(got) != 1 {
 		t.Errorf("the last address of a /64: %+v", w.objects["shop/last"].answer)
 	}
