@@ -160,7 +160,8 @@ func probe(socket string) error {
 	}
 }
 
-// probeOnce reads the startup state from socket once, and returns nil if the controller has started.
+// probeOnce reads the startup state from socket once, and returns nil if the controller has
+// started.
 func probeOnce(socket string) error {
 	conn, err := net.DialTimeout("unix", socket, probeTimeout)
 	if err != nil {

@@ -63,8 +63,8 @@ func Allocated(confirmed []Confirmation, notes ...string) string {
 // IP.
 func WithRemark(message, text string) string { return Join(message, escapeNote(text)) }
 
-// escapeNote escapes text so that it forms a single message part and does not begin with an IP, which
-// would be parsed as a Confirmation.
+// escapeNote escapes text so that it forms a single message part and does not begin with an IP,
+// which would be parsed as a Confirmation.
 func escapeNote(text string) string {
 	text = onePart(text)
 	if _, confirms := confirmation(text); confirms {

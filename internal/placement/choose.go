@@ -78,8 +78,8 @@ func dualStack(addresses []netip.Addr) bool {
 	return len(addresses) == 2 && addresses[0].Is4() != addresses[1].Is4()
 }
 
-// leastLoaded picks a home for address from nodes. It prefers the node with the fewest other IPs of s
-// in the same family, then the node that is home to the fewest IPs overall. The election hash
+// leastLoaded picks a home for address from nodes. It prefers the node with the fewest other IPs of
+// s in the same family, then the node that is home to the fewest IPs overall. The election hash
 // breaks ties.
 func (t *Table) leastLoaded(nodes []string, s Service, address netip.Addr) string {
 	siblings := map[string]int{}

@@ -187,9 +187,9 @@ func foreignHostnameDecision(key ipam.Key, host string) ipam.Decision {
 	return ipam.Decision{Foreign: true, Reason: ipam.ForeignAddress, Message: message}
 }
 
-// foreignHostname returns the hostname that another load balancer wrote to the ingress of svc, or "".
-// We never write hostnames. It also returns "" if our Allocated condition is True, because we then
-// overwrite the hostname.
+// foreignHostname returns the hostname that another load balancer wrote to the ingress of svc, or
+// "". We never write hostnames. It also returns "" if our Allocated condition is True, because we
+// then overwrite the hostname.
 func foreignHostname(svc *v1.Service) string {
 	if c := Allocated(svc); c != nil && c.Status == metav1.ConditionTrue {
 		return ""
@@ -264,8 +264,8 @@ func (b *Balancer) EarlierHolders(key ipam.Key, a netip.Addr) []ipam.Key {
 	return b.alloc.EarlierHolders(key, a)
 }
 
-// IsAllocated reports whether we have allocated a to any Service. An IP that another controller wrote,
-// and that we have not adopted, does not count. It returns ErrNotReady before Restore.
+// IsAllocated reports whether we have allocated a to any Service. An IP that another controller
+// wrote, and that we have not adopted, does not count. It returns ErrNotReady before Restore.
 func (b *Balancer) IsAllocated(a netip.Addr) (bool, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

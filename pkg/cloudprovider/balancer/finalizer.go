@@ -17,9 +17,10 @@ const Finalizer = "service.kubernetes.io/load-balancer-cleanup"
 func HasFinalizer(svc *v1.Service) bool { return slices.Contains(svc.Finalizers, Finalizer) }
 
 // IsForeign reports whether an Allocated condition, which may be nil, has the reason
-// ForeignAddress. Such a Service keeps its Finalizer: the other controller deletes its load balancer
-// only while the finalizer is there. On our other Services the finalizer is a leftover that would
-// block their deletion. That includes the former Services of ServiceLB, whose reason is NodeAddress.
+// ForeignAddress. Such a Service keeps its Finalizer: the other controller deletes its load
+// balancer only while the finalizer is there. On our other Services the finalizer is a leftover
+// that would block their deletion. That includes the former Services of ServiceLB, whose reason is
+// NodeAddress.
 func IsForeign(allocated *metav1.Condition) bool {
 	return allocated != nil && allocated.Reason == string(ipam.ForeignAddress)
 }

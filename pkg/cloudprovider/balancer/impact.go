@@ -126,8 +126,8 @@ func unmanagedEffects(key ipam.Key, addresses []netip.Addr) []Effect {
 	return out
 }
 
-// notAnnounced returns an Effect for each allocated IP that nothing would announce under c: no Node is
-// selected, and its pool does not set announcedByOthers. b.mu must be held.
+// notAnnounced returns an Effect for each allocated IP that nothing would announce under c: no Node
+// is selected, and its pool does not set announcedByOthers. b.mu must be held.
 func (b *Balancer) notAnnounced(c config.Config, services []*v1.Service, nodes []*v1.Node) []Effect {
 	return slices.DeleteFunc(b.uncovered(c, services, nodes), func(e Effect) bool { return c.OthersAnnounce(e.Address) })
 }
@@ -216,8 +216,8 @@ func (b *Balancer) firstEffects(svc *v1.Service, given []netip.Addr, now time.Ti
 	return out
 }
 
-// allocatedTo returns the IPs that the Allocated condition of svc confirms. It returns nil if svc is
-// not of type LoadBalancer or is being deleted.
+// allocatedTo returns the IPs that the Allocated condition of svc confirms. It returns nil if svc
+// is not of type LoadBalancer or is being deleted.
 func allocatedTo(svc *v1.Service) []netip.Addr {
 	if svc.Spec.Type != v1.ServiceTypeLoadBalancer || svc.DeletionTimestamp != nil {
 		return nil

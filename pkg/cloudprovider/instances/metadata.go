@@ -102,8 +102,8 @@ func (i *Instances) addressesOf(c config.Config, node *v1.Node, m machine) ([]v1
 	return want, nil // if merged failed, the framework reports the same error
 }
 
-// serviceIPsIn returns the IPs in addresses that are allocated to Services. It returns nil while the
-// allocations are unknown, so that the Node keeps its addresses.
+// serviceIPsIn returns the IPs in addresses that are allocated to Services. It returns nil while
+// the allocations are unknown, so that the Node keeps its addresses.
 func (i *Instances) serviceIPsIn(addresses []decide.Address) []netip.Addr {
 	var out []netip.Addr
 	for _, a := range addresses {

@@ -122,8 +122,8 @@ func BenchmarkPoolSize(b *testing.B) {
 	}
 }
 
-// BenchmarkFragmentedPool allocates and releases one address in a maximally fragmented pool, with increasing
-// numbers of existing allocations.
+// BenchmarkFragmentedPool allocates and releases one address in a maximally fragmented pool, with
+// increasing numbers of existing allocations.
 func BenchmarkFragmentedPool(b *testing.B) {
 	for _, n := range []int{10, 100, 1000, 10000, 30000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

@@ -54,7 +54,8 @@ func (l *randomWalk) mayDiffer(a, b Key) bool {
 	return !clash && (soon(a) || soon(b))
 }
 
-// checkDecision checks that the reason, message and addresses of a Service's decision are consistent.
+// checkDecision checks that the reason, message and addresses of a Service's decision are
+// consistent.
 func (l *randomWalk) checkDecision(key Key) {
 	r, d := l.objects[key].spec, l.objects[key].answer
 	switch {

@@ -15,7 +15,8 @@ import (
 // epoch is the start time of every test.
 var epoch = time.Date(2026, time.March, 1, 8, 0, 0, 0, time.UTC)
 
-// harness drives an Allocator as the service controller does, with a map in place of the API server.
+// harness drives an Allocator as the service controller does, with a map in place of the API
+// server.
 type harness struct {
 	t          *testing.T
 	a          *Allocator

@@ -11,8 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// buildDecision builds the Decision for s, with its reason and condition message, after its slots have
-// been assigned.
+// buildDecision builds the Decision for s, with its reason and condition message, after its slots
+// have been assigned.
 func (a *Allocator) buildDecision(s *service, slots []slot) Decision {
 	d := Decision{Addresses: slices.Clone(s.assigned), Reason: a.reason(s, slots), Reassigned: s.reassigned && !slices.ContainsFunc(s.dropped, a.exclusions.has)}
 	confirmed := make([]condition.Confirmation, 0, len(s.assigned))

@@ -214,9 +214,9 @@ func (p *pool) closed() *refusal {
 	return nil
 }
 
-// checkSelectors returns nil if the pool's namespace and label selectors admit s, and otherwise a refusal.
-// The flag means that s explicitly requests the pool or one of its addresses. That overrides the
-// selectors, except for enforced namespaces.
+// checkSelectors returns nil if the pool's namespace and label selectors admit s, and otherwise a
+// refusal. The flag means that s explicitly requests the pool or one of its addresses. That
+// overrides the selectors, except for enforced namespaces.
 func (p *pool) checkSelectors(s *service, requested bool) *refusal {
 	switch {
 	case requested && p.EnforceNamespaces && !p.forNamespace(s):

@@ -232,7 +232,8 @@ func (s *stage) clusterStep(name string, args []string) {
 	}
 }
 
-// restoreAs creates a saved Service as a backup tool does: with a new creation time and the old status.
+// restoreAs creates a saved Service as a backup tool does: with a new creation time and the old
+// status.
 func (s *stage) restoreAs(saved Key, key string) {
 	o, name := s.saved[saved], newRequest(s.t, key)
 	o.spec.Key, o.spec.Namespace, o.spec.Name, o.spec.Created = name.Key, name.Namespace, name.Name, s.now

@@ -122,8 +122,8 @@ func (c *Collector) queryAll(ctx context.Context, nodes []subnet.Node) []error {
 	return errs
 }
 
-// query queries n's announcer on each of the node's IPs until one responds, and stores the subnets in
-// n.
+// query queries n's announcer on each of the node's IPs until one responds, and stores the subnets
+// in n.
 func (c *Collector) query(ctx context.Context, client nodereport.Client, n *subnet.Node) error {
 	err := errors.New("it has no InternalIP")
 	for _, address := range n.Addresses {

@@ -152,8 +152,8 @@ func weakness(n Node, tooMany bool) Verdict {
 	return ""
 }
 
-// evaluate returns the verdict for a node that is reported dead. weak is the result of weakness, and
-// cutOff means that the controller cannot reach the other nodes either. The first matching case
+// evaluate returns the verdict for a node that is reported dead. weak is the result of weakness,
+// and cutOff means that the controller cannot reach the other nodes either. The first matching case
 // wins.
 func (s Snapshot) evaluate(n Node, weak Verdict, cutOff bool) Verdict {
 	due := n.Reported.Add(s.Wait)
