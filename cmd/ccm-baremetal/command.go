@@ -37,8 +37,8 @@ type flags struct {
 func (f *flags) set() *pflag.FlagSet {
 	fs := pflag.NewFlagSet("baremetal", pflag.ContinueOnError)
 	fs.StringVar(&f.namespace, "namespace", metav1.NamespaceSystem,
-		"Namespace of the ConfigMaps ccm-baremetal and ccm-baremetal-accepted, of the Secret ccm-baremetal-gossip and, unless "+
-			"--leader-elect-resource-namespace says otherwise, of the Lease ccm-baremetal.")
+		"Namespace of the ConfigMaps ccm-baremetal and ccm-baremetal-accepted, the Secret ccm-baremetal-gossip and, unless "+
+			"--leader-elect-resource-namespace is set, the Lease ccm-baremetal.")
 	fs.BoolVar(&f.observeOnly, "observe-only", false,
 		"Write nothing and skip leader election. Log each skipped write and count it in ccm_baremetal_withheld_writes_total. "+
 			"Use it for a dry run beside the current controller.")
@@ -153,7 +153,7 @@ func checkProvider(name string) error {
 	case name == cloudprovider.Name:
 		return nil
 	case cloud.IsExternal(name):
-		return errors.New("--cloud-provider=external is for the kubelet: it says that a cloud controller manager runs somewhere; " +
+		return errors.New("--cloud-provider=external is for the kubelet: it means that a separate cloud controller manager runs; " +
 			"this is that cloud controller manager, so leave the flag out here")
 	}
 	return fmt.Errorf("--cloud-provider=%s: the only provider here is %s, which is the default", name, cloudprovider.Name)

@@ -13,25 +13,25 @@ import (
 const intro = `ccm-baremetal makes bare metal behave like a cloud provider. It gives every
 Service of type LoadBalancer an address from a pool and writes it into the
 Service's status. The condition ccm-baremetal.io/Allocated explains the result.
-The announcer, a DaemonSet, then answers for the addresses.
+The announcer, a DaemonSet, then announces the addresses by ARP, NDP or BGP.
 
 Nodes whose kubelet runs with --cloud-provider=external get their providerID,
-addresses and labels; the others are left alone. For load balancers only:
+addresses and labels; other Nodes are left alone. To manage only load balancers:
 --controllers=configuration-controller,gossip-key-controller,service-lb-controller
-and for Nodes only: --controllers=*,-service-lb-controller,-gossip-key-controller
+To manage only Nodes: --controllers=*,-service-lb-controller,-gossip-key-controller
 
-The configuration is the key config.yaml of the ConfigMap ccm-baremetal in
---namespace, or --cloud-config FILE. It is read again when it changes, and refused if it
-is invalid, or would remove, change or stop announcing more than 20 %%, and more than
-5, of the addresses in use. An event on the ConfigMap says why, and the last good
-configuration stays active. The smallest useful one:
+The configuration comes from config.yaml in the ConfigMap ccm-baremetal in
+--namespace, or from --cloud-config FILE, and is reloaded when it changes. It is refused
+if it is invalid, or would remove, change or stop announcing more than 5 addresses and
+more than 20 %% of those in use. An event on the ConfigMap then gives the reason, and
+the last good configuration stays active. A minimal configuration:
 
 %s
-One replica leads; the Lease ccm-baremetal says which. Health, metrics and
-profiles are served by HTTPS on port 10258 (--secure-port; 7959 in the
-manifests). All but health need authorization. /healthz fails while the leader
-has no configuration. That suits a readiness probe. A liveness probe should use
-/healthz?exclude=configuration-controller, and a startup probe the command probe.
+The replicas elect a leader with the Lease ccm-baremetal. Health checks, metrics and
+profiles are served over HTTPS on port 10258 (--secure-port; 7959 in the manifests).
+Metrics and profiles need authorization. Use /healthz as the readiness probe: it fails
+while the leader has no configuration. Use /healthz?exclude=configuration-controller
+as the liveness probe, and the "probe" command as the startup probe.
 
 Examples:
   # in a cluster, configured by the ConfigMap
@@ -40,7 +40,7 @@ Examples:
   # outside of a cluster, configured by a file
   ccm-baremetal --kubeconfig admin.conf --cloud-config config.yaml
 
-  # what is wrong with a configuration, without a cluster
+  # validate a configuration, without a cluster
   ccm-baremetal check-config config.yaml
 `
 
@@ -66,7 +66,7 @@ func setHelp(cmd *cobra.Command, own *pflag.FlagSet) {
 		fmt.Fprintf(&text, "  %-14s %s\n", sub.Name(), sub.Short)
 	}
 	fmt.Fprintf(&text, "  %-14s %s\n", "help COMMAND", "Help about a command")
-	fmt.Fprintf(&text, "\nBaremetal flags:\n\n%s\nAll other flags, at the end, are those of every cloud controller manager.", own.FlagUsagesWrapped(100))
+	fmt.Fprintf(&text, "\nBaremetal flags:\n\n%s\nThe remaining flags, listed below, are common to all cloud controller managers.", own.FlagUsagesWrapped(100))
 	cmd.Long = text.String()
 }
 

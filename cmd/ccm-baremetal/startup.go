@@ -52,7 +52,7 @@ func runStartup(ctx context.Context, c *appconfig.CompletedConfig) {
 		err = s.serve(ctx, socket)
 	}
 	if err != nil { // e.g. a second process outside a container, which is never probed
-		klog.InfoS("the startup probe gets no answer", "err", err)
+		klog.InfoS("cannot serve the startup probe", "err", err)
 	}
 }
 
@@ -165,7 +165,7 @@ func probe(socket string) error {
 func probeOnce(socket string) error {
 	conn, err := net.DialTimeout("unix", socket, probeTimeout)
 	if err != nil {
-		return fmt.Errorf("no controller answers in this container: %w", err)
+		return fmt.Errorf("cannot connect to a controller in this container: %w", err)
 	}
 	defer func() { _ = conn.Close() }()
 	if err := conn.SetReadDeadline(time.Now().Add(probeTimeout)); err != nil {
@@ -174,24 +174,24 @@ func probeOnce(socket string) error {
 	answer, err := io.ReadAll(conn)
 	switch {
 	case err != nil:
-		return fmt.Errorf("read the controller's answer: %w", err)
+		return fmt.Errorf("read the controller's response: %w", err)
 	case string(answer) != started:
 		return errors.New(string(answer))
 	}
 	return nil
 }
 
-const probeHelp = `Ask the controller in this container whether the API server has answered it once.
+const probeHelp = `Check whether the controller in this container has reached the API server at least once.
 The manifests run this as the startup probe, so a rollout keeps the old replicas
 while a new one cannot use the API server.
 
-Exit code: 0 if it has answered; otherwise 1, and the reason is printed.`
+Exit code: 0 if the controller has reached the API server; otherwise 1, and the reason is printed.`
 
 // newProbeCommand returns the "probe" subcommand, which the kubelet runs as the startup probe.
 func newProbeCommand() *cobra.Command {
 	return inspect.Quiet(&cobra.Command{
 		Use:   "probe",
-		Short: "Ask the controller in this container whether it has started",
+		Short: "Check whether the controller in this container has started",
 		Long:  probeHelp,
 		Args:  inspect.NoArguments,
 		RunE: func(*cobra.Command, []string) error {

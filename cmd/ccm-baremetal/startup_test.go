@@ -66,7 +66,7 @@ func TestStartupWaitsForTheFirstAnswer(t *testing.T) {
 
 func TestProbePassesOnlyIfItsControllerHasStarted(t *testing.T) {
 	socket := fmt.Sprintf("@%s/%d", t.Name(), os.Getpid())
-	if err := probeOnce(socket); err == nil || !strings.Contains(err.Error(), "no controller answers") {
+	if err := probeOnce(socket); err == nil || !strings.Contains(err.Error(), "cannot connect to a controller") {
 		t.Errorf("without a controller: %v", err)
 	}
 

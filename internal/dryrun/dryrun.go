@@ -174,7 +174,7 @@ func loggableBody(r *http.Request, resource string, body []byte) string {
 	case len(body) == 0:
 		return ""
 	case strings.HasPrefix(resource, "secrets"):
-		return "of a Secret, not shown"
+		return "Secret data, not shown"
 	case !strings.Contains(r.Header.Get("Content-Type"), "json"):
 		return fmt.Sprintf("%d bytes, not text", len(body))
 	}

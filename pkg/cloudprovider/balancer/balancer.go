@@ -227,7 +227,7 @@ func (d duplicate) remainsAfter(decided ipam.Decision) bool {
 }
 
 func (d duplicate) String() string {
-	return fmt.Sprintf("%s is held by %s", d.address, joinKeys(d.holders))
+	return fmt.Sprintf("%s is allocated to %s", d.address, joinKeys(d.holders))
 }
 
 // Release forgets a Service and frees its IPs.

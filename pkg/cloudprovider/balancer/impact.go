@@ -236,6 +236,6 @@ func MassChange(lost []string, inUse int, allowed bool) error {
 	if allowed || len(lost) <= 5 || 5*len(lost) <= inUse {
 		return nil
 	}
-	return fmt.Errorf("%d of %d addresses in use would be taken away, moved or announced by no Node; if that is meant, set services.allowMassChange: true; %s",
+	return fmt.Errorf("%d of %d addresses in use would be taken away, moved or announced by no Node; if that is intended, set services.allowMassChange: true; %s",
 		len(lost), inUse, strings.Join(lost, "; "))
 }

@@ -96,7 +96,7 @@ func (f *follower) wait(ctx context.Context, changed <-chan struct{}, retry <-ch
 		}
 		err := f.followSubnets(ctx)
 		if err != nil && !failing && ctx.Err() == nil {
-			f.reconciler.log.Warn("cannot follow the subnets of the nodes, will retry", "err", err)
+			f.reconciler.log.Warn("cannot update pools from the nodes' subnets, will retry", "err", err)
 		}
 		failing = err != nil
 	}

@@ -175,7 +175,7 @@ func (rec *Reconciler) resolve(ctx context.Context, document []byte, store store
 		}
 		survey, err = store.completeSurvey(ctx)
 		if err != nil {
-			return subnet.Resolution{}, fmt.Errorf("ask the announcers for their subnets: %w", err)
+			return subnet.Resolution{}, fmt.Errorf("query the announcers for their subnets: %w", err)
 		}
 	}
 	r, err := rec.active().Edit(c, document, survey)

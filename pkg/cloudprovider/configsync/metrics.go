@@ -24,7 +24,7 @@ func (rec *Reconciler) Collector() metrics.StableCollector {
 		info: metrics.NewDesc("ccm_baremetal_config_info",
 			"Hash of the active configuration; absent without one.", []string{"hash"}, nil, metrics.ALPHA, ""),
 		waiting: metrics.NewDesc("ccm_baremetal_pool_subnet_waiting",
-			"Whether a pool with host parts has no subnet, or cannot tell which one to follow.", []string{"pool", "family"}, nil, metrics.ALPHA, ""),
+			"Whether a pool with host parts has no subnet, or the choice of subnet is ambiguous.", []string{"pool", "family"}, nil, metrics.ALPHA, ""),
 	}
 }
 

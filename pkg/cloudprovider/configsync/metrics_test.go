@@ -22,7 +22,7 @@ const stale = `# HELP ccm_baremetal_config_stale [ALPHA] Whether the newest conf
 # TYPE ccm_baremetal_config_stale gauge
 ccm_baremetal_config_stale `
 
-const waiting = `# HELP ccm_baremetal_pool_subnet_waiting [ALPHA] Whether a pool with host parts has no subnet, or cannot tell which one to follow.
+const waiting = `# HELP ccm_baremetal_pool_subnet_waiting [ALPHA] Whether a pool with host parts has no subnet, or the choice of subnet is ambiguous.
 # TYPE ccm_baremetal_pool_subnet_waiting gauge
 ccm_baremetal_pool_subnet_waiting{family="IPv4",pool="lan"} 0
 ccm_baremetal_pool_subnet_waiting{family="IPv6",pool="lan"} 1

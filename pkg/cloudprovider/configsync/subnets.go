@@ -112,6 +112,6 @@ func (f *follower) logChange(before, s subnet.State) {
 			f.Events.Eventf(user, v1.EventTypeNormal, reasonSubnetChanged, "pool %s now uses subnet %s", sanitize.Quote(s.Pool), s.Subnet)
 		}
 	case s.Message != before.Message:
-		log.Info("pool has a new verdict on its subnet", "verdict", s.Verdict, "seen", s.Message)
+		log.Info("subnet state of a pool has changed", "verdict", s.Verdict, "seen", s.Message)
 	}
 }

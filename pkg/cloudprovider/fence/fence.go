@@ -93,7 +93,7 @@ func (f *Fence) admit(k kind) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
-		return fmt.Errorf("this process ends: %w", ErrNotLeading)
+		return fmt.Errorf("this process is shutting down: %w", ErrNotLeading)
 	}
 	if err := f.check(); err != nil && k == write {
 		return err

@@ -33,7 +33,7 @@ func (l *retryingLister) read(ctx context.Context, o metav1.ListOptions) (runtim
 	for pause := minRetryDelay; ; pause *= 2 {
 		list, err := l.list(ctx, o)
 		if err == nil && lastErr != "" {
-			l.log.Info("can read again", "last error", lastErr)
+			l.log.Info("can read from the API server again", "last error", lastErr)
 		}
 		if err == nil || ctx.Err() != nil || outdated(err) {
 			return list, err

@@ -43,7 +43,7 @@ func (i *Instances) existence(c config.Config, node *v1.Node) decide.Answer {
 	m, err := i.machineOf(c, node)
 	switch {
 	case m.entry != nil && m.entry.Decommissioned:
-		return decide.Answer{Verdict: decide.Gone, Reason: decide.ReasonDecommissioned, Message: "the inventory says that the machine is decommissioned"}
+		return decide.Answer{Verdict: decide.Gone, Reason: decide.ReasonDecommissioned, Message: "the inventory marks the machine as decommissioned"}
 	case err != nil:
 		return decide.Answer{Verdict: decide.Unknown, Reason: decide.ReasonMalformed, Message: err.Error()}
 	case m.foreign:

@@ -209,7 +209,7 @@ func Replacement(lost netip.Addr, before, after []netip.Addr) netip.Addr {
 // lossOf returns the Loss, with its message, for a Service that gives up addr. to is the
 // replacement, if it is valid, and why is the cause.
 func lossOf(key Key, addr, to netip.Addr, why string) Loss {
-	why = cmp.Or(why, "it is not what the Service asks for")
+	why = cmp.Or(why, "it does not match the Service's request")
 	if to.IsValid() {
 		return Loss{Key: key, Address: addr, To: to, Message: fmt.Sprintf("%s moves from %s to %s: %s", key, addr, to, why)}
 	}

@@ -39,7 +39,7 @@ func TestDuplicateAddressStaysWithTheOlderHolder(t *testing.T) {
 		t.Errorf("the earlier one has %s after %d patches", got, api.patched("web/early"))
 	}
 	eventually(t, "it is told and counted", func() bool {
-		emitted := l.events.With("Warning DuplicateAddress web/late: 192.0.2.10 is held by web/early")
+		emitted := l.events.With("Warning DuplicateAddress web/late: 192.0.2.10 is allocated to web/early")
 		return len(emitted) == 1 && l.counts.duplicates.Load() == 1
 	})
 }

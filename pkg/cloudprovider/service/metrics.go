@@ -84,8 +84,8 @@ func (c *Controller) Latency() metrics.Registerable { return c.latency }
 func (c *Controller) Collector() metrics.StableCollector {
 	return &collector{
 		controller: c,
-		size:       metric("pool_addresses", "Free and held addresses.", "pool", "family"),
-		used:       metric("pool_addresses_used", "Addresses held, or still in a status.", "pool", "family"),
+		size:       metric("pool_addresses", "Free and allocated addresses.", "pool", "family"),
+		used:       metric("pool_addresses_used", "Addresses that are allocated, or still listed in a status.", "pool", "family"),
 		cooling:    metric("pool_addresses_cooling", "Recently freed addresses, which are allocated last.", "pool", "family"),
 		refused:    metric("pool_services_waiting", "Services that have no address because this pool is full.", "pool"),
 		waiting:    metric("services_waiting", "Services with unmet requests, by reason.", "reason"),
@@ -93,7 +93,7 @@ func (c *Controller) Collector() metrics.StableCollector {
 		decisions:  metric("decisions_total", "Allocation decisions, by reason.", "reason"),
 		patches:    metric("service_patches_total", "Status patches, by result.", "result"),
 		duplicates: metric("duplicate_addresses_total", "Addresses found in a second Service's status."),
-		repairs:    metric("status_repairs_total", "Repairs of foreign status changes."),
+		repairs:    metric("status_repairs_total", "Repairs of a status that another writer changed."),
 		restored:   metric("restored_services", "Services with an address when this leader started."),
 	}
 }
