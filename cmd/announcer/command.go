@@ -105,7 +105,7 @@ func newCommand() *cobra.Command {
 	cmd.AddCommand(newControlPlaneCommand())
 	cmd.AddCommand(query.Commands(query.Options{
 		Program: "announcer",
-		Asked:   "the announcer on this node, or the one at --server, or a saved page (--file)",
+		Source:  "the announcer on this node, or the one at --server, or a saved page (--file)",
 		Pages:   func() query.Pages { return &query.Server{} },
 	})...)
 	usage.ShowOnWrongArguments(cmd.Commands()...)

@@ -27,7 +27,7 @@ func virtualAPIAddress(s *stage) {
 var adviceScreens = map[string]screen{
 	"service-asks-for-the-api-address": {func(s *stage) {
 		virtualAPIAddress(s)
-		s.holds()
+		s.allocate()
 		s.service.Spec.LoadBalancerIP = "192.0.2.50"
 		s.service.Status.Conditions = []metav1.Condition{{
 			Type: config.ConditionAllocated, Status: metav1.ConditionFalse, Reason: "AddressNotInPool", Message: "192.0.2.50 is not in any pool",
@@ -46,7 +46,7 @@ var adviceScreens = map[string]screen{
 		s.plan.World.Services[0].Endpoints.Ready = []string{"n1", "n2"}
 	}, "status; doctor; explain shop/web"},
 	"webhook-is-down": {func(s *stage) {
-		s.holds()
+		s.allocate()
 		s.service.Status.Conditions = nil
 		s.objects["/api/v1/namespaces/shop/events"] = v1.EventList{Items: []v1.Event{{
 			InvolvedObject: v1.ObjectReference{Name: "web", UID: s.service.UID},

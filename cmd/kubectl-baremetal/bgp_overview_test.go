@@ -24,10 +24,10 @@ func TestBGPOverview(t *testing.T) {
 		{routedCase{sessions: "s."}, "bgp --node n2", []string{"state Established", "sent 4 of"}, false},
 		{routedCase{sessions: "s."}, "bgp -o json", []string{`{ "node": "n1", "sessions": [ { "peer": "tor"`, `"overview": [ { "node": "n1"`, `"sent": 4`, `"unread": []`}, false},
 	} {
-		said, failed, _ := tt.run(t, tt.line)
+		printed, failed, _ := tt.run(t, tt.line)
 		for _, want := range tt.want {
-			if !strings.Contains(said, want) || failed != tt.failed {
-				t.Errorf("%s with %q: failed: %t, and %q is missing in: %s", tt.line, tt.sessions, failed, want, said)
+			if !strings.Contains(printed, want) || failed != tt.failed {
+				t.Errorf("%s with %q: failed: %t, and %q is missing in: %s", tt.line, tt.sessions, failed, want, printed)
 			}
 		}
 	}

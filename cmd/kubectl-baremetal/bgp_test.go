@@ -71,7 +71,7 @@ func (c routedCase) page(t *testing.T, self int) debugapi.Plan {
 
 // run executes a plugin command against this cluster. It returns the output and any error as one
 // line, whether the command failed, and the patches that it sent.
-func (c routedCase) run(t *testing.T, line string) (said string, failed bool, writes []string) {
+func (c routedCase) run(t *testing.T, line string) (printed string, failed bool, writes []string) {
 	a := newAPI(t)
 	document := v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: c.document()}}
 	a.objects[userPath], a.objects[acceptedPath] = document, document
@@ -86,7 +86,7 @@ func (c routedCase) run(t *testing.T, line string) (said string, failed bool, wr
 	return strings.Join(strings.Fields(out), " "), err != nil, a.writes()
 }
 
-func TestCheckAsksTheNodesThatShouldAdvertise(t *testing.T) {
+func TestCheckQueriesTheNodesThatShouldAdvertise(t *testing.T) {
 	for _, tt := range []struct {
 		routedCase
 		want string
@@ -101,8 +101,8 @@ func TestCheckAsksTheNodesThatShouldAdvertise(t *testing.T) {
 		{routedCase{sessions: "jj", peer: ", gracefulRestart: 60s"}, "unknown bgp the route is unknown for n2 and n3"},
 		{routedCase{sessions: "..", peer: ", gracefulRestart: 60s"}, "fail bgp"},
 	} {
-		if said, failed, _ := tt.run(t, "check shop/s1"); !strings.Contains(said, tt.want) || failed != strings.HasPrefix(tt.want, "fail") {
-			t.Errorf("%+v: failed: %t, says: %s", tt, failed, said)
+		if printed, failed, _ := tt.run(t, "check shop/s1"); !strings.Contains(printed, tt.want) || failed != strings.HasPrefix(tt.want, "fail") {
+			t.Errorf("%+v: failed: %t, says: %s", tt, failed, printed)
 		}
 	}
 }
@@ -123,10 +123,10 @@ func TestDrainRefusesToTakeTheLastSessionAway(t *testing.T) {
 		{routedCase{sessions: "s.", local: []string{"n2"}}, "drain n2", true},
 		{routedCase{sessions: "ss", local: []string{"n2"}}, "drain n2", false}, // the address follows the pod
 	} {
-		said, failed, writes := tt.run(t, tt.line+" --wait=false")
-		refusal := strings.Contains(said, "node n2 has the last BGP session for 192.0.2.100, ")
+		printed, failed, writes := tt.run(t, tt.line+" --wait=false")
+		refusal := strings.Contains(printed, "node n2 has the last BGP session for 192.0.2.100, ")
 		if failed != tt.refused || refusal != tt.refused || (len(writes) == 0) != tt.refused {
-			t.Errorf("%+v: failed: %t, wrote %v, says: %s", tt, failed, writes, said)
+			t.Errorf("%+v: failed: %t, wrote %v, says: %s", tt, failed, writes, printed)
 		}
 	}
 }
@@ -149,8 +149,8 @@ func TestCommandsNameWhatIsWrongWithBGP(t *testing.T) {
 		{routedCase{sessions: "ss"}, "doctor", "unknown bgp-paths large replies may hang", "ok bgp-paths"},
 		{routedCase{sessions: "s."}, "doctor", "unknown bgp-paths not checked: a router that keeps state", "large replies"},
 	} {
-		if said, _, _ := tt.run(t, tt.line); !strings.Contains(said, tt.want) || strings.Contains(said, tt.not) {
-			t.Errorf("%+v says: %s", tt, said)
+		if printed, _, _ := tt.run(t, tt.line); !strings.Contains(printed, tt.want) || strings.Contains(printed, tt.not) {
+			t.Errorf("%+v says: %s", tt, printed)
 		}
 	}
 }

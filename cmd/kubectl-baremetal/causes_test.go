@@ -20,8 +20,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// sound returns a healthy fake cluster and its only Service, shop/s1, which selects app=web.
-func sound(t *testing.T) (*api, *v1.Service) {
+// healthyCluster returns a healthy fake cluster and its only Service, shop/s1, which selects app=web.
+func healthyCluster(t *testing.T) (*api, *v1.Service) {
 	a := newAPI(t)
 	a.deploy()
 	a.objects[userPath] = a.objects[acceptedPath]
@@ -59,7 +59,7 @@ func TestServiceWithoutEndpointsGetsItsCause(t *testing.T) {
 		{"db", "0 not served, 1 without pods", true, deployment(0)},
 		{"wbe", "0 not served, 1 without pods", true, func(a *api) { delete(a.objects, "/apis/apps/v1/namespaces/shop/statefulsets") }}, // StatefulSets cannot be listed
 	} {
-		a, s := sound(t)
+		a, s := healthyCluster(t)
 		s.Spec.Selector["app"] = c.app
 		s.Status.Conditions[1].Status, s.Status.Conditions[1].Reason = metav1.ConditionFalse, string(plan.NoEndpoints)
 		c.edit(a)
@@ -92,8 +92,8 @@ func alone(t *testing.T, node string, answers ...int) http.HandlerFunc {
 	return samples.PagesOf(p, nil)
 }
 
-func TestAnnouncersThatDoNotHearEachOtherAreAskedOneByOne(t *testing.T) {
-	a, _ := sound(t)
+func TestPartitionedAnnouncersAreQueriedIndividually(t *testing.T) {
+	a, _ := healthyCluster(t)
 	const cause = "n1, n2 and n3: the announcers run, but do not hear each other on port 7956; "
 	flags := []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", samples.ByNode(t, alone(t, "n1", 0), alone(t, "n2", 1, 2), alone(t, "n3", 3))}
 	says(t, flags, "status", "nodes warn "+cause+"one node still answers for each address -> open port 7956", "!announcer lost", "!fail ")
@@ -108,7 +108,7 @@ func TestAnnouncersThatDoNotHearEachOtherAreAskedOneByOne(t *testing.T) {
 }
 
 func TestViewOfAMajorityCountsWhileOneNodeIsCutOff(t *testing.T) {
-	a, _ := sound(t)
+	a, _ := healthyCluster(t)
 	p := samples.Plan(t)
 	p.World.Members = p.World.Members[:2]
 	p.Outages = []debugapi.Outage{{Node: "n3", Cause: plan.CauseMachineSilent, Since: time.Now()}}
@@ -125,7 +125,7 @@ func TestViewOfAMajorityCountsWhileOneNodeIsCutOff(t *testing.T) {
 // The announcer on n3 runs an older release, which rejects a configuration key that the plugin
 // accepts.
 func TestStatusNamesTheKeyThatStallsARollback(t *testing.T) {
-	a, _ := sound(t)
+	a, _ := healthyCluster(t)
 	pods := []v1.Pod{announcerPod("n2"), announcerPod("n3")}
 	for i, image := range []string{"announcer:v2", "announcer:v1"} {
 		pods[i].Spec.Containers = []v1.Container{{Name: "announcer", Image: image}}
@@ -140,7 +140,7 @@ func TestStatusNamesTheKeyThatStallsARollback(t *testing.T) {
 }
 
 func TestDeadNodeIsOneFinding(t *testing.T) {
-	a, _ := sound(t)
+	a, _ := healthyCluster(t)
 	p, died := samples.Plan(t), time.Now().Add(-10*time.Second)
 	a.lastHeartbeat(2, died)
 	p.World.Members = p.World.Members[:2]
@@ -199,7 +199,7 @@ func TestCheckCountsAttemptsAndLooksAtNetworkPolicies(t *testing.T) {
 		{0, true, "cilium.io", policy(), "warn compare port 80: probes time out through n2; " + closed, "services warn 1 of ours, 0 not served, 1 in doubt"},
 		{0, true, "apps", policy(clients), "on n2 No connection was opened." + passes, "services warn 1 of ours, 0 not served, 1 in doubt; tried 0 of 1"},
 	} {
-		a, s := sound(t)
+		a, s := healthyCluster(t)
 		addBackend(a, s)
 		a.objects["/apis"] = metav1.APIGroupList{Groups: []metav1.APIGroup{{Name: c.apiGroup}}}
 		a.objects["/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies"] = networking.NetworkPolicyList{Items: c.policies}
@@ -257,7 +257,7 @@ func TestDrainOfALivingMachineWithoutAnAnnouncerAsksToEvictItsPods(t *testing.T)
 
 // The user may list EndpointSlices only in the namespace default.
 func TestServiceWhoseEndpointsCannotBeReadIsNotIdle(t *testing.T) {
-	a, s := sound(t)
+	a, s := healthyCluster(t)
 	s.Status.Conditions[1].Status, s.Status.Conditions[1].Reason = metav1.ConditionFalse, string(plan.NoEndpoints)
 	delete(a.objects, "/apis/discovery.k8s.io/v1/endpointslices")
 	delete(a.objects, "/api/v1/namespaces/shop/pods")

@@ -91,7 +91,7 @@ func TestCheckChoosesAddresses(t *testing.T) {
 	}
 }
 
-func TestCheckSaysWhenNobodyHasAsked(t *testing.T) {
+func TestCheckReportsThatNoProbeWasSent(t *testing.T) {
 	p := samples.Plan(t)
 	out, err := command(t, "check", "shop/s1", "--kubeconfig", newAPI(t).serve(t), "--announcer-url", samples.Announcer(t, func(int) debugapi.Plan { return p }))
 	if !regexp.MustCompile(`unknown +ask +n\d has not asked`).MatchString(out) || err != nil {

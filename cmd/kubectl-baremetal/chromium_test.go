@@ -39,10 +39,10 @@ const browserTimeout = 4 * time.Minute
 // browser is a headless Chromium that can reach only the page under test. All other requests go to
 // a proxy that records them and fetches nothing.
 type browser struct {
-	mu     sync.Mutex
-	asked  []string // the requested URLs; for TLS, only the host and port
-	proxy  *httptest.Server
-	window image.Point
+	mu        sync.Mutex
+	requested []string // the requested URLs; for TLS, only the host and port
+	proxy     *httptest.Server
+	window    image.Point
 }
 
 func newBrowser(t *testing.T) *browser {
@@ -51,19 +51,19 @@ func newBrowser(t *testing.T) *browser {
 	b.proxy = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.asked = append(b.asked, r.URL.String())
+		b.requested = append(b.requested, r.URL.String())
 		http.Error(w, "nothing is fetched", http.StatusForbidden)
 	}))
 	t.Cleanup(b.proxy.Close)
 	return b
 }
 
-// askedFor returns the URLs that the browser requested from host. This filters out Chromium's own
+// requestsTo returns the URLs that the browser requested from host. This filters out Chromium's own
 // background requests.
-func (b *browser) askedFor(host string) []string {
+func (b *browser) requestsTo(host string) []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(b.asked), func(url string) bool { return !strings.Contains(url, host) })
+	return slices.DeleteFunc(slices.Clone(b.requested), func(url string) bool { return !strings.Contains(url, host) })
 }
 
 // open loads url, and returns the resulting DOM and a screenshot. go test -artifacts keeps the

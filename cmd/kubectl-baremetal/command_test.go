@@ -56,7 +56,7 @@ func TestCommandsThatReadTheCluster(t *testing.T) {
 	}
 }
 
-func TestCommandsThatAskAnAnnouncer(t *testing.T) {
+func TestCommandsThatQueryAnAnnouncer(t *testing.T) {
 	p := samples.Plan(t)
 	url := samples.Announcer(t, func(int) debugapi.Plan { return p })
 	kubeconfig := newAPI(t).serve(t)

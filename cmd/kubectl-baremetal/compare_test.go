@@ -109,7 +109,7 @@ func (n *network) announcer(p debugapi.Plan, found func(*debugapi.CheckedLink)) 
 
 func (s *stage) onlyBGP() {
 	s.configure("pools: [{name: lan, addresses: [203.0.113.0/28]}]\n" + onePeer)
-	s.holds("203.0.113.1")
+	s.allocate("203.0.113.1")
 	s.announced(metav1.ConditionTrue, "BGP", "advertising 203.0.113.1 from 3 nodes")
 }
 
@@ -171,7 +171,7 @@ func TestSampleHasTheMostRecentlyChanged(t *testing.T) {
 	var services v1.ServiceList
 	var planned []plan.Service
 	for i := range 20 {
-		s.holds(fmt.Sprint("192.0.2.", 100+i))
+		s.allocate(fmt.Sprint("192.0.2.", 100+i))
 		svc, p := s.service.DeepCopy(), s.plan.World.Services[0]
 		svc.Name = fmt.Sprintf("s%02d", i)
 		svc.ManagedFields = []metav1.ManagedFieldsEntry{{Time: &metav1.Time{Time: time.Unix(int64(1000+i), 0)}}}

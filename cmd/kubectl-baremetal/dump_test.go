@@ -19,7 +19,7 @@ import (
 )
 
 // The node name that an announcer reports must not become a file name in the archive.
-func TestPageNamesNoFile(t *testing.T) {
+func TestDumpTakesNoFileNameFromAnAnnouncer(t *testing.T) {
 	p := samples.Plan(t)
 	p.World.Node = "../../../etc/cron.d/x"
 	url := samples.Announcer(t, func(int) debugapi.Plan { return p })

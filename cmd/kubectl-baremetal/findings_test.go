@@ -74,7 +74,7 @@ func (s *stage) onlyIPv6(subnet string) {
 		m.Links[0].Prefixes = append(m.Links[0].Prefixes, netip.MustParsePrefix(subnet+"/64"))
 	}
 	s.configure(`pools: [{name: lan, addresses: ["` + subnet + `100/126"]}]` + "\n")
-	s.holds(subnet + "101")
+	s.allocate(subnet + "101")
 	s.announced(metav1.ConditionTrue, "Layer2", "announcing "+subnet+"101 from n1, eth0")
 	s.plan.World.Services[0].Local = true
 	s.plan.World.Services[0].Endpoints.Ready = []string{"n1"}
@@ -142,7 +142,7 @@ var faultScreens = map[string]screen{
 	}, allCommands},
 	"speaker-without-default-route": {func(s *stage) {
 		s.configure("pools: [{name: lan, addresses: [203.0.113.0/28]}]\n" + onePeer)
-		s.holds("203.0.113.1")
+		s.allocate("203.0.113.1")
 		s.on(func(p *debugapi.Plan) {
 			p.Host[0].DefaultRoutes = nil
 			p.BGP[0].Families = []config.Family{config.IPv4}
@@ -170,7 +170,7 @@ var faultScreens = map[string]screen{
 	}, "status; doctor"},
 	"pool-is-a-nodes-address": {func(s *stage) {
 		s.configure("pools: [{name: own, addresses: [192.0.2.11/32]}]\n")
-		s.holds()
+		s.allocate()
 		s.service.Status.Conditions = []metav1.Condition{{
 			Type: config.ConditionAllocated, Status: metav1.ConditionFalse, Reason: "FamilyUnavailable", Message: `no IPv4 address: pool "own" has no IPv4 addresses`,
 		}}
@@ -202,7 +202,7 @@ func TestScreensOfFaults(t *testing.T) {
 
 // None of these deserves a warning: a private LAN without a router, a working bridge, a named port,
 // and an IP that is shared on different ports.
-func TestDoctorAcceptsWhatIsMeant(t *testing.T) {
+func TestDoctorAcceptsIntentionalSetups(t *testing.T) {
 	s := newStage(t)
 	s.backend("web")
 	s.onlyIPv6("fd00::")
@@ -216,7 +216,7 @@ func TestDoctorIsOKOnAHealthyBGPCluster(t *testing.T) {
 	for _, table := range []*debugapi.Datapath{nil, {AvoidsDeadNodes: true}} {
 		s := newStage(t)
 		s.configure("pools: [{name: lan, addresses: [203.0.113.0/28]}]\n" + onePeer)
-		s.holds("203.0.113.1")
+		s.allocate("203.0.113.1")
 		s.plan.Datapath = table
 		says(t, s.serve(), "doctor -o json", `"verdict": "ok", "checks"`, `"name": "bgp-paths", "verdict": "unknown"`)
 	}

@@ -52,9 +52,9 @@ func TestStatusShowsTheFaultsOfAFirstDocument(t *testing.T) {
 	a.objects["/api/v1/namespaces/kube-system/configmaps/ccm-baremetal"] = v1.ConfigMap{Data: map[string]string{"config.yaml": samples.Document + "pool: 1\nx: 2\n"}}
 	kubeconfig := a.serve(t)
 	for _, args := range [][]string{{"status"}, {"pools"}, {"services"}, {"ui", "--once"}} {
-		said := fmt.Sprint(command(t, append(args, "--kubeconfig", kubeconfig)...))
-		if !strings.Contains(said, "line 6: x:") || strings.Contains(said, "--cloud-config") {
-			t.Errorf("%v: %s", args, said)
+		printed := fmt.Sprint(command(t, append(args, "--kubeconfig", kubeconfig)...))
+		if !strings.Contains(printed, "line 6: x:") || strings.Contains(printed, "--cloud-config") {
+			t.Errorf("%v: %s", args, printed)
 		}
 	}
 	out, err := command(t, "status", "--kubeconfig", kubeconfig)

@@ -52,7 +52,7 @@ type largeCluster struct {
 const dissenter = 700
 
 func newLargeCluster(t *testing.T) (*largeCluster, *api) {
-	a, service := sound(t)
+	a, service := healthyCluster(t)
 	l := &largeCluster{plan: samples.Plan(t)}
 	l.plan.Document = documentHead + "pools: [{name: lan, addresses: [10.1.0.0/21]}]\n"
 	c, err := config.Load([]byte(l.plan.Document))
@@ -184,7 +184,7 @@ func TestLargeClusterIsReadWithLittleAndOneDissenterIsFound(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", name, err, out)
 		}
-		said, measured, _ := strings.Cut(string(out), "\nmemory: ")
+		printed, measured, _ := strings.Cut(string(out), "\nmemory: ")
 		var memory int64
 		if _, err := fmt.Sscan(measured, &memory); err != nil {
 			t.Fatalf("%s: %v\n%s", name, err, out)
@@ -195,8 +195,8 @@ func TestLargeClusterIsReadWithLittleAndOneDissenterIsFound(t *testing.T) {
 			t.Errorf("%s needs too much", name)
 		}
 		for _, part := range want {
-			if !strings.Contains(said, part) {
-				t.Errorf("%s does not say %q:\n%.3000s", name, part, said)
+			if !strings.Contains(printed, part) {
+				t.Errorf("%s does not say %q:\n%.3000s", name, part, printed)
 			}
 		}
 	}

@@ -46,7 +46,7 @@ func readerOf(t *testing.T, a *api, announcers string) *gather.Reader {
 }
 
 func TestCheckReadsAServiceThatItCannotList(t *testing.T) {
-	a, s := sound(t)
+	a, s := healthyCluster(t)
 	addBackend(a, s)
 	delete(a.objects, "/api/v1/services")
 	clients := networking.NetworkPolicyIngressRule{From: []networking.NetworkPolicyPeer{{IPBlock: &networking.IPBlock{CIDR: "203.0.113.0/24"}}}}
@@ -65,7 +65,7 @@ func TestCheckReadsAServiceThatItCannotList(t *testing.T) {
 
 // scaledToZero returns a cluster whose Service has no pod, and no workload that wants one.
 func scaledToZero(t *testing.T) *api {
-	a, s := sound(t)
+	a, s := healthyCluster(t)
 	s.Status.Conditions[1].Status, s.Status.Conditions[1].Reason = metav1.ConditionFalse, string(plan.NoEndpoints)
 	delete(a.objects, "/api/v1/namespaces/shop/pods")
 	return a
@@ -94,7 +94,7 @@ func TestEndpointsAreReadInTheOneNamespaceOfOurServices(t *testing.T) {
 }
 
 func TestInterruptedProbesAreMadeAgain(t *testing.T) {
-	a, _ := sound(t)
+	a, _ := healthyCluster(t)
 	first, reload := context.WithCancel(t.Context())
 	defer reload()
 	announcer := probing(samples.Plan(t), func(*debugapi.CheckedLink) {})
@@ -124,7 +124,7 @@ func TestInterruptedProbesAreMadeAgain(t *testing.T) {
 
 func TestOnlyDoctorReadsTheWholePlanOfEveryOlderAnnouncer(t *testing.T) {
 	const count = 100
-	a, _ := sound(t)
+	a, _ := healthyCluster(t)
 	p := samples.Plan(t)
 	nodes := a.objects["/api/v1/nodes"].(v1.NodeList)
 	for i := len(nodes.Items); i < count; i++ {
@@ -152,7 +152,7 @@ func TestOnlyDoctorReadsTheWholePlanOfEveryOlderAnnouncer(t *testing.T) {
 }
 
 func TestDoctorWaitsForASlowAnnouncerThatIsCutOff(t *testing.T) {
-	a, _ := sound(t)
+	a, _ := healthyCluster(t)
 	p := samples.Plan(t)
 	p.World.Members = p.World.Members[:2]
 	p.Outages = []debugapi.Outage{{Node: "n3", Cause: plan.CauseAnnouncerLost, Since: time.Now()}}

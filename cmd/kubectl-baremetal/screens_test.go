@@ -45,7 +45,7 @@ type stage struct {
 const documentHead = "apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\n"
 
 func newStage(t *testing.T) *stage {
-	a, service := sound(t)
+	a, service := healthyCluster(t)
 	s := &stage{api: a, t: t, service: service, plan: samples.Plan(t), answer: func(*debugapi.CheckedLink) {}, direct: true}
 	service.Name = "web"
 	a.objects["/api/v1/namespaces/shop/services/web"] = service
@@ -53,7 +53,7 @@ func newStage(t *testing.T) *stage {
 	s.plan.World.Nodes[0].Labels = nil
 	s.plan.World.Services = s.plan.World.Services[1:2]
 	s.plan.World.Services[0].Name = "web"
-	s.holds("192.0.2.101")
+	s.allocate("192.0.2.101")
 	s.configure("pools: [{name: lan, addresses: [192.0.2.100-192.0.2.103]}]\n")
 	return s
 }
@@ -72,8 +72,8 @@ func (s *stage) configure(keys string) {
 	s.objects[userPath], s.objects[acceptedPath] = m, m
 }
 
-// holds allocates the given IPs from the pool lan to the Service.
-func (s *stage) holds(addresses ...string) {
+// allocate allocates the given IPs from the pool lan to the Service.
+func (s *stage) allocate(addresses ...string) {
 	var confirmed []config.Confirmation
 	s.service.Status.LoadBalancer.Ingress, s.plan.World.Services[0].Addresses = nil, nil
 	for _, text := range addresses {
@@ -128,7 +128,7 @@ const onePeer = "advertisements: [{bgp: {}}]\nbgp: {localASN: 64500, peers: [{na
 // correctedPool gives the Service an IP outside all pools, as if the user had just fixed a wrong
 // pool.
 func correctedPool(s *stage) {
-	s.holds("198.51.100.100")
+	s.allocate("198.51.100.100")
 	s.announced(metav1.ConditionTrue, "Layer2", "announcing 198.51.100.100 from n1, eth0"+config.InNoSubnet)
 }
 
@@ -200,7 +200,7 @@ var screens = map[string]screen{
 	}, "status --exit-code; doctor; explain shop/web; check; check-config --cluster FILE"},
 	"one-family-of-two": {func(s *stage) {
 		s.configure(`pools: [{name: lan, addresses: [203.0.113.0/28, "2001:db8:100::/120"]}]` + "\n" + onePeer)
-		s.holds("203.0.113.1", "2001:db8:100::1")
+		s.allocate("203.0.113.1", "2001:db8:100::1")
 		s.announced(metav1.ConditionFalse, "PartlyAnnounced", "advertising 203.0.113.1 from 3 nodes; 2001:db8:100::1: every node is left out")
 	}, "status; explain 2001:db8:100::1; check"},
 	"wi-fi": {func(s *stage) {
@@ -275,11 +275,11 @@ var (
 func TestRemedyForAnAddressInNoPoolWorks(t *testing.T) {
 	s := newStage(t)
 	correctedPool(s)
-	said := says(t, s.serve(), "status")
-	match := regexp.MustCompile(`annotate service web --overwrite (\S+)=(\w+)`).FindStringSubmatch(said)
+	printed := says(t, s.serve(), "status")
+	match := regexp.MustCompile(`annotate service web --overwrite (\S+)=(\w+)`).FindStringSubmatch(printed)
 	c, err := config.Load([]byte(s.plan.Document))
 	if match == nil || err != nil {
-		t.Fatalf("%v: %s", err, said)
+		t.Fatalf("%v: %s", err, printed)
 	}
 	svc := s.service.DeepCopy()
 	b := balancer.New(func(string) map[string]string { return nil })

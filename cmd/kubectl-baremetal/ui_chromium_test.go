@@ -194,7 +194,7 @@ func TestChromiumShowsThePageAndTakesNoStringForMarkup(t *testing.T) {
 			t.Errorf("the page does not show as it is the hostile string in %s: %s", where, text)
 		}
 	}
-	if asked := b.askedFor(elsewhere); len(asked) > 0 {
+	if asked := b.requestsTo(elsewhere); len(asked) > 0 {
 		t.Errorf("the browser asked for %q", asked)
 	}
 	checkPicture(t, picture)
@@ -275,7 +275,7 @@ func TestChromiumObeysThePolicy(t *testing.T) {
 			if title := textOf(find(document, "title")); title != c.title {
 				t.Errorf("the title is %q, want %q", title, c.title)
 			}
-			asked := b.askedFor(elsewhere)
+			asked := b.requestsTo(elsewhere)
 			slices.Sort(asked)
 			if asked = slices.Compact(asked); len(asked) != c.asked { // the browser may retry
 				t.Errorf("the browser asked for %q, want %d", asked, c.asked)

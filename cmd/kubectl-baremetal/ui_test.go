@@ -126,7 +126,7 @@ func TestPageAnswersAtAGlance(t *testing.T) {
 		"bgp": func(s *stage) {
 			s.configure("pools: [{name: lan, addresses: [203.0.113.0/28]}]\n" + onePeer)
 			s.plan.World.Services = s.plan.World.Services[4:]
-			s.holds("203.0.113.1")
+			s.allocate("203.0.113.1")
 			s.announced("True", "BGP", "advertising 203.0.113.1 from 3 nodes")
 			s.objects["/api/v1/services"] = v1.ServiceList{Items: []v1.Service{*s.service}}
 		},

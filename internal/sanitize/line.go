@@ -18,14 +18,14 @@ func Row(text string) string { return escape(text, "\t") }
 // escape replaces the control characters in text with JSON-style escapes, except for the characters
 // in kept. Invalid UTF-8 becomes U+FFFD.
 func escape(text, kept string) string {
-	harms := func(r rune) bool { return harmful(r) && !strings.ContainsRune(kept, r) }
-	if utf8.ValidString(text) && !strings.ContainsFunc(text, harms) {
+	needsEscape := func(r rune) bool { return isControl(r) && !strings.ContainsRune(kept, r) }
+	if utf8.ValidString(text) && !strings.ContainsFunc(text, needsEscape) {
 		return text
 	}
 	var b strings.Builder
 	for _, r := range strings.ToValidUTF8(text, "\ufffd") {
 		switch {
-		case !harms(r):
+		case !needsEscape(r):
 			b.WriteRune(r)
 		case r == '\n':
 			b.WriteString(`\n`)
@@ -38,9 +38,9 @@ func escape(text, kept string) string {
 	return b.String()
 }
 
-// harmful reports whether a terminal would interpret r instead of displaying it. That is true of
+// isControl reports whether a terminal would interpret r instead of displaying it. That is true of
 // control characters, line separators and bidirectional marks.
-func harmful(r rune) bool {
+func isControl(r rune) bool {
 	return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' || unicode.Is(unicode.Bidi_Control, r)
 }
 
@@ -69,7 +69,7 @@ func (w *Writer) raw() io.Writer { return w.to }
 // the next call.
 func (w *Writer) Write(p []byte) (int, error) {
 	text := append(w.partialRune, p...)
-	whole := len(text) - unfinished(text)
+	whole := len(text) - partialRuneLen(text)
 	w.partialRune = append([]byte(nil), text[whole:]...)
 	if _, err := io.WriteString(w.to, escape(string(text[:whole]), "\n\t")); err != nil {
 		return 0, err
@@ -77,9 +77,9 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// unfinished returns the length of the incomplete UTF-8 sequence at the end of text, or 0 if there
+// partialRuneLen returns the length of the incomplete UTF-8 sequence at the end of text, or 0 if there
 // is none.
-func unfinished(text []byte) int {
+func partialRuneLen(text []byte) int {
 	for n := 1; n < utf8.UTFMax && n <= len(text); n++ {
 		if end := text[len(text)-n:]; utf8.RuneStart(end[0]) {
 			if utf8.FullRune(end) {

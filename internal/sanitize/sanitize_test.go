@@ -34,7 +34,7 @@ func TestACutTextFitsAndIsValid(t *testing.T) {
 	}
 }
 
-func TestTextOfOthersIsShownAndNotObeyed(t *testing.T) {
+func TestLineEscapesControlCharacters(t *testing.T) {
 	for text, want := range map[string]string{
 		"\x1b[2Jgone":            `\u001b[2Jgone`,
 		"one\ntwo\r":             `one\ntwo\u000d`,

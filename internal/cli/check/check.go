@@ -1,5 +1,5 @@
 // Package check implements the check command, which tests Service IPs the way a client reaches
-// them. Package gather makes other nodes send ARP, NDP and TCP probes, diagnose.Traces evaluates
+// them. Package gather makes other nodes send ARP, NDP and TCP probes, probecheck.Traces evaluates
 // the results, and this package prints them step by step. table.go prints the results by node and
 // pod.
 package check
@@ -101,20 +101,20 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, format output.Fo
 	}
 	m := r.Read(ctx, scope)
 	services, _ := servicecheck.Services(m) // used only to explain failures
-	result := traced{Addresses: probecheck.Traces(m, services), Pending: []pending{}, allTables: len(args) > 0}
+	result := checkResult{Addresses: probecheck.Traces(m, services), Pending: []pending{}, allTables: len(args) > 0}
 	switch {
 	case m.Reports.Err != nil:
 		err = diagnose.WhyNoAnnouncer(m)
 	case m.Probes.Why != "":
 		err = errors.New(m.Probes.Why)
 	case format.IsText():
-		query.PrintTroubles(cmd.OutOrStdout(), observed.Problems(m))
+		query.PrintProblems(cmd.OutOrStdout(), observed.Problems(m))
 	}
 	switch {
 	case c.APINeverResponded(err):
 		return err
 	case len(args) > 0 && len(result.Addresses) == 0:
-		return cmp.Or(explain.WhyUnanswered(ctx, c, args[0]), err, fmt.Errorf("%q is no address or Service that the announcers know; see %s services", args[0], cluster.Program))
+		return cmp.Or(explain.WhyNoElection(ctx, c, args[0]), err, fmt.Errorf("%q is no address or Service that the announcers know; see %s services", args[0], cluster.Program))
 	case err != nil:
 		return err
 	}
@@ -151,15 +151,15 @@ func byName(names []string) func(plan.Verdict) bool {
 	}
 }
 
-// traced is the result of the check command.
-type traced struct {
+// checkResult is the result of the check command.
+type checkResult struct {
 	Addresses []probecheck.Trace `json:"addresses"`
 	Pending   []pending          `json:"pending"`
 
 	allTables bool // print the probe tables even if they show no fault
 }
 
-func (t traced) failed() bool {
+func (t checkResult) failed() bool {
 	return slices.ContainsFunc(t.Addresses, func(t probecheck.Trace) bool { return t.Verdict == finding.Fail })
 }
 
@@ -171,10 +171,10 @@ type pending struct {
 }
 
 // Colours returns the terminal colours for the verdicts of the steps.
-func (traced) Colours() output.Colours { return output.VerdictColours() }
+func (checkResult) Colours() output.Colours { return output.VerdictColours() }
 
 // Print prints the probe results for each IP step by step, and then the Services without an IP.
-func (t traced) Print(w io.Writer) {
+func (t checkResult) Print(w io.Writer) {
 	var blocks []string
 	for _, trace := range t.Addresses {
 		blocks = append(blocks, block(trace.Address+"  "+strings.Join(trace.Services, ", "), trace.Steps...))
@@ -199,7 +199,7 @@ func (t traced) Print(w io.Writer) {
 
 // limits returns the closing note of a successful check, which lists the things that the probes
 // cannot test.
-func (t traced) limits() string {
+func (t checkResult) limits() string {
 	opened := slices.ContainsFunc(t.Addresses, func(trace probecheck.Trace) bool {
 		return slices.ContainsFunc(trace.Comparisons, func(c locate.Comparison) bool { return c.Through.Sum().Opened+c.Pods.Sum().Opened > 0 })
 	})

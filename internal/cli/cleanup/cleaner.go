@@ -110,12 +110,12 @@ func leaseLeft(l *coordination.Lease, now time.Time) time.Duration {
 // lease returns the controllers' leader election Lease, or nil if it does not exist.
 func (c *cleaner) lease(ctx context.Context) (*coordination.Lease, error) {
 	l, err := c.client.CoordinationV1().Leases(c.namespace).Get(ctx, config.LeaseName, metav1.GetOptions{})
-	return found(l, err, "lease "+c.namespace+"/"+config.LeaseName)
+	return ignoreNotFound(l, err, "lease "+c.namespace+"/"+config.LeaseName)
 }
 
-// found converts the results of a Get call: a NotFound error becomes (nil, nil), and any other
+// ignoreNotFound converts the results of a Get call: a NotFound error becomes (nil, nil), and any other
 // error is wrapped with the object's description, what.
-func found[T any](object *T, err error, what string) (*T, error) {
+func ignoreNotFound[T any](object *T, err error, what string) (*T, error) {
 	switch {
 	case apierrors.IsNotFound(err):
 		return nil, nil
@@ -166,13 +166,13 @@ func (c *cleaner) objects(ctx context.Context) ([]object, error) {
 	var out []object
 	maps, secrets := c.client.CoreV1().ConfigMaps(c.namespace), c.client.CoreV1().Secrets(c.namespace)
 	m, err := maps.Get(ctx, config.AcceptedConfigMap, metav1.GetOptions{})
-	if m, err = found(m, err, "configmap "+config.AcceptedConfigMap); err != nil {
+	if m, err = ignoreNotFound(m, err, "configmap "+config.AcceptedConfigMap); err != nil {
 		return nil, err
 	} else if m != nil && m.Labels[config.LabelManagedBy] == config.ControllerManager {
 		out = append(out, object{"ConfigMap", m.Name, m.UID, maps.Delete})
 	}
 	s, err := secrets.Get(ctx, config.GossipSecret, metav1.GetOptions{})
-	if s, err = found(s, err, "secret "+config.GossipSecret); err != nil {
+	if s, err = ignoreNotFound(s, err, "secret "+config.GossipSecret); err != nil {
 		return nil, err
 	} else if s != nil && s.Labels[config.LabelManagedBy] == config.ControllerManager {
 		out = append(out, object{"Secret", s.Name, s.UID, secrets.Delete})
@@ -282,9 +282,9 @@ func (c *cleaner) describe(t balancer.Traces) cleanedService {
 	return d
 }
 
-// what returns a comma-separated list of the conditions, finalizer and IPs that are removed from
+// removedItems returns a comma-separated list of the conditions, finalizer and IPs that are removed from
 // the Service.
-func (s cleanedService) what() string {
+func (s cleanedService) removedItems() string {
 	parts := append([]string{}, s.Conditions...)
 	if s.Finalizer {
 		parts = append(parts, "the finalizer")

@@ -160,7 +160,7 @@ type cleanedObject struct {
 func (c *cleaner) run(ctx context.Context) (report, error) {
 	result := report{Services: []cleanedService{}, Objects: []cleanedObject{}, releases: c.release, namespace: c.namespace, unread: true}
 	began := time.Now()
-	left, err := c.lastActivity(ctx)
+	left, err := c.waitForExit(ctx)
 	result.waited = time.Since(began)
 	result.Running, result.Unreachable = left.running, left.stranded
 	if !left.installed {
@@ -194,9 +194,9 @@ func (c *cleaner) run(ctx context.Context) (report, error) {
 	return result, c.remove(ctx, &result, traces, objects)
 }
 
-// lastActivity returns the controllers and announcers that still run. With --yes, it first polls
+// waitForExit returns the controllers and announcers that still run. With --yes, it first polls
 // for up to --wait for them to exit.
-func (c *cleaner) lastActivity(ctx context.Context) (activity, error) {
+func (c *cleaner) waitForExit(ctx context.Context) (activity, error) {
 	for began := time.Now(); ; {
 		left, err := c.activity(ctx, time.Now())
 		if err != nil || len(left.running) == 0 || !c.yes || time.Since(began) >= c.wait {

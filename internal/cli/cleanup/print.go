@@ -13,7 +13,7 @@ import (
 func (r report) Print(w io.Writer) {
 	if len(r.Services) > 0 {
 		output.Table(w, "SERVICE\tREMOVED\tKEPT"+output.If(r.Done, "\tRESULT"), r.Services, func(s cleanedService) string {
-			return fmt.Sprintf("%s\t%s\t%s", s.Service, s.what(), output.ListOr(s.Kept, "-")) + output.If(r.Done, "\t"+outcome(s.Error))
+			return fmt.Sprintf("%s\t%s\t%s", s.Service, s.removedItems(), output.ListOr(s.Kept, "-")) + output.If(r.Done, "\t"+outcome(s.Error))
 		})
 	}
 	for _, o := range r.Objects {

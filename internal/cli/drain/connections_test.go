@@ -30,7 +30,7 @@ func TestDrainWaitsUntilLingeringEndsWhereNothingIsCounted(t *testing.T) {
 	}
 }
 
-func TestDrainSaysAndAwaitsWhatLingers(t *testing.T) {
+func TestDrainReportsAndAwaitsOpenConnections(t *testing.T) {
 	left := func(counts ...*int) *debugapi.Datapath {
 		d := &debugapi.Datapath{Lingering: []debugapi.Lingering{{Node: "other"}}}
 		for i, n := range counts {

@@ -141,7 +141,7 @@ func dryRunDrain(ctx context.Context, c *cluster.Cluster, node string, w io.Writ
 		return announcers.Err
 	}
 	p := announcers.Plan
-	query.PrintTroubles(w, announcers.Problems(time.Now()))
+	query.PrintProblems(w, announcers.Problems(time.Now()))
 	s, err := query.Simulate(p, query.Change{Drain: []string{node}})
 	if err != nil {
 		return err
@@ -183,7 +183,7 @@ func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kube
 		return err
 	}
 	if o.wait {
-		query.PrintTroubles(w, announcers.Problems(time.Now()))
+		query.PrintProblems(w, announcers.Problems(time.Now()))
 	}
 	fmt.Fprintf(w, "node %s: annotation %s is true. To undo: %s\n", node, config.AnnotationDrain, shell.Command("kubectl baremetal undrain %s", node))
 	if !o.wait {
@@ -197,7 +197,7 @@ func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kube
 	}
 	stage, err := o.watch(moving, a, node, w)
 	n := drainedNode{name: node}
-	if err == nil && stage != gone && stage != dead {
+	if err == nil && stage != announcerDown && stage != nodeDown {
 		n.cilium = model.KnownIf(gather.CiliumSettings(ctx, client))
 		err = watchConnections(ctx, a, n, o.connectionsTimeout, w)
 	}
@@ -211,11 +211,11 @@ func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kube
 type drainStage int
 
 const (
-	underWay    drainStage = iota
+	inProgress  drainStage = iota
 	exceptLocal            // drained, except for IPs of Local Services whose only pods are on the node
 	drained
-	gone // the node has no announcer, and therefore no IPs
-	dead // like gone, and the node itself is unreachable
+	announcerDown // the node has no announcer, and therefore no IPs
+	nodeDown      // like announcerDown, and the node itself is unreachable
 )
 
 // watch polls until node has handed over its IPs, and prints each change in progress. It waits for
@@ -225,13 +225,13 @@ func (o drainOptions) watch(ctx context.Context, a *cluster.Announcers, node str
 	for {
 		state, stage := drainState(ctx, a, node)
 		if stage == exceptLocal && o.requireEmpty {
-			stage = underWay
+			stage = inProgress
 		}
-		if stage != underWay || state != last && ctx.Err() == nil {
+		if stage != inProgress || state != last && ctx.Err() == nil {
 			fmt.Fprintf(w, "node %s: %s\n", node, sanitize.Line(state))
 			last = state
 		}
-		if stage != underWay {
+		if stage != inProgress {
 			return stage, nil
 		}
 		select {
@@ -256,11 +256,11 @@ func drainState(ctx context.Context, a *cluster.Announcers, node string) (state 
 	p, _ = a.Plan(ctx, "")
 	i := slices.IndexFunc(p.Outages, func(o debugapi.Outage) bool { return o.Node == node })
 	if i < 0 || isMember(p, node) {
-		return "cannot be asked: " + err.Error(), underWay
+		return "cannot be asked: " + err.Error(), inProgress
 	}
-	stage = gone
+	stage = announcerDown
 	if p.Outages[i].Cause == plan.CauseMachineSilent {
-		stage = dead
+		stage = nodeDown
 	}
 	return "drained, its announcer is gone", stage
 }
@@ -274,13 +274,13 @@ func isMember(p debugapi.Plan, node string) bool {
 // drain, because it can move only after the pods do.
 func progress(p debugapi.Plan, node string) (state string, stage drainStage) {
 	if p.World.Node != node {
-		return fmt.Sprintf("cannot be asked: the announcer on %s answered instead", p.World.Node), underWay
+		return fmt.Sprintf("cannot be asked: the announcer on %s answered instead", p.World.Node), inProgress
 	}
 	if !slices.ContainsFunc(p.World.Members, func(m plan.Member) bool { return m.Name == node && m.Draining }) {
 		if slices.ContainsFunc(p.World.Nodes, func(n plan.Node) bool { return n.Name == node && n.Drain }) {
-			return "hands its addresses over", underWay
+			return "hands its addresses over", inProgress
 		}
-		return "has not noticed yet", underWay
+		return "has not noticed yet", inProgress
 	}
 	var withPods, stuck, left, routers []string
 	for _, a := range p.Answering {
@@ -308,7 +308,7 @@ func progress(p debugapi.Plan, node string) (state string, stage drainStage) {
 	}
 	switch {
 	case len(left) > 0:
-		return "still " + strings.Join(left, ", "), underWay
+		return "still " + strings.Join(left, ", "), inProgress
 	case len(withPods) > 0:
 		return "drained, except for " + output.ShortList(withPods) + ": externalTrafficPolicy is Local and no other node has a pod. Evict the pods next: the addresses follow them", exceptLocal
 	}

@@ -110,11 +110,11 @@ func (o rebalanceOptions) rebalance(ctx context.Context, c *cluster.Cluster, w i
 // announcer's report. It fails after --settle-timeout. With --dry-run or a zero timeout, it only
 // prints a note about such nodes.
 func (o rebalanceOptions) waitUntilSettled(ctx context.Context, client kubeclient.Client, a *cluster.Announcers, w io.Writer) (debugapi.Plan, error) {
-	began, told := time.Now(), ""
+	began, lastPrinted := time.Now(), ""
 	for {
 		p, err := a.Plan(ctx, "")
-		if err == nil && told == "" {
-			query.PrintTroubles(w, a.Confirm(ctx, p, nil).Problems(time.Now()))
+		if err == nil && lastPrinted == "" {
+			query.PrintProblems(w, a.Confirm(ctx, p, nil).Problems(time.Now()))
 		}
 		if err != nil {
 			return p, err
@@ -127,9 +127,9 @@ func (o rebalanceOptions) waitUntilSettled(ctx context.Context, client kubeclien
 			return p, nil
 		case time.Since(began) > o.settleTimeout:
 			return p, fmt.Errorf("%s after %s, so nothing was moved; --settle-timeout 0 rebalances without waiting", coming, o.settleTimeout)
-		case coming != told:
+		case coming != lastPrinted:
 			fmt.Fprintf(w, "waiting: %s\n", coming)
-			told = coming
+			lastPrinted = coming
 		}
 		select {
 		case <-ctx.Done():

@@ -16,9 +16,9 @@ func rebootAdvice(ctx context.Context, a *cluster.Announcers, n drainedNode, sta
 	evict := shell.Command("kubectl drain %s --ignore-daemonsets", node)
 	may := "may be rebooted once its pods are evicted: " + evict
 	switch stage {
-	case dead:
+	case nodeDown:
 		return "may be rebooted"
-	case gone: // its pods may still serve
+	case announcerDown: // its pods may still serve
 		return may
 	case exceptLocal:
 		return fmt.Sprintf("do not reboot it yet: first run %s, and then %s", evict, shell.Command("kubectl baremetal drain %s --require-empty", node))

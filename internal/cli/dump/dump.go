@@ -124,7 +124,7 @@ func (d *dump) write(name string, text []byte) {
 func (d *dump) noteError(name string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.errs = append(d.errs, name+": "+maskCause(err.Error())+"\n")
+	d.errs = append(d.errs, name+": "+maskError(err.Error())+"\n")
 }
 
 // add writes value to the archive as JSON, with secrets masked. If err is not nil, it records the

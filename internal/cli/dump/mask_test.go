@@ -55,11 +55,11 @@ func TestCausesStayReadable(t *testing.T) {
 		"get credentials: exec: executable aws not found",
 		"the password: there is no Secret kube-system/tor",
 	} {
-		if got := maskCause(cause); got != cause {
+		if got := maskError(cause); got != cause {
 			t.Errorf("%s\nbecame\n%s", cause, got)
 		}
 	}
-	if got := maskCause("login with token=abc and password: hunter2"); got != "login with token=MASKED and password: MASKED" {
+	if got := maskError("login with token=abc and password: hunter2"); got != "login with token=MASKED and password: MASKED" {
 		t.Error(got)
 	}
 }

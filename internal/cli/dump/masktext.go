@@ -26,15 +26,15 @@ var (
 )
 
 // maskText replaces the secrets in free text, such as a log or a configuration file, with MASKED.
-func maskText(text string) string { return maskNamed(maskForms(maskBlocks(text)), false) }
+func maskText(text string) string { return maskNamed(maskByFormat(maskBlocks(text)), false) }
 
-// maskCause masks the secrets in an error message. Unlike maskText, it keeps several unquoted words
+// maskError masks the secrets in an error message. Unlike maskText, it keeps several unquoted words
 // after a name such as "token:", because they explain the error.
-func maskCause(text string) string { return maskNamed(maskForms(text), true) }
+func maskError(text string) string { return maskNamed(maskByFormat(text), true) }
 
-// maskForms masks the secrets that are recognizable by their format: PEM blocks, passwords in URLs,
+// maskByFormat masks the secrets that are recognizable by their format: PEM blocks, passwords in URLs,
 // well-known kinds of tokens, and FRR passwords.
-func maskForms(text string) string {
+func maskByFormat(text string) string {
 	text = pemBlock.ReplaceAllString(text, maskedAs)
 	text = userInfo.ReplaceAllStringFunc(text, func(found string) string {
 		parts := userInfo.FindStringSubmatch(found)
@@ -112,7 +112,7 @@ func maskNamed(text string, sentences bool) string {
 func maskValue(text, separator string, sentences bool) (shown, after string) {
 	line, _, _ := strings.Cut(text, "\n")
 	if quote := opening.FindString(text); quote != "" {
-		if end := closing(text[len(quote):], quote); end >= 0 {
+		if end := closingQuote(text[len(quote):], quote); end >= 0 {
 			return quote + maskedAs + quote, text[len(quote)+end+len(quote):]
 		}
 	} else if end := strings.IndexAny(line, " \t&;\"'"); strings.HasSuffix(separator, "=") && end >= 0 {
@@ -125,8 +125,8 @@ func maskValue(text, separator string, sentences bool) (shown, after string) {
 	return maskedAs, text[len(strings.TrimRight(line, "\r")):]
 }
 
-// closing returns the index of the first unescaped quote in text, or -1 if there is none.
-func closing(text, quote string) int {
+// closingQuote returns the index of the first unescaped quote in text, or -1 if there is none.
+func closingQuote(text, quote string) int {
 	for from := 0; ; {
 		i := strings.Index(text[from:], quote)
 		if i < 0 {

@@ -31,7 +31,7 @@ import (
 func Commands(c *cluster.Cluster) []*cobra.Command {
 	commands := query.Commands(query.Options{
 		Program: cluster.Program,
-		Asked:   "the announcer on --node, or the first that responds, or a saved page (--file)",
+		Source:  "the announcer on --node, or the first that responds, or a saved page (--file)",
 		Pages:   func() query.Pages { return cluster.NewPages(c) },
 		Names:   c.Names,
 		Cluster: live{c},
@@ -56,15 +56,15 @@ func extendExplain(c *cluster.Cluster, cmd *cobra.Command) {
 		if err == nil || cmd.Flags().Changed("file") || errors.Is(err, context.DeadlineExceeded) || c.APINeverResponded(err) {
 			return err // another API request would only time out again
 		}
-		return cmp.Or(WhyUnanswered(cmd.Context(), c, args[0]), err)
+		return cmp.Or(WhyNoElection(cmd.Context(), c, args[0]), err)
 	}
 }
 
-// WhyUnanswered returns an error that explains, from the API server's data, why the announcers have
-// no information about a Service. question is the command-line argument that names the Service. The
+// WhyNoElection returns an error that explains, from the API server's data, why the announcers have
+// no information about a Service. arg is the command-line argument that names the Service. The
 // result is nil if no reason is found.
-func WhyUnanswered(ctx context.Context, c *cluster.Cluster, question string) error {
-	keys := slices.DeleteFunc(c.Names(question), func(name string) bool { return !strings.Contains(name, "/") })
+func WhyNoElection(ctx context.Context, c *cluster.Cluster, arg string) error {
+	keys := slices.DeleteFunc(c.Names(arg), func(name string) bool { return !strings.Contains(name, "/") })
 	if len(keys) == 0 {
 		return nil
 	}
@@ -129,7 +129,7 @@ func (l live) Amend(ctx context.Context, f reports.Set, answer []query.Explanati
 	if err != nil {
 		return
 	}
-	scope := gather.Scope{Services: holders(answer), Causes: true, History: true, Reports: &f}
+	scope := gather.Scope{Services: serviceNames(answer), Causes: true, History: true, Reports: &f}
 	scope.Try = func(f reports.Set, all []plan.Verdict) []plan.Verdict {
 		return gather.SampleIfAllRun(f, slices.DeleteFunc(all, func(v plan.Verdict) bool {
 			return !slices.ContainsFunc(answer, func(e query.Explanation) bool { return e.Address == v.Address })
@@ -169,8 +169,8 @@ func (l live) Amend(ctx context.Context, f reports.Set, answer []query.Explanati
 	}
 }
 
-// holders returns the sorted, distinct names of the Services in answer.
-func holders(answer []query.Explanation) (keys []string) {
+// serviceNames returns the sorted, distinct names of the Services in answer.
+func serviceNames(answer []query.Explanation) (keys []string) {
 	for _, e := range answer {
 		keys = append(keys, e.Services...)
 	}

@@ -56,7 +56,7 @@ type history struct {
 	Entries []debugapi.Entry `json:"entries"`
 	Unread  []unread         `json:"unread"`
 
-	troubles []reports.Problem
+	problems []reports.Problem
 }
 
 // unread names a node whose journal could not be read.
@@ -83,7 +83,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 			}
 			h, err := Read(cmd.Context(), c, since)
 			if err == nil && len(args) > 0 {
-				h.Entries, err = about(c, h.Entries, args[0])
+				h.Entries, err = filterEntries(c, h.Entries, args[0])
 			}
 			if err != nil {
 				return err
@@ -111,7 +111,7 @@ func Read(ctx context.Context, c *cluster.Cluster, since time.Duration) (h histo
 	var journals gather.Journals
 	cluster.Parallel(
 		func() { journals = gather.ReadJournals(ctx, a, a.Targets, since) },
-		func() { h.troubles = a.ReadReports(ctx).Problems(time.Now()) },
+		func() { h.problems = a.ReadReports(ctx).Problems(time.Now()) },
 	)
 	failure := errors.New("there is no announcer")
 	h.Unread = []unread{}
@@ -127,15 +127,15 @@ func Read(ctx context.Context, c *cluster.Cluster, since time.Duration) (h histo
 	return h, nil
 }
 
-// about filters entries by the IP or Service named in question, a command-line argument. The
+// filterEntries filters entries by the IP or Service named in arg, a command-line argument. The
 // Service need not exist any more. Configuration changes are always kept.
-func about(c *cluster.Cluster, entries []debugapi.Entry, question string) ([]debugapi.Entry, error) {
-	if address, err := netip.ParseAddr(question); err == nil {
+func filterEntries(c *cluster.Cluster, entries []debugapi.Entry, arg string) ([]debugapi.Entry, error) {
+	if address, err := netip.ParseAddr(arg); err == nil {
 		return timeline.About(entries, func(h debugapi.Held) bool { return h.Address == address.Unmap() }), nil
 	}
-	names := c.Names(question)
+	names := c.Names(arg)
 	if !strings.Contains(names[len(names)-1], "/") {
-		return nil, fmt.Errorf("%q is neither an address nor a Service; for a node give --node", question)
+		return nil, fmt.Errorf("%q is neither an address nor a Service; for a node give --node", arg)
 	}
 	return timeline.About(entries, func(h debugapi.Held) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(h.Services, name) })
@@ -149,7 +149,7 @@ func (h history) Print(w io.Writer) { h.print(w, AddressesNamed) }
 func (h history) PrintWide(w io.Writer) { h.print(w, math.MaxInt) }
 
 func (h history) print(w io.Writer, addresses int) {
-	query.PrintTroubles(w, h.troubles)
+	query.PrintProblems(w, h.problems)
 	for _, e := range h.Entries {
 		fmt.Fprintf(w, "%s  %s\n", e.Time.Local().Format(time.DateTime), sanitize.Line(timeline.Describe(e, addresses)))
 	}

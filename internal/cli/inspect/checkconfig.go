@@ -186,8 +186,8 @@ type checkedAdvertisement struct {
 	BGP    bool     `json:"bgp"`
 }
 
-// by returns the advertisement's protocols for display: layer 2, BGP or both.
-func (a checkedAdvertisement) by() string {
+// protocols returns the advertisement's protocols for display: layer 2, BGP or both.
+func (a checkedAdvertisement) protocols() string {
 	switch {
 	case a.Layer2 && a.BGP:
 		return "layer 2, BGP"
@@ -370,7 +370,7 @@ func (f checkedFile) write(w io.Writer) {
 		return fmt.Sprintf("  %s\t%s\t%t\t%d\t%s\t%s", p.Name, p.State, p.AutoAssign, p.Priority, output.PoolSize(p.IPv4), output.PoolSize(p.IPv6))
 	})
 	output.Table(w, "  ADVERTISEMENT\tPOOLS\tBY", f.Advertisements, func(a checkedAdvertisement) string {
-		return fmt.Sprintf("  %s\t%s\t%s", a.Name, output.ListOr(a.Pools, "all"), a.by())
+		return fmt.Sprintf("  %s\t%s\t%s", a.Name, output.ListOr(a.Pools, "all"), a.protocols())
 	})
 	if len(f.Peers) > 0 {
 		output.Table(w, "  PEER\tADDRESS\tPORT\tAS", f.Peers, checkedPeer.row)

@@ -73,10 +73,10 @@ func (ic impactChecker) resolve(f *checkedFile) bool {
 	return true
 }
 
-// askForSubnets fetches each node's subnets from its announcer, if connection supports that. If no
+// fetchSubnets fetches each node's subnets from its announcer, if connection supports that. If no
 // announcer responds, the result's Problem is set, and pools keep the subnets that the controller
 // has stored.
-func (ic impactChecker) askForSubnets(ctx context.Context, connection Cluster) subnet.Survey {
+func (ic impactChecker) fetchSubnets(ctx context.Context, connection Cluster) subnet.Survey {
 	source, ok := connection.(SubnetReporter)
 	if !ok {
 		return subnet.Survey{Problem: "kubectl baremetal check-config --cluster asks the announcers for it"}

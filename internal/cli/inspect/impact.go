@@ -46,7 +46,7 @@ type impactChecker struct {
 	survey       balancer.Snapshot
 	activeConfig *config.Config // nil if there is none
 	hosts        reports.Set    // empty if no announcer responded
-	asked        bool           // this program tried to fetch the subnets from an announcer
+	queried      bool           // this program tried to fetch the subnets from an announcer
 	uses         poolcheck.Uses
 
 	activeSubnets subnet.Resolution    // activeConfig with the subnets chosen for its pools
@@ -70,16 +70,16 @@ func newImpactChecker(ctx context.Context, connection Cluster, file string) (imp
 		err = refuseUnreadInstallation(ctx, client, connection.Namespace(), surveyed.Services)
 	}
 	j := impactChecker{survey: surveyed, activeConfig: c, controlPlane: FindControlPlane(ctx, client)}
-	j.election = electionOf(ctx, client, surveyed)
+	j.election = electionInput(ctx, client, surveyed)
 	if c != nil {
 		j.activeSubnets = subnet.Restore(*c, nil, stored)
 	}
-	j.reports = sync.OnceValue(func() subnet.Survey { return j.askForSubnets(ctx, connection) })
+	j.reports = sync.OnceValue(func() subnet.Survey { return j.fetchSubnets(ctx, connection) })
 	if err != nil {
 		return j, err
 	}
 	if source, ok := connection.(HostSource); ok {
-		j.hosts, j.asked = source.Hosts(ctx), true
+		j.hosts, j.queried = source.Hosts(ctx), true
 		j.uses = poolcheck.Uses{APIServer: source.APIServerAddresses(ctx, client), Interfaces: poolcheck.InterfacesOf(j.hosts.Summaries)}
 	} else {
 		j.uses.APIServer = ServerAddresses(ctx, ServerOf(client))

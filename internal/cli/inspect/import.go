@@ -157,7 +157,7 @@ func importAll(cmd *cobra.Command, files []string, cluster bool, connection Clus
 		if live, err = readForeign(cmd.Context(), client.Discovery().RESTClient()); err != nil {
 			return imported{}, err
 		}
-		sources = append(append(sources, live.sources...), balancers(surveyed)...)
+		sources = append(append(sources, live.sources...), serviceSources(surveyed)...)
 	}
 	result, err := migrate.Import(sources)
 	found := imported{
@@ -178,8 +178,8 @@ func importAll(cmd *cobra.Command, files []string, cluster bool, connection Clus
 	return found, nil
 }
 
-// balancers encodes each LoadBalancer Service in s as JSON input for migrate.Import.
-func balancers(s balancer.Snapshot) []migrate.Source {
+// serviceSources encodes each LoadBalancer Service in s as JSON input for migrate.Import.
+func serviceSources(s balancer.Snapshot) []migrate.Source {
 	var out []migrate.Source
 	for _, svc := range s.Services {
 		if svc.Spec.Type != "LoadBalancer" {

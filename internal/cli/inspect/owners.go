@@ -44,9 +44,9 @@ func (ic impactChecker) ownerMoves(c config.Config) []ownerMove {
 	return moves
 }
 
-// electionOf builds the input for electing the owners of IPs from API objects alone, and leaves its
+// electionInput builds the input for electing the owners of IPs from API objects alone, and leaves its
 // Config unset. It assumes that each Ready Node has a healthy announcer and a suitable interface.
-func electionOf(ctx context.Context, client kubeclient.Client, survey balancer.Snapshot) (s plan.Snapshot) {
+func electionInput(ctx context.Context, client kubeclient.Client, survey balancer.Snapshot) (s plan.Snapshot) {
 	for _, n := range survey.Nodes {
 		node := kubenode.Convert(n)
 		s.Nodes = append(s.Nodes, node)
@@ -57,16 +57,16 @@ func electionOf(ctx context.Context, client kubeclient.Client, survey balancer.S
 	pods := readyNodes(ctx, client)
 	for _, svc := range survey.Services {
 		if announced := meta.FindStatusCondition(svc.Status.Conditions, config.ConditionAnnounced); announced != nil {
-			s.Services = append(s.Services, elected(svc, announced.Message, pods[svc.Namespace+"/"+svc.Name]))
+			s.Services = append(s.Services, electionService(svc, announced.Message, pods[svc.Namespace+"/"+svc.Name]))
 		}
 	}
 	return s
 }
 
-// elected converts svc to election input. announced is the message of its Announced condition, and
+// electionService converts svc to election input. announced is the message of its Announced condition, and
 // pods lists the nodes with ready endpoints. Each IP's current owner is taken to be its home
 // (assigned node), and to have a ready endpoint.
-func elected(svc *v1.Service, announced string, pods []string) plan.Service {
+func electionService(svc *v1.Service, announced string, pods []string) plan.Service {
 	out := plan.Service{
 		Namespace: svc.Namespace, Name: svc.Name, Created: svc.CreationTimestamp.Time, Labels: svc.Labels, Allocated: true,
 		Local: svc.Spec.ExternalTrafficPolicy == v1.ServiceExternalTrafficPolicyLocal,

@@ -35,7 +35,7 @@ func TestCheckConfigNamesTheAddressesThatAPreferenceMoves(t *testing.T) {
 		}
 		return c
 	}
-	j := impactChecker{activeConfig: new(load("")), election: electionOf(t.Context(), fake.NewClientset(), survey)}
+	j := impactChecker{activeConfig: new(load("")), election: electionInput(t.Context(), fake.NewClientset(), survey)}
 	if moves := j.ownerMoves(load("# a comment\n")); len(moves) > 0 {
 		t.Errorf("a comment moves %v", moves)
 	}

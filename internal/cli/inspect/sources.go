@@ -12,8 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/migrate"
 )
 
-// folder collects the input files of an import.
-type folder struct {
+// sourceFiles collects the input files of an import.
+type sourceFiles struct {
 	sources []migrate.Source
 	unread  []migrate.Remark // unreadable files; reported as losses, because their content is unknown
 	others  []string         // files that are neither YAML nor JSON
@@ -21,8 +21,8 @@ type folder struct {
 
 // readSources reads the named files, and all YAML and JSON files below the named directories. The
 // name "-" means stdin. Duplicates are dropped.
-func readSources(names []string, stdin io.Reader) (folder, error) {
-	var all folder
+func readSources(names []string, stdin io.Reader) (sourceFiles, error) {
+	var all sourceFiles
 	for _, name := range names {
 		if info, err := os.Stat(name); name != "-" && err == nil && info.IsDir() {
 			all.read(name)
@@ -30,7 +30,7 @@ func readSources(names []string, stdin io.Reader) (folder, error) {
 		}
 		text, err := readFile(name, stdin)
 		if err != nil {
-			return folder{}, err
+			return sourceFiles{}, err
 		}
 		all.sources = append(all.sources, migrate.Source{Name: name, Text: text})
 	}
@@ -45,7 +45,7 @@ func readSources(names []string, stdin io.Reader) (folder, error) {
 
 // read adds the configuration files below root to f, and records the files that are unreadable or
 // of another type. It skips hidden files and directories, such as .git.
-func (f *folder) read(root string) {
+func (f *sourceFiles) read(root string) {
 	root += string(filepath.Separator)                                             // makes WalkDir follow a root that is a symbolic link
 	_ = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error { // errors are recorded in f.unread
 		switch hidden := path != root && strings.HasPrefix(filepath.Base(path), "."); {
@@ -75,7 +75,7 @@ func isYAML(path string) bool {
 
 // notes returns a note that lists the files skipped because of their extension, or nil if there are
 // none.
-func (f folder) notes() []migrate.Remark {
+func (f sourceFiles) notes() []migrate.Remark {
 	if len(f.others) == 0 {
 		return nil
 	}

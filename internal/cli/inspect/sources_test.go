@@ -62,11 +62,11 @@ func TestImportEntersAFolderThatIsNamedByASymbolicLink(t *testing.T) {
 }
 
 func TestImportReportsAnOversizedFileOfAFolderAsALoss(t *testing.T) {
-	folder := filepath.Dir(fakeapi.File(t, "pools.yaml", kubeVIP))
-	if err := os.WriteFile(filepath.Join(folder, "dump.json"), make([]byte, maxFileBytes+1), 0o600); err != nil {
+	sourceFiles := filepath.Dir(fakeapi.File(t, "pools.yaml", kubeVIP))
+	if err := os.WriteFile(filepath.Join(sourceFiles, "dump.json"), make([]byte, maxFileBytes+1), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, stderr, err := importRun(t, "", folder)
+	_, stderr, err := importRun(t, "", sourceFiles)
 	if exit.Code(err) != exit.LossyImport || !strings.Contains(stderr, "dump.json has more than the 16 MiB") {
 		t.Errorf("%v: %s", err, stderr)
 	}

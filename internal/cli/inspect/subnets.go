@@ -64,7 +64,7 @@ func (ic impactChecker) subnetWarnings(c config.Config) []config.Error {
 	near := ic.guessedSubnets()
 	warnings := ic.farFromNodes(c, near, reported)
 	for _, w := range config.BGPOnlyWarnings(c, near) {
-		w.Message = "probably " + w.Message + ". The subnet is a guess from a Node's address; " + ic.howToKnowSubnets()
+		w.Message = "probably " + w.Message + ". The subnet is a guess from a Node's address; " + ic.subnetsHint()
 		warnings = append(warnings, w)
 	}
 	if len(found) == 0 {
@@ -89,10 +89,10 @@ func (ic impactChecker) guessedSubnets() []netip.Prefix {
 	return slices.Compact(near)
 }
 
-// howToKnowSubnets returns a hint on how to get the real subnets, for warnings that are based on
+// subnetsHint returns a hint on how to get the real subnets, for warnings that are based on
 // guessed subnets.
-func (ic impactChecker) howToKnowSubnets() string {
-	if ic.asked {
+func (ic impactChecker) subnetsHint() string {
+	if ic.queried {
 		return "no announcer has reported the real subnets, and kubectl baremetal doctor says why"
 	}
 	return "kubectl baremetal check-config --cluster asks an announcer for the real subnets"
@@ -108,7 +108,7 @@ func (ic impactChecker) farFromNodes(c config.Config, near []netip.Prefix, repor
 		isFar := len(near) > 0 && !isNear && len(p.HostParts) == 0
 		if isFar && !reported[p.Name] && !p.AnnouncedByOthers && c.ChoosesLinkBySubnet(p.Name) {
 			out = append(out, config.Error{Path: fmt.Sprintf("pools[%d] (%s)", i, p.Name), Message: "may be in no node's subnet: no Node has an address in the same /24 or /64; " +
-				ic.howToKnowSubnets()})
+				ic.subnetsHint()})
 		}
 	}
 	return out

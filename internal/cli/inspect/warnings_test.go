@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-func TestClusterMakesADocumentDoubtful(t *testing.T) {
+func TestClusterWarnings(t *testing.T) {
 	node := &v1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}, Status: v1.NodeStatus{Addresses: []v1.NodeAddress{{Type: v1.NodeInternalIP, Address: "198.51.100.3"}, {Type: v1.NodeExternalIP, Address: "192.0.2.250"}}}}
 	client := fake.NewClientset(node, fakeapi.AllocatedService("web", "192.0.2.1"), fakeapi.AllocatedService("db", "192.0.2.2"))
 	surveyed, err := inventory.Read(t.Context(), client)

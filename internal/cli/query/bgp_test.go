@@ -49,7 +49,7 @@ func TestBGP(t *testing.T) {
 		"bgp-peer.txt": {"bgp", "tor-b"},
 	} {
 		t.Run(file, func(t *testing.T) {
-			out, err := ask(t, sessionsPage(t), args...)
+			out, err := runAgainst(t, sessionsPage(t), args...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -59,11 +59,11 @@ func TestBGP(t *testing.T) {
 }
 
 func TestBGPWithoutSessions(t *testing.T) {
-	out, err := ask(t, page(t), "bgp")
+	out, err := runAgainst(t, page(t), "bgp")
 	if err != nil || !strings.HasSuffix(out, "\n\nn1 has no BGP session: no peer in the configuration selects it\n") {
 		t.Errorf("got %q, %v", out, err)
 	}
-	if _, err := ask(t, sessionsPage(t), "bgp", "tor-z"); err == nil || !strings.Contains(err.Error(), `n1 has no session with a peer "tor-z"`) {
+	if _, err := runAgainst(t, sessionsPage(t), "bgp", "tor-z"); err == nil || !strings.Contains(err.Error(), `n1 has no session with a peer "tor-z"`) {
 		t.Errorf("got %v", err)
 	}
 }

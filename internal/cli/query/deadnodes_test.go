@@ -16,7 +16,7 @@ func TestExplainSaysWhetherTheTableAvoidsADeadNode(t *testing.T) {
 		{Name: "n8", Services: map[string]decide.Outcome{service: decide.SessionAffinity}},
 		{Name: "n9", Services: map[string]decide.Outcome{"another/service": decide.Protected}},
 	}}
-	out, err := ask(t, p, "explain", service)
+	out, err := runAgainst(t, p, "explain", service)
 	for want, wanted := range map[string]bool{
 		"n7 is dead: the nftables table makes kube-proxy choose another pod":                      true,
 		"n8 seems dead, but its pods still get requests, because the Service has sessionAffinity": true,

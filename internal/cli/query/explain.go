@@ -22,22 +22,22 @@ import (
 // Explanation is the result of the explain command for one IP. Changing a JSON key is an API
 // change. Lists are never null.
 type Explanation struct {
-	Address        netip.Addr   `json:"address"`
-	Services       []string     `json:"services"`
-	Endpoints      []Endpoints  `json:"endpoints"` // one per Service
-	Owner          string       `json:"owner"`     // empty if there is none
-	OwnerLinks     []string     `json:"ownerLinks"`
-	NoSubnet       bool         `json:"noSubnet,omitempty"` // the IP is in no candidate's subnets
-	Reason         plan.Reason  `json:"reason"`             // why the queried node does or does not announce the IP
-	Advertisements []string     `json:"advertisements"`
-	Candidates     []Candidate  `json:"candidates"` // best first
-	Excluded       []Exclusion  `json:"excluded"`
-	Overruled      []Holder     `json:"overruled"` // Services with this IP that the election ignores
-	Links          []string     `json:"links"`     // the interfaces that the queried node would use
-	Answering      []string     `json:"answering"` // the interfaces on which the queried node announces the IP
-	HandingOver    bool         `json:"handingOver"`
-	ObserveOnly    bool         `json:"observeOnly"` // the queried node runs with --observe-only
-	Routers        []Advertiser `json:"routers"`     // by node; empty if no node may advertise the IP by BGP
+	Address        netip.Addr       `json:"address"`
+	Services       []string         `json:"services"`
+	Endpoints      []Endpoints      `json:"endpoints"` // one per Service
+	Owner          string           `json:"owner"`     // empty if there is none
+	OwnerLinks     []string         `json:"ownerLinks"`
+	NoSubnet       bool             `json:"noSubnet,omitempty"` // the IP is in no candidate's subnets
+	Reason         plan.Reason      `json:"reason"`             // why the queried node does or does not announce the IP
+	Advertisements []string         `json:"advertisements"`
+	Candidates     []Candidate      `json:"candidates"` // best first
+	Excluded       []Exclusion      `json:"excluded"`
+	Overruled      []IgnoredService `json:"overruled"` // Services with this IP that the election ignores
+	Links          []string         `json:"links"`     // the interfaces that the queried node would use
+	Answering      []string         `json:"answering"` // the interfaces on which the queried node announces the IP
+	HandingOver    bool             `json:"handingOver"`
+	ObserveOnly    bool             `json:"observeOnly"` // the queried node runs with --observe-only
+	Routers        []Advertiser     `json:"routers"`     // by node; empty if no node may advertise the IP by BGP
 
 	StandIn string `json:"standIn,omitempty"` // the node that does proxy ARP while the owner's announcer is down
 	NoEcho  bool   `json:"noEcho,omitempty"`  // the owner does not respond to pings
@@ -49,7 +49,7 @@ type Explanation struct {
 
 	Conflicts []string `json:"conflicts,omitempty"` // other hosts that respond to ARP or NDP for the IP
 
-	HeldBack *HeldBack `json:"heldBack,omitempty"` // always nil if the announcer is older than v0.4.0
+	Delay *Delay `json:"heldBack,omitempty"` // always nil if the announcer is older than v0.4.0
 
 	LastMove  *debugapi.Entry `json:"lastMove,omitempty"` // nil if no move is known
 	Lingering []Lingering     `json:"lingering,omitempty"`
@@ -62,8 +62,8 @@ type Explanation struct {
 	partitioned bool      // gossip is partitioned, so the ranking is only one side's view
 }
 
-// HeldBack explains why a node delays or restricts its announcement of an IP.
-type HeldBack struct {
+// Delay explains why a node delays or restricts its announcement of an IP.
+type Delay struct {
 	Node   string      `json:"node"`
 	Action plan.Action `json:"action"`
 	Row    string      `json:"row"`
@@ -72,7 +72,7 @@ type HeldBack struct {
 
 // String returns the node's name, the action that it takes instead of announcing normally, and the
 // reason.
-func (h HeldBack) String() string {
+func (h Delay) String() string {
 	return h.Node + " " + debugapi.Order{Action: h.Action, Row: h.Row, Why: h.Why}.String()
 }
 
@@ -125,8 +125,8 @@ type Exclusion struct {
 	Note   string      `json:"note,omitempty"` // the Node's label, taint or other setting behind Reason
 }
 
-// Holder is a Service that has the IP but is ignored in the election, with the reason.
-type Holder struct {
+// IgnoredService is a Service that has the IP but is ignored in the election, with the reason.
+type IgnoredService struct {
 	Service string      `json:"service"`
 	Reason  plan.Reason `json:"reason"`
 }
@@ -166,29 +166,29 @@ func (e *Explanation) Confirm(f reports.Set) {
 	}
 	answerer := cmp.Or(e.StandIn, e.Owner)
 	e.addOrder(answerer, f.Summaries[answerer].Orders)
-	switch _, asked := f.Summaries[e.Owner]; {
+	switch _, queried := f.Summaries[e.Owner]; {
 	case e.ObserveOnly || e.Owner == "" || e.StandIn != "":
 	case len(e.AnsweredBy) > 1:
 		e.confirmed = output.List(e.AnsweredBy) + " each say that they answer"
 	case slices.Contains(e.AnsweredBy, e.Owner):
 		e.confirmed = e.Owner + " says that it answers on " + strings.Join(f.Summaries[e.Owner].Answers[e.Address].Links, ", ") +
 			"; kubectl baremetal check finds out whether requests get through"
-	case e.HeldBack != nil && e.HeldBack.Node == e.Owner:
+	case e.Delay != nil && e.Delay.Node == e.Owner:
 		e.confirmed = "no: " + e.Owner + " says that it does NOT answer"
-	case asked:
+	case queried:
 		e.confirmed = "no: " + e.Owner + " says that it does NOT answer; if that lasts, its announcer's log says why"
 	default:
 		e.confirmed = "no: the announcer on " + e.Owner + " could not be asked"
 	}
 }
 
-// resolveName disambiguates the command-line argument question. Of the interpretations that o.Names
+// resolveName disambiguates the command-line argument arg. Of the interpretations that o.Names
 // offers, it returns the first that names a Service in p, or else the last.
-func (o Options) resolveName(p debugapi.Plan, question string) string {
+func (o Options) resolveName(p debugapi.Plan, arg string) string {
 	if o.Names == nil {
-		return question
+		return arg
 	}
-	names := o.Names(question)
+	names := o.Names(arg)
 	for _, name := range names {
 		if slices.ContainsFunc(p.World.Services, func(s plan.Service) bool { return s.Namespace+"/"+s.Name == name }) {
 			return name
@@ -205,7 +205,7 @@ func Explain(p debugapi.Plan, what string) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	addresses, err := addressesAskedFor(s, what)
+	addresses, err := resolveAddresses(s, what)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -239,9 +239,9 @@ func Explain(p debugapi.Plan, what string) (Answer, error) {
 	return out, nil
 }
 
-// addressesAskedFor resolves what, which is an IP or NAMESPACE/SERVICE, to a list of IPs. It fails
+// resolveAddresses resolves what, which is an IP or NAMESPACE/SERVICE, to a list of IPs. It fails
 // if the Service is unknown or has no IP.
-func addressesAskedFor(s plan.Snapshot, what string) ([]netip.Addr, error) {
+func resolveAddresses(s plan.Snapshot, what string) ([]netip.Addr, error) {
 	namespace, name, isService := strings.Cut(what, "/")
 	if !isService {
 		address, err := netip.ParseAddr(what)
@@ -269,7 +269,7 @@ func newExplanation(s plan.Snapshot, v plan.Verdict) Explanation {
 		Owner: v.Owner, OwnerLinks: append([]string{}, v.OwnerLinks...), NoSubnet: v.NoSubnet, Reason: v.Reason,
 		StandIn: v.StandIn, NoEcho: slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == v.Owner && m.NoEcho }),
 		Advertisements: []string{}, Candidates: []Candidate{}, Home: v.Home, DecidedBy: v.DecidedBy,
-		Excluded: []Exclusion{}, Overruled: []Holder{}, Links: names(v.Links), Answering: []string{}, Routers: []Advertiser{},
+		Excluded: []Exclusion{}, Overruled: []IgnoredService{}, Links: names(v.Links), Answering: []string{}, Routers: []Advertiser{},
 	}
 	for _, h := range plan.Advertisers(s, v.Address) {
 		e.Routers = append(e.Routers, Advertiser{h.Node, append([]string{}, h.Peers...), h.Reason, note(s, h.Node, h.Reason)})
@@ -282,7 +282,7 @@ func newExplanation(s plan.Snapshot, v plan.Verdict) Explanation {
 	}
 	for _, h := range v.Holders {
 		if h.Reason != plan.Honoured && h.Reason != v.Reason {
-			e.Overruled = append(e.Overruled, Holder(h))
+			e.Overruled = append(e.Overruled, IgnoredService(h))
 		}
 	}
 	return e
@@ -315,36 +315,36 @@ func note(s plan.Snapshot, name string, reason plan.Reason) string {
 		return ""
 	}
 	n := s.Nodes[i]
-	var facts []string
+	var causes []string
 	if n.Drain {
-		facts = append(facts, "annotation "+config.AnnotationDrain+" is true")
+		causes = append(causes, "annotation "+config.AnnotationDrain+" is true")
 	}
 	if n.Cordoned && s.Config.DrainOnCordon {
-		facts = append(facts, "its Node is cordoned, and drainOnCordon is true")
+		causes = append(causes, "its Node is cordoned, and drainOnCordon is true")
 	}
 	if value, present := n.Labels[config.LabelExclude]; present && s.Config.ExcludeLabel.Excludes(n.Labels) {
 		text := "label " + config.LabelExclude + " is present and empty"
 		if value != "" {
 			text = "label " + config.LabelExclude + " is " + value
 		}
-		facts = append(facts, text)
+		causes = append(causes, text)
 	}
 	if n.Deleting {
-		facts = append(facts, "its Node is being deleted")
+		causes = append(causes, "its Node is being deleted")
 	}
 	for _, taint := range n.Taints {
 		if plan.IsAway(taint) {
-			facts = append(facts, "taint "+taint)
+			causes = append(causes, "taint "+taint)
 		}
 	}
-	return strings.Join(facts, ", ")
+	return strings.Join(causes, ", ")
 }
 
-// addOrder sets e.HeldBack if orders, the takeover decisions that node reported, delay or restrict
+// addOrder sets e.Delay if orders, the takeover decisions that node reported, delay or restrict
 // its announcement of the IP.
 func (e *Explanation) addOrder(node string, orders []debugapi.Order) {
 	if o, found := debugapi.FindOrder(orders, e.Address); found {
-		e.HeldBack = &HeldBack{Node: node, Action: o.Action, Row: o.Row, Why: o.Why}
+		e.Delay = &Delay{Node: node, Action: o.Action, Row: o.Row, Why: o.Why}
 	}
 }
 

@@ -84,8 +84,8 @@ func page(t *testing.T) debugapi.Plan {
 	return p
 }
 
-// ask runs the command in args against a fake announcer that serves p, and returns the output.
-func ask(t *testing.T, p debugapi.Plan, args ...string) (string, error) {
+// runAgainst runs the command in args against a fake announcer that serves p, and returns the output.
+func runAgainst(t *testing.T, p debugapi.Plan, args ...string) (string, error) {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/debug/plan" {
@@ -103,7 +103,7 @@ func ask(t *testing.T, p debugapi.Plan, args ...string) (string, error) {
 // execute runs one of this package's commands, and returns its combined stdout and stderr.
 func execute(args ...string) (string, error) {
 	root := &cobra.Command{Use: "announcer", SilenceErrors: true, SilenceUsage: true}
-	root.AddCommand(Commands(Options{Program: "announcer", Asked: "somebody", Pages: func() Pages { return &Server{} }})...)
+	root.AddCommand(Commands(Options{Program: "announcer", Source: "somebody", Pages: func() Pages { return &Server{} }})...)
 	var out bytes.Buffer
 	root.SetArgs(args)
 	root.SetOut(&out)
@@ -129,7 +129,7 @@ func TestExplainNamesTheRuleThatDecided(t *testing.T) {
 		{"198.51.100.7", "decided by      preferred"},
 		{"198.51.100.7", "n2, preferred with weight 1"},
 	} {
-		if out, err := ask(t, p, "explain", c.address); err != nil || !strings.Contains(out, c.want) {
+		if out, err := runAgainst(t, p, "explain", c.address); err != nil || !strings.Contains(out, c.want) {
 			t.Errorf("want %q: %v\n%s", c.want, err, out)
 		}
 	}
@@ -149,7 +149,7 @@ func TestExplain(t *testing.T) {
 	}
 	for file, args := range tests {
 		t.Run(file, func(t *testing.T) {
-			out, err := ask(t, p, args...)
+			out, err := runAgainst(t, p, args...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -172,7 +172,7 @@ bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}, {na
 		"simulate-routes.json": {"simulate", "--drain", "n3", "-o", "json"},
 	} {
 		t.Run(file, func(t *testing.T) {
-			out, err := ask(t, p, args...)
+			out, err := runAgainst(t, p, args...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -184,12 +184,12 @@ bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}, {na
 func TestExplainHandOverAndSilence(t *testing.T) {
 	p := page(t)
 	p.Answering[0].Yield = true
-	out, err := ask(t, p, "explain", "192.0.2.101")
+	out, err := runAgainst(t, p, "explain", "192.0.2.101")
 	if want := "still answering on eth0 until the new owner is heard"; err != nil || !strings.Contains(out, want) {
 		t.Errorf("%v, without %q:\n%s", err, want, out)
 	}
 	p.Answering = nil
-	out, err = ask(t, p, "explain", "192.0.2.101")
+	out, err = runAgainst(t, p, "explain", "192.0.2.101")
 	if want := "NOT answering"; err != nil || !strings.Contains(out, want) {
 		t.Errorf("%v, without %q:\n%s", err, want, out)
 	}
@@ -201,7 +201,7 @@ func TestSimulateAnotherConfiguration(t *testing.T) {
 	if err := os.WriteFile(file, []byte(strings.Replace(text, "name: rest, pools: [dmz]", "name: rest, pools: [dmz], nodeSelector: edge=false", 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out, err := ask(t, page(t), "simulate", "--config", file)
+	out, err := runAgainst(t, page(t), "simulate", "--config", file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -209,7 +209,7 @@ func TestSimulateAnotherConfiguration(t *testing.T) {
 	if err := os.WriteFile(file, []byte("kind: Nonsense"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ask(t, page(t), "simulate", "--config", file); err == nil || !strings.Contains(err.Error(), "new.yaml") {
+	if _, err := runAgainst(t, page(t), "simulate", "--config", file); err == nil || !strings.Contains(err.Error(), "new.yaml") {
 		t.Errorf("a wrong document: %v", err)
 	}
 }
@@ -218,7 +218,7 @@ func TestOutputOfAnObserverIsMarked(t *testing.T) {
 	p := page(t)
 	p.ObserveOnly, p.Answering = true, nil
 	for _, args := range [][]string{{"explain", "192.0.2.101"}, {"members"}, {"simulate", "--drain", "n1"}, {"bgp"}} {
-		out, err := ask(t, p, args...)
+		out, err := runAgainst(t, p, args...)
 		if err != nil || !strings.HasPrefix(out, "The announcer on n1 only observes: ") {
 			t.Errorf("%v: %v\n%s", args, err, out)
 		}
@@ -226,7 +226,7 @@ func TestOutputOfAnObserverIsMarked(t *testing.T) {
 			t.Errorf("%v:\n%s", args, out)
 		}
 	}
-	out, err := ask(t, p, "explain", "192.0.2.101", "-o", "json")
+	out, err := runAgainst(t, p, "explain", "192.0.2.101", "-o", "json")
 	if err != nil || !strings.Contains(out, `"observeOnly": true`) || !json.Valid([]byte(out)) {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -270,7 +270,7 @@ func TestExplainErrors(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			out, err := ask(t, tt.p, tt.args...)
+			out, err := runAgainst(t, tt.p, tt.args...)
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got %v, want %s\n%s", err, tt.want, out)
 			}
@@ -283,7 +283,7 @@ func TestExplainErrors(t *testing.T) {
 }
 
 func TestTextsNameTheProgram(t *testing.T) {
-	for _, cmd := range Commands(Options{Program: "kubectl baremetal", Asked: "whoever listens", Pages: func() Pages { return &Server{} }}) {
+	for _, cmd := range Commands(Options{Program: "kubectl baremetal", Source: "whoever listens", Pages: func() Pages { return &Server{} }}) {
 		if !strings.Contains(cmd.Long, "whoever listens") || !strings.Contains(cmd.Example, "kubectl baremetal "+cmd.Name()) {
 			t.Errorf("%s:\n%s\n%s", cmd.Name(), cmd.Long, cmd.Example)
 		}

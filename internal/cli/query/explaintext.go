@@ -63,7 +63,7 @@ func (e Explanation) print(w io.Writer, node string) {
 	e.printCandidates(w)
 	e.printRouters(w)
 	for i, h := range e.Overruled {
-		line(w, title(i, "no say"), h.Service+": "+because(h.Reason))
+		line(w, title(i, "no say"), h.Service+": "+describeReason(h.Reason))
 	}
 	if m := e.LastMove; m != nil && m.Cause != plan.CauseReleased { // a release belongs to the IP's previous Service
 		line(w, "last move", output.Clock(m.Time, time.Now())+", "+timeline.Move(*m))
@@ -78,9 +78,9 @@ func (e Explanation) printOwner(w io.Writer, node string) {
 	case e.Reason == plan.OnlyBGP:
 		line(w, "announced by", "every node that can serve it: OnlyBGP (it is advertised to routers, see kubectl baremetal bgp)")
 	case e.Reason == plan.AnnouncedByOthers:
-		line(w, "announced by", "others, not checked: "+because(e.Reason))
+		line(w, "announced by", "others, not checked: "+describeReason(e.Reason))
 	case e.Owner == "":
-		line(w, "announced by", "nobody: "+because(e.Reason))
+		line(w, "announced by", "nobody: "+describeReason(e.Reason))
 	default:
 		by := strings.Join(append([]string{e.Owner}, e.OwnerLinks...), ", ")
 		if e.NoSubnet {
@@ -93,10 +93,10 @@ func (e Explanation) printOwner(w io.Writer, node string) {
 			line(w, "confirmed", e.confirmed)
 		}
 		if e.confirmed == "" || e.HandingOver {
-			line(w, "as "+node+" sees it", e.here())
+			line(w, "as "+node+" sees it", e.localView())
 		}
-		if e.HeldBack != nil {
-			line(w, "held back", e.HeldBack.String())
+		if e.Delay != nil {
+			line(w, "held back", e.Delay.String())
 		}
 	}
 }
@@ -147,25 +147,25 @@ func (e Explanation) printRule(w io.Writer) {
 // printRouters prints the nodes that advertise the IP by BGP with their peers, and then the other
 // nodes with their reasons.
 func (e Explanation) printRouters(w io.Writer) {
-	told, mute := 0, 0
+	advertising, notAdvertising := 0, 0
 	for _, h := range e.Routers {
 		if h.Reason == "" {
-			line(w, title(told, "advertised by"), h.Node+": "+strings.Join(h.Peers, ", "))
-			told++
+			line(w, title(advertising, "advertised by"), h.Node+": "+strings.Join(h.Peers, ", "))
+			advertising++
 		}
 	}
 	for _, h := range e.Routers {
 		if h.Reason != "" {
-			line(w, title(mute, "no route from"), h.Node+": "+reports.DescribeReason(h.Reason, h.Note))
-			mute++
+			line(w, title(notAdvertising, "no route from"), h.Node+": "+reports.DescribeReason(h.Reason, h.Note))
+			notAdvertising++
 		}
 	}
 }
 
-// here describes the queried node's election result for the IP, and whether that node really
+// localView describes the queried node's election result for the IP, and whether that node really
 // responds to ARP or NDP for it.
-func (e Explanation) here() string {
-	text := because(e.Reason)
+func (e Explanation) localView() string {
+	text := describeReason(e.Reason)
 	switch {
 	case e.HandingOver:
 		text += "; still answering on " + strings.Join(e.Answering, ", ") + " until the new owner is heard"
@@ -173,7 +173,7 @@ func (e Explanation) here() string {
 		text += "; answering on " + strings.Join(e.Answering, ", ")
 	case e.ObserveOnly && e.Reason == plan.Owner:
 		text += "; not answering, because it only observes"
-	case e.Reason == plan.Owner && e.HeldBack != nil:
+	case e.Reason == plan.Owner && e.Delay != nil:
 		text += "; NOT answering"
 	case e.Reason == plan.Owner:
 		text += "; NOT answering, see the log and announcer_layer2_link_open"
@@ -189,8 +189,8 @@ func line(w io.Writer, title, text string) {
 // label.
 func title(i int, text string) string { return output.If(i == 0, text) }
 
-// because formats r followed by its explanation.
-func because(r plan.Reason) string { return reports.DescribeReason(r, "") }
+// describeReason formats r followed by its explanation.
+func describeReason(r plan.Reason) string { return reports.DescribeReason(r, "") }
 
 // String returns the Service's name, its traffic policy, and the nodes with its endpoints.
 func (e Endpoints) String() string {

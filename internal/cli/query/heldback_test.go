@@ -22,7 +22,7 @@ func TestExplainSaysWhyTheOwnerWaits(t *testing.T) {
 		"NOT answering\n  held back       " + p.World.Node + " waits: the address is new (KubeProxyPending)\n": "text",
 		`"row": "KubeProxyPending"`: "json",
 	} {
-		out, err := ask(t, p, "explain", "192.0.2.101", "-o", format)
+		out, err := runAgainst(t, p, "explain", "192.0.2.101", "-o", format)
 		if err != nil || !strings.Contains(out, want) {
 			t.Errorf("%v, without %q:\n%s", err, want, out)
 		}
@@ -40,7 +40,7 @@ func TestExplainTakesTheReasonFromTheOwnersSummary(t *testing.T) {
 	p.Answering = nil
 	p.Orders = []debugapi.Order{waitsForKubeProxy}
 	e.Confirm(reports.Set{Summaries: map[string]debugapi.Summary{e.Owner: p.Summary()}})
-	if want := (HeldBack{e.Owner, plan.Wait, "KubeProxyPending", "the address is new"}); e.HeldBack == nil || *e.HeldBack != want {
-		t.Errorf("got %+v, want %+v", e.HeldBack, want)
+	if want := (Delay{e.Owner, plan.Wait, "KubeProxyPending", "the address is new"}); e.Delay == nil || *e.Delay != want {
+		t.Errorf("got %+v, want %+v", e.Delay, want)
 	}
 }

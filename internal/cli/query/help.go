@@ -2,16 +2,16 @@ package query
 
 import "strings"
 
-// In these help texts, ASKED stands for the source of the data, and PROGRAM for the program's name.
+// In these help texts, SOURCE stands for the source of the data, and PROGRAM for the program's name.
 
-// expand replaces the placeholders ASKED and PROGRAM in a help text.
+// expand replaces the placeholders SOURCE and PROGRAM in a help text.
 func (o Options) expand(text string) string {
-	return strings.NewReplacer("ASKED", o.Asked, "PROGRAM", o.Program).Replace(text)
+	return strings.NewReplacer("SOURCE", o.Source, "PROGRAM", o.Program).Replace(text)
 }
 
 const explainHelp = `Explain which node announces an IP, and why.
 
-It reads from ASKED.
+It reads from SOURCE.
 For each IP it shows the Services and their endpoints, the owner and its interfaces, the
 advertisements, and the candidate nodes, best first. A candidate is marked if it is
 settling (in hold-down), stale or draining, or if its interface is down. Every other
@@ -34,7 +34,7 @@ const explainExamples = `  PROGRAM explain 192.0.2.10
 const membersHelp = `List the running announcers with their states, and the Nodes without an announcer,
 according to one announcer's gossip.
 
-It reads from ASKED.
+It reads from SOURCE.
 
 STATE is active, passive, draining, settling (in hold-down) or stale, or the reason why
 the node is unfit. A star marks the queried announcer.
@@ -55,7 +55,7 @@ const membersExamples = `  PROGRAM members
 const simulateHelp = `Show which IPs would move, and where to, if nodes were drained or failed, or if the
 configuration changed.
 
-It reads from ASKED.
+It reads from SOURCE.
 It changes nothing: it runs the election on the announcer's current state, and again
 with all given changes applied. With BGP it also shows which nodes would stop or
 start advertising an IP. Services keep their IPs in the simulation; to see how a
@@ -88,7 +88,7 @@ state, the age and the number of routes of each. With -o json, that table is in
 const bgpHelp = `Show the BGP sessions of one announcer and the routes advertised on each: every
 prefix with its communities, its Services and the advertisements that select them.
 
-It reads from ASKED.
+It reads from SOURCE.
 
 A session's state is Established if it is up. Idle, Connecting and Opening come with the
 reason why it is down. Leaving and Left mean that the node serves no traffic.

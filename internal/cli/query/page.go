@@ -36,14 +36,14 @@ const (
 // Options adapts the commands to the program that offers them.
 type Options struct {
 	Program string // the program's name in help texts, such as "announcer"
-	Asked   string // describes the source of the data in help texts
+	Source  string // describes the source of the data in help texts
 
 	// Pages returns the source of the /debug/plan page. It is called once per command.
 	Pages func() Pages
 
 	// Names returns the interpretations of a command-line argument, each an IP or
 	// NAMESPACE/SERVICE, the likeliest first. If Names is nil, the argument is taken literally.
-	Names func(question string) []string
+	Names func(arg string) []string
 
 	// Cluster is nil if the program can query only one announcer.
 	Cluster Cluster
@@ -102,7 +102,7 @@ func (o Options) command(cmd *cobra.Command, answer func(context.Context, subjec
 			s.Set = reports.FromPlan(p)
 		}
 		if format.IsText() {
-			PrintTroubles(cmd.OutOrStdout(), s.Problems(time.Now()))
+			PrintProblems(cmd.OutOrStdout(), s.Problems(time.Now()))
 		}
 		out, err := answer(cmd.Context(), s, args)
 		if err != nil {
@@ -117,12 +117,12 @@ func (o Options) command(cmd *cobra.Command, answer func(context.Context, subjec
 	return cmd
 }
 
-// PrintTroubles prints one line per node problem and then a blank line, or nothing if there are none.
-func PrintTroubles(w io.Writer, troubles []reports.Problem) {
-	if len(troubles) == 0 {
+// PrintProblems prints one line per node problem and then a blank line, or nothing if there are none.
+func PrintProblems(w io.Writer, problems []reports.Problem) {
+	if len(problems) == 0 {
 		return
 	}
-	for _, t := range reports.Merge(troubles) {
+	for _, t := range reports.Merge(problems) {
 		fmt.Fprintln(w, sanitize.Line(t.Text))
 	}
 	fmt.Fprintln(w)

@@ -83,14 +83,14 @@ func (c *Change) outcome(p debugapi.Plan) (output.Printer, error) {
 	switch {
 	case c.trace == "":
 		return Simulate(p, *c)
-	case c.once():
+	case c.hasOneOffChange():
 		return nil, errors.New("--trace cannot be combined with --drain, --lose or --config")
 	}
 	return replayTrace(p, c.trace)
 }
 
-// once reports whether c has a one-off change: --drain, --lose or --config.
-func (c Change) once() bool { return len(c.Drain)+len(c.Lose) > 0 || c.Config != "" }
+// hasOneOffChange reports whether c has a one-off change: --drain, --lose or --config.
+func (c Change) hasOneOffChange() bool { return len(c.Drain)+len(c.Lose) > 0 || c.Config != "" }
 
 // Simulate runs the election on an announcer's report with and without the change c. It returns the
 // IPs whose owner or advertising nodes would differ.
@@ -143,7 +143,7 @@ func without(list, other []string) []string {
 // apply returns s with c's nodes drained or lost, and with c's configuration loaded. It fails if c
 // is empty or names a node without an announcer.
 func (c Change) apply(s plan.Snapshot) (plan.Snapshot, error) {
-	if !c.once() {
+	if !c.hasOneOffChange() {
 		return s, errors.New("nothing to simulate: give --drain, --lose, --config or --trace")
 	}
 	for _, node := range slices.Concat(c.Drain, c.Lose) {

@@ -22,7 +22,7 @@ func TestStandInsAndMachinesWithoutEchoAreNamed(t *testing.T) {
 		"explain 198.51.100.7": {"n1 answers with the MAC of n3, whose announcer is away"},
 		"explain 192.0.2.101":  {"none is possible: n1 answers no echo requests"},
 	} {
-		out, err := ask(t, p, strings.Fields(command)...)
+		out, err := runAgainst(t, p, strings.Fields(command)...)
 		for _, want := range wanted {
 			if err != nil || !strings.Contains(out, want) {
 				t.Errorf("%s does not say %q: %v\n%s", command, want, err, out)

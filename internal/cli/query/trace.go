@@ -64,7 +64,7 @@ func replayTrace(p debugapi.Plan, file string) (replayed, error) {
 		return replayed{}, fmt.Errorf("--trace: %w", err)
 	}
 	trace := replay.Trace{Sync: replay.Sync}
-	trace.Detection, trace.Echo = replay.DetectionTimes(s.Config.Membership.Detection)
+	trace.Detection, trace.PingDetection = replay.DetectionTimes(s.Config.Membership.Detection)
 	for _, m := range s.Members {
 		trace.Nodes = append(trace.Nodes, m.Name)
 	}

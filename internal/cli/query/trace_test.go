@@ -36,7 +36,7 @@ func TestSimulateTrace(t *testing.T) {
 		"simulate-trace.txt":  {"simulate", "--trace", night},
 		"simulate-trace.json": {"simulate", "--trace", night, "-o", "json"},
 	} {
-		out, err := ask(t, page(t), args...)
+		out, err := runAgainst(t, page(t), args...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +45,7 @@ func TestSimulateTrace(t *testing.T) {
 }
 
 func TestSimulateTraceThatMovesNothing(t *testing.T) {
-	out, err := ask(t, page(t), "simulate", "--trace", trace(t, "1h n1 stall 100ms"), "-o", "json")
+	out, err := runAgainst(t, page(t), "simulate", "--trace", trace(t, "1h n1 stall 100ms"), "-o", "json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,17 +67,17 @@ func TestSimulateTraceErrors(t *testing.T) {
 		"\nx n9 crash 0s\n1h n1": {`line 2: "x" is not a time`, "no live announcer on n9", `"crash" is not restart`, `"0s" is not a positive duration`, "line 3: "},
 		"-1h n1 stall 1s":        {`"-1h" is not a time since the start`},
 	} {
-		_, err := ask(t, page(t), "simulate", "--trace", trace(t, text))
+		_, err := runAgainst(t, page(t), "simulate", "--trace", trace(t, text))
 		for _, part := range want {
 			if err == nil || !strings.Contains(err.Error(), part) {
 				t.Errorf("%q: %v, without %q", text, err, part)
 			}
 		}
 	}
-	if _, err := ask(t, page(t), "simulate", "--trace", "/nowhere"); err == nil || !strings.Contains(err.Error(), "--trace: open /nowhere") {
+	if _, err := runAgainst(t, page(t), "simulate", "--trace", "/nowhere"); err == nil || !strings.Contains(err.Error(), "--trace: open /nowhere") {
 		t.Errorf("no such file: %v", err)
 	}
-	if _, err := ask(t, page(t), "simulate", "--trace", "/nowhere", "--lose", "n1"); err == nil || !strings.Contains(err.Error(), "cannot be combined") {
+	if _, err := runAgainst(t, page(t), "simulate", "--trace", "/nowhere", "--lose", "n1"); err == nil || !strings.Contains(err.Error(), "cannot be combined") {
 		t.Errorf("two at once: %v", err)
 	}
 }

@@ -77,8 +77,8 @@ func (e Explanation) printTraffic(w io.Writer) {
 	for i, t := range e.Traffic {
 		line(w, title(i, "traffic"), t.String())
 	}
-	if unasked := len(e.receivers()) - maxTrafficNodes; unasked > 0 && len(e.Traffic) > 0 {
-		line(w, "", output.Count(unasked, "more node was", "more nodes were")+" not asked")
+	if skipped := len(e.receivers()) - maxTrafficNodes; skipped > 0 && len(e.Traffic) > 0 {
+		line(w, "", output.Count(skipped, "more node was", "more nodes were")+" not asked")
 	}
 }
 

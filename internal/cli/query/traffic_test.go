@@ -42,7 +42,7 @@ func TestTrafficIsCountedOrSaysWhyNot(t *testing.T) {
 	}
 }
 
-func TestTrafficIsAskedOfSomeNodesOnly(t *testing.T) {
+func TestTrafficQueriesAreLimited(t *testing.T) {
 	var e Explanation
 	for i := range maxTrafficNodes + 4 {
 		e.Routers = append(e.Routers, Advertiser{Node: fmt.Sprint("n", i)})

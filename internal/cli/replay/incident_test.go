@@ -34,7 +34,7 @@ const (
 // Trace generates the cluster and the failures of the incident.
 func (i Incident) Trace() Trace {
 	t := Trace{Sync: Sync}
-	t.Detection, t.Echo = DetectionTimes(config.Fast)
+	t.Detection, t.PingDetection = DetectionTimes(config.Fast)
 	for n := range cmp.Or(i.Nodes, 8) {
 		t.Nodes = append(t.Nodes, fmt.Sprintf("n%d", n+1))
 	}

@@ -45,7 +45,7 @@ type Trace struct {
 	// announcer's initial sync.
 	Detection, Sync time.Duration
 
-	Echo time.Duration // the time needed to detect a dead node by pings
+	PingDetection time.Duration // the time needed to detect a dead node by pings
 }
 
 // Sync is the measured duration of a new announcer's initial sync.
@@ -116,7 +116,7 @@ func (c *cluster) next() (at time.Duration, ok bool) {
 	for len(c.events) > 0 && c.events[0].At == at {
 		e := c.events[0]
 		c.events = c.events[1:]
-		c.depart(e)
+		c.startFailure(e)
 	}
 	for len(c.due) > 0 && c.due[0].at == at {
 		d := c.due[0]
@@ -142,8 +142,8 @@ type cluster struct {
 
 // node is one announcer.
 type node struct {
-	silentUntil time.Duration // when its current failure ends
-	gone        bool
+	downUntil time.Duration // when its current failure ends
+	down      bool
 
 	state    *settling.State
 	history  settling.History
@@ -199,29 +199,29 @@ func (c *cluster) at(when time.Duration, do func()) {
 	c.due = slices.Insert(c.due, i, timer{when, do})
 }
 
-// depart starts the failure e. If it lasts long enough for the node to lose its IPs, depart
+// startFailure starts the failure e. If it lasts long enough for the node to lose its IPs, depart
 // schedules that loss and the node's return. It does nothing if the node is already down.
-func (c *cluster) depart(e Event) {
+func (c *cluster) startFailure(e Event) {
 	n := c.nodes[e.Node]
-	if e.At < n.silentUntil {
+	if e.At < n.downUntil {
 		return
 	}
-	n.silentUntil = e.At + e.Duration
+	n.downUntil = e.At + e.Duration
 	noticed := e.At + c.trace.Detection
 	if e.Kind == Restart {
-		n.silentUntil += c.trace.Sync
+		n.downUntil += c.trace.Sync
 		noticed = min(noticed, e.At+e.Duration) // the new process gossips that it is passive
 	}
 	if e.Kind == Outage {
-		noticed = e.At + c.trace.Echo
+		noticed = e.At + c.trace.PingDetection
 	} else {
 		noticed += c.rule.StandIn
 	}
-	if noticed > n.silentUntil {
+	if noticed > n.downUntil {
 		return // the node is back in time to keep its IPs
 	}
-	c.at(noticed, func() { n.gone = true })
-	c.at(n.silentUntil, func() { c.comeBack(n, e.Kind) })
+	c.at(noticed, func() { n.down = true })
+	c.at(n.downUntil, func() { c.endFailure(n, e.Kind) })
 }
 
 // rehome imitates the controller after a move: for each IP that has a home (assigned node), the
@@ -235,32 +235,32 @@ func (c *cluster) rehome(owners []string) {
 	}
 }
 
-// comeBack returns n to the cluster after a failure in which it lost its IPs, and updates the
+// endFailure returns n to the cluster after a failure in which it lost its IPs, and updates the
 // hold-down of every node.
-func (c *cluster) comeBack(n *node, kind Kind) {
-	n.gone = false
+func (c *cluster) endFailure(n *node, kind Kind) {
+	n.down = false
 	n.deaths++
 	if kind == Restart {
-		n.state, n.deaths = settling.New(epoch.Add(n.silentUntil), n.history), 0
+		n.state, n.deaths = settling.New(epoch.Add(n.downUntil), n.history), 0
 	}
-	c.settle(n, n.silentUntil)
+	c.settle(n, n.downUntil)
 	for _, other := range c.ordered { // a hold-down's length depends on how many nodes are in one
-		c.settle(other, n.silentUntil)
+		c.settle(other, n.downUntil)
 	}
 }
 
 // settle advances the hold-down state machine of n to now, and schedules its next step. It does
 // nothing if n is down.
 func (c *cluster) settle(n *node, now time.Duration) {
-	if n.gone {
+	if n.down {
 		return
 	}
 	f := settling.Facts{Settle: c.rule.Settle, Preceded: true, Covered: c.rule.StandIn > 0, Deaths: n.deaths}
 	for _, m := range c.ordered {
-		if !m.gone {
+		if !m.down {
 			f.Members++
 		}
-		if !m.gone && m.settling {
+		if !m.down && m.settling {
 			f.Settling++
 		}
 	}
@@ -284,7 +284,7 @@ func (c *cluster) owners() []string {
 	s := c.snapshot
 	s.Members = nil
 	for _, m := range c.snapshot.Members {
-		if n := c.nodes[m.Name]; !n.gone {
+		if n := c.nodes[m.Name]; !n.down {
 			m.Settling = n.settling
 			s.Members = append(s.Members, m)
 		}
@@ -306,7 +306,7 @@ func (c *cluster) owners() []string {
 func (c *cluster) appendState(b []byte) []byte {
 	for _, n := range c.ordered {
 		switch {
-		case n.gone:
+		case n.down:
 			b = append(b, '-')
 		case n.settling:
 			b = append(b, 's')

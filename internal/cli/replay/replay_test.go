@@ -204,7 +204,7 @@ func TestMovesFollowHomes(t *testing.T) {
 		for _, outage := range []time.Duration{10 * time.Second, 5 * time.Minute} {
 			moves := Moves(Trace{
 				Nodes: nodes, Addresses: []netip.Addr{addressA}, Homes: config.Homes{{Address: addressA, Node: home}},
-				Events: []Event{{At: time.Hour, Node: home, Kind: Outage, Duration: outage}}, Echo: time.Second,
+				Events: []Event{{At: time.Hour, Node: home, Kind: Outage, Duration: outage}}, PingDetection: time.Second,
 			}, defaults)
 			if len(moves) != 1 || moves[0].From != home {
 				t.Errorf("%s is off for %s: moves are %v, want one", home, outage, moves)

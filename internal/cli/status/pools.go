@@ -40,7 +40,7 @@ type PoolList struct {
 	Pools   []inspect.Pool    `json:"pools"`
 	Waiting []inspect.Waiting `json:"waiting"`
 
-	troubles []reports.Problem
+	problems []reports.Problem
 }
 
 // NewPoolsCommand returns the pools command.
@@ -89,7 +89,7 @@ func (l PoolList) Names() []string {
 // Print prints any node problems, the utilization of each pool by IP family, and the Services that
 // wait for an IP.
 func (l PoolList) Print(w io.Writer) {
-	query.PrintTroubles(w, l.troubles)
+	query.PrintProblems(w, l.problems)
 	printPools(w, l.Pools)
 	if len(l.Waiting) > 0 {
 		output.Table(w, "\nWAITS\tREASON\tPOOLS\tMESSAGE", l.Waiting, func(s inspect.Waiting) string {

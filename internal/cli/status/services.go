@@ -39,7 +39,7 @@ type ServiceList struct {
 	Services []servicecheck.Service `json:"services"`
 	Others   []servicecheck.Other   `json:"others"`
 
-	troubles []reports.Problem
+	problems []reports.Problem
 }
 
 // NewServicesCommand returns the services command.
@@ -85,7 +85,7 @@ func (l ServiceList) PrintWide(w io.Writer) {
 // of the other load balancers. head and rest supply the headers and cells of the first table's last
 // columns.
 func (l ServiceList) print(w io.Writer, head string, rest func(servicecheck.Service) string) {
-	query.PrintTroubles(w, l.troubles)
+	query.PrintProblems(w, l.problems)
 	if len(l.Services) == 0 {
 		fmt.Fprintln(w, "No Service of ours.")
 	} else {

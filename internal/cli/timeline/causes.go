@@ -38,10 +38,10 @@ type outage struct {
 
 // outagesOf pairs Down and Up entries, which must be sorted by time, into the outages of each node,
 // oldest first.
-func outagesOf(facts []observation) map[string][]outage {
+func outagesOf(events []observation) map[string][]outage {
 	outages := map[string][]outage{}
 	lastBack := map[string]time.Time{}
-	for _, o := range facts {
+	for _, o := range events {
 		all := outages[o.Node]
 		continues := len(all) > 0 && all[len(all)-1].end.IsZero()
 		switch {
@@ -74,9 +74,9 @@ func (r ownRecord) linkWasDown(o outage) bool {
 // withOwnCauses corrects the causes in observations that are sorted by time. Where other nodes only
 // guessed why a node was unreachable, it substitutes the node's own reason: a clean stop, or an
 // interface that was down. It drops Down entries that become duplicates.
-func withOwnCauses(facts []observation, records map[string]ownRecord) (out []observation) {
-	outages := outagesOf(facts)
-	for _, o := range facts {
+func withOwnCauses(events []observation, records map[string]ownRecord) (out []observation) {
+	outages := outagesOf(events)
+	for _, o := range events {
 		if !slices.Contains(suspicionCauses, o.Cause) {
 			out = append(out, o)
 			continue

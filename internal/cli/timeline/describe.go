@@ -13,14 +13,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// Describe formats a journal entry as one line that lists no more than most IPs. It returns "" for
+// Describe formats a journal entry as one line that lists no more than limit IPs. It returns "" for
 // an unknown kind of entry, which a newer release may have written.
-func Describe(e debugapi.Entry, most int) string {
+func Describe(e debugapi.Entry, limit int) string {
 	switch e.Kind {
 	case debugapi.Moved:
-		return Move(e) + ": " + addresses(e, most)
+		return Move(e) + ": " + addresses(e, limit)
 	case debugapi.StandIn:
-		return fmt.Sprintf("%s stands in for %s: %s", e.To, e.Node, addresses(e, most))
+		return fmt.Sprintf("%s stands in for %s: %s", e.To, e.Node, addresses(e, limit))
 	case debugapi.Down:
 		return fmt.Sprintf("%s: %s", e.Node, e.Cause)
 	case debugapi.Up:
@@ -44,7 +44,7 @@ func Describe(e debugapi.Entry, most int) string {
 	case debugapi.Conflicted:
 		return "conflict: " + condition.ForPeople(e.Detail)
 	case debugapi.ConflictEnded:
-		return "conflict ended: " + addresses(e, most)
+		return "conflict ended: " + addresses(e, limit)
 	case debugapi.Configured:
 		return "configuration " + e.Detail + " activated"
 	case debugapi.SessionDown:
@@ -54,12 +54,12 @@ func Describe(e debugapi.Entry, most int) string {
 	case debugapi.SessionRemoved:
 		return session(e) + " no longer needed"
 	case debugapi.NoRoute:
-		return fmt.Sprintf("no route from any node, %s: %s", e.Cause, addresses(e, most))
+		return fmt.Sprintf("no route from any node, %s: %s", e.Cause, addresses(e, limit))
 	case debugapi.NoRouteEnded:
 		if e.Cause == plan.CauseReleased {
-			return "released: " + addresses(e, most)
+			return "released: " + addresses(e, limit)
 		}
-		return "announced again: " + addresses(e, most)
+		return "announced again: " + addresses(e, limit)
 	}
 	return ""
 }
@@ -75,12 +75,12 @@ func Move(e debugapi.Entry) string {
 	return fmt.Sprintf("%s -> %s, %s", cmp.Or(e.From, "nobody"), cmp.Or(e.To, "nobody"), e.Cause)
 }
 
-func addresses(e debugapi.Entry, most int) string {
+func addresses(e debugapi.Entry, limit int) string {
 	var words []string
-	for _, held := range e.Addresses[:min(most, len(e.Addresses))] {
-		word := held.Address.String()
-		if len(held.Services) > 0 {
-			word += " (" + strings.Join(held.Services, ", ") + ")"
+	for _, ip := range e.Addresses[:min(limit, len(e.Addresses))] {
+		word := ip.Address.String()
+		if len(ip.Services) > 0 {
+			word += " (" + strings.Join(ip.Services, ", ") + ")"
 		}
 		words = append(words, word)
 	}
@@ -115,8 +115,8 @@ func LastMoves(entries []debugapi.Entry) map[netip.Addr]debugapi.Entry {
 		moved := e.Addresses
 		e.Addresses = nil
 		if e.Kind == debugapi.Moved {
-			for _, held := range moved {
-				last[held.Address] = e
+			for _, ip := range moved {
+				last[ip.Address] = e
 			}
 		}
 	}

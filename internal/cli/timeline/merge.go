@@ -43,7 +43,7 @@ type Journal struct {
 // observation is an entry of one node's journal, reduced to at most one IP.
 type observation struct {
 	debugapi.Entry
-	held     debugapi.Held
+	ip       debugapi.Held
 	observer string
 }
 
@@ -67,19 +67,19 @@ func Merge(journals []Journal) []debugapi.Entry {
 	observations = slices.DeleteFunc(observations, func(r observation) bool { return r.Doubtful && r.refuted(uptimes) || r.keptServing(uptimes) })
 
 	// Rules 1 and 2: keep one observation of each event.
-	var facts []observation
+	var events []observation
 	for _, same := range groupDuplicates(observations) {
 		if r, ok := representative(same, uptimes); ok {
-			facts = append(facts, r)
+			events = append(events, r)
 		}
 	}
-	slices.SortStableFunc(facts, byTime)
-	facts = withRouteOutages(facts)
+	slices.SortStableFunc(events, byTime)
+	events = withRouteOutages(events)
 
 	// Drop late repetitions.
 	var changes []observation
 	state := states{}
-	for _, r := range facts {
+	for _, r := range events {
 		if state.changedBy(r) {
 			changes = append(changes, r)
 		}
@@ -89,8 +89,8 @@ func Merge(journals []Journal) []debugapi.Entry {
 	var out []debugapi.Entry
 	for _, r := range withOwnCauses(changes, records) {
 		r.Doubtful = false
-		if r.held.Address.IsValid() {
-			out = debugapi.AppendGrouped(out, r.Entry, r.held)
+		if r.ip.Address.IsValid() {
+			out = debugapi.AppendGrouped(out, r.Entry, r.ip)
 		} else {
 			out = append(out, r.Entry)
 		}
@@ -102,7 +102,7 @@ func Merge(journals []Journal) []debugapi.Entry {
 // their effects on IPs.
 func byTime(a, b observation) int {
 	isEffect := func(r observation) int {
-		if r.held.Address.IsValid() && r.Peer == "" {
+		if r.ip.Address.IsValid() && r.Peer == "" {
 			return 1
 		}
 		return 0
@@ -132,8 +132,8 @@ func appendObservations(observations []observation, observer string, entries []d
 		if len(addresses) == 0 {
 			addresses = []debugapi.Held{{}}
 		}
-		for _, held := range addresses {
-			observations = append(observations, observation{e, held, observer})
+		for _, ip := range addresses {
+			observations = append(observations, observation{e, ip, observer})
 		}
 	}
 	return observations
@@ -192,15 +192,15 @@ func (o observation) keptServing(uptimes map[string]uptime) bool {
 // refuted reports whether o records another node as unreachable although that node's own journal
 // shows that it was running, and was in the majority or about to rejoin it.
 func (o observation) refuted(uptimes map[string]uptime) bool {
-	blamed := o.Node
+	reportedNode := o.Node
 	if o.Kind == debugapi.Moved {
-		blamed = o.From
+		reportedNode = o.From
 	}
 	unseen := o.Kind == debugapi.StandIn || slices.Contains(suspicionCauses, o.Cause)
-	if !unseen || blamed == o.observer {
+	if !unseen || reportedNode == o.observer {
 		return false
 	}
-	u := uptimes[blamed]
+	u := uptimes[reportedNode]
 	stayedConnected := u.wasConnected(o.Time) && !u.cutOffSoonAfter(o.Time)
 	return stayedConnected || u.wasRejoiningWithout(uptimes[o.observer], o.Time)
 }
@@ -235,7 +235,7 @@ type identity struct {
 }
 
 func (o observation) identity() identity {
-	id := identity{kind: o.Kind, node: o.Node, to: o.To, address: o.held.Address}
+	id := identity{kind: o.Kind, node: o.Node, to: o.To, address: o.ip.Address}
 	switch o.Kind {
 	case debugapi.Configured:
 		id.detail = o.Detail
@@ -301,7 +301,7 @@ func (s states) changedBy(r observation) bool {
 	subject, state := identity{kind: r.Kind, node: r.Node}, ""
 	switch r.Kind {
 	case debugapi.Moved:
-		subject = identity{kind: r.Kind, address: r.held.Address}
+		subject = identity{kind: r.Kind, address: r.ip.Address}
 		stays := s[subject] == r.To && (r.Cause == plan.CauseAnnouncerStarted || r.Cause == plan.CauseNodeAvailable)
 		s[subject] = r.To
 		return !stays // a restarted announcer wins the IPs that its node never lost
@@ -314,9 +314,9 @@ func (s states) changedBy(r observation) bool {
 	case debugapi.Drained, debugapi.Undrained:
 		subject.kind, state = debugapi.Drained, string(r.Kind)
 	case debugapi.Conflicted:
-		subject, state = identity{kind: debugapi.Conflicted, address: r.held.Address}, r.Node
+		subject, state = identity{kind: debugapi.Conflicted, address: r.ip.Address}, r.Node
 	case debugapi.ConflictEnded:
-		subject = identity{kind: debugapi.Conflicted, address: r.held.Address}
+		subject = identity{kind: debugapi.Conflicted, address: r.ip.Address}
 	default:
 		return true
 	}

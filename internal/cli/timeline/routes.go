@@ -45,9 +45,9 @@ type routeMerger struct {
 // withRouteOutages normalizes the BGP outages in observations that are sorted by time. The result
 // has one NoRoute and one NoRouteEnded entry for each period in which an IP had no route. Other
 // entries are kept.
-func withRouteOutages(facts []observation) (out []observation) {
+func withRouteOutages(events []observation) (out []observation) {
 	m := routeMerger{retracted: map[int]bool{}, states: map[netip.Addr]*routeState{}}
-	for _, o := range facts {
+	for _, o := range events {
 		switch o.Kind {
 		case debugapi.NoRoute, debugapi.NoRouteEnded:
 			m.addRecorded(o)
@@ -94,7 +94,7 @@ func (m *routeMerger) change(s *routeState, o observation) {
 // unless a recent BGP session entry supersedes it. It joins two outages that only an announcer's
 // restart separates.
 func (m *routeMerger) addRecorded(o observation) {
-	s := m.state(o.held.Address)
+	s := m.state(o.ip.Address)
 	if o.Cause == debugapi.CauseNoSession && o.Time.Sub(s.lastSession) < gossipLag {
 		return
 	}
@@ -124,10 +124,10 @@ func (m *routeMerger) addSession(o observation) {
 	if o.Kind == debugapi.SessionUp {
 		m.sessionUp = o.Time
 	}
-	if !o.held.Address.IsValid() {
+	if !o.ip.Address.IsValid() {
 		return
 	}
-	s := m.state(o.held.Address)
+	s := m.state(o.ip.Address)
 	s.lastSession = o.Time
 	if o.Kind == debugapi.SessionUp {
 		delete(s.losses, o.Node)
@@ -141,7 +141,7 @@ func (m *routeMerger) addSession(o observation) {
 	maps.DeleteFunc(s.losses, func(_ string, loss observation) bool { return o.Time.Sub(loss.Time) > lossWindow })
 	advertisers := 0
 	for _, loss := range s.losses {
-		advertisers = max(advertisers, loss.held.Advertisers)
+		advertisers = max(advertisers, loss.ip.Advertisers)
 	}
 	if advertisers > 0 && len(s.losses) >= advertisers {
 		m.change(s, derived(o, debugapi.NoRoute, debugapi.CauseNoSession))
@@ -152,6 +152,6 @@ func (m *routeMerger) addSession(o observation) {
 func derived(o observation, kind debugapi.Kind, cause plan.Cause) observation {
 	return observation{
 		Entry: debugapi.Entry{Time: o.Time, Kind: kind, Cause: cause},
-		held:  debugapi.Held{Address: o.held.Address, Services: o.held.Services},
+		ip:    debugapi.Held{Address: o.ip.Address, Services: o.ip.Services},
 	}
 }

@@ -110,9 +110,9 @@ func withoutRoutine(entries []debugapi.Entry) []debugapi.Entry {
 			return e.Cause == plan.CauseReleased
 		}
 		returns := false
-		for _, held := range e.Addresses {
-			returns = returns || unannounced[held.Address]
-			unannounced[held.Address] = e.To == "" && e.Cause != plan.CauseReleased
+		for _, ip := range e.Addresses {
+			returns = returns || unannounced[ip.Address]
+			unannounced[ip.Address] = e.To == "" && e.Cause != plan.CauseReleased
 		}
 		return e.Cause == plan.CauseReleased || e.From == "" && !returns
 	})
@@ -230,7 +230,7 @@ func (d *drawing) addMark(e debugapi.Entry) {
 	m := uiMark{X: percentage(d.x(e.Time)), Class: "move", Title: d.title(e), From: cmp.Or(from, to), To: cmp.Or(to, from)}
 	m.Radius = math.Round(4 + 2*math.Log10(float64(max(1, len(e.Addresses)))))
 	if e.To == "" {
-		m.Class = "dark"
+		m.Class = "unannounced"
 	}
 	d.Marks = append(d.Marks, m)
 }

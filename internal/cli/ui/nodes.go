@@ -61,7 +61,7 @@ func (n uiNode) Summary() string {
 }
 
 // nodesOf returns the status page's card for each Node. Nodes with a problem come first.
-func nodesOf(f reports.Set, troubles []reports.Problem, services []uiService) []uiNode {
+func nodesOf(f reports.Set, problems []reports.Problem, services []uiService) []uiNode {
 	p := f.Corrected()
 	cards := map[string]uiNode{}
 	for _, n := range p.World.Nodes {
@@ -74,7 +74,7 @@ func nodesOf(f reports.Set, troubles []reports.Problem, services []uiService) []
 		}
 		cards[m.Name] = card
 	}
-	for _, t := range troubles {
+	for _, t := range problems {
 		// The full message is shown above the cards.
 		cards[t.Node] = uiNode{State: cmp.Or(string(t.Cause), "in trouble"), Tone: bad, links: cards[t.Node].links}
 		for _, node := range t.Partitioned {
@@ -83,19 +83,19 @@ func nodesOf(f reports.Set, troubles []reports.Problem, services []uiService) []
 	}
 
 	addresses, leftOut := addressesByNode(f, services), leftOutByNode(p)
-	var inTrouble, others []uiNode
+	var withProblems, others []uiNode
 	for _, name := range slices.Sorted(maps.Keys(cards)) {
 		card := cards[name]
 		card.Name = name
 		card.addresses = addresses[name]
 		if card.Tone == bad {
-			inTrouble = append(inTrouble, card)
+			withProblems = append(withProblems, card)
 			continue
 		}
 		card.LeftOut = leftOut[name]
 		others = append(others, card)
 	}
-	return append(inTrouble, others...)
+	return append(withProblems, others...)
 }
 
 // addressesByNode returns the IPs that each node announces by layer 2 or BGP, worst state first.
@@ -144,15 +144,15 @@ func leftOutByNode(p debugapi.Plan) map[string][]string {
 	byNode := map[string][]string{}
 	for node, count := range counts {
 		for _, reason := range slices.Sorted(maps.Keys(count)) {
-			byNode[node] = append(byNode[node], fmt.Sprintf("%s: %s%s", output.Addresses(count[reason]), reason, meaning(reason, node, p)))
+			byNode[node] = append(byNode[node], fmt.Sprintf("%s: %s%s", output.Addresses(count[reason]), reason, excludeLabelValue(reason, node, p)))
 		}
 	}
 	return byNode
 }
 
-// meaning returns the value of the node's exclude-from-external-load-balancers label in parentheses
+// excludeLabelValue returns the value of the node's exclude-from-external-load-balancers label in parentheses
 // if r is ExcludeLabel, and "" otherwise. It spells out an empty value, which is easy to miss.
-func meaning(r plan.Reason, node string, p debugapi.Plan) string {
+func excludeLabelValue(r plan.Reason, node string, p debugapi.Plan) string {
 	if r != plan.ExcludeLabel {
 		return ""
 	}

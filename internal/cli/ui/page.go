@@ -30,27 +30,27 @@ const (
 
 // uiPage is the data for the template page.html.
 type uiPage struct {
-	Time     time.Time
-	Refresh  int // in seconds; 0 for a page that is saved with --once
-	Headline string
-	Tone     tone   // the headline's colour
-	Untested string // the Services that could not be probed
-	Tried    int    // the number of Services that were probed
-	Sampled  bool   // only a sample was probed, because there are many Services
-	Problems []finding.Finding
-	Hash     string
-	Pools    []uiPool
-	Services []uiService
-	Others   []servicecheck.Other
-	Versions string
-	Asked    string // the node whose announcer was queried; empty if none responded
-	Nodes    []uiNode
-	Sessions []query.Session
-	History  uiHistory
+	Time        time.Time
+	Refresh     int // in seconds; 0 for a page that is saved with --once
+	Headline    string
+	Tone        tone   // the headline's colour
+	Untested    string // the Services that could not be probed
+	Tried       int    // the number of Services that were probed
+	Sampled     bool   // only a sample was probed, because there are many Services
+	Problems    []finding.Finding
+	Hash        string
+	Pools       []uiPool
+	Services    []uiService
+	Others      []servicecheck.Other
+	Versions    string
+	QueriedNode string // the node whose announcer was queried; empty if none responded
+	Nodes       []uiNode
+	Sessions    []query.Session
+	History     uiHistory
 
 	ControlPlane string // the control plane's IP and its owner; empty if we do not manage one
 
-	Observers string // the queried node if it runs with --observe-only; otherwise empty
+	ObserverNode string // the queried node if it runs with --observe-only; otherwise empty
 }
 
 type uiPool struct {
@@ -89,12 +89,12 @@ func newPage(m *model.Cluster) uiPage {
 	if m.Reports.Err != nil {
 		return out
 	}
-	out.Asked = p.World.Node
+	out.QueriedNode = p.World.Node
 	out.Nodes = nodesOf(m.Reports, observed.Problems(m), out.Services)
 	out.History = newHistory(m.Now, out.Nodes, m.History)
 	out.Sessions = query.NewSessions(p).Sessions
 	if p.ObserveOnly {
-		out.Observers = out.Asked
+		out.ObserverNode = out.QueriedNode
 	}
 	return out
 }
@@ -144,12 +144,12 @@ func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string
 	case len(names[noPods]) > 0:
 		text = fmt.Sprintf("All Services with pods are %s (%d)", word, count)
 	}
-	inTrouble := map[string]bool{}
+	withProblems := map[string]bool{}
 	for _, t := range observed.Problems(m) {
-		inTrouble[t.Node] = true
+		withProblems[t.Node] = true
 	}
-	if len(inTrouble) > 0 {
-		return text + ", but " + output.Count(len(inTrouble), "node needs", "nodes need") + " attention", doubt
+	if len(withProblems) > 0 {
+		return text + ", but " + output.Count(len(withProblems), "node needs", "nodes need") + " attention", doubt
 	}
 	return text, good
 }
