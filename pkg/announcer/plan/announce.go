@@ -126,7 +126,7 @@ func Brief(verdicts []Verdict, s Snapshot) Briefing {
 
 	// The other owner in a split brain is not a member, so the rule versions of departed members
 	// count too.
-	b.homesDecide = min(rulesOf(s.Members), rulesOf(s.Departed)) >= 5
+	b.homesDecide = min(rulesOf(s.Members), rulesOf(s.Departed)) >= splitBrainHomeRules
 
 	b.common = Announcement{
 		Returns:    s.Returns,

@@ -102,6 +102,7 @@ const (
 	narrowestSubnetRules = 4 // the interface with the narrowest subnet wins
 	stayWithPodRules     = 4 // a terminating pod may count as ready
 	drainedSiblingRules  = 5 // a drained node is not used to spread a Service's addresses
+	splitBrainHomeRules  = 5 // the home wins a split brain
 	unawareRules         = 5 // a member that has missed a move is skipped
 	quorumRankRules      = 5 // a member without a quorum ranks below other unfit members
 	nextHopRules         = 6 // a node that routes via an address is a last resort
