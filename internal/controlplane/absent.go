@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	diagnoseInterval = 3 * time.Second // also how long a Node may be absent before that is reported
+	diagnoseInterval = 3 * time.Second // also the minimum absence before a Node is reported
 	diagnoseTimeout  = time.Second
 )
 
-// absentNodes finds out why control-plane Nodes are not in the gossip. Its methods
-// may be called from any goroutine.
+// absentNodes diagnoses why control-plane Nodes have not joined the gossip. Its methods are safe
+// for concurrent use.
 type absentNodes struct {
 	port uint16
 
@@ -28,7 +28,8 @@ type absentNodes struct {
 	why    map[string]string
 }
 
-// problems takes the Nodes that are absent now, and explains those that were already diagnosed.
+// problems records which Nodes are currently missing from the gossip, and returns a message for
+// each of them that run has already diagnosed. absent maps Node names to gossip addresses.
 func (a *absentNodes) problems(absent map[string]netip.Addr) (out []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -40,7 +41,8 @@ func (a *absentNodes) problems(absent map[string]netip.Addr) (out []string) {
 	return out
 }
 
-// run diagnoses each Node that was absent in two rounds in a row, until ctx ends.
+// run periodically diagnoses each Node that was missing from the gossip in two consecutive rounds,
+// until ctx is cancelled.
 func (a *absentNodes) run(ctx context.Context) error {
 	var before map[string]netip.Addr
 	for sleep(ctx, diagnoseInterval) {
@@ -61,7 +63,8 @@ func (a *absentNodes) run(ctx context.Context) error {
 	return nil
 }
 
-// diagnose connects to a Node's gossip port, and says what the result means.
+// diagnose opens a TCP connection to the gossip port at address, and returns the likely reason why
+// that Node has not joined, as a message for the user.
 func (a *absentNodes) diagnose(address netip.Addr) string {
 	if !address.IsValid() {
 		return "its Node has no InternalIP in the family of this API server"

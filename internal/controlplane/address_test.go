@@ -16,7 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// hasNoAddress waits until no address, route or link is left of the shared addresses.
+// hasNoAddress waits until m has no address, route or dummy interface left for the VIPs.
 func (l *lan) hasNoAddress(m *machine) {
 	l.t.Helper()
 	wire.Eventually(l.t, 15*time.Second, 100*time.Millisecond, func() error {
@@ -50,7 +50,8 @@ func TestAddressIsLocalOnlyWhileItIsServed(t *testing.T) {
 	l.reaches(a.Host, a)
 	l.content(a)
 
-	// A firewall reloads a ruleset that was saved meanwhile, and then one without our tables.
+	// Simulate firewall reloads: first a saved ruleset with our tables, then a ruleset without
+	// them.
 	saved := l.file("saved", "flush ruleset\n"+sh(a.Host, "nft list ruleset"))
 	sh(a.Host, "nft -f "+saved)
 	l.reaches(l.client, a)
@@ -119,7 +120,7 @@ func TestKernelDoesNotSpeakForTheAddressOnOtherLinks(t *testing.T) {
 	if _, err := get(neighbour, "https://"+other4); !errors.Is(err, syscall.EHOSTUNREACH) {
 		t.Errorf("on the other link: %v, want no answer to ARP", err)
 	}
-	// To answer a routed request, the owner asks for this host's MAC.
+	// To reply to a routed request, the owner must send an ARP request for this host.
 	sh(neighbour, "ip route replace "+other4+" via 192.0.2.11; ip neighbour flush all; ip neighbour add 192.0.2.11 dev eth0 lladdr "+a.mac("eth0"))
 	sh(a.Host, "ip neighbour flush all")
 	if name, err := get(neighbour, "https://"+other4); name != a.Name {
@@ -177,7 +178,7 @@ func TestKubeletDoesNotTakeTheAddress(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l, a, _, _ := newLAN(t)
 			l.only(a)
-			// As with Calico, a pod is behind a link without an address.
+			// As with Calico, a pod is behind an interface without an IP.
 			sh(a.Host, "ip link add veth0 type veth peer cali0; ip link set veth0 up; ip link set cali0 up;"+
 				" ip route add 10.0.0.5 dev cali0; ip route add fd00::5 dev cali0;"+setup)
 			choices := fmt.Sprintf("%s=1 /proc/%d/exe; ip route get 10.0.0.5; ip route get fd00::5", kubeletVariable, os.Getpid())
@@ -197,7 +198,8 @@ func TestKubeletDoesNotTakeTheAddress(t *testing.T) {
 	}
 }
 
-// The router's link to the client has a small MTU, and conntrack is off, as Cilium can set it.
+// The router's interface towards the client has a small MTU, and conntrack is disabled, as it can
+// be with Cilium.
 func TestAnotherPortWorksWithoutConntrackAndWithASmallMTU(t *testing.T) {
 	l, a, _, _ := newLAN(t)
 	l.only(a)
@@ -221,7 +223,7 @@ func TestAnotherPortWorksWithoutConntrackAndWithASmallMTU(t *testing.T) {
 	}
 }
 
-// As with k3s and RKE2, the kubeconfig names loopback and the secret comes late.
+// As with k3s and RKE2, the kubeconfig points to loopback and the key file appears late.
 func TestServerOfAnotherDistribution(t *testing.T) {
 	l, a, _, _ := newLAN(t)
 	a.flags.Kubeconfig = l.kubeconfig("127.0.0.1", "first")
@@ -237,8 +239,8 @@ func TestServerOfAnotherDistribution(t *testing.T) {
 	l.reaches(l.client, a)
 }
 
-// kube-vip keeps the address on a link of its leader. These are the steps of
-// docs/control-plane.md, there and back.
+// kube-vip configures the VIP on an interface of its leader. The test follows the migration steps
+// in docs/control-plane.md, and then rolls back.
 func TestMovingFromAnAddressOnALink(t *testing.T) {
 	for _, link := range []string{"eth0", "lo"} {
 		t.Run(link, func(t *testing.T) {

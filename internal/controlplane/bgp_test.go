@@ -22,7 +22,7 @@ protocol bgp from machine { neighbor 192.0.2.11 as 64500; }
 protocol bgp from machine { neighbor 192.0.2.12 as 64500; }
 `
 
-// newRoutedLAN starts two machines that advertise an address to the client.
+// newRoutedLAN starts two hosts that advertise a VIP by BGP to the client, which runs BIRD.
 func newRoutedLAN(t *testing.T) (l *lan, a, b *machine) {
 	wire.Need(t, "bird")
 	l, a, b, _ = newLAN(t)
@@ -69,7 +69,7 @@ func TestRouterLearnsTheReadyMachines(t *testing.T) {
 	l.agree(b, a, b)
 	b.set(unready)
 	l.complains(a, "the API server of the owner m12 is not ready")
-	l.reaches(l.client, b) // none is ready, and the route stays
+	l.reaches(l.client, b) // no API server is ready, but the route stays
 	b.stop()
 	l.nextHops()
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// get makes one request over a new connection, and never repeats it.
+// get fetches url from h over a new connection, without retries, and returns the body.
 func get(h *wire.Host, url string) (string, error) {
 	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 		DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
@@ -38,7 +38,7 @@ func get(h *wire.Host, url string) (string, error) {
 
 func hostPort(address string, port uint16) string { return net.JoinHostPort(address, fmt.Sprint(port)) }
 
-// connect opens a lasting connection to each address of a machine.
+// connect opens a persistent TLS connection to each of the VIPs in m's flags.
 func (l *lan) connect(from *wire.Host, m *machine) (conns []net.Conn) {
 	l.t.Helper()
 	for _, address := range m.flags.Addresses {
@@ -52,7 +52,7 @@ func (l *lan) connect(from *wire.Host, m *machine) (conns []net.Conn) {
 	return conns
 }
 
-// ask makes a request over a lasting connection.
+// ask sends an HTTP request over a persistent connection and waits for the response.
 func ask(conn net.Conn) error {
 	conn.SetDeadline(time.Now().Add(10 * time.Second))
 	if _, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: api\r\n\r\n"); err != nil {
@@ -62,7 +62,7 @@ func ask(conn net.Conn) error {
 	return err
 }
 
-// ended fails unless the connections are reset, as opposed to alive or hanging.
+// ended fails the test unless all connections have been reset, as opposed to working or hanging.
 func (l *lan) ended(conns []net.Conn) {
 	l.t.Helper()
 	for _, conn := range conns {
@@ -81,7 +81,8 @@ func (l *lan) alive(conns []net.Conn) {
 	}
 }
 
-// losesNoRequest sends requests from the hosts to the addresses of m during a change.
+// losesNoRequest keeps sending requests from hosts to m's VIPs while change runs, and fails the
+// test if a request is lost.
 func (l *lan) losesNoRequest(m *machine, hosts []*wire.Host, change func()) {
 	var requests sync.WaitGroup
 	ctx, cancel := context.WithCancel(l.t.Context())
@@ -95,7 +96,7 @@ func (l *lan) losesNoRequest(m *machine, hosts []*wire.Host, change func()) {
 				_, err := get(from, "https://"+hostPort(address, m.flags.Port))
 				took := time.Since(begin)
 				reset := errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.ECONNABORTED)
-				overdue := reset && took > owner.PausePeriod // the manual gives a running request that long
+				overdue := reset && took > owner.PausePeriod // the documented time for a request to finish
 				if err != nil && !overdue || promises.Soak() && took > promises.ControlPlaneHandOver.Figure {
 					l.t.Errorf("from %s to %s after %v: %v", from.Name, address, took, err)
 				}
@@ -119,8 +120,8 @@ func (l *lan) eventually(check func() error) {
 	wire.Eventually(l.t, 40*time.Second, 50*time.Millisecond, check)
 }
 
-// agree waits until the machines see exactly each other, and one holder. If want
-// is nil, any holder will do.
+// agree waits until the given hosts see exactly each other and agree that want has the VIP. If want
+// is nil, any of them will do. It returns the host that has the VIP.
 func (l *lan) agree(want *machine, machines ...*machine) (holder *machine) {
 	l.t.Helper()
 	l.eventually(func() error {
@@ -149,7 +150,8 @@ func (l *lan) agree(want *machine, machines ...*machine) (holder *machine) {
 	return holder
 }
 
-// reaches waits until all addresses lead from a host to one of the machines, and returns that.
+// reaches waits until one of machines serves the requests that from sends to all VIPs, and returns
+// that host.
 func (l *lan) reaches(from *wire.Host, machines ...*machine) (found *machine) {
 	l.t.Helper()
 	l.eventually(func() (err error) {
@@ -182,7 +184,7 @@ func (l *lan) complains(m *machine, text string) {
 	})
 }
 
-// content waits until the machines have no problem.
+// content waits until none of the hosts reports a problem.
 func (l *lan) content(machines ...*machine) {
 	l.t.Helper()
 	for _, m := range machines {
@@ -190,7 +192,7 @@ func (l *lan) content(machines ...*machine) {
 	}
 }
 
-// reportsExactly waits until a machine has these problems and no other.
+// reportsExactly waits until m reports exactly the given problems.
 func (l *lan) reportsExactly(m *machine, problems ...string) {
 	l.t.Helper()
 	l.eventually(func() error {
@@ -201,7 +203,7 @@ func (l *lan) reportsExactly(m *machine, problems ...string) {
 	})
 }
 
-// neverMoved fails if a machine has ever seen a second owner.
+// neverMoved fails the test unless every host has logged exactly one owner.
 func (l *lan) neverMoved() {
 	l.t.Helper()
 	for _, m := range l.machines {

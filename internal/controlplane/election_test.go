@@ -24,7 +24,7 @@ func TestAddressFollowsHealth(t *testing.T) {
 	l.reaches(a.Host, b)
 	l.ended(conns)
 
-	b.stopAPI() // none is ready, and one is live
+	b.stopAPI() // no API server is ready, but one is live
 	l.agree(a, a, b, c)
 	l.reaches(l.client, a)
 	l.complains(c, "the API server of the owner m11 is not ready")
@@ -37,7 +37,7 @@ func TestFaultsOfTheOwnerMoveTheAddress(t *testing.T) {
 		quick   bool
 		fault   func(*lan, *machine)
 		problem string
-		lost    []string // to which the former owner can no longer connect
+		lost    []string // VIPs that the former owner can no longer reach
 	}{
 		"link deleted":  {true, script("ip link del eth1"), "no interface is in the subnet of " + other4, both},
 		"IPv4 lease":    {false, script("ip -4 address flush eth1"), "no interface is in the subnet of " + other4, only4},
@@ -90,11 +90,11 @@ func rebootTheSwitch(t testing.TB) {
 		t.Error(err)
 	}
 	conns := l.connect(l.client, holder)
-	time.Sleep(time.Until(back.Add(6 * time.Second))) // by then all links count as up again
+	time.Sleep(time.Until(back.Add(6 * time.Second))) // by then every interface's hold-down has expired
 	l.alive(conns)
 }
 
-// Each owner in turn finds itself cut off, while the gossip goes on by eth0.
+// Each owner in turn detects that it is cut off, while gossip continues over eth0.
 func TestAddressComesToRestDuringAnOutageOfItsWholeNetwork(t *testing.T) {
 	for name, addresses := range map[string][]string{"one family": {other4}, "both": {other4, other6}} {
 		t.Run(name, func(t *testing.T) {
@@ -140,7 +140,7 @@ func TestSubnetMayBeOnlyARoute(t *testing.T) {
 	l.content(a)
 }
 
-// The witnesses are wrong: the owner still has clients.
+// The peers report the VIP as unreachable, but the owner still has clients.
 func TestMachinesThatAreCutOffMoveNothing(t *testing.T) {
 	slow(t)
 	l, a, b, c := newLAN(t)
@@ -217,7 +217,7 @@ func TestRenewedFilesAreUsed(t *testing.T) {
 	l.each(func(m *machine) { m.Must(os.Rename(l.file("key", "another"), m.flags.KeyFile)) })
 	time.Sleep(2 * keyReloadInterval)
 	b.stop()
-	b.start() // knows only the new key
+	b.start() // has only the new key
 	l.agree(a, a, b)
 }
 
@@ -254,9 +254,9 @@ func TestMachineThatReturnsDisplacesNobody(t *testing.T) {
 	l.hasNoAddress(a)
 }
 
-// A process that stalls answers neither gossip nor the probe for IPv6. The stall is shorter
-// than the detection time, and longer than a search and a probe would take without a reason
-// to wait.
+// A stalled process responds to neither gossip nor NDP probes. The stall is shorter than the
+// detection time, but longer than the new host's search and probe would take if they did not allow
+// for stalls.
 func TestJoinerLeavesTheAddressToAnOwnerThatStalls(t *testing.T) {
 	t.Parallel()
 	const stall, margin = 1200 * time.Millisecond, 500 * time.Millisecond
@@ -281,7 +281,7 @@ func TestJoinerLeavesTheAddressToAnOwnerThatStalls(t *testing.T) {
 	})
 }
 
-// Requests have half a second to finish, so no other test runs beside this one.
+// Requests have only half a second to finish, so this test does not run in parallel.
 func TestReplacingTheOwnerLosesNoRequest(t *testing.T) {
 	canary.Run(t, canary.Detection, replaceTheOwner)
 }
@@ -296,7 +296,7 @@ func replaceTheOwner(t testing.TB) {
 		a.start()
 		l.agree(next, a, b, c)
 	})
-	l.losesNoRequest(a, hosts, func() { // apart, or a SYN that is sent again meets the second pause
+	l.losesNoRequest(a, hosts, func() { // separately, or a retransmitted SYN hits the second pause
 		l.each(func(m *machine) { m.setCordoned(m != a) })
 		l.agree(a, a, b, c)
 	})

@@ -13,32 +13,32 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/owner"
 )
 
-// endpoint is one of the shared addresses on this machine. The loop owns it.
+// endpoint is this host's state for one virtual IP (VIP). Only the loop's goroutine uses it.
 type endpoint struct {
 	address netip.Addr
 	family  int
 	flags   Flags
-	server  netip.AddrPort // this machine's API server
+	server  netip.AddrPort // the local API server
 
 	local   *local.Address
 	filter  *filter.Filter
 	checker *check.Checker
 	relays  map[uint16]*local.Relay // by public port; opened when first needed
-	relayed map[uint16]bool         // by public port: the server does not listen at the shared address
+	relayed map[uint16]bool         // by public port; true if the server does not listen on the VIP
 
 	source    sourceAddress
 	cutoff    owner.Cutoff
-	hadSubnet bool // some machine has had a link in the address's subnet
+	hadSubnet bool // some host has had an interface in the VIP's subnet
 	state     localState
 }
 
-// localState says whether the address is configured on this machine.
+// localState records whether the VIP is configured on this host.
 type localState uint8
 
 const (
-	inherited localState = iota // unknown: an earlier process may have left it
-	released                    // this process has removed it
-	held                        // this process has added it
+	inherited localState = iota // unknown: a previous process may have left the VIP behind
+	released                    // this process has removed the VIP
+	held                        // this process has added the VIP
 )
 
 func openEndpoint(address netip.Addr, flags Flags, server netip.AddrPort) (*endpoint, error) {
@@ -53,7 +53,7 @@ func openEndpoint(address netip.Addr, flags Flags, server netip.AddrPort) (*endp
 	}, nil
 }
 
-// holdOptions says how an address is to be held.
+// holdOptions describes how to configure the VIP and its nftables rules on this host.
 type holdOptions struct {
 	lease     local.Lease
 	listeners local.Listeners
@@ -61,8 +61,9 @@ type holdOptions struct {
 	paused    bool
 }
 
-// hold guards the address, and then makes it local. After an error with
-// filter.ErrARP the address is served all the same.
+// hold installs the VIP's nftables rules, and then adds the VIP to this host or renews its
+// lifetime. If the error wraps filter.ErrARP, only the ARP rules failed and the VIP is still
+// served.
 func (e *endpoint) hold(now time.Time, h holdOptions) error {
 	ports, err := e.ports(h)
 	if err != nil {
@@ -79,13 +80,16 @@ func (e *endpoint) hold(now time.Time, h holdOptions) error {
 	return guarding
 }
 
-// release removes the address, and then its guard.
+// release removes the VIP from this host, and then its nftables rules. If reset is true, it also
+// resets the TCP connections that use the VIP.
 func (e *endpoint) release(reset bool) error {
 	e.state = released
 	return errors.Join(e.local.Release(reset), e.filter.Set(filter.Guard{}))
 }
 
-// ports returns the declared ports, and the gossip port for machines that join.
+// ports returns the TCP ports to expose on the VIP, and opens any relays that they need. These are
+// --port, --extra-port and, if the VIP is in the gossip's IP family, the gossip port through which
+// new hosts join.
 func (e *endpoint) ports(h holdOptions) ([]filter.Port, error) {
 	ports := []filter.Port{{Public: e.flags.Port, Filtered: e.server.Port(), Paused: h.paused}}
 	if extra := e.flags.ExtraPort; extra != 0 {
@@ -105,13 +109,14 @@ func (e *endpoint) ports(h holdOptions) ([]filter.Port, error) {
 	return ports, nil
 }
 
-// chooseSocket chooses the socket behind a public port. Where the kernel rewrites no port,
-// that is the server's or a relay's at the public port itself.
+// chooseSocket sets p.Socket to the local port that receives connections to p.Public: the server's
+// own port or, if necessary, the port of a TCP relay, which it opens. If the kernel does not allow
+// port rewriting, the server or the relay must listen on p.Public itself.
 func (e *endpoint) chooseSocket(p *filter.Port, listeners local.Listeners) error {
 	server := p.Filtered
 	needed := e.needsRelay(*p, listeners)
 	noRewrite := e.filter.NoRewrite()
-	var from uint16 // the relay's port; 0: any
+	var from uint16 // the relay's port; 0 lets the kernel choose
 	if noRewrite != nil {
 		from = p.Public
 		p.Filtered = p.Public
@@ -132,9 +137,10 @@ func (e *endpoint) chooseSocket(p *filter.Port, listeners local.Listeners) error
 	return nil
 }
 
-// needsRelay tells whether a server binds only the machine's own address, or is
-// behind both ports, so that its replies could not be told apart. While the
-// server is down the answer stays the same.
+// needsRelay reports whether connections to p must go through a userspace TCP relay. They must if
+// the server listens on the host's own IP but not on the VIP. They also must if --port and
+// --extra-port lead to the same server port, because the nftables rules could not distinguish the
+// replies. While the server is down, the previous result applies.
 func (e *endpoint) needsRelay(p filter.Port, listeners local.Listeners) bool {
 	if direct := listeners.Accept(e.address, p.Filtered); direct || listeners.Accept(e.server.Addr(), p.Filtered) {
 		e.relayed[p.Public] = !direct
@@ -142,7 +148,8 @@ func (e *endpoint) needsRelay(p filter.Port, listeners local.Listeners) bool {
 	return e.relayed[p.Public] || p.Public != p.Filtered && p.Filtered == e.flags.ExtraPort
 }
 
-// relay returns the relay of a public port, and opens it on first use.
+// relay returns the TCP relay for a public port, opening it on first use. The relay listens on port
+// from of the VIP, and forwards to port to of this host's own IP.
 func (e *endpoint) relay(public, from, to uint16) (relay *local.Relay, err error) {
 	relay = e.relays[public]
 	if relay == nil {

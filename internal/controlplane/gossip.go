@@ -18,40 +18,42 @@ import (
 )
 
 const (
-	// gossipLabel keeps this gossip apart from the DaemonSet's. The key keeps
-	// clusters apart. Changing it separates old from new machines.
+	// gossipLabel separates this gossip from the announcer DaemonSet's, while the key separates
+	// clusters. Changing the label would partition upgraded hosts from the others.
 	gossipLabel = "control-plane"
 
-	// holderContact stands for whoever has the address. No Node can have this name.
+	// holderContact is the name under which the VIP itself is listed as a gossip contact. It is not
+	// a valid Node name, so it cannot collide with one.
 	holderContact = "(holder)"
 
-	// termRetention is how long after its holder went an address is taken without a probe.
+	// termRetention is how long after the active host disappears its successor may take the VIP
+	// without an ARP or NDP probe.
 	termRetention = 2 * time.Second
 
-	// memberRetention is how long a machine without a Node is looked for.
+	// memberRetention is how long to keep trying to rejoin a lost member that has no Node.
 	memberRetention = time.Hour
 
 	keyReloadInterval = 2 * time.Second
 )
 
-// peerGossip is the loop's view of the other machines.
+// peerGossip tracks the other control-plane hosts through the gossip.
 type peerGossip struct {
 	*gossip.Members
 	name   string
-	own    netip.Addr // where this machine gossips
-	shared netip.Addr // the address in that family, if there is one
-	key    []byte     // at the start
+	own    netip.Addr // this host's gossip address
+	shared netip.Addr // the VIP in the same IP family as own, if any
+	key    []byte     // the gossip key read at startup
 
-	contacts atomic.Pointer[map[string]netip.Addr] // whom to join
+	contacts atomic.Pointer[map[string]netip.Addr] // addresses to join, by name
 	known    map[string]knownMember                // by name
 
-	term        uint32    // the highest term among the other machines
+	term        uint32    // the highest term among the other hosts
 	lastTerm    uint32    // the value of term before its last change
 	termChanged time.Time // when term last changed
 	termChanges int       // how often term has changed
 }
 
-// knownMember is a machine that is or was a member.
+// knownMember is a current or former gossip member.
 type knownMember struct {
 	member
 	seen time.Time
@@ -73,19 +75,19 @@ func (l *loop) openGossip(pings gossip.Echo) (*peerGossip, error) {
 		Name: g.name, Address: g.own, Port: int(l.flags.GossipPort), Label: gossipLabel,
 		Detection: config.Detection(l.flags.Detection), Keys: [][]byte{key}, Kick: l.kick, Log: l.log,
 		Contacts: func() (map[string]netip.Addr, error) { return *g.contacts.Load(), nil },
-		Machines: &gossip.Machines{ // nobody stands in: without its process a machine loses the address
+		Machines: &gossip.Machines{ // no stand-ins: a host loses the VIP when its process exits
 			Echo: pings,
 		},
 	})
 	return g, err
 }
 
-// watchKeyFile adds a key that has replaced the one in the file, until ctx ends. The
-// first key stays valid for machines that still have it.
+// watchKeyFile polls the gossip key file until ctx is cancelled, and installs the new key whenever
+// the file changes. The key read at startup stays valid, for hosts that still use it.
 func (g *peerGossip) watchKeyFile(ctx context.Context, path string, log *slog.Logger) error {
 	for current := g.key; sleep(ctx, keyReloadInterval); {
 		key, err := readSecret(path)
-		if err != nil || bytes.Equal(key, current) { // it is being replaced, or unchanged
+		if err != nil || bytes.Equal(key, current) { // the file is being replaced, or is unchanged
 			continue
 		}
 		if err := g.SetKeys(slices.CompactFunc([][]byte{key, g.key}, bytes.Equal)); err != nil {
@@ -96,7 +98,8 @@ func (g *peerGossip) watchKeyFile(ctx context.Context, path string, log *slog.Lo
 	return nil
 }
 
-// update reads the members, and returns the other machines.
+// update records the current gossip members and their highest term, and returns this host's view of
+// the other hosts. nodes contains the control-plane Nodes by name.
 func (g *peerGossip) update(now time.Time, nodes map[string]apiserver.Node) owner.View {
 	v := owner.View{Nodes: len(nodes), Isolated: g.Isolated()}
 	for _, raw := range g.Members.Members() {
@@ -105,7 +108,7 @@ func (g *peerGossip) update(now time.Time, nodes map[string]apiserver.Node) owne
 		}
 		m, before := decodeMember(raw), g.known[raw.Name]
 		v.Others = append(v.Others, m.Machine)
-		if len(m.links) == 0 { // a switch may still answer with one of its MACs
+		if len(m.links) == 0 { // a switch may still reply to ARP with one of its MACs
 			m.links = before.links
 		}
 		g.known[m.Name] = knownMember{m, now}
@@ -122,14 +125,14 @@ func (g *peerGossip) update(now time.Time, nodes map[string]apiserver.Node) owne
 		g.termChanged = now
 		g.termChanges++
 	}
-	// A holder that has just gone still counts, so that its successor need not probe.
+	// Briefly remember the term of a lost active host, so that its successor need not probe.
 	if now.Sub(g.termChanged) < termRetention {
 		v.LastTerm = max(g.term, g.lastTerm)
 	}
 	return v
 }
 
-// macs returns the names of the machines by their MACs, lost ones included.
+// macs maps the MACs of the other hosts, including former members, to their host names.
 func (g *peerGossip) macs() map[string]string {
 	out := map[string]string{}
 	for name, a := range g.known {
@@ -143,8 +146,8 @@ func (g *peerGossip) macs() map[string]string {
 	return out
 }
 
-// absent returns the Nodes that match no live machine by name or address, each
-// with the address at which it is expected to gossip.
+// absent returns the Nodes that match no live gossip member by name or IP. It maps each Node's name
+// to its expected gossip address, which is invalid if unknown.
 func (g *peerGossip) absent(v owner.View, nodes map[string]apiserver.Node) map[string]netip.Addr {
 	out := map[string]netip.Addr{}
 	for name, n := range nodes {
@@ -162,9 +165,10 @@ func (g *peerGossip) absent(v owner.View, nodes map[string]apiserver.Node) map[s
 	return out
 }
 
-// publish tells the others about this machine, and decides whom to join: absent
-// Nodes, lost members, and the holder. A machine without an API server knows no
-// Nodes, and a Node's address need not be where it gossips.
+// publish gossips this host's state and updates the list of addresses to join: the Nodes that are
+// absent from the gossip, current and former members and, if no active host is known, the VIP
+// itself. Nodes alone are not enough, because a host cannot list them while its API server is down,
+// and a Node's IP may differ from its gossip address.
 func (g *peerGossip) publish(self member, absent map[string]netip.Addr, nodes map[string]apiserver.Node) {
 	self.address = g.own
 	g.Publish(self.encode())
@@ -174,7 +178,7 @@ func (g *peerGossip) publish(self member, absent map[string]netip.Addr, nodes ma
 			contacts[name] = a.address
 		}
 		if n := nodes[name]; len(n.Addresses) > 0 && n.Addresses[0] != a.address && absent[name].IsValid() {
-			contacts[name+" (Node)"] = n.Addresses[0] // it may have come back with another address
+			contacts[name+" (Node)"] = n.Addresses[0] // the host may have returned with a new IP
 		}
 	}
 	if self.Term == 0 && g.term == 0 {
@@ -183,5 +187,6 @@ func (g *peerGossip) publish(self member, absent map[string]netip.Addr, nodes ma
 	g.contacts.Store(&contacts)
 }
 
-// disturbances counts the events after which clients may have another machine's MAC.
+// disturbances returns a running count of the events that may have left another host's MAC for the
+// VIP in clients' neighbour caches: members returning, and term changes.
 func (g *peerGossip) disturbances() int { return g.Returns() + g.termChanges }

@@ -29,14 +29,14 @@ import (
 
 const (
 	shared4, shared6 = "192.0.2.10", "2001:db8::10"      // in the LAN of eth0
-	other4, other6   = "198.51.100.10", "2001:db8:1::10" // in that of eth1, or routed
+	other4, other6   = "198.51.100.10", "2001:db8:1::10" // in the LAN of eth1, or routed
 
-	flagsVariable   = "CCM_TEST_CONTROL_PLANE" // makes the test binary a machine's process
+	flagsVariable   = "CCM_TEST_CONTROL_PLANE" // makes the test binary call Run as one host
 	kubeletVariable = "CCM_TEST_KUBELET"       // makes it print the address that a kubelet would choose
 )
 
-// The machines have the default settings, which take a stall of a second for a death. So
-// scripts/test runs this package when nothing else runs.
+// With the default settings, a host that stalls for a second is considered dead. scripts/test
+// therefore runs this package on its own.
 func TestMain(m *testing.M) {
 	switch {
 	case os.Getenv(kubeletVariable) != "":
@@ -64,16 +64,16 @@ func runMachine() error {
 	return Run(ctx, os.Args[1], s, slog.New(slog.NewTextHandler(os.Stderr, nil)))
 }
 
-// slow leaves a test to make soak.
+// slow skips the test unless it runs under "make soak".
 func slow(t *testing.T) {
 	if !promises.Soak() {
 		t.Skip("slow: set CCM_SOAK=1")
 	}
 }
 
-// lan is a switch with a client and three machines, on which nothing runs yet.
+// lan is a switch with a client and three control-plane hosts, on which nothing runs initially.
 type lan struct {
-	nodes       *fakeapi.Server // shared by the API servers of all machines
+	nodes       *fakeapi.Server // shared by the API servers of all hosts
 	t           testing.TB
 	hub, client *wire.Host
 	machines    []*machine
@@ -86,8 +86,8 @@ type machine struct {
 	lan     *lan
 	number  int
 	flags   Flags
-	name    string // in the gossip; empty: that of the host and the Node
-	program string // an announcer; empty: this code
+	name    string // gossip name; defaults to the name of the host and its Node
+	program string // path of an announcer binary; defaults to the test binary
 	api     *httptest.Server
 	process *exec.Cmd
 	log     wire.Log
@@ -98,11 +98,12 @@ func newLAN(t *testing.T) (l *lan, a, b, c *machine) {
 	return buildLAN(t)
 }
 
-// buildLAN is newLAN for a trial, and for a test that runs before the parallel ones.
+// buildLAN creates a LAN with a client and three hosts. Unlike newLAN it does not call t.Parallel,
+// so it suits canary.Run attempts and tests that must run alone.
 func buildLAN(t testing.TB) (l *lan, a, b, c *machine) {
 	wire.Need(t, "ip", "nft")
 	l = &lan{t: t, nodes: fakeapi.New(), hub: wire.NewHost(t, "switch")}
-	for _, name := range []string{"eth0", "eth1"} { // each bridge is named after the links that it joins
+	for _, name := range []string{"eth0", "eth1"} { // each bridge is named after the interfaces that it connects
 		l.hub.Must(l.hub.Net.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name}, MulticastSnooping: new(false)}))
 		l.hub.Up(name)
 	}
@@ -127,7 +128,7 @@ func (l *lan) link(h *wire.Host, name string, addresses ...string) {
 	}
 }
 
-// secondLAN gives all hosts eth1, moves the shared addresses there, and routes all else by eth0.
+// secondLAN gives every host an eth1, moves the VIPs to that LAN, and adds default routes via eth0.
 func (l *lan) secondLAN() {
 	l.link(l.client, "eth1", "198.51.100.1/24", "2001:db8:1::1/64")
 	l.client.Sysctl("net/ipv4/conf/all/arp_ignore", "1")
@@ -143,7 +144,8 @@ func (m *machine) defaultRoutes() {
 	sh(m.Host, "ip route add default via 192.0.2.1; ip route add default via 2001:db8::1")
 }
 
-// plug and unplug leave the carrier alone.
+// plug adds the switch port of h's interface to its bridge. Like unplug, it does not affect the
+// carrier.
 func (l *lan) plug(h *wire.Host, link string) {
 	h.Must(l.hub.Net.LinkSetMaster(l.hub.Link(h.Name+"-"+link), l.hub.Link(link)))
 }
@@ -184,7 +186,7 @@ func (l *lan) machine(number int) *machine {
 	return m
 }
 
-// only removes all other machines from the cluster.
+// only removes all but the given hosts from the cluster.
 func (l *lan) only(machines ...*machine) {
 	for _, m := range l.machines {
 		if !slices.Contains(machines, m) {
@@ -200,7 +202,7 @@ func (l *lan) each(do func(*machine)) {
 	}
 }
 
-// boot starts the machines in order, so the first one owns the address.
+// boot starts the hosts in order, so that the first one owns the VIP.
 func (l *lan) boot() {
 	l.t.Helper()
 	for i, m := range l.machines {
@@ -211,7 +213,8 @@ func (l *lan) boot() {
 	l.reaches(l.client, l.machines[0])
 }
 
-// bootApart is boot for machines that do not meet.
+// bootApart starts hosts that cannot gossip with each other, and waits until each leaves the VIP to
+// the first.
 func (l *lan) bootApart() {
 	l.t.Helper()
 	for i, m := range l.machines {

@@ -23,11 +23,12 @@ const (
 	// bgpShutdownTimeout bounds the graceful shutdown of the BGP sessions when the process stops.
 	bgpShutdownTimeout = 20 * time.Second
 
-	// retryDelay is how long a machine stays passive after it could not announce.
+	// retryDelay is how long a host stays out of the election after it failed to announce the VIP.
 	retryDelay = 5 * time.Second
 )
 
-// loop is the state of this machine. One goroutine owns it; any may call kick.
+// loop is this host's reconcile loop and its state. It is confined to one goroutine, except for the
+// trigger method.
 type loop struct {
 	Settings
 	api         *apiserver.Watcher
@@ -49,10 +50,10 @@ type loop struct {
 	succession owner.Succession
 
 	started  time.Time
-	searched bool      // the search for the holder is over; only a new process searches
+	searched bool      // the startup search for the active host has finished
 	stopping bool      // the process is shutting down
-	tookAt   time.Time // when this machine last became the holder
-	failure  error     // why the address could not be served; nil again after retryDelay
+	tookAt   time.Time // when this host last became active
+	failure  error     // why the VIP could not be served; cleared after retryDelay
 	failedAt time.Time // when failure was last set
 }
 
@@ -63,9 +64,9 @@ func (l *loop) kick() {
 	}
 }
 
-// runWhile passes until ctx ends or the condition is false.
+// runWhile runs reconcile passes, at least one, until ctx is cancelled or condition returns false.
 func (l *loop) runWhile(ctx context.Context, condition func() bool) {
-	uncancelled := context.WithoutCancel(ctx) // no pass is cut short
+	uncancelled := context.WithoutCancel(ctx) // never interrupt a pass
 	for l.pass(uncancelled); condition(); l.pass(uncancelled) {
 		select {
 		case <-ctx.Done():
@@ -76,7 +77,8 @@ func (l *loop) runWhile(ctx context.Context, condition func() bool) {
 	}
 }
 
-// pass observes, elects, makes the network agree, and tells the other machines.
+// pass runs one reconcile pass. It reads the current state, elects the VIP's owner, announces or
+// releases the VIP accordingly, and publishes the result by gossip and on the status page.
 func (l *loop) pass(ctx context.Context) {
 	f := l.observe()
 	l.decide(f)
@@ -85,8 +87,8 @@ func (l *loop) pass(ctx context.Context) {
 		l.failure = err
 		l.failedAt = f.now
 	}
-	// By layer 2 a machine holds the address while it answers, and by BGP alone while it is
-	// elected.
+	// With layer 2, a host is active while it responds to ARP or NDP for the VIP. With BGP alone,
+	// it is active while it is elected.
 	holds := l.layer2 == nil && elected || len(l.speaker.Answering()) > 0
 	switch {
 	case !holds:
@@ -106,9 +108,10 @@ func (l *loop) pass(ctx context.Context) {
 	}
 }
 
-// resetConnectionsToDeadOwner ends this machine's connections to an owner that has died. A watch of
-// its kubelet or kube-proxy is idle, and would miss all events until its next HTTP/2 ping. With BGP
-// alone nothing is reset, because a connection may lead to any machine.
+// resetConnectionsToDeadOwner resets this host's idle connections to the VIP once the previous
+// owner has died and been replaced. Otherwise the watches of the local kubelet and kube-proxy would
+// miss all events until their next HTTP/2 ping. With BGP alone nothing is reset, because a
+// connection may lead to any host.
 func (l *loop) resetConnectionsToDeadOwner(f *facts) {
 	led, died := l.succession.Step(f.now, l.self, l.view)
 	if !died || l.layer2 == nil {
@@ -122,7 +125,8 @@ func (l *loop) resetConnectionsToDeadOwner(f *facts) {
 	}
 }
 
-// decide sets whether this machine is a candidate, and whether it hands over.
+// decide updates whether this host stays out of the election (l.self.Passive), and advances the
+// planned handover of the VIP after a shutdown signal or a cordon (l.self.Leaving).
 func (l *loop) decide(f *facts) {
 	if f.now.Sub(l.failedAt) >= retryDelay {
 		l.failure = nil
@@ -151,11 +155,14 @@ func (l *loop) decide(f *facts) {
 	l.self.Leaving = l.handOver.Leaving()
 }
 
-// starting tells whether the first probe of the API server or the search for the holder is pending.
+// starting reports whether the process is still waiting for its first API server probe, or still
+// searching for the host that has the VIP.
 func (l *loop) starting(f *facts) bool { return f.unprobed || !l.searched }
 
-// unnoticedStall is how long a living holder may leave a probe unanswered. Its kernel
-// answers ARP, but only its process answers NDP.
+// unnoticedStall returns how long a live host that has the VIP may fail to respond to probes for it
+// because its process has stalled. The kernel responds to ARP, but only the process responds to
+// NDP. The result is therefore the failure detection time if an IPv6 VIP is announced on layer 2,
+// and zero otherwise.
 func (l *loop) unnoticedStall() time.Duration {
 	if l.layer2 == nil || !slices.ContainsFunc(l.addresses, netip.Addr.Is6) {
 		return 0
@@ -163,14 +170,14 @@ func (l *loop) unnoticedStall() time.Duration {
 	return l.detectionTime()
 }
 
-// machines returns the live machines, this one included, by name.
+// machines returns all live hosts, including this one, sorted by name.
 func (l *loop) machines() []owner.Machine {
 	all := append([]owner.Machine{l.self}, l.view.Others...)
 	slices.SortFunc(all, func(a, b owner.Machine) int { return cmp.Compare(a.Name, b.Name) })
 	return all
 }
 
-// linksOf returns the links of some announcements, each once.
+// linksOf returns the distinct interfaces that the announcements use, sorted by index.
 func linksOf(want []plan.Announcement) (links []plan.Link) {
 	for _, w := range want {
 		links = append(links, w.Links...)
@@ -179,8 +186,9 @@ func linksOf(want []plan.Announcement) (links []plan.Link) {
 	return slices.CompactFunc(links, func(a, b plan.Link) bool { return a.Index == b.Index })
 }
 
-// leave hands the address over and removes it. Without a successor it resets no
-// connection, so they go on under the next process.
+// leave shuts down gracefully: it hands the VIP over, closes the BGP sessions, removes the VIP and
+// leaves the gossip. If no other host can take over, it does not reset open connections, so that
+// they survive a restart of this process.
 func (l *loop) leave(ctx context.Context) {
 	l.log.Info("stopping")
 	l.stopping = true
@@ -191,7 +199,7 @@ func (l *loop) leave(ctx context.Context) {
 		defer done()
 		l.router.Leave(routers)
 	}()
-	l.runWhile(routers, func() bool { return true }) // the address must last as long as its routes
+	l.runWhile(routers, func() bool { return true }) // keep renewing the VIP while it is routed
 
 	l.speaker.Close()
 	for _, e := range l.endpoints {

@@ -18,22 +18,23 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/l2"
 )
 
-// activeClientPeriod is how recently a client must have sent a packet to refute the witnesses.
+// activeClientPeriod is how recently a client must have sent a packet to the VIP to disprove other
+// hosts' reports that the VIP is unreachable.
 const activeClientPeriod = 3 * time.Second
 
-// facts is what one pass reads, and the problems that it finds.
+// facts contains the inputs of one reconcile pass, and the problems that the pass finds.
 type facts struct {
 	now       time.Time
 	nodes     map[string]apiserver.Node
-	links     []plan.Link // with on-link routes among their prefixes
-	numbered  []plan.Link // the same links, with the subnets of their addresses only
-	unprobed  bool        // the first probe of the API server has not ended
+	links     []plan.Link // usable interfaces; Prefixes includes on-link routes
+	numbered  []plan.Link // also virtual interfaces; Prefixes excludes on-link routes
+	unprobed  bool        // the first API server probe has not finished
 	listeners local.Listeners
 	sessions  []bgp.Session
 	answering []plan.Announcement
 	withheld  []l2.Withheld
 
-	want     []plan.Announcement // what this machine would announce by layer 2
+	want     []plan.Announcement // this host's layer 2 announcements if it is elected
 	problems []string
 }
 
@@ -41,7 +42,8 @@ func (f *facts) problem(format string, args ...any) {
 	f.problems = append(f.problems, fmt.Sprintf(format, args...))
 }
 
-// answersOn returns the names of the links on which the speaker answers for an address.
+// answersOn returns the names of the interfaces on which this host currently responds to ARP or NDP
+// for a.
 func (f *facts) answersOn(a netip.Addr) (names []string) {
 	for _, w := range f.answering {
 		if w.Address == a {
@@ -53,7 +55,8 @@ func (f *facts) answersOn(a netip.Addr) (names []string) {
 	return names
 }
 
-// conflictingMAC returns the MAC of the host that has answered the probe for an address.
+// conflictingMAC returns the MAC of another host that replied to the ARP or NDP probe for a, or ""
+// if none did.
 func (f *facts) conflictingMAC(a netip.Addr) string {
 	for _, w := range f.withheld {
 		if w.Address == a && w.MAC != "" {
@@ -63,7 +66,8 @@ func (f *facts) conflictingMAC(a netip.Addr) string {
 	return ""
 }
 
-// observe reads the world, and updates what this machine knows about itself.
+// observe collects the inputs for a reconcile pass. It also updates the view of the other hosts,
+// and this host's own health, cordon state and reachability in l.self.
 func (l *loop) observe() *facts {
 	f := &facts{
 		now: time.Now(), nodes: l.api.Nodes(), sessions: l.router.Sessions(),
@@ -83,8 +87,10 @@ func (l *loop) observe() *facts {
 	return f
 }
 
-// subject says whom to check at an address. A former holder waits until it has released
-// it: it would connect to itself, and take that for proof that its link works.
+// subject identifies the host that currently has e's VIP, so that connection checks are attributed
+// to that host. It returns the zero Subject, which suspends the checks, while this host still has
+// the VIP configured although it no longer leads and uses no BGP. The host would otherwise connect
+// to itself and conclude that its interface works.
 func (l *loop) subject(f *facts, e *endpoint) check.Subject {
 	if e.state == held && len(l.peerings) == 0 && !l.view.Leads(l.self) {
 		return check.Subject{}
@@ -106,7 +112,8 @@ func (l *loop) observeLinks(f *facts) {
 	}
 }
 
-// observeServer sets this machine's health from the last probe and from the ports that listen.
+// observeServer updates this host's health from the latest API server probe and from the TCP ports
+// that are listening.
 func (l *loop) observeServer(f *facts) {
 	level, why := l.api.Level()
 	f.unprobed = errors.Is(why, apiserver.ErrNotProbed)
@@ -122,7 +129,7 @@ func (l *loop) observeServer(f *facts) {
 	}
 	own := l.api.Address()
 	closed := func(port uint16) bool { return err == nil && !f.listeners.Accept(own.Addr(), port) }
-	// A closed port shows the server's exit sooner than the next regular probe.
+	// A closed port reveals that the server has exited sooner than the next regular probe would.
 	if level != owner.Down && closed(own.Port()) {
 		l.api.Recheck()
 	}
@@ -134,7 +141,8 @@ func (l *loop) observeServer(f *facts) {
 	l.self.Ready = l.self.Health.Best >= owner.Partial
 }
 
-// ownNode finds this machine's Node by its name, or else by its address.
+// ownNode returns this host's Node and its name, matching by name first and then by IP. It returns
+// zero values if there is no match.
 func (l *loop) ownNode(f *facts) (string, apiserver.Node) {
 	if n, ok := f.nodes[l.self.Name]; ok {
 		return l.self.Name, n
@@ -147,7 +155,8 @@ func (l *loop) ownNode(f *facts) (string, apiserver.Node) {
 	return "", apiserver.Node{}
 }
 
-// reach judges how clients would get to an address on this machine.
+// reach rates how well clients could reach e's VIP on this host, by layer 2 or BGP, whichever is
+// better. It records problems and the layer 2 announcement in f.
 func (l *loop) reach(f *facts, e *endpoint) (reach owner.Reach) {
 	if l.layer2 != nil {
 		reach = l.reachByLink(f, e)
@@ -168,7 +177,8 @@ func (l *loop) reach(f *facts, e *endpoint) (reach owner.Reach) {
 
 const noFamily = "%s cannot be served here: give this machine an address and a route in that family"
 
-// reachByLink judges the reach by layer 2. It also adds the address's announcement to f.want.
+// reachByLink rates how well clients could reach e's VIP on this host by layer 2. If there is a
+// usable interface, it also appends the VIP's announcement to f.want.
 func (l *loop) reachByLink(f *facts, e *endpoint) owner.Reach {
 	links := plan.FixedLinks(f.links, e.address, *l.layer2)
 	inSubnet := slices.ContainsFunc(links, func(link plan.Link) bool {
@@ -185,8 +195,8 @@ func (l *loop) reachByLink(f *facts, e *endpoint) owner.Reach {
 	f.want = append(f.want, plan.Announcement{
 		Address: e.address, Links: links, Layer2: *l.layer2, Peers: l.gossip.macs(), Returns: l.gossip.disturbances(),
 	})
-	// Another machine's direct reach shows that the address has a subnet, unless that reach may
-	// come from BGP. A link that the user has named needs no address.
+	// If another host has direct reach, the VIP belongs to a subnet, unless that reach may come
+	// from BGP. An interface named by --interface needs no IP in the subnet.
 	direct := func(m owner.Machine) bool { return m.Reach[e.family] == owner.Direct }
 	otherInSubnet := len(l.peerings) == 0 && len(l.flags.Interfaces) == 0 && slices.ContainsFunc(l.view.Others, direct)
 	e.hadSubnet = e.hadSubnet || inSubnet || otherInSubnet
@@ -198,14 +208,14 @@ func (l *loop) reachByLink(f *facts, e *endpoint) owner.Reach {
 	case cutOff:
 		f.problem("%s is cut off from the network of %s: check its switch port and VLAN", links[0].Name, e.address)
 		return owner.NoReach
-	case inSubnet && (links[0].Up || l.self.Term > 0): // a link that has just returned may flap
+	case inSubnet && (links[0].Up || l.self.Term > 0): // an interface that just came back may flap
 		return owner.Direct
 	}
 	return owner.Indirect
 }
 
-// sourceAddress is the last result of currentSource. It outlasts its route or its routing
-// rule by links.Grace, as the addresses of a link do.
+// sourceAddress caches the result of currentSource. Like an interface's addresses, it stays valid
+// for links.Grace after its route or routing rule is removed.
 type sourceAddress struct {
 	address netip.Addr
 	seen    time.Time
@@ -217,8 +227,9 @@ func (s *sourceAddress) update(now time.Time, current netip.Addr) {
 	}
 }
 
-// currentSource returns this machine's own address towards the neighbours of a shared
-// one. It is invalid without an address and a route in that family.
+// currentSource returns the source IP that this host would use to reach the neighbours of the VIP
+// a. Without a route it falls back to the local API server's IP or, if that is in the other IP
+// family, returns the zero Addr.
 func (l *loop) currentSource(a netip.Addr) netip.Addr {
 	if conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(a.Next(), l.flags.Port))); err == nil { // sends nothing
 		defer func() { _ = conn.Close() }()
@@ -232,8 +243,8 @@ func (l *loop) currentSource(a netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// unnumbered tells whether a link with a default route has no address in a family.
-// A kubelet then looks for its Node's address on lo.
+// unnumbered reports whether an interface with a default route has no IP in a's family. In that
+// case the kubelet looks for its node IP on lo, where it could pick the VIP.
 func (f *facts) unnumbered(a netip.Addr) bool {
 	return slices.ContainsFunc(f.numbered, func(link plan.Link) bool {
 		return link.Default && !slices.ContainsFunc(link.Prefixes, func(p netip.Prefix) bool { return p.Addr().Is4() == a.Is4() })

@@ -17,7 +17,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
 )
 
-// probeFor is the detection time of machines without gossip: how long a probe waits.
+// probeFor is how long an ARP or NDP probe waits for a reply, and thus the detection time of hosts
+// without gossip.
 const probeFor = 200 * time.Millisecond
 
 func TestMachinesMeetThroughTheAddress(t *testing.T) {
@@ -72,7 +73,7 @@ func TestOwnerWithoutGossipSaysWhyAndReleasesTheAddress(t *testing.T) {
 	}
 }
 
-// succeededBy waits until each address leads to one of the machines, which have no gossip.
+// succeededBy waits until each VIP is served by b or d, which cannot gossip with each other.
 func (l *lan) succeededBy(b, d *machine) {
 	l.t.Helper()
 	l.eventually(func() error {
@@ -111,7 +112,7 @@ func TestMachinesMeetAgainWhenTheirNodesHaveOtherAddresses(t *testing.T) {
 	l.boot()
 	l.unplug(a.Host, "eth0")
 	next := l.agree(nil, b, c)
-	time.Sleep(40 * time.Second) // the gossip forgets the dead after 30 s
+	time.Sleep(40 * time.Second) // the gossip drops dead members after 30 s
 	l.plug(a.Host, "eth0")
 	begin := time.Now()
 	l.agree(next, a, b, c)
@@ -136,14 +137,14 @@ func TestStrangerKeepsTheAddress(t *testing.T) {
 	b.start()
 	stranger.flags.Port = 6443
 	sh(stranger.Host, "nft 'table inet wall { chain in { type filter hook input priority 0; tcp dport 6443 ip saddr != 192.0.2.1 drop; }; }'")
-	time.Sleep(5 * time.Second) // it still answers ping
+	time.Sleep(5 * time.Second) // the stranger still replies to pings
 	a.Must(leadsTo(l.client, stranger))
 	l.each(l.hasNoAddress)
 	l.unplug(stranger.Host, "eth0")
 	l.reaches(l.client, a, b)
 }
 
-// suppressARP makes the switch answer for an address with the MAC that claimed it last.
+// suppressARP makes the switch reply to ARP requests for address with the MAC that last claimed it.
 func (l *lan) suppressARP(address string) {
 	var conn *packet.Conn
 	var err error

@@ -10,7 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
 )
 
-// report publishes the outcome of a pass, and logs what has changed.
+// report publishes the result of a reconcile pass on the status page, and logs changes of the owner
+// and of the problems. absent contains the Nodes that are missing from the gossip.
 func (l *loop) report(f *facts, absent map[string]netip.Addr) {
 	machines := l.machines()
 	holders := slices.DeleteFunc(slices.Clone(machines), func(m owner.Machine) bool { return m.Term == 0 })
@@ -38,12 +39,14 @@ func (l *loop) report(f *facts, absent map[string]netip.Addr) {
 	}
 }
 
-// reportWaiting says why a new process takes no part yet. It also lets the liveness probe succeed.
+// reportWaiting shows on the status page why a starting process has not joined the election yet.
+// This also keeps the liveness probe passing.
 func (l *loop) reportWaiting(why string) {
 	l.status.swap(report.Report{Machine: l.self.Name, Addresses: l.addresses, Problems: []string{why}})
 }
 
-// ownerProblems repeats what the gossip says about the owner, so that any machine's page shows it.
+// ownerProblems adds a problem to f if the VIP has no owner, or if another host owns it and gossips
+// that it is unready or cannot serve it. Every host's status page thus shows the owner's problems.
 func (l *loop) ownerProblems(f *facts, r report.Report) {
 	i := slices.IndexFunc(l.view.Others, func(m owner.Machine) bool { return m.Name == r.Owner })
 	if r.Owner == "" {
@@ -82,7 +85,7 @@ func (l *loop) checkProblems(f *facts) {
 
 func (l *loop) gossipProblems(f *facts, absent map[string]netip.Addr) {
 	if len(l.view.Others)+1 >= len(f.nodes) {
-		absent = nil // all are there, under other names and addresses than their Nodes
+		absent = nil // all hosts have joined, under names and IPs that differ from their Nodes'
 	}
 	problems := l.absentNodes.problems(absent)
 	f.problems = append(f.problems, problems...)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A network manager removes the addresses and routes of a link, and adds them again. Here
-// that link carries no gossip, so they can stay away for most of a second.
+// A network manager removes an interface's addresses and routes, and adds them again. This
+// interface carries no gossip, so they can be missing for most of a second.
 func TestAddressStaysWhileItsLinkIsReconfigured(t *testing.T) {
 	l, a, b, _ := newLAN(t)
 	l.only(a, b)
@@ -25,7 +25,7 @@ func TestAddressStaysWhileItsLinkIsReconfigured(t *testing.T) {
 	l.neverMoved()
 }
 
-// Without the route or the rule, the machine seems unable to serve the address's family.
+// Without the route or the rule, the host appears unable to serve the VIP's IP family.
 func TestAddressStaysWhileARouteOrARuleIsReplaced(t *testing.T) {
 	l, a, b, _ := newLAN(t)
 	l.only(a, b)

@@ -1,18 +1,19 @@
-// Package controlplane keeps one virtual IP address on a machine whose API server is ready. It runs
-// on each control-plane machine and needs no cluster. In go the flags, the health of the local API
-// server and the gossip of the other machines. Out come a local address on the owner, ARP, NDP or
-// BGP for it, and a status page.
+// Package controlplane keeps the control plane's virtual IP (VIP) on a host whose API server is
+// ready. It runs on every control-plane host and does not need a working cluster. From its flags,
+// the local API server's health and the other hosts' gossip, it elects an owner, which configures
+// the VIP locally and announces it by ARP, NDP or BGP. The host that currently has the VIP is
+// called active. Every host serves a status page.
 //
-// Read loop.go first: a pass observes (observe.go), elects (package owner), serves (serve.go) and
-// reports (problems.go). The loop is separate from the announcer's, and reuses its gossip and its
-// speakers.
+// Start with loop.go. Each reconcile pass reads its inputs (observe.go), elects the owner (package
+// owner), announces or releases the VIP (serve.go) and reports (problems.go). The loop is separate
+// from the announcer's, but reuses its gossip and speaker packages.
 //
-// The address is local, and conntrack never translates it: firewalld accepts whatever conntrack has
-// translated, and eBPF data paths bypass conntrack. Packages local and filter do what that takes.
+// The VIP is a local address rather than a DNAT rule, because firewalld accepts every DNATed
+// connection and eBPF data paths bypass conntrack. Packages local and filter implement this.
 //
-// Machines meet through the address, because the owner relays the gossip port too. So a machine
-// joins before its API server runs, and nothing is stored. Nodes only serve to count a majority and
-// to rejoin.
+// Hosts discover each other through the VIP, on which the owner also relays the gossip port. A host
+// can therefore join before its API server runs, and needs no stored state. For membership, Node
+// objects are used only to determine a majority and to rejoin.
 package controlplane
 
 import (
@@ -36,8 +37,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/l2"
 )
 
-// Run takes part as the machine called name until ctx ends, and then hands the
-// address over. It first waits for s.Files, which kubeadm may not have written yet.
+// Run takes part in the VIP election under the given host name, and serves the VIP while elected.
+// When ctx is cancelled, it hands the VIP over and returns. It first waits for s.Files to exist,
+// because kubeadm may not have written them yet.
 func Run(ctx context.Context, name string, s Settings, log *slog.Logger) error {
 	l := &loop{
 		Settings: s, log: log, kicks: make(chan struct{}, 1), status: &status{}, absentNodes: absentNodes{port: s.flags.GossipPort},
@@ -61,7 +63,8 @@ func Run(ctx context.Context, name string, s Settings, log *slog.Logger) error {
 	return l.open(ctx)
 }
 
-// open opens the sockets, runs the loop, and closes them.
+// open opens all sockets, runs the loop until ctx is cancelled or a background task fails, and
+// closes the sockets again.
 func (l *loop) open(ctx context.Context) error {
 	l.links = links.NewWatcher(l.kick, l.log)
 	tasks := []task{l.api.Run, l.links.Run, l.absentNodes.run}
@@ -90,10 +93,11 @@ func (l *loop) open(ctx context.Context) error {
 	return l.runWith(ctx, append(tasks, l.gossip.Run, watchKeyFile))
 }
 
-// task works until its context ends.
+// task is a background job that runs until its context is cancelled.
 type task func(context.Context) error
 
-// runWith runs the loop until ctx ends or a task fails. The tasks outlast the hand-over.
+// runWith runs the loop and the background tasks until ctx is cancelled or a task fails. It then
+// hands the VIP over, and stops the tasks only afterwards.
 func (l *loop) runWith(ctx context.Context, tasks []task) error {
 	uncancelled := context.WithoutCancel(ctx)
 	background, stop := context.WithCancel(uncancelled)
@@ -113,7 +117,7 @@ func (s Settings) password(_ context.Context, secret string) (string, error) {
 	return string(password), err
 }
 
-// readSecret returns a file without its final line break.
+// readSecret returns a file's contents without trailing line breaks. An empty file is an error.
 func readSecret(path string) ([]byte, error) {
 	secret, err := os.ReadFile(path)
 	if secret = bytes.TrimRight(secret, "\r\n"); err == nil && len(secret) == 0 {
@@ -122,7 +126,8 @@ func readSecret(path string) ([]byte, error) {
 	return secret, err
 }
 
-// awaitFiles tells whether all files came to exist before ctx ended.
+// awaitFiles blocks until the kubeconfig, key and password files exist. It returns false if ctx is
+// cancelled first.
 func (l *loop) awaitFiles(ctx context.Context) bool {
 	for _, path := range l.Files() {
 		if missing(path) {
@@ -138,7 +143,7 @@ func (l *loop) awaitFiles(ctx context.Context) bool {
 	return true
 }
 
-// sleep tells whether the time has passed before ctx ended.
+// sleep waits for d. It returns false if ctx is cancelled first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():

@@ -14,12 +14,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// splitBrainPeriod is how long after taking the address a machine in doubt may yield it
-// to one that took it at the same moment.
+// splitBrainPeriod is how long after taking the VIP a host without a majority may yield it to
+// another host that took it at the same time.
 const splitBrainPeriod = 3 * time.Second
 
-// serve makes the addresses local before it attracts traffic to them. After an
-// error it announces nothing.
+// serve applies the election result: it adds the VIPs to this host or removes them, and then
+// updates the BGP routes and layer 2 announcements. In that order, no traffic arrives before a VIP
+// is configured. If configuring fails or this host loses a split-brain tie, serve withdraws
+// everything and returns the error.
 func (l *loop) serve(ctx context.Context, f *facts, elected bool) error {
 	routed := len(l.peerings) > 0 && l.failure == nil && (elected || l.view.Advertises(l.self))
 	lingers := len(l.peerings) > 0 && l.handOver.Lingers()
@@ -32,7 +34,8 @@ func (l *loop) serve(ctx context.Context, f *facts, elected bool) error {
 		case arpLinks != nil || advertised || stillRouted:
 			err = errors.Join(err, l.hold(f, e, arpLinks))
 		case e.state == inherited && (probing || l.starting(f)):
-			// After a crash the only machine keeps its connections.
+			// Keep a VIP left by a crashed process, so that a single host does not lose its
+			// connections.
 		default:
 			l.release(e, true)
 		}
@@ -45,9 +48,11 @@ func (l *loop) serve(ctx context.Context, f *facts, elected bool) error {
 	return l.speaker.Set(ctx, f.want)
 }
 
-// chooseAction sets the action in the announcement of an address. It returns the links on which
-// this machine answers for the address or is about to, or else whether its probe is still
-// unanswered. Until then the address is not local: it may be a foreign host's.
+// chooseAction decides whether to announce e's VIP on layer 2, probe for it first or yield it, and
+// stores the action in f.want. links names the interfaces on which this host announces the VIP or
+// is about to. probing is true if an ARP or NDP probe is required and no other host has replied.
+// While links is nil, layer 2 must not configure the VIP, because an unrelated host may be using
+// it.
 func (l *loop) chooseAction(f *facts, e *endpoint, elected bool) (links []string, probing bool) {
 	i := slices.IndexFunc(f.want, func(w plan.Announcement) bool { return w.Address == e.address })
 	if i < 0 {
@@ -78,8 +83,9 @@ func (l *loop) chooseAction(f *facts, e *endpoint, elected bool) (links []string
 	return links, action == plan.ProbeThenAnswer && mac == ""
 }
 
-// resolveSplitBrain breaks the tie between machines that have no gossip and took the address at
-// once. The one with the higher MAC gets an error, so it lets go and later probes again.
+// resolveSplitBrain breaks the tie between hosts that cannot gossip with each other and took the
+// VIP at the same time. It returns an error on the host with the higher MAC, which makes that host
+// release the VIP and probe again later.
 func (l *loop) resolveSplitBrain(f *facts) error {
 	if l.self.Term == 0 || !l.view.Minority() || f.now.Sub(l.tookAt) > splitBrainPeriod {
 		return nil
@@ -94,7 +100,8 @@ func (l *loop) resolveSplitBrain(f *facts) error {
 	return nil
 }
 
-// hold makes an address local. What does not keep it from being served only becomes a problem.
+// hold adds e's VIP to this host or renews it, and lets the kernel reply to ARP for it only on
+// arpLinks. It returns an error only if the VIP cannot be served, and records lesser problems in f.
 func (l *loop) hold(f *facts, e *endpoint, arpLinks []string) error {
 	h := holdOptions{
 		lease:     local.Lease{Lifetime: l.lifetime(), Unnumbered: f.unnumbered(e.address)},
@@ -114,7 +121,8 @@ func (l *loop) hold(f *facts, e *endpoint, arpLinks []string) error {
 	return err
 }
 
-// release logs its error: the address expires anyway.
+// release removes e's VIP from this host and, if reset is true, resets its TCP connections. An
+// error is only logged, because the kernel removes the VIP anyway when its lifetime expires.
 func (l *loop) release(e *endpoint, reset bool) {
 	first := e.state != released
 	if err := e.release(reset); err != nil && first {
@@ -122,8 +130,8 @@ func (l *loop) release(e *endpoint, reset bool) {
 	}
 }
 
-// lifetime is how long the address outlasts a crash or a stall of this process: until
-// that is noticed, or a minute if there is no other machine.
+// lifetime returns how long the kernel should keep the VIP if this process crashes or stalls: the
+// failure detection time, or a minute if no other host is known.
 func (l *loop) lifetime() time.Duration {
 	if len(l.gossip.known) == 0 {
 		return time.Minute
@@ -131,8 +139,8 @@ func (l *loop) lifetime() time.Duration {
 	return l.detectionTime()
 }
 
-// detectionTime is about how long the other machines or the routers need to notice that
-// a process has ended.
+// detectionTime returns roughly how long the other hosts or the BGP routers take to detect that a
+// host's process has died.
 func (l *loop) detectionTime() time.Duration {
 	switch detection := config.Detection(l.flags.Detection); {
 	case detection == config.WAN:
@@ -145,7 +153,8 @@ func (l *loop) detectionTime() time.Duration {
 	return 8 * time.Second
 }
 
-// route keeps the sessions up, with or without the routes to the local addresses.
+// route advertises the VIPs that are configured on this host by BGP, or withdraws all routes if
+// advertise is false. The sessions stay up either way.
 func (l *loop) route(advertise bool) {
 	peerings := slices.Clone(l.peerings)
 	for i := range peerings {

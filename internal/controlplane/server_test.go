@@ -21,21 +21,21 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-// bigAnswer is the size of the page /big: many packets.
+// bigAnswer is the size of the response to /big, which spans many packets.
 const bigAnswer = 100_000
 
-// server is how a machine's API server behaves.
+// server configures the behaviour of a host's fake API server.
 type server struct {
 	bind           string // address and port
 	token          string
-	unready, dying bool // /readyz fails, and /livez
-	hangs          bool // /readyz does
-	withoutNodes   bool // it lists none
+	unready, dying bool // /readyz and /livez fail, respectively
+	hangs          bool // /readyz hangs
+	withoutNodes   bool // the server lists no Nodes
 
-	requests int // of the announcer
+	requests int // number of requests from the announcer
 }
 
-// guarded is a server that tests change while it runs.
+// guarded protects a server's settings with a mutex, so that tests can change them while it runs.
 type guarded struct {
 	mu sync.Mutex
 	s  server
@@ -56,10 +56,10 @@ func unready(s *server) { s.unready = true }
 func dying(s *server)   { s.unready, s.dying = true, true }
 func healthy(s *server) { s.unready, s.dying = false, false }
 
-// ServeHTTP answers clients with the machine's name.
+// ServeHTTP implements the fake API server. It responds to "/" with the host's name.
 func (m *machine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/" {
-		time.Sleep(60 * time.Millisecond) // so that requests are under way at any moment
+		time.Sleep(60 * time.Millisecond) // so that some requests are always in flight
 		fmt.Fprint(w, m.Name)
 		return
 	}
@@ -93,7 +93,7 @@ func (m *machine) setNodeAddress(address string) {
 func (m *machine) startAPI() { m.api = m.listen(m.get().bind) }
 func (m *machine) stopAPI()  { kill(m.api) }
 
-// listen serves the machine's pages at an address until the test ends.
+// listen runs m's fake API server on address until the test ends.
 func (m *machine) listen(address string) *httptest.Server {
 	s := &httptest.Server{Config: &http.Server{Handler: m, ErrorLog: log.New(io.Discard, "", 0)}}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // httptest's RSA takes most of a test's CPU
@@ -108,5 +108,5 @@ func (m *machine) listen(address string) *httptest.Server {
 	return s
 }
 
-// kill ends a server without waiting for its watches.
+// kill closes a server without waiting for its open watches.
 func kill(s *httptest.Server) { s.Config.Close() }

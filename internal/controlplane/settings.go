@@ -16,11 +16,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Flags is the command line as the user wrote it.
+// Flags contains the command-line flags before validation.
 type Flags struct {
 	Addresses        []string
 	Port, GossipPort uint16
-	ExtraPort        uint16 // 0: none
+	ExtraPort        uint16 // 0 if unset
 	Interfaces       []string
 	Detection        string
 	APIServer        string
@@ -32,16 +32,16 @@ type Flags struct {
 	PasswordDir           string
 }
 
-// Settings are checked Flags.
+// Settings contains the validated and parsed Flags.
 type Settings struct {
 	flags     Flags
 	addresses []netip.Addr // IPv4 first
 	apiServer netip.AddrPort
-	layer2    *config.Layer2 // nil: only BGP
-	peerings  []plan.Peering // with their routes
+	layer2    *config.Layer2 // nil if only BGP is used
+	peerings  []plan.Peering // including the routes to the VIPs
 }
 
-// Check returns the settings, or what is wrong with the flags. It reads no file.
+// Check validates the flags and returns them as Settings. It reads no files.
 func (f Flags) Check() (s Settings, err error) {
 	s.flags = f
 	if s.addresses, err = parseAddresses(f.Addresses); err != nil {
@@ -89,8 +89,8 @@ func parseAddresses(texts []string) ([]netip.Addr, error) {
 	return out, nil
 }
 
-// configuration passes the flags through the loader of configurations, so that
-// keys, defaults and checks are those of Services.
+// configuration builds a config.Config from the flags. It goes through config.Load, so that keys,
+// defaults and validation are the same as for Services.
 func (f Flags) configuration() (config.Config, error) {
 	type object = map[string]any
 	document := object{
@@ -123,7 +123,8 @@ func (f Flags) configuration() (config.Config, error) {
 	return c, withFlagNames(err)
 }
 
-// withFlagNames names the flag in each error of the configuration.
+// withFlagNames replaces the configuration paths in validation errors with the corresponding flag
+// names. It returns other errors unchanged.
 func withFlagNames(err error) error {
 	configErrors, ok := errors.AsType[config.Errors](err)
 	if !ok {
@@ -140,7 +141,8 @@ func withFlagNames(err error) error {
 	return errors.Join(errs...)
 }
 
-// checkBGP refuses the keys that work only for Services.
+// checkBGP returns an error if b uses a setting that is supported for Services but not for the
+// control plane's VIP.
 func checkBGP(b config.BGP) error {
 	if b.Backend != config.Embedded {
 		return errors.New("--bgp: only the backend embedded runs without a cluster")
@@ -154,7 +156,8 @@ func checkBGP(b config.BGP) error {
 	return nil
 }
 
-// Files returns the files of the host that Run reads.
+// Files returns the paths of the files that Run reads: the kubeconfig, the gossip key and any BGP
+// passwords.
 func (s Settings) Files() []string {
 	files := []string{s.flags.Kubeconfig, s.flags.KeyFile}
 	for _, p := range s.peerings {

@@ -11,10 +11,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/report"
 )
 
-// maxReportAge is the age of the last report at which the liveness probe fails.
+// maxReportAge is how old the latest report may get before the liveness probe fails.
 const maxReportAge = 30 * time.Second
 
-// status serves the last report.
+// status serves the latest report over HTTP.
 type status struct {
 	mu   sync.Mutex
 	last report.Report
@@ -41,11 +41,11 @@ func (s *status) handle(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	encoder := json.NewEncoder(w)
 	encoder.SetIndent("", "  ")
-	_ = encoder.Encode(last) // the client has gone
+	_ = encoder.Encode(last) // fails only if the client has disconnected
 }
 
-// serve answers in the background until stop is called. The port also keeps a
-// second process off the machine.
+// serve serves the status page on loopback in the background, until stop is called. Binding the
+// fixed port also prevents a second instance from running on this host.
 func (s *status) serve() (stop func(), err error) {
 	listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", report.Port))
 	if err != nil {
@@ -54,6 +54,6 @@ func (s *status) serve() (stop func(), err error) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+report.Path, s.handle)
 	server := &http.Server{Handler: mux, ReadTimeout: 10 * time.Second}
-	go func() { _ = server.Serve(listener) }() // if it ends early, the liveness probe fails
+	go func() { _ = server.Serve(listener) }() // if it returns early, the liveness probe fails
 	return func() { _ = server.Close() }, nil
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// earlierAnnouncer builds the announcer of a commit in the history.
+// earlierAnnouncer builds the announcer at the given commit, and returns the binary's path.
 func earlierAnnouncer(t *testing.T, commit string) string {
 	dir := t.TempDir()
 	build := exec.Command("sh", "-ec", `git -C ../.. archive `+commit+` | tar -x -C "$0"; cd "$0"; CGO_ENABLED=0 go build -trimpath ./cmd/announcer`, dir)
@@ -20,7 +20,7 @@ func earlierAnnouncer(t *testing.T, commit string) string {
 
 func TestMachinesAreUpgradedAndRolledBackOneAtATime(t *testing.T) {
 	slow(t)
-	// v0.1.0 translates the address and gossips no details.
+	// v0.1.0 uses DNAT for the VIP and gossips no Details.
 	for version, commit := range map[string]string{"v0.1.0": "f22124c", "v0.2.0": "0ee86b4", "v0.3.0": "a00524ae", "v0.4.0": "21e9b0f3", "v0.5.0": "3bac5e75", "v0.6.0": "b13b59ff"} {
 		t.Run(version, func(t *testing.T) { upgradeAndRollBack(t, earlierAnnouncer(t, commit)) })
 	}
@@ -38,7 +38,7 @@ func upgradeAndRollBack(t *testing.T, earlier string) {
 				m.start()
 				l.agree(nil, a, b, c)
 			})
-			// Each mixture also survives the loss of its owner's API server.
+			// Each mix of versions must also survive the loss of the owner's API server.
 			holder := l.agree(nil, a, b, c)
 			holder.stopAPI()
 			l.complains(holder, "connection refused")

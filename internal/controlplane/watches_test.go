@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A watch sends nothing, so without help it would wait for its next ping.
+// A watch client sends nothing, so it would not notice the failure until its next HTTP/2 ping.
 func TestMachinesEndTheirIdleConnectionsToADeadOwner(t *testing.T) {
 	l, a, b, c := newLAN(t)
 	l.boot()
@@ -16,7 +16,7 @@ func TestMachinesEndTheirIdleConnectionsToADeadOwner(t *testing.T) {
 	direct, err := dial(c.Host, "tcp", hostPort("192.0.2.12", 6443))
 	c.Must(err)
 	defer direct.Close()
-	time.Sleep(time.Second) // they are idle
+	time.Sleep(time.Second) // let the connections become idle
 
 	l.unplug(a.Host, "eth0")
 	died := time.Now()

@@ -11,35 +11,35 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// This file maps a machine to the fields of the announcers' gossip. Running pods
-// read them, so changing one is a change of the protocol.
+// This file maps a host's state to the fields of the announcers' gossip. Running pods read these
+// fields, so changing the mapping changes the protocol.
 //
 //	Term     Config, in decimal
 //	Ready    Unfit is empty
 //	Leaving  Draining
-//	Details  the name of a link without a MAC, whose prefix is the gossip address
+//	Details  the name of an interface without a MAC, whose prefix is the gossip address
 //
-// Details travel as the name of a fake link, because the gossip's format is the announcer's and has
-// no field for them. Its metadata is limited in size, but links are sent separately and their names
-// are free text. Earlier builds read only the MACs of links, so they ignore this one, and machines
-// can be upgraded one by one.
+// Details are sent as the name of a fake interface, because the announcer's gossip format has no
+// field for them. Member metadata is limited in size, but interfaces are sent separately and their
+// names are free text. Older releases read only the MACs of interfaces and ignore the fake one, so
+// hosts can be upgraded one at a time.
 
-// detailsFormat is the name of that link. Its nine values are Cordoned; Health.Now, Best and Worst;
-// Reach for IPv4 and IPv6; Check for IPv4 and IPv6; and CheckedTerm. Parsing ignores what follows
-// them, so later builds may append values.
+// detailsFormat is the format of the fake interface's name. Its nine values are Cordoned;
+// Health.Now, Best and Worst; Reach for IPv4 and IPv6; Check for IPv4 and IPv6; and CheckedTerm.
+// The parser ignores trailing text, so later releases may append values.
 const detailsFormat = "details %t %d %d %d %d %d %d %d %d"
 
-// notReady is the Unfit of a machine that is not Ready.
+// notReady is the gossiped Unfit reason of a host whose API server is not ready.
 const notReady plan.Reason = "APIServerNotReady"
 
-// member is all that a machine gossips.
+// member is the complete state that a host gossips.
 type member struct {
 	owner.Machine
-	address netip.Addr  // for gossip; invalid for an earlier build
-	links   []plan.Link // on which it would announce
+	address netip.Addr  // gossip address; invalid if the host sends no Details
+	links   []plan.Link // interfaces on which the host would announce the VIP
 }
 
-// encode returns the member as the state that the gossip publishes.
+// encode converts m to the announcers' gossip format.
 func (m member) encode() gossip.State {
 	d := m.Details
 	details := plan.Link{
@@ -57,9 +57,10 @@ func (m member) encode() gossip.State {
 	return s
 }
 
-// decodeMember reverses encode. A machine that runs an earlier build gets no Details.
+// decodeMember extracts a control-plane host's state from a gossip member, reversing member.encode.
+// Details stays zero if the host runs a release that does not send it.
 func decodeMember(from plan.Member) member {
-	term, _ := strconv.ParseUint(from.Config, 10, 32) // 0 before it has published
+	term, _ := strconv.ParseUint(from.Config, 10, 32) // 0 until the host has published its state
 	m := member{Machine: owner.Machine{
 		Name: from.Name, Passive: from.Passive, Ready: from.Config != "" && from.Unfit == "", Leaving: from.Draining, Term: uint32(term),
 	}}

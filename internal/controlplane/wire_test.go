@@ -25,7 +25,7 @@ func TestMachineSurvivesTheGossip(t *testing.T) {
 		if len(details.Name) > 64 {
 			t.Errorf("the gossip would cut %q", details.Name)
 		}
-		details.Name += " 7" // from a later build
+		details.Name += " 7" // a value appended by a later release
 		got := decodeMember(plan.Member{Name: "a", Passive: s.Passive, Draining: s.Draining, Standing: s.Standing, Config: s.Config, Links: s.Links})
 		if !reflect.DeepEqual(got, sent) {
 			t.Errorf("got %+v, want %+v", got, sent)

@@ -1,6 +1,6 @@
-// Package apiserver watches the API server of this machine. It takes a kubeconfig, and returns the
-// server's health level and the control-plane Nodes that the server knows. It writes nothing. Read
-// apiserver.go first.
+// Package apiserver monitors the API server on this host. Given a kubeconfig, it probes the
+// server's health and watches the control-plane Nodes. It never writes to the API. Start with
+// apiserver.go.
 package apiserver
 
 import (
@@ -22,29 +22,29 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/owner"
 )
 
-// Each probe is a line in the audit log, so they are rare while all is well.
-// Recheck makes up for that when the server ends.
+// Every probe adds a line to the audit log, so a healthy server is probed infrequently. Recheck
+// lets the caller detect a server's exit sooner.
 const (
 	readyProbeInterval   = 2 * time.Second
 	unreadyProbeInterval = 500 * time.Millisecond
 	downProbeInterval    = 250 * time.Millisecond
 
-	slowThreshold = time.Second // a probe counts as failed until its answer comes
+	slowThreshold = time.Second // a slower probe counts as failed until its response arrives
 	probeTimeout  = 3 * time.Second
 )
 
-// ErrNotProbed is the error of Level until the first probe has ended.
+// ErrNotProbed is returned by Level until the first probe has finished.
 var ErrNotProbed = errors.New("not probed yet")
 
-// Options is what a Watcher needs.
+// Options configures a Watcher.
 type Options struct {
 	Kubeconfig string
-	Address    netip.AddrPort // zero: the server of the kubeconfig
+	Address    netip.AddrPort // defaults to the server in the kubeconfig
 	Kick       func()         // called when the level or a Node changes; must not block
 	Log        *slog.Logger
 }
 
-// Watcher follows one API server. Its methods may be called from any goroutine.
+// Watcher monitors one API server. Its methods are safe for concurrent use.
 type Watcher struct {
 	o       Options
 	recheck chan struct{}
@@ -57,7 +57,8 @@ type Watcher struct {
 	endWatch context.CancelFunc
 }
 
-// New reads the kubeconfig. It does not connect.
+// New reads the kubeconfig and returns a Watcher, which does not connect until Run is called. The
+// server's address must be a non-loopback IP with a port.
 func New(o Options) (*Watcher, error) {
 	w := &Watcher{o: o, why: ErrNotProbed, recheck: make(chan struct{}, 1), endWatch: func() {}}
 	server, err := w.load()
@@ -73,7 +74,8 @@ func New(o Options) (*Watcher, error) {
 	return w, nil
 }
 
-// load makes a client from the kubeconfig, and returns the server that it names.
+// load reads the kubeconfig, replaces the Watcher's HTTP client with one that uses its credentials,
+// and returns the kubeconfig's server URL.
 func (w *Watcher) load() (server string, err error) {
 	c, err := clientcmd.BuildConfigFromFlags("", w.o.Kubeconfig)
 	if err != nil {
@@ -96,17 +98,18 @@ func (w *Watcher) load() (server string, err error) {
 	return c.Host, nil
 }
 
-// Address returns where the API server listens.
+// Address returns the API server's IP and port.
 func (w *Watcher) Address() netip.AddrPort { return w.o.Address }
 
-// Level returns the result of the last probe, and why it is not Ready.
+// Level returns the API server's health according to the latest probe. The error explains any level
+// other than Ready.
 func (w *Watcher) Level() (owner.Level, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.level, w.why
 }
 
-// Recheck asks for a probe now, over a new connection. It does not block.
+// Recheck triggers an immediate health probe over a new connection. It does not block.
 func (w *Watcher) Recheck() {
 	select {
 	case w.recheck <- struct{}{}:
@@ -114,7 +117,7 @@ func (w *Watcher) Recheck() {
 	}
 }
 
-// Run watches until ctx ends.
+// Run probes the API server and watches the control-plane Nodes until ctx is cancelled.
 func (w *Watcher) Run(ctx context.Context) error {
 	var following sync.WaitGroup
 	defer following.Wait()
@@ -140,7 +143,8 @@ func (w *Watcher) Run(ctx context.Context) error {
 	}
 }
 
-// probe asks /readyz, and after a failure /livez. The error says why the level is not Ready.
+// probe determines the API server's health level from /readyz, falling back to /livez. The error
+// explains any level other than Ready.
 func (w *Watcher) probe(ctx context.Context) (owner.Level, error) {
 	status, why := w.status(ctx, "/readyz", owner.Ready)
 	switch {
@@ -148,7 +152,7 @@ func (w *Watcher) probe(ctx context.Context) (owner.Level, error) {
 		return owner.Ready, nil
 	case errors.Is(why, syscall.ECONNREFUSED):
 		return owner.Down, why
-	case status == http.StatusUnauthorized || status == http.StatusForbidden: // it may well serve its clients
+	case status == http.StatusUnauthorized || status == http.StatusForbidden: // other clients may be served normally
 		return owner.Live, fmt.Errorf("%w: renew %s", why, w.o.Kubeconfig)
 	}
 	if _, err := w.status(ctx, "/livez", owner.Live); err != nil {
@@ -157,8 +161,10 @@ func (w *Watcher) probe(ctx context.Context) (owner.Level, error) {
 	return owner.Live, why
 }
 
-// status asks for a health page. While the answer takes longer than slowThreshold, a server whose
-// level was at least standsFor counts as Failing.
+// status requests the health endpoint at path and returns the HTTP status code, with an error
+// unless it is 200. standsFor is the level that a success would confirm. If the server is at that
+// level or above and takes longer than slowThreshold to respond, status marks it as Failing while
+// it continues to wait.
 func (w *Watcher) status(ctx context.Context, path string, standsFor owner.Level) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -170,7 +176,7 @@ func (w *Watcher) status(ctx context.Context, path string, standsFor owner.Level
 		var response *http.Response
 		if response, err = w.get(ctx, path); response != nil {
 			status = response.StatusCode
-			_, _ = io.Copy(io.Discard, response.Body) // so that the connection is used again
+			_, _ = io.Copy(io.Discard, response.Body) // lets the connection be reused
 			_ = response.Body.Close()
 		}
 	}()
@@ -191,7 +197,7 @@ func (w *Watcher) setLevel(level owner.Level, why error) {
 	w.level = level
 	w.why = why
 	if level == owner.Down {
-		w.endWatch() // a server that shuts down waits for its watches
+		w.endWatch() // an open watch would delay the server's shutdown
 	}
 	w.mu.Unlock()
 	if changed {
@@ -205,8 +211,8 @@ func (w *Watcher) currentClient() *http.Client {
 	return w.client
 }
 
-// get returns an error for any status but 200. The caller closes the body of a
-// response, which may come with an error.
+// get sends a GET request to the API server. For any status other than 200 it returns both the
+// response and an error. The caller must close the body of a non-nil response.
 func (w *Watcher) get(ctx context.Context, path string) (*http.Response, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+w.o.Address.String()+path, nil)
 	if err != nil {

@@ -25,7 +25,7 @@ const (
 
 // Node is a control-plane Node.
 type Node struct {
-	Addresses []netip.Addr // its InternalIPs in the API server's family
+	Addresses []netip.Addr // InternalIPs in the API server's IP family
 	Cordoned  bool
 }
 
@@ -37,8 +37,9 @@ func (w *Watcher) Nodes() map[string]Node {
 	return w.nodes
 }
 
-// watchNodes lists and watches while the server is live. Credentials that may
-// only list are enough, but a cordon then takes up to retryDelay to show.
+// watchNodes keeps the cached control-plane Nodes up to date while the API server is live, until
+// ctx is cancelled. Permission to list is enough, but without a watch a cordon takes up to
+// retryDelay to be noticed.
 func (w *Watcher) watchNodes(ctx context.Context) {
 	failing := false
 	for {
@@ -62,7 +63,9 @@ func (w *Watcher) watchNodes(ctx context.Context) {
 	}
 }
 
-// listAndWatch returns nil when a watch ends that had begun.
+// listAndWatch lists the control-plane Nodes into the cache, and then applies watch events for up
+// to watchTimeout. It returns an error if the list or the watch request fails, but nil when an
+// established watch is closed.
 func (w *Watcher) listAndWatch(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, watchTimeout)
 	defer cancel()
@@ -89,7 +92,8 @@ func (w *Watcher) listAndWatch(ctx context.Context) error {
 	})
 }
 
-// applyEvent reads one event of a watch and applies it. An error ends the watch.
+// applyEvent reads one watch event from d and applies it to the cached Nodes. After an error, the
+// caller must close the watch.
 func (w *Watcher) applyEvent(d *json.Decoder) error {
 	var event struct {
 		Type   string
@@ -105,7 +109,7 @@ func (w *Watcher) applyEvent(d *json.Decoder) error {
 	case "DELETED":
 		delete(nodes, event.Object.Name)
 	default:
-		return io.EOF // an error of the server, such as a version that is too old
+		return io.EOF // a server error, such as an expired resourceVersion
 	}
 	w.setNodes(nodes)
 	return nil

@@ -1,6 +1,6 @@
-// Package check finds out whether the control plane's address works, by connecting to it as a
-// client does. It takes who holds the address, and returns an owner.Check, which the machines
-// gossip and owner.Cutoff judges. It is all in check.go.
+// Package check tests whether the control plane's virtual IP (VIP) is reachable, by connecting to
+// it like a client. The result is an owner.Check, which the hosts gossip and owner.Cutoff
+// evaluates.
 package check
 
 import (
@@ -22,18 +22,18 @@ import (
 )
 
 const (
-	connectTimeout   = 700 * time.Millisecond // also the time between attempts that fail
-	failureThreshold = 3                      // probes that must fail in a row before the result changes
+	connectTimeout   = 700 * time.Millisecond // also the interval between failed probes
+	failureThreshold = 3                      // consecutive failed probes before the result changes
 )
 
-// Subject says who has the address. Results about one holder say nothing about
-// the next. The zero value stops the checks.
+// Subject identifies the host that currently has the VIP, because results for one host do not apply
+// to its successor. The zero value suspends the checks.
 type Subject struct {
-	Term uint32 // of a machine
-	MAC  string // of another host that answers for the address
+	Term uint32 // election term of the active control-plane host
+	MAC  string // MAC of another host that replies to ARP or NDP for the VIP
 }
 
-// Checker checks one address. Its methods may be called from any goroutine.
+// Checker periodically probes one VIP. Its methods are safe for concurrent use.
 type Checker struct {
 	target  netip.AddrPort
 	changed chan struct{}
@@ -41,16 +41,19 @@ type Checker struct {
 	mu       sync.Mutex
 	subject  Subject
 	result   owner.Check
-	failures int  // failed probes in a row since result was set
-	answered bool // one of those got a reset or an echo reply
+	failures int  // consecutive failed probes since result was set
+	answered bool // one of these probes got a TCP reset or a ping reply
 }
 
-// New returns a Checker that has no subject yet.
+// New returns a Checker for target. It sends no probes until Run is running and ResultFor has set a
+// subject.
 func New(target netip.AddrPort) *Checker {
 	return &Checker{target: target, changed: make(chan struct{}, 1)}
 }
 
-// ResultFor returns the result for a subject, and starts to check it if it is new.
+// ResultFor returns the latest result of probing the VIP while the host identified by s has it. If
+// s differs from the previous call, ResultFor discards the old result, triggers a new probe and
+// returns Unchecked.
 func (c *Checker) ResultFor(s Subject) owner.Check {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,7 +70,7 @@ func (c *Checker) ResultFor(s Subject) owner.Check {
 	return c.result
 }
 
-// Run checks until ctx ends.
+// Run probes the VIP periodically until ctx is cancelled. It fails if it cannot open a ping socket.
 func (c *Checker) Run(ctx context.Context) error {
 	pings, err := ping.Open()
 	if err != nil {
@@ -78,8 +81,10 @@ func (c *Checker) Run(ctx context.Context) error {
 	return nil
 }
 
-// repeat counts its pause from the start of an attempt. A handshake that an outage
-// interrupts would otherwise vouch for the address for twice as long.
+// repeat calls probe and records the result, until ctx is cancelled. While there is a subject, it
+// probes every owner.CheckInterval, and immediately after a failure or a change of subject. The
+// interval runs from the start of a probe. Otherwise an outage that interrupts a TLS handshake
+// would go unnoticed for twice as long.
 func (c *Checker) repeat(ctx context.Context, probe func() owner.Check) {
 	worked := false
 	for {
@@ -87,8 +92,8 @@ func (c *Checker) repeat(ctx context.Context, probe func() owner.Check) {
 		if subject := c.current(); subject != (Subject{}) {
 			result := probe()
 			worked = worked || result == owner.Works
-			// Silence may be a firewall's doing, unless the address has worked or ARP or NDP fails
-			// too.
+			// A firewall could explain the timeout, unless the VIP has worked before or ARP or NDP
+			// resolution fails too.
 			if result == owner.Silent && (worked || unresolved(c.target.Addr())) {
 				result = owner.Unreachable
 			}
@@ -112,7 +117,9 @@ func (c *Checker) current() Subject {
 	return c.subject
 }
 
-// record keeps a success at once, and the mildest of several failures.
+// record stores a probe's result, unless s is no longer the current subject. A success takes effect
+// immediately, and a failure only after failureThreshold consecutive failures. If any of these was
+// Refused, the mildest kind, the result is Refused.
 func (c *Checker) record(s Subject, result owner.Check) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -132,7 +139,9 @@ func (c *Checker) record(s Subject, result owner.Check) {
 	c.answered = false
 }
 
-// probe connects once. A failure takes connectTimeout.
+// probe sends one TCP probe and one ping to the VIP. It returns Works if the connection opens,
+// Refused if it gets only a reset or a ping reply, and Silent otherwise. A failed probe always
+// takes connectTimeout.
 func (c *Checker) probe(ctx context.Context, pings *ping.Conn) owner.Check {
 	pings.Replies() // discards late replies to the previous probe
 	pings.Request(c.target.Addr())
@@ -140,8 +149,8 @@ func (c *Checker) probe(ctx context.Context, pings *ping.Conn) owner.Check {
 	defer cancel()
 	conn, err := new(net.Dialer).DialContext(connecting, "tcp", c.target.String())
 	if err == nil {
-		// An API server logs each connection that ends before the handshake. Nothing
-		// is sent or read after it, so the certificate does not matter.
+		// The API server logs every connection that closes before the TLS handshake. No data is
+		// exchanged afterwards, so the certificate does not matter.
 		secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
 		_ = secure.SetDeadline(time.Now().Add(owner.CheckInterval))
 		_, _ = secure.HandshakeContext(ctx), secure.Close()
@@ -154,9 +163,10 @@ func (c *Checker) probe(ctx context.Context, pings *ping.Conn) owner.Check {
 	return owner.Silent
 }
 
-// unresolved tells whether the kernel has asked for the address on a link and got no answer.
+// unresolved reports whether the kernel's neighbour table has an incomplete or failed ARP or NDP
+// entry for address.
 func unresolved(address netip.Addr) bool {
-	neighbours, _ := netlink.NeighList(0, netlink.FAMILY_ALL) // no list is no evidence
+	neighbours, _ := netlink.NeighList(0, netlink.FAMILY_ALL) // an error is no evidence of a failure
 	return slices.ContainsFunc(neighbours, func(n netlink.Neigh) bool {
 		return n.IP.Equal(address.AsSlice()) && n.State&(netlink.NUD_INCOMPLETE|netlink.NUD_FAILED) != 0
 	})

@@ -9,7 +9,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/owner"
 )
 
-// A witness that took longer would make a quicker one believe that it is cut off itself.
+// If one peer took longer to detect the outage, a faster peer would conclude that it is itself cut
+// off.
 func TestOutageIsFoundInTimeThoughItInterruptsAHandshake(t *testing.T) {
 	for _, handshake := range []time.Duration{0, owner.CheckInterval} {
 		synctest.Test(t, func(t *testing.T) {

@@ -1,14 +1,14 @@
-// Package filter keeps the nftables tables that guard a local address: only its
-// declared ports and ICMP are reachable, and the kernel answers ARP for it only on
-// some links.
+// Package filter manages the nftables rules that protect the control plane's virtual IP (VIP) while
+// it is configured on this host. Only the declared ports and ICMP are reachable, and the kernel
+// replies to ARP for the VIP only on selected interfaces.
 //
-// It takes a Guard, and makes the kernel agree. Read filter.go first; rules.go has the rules.
+// Filter.Set applies the desired state, a Guard. Start with filter.go; rules.go builds the rules.
 //
-// Ports are rewritten without conntrack. firewalld accepts every connection that
-// conntrack has translated, and some CNIs turn tracking off.
+// Ports are rewritten statelessly instead of by DNAT, because firewalld accepts every DNATed
+// connection and some CNIs disable conntrack.
 //
-// The tables outlive the process. The rules therefore do nothing while the address
-// is not local, and Set restores them after a firewall has reloaded.
+// The tables outlive the process, so the rules have no effect while the VIP is not local. Set
+// restores them after a firewall reload.
 package filter
 
 import (
@@ -22,45 +22,46 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/nft"
 )
 
-// Name is the name of the tables, one for each family.
+// Name is the name of this package's table in each nftables family.
 const Name = "ccm-baremetal-control-plane-address"
 
-// Port is a TCP port of the address.
+// Port is a TCP port exposed on the VIP.
 type Port struct {
-	Public   uint16 // where clients connect
-	Socket   uint16 // where a process listens
+	Public   uint16 // the port that clients connect to
+	Socket   uint16 // the port that the server or relay listens on
 	Filtered uint16 // the port that the input rules of the host's firewall see
 
-	// Paused drops the first packet of new connections, so that their clients
-	// send it again after a second. Established ones go on.
+	// Paused drops the SYNs of new connections, which clients retransmit after a second.
+	// Established connections are not affected.
 	Paused bool
 }
 
-// Guard is the wanted state for one address.
+// Guard is the desired filtering for one VIP.
 type Guard struct {
-	Ports []Port // none: the address is not served, and has no tables
+	Ports []Port // if empty, the VIP is not served and its tables are deleted
 
-	// ARPLinks names the links on which the kernel may speak for an IPv4 address.
+	// ARPLinks names the interfaces on which the kernel may send ARP packets for an IPv4 VIP.
 	ARPLinks []string
 
-	// Own replaces the address as the sender of ARP requests on other links, where the
-	// kernel allows that. It may be invalid.
+	// Own is the host's own IP, and is optional. It replaces the VIP as the sender of ARP requests
+	// on all other interfaces, if the kernel allows rewriting.
 	Own netip.Addr
 }
 
-// ErrARP is in the error of a Set that has only failed to restrict ARP.
+// ErrARP is wrapped by the error from Set if only the ARP rules could not be installed.
 var ErrARP = errors.New("restrict ARP")
 
-// Filter holds the tables of one address. It is for one goroutine.
+// Filter manages the nftables tables of one VIP. It is not safe for concurrent use.
 type Filter struct {
 	address netip.Addr
 	ip, arp *nft.Table
 
-	noRewrite error // why no rule may change a packet; nil: rules may
-	noARP     error // why the kernel has refused the table for ARP; nil: it has not
+	noRewrite error // why rules cannot rewrite packets; nil if they can
+	noARP     error // why the kernel rejected the ARP table, if it did
 }
 
-// Open changes nothing yet. The caller closes the Filter.
+// Open returns a Filter for address. It checks that nftables is accessible and whether rules may
+// rewrite packets, but installs no rules yet. The caller must close the Filter.
 func Open(address netip.Addr) (*Filter, error) {
 	f := &Filter{address: address, ip: nft.NewTable(nft.FamilyOf(address).Table, Name), arp: nft.NewTable(nftables.TableFamilyARP, Name)}
 	if _, err := f.ip.Exists(); err != nil {
@@ -73,11 +74,11 @@ func Open(address netip.Addr) (*Filter, error) {
 	return f, nil
 }
 
-// NoRewrite returns why the three numbers of each Port must be the same on this host, or nil
-// if they may differ.
+// NoRewrite returns the reason why nftables rules cannot rewrite packets on this host, or nil if
+// they can. Without rewriting, Public, Socket and Filtered must be equal in every Port.
 func (f *Filter) NoRewrite() error { return f.noRewrite }
 
-// Set makes the tables agree with want. It writes only if they differ.
+// Set updates the VIP's nftables tables to match want. It writes only if they differ.
 func (f *Filter) Set(want Guard) error {
 	var ip, arp nft.Layout
 	if f.noRewrite != nil {
@@ -94,7 +95,7 @@ func (f *Filter) Set(want Guard) error {
 		return nil
 	}
 	err := f.noARP
-	if err == nil { // each attempt would make the kernel look for a module
+	if err == nil { // each retry would make the kernel try to load a module
 		err = set(f.arp, arp)
 	}
 	if refusal, refused := errors.AsType[*nft.Refusal](err); refused {
@@ -106,7 +107,8 @@ func (f *Filter) Set(want Guard) error {
 	return nil
 }
 
-// set writes a table. If the kernel refuses it, the error says why.
+// set writes layout to t. If the kernel rejects the layout, the error names the cause, such as a
+// missing kernel option.
 func set(t *nft.Table, layout nft.Layout) error {
 	err := t.Set(layout, nil)
 	if err == nil {
@@ -115,7 +117,7 @@ func set(t *nft.Table, layout nft.Layout) error {
 	return cmp.Or(t.Try(layout), err)
 }
 
-// Close leaves the tables as they are.
+// Close closes the netlink sockets. The tables stay in the kernel.
 func (f *Filter) Close() {
 	f.ip.Close()
 	f.arp.Close()

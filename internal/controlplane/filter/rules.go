@@ -10,8 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/nft"
 )
 
-// Priorities of the base chains. The first is ahead of conntrack and of kube-proxy,
-// which would serve NodePorts at the address. The last is behind any firewall.
+// Priorities of the base chains. firstPriority runs before conntrack and before kube-proxy, which
+// would otherwise serve NodePorts on the VIP. lastPriority runs after any firewall.
 const (
 	firstPriority = -350
 	lastPriority  = 1_000_000
@@ -23,10 +23,11 @@ const (
 	icmpCode, icmpChecksum, icmpQuote      = 1, 2, 8
 )
 
-// layout makes the rules of one family.
+// layout builds the rules for one IP family.
 type layout struct{ nft.Family }
 
-// ipChains returns the chains that have rules.
+// ipChains returns the nftables chains that restrict traffic for address to the given ports, and
+// that rewrite port numbers in requests and replies where needed. It omits empty chains.
 func ipChains(address netip.Addr, ports []Port) []nft.Chain {
 	l := layout{nft.FamilyOf(address)}
 	to := nft.Field(nft.Network, l.Destination, address.AsSlice()...)
@@ -39,14 +40,16 @@ func ipChains(address netip.Addr, ports []Port) []nft.Chain {
 	replies := nft.Chain{Name: "replies", Hook: nft.Filter(unix.NF_INET_POST_ROUTING, lastPriority)}
 
 	for _, p := range ports {
-		output.Add(to, tcpPort(tcpSource, p.Socket), nft.Accept()) // replies to this machine's own clients
+		output.Add(to, tcpPort(tcpSource, p.Socket), nft.Accept()) // replies to clients on this host
 		if p.Socket != p.Public {
 			replies.Add(from, tcpPort(tcpSource, p.Socket), setTCPPort(tcpSource, p.Public))
-			// A firewall's refusal quotes the request. Ours, below, is about another port.
+			// A firewall's ICMP rejection quotes the rewritten request, so restore the public port
+			// in it. Our own "port unreachable", below, rejects direct connections to p.Socket and
+			// stays as it is.
 			replies.Add(from, l.quotes(l.Unreachable, tcpDestination, p.Socket),
 				nft.Load(nft.Transport, icmpCode, 1), nft.Differs(l.PortUnreachable), l.setQuoted(tcpDestination, p.Public))
 		}
-		if p.Filtered != p.Socket { // a packet that is delivered locally has no use for its priority
+		if p.Filtered != p.Socket { // tag the packet in its priority field, which local delivery ignores
 			before.Add(to, tcpPort(tcpDestination, p.Socket), setPriority(p.Socket), setTCPPort(tcpDestination, p.Filtered))
 			after.Add(to, tcpPort(tcpDestination, p.Filtered), hasPriority(p.Socket), setTCPPort(tcpDestination, p.Socket))
 		}
@@ -56,12 +59,13 @@ func ipChains(address netip.Addr, ports []Port) []nft.Chain {
 	return slices.DeleteFunc([]nft.Chain{requests, prerouting, output, before, after, replies}, func(c nft.Chain) bool { return c.Rules == nil })
 }
 
-// requests returns the chain for all packets to the address. Accept only ends
-// this table: the host's firewall still has its say.
+// requests returns the chain that filters all packets sent to address. It accepts ICMP, TCP resets
+// and the public ports, which it rewrites to the listening ports, and rejects everything else.
+// Accepted packets must still pass the host's firewall.
 func (l layout) requests(address netip.Addr, ports []Port) nft.Chain {
 	c := nft.Chain{Name: "requests"}
 	for _, p := range ports {
-		if p.Paused { // a connection from the address itself could not go on elsewhere
+		if p.Paused { // exempt connections from the VIP itself, which cannot move to another host
 			c.Add(nft.Load(nft.Network, l.Source, address.BitLen()/8), nft.Differs(address.AsSlice()...),
 				tcpPort(tcpDestination, p.Public), nft.TCPFlags(nft.SYN|nft.ACK), nft.Equals(nft.SYN), nft.Drop())
 		}
@@ -84,7 +88,8 @@ func (l layout) requests(address netip.Addr, ports []Port) nft.Chain {
 	return c
 }
 
-// quotes matches an ICMP error about a TCP packet with this port.
+// quotes matches an ICMP error of type kind whose embedded TCP header contains port at offset,
+// which is tcpSource or tcpDestination.
 func (l layout) quotes(kind byte, offset uint32, port uint16) nft.Expr {
 	const header = nft.Transport
 	return nft.All(l.ICMPType(kind),
@@ -115,7 +120,9 @@ func setPriority(p uint16) nft.Expr {
 	return nft.All(nft.Value(nft.Native(uint32(p))...), nft.SetMeta(expr.MetaKeyPRIORITY))
 }
 
-// arpChains silences the kernel, which answers for a local address on every link.
+// arpChains returns the chain that drops the kernel's ARP replies for address on all interfaces
+// except g.ARPLinks. By default, Linux replies for a local address on every interface. In ARP
+// requests on those other interfaces, the chain replaces address with g.Own, if set.
 func arpChains(address netip.Addr, g Guard) []nft.Chain {
 	const header = nft.Network
 	c := nft.Chain{Name: "output", Hook: nft.Filter(nft.ARPOutput, 0)}

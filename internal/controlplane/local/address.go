@@ -1,6 +1,7 @@
-// Package local makes an address local to this machine, and knows the TCP sockets that use it. It
-// takes a Lease, and changes the kernel's addresses, routes and sockets by netlink. The address has
-// a lifetime, so the kernel removes it after a crash. Read address.go first.
+// Package local configures the control plane's virtual IP (VIP) on this host, and inspects, relays
+// and resets the TCP connections that use it. It changes addresses, routes and sockets through
+// netlink. The VIP has a limited lifetime, so the kernel removes it after a crash. Start with
+// address.go.
 package local
 
 import (
@@ -19,31 +20,33 @@ const (
 	refreshInterval = 500 * time.Millisecond
 )
 
-// Lease says how an address is held.
+// Lease describes how, and for how long, to configure the VIP. It is not a Kubernetes Lease.
 type Lease struct {
 	Lifetime time.Duration // whole seconds, at least two
 
-	// Unnumbered: a link with a default route has no address of this family.
+	// Unnumbered is true if an interface with a default route has no IP in the VIP's family.
 	Unnumbered bool
 
-	// Source is set during a hand-over. This machine's new connections to the
-	// address get it as their source.
+	// Source is the source IP for this host's new connections to the VIP. It is set only during a
+	// handover.
 	Source netip.Addr
 }
 
-// Address is one address that this machine may hold. It is for one goroutine.
+// Address is a VIP that can be added to this host and removed again. It is not safe for concurrent
+// use.
 type Address struct {
 	address   netip.Addr
 	lease     Lease
 	refreshed time.Time
-	released  bool // false at first: an earlier process may have held it
+	released  bool // initially false, because a previous process may have left the VIP
 }
 
-// New changes nothing yet.
+// New returns an Address for the given VIP, without changing the host's configuration.
 func New(address netip.Addr) *Address { return &Address{address: address} }
 
-// ownLink names the link that takes the place of lo where a kubelet looks for its
-// Node's address there. Calico's autodetection skips names that begin with dummy.
+// ownLink returns the name of the dummy interface that carries the VIP instead of lo on hosts where
+// the kubelet looks for its node IP on lo. Calico's IP autodetection skips names that begin with
+// "dummy".
 func (a *Address) ownLink() string {
 	if a.address.Is4() {
 		return "dummy-ccm-cp4"
@@ -51,8 +54,8 @@ func (a *Address) ownLink() string {
 	return "dummy-ccm-cp6"
 }
 
-// Hold adds the address or renews its lifetime. The caller repeats it several
-// times a second.
+// Hold adds the VIP to this host or renews its lifetime. The caller must call it several times a
+// second. With an unchanged lease, it writes at most once per refreshInterval.
 func (a *Address) Hold(now time.Time, lease Lease) error {
 	if lease == a.lease && now.Sub(a.refreshed) < refreshInterval {
 		return nil
@@ -66,8 +69,8 @@ func (a *Address) Hold(now time.Time, lease Lease) error {
 	return nil
 }
 
-// hold makes the kernel agree with a lease. It leaves an address alone that another program has put
-// on lo.
+// hold adds or renews the VIP in the kernel, and adds or removes the route for lease.Source when a
+// handover begins or ends. It does nothing if another program has put the VIP on lo.
 func (a *Address) hold(lease Lease) error {
 	s, err := a.readKernel()
 	if err != nil || s.foreignOnLoopback {
@@ -75,7 +78,7 @@ func (a *Address) hold(lease Lease) error {
 	}
 	handOverEnded := a.lease.Source.IsValid() && !lease.Source.IsValid()
 	if a.refreshed.IsZero() || handOverEnded {
-		if err := a.remove(s); err != nil { // the kernel makes its own route only for a new address
+		if err := a.remove(s); err != nil { // the kernel creates its local route only for a new address
 			return err
 		}
 		s.ownLink = nil
@@ -84,12 +87,13 @@ func (a *Address) hold(lease Lease) error {
 	link, err := a.place(s, lease)
 	handOverBegan := lease.Source.IsValid() && !a.lease.Source.IsValid()
 	if err == nil && handOverBegan && !s.foreign {
-		_ = a.addSourceRoute(lease.Source, link) // without it a few connections are reset
+		_ = a.addSourceRoute(lease.Source, link) // best effort: a failure only resets a few connections
 	}
 	return err
 }
 
-// place puts the address on one link, and returns that.
+// place adds the VIP to lo, or to a dummy interface if the kubelet could mistake it for the node IP
+// on lo. It removes the VIP from the other of the two, and returns the chosen interface.
 func (a *Address) place(s kernelState, lease Lease) (link netlink.Link, err error) {
 	if !lease.Unnumbered && !s.globalOnLoopback {
 		if err := netlink.AddrReplace(loopback(), a.entry(lease.Lifetime)); err != nil {
@@ -113,9 +117,9 @@ func (a *Address) remove(s kernelState) error {
 	return errors.Join(a.removeSourceRoute(), a.removeFromLoopback(s), removeLink(s.ownLink))
 }
 
-// Release removes the address. With reset it also ends the TCP connections that use
-// it, which would otherwise hang. It leaves both alone where another program has
-// put the address on a link.
+// Release removes the VIP from this host. If reset is true, it also resets the TCP connections that
+// use the VIP, which would otherwise hang. If another program has added the same IP to an
+// interface, that copy and the connections are left alone.
 func (a *Address) Release(reset bool) error {
 	if a.released {
 		return nil
@@ -126,7 +130,7 @@ func (a *Address) Release(reset bool) error {
 	}
 	reset = reset && !s.foreign
 	if reset {
-		_ = resetConnections(a.address) // while resets can be sent; the second call reports errors
+		_ = resetConnections(a.address) // while RSTs can still be sent; the second call reports errors
 	}
 	if err := a.remove(s); err != nil {
 		return fmt.Errorf("remove the address %s: %w", a.address, err)
@@ -138,13 +142,13 @@ func (a *Address) Release(reset bool) error {
 	return nil
 }
 
-// kernelState is what the kernel has in the address's family.
+// kernelState describes where the VIP is currently configured on this host.
 type kernelState struct {
-	ownLink           netlink.Link // nil: there is none
-	onLoopback        bool         // the address, as this package adds it
-	foreign           bool         // another program has added it to some link
+	ownLink           netlink.Link // our dummy interface, or nil
+	onLoopback        bool         // the VIP is on lo with a lifetime, so this package added it
+	foreign           bool         // another program has added the VIP to an interface
 	foreignOnLoopback bool
-	globalOnLoopback  bool // lo has another address that could be the Node's
+	globalOnLoopback  bool // lo has another IP of this family that could be the node IP
 }
 
 func (a *Address) readKernel() (s kernelState, err error) {
@@ -171,8 +175,9 @@ func (a *Address) readKernel() (s kernelState, err error) {
 	return s, nil
 }
 
-// entry is deprecated and has host scope, so the kernel does not choose it as the
-// source for other destinations.
+// entry returns the VIP as a /32 or /128 netlink address that expires after lifetime. The address
+// is marked deprecated and has host scope, so that the kernel does not choose it as the source for
+// other destinations.
 func (a *Address) entry(lifetime time.Duration) *netlink.Addr {
 	bits := a.address.BitLen()
 	entry := &netlink.Addr{
@@ -189,7 +194,7 @@ func (a *Address) removeFromLoopback(s kernelState) error {
 	if !s.onLoopback {
 		return nil
 	}
-	if err := netlink.AddrDel(loopback(), a.entry(0)); !errors.Is(err, unix.EADDRNOTAVAIL) { // it has just expired
+	if err := netlink.AddrDel(loopback(), a.entry(0)); !errors.Is(err, unix.EADDRNOTAVAIL) { // the VIP may just have expired
 		return err
 	}
 	return nil
@@ -199,7 +204,8 @@ func loopback() netlink.Link {
 	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: loopbackIndex, Name: "lo"}}
 }
 
-// addLink adds a link that leads nowhere: a dummy, or a bridge where the kernel has none.
+// addLink creates a dummy interface with ARP disabled and brings it up. If the kernel has no dummy
+// driver, it creates an empty bridge instead.
 func addLink(name string) (netlink.Link, error) {
 	attributes := netlink.NewLinkAttrs()
 	attributes.Name = name

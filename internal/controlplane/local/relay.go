@@ -18,12 +18,12 @@ const (
 	acceptRetryDelay = 50 * time.Millisecond // after an error, such as too many open files
 )
 
-// Relay passes TCP connections on to a server that does not listen at the shared
-// address. The server sees this machine as the client.
+// Relay is a TCP proxy for a server that does not listen on the VIP. The server sees this host as
+// the client.
 type Relay struct{ listener net.Listener }
 
-// NewRelay listens at an address that need not be local yet. With port 0 the
-// kernel chooses one. The caller closes the Relay.
+// NewRelay listens on at, whose IP need not be local yet, and forwards each connection to server.
+// If the port is 0, the kernel chooses one. The caller must close the Relay.
 func NewRelay(at, server netip.AddrPort) (*Relay, error) {
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		var option error
@@ -50,10 +50,10 @@ func NewRelay(at, server netip.AddrPort) (*Relay, error) {
 	return &Relay{listener}, nil
 }
 
-// Port returns where the Relay listens.
+// Port returns the port that the Relay listens on.
 func (r *Relay) Port() uint16 { return r.listener.Addr().(*net.TCPAddr).AddrPort().Port() }
 
-// Close stops listening. Open connections go on.
+// Close stops listening. Established connections stay open.
 func (r *Relay) Close() { _ = r.listener.Close() }
 
 func relayConnection(client *net.TCPConn, to netip.AddrPort) {
@@ -74,11 +74,12 @@ func relayConnection(client *net.TCPConn, to netip.AddrPort) {
 	<-done
 }
 
-// pipe copies one direction. An error ends the other one too.
+// pipe copies one direction of a relayed connection, and half-closes the destination at EOF. After
+// an error it closes both connections, which also stops the opposite direction.
 func pipe(to, from *net.TCPConn) {
 	if _, err := io.Copy(to, from); err != nil {
 		_, _ = to.Close(), from.Close()
 		return
 	}
-	_ = to.CloseWrite() // it fails if the peer has gone, which the other direction notices
+	_ = to.CloseWrite() // fails if the peer has disconnected, which the other direction detects
 }

@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The netlink library can neither select sockets by state nor destroy those of
-// IPv6, so this file speaks sock_diag(7) itself.
+// The netlink library can neither filter sockets by state nor destroy IPv6 sockets, so this file
+// uses sock_diag(7) directly.
 
-// Sets of TCP states.
+// Bit masks of TCP states.
 const (
 	listening   = 1 << netlink.TCP_LISTEN
 	established = 1 << netlink.TCP_ESTABLISHED
@@ -37,7 +37,8 @@ type socket struct {
 	attributes []byte
 }
 
-// diagRequest returns a request with an inet_diag_req_v2.
+// diagRequest builds a sock_diag netlink request (inet_diag_req_v2) for TCP sockets. kind is the
+// message type, states a bit mask of TCP states, and id an inet_diag_sockid.
 func diagRequest(kind, flags int, family byte, states uint32, id []byte) *nl.NetlinkRequest {
 	request := nl.NewNetlinkRequest(kind, flags)
 	header := binary.NativeEndian.AppendUint32([]byte{family, unix.IPPROTO_TCP, 1 << (netlink.INET_DIAG_INFO - 1), 0}, states)
@@ -45,7 +46,8 @@ func diagRequest(kind, flags int, family byte, states uint32, id []byte) *nl.Net
 	return request
 }
 
-// sockets returns the TCP sockets of both families in some states.
+// sockets returns this host's IPv4 and IPv6 TCP sockets whose state is in the bit mask states and
+// for which wanted returns true.
 func sockets(states uint32, wanted func(socket) bool) (out []socket, err error) {
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
 		request := diagRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP, family, states, make([]byte, idLength))
@@ -75,10 +77,10 @@ func parseSocket(message []byte) socket {
 	return s
 }
 
-// Listeners is where TCP sockets listen.
+// Listeners contains the local addresses of listening TCP sockets.
 type Listeners []netip.AddrPort
 
-// Listening returns the listeners of this machine.
+// Listening returns the addresses of all listening TCP sockets on this host.
 func Listening() (Listeners, error) {
 	all, err := sockets(listening, func(socket) bool { return true })
 	out := make(Listeners, len(all))
@@ -88,8 +90,8 @@ func Listening() (Listeners, error) {
 	return out, err
 }
 
-// Accept tells whether one of the listeners gets connections to a local address
-// and port. It takes an IPv6 wildcard to cover IPv4 too, as those of Go do.
+// Accept reports whether any listener would receive a connection to the given local address and
+// port. It assumes that an IPv6 wildcard listener also accepts IPv4, as Go's listeners do.
 func (l Listeners) Accept(address netip.Addr, port uint16) bool {
 	return slices.ContainsFunc(l, func(at netip.AddrPort) bool {
 		wildcard := at.Addr().IsUnspecified() && (at.Addr().Is6() || address.Is4())
@@ -97,9 +99,10 @@ func (l Listeners) Accept(address netip.Addr, port uint16) bool {
 	})
 }
 
-// HasClients tells whether a client on another host has recently sent to the address.
+// HasClients reports whether an established TCP connection to the local address has received a
+// packet from another host within the given duration.
 func HasClients(address netip.Addr, within time.Duration) bool {
-	active, _ := sockets(established, func(s socket) bool { // none that are known
+	active, _ := sockets(established, func(s socket) bool { // an error counts as no clients
 		return s.local.Addr() == address && s.remote != address && s.receivedWithin(within)
 	})
 	return len(active) > 0
@@ -115,14 +118,14 @@ func (s socket) receivedWithin(limit time.Duration) bool {
 	return false
 }
 
-// resetConnections ends the connections whose local end has the address. That
-// includes this machine's own clients, because it is their source too.
+// resetConnections resets all TCP connections whose local IP is address. This includes local
+// clients that connect to address, because it is also their source IP.
 func resetConnections(address netip.Addr) error {
 	return destroy(address, connected, func(s socket) bool { return s.local.Addr() == address })
 }
 
-// ResetIdleClients ends this machine's connections to the address on another machine, unless
-// they have been answered since some time.
+// ResetIdleClients resets this host's outgoing TCP connections to address on another host, except
+// for connections that have received a packet after since.
 func ResetIdleClients(address netip.Addr, since time.Time) error {
 	return destroy(address, established, func(s socket) bool {
 		return s.remote == address && s.local.Addr() != address && !s.receivedWithin(time.Since(since))
@@ -133,7 +136,7 @@ func destroy(address netip.Addr, states uint32, wanted func(socket) bool) error 
 	all, err := sockets(states, wanted)
 	for _, s := range all {
 		_, err := diagRequest(nl.SOCK_DESTROY, unix.NLM_F_ACK, s.family, states, s.id).Execute(unix.NETLINK_INET_DIAG, 0)
-		if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EPERM) { // other errors: it has ended meanwhile
+		if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EPERM) { // other errors mean that the socket has closed
 			return fmt.Errorf("reset connections to %s: %w; without CONFIG_INET_DIAG_DESTROY they time out", address, err)
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The kernel gives connections to a local address that address as their source, so
-// one that is still being opened cannot follow it to another machine. A route
-// gives them another source. It has no lifetime, so it is there only during a
-// hand-over, and a new process removes it.
+// A connection to a local IP gets that same IP as its source, so a connection that is still being
+// opened cannot follow the VIP to another host. The route in this file gives such connections a
+// different source. The route does not expire, so it is installed only during a handover, and a new
+// process removes any leftover.
 
 func (a *Address) route(protocol netlink.RouteProtocol) *netlink.Route {
 	return &netlink.Route{
@@ -26,7 +26,7 @@ func (a *Address) addSourceRoute(source netip.Addr, link netlink.Link) error {
 	if err := netlink.RouteAddEcmp(ours); err != nil || a.address.Is4() { // goes before routes with the same metric
 		return err
 	}
-	kernels := a.route(unix.RTPROT_KERNEL) // in IPv6 no other route can have its metric of 0
+	kernels := a.route(unix.RTPROT_KERNEL) // must be deleted: no other IPv6 route can have metric 0
 	kernels.LinkIndex = link.Attrs().Index
 	return netlink.RouteDel(kernels)
 }

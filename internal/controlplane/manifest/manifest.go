@@ -1,8 +1,8 @@
-// Package manifest writes the static pod and the systemd unit that keep the address of the control
-// plane. It takes a command line, and fills in pod.tmpl or unit.tmpl. Read those first.
+// Package manifest generates the static pod and the systemd unit that manage the control plane's
+// virtual IP. It fills a command line into pod.tmpl or unit.tmpl; start with these files.
 //
-// It does without text/template, whose reflection keeps the linker from dropping
-// unused methods. That would cost every announcer megabytes of memory.
+// It avoids text/template, whose use of reflection prevents the linker from dropping unused
+// methods. That would cost every announcer megabytes of memory.
 package manifest
 
 import (
@@ -23,9 +23,9 @@ var (
 	unit string
 )
 
-// Pod writes a static pod that runs an image and can read some files of the host.
-// It mounts their directories, because a mounted file stays the same when the
-// host replaces it by a rename.
+// Pod writes the manifest of a static pod that runs image with args and can read the given host
+// files. The pod mounts their directories, because a bind-mounted file keeps its old contents when
+// the host replaces it by a rename.
 func Pod(w io.Writer, image string, args, files []string) error {
 	var directories []string
 	for _, file := range files {
@@ -48,7 +48,7 @@ func Pod(w io.Writer, image string, args, files []string) error {
 	return err
 }
 
-// Unit writes a systemd unit that runs a program.
+// Unit writes a systemd unit that runs program with args.
 func Unit(w io.Writer, program string, args []string) error {
 	escape := strings.NewReplacer("$", "$$", "%", "%%") // systemd expands both
 	words := append([]string{program}, args...)

@@ -2,47 +2,50 @@ package owner
 
 import "time"
 
-// Check is the result of connecting to an address as a client. The values are gossiped.
+// Check is the result of connecting to the VIP as a client. Its numeric values are part of the
+// gossip protocol.
 type Check uint8
 
-// The results.
+// The possible results of a check.
 const (
 	Unchecked Check = iota
 	Works
-	Refused     // no connection, but a reset or an echo reply
-	Silent      // no answer at all, which may be a firewall's doing
-	Unreachable // no answer, though it has worked before or nobody answers ARP or NDP
+	Refused     // no connection, but a TCP reset or a ping reply
+	Silent      // no response at all, possibly because of a firewall
+	Unreachable // no response, and the VIP has worked before or ARP or NDP fails too
 )
 
 const (
-	// minWitnesses is how many machines must find an address Unreachable. With one, nobody can tell
-	// whether the witness or the holder is cut off.
+	// minWitnesses is how many peers must find the VIP Unreachable before the active host is
+	// suspected. With a single report, either side could be the one that is cut off.
 	minWitnesses = 2
 
 	// CheckInterval is the longest time between the starts of two checks.
 	CheckInterval = 2 * time.Second
 
-	// confirmDelay gives every machine time for another check.
+	// confirmDelay is how long a suspicion must last. It gives every host time for another check.
 	confirmDelay = CheckInterval + 500*time.Millisecond
 )
 
-// Cutoff decides whether this machine is cut off from the network of one address
-// while its link has a carrier, as when a switch port leaves its VLAN.
+// Cutoff detects that this host is cut off from a VIP's network although its interface has a
+// carrier, for example because the switch port was removed from its VLAN.
 type Cutoff struct {
 	Family int
 
-	cutOff    bool      // the verdict
-	suspected time.Time // since when the checks point to this machine; zero: they do not
+	cutOff    bool      // the current result
+	suspected time.Time // when the checks began to implicate this host; zero if they do not
 }
 
-// Step returns the verdict. It lasts until a check succeeds, also after the address
-// has moved. hasClients tells whether a remote client was just heard at the
-// address, which refutes all witnesses.
+// Step evaluates all hosts' connection checks of the VIP, and reports whether this host is cut off
+// from the VIP's network. A true result persists until a check gets a response, even after the VIP
+// has moved. hasClients reports whether a remote client has just reached the VIP on this host,
+// which overrides the peers' failed checks.
 func (c *Cutoff) Step(now time.Time, self Machine, v View, hasClients func() bool) bool {
 	holder := v.Leads(self)
 	own := self.Check[c.Family]
 	answered, unreachable := c.count(v, max(self.Term, v.Term()))
-	// A holder is suspect if the witnesses agree. Any other machine is suspect if it alone fails.
+	// The active host is suspect if no peer reaches it. Any other host is suspect if it cannot
+	// reach the VIP while a peer can.
 	suspect := holder && answered == 0 && unreachable >= minWitnesses
 	refuted := holder && answered > 0
 	if !holder {
@@ -64,7 +67,8 @@ func (c *Cutoff) Step(now time.Time, self Machine, v View, hasClients func() boo
 	return c.cutOff
 }
 
-// count sums up the checks that other machines have made of the holder with this term.
+// count returns how many of the other standby hosts got a response from the VIP, and how many found
+// it Unreachable. It counts only checks made during the given election term.
 func (c *Cutoff) count(v View, term uint32) (answered, unreachable int) {
 	for _, m := range v.Others {
 		if m.Term > 0 || m.CheckedTerm != term {

@@ -2,44 +2,46 @@ package owner
 
 import "time"
 
-// Phase is a step of a planned hand-over. A TCP connection cannot move with the
-// address, so new connections wait while running requests finish.
+// Phase is a step of a planned handover. TCP connections cannot move with the VIP, so new
+// connections are delayed while requests in flight finish.
 type Phase uint8
 
 // The phases, in order.
 const (
 	Serving   Phase = iota
-	Pausing         // SYNs are dropped, and come again after a second
+	Pausing         // SYNs are dropped; clients retransmit them after a second
 	Yielding        // the successor announces, or routers learn of the withdrawal
 	Lingering       // slow routers are still served (connection draining)
-	Closing         // SYNs of this machine's own clients are dropped
+	Closing         // SYNs, by now only from local clients, are dropped again
 	Done
 )
 
 const (
-	// PausePeriod is well below the second after which a client repeats its SYN.
+	// PausePeriod is the duration of Pausing and Closing. It is well below the one second after
+	// which a client retransmits its SYN.
 	PausePeriod = 500 * time.Millisecond
 
 	withdrawDelay = 300 * time.Millisecond
 	yieldTimeout  = 2 * time.Second
 )
 
-// HandOverInput is the input of a hand-over.
+// HandOverInput is the input to HandOver.Step.
 type HandOverInput struct {
-	Wanted    bool // the process stops, or the machine is cordoned and has a successor
+	Wanted    bool // the process is stopping, or the host is cordoned and has a successor
 	Successor bool
-	Holding   bool          // the address is local
-	Answering bool          // by ARP or NDP
+	Holding   bool          // the VIP is configured on this host
+	Answering bool          // this host responds to ARP or NDP for the VIP
 	Linger    time.Duration // how long routers may still use a withdrawn route
 }
 
-// HandOver is the state of a planned hand-over. The zero value is Serving.
+// HandOver is the state machine for a planned move of the VIP to another host. The zero value is in
+// phase Serving.
 type HandOver struct {
 	Phase Phase
 	since time.Time // when Phase began
 }
 
-// Step goes to the next phase if it is due.
+// Step advances the handover to its next phase if a transition is due.
 func (h *HandOver) Step(now time.Time, s HandOverInput) {
 	if next := h.next(now.Sub(h.since), s); next != h.Phase {
 		h.Phase = next
@@ -47,7 +49,8 @@ func (h *HandOver) Step(now time.Time, s HandOverInput) {
 	}
 }
 
-// next returns the phase that follows after some time in the current one. README.md has the table.
+// next returns the phase that the handover should be in after spending elapsed in the current
+// phase, which it returns if no transition is due. README.md lists the transitions.
 func (h *HandOver) next(elapsed time.Duration, s HandOverInput) Phase {
 	yielded := !s.Answering || elapsed >= yieldTimeout
 	switch {
@@ -69,13 +72,16 @@ func (h *HandOver) next(elapsed time.Duration, s HandOverInput) Phase {
 	return h.Phase
 }
 
-// Leaving tells whether the other machines are asked to take over.
+// Leaving reports whether the handover has reached the point where another host should take the
+// VIP.
 func (h HandOver) Leaving() bool { return h.Phase >= Yielding }
 
-// Lingers tells whether a routed address stays local without a route.
+// Lingers reports whether the VIP should stay configured although its BGP route is withdrawn, so
+// that traffic from slow routers is still served (connection draining).
 func (h HandOver) Lingers() bool { return h.Leaving() && h.Phase != Done }
 
-// Paused tells whether new connections wait for the successor.
+// Paused reports whether SYNs to the VIP should be dropped in this phase, so that their
+// retransmissions reach the next owner.
 func (h HandOver) Paused() bool {
 	return h.Phase == Pausing || h.Phase == Yielding || h.Phase == Closing
 }

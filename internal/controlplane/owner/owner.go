@@ -1,9 +1,10 @@
-// Package owner decides which machine owns the address of the control plane. It takes the machines
-// as they gossip themselves, and returns the owner, its term and the phase of a hand-over. It is
-// pure. Read owner.go first; README.md has the reasons and the hand-over's table.
+// Package owner decides which host owns the control plane's virtual IP (VIP). From the state that
+// the hosts gossip, it computes the owner, its term and the phase of a handover. It does no I/O and
+// reads no clock. Start with owner.go; README.md has the rationale and the handover's state table.
 //
-// The holder is the machine that has the address now, and the owner the one that Elect chooses.
-// Unlike that of a Service, this address is sticky: a move ends every connection to it.
+// The active host is the one that has the VIP now, and all others are standby hosts. The owner is
+// the host that Elect chooses. Unlike a Service IP, the VIP is sticky, because moving it breaks
+// every connection to it.
 package owner
 
 import (
@@ -13,36 +14,39 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 )
 
-// Machine is a live machine, as it describes itself. The JSON names are API.
+// Machine is the state that a live control-plane host gossips about itself. Changing a JSON name is
+// an API change.
 type Machine struct {
 	Name    string `json:"name"`
-	Passive bool   `json:"passive"` // it has just started, or cannot announce
+	Passive bool   `json:"passive"` // not a candidate: starting, stepped down or unable to announce
 	Ready   bool   `json:"ready"`   // its API server is ready
-	Leaving bool   `json:"leaving"` // it stops, or is cordoned and has a successor
+	Leaving bool   `json:"leaving"` // stopping, or cordoned with a successor available
 
-	// Term is 0 unless it holds the address. Of two holders the higher one keeps it.
+	// Term is 0 unless the host has the VIP. Of two equally fit active hosts, the one with the
+	// higher term keeps the VIP.
 	Term uint32 `json:"term"`
 
 	Details `json:"-"`
 }
 
-// Details is the part of a machine's state that earlier builds do not gossip.
+// Details is the part of a host's state that v0.1.0 does not gossip.
 type Details struct {
-	Known    bool // false for a machine that runs such a build
+	Known    bool // false if the host has sent no Details
 	Cordoned bool
 	Health   Health
 
 	Reach [Families]Reach
 	Check [Families]Check
 
-	// CheckedTerm is the term of the holder that Check is about.
+	// CheckedTerm is the term of the active host that Check refers to.
 	CheckedTerm uint32
 }
 
 // Families is the number of address families.
 const Families = 2
 
-// Family returns the index of an address in the arrays of Details.
+// Family returns 0 for an IPv4 address and 1 for an IPv6 address. The result indexes the arrays in
+// Details.
 func Family(a netip.Addr) int {
 	if a.Is4() {
 		return 0
@@ -50,25 +54,27 @@ func Family(a netip.Addr) int {
 	return 1
 }
 
-// Reach says how well clients would reach an address on a machine. The values are gossiped.
+// Reach rates how well clients could reach a VIP on a host. Its numeric values are part of the
+// gossip protocol.
 type Reach uint8
 
 // The values of Reach, from worst to best.
 const (
-	NoReach  Reach = iota // no link, no route in that family, or cut off from the address's network
-	Indirect              // only a link outside the address's subnet or one that has just returned, or no BGP session
-	Direct                // a link in the subnet, or a BGP session
+	NoReach  Reach = iota // no interface, no route in the VIP's family, or cut off from its network
+	Indirect              // the interface is outside the VIP's subnet or just came back, or BGP is down
+	Direct                // an interface in the VIP's subnet, or an established BGP session
 )
 
-// rank orders machines: the first element that differs decides.
+// rank is a host's score in the election. Ranks are compared lexicographically, and the highest
+// wins.
 type rank [6]int
 
 const termInRank = 4 // the index of the term in a rank
 
 func (r rank) compare(other rank) int { return slices.Compare(r[:], other[:]) }
 
-// level is the health that counts in an election. A holder gets its best of the
-// last seconds and a challenger its worst, so the address stays when all API
+// level returns the API server health by which m is ranked in the election: the best recent level
+// if m has the VIP, and the worst recent level otherwise. The VIP therefore stays put when all API
 // servers fail or recover at about the same time.
 func (m Machine) level() Level {
 	if m.Term > 0 {
@@ -86,19 +92,22 @@ func (m Machine) rank() rank {
 	return rank{serves, int(bestReach), int(m.level()), int(allReach), int(m.Term), int(m.Health.Now)}
 }
 
-// fitness is the rank without the advantage of a holder.
+// fitness returns m's election rank by health and reachability alone. It zeroes the tie-breakers,
+// including the term that favours the host that has the VIP.
 func (m Machine) fitness() (r rank) {
 	full := m.rank()
 	copy(r[:], full[:termInRank])
 	return r
 }
 
-// canTake tells whether the machine would accept the address.
+// canTake reports whether m is eligible to take over the VIP: it is neither passive nor leaving,
+// and its API server is ready or has been consistently live.
 func (m Machine) canTake() bool {
 	return !m.Passive && !m.Leaving && (m.Health.Now >= Partial || m.Health.Worst >= Live)
 }
 
-// withoutDetails returns the machine as an earlier build sees it.
+// withoutDetails returns m as an older release without Details would rank it: fully healthy if m is
+// ready and not leaving, and down otherwise. Cordoned is preserved.
 func (m Machine) withoutDetails() Machine {
 	m.Details = Details{Cordoned: m.Cordoned}
 	if m.Ready && !m.Leaving {
@@ -107,8 +116,9 @@ func (m Machine) withoutDetails() Machine {
 	return m
 }
 
-// withCommonDetails drops all details while a machine runs an earlier build, so that
-// all machines elect the same owner.
+// withCommonDetails returns machines unchanged, unless a candidate runs an older release that
+// gossips no Details. In that case it returns a copy with every host's Details stripped, so that
+// old and new releases elect the same owner.
 func withCommonDetails(machines []Machine) []Machine {
 	if !slices.ContainsFunc(machines, func(m Machine) bool { return !m.Known && !m.Passive }) {
 		return machines
@@ -120,8 +130,9 @@ func withCommonDetails(machines []Machine) []Machine {
 	return out
 }
 
-// Elect returns the owner, or nothing. A holder keeps the address until another
-// machine can serve it better.
+// Elect returns the name of the host that should own the VIP, or "" if no host is eligible. The
+// host that has the VIP keeps it until another can serve it better. Ties are broken by hashing the
+// host names with address.
 func Elect(machines []Machine, address netip.Addr) string {
 	var best rank
 	var tied []string

@@ -11,7 +11,8 @@ import (
 
 var address = netip.MustParseAddr("192.0.2.10")
 
-// at returns a machine in the subnets of both addresses, whose server has long had a level.
+// at returns a host in the subnets of both VIPs whose API server has been steadily at level l, with
+// changes applied.
 func at(l Level, changes ...func(*Machine)) Machine {
 	m := Machine{Ready: l >= Partial, Details: Details{Known: true, Health: Health{l, l, l}, Reach: [Families]Reach{Direct, Direct}}}
 	for _, change := range changes {
@@ -31,7 +32,7 @@ func reach(v4, v6 Reach) func(*Machine) {
 	return func(m *Machine) { m.Reach = [Families]Reach{v4, v6} }
 }
 
-// was adds a level that the server had a moment ago.
+// was returns a change that adds l to the recent health levels of a host's API server.
 func was(l Level) func(*Machine) {
 	return func(m *Machine) {
 		m.Health.Best, m.Health.Worst = max(m.Health.Best, l), min(m.Health.Worst, l)
@@ -82,7 +83,7 @@ func TestElect(t *testing.T) {
 	}
 }
 
-// electAsEarlierBuilds is the rule of the builds without details.
+// electAsEarlierBuilds returns the owner that releases without Details would elect.
 func electAsEarlierBuilds(machines []Machine) string {
 	var best uint32
 	var tied []string

@@ -32,7 +32,7 @@ func TestHistory(t *testing.T) {
 	}
 }
 
-// The machines notice each change at different times, as their probes allow.
+// The hosts detect each change at different times, depending on when they probe.
 func TestCommonOutageMovesNothing(t *testing.T) {
 	for _, c := range []struct {
 		outage               Level
@@ -72,7 +72,7 @@ func TestStepDown(t *testing.T) {
 		{3000, at(Live, holds), alone, true},
 		{14_999, at(Live), alone, true},
 		{15_000, at(Live), alone, false},
-		{16_000, at(Live, holds), alone, false}, // nobody wanted it
+		{16_000, at(Live, holds), alone, false}, // no other host took the VIP
 		{17_000, at(Down, holds), alone, true},
 		{18_000, at(Ready), alone, false},
 	} {

@@ -2,20 +2,23 @@ package owner
 
 import "time"
 
-// Succession notices that the holder has died and that another machine has taken the address.
-// Connections to the dead holder are then lost, but an idle one does not show it.
+// Succession detects that the active host has died and another host has taken the VIP. Connections
+// to the dead host are then broken, but an idle connection does not notice.
 type Succession struct {
-	holders map[string]formerHolder // the other machines that have led, until they let go
+	holders map[string]formerHolder // other hosts that have led and not yet released the VIP
 }
 
 type formerHolder struct {
 	term uint32
-	led  time.Time // when it was last seen without a successor
+	led  time.Time // when the host was last seen without a successor
 }
 
-// Step returns when a holder that has just been replaced was last seen to lead, and whether
-// there is one. A holder that hands over ends its connections itself. A machine in doubt takes
-// no higher term, so one that is only cut off finds no death.
+// Step reports, once per failover, that another host dropped out of the gossip while it had the VIP
+// and has been replaced by a host with a higher term. led is when the dead host was last seen
+// leading.
+//
+// A planned handover is not reported, because the old owner resets its connections itself. Nor does
+// a host that is merely partitioned report a death, because it takes no higher term.
 func (s *Succession) Step(now time.Time, self Machine, v View) (led time.Time, died bool) {
 	top, before := max(self.Term, v.Term()), s.holders
 	s.holders = map[string]formerHolder{}
@@ -30,7 +33,7 @@ func (s *Succession) Step(now time.Time, self Machine, v View) (led time.Time, d
 			s.holders[m.Name] = f
 		}
 	}
-	for name, f := range before { // these are no longer members
+	for name, f := range before { // hosts that are no longer members
 		if top <= f.term {
 			s.holders[name] = f
 			continue

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Each step lists the members with their terms, a second after the one before. This machine
-// is c, and "!" marks a machine that is leaving.
+// Steps are one second apart, and each lists the members with their terms. This host is c, and "!"
+// marks a host that is leaving.
 func TestSuccessionFindsOnlyADeadHolder(t *testing.T) {
 	for name, c := range map[string]struct{ steps, want string }{
 		"another machine takes over":      {"a2 b0 c0, a2 b0 c0, b0 c0, b3 c0, b3 c0", "at 3, led until 1"},

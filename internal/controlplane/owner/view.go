@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// View is what one machine knows of the others.
+// View is one host's view of the other control-plane hosts.
 type View struct {
 	Others   []Machine
-	Nodes    int  // control-plane Nodes; 0: not known
-	Isolated bool // this machine receives no gossip
-	Complete bool // the Nodes are known, and each has a machine in the gossip
+	Nodes    int  // number of control-plane Nodes; 0 if unknown
+	Isolated bool // this host receives no gossip
+	Complete bool // the Nodes are known, and all have joined the gossip
 
-	// LastTerm is the highest term that another machine has, or had a moment ago.
+	// LastTerm is the highest term that another host has, or had a moment ago.
 	LastTerm uint32
 }
 
-// Term returns the highest term among the others, 0 if none holds the address.
+// Term returns the highest election term among the other hosts, or 0 if none of them has the VIP.
 func (v View) Term() (term uint32) {
 	for _, m := range v.Others {
 		term = max(term, m.Term)
@@ -24,18 +24,20 @@ func (v View) Term() (term uint32) {
 	return term
 }
 
-// Leads tells whether self holds the address and has no successor yet. One that has
-// keeps its term and the address while it yields: for 2 s if it cannot hear the link.
+// Leads reports whether self has the VIP and no other host has a higher term. A superseded host
+// keeps its term and the VIP while it yields, which takes 2 s if it cannot receive its successor's
+// announcement.
 func (v View) Leads(self Machine) bool { return self.Term > 0 && self.Term >= v.Term() }
 
-// with returns self and the others on equal terms.
+// with returns self and the other hosts in a form in which their ranks can be compared: if any
+// candidate runs a release without Details, all hosts' Details are stripped.
 func (v View) with(self Machine) (Machine, []Machine) {
 	all := withCommonDetails(append([]Machine{self}, v.Others...))
 	return all[0], all[1:]
 }
 
-// HasSuccessor tells whether another machine would accept the address. A cordoned
-// one stops leaving when it is the last that can serve.
+// HasSuccessor reports whether another host could take the VIP over from self. A cordoned host
+// counts, because it stops leaving when no other host can serve.
 func (v View) HasSuccessor(self Machine) bool {
 	v.Others = slices.Clone(v.Others)
 	for i, m := range v.Others {
@@ -45,7 +47,8 @@ func (v View) HasSuccessor(self Machine) bool {
 	return slices.ContainsFunc(others, Machine.canTake)
 }
 
-// HasUncordonedMachine tells whether a machine that is not cordoned serves as well as self.
+// HasUncordonedMachine reports whether another host that is not cordoned could serve the VIP at
+// least as well as self.
 func (v View) HasUncordonedMachine(self Machine) bool {
 	self.Leaving = false
 	self, others := v.with(self)
@@ -55,27 +58,30 @@ func (v View) HasUncordonedMachine(self Machine) bool {
 	})
 }
 
-// Advertises tells whether a machine that is not elected advertises the address by
-// BGP too. It does while it is ready, unless one of its ports is closed and a
-// machine with a session has them all open.
+// Advertises reports whether self should advertise the VIP by BGP even if it is not the elected
+// owner. It should while it is ready and not leaving, unless its extra port is closed and a
+// directly reachable host has all ports open.
 func (v View) Advertises(self Machine) bool {
 	return self.Ready && !self.Leaving && !slices.ContainsFunc(v.Others, func(m Machine) bool {
 		return m.canTake() && slices.Contains(m.Reach[:], Direct) && m.Health.Worst > self.Health.Best
 	})
 }
 
-// Minority tells whether this machine sees half of the control-plane Nodes or fewer.
+// Minority reports whether the live gossip members, including this host, make up at most half of
+// the control-plane Nodes. It returns false if the Nodes are unknown.
 func (v View) Minority() bool { return 2*(len(v.Others)+1) <= v.Nodes }
 
-// InDoubt tells whether a holder may be alive out of sight.
+// InDoubt reports whether a host on the other side of a network partition may have the VIP: no
+// other visible host has it, and this host is isolated or in a minority.
 func (v View) InDoubt() bool { return v.Term() == 0 && (v.Isolated || v.Minority()) }
 
-// joinTimeout is how long a new process looks for the others before it acts alone.
+// joinTimeout is how long a new process waits to find other hosts before it acts alone.
 const joinTimeout = 500 * time.Millisecond
 
-// Searches tells whether a process of this age still looks for the holder, and so takes
-// nothing yet. stall is how long a living holder may answer neither gossip nor probes.
-// The search is shorter if every machine has said that it holds nothing.
+// Searches reports whether a process that has been running for age should keep looking for a host
+// that already has the VIP, rather than take the VIP itself. stall is how long such a host may
+// respond to neither gossip nor probes although it is alive. The search finishes early once that
+// host is found or every host has reported its state.
 func (v View) Searches(age, stall time.Duration) bool {
 	allHeard := v.Complete && !slices.ContainsFunc(v.Others, func(m Machine) bool { return !m.Known })
 	stillJoining := len(v.Others) == 0 && age < joinTimeout
@@ -83,27 +89,30 @@ func (v View) Searches(age, stall time.Duration) bool {
 	return stillJoining || holderMayBeStalled
 }
 
-// MustProbe tells whether an elected machine leaves an address to whoever answers
-// for it on the link. It need not if it holds the address or follows a known holder.
+// MustProbe reports whether the elected host must send an ARP or NDP probe for the VIP, and leave
+// the VIP to any host that replies. The argument is true if this host already announces the VIP. In
+// that case, or when it succeeds a known active host, it needs to probe only if v.InDoubt.
 func (v View) MustProbe(holds bool) bool { return v.InDoubt() || !holds && v.LastTerm == 0 }
 
-// Answer is a reply to a probe for an address.
+// Answer describes a reply to an ARP or NDP probe for the VIP.
 type Answer struct {
-	Member bool  // the MAC is or was one of a machine's
-	Check  Check // of the address
-	Forced bool  // the user lets a single machine overrule it
+	Member bool  // the replying MAC belongs to a current or former gossip member
+	Check  Check // the result of connecting to the VIP
+	Forced bool  // --take-over-silent: no majority is needed to ignore the reply
 }
 
-// Overrules tells whether an elected machine takes an address although its probe
-// was answered. A switch with ARP suppression answers for an owner that is dead.
-// A host that shows any other sign of life is never overruled.
+// Overrules reports whether the elected host should take the VIP although its ARP or NDP probe got
+// the reply a. This is needed because a switch with ARP suppression keeps replying for a dead
+// owner. The VIP must respond to neither TCP nor ping. In addition, the MAC must be a known
+// member's, this host must be in a majority, or the user must have forced the takeover.
 func (v View) Overrules(a Answer) bool {
 	majority := len(v.Others) > 0 && !v.Minority() && !v.Isolated
 	return a.Check >= Silent && (a.Member || a.Forced || majority)
 }
 
-// NextTerm returns the term of a machine that takes the address now. One in doubt
-// gets the lowest, so that it displaces nobody when a partition heals.
+// NextTerm returns the election term for this host if it takes the VIP now, which is normally above
+// the previous owner's. A host that may be partitioned from the active host gets the lowest term,
+// 1, so that it does not displace that host when the partition heals.
 func (v View) NextTerm() uint32 {
 	if v.InDoubt() {
 		return 1

@@ -1,6 +1,6 @@
-// Package report is what a control-plane machine tells about the address, and how tools find such
-// machines. The loop fills a Report, and the plugin reads it as JSON. Changing a constant or a JSON
-// name is an API change. It is all in report.go.
+// Package report defines the status page of the control plane's virtual IP (VIP), and the names by
+// which tools find the pods that serve it. Package controlplane fills in a Report, and the kubectl
+// plugin reads it as JSON. Changing a constant or a JSON name is an API change.
 package report
 
 import (
@@ -10,29 +10,30 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/owner"
 )
 
-// The static pod.
+// The namespace, name and label selector of the static pod.
 const (
 	Namespace = "kube-system"
 	Name      = "control-plane-address"
 	Selector  = "app.kubernetes.io/name=" + Name
 )
 
-// Where a Report is served, on loopback.
+// The loopback port and the HTTP path at which the Report is served.
 const (
 	Port = 7961
 	Path = "/status"
 )
 
-// Report is the view of one machine.
+// Report is the VIP's status as seen by one host.
 type Report struct {
 	Machine   string          `json:"machine"`
 	Addresses []netip.Addr    `json:"addresses"`
-	Owner     string          `json:"owner"`              // empty: none of the machines holds the address
-	Machines  []owner.Machine `json:"machines"`           // the live ones, by name
-	Problems  []string        `json:"problems,omitempty"` // of this machine
+	Owner     string          `json:"owner"`              // empty if no known host has the VIP
+	Machines  []owner.Machine `json:"machines"`           // live hosts, sorted by name
+	Problems  []string        `json:"problems,omitempty"` // found by this host
 }
 
-// Addresses returns the addresses in the arguments of a static pod.
+// Addresses returns the IPs given by the --address flags in a static pod's arguments. It skips
+// invalid values.
 func Addresses(args []string) []netip.Addr {
 	var out []netip.Addr
 	for i, arg := range args {
