@@ -8,27 +8,28 @@ import (
 	"github.com/google/nftables"
 )
 
-// Elements are the contents of sets, by their names.
+// Elements maps set names to the contents of the sets.
 type Elements map[string]Contents
 
-// Contents are the elements of one set, by the bytes of their keys.
+// Contents contains the elements of one set, indexed by their raw key bytes.
 type Contents map[string]Element
 
-// Element is what a set has under a key.
+// Element is the data stored under one key of a set.
 type Element struct {
-	Value   string        // its bytes; only in a map
-	Timeout time.Duration // counts from when it is written. Another Timeout alone causes no write.
+	Value   string        // raw bytes; only used in maps
+	Timeout time.Duration // runs from the write; changing only Timeout causes no write
 }
 
-// Add adds an element to a set.
+// Add adds an element to the named set in e, with a timeout of at least 1 ms. value is nil unless
+// the set is a map.
 func (e Elements) Add(set string, key, value []byte, timeout time.Duration) {
 	if e[set] == nil {
 		e[set] = Contents{}
 	}
-	e[set][string(key)] = Element{string(value), max(timeout, time.Millisecond)} // zero would be for ever
+	e[set][string(key)] = Element{string(value), max(timeout, time.Millisecond)} // zero would never expire
 }
 
-// without returns the elements that other lacks, or has with another value.
+// without returns the elements of c that are missing from other or have a different value there.
 func (c Contents) without(other Contents) []nftables.SetElement {
 	var out []nftables.SetElement
 	for key, e := range c {
@@ -39,8 +40,10 @@ func (c Contents) without(other Contents) []nftables.SetElement {
 	return out
 }
 
-// update writes the elements that differ, or all. Before Linux 6.12 adding an element
-// again does not change its timeout.
+// update changes the kernel's set elements to match want, in one transaction. It writes only the
+// differences from the last write, unless all is true. In that case it flushes and refills the sets
+// to restart the timeouts, because before Linux 6.12 adding an element again does not update its
+// timeout.
 func (t *Table) update(want Elements, all bool) error {
 	if err := t.open(); err != nil {
 		return err
@@ -62,8 +65,8 @@ func (t *Table) update(want Elements, all bool) error {
 	return t.conn.Flush()
 }
 
-// RenewSet writes the elements of one set again, as the last Set has left them. Their
-// timeouts begin again. It does nothing if there are none.
+// RenewSet restarts the timeouts in the named set by rewriting the elements from the last call to
+// Set. It does nothing if there are none.
 func (t *Table) RenewSet(name string) error {
 	i := slices.IndexFunc(t.layout.Sets, func(s Set) bool { return s.Name == name })
 	if i < 0 || !t.known || len(t.elements[name]) == 0 {
@@ -80,7 +83,8 @@ func (t *Table) RenewSet(name string) error {
 	return t.closeOnError(t.conn.Flush())
 }
 
-// inChunks calls do with as many elements at a time as fit into one message.
+// inChunks splits elements into batches that fit into one netlink message, and calls do for each
+// batch. It stops at the first error.
 func inChunks(do func(*nftables.Set, []nftables.SetElement) error, set *nftables.Set, elements []nftables.SetElement) error {
 	for part := range slices.Chunk(elements, maxElementsPerMessage) {
 		if err := do(set, part); err != nil {
@@ -90,8 +94,8 @@ func inChunks(do func(*nftables.Set, []nftables.SetElement) error, set *nftables
 	return nil
 }
 
-// Read returns what the kernel has in a set, each element with the time that it has
-// left. It is an error if there is no such set.
+// Read returns the elements of the named set from the kernel, with each Timeout set to the
+// remaining time. It fails if the set does not exist.
 func (t *Table) Read(set string) (Contents, error) {
 	if err := t.open(); err != nil {
 		return nil, err
@@ -104,14 +108,14 @@ func (t *Table) Read(set string) (Contents, error) {
 	return out, t.closeOnError(err)
 }
 
-// Count is what rules have counted for one element of a dynamic set.
+// Count contains the packet and byte counters of one element of a dynamic set.
 type Count struct {
 	Packets, Bytes uint64
 	Left           time.Duration // until the element times out
 }
 
-// ReadCounts returns the counts of a set by the bytes of their keys. It is an error if there is no
-// such set.
+// ReadCounts returns the counters of the named set's elements, indexed by their raw key bytes. It
+// fails if the set does not exist.
 func (t *Table) ReadCounts(set string) (map[string]Count, error) {
 	if err := t.open(); err != nil {
 		return nil, err

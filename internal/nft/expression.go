@@ -9,47 +9,50 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Expr is a part of a rule. A part that loads leaves its value in Register, where the
-// next one finds it.
+// Expr is a fragment of a rule. A fragment that loads a value stores it in Register, where the next
+// fragment reads it.
 type Expr []expr.Any
 
-// Register is the one that all parts use.
+// Register is the nftables register that all fragments use.
 const Register = unix.NFT_REG_1
 
-// The headers that a field can be in.
+// The packet headers that offsets can be relative to.
 const (
 	Network   = expr.PayloadBaseNetworkHeader
 	Transport = expr.PayloadBaseTransportHeader
 )
 
-// All joins parts. A rule ends at the first that does not match.
+// All concatenates rule fragments. Evaluation of a rule stops at the first fragment that does not
+// match.
 func All(parts ...Expr) Expr { return slices.Concat(parts...) }
 
-// Value loads a constant.
+// Value loads the constant b into Register.
 func Value(b ...byte) Expr { return Expr{&expr.Immediate{Register: Register, Data: b}} }
 
-// Load loads bytes of a header.
+// Load loads length bytes at offset in a packet header into Register.
 func Load(header expr.PayloadBase, offset uint32, length int) Expr {
 	return Expr{&expr.Payload{DestRegister: Register, Base: header, Offset: offset, Len: uint32(length)}}
 }
 
-// Field matches bytes of a header.
+// Field matches packets whose header contains the bytes want at offset.
 func Field(header expr.PayloadBase, offset uint32, want ...byte) Expr {
 	return All(Load(header, offset, len(want)), Equals(want...))
 }
 
-// Checksums says which checksums cover a field.
+// Checksums specifies the checksums to update when a field is rewritten.
 type Checksums struct {
-	At     uint32 // the offset of the one in the same header; 0: none
-	Pseudo bool   // that of the transport header
+	At     uint32 // offset of the checksum in the same header; 0 if there is none
+	Pseudo bool   // also update the transport checksum, which covers the pseudo-header
 }
 
-// Store overwrites bytes of a header with what is loaded.
+// Store overwrites length bytes at offset in a packet header with the value in Register, and
+// updates the checksums in sums.
 func Store(header expr.PayloadBase, offset uint32, length int, sums Checksums) Expr {
 	store := &expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: Register, Base: header, Offset: offset, Len: uint32(length)}
 	if sums.At != 0 || sums.Pseudo {
-		// The library asks for the transport header's checksum only together with one in this
-		// header, which IPv6 lacks. The kernel then adjusts two bytes that the store overwrites.
+		// The library requests a transport checksum update only together with a checksum in this
+		// header, which IPv6 lacks. In that case, let the kernel adjust two bytes that the store
+		// overwrites anyway.
 		store.CsumType = expr.CsumTypeInet
 		store.CsumOffset = cmp.Or(sums.At, offset)
 	}
@@ -59,84 +62,86 @@ func Store(header expr.PayloadBase, offset uint32, length int, sums Checksums) E
 	return Expr{store}
 }
 
-// Meta loads what the kernel knows of a packet.
+// Meta loads packet metadata, such as the mark or the input interface, into Register.
 func Meta(key expr.MetaKey) Expr { return Expr{&expr.Meta{Key: key, Register: Register}} }
 
-// SetMeta changes it to what is loaded.
+// SetMeta sets the packet metadata named by key to the value in Register.
 func SetMeta(key expr.MetaKey) Expr {
 	return Expr{&expr.Meta{Key: key, Register: Register, SourceRegister: true}}
 }
 
-// Protocol matches the transport protocol.
+// Protocol matches packets whose transport protocol number is want.
 func Protocol(want byte) Expr { return All(Meta(expr.MetaKeyL4PROTO), Equals(want)) }
 
-// Bits keeps some bits of what is loaded, and then flips some.
+// Bits replaces the value in Register with (value & keep) ^ flip.
 func Bits(keep, flip []byte) Expr {
 	return Expr{&expr.Bitwise{SourceRegister: Register, DestRegister: Register, Len: uint32(len(keep)), Mask: keep, Xor: flip}}
 }
 
-// FIN, SYN, RST and ACK are the flags of TCP.
+// FIN, SYN, RST and ACK are TCP header flags.
 const FIN, SYN, RST, ACK = 0x01, 0x02, 0x04, 0x10
 
-// TCPFlags loads some of them.
+// TCPFlags loads the packet's TCP flags, ANDed with mask, into Register.
 func TCPFlags(mask byte) Expr { return All(Load(Transport, 13, 1), Bits([]byte{mask}, []byte{0})) }
 
-// Equals matches what is loaded.
+// Equals matches if the value in Register equals want.
 func Equals(want ...byte) Expr { return compare(expr.CmpOpEq, want) }
 
-// Differs matches if something else is loaded.
+// Differs matches if the value in Register differs from other.
 func Differs(other ...byte) Expr { return compare(expr.CmpOpNeq, other) }
 
-// Exceeds matches if a greater number is loaded, in network byte order.
+// Exceeds matches if the value in Register is greater than limit. Both are in network byte order.
 func Exceeds(limit ...byte) Expr { return compare(expr.CmpOpGt, limit) }
 
-// AtMost matches otherwise.
+// AtMost matches if the value in Register is at most limit. Both are in network byte order.
 func AtMost(limit ...byte) Expr { return compare(expr.CmpOpLte, limit) }
 
 func compare(op expr.CmpOp, with []byte) Expr {
 	return Expr{&expr.Cmp{Op: op, Register: Register, Data: with}}
 }
 
-// Accept ends the packet's way through this base chain. Other tables still have their say.
+// Accept accepts the packet in this base chain. Other base chains and tables can still drop it.
 func Accept() Expr { return Expr{&expr.Verdict{Kind: expr.VerdictAccept}} }
 
 // Drop discards the packet.
 func Drop() Expr { return Expr{&expr.Verdict{Kind: expr.VerdictDrop}} }
 
-// Jump runs another chain, and goes on afterwards.
+// Jump evaluates the named chain, and continues in the current chain when that one returns.
 func Jump(chain string) Expr { return Expr{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}} }
 
-// Return goes back to the chain that has jumped to this one.
+// Return resumes evaluation in the calling chain.
 func Return() Expr { return Expr{&expr.Verdict{Kind: expr.VerdictReturn}} }
 
-// Reset drops a TCP packet and answers it with a reset.
+// Reset rejects a TCP packet with a reset.
 func Reset() Expr { return Expr{&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}} }
 
-// Unreachable drops a packet and answers it with an ICMP error.
+// Unreachable rejects a packet with an ICMP "destination unreachable" error that has the given
+// code.
 func Unreachable(code byte) Expr {
 	return Expr{&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: code}}
 }
 
-// Port returns a port as a header has it.
+// Port encodes a port number in network byte order.
 func Port(n uint16) []byte { return binary.BigEndian.AppendUint16(nil, n) }
 
-// Native returns a number as the kernel has it, such as a mark.
+// Native encodes n in host byte order, which the kernel uses for metadata such as marks.
 func Native(n uint32) []byte { return binary.NativeEndian.AppendUint32(nil, n) }
 
-// LinkName returns the name of a link as Meta loads it.
+// LinkName pads an interface name to IFNAMSIZ bytes, for comparison with a name loaded by Meta.
 func LinkName(name string) []byte {
 	padded := make([]byte, unix.IFNAMSIZ)
 	copy(padded, name)
 	return padded
 }
 
-// SourceMAC loads the sender of an Ethernet frame. It ends the rule on any other kind of link.
+// SourceMAC loads the frame's source MAC into Register. The rule does not match if the input
+// interface is not Ethernet.
 func SourceMAC() Expr {
 	isEthernet := All(Meta(expr.MetaKeyIIFTYPE), Equals(binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_ETHER)...))
 	return All(isEthernet, Load(expr.PayloadBaseLLHeader, 6, 6))
 }
 
-// ToLocal is "fib daddr type local".
+// ToLocal matches packets addressed to one of this host's IPs ("fib daddr type local").
 func ToLocal() Expr {
 	return All(Expr{&expr.Fib{Register: Register, ResultADDRTYPE: true, FlagDADDR: true}}, Equals(Native(unix.RTN_LOCAL)...))
 }

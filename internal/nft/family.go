@@ -7,23 +7,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Family is what differs between IPv4 and IPv6.
+// Family contains the constants that differ between IPv4 and IPv6.
 type Family struct {
 	Table   nftables.TableFamily
 	Address nftables.SetDatatype
-	Size    int // of an address
+	Size    int // address length in bytes
 
-	Source, Destination, Protocol, TTL uint32 // offsets in the header
-	Checksum                           uint32 // the same; 0: it has none
-	Length                             uint32 // of a header without options
+	Source, Destination, Protocol, TTL uint32 // offsets in the IP header
+	Checksum                           uint32 // offset in the IP header; 0 if there is no checksum
+	Length                             uint32 // length of the IP header without options
 
-	ICMP                   byte // the protocol
+	ICMP                   byte // protocol number
 	EchoRequest, EchoReply byte // ICMP types
 	Unreachable, TooBig    byte // ICMP types
 	PortUnreachable        byte // ICMP code
 }
 
-// FamilyOf returns the family of an address.
+// FamilyOf returns the constants for a's IP family.
 func FamilyOf(a netip.Addr) Family {
 	if a.Is4() {
 		return Family{
@@ -39,19 +39,19 @@ func FamilyOf(a netip.Addr) Family {
 	}
 }
 
-// Has tells whether an address is of the family.
+// Has reports whether a belongs to this IP family.
 func (f Family) Has(a netip.Addr) bool { return a.BitLen() == 8*f.Size }
 
-// ICMPType matches ICMP messages of a type.
+// ICMPType matches this family's ICMP messages of the given type.
 func (f Family) ICMPType(kind byte) Expr { return All(Protocol(f.ICMP), Field(Transport, 0, kind)) }
 
-// ARPOperation, ARPSender and ARPTarget are offsets in an ARP packet, whose header counts as
-// Network.
+// ARPOperation, ARPSender and ARPTarget are the offsets of the opcode, the sender IP and the target
+// IP in an ARP packet, relative to Network.
 const ARPOperation, ARPSender, ARPTarget = 6, 14, 24
 
-// ARPRequest and ARPReply are the operations of ARP.
+// ARPRequest and ARPReply are ARP opcodes.
 const ARPRequest, ARPReply = 1, 2
 
-// ARPOutput is the hook for the kernel's own ARP packets. Frames from packet sockets do
-// not pass it.
+// ARPOutput is the hook for ARP packets that the kernel sends. Frames from packet sockets bypass
+// it.
 const ARPOutput = 1

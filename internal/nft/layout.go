@@ -7,44 +7,46 @@ import (
 	"github.com/google/nftables"
 )
 
-// Layout is all of a table but the elements of its sets. Without chains there is no table.
+// Layout describes a table's sets, chains and rules, but not the elements of the sets. A Layout
+// without chains means that the table should not exist.
 type Layout struct {
 	Sets   []Set
 	Chains []Chain
 }
 
-// Set is a set, or with a Value a map. Its elements time out.
+// Set declares an nftables set, or a map if Value is given. Its elements have timeouts.
 type Set struct {
 	Name       string
 	Key, Value nftables.SetDatatype
 
-	// Dynamic is how long the elements last that rules add. Zero: rules add none.
+	// Dynamic is the timeout of elements that rules add. It is zero if no rule adds elements.
 	Dynamic time.Duration
 }
 
 // Chain is a list of rules.
 type Chain struct {
 	Name  string
-	Hook  *Hook // nil: other chains jump to it
+	Hook  *Hook // nil for a regular chain, which other chains jump to
 	Rules []Expr
 }
 
-// Hook says where packets enter a chain.
+// Hook attaches a base chain to a netfilter hook.
 type Hook struct {
 	Type     nftables.ChainType
 	Number   nftables.ChainHook
 	Priority nftables.ChainPriority
 }
 
-// Filter returns the hook of a chain of type filter.
+// Filter returns the Hook for a base chain of type filter.
 func Filter(number nftables.ChainHook, priority nftables.ChainPriority) *Hook {
 	return &Hook{nftables.ChainTypeFilter, number, priority}
 }
 
-// Add appends a rule.
+// Add appends one rule, made of parts, to the chain.
 func (c *Chain) Add(parts ...Expr) { c.Rules = append(c.Rules, All(parts...)) }
 
-// Add appends a rule to the chain of that name, which its first rule creates.
+// Add appends one rule, made of parts, to the layout's chain named chain.Name. If there is no such
+// chain, it adds chain first.
 func (l *Layout) Add(chain Chain, parts ...Expr) {
 	i := slices.IndexFunc(l.Chains, func(c Chain) bool { return c.Name == chain.Name })
 	if i < 0 {
@@ -54,7 +56,7 @@ func (l *Layout) Add(chain Chain, parts ...Expr) {
 	l.Chains[i].Add(parts...)
 }
 
-// Declare adds those of the sets that the layout lacks.
+// Declare adds sets to the layout, skipping any whose name is already declared.
 func (l *Layout) Declare(sets ...Set) {
 	for _, s := range sets {
 		if !l.Has(s.Name) {
@@ -63,7 +65,7 @@ func (l *Layout) Declare(sets ...Set) {
 	}
 }
 
-// Has tells whether the layout has a set of that name.
+// Has reports whether the layout declares the named set.
 func (l *Layout) Has(set string) bool {
 	return slices.ContainsFunc(l.Sets, func(s Set) bool { return s.Name == set })
 }

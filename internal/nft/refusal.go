@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Refusal says why a kernel cannot have a layout.
+// Refusal is an error that explains why the kernel does not support a layout.
 type Refusal struct {
-	Lacks   []string // options of the kernel's configuration
-	Rewrite bool     // it lets no rule change a packet
-	Other   string   // what it has refused, if neither is the cause
+	Lacks   []string // missing kernel options, such as CONFIG_NFT_NAT
+	Rewrite bool     // the kernel forbids rules that rewrite packets
+	Other   string   // the rejected item, if there is another cause
 }
 
 func (r *Refusal) Error() string {
@@ -29,9 +29,10 @@ func (r *Refusal) Error() string {
 	return "the kernel refuses " + r.Other
 }
 
-// Try tells whether the kernel would take a layout, and changes nothing. The error is a
-// *Refusal if the kernel cannot, and another one if this process may not or the attempt failed.
-// Each refusal may make the kernel look for a module, which takes some milliseconds.
+// Try tests whether the kernel would accept layout, without changing the ruleset. It returns a
+// *Refusal if the kernel does not support the layout, and another error if this process lacks
+// permission or the test itself failed. Each rejection may make the kernel try to load a module,
+// which takes a few milliseconds.
 func (t *Table) Try(layout Layout) error {
 	trial := NewTable(t.table.Family, t.table.Name+"-trial")
 	defer trial.Close()
@@ -42,7 +43,8 @@ func (t *Table) Try(layout Layout) error {
 	if err := trial.try(Layout{}); errors.Is(err, unix.EPERM) {
 		return err
 	}
-	// The library does not say which message has failed. So find the shortest beginning that fails.
+	// The library does not report which message failed, so bisect for the first rejected
+	// expression.
 	all := layout.expressions()
 	enough := sort.Search(len(all), func(n int) bool { return isRefusal(trial.try(layout.upTo(n))) })
 	if enough == 0 {
@@ -51,7 +53,8 @@ func (t *Table) Try(layout Layout) error {
 	return t.refusalOf(all[enough-1], refused)
 }
 
-// try creates the table and deletes it in one transaction, so no packet meets its rules.
+// try creates the table with layout and deletes it in the same transaction, so that the kernel
+// validates the rules without applying them to any packet.
 func (t *Table) try(layout Layout) error {
 	if err := t.open(); err != nil {
 		return err
@@ -63,7 +66,8 @@ func (t *Table) try(layout Layout) error {
 	return t.closeOnError(firstErrno(t.conn.Flush()))
 }
 
-// isRefusal tells an error that will come again from one such as a lack of memory.
+// isRefusal reports whether err is a permanent rejection by the kernel, as opposed to a transient
+// error such as ENOMEM.
 func isRefusal(err error) bool {
 	return lacksFamily(err) || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EPERM) || errors.Is(err, unix.EINVAL)
 }
@@ -79,7 +83,8 @@ func (l *Layout) expressions() (all Expr) {
 	return all
 }
 
-// upTo returns all sets and chains, with only the first n expressions of their rules.
+// upTo returns a copy of the layout with all sets and chains, but with only the first n
+// expressions, counted across all rules.
 func (l *Layout) upTo(n int) Layout {
 	out := Layout{Sets: l.Sets}
 	for _, c := range l.Chains {
@@ -95,7 +100,8 @@ func (l *Layout) upTo(n int) Layout {
 	return out
 }
 
-// refusalOfChains is for a layout that fails even without rules.
+// refusalOfChains explains err for a layout whose sets or chains the kernel rejects even without
+// any rules. It names the missing kernel option if it can.
 func (t *Table) refusalOfChains(layout Layout, err error) *Refusal {
 	translates := func(c Chain) bool { return c.Hook != nil && c.Hook.Type == nftables.ChainTypeNAT }
 	switch {
@@ -107,7 +113,8 @@ func (t *Table) refusalOfChains(layout Layout, err error) *Refusal {
 	return &Refusal{Other: fmt.Sprintf("a set or a chain (%v); this needs Linux 5.10", err)}
 }
 
-// refusalOf names what the kernel lacks, given the first expression that it refuses.
+// refusalOf explains why the kernel rejected the expression e with err. It names the missing kernel
+// option if it can.
 func (t *Table) refusalOf(e expr.Any, err error) *Refusal {
 	if p, ok := e.(*expr.Payload); ok && p.OperationType == expr.PayloadWrite && errors.Is(err, unix.EPERM) {
 		return &Refusal{Rewrite: true}
@@ -120,14 +127,15 @@ func (t *Table) refusalOf(e expr.Any, err error) *Refusal {
 			return &Refusal{Lacks: []string{option + "_" + t.familyOption()}}
 		case *expr.Ct, *expr.Hash, *expr.Limit, *expr.NAT:
 			return &Refusal{Lacks: []string{option}}
-		case *expr.Dynset: // the kernel always has that, but the counter in it is optional before Linux 5.17
+		case *expr.Dynset: // dynset is always built in, but its counter is optional before Linux 5.17
 			return &Refusal{Lacks: []string{"CONFIG_NFT_COUNTER"}}
 		}
 	}
 	return &Refusal{Other: fmt.Sprintf("the expression %s (%v); this needs Linux 5.10", strings.ToLower(name), err)}
 }
 
-// familyOption is how the kernel's configuration names the table's family.
+// familyOption returns the suffix that kernel options use for the table's family: IPV4, IPV6 or
+// ARP.
 func (t *Table) familyOption() string {
 	switch t.table.Family {
 	case nftables.TableFamilyIPv4:

@@ -1,9 +1,9 @@
-// Package nft keeps nftables tables as their owner wants them. It takes a Layout and its Elements,
-// and writes what differs in one netlink transaction. Read table.go first. expression.go has the
-// parts that rules are made of, and refusal.go finds out why a kernel refuses a layout.
+// Package nft reconciles nftables tables. Given a Layout and its Elements, it writes the
+// differences in one netlink transaction. Start with table.go. expression.go has the building
+// blocks for rules, and refusal.go diagnoses why a kernel rejects a layout.
 //
-// A table outlives the process. It has no owner in the kernel's sense, also because nft
-// cannot load a saved ruleset that contains an owned table.
+// Tables outlive the process. They do not use the kernel's owner flag, partly because the nft
+// command cannot load a saved ruleset that contains an owned table.
 package nft
 
 import (
@@ -21,44 +21,48 @@ import (
 )
 
 const (
-	// socketBuffer bounds a transaction, which is sent at once. It reserves no memory.
+	// socketBuffer limits the size of a transaction, which is sent in one write. The kernel does
+	// not reserve this memory.
 	socketBuffer = 64 << 20
 
-	// maxElementsPerMessage elements fit into one netlink attribute, which has 64 KiB.
+	// maxElementsPerMessage keeps a batch of elements within the 64 KiB limit of a netlink
+	// attribute.
 	maxElementsPerMessage = 500
 )
 
-// Table is one table in the kernel. It is for one goroutine. The kernel's error for a
-// missing NET_ADMIN is os.ErrPermission.
+// Table manages one nftables table. It is not safe for concurrent use. Without NET_ADMIN, its
+// methods return errors that match os.ErrPermission.
 type Table struct {
 	table  nftables.Table
 	conn   *nftables.Conn // nil before the first use, and after an error
-	socket *netlink.Conn  // of conn
+	socket *netlink.Conn  // conn's underlying socket
 
 	known    bool // false until a write has succeeded: an earlier process may have left a table
 	layout   Layout
 	elements Elements
-	dump     []byte // its rules, as the kernel listed them after that write
+	dump     []byte // the rules as the kernel listed them after the table was created
 	created  time.Time
 }
 
-// NewTable touches nothing yet. The caller closes the Table.
+// NewTable returns a handle for the named table, without accessing the kernel. The caller must
+// close the Table.
 func NewTable(family nftables.TableFamily, name string) *Table {
 	return &Table{table: nftables.Table{Family: family, Name: name}}
 }
 
-// Exists tells whether the kernel has such a table, with rules.
+// Exists reports whether the table exists in the kernel and has at least one rule.
 func (t *Table) Exists() (bool, error) {
 	dump, err := t.rules()
 	return len(dump) > 0, t.closeOnError(err)
 }
 
-// Set makes the table agree with what is wanted, in one transaction. It writes only the
-// elements that differ, unless the layout differs too or somebody has changed the rules.
-// The caller must not change its arguments afterwards.
+// Set makes the kernel's table match layout and elements, in one transaction. Normally it writes
+// only the elements that changed. It recreates the table if the layout changed or another program
+// has modified the rules. The caller must not modify the arguments afterwards.
 func (t *Table) Set(layout Layout, elements Elements) error { return t.set(layout, elements, false) }
 
-// Renew is Set, but writes all elements. Their timeouts begin again.
+// Renew makes the kernel's table match layout and elements like Set, but also rewrites unchanged
+// elements, which restarts their timeouts.
 func (t *Table) Renew(layout Layout, elements Elements) error { return t.set(layout, elements, true) }
 
 func (t *Table) set(layout Layout, elements Elements, renew bool) error {
@@ -68,8 +72,9 @@ func (t *Table) set(layout Layout, elements Elements, renew bool) error {
 	}
 	updated := false
 	if same && t.Intact() {
-		// An update fails if it deletes an element that has timed out. Writing all elements
-		// then keeps what rules have added to dynamic sets, which a new table would lose.
+		// An incremental update fails if it deletes an element that has expired. Retry with all
+		// elements, because recreating the table would lose the elements that rules have added to
+		// dynamic sets.
 		updated = t.closeOnError(t.update(elements, renew)) == nil || t.closeOnError(t.update(elements, true)) == nil
 	}
 	if !updated {
@@ -82,7 +87,8 @@ func (t *Table) set(layout Layout, elements Elements, renew bool) error {
 	return nil
 }
 
-// Intact tells whether the rules are still those of the last Set that succeeded.
+// Intact reports whether the rules in the kernel are unchanged since the last successful Set. It
+// returns true if no rules were written, and false if they cannot be read.
 func (t *Table) Intact() bool {
 	if len(t.layout.Chains) == 0 {
 		return true
@@ -91,10 +97,11 @@ func (t *Table) Intact() bool {
 	return t.closeOnError(err) == nil && bytes.Equal(dump, t.dump)
 }
 
-// Created returns when Set last made the table anew, with empty dynamic sets.
+// Created returns when Set last recreated the table, which empties its dynamic sets.
 func (t *Table) Created() time.Time { return t.created }
 
-// replace deletes the table if there is one, and creates it if it has chains.
+// replace atomically deletes any existing table and, if layout has chains, creates it again with
+// layout and elements. It records the resulting rules for Intact.
 func (t *Table) replace(layout Layout, elements Elements) error {
 	if err := t.open(); err != nil {
 		return err
@@ -111,7 +118,7 @@ func (t *Table) replace(layout Layout, elements Elements) error {
 		if wanted || !lacksFamily(err) {
 			return err
 		}
-		t.Close() // there is nothing to delete
+		t.Close() // the kernel lacks this family, so there is no table to delete
 	}
 	dump, err := t.rules()
 	t.known = len(layout.Chains) == 0 || len(dump) > 0
@@ -121,7 +128,8 @@ func (t *Table) replace(layout Layout, elements Elements) error {
 	return err
 }
 
-// create adds the table to the transaction. All chains come before the rules that jump to them.
+// create queues the table with its sets, elements, chains and rules in the current transaction,
+// without committing it. All chains precede the rules, which may jump to them.
 func (t *Table) create(layout Layout, elements Elements) error {
 	t.conn.AddTable(&t.table)
 	for i, s := range layout.Sets {
@@ -147,15 +155,15 @@ func (t *Table) create(layout Layout, elements Elements) error {
 	return nil
 }
 
-// describe returns a set in the library's form. It sets an ID, because the library would otherwise
-// take one from a global counter.
+// describe converts s to the nftables library's type. It derives the set's ID from its index in the
+// layout, because the library would otherwise take an ID from a global counter.
 func (t *Table) describe(place int, s Set) *nftables.Set {
 	const maxDynamicElements = 1 << 18
 	set := &nftables.Set{
 		Table: &t.table, ID: uint32(place + 1), Name: s.Name, KeyType: s.Key, DataType: s.Value, IsMap: s.Value.Bytes > 0,
 		HasTimeout: true, Timeout: s.Dynamic, Dynamic: s.Dynamic > 0,
 	}
-	if s.Key == nftables.TypeIFName { // or nft lists and saves empty names
+	if s.Key == nftables.TypeIFName { // otherwise nft lists and saves the names as empty
 		set.KeyByteOrder = binaryutil.NativeEndian
 	}
 	if set.Dynamic {
@@ -164,8 +172,9 @@ func (t *Table) describe(place int, s Set) *nftables.Set {
 	return set
 }
 
-// rules returns the rules in the kernel's encoding, and nothing if there is no such table.
-// The library would ask for each chain, and leave out expressions that it cannot decode.
+// rules returns a raw netlink dump of the table's rules, or nil if the table does not exist. It
+// bypasses the library, which would send one request per chain and omit expressions that it cannot
+// decode.
 func (t *Table) rules() ([]byte, error) {
 	if err := t.open(); err != nil {
 		return nil, err
@@ -181,7 +190,7 @@ func (t *Table) rules() ([]byte, error) {
 	})
 	var dump []byte
 	for _, m := range answers {
-		dump = append(dump, m.Data[min(len(header), len(m.Data)):]...) // the header has the generation, which any table changes
+		dump = append(dump, m.Data[min(len(header), len(m.Data)):]...) // skip the generation ID, which changes with any table
 	}
 	return dump, err
 }
@@ -200,7 +209,8 @@ func (t *Table) open() (err error) {
 	return nil
 }
 
-// closeOnError gives up the socket after an error, because answers may be left in it.
+// closeOnError returns err, and closes the netlink socket if err is not nil, because unread replies
+// may be left in it. The next operation opens a new socket.
 func (t *Table) closeOnError(err error) error {
 	if err != nil {
 		t.Close()
@@ -208,7 +218,7 @@ func (t *Table) closeOnError(err error) error {
 	return err
 }
 
-// Close leaves the table as it is.
+// Close closes the netlink socket. The table stays in the kernel.
 func (t *Table) Close() {
 	if t.conn != nil {
 		_ = t.conn.CloseLasting() // nothing is pending
@@ -216,7 +226,8 @@ func (t *Table) Close() {
 	}
 }
 
-// firstErrno returns the first of the errors of a transaction. The others follow from it.
+// firstErrno returns the first errno wrapped in err, or err itself if there is none. The later
+// errors of a transaction are consequences of the first.
 func firstErrno(err error) error {
 	if errno, ok := errors.AsType[unix.Errno](err); ok {
 		return errno
