@@ -18,9 +18,9 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// API is a client of the API server that knows the two groups that an
-// announcer needs. The usual one links all groups there are, which would
-// double the memory of a process that runs on every node.
+// API is a Kubernetes client with types for only the two API groups that an announcer needs, core
+// and discovery. The standard clientset links in every group, which would double the memory of a
+// process that runs on every node.
 type API struct {
 	core, discovery rest.Interface
 	others          dynamic.Interface
@@ -28,7 +28,7 @@ type API struct {
 	activity        *apiActivity
 }
 
-// NewAPI returns a client. It does not connect.
+// NewAPI returns a client for the API server described by c. It does not connect yet.
 func NewAPI(c *rest.Config) (*API, error) {
 	scheme := runtime.NewScheme()
 	for _, add := range []func(*runtime.Scheme) error{corev1.AddToScheme, discoveryv1.AddToScheme} {
@@ -69,13 +69,13 @@ func NewAPI(c *rest.Config) (*API, error) {
 	return &API{core: core, discovery: discovery, others: others, params: runtime.NewParameterCodec(scheme), activity: p}, nil
 }
 
-// Namespace returns a Namespace.
+// Namespace fetches the named Namespace from the API server.
 func (a *API) Namespace(ctx context.Context, name string) (*corev1.Namespace, error) {
 	o := &corev1.Namespace{}
 	return o, a.core.Get().Resource("namespaces").Name(name).Do(ctx).Into(o)
 }
 
-// Secret returns a Secret.
+// Secret fetches the named Secret from the API server.
 func (a *API) Secret(ctx context.Context, namespace, name string) (*corev1.Secret, error) {
 	o := &corev1.Secret{}
 	return o, a.core.Get().Namespace(namespace).Resource("secrets").Name(name).Do(ctx).Into(o)
@@ -87,30 +87,30 @@ func (a *API) CreateEvent(ctx context.Context, e *corev1.Event) (*corev1.Event, 
 	return o, a.core.Post().Namespace(e.Namespace).Resource("events").Body(e).Do(ctx).Into(o)
 }
 
-// PatchEvent changes an Event by a strategic merge patch.
+// PatchEvent applies a strategic merge patch to e and returns the updated Event.
 func (a *API) PatchEvent(ctx context.Context, e *corev1.Event, patch []byte) (*corev1.Event, error) {
 	o := &corev1.Event{}
 	return o, a.core.Patch(types.StrategicMergePatchType).Namespace(e.Namespace).Resource("events").Name(e.Name).Body(patch).Do(ctx).Into(o)
 }
 
-// PatchServiceStatus changes the status of a Service by a strategic merge patch,
-// in the name of a field manager. What the patch does not name stays.
+// PatchServiceStatus applies a strategic merge patch to a Service's status, with manager as the
+// field manager. Fields that the patch omits are unchanged.
 func (a *API) PatchServiceStatus(ctx context.Context, namespace, name, manager string, patch []byte) error {
 	return a.core.Patch(types.StrategicMergePatchType).Namespace(namespace).Resource("services").Name(name).
 		SubResource("status").Param("fieldManager", manager).Body(patch).Do(ctx).Error()
 }
 
-// kind lists and watches one kind of object, in a namespace if it names one.
+// kind lists and watches one resource type, in all namespaces unless namespace is set.
 type kind struct {
 	client    rest.Interface
 	params    runtime.ParameterCodec
 	resource  string
 	namespace string
-	list      func() runtime.Object // an empty list
+	list      func() runtime.Object // returns an empty list of this type
 }
 
-// get lets the client retry only a request that was throttled. It would also ask ten times for
-// a resourceVersion that a restore of etcd has undone, which takes 40 s.
+// get lists the objects, and retries only if the request was throttled. By default client-go would
+// also retry ten times, for 40 s, when the resourceVersion no longer exists after an etcd restore.
 func (k kind) get(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 	list := k.list()
 	err := k.request(o).MaxRetries(0).Do(ctx).Into(list)

@@ -20,7 +20,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	klog.SetSlogLogger(slog.New(slog.DiscardHandler)) // client-go's view of the trouble that tests make
+	klog.SetSlogLogger(slog.New(slog.DiscardHandler)) // client-go would log every injected fault
 	utilruntime.ErrorHandlers = nil                   // their rate limit remembers a time from outside a synctest bubble
 	os.Exit(m.Run())
 }
@@ -50,7 +50,7 @@ func forbid(server *fakeapi.Server, resource string) {
 	})
 }
 
-// eventually waits until probe returns nothing; it fails with the last answer.
+// eventually waits until probe returns "". On timeout it fails the test with probe's last result.
 func eventually(t *testing.T, what string, probe func() string) {
 	t.Helper()
 	deadline := time.Now().Add(30 * time.Second)

@@ -12,7 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// endpointsOf returns the first address of each endpoint, which is the one that kube-proxy uses.
+// endpointsOf converts the endpoints of an EndpointSlice. Each gets the slice's first TCP port and
+// its own first IP, which is the IP that kube-proxy uses. Endpoints without a valid IP are skipped.
 func endpointsOf(o *discoveryv1.EndpointSlice) []plan.Endpoint {
 	var port uint16
 	if ports := slicePorts(o); len(ports) > 0 {
@@ -44,14 +45,17 @@ func hintedZones(e discoveryv1.Endpoint) (zones []string) {
 	return zones
 }
 
-// optsOutOfMarks reads the annotation as the controller does: a mistyped value is a no.
+// optsOutOfMarks reports whether the Service's annotation opts out of having its pods marked not
+// ready when their node dies. As in the controller, any value other than "true" opts out, including
+// a typo.
 func optsOutOfMarks(o *corev1.Service) bool {
 	value, set := o.Annotations[config.AnnotationMarkDeadPods]
 	return set && value != "true"
 }
 
-// Backends returns the Services with a confirmed address of ours that have an endpoint on one
-// of the nodes. The caller may keep what it gets, and must not change it.
+// Backends returns the Services that have an IP allocated by our controller and at least one
+// endpoint on the given nodes, each with all its endpoints. The caller may keep the result, but
+// must not modify it.
 func (w *Watcher) Backends(nodes map[string]bool) plan.Backends {
 	c, known, _ := w.activeConfig.current()
 	w.mu.Lock()
@@ -77,7 +81,8 @@ func (w *Watcher) Backends(nodes map[string]bool) plan.Backends {
 	return out
 }
 
-// noteEndpointsOn adds a Service's endpoints on the nodes to a set, and tells whether it has any.
+// noteEndpointsOn adds the IPs of the Service's endpoints on the given nodes to set, and reports
+// whether it found any.
 func (w *Watcher) noteEndpointsOn(nodes map[string]bool, service string, set map[netip.Addr]bool) (found bool) {
 	for part := range w.slicesFor(service) {
 		for _, e := range part.endpoints {
@@ -90,7 +95,8 @@ func (w *Watcher) noteEndpointsOn(nodes map[string]bool, service string, set map
 	return found
 }
 
-// namedElsewhere returns those of the addresses that a slice has on none of the nodes.
+// namedElsewhere returns the subset of addresses that some EndpointSlice lists on a node outside
+// nodes.
 func (w *Watcher) namedElsewhere(nodes map[string]bool, addresses map[netip.Addr]bool) map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
 	for _, part := range w.slices.rows {

@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Cilium gives its Ingress and Gateway Services one endpoint that names no node.
+// Cilium gives its Ingress and Gateway Services a single endpoint without a node name.
 func TestCiliumsGatewayOfPolicyLocalIsAnnounced(t *testing.T) {
 	c, err := config.Load([]byte("apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\npools: [{name: public, addresses: [192.0.2.100]}]"))
 	if err != nil {

@@ -14,37 +14,40 @@ import (
 )
 
 const (
-	// filePollInterval is how often a configuration file is read again. Its content
-	// decides: a mounted ConfigMap changes behind a symbolic link.
+	// filePollInterval is how often a configuration file is reread. Changes are detected by
+	// content, because a mounted ConfigMap is updated by swapping a symbolic link.
 	filePollInterval = 2 * time.Second
 )
 
 var errNoKey = errors.New("no key " + config.ConfigMapKey)
 
-// activeConfig holds the active configuration. Only another valid one replaces it: neither an error nor
-// a deletion takes it away.
+// activeConfig stores the last valid configuration. It stays active if its source becomes invalid
+// or is deleted.
 type activeConfig struct {
 	log      *slog.Logger
-	changed  func() // called after another configuration has become active
-	accepted bool   // it comes from the accepted ConfigMap, not from a file
+	changed  func() // called after the active configuration changes
+	accepted bool   // the source is the accepted ConfigMap, not a file
 
 	mu      sync.Mutex
 	config  config.Config
-	text    string // that config was read from
+	text    string // the YAML that config was parsed from
 	known   bool
-	lastSum [sha256.Size]byte // of the last document looked at, good or bad
-	err     error             // what is wrong with that one
+	lastSum [sha256.Size]byte // hash of the latest text, valid or not
+	err     error             // why the latest text was unreadable or invalid
 }
 
-// current returns the active configuration. If it is not known the error
-// says why, or is nil if there is no document at all.
+// current returns the active configuration, whether there is one, and the error from the latest
+// attempt to load one. The error can be set while an older configuration is active, and is nil if
+// nothing has been read yet.
 func (a *activeConfig) current() (config.Config, bool, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.config, a.known, a.err
 }
 
-// offer takes a document, or the error that came instead of one.
+// offer takes the result of reading the configuration, and activates text if it is new and valid.
+// After a read error (err) or a validation error, it records the error and keeps the previous
+// configuration.
 func (a *activeConfig) offer(text []byte, err error) {
 	if err != nil {
 		a.refuse(err, [sha256.Size]byte{})
@@ -65,7 +68,9 @@ func (a *activeConfig) offer(text []byte, err error) {
 	a.accept(c, text, sum)
 }
 
-// load reads a document. Only one that a controller has accepted may have unknown keys.
+// load parses and validates a configuration. Unknown keys are an error in a file. In the ConfigMap
+// that the controller has accepted they are only logged, because the controller may be a newer
+// release.
 func (a *activeConfig) load(text []byte) (config.Config, error) {
 	if !a.accepted {
 		return config.Load(text)
@@ -92,7 +97,8 @@ func (a *activeConfig) accept(c config.Config, text []byte, sum [sha256.Size]byt
 	}
 }
 
-// refuse records why a configuration is invalid, and logs each error once.
+// refuse records why the configuration with the hash sum could not be loaded, and logs err unless
+// it repeats the previous error. The active configuration is unchanged.
 func (a *activeConfig) refuse(err error, sum [sha256.Size]byte) {
 	a.mu.Lock()
 	again := a.err != nil && a.err.Error() == err.Error()
@@ -109,7 +115,7 @@ func (a *activeConfig) refuse(err error, sum [sha256.Size]byte) {
 	}
 }
 
-// offerConfigMap offers what the accepted ConfigMap holds.
+// offerConfigMap activates the configuration in o if it is valid, and records an error otherwise.
 func (a *activeConfig) offerConfigMap(o *corev1.ConfigMap) {
 	text, ok := o.Data[config.ConfigMapKey]
 	if !ok {

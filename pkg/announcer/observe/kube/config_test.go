@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// documentFor returns a small valid document; each pool makes another one.
+// documentFor returns a minimal valid configuration with one pool that has the given addresses.
 func documentFor(pool string) string {
 	return "apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\npools:\n- addresses: [" + pool + "]\n"
 }
@@ -82,7 +82,7 @@ func TestWithoutValidConfigurationNothingIsKnown(t *testing.T) {
 func TestConfigurationFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.yaml")
 	api := populated(t)
-	api.Put(accepted(documentFor("203.0.113.0/24"))) // must not matter
+	api.Put(accepted(documentFor("203.0.113.0/24"))) // must be ignored
 	r := run(t, api, func(o *Options) { o.File = file })
 	eventually(t, "the missing file is named", func() string {
 		if _, err := r.Watcher.snapshot(); !strings.Contains(fmt.Sprint(err), file) || !strings.Contains(fmt.Sprint(err), "no such file") {

@@ -8,7 +8,7 @@ import (
 
 // Conntrack reads how full the host's conntrack table is. Its methods are safe for concurrent use.
 type Conntrack struct {
-	dir string // of the sysctls
+	dir string // directory of the netfilter sysctls
 
 	mu          sync.Mutex
 	hasFault    bool
@@ -18,8 +18,10 @@ type Conntrack struct {
 // NewConntrack returns a Conntrack for the host's network namespace.
 func NewConntrack() *Conntrack { return &Conntrack{dir: netSysctls + "/netfilter"} }
 
-// ObserveFault records whether the table is full when a forwarding fault of this node begins. The
-// node then loses its traffic, so the table has usually drained before a user looks at it.
+// ObserveFault takes whether this node currently fails to forward traffic. When such a fault
+// begins, it records whether the conntrack table is full, for Usage to report until the fault
+// clears. A faulty node loses its traffic, so the table has usually drained before a user looks at
+// it.
 func (c *Conntrack) ObserveFault(hasFault bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -29,7 +31,8 @@ func (c *Conntrack) ObserveFault(hasFault bool) {
 	}
 }
 
-// Usage returns the current size of the table. It is zero if the kernel tracks no connections.
+// Usage returns the conntrack table's entry count and limit, and whether it was full when the
+// current forwarding fault began. The numbers are zero if conntrack is not available.
 func (c *Conntrack) Usage() debugapi.Conntrack {
 	usage := c.read()
 	c.mu.Lock()

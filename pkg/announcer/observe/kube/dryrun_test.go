@@ -11,7 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// allocations shows which Services have a confirmed address.
+// allocations formats each Service as "name=true" or "name=false", depending on whether its IP is
+// confirmed.
 func allocations(s plan.Snapshot) string {
 	var out []string
 	for _, svc := range s.Services {

@@ -12,11 +12,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// sliceController manages the slices of Services with a selector. It rewrites any slice
-// of theirs that claims to be its own.
+// sliceController is the managed-by label of the controller that writes the EndpointSlices of
+// Services with a selector. It overwrites any slice of such a Service that carries this label.
 const sliceController = "endpointslice-controller.k8s.io"
 
-// egressRequest says by which annotation a Service asks for egress: ours, or kube-vip's.
+// egressRequest records which annotation, ours or kube-vip's, requests egress SNAT to a Service's
+// IP.
 type egressRequest uint8
 
 const (
@@ -25,7 +26,8 @@ const (
 	egressAsKubeVIP
 )
 
-// egressRequestOf lets our annotation overrule kube-vip's.
+// egressRequestOf returns which of the Service's annotations, if any, requests egress SNAT. Our
+// annotation takes precedence over kube-vip's.
 func egressRequestOf(o *corev1.Service) egressRequest {
 	own := o.Annotations[config.AnnotationEgress]
 	switch {
@@ -41,15 +43,16 @@ func (r egressRequest) enabled(c config.Services) bool {
 	return r == ownEgress || r == egressAsKubeVIP && slices.Contains(c.Compatibility, config.KubeVIP)
 }
 
-// isSelectedPod tells whether Kubernetes has found an endpoint by a selector, in the slice's own
-// namespace. Whoever writes endpoints by hand could name the pods of others. Kubernetes
-// corrects a slice that only claims to be its own, unless that is being deleted.
+// isSelectedPod reports whether e is a scheduled pod in the slice's namespace that Kubernetes
+// matched by the Service's selector. Manually written endpoints are not trusted, because they could
+// name other tenants' pods. Kubernetes corrects a slice with a forged managed-by label unless the
+// slice is being deleted, so such slices are not trusted either.
 func isSelectedPod(o *discoveryv1.EndpointSlice, e discoveryv1.Endpoint) bool {
 	return o.Labels[discoveryv1.LabelManagedBy] == sliceController && o.DeletionTimestamp == nil &&
 		e.TargetRef != nil && e.TargetRef.Kind == "Pod" && e.TargetRef.Namespace == o.Namespace && e.NodeName != nil
 }
 
-// mergePods returns the pods of a Service's slices, each once.
+// mergePods returns the distinct selector-matched pods in a Service's EndpointSlices, sorted by IP.
 func mergePods(parts iter.Seq[slice]) []plan.Pod {
 	var pods []plan.Pod
 	for part := range parts {
@@ -63,7 +66,9 @@ func mergePods(parts iter.Seq[slice]) []plan.Pod {
 	return slices.Compact(pods)
 }
 
-// onlyUnusedPodsDiffer tells whether a change of a slice needs no pass.
+// onlyUnusedPodsDiffer reports whether two versions of an EndpointSlice differ only in their
+// individual pods, and the Service does not request egress SNAT. The same nodes still have
+// endpoints, so the change needs no reconcile pass.
 func (w *Watcher) onlyUnusedPodsDiffer(before, after slice) bool {
 	before.endpoints, after.endpoints = nil, nil
 	return w.services.rows[after.service].egress == noEgress && reflect.DeepEqual(before, after)

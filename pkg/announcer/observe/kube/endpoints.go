@@ -13,8 +13,8 @@ import (
 // apiService is the Service of the API server, whose addresses are reserved.
 const apiService = "default/kubernetes"
 
-// slice is an EndpointSlice as far as announcing is concerned: the election needs
-// to know only on which nodes the endpoints are.
+// slice is the part of an EndpointSlice that the announcer uses. The election needs only the names
+// of the nodes that have endpoints.
 type slice struct {
 	service     string // namespace/name of the Service
 	ready       []string
@@ -23,14 +23,14 @@ type slice struct {
 	nodelessReady, nodelessTerminating bool
 	hinted                             bool // see plan.Endpoints
 
-	reserved  []netip.Addr    // the endpoints themselves, of the API server only
+	reserved  []netip.Addr    // endpoint IPs; set only for the API server's Service
 	endpoints []plan.Endpoint // for egress, Watcher.Pods and Watcher.Backends
 	tcpPorts  []namedPort     // for Watcher.ReadyPods
 }
 
-// convertSlice drops slices that belong to no Service, and those of host
-// names, to which nothing can be forwarded. Hints say which clients prefer an
-// endpoint, not whether it serves, so the election ignores them.
+// convertSlice reduces an EndpointSlice to its cached form. It returns false for slices without a
+// Service, and for FQDN slices, to which nothing can be forwarded. Topology hints affect which
+// clients prefer an endpoint, not whether it serves, so the election ignores them.
 func convertSlice(o *discoveryv1.EndpointSlice) (slice, bool) {
 	name := o.Labels[discoveryv1.LabelServiceName]
 	if name == "" || o.AddressType == discoveryv1.AddressTypeFQDN {
@@ -63,16 +63,18 @@ func (s *slice) add(endpoint discoveryv1.Endpoint) {
 	}
 }
 
-// usable reads the conditions as the API defines them: a missing ready or
-// serving means true, a missing terminating false.
+// usable reports whether an endpoint is ready and, if not, whether it is terminating but still
+// serving. As the API specifies, a nil Ready or Serving means true, and a nil Terminating means
+// false.
 func usable(c discoveryv1.EndpointConditions) (ready, servesWhileTerminating bool) {
 	ready = c.Ready == nil || *c.Ready
 	serving := c.Serving == nil || *c.Serving
 	return ready, !ready && serving && c.Terminating != nil && *c.Terminating
 }
 
-// merge puts the slices of one Service together. The same endpoint may be in
-// two of them while the controller moves it.
+// merge combines a Service's EndpointSlices into the lists of nodes with ready and with terminating
+// endpoints. It removes duplicates, because an endpoint can be in two slices while Kubernetes moves
+// it.
 func merge(parts iter.Seq[slice]) plan.Endpoints {
 	var all slice
 	var ready, terminating [][]string
@@ -91,7 +93,8 @@ func merge(parts iter.Seq[slice]) plan.Endpoints {
 	}
 }
 
-// union merges sorted lists. Most Services have one slice, whose list needs no copy.
+// union returns the sorted union of sorted, duplicate-free lists. A single list, the common case,
+// is returned without copying.
 func union(lists [][]string) []string {
 	if len(lists) == 1 {
 		return lists[0]
@@ -99,7 +102,7 @@ func union(lists [][]string) []string {
 	return sorted(slices.Concat(lists...))
 }
 
-// sorted sorts in place and drops repetitions, and what they took in memory.
+// sorted sorts names in place, and returns it without duplicates or spare capacity.
 func sorted(names []string) []string {
 	slices.Sort(names)
 	return slices.Clip(slices.Compact(names))

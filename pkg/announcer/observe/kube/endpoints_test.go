@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Conditions of endpoints in the words of the API.
+// Combinations of endpoint conditions.
 var (
 	yes, no            = true, false
 	isReady            = discoveryv1.EndpointConditions{Ready: &yes, Serving: &yes, Terminating: &no}
@@ -23,7 +23,7 @@ var (
 	servingButNotReady = discoveryv1.EndpointConditions{Ready: &no, Serving: &yes}
 )
 
-// endpoint returns an endpoint on a node; an empty node means none is named.
+// endpoint returns an endpoint on the given node, or without a node name if node is empty.
 func endpoint(node string, c discoveryv1.EndpointConditions) discoveryv1.Endpoint {
 	e := discoveryv1.Endpoint{Addresses: []string{"10.244.1.5"}, Conditions: c}
 	if node != "" {
@@ -109,7 +109,7 @@ func TestConvertSliceKeepsAddressesOfTheAPIServerOnly(t *testing.T) {
 	}
 }
 
-// discoveryAPI returns an endpoint of the API server, which names no node.
+// discoveryAPI returns a ready endpoint without a node name, like the API server's.
 func discoveryAPI(address string) discoveryv1.Endpoint {
 	return discoveryv1.Endpoint{Addresses: []string{address}, Conditions: isReady}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// The API server's own Service as a load balancer: its endpoints name no node,
-// and its own addresses stay reserved.
+// If default/kubernetes is made a LoadBalancer, its endpoints have no node name, and its cluster
+// IPs and endpoint IPs stay reserved.
 func TestTheAPIServersServiceIsAnnouncedLikeAnyOther(t *testing.T) {
 	api := populated(t)
 	kubernetes := balancer("default", "kubernetes", "192.0.2.101")
@@ -32,8 +32,7 @@ func TestTheAPIServersServiceIsAnnouncedLikeAnyOther(t *testing.T) {
 	r.has(t, "default/kubernetes[192.0.2.102][] web/shop[192.0.2.100][n2]", services)
 }
 
-// Slices with everything missing that may be missing, and with what does not
-// belong into them.
+// The EndpointSlices omit every optional field, or contain invalid values.
 func TestSlicesWithMissingFieldsAreRead(t *testing.T) {
 	empty := ""
 	bare := discoveryv1.Endpoint{}
@@ -82,7 +81,7 @@ func TestHintsChangeNoElection(t *testing.T) {
 	a, _ := convertSlice(plain)
 	b, _ := convertSlice(hinted)
 	want := merge(slices.Values([]slice{a}))
-	want.Hinted = true // only witnesses read that
+	want.Hinted = true // only peer checks use this field
 	if diff := cmp.Diff(want, merge(slices.Values([]slice{b}))); diff != "" {
 		t.Errorf("with hints:\n%s", diff)
 	}

@@ -25,8 +25,9 @@ type lister interface {
 	watch(context.Context, metav1.ListOptions) (watch.Interface, error)
 }
 
-// follow keeps store equal to the objects of a kind that the selectors choose,
-// until ctx ends. While the API server is away the store keeps what it has.
+// follow runs a reflector that keeps store in sync with the objects of k that match o's selectors,
+// until ctx is cancelled. example is an empty object of the expected type. While the API server is
+// unreachable, the store keeps its contents.
 func follow(ctx context.Context, k lister, example runtime.Object, store cache.ReflectorStore, o followOptions) {
 	var relist relister
 	lw := &cache.ListWatch{
@@ -40,14 +41,14 @@ func follow(ctx context.Context, k lister, example runtime.Object, store cache.R
 			began := time.Now()
 			w, err := withSelectors(ctx, &o, lo, k.watch)
 			relist.noteWatch(lo, began, err)
-			if lo.SendInitialEvents == nil || !apierrors.IsInvalid(err) { // else: a server that knows no streaming lists
+			if lo.SendInitialEvents == nil || !apierrors.IsInvalid(err) { // Invalid only means that streaming lists are unsupported
 				o.note(ctx, err)
 			}
 			return w, err
 		},
 	}
-	// The default waits up to a minute. New Services wait as long when the
-	// API server comes back, which is too long for an outage of an hour.
+	// The default backoff grows to a minute, which would delay new Services for too long when the
+	// API server returns from a long outage.
 	backoff := wait.Backoff{Duration: 500 * time.Millisecond, Factor: 2, Jitter: 1, Steps: 10, Cap: 8 * time.Second}
 	reflector := cache.NewReflectorWithOptions(lw, example, store, cache.ReflectorOptions{Name: o.what, Backoff: &backoff})
 	for delay := backoff.DelayWithReset(clock.RealClock{}, 2*time.Minute); ctx.Err() == nil; {
@@ -57,15 +58,15 @@ func follow(ctx context.Context, k lister, example runtime.Object, store cache.R
 		ended := watching.Err() != nil
 		relist.stop()
 		endWatch()
-		if ended { // by the relister, or because ctx has ended
+		if ended { // cancelled by the relister or by ctx
 			continue
 		}
 		if err != nil {
 			cache.DefaultWatchErrorHandler(ctx, reflector, err)
 		}
 		var reconnected <-chan struct{}
-		// A lost connection is retried as soon as another reader gets through. An error that the API
-		// server itself returned waits for the whole backoff.
+		// Retry a connection error as soon as another reflector gets through. After an error
+		// response from the API server, wait for the whole backoff.
 		var refusal apierrors.APIStatus
 		if o.reconnected != nil && !errors.As(err, &refusal) {
 			reconnected = o.reconnected()
@@ -78,8 +79,8 @@ func follow(ctx context.Context, k lister, example runtime.Object, store cache.R
 	}
 }
 
-// withSelectors asks for the objects that the selectors choose. A server that does not
-// know a field that merely saves traffic is asked for all from then on.
+// withSelectors calls request with o's field and label selectors. If the server rejects an optional
+// field selector, it removes that selector from o for good and retries without it.
 func withSelectors[T any](ctx context.Context, o *followOptions, lo metav1.ListOptions, request func(context.Context, metav1.ListOptions) (T, error)) (T, error) {
 	lo.FieldSelector, lo.LabelSelector = o.fields, o.labels
 	answer, err := request(ctx, lo)
@@ -93,16 +94,17 @@ func withSelectors[T any](ctx context.Context, o *followOptions, lo metav1.ListO
 }
 
 type followOptions struct {
-	what           string      // the plural that the API uses, in CamelCase
+	what           string      // resource name for messages, such as "EndpointSlices"
 	fields, labels string      // selectors
-	fieldsOptional bool        // the store itself drops what fields would keep away
+	fieldsOptional bool        // fields only saves traffic, because the store filters too
 	onResult       func(error) // called with the result of each list or watch request
 
-	// reconnected returns a channel that is closed when another attempt need not wait. It may be nil.
+	// reconnected returns a channel that is closed to cut the backoff short. The field may be nil.
 	reconnected func() <-chan struct{}
 }
 
-// note passes on the result of a request, unless it says nothing about the API server's health.
+// note passes the result of a list or watch request to o.onResult. It skips cancellations and
+// expired resourceVersions, which do not reflect the API server's health.
 func (o followOptions) note(ctx context.Context, err error) {
 	if ctx.Err() != nil || apierrors.IsResourceExpired(err) || apierrors.IsGone(err) {
 		return
@@ -110,8 +112,8 @@ func (o followOptions) note(ctx context.Context, err error) {
 	o.onResult(err)
 }
 
-// namedStore is the store of a reflector that follows one object. It ignores a
-// deletion: what the object held stays in use.
+// namedStore is a reflector store for a single named object. It ignores deletions, so the object's
+// last contents stay in use.
 type namedStore[O metav1.Object] struct {
 	name     string
 	onObject func(O)
@@ -123,7 +125,7 @@ func (s namedStore[O]) Add(in any) error {
 	if !ok {
 		return fmt.Errorf("unexpected %T", in)
 	}
-	if o.GetName() == s.name { // a client may know no field selectors
+	if o.GetName() == s.name { // in case the field selector was ignored
 		s.onObject(o)
 	}
 	return nil
@@ -145,18 +147,19 @@ func (s namedStore[O]) Update(in any) error { return s.Add(in) }
 func (namedStore[O]) Delete(any) error      { return nil }
 func (namedStore[O]) Resync() error         { return nil }
 
-// readErrors logs when something cannot be read any more and when it can again,
-// once each, however often that is tried meanwhile.
+// readErrors tracks which resources cannot be read from the API server. It logs each failure and
+// each recovery once, regardless of the number of retries.
 type readErrors struct {
 	log *slog.Logger
 
 	mu    sync.Mutex
 	down  map[string]error
-	since time.Time     // when the first of what is down now went down; zero: nothing is
-	again chan struct{} // see reconnected; nil while nobody waits
+	since time.Time     // when down became non-empty; zero while it is empty
+	again chan struct{} // closed by retry; nil while no reflector waits
 }
 
-// reconnected returns a channel that the next retry closes.
+// reconnected returns a channel that is closed when the API server is likely to be reachable again,
+// that is, by the next call to retry.
 func (r *readErrors) reconnected() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -166,7 +169,7 @@ func (r *readErrors) reconnected() <-chan struct{} {
 	return r.again
 }
 
-// retry ends the backoff of all readers.
+// retry wakes all reflectors that are backing off after a connection error.
 func (r *readErrors) retry() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -176,7 +179,9 @@ func (r *readErrors) retry() {
 	}
 }
 
-// note records the result of a request for what, and logs if that begins or ends a failure.
+// note records the result of a list or watch request for the named resource. It logs when the
+// resource starts to fail and when it recovers. A recovery also makes the other reflectors retry
+// immediately.
 func (r *readErrors) note(what string, err error) {
 	r.mu.Lock()
 	was := r.down[what]
@@ -191,26 +196,28 @@ func (r *readErrors) note(what string, err error) {
 		r.log.Warn("cannot read from the API server, using cached data", "what", what, "err", err)
 	case err == nil && was != nil:
 		r.log.Info("can read again", "what", what)
-		r.retry() // so can the others, most likely
+		r.retry() // the other resources are probably readable too
 	}
 }
 
-// downSince returns since when something cannot be read, zero if all can.
+// downSince returns the time since which at least one resource has been unreadable, or the zero
+// time if all are readable.
 func (r *readErrors) downSince() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.since
 }
 
-// unreachable returns what cannot be read at the moment, sorted.
+// unreachable returns the sorted names of the resources whose last list or watch request failed.
 func (r *readErrors) unreachable() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Sorted(maps.Keys(r.down))
 }
 
-// missing describes something that has not been read yet. It adds an RBAC or authentication error,
-// because waiting will not fix that.
+// missing formats the name of a resource that has not been read yet, for a "waiting for" message.
+// It appends the last error if that was an RBAC or authentication error, which waiting will not
+// fix.
 func (r *readErrors) missing(what string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -220,8 +227,9 @@ func (r *readErrors) missing(what string) string {
 	return what
 }
 
-// updateSince returns since when a condition has held: since if it held before, now if it has just
-// begun, and zero if it does not hold.
+// updateSince returns the time at which a condition became true, given the previous such time and
+// the condition's current value. The result is since if the condition was already true, now if it
+// has just become true, and zero if it is false.
 func updateSince(since time.Time, is bool, now time.Time) time.Time {
 	switch {
 	case !is:

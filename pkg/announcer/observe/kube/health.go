@@ -11,24 +11,25 @@ import (
 // apiCheckInterval is how often the connection to the API server is checked for silence.
 const apiCheckInterval = time.Second
 
-// probeResult is what one check of kube-proxy brings.
+// probeResult is the result of one probe of kube-proxy's health endpoint.
 type probeResult int
 
 const (
-	probeUnknown probeResult = iota // nothing answers in time, or what answers is no kube-proxy
-	probeRefused                    // nothing listens
+	probeUnknown probeResult = iota // no response in time, or not a response from kube-proxy
+	probeRefused                    // connection refused
 	probeHealthy
 	probeUnhealthy
 )
 
-// proxyChecks sums up the checks of kube-proxy. Package selfstate judges them.
+// proxyChecks summarises the kube-proxy health probes, for package selfstate to evaluate.
 type proxyChecks struct {
 	mu      sync.Mutex
 	summary selfstate.Proxy
-	since   time.Time // of the first check with the present result
+	since   time.Time // when summary.Health last changed
 }
 
-// note takes in a check, and reports whether the sum has changed.
+// note adds the result of a kube-proxy health probe to the summary, and reports whether the summary
+// changed.
 func (p *proxyChecks) note(seen probeResult, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -49,16 +50,17 @@ func (p *proxyChecks) note(seen probeResult, now time.Time) bool {
 	return p.summary != before
 }
 
-// noteHealth is called with the mutex held.
+// noteHealth records kube-proxy's health and how long it has been in that state. The caller must
+// hold p.mu.
 func (p *proxyChecks) noteHealth(health selfstate.ProxyHealth, now time.Time) {
 	if health != p.summary.Health {
 		p.since = now
 	}
 	p.summary.Health = health
-	p.summary.For = min(now.Sub(p.since), selfstate.ProxyRecoveryPeriod) // longer decides nothing
+	p.summary.For = min(now.Sub(p.since), selfstate.ProxyRecoveryPeriod) // longer durations affect no decision
 }
 
-// reset drops all checks, and reports whether the sum has changed.
+// reset clears the summary of kube-proxy health probes, and reports whether that changed it.
 func (p *proxyChecks) reset() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -73,14 +75,16 @@ func (p *proxyChecks) read() selfstate.Proxy {
 	return p.summary
 }
 
-// notReady tells whether the own Node's condition Ready is False.
+// notReady reports whether this Node's Ready condition is False. Unknown does not count.
 func (w *Watcher) notReady() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.nodes.rows[w.o.Node].notReady
 }
 
-// apiLostSince returns since when the API server is away, zero if it is not.
+// apiLostSince returns when requests to the API server began to fail or its connection stopped
+// delivering data, whichever came first. It returns the zero time while the API server is
+// reachable.
 func (w *Watcher) apiLostSince(now time.Time) time.Time {
 	lost, silent := w.readErrors.downSince(), w.o.API.activity.silentSince(now)
 	if lost.IsZero() || !silent.IsZero() && silent.Before(lost) {
@@ -89,7 +93,8 @@ func (w *Watcher) apiLostSince(now time.Time) time.Time {
 	return lost
 }
 
-// watchAPI kicks when the API server is lost or back, which no watch tells of.
+// watchAPI triggers a reconcile pass whenever the API server becomes unreachable or reachable
+// again, until ctx is cancelled. It polls, because no watch event signals these changes.
 func (w *Watcher) watchAPI(ctx context.Context) {
 	tick := time.NewTicker(apiCheckInterval)
 	defer tick.Stop()

@@ -38,7 +38,7 @@ func TestChecksOfKubeProxyAreSummedUp(t *testing.T) {
 		{probeHealthy, 100, 1, selfstate.Proxy{Port: selfstate.Answered}},
 		{probeUnhealthy, 4, 4, selfstate.Proxy{Health: selfstate.Failing, For: 15 * time.Second, Port: selfstate.Answered}},
 		{probeHealthy, 2, 2, selfstate.Proxy{Health: selfstate.Recovered, For: 5 * time.Second, Port: selfstate.Answered}},
-		{probeUnknown, 100, 11, selfstate.Proxy{Health: selfstate.Recovered, For: time.Minute, Port: selfstate.Answered}}, // nobody says that anything is wrong
+		{probeUnknown, 100, 11, selfstate.Proxy{Health: selfstate.Recovered, For: time.Minute, Port: selfstate.Answered}}, // an inconclusive probe is not a failure
 		{probeRefused, 100, 1, selfstate.Proxy{Health: selfstate.Recovered, For: time.Minute, Port: selfstate.Refused}},
 		{probeUnhealthy, 1, 1, selfstate.Proxy{Health: selfstate.Failing, Port: selfstate.Answered}},
 	} {
@@ -107,7 +107,7 @@ func TestHealthPortIsRefusedOnlyOnAllAddresses(t *testing.T) {
 	}
 }
 
-// withCase tells the server what to answer.
+// withCase is a RoundTripper that sets a header to select the test server's response.
 type withCase string
 
 func (c withCase) RoundTrip(r *http.Request) (*http.Response, error) {

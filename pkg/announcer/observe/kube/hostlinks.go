@@ -13,10 +13,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// netSysctls is where the kernel shows its settings for the network.
+// netSysctls is the directory of the network sysctls.
 const netSysctls = "/proc/sys/net"
 
-// HostLinks returns the links by name; none while they are not known.
+// HostLinks describes the interfaces that this node may announce on, with their sysctls, for the
+// debug API. The result is sorted by name, and is empty until the interfaces and the configuration
+// have been read.
 func (w *Watcher) HostLinks() []debugapi.HostLink {
 	out := []debugapi.HostLink{}
 	from, err := w.o.Links.Table()
@@ -53,7 +55,8 @@ func defaultRoutes(t *links.Table) (families []config.Family) {
 	return families
 }
 
-// linkSysctls returns the settings that apply to a link, without those that cannot be read.
+// linkSysctls reads an interface's accept_ra sysctl below dir and, for a bridge, the bridge
+// netfilter sysctls. It omits sysctls that cannot be read.
 func linkSysctls(dir string, l links.Link) map[debugapi.Sysctl]int {
 	paths := map[debugapi.Sysctl]string{debugapi.AcceptRA: "ipv6/conf/" + l.Name + "/accept_ra"}
 	if l.Kind == "bridge" {
@@ -69,10 +72,12 @@ func linkSysctls(dir string, l links.Link) map[debugapi.Sysctl]int {
 	return values
 }
 
-// ReversePath returns the rp_filter that counts for a link of this host, -1 if it is not known.
+// ReversePath returns the effective rp_filter value of the named interface, or -1 if it cannot be
+// read.
 func ReversePath(link string) int { return reversePath(netSysctls+"/ipv4/conf", link) }
 
-// reversePath returns what counts for a link. The kernel takes the greater.
+// reversePath reads the effective rp_filter value of an interface from the sysctl directory dir:
+// the maximum of its own value and the value for "all". It returns -1 if either cannot be read.
 func reversePath(dir, link string) int {
 	all, err := readNumber(fmt.Sprintf("%s/all/rp_filter", dir))
 	if err != nil {
@@ -85,8 +90,9 @@ func reversePath(dir, link string) int {
 	return max(all, own)
 }
 
-// neighbourLimit returns the size of a family's neighbour table, or 0 if it is not known. The
-// kernel shows it only in its first network namespace, so not on a node that is a container.
+// neighbourLimit returns the maximum size (gc_thresh3) of the neighbour table for family, "ipv4" or
+// "ipv6", or 0 if it cannot be read. The sysctl exists only in the initial network namespace, so it
+// is missing on nodes that are containers.
 func neighbourLimit(dir, family string) int {
 	limit, err := readNumber(dir + "/" + family + "/neigh/default/gc_thresh3")
 	if err != nil {

@@ -2,11 +2,13 @@ package kube
 
 import "unique"
 
-// intern returns a copy of a text that equal texts share. Thousands of objects repeat the same
-// labels, namespaces and names of Nodes, and the decoder allocates each of them anew.
+// intern returns a canonical copy of text, so that equal strings share memory. Thousands of objects
+// repeat the same labels, namespaces and Node names, and the decoder allocates each occurrence
+// separately.
 func intern(text string) string { return unique.Make(text).Value() }
 
-// internLabels returns equal labels whose keys and values are interned.
+// internLabels returns a copy of labels with interned keys and values. An empty map is returned as
+// is.
 func internLabels(labels map[string]string) map[string]string {
 	if len(labels) == 0 {
 		return labels

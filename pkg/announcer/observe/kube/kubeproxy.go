@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// proxyHealthPort is where kube-proxy, and what replaces it, tells of its health.
+	// proxyHealthPort is the health port of kube-proxy and its replacements.
 	proxyHealthPort = "10256"
 
 	proxyProbeInterval = 5 * time.Second
@@ -23,7 +23,8 @@ const (
 	maxHealthResponse  = 4 << 10
 )
 
-// watchProxy probes kube-proxy's health until ctx ends, while the configuration enables that.
+// watchProxy periodically probes kube-proxy's health, if dataPathCheck enables that, and triggers a
+// reconcile pass when the result changes. It runs until ctx is cancelled.
 func (w *Watcher) watchProxy(ctx context.Context) {
 	tick := time.NewTicker(proxyProbeInterval)
 	defer tick.Stop()
@@ -39,7 +40,8 @@ func (w *Watcher) watchProxy(ctx context.Context) {
 	}
 }
 
-// checkProxy sends one probe if the configuration enables that, and tells whether the summary changed.
+// checkProxy probes kube-proxy's health once and updates the summary of results, or clears the
+// summary if the check is disabled. It reports whether the summary changed.
 func (w *Watcher) checkProxy(ctx context.Context) bool {
 	if c, err := w.Config(); err != nil || c.DataPathCheck != config.DataPathAuto {
 		return w.proxy.reset()
@@ -67,9 +69,9 @@ func (w *Watcher) probeProxy(ctx context.Context) probeResult {
 	return result
 }
 
-// probeHealthz reads kube-proxy's answer. It says 503 when its rules are out of
-// date, but also when the Node is about to be removed, which is for others to
-// judge and no fault of the data path.
+// probeHealthz requests kube-proxy's /healthz at address and classifies the response. kube-proxy
+// returns 503 when its rules are stale, but also when the Node is about to be removed. The latter
+// is not a forwarding fault and is handled elsewhere, so it counts as healthy.
 func probeHealthz(ctx context.Context, client *http.Client, address string) probeResult {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/healthz", nil)
 	if err != nil {

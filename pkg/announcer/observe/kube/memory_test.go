@@ -15,7 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-// bigService and the like are of the size that real clusters show.
+// bigService returns a Service with as much metadata as is typical in real clusters.
 func bigService(i int) *corev1.Service {
 	o := balancer(fmt.Sprint("namespace-", i%100), fmt.Sprint("service-", i), fmt.Sprintf("10.%d.%d.%d", i>>16, i>>8&255, i&255))
 	o.Labels = map[string]string{"app.kubernetes.io/name": o.Name, "app.kubernetes.io/instance": o.Namespace, "helm.sh/chart": "chart-1.2.3"}
@@ -46,7 +46,7 @@ func bigNode(i int) *corev1.Node {
 
 func TestBigClusterFitsIntoLittleMemory(t *testing.T) {
 	const services, endpointsEach, nodes = 5000, 4, 500
-	api := fakeapi.New().Start(t) // never asked: the stores are filled directly
+	api := fakeapi.New().Start(t) // gets no requests: the stores are filled directly
 	w := New(Options{
 		Node: "node-0", API: clientOf(t, api), Namespace: "kube-system", Kick: func() {},
 		Links: fixedLinks{&links.Table{}}, Log: (&journal{}).logger(),
@@ -95,8 +95,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// BenchmarkOneChange is a pass's share of the source when one Service of many
-// has changed.
+// BenchmarkOneChange measures the cost of a snapshot after one of many Services has changed.
 func BenchmarkOneChange(b *testing.B) {
 	w := New(Options{Node: "node-0", Namespace: "kube-system", Kick: func() {}, Links: fixedLinks{&links.Table{}}, Log: (&journal{}).logger()})
 	for _, store := range []interface{ Replace([]any, string) error }{&w.services, &w.slices, &w.nodes, &w.api} {

@@ -8,10 +8,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/detector"
 )
 
-// HoldLimits returns, for every Node by name, for how long it keeps its addresses
-// without its announcer.
+// HoldLimits returns, by Node name, how long each Node may keep its Service IPs while its announcer
+// is down.
 func (w *Watcher) HoldLimits() map[string]detector.HoldLimit {
-	c, _ := w.Config() // without one nobody is stood in for
+	c, _ := w.Config() // without a configuration, stand-ins are disabled
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	limits := make(map[string]detector.HoldLimit, len(w.nodes.rows))
@@ -21,10 +21,11 @@ func (w *Watcher) HoldLimits() map[string]detector.HoldLimit {
 	return limits
 }
 
-// kubeletPort is where a kubelet listens unless its Node says otherwise.
+// kubeletPort is the default for Nodes whose status has no kubelet port.
 const kubeletPort = 10250
 
-// Kubelet returns where the kubelet of a Node listens. It is invalid if that is not known.
+// Kubelet returns the named Node's first InternalIP with its kubelet port. The result is invalid if
+// the Node is unknown or has no InternalIP.
 func (w *Watcher) Kubelet(node string) netip.AddrPort {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -35,9 +36,9 @@ func (w *Watcher) Kubelet(node string) netip.AddrPort {
 	return netip.AddrPortFrom(n.internal[0], cmp.Or(n.kubeletPort, kubeletPort))
 }
 
-// Pods returns where the pods of a Node listen: one TCP port for each Service that
-// has a ready endpoint there, sorted. It leaves out endpoints that were written by hand, which
-// could name any host.
+// Pods returns sorted TCP probe targets for the pods on a node. For each EndpointSlice with a ready
+// endpoint there, it returns the IPs of all the slice's pods on that node, with the slice's first
+// TCP port. It omits manually written endpoints, which could name any host.
 func (w *Watcher) Pods(node string) []netip.AddrPort {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -12,16 +12,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// node is a Node together with what gossip and links need of it.
+// node is the cached form of a Node: a plan.Node plus the fields needed for gossip, probes and
+// interface selection.
 type node struct {
 	plan.Node
-	internal []netip.Addr // of type InternalIP, in the order of the status
-	notReady bool         // condition Ready is False, which Unknown is not
+	internal []netip.Addr // InternalIPs, in status order
+	notReady bool         // the Ready condition is False, not merely Unknown
 
-	kubeletPort uint16 // zero: not told
+	kubeletPort uint16 // zero if not reported
 }
 
-// convertNode keeps every Node, and of it nothing that a heartbeat changes.
+// convertNode reduces a Node to its cached form, which omits all fields that a heartbeat changes.
+// It always returns true, because every Node is cached.
 func convertNode(o *corev1.Node) (node, bool) {
 	converted := kubenode.Convert(o)
 	converted.Labels = internLabels(converted.Labels)
@@ -33,9 +35,9 @@ func convertNode(o *corev1.Node) (node, bool) {
 	}, true
 }
 
-// gossipFamily returns the address family by which all announcers reach each
-// other. That is IPv6 if each of their Nodes has an InternalIP of it, and either
-// all list it first or one has no IPv4. Else it is IPv4.
+// gossipFamily returns the IP family that all announcers use for gossip. It is IPv6 if every Node
+// has an IPv6 InternalIP, and either all Nodes list it first or some Node has no IPv4 InternalIP.
+// Otherwise it is IPv4. Windows Nodes and Nodes without an InternalIP are ignored.
 func gossipFamily(nodes map[string]node) config.Family {
 	all4, all6, first6 := true, true, true
 	for _, n := range nodes {
@@ -52,7 +54,7 @@ func gossipFamily(nodes map[string]node) config.Family {
 	return config.IPv4
 }
 
-// contacts are the gossip addresses of the Nodes, with the settings that chose them.
+// contacts caches the Nodes' gossip addresses, with the settings used to select them.
 type contacts struct {
 	family    config.Family
 	advertise netip.Prefix
@@ -69,7 +71,8 @@ func gossipAddresses(nodes map[string]node, family config.Family, advertise neti
 	return addresses
 }
 
-// prefer returns the node with an InternalIP of a family first, if it has one.
+// prefer returns a copy of n with its first InternalIP of the given family, if any, moved to the
+// front.
 func (n node) prefer(family config.Family) node {
 	of := func(a netip.Addr) bool { return config.FamilyOf(a) == family }
 	if i := slices.IndexFunc(n.internal, of); i > 0 {
@@ -78,8 +81,8 @@ func (n node) prefer(family config.Family) node {
 	return n
 }
 
-// gossipAddress returns the address at which the node's announcer is to be reached:
-// the first InternalIP, or the first address inside advertise if that is given.
+// gossipAddress returns the IP on which the node's announcer gossips: the node's first IP within
+// advertise or, if advertise is the zero Prefix, its first InternalIP.
 func (n node) gossipAddress(advertise netip.Prefix) (netip.Addr, error) {
 	if !advertise.IsValid() {
 		if len(n.internal) == 0 {
@@ -94,7 +97,8 @@ func (n node) gossipAddress(advertise netip.Prefix) (netip.Addr, error) {
 	return n.Addresses[i], nil
 }
 
-// canRunAnnouncer tells whether an announcer can run on the node at all.
+// canRunAnnouncer reports whether the node's operating system can run an announcer, that is,
+// whether it is not Windows.
 func (n node) canRunAnnouncer() bool {
 	return n.Labels[corev1.LabelOSStable] != "windows"
 }

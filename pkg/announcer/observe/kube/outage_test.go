@@ -21,14 +21,14 @@ func TestBrokenWatchesMissNothing(t *testing.T) {
 		r.has(t, "web/"+name+"[192.0.2.50][] web/shop[192.0.2.100][n2]", services)
 		r.api.Delete(balancer("web", name))
 		if i%2 == 0 {
-			r.api.Compact() // what happened before cannot be watched any more
+			r.api.Compact() // earlier resourceVersions expire
 		}
 		r.api.CutWatches()
 		r.has(t, "web/shop[192.0.2.100][n2]", services)
 	}
 }
 
-// Kubernetes 1.30 selects no Services by their type.
+// Kubernetes 1.30 does not support the field selector spec.type.
 func TestServicesAreReadWhereTheirTypeIsNoSelector(t *testing.T) {
 	api := populated(t)
 	api.SetFault(func(r fakeapi.Request) *apierrors.StatusError {
@@ -105,7 +105,7 @@ func TestMissingPermissionIsNamed(t *testing.T) {
 	api.SetFault(nil)
 	r.known(t)
 
-	// Taking it away later takes nothing else away.
+	// Revoking the permission later leaves the cached objects and the other watches intact.
 	forbid(api, "endpointslices")
 	api.CutWatches()
 	api.Put(balancer("web", "later", "192.0.2.101"))

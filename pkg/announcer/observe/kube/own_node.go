@@ -7,7 +7,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// OwnNode returns this announcer's Node, or an error if what is known of it may be out of date.
+// OwnNode returns this announcer's Node from the cache. It fails if the Node does not exist, or if
+// the API server is unreachable and the cache may be stale.
 func (w *Watcher) OwnNode() (plan.Node, error) {
 	if !w.apiLostSince(time.Now()).IsZero() {
 		return plan.Node{}, errors.New("the API server does not answer")

@@ -15,11 +15,11 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// Raw asks the API server about kinds of which the announcer has no types. What
-// is asked for is in JSON, and errors are those of the API.
+// Raw is a client for resources whose Go types are not linked into the announcer. It exchanges
+// objects as JSON, and returns standard API errors.
 type Raw struct{ api *API }
 
-// Raw returns a client for kinds that are not known here.
+// Raw returns an untyped JSON client that shares a's connection.
 func (a *API) Raw() Raw { return Raw{a} }
 
 func (r Raw) request(q *rest.Request, path string, query url.Values) *rest.Request {
@@ -32,39 +32,39 @@ func (r Raw) request(q *rest.Request, path string, query url.Values) *rest.Reque
 	return q
 }
 
-// Get returns an object or a list.
+// Get fetches the object or list at an API path, as JSON.
 func (r Raw) Get(ctx context.Context, path string, query url.Values) ([]byte, error) {
 	return r.request(r.api.core.Get(), path, query).DoRaw(ctx)
 }
 
-// Selection is some objects of one kind.
+// Selection identifies the objects of one resource type to watch.
 type Selection struct {
 	Group, Version, Resource string
-	Namespace                string // empty: of the cluster
-	Fields, Labels           string // selectors, empty: all
+	Namespace                string // empty for the whole cluster
+	Fields, Labels           string // selectors; empty matches everything
 }
 
-// JSONStore keeps objects as JSON, by name. The texts are its own.
+// JSONStore stores objects as JSON, by name. It may keep the slices and maps passed to it.
 type JSONStore interface {
 	Replace(map[string][]byte)
 	Put(name string, text []byte)
 	Delete(name string)
 }
 
-// Follow keeps texts equal to the objects that are selected, until ctx ends.
-// While they cannot be read texts keeps what it has. onResult is called
+// Follow lists and watches the objects selected by s and keeps the store in sync with them, until
+// ctx is cancelled. While they cannot be read, the store keeps its contents. onResult is called
 // with the result of each request.
 func (r Raw) Follow(ctx context.Context, s Selection, texts JSONStore, onResult func(error)) {
 	k := untypedKind{r.api.others.Resource(schema.GroupVersionResource{Group: s.Group, Version: s.Version, Resource: s.Resource}).Namespace(s.Namespace)}
 	follow(ctx, k, &unstructured.Unstructured{}, jsonStoreAdapter{texts}, followOptions{what: s.Resource, fields: s.Fields, labels: s.Labels, onResult: onResult})
 }
 
-// untypedKind lists and watches a kind without a type.
+// untypedKind lists and watches a resource through the dynamic client.
 type untypedKind struct{ dynamic.ResourceInterface }
 
 func (k untypedKind) get(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 	if o.ResourceVersion != "0" {
-		o.ResourceVersion = "" // the newest, because this client always retries: see kind.get
+		o.ResourceVersion = "" // the latest, because this client's retries cannot be disabled; see kind.get
 	}
 	return k.List(ctx, o)
 }
@@ -73,7 +73,8 @@ func (k untypedKind) watch(ctx context.Context, o metav1.ListOptions) (watch.Int
 	return k.Watch(ctx, o)
 }
 
-// jsonStoreAdapter hands what a reflector reads on as texts.
+// jsonStoreAdapter is a reflector store that encodes objects as JSON and passes them to a
+// JSONStore.
 type jsonStoreAdapter struct{ texts JSONStore }
 
 func (s jsonStoreAdapter) Add(o any) error {
@@ -109,15 +110,15 @@ func (s jsonStoreAdapter) Replace(all []any, _ string) error {
 
 func (jsonStoreAdapter) Resync() error { return nil }
 
-// Apply makes an object what is given, by server-side apply in the name of a
-// field manager that takes every field over, and returns it. A field that the
-// API server does not know is an error.
+// Apply creates or updates the object at an API path by server-side apply, and returns the result
+// as JSON. It forces conflicts in favour of the field manager named manager. Unknown fields are an
+// error.
 func (r Raw) Apply(ctx context.Context, path, manager string, object []byte) ([]byte, error) {
 	query := url.Values{"fieldManager": {manager}, "force": {"true"}, "fieldValidation": {"Strict"}}
 	return r.request(r.api.core.Patch(types.ApplyYAMLPatchType), path, query).Body(object).DoRaw(ctx)
 }
 
-// Delete deletes an object.
+// Delete deletes the object at an API path.
 func (r Raw) Delete(ctx context.Context, path string) error {
 	return r.request(r.api.core.Delete(), path, nil).Do(ctx).Error()
 }

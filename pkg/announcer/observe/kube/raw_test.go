@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-// texts keeps what Follow reads, and how that last went.
+// texts is a JSONStore that also records the result of Follow's last request.
 type texts struct {
 	mu    sync.Mutex
 	items map[string][]byte

@@ -9,7 +9,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// namedPort is a TCP port of a Service or of an EndpointSlice. The name says which belong together.
+// namedPort is a TCP port of a Service or an EndpointSlice. The ports of the two are matched by
+// name.
 type namedPort struct {
 	name   string
 	number uint16
@@ -38,8 +39,8 @@ func slicePorts(o *discoveryv1.EndpointSlice) (ports []namedPort) {
 	return ports
 }
 
-// ReadyPods returns the ready pods behind a TCP port of a Service, sorted by address. TCPPort is
-// the pod's port for it. Like Pods, it leaves out endpoints that were written by hand.
+// ReadyPods returns the ready pods behind a TCP port of a Service (namespace/name), sorted by IP.
+// Each TCPPort is the pod's target port. Like Pods, it omits manually written endpoints.
 func (w *Watcher) ReadyPods(service string, port uint16) []plan.Endpoint {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -22,7 +22,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// streaming is how an API server answers a request for a streamed list.
+// streaming selects how an API server responds to a request for a streaming list.
 type streaming string
 
 const (
@@ -31,7 +31,7 @@ const (
 	newEtcd      streaming = "new etcd"       // streams the list
 )
 
-// withEachStreaming runs a test in a bubble, for each kind of API server.
+// withEachStreaming runs test in a synctest bubble, once for each kind of streaming list support.
 func withEachStreaming(t *testing.T, test func(*testing.T, streaming)) {
 	for _, s := range []streaming{oldAPIServer, oldEtcd, newEtcd} {
 		t.Run(string(s), func(t *testing.T) {
@@ -40,8 +40,9 @@ func withEachStreaming(t *testing.T, test func(*testing.T, streaming)) {
 	}
 }
 
-// restorableAPI is the transport to an API server with one Node. Like a real one it accepts a
-// watch from a version that lies in the future, and lets a list of such a version time out.
+// restorableAPI is an HTTP transport that simulates an API server with one Node. Like a real
+// server, it accepts a watch from a future resourceVersion, but lets a list at such a version time
+// out.
 type restorableAPI struct {
 	streaming streaming
 	early     time.Duration // how long before its timeout a watch ends
@@ -50,7 +51,7 @@ type restorableAPI struct {
 	node    string
 	version int
 	down    error
-	busy    time.Time // until then it throttles lists
+	busy    time.Time // lists are throttled until this time
 	watches []*io.PipeWriter
 	lists   []time.Time
 }
@@ -125,7 +126,7 @@ func (a *restorableAPI) change(do func()) {
 	do()
 }
 
-// interrupt ends all watches, and fails all requests for a time.
+// interrupt closes all watches, and blocks for d while all requests fail with err.
 func (a *restorableAPI) interrupt(err error, d time.Duration) {
 	a.change(func() {
 		a.down, a.lists = err, nil
@@ -137,7 +138,8 @@ func (a *restorableAPI) interrupt(err error, d time.Duration) {
 	a.change(func() { a.down = nil })
 }
 
-// followers starts so many announcers' readers of Nodes, and returns their stores at rest.
+// followers starts count Node reflectors, one per simulated announcer, and returns their stores
+// once they are idle.
 func (a *restorableAPI) followers(t *testing.T, count int) (stores []cache.Store) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup

@@ -12,25 +12,25 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// Secret follows one Secret. What it held once stays known when the Secret is
-// deleted or the API server goes away. Nothing of it is logged.
+// Secret watches one Secret. Its last data stays available if the Secret is deleted or the API
+// server becomes unreachable. The data is never logged.
 type Secret struct {
 	watcher *Watcher
 	name    string
 	changed func()
-	seen    atomic.Bool // the API server has answered
+	seen    atomic.Bool // a list request has succeeded
 
 	mu   sync.Mutex
-	data map[string][]byte // nil: there was none yet
+	data map[string][]byte // nil until the Secret has been found
 }
 
-// NewSecret returns the Secret of a name in the Watcher's namespace. changed is
-// called after each change of what it holds, and must not block.
+// NewSecret returns a watcher for the named Secret in w's namespace; call its Run method to start
+// it. changed is called whenever the Secret's data changes, and must not block.
 func (w *Watcher) NewSecret(name string, changed func()) *Secret {
 	return &Secret{watcher: w, name: name, changed: changed}
 }
 
-// Run follows the Secret until ctx ends.
+// Run watches the Secret until ctx is cancelled.
 func (s *Secret) Run(ctx context.Context) error {
 	o := s.watcher.followOptions(s.String())
 	o.fields = "metadata.name=" + s.name // RBAC allows only this name
@@ -39,11 +39,11 @@ func (s *Secret) Run(ctx context.Context) error {
 	return nil
 }
 
-// String names the Secret for people.
+// String returns "Secret namespace/name", for use in messages.
 func (s *Secret) String() string { return "Secret " + s.watcher.o.Namespace + "/" + s.name }
 
-// Data returns what the Secret holds, or an error that says what is waited
-// for. The caller must not change it.
+// Data returns the Secret's last known data, or an error if the Secret has not been read or created
+// yet. The caller must not modify the map.
 func (s *Secret) Data() (map[string][]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,7 +56,7 @@ func (s *Secret) Data() (map[string][]byte, error) {
 	return nil, errors.New(s.watcher.readErrors.missing(s.String()))
 }
 
-// take keeps what the Secret holds.
+// take caches o's data, and calls s.changed if the data is new or different.
 func (s *Secret) take(o *corev1.Secret) {
 	s.mu.Lock()
 	changed := s.data == nil || !maps.EqualFunc(s.data, o.Data, bytes.Equal)

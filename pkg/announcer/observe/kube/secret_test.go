@@ -21,8 +21,8 @@ func secret(keys ...string) *corev1.Secret {
 	return o
 }
 
-// TestSecretIsFollowed: it is waited for, its changes are told once each, and
-// neither its deletion nor an outage takes it away.
+// TestSecretIsFollowed checks that a missing Secret is waited for, that each change is signalled
+// once, and that the data survives both a deletion and an outage.
 func TestSecretIsFollowed(t *testing.T) {
 	api := populated(t)
 	r := run(t, api, nil)

@@ -15,28 +15,29 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Announced is the condition of that name, as it was last read.
+// Announced is a Service's Announced condition, as last read from the API server.
 type Announced struct {
 	Status, Reason, Message string
 	ServedSince             time.Time // see selfstate.Condition
 }
 
-// service is a Service of type LoadBalancer, whoever's it is.
+// service is the cached form of a LoadBalancer Service, which may belong to another load balancer.
 type service struct {
 	plan.Service                 // without its endpoints
-	uid                   string // for events about it
-	class                 string // empty: names none
+	uid                   string // needed for Events
+	class                 string // spec.loadBalancerClass, or empty
 	ignored               bool
-	hasAllocatedCondition bool // whatever its status
+	hasAllocatedCondition bool // regardless of the condition's status
 	announced             Announced
 	egress                egressRequest
-	hasSelector           bool // it has a selector
+	hasSelector           bool
 	optedOut              bool // see plan.Backed
 	tcpPorts              []namedPort
 	secondClusterIP       netip.Addr // valid only for a dual-stack Service
 }
 
-// convertService drops Services of other types: they can hold no address of ours.
+// convertService reduces a Service to its cached form. It returns false unless the type is
+// LoadBalancer, because other Services have no IP to announce.
 func convertService(o *corev1.Service) (service, bool) {
 	if o.Spec.Type != corev1.ServiceTypeLoadBalancer {
 		return service{}, false
@@ -92,17 +93,18 @@ func convertService(o *corev1.Service) (service, bool) {
 	return s, true
 }
 
-// servedByEveryNode tells whether a Service is that of Cilium's Ingress or Gateway. The proxy
-// of each node serves it, so it needs no local endpoint. Its one endpoint is a placeholder
-// that names no node. kube-proxy would drop the packets of any other such Service of policy Local.
+// servedByEveryNode reports whether a Service belongs to a Cilium Ingress or Gateway. Cilium's
+// proxy serves such a Service on every node, so it needs no local endpoint. Its only endpoint is a
+// placeholder without a node name. For any other Service with such an endpoint and
+// externalTrafficPolicy Local, kube-proxy would drop the packets.
 func servedByEveryNode(o *corev1.Service) bool {
 	_, gateway := o.Labels["io.cilium.gateway/owning-gateway"]
 	return len(o.Spec.Selector) == 0 && (gateway || o.Labels["cilium.io/ingress"] == "true")
 }
 
-// ours tells whether the configuration makes the Service ours. The API server
-// clears the class when a Service stops being a LoadBalancer, so this looks at
-// the Service as it is now and never at what it once was.
+// ours reports whether this load balancer handles the Service, based on its ignore annotation, its
+// loadBalancerClass and the configuration c. Only the current state counts, because the API server
+// clears the class when a Service stops being a LoadBalancer.
 func (s service) ours(c config.Services) bool {
 	switch {
 	case s.ignored:
@@ -114,8 +116,8 @@ func (s service) ours(c config.Services) bool {
 	}
 }
 
-// ingress returns the addresses of a status in its order. A host name, which
-// some other load balancer wrote, is nothing that could be announced.
+// ingress returns the distinct IPs in a Service's ingress entries, in order. It skips host names,
+// which another load balancer may have written and which cannot be announced.
 func ingress(entries []corev1.LoadBalancerIngress) []netip.Addr {
 	var addresses []netip.Addr
 	for _, entry := range entries {
@@ -127,12 +129,13 @@ func ingress(entries []corev1.LoadBalancerIngress) []netip.Addr {
 	return addresses
 }
 
-// confirmed returns those addresses of a status that the controller has confirmed: the condition
-// Allocated is True, and its message names them. If none is confirmed, it returns all, and false.
+// confirmed returns the subset of a Service's ingress IPs that our controller has confirmed, and
+// true. An IP is confirmed if the Allocated condition is True and its message lists the IP. If the
+// condition is not True, or all IPs are unconfirmed, it returns addresses unchanged and false.
 //
-// Trusting the ingress alone would announce whatever another writer has put there. Checking the
-// pools instead would silence Services whose pool was just removed. A foreign address does not
-// silence the confirmed ones beside it.
+// Trusting the ingress alone would announce any IP that another writer has put there. Checking the
+// pools instead would withdraw Services whose pool was just removed. An unconfirmed IP does not
+// affect the Service's confirmed IPs.
 func confirmed(conditions []metav1.Condition, addresses []netip.Addr) ([]netip.Addr, bool) {
 	i := slices.IndexFunc(conditions, func(c metav1.Condition) bool { return c.Type == config.ConditionAllocated })
 	if i < 0 || conditions[i].Status != metav1.ConditionTrue {
@@ -149,8 +152,8 @@ func confirmed(conditions []metav1.Condition, addresses []netip.Addr) ([]netip.A
 	return addresses, false
 }
 
-// adoptable tells whether a CCM would adopt a Service with what its status
-// shows: it has addresses, and all of them are in pools.
+// adoptable reports whether our controller would adopt the IPs already in the Service's status:
+// there is at least one, and all are in configured pools.
 func (s service) adoptable(c config.Config) bool {
 	return len(s.Addresses) > 0 && !slices.ContainsFunc(s.Addresses, func(a netip.Addr) bool {
 		_, found := c.PoolOf(a)
@@ -158,14 +161,14 @@ func (s service) adoptable(c config.Config) bool {
 	})
 }
 
-// isTrue reads the value of an annotation as the CCM does, which also
-// complains about values that are neither true nor false.
+// isTrue parses a boolean annotation value the way the controller does. Invalid values count as
+// false; the controller reports them.
 func isTrue(annotation string) bool {
 	yes, err := strconv.ParseBool(strings.TrimSpace(annotation))
 	return err == nil && yes
 }
 
-// parseAddrs reads those texts that are addresses.
+// parseAddrs parses texts as IP addresses, skipping invalid entries.
 func parseAddrs(texts []string) []netip.Addr {
 	var addresses []netip.Addr
 	for _, text := range texts {
@@ -176,8 +179,9 @@ func parseAddrs(texts []string) []netip.Addr {
 	return addresses
 }
 
-// parseAddr reads an address as we compare them: IPv4 never in its IPv6 form,
-// and without a zone, which means something on one host only.
+// parseAddr parses an IP address and reports whether it is valid. So that addresses can be
+// compared, it unmaps IPv4-mapped addresses and removes the zone, which is meaningful on only one
+// host.
 func parseAddr(text string) (netip.Addr, bool) {
 	address, err := netip.ParseAddr(text)
 	if err != nil {
@@ -186,7 +190,8 @@ func parseAddr(text string) (netip.Addr, bool) {
 	return address.Unmap().WithZone(""), true
 }
 
-// ports returns what a Service declares. Without a protocol it is TCP.
+// ports returns the protocol and number of each of the Service's ports. The protocol defaults to
+// TCP.
 func ports(o *corev1.Service) []plan.Port {
 	var out []plan.Port
 	for _, p := range o.Spec.Ports {

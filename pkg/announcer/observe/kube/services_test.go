@@ -15,7 +15,7 @@ import (
 
 var created = time.Date(2031, 5, 4, 3, 2, 1, 0, time.UTC)
 
-// balancer returns a Service that holds addresses by the CCM's verdict.
+// balancer returns a LoadBalancer Service to which the controller has allocated the given IPs.
 func balancer(namespace, name string, addresses ...string) *corev1.Service {
 	o := &corev1.Service{
 		ObjectMeta: metav1.ObjectMeta{
@@ -34,7 +34,7 @@ func balancer(namespace, name string, addresses ...string) *corev1.Service {
 	return o
 }
 
-// verdict is the message of the CCM that confirms addresses.
+// verdict returns the message of an Allocated condition that confirms the given IPs.
 func verdict(addresses ...string) string {
 	var confirmed []config.Confirmation
 	for _, a := range addresses {

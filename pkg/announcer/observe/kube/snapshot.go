@@ -20,31 +20,32 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Members is this node's view of the announcers.
+// Members provides this node's view of the gossip membership.
 type Members interface {
-	// View returns the members, or an error that says what the gossip waits for.
+	// View returns the members, or an error that names the input that the gossip is waiting for.
 	View() (detector.View, error)
 }
 
-// Links provides this node's links. A *links.Watcher does while it runs.
+// Links provides this node's network interfaces. A running *links.Watcher implements it.
 type Links interface {
-	// Table returns the newest reading, or an error before the first one. It
-	// returns the same pointer until something changes.
+	// Table returns the current interfaces, or an error if they have not been read yet. It returns
+	// the same pointer until something changes.
 	Table() (*links.Table, error)
 }
 
-// Source is a Watcher and the members: all that a decision depends on.
+// Source combines a Watcher with the gossip membership to provide the inputs of a reconcile pass.
 type Source struct {
 	watcher *Watcher
 	members Members
 }
 
-// With completes the Watcher to a Source.
+// With returns a Source that combines w's cluster state with the given gossip membership.
 func (w *Watcher) With(members Members) *Source { return &Source{watcher: w, members: members} }
 
-// Facts returns the current state, or an error that names what is not known
-// yet. Once it has succeeded it never fails again. The caller may keep what it
-// gets: nobody changes it.
+// Facts returns the inputs of a reconcile pass: the cached cluster state, the gossip membership and
+// this node's health signals. Until all have synced, it returns an error that names the missing
+// inputs. After its first success it never fails. The result is never modified, so the caller may
+// keep it.
 func (s *Source) Facts() (selfstate.Facts, error) {
 	w := s.watcher
 	snapshot, err := w.snapshot()
@@ -73,7 +74,7 @@ func (s *Source) Facts() (selfstate.Facts, error) {
 }
 
 // snapshot returns the parts of a plan.Snapshot that do not come from the gossip, or an error that
-// names all that has not been read yet.
+// lists the inputs that have not synced yet.
 func (w *Watcher) snapshot() (plan.Snapshot, error) {
 	c, configErr := w.Config()
 	table, linksErr := w.o.Links.Table()
@@ -110,7 +111,8 @@ func (w *Watcher) snapshot() (plan.Snapshot, error) {
 	}, nil
 }
 
-// ownSubnets returns the subnets of this node's addresses on the links that may announce.
+// ownSubnets returns the subnets of this node's IPs on the interfaces that c allows for
+// announcements.
 func ownSubnets(from *links.Table, c config.Config) []netip.Prefix {
 	var out []netip.Prefix
 	for _, l := range from.Links {
@@ -121,28 +123,28 @@ func ownSubnets(from *links.Table, c config.Config) []netip.Prefix {
 	return out
 }
 
-// maxIncrementalChanges is up to how many changed Services are put into their places one
-// by one. Beyond, sorting all anew is cheaper.
+// maxIncrementalChanges is the largest number of changed Services that are updated individually in
+// the sorted list. For more, rebuilding the list is cheaper.
 const maxIncrementalChanges = 64
 
-// views are the parts of a snapshot, kept from pass to pass because most
-// passes change at most one of them. A nil part has to be built again; one
-// that was handed out is never changed.
+// views caches the parts of a snapshot between reconcile passes, because usually at most one part
+// changes. A nil part must be rebuilt. A part is never modified once it has been returned.
 type views struct {
 	services  []plan.Service
-	hash      string          // of the configuration that services was built with
-	outdated  map[string]bool // what has changed since, by namespace/name
+	hash      string          // hash of the configuration that services was built with
+	outdated  map[string]bool // Services changed since then, by namespace/name
 	nodes     []plan.Node
-	family    config.Family // of the gossip
+	family    config.Family // the gossip's IP family
 	contacts  contacts
 	reserved  []netip.Addr
 	links     []plan.Link
-	linksFrom *links.Table // what links was built from
+	linksFrom *links.Table // the Table that links was built from
 	linksHash string
 }
 
-// servicesView returns our Services, sorted. It returns the same slice while none has changed, and
-// plan.Planner relies on that.
+// servicesView returns the Services that this load balancer handles, sorted by namespace and name.
+// It returns the same slice until a Service or the configuration changes, and plan.Planner relies
+// on that.
 func (w *Watcher) servicesView(c config.Config) []plan.Service {
 	v := &w.views
 	switch {
@@ -158,7 +160,7 @@ func (w *Watcher) servicesView(c config.Config) []plan.Service {
 	return v.services
 }
 
-// allServices builds the sorted list of our Services from nothing.
+// allServices builds the sorted list of the Services that this load balancer handles, from scratch.
 func (w *Watcher) allServices(c config.Config) []plan.Service {
 	list := make([]plan.Service, 0, len(w.services.rows))
 	for key := range w.services.rows {
@@ -170,7 +172,8 @@ func (w *Watcher) allServices(c config.Config) []plan.Service {
 	return list
 }
 
-// updateService puts one Service into the list as it is now, or takes it out.
+// updateService inserts, replaces or removes the Service with the given namespace/name in the
+// sorted list w.views.services, to match the Service's current state.
 func (w *Watcher) updateService(key string, c config.Config) {
 	namespace, name, _ := strings.Cut(key, "/")
 	at, had := slices.BinarySearchFunc(w.views.services, plan.Service{Namespace: namespace, Name: name}, byName)
@@ -185,7 +188,8 @@ func (w *Watcher) updateService(key string, c config.Config) {
 	}
 }
 
-// service returns a Service with its endpoints, if it exists and is ours.
+// service returns the Service with the given namespace/name, joined with its endpoints. It returns
+// false if the Service is not cached or this load balancer does not handle it.
 func (w *Watcher) service(key string, c config.Config) (plan.Service, bool) {
 	s, ok := w.services.rows[key]
 	if !ok || !s.ours(c.Services) {
@@ -218,7 +222,8 @@ func (w *Watcher) nodesView() []plan.Node {
 	return w.views.nodes
 }
 
-// reservedView returns the cluster IPs and the endpoints of the API server, sorted.
+// reservedView returns the API server's cluster IPs and endpoint IPs, sorted. They must never be
+// announced as Service IPs.
 func (w *Watcher) reservedView() []netip.Addr {
 	if w.views.reserved == nil {
 		w.views.reserved = []netip.Addr{}
@@ -234,7 +239,8 @@ func (w *Watcher) reservedView() []netip.Addr {
 	return w.views.reserved
 }
 
-// linksView returns this node's links that may carry an announcement.
+// linksView returns the interfaces that c allows for announcements, and flags the interface that
+// has the Node's first InternalIP. The result is cached.
 func (w *Watcher) linksView(from *links.Table, c config.Config) []plan.Link {
 	v := &w.views
 	if v.links != nil && v.linksFrom == from && v.linksHash == c.Hash {
@@ -257,13 +263,14 @@ func (w *Watcher) linksView(from *links.Table, c config.Config) []plan.Link {
 	return usable
 }
 
-// mayUse tells whether a link is real, or named by an advertisement.
+// mayUse reports whether Service IPs may be announced on the interface l. A virtual interface, such
+// as a CNI bridge, qualifies only if an advertisement in c names it.
 func mayUse(c config.Config, l links.Link) bool {
 	return plan.MayUse(c, l.Name) && (!l.Virtual || plan.Names(c, l.Name))
 }
 
-// UnusableLinks returns the links of this node that carry no announcement whatever
-// the decision, by name, each with the cause.
+// UnusableLinks maps the name of each interface that this node never announces on to the reason. It
+// returns nil until the interfaces have been read.
 func (w *Watcher) UnusableLinks() map[string]links.Cause {
 	from, err := w.o.Links.Table()
 	if err != nil {
@@ -280,19 +287,19 @@ func (w *Watcher) UnusableLinks() map[string]links.Cause {
 	return out
 }
 
-// The functions below run when a row has changed, with the mutex held, and
-// tell whether a decision could depend on it.
+// The ...Changed methods below are called with w.mu held when a cached object changes. They
+// invalidate the affected views, and report whether a reconcile pass is needed.
 
 func (w *Watcher) serviceChanged(key string, before, after *service) bool {
 	if before != nil && after != nil && sameDecision(*before, *after) {
-		return false // mostly this node's own write; another node's can wait for the next pass
+		return false // usually this node's own write; another node's can wait for the next pass
 	}
 	w.views.outdated[key] = true
 	return w.mayBeOurs(before) || w.mayBeOurs(after)
 }
 
-// sameDecision tells whether two states of a Service are the same but for the
-// condition that the announcers write themselves.
+// sameDecision reports whether two versions of a Service are equal except for the Announced
+// condition, which the announcers write themselves.
 func sameDecision(a, b service) bool {
 	a.announced, b.announced = Announced{}, Announced{}
 	return reflect.DeepEqual(a, b)
@@ -328,7 +335,8 @@ func (w *Watcher) removeSliceKey(service, key string) {
 	w.sliceKeys[service] = rest
 }
 
-// slicesFor returns the slices of a Service, in any order.
+// slicesFor iterates over the cached EndpointSlices of a Service (namespace/name), in no particular
+// order.
 func (w *Watcher) slicesFor(service string) iter.Seq[slice] {
 	return func(yield func(slice) bool) {
 		for _, key := range w.sliceKeys[service] {
@@ -339,8 +347,10 @@ func (w *Watcher) slicesFor(service string) iter.Seq[slice] {
 	}
 }
 
-// endpointsChanged tells whether the Service is one of ours. Most are not, and
-// their endpoints change all the time.
+// endpointsChanged invalidates the cached view that depends on a Service's endpoints, and reports
+// whether a reconcile pass is needed. It is needed only for the API server's Service and for
+// Services that this load balancer may handle. Most Services are neither, and their endpoints
+// change constantly.
 func (w *Watcher) endpointsChanged(service string) bool {
 	if service == apiService {
 		w.views.reserved = nil
@@ -369,8 +379,8 @@ func (w *Watcher) apiChanged(string, *[]netip.Addr, *[]netip.Addr) bool {
 	return true
 }
 
-// convertAPI drops all Services but the API server's, which a client that
-// ignores field selectors could bring.
+// convertAPI returns a Service's cluster IPs, and whether the Service is default/kubernetes and
+// should be cached. Other Services arrive only if the field selector is ignored.
 func convertAPI(o *corev1.Service) ([]netip.Addr, bool) {
 	return parseAddrs(o.Spec.ClusterIPs), o.Namespace+"/"+o.Name == apiService
 }

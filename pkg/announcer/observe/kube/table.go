@@ -9,21 +9,20 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// table is the store of a reflector. Of each object it keeps only what convert
-// makes of it, so that a big cluster fits into a small announcer, and it
-// notices only changes of that: a heartbeat or a foreign annotation is none.
+// table is a reflector store that caches only the converted form of each object, so that a large
+// cluster needs little memory. Updates that leave the converted form unchanged, such as heartbeats
+// and unrelated annotations, are ignored.
 type table[O metav1.Object, T any] struct {
-	convert func(O) (T, bool)                       // false: the object does not matter
-	changed func(key string, before, after *T) bool // tells whether a pass should look at it
+	convert func(O) (T, bool)                       // returns false if the object should not be cached
+	changed func(key string, before, after *T) bool // reports whether a reconcile pass is needed
 	kick    func()
 
-	mu     *sync.Mutex // of the Watcher; held while changed runs
+	mu     *sync.Mutex // the Watcher's mutex; held while changed runs
 	rows   map[string]T
 	synced bool
 }
 
-// object carries a converted row through the reflector's own stores, which
-// want an object with a name.
+// object wraps a converted row for the reflector's internal stores, which require object metadata.
 type object[T any] struct {
 	metav1.ObjectMeta
 	row  T
@@ -32,7 +31,8 @@ type object[T any] struct {
 
 var _ cache.TransformingStore = (*table[metav1.Object, int])(nil)
 
-// Transformer makes the reflector's first list take no more memory than the table.
+// Transformer returns a function that converts objects as they arrive, so that the reflector does
+// not buffer full objects during a streaming list.
 func (t *table[O, T]) Transformer() cache.TransformFunc {
 	return func(in any) (any, error) { return t.trim(in) }
 }
@@ -51,7 +51,8 @@ func (t *table[O, T]) trim(in any) (*object[T], error) {
 	}
 }
 
-// Add notes a new object.
+// Add caches the converted form of an object, and triggers a reconcile pass if the change is
+// relevant.
 func (t *table[O, T]) Add(in any) error {
 	o, err := t.trim(in)
 	if err != nil {
@@ -66,10 +67,12 @@ func (t *table[O, T]) Add(in any) error {
 	return nil
 }
 
-// Update notes a changed object.
+// Update replaces the cached form of an object, and triggers a reconcile pass if the change is
+// relevant.
 func (t *table[O, T]) Update(in any) error { return t.Add(in) }
 
-// Delete notes that an object is gone.
+// Delete removes an object from the cache, and triggers a reconcile pass if the object was
+// relevant.
 func (t *table[O, T]) Delete(in any) error {
 	o, err := t.trim(in)
 	if err != nil {
@@ -79,8 +82,9 @@ func (t *table[O, T]) Delete(in any) error {
 	return t.Add(o)
 }
 
-// Replace notes a whole list. It kicks at the first one even if that is empty,
-// because from then on the table is known.
+// Replace replaces the cache's contents with list, and triggers a reconcile pass if anything
+// relevant changed. The first call always triggers a pass, even with an empty list, because it
+// marks the cache as synced.
 func (t *table[O, T]) Replace(list []any, _ string) error {
 	objects := make(map[string]*object[T], len(list))
 	for _, in := range list {
@@ -112,7 +116,8 @@ func (t *table[O, T]) Replace(list []any, _ string) error {
 // Resync does nothing: a table has no consumers that could have missed a change.
 func (t *table[O, T]) Resync() error { return nil }
 
-// set applies one object and tells whether a pass should look at it.
+// set stores o's row in the cache, or deletes the row if o.keep is false. It reports whether the
+// change needs a reconcile pass. The caller must hold t.mu.
 func (t *table[O, T]) set(o *object[T]) bool {
 	k := key(o)
 	before, had := t.rows[k]

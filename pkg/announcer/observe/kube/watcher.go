@@ -1,13 +1,15 @@
-// Package kube watches the API server, and turns what it reads into the facts of a pass.
+// Package kube watches the API server, and provides the inputs of the announcer's reconcile pass.
 //
-// Services, EndpointSlices, Nodes, the accepted configuration, this node's links and kube-proxy's
-// health go in. [Source.Facts] returns them as a plan.Snapshot within selfstate.Facts, and
-// Options.Kick signals each change. Kubernetes types stop here.
+// It combines Services, EndpointSlices, Nodes, the accepted configuration, this node's interfaces
+// and kube-proxy's health. A [Source] returns them as a plan.Snapshot with this node's health
+// signals, and a callback in [Options] signals each change. The decision stages never see
+// Kubernetes types.
 //
-// Unknown is not empty: Facts fails until every kind has been listed once. From then on, the last
-// known state stays while the API server is unreachable, so an outage withdraws nothing.
+// Unknown state is never treated as empty: the Source returns an error until every resource has
+// been listed once. After that it keeps the last known state while the API server is unreachable,
+// so an outage withdraws nothing.
 //
-// Read watcher.go first, and then snapshot.go.
+// Start with watcher.go, and then read snapshot.go.
 package kube
 
 import (
@@ -31,12 +33,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Options is what a Watcher needs. All fields but File, DryRun and Dial are required.
+// Options configures a Watcher. All fields except File, DryRun and Dial are required.
 type Options struct {
 	Node      string // the Node that this announcer runs on
 	API       *API
-	Namespace string // of the accepted ConfigMap
-	File      string // read the configuration from here instead
+	Namespace string // namespace of the accepted ConfigMap
+	File      string // if set, a configuration file to read instead of the ConfigMap
 	Links     Links
 
 	// DryRun is for an announcer that only observes. If no controller has written the condition
@@ -44,34 +46,34 @@ type Options struct {
 	// controller would adopt them.
 	DryRun bool
 
-	// Dial connects to the health port of a kube-proxy. Nil: as net.Dialer does.
+	// Dial connects to kube-proxy's health port. If it is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	// Kick is called after each change that a decision could depend on. It
-	// must not block.
+	// Kick is called after each change that needs a reconcile pass. It must not block.
 	Kick func()
 	Log  *slog.Logger
 }
 
-// Watcher follows the cluster's objects and the configuration, and caches them in converted form.
+// Watcher watches the cluster's objects and the configuration, and caches the fields that the
+// announcer uses.
 type Watcher struct {
 	o            Options
 	readErrors   *readErrors
 	activeConfig *activeConfig
 	proxy        proxyChecks
-	probe        func(context.Context) probeResult // of kube-proxy
+	probe        func(context.Context) probeResult // probes kube-proxy
 
-	mu        sync.Mutex // guards all that follows
+	mu        sync.Mutex // guards the fields below
 	services  table[*corev1.Service, service]
 	slices    table[*discoveryv1.EndpointSlice, slice]
 	nodes     table[*corev1.Node, node]
 	api       table[*corev1.Service, []netip.Addr] // default/kubernetes only
-	sliceKeys map[string][]string                  // the keys of a Service's slices
+	sliceKeys map[string][]string                  // EndpointSlice keys by Service
 	views     views
 	returns   int // see NoteReturns
 }
 
-// New returns a Watcher that knows nothing until Run is called.
+// New returns a Watcher whose caches are empty until Run is called.
 func New(o Options) *Watcher {
 	w := &Watcher{
 		o:            o,
@@ -92,14 +94,13 @@ func newTable[O metav1.Object, T any](w *Watcher, convert func(O) (T, bool), cha
 	return table[O, T]{convert: convert, changed: changed, kick: w.o.Kick, mu: &w.mu, rows: map[string]T{}}
 }
 
-// Run follows the cluster until ctx ends. It never gives up: what cannot be read
-// is tried again and logged once.
+// Run watches the cluster, the configuration and kube-proxy's health until ctx is cancelled. Failed
+// reads are logged once and retried indefinitely.
 func (w *Watcher) Run(ctx context.Context) error {
 	var g sync.WaitGroup
 	g.Go(func() {
-		// A field selector keeps Services of other types off the wire, and
-		// one that changes its type looks like one that is deleted. Kubernetes
-		// 1.30 does not know the field.
+		// The field selector avoids transferring Services of other types. A Service that changes
+		// its type then appears as deleted. Kubernetes 1.30 does not support this selector.
 		o := w.followOptions("Services")
 		o.fields = "spec.type=" + string(corev1.ServiceTypeLoadBalancer)
 		o.fieldsOptional = true
@@ -124,7 +125,9 @@ func (w *Watcher) Run(ctx context.Context) error {
 	return nil
 }
 
-// followConfig reads the configuration from the file or the accepted ConfigMap until ctx ends.
+// followConfig keeps the active configuration up to date until ctx is cancelled. It polls
+// Options.File if that is set, and otherwise watches the ConfigMap that the controller has
+// accepted.
 func (w *Watcher) followConfig(ctx context.Context) {
 	if w.o.File != "" {
 		wait.Until(func() { w.activeConfig.offer(os.ReadFile(w.o.File)) }, filePollInterval, ctx.Done())
@@ -135,13 +138,15 @@ func (w *Watcher) followConfig(ctx context.Context) {
 	follow(ctx, w.o.API.configMaps(w.o.Namespace), &corev1.ConfigMap{}, namedStore[*corev1.ConfigMap]{name: config.AcceptedConfigMap, onObject: w.activeConfig.offerConfigMap}, o)
 }
 
-// followOptions returns the options for a reader whose errors are logged under the name what.
+// followOptions returns options for a reflector whose failures are tracked and logged in
+// w.readErrors under the given resource name.
 func (w *Watcher) followOptions(what string) followOptions {
 	return followOptions{what: what, onResult: func(err error) { w.readErrors.note(what, err) }, reconnected: w.readErrors.reconnected}
 }
 
-// NoteReturns takes in Snapshot.Returns. When that changes a partition has healed, so what
-// cannot be read is tried again at once: the other side may have changed homes.
+// NoteReturns takes plan.Snapshot.Returns, a counter that changes when a network partition heals.
+// On a change, failed API watches are retried without waiting for their backoff, because IPs may
+// have been assigned to other nodes (homes) during the partition.
 func (w *Watcher) NoteReturns(returns int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -159,7 +164,8 @@ func (w *Watcher) configLocation() string {
 	return "ConfigMap " + w.o.Namespace + "/" + config.AcceptedConfigMap
 }
 
-// Config returns the active configuration, or an error that says why there is none.
+// Config returns the active configuration. If there is none yet, the error's text completes the
+// phrase "waiting for".
 func (w *Watcher) Config() (config.Config, error) {
 	c, known, err := w.activeConfig.current()
 	switch {
@@ -172,30 +178,31 @@ func (w *Watcher) Config() (config.Config, error) {
 	}
 }
 
-// ConfigError returns why the newest configuration was refused, or nil. An older one may still be
-// active.
+// ConfigError returns the error from loading the latest configuration, or nil. An older
+// configuration may still be active.
 func (w *Watcher) ConfigError() error {
 	_, _, err := w.activeConfig.current()
 	return err
 }
 
-// ConfigText returns the text of the active configuration, or nothing if there is none.
+// ConfigText returns the YAML of the active configuration, or "" if there is none.
 func (w *Watcher) ConfigText() string {
 	w.activeConfig.mu.Lock()
 	defer w.activeConfig.mu.Unlock()
 	return w.activeConfig.text
 }
 
-// UnreadableResources returns what cannot be read from the API server at the moment,
-// sorted. The cached objects stay in use.
+// UnreadableResources returns the sorted names of the resources that currently cannot be read from
+// the API server. Their cached objects stay in use.
 func (w *Watcher) UnreadableResources() []string { return w.readErrors.unreachable() }
 
 // Contacts returns the gossip addresses of all Nodes on which an announcer can
 // run, by name. A Node that has no address yet is left out. The caller must not change the map.
 func (w *Watcher) Contacts() (map[string]netip.Addr, error) { return w.ContactsOf(netip.Addr{}) }
 
-// ContactsOf is Contacts for gossip that is bound to an address. It keeps to the family
-// of that address, also when the Nodes now call for the other one.
+// ContactsOf returns the Nodes' gossip addresses by name, like Contacts, for a gossip socket that
+// is already bound to the IP bound. It prefers bound's IP family even if the current Nodes would
+// select the other family. If bound is the zero Addr, the Nodes determine the family.
 func (w *Watcher) ContactsOf(bound netip.Addr) (map[string]netip.Addr, error) {
 	advertise, err := w.advertise()
 	if err != nil {
@@ -216,7 +223,8 @@ func (w *Watcher) ContactsOf(bound netip.Addr) (map[string]netip.Addr, error) {
 	return w.views.contacts.addresses, nil
 }
 
-// gossipFamily is the function of that name for the present Nodes. The caller holds the mutex.
+// gossipFamily returns the IP family that announcers should use for gossip, given the current
+// Nodes, and caches the result. The caller must hold w.mu.
 func (w *Watcher) gossipFamily() config.Family {
 	if w.views.family == "" {
 		w.views.family = gossipFamily(w.nodes.rows)
@@ -239,8 +247,8 @@ func (w *Watcher) GossipAddress() (netip.Addr, error) {
 	return n.prefer(w.gossipFamily()).gossipAddress(advertise)
 }
 
-// advertise returns the prefix that picks gossip addresses, the zero Prefix if
-// the configuration names none.
+// advertise returns membership.advertise, the prefix that selects which IP of each Node is used for
+// gossip, or the zero Prefix if it is unset. It fails if there is no configuration yet.
 func (w *Watcher) advertise() (netip.Prefix, error) {
 	c, err := w.Config()
 	if err != nil {
@@ -252,24 +260,24 @@ func (w *Watcher) advertise() (netip.Prefix, error) {
 	return netip.ParsePrefix(c.Membership.Advertise)
 }
 
-// UID returns the UID of a Service of type LoadBalancer by its
-// namespace/name, or nothing. Events need it to be found.
+// UID returns the UID of the LoadBalancer Service with the given namespace/name, or "" if it is
+// unknown. kubectl describe finds a Service's Events by this UID.
 func (w *Watcher) UID(service string) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.services.rows[service].uid
 }
 
-// Announced returns the condition of that name of a Service by its
-// namespace/name, nothing if it has none.
+// Announced returns the Announced condition of the Service with the given namespace/name, or the
+// zero value if there is none.
 func (w *Watcher) Announced(service string) Announced {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.services.rows[service].announced
 }
 
-// ClaimsServedAddress tells whether any node reports a conflict with a MAC for an address that it
-// announces.
+// ClaimsServedAddress reports whether, according to any Service's Announced condition, the host
+// with the given MAC also claims an IP that one of our nodes announces.
 func (w *Watcher) ClaimsServedAddress(mac string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -322,8 +330,8 @@ func (w *Watcher) ClusterIPv4(address netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// NextHops returns the gateways of this node's routes, and those in the configuration. A
-// link-local one has its link as its zone.
+// NextHops returns the gateways of this node's routes and the gateways in the configuration's layer
+// 2 advertisements. A route's link-local gateway has its interface's name as its zone.
 func (w *Watcher) NextHops() []netip.Addr {
 	table, err := w.o.Links.Table()
 	if err != nil {

@@ -24,7 +24,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-// journal is a log that tests read.
+// journal captures log output for tests to inspect.
 type journal struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -46,24 +46,24 @@ func (j *journal) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(j, &slog.HandlerOptions{Level: slog.LevelInfo}))
 }
 
-// fixedLinks is a node whose links never change.
+// fixedLinks implements Links with interfaces that never change.
 type fixedLinks struct{ table *links.Table }
 
 func (f fixedLinks) Table() (*links.Table, error) { return f.table, nil }
 
-// members is a membership of this node alone.
+// members implements Members with this node as the only member.
 type members struct{}
 
 func (members) View() (detector.View, error) {
 	return detector.View{Members: []plan.Member{{Name: "n1"}}, Returns: 7, Arrival: plan.Arrival{Deaths: 1}}, nil
 }
 
-// unmet is a membership that has not started.
+// unmet implements Members for a gossip that has not started.
 type unmet struct{}
 
 func (unmet) View() (detector.View, error) { return detector.View{}, errors.New("the gossip key") }
 
-// running is a World at work, and what it did.
+// running is a running Watcher with its fake API server, its log and its notification count.
 type running struct {
 	*Watcher
 	api   *fakeapi.Server
@@ -71,7 +71,8 @@ type running struct {
 	kicks atomic.Int64
 }
 
-// run starts a World against api until the test ends.
+// run runs a Watcher against api until the test ends. If change is not nil, it adjusts the options
+// first.
 func run(t *testing.T, api *fakeapi.Server, change func(*Options)) *running {
 	t.Helper()
 	r := &running{api: api, log: &journal{}}
@@ -119,7 +120,7 @@ func worldOf(s *Source) (plan.Snapshot, error) {
 	return f.World, err
 }
 
-// has waits until the snapshot shows what want says of it.
+// has waits until show returns want for the current snapshot.
 func (r *running) has(t *testing.T, want string, show func(plan.Snapshot) string) {
 	t.Helper()
 	eventually(t, "the snapshot", func() string {
@@ -142,7 +143,8 @@ func services(s plan.Snapshot) string {
 	return strings.Join(out, " ")
 }
 
-// populated returns an API server with one of everything.
+// populated returns a fake API server with a configuration, two Nodes, and the Services web/shop
+// and default/kubernetes with their endpoints.
 func populated(t *testing.T) *fakeapi.Server {
 	api := fakeapi.New().Start(t)
 	api.Put(accepted(documentFor("192.0.2.0/24")))
@@ -265,7 +267,7 @@ func TestServicesThatAreNotOursAreLeftOut(t *testing.T) {
 	api.Put(ignore)
 	r.has(t, "web/ignore[192.0.2.102][] web/shop[192.0.2.100][n2]", services)
 
-	// The configuration decides, so a new one sorts all Services again.
+	// A new configuration re-evaluates which Services are ours.
 	api.Put(accepted(documentFor("192.0.2.0/24") + "services: {loadBalancerClass: example.org/other, handleUnclassed: false}\n"))
 	r.has(t, "web/other[192.0.2.101][]", services)
 }
@@ -294,7 +296,7 @@ func TestEndpointsOfSeveralSlicesFollow(t *testing.T) {
 
 func TestOnlyWhatMattersKicks(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
-	marker := func(name string) { // everything before it has been seen when it is there
+	marker := func(name string) { // once this Node appears, all earlier changes have been seen
 		r.api.Put(machine(name))
 		r.has(t, "true", func(s plan.Snapshot) string {
 			return fmt.Sprint(s.Nodes[len(s.Nodes)-1].Name == name)
@@ -379,8 +381,8 @@ func TestPeersKeepToTheFamilyThatIsBound(t *testing.T) {
 	}
 }
 
-// The announcers' own condition is read, and leaves the Services as they are:
-// a write of our own must not make the next pass look at everything.
+// The Announced condition is cached, but does not change the snapshot's Services. Otherwise each of
+// our own writes would make the next reconcile pass recompute everything.
 func TestOwnConditionChangesNoSnapshot(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	before, _ := worldOf(r.With(members{}))

@@ -10,22 +10,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Values of IFLA_EVENT (linux/if_link.h). A virtual machine's link reports the second
+// Values of IFLA_EVENT (linux/if_link.h). A virtual machine's interface reports eventNotifyPeers
 // after a live migration.
 const (
 	eventBondingFailover = 3
 	eventNotifyPeers     = 4
 )
 
-// failovers counts how often each link has moved to another switch port: by the failover of a bond,
-// or the live migration of a virtual machine. Switches must then learn its place anew. Only the
-// kernel's messages show that, and no reading does.
+// failovers counts how often each interface has moved to another switch port, through a bond
+// failover or the live migration of a virtual machine. Switches must then relearn its location.
+// These events appear only in netlink notifications, not in a dump.
 type failovers struct {
 	mu     sync.Mutex
-	counts map[int]int // by index
+	counts map[int]int // by interface index
 }
 
-// note counts the failovers that the messages report.
+// note increments an interface's counter for each bond failover or live migration in messages.
 func (f *failovers) note(messages []syscall.NetlinkMessage) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -39,8 +39,8 @@ func (f *failovers) note(messages []syscall.NetlinkMessage) {
 	}
 }
 
-// fill gives each link of a reading its own count and those of its bonds, and forgets the
-// links that are gone.
+// fill sets Failovers on each interface in t to its own failover count plus the counts of its
+// underlying bonds. It discards the counts of all other interfaces.
 func (f *failovers) fill(t *Table) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -55,8 +55,8 @@ func (f *failovers) fill(t *Table) {
 	maps.DeleteFunc(f.counts, func(index, _ int) bool { return !used[index] })
 }
 
-// parseFailover tells whether a message says that a link is now behind another port of the
-// network, and which link.
+// parseFailover reports whether m signals a bond failover or a live migration and, if so, returns
+// the interface's index.
 func parseFailover(m syscall.NetlinkMessage) (index int, ok bool) {
 	if m.Header.Type != unix.RTM_NEWLINK || len(m.Data) < unix.SizeofIfInfomsg {
 		return 0, false

@@ -10,24 +10,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// carrierHoldDown is how long a link that had lost its carrier must have it again before it counts
-// as up. It keeps addresses off a link that flaps.
+// carrierHoldDown is how long an interface's carrier must be back before the interface counts as up
+// again. This keeps IPs off a flapping interface.
 const carrierHoldDown = 5 * time.Second
 
-// carriers has the hold-down state of every link, by index. The goroutine that reads the links owns it.
+// carriers maps interface indices to their hold-down state. Only Watcher.Run's goroutine uses it.
 type carriers map[int]carrier
 
-// carrier is the hold-down state of one link.
+// carrier is the hold-down state of one interface.
 type carrier struct {
-	wasUp    bool      // the link has been up at some reading
-	heldDown bool      // the link went down after that, and has not been up for carrierHoldDown since
-	upSince  time.Time // when a held-down link came up; zero while it is down, or not held down
+	wasUp    bool      // the interface has been seen up at least once
+	heldDown bool      // it then went down, and has not been up for carrierHoldDown since
+	upSince  time.Time // when the carrier returned; zero while down or not in hold-down
 }
 
-// applyHoldDown marks the links of a reading as Recovering that have not been up again for long
-// enough. dropped has the links that were down since the last reading, if only for a moment. It
-// returns when the next hold-down ends, zero for never. A link that comes up for the first time
-// counts at once.
+// applyHoldDown marks each interface in t whose carrier returned less than carrierHoldDown ago as
+// Recovering instead of Up. An interface that comes up for the first time is exempt. dropped
+// contains the indices of the interfaces that went down since the last call, however briefly. The
+// result is when the next hold-down expires, or zero if none is running.
 func (c carriers) applyHoldDown(t *Table, dropped map[int]bool, now time.Time) time.Time {
 	var wake time.Time
 	present := map[int]bool{}
@@ -47,7 +47,8 @@ func (c carriers) applyHoldDown(t *Table, dropped map[int]bool, now time.Time) t
 	return wake
 }
 
-// next returns the state after a reading at now.
+// next returns an interface's hold-down state at now. up is whether it currently has a carrier, and
+// dropped whether it lost the carrier at any time since the previous call.
 func (c carrier) next(up, dropped bool, now time.Time) carrier {
 	switch {
 	case !up:
@@ -64,14 +65,14 @@ func (c carrier) next(up, dropped bool, now time.Time) carrier {
 	return c
 }
 
-// linkDowns collects which links were reported to be down. It exists because a
-// flap may be over before the links are read.
+// linkDowns collects the interfaces that netlink notifications reported as down, because a flap may
+// be over before the next dump.
 type linkDowns struct {
 	mu      sync.Mutex
 	indices map[int]bool
 }
 
-// note records the links that the messages report as down.
+// note records the interfaces that messages report as down.
 func (d *linkDowns) note(messages []syscall.NetlinkMessage) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -85,7 +86,8 @@ func (d *linkDowns) note(messages []syscall.NetlinkMessage) {
 	}
 }
 
-// take returns what was collected since the last time.
+// take returns the indices of the interfaces reported as down since the last call, and clears the
+// set.
 func (d *linkDowns) take() map[int]bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -94,8 +96,9 @@ func (d *linkDowns) take() map[int]bool {
 	return out
 }
 
-// parseLinkDown returns the link that a message is about, and whether it passes no frames. It reads
-// only the fixed part (struct ifinfomsg).
+// parseLinkDown returns the interface index in an RTM_NEWLINK message, and whether the interface is
+// down or has no carrier. For other messages it returns 0 and false. It reads only the fixed header
+// (struct ifinfomsg).
 func parseLinkDown(m syscall.NetlinkMessage) (index int, down bool) {
 	const passes = unix.IFF_UP | unix.IFF_RUNNING | unix.IFF_LOWER_UP
 	if m.Header.Type != unix.RTM_NEWLINK || len(m.Data) < unix.SizeofIfInfomsg {

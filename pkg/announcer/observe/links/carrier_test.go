@@ -14,9 +14,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A story of one link, a word for each second: what a reading finds (up, down,
-// gone), with ! if a message told that it was down in between. Below it what
-// counts; "back" is Recovering.
+// Each scenario describes one interface, with one word per second. The first string is the state in
+// each dump (up, down, gone), with "!" if a notification reported it down in between. The second is
+// the expected state, where "back" means Recovering.
 func TestCarrierCountsAfterAWhile(t *testing.T) {
 	for name, story := range map[string][2]string{
 		"up at the start":                  {"up up up", "up up up"},
@@ -68,7 +68,7 @@ func said(table *Table) string {
 	return "down"
 }
 
-// newLinkMessage is the fixed part of what the kernel tells of a link.
+// newLinkMessage returns an RTM_NEWLINK message without attributes.
 func newLinkMessage(index int, flags uint32) syscall.NetlinkMessage {
 	data := make([]byte, unix.SizeofIfInfomsg)
 	binary.NativeEndian.PutUint32(data[4:], uint32(index))
@@ -97,8 +97,7 @@ func TestMessagesThatALinkIsDown(t *testing.T) {
 	}
 }
 
-// Whatever a message holds, it is read without a fault and changes nothing but
-// which links are taken for down.
+// An arbitrary message must not cause a panic, and may mark at most one interface as down.
 func FuzzLinkMessage(f *testing.F) {
 	f.Add(uint16(unix.RTM_NEWLINK), newLinkMessage(2, usual).Data)
 	f.Add(uint16(unix.RTM_NEWLINK), newLinkMessage(-1, 0).Data)
@@ -117,7 +116,7 @@ func FuzzLinkMessage(f *testing.F) {
 	})
 }
 
-// Nobody tells when the five seconds are over.
+// No netlink notification marks the end of the hold-down, so the Watcher needs its own timer.
 func TestReturningLinkCountsWithoutAnEvent(t *testing.T) {
 	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *journal, kicks *atomic.Int64) {
 		state := func() string {

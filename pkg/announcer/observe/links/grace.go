@@ -9,21 +9,22 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// Grace is how long an address or a route still counts after it was removed. A network
-// manager removes and adds them whenever it applies its configuration, as at
-// `netplan apply`. That takes less than a second, and the rest is for a busy machine.
+// Grace is how long a removed address or route is still treated as present. Network managers remove
+// and re-add them whenever they apply their configuration, as `netplan apply` does. That takes less
+// than a second; the rest is a margin for busy hosts.
 const Grace = 2 * time.Second
 
-// gracePeriods keeps what was removed in the readings, until Grace has passed. The
-// goroutine that reads the links owns it.
+// gracePeriods retains removed addresses, routes and next hops until Grace has passed. Only
+// Watcher.Run's goroutine uses it.
 type gracePeriods struct {
 	addresses recent[netlink.Addr]
 	routes    recent[netlink.Route]
 	nextHops  recent[netip.Addr]
 }
 
-// extend returns a reading together with what was removed within Grace, and when the
-// first of that expires, zero for never. A link without a carrier keeps nothing.
+// extend returns r plus the addresses, routes and next hops that were removed less than Grace ago.
+// It also returns when the first of them expires, or zero if there are none. The addresses and
+// routes of an interface without a carrier get no grace period.
 func (g *gracePeriods) extend(r reading, now time.Time) (reading, time.Time) {
 	upByIndex := map[int]bool{}
 	for _, l := range r.links {
@@ -44,17 +45,18 @@ func routeKey(r netlink.Route) string {
 	return fmt.Sprint(r.Family, r.LinkIndex, r.Dst, r.Gw, r.Priority, r.MultiPath)
 }
 
-// recent is the items of the last reading, and those that were removed within Grace.
+// recent contains the items of the latest dump, plus the items removed less than Grace ago.
 type recent[T any] []recentItem[T]
 
 type recentItem[T any] struct {
 	key     string
 	value   T
-	expires time.Time // zero while the kernel has it
+	expires time.Time // zero while the item exists in the kernel
 }
 
-// update takes the items that the kernel has now, and returns all that count. A removed
-// item keeps its place, because the first address and the first gateway of a link matter.
+// update records the items now present in the kernel, and returns them plus the items removed less
+// than Grace ago. key identifies an item across calls. A removed item keeps its position, because
+// an interface's first address and first gateway are significant.
 func (r *recent[T]) update(present []T, key func(T) string, now time.Time) []T {
 	next := make(recent[T], len(present))
 	isPresent := make(map[string]bool, len(present))
@@ -81,12 +83,13 @@ func (r *recent[T]) update(present []T, key func(T) string, now time.Time) []T {
 	return values
 }
 
-// forget gives some items no grace period.
+// forget drops the matching items immediately, so that they get no grace period.
 func (r *recent[T]) forget(matches func(T) bool) {
 	*r = slices.DeleteFunc(*r, func(item recentItem[T]) bool { return matches(item.value) })
 }
 
-// expiry returns when the next item expires, zero for never.
+// expiry returns when the next removed item's grace period expires, or zero if there is no such
+// item.
 func (r *recent[T]) expiry() time.Time {
 	var first time.Time
 	for _, item := range *r {
@@ -95,7 +98,7 @@ func (r *recent[T]) expiry() time.Time {
 	return first
 }
 
-// earliest ignores zero times, and returns zero if all are.
+// earliest returns the earliest non-zero time, or zero if there is none.
 func earliest(times ...time.Time) time.Time {
 	var first time.Time
 	for _, t := range times {

@@ -10,11 +10,11 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// configure replaces the addresses and routes of the link, and tells of it.
+// configure replaces the interface's addresses and default route, and sends a notification.
 func (k *fakeKernel) configure(gateway string, addresses ...string) {
 	var r reading
 	for _, text := range addresses {
-		ip, subnet, _ := net.ParseCIDR(text) // the tests' own
+		ip, subnet, _ := net.ParseCIDR(text) // test inputs are valid
 		r.addresses = append(r.addresses, netlink.Addr{LinkIndex: 1, IPNet: &net.IPNet{IP: ip, Mask: subnet.Mask}})
 	}
 	if gateway != "" {
@@ -43,7 +43,7 @@ func TestAddressesAndRoutesThatAreBackWithinASecondChangeNothing(t *testing.T) {
 		k.configure("192.0.2.1", "192.0.2.11/24", "2001:db8::11/64")
 		time.Sleep(time.Second)
 		before := kicks.Load()
-		for range 5 { // longer than Grace in all
+		for range 5 { // longer than Grace in total
 			k.configure("")
 			time.Sleep(time.Second / 2)
 			k.configure("", "2001:db8::11/64")

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// journal is a log that tests read.
+// journal captures log output for tests to inspect.
 type journal struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -47,7 +47,7 @@ var compareNet = cmp.Options{
 	cmp.Comparer(func(a, b netip.Prefix) bool { return a == b }),
 }
 
-// eventually waits until probe returns nothing; it fails with the last answer.
+// eventually waits until probe returns "". On timeout it fails the test with probe's last result.
 func eventually(t *testing.T, what string, probe func() string) {
 	t.Helper()
 	deadline := time.Now().Add(30 * time.Second)

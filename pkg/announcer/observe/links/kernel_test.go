@@ -42,7 +42,7 @@ func newMachine(t *testing.T) machine {
 	m := machine{wire.NewHost(t, "node"), wire.NewHost(t, "switch"), NewWatcher(func() {}, slog.New(slog.DiscardHandler))}
 	m.sw.Must(m.sw.Net.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br", HardwareAddr: macOf(0xff)}}))
 	m.sw.Up("br")
-	m.sw.Sysctl("net/ipv4/conf/all/arp_ignore", "1") // or a port that has left the bridge would answer
+	m.sw.Sysctl("net/ipv4/conf/all/arp_ignore", "1") // otherwise a port removed from the bridge replies to ARP
 	m.sw.Address("br", "192.0.2.1/24")
 	m.sw.Address("br", "2001:db8::1/64")
 	for _, name := range []string{"eth0", "eth1"} {
@@ -54,7 +54,7 @@ func newMachine(t *testing.T) machine {
 	return m
 }
 
-// add makes a link of some ports, and sets it up.
+// add creates the interface l, attaches the named ports to it, and brings it up.
 func (m machine) add(l netlink.Link, ports ...string) {
 	m.T.Helper()
 	m.Must(m.Net.LinkAdd(l))
@@ -72,7 +72,7 @@ func (m machine) addBond(timers func(*netlink.Bond)) {
 	m.add(bond, "eth0", "eth1")
 }
 
-// await returns a link once it meets a condition.
+// await waits until the named interface satisfies the predicate, and returns the interface.
 func (m machine) await(name string, is func(Link) bool) (l Link) {
 	m.T.Helper()
 	wire.Eventually(m.T, time.Minute, 10*time.Millisecond, func() error {
@@ -98,7 +98,7 @@ func openEcho(h *wire.Host) (c *ping.Conn) {
 
 const pingEvery = 10 * time.Millisecond
 
-// missed returns how many echo requests get no reply before one does.
+// missed pings the given IP until it replies, and returns the number of pings lost before that.
 func missed(t *testing.T, c *ping.Conn, to string) int {
 	t.Helper()
 	c.Replies()
@@ -139,8 +139,8 @@ func kindsOfLinks(t *testing.T) {
 	}
 }
 
-// bondFailsOverInTime lets the active port die. The bond reports its failover, and is silent no
-// longer than it says.
+// bondFailsOverInTime breaks a bond's active port. It checks that the failover is reported, and
+// that the outage is in line with Link.Silence.
 func bondFailsOverInTime(t *testing.T, timers func(*netlink.Bond)) {
 	m := newMachine(t)
 	m.addBond(timers)
@@ -158,7 +158,7 @@ func bondFailsOverInTime(t *testing.T, timers func(*netlink.Bond)) {
 	} else {
 		m.sw.Must(m.sw.Net.LinkSetNoMaster(m.sw.Link(port))) // the carrier stays
 	}
-	// Requests are counted, as the watchers do, so a stall of this test adds nothing.
+	// Count lost pings, as the failure detector does, so that a stall of this test adds no time.
 	silence := time.Duration(missed(t, pings, "192.0.2.2")) * pingEvery
 	t.Logf("silent for %s; it says %s", silence, before.Silence)
 	if silence > 2*before.Silence {

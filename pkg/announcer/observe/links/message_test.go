@@ -10,9 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// linkMessage is what the kernel sends about a link (RTM_NEWLINK), laid out as
-// drivers of this kind fill it in. It stands in for kinds of link that not
-// every kernel can make.
+// linkMessage describes an RTM_NEWLINK message as a driver would fill it in. It lets tests cover
+// interface types that not every kernel can create.
 type linkMessage struct {
 	index, master, parent int
 	name, kind, slaveKind string
@@ -20,10 +19,10 @@ type linkMessage struct {
 	mac                   net.HardwareAddr
 	flags                 uint32
 	state                 netlink.LinkOperState
-	data                  []*nl.RtAttr // of the kind
+	data                  []*nl.RtAttr // attributes specific to kind
 }
 
-// parse has the netlink library read the message.
+// parse serialises m and decodes it with the netlink library.
 func (m linkMessage) parse(t *testing.T) netlink.Link {
 	t.Helper()
 	info := nl.NewIfInfomsg(unix.AF_UNSPEC)
@@ -65,9 +64,9 @@ func (m linkMessage) parse(t *testing.T) netlink.Link {
 
 func macOf(last byte) net.HardwareAddr { return net.HardwareAddr{2, 0, 0, 0, 0, last} }
 
-// The messages of bonds (802.3ad), their members, VLANs on them, dummies and
-// InfiniBand. Members of a bond have the bond's own MAC, so that a responder on
-// one of them could not even be told from the right one.
+// The test covers bonds (802.3ad), their members, VLANs on bonds, dummies and InfiniBand. A bond's
+// members share its MAC, so a responder on a member would be indistinguishable from the correct one
+// on the bond.
 func TestMessagesOfBondsVLANsAndDummies(t *testing.T) {
 	const slave = unix.IFF_SLAVE
 	bonded := macOf(0xb0)

@@ -15,8 +15,8 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// inNamespace runs the calling test once more as the only test of a process in
-// a network namespace of its own, and tells whether this is that process.
+// inNamespace reruns the calling test in a child process with its own network namespace. It returns
+// true in the child and false in the parent.
 func inNamespace(t *testing.T) bool {
 	t.Helper()
 	const marker = "CCM_TEST_IN_NETNS"
@@ -49,7 +49,7 @@ func inNamespace(t *testing.T) bool {
 	return false
 }
 
-// namespace changes real links and watches the Watcher follow.
+// namespace modifies real interfaces and checks that a Watcher picks up the changes.
 type namespace struct {
 	t       *testing.T
 	links   *Watcher
@@ -84,7 +84,7 @@ func (n *namespace) link(name string) netlink.Link {
 	return l
 }
 
-// veth adds a pair that is up.
+// veth creates a veth pair and brings both ends up.
 func (n *namespace) veth(name, peer string) {
 	n.t.Helper()
 	a := netlink.NewLinkAttrs()
@@ -101,7 +101,7 @@ func (n *namespace) address(name, address string) {
 	n.must(netlink.AddrAdd(n.link(name), a))
 }
 
-// shows waits until the link is described like that.
+// shows waits until the description of the named interface equals want.
 func (n *namespace) shows(name, want string) {
 	n.t.Helper()
 	began := time.Now()
@@ -157,7 +157,7 @@ func TestLinksFollowTheKernel(t *testing.T) {
 	k.must(netlink.RouteAdd(&netlink.Route{Gw: net.IPv4(192, 0, 2, 1), LinkIndex: k.link("eth0").Attrs().Index, Priority: 100}))
 	k.shows("eth0", "up 192.0.2.0/24 2001:db8::/64 default metric 0")
 
-	// The far end goes away and comes back, which counts after a while.
+	// The peer goes down and comes back. The interface is up again after the hold-down.
 	k.must(netlink.LinkSetDown(k.link("far0")))
 	k.shows("eth0", "down 192.0.2.0/24 2001:db8::/64 default metric 0")
 	slowest, back := k.slowest, time.Now()
@@ -168,12 +168,12 @@ func TestLinksFollowTheKernel(t *testing.T) {
 	}
 	k.slowest = slowest
 
-	// A link is renamed while it is up.
+	// The interface is renamed while it is up.
 	k.must(netlink.LinkSetName(k.link("eth0"), "lan0"))
 	k.shows("eth0", "absent")
 	k.shows("lan0", "up 192.0.2.0/24 2001:db8::/64 default metric 0")
 
-	// Another MAC, as after a fail-over inside a bond.
+	// The MAC changes, as after a bond failover.
 	k.must(netlink.LinkSetHardwareAddr(k.link("lan0"), net.HardwareAddr{2, 0, 0, 0, 0, 9}))
 	eventually(t, "the MAC", func() string {
 		table, _ := k.links.Table()
@@ -185,7 +185,7 @@ func TestLinksFollowTheKernel(t *testing.T) {
 		return fmt.Sprint(table.Links)
 	})
 
-	// Deleted, and made again under the same name with another index.
+	// The interface is deleted, and recreated with the same name and a new index.
 	before := k.link("lan0").Attrs().Index
 	k.must(netlink.LinkDel(k.link("lan0")))
 	k.shows("lan0", "absent")
@@ -208,7 +208,7 @@ func TestLinksThatCarryNothingAreLeftOut(t *testing.T) {
 	k.veth("eth0", "far0")
 	k.shows("eth0", "up")
 
-	// A bridge port stands in for the member of a bond.
+	// A bridge port substitutes for a bond member.
 	a := netlink.NewLinkAttrs()
 	a.Name = "br0"
 	k.must(netlink.LinkAdd(&netlink.Bridge{LinkAttrs: a}))

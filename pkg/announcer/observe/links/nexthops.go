@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// nextHopsOf returns the gateways of a route (struct rtmsg and attributes) in any table,
-// if it is a default route or one that an administrator, DHCP or a router advertisement
-// has set. The other routes of routing daemons are too many to follow.
+// nextHopsOf returns the gateways in a netlink route message (struct rtmsg and attributes) from any
+// routing table. It considers only default routes, and routes set by an administrator, DHCP or a
+// router advertisement. Routing daemons install too many other routes to track.
 func nextHopsOf(message []byte) []netip.Addr {
 	if len(message) < unix.SizeofRtMsg {
 		return nil
@@ -25,8 +25,8 @@ func nextHopsOf(message []byte) []netip.Addr {
 	return appendGateways(nil, message[unix.SizeofRtMsg:])
 }
 
-// appendGateways appends the gateways in route attributes. It leaves out link-local
-// ones, which no pool can contain.
+// appendGateways appends the gateway IPs in raw netlink route attributes to out, including
+// multipath gateways. It skips link-local gateways, which no pool can contain.
 func appendGateways(out []netip.Addr, attributes []byte) []netip.Addr {
 	for _, a := range records(attributes, unix.SizeofRtAttr) {
 		value := a[unix.SizeofRtAttr:]
@@ -35,7 +35,7 @@ func appendGateways(out []netip.Addr, attributes []byte) []netip.Addr {
 			for _, hop := range records(value, unix.SizeofRtNexthop) {
 				out = appendGateways(out, hop[unix.SizeofRtNexthop:])
 			}
-		case unix.RTA_VIA: // a gateway of another family, after that family's number
+		case unix.RTA_VIA: // a gateway of another IP family, preceded by the family's number
 			value = value[min(2, len(value)):]
 			fallthrough
 		case unix.RTA_GATEWAY:
@@ -47,8 +47,8 @@ func appendGateways(out []netip.Addr, attributes []byte) []netip.Addr {
 	return out
 }
 
-// records splits aligned netlink records that begin with their length, such as struct
-// rtattr and struct rtnexthop. It stops at one that is shorter than its header or cut off.
+// records splits b into 4-byte-aligned, length-prefixed netlink records, such as struct rtattr and
+// struct rtnexthop. It stops at the first record that is truncated or shorter than header bytes.
 func records(b []byte, header int) [][]byte {
 	var out [][]byte
 	for len(b) >= header {

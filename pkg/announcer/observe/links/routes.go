@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readRoutes returns the main table's default routes and its routes to the subnets of links. It also
-// returns the next hops that nextHopsOf finds. A node may have hundreds of thousands of other
-// routes, so it reads only their headers.
+// readRoutes dumps the kernel's routes of one IP family, and returns the main table's default and
+// directly connected routes. nextHops contains the gateways that nextHopsOf finds in all tables. A
+// node may have hundreds of thousands of other routes, so only their headers are parsed.
 func readRoutes(family int) (out []netlink.Route, nextHops []netip.Addr, err error) {
 	request := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
 	request.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(family)}})
@@ -34,8 +34,8 @@ func readRoutes(family int) (out []netlink.Route, nextHops []netip.Addr, err err
 	return out, nextHops, err
 }
 
-// isLinkRoute tells whether a route (struct rtmsg and attributes) can say something
-// about a link: it is a default route, or one to a subnet of the link's own.
+// isLinkRoute reports whether a netlink route message (struct rtmsg and attributes) describes a
+// unicast route in the main table that is a default route or leads to a directly connected subnet.
 func isLinkRoute(message []byte) bool {
 	if len(message) < unix.SizeofRtMsg {
 		return false
@@ -48,8 +48,8 @@ func isLinkRoute(message []byte) bool {
 	return table == unix.RT_TABLE_MAIN && isUnicastRoute && (isDefault || own)
 }
 
-// staticOnLink tells whether an administrator has routed an IPv6 prefix to a link.
-// IPv6 routes have no scope that says so.
+// staticOnLink reports whether a netlink route message describes a static IPv6 route without a
+// gateway. Unlike IPv4 routes, such routes cannot be recognised by their scope.
 func staticOnLink(message []byte) bool {
 	family, protocol := message[0], message[5]
 	isStatic := protocol == unix.RTPROT_BOOT || protocol == unix.RTPROT_STATIC
@@ -60,7 +60,8 @@ func staticOnLink(message []byte) bool {
 	return err == nil && r.Gw == nil && len(r.MultiPath) == 0
 }
 
-// parseRoute reads where a route goes, by which links, and its metric.
+// parseRoute extracts the destination, gateway, outgoing interfaces and metric from a netlink route
+// message.
 func parseRoute(message []byte) (netlink.Route, error) {
 	r := netlink.Route{Family: int(message[0]), Type: unix.RTN_UNICAST}
 	attributes, err := nl.ParseRouteAttr(message[unix.SizeofRtMsg:])
@@ -84,7 +85,7 @@ func parseRoute(message []byte) (netlink.Route, error) {
 	return r, nil
 }
 
-// parseHops reads the links of a route with several (struct rtnexthop each).
+// parseHops extracts the interface index of each next hop (struct rtnexthop) of a multipath route.
 func parseHops(b []byte) []*netlink.NexthopInfo {
 	var out []*netlink.NexthopInfo
 	for _, hop := range records(b, unix.SizeofRtNexthop) {
@@ -93,7 +94,8 @@ func parseHops(b []byte) []*netlink.NexthopInfo {
 	return out
 }
 
-// isRelevant tells whether a message of the kernel can mean a change of the Table.
+// isRelevant reports whether a netlink notification could affect the Table, so that the interfaces
+// must be reread.
 func isRelevant(m syscall.NetlinkMessage) bool {
 	switch m.Header.Type {
 	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A node that takes part in routing has the whole Internet in its table.
+// A node that runs a routing daemon may have a full Internet routing table.
 func TestForeignRoutesCostNothing(t *testing.T) {
 	if !inNamespace(t) {
 		return
@@ -43,7 +43,7 @@ func TestForeignRoutesCostNothing(t *testing.T) {
 		return read()
 	}
 	go silent.Run(t.Context())
-	time.Sleep(3 * time.Second) // until the link has all its addresses
+	time.Sleep(3 * time.Second) // until the interface has all its addresses
 	before := readings.Load()
 	for i := range foreign {
 		add(i)

@@ -13,16 +13,17 @@ import (
 // up the active port with the default arp_missed_max, and two to try another.
 const arpIntervals = 6
 
-// stack knows how links are stacked: the ports of each bond, team and bridge, and the parent of
-// each VLAN.
+// stack describes how interfaces are layered: the ports of each bond, team and bridge, and the
+// parent of each VLAN.
 type stack struct {
 	links map[int]netlink.Link
 	ports map[int][]netlink.Link // by the index of their master
 
-	// switched are the ports of Open vSwitch. The kernel does not know which bridge has which.
+	// switched contains all Open vSwitch ports. The kernel does not record which bridge each
+	// belongs to.
 	switched []netlink.Link
 
-	hasNIC bool // the node has an Ethernet device, so it is no container
+	hasNIC bool // the node has an Ethernet device, so it is not a container
 }
 
 func newStack(links []netlink.Link) stack {
@@ -42,7 +43,8 @@ func newStack(links []netlink.Link) stack {
 	return s
 }
 
-// kind returns the kind of the link with an index, or nothing.
+// kind returns the type of the interface with the given index, such as "bond", or "" if there is no
+// such interface.
 func (s stack) kind(index int) string {
 	if l := s.links[index]; l != nil {
 		return l.Type()
@@ -50,7 +52,8 @@ func (s stack) kind(index int) string {
 	return ""
 }
 
-// below returns the ports or the parent of a link.
+// below returns the interfaces directly beneath l: the ports of a bond, team or bridge, or the
+// parent of a VLAN, macvlan or ipvlan.
 func (s stack) below(l netlink.Link) []netlink.Link {
 	a := l.Attrs()
 	switch l.Type() {
@@ -59,14 +62,15 @@ func (s stack) below(l netlink.Link) []netlink.Link {
 	case "openvswitch":
 		return s.switched
 	case "vlan", "macvlan", "ipvlan":
-		if parent := s.links[a.ParentIndex]; parent != nil && a.NetNsID < 0 { // else the index is another namespace's
+		if parent := s.links[a.ParentIndex]; parent != nil && a.NetNsID < 0 { // otherwise the parent is in another namespace
 			return []netlink.Link{parent}
 		}
 	}
 	return nil
 }
 
-// walk returns a link and all that are below it, each once.
+// walk returns l and, recursively, all the ports and parent interfaces beneath it, without
+// duplicates.
 func (s stack) walk(l netlink.Link) []netlink.Link {
 	all := []netlink.Link{l}
 	seen := map[int]bool{l.Attrs().Index: true}
@@ -81,8 +85,8 @@ func (s stack) walk(l netlink.Link) []netlink.Link {
 	return all
 }
 
-// describe fills in what depends on the links around l: whether it is in a VRF, whether it is
-// virtual, and the ports and failover time of its bonds.
+// describe sets the fields of l that depend on other interfaces: whether it is in a VRF, whether it
+// is virtual, and the port MACs and failover time of its bonds.
 func (s stack) describe(l *Link) {
 	top := s.links[l.Index]
 	l.VRF = s.kind(top.Attrs().MasterIndex) == "vrf"
@@ -100,7 +104,8 @@ func (s stack) describe(l *Link) {
 	l.Virtual = bridged && !uplink && !l.Default
 }
 
-// leadsOut tells whether a port may lead to other machines.
+// leadsOut reports whether port may be an uplink to other hosts, as opposed to a dummy, a tap or a
+// pod's veth.
 func (s stack) leadsOut(port netlink.Link) bool {
 	a := port.Attrs()
 	switch port.Type() {
@@ -108,15 +113,15 @@ func (s stack) leadsOut(port netlink.Link) bool {
 		return false
 	case "veth":
 		if peer := s.links[a.ParentIndex]; peer != nil && a.NetNsID < 0 {
-			return peer.Attrs().MasterIndex != 0 // it joins two bridges
+			return peer.Attrs().MasterIndex != 0 // the pair connects two bridges
 		}
-		return !s.hasNIC && !plan.IsVirtual(a.Name) // the eth0 of a container
+		return !s.hasNIC && !plan.IsVirtual(a.Name) // the eth0 of a node that is a container
 	}
 	return true
 }
 
-// addBond notes the ports and the timers of a bond or team that the link is, or is made of.
-// The timers of a team are in its daemon.
+// addBond records in l the index, port MACs and failover time of a bond or team, which is either l
+// itself or beneath l. A team's failover time is not available, because its timers are in teamd.
 func (l *Link) addBond(bond netlink.Link, ports []netlink.Link) {
 	l.bonds = append(l.bonds, bond.Attrs().Index)
 	for _, port := range ports {
@@ -131,8 +136,9 @@ func (l *Link) addBond(bond netlink.Link, ports []netlink.Link) {
 	}
 }
 
-// failoverTime returns how long a bond may go on using a dead port. It leaves out LACP's
-// timeout of 3 or 90 s, which counts only if a port fails with its carrier up.
+// failoverTime returns how long a bond may keep using a dead port, based on its MII or ARP monitor
+// settings. It ignores the LACP timeout of 3 or 90 s, which applies only if a port fails with its
+// carrier up.
 func failoverTime(b *netlink.Bond) time.Duration {
 	if b.Miimon > 0 {
 		return time.Duration(b.Miimon+max(b.DownDelay, 0)) * time.Millisecond

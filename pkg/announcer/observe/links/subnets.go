@@ -7,7 +7,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/subnet"
 )
 
-// subnets returns the subnets of a link, for pools with host parts.
+// subnets returns an interface's subnets, derived from its IPs and on-link routes. They are used by
+// pools that specify only the host part of their addresses.
 func (r reading) subnets(l Link) []subnet.Subnet {
 	if len(l.Addresses) == 0 {
 		return nil
@@ -27,7 +28,8 @@ func (r reading) subnets(l Link) []subnet.Subnet {
 	return i.Subnets()
 }
 
-// isOnLink tells whether a route leaves by the link without a gateway.
+// isOnLink reports whether r is a single-path route without a gateway through the interface with
+// the given index.
 func isOnLink(r netlink.Route, index int) bool {
 	return r.Gw == nil && len(r.MultiPath) == 0 && leavesBy(r, index)
 }

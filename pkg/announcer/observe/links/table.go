@@ -15,47 +15,50 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Cause says why a link never carries an announcement. Changing one is an API change.
+// Cause is the reason why an interface is never used for announcements. Changing a value is an API
+// change.
 type Cause string
 
-// The causes.
+// The possible causes.
 const (
 	Loopback    Cause = "Loopback"
 	NotEthernet Cause = "NotEthernet" // no Ethernet frames, or no Ethernet address
-	NoARP       Cause = "NoARP"       // it has the flag NOARP
+	NoARP       Cause = "NoARP"       // the NOARP flag is set
 	Enslaved    Cause = "Enslaved"    // member of a bond, bridge or team: its master has the address
-	Virtual     Cause = "Virtual"     // of a container network or the like, and no advertisement names it
+	Virtual     Cause = "Virtual"     // part of a container network or similar, and not named by an advertisement
 )
 
-// Table is one reading of all links. It is immutable.
+// Table is an immutable snapshot of this node's network interfaces.
 type Table struct {
-	Links    []Link // by name
+	Links    []Link // sorted by name
 	LeftOut  map[string]Cause
-	NextHops []netip.Addr    // of this node's routes, sorted: see nextHopsOf
-	Subnets  []subnet.Subnet // of Links, in their order
+	NextHops []netip.Addr    // gateways of this node's routes, sorted; see nextHopsOf
+	Subnets  []subnet.Subnet // subnets of Links, in the same order
 
-	// Default4 and Default6: the main table has a default route, maybe by a link that is left out.
+	// Default4 and Default6 are true if the main routing table has a default route in that family,
+	// even through an interface in LeftOut.
 	Default4, Default6 bool
 }
 
-// Link is a link that may carry announcements, with its own addresses.
+// Link is a network interface that can carry announcements, with its own IPs.
 type Link struct {
 	plan.Link
-	Kind      string // as ip link names it
+	Kind      string // the type, as shown by "ip link"
 	MTU       int
 	Addresses []netip.Addr
-	Gateway   netip.Addr     // of its first default route; invalid without one
+	Gateway   netip.Addr     // gateway of the first default route; invalid if there is none
 	OnLink    []netip.Prefix // reached by a route without a gateway, and not among Prefixes
 
-	// Virtual: it is a bridge, or on one, that has neither a default route nor a port
-	// that leads to another machine.
+	// Virtual is true for a bridge, or an interface on top of a bridge, that has neither a default
+	// route nor an uplink to other hosts.
 	Virtual bool
-	VRF     bool // it is a member of one
+	VRF     bool // the interface belongs to a VRF
 
-	bonds []int // the indices of the bonds that it is, or is made of
+	bonds []int // indices of the bonds at or beneath this interface
 }
 
-// WithRoutes returns the link as the plan sees it: with OnLink among its Prefixes.
+// WithRoutes returns l as a plan.Link whose Prefixes also include the destinations of its on-link
+// routes.
 func (l Link) WithRoutes() plan.Link {
 	if len(l.OnLink) > 0 {
 		l.Prefixes = slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(l.Prefixes, l.OnLink)), netip.Prefix.Compare))
@@ -63,8 +66,9 @@ func (l Link) WithRoutes() plan.Link {
 	return l.Link
 }
 
-// VRFLink returns the index of the link by which a neighbour is reached, if that is in
-// a VRF, where the main routing table does not lead. Otherwise it returns 0.
+// VRFLink returns the index of an interface that is up, belongs to a VRF and has neighbour in its
+// subnet. The main routing table does not reach such a neighbour. VRFLink returns 0 if there is no
+// such interface, or if an interface outside any VRF is also in that subnet.
 func (t *Table) VRFLink(neighbour netip.Addr) int {
 	index := 0
 	for _, l := range t.Links {
@@ -79,15 +83,15 @@ func (t *Table) VRFLink(neighbour netip.Addr) int {
 	return index
 }
 
-// reading is what the kernel has at one moment.
+// reading is one netlink dump of the interfaces, addresses and routes.
 type reading struct {
 	links     []netlink.Link
 	addresses []netlink.Addr
 	routes    []netlink.Route // see readRoutes
-	nextHops  []netip.Addr    // each once
+	nextHops  []netip.Addr    // without duplicates
 }
 
-// readLinks asks the kernel for all links, with their addresses and routes.
+// readLinks dumps all interfaces, their addresses and the relevant routes from the kernel.
 func readLinks() (r reading, err error) {
 	r.links, err = netlink.LinkList()
 	if err != nil {
@@ -110,7 +114,7 @@ func readLinks() (r reading, err error) {
 	return r, nil
 }
 
-// table converts a reading into a Table, with its next hops and subnets.
+// table converts the netlink dump into a Table, including its next hops and subnets.
 func (r reading) table() *Table {
 	t := newTable(r.links, r.addresses, r.routes)
 	t.NextHops = slices.SortedFunc(slices.Values(r.nextHops), netip.Addr.Compare)
@@ -126,7 +130,8 @@ func (r reading) hasDefaultRoute(family int) bool {
 	return slices.ContainsFunc(r.routes, func(route netlink.Route) bool { return route.Family == family && route.Dst == nil })
 }
 
-// newTable returns the links that can carry announcements, and the cause for each of the others.
+// newTable builds a Table of the interfaces that can carry announcements, with their addresses and
+// routes. All other interfaces are listed in LeftOut, with the reason.
 func newTable(links []netlink.Link, addresses []netlink.Addr, routes []netlink.Route) *Table {
 	t := &Table{LeftOut: map[string]Cause{}}
 	stack := newStack(links)
@@ -152,9 +157,9 @@ func newTable(links []netlink.Link, addresses []netlink.Addr, routes []netlink.R
 	return t
 }
 
-// causeToLeaveOut returns the cause for which a link is left out, or nothing. master
-// is the kind of the link that it is enslaved to: a VRF only groups links that
-// keep their own addresses.
+// causeToLeaveOut returns the reason why an interface cannot carry ARP or NDP announcements, or ""
+// if it can. master is the type of its master device, if any. Members of a VRF are usable, because
+// they keep their own addresses.
 func causeToLeaveOut(attrs *netlink.LinkAttrs, master string) Cause {
 	switch {
 	case attrs.RawFlags&unix.IFF_LOOPBACK != 0:
@@ -170,8 +175,8 @@ func causeToLeaveOut(attrs *netlink.LinkAttrs, master string) Cause {
 	}
 }
 
-// isUp tells whether frames can pass. Drivers that keep no operational state
-// (RFC 2863 unknown) still say whether there is a carrier.
+// isUp reports whether an interface is administratively and operationally up. For drivers without
+// an operational state ("unknown" in RFC 2863), it uses the carrier flag.
 func isUp(attrs *netlink.LinkAttrs) bool {
 	if attrs.RawFlags&unix.IFF_UP == 0 {
 		return false
@@ -186,15 +191,17 @@ func isUp(attrs *netlink.LinkAttrs) bool {
 	}
 }
 
-// ownAddress returns an address with its length, and whether it is a usable one of the link.
-// Link-local ones say nothing about what is reachable.
+// ownAddress returns a's IP with its prefix length, and reports whether it is a usable address of
+// l. Addresses that failed duplicate address detection are not usable. Neither are link-local
+// addresses, which identify no subnet.
 func (l *Link) ownAddress(a netlink.Addr) (netip.Prefix, bool) {
 	prefix, ok := toPrefix(a.IPNet)
 	usable := ok && !prefix.Addr().IsLinkLocalUnicast() && a.Flags&unix.IFA_F_DADFAILED == 0
 	return prefix, usable && a.LinkIndex == l.Index
 }
 
-// addAddresses adds the link's own addresses and the subnets that they span.
+// addAddresses picks l's usable IPs from all of the node's addresses, and records them in l with
+// their subnets and the primary IP.
 func (l *Link) addAddresses(all []netlink.Addr) {
 	for _, a := range all {
 		prefix, ok := l.ownAddress(a)
@@ -203,7 +210,7 @@ func (l *Link) addAddresses(all []netlink.Addr) {
 		}
 		l.Addresses = append(l.Addresses, prefix.Addr())
 		l.Prefixes = append(l.Prefixes, prefix.Masked())
-		// Any other address may be temporary, or float between machines.
+		// Any other address may be temporary, or float between hosts.
 		isPrimary := !prefix.IsSingleIP() && a.Flags&unix.IFA_F_SECONDARY == 0
 		if isPrimary && !l.Address.IsValid() {
 			l.Address = prefix.Addr()
@@ -214,8 +221,8 @@ func (l *Link) addAddresses(all []netlink.Addr) {
 	l.Prefixes = slices.Compact(l.Prefixes)
 }
 
-// addRoutes derives the link's gateway, its on-link prefixes and its lowest metric from the routes.
-// With the metric, an administrator says which of several links is meant to be used.
+// addRoutes sets l's default gateway, on-link prefixes and lowest metric from the routes that use
+// this interface. The metric shows which of several interfaces the administrator prefers.
 func (l *Link) addRoutes(all []netlink.Route) {
 	first := true
 	for _, r := range all {
@@ -244,7 +251,8 @@ func (l *Link) addRoutes(all []netlink.Route) {
 	}
 }
 
-// leavesBy tells whether a unicast route leaves by the link.
+// leavesBy reports whether r is a unicast route with a next hop on the interface with the given
+// index.
 func leavesBy(r netlink.Route, index int) bool {
 	if r.Type != unix.RTN_UNICAST && r.Type != unix.RTN_UNSPEC {
 		return false
@@ -254,7 +262,8 @@ func leavesBy(r netlink.Route, index int) bool {
 	})
 }
 
-// toPrefix converts a net.IPNet, and keeps its host bits. It returns false for nil or an invalid one.
+// toPrefix converts n to a netip.Prefix, keeping its host bits. It returns false if n is nil or
+// invalid.
 func toPrefix(n *net.IPNet) (netip.Prefix, bool) {
 	if n == nil {
 		return netip.Prefix{}, false

@@ -13,8 +13,7 @@ import (
 
 const usual = unix.IFF_UP | unix.IFF_RUNNING | unix.IFF_LOWER_UP | unix.IFF_BROADCAST | unix.IFF_MULTICAST
 
-// attrs returns the attributes of a link as the kernel reports a plain
-// Ethernet link that is up.
+// attrs returns the attributes of a plain Ethernet interface that is up, with the changes applied.
 func attrs(index int, name string, change ...func(*netlink.LinkAttrs)) netlink.LinkAttrs {
 	a := netlink.NewLinkAttrs()
 	a.Index, a.Name, a.EncapType, a.RawFlags, a.OperState = index, name, "ether", usual, netlink.OperUp
@@ -33,8 +32,8 @@ func flag(set uint32) func(*netlink.LinkAttrs) {
 	return func(a *netlink.LinkAttrs) { a.RawFlags |= set }
 }
 
-// It stands in for the kinds of link that not every kernel has: it feeds what
-// the netlink library makes of them.
+// Not every kernel supports these interface types, so the test builds the netlink library's values
+// directly.
 func TestLinksThatAreLeftOut(t *testing.T) {
 	table := newTable([]netlink.Link{
 		&netlink.Device{LinkAttrs: attrs(1, "lo", flag(unix.IFF_LOOPBACK), func(a *netlink.LinkAttrs) { a.EncapType = "loopback" })},
@@ -56,7 +55,7 @@ func TestLinksThatAreLeftOut(t *testing.T) {
 	wantOut := map[string]Cause{
 		"lo": Loopback, "eth0": Enslaved, "eth1": Enslaved, "veth1234": Enslaved, "kube-ipvs0": NoARP,
 		"wg0": NotEthernet, "red": NoARP, "ib0": NotEthernet, "usb0": NotEthernet,
-		"eth9": Enslaved, // to something in another namespace
+		"eth9": Enslaved, // its master is in another namespace
 	}
 	if diff := cmp.Diff(wantOut, table.LeftOut); diff != "" {
 		t.Error(diff)

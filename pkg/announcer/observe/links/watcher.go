@@ -1,11 +1,13 @@
-// Package links watches this node's links (network interfaces), with their addresses and routes.
+// Package links watches this node's network interfaces, which netlink calls links, with their
+// addresses and routes.
 //
-// Netlink messages come in. An immutable Table goes out, with a kick after each change. Read
-// watcher.go first, and then table.go, which says which links can carry an announcement.
+// A Watcher turns netlink notifications into an immutable Table, and notifies its caller after each
+// change. Start with watcher.go, and then read table.go, which decides which interfaces can carry
+// announcements.
 //
-// The Table hides two kinds of short change, so that no rule of the announcer or of the control
-// plane's address has to know of them. A link that flaps is held down (carrier.go). An address or a
-// route that a network manager removes and adds again stays (grace.go).
+// The Table hides two kinds of transient change, so that neither the announcer nor package
+// controlplane has to handle them. A flapping interface gets a hold-down (carrier.go). An address
+// or route that a network manager removes and re-adds stays in the Table (grace.go).
 package links
 
 import (
@@ -27,30 +29,29 @@ import (
 )
 
 const (
-	// debounceDelay is how long a reading waits after a message, because one change of a link
-	// comes as several messages.
+	// debounceDelay is the delay between a notification and the dump, because one change to an
+	// interface produces several notifications.
 	debounceDelay = 5 * time.Millisecond
 
-	// minReadInterval is the least time between two readings, however busy the routing table is.
+	// minReadInterval is the minimum time between two dumps, however busy the routing table is.
 	minReadInterval = 100 * time.Millisecond
 
-	// maxReadAttempts is how often a reading is tried in a row if changes interrupt the kernel's dump.
+	// maxReadAttempts limits consecutive attempts when concurrent changes interrupt a dump.
 	maxReadAttempts = 10
 
 	// The backoff for subscribing again after an error.
 	minRetryDelay = 100 * time.Millisecond
 	maxRetryDelay = 5 * time.Second
 
-	// receiveBufferSize is that of the netlink socket. An overflow costs a new subscription and a
-	// full reading.
+	// receiveBufferSize is the size of the netlink socket's receive buffer. An overflow forces a
+	// new subscription and a full dump.
 	receiveBufferSize = 1 << 20
 )
 
-// Watcher follows this node's links, their addresses and routes. It does not
-// poll: the kernel tells when something has changed, and then everything is
-// read anew, so that no message can be missed or misread. A link that has lost
-// its carrier is down at once, and Recovering until it has had it again for 5 s.
-// An address or a route that is removed counts for Grace longer.
+// Watcher tracks this node's interfaces, addresses and routes. It does not poll. After a netlink
+// notification it rereads the full state, so that a lost or misinterpreted message cannot corrupt
+// the result. An interface that loses its carrier is down immediately, and is Recovering for the
+// first 5 s after the carrier returns. A removed address or route stays in the Table for Grace.
 type Watcher struct {
 	kick      func()
 	log       *slog.Logger
@@ -66,19 +67,19 @@ type Watcher struct {
 	err   error  // why table is nil or outdated; nil while the watch works
 }
 
-// receiver is what we use of a netlink socket.
+// receiver is the part of a netlink socket that the Watcher uses.
 type receiver interface {
 	Receive() ([]syscall.NetlinkMessage, *unix.SockaddrNetlink, error)
 	Close()
 }
 
-// NewWatcher returns a Watcher of the network namespace that Run runs in. kick
-// is called after each change and must not block.
+// NewWatcher returns a Watcher for the network namespace in which Run is called. The callback is
+// invoked after each change to the Table, and must not block.
 func NewWatcher(kick func(), log *slog.Logger) *Watcher {
 	return &Watcher{kick: kick, log: log, subscribe: subscribeLinks, read: readLinks, carriers: carriers{}}
 }
 
-// Table returns the newest reading, or an error before the first one.
+// Table returns the latest snapshot of the interfaces, or an error if they have not been read yet.
 func (w *Watcher) Table() (*Table, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -92,8 +93,8 @@ func (w *Watcher) Table() (*Table, error) {
 	}
 }
 
-// Run follows the links until ctx ends. It never gives up: after an error it
-// subscribes again and reads everything.
+// Run keeps the Table up to date until ctx is cancelled. After any error it backs off, subscribes
+// again and rereads everything.
 func (w *Watcher) Run(ctx context.Context) error {
 	retry := minRetryDelay
 	for {
@@ -115,8 +116,9 @@ func (w *Watcher) Run(ctx context.Context) error {
 	}
 }
 
-// watch reads the links after each batch of messages, until ctx ends or something fails. It
-// subscribes before it reads, so that no change falls between the two.
+// watch rereads the interfaces after each batch of netlink notifications and when a hold-down or
+// grace period expires, until ctx is cancelled or an error occurs. It subscribes before the first
+// read, so that no change is missed.
 func (w *Watcher) watch(ctx context.Context) error {
 	socket, err := w.subscribe()
 	if err != nil {
@@ -134,7 +136,8 @@ func (w *Watcher) watch(ctx context.Context) error {
 	for {
 		due, err := w.refresh()
 		if errors.Is(err, netlink.ErrDumpInterrupted) {
-			// The links change too fast to be read now, but the subscription still works.
+			// The interfaces are changing too fast for a consistent dump, but the subscription
+			// still works.
 			due = time.After(minReadInterval)
 			err = nil
 		}
@@ -156,14 +159,14 @@ func (w *Watcher) watch(ctx context.Context) error {
 		case <-time.After(max(debounceDelay, time.Until(next))):
 		}
 		select {
-		case <-changed: // what has come meanwhile is covered by this reading
+		case <-changed: // the next dump covers the notifications received meanwhile
 		default:
 		}
 	}
 }
 
-// refresh reads the links and publishes the table. It returns a channel that fires when a hold-down
-// or a grace period ends, and nil if none is running.
+// refresh reads the interfaces from the kernel and publishes a new Table. It returns a channel that
+// fires when the next hold-down or grace period expires, or nil if none is running.
 func (w *Watcher) refresh() (<-chan time.Time, error) {
 	current, err := w.read()
 	for tries := 1; tries < maxReadAttempts && errors.Is(err, netlink.ErrDumpInterrupted); tries++ {
@@ -185,8 +188,9 @@ func (w *Watcher) refresh() (<-chan time.Time, error) {
 	return time.After(time.Until(due)), nil
 }
 
-// receive signals changed for the kernel's messages, until the socket fails or is closed. From their
-// content it takes only what a later reading cannot show: that a link was down or has failed over.
+// receive reads netlink notifications and signals changed for the relevant ones. When the socket
+// fails or is closed, it sends the error to broken and returns. It records only the events that a
+// later dump cannot show: carrier losses and failovers.
 func (w *Watcher) receive(socket receiver, changed chan<- struct{}, broken chan<- error) {
 	for {
 		messages, _, err := socket.Receive()
@@ -206,7 +210,8 @@ func (w *Watcher) receive(socket receiver, changed chan<- struct{}, broken chan<
 	}
 }
 
-// set stores a successful reading, and kicks if it differs from the last one.
+// set clears any previous error. If table differs from the current Table, it also stores table and
+// invokes the change callback.
 func (w *Watcher) set(table *Table) {
 	w.mu.Lock()
 	recovered := w.err != nil
@@ -224,7 +229,8 @@ func (w *Watcher) set(table *Table) {
 	}
 }
 
-// failed stores an error, and logs it unless the watch was already failing. The table stays.
+// failed records err, and logs it unless the watch was already failing. The last Table stays in
+// use.
 func (w *Watcher) failed(err error) {
 	w.mu.Lock()
 	again := w.err != nil
@@ -235,7 +241,7 @@ func (w *Watcher) failed(err error) {
 	}
 }
 
-// subscribeLinks opens a netlink socket for the changes of links, addresses and routes.
+// subscribeLinks opens a netlink socket that receives interface, address and route changes.
 func subscribeLinks() (receiver, error) {
 	socket, err := nl.Subscribe(unix.NETLINK_ROUTE,
 		unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR,
@@ -250,8 +256,8 @@ func subscribeLinks() (receiver, error) {
 	return socket, nil
 }
 
-// List returns the links that may carry an announcement, virtual ones included,
-// sorted by name. It is an error before they were first read.
+// List returns the interfaces that can carry announcements, including virtual interfaces, sorted by
+// name. It fails if they have not been read yet.
 func (w *Watcher) List() ([]plan.Link, error) {
 	table, err := w.Table()
 	if err != nil {

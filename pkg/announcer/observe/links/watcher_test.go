@@ -25,14 +25,14 @@ func prefixes(texts ...string) []netip.Prefix {
 	return list
 }
 
-// fakeKernel has links that tests change, and netlink sockets that break.
+// fakeKernel simulates one interface that tests can change, and netlink sockets that can fail.
 type fakeKernel struct {
 	mu         sync.Mutex
-	name       string // of the only link
+	name       string // name of the only interface
 	down       bool
 	configured reading // its addresses and routes
 	readErr    error
-	unsteady   int // how many readings a change will interrupt
+	unsteady   int // number of upcoming dumps to interrupt
 	readings   int
 	sockets    int
 	socket     *fakeSocket
@@ -86,7 +86,8 @@ func (k *fakeKernel) count(what *int) int {
 	return *what
 }
 
-// becomes renames the link; a nil message tells of it, another one is lost.
+// becomes renames the interface. If message is nil, the socket delivers a notification. Otherwise
+// it fails with that error, and the notification is lost.
 func (k *fakeKernel) becomes(name string, message error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -94,7 +95,7 @@ func (k *fakeKernel) becomes(name string, message error) {
 	k.socket.messages <- message
 }
 
-// carrier gives the link a carrier or takes it, and tells of it.
+// carrier sets the interface's carrier state, and sends a notification if it changed.
 func (k *fakeKernel) carrier(up bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -110,7 +111,7 @@ func (k *fakeKernel) fails(err error) {
 	k.readErr = err
 }
 
-// withLinks runs a test with links that follow a fake kernel.
+// withLinks runs test in a synctest bubble, with a running Watcher on a fake kernel.
 func withLinks(t *testing.T, test func(t *testing.T, k *fakeKernel, l *Watcher, log *journal, kicks *atomic.Int64)) {
 	synctest.Test(t, func(t *testing.T) {
 		k, log, kicks := &fakeKernel{name: "a"}, &journal{}, new(atomic.Int64)
