@@ -40,7 +40,7 @@ func frrOfTheManual(t testing.TB) string {
 }
 
 // followRecipe runs a speaker on a node, with the example under a heading of the manual.
-// edit has pairs of an old and a new text.
+// Both the Node and the Service get labels. edit has pairs of an old and a new text.
 func followRecipe(t *testing.T, heading string, node *host, labels map[string]string, edit ...string) *bgp.Speaker {
 	t.Helper()
 	text := strings.NewReplacer(edit...).Replace(example(t, "## "+heading, "yaml"))
@@ -58,7 +58,7 @@ func followRecipe(t *testing.T, heading string, node *host, labels map[string]st
 	s.Set(plan.Peerings(plan.Snapshot{
 		Node: node.Name, Config: c, Nodes: []plan.Node{{Name: node.Name, Labels: labels}}, Members: []plan.Member{{Name: node.Name}},
 		Services: []plan.Service{{
-			Namespace: "shop", Name: "web", Allocated: true, Addresses: addresses,
+			Namespace: "shop", Name: "web", Labels: labels, Allocated: true, Addresses: addresses,
 			Endpoints: plan.Endpoints{Ready: []string{node.Name}},
 		}},
 	}))
@@ -88,6 +88,31 @@ func TestRecipeOnePeerForAllRacks(t *testing.T) {
 		if got := s.Sessions()[0]; fmt.Sprint(got.ASN) != asn {
 			t.Errorf("the session of the rack with AS %s is %+v", asn, got)
 		}
+	}
+}
+
+func TestRecipeCommunities(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		role, communities string
+		lowered           bool // whether the router's policy lowers the local preference
+	}{
+		{"primary", "64500:100", false},
+		{"backup", "64500:100 64500:200", true},
+	} {
+		t.Run(c.role, func(t *testing.T) {
+			l := newLAN(t, 1)
+			router := newFRR(l.router, frrOfTheManual(t)+example(t, "## Communities", "text"))
+			followRecipe(t, "Communities", l.nodes[0], map[string]string{"role": c.role})
+			waitOnlyNextHop(l.router, "192.0.2.11")
+			route := router.vtysh("show bgp ipv4 unicast " + recipeAddresses[0])
+			if !strings.Contains(route, "Community: "+c.communities+"\n") {
+				t.Errorf("want the communities %s:\n%s", c.communities, route)
+			}
+			if lowered := strings.Contains(route, "localpref 50"); lowered != c.lowered {
+				t.Errorf("lowered local preference: got %t, want %t:\n%s", lowered, c.lowered, route)
+			}
+		})
 	}
 }
 
