@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"path/filepath"
 	"regexp"
@@ -47,7 +48,8 @@ func TestCommandsQuoteTheirValues(t *testing.T) {
 func TestUnquotedValues(t *testing.T) {
 	for source, want := range map[string]int{
 		`"kubectl -n " + namespace`:                                    1,
-		`f.kubectl() + " logs " + pod`:                                 1,
+		`advice.Kubectl(obs) + " logs " + pod`:                         1,
+		`Kubectl(obs) + " logs " + pod`:                                1,
 		`fmt.Sprintf("%s is down: kubectl drain %s", node, node)`:      1,
 		`"sysctl net/ipv6/conf/" + link + "/accept_ra=2"`:              1,
 		`"kubectl -n " + shell.Quote(namespace) + " logs " + pod`:      1,
@@ -115,7 +117,7 @@ func textOf(e ast.Expr) string {
 		if packageOf(e.Fun) == "shell" {
 			return textOf(e.Args[0])
 		}
-		if method, ok := e.Fun.(*ast.SelectorExpr); ok && method.Sel.Name == "kubectl" {
+		if strings.TrimPrefix(types.ExprString(e.Fun), "advice.") == "Kubectl" {
 			return "kubectl -n X"
 		}
 	}
