@@ -107,8 +107,7 @@ func layer2Replies(obs observed.State) []finding.Finding {
 		}
 		gateways := observed.GatewaysByLink(obs.Reports.Snapshot.Config, s.Member.Links)
 		detour := func(address netip.Addr, answer debugapi.Answer, l plan.Link) bool {
-			sameFamily := func(g netip.Addr) bool { return g.Is4() == address.Is4() }
-			return answer.Owns && !slices.ContainsFunc(gateways[l.Name], sameFamily)
+			return answer.Owns && !observed.HasFamily(gateways[l.Name], config.FamilyOf(address))
 		}
 		for _, l := range sideLinks(s, detour) {
 			aside = append(aside, finding.OnLink(s.Node, l.Name))
@@ -168,8 +167,7 @@ func bgpReplies(obs observed.State) []finding.Finding {
 		}
 		gateways := observed.GatewaysByLink(obs.Reports.Snapshot.Config, s.Member.Links)
 		lacksGateway := func(l plan.Link, family config.Family) bool {
-			ofFamily := func(g netip.Addr) bool { return config.FamilyOf(g) == family }
-			return s.Datapath == nil || !slices.ContainsFunc(gateways[l.Name], ofFamily)
+			return s.Datapath == nil || !observed.HasFamily(gateways[l.Name], family)
 		}
 		for _, l := range bgpSideLinks(s, lacksGateway) {
 			affected = append(affected, finding.OnLink(s.Node, l.Name))

@@ -13,13 +13,7 @@ import (
 
 // List joins the first ten items with commas, and counts the rest. A large cluster may have
 // thousands.
-func List(items []string) string {
-	const most = 10
-	if len(items) <= most {
-		return strings.Join(items, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(items[:most], ", "), len(items)-most)
-}
+func List(items []string) string { return output.FirstN(items, 10) }
 
 // ListOrNone is like List, but returns "there is none" for an empty list.
 func ListOrNone(items []string) string { return cmp.Or(List(items), "there is none") }

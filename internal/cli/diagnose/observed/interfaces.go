@@ -68,6 +68,11 @@ func GatewaysByLink(c config.Config, links []plan.Link) map[string][]netip.Addr 
 	return out
 }
 
+// HasFamily reports whether one of addresses belongs to family.
+func HasFamily(addresses []netip.Addr, family config.Family) bool {
+	return slices.ContainsFunc(addresses, func(a netip.Addr) bool { return config.FamilyOf(a) == family })
+}
+
 // settings returns the settings of a node's interface that should be equal on all nodes, such as
 // the MTU and sysctls, by name. It omits settings that the announcer does not report.
 func settings(s debugapi.Summary, link string) map[string]string {
@@ -91,8 +96,7 @@ func settings(s debugapi.Summary, link string) map[string]string {
 	out["IPv6 forwarding"] = state[off.IPv6 == ""]
 	presence := map[bool]string{true: "present", false: "missing"}
 	for _, family := range []config.Family{config.IPv4, config.IPv6} {
-		ofFamily := func(a netip.Addr) bool { return config.FamilyOf(a) == family }
-		out[string(family)+" address"] = presence[slices.ContainsFunc(l.Addresses, ofFamily)]
+		out[string(family)+" address"] = presence[HasFamily(l.Addresses, family)]
 		out[string(family)+" default route"] = presence[slices.Contains(l.DefaultRoutes, family)]
 	}
 	return out

@@ -59,7 +59,7 @@ func ownerWithoutDefaultRoute(obs observed.State, _ *v1.Service, address netip.A
 		return nil
 	}
 	gateways := observed.GatewaysByLink(obs.Reports.Snapshot.Config, owner.Member.Links)[link.Name]
-	hasGateway := slices.ContainsFunc(gateways, func(g netip.Addr) bool { return config.FamilyOf(g) == family })
+	hasGateway := observed.HasFamily(gateways, family)
 	publicAndLost := !address.IsPrivate() && observed.IgnoresRouters(link, family)
 	if hasGateway || len(obs.WithDefaultRoute(family)) == 0 && !publicAndLost {
 		return nil

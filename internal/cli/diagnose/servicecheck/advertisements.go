@@ -97,6 +97,5 @@ func linkNames(s plan.Snapshot) (names []string) {
 	for _, l := range links {
 		names = append(names, l.Name)
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return finding.Distinct(names)
 }
