@@ -23,7 +23,7 @@ func TestJoinFailuresShowsASharedErrorOnce(t *testing.T) {
 	}
 }
 
-func TestFailedTellsWhoLacksAPermission(t *testing.T) {
+func TestFailedReportsWhoLacksAPermission(t *testing.T) {
 	if f := Failed(errors.New(`pods "a" is forbidden: User "me" cannot create resource "pods/portforward"`)); !f.Forbidden || f.Waiting != "" {
 		t.Errorf("of the user: %+v", f)
 	}

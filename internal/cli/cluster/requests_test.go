@@ -26,14 +26,14 @@ func announcers(t *testing.T, idleTimeout time.Duration, handlers ...http.Handle
 	return a
 }
 
-func TestAskingDoesNotWaitForFrozenAnnouncers(t *testing.T) {
+func TestQueryingDoesNotWaitForFrozenAnnouncers(t *testing.T) {
 	a := announcers(t, time.Hour, samples.Frozen(t), samples.Frozen(t), samples.Frozen(t), samples.Frozen(t), samples.Frozen(t), samples.Serving(samples.Plan(t)))
 	if h := a.fetchBest(t.Context()); h.Err != nil || h.Node != "n6" {
 		t.Errorf("%s: %v", h.Node, h.Err)
 	}
 }
 
-func TestAskingPrefersAnAnnouncerThatSeesAMajority(t *testing.T) {
+func TestQueryingPrefersAnAnnouncerThatSeesAMajority(t *testing.T) {
 	alone := samples.Plan(t)
 	alone.World.Members = alone.World.Members[1:2]
 	if h := announcers(t, time.Minute, samples.Serving(alone), samples.Serving(samples.Plan(t))).fetchBest(t.Context()); h.Node != "n2" {
@@ -44,7 +44,7 @@ func TestAskingPrefersAnAnnouncerThatSeesAMajority(t *testing.T) {
 	}
 }
 
-func TestAskingAllWaitsOnceForManyDeadNodes(t *testing.T) {
+func TestQueryingAllWaitsOnceForManyDeadNodes(t *testing.T) {
 	var handlers []http.HandlerFunc
 	for range 40 {
 		handlers = append(handlers, samples.Frozen(t))
@@ -58,7 +58,7 @@ func TestAskingAllWaitsOnceForManyDeadNodes(t *testing.T) {
 	}
 }
 
-func TestAskingGivesUpOnAPageThatStalls(t *testing.T) {
+func TestQueryingGivesUpOnAPageThatStalls(t *testing.T) {
 	a := announcers(t, 200*time.Millisecond, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, "{")
 		_ = http.NewResponseController(w).Flush()
@@ -88,7 +88,7 @@ func TestAPIServerHasLongerOnceItHasAnswered(t *testing.T) {
 }
 
 // Every announcer takes longer to answer than it has to itself, as over a slow connection.
-func TestAskingALargeClusterSlowlyFetchesFewPlans(t *testing.T) {
+func TestQueryingALargeClusterSlowlyFetchesFewPlans(t *testing.T) {
 	p := samples.Plan(t)
 	var asked sync.WaitGroup
 	var plans atomic.Int32

@@ -84,12 +84,12 @@ func bgpSessions(obs observed.State) finding.Finding {
 			}
 		}
 	}
-	var message []string
+	var seen []string
 	for _, what := range slices.Sorted(maps.Keys(problems)) {
-		message = append(message, fmt.Sprintf("%s (%s)", what, finding.List(problems[what])))
+		seen = append(seen, fmt.Sprintf("%s (%s)", what, finding.List(problems[what])))
 	}
-	if len(unknownNodes) > 0 && len(message) > 0 {
-		message = append(message, "unknown on "+finding.List(unknownNodes))
+	if len(unknownNodes) > 0 && len(seen) > 0 {
+		seen = append(seen, "unknown on "+finding.List(unknownNodes))
 	}
 	do := advice.SeeSessions(problems.First())
 	if slices.ContainsFunc(obs.EffectiveConfig.BGP.Peers, func(p config.Peer) bool { return lacksBFD(obs, p.Name) }) {
@@ -97,9 +97,9 @@ func bgpSessions(obs observed.State) finding.Finding {
 	}
 	switch {
 	case sessions > 0 && down == sessions && len(unknownNodes) == 0:
-		return finding.Failure(name, "no address can be advertised: "+strings.Join(message, "; "), do)
-	case len(message) > 0:
-		return finding.Warning(name, strings.Join(message, "; "), do)
+		return finding.Failure(name, "no address can be advertised: "+strings.Join(seen, "; "), do)
+	case len(seen) > 0:
+		return finding.Warning(name, strings.Join(seen, "; "), do)
 	case len(obs.Summaries) == 0:
 		return finding.Inconclusive(name, finding.NoAnnouncer, "")
 	case len(unknownNodes) > 0:

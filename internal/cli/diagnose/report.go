@@ -38,8 +38,8 @@ func newReport(obs observed.State, checks []finding.Finding) Report {
 	if obs.Installed() || obs.NowhereElse() {
 		r.Services, r.Others = servicecheck.EvaluateAll(obs)
 	}
-	attempts := probecheck.Results(obs, r.Services)
-	probecheck.AddFindings(r.Services, attempts)
+	results := probecheck.Results(obs, r.Services)
+	probecheck.AddFindings(r.Services, results)
 	for _, s := range r.Services {
 		if s.LeftToOthers() {
 			r.Unchecked++
@@ -57,7 +57,7 @@ func newReport(obs observed.State, checks []finding.Finding) Report {
 		}
 	}
 	r.Tried = probecheck.CountTried(r.Services)
-	r.Untested = probecheck.UntestedServices(attempts)
+	r.Untested = probecheck.UntestedServices(results)
 	r.Served = r.served(obs)
 	return r
 }

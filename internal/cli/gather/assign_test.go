@@ -24,7 +24,7 @@ func assignAll(f reports.Set) map[string][]*probeSet {
 	return assign(f, advertisers(f.Snapshot, verdicts), probes)
 }
 
-func TestAssignAsksOnlyNodesThatCanAnswer(t *testing.T) {
+func TestAssignUsesOnlyReachableNodes(t *testing.T) {
 	const withoutN1 = "n2: false [n3] [n2 n1]; n3: false [n2] [n3 n1]"
 	for name, test := range map[string]struct {
 		change func(*reports.Set)

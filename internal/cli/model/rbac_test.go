@@ -15,7 +15,7 @@ import (
 // everything is installed; the manifests have Secrets called so.
 var everything = Installation{Namespace: "kube-system", FRRK8s: "frr-k8s-system", Passwords: []string{"bgp-tor"}}
 
-func TestRightsAreThoseThatTheInstallationNeeds(t *testing.T) {
+func TestPermissionsDependOnTheInstallation(t *testing.T) {
 	asked := func(i Installation) map[string]bool {
 		out := map[string]bool{}
 		for _, r := range Permissions(i) {
@@ -45,7 +45,7 @@ func TestRightsAreThoseThatTheInstallationNeeds(t *testing.T) {
 }
 
 // What the roles grant beyond Rights is for Nodes and for reviews of tokens.
-func TestRightsAreThoseOfTheRoles(t *testing.T) {
+func TestPermissionsMatchTheRoles(t *testing.T) {
 	granted := map[Permission]bool{}
 	for _, file := range []struct{ account, manifests, name string }{
 		{"ccm-baremetal", "manifests/base", "ccm-rbac.yaml"},
@@ -107,7 +107,7 @@ func ofRole(t *testing.T, text string) []Permission {
 	return out
 }
 
-func TestMarkingRightsAreThoseOfTheRoles(t *testing.T) {
+func TestMarkingPermissionsMatchTheRoles(t *testing.T) {
 	text, err := os.ReadFile("../../../manifests/base/ccm-dead-nodes.yaml")
 	if err != nil {
 		t.Fatal(err)

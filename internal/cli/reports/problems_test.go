@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-func TestTroublesSayWhereTheAddressesAre(t *testing.T) {
+func TestProblemsShowWhereTheAddressesAre(t *testing.T) {
 	now := time.Date(2026, 1, 31, 3, 0, 0, 0, time.UTC)
 	for want, c := range map[string]struct {
 		cause    plan.Cause
@@ -38,7 +38,7 @@ func TestTroublesSayWhereTheAddressesAre(t *testing.T) {
 	}
 }
 
-func TestMergeNamesASharedTroubleOnce(t *testing.T) {
+func TestMergeNamesASharedProblemOnce(t *testing.T) {
 	denied := func(resource string) string {
 		return "(" + resource + ` is forbidden: User "system:serviceaccount:lb:announcer" cannot list resource "` + resource + `" in API group "" at the cluster scope)`
 	}

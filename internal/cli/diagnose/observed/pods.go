@@ -47,8 +47,8 @@ func IsReady(p *v1.Pod) bool {
 }
 
 // Matches reports whether the labels in of satisfy selector.
-func Matches(selector, of map[string]string) bool {
-	return labels.SelectorFromValidatedSet(selector).Matches(labels.Set(of))
+func Matches(selector, podLabels map[string]string) bool {
+	return labels.SelectorFromValidatedSet(selector).Matches(labels.Set(podLabels))
 }
 
 // DeclaredPorts returns the container ports that pods declare for protocol, including the ports of

@@ -86,31 +86,31 @@ func withRoutes(steps []finding.Finding, p model.Probe) []finding.Finding {
 }
 
 // onlyRouted reports whether the IP is announced by BGP only.
-func (a Result) onlyRouted() bool { return a.Verdict.Owner == "" && len(a.Verdict.Routed) > 0 }
+func (r Result) onlyRouted() bool { return r.Verdict.Owner == "" && len(r.Verdict.Routed) > 0 }
 
 // routedPortSteps returns a finding for each port of an IP that only BGP announces, based on the
 // TCP probes through the nodes that advertise it.
-func routedPortSteps(a Result) (steps []finding.Finding) {
-	for _, c := range a.comparisons {
+func routedPortSteps(r Result) (steps []finding.Finding) {
+	for _, c := range r.comparisons {
 		served := c.Served().Sum()
 		if served.Sent == 0 {
 			continue
 		}
-		step := tallyStep(a, c, servingNodes(c), served)
+		step := tallyStep(r, c, servingNodes(c), served)
 		switch {
 		case c.Fault.Kind == locate.ForwardingFails && c.Fault.Certainty == locate.Suspected && served.AllTimedOut():
 			step.Verdict = finding.Warn // the routers may send the clients' requests to other interfaces
-		case served.Failed() && !c.Fault.Found() && !a.causeIsKnown(&c):
+		case served.Failed() && !c.Fault.Found() && !r.causeIsKnown(&c):
 			step.Verdict, step.Do = finding.Warn, "check again: single packets were lost, each on another way"
 		}
 		steps = append(steps, step)
 	}
-	if len(a.Entries) == 0 {
+	if len(r.Entries) == 0 {
 		return steps // routeStep reports why no node advertises the IP
 	}
-	for _, service := range a.Verdict.Services {
-		if !slices.ContainsFunc(a.comparisons, func(c locate.Comparison) bool { return c.Service == service && c.Served().Sum().Sent > 0 }) {
-			steps = append(steps, untestedStep(a, a.untriedPort(service)))
+	for _, service := range r.Verdict.Services {
+		if !slices.ContainsFunc(r.comparisons, func(c locate.Comparison) bool { return c.Service == service && c.Served().Sum().Sent > 0 }) {
+			steps = append(steps, untestedStep(r, r.untriedPort(service)))
 		}
 	}
 	return steps
@@ -118,9 +118,9 @@ func routedPortSteps(a Result) (steps []finding.Finding) {
 
 // untriedPort returns a port result whose Why explains why the Service was not probed through any
 // node that advertises it by BGP.
-func (a Result) untriedPort(service string) debugapi.CheckedPort {
-	for _, from := range slices.Sorted(maps.Keys(a.Compared)) {
-		for _, n := range a.Compared[from].Through {
+func (r Result) untriedPort(service string) debugapi.CheckedPort {
+	for _, from := range slices.Sorted(maps.Keys(r.Compared)) {
+		for _, n := range r.Compared[from].Through {
 			if i := slices.IndexFunc(n.Ports, func(p debugapi.CheckedPort) bool { return p.Service == service && p.Why != "" }); i >= 0 {
 				return n.Ports[i]
 			}

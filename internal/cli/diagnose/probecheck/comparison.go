@@ -38,18 +38,18 @@ func ownerIsReachable(l debugapi.CheckedLink) bool { return len(l.Answers) > 0 |
 
 // compare groups the probe results of all nodes by Service and port, and locates the fault in each
 // group. It returns nil if the IP was moving to another node during the probe.
-func (a Result) compare() (out []locate.Comparison) {
-	moving := a.Check.Value.Links != nil && a.Check.Value.Owner != a.Verdict.Owner
+func (r Result) compare() (out []locate.Comparison) {
+	moving := r.Check.Value.Links != nil && r.Check.Value.Owner != r.Verdict.Owner
 	if moving {
 		return nil
 	}
-	for _, service := range a.Verdict.Services {
-		byPort := a.comparisonsOf(service)
+	for _, service := range r.Verdict.Services {
+		byPort := r.comparisonsOf(service)
 		for _, port := range slices.Sorted(maps.Keys(byPort)) {
 			c := byPort[port]
 			slices.SortStableFunc(c.Pods, func(x, y locate.Probe) int { return cmp.Or(cmp.Compare(x.Node, y.Node), x.Target.Compare(y.Target)) })
-			c.Backends = backends(a.obs, service, port)
-			if !a.causeIsKnown(c) {
+			c.Backends = backends(r.obs, service, port)
+			if !r.causeIsKnown(c) {
 				c.Fault = locate.Locate(*c)
 			}
 			out = append(out, *c)
@@ -59,8 +59,8 @@ func (a Result) compare() (out []locate.Comparison) {
 }
 
 // comparisonsOf collects the probes of one Service, by port.
-func (a Result) comparisonsOf(service string) map[uint16]*locate.Comparison {
-	empty, podNames := a.emptyComparison(service), podNames(a.obs, service)
+func (r Result) comparisonsOf(service string) map[uint16]*locate.Comparison {
+	empty, podNames := r.emptyComparison(service), podNames(r.obs, service)
 	byPort := map[uint16]*locate.Comparison{}
 	at := func(port uint16) *locate.Comparison {
 		if byPort[port] == nil {
@@ -76,13 +76,13 @@ func (a Result) comparisonsOf(service string) map[uint16]*locate.Comparison {
 		for _, p := range ports {
 			t := locate.Probe{From: from, Node: node, Tally: tallyOf(p)}
 			arrived := heard || t.Opened+t.Refused > 0 // otherwise the two nodes may be on different LANs
-			if p.Service == service && a.tested(p) && arrived && isEntry(node) {
+			if p.Service == service && r.tested(p) && arrived && isEntry(node) {
 				at(p.Port).Through = append(at(p.Port).Through, t)
 			}
 		}
 	}
-	for _, from := range slices.Sorted(maps.Keys(a.Compared)) {
-		answer := a.Compared[from]
+	for _, from := range slices.Sorted(maps.Keys(r.Compared)) {
+		answer := r.Compared[from]
 		for _, l := range answer.Links {
 			addThrough(from, answer.Owner, ownerIsReachable(l), l.Ports)
 		}
@@ -105,25 +105,25 @@ func (a Result) comparisonsOf(service string) map[uint16]*locate.Comparison {
 
 // emptyComparison returns a Comparison without probes, in which only the fields that are the same
 // for all ports of the Service are set.
-func (a Result) emptyComparison(service string) locate.Comparison {
+func (r Result) emptyComparison(service string) locate.Comparison {
 	c := locate.Comparison{Service: service, Serving: []string{}, Standby: []string{}, Through: locate.Probes{}, Pods: locate.Probes{}}
-	for _, s := range a.obs.Reports.Plan.World.Services {
-		if slices.Contains(s.Addresses, a.Verdict.Address) && s.Namespace+"/"+s.Name == service {
+	for _, s := range r.obs.Reports.Plan.World.Services {
+		if slices.Contains(s.Addresses, r.Verdict.Address) && s.Namespace+"/"+s.Name == service {
 			c.Plan = s
 		}
 	}
-	c.Masquerades = !c.Plan.Local && !a.obs.ServiceProxy.ReplacesKubeProxy() && a.obs.ServiceProxy != serviceproxy.MaybeCilium
-	if svc := a.obs.Service(service); svc != nil { // the plan of an older announcer lacks this
+	c.Masquerades = !c.Plan.Local && !r.obs.ServiceProxy.ReplacesKubeProxy() && r.obs.ServiceProxy != serviceproxy.MaybeCilium
+	if svc := r.obs.Service(service); svc != nil { // the plan of an older announcer lacks this
 		c.Plan.Affinity = svc.Spec.SessionAffinity == v1.ServiceAffinityClientIP
 	}
-	c.OtherPolicyAPI, c.OnlyNetworkPolicies = otherPolicyAPI(a.obs)
-	for _, answer := range a.Compared {
+	c.OtherPolicyAPI, c.OnlyNetworkPolicies = otherPolicyAPI(r.obs)
+	for _, answer := range r.Compared {
 		c.ReadyPods = max(c.ReadyPods, answer.ReadyPods[service])
 	}
-	for _, e := range a.Entries {
+	for _, e := range r.Entries {
 		lacksPod := c.Plan.Local && !slices.Contains(c.Plan.Endpoints.Ready, e.Node)
 		switch {
-		case lacksPod && e.Node != a.Verdict.Owner: // it receives requests only for another Service on this IP
+		case lacksPod && e.Node != r.Verdict.Owner: // it receives requests only for another Service on this IP
 		case e.Standby:
 			c.Standby = append(c.Standby, e.Node)
 		default:
@@ -149,20 +149,20 @@ func podNames(obs observed.State, service string) map[netip.Addr]string {
 
 // causeIsKnown reports whether another finding already explains failures at the port of c. Locating
 // the fault would then only show a symptom.
-func (a Result) causeIsKnown(c *locate.Comparison) bool {
-	b := backendOf(a.obs, c.Service, c.Port)
-	waits := a.whyNotResponding() != "" && c.Served().Sum().Opened == 0
-	return waits || a.avoidsDeadNode(c.Service) || finding.Worst(a.findings[c.Service]) == finding.Fail || servicecheck.UnnamedPort(b.port, b.pods) != nil
+func (r Result) causeIsKnown(c *locate.Comparison) bool {
+	b := backendOf(r.obs, c.Service, c.Port)
+	waits := r.whyNotResponding() != "" && c.Served().Sum().Opened == 0
+	return waits || r.avoidsDeadNode(c.Service) || finding.Worst(r.findings[c.Service]) == finding.Fail || servicecheck.UnnamedPort(b.port, b.pods) != nil
 }
 
-func (a Result) avoidsDeadNode(service string) bool {
-	return slices.ContainsFunc(a.findings[service], func(c finding.Finding) bool { return c.Name == servicecheck.AvoidedFinding })
+func (r Result) avoidsDeadNode(service string) bool {
+	return slices.ContainsFunc(r.findings[service], func(c finding.Finding) bool { return c.Name == servicecheck.AvoidedFinding })
 }
 
 // tested reports whether the probe result p is meaningful: SYNs were sent, and the service proxy
 // handles them like a client's.
-func (a Result) tested(p debugapi.CheckedPort) bool {
-	return p.State != debugapi.PortNotTried && a.obs.ServiceProxy.WhyNot(serviceproxy.TestBySYN) == ""
+func (r Result) tested(p debugapi.CheckedPort) bool {
+	return p.State != debugapi.PortNotTried && r.obs.ServiceProxy.WhyNot(serviceproxy.TestBySYN) == ""
 }
 
 // backend is one port of a Service, and the pods behind it.

@@ -24,17 +24,17 @@ const compareCheck = "compare"
 // compareSteps returns the finding that shows where connections to the port of c fail, or that no
 // faulty node or pod was found. Without a fault, it returns nil if no pod was probed or another
 // finding has the cause.
-func compareSteps(a Result, c locate.Comparison) []finding.Finding {
+func compareSteps(r Result, c locate.Comparison) []finding.Finding {
 	port := fmt.Sprintf("port %d: ", c.Port)
 	if c.Fault.Found() {
-		step := finding.Warning(compareCheck, port+c.Describe(), a.remedy(c))
+		step := finding.Warning(compareCheck, port+c.Describe(), r.remedy(c))
 		if c.Fault.Certainty == locate.Proven {
 			step.Verdict = finding.Fail
 		}
 		return []finding.Finding{step}
 	}
 	pods := c.Pods.ByPod()
-	if len(pods) == 0 || a.causeIsKnown(&c) {
+	if len(pods) == 0 || r.causeIsKnown(&c) {
 		return nil
 	}
 	seen := "probes with small packets found no faulty node or pod"
@@ -48,9 +48,9 @@ func compareSteps(a Result, c locate.Comparison) []finding.Finding {
 }
 
 // remedy returns the advice for the fault that was located in c.
-func (a Result) remedy(c locate.Comparison) string {
+func (r Result) remedy(c locate.Comparison) string {
 	f := c.Fault
-	if a.Verdict.Owner != "" && a.obs.SameMAC(a.Verdict.Owner, observed.OwnerLink(&a.Verdict)) != "" {
+	if r.Verdict.Owner != "" && r.obs.SameMAC(r.Verdict.Owner, observed.OwnerLink(&r.Verdict)) != "" {
 		return advice.SameMAC
 	}
 	if f.Kind == locate.PolicyBlocksClients || f.Kind == locate.PolicyMayBlockNodes || f.Kind == locate.PolicyMayBlockProbes {
@@ -61,12 +61,12 @@ func (a Result) remedy(c locate.Comparison) string {
 		hints = append(hints, advice.HostnameOverride)
 	}
 	if f.Place == locate.AtNode {
-		hints = append(hints, a.suspectSettings(c, f.Nodes[0])...)
+		hints = append(hints, r.suspectSettings(c, f.Nodes[0])...)
 	}
-	return strings.Join(append(hints, a.placeRemedy(c)), "\n")
+	return strings.Join(append(hints, r.placeRemedy(c)), "\n")
 }
 
-func (a Result) placeRemedy(c locate.Comparison) string {
+func (r Result) placeRemedy(c locate.Comparison) string {
 	f := c.Fault
 	where := "the nodes"
 	if len(f.Nodes) > 0 {
@@ -74,13 +74,13 @@ func (a Result) placeRemedy(c locate.Comparison) string {
 	}
 	switch {
 	case f.Kind == locate.PodFails:
-		return a.podRemedy(c)
+		return r.podRemedy(c)
 	case f.Kind == locate.LANFails || f.Kind == locate.PodNetworkFails && f.IsLossy():
 		return "check the cable, the switch port and the load of " + where + ": ip -s link shows errors and drops"
 	case f.Kind == locate.PodNetworkFails:
 		return podNetworkRemedy(where)
 	case f.Place == locate.PlaceUnknown && f.Probes.Sum().Refused > 0:
-		return targetPortRemedy(backendOf(a.obs, c.Service, c.Port))
+		return targetPortRemedy(backendOf(r.obs, c.Service, c.Port))
 	case f.Place == locate.PlaceUnknown:
 		return "connect from " + f.Probes[0].Node + " to the endpoints that were not tried; if they answer, check its service proxy and firewall"
 	case f.Place == locate.Everywhere && !f.IsLossy():
@@ -95,27 +95,27 @@ func podNetworkRemedy(nodes string) string {
 
 // suspectSettings describes the host settings that may explain why requests fail through node. It
 // returns nil unless node owns the IP.
-func (a Result) suspectSettings(c locate.Comparison, node string) (found []string) {
-	if node != a.Verdict.Owner {
+func (r Result) suspectSettings(c locate.Comparison, node string) (found []string) {
+	if node != r.Verdict.Owner {
 		return nil // only the owner's interface is known
 	}
-	link := observed.HostLink(a.obs.Reports.Summaries[node], observed.OwnerLink(&a.Verdict))
+	link := observed.HostLink(r.obs.Reports.Summaries[node], observed.OwnerLink(&r.Verdict))
 	// Bridge netfilter is known to break only pod networks that are routed via the bridge. Nodes do
 	// not report whether theirs is, so this is only a hint.
-	if sysctl := debugapi.BridgeFilterOf(a.Verdict.Address); link.Sysctls[sysctl] == 1 && !c.Plan.Local {
+	if sysctl := debugapi.BridgeFilterOf(r.Verdict.Address); link.Sysctls[sysctl] == 1 && !c.Plan.Local {
 		found = append(found, fmt.Sprintf("%s is a bridge with net.bridge.%s=1, which breaks requests to pods that are routed via %s: "+
 			"check this first, by docs/troubleshooting.md#an-address-on-a-bridge", finding.OnLink(node, link.Name), sysctl, link.Name))
 	}
-	if differences := a.obs.Differences(node, link.Name); differences != "" {
+	if differences := r.obs.Differences(node, link.Name); differences != "" {
 		found = append(found, differences)
 	}
 	return found
 }
 
-func (a Result) podRemedy(c locate.Comparison) string {
+func (r Result) podRemedy(c locate.Comparison) string {
 	f := c.Fault
 	namespace, _, _ := strings.Cut(c.Service, "/")
-	b := backendOf(a.obs, c.Service, c.Port)
+	b := backendOf(r.obs, c.Service, c.Port)
 	look := shell.Command("kubectl -n %s get pods -o wide --show-labels", namespace)
 	switch refuses := f.Probes.Sum().Refused > 0; {
 	case refuses && len(f.Probes) == len(c.Pods):

@@ -23,13 +23,13 @@ const ownerCheck = "owner"
 
 // layer2Steps returns the findings for an IP that is announced by layer 2: which node owns it,
 // whether ARP or NDP resolves it, and whether each port accepts connections.
-func layer2Steps(a Result) []finding.Finding {
-	v, c := &a.Verdict, a.Check.Value
-	if f := a.obs.Reports; f.OwnerUncertain(v.Address, v.Owner) && (len(f.Responders(v.Address)) > 0 || v.Owner != "") {
-		return []finding.Finding{partitionedOwnerStep(f, v.Address), finding.Inconclusive("ask", "no node can try it while the announcers do not hear each other", "try it from a client")}
+func layer2Steps(r Result) []finding.Finding {
+	v, c := &r.Verdict, r.Check.Value
+	if set := r.obs.Reports; set.OwnerUncertain(v.Address, v.Owner) && (len(set.Responders(v.Address)) > 0 || v.Owner != "") {
+		return []finding.Finding{partitionedOwnerStep(set, v.Address), finding.Inconclusive("ask", "no node can try it while the announcers do not hear each other", "try it from a client")}
 	}
-	owner := ownerStep(a.obs, v)
-	explained := slices.ContainsFunc(v.Services, func(service string) bool { return finding.Worst(a.findings[service]) == finding.Fail })
+	owner := ownerStep(r.obs, v)
+	explained := slices.ContainsFunc(v.Services, func(service string) bool { return finding.Worst(r.findings[service]) == finding.Fail })
 	if v.Owner == "" && explained {
 		owner.Do = ""
 	}
@@ -37,17 +37,17 @@ func layer2Steps(a Result) []finding.Finding {
 	switch {
 	case v.Owner == "":
 		return steps
-	case a.ClientNode == "":
+	case r.ClientNode == "":
 		return append(steps, finding.Inconclusive("ask", "no other node in the owner's network has an announcer that can ask", "try it from a client"))
-	case a.Check.Why != "" || c.Skipped != "":
-		return append(steps, finding.Inconclusive("ask", a.ClientNode+" has not asked: "+a.Check.Why+c.Skipped, "try it from a client"))
+	case r.Check.Why != "" || c.Skipped != "":
+		return append(steps, finding.Inconclusive("ask", r.ClientNode+" has not asked: "+r.Check.Why+c.Skipped, "try it from a client"))
 	case c.Owner != v.Owner:
-		return append(steps, finding.Inconclusive("ask", fmt.Sprintf("%s takes %s for the owner", a.ClientNode, c.Owner), "the address may be moving: check again"))
+		return append(steps, finding.Inconclusive("ask", fmt.Sprintf("%s takes %s for the owner", r.ClientNode, c.Owner), "the address may be moving: check again"))
 	}
 	for _, l := range c.Links {
-		steps = append(steps, resolutionStep(a, l))
+		steps = append(steps, resolutionStep(r, l))
 		for _, p := range l.Ports {
-			steps = append(steps, portStep(a, l, p))
+			steps = append(steps, portStep(r, l, p))
 		}
 	}
 	return steps
@@ -55,15 +55,15 @@ func layer2Steps(a Result) []finding.Finding {
 
 // partitionedOwnerStep reports which nodes announce address during a network partition. It uses
 // each node's own report, because one announcer's plan shows only its side of the partition.
-func partitionedOwnerStep(f reports.Set, address netip.Addr) finding.Finding {
+func partitionedOwnerStep(set reports.Set, address netip.Addr) finding.Finding {
 	const name = ownerCheck
-	responders := f.Responders(address)
+	responders := set.Responders(address)
 	switch {
 	case len(responders) == 1:
 		return finding.Pass(name, responders[0]+" announces it")
 	case len(responders) > 1:
 		return finding.Warning(name, output.List(responders)+" each announce it, so connections may break", "")
-	case f.Complete():
+	case set.Complete():
 		return finding.Failure(name, "no node answers for it", "")
 	}
 	return finding.Inconclusive(name, "none of the nodes that could be asked answers for it", "")
@@ -110,12 +110,12 @@ func ownerStep(obs observed.State, v *plan.Verdict) finding.Finding {
 
 // resolutionStep evaluates the ARP or NDP replies that the probing node received on interface l. The
 // result is OK if all replies carry the MAC of the IP's owner.
-func resolutionStep(a Result, l debugapi.CheckedLink) finding.Finding {
-	v, name := &a.Verdict, "ndp"
+func resolutionStep(r Result, l debugapi.CheckedLink) finding.Finding {
+	v, name := &r.Verdict, "ndp"
 	if v.Address.Is4() {
 		name = "arp"
 	}
-	where := fmt.Sprintf("on %s of %s", l.Name, a.ClientNode)
+	where := fmt.Sprintf("on %s of %s", l.Name, r.ClientNode)
 	var others []string
 	for _, s := range l.Answers {
 		switch {
@@ -135,23 +135,23 @@ func resolutionStep(a Result, l debugapi.CheckedLink) finding.Finding {
 		return finding.Failure(name, fmt.Sprintf("%s answers %s, besides the owner", strings.Join(others, ", "), where), conflictRemedy(l.Answers))
 	case len(l.Answers) > 0:
 		return finding.Pass(name, fmt.Sprintf("the answer %s is %s, the MAC of %s", where, l.OwnerMAC, v.Owner))
-	case a.whyNotResponding() != "":
-		return finding.Failure(name, "no answer "+where+": "+a.whyNotResponding(), "check again in a few seconds; if it lasts: "+advice.AnnouncerLog(a.obs, v.Answerer()))
+	case r.whyNotResponding() != "":
+		return finding.Failure(name, "no answer "+where+": "+r.whyNotResponding(), "check again in a few seconds; if it lasts: "+advice.AnnouncerLog(r.obs, v.Answerer()))
 	case ownerIsReachable(l) || opens:
-		return finding.Failure(name, fmt.Sprintf("no answer %s, although other packets of %s arrive there", where, v.Answerer()), lostRepliesRemedy(a))
+		return finding.Failure(name, fmt.Sprintf("no answer %s, although other packets of %s arrive there", where, v.Answerer()), lostRepliesRemedy(r))
 	}
-	return finding.Warning(name, fmt.Sprintf("no answer %s, and nothing else is heard of %s there", where, v.Answerer()), advice.UnreachableLink(a.obs, v.Answerer(), observed.OwnerLink(v)))
+	return finding.Warning(name, fmt.Sprintf("no answer %s, and nothing else is heard of %s there", where, v.Answerer()), advice.UnreachableLink(r.obs, v.Answerer(), observed.OwnerLink(v)))
 }
 
 // whyNotResponding returns why the responsible announcer was not yet responding to ARP or NDP for the IP,
 // as it reported just before the probe. It returns "" if the announcer was responding or was not
 // queried.
-func (a Result) whyNotResponding() string {
-	if !a.obs.Reports.NotResponding(&a.Verdict) {
+func (r Result) whyNotResponding() string {
+	if !r.obs.Reports.NotResponding(&r.Verdict) {
 		return ""
 	}
-	node := a.Verdict.Answerer()
-	if order, found := debugapi.FindOrder(a.obs.Reports.Summaries[node].Orders, a.Verdict.Address); found {
+	node := r.Verdict.Answerer()
+	if order, found := debugapi.FindOrder(r.obs.Reports.Summaries[node].Orders, r.Verdict.Address); found {
 		return node + " still " + order.String()
 	}
 	return node + " says that it does not answer yet"
@@ -159,21 +159,21 @@ func (a Result) whyNotResponding() string {
 
 // lostRepliesRemedy returns the advice for an IP whose ARP or NDP replies do not arrive, although other
 // packets from the same node do.
-func lostRepliesRemedy(a Result) string {
-	repliesGetLost := slices.ContainsFunc(a.comparisons, func(c locate.Comparison) bool {
+func lostRepliesRemedy(r Result) string {
+	repliesGetLost := slices.ContainsFunc(r.comparisons, func(c locate.Comparison) bool {
 		return c.PodsAnswer() && c.Served().Sum().AllTimedOut()
 	})
 	if repliesGetLost {
 		return "the pods answer, but nothing arrives with this address as its sender. Port security of a switch or a cloud does that:\n" +
 			"allow the pool's addresses on the ports of all nodes (on OpenStack: allowed address pairs)"
 	}
-	node, link := a.Verdict.Answerer(), observed.OwnerLink(&a.Verdict)
+	node, link := r.Verdict.Answerer(), observed.OwnerLink(&r.Verdict)
 	filter := "a switch or hypervisor drops the answers (they leave " + node + "): allow the address in its ARP inspection or port security"
-	if a.Verdict.StandIn != "" {
+	if r.Verdict.StandIn != "" {
 		filter = "the network drops answers that name another MAC than their sender's (they leave " + node + "): set membership.standIn: 0s"
 	}
 	driver := "the driver hides requests for other addresses, as some do on Wi-Fi (none arrives): ip link set " + shell.Quote(link) + " promisc on"
-	u := advice.UnknownCause{Differences: a.obs.Differences(node, link), Possible: []string{filter, driver}, Test: advice.Capture(node, link)}
+	u := advice.UnknownCause{Differences: r.obs.Differences(node, link), Possible: []string{filter, driver}, Test: advice.Capture(node, link)}
 	if strings.HasPrefix(link, "wl") {
 		slices.Reverse(u.Possible)
 	}

@@ -22,27 +22,27 @@ func portName(port uint16) string {
 
 // portStep evaluates the TCP probes of port p, which were sent on interface l through the node that
 // owns the IP.
-func portStep(a Result, l debugapi.CheckedLink, p debugapi.CheckedPort) finding.Finding {
+func portStep(r Result, l debugapi.CheckedLink, p debugapi.CheckedPort) finding.Finding {
 	name := portName(p.Port)
 	unanswered := p.State == debugapi.PortSilent && len(l.Answers) == 0
 	switch {
-	case !a.tested(p):
-		return untestedStep(a, p)
-	case unanswered && a.whyNotResponding() != "":
+	case !r.tested(p):
+		return untestedStep(r, p)
+	case unanswered && r.whyNotResponding() != "":
 		return finding.Inconclusive(name, p.Service+" gives no reply yet", "")
 	case unanswered && !ownerIsReachable(l):
 		return finding.Inconclusive(name, p.Service+" gives no reply, as the owner is not heard at all", "")
 	}
-	via := a.Verdict.Owner
+	via := r.Verdict.Owner
 	if len(l.Answers) == 0 && p.State == debugapi.PortOpen {
 		via += " for a sender that already knows its MAC"
 	}
-	return tallyStep(a, a.comparison(p.Service, p.Port), via, tallyOf(p))
+	return tallyStep(r, r.comparison(p.Service, p.Port), via, tallyOf(p))
 }
 
 // untestedStep returns an Unknown finding that explains why a port was not probed.
-func untestedStep(a Result, p debugapi.CheckedPort) finding.Finding {
-	if why := a.obs.ServiceProxy.WhyNot(serviceproxy.TestBySYN); why != "" {
+func untestedStep(r Result, p debugapi.CheckedPort) finding.Finding {
+	if why := r.obs.ServiceProxy.WhyNot(serviceproxy.TestBySYN); why != "" {
 		return finding.Inconclusive(portName(p.Port), p.Service+" cannot be tested from a node: "+why, "try it from a client")
 	}
 	return finding.Inconclusive(portName(p.Port), p.Service+" is not tried: "+p.Why, "try it from a client")
@@ -51,13 +51,13 @@ func untestedStep(a Result, p debugapi.CheckedPort) finding.Finding {
 // tallyStep turns the counts t of connection attempts to the port of c into a finding. way lists
 // the nodes that they went through. A single lost attempt is only a warning. The fault's location
 // and the advice are left to compareSteps, or to the finding that has the cause.
-func tallyStep(a Result, c locate.Comparison, via string, t locate.Tally) finding.Finding {
+func tallyStep(r Result, c locate.Comparison, via string, t locate.Tally) finding.Finding {
 	step := finding.Failure(portName(c.Port), c.Service+" "+describeTally(t, via), "")
 	switch {
 	case t.Clean():
 		step.Verdict = finding.OK
-	case t.Refused > 0 || finding.Worst(a.findings[c.Service]) == finding.Fail:
-	case t.Opened > 0 && a.avoidsDeadNode(c.Service):
+	case t.Refused > 0 || finding.Worst(r.findings[c.Service]) == finding.Fail:
+	case t.Opened > 0 && r.avoidsDeadNode(c.Service):
 		step.Verdict, step.Do = finding.Warn, "the nftables table drops the attempts that would go to the dead node; a client repeats them"
 	case !t.Failed() && !c.Fault.Found():
 		step.Verdict, step.Do = finding.Warn, "check again: one packet may have been lost"
@@ -92,9 +92,9 @@ func describeTally(t locate.Tally, via string) string {
 
 // comparison returns the probe results for one port of a Service. It contains no probes if the port
 // was not probed.
-func (a Result) comparison(service string, port uint16) locate.Comparison {
-	if i := slices.IndexFunc(a.comparisons, func(c locate.Comparison) bool { return c.Service == service && c.Port == port }); i >= 0 {
-		return a.comparisons[i]
+func (r Result) comparison(service string, port uint16) locate.Comparison {
+	if i := slices.IndexFunc(r.comparisons, func(c locate.Comparison) bool { return c.Service == service && c.Port == port }); i >= 0 {
+		return r.comparisons[i]
 	}
 	return locate.Comparison{Service: service, Port: port}
 }

@@ -28,17 +28,17 @@ func Clients(obs observed.State) finding.Finding {
 	var wrong []string
 	var do, open, whyUntested string
 	services, _ := servicecheck.EvaluateAll(obs)
-	attempts := Results(obs, services)
-	markTried(services, attempts)
-	for _, a := range attempts {
-		address := a.Verdict.Address.String()
-		steps := slices.DeleteFunc(clientSteps(a), func(c finding.Finding) bool { return c.Name == ownerCheck && c.Verdict != finding.Fail }) // other checks report these
+	results := Results(obs, services)
+	markTried(services, results)
+	for _, r := range results {
+		address := r.Verdict.Address.String()
+		steps := slices.DeleteFunc(clientSteps(r), func(c finding.Finding) bool { return c.Name == ownerCheck && c.Verdict != finding.Fail }) // other checks report these
 		step := mostUseful(steps)
 		switch {
 		case step.Verdict == finding.Fail || step.Verdict == finding.Warn:
 			wrong = append(wrong, address+": "+step.Seen)
 			do = cmp.Or(do, strings.TrimSpace(step.Do+"\nkubectl baremetal check "+shell.Quote(address)+" shows each step"))
-		case len(steps) == 0 || a.onlyRouted() || slices.ContainsFunc(a.Verdict.Services, a.tried):
+		case len(steps) == 0 || r.onlyRouted() || slices.ContainsFunc(r.Verdict.Services, r.tried):
 		case steps[0].Verdict == finding.OK:
 			whyUntested = address + " answers ARP or NDP, but " + step.Seen
 		default:
@@ -52,7 +52,7 @@ func Clients(obs observed.State) finding.Finding {
 		return finding.Inconclusive(name, open, "try it from a client")
 	case CountTried(services) == 0 && whyUntested != "":
 		return finding.Inconclusive(name, whyUntested, "try it from a client")
-	case len(attempts) == 0:
+	case len(results) == 0:
 		return finding.Pass(name, "no address is announced")
 	}
 	return finding.Pass(name, "no connection from another node has failed; "+DescribeTried(obs, services))
@@ -86,17 +86,17 @@ func Services(c *model.Cluster) []servicecheck.Service {
 
 // AddFindings adds a finding to each otherwise healthy Service whose connection probes failed, and
 // sets Tried for all.
-func AddFindings(services []servicecheck.Service, attempts []Result) {
-	markTried(services, attempts)
+func AddFindings(services []servicecheck.Service, results []Result) {
+	markTried(services, results)
 	for i := range services {
 		s := &services[i]
 		var first []finding.Finding // the finding that represents the whole Service
-		for _, a := range attempts {
-			if !s.Healthy() || !slices.Contains(a.Verdict.Services, s.Service) {
+		for _, r := range results {
+			if !s.Healthy() || !slices.Contains(r.Verdict.Services, s.Service) {
 				continue
 			}
-			found := requests(a, s.Service)
-			s.AddFindingsAbout(a.Verdict.Address, found)
+			found := requests(r, s.Service)
+			s.AddFindingsAbout(r.Verdict.Address, found)
 			if len(first) == 0 || finding.Worst(first) != finding.Fail && finding.Worst(found) == finding.Fail {
 				first = found
 			}
@@ -108,18 +108,18 @@ func AddFindings(services []servicecheck.Service, attempts []Result) {
 // requests summarizes the failed probes of one Service as at most one finding, for status. Probes
 // come from nodes, and a firewall may block nodes but admit clients. So the verdict is Fail only
 // for a proven fault, or if all ports refuse connections.
-func requests(a Result, service string) []finding.Finding {
+func requests(r Result, service string) []finding.Finding {
 	var found []finding.Finding
-	if step, failed := failedResolution(a); failed {
-		found = append(found, finding.Warning(servicecheck.RequestsFinding, "a test from "+a.ClientNode+" failed: "+step.Seen, step.Do))
+	if step, failed := failedResolution(r); failed {
+		found = append(found, finding.Warning(servicecheck.RequestsFinding, "a test from "+r.ClientNode+" failed: "+step.Seen, step.Do))
 	}
-	ports := slices.DeleteFunc(slices.Clone(a.comparisons), func(c locate.Comparison) bool { return c.Service != service })
+	ports := slices.DeleteFunc(slices.Clone(r.comparisons), func(c locate.Comparison) bool { return c.Service != service })
 	allRefused := !slices.ContainsFunc(ports, func(c locate.Comparison) bool { return !c.Served().Sum().AllRefused() })
 	for _, c := range ports {
 		if !c.Fault.Found() || c.Fault.Certainty == locate.Latent {
 			continue
 		}
-		result := finding.Warning(servicecheck.RequestsFinding, fmt.Sprintf("port %d: %s", c.Port, c.Describe()), a.remedy(c))
+		result := finding.Warning(servicecheck.RequestsFinding, fmt.Sprintf("port %d: %s", c.Port, c.Describe()), r.remedy(c))
 		if served := c.Served().Sum(); served.Failures() > 0 {
 			result.Seen = fmt.Sprintf("port %d %s; %s", c.Port, describeTally(served, servingNodes(c)), c.Describe())
 		}
@@ -133,13 +133,13 @@ func requests(a Result, service string) []finding.Finding {
 
 // failedResolution returns the ARP or NDP step and true if that step failed, or if neither ARP or NDP
 // nor a TCP probe got a reply.
-func failedResolution(a Result) (finding.Finding, bool) {
-	if a.Check.Value.Owner != a.Verdict.Owner {
+func failedResolution(r Result) (finding.Finding, bool) {
+	if r.Check.Value.Owner != r.Verdict.Owner {
 		return finding.Finding{}, false
 	}
-	for _, l := range a.Check.Value.Links {
-		silent := slices.ContainsFunc(l.Ports, func(p debugapi.CheckedPort) bool { return a.tested(p) && p.State == debugapi.PortSilent })
-		if step := resolutionStep(a, l); step.Verdict == finding.Fail || silent && len(l.Answers) == 0 {
+	for _, l := range r.Check.Value.Links {
+		silent := slices.ContainsFunc(l.Ports, func(p debugapi.CheckedPort) bool { return r.tested(p) && p.State == debugapi.PortSilent })
+		if step := resolutionStep(r, l); step.Verdict == finding.Fail || silent && len(l.Answers) == 0 {
 			return step, true
 		}
 	}
@@ -148,18 +148,18 @@ func failedResolution(a Result) (finding.Finding, bool) {
 
 // tried reports whether a Service was probed along the path that its clients use. Probes that a
 // NetworkPolicy may block on purpose do not count.
-func (a Result) tried(service string) bool {
-	return slices.ContainsFunc(a.comparisons, func(c locate.Comparison) bool {
+func (r Result) tried(service string) bool {
+	return slices.ContainsFunc(r.comparisons, func(c locate.Comparison) bool {
 		return c.Service == service && c.Served().Sum().Sent > 0 && c.Fault.Certainty != locate.Intended
 	})
 }
 
 // markTried sets Tried for each Service whose IPs were all probed along the clients' path.
-func markTried(services []servicecheck.Service, attempts []Result) {
+func markTried(services []servicecheck.Service, results []Result) {
 	addresses := map[string]int{} // the number of probed IPs, by Service
-	for _, a := range attempts {
-		for _, service := range a.Verdict.Services {
-			if a.tried(service) {
+	for _, r := range results {
+		for _, service := range r.Verdict.Services {
+			if r.tried(service) {
 				addresses[service]++
 			}
 		}
@@ -192,11 +192,11 @@ func DescribeTried(obs observed.State, services []servicecheck.Service) string {
 
 // UntestedServices returns the Services that were selected for probing, but of which no port could
 // be probed.
-func UntestedServices(attempts []Result) (names []string) {
+func UntestedServices(results []Result) (names []string) {
 	tested := map[string]bool{}
-	for _, a := range attempts {
-		for _, service := range a.Verdict.Services {
-			tested[service] = tested[service] || a.tried(service)
+	for _, r := range results {
+		for _, service := range r.Verdict.Services {
+			tested[service] = tested[service] || r.tried(service)
 			names = append(names, service)
 		}
 	}

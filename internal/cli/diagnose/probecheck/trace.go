@@ -46,9 +46,9 @@ func Results(obs observed.State, services []servicecheck.Service) (out []Result)
 				findings[name] = s.FindingsAbout(p.Verdict.Address)
 			}
 		}
-		a := Result{Probe: p, obs: obs, findings: findings}
-		a.comparisons = a.compare()
-		out = append(out, a)
+		r := Result{Probe: p, obs: obs, findings: findings}
+		r.comparisons = r.compare()
+		out = append(out, r)
 	}
 	return out
 }
@@ -57,30 +57,30 @@ func Results(obs observed.State, services []servicecheck.Service) (out []Result)
 // IP's Services, which are taken from services.
 func Traces(c *model.Cluster, services []servicecheck.Service) []Trace {
 	traces := []Trace{}
-	for _, a := range Results(observed.New(c), services) {
+	for _, r := range Results(observed.New(c), services) {
 		var steps []finding.Finding
-		for _, service := range a.Verdict.Services {
-			for _, known := range a.findings[service] {
+		for _, service := range r.Verdict.Services {
+			for _, known := range r.findings[service] {
 				steps = append(steps, finding.Finding{Name: known.Name, Verdict: known.Verdict, Seen: service + ": " + known.Seen, Do: known.Do})
 			}
 		}
-		steps = withRoutes(append(steps, clientSteps(a)...), a.Probe)
-		traces = append(traces, Trace{a.Verdict.Address.String(), a.Verdict.Services, a.ClientNode, finding.Worst(steps), steps, append([]locate.Comparison{}, a.comparisons...)})
+		steps = withRoutes(append(steps, clientSteps(r)...), r.Probe)
+		traces = append(traces, Trace{r.Verdict.Address.String(), r.Verdict.Services, r.ClientNode, finding.Worst(steps), steps, append([]locate.Comparison{}, r.comparisons...)})
 	}
 	return traces
 }
 
 // clientSteps returns a finding for each step that a client takes to reach the IP, followed by the
 // location of the fault for each failing port.
-func clientSteps(a Result) []finding.Finding {
+func clientSteps(r Result) []finding.Finding {
 	var steps []finding.Finding
-	if a.onlyRouted() {
-		steps = routedPortSteps(a)
+	if r.onlyRouted() {
+		steps = routedPortSteps(r)
 	} else {
-		steps = layer2Steps(a)
+		steps = layer2Steps(r)
 	}
-	for _, c := range a.comparisons {
-		steps = append(steps, compareSteps(a, c)...)
+	for _, c := range r.comparisons {
+		steps = append(steps, compareSteps(r, c)...)
 	}
 	return steps
 }

@@ -185,14 +185,14 @@ func Evaluate(obs observed.State, svc *v1.Service, owners plan.Outcome) Service 
 // describeAnnouncement returns the message of the Announced condition for display, and the matching advice.
 // It appends why nodes are ineligible, recent moves in owners that the condition does not show yet,
 // and the notes of the Allocated condition.
-func describeAnnouncement(obs observed.State, svc *v1.Service, announced Condition, owners plan.Outcome) (message, remedy string) {
+func describeAnnouncement(obs observed.State, svc *v1.Service, announced Condition, owners plan.Outcome) (text, remedy string) {
 	var leftOut plan.Reason
 	for _, address := range balancer.Held(svc) {
 		leftOut = cmp.Or(leftOut, observed.MostLeftOut(owners.Verdict(address)))
 	}
-	message = condition.ForPeople(announced.Message)
+	text = condition.ForPeople(announced.Message)
 	if announced.Reason == string(plan.NoEligibleNode) && leftOut != "" && leftOut != plan.ExcludeLabel { // the message names that label
-		message += " (" + leftOut.Meaning() + ")"
+		text += " (" + leftOut.Meaning() + ")"
 	}
 	var news []string
 	for address, report := range condition.OwnersIn(announced.Message) {
@@ -201,11 +201,11 @@ func describeAnnouncement(obs observed.State, svc *v1.Service, announced Conditi
 		}
 	}
 	slices.Sort(news)
-	message = strings.Join(slices.Concat([]string{message}, news, allocationNotes(svc)), "; ")
+	text = strings.Join(slices.Concat([]string{text}, news, allocationNotes(svc)), "; ")
 	if leftOut != "" || announced.Reason == "PartlyAnnounced" {
-		return message, cmp.Or(advice.ForReason(obs, string(leftOut)), "kubectl baremetal explain "+shell.Quote(model.Key(svc))+" says why each node is left out")
+		return text, cmp.Or(advice.ForReason(obs, string(leftOut)), "kubectl baremetal explain "+shell.Quote(model.Key(svc))+" says why each node is left out")
 	}
-	return message, advice.ForReason(obs, announced.Reason)
+	return text, advice.ForReason(obs, announced.Reason)
 }
 
 // allocationNotes returns the notes that follow the IPs in the message of the Allocated condition.

@@ -75,11 +75,11 @@ func workloadOf(selector map[string]string, workloads []model.Workload) (name st
 
 // suggestSelector corrects a likely typo in selector so that it matches the pod labels in of. It
 // returns the corrected selector, or "" if the labels are not similar.
-func suggestSelector(selector, of map[string]string) string {
+func suggestSelector(selector, podLabels map[string]string) string {
 	meant := map[string]string{}
 	var pairs []string
-	for _, key := range slices.Sorted(maps.Keys(of)) {
-		pairs = append(pairs, key+"="+of[key])
+	for _, key := range slices.Sorted(maps.Keys(podLabels)) {
+		pairs = append(pairs, key+"="+podLabels[key])
 	}
 	for key, value := range selector {
 		pair := key + "=" + value
