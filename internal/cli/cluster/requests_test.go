@@ -87,7 +87,7 @@ func TestAPIServerHasLongerOnceItHasAnswered(t *testing.T) {
 	}
 }
 
-// Every announcer takes longer to answer than it has to itself, as over a slow connection.
+// Every announcer takes longer than hedgeDelay to respond, as over a slow connection.
 func TestQueryingALargeClusterSlowlyFetchesFewPlans(t *testing.T) {
 	p := samples.Plan(t)
 	var asked sync.WaitGroup

@@ -40,8 +40,8 @@ type idleTimeoutReader struct {
 	cancel  context.CancelFunc
 }
 
-// OpenWithIdleTimeout calls open, and returns its result. It cancels the context of open if that call,
-// or a later Read, takes longer than timeout.
+// OpenWithIdleTimeout calls open, and returns its result. It cancels the context of open if that
+// call, or a later Read, takes longer than timeout.
 func OpenWithIdleTimeout(ctx context.Context, timeout time.Duration, open func(context.Context) (io.ReadCloser, error)) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	r := &idleTimeoutReader{timeout: timeout, cancel: cancel}
@@ -106,8 +106,8 @@ func (f firstResponseTransport) RoundTrip(r *http.Request) (*http.Response, erro
 // WrappedRoundTripper lets client-go cancel a request without a warning.
 func (f firstResponseTransport) WrappedRoundTripper() http.RoundTripper { return f.next }
 
-// APINeverResponded reports whether err is a timeout and the API server has not responded to any request
-// yet.
+// APINeverResponded reports whether err is a timeout and the API server has not responded to any
+// request yet.
 func (c *Cluster) APINeverResponded(err error) bool {
 	return errors.As(err, new(idleTimeoutError)) && c.lastResponse.Load() == nil
 }

@@ -27,8 +27,8 @@ func TestHealthyClusterPassesEveryCheck(t *testing.T) {
 	}
 }
 
-// Each scenario changes a sound cluster. It wants a verdict of a check, or no such check, and a
-// part of "SEEN -> DO".
+// Each case changes a healthy cluster. It expects a check's verdict, or the check's absence, and a
+// substring of "SEEN -> DO".
 func TestChecks(t *testing.T) {
 	type host = debugapi.HostLink
 	type sessions = []debugapi.BGPSession
@@ -496,7 +496,8 @@ func addNodes(p *debugapi.Plan, names ...string) {
 	}
 }
 
-// standIn makes n1 stand in for n3.
+// standIn makes n1 the stand-in (proxy ARP) for n3, whose announcer has been down for the given
+// time.
 func standIn(s *scenario, since time.Duration) {
 	p := &s.pages[0]
 	p.Verdicts[0].Owner, p.Verdicts[0].StandIn = "n3", "n1"
@@ -507,7 +508,7 @@ func moved(s *scenario, why plan.Cause, ago time.Duration) {
 	s.pages[0].Moves = []debugapi.Move{{From: "n3", Why: why, Time: s.Now.Add(-ago)}}
 }
 
-// mark has the controller mark a pod of n3, a minute ago.
+// mark adds a pod on n3 that the controller marked not ready a minute ago.
 func mark(s *scenario) {
 	marked := v1.PodCondition{Type: v1.PodReady, Status: v1.ConditionFalse, Reason: config.DeadPodReason, LastTransitionTime: metav1.NewTime(s.Now.Add(-time.Minute))}
 	s.DeclaredDead = map[string][]v1.Pod{"n3": {{}, {Status: v1.PodStatus{Conditions: []v1.PodCondition{marked}}}}}
@@ -538,10 +539,10 @@ func repaired(s *scenario) {
 	s.Overwritten = []v1.Event{{InvolvedObject: v1.ObjectReference{Name: "s1", UID: "u"}, LastTimestamp: metav1.NewTime(s.Now.Add(-time.Minute))}}
 }
 
-// withoutPool takes the addresses of the Services out of the active configuration.
+// withoutPool removes all pools from the active configuration.
 func withoutPool(s *scenario) { s.Accepted.Value.Config.Pools = nil }
 
-// What status has of a check, doctor has too, with the same words.
+// Every finding of status also appears in doctor, with the same text.
 func TestStatusShowsOnlyWhatDoctorFinds(t *testing.T) {
 	s := healthy(t)
 	mark(s)

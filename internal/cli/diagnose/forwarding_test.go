@@ -93,8 +93,8 @@ func TestDrainIsAdvisedWhileRequestsGoToPodsOfANodeThatDoesNotForward(t *testing
 	}
 }
 
-// reportN2AsFailing makes n2 NotForwarding, with a pod of the first Service. If cleared is true, the latest
-// probe of n1 through n2 has succeeded.
+// reportN2AsFailing makes n2 NotForwarding, with a pod of the first Service. If cleared is true,
+// the latest probe of n1 through n2 has succeeded.
 func reportN2AsFailing(s *scenario, cleared bool) {
 	s.everywhere(func(p *debugapi.Plan) {
 		p.World.Members[1].Unfit = plan.NotForwarding

@@ -19,7 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/netmodel"
 )
 
-// This file turns a cluster of package netmodel into what package gather would read from it.
+// This file turns a netmodel cluster into the model.Cluster that package gather would read from it.
 
 const (
 	generatedService = "shop/s1"
@@ -29,7 +29,7 @@ const (
 	attemptsAtPod       = 5
 )
 
-// coverage says which probes the announcers send.
+// coverage selects the probes that the announcers send.
 type coverage string
 
 const (

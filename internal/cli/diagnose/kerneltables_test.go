@@ -31,7 +31,7 @@ func TestNeighbourTableIsComparedWithTheSubnet(t *testing.T) {
 	for name, tt := range map[string]struct {
 		subnet         string
 		nodes          int
-		limit4, limit6 int // of n2 and n3; n1 tells none
+		limit4, limit6 int // for n2 and n3; n1 reports no limit
 		wantText       []string
 	}{
 		"half of the default": {"10.1.0.0/16", 512, 0, 0, nil},

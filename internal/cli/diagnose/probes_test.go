@@ -17,8 +17,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// attemptsOf returns how many of some attempts open a port. All do, except as results says:
-// "n2>n1=3" means that 3 attempts from n2 through n1 do, and "*>p2=refused" that p2 refuses all nodes.
+// attemptsOf returns how many of the sent connection attempts on one path succeed, and how many are
+// refused. All succeed unless results overrides that: "n2>n1=3" means that 3 attempts from n2
+// through n1 succeed, and "*>p2=refused" that p2 refuses all nodes.
 func attemptsOf(results, from, to string, sent int) (opened, refused int) {
 	opened = sent
 	for result := range strings.FieldsSeq(results) {
@@ -35,8 +36,9 @@ func attemptsOf(results, from, to string, sent int) (opened, refused int) {
 
 const remotePodsSilent = "*>p?=0 n1>p1=5 n2>p2=5 n3>p3=5 n4>p4=5"
 
-// probed returns a scene in which the announcers have probed shop/s1. n1 is the owner, n2 and n3
-// stand by, and n2 has probed as a client. The pods p1 to p4 run on n1 to n4.
+// probed returns a scenario in which the announcers have probed shop/s1. n1 is the owner, n2 and n3
+// stand by, and n2 has probed as a client. The pods p1 to p4 run on n1 to n4. See attemptsOf for
+// results.
 func probed(t *testing.T, results string) (*scenario, *model.Probe) {
 	const service = "shop/s1"
 	nodes := []string{"n1", "n2", "n3", "n4"}

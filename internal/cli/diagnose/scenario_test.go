@@ -21,16 +21,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// scenario is a cluster that a test changes: objects of the API server, and the whole page of
-// each announcer.
+// scenario is a cluster that a test modifies: Kubernetes objects, and each announcer's full plan.
 type scenario struct {
 	model.Cluster
 	t           *testing.T
 	pages       []debugapi.Plan   // of n1, n2 and n3; the first that can be read is the plan
-	unreachable map[string]string // why nodes cannot be asked
+	unreachable map[string]string // the error of querying a node, by node
 }
 
-// readError is why something could not be read.
+// readError is the error text of a failed read.
 const readError = "no right"
 
 // healthy returns a cluster of three nodes in which nothing is wrong.
@@ -60,7 +59,7 @@ func healthy(t *testing.T) *scenario {
 	return s
 }
 
-// document returns one of our ConfigMaps with more keys than the sample has.
+// document returns a ConfigMap with the sample configuration, followed by the YAML in more.
 func (s *scenario) document(more string) model.Configuration {
 	c, err := config.Load([]byte(samples.Document + more))
 	if err != nil {
@@ -69,7 +68,7 @@ func (s *scenario) document(more string) model.Configuration {
 	return model.Configuration{ConfigMap: &v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: samples.Document + more}}, Config: c}
 }
 
-// configure makes a configuration active everywhere.
+// configure activates the sample configuration, followed by the YAML in more, on all nodes.
 func (s *scenario) configure(more string) {
 	s.Written.Value = s.document(more)
 	s.Accepted.Value = s.document(more)
@@ -93,7 +92,8 @@ func withFlags(args ...string) v1.PodTemplateSpec {
 	return v1.PodTemplateSpec{Spec: v1.PodSpec{Containers: []v1.Container{{Args: args}}}}
 }
 
-// dryRun makes both programs only observe, with a configuration that nobody has accepted.
+// dryRun runs the controller and the announcers with --observe-only, without an accepted
+// configuration.
 func (s *scenario) dryRun() {
 	s.Lease.Value = nil
 	s.Deployment.Value.Spec.Template = withFlags("--observe-only")
@@ -101,7 +101,7 @@ func (s *scenario) dryRun() {
 	s.Accepted.Value = model.Configuration{}
 }
 
-// sideLink makes n1 answer for an address on a link eth1 without a default route.
+// sideLink makes n1 announce an IP on eth1, an interface without a default route.
 func (s *scenario) sideLink(link plan.Link, host ...debugapi.HostLink) {
 	p := &s.pages[0]
 	link.Name, link.Index, link.Up = "eth1", 3, true
@@ -118,7 +118,7 @@ func (s *scenario) enableNFTables() {
 	s.everywhere(func(p *debugapi.Plan) { p.Datapath = &debugapi.Datapath{AvoidsDeadNodes: true} })
 }
 
-// kill makes a machine fall silent some time ago.
+// kill makes node unreachable since ago.
 func (s *scenario) kill(node string, ago time.Duration) {
 	s.unreachable[node] = "no answer"
 	s.Heartbeats[node] = s.Now.Add(-ago)
@@ -128,14 +128,15 @@ func (s *scenario) kill(node string, ago time.Duration) {
 	})
 }
 
-// pod adds one of a program of ours.
+// pod adds a pod of program, the controller or the announcer, on node.
 func (s *scenario) pod(program, node string, status v1.PodStatus) {
 	p := v1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "lb", Name: program + "-" + node, Labels: map[string]string{config.LabelName: program}}, Status: status}
 	p.Spec.NodeName = node
 	s.OwnPods.Value = append(s.OwnPods.Value, p)
 }
 
-// service adds shop/s1 of the pages, with its address and the message of its condition Announced.
+// service adds the Service shop/s1 that the plans refer to. announced is the message of its
+// Announced condition.
 func (s *scenario) service(announced string) *v1.Service {
 	svc := v1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "s1", UID: "u"}, Spec: v1.ServiceSpec{Type: v1.ServiceTypeLoadBalancer}}
 	svc.Status.LoadBalancer.Ingress = []v1.LoadBalancerIngress{{IP: "192.0.2.101"}}
@@ -169,7 +170,7 @@ func (s *scenario) serviceFindings(name string) []finding.Finding {
 	return slices.DeleteFunc(services[0].Findings, func(c finding.Finding) bool { return c.Name != name })
 }
 
-// find returns a check by its name, the zero Finding if it was not made.
+// find returns the finding with the given name, or the zero Finding if there is none.
 func find(checks []finding.Finding, name string) finding.Finding {
 	return Report{Checks: checks}.Check(name)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/netmodel"
 )
 
-// verdicts holds the commands' results for a generated cluster.
+// verdicts contains the commands' results for a generated cluster.
 type verdicts struct {
 	*generated
 	status     finding.Finding // the row about Services
@@ -25,7 +25,7 @@ type verdicts struct {
 	comparison locate.Comparison // zero if no probe was sent
 }
 
-// properties must hold for every cluster. Each returns an error that says how it is violated.
+// properties must be true of every cluster. Each returns an error that describes a violation.
 var properties = []struct {
 	name  string
 	holds func(verdicts) error

@@ -28,7 +28,7 @@ func TestAssignUsesOnlyReachableNodes(t *testing.T) {
 	const withoutN1 = "n2: false [n3] [n2 n1]; n3: false [n2] [n3 n1]"
 	for name, test := range map[string]struct {
 		change func(*reports.Set)
-		want   string // of each node: as a client, through whom, and whose pods
+		want   string // per node: whether it is the client, its entries, and the pods' nodes
 	}{
 		"all run":         {func(*reports.Set) {}, "n1: false [n2 n3] [n1]; " + withoutN1},
 		"not Ready":       {func(f *reports.Set) { f.Snapshot.Nodes[0].Ready = false }, withoutN1},

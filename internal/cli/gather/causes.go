@@ -147,9 +147,9 @@ func (rd reading) endpointSlices(ctx context.Context) ([]discovery.EndpointSlice
 // wants selects the objects to read from a namespace in addition to its pods.
 type wants struct{ workloads, policies bool }
 
-// backendNamespaces returns the namespaces whose pods must be read: where a Service was requested by name, has
-// no ready pod, has a pod on an unreachable node, or failed a probe. Scope.NamedPorts and
-// Scope.TriedPods add more.
+// backendNamespaces returns the namespaces whose pods must be read: where a Service was requested
+// by name, has no ready pod, has a pod on an unreachable node, or failed a probe. Scope.NamedPorts
+// and Scope.TriedPods add more.
 func (rd reading) backendNamespaces() map[string]wants {
 	failed := failedServices(rd.m.Probes.Value)
 	unreachable := rd.m.UnreachableNodes()
@@ -193,7 +193,7 @@ func failedServices(probes []model.Probe) map[string]bool {
 }
 
 // backends reads the pods, and if needed the workloads and NetworkPolicies, of the namespaces that
-// wanted returns. It has its own timeout, and skips failed reads.
+// backendNamespaces returns. It has its own timeout, and skips failed reads.
 func (rd reading) backends(ctx context.Context) {
 	ctx, cancel := rd.optional(ctx)
 	defer cancel()

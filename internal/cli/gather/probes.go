@@ -121,7 +121,7 @@ func addSpeakers(ctx context.Context, a *cluster.Announcers, set reports.Set, ro
 }
 
 // chooseSpeakers picks up to maxSpeakers nodes with a BGP session, and as many that are in down,
-// which have none. unasked is the number of remaining nodes with a session.
+// which have none. notQueried is the number of remaining nodes with a session.
 func chooseSpeakers(nodes []string, down debugapi.NodeSet) (chosen []string, notQueried int) {
 	count := map[bool]int{} // by whether they are down
 	for _, node := range nodes {

@@ -99,7 +99,7 @@ type round struct {
 	// choose returns the part to send. A part without probes is not sent.
 	choose func(node string, q *probeSet) debugapi.Question
 
-	// merge adds the answer for that part to q.answer.
+	// merge adds the result of that part to q.result.
 	merge func(q *probeSet, answer model.Known[debugapi.Check])
 }
 

@@ -46,7 +46,7 @@ func fakeResult(service string, o outcome) debugapi.CheckedPort {
 	return p
 }
 
-// fakeCheck answers a question. All of its probes have the same outcome.
+// fakeCheck returns a result for q in which every probe has the outcome o.
 func fakeCheck(q debugapi.Question, o outcome) debugapi.Check {
 	c := debugapi.Check{Address: q.Address}
 	result := fakeResult("shop/"+q.Address.String(), o)
@@ -99,9 +99,9 @@ func outcomesOf(probes []model.Probe) string {
 	return strings.Join(slices.Compact(all), ", ")
 }
 
-// probeTenAddresses has n2 probe ten addresses and their pods. The outcomes are those of its
-// successive requests, and the last one repeats. It also returns the requests: "10a" probes ten
-// addresses, and "4ap" four addresses and their pods.
+// probeTenAddresses has n2 probe ten IPs and their pods. outcomes has one element per HTTP request,
+// and the last one repeats. The second result lists the requests: "10a" probes ten addresses, and
+// "4ap" four addresses and their pods.
 func probeTenAddresses(t *testing.T, rd reading, edit func(*plan.Service), outcomes []outcome) ([]model.Probe, string) {
 	var requests []string
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -205,7 +205,8 @@ func TestPodsAreProbedOnlyIfTheirAddressLeavesDoubt(t *testing.T) {
 	}
 }
 
-// Two pods share a node, so the repetition probes both. The healthy one then times out for the first time.
+// Two pods share a node, so the repetition probes both. The healthy one then times out for the
+// first time.
 func TestRepetitionChangesOnlyTimeouts(t *testing.T) {
 	pod := func(target string, opened int) debugapi.CheckedPod {
 		return debugapi.CheckedPod{Node: "n1", Target: netip.MustParseAddrPort(target), Sent: 5, Opened: opened}

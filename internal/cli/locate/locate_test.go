@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// compared returns a comparison in which n1 is the owner, and n2 and n3 stand by. The pods p1 to p3
-// are on these nodes, and p4 on n4. Every attempt opens the port, except as results says: "n2>n1=3"
-// means that 3 attempts from n2 through n1 do, and "*>p2=refused" that p2 refuses all nodes.
+// compared returns a comparison in which n1 is the owner, and n2 and n3 stand by. The pods p1 to p4
+// run on n1 to n4. Every attempt succeeds unless results overrides that: "n2>n1=3" means that 3
+// attempts from n2 through n1 succeed, and "*>p2=refused" that p2 refuses all nodes.
 func compared(results string) Comparison {
 	tally := func(from, to string, sent int) Tally {
 		t := Tally{Sent: sent, Opened: sent}

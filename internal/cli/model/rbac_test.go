@@ -12,7 +12,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// everything is installed; the manifests have Secrets called so.
+// everything is an installation with frr-k8s and a BGP password, whose Secret is named as in the
+// manifests.
 var everything = Installation{Namespace: "kube-system", FRRK8s: "frr-k8s-system", Passwords: []string{"bgp-tor"}}
 
 func TestPermissionsDependOnTheInstallation(t *testing.T) {
@@ -44,7 +45,7 @@ func TestPermissionsDependOnTheInstallation(t *testing.T) {
 	}
 }
 
-// What the roles grant beyond Rights is for Nodes and for reviews of tokens.
+// Beyond Permissions, the roles only grant access for the Node controllers and for token reviews.
 func TestPermissionsMatchTheRoles(t *testing.T) {
 	granted := map[Permission]bool{}
 	for _, file := range []struct{ account, manifests, name string }{
@@ -75,8 +76,8 @@ func TestPermissionsMatchTheRoles(t *testing.T) {
 	}
 }
 
-// ofRole returns what a role gives. One without a namespace gets that of the
-// installation by kustomize.
+// ofRole returns the permissions that the role in the YAML text grants. kustomize puts a Role
+// without a namespace into the installation's namespace.
 func ofRole(t *testing.T, text string) []Permission {
 	t.Helper()
 	var role struct {

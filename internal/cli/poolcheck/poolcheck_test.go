@@ -23,7 +23,7 @@ func load(t *testing.T, keys string) config.Config {
 	return c
 }
 
-// wantWarning fails unless there is one warning with a text in it, or none if the text is empty.
+// wantWarning fails the test unless got is one warning that contains text, or is empty if text is.
 func wantWarning(t *testing.T, got []Warning, text string) {
 	t.Helper()
 	if len(got) != min(len(text), 1) || len(got) > 0 && !strings.Contains(got[0].Message, text) {

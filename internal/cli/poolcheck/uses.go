@@ -122,8 +122,8 @@ func (u Uses) intended(address netip.Addr, holders []*v1.Service) bool {
 	})
 }
 
-// mayBeAllocated reports whether pool could realistically allocate address: the pool is active, and the
-// IP is neither excluded nor a SLAAC address in a whole /64.
+// mayBeAllocated reports whether pool could realistically allocate address: the pool is active, and
+// the IP is neither excluded nor a SLAAC address in a whole /64.
 func mayBeAllocated(c config.Config, pool config.Pool, address netip.Addr) bool {
 	excluded := slices.ContainsFunc(c.Nodes.Exclude, func(r netipx.IPRange) bool { return r.Contains(address) })
 	return pool.State == config.Active && !excluded && !isAutoconfigured(pool, address)

@@ -202,8 +202,8 @@ func (set Set) partition(partitioned []string) Problem {
 	return t
 }
 
-// partitionEffect returns a clause for the description of a partition, which lists the IPs that no node
-// announces or that several do. unannounced is true if some IP is certainly not announced.
+// partitionEffect returns a clause for the description of a partition, which lists the IPs that no
+// node announces or that several do. unannounced is true if some IP is certainly not announced.
 func (set Set) partitionEffect() (text string, unannounced bool) {
 	var elected []netip.Addr
 	for _, s := range set.Summaries {

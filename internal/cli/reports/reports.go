@@ -30,8 +30,8 @@ type Set struct {
 	WholePages bool // an older announcer has served its whole plan instead of a summary
 }
 
-// FromPlan returns the reports that follow from a single announcer's plan, before any other announcer is
-// queried.
+// FromPlan returns the reports that follow from a single announcer's plan, before any other
+// announcer is queried.
 func FromPlan(p debugapi.Plan) Set {
 	snapshot, _ := p.Snapshot() // the check of the configuration reports an invalid one
 	return Set{Plan: p, Snapshot: snapshot, Summaries: map[string]debugapi.Summary{p.World.Node: p.Summary()}, Unread: map[string]string{}}
@@ -122,8 +122,8 @@ func (set Set) Responders(address netip.Addr) (nodes []string) {
 	return nodes
 }
 
-// NotResponding reports whether the node that should respond to ARP or NDP for the IP of v reports that
-// it does not. It returns false if that node was not queried.
+// NotResponding reports whether the node that should respond to ARP or NDP for the IP of v reports
+// that it does not. It returns false if that node was not queried.
 func (set Set) NotResponding(v *plan.Verdict) bool {
 	s, asked := set.Summaries[v.Answerer()]
 	_, answers := s.Answers[v.Address]

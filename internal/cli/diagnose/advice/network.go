@@ -75,8 +75,8 @@ func Capture(node, link string) string {
 	return "run this on " + node + " during kubectl baremetal check: " + shell.Command("tcpdump -pni %s arp or icmp6", link)
 }
 
-// UnreachableLink returns the advice for a node's interface that has a carrier, but whose frames do not
-// reach the other nodes.
+// UnreachableLink returns the advice for a node's interface that has a carrier, but whose frames do
+// not reach the other nodes.
 func UnreachableLink(obs observed.State, node, link string) string {
 	if twins := obs.SameMAC(node, link); twins != "" {
 		return twins + ": " + SameMAC

@@ -42,8 +42,8 @@ func AddressList(addresses []netip.Addr) string {
 	return strings.Join(texts, ", ")
 }
 
-// NodesByText groups node names by a message about them, so that nodes with the same problem share one
-// sentence.
+// NodesByText groups node names by a message about them, so that nodes with the same problem share
+// one sentence.
 type NodesByText map[string][]string
 
 // Add adds node to the group for text.

@@ -51,8 +51,8 @@ func (obs State) MarkingUnknown() string {
 	return cmp.Or(obs.Deployment.Why, obs.Accepted.Why, obs.DeniedMarking.Why, obs.OwnPods.Why)
 }
 
-// AvoidsNodes reports whether the nftables rules keep a Service's new connections away from its pods on
-// all the given dead nodes. If they do not, whyNot is the reason, where one is known.
+// AvoidsNodes reports whether the nftables rules keep a Service's new connections away from its
+// pods on all the given dead nodes. If they do not, whyNot is the reason, where one is known.
 func (obs State) AvoidsNodes(service string, nodes []string) (whyNot string, avoids bool) {
 	outcomes := obs.Reports.Plan.Datapath.OnDeadNodes(service)
 	if len(outcomes) == 0 {

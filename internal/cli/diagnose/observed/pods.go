@@ -25,8 +25,8 @@ func (obs State) Service(key string) *v1.Service {
 	return nil
 }
 
-// SelectedPods returns the pods that a Service selects, except terminating and finished ones. It returns
-// nil if the namespace's pods were not read.
+// SelectedPods returns the pods that a Service selects, except terminating and finished ones. It
+// returns nil if the namespace's pods were not read.
 func (obs State) SelectedPods(svc *v1.Service) (pods []*v1.Pod) {
 	for i := range obs.Pods[svc.Namespace] {
 		if p := &obs.Pods[svc.Namespace][i]; len(svc.Spec.Selector) > 0 && IsAlive(p) && Matches(svc.Spec.Selector, p.Labels) {
@@ -46,7 +46,7 @@ func IsReady(p *v1.Pod) bool {
 	return slices.ContainsFunc(p.Status.Conditions, func(c v1.PodCondition) bool { return c.Type == v1.PodReady && c.Status == v1.ConditionTrue })
 }
 
-// Matches reports whether the labels in of satisfy selector.
+// Matches reports whether podLabels satisfy selector.
 func Matches(selector, podLabels map[string]string) bool {
 	return labels.SelectorFromValidatedSet(selector).Matches(labels.Set(podLabels))
 }

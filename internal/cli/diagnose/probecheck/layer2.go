@@ -143,9 +143,9 @@ func resolutionStep(r Result, l debugapi.CheckedLink) finding.Finding {
 	return finding.Warning(name, fmt.Sprintf("no answer %s, and nothing else is heard of %s there", where, v.Answerer()), advice.UnreachableLink(r.obs, v.Answerer(), observed.OwnerLink(v)))
 }
 
-// whyNotResponding returns why the responsible announcer was not yet responding to ARP or NDP for the IP,
-// as it reported just before the probe. It returns "" if the announcer was responding or was not
-// queried.
+// whyNotResponding returns why the responsible announcer was not yet responding to ARP or NDP for
+// the IP, as it reported just before the probe. It returns "" if the announcer was responding or
+// was not queried.
 func (r Result) whyNotResponding() string {
 	if !r.obs.Reports.NotResponding(&r.Verdict) {
 		return ""
@@ -157,8 +157,8 @@ func (r Result) whyNotResponding() string {
 	return node + " says that it does not answer yet"
 }
 
-// lostRepliesRemedy returns the advice for an IP whose ARP or NDP replies do not arrive, although other
-// packets from the same node do.
+// lostRepliesRemedy returns the advice for an IP whose ARP or NDP replies do not arrive, although
+// other packets from the same node do.
 func lostRepliesRemedy(r Result) string {
 	repliesGetLost := slices.ContainsFunc(r.comparisons, func(c locate.Comparison) bool {
 		return c.PodsAnswer() && c.Served().Sum().AllTimedOut()

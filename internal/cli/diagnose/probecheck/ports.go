@@ -48,7 +48,7 @@ func untestedStep(r Result, p debugapi.CheckedPort) finding.Finding {
 	return finding.Inconclusive(portName(p.Port), p.Service+" is not tried: "+p.Why, "try it from a client")
 }
 
-// tallyStep turns the counts t of connection attempts to the port of c into a finding. way lists
+// tallyStep turns the counts t of connection attempts to the port of c into a finding. via lists
 // the nodes that they went through. A single lost attempt is only a warning. The fault's location
 // and the advice are left to compareSteps, or to the finding that has the cause.
 func tallyStep(r Result, c locate.Comparison, via string, t locate.Tally) finding.Finding {
@@ -67,7 +67,7 @@ func tallyStep(r Result, c locate.Comparison, via string, t locate.Tally) findin
 	return step
 }
 
-// describeTally describes the outcome of connection attempts through the nodes listed in way, for
+// describeTally describes the outcome of connection attempts through the nodes listed in via, for
 // example "is refused through n1: 3 of 3 connection attempts were reset".
 func describeTally(t locate.Tally, via string) string {
 	verb, count := "opens only sometimes", fmt.Sprintf(": %d of %d connection attempts answered", t.Opened, t.Sent)

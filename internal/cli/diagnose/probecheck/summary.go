@@ -60,7 +60,7 @@ func Clients(obs observed.State) finding.Finding {
 
 // mostUseful returns the most useful step to show: the first failure with advice, or else the
 // first warning with advice, or else the first step with the worst verdict. It returns the zero
-// Check if there are no steps.
+// Finding if there are no steps.
 func mostUseful(steps []finding.Finding) finding.Finding {
 	worst := finding.Worst(steps)
 	for _, wanted := range []func(finding.Finding) bool{

@@ -32,7 +32,7 @@ type Result struct {
 	comparisons []locate.Comparison
 }
 
-// Results returns an attempt for each probed IP, with its faults already located. services
+// Results returns a Result for each probed IP, with its faults already located. services
 // supplies the findings that were made without probes.
 func Results(obs observed.State, services []servicecheck.Service) (out []Result) {
 	byName := map[string]*servicecheck.Service{}

@@ -148,8 +148,8 @@ func EvaluateAll(obs observed.State) ([]Service, []Other) {
 	return ours, others
 }
 
-// Evaluate runs all checks on one Service and interprets its conditions. owners contains the node that
-// currently announces each IP.
+// Evaluate runs all checks on one Service and interprets its conditions. owners contains the node
+// that currently announces each IP.
 func Evaluate(obs observed.State, svc *v1.Service, owners plan.Outcome) Service {
 	s := Service{
 		Service: model.Key(svc), Addresses: addressesOf(svc),
@@ -182,9 +182,9 @@ func Evaluate(obs observed.State, svc *v1.Service, owners plan.Outcome) Service 
 	return s
 }
 
-// describeAnnouncement returns the message of the Announced condition for display, and the matching advice.
-// It appends why nodes are ineligible, recent moves in owners that the condition does not show yet,
-// and the notes of the Allocated condition.
+// describeAnnouncement returns the message of the Announced condition for display, and the matching
+// advice. It appends why nodes are ineligible, recent moves in owners that the condition does not
+// show yet, and the notes of the Allocated condition.
 func describeAnnouncement(obs observed.State, svc *v1.Service, announced Condition, owners plan.Outcome) (text, remedy string) {
 	var leftOut plan.Reason
 	for _, address := range balancer.Held(svc) {

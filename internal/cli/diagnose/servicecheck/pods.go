@@ -73,7 +73,7 @@ func workloadOf(selector map[string]string, workloads []model.Workload) (name st
 	return name, wanted
 }
 
-// suggestSelector corrects a likely typo in selector so that it matches the pod labels in of. It
+// suggestSelector corrects a likely typo in selector so that it matches podLabels. It
 // returns the corrected selector, or "" if the labels are not similar.
 func suggestSelector(selector, podLabels map[string]string) string {
 	meant := map[string]string{}
