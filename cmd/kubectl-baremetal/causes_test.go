@@ -94,17 +94,17 @@ func alone(t *testing.T, node string, answers ...int) http.HandlerFunc {
 
 func TestPartitionedAnnouncersAreQueriedIndividually(t *testing.T) {
 	a, _ := healthyCluster(t)
-	const cause = "n1, n2 and n3: the announcers run, but do not hear each other on port 7956; "
+	const cause = "n1, n2 and n3: the announcers run, but cannot reach each other on port 7956; "
 	flags := []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", samples.ByNode(t, alone(t, "n1", 0), alone(t, "n2", 1, 2), alone(t, "n3", 3))}
-	says(t, flags, "status", "nodes warn "+cause+"one node still answers for each address -> open port 7956", "!announcer lost", "!fail ")
+	says(t, flags, "status", "nodes warn "+cause+"each address is still announced by one node -> open port 7956", "!announcer lost", "!fail ")
 	for _, node := range []string{"n1", "n2", "n3"} {
 		says(t, flags, "explain shop/s1 --node "+node, cause, "announced by n2, eth0 confirmed n2 says that it answers")
 	}
 	says(t, flags, "check 192.0.2.103", cause, "ok owner n3 announces it", "error: <nil>")
 
 	flags[len(flags)-1] = samples.ByNode(t, alone(t, "n1", 0, 1), alone(t, "n2", 1, 2), alone(t, "n3"))
-	says(t, flags, "status", "nodes fail "+cause+"no node answers for 192.0.2.103; several nodes answer for 192.0.2.101")
-	says(t, flags, "check 192.0.2.103", "fail owner no node answers for it", "a step failed")
+	says(t, flags, "status", "nodes fail "+cause+"no node announces 192.0.2.103; several nodes announce 192.0.2.101")
+	says(t, flags, "check 192.0.2.103", "fail owner no node announces it", "a step failed")
 }
 
 func TestViewOfAMajorityCountsWhileOneNodeIsCutOff(t *testing.T) {
@@ -136,7 +136,7 @@ func TestStatusNamesTheKeyThatStallsARollback(t *testing.T) {
 	old := debugapi.Plan{World: plan.Snapshot{Node: "n3"}, Error: `waiting for a valid configuration: line 5: synCheck: unknown key "synCheck"`}
 	url := samples.ByNode(t, http.NotFound, samples.Serving(p), samples.Serving(old))
 	says(t, []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", url}, "status",
-		`nodes fail n3: the announcer runs, but cannot begin`, `unknown key "synCheck" -> that announcer is of an older release`, "!normal during a rollout")
+		`nodes fail n3: the announcer runs, but has not synced`, `unknown key "synCheck" -> that announcer is too old for a key`, "!normal during a rollout")
 }
 
 func TestDeadNodeIsOneFinding(t *testing.T) {
@@ -164,7 +164,7 @@ func TestDeadNodeIsOneFinding(t *testing.T) {
 		a.deploy("--controllers=*,-dead-node-controller")
 	})
 	for _, line := range []string{"status", "check shop/s1", "explain shop/s1"} {
-		says(t, flags, line, "they still go to n3, whose machine is silent and has 1 of the 2 pods", "but --controllers turns that off")
+		says(t, flags, line, "they still go to n3, whose host is unreachable and has 1 of the 2 pods", "but --controllers turns that off")
 	}
 }
 
@@ -192,7 +192,7 @@ func TestCheckCountsAttemptsAndLooksAtNetworkPolicies(t *testing.T) {
 	}{
 		{9, false, "apps", nil, "9 of 9 connection attempts answered Connections were opened with small packets only, and no request was sent." + passes, "services ok"},
 		{8, false, "apps", nil, "-> check again: one packet may have been lost Connections were opened with small packets only, and no request was sent." + passes, "services ok"},
-		{3, false, "apps", nil, "3 of 9 connection attempts answered warn compare port 80: the place is not known", "services warn 1 of ours, 0 not served, 1 in doubt"},
+		{3, false, "apps", nil, "3 of 9 connection attempts answered warn compare port 80: the fault could not be located", "services warn 1 of ours, 0 not served, 1 in doubt"},
 		{3, false, "apps", policy(networking.NetworkPolicyIngressRule{}), "!NetworkPolicy", "services warn"},
 		{3, false, "apps", policy(clients), "With externalTrafficPolicy Cluster they see a node's address", "services warn"},
 		{0, true, "apps", policy(), "fail compare port 80: " + closed + " of the pods -> add an ingress rule", "services fail 1 of ours, 1 not served"},
@@ -222,7 +222,7 @@ func TestServiceWithoutAnAddressGetsOneCause(t *testing.T) {
 	a.objects["/api/v1/namespaces/shop/services/inner"] = v1.Service{ObjectMeta: meta("shop", "inner"), Spec: v1.ServiceSpec{Type: v1.ServiceTypeClusterIP}}
 	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", checking(t, samples.Plan(t), func(*debugapi.CheckedLink) {})}
 	for _, name := range []string{"check", "explain"} {
-		says(t, flags, name+" db -n shop", "error: the Service shop/db holds no address: PoolExhausted")
+		says(t, flags, name+" db -n shop", "error: the Service shop/db has no address: PoolExhausted")
 		says(t, flags, name+" inner -n shop", "error: the Service shop/inner is of type ClusterIP")
 		says(t, flags, name+" shop/none", "error: there is no Service none in namespace shop")
 	}

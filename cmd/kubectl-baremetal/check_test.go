@@ -56,8 +56,8 @@ func TestCheckNamesTheStepAndTheCause(t *testing.T) {
 		fails        bool
 	}{
 		"served":        {func(*link) {}, `ok +owner +n\d announces it on eth0\nok +arp .*\nok +tcp/80 +shop/s1 opens`, "ok", false},
-		"no data path":  {func(l *link) { l.Ports[0].State = debugapi.PortSilent }, `fail +tcp/80 .*no reply.*\n.*not known.*\n.*service proxy`, "warn", true},
-		"closed":        {func(l *link) { l.Ports[0].State = debugapi.PortClosed }, `refused.*\n.*not known.*\n.*targetPort`, "warn", true},
+		"no data path":  {func(l *link) { l.Ports[0].State = debugapi.PortSilent }, `fail +tcp/80 .*no reply.*\n.*not be located.*\n.*service proxy`, "warn", true},
+		"closed":        {func(l *link) { l.Ports[0].State = debugapi.PortClosed }, `refused.*\n.*not be located.*\n.*targetPort`, "warn", true},
 		"ARP filtered":  {func(l *link) { l.Answers = nil }, `fail +arp .*\n.*not known\n.*ARP inspection`, "warn", true},
 		"second holder": {func(l *link) { l.Answers = append(l.Answers, debugapi.Responder{MAC: "x"}) }, `fail +arp +x \(no node\)`, "warn", true},
 		"proxy ARP":     {func(l *link) { l.Answers[0] = debugapi.Responder{MAC: "x"} }, `warn +arp .*\n.*proxy ARP`, "warn", false},
@@ -94,7 +94,7 @@ func TestCheckChoosesAddresses(t *testing.T) {
 func TestCheckReportsThatNoProbeWasSent(t *testing.T) {
 	p := samples.Plan(t)
 	out, err := command(t, "check", "shop/s1", "--kubeconfig", newAPI(t).serve(t), "--announcer-url", samples.Announcer(t, func(int) debugapi.Plan { return p }))
-	if !regexp.MustCompile(`unknown +ask +n\d has not asked`).MatchString(out) || err != nil {
+	if !regexp.MustCompile(`unknown +ask +n\d sent no probe`).MatchString(out) || err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -226,7 +226,7 @@ func TestHoldTimeIsUnknownIfNoAnnouncerAnswers(t *testing.T) {
 	s := newStage(t)
 	s.configure("pools: [{name: lan, addresses: [203.0.113.0/28]}]\nbgp: {localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501}]}\n")
 	s.direct = false
-	says(t, s.serve(), "doctor -o json", `"name": "hold-time", "verdict": "unknown", "seen": "no announcer could be asked"`)
+	says(t, s.serve(), "doctor -o json", `"name": "hold-time", "verdict": "unknown", "seen": "no announcer could be queried"`)
 }
 
 func TestPageCountsANodeWithTwoFindingsOnce(t *testing.T) {

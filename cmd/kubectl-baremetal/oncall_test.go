@@ -64,7 +64,7 @@ func TestCommandsNameADeadNode(t *testing.T) {
 	first := "n3: machine silent since " + output.Clock(died.Time, now) + "; its 1 address is on n2"
 	for line, parts := range map[string][]string{
 		"status":                         {"nodes warn " + first, "2 of 3 ready; missing on n3", "the leader was on n3", "!readyz"},
-		"doctor":                         {"Something does not work", "ok. warn nodes " + first, "silent: n3", "!NTP", "!3 of 3"},
+		"doctor":                         {"Something does not work", "ok. warn nodes " + first, "unreachable: n3", "!NTP", "!3 of 3"},
 		"members":                        {first},
 		"pools":                          {first},
 		"check 192.0.2.101":              {first},
@@ -160,7 +160,7 @@ func TestStatusSaysWhatIsAmiss(t *testing.T) {
 			p.World.Members[2].Links[0].Up = false
 			samples.Redecide(t, p)
 		}},
-		{"doctor", "does not hold by BGP if a router hashes on ports: shop/web", func(a *api, _ *debugapi.Plan) {
+		{"doctor", "does not work with BGP if a router hashes on ports: shop/web", func(a *api, _ *debugapi.Plan) {
 			web(a).Spec.SessionAffinity, web(a).Status.Conditions[1].Reason = v1.ServiceAffinityClientIP, "BGP"
 		}},
 		{"drain n2", "node n2: drained, except for 192.0.2.101 (shop/s1)", func(_ *api, p *debugapi.Plan) {

@@ -22,7 +22,7 @@ func NewPages(c *Cluster) query.Pages { return &pages{cluster: c} }
 
 // AddFlags adds --node and --file.
 func (p *pages) AddFlags(fs *pflag.FlagSet) {
-	fs.StringVar(&p.node, "node", "", "ask the announcer on this `node`; default: the first that answers")
+	fs.StringVar(&p.node, "node", "", "query the announcer on this `node`; default: the first that answers")
 	fs.StringVar(&p.file, "file", "", "read a saved /debug/plan instead; - is the standard input")
 }
 

@@ -103,7 +103,7 @@ func bgpSessions(obs observed.State) finding.Finding {
 	case len(obs.Summaries) == 0:
 		return finding.Inconclusive(name, finding.NoAnnouncer, "")
 	case len(unknownNodes) > 0:
-		return finding.Inconclusive(name, "not asked, or only observing: "+finding.List(unknownNodes), "")
+		return finding.Inconclusive(name, "not queried, or in a dry run: "+finding.List(unknownNodes), "")
 	case sessions == 0:
 		return finding.Pass(name, "no peer of the configuration selects a node")
 	}
@@ -180,7 +180,7 @@ func affinity(obs observed.State) []finding.Finding {
 		return nil
 	}
 	return []finding.Finding{finding.Warning(
-		"session-affinity", "sessionAffinity: ClientIP does not hold by BGP if a router hashes on ports: "+output.ShortList(sticky),
+		"session-affinity", "sessionAffinity: ClientIP does not work with BGP if a router hashes on ports: "+output.ShortList(sticky),
 		"let the routers hash on addresses only, or announce these Services by layer 2",
 	)}
 }

@@ -61,7 +61,7 @@ func activeConfiguration(obs observed.State) finding.Finding {
 	case obs.DryRun() && written != "" && differs:
 		return finding.Warning(name, "hash "+written+" is used for the dry run, and "+describeActive(accepted), "only a controller without --observe-only activates a configuration")
 	case accepted == "" && written != "":
-		return finding.Failure(name, describeActive("")+": "+advice.ConfigMap(obs)+" is valid, but no controller has accepted it", "if that lasts, "+advice.ControllerLog(obs)+" says why")
+		return finding.Failure(name, describeActive("")+": "+advice.ConfigMap(obs)+" is valid, but no controller has accepted it", "if that lasts, "+advice.ControllerLog(obs)+" shows why")
 	case accepted == "" && len(obs.ConfiguredIn) > 0:
 		return finding.Failure(name, describeActive("")+": the ConfigMap "+config.UserConfigMap+" is in namespace "+output.List(obs.ConfiguredIn)+", but belongs in "+obs.Namespace, create)
 	case accepted == "":
@@ -70,7 +70,7 @@ func activeConfiguration(obs observed.State) finding.Finding {
 		return finding.Warning(name, describeActive(accepted)+", but "+advice.ConfigMap(obs)+" does not exist", "that is correct only if the controller reads a file (--cloud-config)")
 	case differs:
 		return finding.Failure(name, fmt.Sprintf("hash %s is active, but %s has %s", accepted, advice.ConfigMap(obs), written),
-			"kubectl baremetal check-config --cluster FILE says why; so does "+advice.Kubectl(obs)+" describe configmap "+config.UserConfigMap)
+			"kubectl baremetal check-config --cluster FILE shows why; so does "+advice.Kubectl(obs)+" describe configmap "+config.UserConfigMap)
 	case active.Config.Services.AllowMassChange:
 		return finding.Warning(name, describeActive(accepted)+"; services.allowMassChange is on, so any edit may take all addresses away", "remove that key")
 	}

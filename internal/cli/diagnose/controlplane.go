@@ -28,7 +28,7 @@ func controlPlane(obs observed.State) []finding.Finding {
 	for _, node := range slices.Sorted(maps.Keys(p.Reports)) {
 		r := p.Reports[node]
 		if r.Why != "" {
-			problems = append(problems, fmt.Sprintf("%s cannot be asked: %s", node, r.Why))
+			problems = append(problems, fmt.Sprintf("%s cannot be queried: %s", node, r.Why))
 			continue
 		}
 		answering = append(answering, r.Value)
@@ -43,9 +43,9 @@ func controlPlane(obs observed.State) []finding.Finding {
 	c := finding.Finding{Name: ControlPlaneCheck, Verdict: finding.OK}
 	switch {
 	case len(answering) == 0:
-		c.Verdict, c.Do, where = finding.Unknown, "on a control-plane machine: curl 127.0.0.1:7961/status", "owner not known"
+		c.Verdict, c.Do, where = finding.Unknown, "on a control-plane node: curl 127.0.0.1:7961/status", "owner not known"
 	case len(owners) > 1 || slices.ContainsFunc(answering, func(r report.Report) bool { return len(r.Machines) < len(answering) }):
-		problems = append(problems, "the machines do not all see each other")
+		problems = append(problems, "the control-plane nodes do not all see each other")
 		c.Verdict, c.Do = finding.Fail, "open the gossip port (7960, TCP and UDP) between them, and compare their --key-file"
 	case len(owners) == 0 || len(problems) > 0:
 		c.Verdict, c.Do = finding.Warn, "kubectl -n kube-system logs control-plane-address-NODE"

@@ -24,10 +24,10 @@ func TestControlPlane(t *testing.T) {
 		seen    string
 	}{
 		{reports{"a": sees(2, "a"), "b": sees(2, "a")}, nil, finding.OK, "owned by a"},
-		{reports{"a": sees(2, "a"), "b": dead}, nil, finding.Warn, "owned by a\nb cannot be asked: timeout"},
-		{reports{"b": dead}, nil, finding.Unknown, "owner not known\nb cannot be asked: timeout"},
+		{reports{"a": sees(2, "a"), "b": dead}, nil, finding.Warn, "owned by a\nb cannot be queried: timeout"},
+		{reports{"b": dead}, nil, finding.Unknown, "owner not known\nb cannot be queried: timeout"},
 		{reports{"a": sees(1, "", "taken")}, nil, finding.Warn, "owned by nobody\na: taken"},
-		{reports{"a": sees(2, "a"), "b": sees(1, "")}, nil, finding.Fail, "owned by a\nthe machines do not all see each other"},
+		{reports{"a": sees(2, "a"), "b": sees(1, "")}, nil, finding.Fail, "owned by a\nthe control-plane nodes do not all see each other"},
 		{reports{"a": sees(2, "a")}, address, finding.Fail, "owned by a\na Service can get 192.0.2.10 from a pool"},
 	} {
 		got := Status(&model.Cluster{ControlPlane: model.ControlPlane{Addresses: address, Exposed: c.exposed, Reports: c.reports}}).Check(ControlPlaneCheck)

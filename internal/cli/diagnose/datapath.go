@@ -57,7 +57,7 @@ func datapath(obs observed.State) []finding.Finding {
 	needed := featuresNeedingRules(obs)
 	switch {
 	case len(errs) > 0:
-		return []finding.Finding{finding.Failure(name, finding.Lines(errs), advice.AnnouncerLog(obs, broken)+" says more")}
+		return []finding.Finding{finding.Failure(name, finding.Lines(errs), advice.AnnouncerLog(obs, broken)+" has details")}
 	case len(off) > 0 && len(needed) > 0:
 		return []finding.Finding{finding.Failure(name, "no nftables table for "+strings.Join(needed, " and ")+" on "+finding.List(off), installRules)}
 	case len(on) == 0:
@@ -78,7 +78,7 @@ func datapath(obs observed.State) []finding.Finding {
 	if len(checks) > 0 {
 		return []finding.Finding{finding.Merge(checks)}
 	}
-	c := finding.Pass(name, "the nftables table is in place on every node that was asked")
+	c := finding.Pass(name, "the nftables table is in place on every queried node")
 	if why := obs.ServiceProxy.WhyNot(serviceproxy.CountConnections); why != "" {
 		c.Seen += "; draining connections are not counted, because " + why
 	}
@@ -132,7 +132,7 @@ func limits(name string, summaries []debugapi.Summary, needed []string) (checks 
 			if slices.ContainsFunc(parts, func(part string) bool { return slices.Contains(needed, part) }) {
 				verdict = finding.Fail
 			}
-			add(limit{verdict, "the table works without " + output.List(parts) + ", because " + cause, "docs/datapath.md says what each part needs of the kernel"}, s.Node)
+			add(limit{verdict, "the nftables table works without " + output.List(parts) + ", because " + cause, "docs/datapath.md lists the kernel features that each part needs"}, s.Node)
 		}
 		for _, r := range s.Datapath.WhyResets() {
 			add(limit{finding.Warn, "some draining connections end early: " + r.Cause, r.Remedy}, s.Node)

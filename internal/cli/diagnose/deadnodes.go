@@ -36,7 +36,7 @@ func deadNodes(obs observed.State) []finding.Finding {
 		}
 		alreadyReported = alreadyReported && (slices.Contains(obs.Problems.Unreachable, node) || slices.Contains(obs.Problems.Partitioned, node))
 		if slices.Contains(obs.LiveNodes(), node) {
-			seen = append(seen, fmt.Sprintf("%s: machine is back, pods still marked not ready: %d", node, len(marks)))
+			seen = append(seen, fmt.Sprintf("%s: node is back, pods still marked not ready: %d", node, len(marks)))
 			continue
 		}
 		since := output.Clock(slices.MinFunc(marks, time.Time.Compare), obs.Now)
@@ -70,7 +70,7 @@ func marking(obs observed.State) finding.Finding {
 	case obs.MarkingOff() != "":
 		return finding.Pass(name, "off by "+obs.MarkingOff()+": "+late)
 	case obs.Nodes.Why == "" && len(obs.Nodes.Value) < 2:
-		return finding.Pass(name, "only one Node: no other node could serve for it")
+		return finding.Pass(name, "only one Node: no other node could take over")
 	case len(obs.DeniedMarking.Value) > 0:
 		var missing []string
 		for _, r := range obs.DeniedMarking.Value {
@@ -80,7 +80,7 @@ func marking(obs observed.State) finding.Finding {
 			"apply manifests/base or the chart, or set nodes.deadAfter: 0s; without these permissions "+late)
 	case len(nodes) == 1:
 		return finding.Warning(name, "all controllers run on "+nodes[0]+": if it dies, its pods get requests until it is NotReady",
-			"run two replicas, and let a second node take one")
+			"run two replicas on different nodes")
 	case len(obs.Nodes.Value) == 2:
 		return finding.Pass(name, "no pod is marked. With two Nodes, the pods of a dead node get requests for about 15 s")
 	}
@@ -125,9 +125,9 @@ func untilMarked(obs observed.State, nodes int) string {
 	case obs.MarkingUnknown() != "":
 		return "until the pods are marked or the Node is NotReady"
 	case obs.MarkingOff() != "":
-		return "for about 50 s (" + obs.MarkingOff() + " turns marks off)"
+		return "for about 50 s (" + obs.MarkingOff() + " disables marking pods not ready)"
 	case len(obs.DeniedMarking.Value) > 0:
-		return "for about 50 s (the controller may not mark pods)"
+		return "for about 50 s (the controller has no permission to mark pods not ready)"
 	case nodes == 2:
 		return "for about 15 s (there are only two Nodes)"
 	}

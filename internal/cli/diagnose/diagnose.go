@@ -120,7 +120,7 @@ func ofAllNodes(find func(observed.State) finding.Finding) check {
 		case len(obs.Summaries) == 0:
 			return finding.Inconclusive(c.Name, finding.NoAnnouncer, "")
 		case len(obs.Unread) > 0:
-			return finding.Inconclusive(c.Name, "not asked: "+finding.List(obs.Unread)+"; of the others: "+c.Seen, "")
+			return finding.Inconclusive(c.Name, "not queried: "+finding.List(obs.Unread)+"; on the other nodes: "+c.Seen, "")
 		}
 		return c
 	})

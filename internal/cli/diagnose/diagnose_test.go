@@ -82,7 +82,7 @@ func TestChecks(t *testing.T) {
 			s.configure("- {name: dmz, addresses: [203.0.113.0/29]}\n" + peer("") + "advertisements: [{name: dmz, pools: [dmz], bgp: {}}, {pools: [lan], layer2: {}}]\n")
 		}, finding.OK, ""},
 		{"subnets", "BGP and layer 2 inside", func(s *scenario) { s.configure(peer("") + "advertisements: [{bgp: {}, layer2: {}}]\n") }, finding.OK, ""},
-		{"subnets", "links not told", func(s *scenario) { s.pages[0].World.Members[1].Links = nil }, finding.Unknown, "no announcer"},
+		{"subnets", "interfaces not reported", func(s *scenario) { s.pages[0].World.Members[1].Links = nil }, finding.Unknown, "not all announcers"},
 		{"nodes", "the second with the same trouble differs", func(s *scenario) {
 			s.everywhere(func(p *debugapi.Plan) { p.World.Members[1].NoAPI, p.World.Members[2].NoAPI = true, true })
 			s.pages[2].Host[0].MTU = 9000
@@ -201,11 +201,11 @@ func TestChecks(t *testing.T) {
 		{"machines", "stand-in", func(s *scenario) { standIn(s, time.Second) }, finding.Warn, "n1 stands in for n3"},
 		{"machines", "unheard", func(s *scenario) { s.pages[0].World.Links[0].Unheard = true }, finding.Warn, "get no reply from n1 (eth0)"},
 		{"machines", "ARP inspection", func(s *scenario) { s.pages[0].World.Links[0].NoStandIn = true }, finding.Warn, "stand-ins are off"},
-		{"machines", "firewall", func(s *scenario) { s.pages[2].World.Members[1].NoEcho = true }, finding.Warn, "no echo replies from n2"},
-		{"machines", "none asked", func(s *scenario) { s.nobodyAnswers() }, finding.Unknown, "no announcer could be asked"},
+		{"machines", "firewall", func(s *scenario) { s.pages[2].World.Members[1].NoEcho = true }, finding.Warn, "no ping replies from n2"},
+		{"machines", "none asked", func(s *scenario) { s.nobodyAnswers() }, finding.Unknown, "no announcer could be queried"},
 		{"gossip", "one way", func(s *scenario) { s.pages[1].World.Members = s.pages[1].World.Members[1:] }, finding.Fail, "n2 does not see n1"},
-		{"gossip", "one not asked", func(s *scenario) { s.unreachable["n2"] = readError }, finding.Unknown, "not asked: n2 (no right)"},
-		{"gossip", "none asked", func(s *scenario) { s.nobodyAnswers() }, finding.Unknown, "no announcer could be asked"},
+		{"gossip", "one not asked", func(s *scenario) { s.unreachable["n2"] = readError }, finding.Unknown, "not queried: n2 (no right)"},
+		{"gossip", "none asked", func(s *scenario) { s.nobodyAnswers() }, finding.Unknown, "no announcer could be queried"},
 		{"gossip", "on too few Nodes", func(s *scenario) { addNodes(&s.pages[1], "n4", "n5", "n6", "n7") }, finding.Warn, "n2 is in a minority without announcers on n4, n5, n6, n7"},
 		{"same-configuration", "not applied", func(s *scenario) { s.pages[1].NeedsRestart = []string{"membership.port 1"} }, finding.Warn, "n2 has not applied membership.port 1"},
 		{"same-configuration", "another by its own word", func(s *scenario) { s.pages[1].World.Members[1].Config = "bb" }, finding.Warn, "used by n2 (bb)"},
@@ -238,11 +238,11 @@ func TestChecks(t *testing.T) {
 		}, finding.Warn, "tor: not applied, IPv6: no next hop (n1)"},
 		{"bgp", "BFD is down", func(s *scenario) { s.pages[0].BGP = sessions{{Peer: "tor", State: "Established", BFD: "down"}} }, finding.Warn, "tor: BFD is not up (n1)"},
 		{"bgp", "all up or left", func(s *scenario) { s.pages[0].BGP = sessions{up, {Peer: "b", State: "Left", Why: "Draining"}} }, finding.OK, "all sessions are up: 2"},
-		{"bgp", "not asked", func(s *scenario) { s.unreachable["n1"] = readError }, finding.Unknown, "not asked, or only observing: n1"},
+		{"bgp", "not asked", func(s *scenario) { s.unreachable["n1"] = readError }, finding.Unknown, "not queried, or in a dry run: n1"},
 		{"bgp", "all that are known are down", func(s *scenario) { s.unreachable["n1"], s.pages[1].BGP = readError, sessions{refused} }, finding.Warn, "(n2); unknown on n1"},
 		{"bgp", "dry run", func(s *scenario) {
 			s.everywhere(func(p *debugapi.Plan) { p.ObserveOnly, p.BGP = true, sessions{refused} })
-		}, finding.Unknown, "only observing: n1, n2"},
+		}, finding.Unknown, "in a dry run: n1, n2"},
 		{"hold-time", "no peers", func(*scenario) {}, finding.OK, "no BGP peers"},
 		{"hold-time", "short", func(s *scenario) { s.configure(routed(", holdTime: 30s")) }, finding.OK, "at most 30s"},
 		{"hold-time", "BFD", func(s *scenario) { s.configure(routed(", bfdProfile: fast")) }, finding.OK, "at most 30s"},
@@ -268,14 +268,14 @@ func TestChecks(t *testing.T) {
 		{"clocks", "ahead", func(s *scenario) { s.Heartbeats["n1"] = s.Now.Add(time.Minute) }, finding.Warn, "n1 is 1m0s ahead"},
 		{"clocks", "behind", func(s *scenario) { s.Heartbeats["n1"] = s.Now.Add(-time.Minute) }, finding.Warn, "1m0s old"},
 		{"clocks", "a dead node is not behind", func(s *scenario) { s.Heartbeats["n1"], s.Nodes.Value[0].Status.Conditions = s.Now.Add(-time.Hour), nil }, finding.OK, ""},
-		{"clocks", "ours", func(s *scenario) { s.APIClock.Value.Ahead = time.Minute }, finding.Warn, "differs from the one here by 1m0s"},
+		{"clocks", "ours", func(s *scenario) { s.APIClock.Value.Ahead = time.Minute }, finding.Warn, "differs from the local clock by 1m0s"},
 		{"clocks", "no Lease", func(s *scenario) { delete(s.Heartbeats, "n1") }, finding.Unknown, "n1"},
 		{"mtu", "differs", func(s *scenario) { s.pages[1].Host[0].MTU = 9000 }, finding.Warn, "1500 on n1, n3; 9000 on n2"},
 		{"mtu", "differs between subnets", func(s *scenario) {
 			s.pages[1].Host[0].MTU = 9000
 			s.pages[1].World.Links[0].Prefixes = []netip.Prefix{netip.MustParsePrefix("198.51.100.0/24")}
 		}, finding.OK, "9000 on n2"},
-		{"conflicts", "one not asked", func(s *scenario) { s.unreachable["n3"] = "no answer" }, finding.Unknown, "not asked: n3"},
+		{"conflicts", "one not asked", func(s *scenario) { s.unreachable["n3"] = "no answer" }, finding.Unknown, "not queried: n3"},
 		{"controller", "a Lease of the future", func(s *scenario) { s.Lease.Value.Spec.RenewTime.Time = s.Now.Add(time.Hour) }, finding.Unknown, "dated 1h0m0s ahead"},
 		{"mtu", "the same", func(*scenario) {}, finding.OK, "1500 on n1, n2, n3"},
 		{"mtu", "an old announcer", func(s *scenario) { s.pages[1].Host = nil }, finding.Unknown, "unknown: n2"},
@@ -315,7 +315,7 @@ func TestChecks(t *testing.T) {
 			mark(s)
 			s.kill("n3", time.Minute)
 		}, finding.OK, "n3: pods marked not ready: 1, since 11:59:00"},
-		{"dead-nodes", "back", func(s *scenario) { mark(s) }, finding.Warn, "n3: machine is back, pods still marked not ready: 1"},
+		{"dead-nodes", "back", func(s *scenario) { mark(s) }, finding.Warn, "n3: node is back, pods still marked not ready: 1"},
 		{"dead-nodes", "unseen", func(s *scenario) { s.DeniedMarking.Why = readError }, finding.Unknown, "no right"},
 		{"dead-nodes", "off", func(s *scenario) { marksOff(s) }, finding.OK, "off by --controllers"},
 		{"dead-nodes", "two Nodes", func(s *scenario) { s.Nodes.Value = s.Nodes.Value[:2] }, finding.OK, "With two Nodes"},
@@ -334,7 +334,7 @@ func TestChecks(t *testing.T) {
 			s.KubeProxy = model.Known[model.KubeProxy]{Why: readError}
 		}, finding.OK, "(if kube-proxy runs in nftables or iptables mode)"},
 		{"dead-node-cost", "no table", func(*scenario) {}, finding.OK, "fail for about 3 s, and longer if the control plane dies with it. Nothing avoids those pods sooner, because there is no nftables table on n1"},
-		{"dead-node-cost", "marks off", func(s *scenario) { marksOff(s) }, finding.OK, "fail for about 50 s (--controllers turns marks off)"},
+		{"dead-node-cost", "marks off", func(s *scenario) { marksOff(s) }, finding.OK, "fail for about 50 s (--controllers disables marking pods not ready)"},
 		{"dead-node-cost", "no rights", func(s *scenario) { s.DeniedMarking.Value = model.MarkingPermissions("lb") }, finding.OK, "fail for about 50 s"},
 		{"dead-node-cost", "two Nodes", func(s *scenario) { s.Nodes.Value = s.Nodes.Value[:2] }, finding.OK, "fail for about 15 s"},
 		{"dead-node-cost", "IPVS", func(s *scenario) {
@@ -367,12 +367,12 @@ func TestChecks(t *testing.T) {
 		{"datapath", "a part is left out", func(s *scenario) {
 			s.enableNFTables()
 			leaveOut(s, debugapi.PartLingering, 0, 1)
-		}, finding.Warn, "n1, n2: the table works without lingering, because it lacks a module -> docs/"},
+		}, finding.Warn, "n1, n2: the nftables table works without lingering, because it lacks a module -> docs/"},
 		{"datapath", "a needed part is left out", func(s *scenario) {
 			s.enableNFTables()
 			egress(s)
 			leaveOut(s, debugapi.PartEgress, 1)
-		}, finding.Fail, "n2: the table works without egress"},
+		}, finding.Fail, "n2: the nftables table works without egress"},
 		{"datapath", "resets", func(s *scenario) {
 			s.enableNFTables()
 			cause := debugapi.ResetCause{Cause: "rp_filter is 1; so it drops them", Remedy: "set it to 2"}

@@ -47,7 +47,7 @@ func WhyNoElection(c *model.Cluster, key string) error {
 	switch {
 	case slices.Contains(obs.NoSuchService, key):
 		namespace, name, _ := strings.Cut(key, "/")
-		return fmt.Errorf("there is no Service %s in namespace %s; kubectl baremetal services lists those of all namespaces", name, namespace)
+		return fmt.Errorf("there is no Service %s in namespace %s; kubectl baremetal services lists the Services of all namespaces", name, namespace)
 	case svc == nil:
 		return nil
 	case svc.Spec.Type != v1.ServiceTypeLoadBalancer:
@@ -58,7 +58,7 @@ func WhyNoElection(c *model.Cluster, key string) error {
 		return fmt.Errorf("the Service %s is not ours: %s", key, others[i].Why)
 	}
 	s := servicecheck.Evaluate(obs, svc, plan.Outcome{})
-	noAddress := "the Service " + key + " holds no address: "
+	noAddress := "the Service " + key + " has no address: "
 	_, explained := s.Cause()
 	switch pods := ownPods(obs); {
 	case len(s.Addresses) == 0 && explained:

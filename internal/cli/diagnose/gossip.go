@@ -29,7 +29,7 @@ func gossip(obs observed.State) finding.Finding {
 		if len(obs.Unread) > 1 {
 			why = obs.Unread[0] + ": " + why
 		}
-		return finding.Inconclusive(name, describeGossip(len(obs.Summaries))+"; not asked: "+finding.List(obs.Unread)+" ("+why+")", "")
+		return finding.Inconclusive(name, describeGossip(len(obs.Summaries))+"; not queried: "+finding.List(obs.Unread)+" ("+why+")", "")
 	}
 	unexplained := func(node string) bool { return !obs.Problems.Explains(node) }
 	for _, s := range obs.Summaries {
@@ -71,7 +71,7 @@ func gossipGaps(summaries []debugapi.Summary) (gaps []string) {
 
 func gossipRemedy(obs observed.State) string {
 	open := fmt.Sprintf("open port %d between all nodes, TCP and UDP", obs.Reports.Snapshot.Config.Membership.Port)
-	return cmp.Or(obs.Problems.Remedy(), open) + "; the logs name refused packets"
+	return cmp.Or(obs.Problems.Remedy(), open) + "; the announcers log any packets that they refuse"
 }
 
 func describeGossip(announcers int) string {

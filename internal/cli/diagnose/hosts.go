@@ -183,7 +183,7 @@ func clocks(obs observed.State) finding.Finding {
 		}
 	}
 	if ahead := clock.Value.Ahead; ahead.Abs() > maxClockSkew {
-		wrong = append(wrong, fmt.Sprintf("the API server's clock differs from the one here by %s", ahead.Round(time.Second)))
+		wrong = append(wrong, fmt.Sprintf("the API server's clock differs from the local clock by %s", ahead.Round(time.Second)))
 	}
 	switch {
 	case len(wrong) > 0:

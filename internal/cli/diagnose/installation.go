@@ -63,7 +63,7 @@ func beforeInstallation(obs observed.State) finding.Finding {
 	unused := obs.Services.Why == "" && !slices.ContainsFunc(obs.Services.Value, func(svc v1.Service) bool { return balancer.Allocated(&svc) != nil })
 	if obs.NowhereElse() && unused && len(obs.HookRefused) == 0 {
 		c.Verdict = finding.OK
-		c.Seen += "; the checks below say whether the cluster is ready for it"
+		c.Seen += "; the checks below show whether the cluster is ready for it"
 	}
 	return c
 }
@@ -81,16 +81,16 @@ func controller(obs observed.State) finding.Finding {
 	case l.Identity == "":
 		return finding.Failure(name, "no controller leads: Services get no addresses", "does ccm-baremetal run? "+advice.Kubectl(obs)+" get pods -l app.kubernetes.io/name=ccm-baremetal")
 	case l.Skewed:
-		return finding.Warning(name, fmt.Sprintf("%s leads, but its clock and the one here differ by %s", l.Identity, l.Age.Abs().Round(time.Second)), "check NTP here and on "+l.Node(obs.Cluster))
+		return finding.Warning(name, fmt.Sprintf("%s leads, but its clock and the local clock differ by %s", l.Identity, l.Age.Abs().Round(time.Second)), "check NTP here and on "+l.Node(obs.Cluster))
 	case l.Expired && l.Age < 0:
 		return finding.Inconclusive(name, fmt.Sprintf("%s has the Lease, which is dated %s ahead, and was not seen to renew it", l.Identity, (-l.Age).Round(time.Second)), "check NTP, and "+advice.ControllerLog(obs))
 	case l.Expired:
-		return finding.Failure(name, fmt.Sprintf("%s was the leader, and has not renewed the Lease for %s", l.Identity, l.Age.Round(time.Second)), advice.ControllerLog(obs)+" may say why")
+		return finding.Failure(name, fmt.Sprintf("%s was the leader, and has not renewed the Lease for %s", l.Identity, l.Age.Round(time.Second)), advice.ControllerLog(obs)+" may show why")
 	case slices.Contains(obs.Problems.Unreachable, l.Node(obs.Cluster)):
-		return finding.Warning(name, "the leader was on "+l.Node(obs.Cluster)+", which is silent: new Services wait until another controller has the Lease", "")
+		return finding.Warning(name, "the leader was on "+l.Node(obs.Cluster)+", which is unreachable: new Services wait until another controller has the Lease", "")
 	}
 	if pod := unreadyController(obs); pod != "" {
-		return finding.Warning(name, l.Identity+" leads, but "+pod+" runs and is not ready: it may not reach the API server", advice.Kubectl(obs)+" logs "+shell.Quote(pod)+" says why")
+		return finding.Warning(name, l.Identity+" leads, but "+pod+" runs and is not ready: it may not reach the API server", advice.Kubectl(obs)+" logs "+shell.Quote(pod)+" shows why")
 	}
 	return finding.Pass(name, l.Identity+" leads")
 }
@@ -116,7 +116,7 @@ func unreadyController(obs observed.State) string {
 // announcers checks that the DaemonSet's pods are ready, and not in a dry run.
 func announcers(obs observed.State) finding.Finding {
 	const name = "announcers"
-	const waits = "http://NODE:7957/readyz says what an announcer waits for; a new one settles first"
+	const waits = "http://NODE:7957/readyz shows what an announcer is waiting for; a new announcer first waits out its settling time"
 	daemonSet := "DaemonSet " + obs.Namespace + "/" + config.AnnouncerName
 	switch {
 	case !obs.AnnouncersWanted():
@@ -151,7 +151,7 @@ func announcers(obs observed.State) finding.Finding {
 	case ready == 0 && len(active) > 0:
 		return finding.Warning(name, seen+"; addresses are still announced by "+finding.List(active), waits)
 	case ready == 0:
-		return finding.Failure(name, seen, advice.Kubectl(obs)+" describe daemonset announcer; "+waits+"; one that says Settling or MembershipIncomplete still announces")
+		return finding.Failure(name, seen, advice.Kubectl(obs)+" describe daemonset announcer; "+waits+"; an announcer that reports Settling or MembershipIncomplete still announces")
 	case ready < wanted && ready+len(gone) >= wanted:
 		return finding.Pass(name, seen+"; missing on "+output.ShortList(gone)+seeNodes)
 	case ready < wanted && len(gone) > 0:

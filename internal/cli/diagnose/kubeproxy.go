@@ -55,7 +55,7 @@ func exitedProxies(obs observed.State) []finding.Finding {
 	}
 	c := finding.Finding{
 		Name: proxyRunningCheck, Verdict: finding.Warn,
-		Seen: "kube-proxy has ended on " + output.ShortList(ended) + ": port 10256 refuses connections. Requests fail there once a Service's pods change",
+		Seen: "kube-proxy has exited on " + output.ShortList(ended) + ": port 10256 refuses connections. Requests fail there once a Service's pods change",
 		Do:   "kubectl -n kube-system get pods -l k8s-app=kube-proxy -o wide; if you have replaced kube-proxy, set dataPathCheck: off",
 	}
 	if runsElsewhere {

@@ -51,8 +51,8 @@ func TestExitedProxyIsReportedUnlessItWasReplaced(t *testing.T) {
 	}{
 		"it runs":             {plan.ProxyAnswers, plan.ProxyAnswers, serviceproxy.NFTables, ""},
 		"there never was one": {"", "", serviceproxy.Unknown, ""},
-		"on one node":         {plan.ProxyEnded, plan.ProxyAnswers, serviceproxy.NFTables, "ended on n2:"},
-		"on all nodes":        {plan.ProxyEnded, plan.ProxyEnded, serviceproxy.NFTables, "ended on n1, n2"},
+		"on one node":         {plan.ProxyEnded, plan.ProxyAnswers, serviceproxy.NFTables, "exited on n2:"},
+		"on all nodes":        {plan.ProxyEnded, plan.ProxyEnded, serviceproxy.NFTables, "exited on n1, n2"},
 		"Cilium replaces it":  {plan.ProxyEnded, plan.ProxyEnded, serviceproxy.Cilium, ""},
 	} {
 		obs := observed.New(healthy(t).read())

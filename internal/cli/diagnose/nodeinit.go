@@ -34,8 +34,8 @@ func uninitialized(obs observed.State) []finding.Finding {
 			nodes.Add("our controller is installed for load balancers only", n.Name)
 			do = "check the cloud controller that is to initialize Nodes, or let ours do that: docs/nodes.md"
 		default:
-			nodes.Add("no event of the last hour says why", n.Name)
-			do = advice.ControllerLog(obs) + " says why"
+			nodes.Add("no event of the last hour gives the reason", n.Name)
+			do = advice.ControllerLog(obs) + " shows why"
 		}
 	}
 	if len(nodes) == 0 {

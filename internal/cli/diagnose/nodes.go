@@ -63,7 +63,7 @@ func nodes(obs observed.State) []finding.Finding {
 		c.Do = restoreRBAC
 	case obs.Problems.RefusesKeys():
 		c.Verdict = finding.Fail
-		c.Do = "that announcer is of an older release than the configuration: remove the key from " + advice.ConfigSource(obs) + " while a newer controller still runs, " +
+		c.Do = "that announcer is too old for a key in the configuration: remove the key from " + advice.ConfigSource(obs) + " while a newer controller still runs, " +
 			"or else also from " + config.AcceptedConfigMap + "; or upgrade again"
 	case len(obs.Problems.Unreachable) > 0:
 		c.Do = "check power and cables of " + output.ShortList(obs.Problems.Unreachable) + ", and that the Node's address has not changed; " + c.Do

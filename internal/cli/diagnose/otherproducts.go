@@ -38,7 +38,7 @@ func otherProducts(obs observed.State) finding.Finding {
 	case obs.Cilium.Why != "":
 		return finding.Inconclusive(name, "no Pod of another product; "+obs.Cilium.Why, "")
 	}
-	return finding.Pass(name, "no Pod of another load balancer is known here")
+	return finding.Pass(name, "no Pod of another load balancer was found")
 }
 
 // leftoversOfServiceLB warns of the DaemonSets that remain after ServiceLB was disabled.
@@ -136,5 +136,5 @@ func ports(obs observed.State) finding.Finding {
 	if len(clashes) > 0 {
 		return finding.Failure(name, finding.List(clashes), "change that Pod's port, or ours: membership.port, --metrics-port, --debug-address, ccm.port of the chart")
 	}
-	return finding.Pass(name, "no Pod on the host's network names 7956, 7957, 7958 or 7959; programs outside of Pods cannot be seen")
+	return finding.Pass(name, "no Pod declares the host port 7956, 7957, 7958 or 7959; programs outside of Pods cannot be seen")
 }

@@ -24,7 +24,7 @@ func subnets(obs observed.State) finding.Finding {
 	const name = "subnets"
 	known, c := obs.Subnets, obs.Reports.Snapshot.Config
 	if len(known) == 0 {
-		return finding.Inconclusive(name, "no announcer knows the interfaces of all members", "compare the pools with what ip address shows on the nodes")
+		return finding.Inconclusive(name, "not all announcers have reported their interfaces", "compare the pools with what ip address shows on the nodes")
 	}
 	var seen, do []string
 	if outside := config.SubnetWarnings(c, known); len(outside) > 0 {
@@ -130,7 +130,7 @@ func subnetRemedy(obs observed.State, s subnet.State) string {
 	case subnet.NoSuccessor:
 		return "check the router; the pool follows as soon as the nodes have a new subnet"
 	case subnet.NoReports:
-		return "if that lasts, " + advice.ControllerLog(obs) + " says why"
+		return "if that lasts, " + advice.ControllerLog(obs) + " shows why"
 	}
 	return advice.EditConfiguration(obs)
 }

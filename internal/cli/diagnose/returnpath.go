@@ -70,7 +70,7 @@ func reversePath(obs observed.State) finding.Finding {
 	case len(closed) > 0:
 		return finding.Failure(name, "all IPv4 is dropped on interfaces without an IPv4 address, by "+finding.List(closed), advice.RPFilter("INTERFACE"))
 	case len(strict) > 0:
-		return finding.Warning(name, without+"where strict filtering drops requests from beyond the routes of that interface, by "+finding.List(strict), do)
+		return finding.Warning(name, without+"where strict filtering drops requests from clients that are not routed via that interface, by "+finding.List(strict), do)
 	case len(observers) > 0:
 		return finding.Inconclusive(name, "these announcers only observe, so they use no interface: "+finding.List(observers), do)
 	case len(unknownLinks) > 0:
@@ -78,7 +78,7 @@ func reversePath(obs observed.State) finding.Finding {
 	case len(obs.Summaries) == 0:
 		return finding.Inconclusive(name, finding.NoAnnouncer, do)
 	case len(obs.Unread) > 0:
-		return finding.Inconclusive(name, fmt.Sprintf("only %d of %d announcers could be asked", len(obs.Summaries), len(obs.Summaries)+len(obs.Unread)), do)
+		return finding.Inconclusive(name, fmt.Sprintf("only %d of %d announcers could be queried", len(obs.Summaries), len(obs.Summaries)+len(obs.Unread)), do)
 	case len(loose) > 0:
 		return finding.Pass(name, without+"and their filter is not strict: "+finding.List(loose))
 	}

@@ -72,7 +72,7 @@ func TestStatusOfAServiceOfAnotherController(t *testing.T) {
 		"served by the other":      {"ForeignAddress", finalizer, false, "shop/s1: the message", runBoth},
 		"stuck":                    {"ForeignAddress", finalizer, true, "shop/s1: its deletion has waited 10m0s", remove},
 		"stuck on something else":  {"ForeignAddress", "example.com/other", true, "shop/s1: the message", runBoth},
-		"we remove that finalizer": {"NodeAddress", finalizer, true, "shop/s1: the message", "ask for another address"},
+		"we remove that finalizer": {"NodeAddress", finalizer, true, "shop/s1: the message", "request another address"},
 	} {
 		s := healthy(t)
 		svc := s.service("")
@@ -97,7 +97,7 @@ func TestStrandedPodsFailRequestsUnlessNFTablesAvoidsThem(t *testing.T) {
 		end     string
 	}{
 		"no table":     {nil, "", finding.Fail, "has 2 of the 3 pods"},
-		"both avoided": {both, "", finding.Warn, "keeps them away from n2 and n3, whose machine is silent and has 2 of the 3 pods"},
+		"both avoided": {both, "", finding.Warn, "keeps them away from n2 and n3, whose host is unreachable and has 2 of the 3 pods"},
 		"one avoided":  {outcomes{"n2": decide.Protected}, "", finding.Fail, "has 2 of the 3 pods"},
 		"affinity":     {outcomes{"n2": decide.SessionAffinity}, "", finding.Fail, "because the Service has sessionAffinity"},
 		"IPVS":         {both, "ipvs", finding.Fail, "because kube-proxy runs in IPVS mode"},

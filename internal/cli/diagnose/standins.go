@@ -44,7 +44,7 @@ func machines(obs observed.State) finding.Finding {
 		do = append(do, "that is normal in a rollout, otherwise check the missing announcer's pod and the gossip port: its addresses move after membership.standIn")
 	}
 	if len(noPing) > 0 {
-		seen = append(seen, "no echo replies from "+finding.List(finding.Distinct(noPing)))
+		seen = append(seen, "no ping replies from "+finding.List(finding.Distinct(noPing)))
 		do = append(do, "allow ICMP echo between all nodes: without it a restart of the announcer resets connections, and failover is slower")
 	}
 	if len(unheard) > 0 {
@@ -59,9 +59,9 @@ func machines(obs observed.State) finding.Finding {
 		return finding.Warning(name, strings.Join(seen, "; "), strings.Join(do, "\n"))
 	}
 	if silent := obs.Problems.Unreachable; len(silent) > 0 {
-		return finding.Pass(name, "silent: "+finding.List(silent)+seeNodes)
+		return finding.Pass(name, "unreachable: "+finding.List(silent)+seeNodes)
 	}
-	return finding.Pass(name, "no machine misses echo requests, and none needs a stand-in")
+	return finding.Pass(name, "all nodes reply to pings, and none needs a stand-in")
 }
 
 // longStandIn is how long a stand-in (proxy ARP by another node) is safe with EVPN and an anycast

@@ -30,7 +30,7 @@ func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Pro
 	set := rd.m.Reports
 	switch {
 	case set.Plan.ObserveOnly:
-		return nil, errors.New("the announcers only observe, so they ask nobody")
+		return nil, errors.New("the announcers only observe, so they send no probes")
 	case set.Snapshot.Node == "":
 		return nil, errors.New("the configuration in the announcer's plan cannot be read")
 	case rd.scope.Repeated && time.Since(rd.probedAt) < probeInterval:

@@ -33,7 +33,7 @@ func (rd reading) missing(ctx context.Context, permissions []model.Permission) (
 	for _, r := range permissions {
 		allowed, err := rd.allowed(ctx, r)
 		if err != nil {
-			return nil, fmt.Errorf("ask what %s may do: %w", r.Account, err)
+			return nil, fmt.Errorf("check the permissions of %s: %w", r.Account, err)
 		}
 		if !allowed {
 			denied = append(denied, r)
@@ -70,7 +70,7 @@ func (rd reading) policies(ctx context.Context) ([]model.Policy, error) {
 	for _, p := range model.Policies(i) {
 		granted, err := rd.allowed(ctx, p.Permission)
 		if err != nil {
-			return nil, fmt.Errorf("ask what %s may do: %w", p.Permission.Account, err)
+			return nil, fmt.Errorf("check the permissions of %s: %w", p.Permission.Account, err)
 		}
 		if !granted {
 			continue

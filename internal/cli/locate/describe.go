@@ -26,7 +26,7 @@ func (c Comparison) Describe() string {
 		text = c.describePossiblePolicy()
 	}
 	if f.Certainty == Latent {
-		text += "; no request of a client goes that way until the address moves"
+		text += "; no client uses that path until the address moves"
 	}
 	return text
 }
@@ -43,7 +43,7 @@ func describePods(f Fault) string {
 	text := fmt.Sprintf("%s answer%s only some connections to port %d", subject, ending, port)
 	switch {
 	case own.Clean():
-		return fmt.Sprintf("%s answer%s at port %d only to the own node, unlike other pods there", subject, ending, port)
+		return fmt.Sprintf("%s answer%s at port %d only from the same node, unlike other pods there", subject, ending, port)
 	case sum.Opened > 0:
 	case sum.Refused > 0:
 		text = fmt.Sprintf("%s refuse%s connections to port %d", subject, ending, port)
@@ -63,12 +63,12 @@ func describePodNetwork(f Fault) string {
 	sources, nodes := f.Probes.sources(), f.Probes.Nodes()
 	switch {
 	case f.Place == PlaceUnknown:
-		return "the place is not known: pod " + f.Probes[0].Pod + " on " + nodes[0] + " is not reached from " + output.ShortList(sources) + ", and its own node has not tried it"
+		return "the fault could not be located: pod " + f.Probes[0].Pod + " on " + nodes[0] + " is not reached from " + output.ShortList(sources) + ", and its own node has not tried it"
 	case f.Place == Everywhere:
 		return describeUnreached(f.Probes)
 	case f.Place == BetweenNodes:
 		peer := f.Nodes[1-slices.Index(f.Nodes, sources[0])]
-		return "the way between " + output.List(f.Nodes) + " fails: " + sources[0] + " does not reach the pods on " + peer
+		return "the path between " + output.List(f.Nodes) + " fails: " + sources[0] + " does not reach the pods on " + peer
 	case len(sources) == 1:
 		return "node " + f.Nodes[0] + " does not reach the pods on " + output.ShortList(nodes)
 	case len(nodes) == 1:
@@ -105,10 +105,10 @@ func (c Comparison) describeForwarding() string {
 	}
 	switch {
 	case f.Place == PlaceUnknown && c.ReadyPods == 0:
-		return "the place is not known: no pod was tried, which takes a selector and announcers since v0.6.0"
+		return "the fault could not be located: no pod was tried, which needs a selector and announcers of v0.6.0 or later"
 	case f.Place == PlaceUnknown:
 		node := f.Probes[0].Node
-		return fmt.Sprintf("the place is not known: %d of %d pods were tried from %s", len(c.Pods.From(node)), c.ReadyPods, node)
+		return fmt.Sprintf("the fault could not be located: %d of %d pods were tried from %s", len(c.Pods.From(node)), c.ReadyPods, node)
 	case f.Place == Everywhere && c.PodsAnswer():
 		return "the pods answer, but " + requests + " to the address fail through every node"
 	case f.Place == Everywhere:

@@ -126,7 +126,7 @@ func TestLocate(t *testing.T) {
 		{"a candidate lacks routes", "n2>p[134]=0 *>n2=2", nil, "node latent node n2 does not reach"},
 		{"an advertising node lacks routes", "n2>p[134]=0 *>n2=2", byBGP, "node proven node n2 does not reach"},
 		{"a node keeps others from its pods", "n[123]>p4=0 *>n?=6", nil, "node proven the pods on node n4 are not reached from n1, n2 and n3"},
-		{"one route is missing", "n1>p3=0 *>n1=6", nil, "between-nodes proven the way between n1 and n3 fails: n1 does not reach the pods on n3"},
+		{"one route is missing", "n1>p3=0 *>n1=6", nil, "between-nodes proven the path between n1 and n3 fails: n1 does not reach the pods on n3"},
 		{"no pod network", remotePodsSilent + " *>n?=2", nil, "everywhere proven the pods on n1, n2, n3 and n4 are not reached"},
 		{"no pod network, and no attempt meets the owner's pod", remotePodsSilent + " *>n?=0", nil, "everywhere proven"},
 		{"or only nodes are kept out", remotePodsSilent + " *>n?=0", func(c *Comparison) { c.Masquerades = false }, "everywhere suspected"},
@@ -145,7 +145,7 @@ func TestLocate(t *testing.T) {
 		{"two nodes cannot tell", "n2>n1=0", func(c *Comparison) {
 			c.Through = c.Through.Where(func(t Probe) bool { return !t.touches("n3") })
 		}, "node suspected"},
-		{"a pod that was not tried may be at fault", "*>n1=6", func(c *Comparison) { c.ReadyPods = 40 }, "unknown suspected the place is not known: 4 of 40"},
+		{"a pod that was not tried may be at fault", "*>n1=6", func(c *Comparison) { c.ReadyPods = 40 }, "unknown suspected the fault could not be located: 4 of 40"},
 		{"a pod of a candidate with policy Local", "*>p2=refused *>n2=refused", onlyLocalPods, "pod latent pod p2"},
 
 		{"all pods are on the owner", "*>n1=0", podsOnlyOn("n1"), "node suspected requests fail through node n1, and work through n2 and n3"},

@@ -77,7 +77,7 @@ func (set Set) Problems(now time.Time) []Problem {
 	}
 	for _, node := range slices.Sorted(maps.Keys(set.Summaries)) {
 		if why := Waiting(set.Summaries[node].Waiting); why != "" {
-			t := inState(node, "the announcer runs, but cannot begin: "+why.String())
+			t := inState(node, "the announcer runs, but has not synced: "+why.String())
 			t.Waiting = why
 			out = append(out, t)
 			reported[node] = true
@@ -93,7 +93,7 @@ func (set Set) isolation() []Problem {
 	if !set.Snapshot.Confidence().HearsNobody() {
 		return nil
 	}
-	return []Problem{{Node: set.Snapshot.Node, Text: set.Snapshot.Node + ": hears no other announcer and may be cut off; this is its view"}}
+	return []Problem{{Node: set.Snapshot.Node, Text: set.Snapshot.Node + ": reaches no other announcer and may be cut off; this is its view"}}
 }
 
 // missingAnnouncers returns a problem for each node whose announcer is missing, unless it appears
@@ -162,14 +162,14 @@ func outage(p debugapi.Plan, o debugapi.Outage, now time.Time) Problem {
 	}
 	names := func(nodes map[string]bool) string { return output.ShortList(slices.Sorted(maps.Keys(nodes))) }
 	if kept > 0 {
-		t.Text += fmt.Sprintf("; its machine keeps %s (stand-in: %s)", output.Addresses(kept), names(standIns))
+		t.Text += fmt.Sprintf("; the node keeps %s (stand-in: %s)", output.Addresses(kept), names(standIns))
 	}
 	t.Unannounced = unannounced > 0
 	switch {
 	case t.Unannounced && moved > 0:
-		t.Text += fmt.Sprintf("; of its %d addresses nobody announces %d, and %s on %s", unannounced+moved, unannounced, output.Count(moved, "is", "are"), names(owners))
+		t.Text += fmt.Sprintf("; of its %d addresses no node announces %d, and %s on %s", unannounced+moved, unannounced, output.Count(moved, "is", "are"), names(owners))
 	case t.Unannounced:
-		t.Text += "; nobody announces its " + output.Addresses(unannounced)
+		t.Text += "; no node announces its " + output.Addresses(unannounced)
 	case moved > 0:
 		t.Text += fmt.Sprintf("; its %s on %s", output.Count(moved, "address is", "addresses are"), names(owners))
 	}
@@ -182,9 +182,9 @@ func (set Set) partition(partitioned []string) Problem {
 	t := Problem{Node: partitioned[0], Partitioned: partitioned}
 	port := set.Snapshot.Config.Membership.Port
 	here := set.active()
-	t.Text = fmt.Sprintf("%s: cut off from %s; the announcers run, but do not hear each other", output.ShortList(partitioned), output.ShortList(here))
+	t.Text = fmt.Sprintf("%s: cut off from %s; the announcers run, but cannot reach each other", output.ShortList(partitioned), output.ShortList(here))
 	if len(here) == 1 {
-		t.Text = output.ShortList(slices.Sorted(slices.Values(append(here, partitioned...)))) + ": the announcers run, but do not hear each other"
+		t.Text = output.ShortList(slices.Sorted(slices.Values(append(here, partitioned...)))) + ": the announcers run, but cannot reach each other"
 	}
 	if slices.ContainsFunc(set.Plan.Outages, func(o debugapi.Outage) bool {
 		return o.Cause == plan.CauseMachineSilent && slices.Contains(partitioned, o.Node)
@@ -220,14 +220,14 @@ func (set Set) partitionEffect() (text string, unannounced bool) {
 		}
 	}
 	if len(elected) > 0 && len(none)+len(several) == 0 {
-		return "; one node still answers for each address", false
+		return "; each address is still announced by one node", false
 	}
 	unannounced = len(none) > 0 && set.Complete()
 	if unannounced {
-		text = "; no node answers for " + output.ShortList(none)
+		text = "; no node announces " + output.ShortList(none)
 	}
 	if len(several) > 0 {
-		text += "; several nodes answer for " + output.ShortList(several)
+		text += "; several nodes announce " + output.ShortList(several)
 	}
 	return text, unannounced
 }

@@ -16,10 +16,10 @@ func TestProblemsShowWhereTheAddressesAre(t *testing.T) {
 		ago      time.Duration
 		verdicts []plan.Verdict
 	}{
-		"n1: machine silent since 02:59:00; its 2 addresses are on n2 and n3":                      {plan.CauseMachineSilent, time.Minute, []plan.Verdict{{Owner: "n3"}, {Owner: "n2"}}},
-		"n1: machine silent since 02:59:00; of its 2 addresses nobody announces 1, and 1 is on n2": {plan.CauseMachineSilent, time.Minute, []plan.Verdict{{}, {Owner: "n2"}}},
-		"n1: machine silent since 2026-01-30 23:00:00; nobody announces its 1 address":             {plan.CauseMachineSilent, 4 * time.Hour, []plan.Verdict{{}}},
-		"n1: announcer stopped since 03:00:00; its machine keeps 1 address (stand-in: n2)":         {plan.CauseAnnouncerStopped, 0, []plan.Verdict{{Owner: "n1", StandIn: "n2"}}},
+		"n1: machine silent since 02:59:00; its 2 addresses are on n2 and n3":                       {plan.CauseMachineSilent, time.Minute, []plan.Verdict{{Owner: "n3"}, {Owner: "n2"}}},
+		"n1: machine silent since 02:59:00; of its 2 addresses no node announces 1, and 1 is on n2": {plan.CauseMachineSilent, time.Minute, []plan.Verdict{{}, {Owner: "n2"}}},
+		"n1: machine silent since 2026-01-30 23:00:00; no node announces its 1 address":             {plan.CauseMachineSilent, 4 * time.Hour, []plan.Verdict{{}}},
+		"n1: announcer stopped since 03:00:00; the node keeps 1 address (stand-in: n2)":             {plan.CauseAnnouncerStopped, 0, []plan.Verdict{{Owner: "n1", StandIn: "n2"}}},
 		"": {plan.CauseAnnouncerStopped, 2 * removedThreshold, nil},
 	} {
 		o := debugapi.Outage{Node: "n1", Cause: c.cause, Since: now.Add(-c.ago)}
@@ -48,7 +48,7 @@ func TestMergeNamesASharedProblemOnce(t *testing.T) {
 		"n3": {Waiting: "waiting for Nodes " + denied("nodes") + ", Services " + denied("services")},
 	}}
 	got := Merge(f.Problems(time.Now()))
-	const want = "n1 and n3: the announcer runs, but cannot begin: its service account has no permission to read nodes and services"
+	const want = "n1 and n3: the announcer runs, but has not synced: its service account has no permission to read nodes and services"
 	if len(got) != 2 || got[0].Text != want || got[1].Node != "n2" {
 		t.Errorf("got %+v", got)
 	}

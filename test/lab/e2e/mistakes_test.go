@@ -91,11 +91,11 @@ var mistakes = []mistake{
 	},
 	{
 		name: "AddressInNoPool", make: func(s *scene) { s.annotate("addresses", "198.51.100.200"); s.expose() },
-		everywhere: `198.51.100.200 .* ask for an address of a pool`,
+		everywhere: `198.51.100.200 .* request an address from a pool`,
 	},
 	{
 		name: "AddressOfAnotherService", make: func(s *scene) { s.annotate("addresses", s.neighbour().String()); s.expose() },
-		everywhere: `store/first.* ask for another address`,
+		everywhere: `store/first.* request another address`,
 	},
 	{
 		name: "PoolNameMistyped", make: func(s *scene) { s.annotate("pool", "lna"); s.expose() },
@@ -209,7 +209,7 @@ var mistakes = []mistake{
 			s.breakNetwork(func(ctx context.Context) error { return cluster.CutPort(ctx, product.GossipPort, names()...) })
 		},
 		requests: allWork, announced: "Layer2", stays: true,
-		everywhere: `n1, n2, n3 and n4: the announcers run, but do not hear each other on port 7956; one node still answers for each address`,
+		everywhere: `n1, n2, n3 and n4: the announcers run, but cannot reach each other on port 7956; each address is still announced by one node`,
 	},
 	{
 		name: "GossipPortClosedWithPolicyLocal",
@@ -220,7 +220,7 @@ var mistakes = []mistake{
 			s.served()
 			s.breakNetwork(func(ctx context.Context) error { return cluster.CutPort(ctx, product.GossipPort, names()...) })
 		},
-		requests: allWork, announced: "Layer2", stays: true, everywhere: `do not hear each other on port 7956; one node still answers for each address`,
+		requests: allWork, announced: "Layer2", stays: true, everywhere: `cannot reach each other on port 7956; each address is still announced by one node`,
 	},
 	{
 		name: "GossipPortClosedBeforeTheService",
@@ -229,7 +229,7 @@ var mistakes = []mistake{
 			s.plugin.shows([]string{"status"}, 0, "n1, n2, n3 and n4: the announcers run")
 			s.expose()
 		},
-		requests: allWork, announced: "Layer2", everywhere: `do not hear each other on port 7956; one node still answers for each address`,
+		requests: allWork, announced: "Layer2", everywhere: `cannot reach each other on port 7956; each address is still announced by one node`,
 	},
 	{
 		name: "PodNetworkBlocked", quick: true,
@@ -274,7 +274,7 @@ var mistakes = []mistake{
 			node := s.answerers(s.served())[0]
 			peer := without(node)[0]
 			s.removePodRoutes(node, peer)
-			s.culprit = "the way between .* fails: " + node + " does not reach the pods on " + peer
+			s.culprit = "the path between .* fails: " + node + " does not reach the pods on " + peer
 		},
 		requests: someWork, announced: "Layer2", status: `services fail`,
 	},
@@ -345,7 +345,7 @@ var mistakes = []mistake{
 	{
 		name: "DeadNodeWithUnmarkedPods", quick: true, make: func(s *scene) { s.powerOffOwnerOf(s.served()) },
 		requests: someWork, announced: "Layer2", status: `nodes warn n\d: machine silent since`,
-		everywhere: `they still go to n\d, whose machine is silent and has 1 of the 4 pods .*belong to no Deployment or DaemonSet`,
+		everywhere: `they still go to n\d, whose host is unreachable and has 1 of the 4 pods .*belong to no Deployment or DaemonSet`,
 	},
 	{
 		name: "DeadNodeWithMarkedPods",

@@ -58,7 +58,7 @@ var modelCases = []modelCase{
 	},
 	{
 		"RouteMissing", netmodel.Cluster{Pods: []string{ownerNode, otherNode}, Overlay: true, Fault: netmodel.Fault{Kind: netmodel.RouteMissing, Node: ownerNode, Peer: otherNode}},
-		true, `the way between n\d and n\d fails`,
+		true, `the path between n\d and n\d fails`,
 	},
 }
 

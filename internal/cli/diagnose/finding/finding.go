@@ -74,4 +74,4 @@ func AsError(c Finding) error {
 
 // NoAnnouncer is the message of a check that needs data from an announcer and has none. The nodes
 // check reports the reason.
-const NoAnnouncer = "no announcer could be asked"
+const NoAnnouncer = "no announcer could be queried"

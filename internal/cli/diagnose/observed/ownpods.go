@@ -97,7 +97,7 @@ func waitReasonOf(p *v1.Pod) waitReason {
 	describe := shell.Command("kubectl -n %s describe pod %s", p.Namespace, p.Name)
 	for _, c := range p.Status.Conditions {
 		if c.Type == v1.PodScheduled && c.Status == v1.ConditionFalse {
-			return waitReason{Seen: "cannot be scheduled", Detail: c.Message, Do: describe + " says what the nodes lack", Transient: true}
+			return waitReason{Seen: "cannot be scheduled", Detail: c.Message, Do: describe + " shows what the nodes lack", Transient: true}
 		}
 	}
 	for _, c := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
@@ -105,14 +105,14 @@ func waitReasonOf(p *v1.Pod) waitReason {
 		if waiting == nil || waiting.Reason == "PodInitializing" { // an init container has the reason
 			continue
 		}
-		r := waitReason{Seen: "cannot start", Detail: strings.TrimSuffix(waiting.Reason+": "+waiting.Message, ": "), Do: describe + " says why"}
+		r := waitReason{Seen: "cannot start", Detail: strings.TrimSuffix(waiting.Reason+": "+waiting.Message, ": "), Do: describe + " shows why"}
 		switch waiting.Reason {
 		case "ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName":
 			r.Seen = "cannot pull the image " + c.Image
-			r.Do = "load the images onto every node, or install with those of a registry that the nodes can pull from; " + describe + " has the whole error"
+			r.Do = "load the images onto every node, or install from a registry that the nodes can pull from; " + describe + " has the whole error"
 		case "CrashLoopBackOff":
 			r.Seen = "crashed, and will be restarted"
-			r.Do = shell.Command("kubectl -n %s logs %s -c %s --previous", p.Namespace, p.Name, c.Name) + " says why"
+			r.Do = shell.Command("kubectl -n %s logs %s -c %s --previous", p.Namespace, p.Name, c.Name) + " shows why"
 		case "ContainerCreating":
 			r.Seen = "did not start yet"
 			r.Transient = true

@@ -101,7 +101,7 @@ func routedPortSteps(r Result) (steps []finding.Finding) {
 		case c.Fault.Kind == locate.ForwardingFails && c.Fault.Certainty == locate.Suspected && served.AllTimedOut():
 			step.Verdict = finding.Warn // the routers may send the clients' requests to other interfaces
 		case served.Failed() && !c.Fault.Found() && !r.causeIsKnown(&c):
-			step.Verdict, step.Do = finding.Warn, "check again: single packets were lost, each on another way"
+			step.Verdict, step.Do = finding.Warn, "check again: single packets were lost, each on a different path"
 		}
 		steps = append(steps, step)
 	}
@@ -126,7 +126,7 @@ func (r Result) untriedPort(service string) debugapi.CheckedPort {
 			}
 		}
 	}
-	return debugapi.CheckedPort{Service: service, Why: "that takes an announcer since v0.6.0 that shares a link with an advertising node"}
+	return debugapi.CheckedPort{Service: service, Why: "that needs an announcer of v0.6.0 or later on the same LAN as an advertising node"}
 }
 
 // routeStep sums up which nodes have sent the route for an address, and why others have not.
@@ -145,7 +145,7 @@ func routeStep(p model.Probe) finding.Finding {
 		seen = append(seen, found[part.verdict].Sentences(part.format)...)
 	}
 	if p.NotQueried > 0 {
-		seen = append(seen, fmt.Sprintf("%d more were not asked", p.NotQueried))
+		seen = append(seen, fmt.Sprintf("%d more were not queried", p.NotQueried))
 	}
 	c := finding.Failure(name, "the route is "+strings.Join(seen, "; "), advice.SeeSessions(cmp.Or(found[finding.Fail].First(), found[finding.Unknown].First())))
 	switch {

@@ -40,7 +40,7 @@ func compareSteps(r Result, c locate.Comparison) []finding.Finding {
 	seen := "probes with small packets found no faulty node or pod"
 	switch {
 	case slices.ContainsFunc(c.Pods, locate.Probe.Failed):
-		seen = "some pods take no direct connections from nodes, and the address answers all the same"
+		seen = "some pods accept no direct connections from nodes, but the address answers"
 	case len(c.Through) == 0:
 		seen = "the pods answer"
 	}

@@ -26,7 +26,7 @@ const ownerCheck = "owner"
 func layer2Steps(r Result) []finding.Finding {
 	v, c := &r.Verdict, r.Check.Value
 	if set := r.obs.Reports; set.OwnerUncertain(v.Address, v.Owner) && (len(set.Responders(v.Address)) > 0 || v.Owner != "") {
-		return []finding.Finding{partitionedOwnerStep(set, v.Address), finding.Inconclusive("ask", "no node can try it while the announcers do not hear each other", "try it from a client")}
+		return []finding.Finding{partitionedOwnerStep(set, v.Address), finding.Inconclusive("ask", "no node can probe it while the announcers cannot reach each other", "try it from a client")}
 	}
 	owner := ownerStep(r.obs, v)
 	explained := slices.ContainsFunc(v.Services, func(service string) bool { return finding.Worst(r.findings[service]) == finding.Fail })
@@ -38,11 +38,11 @@ func layer2Steps(r Result) []finding.Finding {
 	case v.Owner == "":
 		return steps
 	case r.ClientNode == "":
-		return append(steps, finding.Inconclusive("ask", "no other node in the owner's network has an announcer that can ask", "try it from a client"))
+		return append(steps, finding.Inconclusive("ask", "no other node in the owner's network has an announcer that can send a probe", "try it from a client"))
 	case r.Check.Why != "" || c.Skipped != "":
-		return append(steps, finding.Inconclusive("ask", r.ClientNode+" has not asked: "+r.Check.Why+c.Skipped, "try it from a client"))
+		return append(steps, finding.Inconclusive("ask", r.ClientNode+" sent no probe: "+r.Check.Why+c.Skipped, "try it from a client"))
 	case c.Owner != v.Owner:
-		return append(steps, finding.Inconclusive("ask", fmt.Sprintf("%s takes %s for the owner", r.ClientNode, c.Owner), "the address may be moving: check again"))
+		return append(steps, finding.Inconclusive("ask", fmt.Sprintf("%s considers %s the owner", r.ClientNode, c.Owner), "the address may be moving: check again"))
 	}
 	for _, l := range c.Links {
 		steps = append(steps, resolutionStep(r, l))
@@ -64,9 +64,9 @@ func partitionedOwnerStep(set reports.Set, address netip.Addr) finding.Finding {
 	case len(responders) > 1:
 		return finding.Warning(name, output.List(responders)+" each announce it, so connections may break", "")
 	case set.Complete():
-		return finding.Failure(name, "no node answers for it", "")
+		return finding.Failure(name, "no node announces it", "")
 	}
-	return finding.Inconclusive(name, "none of the nodes that could be asked answers for it", "")
+	return finding.Inconclusive(name, "none of the nodes that could be queried announces it", "")
 }
 
 // ownerStep reports which node announces the IP of v, along with any problem of its interface, or
@@ -77,11 +77,11 @@ func ownerStep(obs observed.State, v *plan.Verdict) finding.Finding {
 	switch {
 	case observed.MostLeftOut(v) != "":
 		most := observed.MostLeftOut(v)
-		return finding.Failure(name, fmt.Sprintf("nobody announces it: every node is left out, %d for this reason: %s", v.LeftOut[most], most.Meaning()), cmp.Or(advice.ForReason(obs, string(most)), explain))
+		return finding.Failure(name, fmt.Sprintf("no node announces it: all nodes are ineligible, %d for this reason: %s", v.LeftOut[most], most.Meaning()), cmp.Or(advice.ForReason(obs, string(most)), explain))
 	case v.Reason == plan.AnnouncedByOthers:
 		return finding.Inconclusive(name, v.Reason.Meaning(), "try it from a client")
 	case v.Owner == "":
-		return finding.Failure(name, "nobody announces it: "+v.Reason.Meaning(), cmp.Or(advice.ForReason(obs, string(v.Reason)), explain))
+		return finding.Failure(name, "no node announces it: "+v.Reason.Meaning(), cmp.Or(advice.ForReason(obs, string(v.Reason)), explain))
 	}
 	seen := v.Owner + " announces it on " + finding.ListOrNone(v.OwnerLinks)
 	if v.StandIn != "" {
@@ -130,7 +130,7 @@ func resolutionStep(r Result, l debugapi.CheckedLink) finding.Finding {
 	switch {
 	case len(others) > 0 && len(others) == len(l.Answers):
 		return finding.Warning(name, fmt.Sprintf("%s answers %s, and the owner does not", strings.Join(others, ", "), where),
-			"that is normal for a switch with proxy ARP; otherwise another machine has the address")
+			"that is normal for a switch with proxy ARP; otherwise another host uses the address")
 	case len(others) > 0:
 		return finding.Failure(name, fmt.Sprintf("%s answers %s, besides the owner", strings.Join(others, ", "), where), conflictRemedy(l.Answers))
 	case len(l.Answers) > 0:
@@ -140,7 +140,7 @@ func resolutionStep(r Result, l debugapi.CheckedLink) finding.Finding {
 	case ownerIsReachable(l) || opens:
 		return finding.Failure(name, fmt.Sprintf("no answer %s, although other packets of %s arrive there", where, v.Answerer()), lostRepliesRemedy(r))
 	}
-	return finding.Warning(name, fmt.Sprintf("no answer %s, and nothing else is heard of %s there", where, v.Answerer()), advice.UnreachableLink(r.obs, v.Answerer(), observed.OwnerLink(v)))
+	return finding.Warning(name, fmt.Sprintf("no answer %s, and no other packet from %s arrives there", where, v.Answerer()), advice.UnreachableLink(r.obs, v.Answerer(), observed.OwnerLink(v)))
 }
 
 // whyNotResponding returns why the responsible announcer was not yet responding to ARP or NDP for
@@ -154,7 +154,7 @@ func (r Result) whyNotResponding() string {
 	if order, found := debugapi.FindOrder(r.obs.Reports.Summaries[node].Orders, r.Verdict.Address); found {
 		return node + " still " + order.String()
 	}
-	return node + " says that it does not answer yet"
+	return node + " reports that it does not announce the address yet"
 }
 
 // lostRepliesRemedy returns the advice for an IP whose ARP or NDP replies do not arrive, although
@@ -164,13 +164,13 @@ func lostRepliesRemedy(r Result) string {
 		return c.PodsAnswer() && c.Served().Sum().AllTimedOut()
 	})
 	if repliesGetLost {
-		return "the pods answer, but nothing arrives with this address as its sender. Port security of a switch or a cloud does that:\n" +
+		return "the pods answer, but nothing arrives with this address as its source. Port security of a switch or a cloud does that:\n" +
 			"allow the pool's addresses on the ports of all nodes (on OpenStack: allowed address pairs)"
 	}
 	node, link := r.Verdict.Answerer(), observed.OwnerLink(&r.Verdict)
 	filter := "a switch or hypervisor drops the answers (they leave " + node + "): allow the address in its ARP inspection or port security"
 	if r.Verdict.StandIn != "" {
-		filter = "the network drops answers that name another MAC than their sender's (they leave " + node + "): set membership.standIn: 0s"
+		filter = "the network drops replies whose MAC differs from their sender's (they leave " + node + "): set membership.standIn: 0s"
 	}
 	driver := "the driver hides requests for other addresses, as some do on Wi-Fi (none arrives): ip link set " + shell.Quote(link) + " promisc on"
 	u := advice.UnknownCause{Differences: r.obs.Differences(node, link), Possible: []string{filter, driver}, Test: advice.Capture(node, link)}

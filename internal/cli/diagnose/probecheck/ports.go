@@ -31,7 +31,7 @@ func portStep(r Result, l debugapi.CheckedLink, p debugapi.CheckedPort) finding.
 	case unanswered && r.whyNotResponding() != "":
 		return finding.Inconclusive(name, p.Service+" gives no reply yet", "")
 	case unanswered && !ownerIsReachable(l):
-		return finding.Inconclusive(name, p.Service+" gives no reply, as the owner is not heard at all", "")
+		return finding.Inconclusive(name, p.Service+" gives no reply, and no other packet from the owner arrives", "")
 	}
 	via := r.Verdict.Owner
 	if len(l.Answers) == 0 && p.State == debugapi.PortOpen {

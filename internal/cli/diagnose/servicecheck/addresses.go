@@ -90,10 +90,10 @@ func inNoPool(obs observed.State, svc *v1.Service, address netip.Addr) []finding
 // newAddressRemedy returns the advice for replacing a Service's IP that is in no pool with one from
 // a pool.
 func newAddressRemedy(obs observed.State, svc *v1.Service, address netip.Addr) string {
-	const keep = "; to keep a routed address that no machine has, put it into a pool and name the interface in layer2.interfaces"
+	const keep = "; to keep a routed address that no host uses, put it into a pool and name the interface in layer2.interfaces"
 	request := balancer.RequestOf(svc, nil, obs.EffectiveConfig.Services.Compatibility)
 	if len(request.Addresses) > 0 {
-		return "the Service requests its address, so replace that by one of a pool: " + advice.EditService(svc) + keep
+		return "the Service requests its address, so change the request to an address from a pool: " + advice.EditService(svc) + keep
 	}
 	var pools []string
 	for _, p := range obs.EffectiveConfig.Pools {
@@ -125,7 +125,7 @@ func onlyBGPInSubnet(obs observed.State, _ *v1.Service, address netip.Addr) []fi
 		return nil
 	}
 	return []finding.Finding{finding.Warning(AddressFinding,
-		fmt.Sprintf("clients in %s cannot reach %s: they ask for it by ARP or NDP, and it is announced by BGP only", obs.Subnets[i], address),
+		fmt.Sprintf("clients in %s cannot reach %s: they look it up by ARP or NDP, and it is announced by BGP only", obs.Subnets[i], address),
 		"add layer2: {} to its advertisement in "+advice.ConfigSource(obs)+", or use an address outside that subnet")}
 }
 

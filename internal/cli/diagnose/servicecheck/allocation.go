@@ -45,7 +45,7 @@ func poolOfNodeAddresses(obs observed.State, svc *v1.Service) []finding.Finding 
 		return nil
 	}
 	return []finding.Finding{finding.Failure(ConfigFinding, output.ShortList(taken)+", and no Service gets a Node's address",
-		"give the pool an address that no machine has; if you have none, use the Node's address by a hostPort or a NodePort")}
+		"give the pool an address that no host uses; if you have none, use the Node's address by a hostPort or a NodePort")}
 }
 
 // nodeAddressesIn returns a sentence for each IP of the given family in pool that belongs to a
@@ -74,14 +74,14 @@ func requestsUsedAddress(obs observed.State, svc *v1.Service) []finding.Finding 
 	var seen []string
 	for _, address := range balancer.RequestOf(svc, nil, obs.EffectiveConfig.Services.Compatibility).Addresses {
 		if use := obs.Uses.Describe(address); use != "" {
-			seen = append(seen, "it asks for "+address.String()+", which "+use)
+			seen = append(seen, "it requests "+address.String()+", which "+use)
 		}
 	}
 	if len(seen) == 0 {
 		return nil
 	}
 	return []finding.Finding{finding.Failure(ConfigFinding, strings.Join(seen, "; "),
-		"ask for an unused address of a pool. Do not add this one to a pool: the node that announces it would get the traffic of all its ports")}
+		"request an unused address from a pool. Do not add this one to a pool: the node that announces it would get the traffic of all its ports")}
 }
 
 // misspelt warns about annotations that the controller has reported as unrecognized, and that have

@@ -166,7 +166,7 @@ func Evaluate(obs observed.State, svc *v1.Service, owners plan.Outcome) Service 
 	case s.Allocated.Status == "":
 		s.conditionText = "no controller has processed it"
 		if observed.LeaderOf(obs.Cluster).Leads() {
-			s.remedy = "if that lasts, " + advice.ControllerLog(obs) + " says why"
+			s.remedy = "if that lasts, " + advice.ControllerLog(obs) + " shows why"
 		}
 	case s.Allocated.Status != string(metav1.ConditionTrue):
 		s.conditionText = s.Allocated.Message
@@ -203,7 +203,7 @@ func describeAnnouncement(obs observed.State, svc *v1.Service, announced Conditi
 	slices.Sort(news)
 	text = strings.Join(slices.Concat([]string{text}, news, allocationNotes(svc)), "; ")
 	if leftOut != "" || announced.Reason == "PartlyAnnounced" {
-		return text, cmp.Or(advice.ForReason(obs, string(leftOut)), "kubectl baremetal explain "+shell.Quote(model.Key(svc))+" says why each node is left out")
+		return text, cmp.Or(advice.ForReason(obs, string(leftOut)), "kubectl baremetal explain "+shell.Quote(model.Key(svc))+" shows why each node is ineligible")
 	}
 	return text, advice.ForReason(obs, announced.Reason)
 }

@@ -35,7 +35,7 @@ func withoutPods(obs observed.State, svc *v1.Service) []finding.Finding {
 	case slices.ContainsFunc(pods, observed.IsReady):
 		return nil
 	case len(pods) > 0:
-		return []finding.Finding{finding.Failure(PodsFinding, fmt.Sprintf("0 of %d pods with %s are ready", len(pods), selector), kubectl+" describe pods -l "+shell.Quote(selector)+" says why")}
+		return []finding.Finding{finding.Failure(PodsFinding, fmt.Sprintf("0 of %d pods with %s are ready", len(pods), selector), kubectl+" describe pods -l "+shell.Quote(selector)+" shows why")}
 	case workload == "":
 		do := "correct the Service's selector, or start its pods: " + kubectl + " get pods --show-labels"
 		for i := range all {
@@ -46,7 +46,7 @@ func withoutPods(obs observed.State, svc *v1.Service) []finding.Finding {
 		}
 		return []finding.Finding{finding.Failure(PodsFinding, "no pod matches "+selector, do)}
 	case wanted > 0:
-		return []finding.Finding{finding.Failure(PodsFinding, fmt.Sprintf("%s wants %s, and has none", workload, output.Count(wanted, "pod", "pods")), kubectl+" describe "+shell.Quote(workload)+" says why")}
+		return []finding.Finding{finding.Failure(PodsFinding, fmt.Sprintf("%s wants %s, and has none", workload, output.Count(wanted, "pod", "pods")), kubectl+" describe "+shell.Quote(workload)+" shows why")}
 	}
 	return nil
 }
@@ -119,12 +119,12 @@ func podsOnUnreachableNodes(obs observed.State, svc *v1.Service) []finding.Findi
 	case len(nodes) == 0 || len(balancer.Held(svc)) == 0:
 		return nil
 	case len(nodes) == ready:
-		return []finding.Finding{finding.Failure(PodsFinding, "all requests fail: its only pods are on "+where+", whose machine is silent",
+		return []finding.Finding{finding.Failure(PodsFinding, "all requests fail: its only pods are on "+where+", whose host is unreachable",
 			"bring the node back; run pods on several nodes to survive the loss of one")}
 	case svc.Spec.ExternalTrafficPolicy == v1.ServiceExternalTrafficPolicyLocal:
 		return nil
 	}
-	where += fmt.Sprintf(", whose machine is silent and has %d of the %d pods", len(nodes), ready)
+	where += fmt.Sprintf(", whose host is unreachable and has %d of the %d pods", len(nodes), ready)
 	seen := "some requests fail: they still go to " + where
 	do := "Kubernetes takes those pods out of the Service when the Node is NotReady, after about 50 s; " + whyUnmarked(obs, svc, pod)
 	switch whyNot, avoids := obs.AvoidsNodes(model.Key(svc), nodes); {
@@ -163,7 +163,7 @@ func whyUnmarked(obs observed.State, svc *v1.Service, pod string) string {
 	case 2*silent >= all:
 		return fmt.Sprintf("ccm-baremetal does it after about 15 s, because %d of %d Nodes are dead", silent, all)
 	}
-	return "ccm-baremetal should do it within seconds; if it does not, the controller's log says why"
+	return "ccm-baremetal should do it within seconds; if it does not, the controller's log shows why"
 }
 
 // markedPods returns the pods of a Service that the controller has marked not ready because their
