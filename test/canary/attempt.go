@@ -10,22 +10,22 @@ import (
 	"time"
 )
 
-// Detection is the shortest silence that the product's default settings take for a death.
+// Detection is the shortest time after which the product, by default, considers an unresponsive
+// node dead.
 const Detection = 250 * time.Millisecond
 
-// maxAttempts is how often a trial runs at most.
+// maxAttempts includes the first attempt.
 const maxAttempts = 3
 
-// T is the part of testing.TB that a trial reports to.
+// T is the part of testing.TB that RetryOnStall needs.
 type T interface {
 	Helper()
 	Logf(format string, args ...any)
 }
 
-// RetryOnStall runs try, and returns its error. If try fails and the machine stood still for longer
-// than detection meanwhile, the trial is void: Trial logs that and runs try again, three times
-// in all. So try must leave things as it found them. The third result always counts, and so
-// does a success in spite of a stall.
+// RetryOnStall calls try and returns its error. If try fails and the machine stalled for longer
+// than detection meanwhile, the attempt is logged as void and repeated, so try must restore any
+// state that it changes. The third attempt always counts, and so does a success despite a stall.
 func RetryOnStall(t T, detection time.Duration, try func() error) error {
 	t.Helper()
 	c := Start()
@@ -50,8 +50,9 @@ func retryOnStall(t T, detection time.Duration, longest func(since time.Time) ti
 	}
 }
 
-// Run is Trial for code that reports to a test. Each run has its own failures, context and
-// cleanups, like a subtest. If a run that counts fails, Run ends the test.
+// Run is like RetryOnStall for code that reports failures through a testing.TB. Each attempt has
+// its own failures, context and cleanups, like a subtest. If the final attempt fails, Run calls
+// t.Fatal.
 func Run(t testing.TB, detection time.Duration, try func(testing.TB)) {
 	t.Helper()
 	if err := RetryOnStall(t, detection, func() error { return attempt(t, try) }); err != nil {
@@ -74,7 +75,8 @@ func attempt(t testing.TB, try func(testing.TB)) error {
 	return r.err()
 }
 
-// inGoroutine calls a function that may end its goroutine, as Fatal does.
+// inGoroutine runs f in a new goroutine and waits for it, so f may call runtime.Goexit, as Fatal
+// does.
 func inGoroutine(f func()) {
 	done := make(chan struct{})
 	go func() {
@@ -84,7 +86,7 @@ func inGoroutine(f func()) {
 	<-done
 }
 
-// A run keeps failures from its test, and passes all else on.
+// A run is the testing.TB of one attempt. It collects failures instead of failing the test.
 type run struct {
 	testing.TB
 	ctx context.Context

@@ -1,16 +1,15 @@
-// Package canary tells whether the machine that runs the tests stood still.
+// Package canary detects stalls of the machine that runs the tests.
 //
-// The product takes a node that is silent for its detection time for dead. If a busy machine
-// does not run a lab's processes for that long, the product is right to fail over, and a
-// trial that expected something else proves nothing. Such a trial is void. No other failure
-// is ever repeated.
+// The product considers a node dead once it has been unresponsive for the detection time. If a busy
+// machine does not schedule a lab's processes for that long, a failover is correct, and a test
+// attempt that expected none proves nothing. Such an attempt is void and is retried. No other
+// failure is ever retried.
 //
-// A canary is a small Go process beside the lab. It has a thread on each CPU that asks to be
-// woken fifty times a second, and notes how late that was. So it suffers what the lab's
-// processes suffer: a host that pauses the machine or takes one CPU away, and a long queue for
-// a CPU. Load alone is no stall, even if it makes all work slow. The canary knows nothing of
-// the product, so neither a fault of the product nor a process that a test stops on purpose
-// can make a trial void.
+// A canary is a small Go process that runs beside the lab. On each CPU, a thread wakes up fifty
+// times a second and records how late it is. It therefore sees the same stalls as the lab: a
+// hypervisor that pauses the machine or one CPU, or a long run queue. Load alone is not a stall,
+// even if it slows everything down. The canary is independent of the product, so neither a product
+// bug nor a process that a test pauses on purpose can void an attempt.
 package canary
 
 import (
@@ -22,8 +21,8 @@ import (
 	"time"
 )
 
-// A Canary watches the machine from Start to Stop. One that cannot run says so on the
-// standard error and reports no stall, so every failure counts.
+// A Canary measures stalls from Start to Stop. If it cannot run, it prints the error to stderr and
+// reports no stalls, so every failure counts.
 type Canary struct {
 	mu        sync.Mutex
 	process   *exec.Cmd // nil if it does not run
@@ -31,7 +30,7 @@ type Canary struct {
 	answers   io.Reader
 }
 
-// Start runs the calling program again as a canary, and returns when that watches.
+// Start re-executes the calling program as a canary, and returns once it is measuring.
 func Start() *Canary {
 	c := &Canary{}
 	if err := c.start(); err != nil {
@@ -61,7 +60,7 @@ func (c *Canary) start() error {
 	return nil
 }
 
-// Longest returns the longest stall that ended after a time, or that still lasts.
+// Longest returns the duration of the longest stall that ended after since, or is still going on.
 func (c *Canary) Longest(since time.Time) (longest time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,7 +77,7 @@ func (c *Canary) Longest(since time.Time) (longest time.Duration) {
 	return longest
 }
 
-// Stop ends the canary. It also ends by itself with the program that started it.
+// Stop terminates the canary. A canary also exits when its parent does.
 func (c *Canary) Stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,8 +14,8 @@ const roleVariable = "CCM_CANARY"
 // beat is how long each thread sleeps.
 const beat = 20 * time.Millisecond
 
-// init lets the canary take over before main, so that no test needs a TestMain for it. The canary
-// reads times, and answers each with the longest stall since then.
+// init runs the canary instead of main, so that tests need no TestMain. The canary reads timestamps
+// from stdin, and prints the longest stall since each.
 func init() {
 	if os.Getenv(roleVariable) == "" {
 		return
@@ -30,7 +30,7 @@ func init() {
 	}
 }
 
-// A watch is what the canary's threads have noted.
+// A watch contains the measurements of the canary's threads.
 type watch struct {
 	mu     sync.Mutex
 	due    []time.Time // when each thread should run next

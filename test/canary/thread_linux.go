@@ -16,7 +16,7 @@ func (m *mask) call(trap uintptr) syscall.Errno {
 // watched limits the threads on a big machine, where a stall of a single CPU matters little.
 const watched = 8
 
-// cpus returns the CPUs to watch, of those that this process may use.
+// cpus returns the CPUs to watch, chosen from this process's affinity mask.
 func cpus() []int {
 	var m mask
 	if m.call(syscall.SYS_SCHED_GETAFFINITY) != 0 {

@@ -1,5 +1,5 @@
-// Package commands judges the commands that the documentation shows: their words
-// and flags have to be those of the program.
+// Package commands checks that the command lines in the documentation use only subcommands and
+// flags that exist, and that a command's YAML output matches its JSON.
 package commands
 
 import (
@@ -19,10 +19,9 @@ var (
 	ends      = regexp.MustCompile(`\s+#.*|[|;&>]|\$\(|\s-\s`)
 )
 
-// Check reads all pages below docs, the README and CHANGELOG of the repository
-// whose root is given, and reports each call of a program that it would not
-// understand. The pattern matches what stands before the program's arguments. It
-// fails if there are fewer calls than atLeast.
+// Check scans docs, the README and the CHANGELOG under root for invocations of a program, and fails
+// the test for each unknown subcommand or flag. pattern matches the text before the arguments.
+// Check also fails if it finds fewer than atLeast invocations.
 func Check(t *testing.T, root, pattern string, atLeast int, program func() *cobra.Command) {
 	t.Helper()
 	before := regexp.MustCompile(pattern)
@@ -67,8 +66,7 @@ func pages(t *testing.T, root string) []string {
 	return found
 }
 
-// shown returns the lines of a page's blocks, and what is marked as code in its
-// prose.
+// shown returns the lines of a page's code blocks, and its inline code spans.
 func shown(page string) []string {
 	var out []string
 	inside := false
@@ -85,8 +83,8 @@ func shown(page string) []string {
 	return out
 }
 
-// refused says what of the arguments the program does not know, "" if it knows
-// all of it. What a word stands for is not looked at.
+// refused describes the first unknown subcommand or flag in args, or returns "". It does not
+// validate values.
 func refused(program *cobra.Command, args []string) string {
 	cmd, rest, err := program.Find(args)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package events keeps the events that a program tells, for tests.
+// Package events records the Kubernetes events that code under test emits.
 package events
 
 import (
@@ -11,14 +11,14 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 )
 
-// A Recorder is a record.EventRecorder that keeps what it is told, as
-// "type reason namespace/name: message". Its methods may be called at once.
+// A Recorder is a record.EventRecorder that stores each event as "type reason namespace/name:
+// message". It is safe for concurrent use.
 type Recorder struct {
 	mu   sync.Mutex
 	told []string
 }
 
-// Event keeps an event about object.
+// Event records an event about object.
 func (r *Recorder) Event(object runtime.Object, kind, reason, message string) {
 	m, err := meta.Accessor(object)
 	if err != nil {
@@ -39,7 +39,7 @@ func (r *Recorder) AnnotatedEventf(object runtime.Object, _ map[string]string, k
 	r.Eventf(object, kind, reason, format, args...)
 }
 
-// With returns, in the order of telling, the events that begin with prefix.
+// With returns the events that begin with prefix, oldest first.
 func (r *Recorder) With(prefix string) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package gobgpd runs gobgpd, the BGP daemon of GoBGP, as a router for tests,
-// and reads its table. Only tests may import it.
+// Package gobgpd runs GoBGP's daemon as a router for tests, and reads its routing table. Only tests
+// may import it.
 package gobgpd
 
 import (
@@ -18,29 +18,28 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// patience is how long a test waits for what must come. Only a test that fails
-// waits that long.
+// patience is the timeout of each wait. Only a failing test reaches it.
 const patience = 4 * time.Minute
 
 // Host is where gobgpd runs: most often a network namespace.
 type Host struct {
-	// Start runs a program until the test ends, and Output one to its end.
+	// Start runs a program in the background until the test ends. Output runs a program to
+	// completion.
 	Start  func(program string, args ...string)
 	Output func(program string, args ...string) (string, error)
 }
 
-// Options are what gobgpd is told. ASN and Neighbours are required.
+// Options configure gobgpd. ASN and Neighbours are required.
 type Options struct {
 	ASN        uint32
 	Port       int // 0: 179
 	Password   string
-	Settings   string   // more of each neighbour: tables below [neighbors]
+	Settings   string   // extra TOML tables for each neighbour
 	Neighbours []string // addresses of nodes, which are in AS 64500
 }
 
-// Router is a gobgpd. It has a table and does not fill the kernel's. It waits
-// for nodes to connect, speaks both families, and keeps the routes of nodes
-// that want it while they restart.
+// Router is a running gobgpd. It waits for nodes to connect, and supports both IP families and
+// graceful restart. It installs no routes in the kernel.
 type Router struct {
 	t              testing.TB
 	host           Host
@@ -99,11 +98,11 @@ restart-time = 60
 	return b.String()
 }
 
-// programs are paths.
+// programs contains the paths of gobgpd and its client.
 type programs struct{ daemon, client string }
 
-// build makes gobgpd and its client, of the release whose messages the
-// announcer uses. They are files without a name, which go with the process.
+// build compiles gobgpd and its client, from the GoBGP release whose message codec the announcer
+// uses. The binaries are unlinked, so they disappear when this process exits.
 var build = sync.OnceValues(func() (built programs, err error) {
 	dir, err := os.MkdirTemp("", "gobgp")
 	if err != nil {
@@ -125,8 +124,8 @@ var build = sync.OnceValues(func() (built programs, err error) {
 	return programs{daemon, client}, errors.Join(err1, err2)
 })
 
-// keepOpen returns the path of a file for the time after it has lost its name. It
-// is open for as long as this process lives.
+// keepOpen opens a file for the lifetime of this process, and returns a /proc path that still works
+// after the file is deleted.
 func keepOpen(path string) (string, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -135,12 +134,12 @@ func keepOpen(path string) (string, error) {
 	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), fd), nil
 }
 
-// Ask runs a command of gobgp.
+// Ask runs the gobgp client against the router, and returns its output.
 func (r *Router) Ask(args ...string) (string, error) {
 	return r.host.Output(r.client, append([]string{"--target", r.socket}, args...)...)
 }
 
-// Paths returns the lines of the table about a prefix, one for each path.
+// Paths returns one line of the routing table for each path to prefix.
 func (r *Router) Paths(prefix string) ([]string, error) {
 	family := "ipv4"
 	if strings.Contains(prefix, ":") {
@@ -156,8 +155,7 @@ func (r *Router) Paths(prefix string) ([]string, error) {
 	return lines, err
 }
 
-// WaitPaths waits until there are so many paths, each of which says all that is
-// wanted.
+// WaitPaths waits until prefix has exactly n paths, each of which contains all strings in want.
 func (r *Router) WaitPaths(prefix string, n int, want ...string) {
 	r.t.Helper()
 	r.eventually(func() error {

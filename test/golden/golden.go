@@ -1,5 +1,5 @@
-// Package golden compares what tests get with files that people have read. With
-// CCM_UPDATE=1, which `make update` sets, it rewrites the files instead.
+// Package golden compares test output with golden files. With CCM_UPDATE=1, which `make update`
+// sets, it rewrites the files instead.
 package golden
 
 import (
@@ -10,18 +10,18 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Updating reports whether this run rewrites the files. The switch is a variable of the
-// environment, because a flag would fail in every package that does not define it.
+// Updating reports whether this run rewrites the golden files. It reads an environment variable,
+// because a flag would fail in every package that does not define it.
 func Updating() bool { return os.Getenv("CCM_UPDATE") != "" }
 
-// Check fails the test if got is not what the file says. The path is relative
-// to the package of the test.
+// Check fails the test if got differs from the file's content. The path is relative to the test's
+// package.
 func Check(t testing.TB, file, got string) {
 	t.Helper()
 	want, err := os.ReadFile(file)
 	switch {
 	case err == nil && string(want) == got:
-		// Not even an update writes: the tests of other packages may be reading the file.
+		// Do not rewrite an unchanged file: the tests of other packages may be reading it.
 	case Updating():
 		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 			t.Fatal(err)

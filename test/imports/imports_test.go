@@ -1,4 +1,5 @@
-// Package imports checks which package imports what. The rules are in rules_test.go.
+// Package imports enforces the allowed imports of each package, and keeps I/O and clocks out of the
+// pure packages. The rules are in rules_test.go.
 package imports
 
 import (
@@ -25,7 +26,7 @@ type listed struct {
 	Deps       []string
 }
 
-// list asks the go command about packages of the module, by path below it.
+// list returns the product's packages from go list, keyed by their path within the module.
 func list(t *testing.T) map[string]listed {
 	t.Helper()
 	cmd := exec.Command("go", "list", "-json=ImportPath,Dir,GoFiles,Imports,Deps", "./pkg/...", "./internal/...", "./cmd/...")

@@ -20,7 +20,7 @@ func TestPublicPackagesMentionOnlyPublicTypes(t *testing.T) {
 			t.Errorf("%s: no such package", name)
 			continue
 		}
-		var private []string // the names of the imports that are ours and no API
+		var private []string // imported packages of this module that are not public API
 		for _, imported := range p.Imports {
 			own, isOurs := strings.CutPrefix(imported, module+"/")
 			if isOurs && !slices.Contains(public, own) {

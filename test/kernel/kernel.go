@@ -1,5 +1,5 @@
-// Package kernel gives a test the bonds, VLANs, VRFs, Open vSwitch or IPVS that the
-// host's kernel lacks, by running it on Debian's kernel in an emulated machine:
+// Package kernel runs a test on Debian's kernel in QEMU if the host's kernel lacks bonds, VLANs,
+// VRFs, Open vSwitch or IPVS:
 //
 //	func TestRealKernelBond(t *testing.T) {
 //		if kernel.Emulate(t, kernel.Bond) {
@@ -8,13 +8,13 @@
 //		node := wire.NewHost(t, "node")
 //		...
 //
-// The machine sees the host's files and environment, keeps what it writes in memory, and
-// has no network but the namespaces that the test makes. It is about twenty times slower
-// than the host, but its clock counts instructions, so a busy host does not stretch what
-// the test measures. Each call boots a machine, so put cases into subtests.
+// The VM sees the host's files and environment, keeps its writes in memory, and has no network
+// except the namespaces that the test creates. It is about twenty times slower than the host, but
+// its clock counts instructions, so load on the host does not distort measurements. Each call boots
+// a VM, so put cases into subtests.
 //
-// The name of such a test begins with TestRealKernel: scripts/test runs those in a part
-// of their own, without the race detector. Only tests may import this package.
+// The name of such a test must begin with TestRealKernel: scripts/test runs these tests in a
+// separate part, without the race detector. Only tests may import this package.
 package kernel
 
 import (
@@ -33,7 +33,7 @@ import (
 // A Feature is a part of Linux that a kernel may lack.
 type Feature string
 
-// The features. Any other kind of link can be named as `ip link add type` does.
+// The features. Any other type that `ip link add type` accepts works too.
 const (
 	Bond        Feature = "bond"
 	Bridge      Feature = "bridge"
@@ -45,16 +45,16 @@ const (
 )
 
 const (
-	// directory is where scripts/need has scripts/kernel put the kernel.
+	// directory is where scripts/kernel, called by scripts/need, installs the kernel.
 	directory = "/opt/ccm-kernel"
 
-	// modeEnv is "emulated" to use the emulated machine on any host, and "inside" in it.
+	// modeEnv is "emulated" to force the use of the VM, and "inside" within the VM.
 	modeEnv = "CCM_KERNEL"
 )
 
-// Emulate returns false if this kernel has all features, and the test goes on. Otherwise
-// it runs the test in an emulated machine, passes on its output and result, and returns
-// true. A test that is skipped there fails. Without root it acts like wire.Need.
+// Emulate returns false if this kernel has all features, and the caller then continues. Otherwise
+// it runs the test in a VM, relays its output and result, and returns true. A test that is skipped
+// in the VM fails. Without root, Emulate behaves like wire.Need.
 func Emulate(t *testing.T, features ...Feature) bool {
 	t.Helper()
 	checkName(t)
@@ -117,7 +117,7 @@ func lacks(t *testing.T, features []Feature) []Feature {
 		if f == OpenVSwitch || f == IPVS {
 			_, err = h.Net.GenlFamilyGet(string(f))
 		} else {
-			// A kind that needs more attributes fails in another way.
+			// A supported type that needs more attributes fails with a different error.
 			err = h.Net.LinkAdd(&netlink.GenericLink{LinkType: string(f), LinkAttrs: netlink.LinkAttrs{Name: "try-" + string(f)}})
 		}
 		if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOENT) {

@@ -21,20 +21,21 @@ import (
 const (
 	qemu = "qemu-system-x86_64"
 
-	// testTimeout ends a test that hangs, by the machine's own clock.
+	// testTimeout aborts a hanging test. It is measured by the VM's clock.
 	testTimeout = 5 * time.Minute
 
-	// reportWithin is the time left to tell of a machine that is ended at the test's deadline.
+	// reportWithin is how long before the test's deadline the VM is killed, to leave time for the
+	// report.
 	reportWithin = 10 * time.Second
 )
 
 //go:embed boot
 var boot string
 
-// runEmulated boots a machine that runs the calling test, and fails if that does.
+// runEmulated runs the calling test in a new VM, and fails t unless it passes there.
 func runEmulated(t *testing.T) {
 	t.Helper()
-	wire.Need(t, qemu, directory+"/root/usr/bin/ovs-vsctl") // the last says that the directory is there
+	wire.Need(t, qemu, directory+"/root/usr/bin/ovs-vsctl") // ovs-vsctl proves that the directory exists
 	job := t.TempDir()
 	if err := writeJob(job, t.Name()); err != nil {
 		t.Fatal(err)
@@ -60,7 +61,8 @@ func runEmulated(t *testing.T) {
 	}
 }
 
-// checkPassed returns why a run of a test binary does not prove that the named test passes.
+// checkPassed returns an error unless a test binary's output and exit status show that the named
+// test passed without skips.
 func checkPassed(name, output, status string) error {
 	switch {
 	case status != "0":
@@ -97,7 +99,8 @@ func writeJob(dir, test string) error {
 	return errors.Join(errs...)
 }
 
-// pattern matches one test, and those of its subtests that the pattern asked matches.
+// pattern returns a -test.run pattern for exactly one test. It keeps any subtest filters from the
+// user's pattern, asked.
 func pattern(test, asked string) string {
 	levels := strings.Split(test, "/")
 	for i, name := range levels {
@@ -109,7 +112,7 @@ func pattern(test, asked string) string {
 	return strings.Join(levels, "/")
 }
 
-// quote returns words as a shell reads them.
+// quote quotes words for a shell.
 func quote(words ...string) string {
 	quoted := make([]string, len(words))
 	for i, w := range words {
@@ -118,7 +121,7 @@ func quote(words ...string) string {
 	return strings.Join(quoted, " ")
 }
 
-// machine returns the emulator's command. It needs no hardware support, and ends with the test.
+// machine returns the QEMU command. It needs no KVM, and is killed when the test exits.
 func machine(ctx context.Context, job string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, qemu,
 		"-accel", "tcg,tb-size=512", "-cpu", "qemu64", "-smp", "1", "-m", "2560",

@@ -37,8 +37,8 @@ const adminUser = "lab-admin"
 func (l *Lab) accounts() []account {
 	all := []account{
 		{adminUser, "system:masters", "admin"},
-		// All controllers in one account with all rights: one account for each
-		// would cost seconds of every start.
+		// All controllers share one admin account, because separate accounts would add seconds to
+		// each start.
 		{"system:kube-controller-manager", "system:masters", "controller-manager"},
 		{"system:kube-proxy", "", "proxy"},
 	}
@@ -86,27 +86,24 @@ func (l *Lab) connect() error {
 	return nil
 }
 
-// Client returns a client with all rights and no limit of requests. Its
-// connections begin on the control plane host, so no cut affects it.
+// Client returns an admin client without rate limits. It connects from the control plane host, so
+// network faults do not affect it.
 func (l *Lab) Client() *kubernetes.Clientset { return l.client }
 
 // RESTConfig returns a copy of the configuration of Client, for other kinds of
 // clients.
 func (l *Lab) RESTConfig() *rest.Config { return rest.CopyConfig(l.rest) }
 
-// AdminKubeconfig returns the path of a kubeconfig with all rights. It works
-// for programs on every host of the lab, and on no other.
+// AdminKubeconfig returns the path of an admin kubeconfig. It works only on the lab's hosts.
 func (l *Lab) AdminKubeconfig() string { return l.pki("admin.kubeconfig") }
 
-// Kubeconfig writes a kubeconfig with which a program has exactly the rights of
-// a service account, which must exist, and returns its path.
+// Kubeconfig writes a kubeconfig for an existing service account, and returns its path.
 func (l *Lab) Kubeconfig(ctx context.Context, namespace, serviceAccount string) (string, error) {
 	return l.kubeconfigFor(ctx, l.server(), namespace, serviceAccount, nil)
 }
 
-// KubeconfigOn is Kubeconfig for a program on a node: the API server knows the
-// node from the token, as it does from that of a pod. The token ends with the
-// Node object.
+// KubeconfigOn is like Kubeconfig, but the token identifies a node, as a pod's token does. It
+// becomes invalid when the Node is deleted.
 func (l *Lab) KubeconfigOn(ctx context.Context, node, namespace, serviceAccount string) (string, error) {
 	n, err := l.client.CoreV1().Nodes().Get(ctx, node, metav1.GetOptions{})
 	if err != nil {

@@ -13,9 +13,8 @@ import (
 
 func (l *Lab) auditLog() string { return filepath.Join(l.LogDir(), "audit.log") }
 
-// Audit returns the requests that the API server got at or after since and has
-// answered by now. The zero time means all. It records everybody but the components
-// of Kubernetes.
+// Audit returns the completed API requests that arrived at or after since. The zero time returns
+// all of them. Requests from Kubernetes' own components are not recorded.
 func (l *Lab) Audit(since time.Time) (audit.Log, error) {
 	file, err := os.Open(l.auditLog())
 	if err != nil {
@@ -28,9 +27,8 @@ func (l *Lab) Audit(since time.Time) (audit.Log, error) {
 	return audit.Read(file, since)
 }
 
-// lengths are how long a log was at some times. Who waits for an event reads
-// the log again and again, and that of a long run is long: what was in it at a
-// time is of requests from before that.
+// lengths records the audit log's size at various times. Tests poll the log, which grows large, and
+// these offsets let them skip the older requests.
 type lengths struct {
 	mu    sync.Mutex
 	known []length // in the order of time
@@ -41,14 +39,14 @@ type length struct {
 	bytes int64
 }
 
-// skip notes how long a log is now, and moves on to the first whole line that
-// may be of a request at or after since.
+// skip records the log's current size, and seeks to the first line that may describe a request at
+// or after since.
 func (ls *lengths) skip(file *os.File, since time.Time) error {
 	info, err := file.Stat()
 	if err != nil {
 		return err
 	}
-	now := length{time.Now(), info.Size()} // in this order: what comes later is behind it
+	now := length{time.Now(), info.Size()} // the size was read first, so later requests lie beyond it
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	var from int64

@@ -23,8 +23,8 @@ import (
 // nodeProgram is the init of every machine and the program in every pod.
 const nodeProgram = "lab-node"
 
-// sources is what the programs are built from. They are embedded, so that a
-// test, or a copy of the lab command somewhere else, can build them too.
+// sources contains the source code of the lab's programs. It is embedded so that a test, or a copy
+// of the lab command outside the checkout, can build them.
 //
 //go:embed go.mod go.sum controlplane/main.go node/*.go
 var sources embed.FS
@@ -49,7 +49,7 @@ func (b Binaries) Names() []string { return slices.Sorted(maps.Keys(b)) }
 type target struct {
 	name   string
 	pkg    string
-	inputs []string // what its hash covers
+	inputs []string // the files that its hash covers
 	flags  []string
 	links  []string // other names under which it can be called
 }
@@ -85,13 +85,13 @@ func nodeTarget() target {
 	return target{name: nodeProgram, pkg: "./node", inputs: inputs}
 }
 
-// Build returns the programs of a lab, and makes those that are missing. The
-// wanted Kubernetes is a minor version such as "1.34", or empty for any. It is
-// taken from KUBEBUILDER_ASSETS or from a directory on PATH when all of it is
-// there; else micromamba, mamba or conda installs it from conda-forge, which
-// takes a minute; without them it is compiled from its Go modules, which takes a
-// quarter of an hour. What was made is kept below CacheDir for all labs of this
-// user. Debian packages that the lab needs are installed.
+// Build returns a lab's programs, and installs or compiles any that are missing. wanted is a minor
+// version of Kubernetes such as "1.34", or empty for any.
+//
+// Kubernetes comes from KUBEBUILDER_ASSETS or a directory on PATH, if that has all of its programs.
+// Otherwise micromamba, mamba or conda installs it from conda-forge, in about a minute. As a last
+// resort it is compiled from its Go modules, which takes much longer. The results are cached in
+// CacheDir for all of the user's labs. Build also installs the required Debian packages.
 func Build(ctx context.Context, wanted string, out io.Writer) (Programs, error) {
 	if out == nil {
 		out = io.Discard
@@ -134,8 +134,7 @@ func CacheDir() (string, error) {
 	return filepath.Join(dir, "ccm-baremetal-lab"), nil
 }
 
-// ensure returns the directory that holds a target, which it builds unless that
-// was done before.
+// ensure builds t unless it is cached, and returns its directory.
 func ensure(ctx context.Context, t target, out io.Writer) (string, error) {
 	dir, err := kept(t.name+"-"+t.hash(), func(work string) error { return t.buildInto(ctx, work, out) })
 	if err != nil {
@@ -144,9 +143,9 @@ func ensure(ctx context.Context, t target, out io.Writer) (string, error) {
 	return dir, nil
 }
 
-// kept returns the directory called name in the cache. Unless it is there, fill
-// makes it, under another name: it appears as a whole or not at all. Of several
-// programs that want the same, one makes it.
+// kept returns the cache directory called name. If it does not exist, fill creates it under a
+// temporary name, and it is renamed atomically. A file lock ensures that only one process does
+// this.
 func kept(name string, fill func(work string) error) (string, error) {
 	cache, err := CacheDir()
 	if err != nil {
@@ -180,7 +179,7 @@ func kept(name string, fill func(work string) error) (string, error) {
 	return dir, prune(filepath.Join(cache, "*-*"))
 }
 
-// used says whether dir exists, and notes that it is in use.
+// used reports whether dir exists, and updates its modification time so that prune keeps it.
 func used(dir string) bool {
 	now := time.Now()
 	return os.Chtimes(dir, now, now) == nil
@@ -189,8 +188,8 @@ func used(dir string) bool {
 // keepUnused is how long a build is kept that nobody uses.
 const keepUnused = 7 * 24 * time.Hour
 
-// prune removes the directories that match pattern and were not used for long:
-// each change of a dependency makes a new build.
+// prune removes the directories that match pattern and have been unused for keepUnused. Each
+// dependency update leaves an old build behind.
 func prune(pattern string) error {
 	dirs, err := filepath.Glob(pattern)
 	if err != nil {
@@ -221,7 +220,7 @@ func (t target) hash() string {
 	return hex.EncodeToString(h.Sum(nil))[:16]
 }
 
-// buildInto makes dir with the binary and its other names.
+// buildInto creates dir with the binary and its symlinks.
 func (t target) buildInto(ctx context.Context, dir string, out io.Writer) error {
 	source, err := os.MkdirTemp("", "ccm-lab-build-")
 	if err != nil {
@@ -245,8 +244,8 @@ func (t target) buildInto(ctx context.Context, dir string, out io.Writer) error 
 	return nil
 }
 
-// lockFile waits until nobody else holds the lock called path. The kernel gives
-// it back when its holder dies.
+// lockFile blocks until it has an exclusive lock on path. The kernel releases the lock if the
+// process dies.
 func lockFile(path string) (unlock func(), err error) {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

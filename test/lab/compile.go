@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// progressInterval is how long a build may take before it says that it works.
+// progressInterval is how often a build prints its progress.
 const progressInterval = 10 * time.Second
 
 // compile builds a target from a copy of the sources. cgo is off, so that the
@@ -53,8 +53,8 @@ type progress struct {
 	compiled atomic.Int64 // packages
 }
 
-// follow reads what the go command says until its end: a line per package that
-// it compiles, or a complaint. It returns the complaints.
+// follow reads the stderr of go build -v until EOF. It counts the compiled packages, and returns
+// all other lines.
 func (p *progress) follow(stderr io.Reader) string {
 	var complaints strings.Builder
 	lines := bufio.NewScanner(stderr)
@@ -68,13 +68,13 @@ func (p *progress) follow(stderr io.Reader) string {
 	return complaints.String()
 }
 
-// isPackage tells an import path from other words of the go command.
+// isPackage reports whether a line of go build's output is an import path.
 func isPackage(line string) bool {
 	return line != "" && !strings.ContainsAny(line, " :\t") && !strings.HasPrefix(line, "#")
 }
 
-// report prints a line now and then until stop is called, which waits for its
-// end.
+// report prints the progress periodically until stop is called. Nothing is printed after stop
+// returns.
 func (p *progress) report() (stop func()) {
 	quit, done := make(chan struct{}), make(chan struct{})
 	go func() {

@@ -20,8 +20,8 @@ const startTimeout = 3 * time.Minute
 
 const etcdURL = "http://127.0.0.1:2379"
 
-// auditPolicy records every request once, when it is answered; of watches also
-// their beginning. Kubernetes' own components are left out.
+// auditPolicy records each request when it completes, and watches also when they start. It excludes
+// Kubernetes' own components.
 const auditPolicy = `apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]
@@ -56,7 +56,7 @@ func (l *Lab) StartEtcd(context.Context) error {
 	return err
 }
 
-// StopEtcd kills etcd. The API server stays, and cannot work.
+// StopEtcd kills etcd, and leaves the API server running.
 func (l *Lab) StopEtcd() error { return l.killOwn(ControlPlane, "etcd") }
 
 // StartAPI starts the API server and returns when it is ready, for which it
@@ -89,7 +89,7 @@ func (l *Lab) StartAPI(ctx context.Context) error {
 	return nil
 }
 
-// An apiServer is one of those on the control plane host.
+// An apiServer describes a kube-apiserver instance on the control plane host.
 type apiServer struct {
 	name   string
 	port   uint16
@@ -134,8 +134,8 @@ func (l *Lab) runAPI(ctx context.Context, a apiServer) error {
 	})
 }
 
-// StopAPI kills the API server. Its clients see their connections break, and
-// new ones refused. etcd and with it all data stay.
+// StopAPI kills the API server, so open connections break and new connections are refused. etcd
+// keeps running.
 func (l *Lab) StopAPI() error { return l.killOwn(ControlPlane, "kube-apiserver") }
 
 func (l *Lab) startControllers(ctx context.Context) error {
@@ -171,11 +171,11 @@ func (l *Lab) startControllers(ctx context.Context) error {
 	})
 }
 
-// nftablesByDefault is the first Kubernetes whose kube-proxy has this mode without
-// being told that it may.
+// nftablesByDefault is the first version whose kube-proxy supports nftables mode without a feature
+// gate.
 var nftablesByDefault = version.MustParseGeneric("1.31")
 
-// startProxies starts all before it waits for any.
+// startProxies starts kube-proxy on all nodes, and then waits until each is healthy.
 func (l *Lab) startProxies(ctx context.Context) error {
 	gates := ""
 	if !atLeast(l.state.Kubernetes, nftablesByDefault) {
@@ -207,7 +207,7 @@ func (l *Lab) startProxies(ctx context.Context) error {
 	return nil
 }
 
-// waitFor waits until ready says so, and gives up when the process has ended.
+// waitFor polls until ready returns true. It fails if p exits or startTimeout passes.
 func (l *Lab) waitFor(ctx context.Context, p *Process, what string, ready func(context.Context) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, expect.Scaled(startTimeout))
 	defer cancel()

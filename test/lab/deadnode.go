@@ -15,8 +15,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 )
 
-// RunDaemonSet runs a pod of app on every node, and returns when all are Ready.
-// Unlike those of RunPods, the product marks these when their machine dies.
+// RunDaemonSet runs a pod of app on every node, and returns when all are Ready. Unlike the pods of
+// RunPods, these pods are marked not ready by the controller when their node dies.
 func (l *Lab) RunDaemonSet(ctx context.Context, namespace, app string) error {
 	if err := l.ensureNamespace(ctx, namespace); err != nil {
 		return err
@@ -44,10 +44,10 @@ func (l *Lab) RunDaemonSet(ctx context.Context, namespace, app string) error {
 	return nil
 }
 
-// WaitPodReady waits until a pod of app on a node is Ready, or is not. It returns the
-// reason of that condition.
+// WaitPodReady waits until the Ready condition of app's pod on node equals ready, and returns the
+// condition's reason.
 func (l *Lab) WaitPodReady(ctx context.Context, namespace, app, node string, ready bool) (reason string, err error) {
-	var last error // the API server may be away
+	var last error // the API server may be down
 	err = poll(ctx, fmt.Sprintf("a pod of %s/%s on %s to be ready=%v", namespace, app, node, ready), func() (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
@@ -66,8 +66,8 @@ func (l *Lab) WaitPodReady(ctx context.Context, namespace, app, node string, rea
 	return reason, errors.Join(err, last)
 }
 
-// PauseNode stops a machine as a hypervisor does, until resume is called. Its link
-// stays up and is silent, and its kubelet and announcer do not run.
+// PauseNode freezes a node as a hypervisor does, until resume is called. Its interfaces stay up but
+// pass no traffic, and its kubelet and announcer do not run.
 func (l *Lab) PauseNode(ctx context.Context, node string) (resume func() error, err error) {
 	if err := l.CutSilently(ctx, node); err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func (l *Lab) PauseNode(ctx context.Context, node string) (resume func() error, 
 	return resume, signalAll(inside, syscall.SIGSTOP)
 }
 
-// PauseKubelet stops the kubelet of a node for good, and nothing else.
+// PauseKubelet freezes only the kubelet of a node, and never resumes it.
 func (l *Lab) PauseKubelet(node string) error {
 	kubelet, err := l.find(node, l.state.Binaries["kubelet"])
 	if err != nil {
@@ -89,13 +89,13 @@ func (l *Lab) PauseKubelet(node string) error {
 	return kubelet.Pause()
 }
 
-// Visitors is the client by which the manual measures a failover: 50 requests a second,
-// each over a new connection and with a second's patience.
+// Visitors starts the client that the manual's failover figures are measured with: 50 requests a
+// second, each on a new connection and with a one-second timeout.
 func (l *Lab) Visitors(url string) *observe.Series {
 	return l.Connects(Client, url, 20*time.Millisecond, time.Second)
 }
 
-// PatientVisitors is Visitors with ten seconds' patience, which is longer than that of HTTPClient.
+// PatientVisitors is like Visitors, with a ten-second timeout, which exceeds HTTPClient's default.
 func (l *Lab) PatientVisitors(url string) *observe.Series {
 	client := l.HTTPClient(Client)
 	client.Timeout = 10 * time.Second
@@ -109,8 +109,8 @@ func (l *Lab) PatientVisitors(url string) *observe.Series {
 	})
 }
 
-// WaitSteady waits until 40 requests of the client in a row succeed: kube-proxy then
-// sends none to a dead pod.
+// WaitSteady waits until 40 consecutive requests succeed, which shows that kube-proxy no longer
+// picks a dead pod.
 func (l *Lab) WaitSteady(ctx context.Context, url string) error {
 	var last error
 	err := poll(ctx, "a row of answers from "+url, func() (bool, error) {

@@ -17,8 +17,8 @@ type Download struct {
 	ended chan error
 }
 
-// Download starts one from a host, through port 80 of an address. The caller ends
-// it with Stop, or by ending ctx.
+// Download starts an endless download by host from port 80 of a. It runs until Stop is called or
+// ctx is cancelled.
 func (l *Lab) Download(ctx context.Context, host string, a netip.Addr) (*Download, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+netip.AddrPortFrom(a, 80).String()+"/download", nil)
 	if err != nil {
@@ -41,8 +41,8 @@ func (l *Lab) Download(ctx context.Context, host string, a netip.Addr) (*Downloa
 	return d, nil
 }
 
-// Stop ends the download and returns how many bytes came. It fails unless data
-// still arrives.
+// Stop closes the download and returns the number of bytes received. It returns an error if the
+// connection had broken or stalled.
 func (d *Download) Stop() (int64, error) {
 	defer d.body.Close()
 	stalled := time.After(10 * time.Second)

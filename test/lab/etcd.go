@@ -14,9 +14,9 @@ func etcdTarget() target {
 	return target{name: "etcd", pkg: "go.etcd.io/etcd/server/v3", inputs: []string{"go.mod"}, flags: []string{"-ldflags=-s -w"}}
 }
 
-// needsNewerEtcd says whether a lab replaces the etcd that comes with an offer. conda-forge
-// has 3.4, with which the API server streams no lists, unlike that of most users. The
-// oldest Kubernetes keeps it, so that plain lists are tested too.
+// needsNewerEtcd reports whether the lab should replace the offer's etcd. conda-forge has 3.4, with
+// which the API server cannot stream lists as it does in most clusters. The oldest Kubernetes keeps
+// 3.4, so that plain lists are tested too.
 func (o offer) needsNewerEtcd() bool {
 	return o.client != "" && minor(o.version) != oldest.String()
 }

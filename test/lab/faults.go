@@ -15,8 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 )
 
-// Cut pulls the plugs of hosts out of the switch, all at once: they hear and
-// reach nobody, and see that their link has no carrier.
+// Cut unplugs the hosts from the switch, all at once. Their interfaces lose their carrier.
 func (l *Lab) Cut(ctx context.Context, hosts ...string) error {
 	return l.onSwitch(ctx, hosts, unplug)
 }
@@ -34,7 +33,8 @@ func (l *Lab) CutLink(ctx context.Context, link string, hosts ...string) error {
 	})
 }
 
-// SwitchOff takes the power from the switch: every link of every host loses its carrier.
+// SwitchOff simulates a power failure of the switch: every interface of every host loses its
+// carrier.
 func (l *Lab) SwitchOff(ctx context.Context) error {
 	var all []string
 	for _, h := range l.hosts {
@@ -66,14 +66,14 @@ func (l *Lab) SwitchOn(ctx context.Context, apart time.Duration) error {
 func unplug(k Link) string { return "link set " + k.port + " down" }
 func plugIn(k Link) string { return "link set " + k.port + " master " + k.lan() + " up" }
 
-// CutSilently does the same to a link that goes through another switch: the
-// hosts hear and reach nobody, but their link stays up.
+// CutSilently disconnects the hosts while their interfaces keep their carrier, as when an
+// intermediate switch loses its uplink.
 func (l *Lab) CutSilently(ctx context.Context, hosts ...string) error {
 	return l.onSwitch(ctx, hosts, func(k Link) string { return "link set " + k.port + " nomaster" })
 }
 
-// Split moves hosts to a second switch that has no connection to the first: on
-// both sides everything works, and neither hears anything of the other.
+// Split moves the hosts to a second, isolated switch. Traffic flows within each side, but not
+// between them.
 func (l *Lab) Split(ctx context.Context, hosts ...string) error {
 	return l.onSwitch(ctx, hosts, func(k Link) string { return "link set " + k.port + " master " + k.island() })
 }
@@ -145,17 +145,16 @@ func (l *Lab) Partition(ctx context.Context, nodes ...string) error {
 	return nil
 }
 
-// CutPort drops every TCP and UDP packet to or from a port, between the hosts
-// and everybody else, from one moment on. The switch does it: who sends such a
-// packet is told nothing.
+// CutPort atomically starts dropping the hosts' TCP and UDP packets to or from port. The switch
+// drops them, so senders get no error.
 func (l *Lab) CutPort(ctx context.Context, port uint16, hosts ...string) error {
 	rule := fmt.Sprintf(`add rule bridge ccm_lab %%[1]s meta l4proto { tcp, udp } th sport %[1]d drop
 add rule bridge ccm_lab %%[1]s meta l4proto { tcp, udp } th dport %[1]d drop`, port)
 	return l.onPorts(ctx, hosts, rule)
 }
 
-// Drop has the switch drop the packets from and to hosts that an expression of
-// nftables matches.
+// Drop makes the switch drop the hosts' incoming and outgoing packets that match an nftables
+// expression.
 func (l *Lab) Drop(ctx context.Context, match string, hosts ...string) error {
 	return l.onPorts(ctx, hosts, "add rule bridge ccm_lab %[1]s "+match+" drop")
 }
@@ -174,8 +173,8 @@ func (l *Lab) onPorts(ctx context.Context, hosts []string, script string) error 
 	return nft(ctx, l.switchNamespace(), strings.Join(all, "\n"))
 }
 
-// switchFirewall is in the switch from the start: a chain for each host, which
-// sees what comes from its ports and what goes to them, and lets all of it pass.
+// switchFirewall returns the switch's initial nftables rules: an empty chain per host, which sees
+// all traffic to and from the host's ports.
 func (l *Lab) switchFirewall() string {
 	chains, jumps := "", ""
 	for _, h := range l.hosts {
@@ -204,9 +203,9 @@ func (l *Lab) block(ctx context.Context, host string, peers ...Host) error {
 		strings.Join(v4, ", "), strings.Join(v6, ", ")))
 }
 
-// emptyFirewall is in every host from the start, beside kube-proxy's tables.
-// What is cut is in its sets, so the kernel is the only one who must remember
-// it. Its chains see packets behind kube-proxy's address translation.
+// emptyFirewall is installed on every host, beside kube-proxy's tables. Its sets list the blocked
+// addresses, so the lab needs no other record of them. Its chains see packets after kube-proxy's
+// DNAT.
 const emptyFirewall = `
 table inet ccm_lab {
 	set blocked4 { type ipv4_addr; flags interval; auto-merge; }
@@ -257,9 +256,8 @@ func (l *Lab) KillProgram(node, name string) error {
 	return fmt.Errorf("no %s runs on %s", name, node)
 }
 
-// killAll ends every process inside a namespace and waits until they are gone.
-// It asks again until there is none, because a process may start another one
-// while it is being looked for.
+// killAll kills every process in a network namespace. It repeats until none is left, because a
+// process may fork during the scan.
 func (l *Lab) killAll(namespace string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), expect.Scaled(killTimeout))
 	defer cancel()
@@ -272,7 +270,7 @@ func (l *Lab) killAll(namespace string) error {
 	})
 }
 
-// signalAll sends a signal to those of the processes that have not ended.
+// signalAll sends sig to the processes, ignoring any that have exited.
 func signalAll(processes []processID, sig syscall.Signal) error {
 	var errs []error
 	for _, p := range processes {
@@ -283,8 +281,8 @@ func signalAll(processes []processID, sig syscall.Signal) error {
 	return errors.Join(errs...)
 }
 
-// processesIn lists the living processes in a namespace, without the caller,
-// one of whose threads may be visiting. A namespace that is gone has none.
+// processesIn lists the live processes in a network namespace, or none if it does not exist. It
+// excludes the caller, which may have a thread in the namespace.
 func processesIn(namespace string) ([]processID, error) {
 	want, err := netns.Of(namespace)
 	if errors.Is(err, os.ErrNotExist) {

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// Earlier builds that users may run. Their announcers run beside today's during an
-// upgrade, and what they have stored is read.
+// Commits of earlier releases that users may still run. During an upgrade their announcers run
+// beside the current release, which also reads their stored data.
 const (
 	WithoutStandIns        = "d19053ba5df78e9bca32c0bfcec58b775d2aaecf" // before v0.1.0
 	WithDatapath           = "0ee86b421af6c63a37184e089c1b990aeeaddd7a" // v0.2.0
@@ -19,8 +19,8 @@ const (
 	PreviousRelease        = "b13b59ff4c3b901b39baf3dbbf5883b37d2afbb0" // v0.6.0
 )
 
-// FormerRelease returns a directory with the source of an earlier commit, and in its
-// directory bin the programs, which are built the first time.
+// FormerRelease returns a cached directory with the source of an earlier commit, and its compiled
+// programs in bin.
 func FormerRelease(ctx context.Context, commit string) (string, error) {
 	root, err := Root(ctx)
 	if err != nil {

@@ -26,14 +26,13 @@ const (
 	enabledFile = StateDir + "/.controllers"
 )
 
-// neededControllers are those that a kubelet or kubeadm asks for.
+// neededControllers are the cgroup controllers that the kubelet and kubeadm require.
 var neededControllers = []string{"cpu", "cpuset", "memory", "pids"}
 
 // groupPrefix begins the names of control groups.
 const groupPrefix = "ccm-lab."
 
-// group names the control group of a node. No name of a lab has a dot,
-// so that each finds its own.
+// group returns the name of a node's cgroup. Lab names contain no dots, so the name is unambiguous.
 func (l *Lab) group(node string) string { return groupPrefix + l.state.Name + "." + node }
 
 // groupOptions returns the options of the cgroup v2 hierarchy, from the text of
@@ -49,8 +48,8 @@ func groupOptions(mountinfo string) string {
 	return ""
 }
 
-// enableControllers gives the groups of nodes the controllers of cgroup v2 that they need.
-// systemd enables only those that its own units use.
+// enableControllers enables neededControllers in the root of cgroup v2. systemd enables only the
+// controllers that its own units use.
 func enableControllers() error {
 	unlock, err := lockFile(enabledFile)
 	if err != nil {
@@ -107,8 +106,7 @@ func restoreControllers() error {
 	return os.Truncate(enabledFile, 0)
 }
 
-// removeGroups removes the control groups of nodes. It waits for what still ends in
-// them: the kernel does not kill a machine in one moment.
+// removeGroups removes the nodes' cgroups. It retries while killed processes are still exiting.
 func (l *Lab) removeGroups(nodes ...Host) error {
 	ctx, cancel := context.WithTimeout(context.Background(), expect.Scaled(killTimeout))
 	defer cancel()
@@ -130,16 +128,16 @@ func (l *Lab) removeGroups(nodes ...Host) error {
 	})
 }
 
-// removeGroup removes a control group and those in it, as far as no process is left.
+// removeGroup removes a cgroup and its children, except where processes remain.
 func removeGroup(dir string) {
 	var groups []string
 	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.IsDir() {
 			groups = append(groups, path)
 		}
-		return nil // it went by itself
+		return nil // already removed
 	})
 	for _, group := range slices.Backward(groups) {
-		_ = syscall.Rmdir(group) // whoever asks looks again
+		_ = syscall.Rmdir(group) // the caller retries
 	}
 }

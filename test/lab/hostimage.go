@@ -15,8 +15,8 @@ import (
 	"testing/fstest"
 )
 
-// An Image is a container image made of files of this machine. It stands in for one
-// that a registry would have. Its PATH is /usr/local/bin.
+// An Image is a container image built from local files, as a substitute for an image from a
+// registry. Its PATH is /usr/local/bin.
 type Image struct {
 	Names      []string
 	Texts      map[string]string // by path in the image, the content of a file

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// The hosts beside the nodes, which are called n1, n2 and so on.
+// The hosts other than the nodes. Nodes are called n1, n2 and so on.
 const (
 	ControlPlane = "cp" // runs etcd, kube-apiserver and kube-controller-manager
 	Client       = "c1" // a machine of a user in the same LAN
@@ -22,9 +22,9 @@ const (
 	SecondLink = "eth1"
 )
 
-// RouterBridgeMAC is for a bridge that a test gives the router. A bridge without its own MAC takes
-// the lowest of its ports, and tells nobody when that port leaves. The nodes then send their IPv6
-// replies to the former MAC for up to a minute.
+// RouterBridgeMAC is the MAC for a bridge that a test adds to the router. Without a fixed MAC, a
+// bridge uses the lowest MAC of its ports, and changes it silently when that port leaves. Nodes
+// then send their IPv6 replies to the old MAC for up to a minute.
 const RouterBridgeMAC = "02:03:00:00:00:01"
 
 // The networks of the first and of the second links, in both families.
@@ -43,7 +43,7 @@ const (
 	servicesV6 = "fd00:96::/108"
 )
 
-// The senders of the questions that Watch asks; nobody has these addresses.
+// The source addresses of Watch's ARP and NDP requests. No host has them.
 const (
 	firstAsker = 201
 	lastAsker  = 254
@@ -66,7 +66,7 @@ type Host struct {
 	// Second exists only in a lab with Options.SecondLink.
 	Second Link
 
-	// Of a node only: the networks of its pods.
+	// The pod CIDRs, set only for nodes.
 	PodsV4 netip.Prefix
 	PodsV6 netip.Prefix
 }
@@ -152,8 +152,8 @@ func (l *Lab) Host(name string) (Host, error) {
 func (l *Lab) router() Host       { return l.hosts[0] }
 func (l *Lab) controlPlane() Host { return l.hosts[1] }
 
-// HostOf returns the name of the host whose link has the MAC address mac, or
-// mac itself when it is nobody's.
+// HostOf returns the name of the host whose first interface has the given MAC, or mac itself if
+// there is no such host.
 func (l *Lab) HostOf(mac string) string {
 	for _, h := range l.hosts {
 		if h.MAC == mac {
@@ -163,6 +163,5 @@ func (l *Lab) HostOf(mac string) string {
 	return mac
 }
 
-// namespace is where a host's programs run; of an unknown host it is a
-// namespace that does not exist, which the program that is run there says.
+// namespace returns the name of a host's network namespace. It does not check that the host exists.
 func (l *Lab) namespace(host string) string { return l.state.Name + "-" + host }

@@ -12,8 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// processID names one process for good: numbers are used again, a number
-// together with a start time is not.
+// processID identifies a process uniquely. PIDs are reused, so it includes the start time.
 type processID struct {
 	PID     int    `json:"pid"`
 	Started uint64 `json:"started"` // clock ticks since boot
@@ -32,8 +31,7 @@ func identify(pid int) (processID, error) {
 	return processID{PID: pid, Started: started}, nil
 }
 
-// alive says whether exactly this process exists. One that has ended and only
-// waits for its parent to take note does not count.
+// alive reports whether this process still exists and is not a zombie.
 func (id processID) alive() bool {
 	fields, err := procStat(id.PID)
 	if err != nil {
@@ -42,11 +40,11 @@ func (id processID) alive() bool {
 	return fields[statStarted] == strconv.FormatUint(id.Started, 10) && fields[statState] != "Z" && fields[statState] != "X"
 }
 
-// signal sends sig to exactly this process. The descriptor is taken before the
-// identity is looked at, so that the number cannot change hands in between.
+// signal sends sig to exactly this process. It opens a pidfd before checking the start time, so the
+// PID cannot be reused in between.
 func (id processID) signal(sig syscall.Signal) error {
 	fd, err := unix.PidfdOpen(id.PID, 0)
-	if err != nil && !id.alive() { // its number is free, or that of a thread by now
+	if err != nil && !id.alive() { // the PID is unused, or now belongs to a thread
 		return os.ErrProcessDone
 	}
 	if err != nil {
@@ -63,8 +61,8 @@ func (id processID) signal(sig syscall.Signal) error {
 	return err
 }
 
-// Fields of /proc/PID/stat behind the name of the program (proc(5) counts from
-// 1 and has two before).
+// Indexes of the fields that follow the program name in /proc/PID/stat. Add 3 for the numbers in
+// proc(5).
 const (
 	statState   = 0
 	statUser    = 11
@@ -72,8 +70,8 @@ const (
 	statStarted = 19
 )
 
-// procStat splits the line behind the program's name, which may hold spaces
-// and parentheses itself.
+// procStat returns the fields of /proc/PID/stat after the program name, which may itself contain
+// spaces and parentheses.
 func procStat(pid int) ([]string, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -87,8 +85,8 @@ func procStat(pid int) ([]string, error) {
 	return fields, nil
 }
 
-// ticks is how many make a second in /proc; it is 100 on every architecture
-// that Go runs on (getconf CLK_TCK).
+// ticks is the number of clock ticks per second in /proc. It is 100 on every architecture that Go
+// supports (getconf CLK_TCK).
 const ticks = 100
 
 func (id processID) usage() (Usage, error) {
@@ -108,8 +106,8 @@ func (id processID) usage() (Usage, error) {
 	return Usage{CPU: time.Duration(user+system) * time.Second / ticks, Memory: memory}, err
 }
 
-// resident reads the exact figure; those in stat and status are some hundred
-// pages off.
+// resident returns a process's exact RSS in bytes. The values in stat and status can be off by
+// hundreds of pages.
 func resident(pid int) (uint64, error) {
 	path := fmt.Sprintf("/proc/%d/smaps_rollup", pid)
 	b, err := os.ReadFile(path)

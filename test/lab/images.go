@@ -11,8 +11,8 @@ import (
 	"sync"
 )
 
-// PodImage is what the pods of RunPods run. Called as `pod` it
-// serves on PodHTTPPort and the others, and says the NODE_NAME of its environment.
+// PodImage is the image of the pods from RunPods. With the argument `pod`, it serves on
+// PodHTTPPort, PodTCPPort and PodUDPPort, and includes $NODE_NAME in its HTTP responses.
 const PodImage = nodeProgram + ":1"
 
 // podArchive returns the file with PodImage.
@@ -23,9 +23,9 @@ func podArchive(ctx context.Context, binaries Binaries) (string, error) {
 	return Archive(dir, nodeProgram), err
 }
 
-// PackImages makes the image of a program that is built already and lies in a
-// directory, or, without a name, the images of the product's programs. For each, out
-// gets the archive that Archive names. The version is the tag.
+// PackImages builds an image, tagged with version, from the binary called program in the directory
+// built. If program is empty, it builds the product's images. It writes them to the directory out;
+// see Archive.
 func PackImages(ctx context.Context, out, built, version, program string) error {
 	root, err := Root(ctx)
 	if err != nil {
@@ -73,7 +73,7 @@ func Root(context.Context) (string, error) {
 	return "", errors.New("the working directory is not in the repository")
 }
 
-// LoadImages gives the images in archives to every node.
+// LoadImages imports the image archives on every node.
 func (l *Lab) LoadImages(ctx context.Context, archives ...string) error {
 	nodes := l.Nodes()
 	errs := make([]error, len(nodes))
@@ -85,8 +85,8 @@ func (l *Lab) LoadImages(ctx context.Context, archives ...string) error {
 	return errors.Join(errs...)
 }
 
-// LoadWebImage gives every node an image with the name that the README's Deployment runs. Like
-// that one, it serves HTTP on port 80. Its answers are those of PodImage.
+// LoadWebImage imports a substitute for the README's nginx image on every node. It serves HTTP on
+// port 80, with the responses of PodImage.
 func (l *Lab) LoadWebImage(ctx context.Context) error {
 	image := Image{
 		Names:      []string{"nginx:stable"},

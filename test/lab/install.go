@@ -25,7 +25,7 @@ func neededPrograms() []program {
 	return needed
 }
 
-// installPrograms installs the packages of missing programs, and says so.
+// installPrograms installs the Debian packages of missing programs, and lists them on out.
 func installPrograms(ctx context.Context, needed []program, out io.Writer) error {
 	missing := missingPackages(needed)
 	if len(missing) == 0 {
@@ -38,7 +38,7 @@ func installPrograms(ctx context.Context, needed []program, out io.Writer) error
 	if err := apt(ctx, append([]string{"install"}, missing...)); err == nil {
 		return nil
 	}
-	// A machine that was never asked for anything has no lists of packages yet.
+	// A fresh machine has no package lists yet.
 	if err := apt(ctx, []string{"update"}); err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ wait
 rm /run/kubelet.pid
 sleep 0.3`
 
-// systemctl answers what kubeadm asks of systemd about that unit.
+// systemctl is a fake that implements the commands which kubeadm runs for the kubelet unit.
 const systemctl = `#!/bin/sh
 case $1 in
 start | restart) touch /var/lib/kubelet.enabled ;;
@@ -58,7 +58,7 @@ func (l *Lab) startBareMachines(ctx context.Context) error {
 // RuntimeSocket returns the path at which a node's containerd listens.
 func (l *Lab) RuntimeSocket(node string) string { return filepath.Join(l.machineDir(node), socketFile) }
 
-// KubeletConfiguration returns what a kubelet needs to run on a node.
+// KubeletConfiguration returns the kubelet's configuration file for a node.
 func (l *Lab) KubeletConfiguration(node string) string {
 	return fmt.Sprintf(kubeletConfig, l.RuntimeSocket(node))
 }

@@ -23,7 +23,7 @@ func (l *Lab) controlPlaneArchive(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("ask kubeadm for its images: %w", err)
 	}
-	etcd, err := ensure(ctx, etcdTarget(), l.out) // the packaged ones do not know kubeadm's flags
+	etcd, err := ensure(ctx, etcdTarget(), l.out) // the packaged versions reject kubeadm's flags
 	if err != nil {
 		return "", err
 	}

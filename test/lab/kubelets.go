@@ -27,7 +27,7 @@ const (
 // machineProcess names the process that is the machine of a node. Its log is the kubelet's.
 const machineProcess = "kubelet"
 
-// machineDir is the disk of a node.
+// machineDir returns the directory that serves as a node's disk.
 func (l *Lab) machineDir(node string) string { return filepath.Join(l.dir, "nodes", node) }
 
 // startKubelets starts a machine with containerd and a kubelet on every node, and
@@ -90,7 +90,7 @@ func (l *Lab) startMachine(h Host) error {
 	return err
 }
 
-// A daemon and a machine are what the node program reads.
+// daemon and machine define machine.json, which the node program reads.
 type daemon struct {
 	Argv   []string `json:"argv"`
 	Log    string   `json:"log,omitempty"`
@@ -189,9 +189,9 @@ disabled_plugins = ["io.containerd.internal.v1.opt"]
   conf_dir = %q
 `
 
-// kubeletConfig lets everybody in the lab's network ask the kubelet: the API server
-// has no certificate as a client. The disk, which is that of the real machine, is
-// never measured, nor a reason to evict or delete.
+// kubeletConfig allows anonymous requests from the lab's network, because the API server has no
+// client certificate. The disk belongs to the real machine, so its usage is never measured and
+// never triggers eviction or image deletion.
 const kubeletConfig = `apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 containerRuntimeEndpoint: unix://%s
@@ -215,8 +215,8 @@ const networkConfig = `{"cniVersion": "1.0.0", "name": "pods", "plugins": [{"typ
   "routes": [{"dst": "0.0.0.0/0"}, {"dst": "::/0"}]}}]}
 `
 
-// assignPods gives a Node the networks of its pods, as a controller of a real
-// cluster does, as soon as its kubelet has made it.
+// assignPods waits for a Node to register and sets its pod CIDRs, as the node IPAM controller
+// would.
 func (l *Lab) assignPods(ctx context.Context, h Host) error {
 	p, _ := l.Process(h.Name, machineProcess)
 	patch := fmt.Sprintf(`{"spec":{"podCIDR":%q,"podCIDRs":[%q,%q]}}`, h.PodsV4, h.PodsV4, h.PodsV6)
@@ -226,8 +226,8 @@ func (l *Lab) assignPods(ctx context.Context, h Host) error {
 	})
 }
 
-// RestartKubelet ends the kubelet of a node and waits until it is gone. Its machine
-// starts another one, and the containers run on meanwhile.
+// RestartKubelet terminates a node's kubelet and waits for it to exit. The node's init process
+// starts a new kubelet, and containers keep running meanwhile.
 func (l *Lab) RestartKubelet(ctx context.Context, node string) error {
 	kubelet, err := l.find(node, l.state.Binaries["kubelet"])
 	if err != nil {
@@ -236,8 +236,7 @@ func (l *Lab) RestartKubelet(ctx context.Context, node string) error {
 	return kubelet.Stop(ctx)
 }
 
-// StopKubelet is RestartKubelet for a kubelet that is slow to return: the machine starts
-// another one only when start is called.
+// StopKubelet is like RestartKubelet, but the new kubelet starts only when start is called.
 func (l *Lab) StopKubelet(ctx context.Context, node string) (start func() error, err error) {
 	supervisor, err := l.find(node, l.state.Binaries[nodeProgram], "boot")
 	if err != nil {
@@ -249,7 +248,7 @@ func (l *Lab) StopKubelet(ctx context.Context, node string) (start func() error,
 	return supervisor.Resume, l.RestartKubelet(ctx, node)
 }
 
-// WaitNode waits until a Node is Ready, or is not.
+// WaitNode waits until a Node's readiness equals ready.
 func (l *Lab) WaitNode(ctx context.Context, name string, ready bool) error {
 	return poll(ctx, fmt.Sprintf("node %s to be ready=%v", name, ready), func() (bool, error) {
 		is, err := l.nodeReady(ctx, name)

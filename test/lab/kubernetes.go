@@ -15,8 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/version"
 )
 
-// kubernetesPrograms are the programs of a cluster. Those that the lab compiles are one binary,
-// which goes by its name.
+// kubernetesPrograms are the programs of a cluster. If the lab compiles them, they are a single
+// binary that dispatches on its name.
 var kubernetesPrograms = []string{
 	"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubectl",
 }
@@ -28,8 +28,8 @@ var oldest = version.MustParseGeneric("1.30")
 // first.
 var packaged = []string{"1.34.3", "1.33.4", "1.32.3", "1.31.4", "1.30.3"}
 
-// An offer is a release of Kubernetes that the lab can have: ready-made in a
-// directory of the user's, as packages of conda-forge, or else compiled.
+// An offer is a Kubernetes release that is available to the lab: from a local directory, from
+// conda-forge, or from source.
 type offer struct {
 	version string // such as "1.34.3"
 	dir     string // that holds the programs
@@ -52,11 +52,11 @@ const (
 	Newest = "newest" // the one that the lab compiles
 )
 
-// errNoSuchRelease says that this machine neither has a release of Kubernetes nor can get it.
+// errNoSuchRelease means that the requested Kubernetes release is not available on this machine.
 var errNoSuchRelease = errors.New("not to be had here")
 
-// choose returns the first offer of the wanted release, which is a minor version
-// such as "1.34", a whole one, Oldest or Newest. Without a wish the first offer will do.
+// choose returns the first offer that matches want: a minor version such as "1.34", a full version,
+// Oldest, Newest, or empty for any.
 func choose(offers []offer, want string) (offer, error) {
 	switch want {
 	case Oldest:
@@ -77,8 +77,8 @@ func choose(offers []offer, want string) (offer, error) {
 	return offer{}, fmt.Errorf("Kubernetes %s is %w, only %s", want, errNoSuchRelease, strings.Join(all, ", "))
 }
 
-// getKubernetes returns the directory with the programs of the wanted release, and
-// the offer that they are from. When packages cannot be installed, it does without them.
+// getKubernetes returns the directory with the programs of the wanted release, and the offer that
+// they came from. If installing from conda-forge fails, it falls back to the other offers.
 func getKubernetes(ctx context.Context, want string, out io.Writer) (dir string, from offer, err error) {
 	offers := offers(ctx, out)
 	chosen, err := choose(offers, want)
@@ -99,7 +99,7 @@ func getKubernetes(ctx context.Context, want string, out io.Writer) (dir string,
 	return dir, instead, err
 }
 
-// offers lists what this machine has or can get, the quickest first.
+// offers lists the available Kubernetes releases, the quickest to obtain first.
 func offers(ctx context.Context, out io.Writer) []offer {
 	var all []offer
 	for _, dir := range append([]string{os.Getenv("KUBEBUILDER_ASSETS")}, filepath.SplitList(os.Getenv("PATH"))...) {
@@ -121,7 +121,7 @@ func offers(ctx context.Context, out io.Writer) []offer {
 	return append(all, offer{version: compiledVersion()})
 }
 
-// get returns the directory of an offer's programs, which it may have to make.
+// get installs or compiles the offer's programs if necessary, and returns their directory.
 func (o offer) get(ctx context.Context, out io.Writer) (string, error) {
 	switch {
 	case o.dir != "":
@@ -133,8 +133,8 @@ func (o offer) get(ctx context.Context, out io.Writer) (string, error) {
 	return ensure(ctx, kubernetesTarget(o.version), out)
 }
 
-// ask returns what each program in a directory says when asked for its version;
-// a program that says nothing has no entry.
+// ask returns the version output of each Kubernetes program in dir, omitting programs that fail to
+// run.
 func ask(ctx context.Context, dir string) map[string]string {
 	said := map[string]string{}
 	for _, name := range kubernetesPrograms {
@@ -151,9 +151,8 @@ func ask(ctx context.Context, dir string) map[string]string {
 
 var versionSaid = regexp.MustCompile(`\bv(\d+\.\d+\.\d+\S*)`)
 
-// releaseOf returns the release that programs are of, by what they say of
-// themselves. It wants all of them, of one supported minor version; etcd has
-// versions of its own, and any will do.
+// releaseOf parses the Kubernetes release from the programs' version output. All programs must be
+// present and have the same supported minor version. Any version of etcd is accepted.
 func releaseOf(said map[string]string) (string, error) {
 	var release string
 	for _, name := range kubernetesPrograms {

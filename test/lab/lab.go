@@ -18,31 +18,31 @@ import (
 // killTimeout bounds the wait for processes that were sent SIGKILL.
 const killTimeout = 30 * time.Second
 
-// Options say which lab Up makes.
+// Options configure the lab that Up creates.
 type Options struct {
 	Name  string    // of the lab, unique on the machine; default "lab"
 	Nodes int       // 1 to MaxNodes; default 3
-	Out   io.Writer // gets a line per step; nil means nobody does
+	Out   io.Writer // receives a line per step; may be nil
 
-	// Kubernetes is the wanted minor version, such as "1.34". Empty means the one
-	// that is had the quickest.
+	// Kubernetes is the minor version, such as "1.34". If empty, the lab uses the version that is
+	// quickest to obtain.
 	Kubernetes string
 
-	// Detach lets the lab live on when the caller ends. Otherwise its
-	// processes are killed with the caller, however that ends.
+	// Detach keeps the lab running after the caller exits. Otherwise its processes die with the
+	// caller, even after a crash.
 	Detach bool
 
-	// Kubeadm makes only the network and a machine for each node, with containerd
-	// and the images of a control plane. The caller runs kubeadm by Exec, and then
-	// calls Adopt. It needs a Kubernetes that is ready-made.
+	// Kubeadm creates only the network and the nodes' machines, with containerd and the control
+	// plane's images. The caller runs kubeadm with Exec, and then calls Adopt. It requires a
+	// prebuilt Kubernetes.
 	Kubeadm bool
 
 	// NodeLifecycle has the controller-manager declare a node NotReady that has not
 	// renewed its Lease for NodeGracePeriod. Otherwise a node that is cut off stays Ready.
 	NodeLifecycle bool
 
-	// DefaultTimers leaves that grace period as Kubernetes has it: a dead
-	// node stays Ready for about 50 s.
+	// DefaultTimers keeps Kubernetes' default grace period, so a dead node stays Ready for about 50
+	// s.
 	DefaultTimers bool
 
 	// Uninitialized starts the kubelets with --cloud-provider=external.
@@ -51,8 +51,8 @@ type Options struct {
 	// IPv4Nodes gives each Node only its IPv4 address. Pods keep both families.
 	IPv4Nodes bool
 
-	// ClusterDNS has pods ask the host ControlPlane for names, which end in ClusterDomain.
-	// The caller answers there.
+	// ClusterDNS makes pods use the host ControlPlane as their DNS server, with ClusterDomain. The
+	// caller must run that server.
 	ClusterDNS bool
 
 	// SecondLink gives every host a SecondLink in a LAN of its own. Kubernetes and the
@@ -63,7 +63,7 @@ type Options struct {
 	ProxyMode string
 }
 
-// ClusterDomain ends the names of Services, in a lab with ClusterDNS.
+// ClusterDomain is the DNS suffix of Services in a lab with ClusterDNS.
 const ClusterDomain = "cluster.local"
 
 // The modes of kube-proxy.
@@ -86,14 +86,13 @@ type Lab struct {
 
 	mu        sync.Mutex
 	processes map[string]*Process
-	closers   []io.Closer // what holds sockets in the namespaces
+	closers   []io.Closer // owners of sockets in the namespaces
 	audited   lengths     // of the audit log
 }
 
-// Up makes a lab and returns when its API server, controller-manager and
-// kube-proxies work and its Nodes are Ready. It first gets what is missing, as Build
-// does. What dead labs have left is removed; when a lab
-// of the same name is alive, Up fails. When Up fails it leaves nothing.
+// Up creates a lab, and returns when its control plane and kube-proxies work and its Nodes are
+// Ready. It first calls Build and cleans up after dead labs. It fails if a lab of the same name is
+// alive, and leaves nothing behind on failure.
 func Up(ctx context.Context, o Options) (*Lab, error) {
 	o = o.withDefaults()
 	if err := o.check(); err != nil {
@@ -155,7 +154,7 @@ func checkName(name string) error {
 	return nil
 }
 
-// replace makes the files of a new lab in place of those of a dead one.
+// replace cleans up after dead labs, and creates the new lab's files.
 func replace(o Options, programs Programs) (*Lab, error) {
 	unlock, err := lockLabs()
 	if err != nil {
@@ -168,8 +167,7 @@ func replace(o Options, programs Programs) (*Lab, error) {
 	return create(o, programs)
 }
 
-// lockLabs lets one program at a time sweep and create, so that of two that
-// want the same name one gets it.
+// lockLabs serializes sweep and create across processes, so that two labs cannot get the same name.
 func lockLabs() (unlock func(), err error) {
 	if err := os.MkdirAll(StateDir, 0o755); err != nil {
 		return nil, err
@@ -177,8 +175,8 @@ func lockLabs() (unlock func(), err error) {
 	return lockFile(filepath.Join(StateDir, ".lock"))
 }
 
-// sweep removes what dead labs have left, whatever they were called. It fails
-// only for the lab called name: when that is alive, or cannot be removed.
+// sweep cleans up after all dead labs. It returns an error only if the lab called name is alive or
+// cannot be removed.
 func sweep(name string, out io.Writer) error {
 	names, err := Names()
 	if err != nil {
@@ -201,7 +199,7 @@ var errAlive = errors.New("it is alive")
 func removeDead(name string) error {
 	old, err := Attach(name)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // its Up got no further than to make the directory
+		return nil // its Up only got as far as creating the directory
 	}
 	if err != nil {
 		return err
@@ -212,9 +210,8 @@ func removeDead(name string) error {
 	return old.Down()
 }
 
-// Alive says whether somebody still uses the lab: the program that made it, or,
-// when it was left to itself, its own processes. What is left of another one is
-// removed by the next Up, whatever its name.
+// Alive reports whether the lab is still in use: its creator is running or, for a detached lab, one
+// of its own processes is. The next Up removes every lab that is not alive.
 func (l *Lab) Alive() bool {
 	if !l.state.Detached || !l.state.Up {
 		return l.state.Owner.alive()
@@ -256,9 +253,8 @@ func newLab(s state, out io.Writer) *Lab {
 	}
 }
 
-// Attach takes a lab in hand that another program has made, with the processes
-// that it has by now. The error is os.ErrNotExist when there is none called
-// name. The caller ends it by Release or Down.
+// Attach opens a lab that another program created, including the processes started so far. It
+// returns os.ErrNotExist if there is no such lab. The caller must call Release or Down.
 func Attach(name string) (*Lab, error) {
 	s, err := readState(name)
 	if err != nil {
@@ -290,7 +286,7 @@ func (l *Lab) clusterSteps() []step {
 	}
 }
 
-// up brings a new lab up: the network, and then step by step.
+// up builds the network, and then runs the steps in order.
 func (l *Lab) up(ctx context.Context, steps []step) error {
 	begin := time.Now()
 	network := step{fmt.Sprintf("network: a switch, %d nodes, client, router", l.state.Nodes), l.buildNetwork}
@@ -318,8 +314,8 @@ func (l *Lab) Dir() string { return l.dir }
 // LogDir returns where the logs are: HOST.PROCESS.log and the audit log.
 func (l *Lab) LogDir() string { return filepath.Join(l.dir, logsDir) }
 
-// Down ends every process of the lab and removes its namespaces and files. It
-// goes on past an error, and it may be called again.
+// Down kills the lab's processes and removes its namespaces and files. It continues after errors,
+// and may be called again.
 func (l *Lab) Down() error {
 	errs := []error{l.closeSockets()}
 	for _, p := range l.Processes() {
@@ -339,8 +335,8 @@ func (l *Lab) Down() error {
 	return restoreControllers()
 }
 
-// Release lets go of a lab without ending it. What the caller has started in it
-// ends, unless the lab is detached.
+// Release closes this handle without tearing the lab down. Processes that the caller started do not
+// survive, unless the lab is detached.
 func (l *Lab) Release() error {
 	l.spawner.close()
 	return l.closeSockets()
@@ -358,7 +354,7 @@ func (l *Lab) closeSockets() error {
 	return errors.Join(errs...)
 }
 
-// onDown has c closed before the namespaces are removed.
+// onDown registers c to be closed before the namespaces are removed.
 func (l *Lab) onDown(c io.Closer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -19,19 +19,17 @@ const ManagementPort = 6444
 
 const managementProcess = "management-apiserver"
 
-// A Management is a second cluster: an API server with data of its own, on the
-// control plane host, as Cluster API has one beside those that it makes. It has
-// no controllers and no nodes. The accounts of the lab's components are the
-// same in both clusters, service accounts are not.
+// A Management imitates a Cluster API management cluster: a second API server on the control plane
+// host, with its own data and without controllers or nodes. The lab's static tokens work in both
+// clusters, but service accounts are separate.
 type Management struct {
 	lab    *Lab
 	rest   *rest.Config
 	client *kubernetes.Clientset
 }
 
-// StartManagement starts a management cluster and returns when it is ready.
-// There is one in a lab; started again it has the data it had. It ends with
-// Stop, or when the lab is down.
+// StartManagement starts the lab's only management cluster, and returns when it is ready. Its data
+// survives restarts. It runs until Stop is called or the lab goes down.
 func (l *Lab) StartManagement(ctx context.Context) (*Management, error) {
 	m := &Management{lab: l, rest: l.RESTConfig()}
 	m.rest.Host = l.url(ManagementPort)
@@ -50,7 +48,7 @@ func (m *Management) Start(ctx context.Context) error {
 	})
 }
 
-// Stop kills the API server. All data stay.
+// Stop kills the API server, and keeps its data.
 func (m *Management) Stop() error { return m.lab.killOwn(ControlPlane, managementProcess) }
 
 // Process returns the API server as it was started last.
@@ -68,8 +66,8 @@ func (m *Management) Kubectl(ctx context.Context, args ...string) (string, error
 	return m.lab.Kubectl(ctx, append([]string{"--server", m.rest.Host}, args...)...)
 }
 
-// Kubeconfig returns a kubeconfig with everything inside that has exactly the
-// rights of a service account, which must exist in the management cluster.
+// Kubeconfig returns a self-contained kubeconfig for an existing service account of the management
+// cluster.
 func (m *Management) Kubeconfig(ctx context.Context, namespace, serviceAccount string) ([]byte, error) {
 	token, err := m.client.CoreV1().ServiceAccounts(namespace).CreateToken(ctx, serviceAccount, &authenticationv1.TokenRequest{}, metav1.CreateOptions{})
 	if err != nil {

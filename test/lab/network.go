@@ -13,8 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 )
 
-// checkNamespaces refuses to go on when somebody else has a namespace that the
-// lab would make, use, and remove in the end.
+// checkNamespaces returns an error if one of the lab's network namespaces already exists, because
+// the lab would modify and later delete it.
 func (l *Lab) checkNamespaces() error {
 	for _, ns := range l.namespaces() {
 		if _, err := os.Lstat(filepath.Join(netns.Dir, ns)); err == nil {
@@ -69,8 +69,8 @@ func (l *Lab) cableCommands(h Host) []string {
 	return commands
 }
 
-// renewNetwork gives a host a new namespace, with only what buildNetwork gave it.
-// Nothing may run on the host.
+// renewNetwork replaces a host's network namespace with a freshly configured one. Nothing may be
+// running on the host.
 func (l *Lab) renewNetwork(ctx context.Context, h Host) error {
 	// The kernel removes the links of a namespace only some time after the namespace.
 	if err := l.onSwitch(ctx, []string{h.Name}, func(k Link) string { return "link delete " + k.port }); err != nil {
@@ -85,7 +85,7 @@ func (l *Lab) renewNetwork(ctx context.Context, h Host) error {
 	return l.configure(ctx, h)
 }
 
-// configure gives a host what the network configuration of a machine gives it.
+// configure sets a host's sysctls, addresses, routes and firewall.
 func (l *Lab) configure(ctx context.Context, h Host) error {
 	if err := netns.Do(h.Namespace, func() error { return setSysctls(l.links(h)) }); err != nil {
 		return err
@@ -132,7 +132,7 @@ func (l *Lab) hostCommands(h Host) []string {
 			fmt.Sprintf("route add default via %s", l.router().IPv4),
 			fmt.Sprintf("route add default via %s", l.router().IPv6))
 	}
-	if !h.IsNode() && h.Name != ControlPlane { // pods ask the API server
+	if !h.IsNode() && h.Name != ControlPlane { // the API server needs routes to pods
 		return commands
 	}
 	for _, peer := range l.Nodes() {
@@ -168,8 +168,8 @@ func (l *Lab) namespaces() []string {
 	return all
 }
 
-// ip gives iproute2 a batch of commands, to run inside a namespace unless that
-// is empty. It stops at the first that goes wrong.
+// ip runs a batch of iproute2 commands, inside namespace unless it is empty. It stops at the first
+// error.
 func ip(ctx context.Context, namespace string, commands []string) error {
 	args := []string{"-batch", "-"}
 	if namespace != "" {

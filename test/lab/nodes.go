@@ -16,8 +16,8 @@ import (
 // everywhere, so one may be 10 s late.
 const NodeGracePeriod = 20 * time.Second
 
-// SetNodeReady writes the Ready condition of a Node that has no machine, or whose
-// machine is cut off: a kubelet would set it right again.
+// SetNodeReady writes a Node's Ready condition. The Node's kubelet must be absent or cut off, or it
+// will overwrite the condition.
 func (l *Lab) SetNodeReady(ctx context.Context, node string, ready bool) error {
 	patch := fmt.Sprintf(`{"status":{"conditions":[{"type":"Ready","status":%q,"reason":"SetByLab","lastTransitionTime":%q}]}}`,
 		conditionStatus(ready), time.Now().UTC().Format(time.RFC3339))
@@ -35,8 +35,7 @@ func conditionStatus(ready bool) corev1.ConditionStatus {
 	return corev1.ConditionFalse
 }
 
-// EditNode changes a Node: labels, taints, annotations. It tries again when
-// somebody else was faster.
+// EditNode applies edit to a Node, retrying on conflicts.
 func (l *Lab) EditNode(ctx context.Context, name string, edit func(*corev1.Node)) error {
 	err := retry.RetryOnConflict(retry.DefaultRetry, func() error {
 		node, err := l.client.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})

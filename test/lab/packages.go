@@ -24,7 +24,7 @@ func packageClient() string {
 	return ""
 }
 
-// ErrNoPackageClient says that this machine cannot install from conda-forge.
+// ErrNoPackageClient means that this machine cannot install from conda-forge.
 var ErrNoPackageClient = errors.New("packages of conda-forge need micromamba, mamba or conda on PATH")
 
 // PackagedProgram returns the path of the program in conda-forge's package of the

@@ -14,7 +14,7 @@ import (
 // Ping sends one echo request from a host, and returns how long the reply from that
 // address took. It gives up after a second.
 func (l *Lab) Ping(ctx context.Context, host string, a netip.Addr) (time.Duration, error) {
-	// The kernel sums up ICMPv6, and sends ICMP as it is.
+	// The kernel computes the checksum for ICMPv6, but not for ICMP.
 	network, request, reply := "ip6:ipv6-icmp", []byte{128, 0, 0, 0, 0, 1, 0, 1}, byte(129)
 	if a.Is4() {
 		network, request, reply = "ip4:icmp", []byte{8, 0, 0xf7, 0xfd, 0, 1, 0, 1}, 0

@@ -25,8 +25,8 @@ const (
 
 func (l *Lab) pki(file string) string { return filepath.Join(l.dir, pkiDir, file) }
 
-// issueCertificates makes an authority, a certificate of the API server for
-// every name under which it is called, and the key for service accounts.
+// issueCertificates creates a CA, a serving certificate for all of the API server's names, and the
+// signing key for service accounts.
 func (l *Lab) issueCertificates() error {
 	authority, err := newAuthority()
 	if err != nil {
@@ -64,7 +64,7 @@ func (l *Lab) issueCertificates() error {
 	return nil
 }
 
-// An authority signs certificates, and is forgotten afterwards.
+// An authority is a CA whose key is never stored.
 type authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey

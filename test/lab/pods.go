@@ -15,9 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Ports on which every pod serves: HTTP answers "pod NAME on NODE" (and
-// /client with the address that the pod sees as its client's), the others send
-// back what they get.
+// The ports on which every pod serves. HTTP responds with "pod NAME on NODE", or for /client with
+// the source IP that the pod sees. The TCP and UDP ports echo their input.
 const (
 	PodHTTPPort = 8080
 	PodTCPPort  = 8081
@@ -27,8 +26,8 @@ const (
 // AppLabel is the label by which a Service selects the pods of an app.
 const AppLabel = "app"
 
-// readinessGate is the condition by which SetPodReady decides for a pod. A probe
-// would take a second or more.
+// readinessGate is the condition through which SetPodReady controls a pod's readiness. A readiness
+// probe would take a second or more.
 const readinessGate = "lab.ccm-baremetal.io/ready"
 
 // A Pod runs PodImage and serves on its addresses.
@@ -37,9 +36,8 @@ type Pod struct {
 	IPv4, IPv6            netip.Addr
 }
 
-// RunPods runs a pod of app on each of the nodes, of which one may be named
-// several times, and returns when all are Ready. The namespace is created when
-// there is none.
+// RunPods runs a pod of app on each of the nodes, and returns when all are Ready. A node may be
+// listed more than once. The namespace is created if necessary.
 func (l *Lab) RunPods(ctx context.Context, namespace, app string, nodes ...string) ([]Pod, error) {
 	if err := l.ensureNamespace(ctx, namespace); err != nil {
 		return nil, err
@@ -165,8 +163,8 @@ func (l *Lab) DeletePods(ctx context.Context, pods ...Pod) error {
 	return errors.Join(errs...)
 }
 
-// ensureNamespace also waits for what every pod needs: the namespace's default
-// service account.
+// ensureNamespace creates a namespace if necessary, and waits for its default service account,
+// which every pod needs.
 func (l *Lab) ensureNamespace(ctx context.Context, name string) error {
 	_, err := l.client.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{})
 	if err != nil && !apierrors.IsAlreadyExists(err) {

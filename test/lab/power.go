@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// ShutdownTime is how long a quick machine keeps its power after its containers got SIGTERM.
+// ShutdownTime is the time from SIGTERM to power-off on a node that shuts down quickly.
 const ShutdownTime = 4 * time.Second
 
 // KillNode is a power failure: the node's links lose their carrier, and nothing runs on
@@ -32,11 +32,10 @@ func (l *Lab) KillNode(ctx context.Context, node string) error {
 	return errors.Join(ip(ctx, h.Namespace, down), l.removeGroups(h))
 }
 
-// ShutDownNode turns a node off as systemd does, when the kubelet has no
-// shutdownGracePeriod. The kubelet ends, then containerd, and then all containers get
-// SIGTERM. Nobody tells the API server. The kernel goes on answering and forwarding
-// until the power goes, after powerFor. ShutDownNode returns then, with the time of the
-// SIGTERM.
+// ShutDownNode shuts a node down as systemd does if the kubelet has no shutdownGracePeriod. The
+// kubelet exits, then containerd, and then all containers get SIGTERM. The API server is not
+// notified. The kernel keeps responding and forwarding for powerFor. ShutDownNode returns after the
+// power-off, with the time of the SIGTERM.
 func (l *Lab) ShutDownNode(ctx context.Context, node string, powerFor time.Duration) (terminated time.Time, err error) {
 	if _, err := l.node(node); err != nil {
 		return terminated, err
@@ -56,7 +55,7 @@ func (l *Lab) ShutDownNode(ctx context.Context, node string, powerFor time.Durat
 	return terminated, nil
 }
 
-// stopPrograms ends the kubelet and containerd of a node, and asks its containers to end.
+// stopPrograms stops a node's kubelet and containerd, and sends SIGTERM to its containers.
 func (l *Lab) stopPrograms(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, killTimeout)
 	defer cancel()
@@ -84,8 +83,8 @@ func (l *Lab) stopPrograms(ctx context.Context, node string) error {
 	return errors.Join(err, signalAll(containers, syscall.SIGTERM))
 }
 
-// containers returns the processes in the containers of a node. Those that Start has
-// started count too: on a real node kube-proxy and the product run in containers.
+// containers returns the processes in a node's containers. It includes processes from Start,
+// because on a real node kube-proxy and the product run in containers.
 func (l *Lab) containers(node string) ([]processID, error) {
 	found, err := processesThat(func(pid int) bool {
 		groups, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid)) // it may have ended meanwhile
@@ -99,11 +98,10 @@ func (l *Lab) containers(node string) ([]processID, error) {
 	return found, err
 }
 
-// ReviveNode turns on a node that is off, and does not wait for its kubelet. The node
-// has its disk and a new kernel: the links, routes, rules and tracked connections that
-// were added before are gone, and so is every cut. What the lab itself ran on it
-// (kube-proxy, kubelet, pods) runs again. What the caller had started or set up is the
-// caller's to repeat.
+// ReviveNode powers a node on, without waiting for its kubelet. The node keeps its disk but gets a
+// new network namespace, so added interfaces, routes, rules, conntrack entries and network faults
+// are gone. kube-proxy, the kubelet and pods restart. The caller must redo anything that it started
+// or configured itself.
 func (l *Lab) ReviveNode(ctx context.Context, node string) error {
 	h, err := l.node(node)
 	if err != nil {
@@ -148,7 +146,7 @@ func (l *Lab) isOn(node string) bool {
 	return ok && p.Running()
 }
 
-// node is Host for what only a node can do.
+// node is like Host, but returns an error if the host is not a node.
 func (l *Lab) node(name string) (Host, error) {
 	h, err := l.Host(name)
 	if err == nil && !h.IsNode() {

@@ -12,15 +12,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 )
 
-// A Process is a program that the lab runs on one of its hosts. It may have
-// been started by another program that holds the same lab.
+// A Process is a program on one of the lab's hosts. Another program attached to the same lab may
+// have started it.
 type Process struct {
 	Host string `json:"host"`
 	Name string `json:"name"`
 	processID
 
 	Argv []string `json:"argv"`
-	Env  []string `json:"env,omitempty"` // beside the environment of the starter
+	Env  []string `json:"env,omitempty"` // added to the parent's environment
 
 	// Own marks what the lab itself runs: control plane, kube-proxy, machines.
 	Own bool `json:"own,omitempty"`
@@ -32,21 +32,20 @@ type Process struct {
 	child *child // nil when another program started it
 }
 
-// child is what only the parent of a process knows.
+// child contains the exit status, which only the parent of a process can read.
 type child struct {
 	exited chan struct{}
 	err    error // of exec.Cmd.Wait; valid once exited is closed
 }
 
-// file is the name of the process' files, without ending; it also tells the
-// processes of a lab apart.
+// file returns the base name of the process's files, which is unique within the lab.
 func (p *Process) file() string { return p.Host + "." + p.Name }
 
-// Running says whether the process has not ended yet. A paused one runs.
+// Running reports whether the process has not exited yet. A paused process counts as running.
 func (p *Process) Running() bool { return p.alive() }
 
-// Signal sends sig. It returns os.ErrProcessDone when the process has ended,
-// also when its number belongs to another one by now.
+// Signal sends sig. It returns os.ErrProcessDone if the process has exited, even if its PID has
+// been reused.
 func (p *Process) Signal(sig syscall.Signal) error {
 	if err := p.signal(sig); err != nil {
 		return fmt.Errorf("send %v to %s on %s: %w", sig, p.Name, p.Host, err)
@@ -54,14 +53,14 @@ func (p *Process) Signal(sig syscall.Signal) error {
 	return nil
 }
 
-// Pause stops the process in its tracks, as a machine that stalls would.
+// Pause freezes the process with SIGSTOP.
 func (p *Process) Pause() error { return p.Signal(syscall.SIGSTOP) }
 
 // Resume lets a paused process go on.
 func (p *Process) Resume() error { return p.Signal(syscall.SIGCONT) }
 
-// Kill ends the process at once and waits until it is gone. To kill what has
-// ended is no error.
+// Kill sends SIGKILL and waits for the process to exit. It is not an error if the process has
+// already exited.
 func (p *Process) Kill() error {
 	if err := p.Signal(syscall.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
@@ -71,9 +70,8 @@ func (p *Process) Kill() error {
 	return p.waitGone(ctx)
 }
 
-// Stop asks the process to end by SIGTERM and waits for its end, at most until
-// ctx is done; then it is killed, and Stop says so. It returns the error with
-// which the process ended, as far as the caller is its parent.
+// Stop sends SIGTERM and returns the result of Wait. If ctx is done first, it kills the process and
+// returns an error.
 func (p *Process) Stop(ctx context.Context) error {
 	if err := p.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
@@ -85,8 +83,8 @@ func (p *Process) Stop(ctx context.Context) error {
 	return err
 }
 
-// Wait waits for the end of the process. The error is that of exec.Cmd.Wait
-// when the caller is the parent of the process, else nil.
+// Wait waits for the process to exit. It reports a failed exit status only if the caller is the
+// parent.
 func (p *Process) Wait(ctx context.Context) error {
 	if err := p.waitGone(ctx); err != nil {
 		return err
@@ -138,7 +136,8 @@ func tail(text string, lines int) string {
 	return strings.Join(all[max(0, len(all)-lines):], "\n")
 }
 
-// poll asks done until it says so, fails, or ctx ends; what is for the error.
+// poll calls done until it returns true or an error, or ctx is done. what describes the awaited
+// condition in errors.
 func poll(ctx context.Context, what string, done func() (bool, error)) error {
 	for begin := time.Now(); ; {
 		ok, err := done()
@@ -166,13 +165,13 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Usage is what a process has used.
+// Usage is the resource usage of a process.
 type Usage struct {
 	CPU    time.Duration // since its start
 	Memory uint64        // resident bytes now
 }
 
-// Usage reads what the process has used of the machine until now.
+// Usage returns the process's CPU time and resident memory.
 func (p *Process) Usage() (Usage, error) {
 	if !p.Running() {
 		return Usage{}, fmt.Errorf("usage of %s on %s: %w", p.Name, p.Host, os.ErrProcessDone)

@@ -14,9 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 )
 
-// An APIProxy is a proxy on the control plane host, with its own port, in front
-// of the API server. Programs that use its kubeconfigs meet its faults; all
-// others do not.
+// An APIProxy injects faults in front of the API server, on a separate port of the control plane
+// host. It affects only the programs that use its kubeconfigs.
 type APIProxy struct {
 	*apiproxy.Proxy
 	lab  *Lab
@@ -53,7 +52,7 @@ func (l *Lab) APIProxy() (*APIProxy, error) {
 	return proxy, nil
 }
 
-// Kubeconfig is Lab.Kubeconfig by way of the proxy.
+// Kubeconfig is like Lab.Kubeconfig, but points at the proxy.
 func (p *APIProxy) Kubeconfig(ctx context.Context, namespace, serviceAccount string) (string, error) {
 	return p.lab.kubeconfigFor(ctx, p.lab.url(p.port), namespace, serviceAccount, nil)
 }

@@ -60,8 +60,8 @@ func (l *Lab) SetIngress(ctx context.Context, s *corev1.Service, addrs ...netip.
 	return nil
 }
 
-// WaitIngress waits until the status of a Service holds an address, and
-// returns all that it holds, in their order.
+// WaitIngress waits until a Service's status lists at least one IP, and returns all of them in
+// order.
 func (l *Lab) WaitIngress(ctx context.Context, s *corev1.Service) ([]netip.Addr, error) {
 	var addrs []netip.Addr
 	err := poll(ctx, fmt.Sprintf("an address of service %s/%s", s.Namespace, s.Name), func() (bool, error) {

@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// A spawner starts processes from one thread that lives until close. The
-// kernel sends the parent-death signal when the thread that started a process
-// ends, and of a Go program's threads any may end at any time.
+// A spawner starts processes from a single thread that lives until close. The kernel sends the
+// parent-death signal when the thread that started a process exits, and any other Go thread may
+// exit at any time.
 type spawner struct {
 	work   chan func()
 	closed chan struct{}
@@ -45,6 +45,6 @@ func (s *spawner) do(f func() error) error {
 	}
 }
 
-// close lets the thread go. Processes that it started and that still run then
-// end at some time, so end them first.
+// close releases the thread. Its remaining child processes may then be killed at any time, so stop
+// them first.
 func (s *spawner) close() { s.once.Do(func() { close(s.closed) }) }

@@ -16,10 +16,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 )
 
-// Start runs argv on a host, under a name that is unique there, with env added
-// to the caller's own environment. What it prints goes to a log file. It is
-// ended by Down, and it does not survive the caller either, unless the lab is
-// detached.
+// Start runs argv on a host in the background, with env added to the caller's environment and its
+// output in a log file. name must be unique on the host. The process is killed by Down, and when
+// the caller exits unless the lab is detached.
 func (l *Lab) Start(host, name string, argv, env []string) (*Process, error) {
 	return l.start(&Process{Host: host, Name: name, Argv: argv, Env: env})
 }
@@ -30,7 +29,7 @@ func (l *Lab) startOwn(host, name string, argv ...string) (*Process, error) {
 	return l.start(&Process{Host: host, Name: name, Argv: argv, Env: []string{"GOGC=300", "GOMAXPROCS=1"}, Own: true})
 }
 
-// Restart starts a process that has ended again, as it was started before.
+// Restart starts an exited process again, with the same arguments and environment.
 func (l *Lab) Restart(p *Process) (*Process, error) {
 	return l.start(&Process{Host: p.Host, Name: p.Name, Argv: p.Argv, Env: p.Env, Own: p.Own})
 }
@@ -41,7 +40,7 @@ func (l *Lab) start(p *Process) (*Process, error) {
 		return nil, err
 	}
 	p.LogPath = filepath.Join(l.LogDir(), p.file()+".log")
-	// The spawner does one after the other, so a name is given once.
+	// The spawner serializes starts, so two processes cannot get the same name.
 	err = l.spawner.do(func() error {
 		if old, ok := l.Process(p.Host, p.Name); ok && old.Running() {
 			return fmt.Errorf("it runs already, as process %d", old.PID)
@@ -71,8 +70,7 @@ func (l *Lab) Process(host, name string) (*Process, bool) {
 	return p, ok
 }
 
-// Processes returns what was started, ended ones included, sorted by host and
-// name.
+// Processes returns all started processes, even if they have exited, sorted by host and name.
 func (l *Lab) Processes() []*Process {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -90,7 +88,7 @@ func (l *Lab) killOwn(host, name string) error {
 	return p.Kill()
 }
 
-// recordOf is the file from which other programs know of a process.
+// recordOf returns the path of the file through which other programs find p.
 func (l *Lab) recordOf(p *Process) string {
 	return filepath.Join(l.dir, processesDir, p.file()+".json")
 }
@@ -111,8 +109,8 @@ func (p *Process) spawn(namespace string, detached bool) error {
 	if !detached {
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	}
-	// `ip` enters the namespace by itself, but only some time after Start. Who
-	// ends everything in the namespace must find the process before that.
+	// `ip` enters the namespace itself, but only some time after Start. killAll must be able to
+	// find the process before then.
 	if err := netns.Do(namespace, cmd.Start); err != nil {
 		return err
 	}
@@ -126,8 +124,8 @@ func (p *Process) spawn(namespace string, detached bool) error {
 	return err
 }
 
-// inNamespace gives programs their own /sys as well, which shows the links of
-// the namespace; the process keeps its id when `ip` turns into it.
+// inNamespace returns a command that runs argv with `ip netns exec`, which also mounts the
+// namespace's own /sys. The program keeps the PID of `ip`.
 func inNamespace(ctx context.Context, namespace string, argv []string) *exec.Cmd {
 	return exec.CommandContext(ctx, "ip", append([]string{"netns", "exec", namespace}, argv...)...)
 }
@@ -167,8 +165,8 @@ func (l *Lab) Output(ctx context.Context, host string, argv ...string) (string, 
 	return string(out), err
 }
 
-// environment is the caller's own, without the proxy it may use on its way to
-// the Internet, which nobody in a lab reaches.
+// environment returns the caller's environment without HTTP proxy settings, because no proxy is
+// reachable from a lab.
 func environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
@@ -176,9 +174,9 @@ func environment() []string {
 	})
 }
 
-// environment has the control plane's programs, kubectl among them, before
-// others on its path, and gives them all rights.
+// environment returns an environment with the admin kubeconfig, and with Kubernetes' programs first
+// on PATH.
 func (l *Lab) environment() []string {
-	return append(environment(), "KUBECONFIG="+l.AdminKubeconfig(), "KUBECACHEDIR="+filepath.Join(l.dir, "kubectl"), // what it knows of another lab is wrong here
+	return append(environment(), "KUBECONFIG="+l.AdminKubeconfig(), "KUBECACHEDIR="+filepath.Join(l.dir, "kubectl"), // another lab's cache would be wrong
 		"PATH="+l.state.Binaries.dir()+":"+os.Getenv("PATH"))
 }

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 )
 
-// StateDir holds a directory per lab, called as the lab.
+// StateDir contains one directory per lab, named after the lab.
 const StateDir = "/tmp/ccm-lab"
 
 // Within the directory of a lab.
@@ -19,14 +19,14 @@ const (
 	pkiDir       = "pki"
 )
 
-// state is what another program needs to take over a lab. It is on disk before
-// anything else of the lab exists, and everything else follows from it.
+// state contains everything that another program needs to attach to a lab. It is written before any
+// other part of the lab is created.
 type state struct {
 	Name     string    `json:"name"`
 	Nodes    int       `json:"nodes"`
 	Detached bool      `json:"detached"`
 	Owner    processID `json:"owner"` // the program that called Up
-	Up       bool      `json:"up"`    // Up has come to its end
+	Up       bool      `json:"up"`    // Up has finished
 	Programs
 
 	ProxyMode string `json:"proxyMode,omitempty"`

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// requireEnv makes a missing right an error instead of a skip, as CI sets it.
+// requireEnv turns missing privileges into a failure instead of a skip. CI sets it.
 const requireEnv = "CCM_REQUIRE_NETNS"
 
 // Require skips a test where a lab cannot be made. With CCM_REQUIRE_NETNS=1 the
@@ -55,10 +55,9 @@ func canMakeNamespaces() error {
 	return nil
 }
 
-// New makes a lab for a test, called after it unless o has a name, and takes it
-// down at the test's end. The steps go to the test's output. When the test has
-// failed, the last words of what it had started are printed, and all logs are
-// artifacts of the test (`go test -artifacts`).
+// New creates a lab for a test, and tears it down when the test ends. The default name is derived
+// from the test's name, and progress goes to the test's output. If the test fails, the last log
+// lines of its processes are printed, and all logs are saved as artifacts (`go test -artifacts`).
 func New(t testing.TB, o Options) *Lab {
 	t.Helper()
 	Require(t)

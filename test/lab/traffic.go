@@ -15,9 +15,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 )
 
-// SetNeighbour writes a fixed entry into the neighbour table of a host, as if
-// mac had answered for addr; that is how to send packets for an address that
-// nobody announces.
+// SetNeighbour adds a permanent neighbour entry for addr on a host. Use it to send packets to an
+// address that no node announces.
 func (l *Lab) SetNeighbour(ctx context.Context, host string, addr netip.Addr, mac string) error {
 	return ip(ctx, l.namespace(host), []string{fmt.Sprintf("neighbour replace %s lladdr %s dev eth0 nud permanent", addr, mac)})
 }
@@ -56,9 +55,9 @@ func (l *Lab) HTTPClient(host string) *http.Client {
 	}
 }
 
-// Watch asks from a host, every interval, who has the addresses, and records
-// the answers, until the Watcher is closed or the lab is down. At one time an
-// address can be watched once from each host.
+// Watch sends ARP or NDP requests for addrs from a host every interval, and records the replies
+// until the Watcher is closed or the lab goes down. Each host can have only one Watcher per address
+// at a time.
 func (l *Lab) Watch(host string, interval time.Duration, addrs ...netip.Addr) (w *observe.Watcher, err error) {
 	c := observe.Config{Link: "eth0", Addresses: addrs, Interval: interval}
 	c.SendersV4, c.SendersV6 = askers()
@@ -73,8 +72,8 @@ func (l *Lab) Watch(host string, interval time.Duration, addrs ...netip.Addr) (w
 	return w, nil
 }
 
-// Echo sends perSecond datagrams from a host to a pod's UDP port, or to what
-// leads there, until it is stopped.
+// Echo sends perSecond datagrams a second from a host to target until it is stopped. target must
+// lead to a pod's UDP echo port.
 func (l *Lab) Echo(ctx context.Context, host string, target netip.AddrPort, perSecond int) (*observe.Echo, error) {
 	conn, err := netns.Dialer(l.namespace(host))(ctx, "udp", target.String())
 	if err != nil {
@@ -86,9 +85,9 @@ func (l *Lab) Echo(ctx context.Context, host string, target netip.AddrPort, perS
 	return observe.StartEcho(conn, perSecond), nil
 }
 
-// Connects fetches a URL from a host every interval, each time over a new
-// connection, until it is stopped. An attempt may take as long as patience
-// says; the kernel repeats a lost SYN after one second.
+// Connects fetches a URL from a host every interval, each time on a new connection, until it is
+// stopped. patience is the timeout of each attempt. The kernel retransmits a lost SYN after one
+// second.
 func (l *Lab) Connects(host, url string, interval, patience time.Duration) *observe.Series {
 	return observe.Repeat(interval, patience, func(ctx context.Context) error {
 		_, err := l.Get(ctx, host, url)

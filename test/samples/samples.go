@@ -1,4 +1,5 @@
-// Package samples has the debug pages of a small cluster, for tests of the plugin.
+// Package samples provides sample debug pages of a small cluster's announcers, for tests of the
+// plugin.
 package samples
 
 import (
@@ -21,12 +22,13 @@ pools:
 - {name: lan, addresses: [192.0.2.100-192.0.2.103]}
 `
 
-// Announcements returns what the speaker of a node gets that has just started with a decision.
+// Announcements returns the announcements that a newly started announcer derives from verdicts.
 func Announcements(verdicts []plan.Verdict, s plan.Snapshot) []plan.Announcement {
 	return new(takeover.State).Step(time.Unix(0, 0), takeover.Input{Snapshot: s, Verdicts: verdicts}).Announcements
 }
 
-// Plan is what the announcer on n2 shows: n1 is left out, n2 announces all.
+// Plan returns the debug page of n2's announcer, in a cluster of three nodes and four Services. n1
+// is excluded from load balancing, and all endpoints are on n2.
 func Plan(t *testing.T) debugapi.Plan {
 	t.Helper()
 	c, err := config.Load([]byte(Document))
@@ -55,7 +57,7 @@ func Plan(t *testing.T) debugapi.Plan {
 	}
 }
 
-// Night is a history that ends with the death of n3, 77 s before now.
+// Night returns five hours of journal entries. The last ones record that n3 died 77 s before now.
 func Night(now time.Time) []debugapi.Entry {
 	addresses := func(i int) []debugapi.Held {
 		return []debugapi.Held{{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)}), Services: []string{fmt.Sprint("shop/s", i)}}}
@@ -74,7 +76,7 @@ func Night(now time.Time) []debugapi.Entry {
 	}
 }
 
-// Redecide makes the verdicts of a plan fit its world.
+// Redecide recomputes the verdicts and announcements of p after a test has edited its snapshot.
 func Redecide(t *testing.T, p *debugapi.Plan) {
 	s, err := p.Snapshot()
 	if err != nil {

@@ -13,18 +13,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// Frozen answers nothing until the test ends.
+// Frozen returns a handler that blocks until the test ends.
 func Frozen(t *testing.T) http.HandlerFunc {
 	return func(http.ResponseWriter, *http.Request) { <-t.Context().Done() }
 }
 
-// Serving answers every request with a value as JSON.
+// Serving returns a handler that responds to every request with value as JSON.
 func Serving(value any) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(value) }
 }
 
-// ByNode returns the URL, with {node} in it, of announcers n1, n2 and so on, which answer
-// as the handlers do.
+// ByNode serves the handlers as the announcers n1, n2 and so on. It returns their URL, with the
+// placeholder {node}.
 func ByNode(t *testing.T, handlers ...http.HandlerFunc) string {
 	mux := http.NewServeMux()
 	for i, h := range handlers {
@@ -35,7 +35,8 @@ func ByNode(t *testing.T, handlers ...http.HandlerFunc) string {
 	return server.URL + "/{node}"
 }
 
-// Announcer serves a plan that changes with each question.
+// Announcer starts a fake announcer and returns its URL. It responds to request number n, counted
+// from 1, with page(n).
 func Announcer(t *testing.T, page func(asked int) debugapi.Plan) string {
 	t.Helper()
 	var mu sync.Mutex

@@ -32,8 +32,8 @@ var kinds = map[string]metav1.TypeMeta{
 	"endpointslices": {APIVersion: "discovery.k8s.io/v1", Kind: "EndpointSlice"},
 }
 
-// apiServer lists and watches objects, and patches conditions. The network's
-// mutex guards it. Its clients are the real ones.
+// apiServer supports list, watch and patches of conditions, for real client-go clients. The
+// network's mutex guards it.
 type apiServer struct {
 	down     bool
 	oneSided bool // only side 0 of a partition reaches it
@@ -142,7 +142,7 @@ func (c *apiClient) serve(r *http.Request, body []byte) (int, io.ReadCloser) {
 	case query.Has("sendInitialEvents"):
 		return http.StatusUnprocessableEntity, http.NoBody // the client lists instead
 	case query.Has("watch"):
-		version, _ := strconv.Atoi(query.Get("resourceVersion")) // we gave it
+		version, _ := strconv.Atoi(query.Get("resourceVersion")) // this server issued it
 		if kubernetes {
 			resource, version = "", 0
 		}
@@ -200,7 +200,7 @@ func (w *watch) Read(b []byte) (int, error) {
 	return w.unread.Read(b)
 }
 
-// next waits for an event, or sits out a cut.
+// next waits for an event. If the connection is cut, it waits up to pingTimeout for it to recover.
 func (w *watch) next() error {
 	cut := func() bool { return w.dead || !w.api.reaches(w.machine) }
 	err := w.await(w.ctx, nil, time.Time{}, func() bool { return cut() || w.version < len(w.api.history[w.resource]) })

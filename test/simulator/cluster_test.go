@@ -58,14 +58,14 @@ type node struct {
 	role      role
 	preferred bool // by its label
 
-	drained, cordoned, tainted, unreachable, noNetwork bool // as the Node object says
+	drained, cordoned, tainted, unreachable, noNetwork bool // the state of the Node object
 	version                                            int  // of that object
 	heartbeat                                          time.Time
 
-	wanted    bool       // the kubelet is to run an announcer
-	rules     int        // that the next announcer offers; zero: the newest
+	wanted    bool       // the kubelet should run an announcer
+	rules     int        // the next announcer's election rules; zero: the newest
 	announcer *announcer // nil: none runs
-	record    []byte     // the file, between two announcers
+	record    []byte     // the state file, kept across restarts
 	starts    int
 }
 
@@ -176,8 +176,8 @@ func (c *cluster) start(n *node) {
 	})
 }
 
-// kill ends a node's announcer at once. Its goroutines wind down unheard, and
-// what they write to their record is lost. The caller is inside change.
+// kill simulates SIGKILL for a node's announcer. Its goroutines exit later, but their packets, logs
+// and writes to the state file are discarded. The caller is inside change.
 func (c *cluster) kill(n *node) {
 	a := n.announcer
 	if a == nil {
@@ -192,7 +192,7 @@ func (c *cluster) kill(n *node) {
 	a.terminate()
 }
 
-// runs tells whether the node's announcer runs and knows the cluster.
+// runs reports whether the node's announcer is running and has synced with the API server.
 func (n *node) runs() bool {
 	a := n.announcer
 	return a != nil && !a.stalled && !a.terminating && a.synced()
@@ -204,10 +204,10 @@ func (c *cluster) must(err error) {
 	}
 }
 
-// firstStandInRules are the rules of the first release that sent echo requests.
+// firstStandInRules is the election version of the first release that sent pings.
 const firstStandInRules = 3
 
-// host returns what an announcer can touch.
+// host returns the simulated sockets, interfaces and API client for an announcer.
 func (c *cluster) host(a *announcer) daemon.Host {
 	api, err := kube.NewAPI(&rest.Config{Host: "http://api.invalid", Transport: a.apiClient, QPS: 5, Burst: 20})
 	c.must(err)

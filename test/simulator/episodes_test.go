@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
-// episode is faults that may overlap, and the rest after them.
+// An episode is a set of faults that may overlap, followed by a quiet period.
 type episode struct {
 	spans []span
 	rest  time.Duration
@@ -38,7 +38,7 @@ func (e episode) steps() []step {
 	return steps
 }
 
-// oneAtATime returns an episode for each fault, with a rest in which the cluster can recover. The
+// oneAtATime splits e into one episode per fault, each followed by enough time to recover. The
 // steps of a reboot stay together.
 func (e episode) oneAtATime() []episode {
 	var all []episode
@@ -57,7 +57,7 @@ type (
 	clusterFault = func(*cluster, *rand.Rand) fault
 )
 
-// choice is a fault that a seed may draw, by its weight.
+// A choice is a fault that a seed may pick, with a probability proportional to its weight.
 type choice[F any] struct {
 	name   string
 	weight int
@@ -77,7 +77,7 @@ var (
 		{"serviceLinkDown", 2, serviceLinkDown}, {"serviceLinkDeaf", 2, serviceLinkDeaf}, {"managementLinkDown", 2, managementLinkDown},
 	}
 
-	// Only one of these lasts at a time.
+	// Only one of these is active at a time.
 	clusterFaults = []choice[clusterFault]{
 		{"partition", 3, partition}, {"switchOff", 1, switchOff}, {"apiOutage", 1, apiOutage}, {"moveEndpoints", 1, moveEndpoints},
 		{"brokenEverywhere", 1, brokenEverywhere}, {"forwardingOffEverywhere", 1, forwardingOffEverywhere},
@@ -92,15 +92,16 @@ func choose[F any](r *rand.Rand, choices []choice[F]) F {
 	return lots[r.IntN(len(lots))]
 }
 
-// drawDuration returns a time that races with detection, that outlasts it, or that
-// outlasts settling and a Node's grace period.
+// drawDuration returns a random duration from one of three ranges: close to the detection time,
+// well above it, or around the settling time and a Node's grace period.
 func drawDuration(r *rand.Rand) time.Duration {
 	ranges := [...][2]int{{50, 2_500}, {4_000, 15_000}, {4_000, 15_000}, {25_000, 70_000}}
 	ms := ranges[r.IntN(len(ranges))]
 	return time.Duration(ms[0]+r.IntN(ms[1]-ms[0])) * time.Millisecond
 }
 
-// drawEpisode returns up to three events: at most one of the cluster, and those of different nodes.
+// drawEpisode returns a random episode of up to three events. At most one affects the whole
+// cluster, and the others hit different nodes.
 func (c *cluster) drawEpisode(r *rand.Rand) episode {
 	if r.IntN(8) == 0 && c.workers > 1 {
 		return c.restartDuringPartition(r)
@@ -124,7 +125,7 @@ func (c *cluster) drawEpisode(r *rand.Rand) episode {
 	return e
 }
 
-// drawEvent returns what happens to one node: a fault, or the steps of a reboot.
+// drawEvent returns a random fault of node n, or the steps of a reboot.
 func (c *cluster) drawEvent(r *rand.Rand, n *node, from, until time.Duration) []span {
 	if r.IntN(10) == 0 {
 		return c.reboot(n, []nodeFault{nil, cordon, drain}[r.IntN(3)], from, until-from)
@@ -136,8 +137,8 @@ func (c *cluster) drawEvent(r *rand.Rand, n *node, from, until time.Duration) []
 	return []span{{choose(r, faults)(c, n, r), from, until}}
 }
 
-// reboot returns a clean reboot, during which the machine is off for a time. The operator may
-// prepare it by a cordon or a drain, and ends that when the machine is back.
+// reboot returns the steps of a clean reboot that keeps n powered off for the duration off. prepare
+// is nil, or a cordon or drain that starts before the reboot and is undone afterwards.
 func (c *cluster) reboot(n *node, prepare nodeFault, from, off time.Duration) []span {
 	const preparing, stopping = 2 * time.Second, 4 * time.Second
 	stops := from + preparing
@@ -152,8 +153,8 @@ func (c *cluster) reboot(n *node, prepare nodeFault, from, off time.Duration) []
 	return spans
 }
 
-// restartDuringPartition returns an episode that drawing faults one by one rarely gives:
-// a new process has to judge a partition that began before it.
+// restartDuringPartition returns an episode in which an announcer starts during a partition.
+// Independent random faults rarely produce that.
 func (c *cluster) restartDuringPartition(r *rand.Rand) episode {
 	cut := partition(c, r)
 	stop := []nodeFault{crash, restart, powerOff}[r.IntN(3)](c, c.nodes[r.IntN(c.workers+c.controlPlanes)], r)

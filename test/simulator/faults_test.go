@@ -9,15 +9,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
-// fault is something that happens to a cluster, and ends. Both functions run
-// inside change.
+// A fault is a temporary failure to inject into a cluster. begin and end run inside change.
 type fault struct {
 	name       string
 	kind       checker.Kind
 	hits       []*node
 	begin, end func()
 
-	joinsLast bool // it and the fault before it in an episode are steps of one event
+	joinsLast bool // it forms one event with the previous fault of the episode
 }
 
 func toggle(flag *bool, then func()) (begin, end func()) {
@@ -88,8 +87,8 @@ func shutdown(c *cluster, n *node, _ *rand.Rand) fault {
 	return n.fault("shuts down", checker.Shutdown, func() { n.stopped = true; f.begin() }, func() { n.stopped = false; f.end() })
 }
 
-// changeRules is a restart that upgrades or downgrades the announcer. Other
-// rules may choose another owner for any address.
+// changeRules is a restart that upgrades or downgrades the announcer. Different election rules may
+// choose a different owner for any address.
 func changeRules(c *cluster, n *node, r *rand.Rand) fault {
 	return c.switchRules(n, 2+r.IntN(election.Rules-2))
 }
@@ -252,7 +251,8 @@ func moveEndpoints(c *cluster, r *rand.Rand) fault {
 	return c.endpointsOn(c.nodes[i : i+r.IntN(2)])
 }
 
-// endpointsOn is moveEndpoints to given nodes.
+// endpointsOn returns a fault that moves the endpoints of the Service with policy Local to the
+// given nodes.
 func (c *cluster) endpointsOn(during []*node) fault {
 	s := c.services[len(c.services)-1]
 	set := func(nodes []*node) func() { return func() { s.endpoints = nodes; c.putEndpoints(s) } }

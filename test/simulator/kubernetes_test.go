@@ -172,7 +172,7 @@ func (c *cluster) condition(s *service, kind string) metav1.Condition {
 	return metav1.Condition{}
 }
 
-// monitorNodes does what kubelets and the node lifecycle controller do.
+// monitorNodes simulates kubelet heartbeats and the node lifecycle controller.
 func (c *cluster) monitorNodes() {
 	for _, n := range c.nodes {
 		if c.api.reaches(n.machine) && n.hasKubelet() || c.api.down && !n.unreachable {
@@ -186,7 +186,7 @@ func (c *cluster) monitorNodes() {
 	}
 }
 
-// placeHomes does what the controller does with package placement.
+// placeHomes assigns each address its home node, as the controller does.
 func (c *cluster) placeHomes() {
 	var nodes []placement.Node
 	for _, n := range c.nodes {

@@ -16,12 +16,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/l2"
 )
 
-// Links with the same index are in one LAN. A process is an l2.Sockets.
+// This file implements l2.Sockets for a process. Interfaces with the same index share a LAN.
 
 // clientLAN is the index of the links that clients can reach.
 const clientLAN = 2
 
-// managementLAN is the index of the links for gossip, where they are others.
+// managementLAN is the index of the gossip interfaces, in layouts where they are separate.
 const managementLAN = 4
 
 // onLink tells whether the machine's link with an index works, on one side of a partition.
@@ -35,7 +35,7 @@ func (m *machine) onLink(lan, side int) bool {
 	return m.runsOn(side) && m.service.up()
 }
 
-// unicast tells whether a frame is for one station.
+// unicast reports whether a frame has a unicast destination.
 func unicast(frame []byte) bool { return frame[0]&1 == 0 }
 
 func etherType(frame []byte) int { return int(binary.BigEndian.Uint16(frame[12:])) }
@@ -68,7 +68,7 @@ func (noSnooping) Join(netip.Addr) error  { return nil }
 func (noSnooping) Leave(netip.Addr) error { return nil }
 func (noSnooping) Close() error           { return nil }
 
-// busyLink always has had a broadcast.
+// busyLink is a counter that always reports a received broadcast.
 type busyLink struct{}
 
 func (busyLink) Count() uint64 { return 1 }
@@ -98,7 +98,7 @@ func (s *packetSocket) Sender() func([]byte) error {
 		if waited {
 			s.woke = time.Now()
 		}
-		if waited || !unicast(frame) && s.woke.Equal(time.Now()) { // the rest of that turn of the speaker
+		if waited || !unicast(frame) && s.woke.Equal(time.Now()) { // the rest of the batch that began during the stall
 			return syscall.EINTR
 		}
 		if m := s.machine; !s.dead && m.onLink(s.lan, m.side) && !s.net.answerForHosts(m, s.lan, frame) {
@@ -142,14 +142,14 @@ func (n *network) transmit(side, lan int, frame []byte, arrives time.Time) {
 	}
 }
 
-// client is a host on the LAN. Its requests show who answers. They do not feed
-// its neighbour cache, which only announcements correct, as on a router.
+// client is a host on the LAN that sends ARP or NDP requests to find out which nodes respond. The
+// replies do not update its neighbour cache. As on a router, only gratuitous announcements do.
 type client struct {
 	mac  [6]byte
 	side int
 
-	answers  map[netip.Addr][]*machine // whose MACs the last requests brought
-	speakers map[netip.Addr][]*machine // who sent those answers
+	answers  map[netip.Addr][]*machine // the machines whose MACs were in the latest replies
+	speakers map[netip.Addr][]*machine // the machines that sent those replies
 	cache    map[netip.Addr]*machine
 	moved    func(address netip.Addr, from, to *machine) // the cache has changed; may be nil
 }
@@ -161,7 +161,7 @@ func newClient(i byte) *client {
 	}
 }
 
-// ask asks by ARP or NDP for each address. The caller holds the mutex.
+// ask sends an ARP or NDP request for each address. The caller holds the mutex.
 func (c *client) ask(n *network, addresses []netip.Addr) {
 	clear(c.answers)
 	clear(c.speakers)
@@ -173,7 +173,8 @@ func (c *client) ask(n *network, addresses []netip.Addr) {
 	}
 }
 
-// offer returns the address and the MAC that a frame tells of: an answer, or gratuitous ARP.
+// offer returns the IP and MAC that a reply or a gratuitous announcement advertises, or false for
+// other frames.
 func offer(frame []byte) (netip.Addr, net.HardwareAddr, bool) {
 	if etherType(frame) != etherTypeARP || unicast(frame) {
 		return l2.ParseReply(frame)
@@ -182,7 +183,7 @@ func offer(frame []byte) (netip.Addr, net.HardwareAddr, bool) {
 	return sender, frame[22:28], sender == target
 }
 
-// receive takes in a frame of a machine.
+// receive records a reply, or updates the cache for an announcement.
 func (c *client) receive(n *network, frame []byte) {
 	address, mac, ok := offer(frame)
 	if !ok {
@@ -203,7 +204,8 @@ func (c *client) receive(n *network, frame []byte) {
 	}
 }
 
-// failsInspection tells whether a frame is ARP that names another MAC than its sender's.
+// failsInspection reports whether ARP inspection would drop the frame, because its ARP sender MAC
+// differs from its Ethernet source.
 func failsInspection(_, _ *machine, frame []byte) bool {
 	return etherType(frame) == etherTypeARP && !bytes.Equal(frame[6:12], frame[22:28])
 }

@@ -14,7 +14,7 @@ import (
 // layout describes a cluster. The zero value of a field is the product's default.
 type layout struct {
 	seed   uint64  // of latency and loss
-	losing float64 // the share of gossip, echo packets and unicast frames between machines that is lost
+	losing float64 // the loss rate of gossip, pings and unicast frames between machines
 
 	workers       int // run an announcer, and are selected
 	controlPlanes int // run an announcer, and have kubeadm's labels
@@ -27,14 +27,14 @@ type layout struct {
 	noSettling bool
 	onlyUDP    bool // no Service has a TCP port
 	ipv6       bool // the Services have IPv6 addresses; gossip and the Nodes stay on IPv4
-	gateway    bool // the clients' LAN has one
+	gateway    bool // the clients' LAN has a gateway
 
-	withoutProxy int    // so many of the first machines have never run kube-proxy
-	sourceRanges bool   // all Services have some
+	withoutProxy int    // the first n machines have never run kube-proxy
+	sourceRanges bool   // all Services have loadBalancerSourceRanges
 	settings     string // more lines of the configuration
 
 	drainOnCordon bool
-	preferred     int              // so many of the first workers
+	preferred     int              // the first n workers are preferred
 	detection     config.Detection // the preset
 	inspection    bool             // the switch drops ARP that names another MAC than its sender's
 
@@ -75,8 +75,8 @@ func drawLayout(r *rand.Rand) layout {
 // slowGossipNodes is a number of Nodes with which announcers choose the slow gossip.
 const slowGossipNodes = 40
 
-// drawOptions draws what few clusters have. It has its own generator, so that a new option leaves
-// the faults of a seed as they are.
+// drawOptions randomly sets the uncommon options. It uses a separate generator, so that adding an
+// option does not change a seed's faults.
 func (l *layout) drawOptions(r *rand.Rand) {
 	if r.IntN(6) == 0 {
 		l.preferred = 1 + r.IntN(2)
@@ -85,7 +85,7 @@ func (l *layout) drawOptions(r *rand.Rand) {
 		l.detection = [...]config.Detection{config.Rapid, config.Rapid, config.VM, config.VM, config.LAN, config.WAN}[r.IntN(6)]
 	}
 	if l.inspection = r.IntN(6) == 0 && !l.ipv6; l.inspection && (l.bareLinks || l.workers+l.controlPlanes < 3) {
-		l.noStandIns = true // no third node could end a stand-in that is not heard
+		l.noStandIns = true // no third node could cancel a stand-in whose replies are dropped
 	}
 	if r.IntN(8) == 0 {
 		l.bystanders = slowGossipNodes - l.workers - l.controlPlanes
@@ -140,7 +140,7 @@ func (l layout) lanAddress(last byte) netip.Addr {
 	return netip.AddrFrom4([4]byte{192, 0, 2, last})
 }
 
-// prefixLength is that of the machines' IPv4 subnets.
+// prefixLength returns the prefix length of the machines' IPv4 subnets.
 func (l layout) prefixLength() int {
 	if l.workers+l.controlPlanes+l.bystanders+l.gossipers >= machinesPerBlock {
 		return 16
@@ -160,7 +160,7 @@ func (l layout) connect(m *machine) {
 	}
 	switch number := m.address.As4()[3]; {
 	case l.bareLinks:
-		vendor := [...]string{"eno", "ens", "enp1s"}[min(number-1, 2)] // only the last kind has twins
+		vendor := [...]string{"eno", "ens", "enp1s"}[min(number-1, 2)] // only the last name is shared by several machines
 		m.links = []links.Link{link(vendor+"1", clientLAN, netip.Addr{}), link(vendor+"2", 3, netip.Addr{}), link("eth0", managementLAN, m.address)}
 	case l.secondLink:
 		m.lan, m.address = m.address, netip.AddrFrom4([4]byte{198, 51, 100, number})

@@ -42,18 +42,18 @@ type machine struct {
 
 	off       bool
 	paused    bool     // by its hypervisor
-	deaf      bool     // the switch drops all on its link to the clients
+	deaf      bool     // the switch drops all frames of its client-facing interface
 	stopped   bool     // only its kernel runs, with kube-proxy's rules
 	gutted    bool     // only its kernel runs, without them
 	noKubelet bool     // its kubelet restarts, and its pods run on
-	unhealthy bool     // as kube-proxy says
+	unhealthy bool     // kube-proxy's health check fails
 	noProxy   bool     // kube-proxy does not run, and its rules stay
-	noRules   bool     // kube-proxy has not written any since the machine booted
+	noRules   bool     // kube-proxy has written no rules since boot
 	side      int      // of a partition; 0 without one
 	process   *process // nil: none runs
 
-	sysctlsOff     plan.Sysctls // those that turn forwarding off, on all links
-	hardened       bool         // all of them do
+	sysctlsOff     plan.Sysctls // the sysctls that disable forwarding, on all interfaces
+	hardened       bool         // all forwarding sysctls are off
 	dropsForwarded bool         // by its firewall
 	resets         bool         // that firewall answers with a TCP reset
 	podsRefuse     bool         // the pods that it forwards to do not listen
@@ -76,7 +76,7 @@ func (c *cable) repair()  { c.cuts--; c.back = time.Now() }
 func (m *machine) unplug() { m.management.cut(); m.service.cut() }
 func (m *machine) plug()   { m.management.repair(); m.service.repair() }
 
-// protocol is what a filter can tell apart. ARP passes every filter.
+// protocol is a class of packets that a filter can match. ARP passes every filter.
 type protocol int
 
 const (
@@ -134,7 +134,7 @@ func (n *network) add(name string) *machine {
 	return m
 }
 
-// change applies an edit under the mutex, and wakes all that wait for one.
+// change calls edit with the mutex held, and then wakes all goroutines in await.
 func (n *network) change(edit func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -174,10 +174,12 @@ func (n *network) numbered(number int) *machine {
 // runsOn tells whether the machine's kernel runs, on that side of a partition.
 func (m *machine) runsOn(side int) bool { return m != nil && !m.off && !m.paused && m.side == side }
 
-// on tells whether the machine's link to other nodes and the API server works, on that side.
+// on reports whether the machine is on the given side of a partition, and its management interface
+// works.
 func (m *machine) on(side int) bool { return m.runsOn(side) && m.management.up() }
 
-// onLAN tells whether its link to the clients works, on that side.
+// onLAN reports whether the machine is on the given side of a partition, and its client-facing
+// interface works.
 func (m *machine) onLAN(side int) bool { return m.runsOn(side) && m.service.up() && !m.deaf }
 
 // passes tells whether an IP packet gets from one machine to another.
@@ -193,7 +195,7 @@ func (n *network) connects(a, b *machine, p protocol) bool {
 	return n.passes(a, b, p) && n.passes(b, a, p)
 }
 
-// echoes tells whether an echo request to an address of a machine is answered.
+// echoes reports whether a ping from a machine to address gets a reply.
 func (n *network) echoes(from *machine, address netip.Addr) bool {
 	to := n.at(address)
 	if to != nil && address == to.lan {
@@ -212,15 +214,15 @@ func (n *network) arrival() time.Time {
 	return time.Now().Add(100*time.Microsecond + n.upTo(400*time.Microsecond))
 }
 
-// upTo draws a time. The caller holds the mutex.
+// upTo returns a random duration below d. The caller holds the mutex.
 func (n *network) upTo(d time.Duration) time.Duration {
 	return time.Duration(n.chance.Int64N(int64(d)))
 }
 
-// loses draws whether a packet between machines is lost. The caller holds the mutex.
+// loses decides at random whether a packet between machines is lost. The caller holds the mutex.
 func (n *network) loses() bool { return n.loss > 0 && n.chance.Float64() < n.loss }
 
-// sleepUpTo sleeps for a time that it draws.
+// sleepUpTo sleeps for a random duration below d.
 func (n *network) sleepUpTo(d time.Duration) {
 	n.mu.Lock()
 	d = n.upTo(d)
@@ -236,8 +238,8 @@ func (n *network) spawn(m *machine) *process {
 	return m.process
 }
 
-// exit ends the process as SIGKILL does. A kernel that runs closes its
-// connections. The caller is inside change.
+// exit simulates SIGKILL. If the kernel is still running, it closes the process's connections. The
+// caller is inside change.
 func (p *process) exit() {
 	p.dead, p.stalled = true, false
 	if p.machine.process == p {
@@ -253,9 +255,9 @@ func (p *process) lock() {
 	_ = p.await(context.Background(), nil, time.Time{}, func() bool { return true })
 }
 
-// waitedForStall waits until the process is not stalled, and tells whether it was. What it was
-// about to send then must not arrive: a real process stops with its timers, and would not have
-// come to that decision.
+// waitedForStall blocks while the process is stalled, and reports whether it had to wait. If so,
+// the caller must drop its packet: a real process's timers stop with it, so it would never have
+// sent the packet.
 func (p *process) waitedForStall() bool {
 	called := time.Now()
 	p.lock()
@@ -263,9 +265,9 @@ func (p *process) waitedForStall() bool {
 	return time.Now().After(called)
 }
 
-// await takes the network's mutex, and waits until the process is not stalled and
-// ready is true. It asks again after each change of the network and each signal
-// on wake. It holds the mutex on return, also with an error.
+// await locks the network's mutex, and waits until the process is not stalled and ready returns
+// true. It checks again after each change to the network and each signal on wake. It returns with
+// the mutex held, even on error.
 func (p *process) await(ctx context.Context, wake <-chan struct{}, deadline time.Time, ready func() bool) error {
 	var timeout <-chan time.Time
 	var err error
@@ -313,7 +315,7 @@ type inbox struct {
 
 func newInbox() *inbox { return &inbox{queue: make(chan datagram, 1024), closed: make(chan struct{})} }
 
-// put drops what does not fit.
+// put queues d, or drops it if the buffer is full.
 func (in *inbox) put(d datagram) {
 	select {
 	case in.queue <- d:
@@ -321,7 +323,7 @@ func (in *inbox) put(d datagram) {
 	}
 }
 
-// take waits for the next datagram, and for a stalled process.
+// take returns the next datagram. It blocks while the process is stalled.
 func (in *inbox) take(p *process) (datagram, error) {
 	select {
 	case <-in.closed:

@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// This file is what machines and the gateway do about the frames of package prober. The
+// This file models how machines and the gateway respond to the frames of package prober. The
 // network's mutex is held.
 
 const (
@@ -34,23 +34,23 @@ var (
 	gatewayMAC     = [6]byte{2, 0, 0, 0, 0xfe, 0xfe}
 )
 
-// wiring is what may be wrong with the frames of the clients' LAN. The zero value is sound.
+// wiring describes the faults of the clients' LAN. The zero value has none.
 type wiring struct {
-	// drops is asked for each frame. A nil machine is the gateway or a client.
+	// drops reports whether to drop a frame. A nil machine is the gateway or a client.
 	drops func(from, to *machine, frame []byte) bool
 
 	forwards func(*machine, netip.Addr) bool // by its data path
 
-	// podsDrop is asked for each SYN that one machine sends through another, and never for a client.
+	// podsDrop is called for each SYN that one machine sends through another, but not for clients.
 	podsDrop func(through *machine) bool
 
-	frames   map[*machine]int // that each has sent; nil: not counted
-	hardened bool             // all machines are
+	frames   map[*machine]int // frames sent by each machine; nil: not counted
+	hardened bool             // forwarding is off on all machines
 }
 
 func (n *network) carries(lan int, from, to *machine, frame []byte) bool {
 	if from != nil && to != nil && unicast(frame) && n.loses() {
-		return false // all questions of package prober and their answers are such frames
+		return false // all probes and their replies are unicast
 	}
 	return lan != clientLAN || n.wiring.drops == nil || !n.wiring.drops(from, to, frame)
 }
@@ -159,7 +159,8 @@ func (p *process) knock(ctx context.Context, target netip.AddrPort) (net.Conn, e
 	return answerKnock(ctx, open, reached)
 }
 
-// answerKnock accepts, refuses or stays silent.
+// answerKnock accepts a connection if open is set, refuses it if only reached is set, and otherwise
+// blocks until ctx is done.
 func answerKnock(ctx context.Context, open, reached bool) (net.Conn, error) {
 	switch {
 	case open:

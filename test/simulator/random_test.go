@@ -32,11 +32,12 @@ const (
 	services = 4
 )
 
-// fixedSeeds run in every suite, with one try each. The last has the slow gossip.
+// fixedSeeds always run, with one attempt each. The last seed uses slow gossip.
 var fixedSeeds = []uint64{49, 103, 127}
 
-// TestRandomFaults runs the fixed seeds, and in a soak also fresh ones for an hour. CCM_SEED runs
-// one seed instead. CCM_SIMULATE runs seeds for that long: fresh ones, or those from CCM_SEED on.
+// TestRandomFaults runs the fixed seeds, and in a soak also random seeds for an hour. CCM_SEED runs
+// a single seed instead. CCM_SIMULATE runs consecutive seeds for the given duration, starting at
+// CCM_SEED or at a random seed.
 func TestRandomFaults(t *testing.T) {
 	first, budget := os.Getenv("CCM_SEED"), os.Getenv("CCM_SIMULATE")
 	seed, seedErr := strconv.ParseUint(cmp.Or(first, fmt.Sprint(rand.Uint32())), 10, 64)
@@ -57,7 +58,7 @@ func TestRandomFaults(t *testing.T) {
 	}
 }
 
-// mustPass runs seeds of which none may fail.
+// mustPass runs the seeds, and fails the test on any finding that is not a known fault.
 func mustPass(t *testing.T, seeds ...uint64) {
 	var all checker.Tally
 	for _, seed := range seeds {
@@ -71,8 +72,9 @@ func mustPass(t *testing.T, seeds ...uint64) {
 	t.Log(all)
 }
 
-// explore runs the seeds from the first on for a time. A seed that shows a bug fails the test.
-// Other failing seeds are rare combinations, and fail it only if there are too many.
+// explore runs consecutive seeds, starting at first, for the duration long. A seed that reveals a
+// bug fails the test. Other failing seeds are rare combinations, which fail it only if there are
+// too many.
 func explore(t *testing.T, first uint64, long time.Duration) {
 	var all checker.Tally
 	var rare []uint64
@@ -98,8 +100,8 @@ func explore(t *testing.T, first uint64, long time.Duration) {
 	}
 }
 
-// tooManyRare returns how many rare combinations among some seeds fail the test: 1.6 %.
-// In a small sample chance alone would reach that, so it is ten at least.
+// tooManyRare returns the number of rare combinations that fails the test: 1.6 % of the seeds, but
+// at least ten, because a small sample could reach that rate by chance.
 func tooManyRare(seeds int) int {
 	return max(10, seeds*16/1000)
 }
@@ -120,8 +122,8 @@ func (r *recorder) failForBugs(findings []checker.Finding) {
 	r.save()
 }
 
-// simulate plays the faults of a seed in a subtest, and tells whether that has passed. With
-// oneAtATime no two faults meet, and no packet is lost.
+// simulate runs a seed's faults in a subtest, calls atEnd, and reports whether the subtest passed.
+// With oneAtATime, faults do not overlap and no packet is lost.
 func simulate(t *testing.T, seed uint64, oneAtATime bool, atEnd func(*recorder)) bool {
 	name, again := fmt.Sprint("seed=", seed), fmt.Sprint("CCM_SEED=", seed)
 	if oneAtATime {

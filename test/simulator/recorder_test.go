@@ -20,14 +20,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
-// recorder plays faults on a cluster, and records for package judge what its clients and its
-// operator see.
+// recorder injects faults into a cluster, and records what clients and operators observe, as input
+// for package checker.
 type recorder struct {
 	*cluster
 	run checker.Run
 }
 
-// newRecorder takes a cluster that has just started, and lets its announcers become established.
+// newRecorder starts recording a new cluster, and returns once its announcers have settled.
 func newRecorder(c *cluster) *recorder {
 	r := &recorder{cluster: c}
 	r.run.Cluster = checker.Cluster{
@@ -77,8 +77,8 @@ func (r *recorder) play(e episode) {
 	r.watch(e.rest)
 }
 
-// finish watches until all has been well for some seconds, so that the end of the record cuts
-// no outage short. It gives up when no exemption could last any longer.
+// finish keeps recording until there has been no symptom for five seconds, so that no outage is cut
+// short. It gives up after checker.LongestAllowance.
 func (r *recorder) finish() {
 	for end := r.now() + checker.LongestAllowance; r.now() < end && !r.run.WellFor(5*time.Second); {
 		r.watch(time.Second)
@@ -86,7 +86,7 @@ func (r *recorder) finish() {
 	r.change(func() { r.clients[0].moved = nil })
 }
 
-// watch takes the samples that are due within a time. It may return up to replyWithin late.
+// watch takes samples for the duration d. It may return up to replyWithin late.
 func (r *recorder) watch(d time.Duration) {
 	const replyWithin = 2 * time.Millisecond
 	end := r.now() + d
@@ -105,7 +105,7 @@ func (r *recorder) watch(d time.Duration) {
 	time.Sleep(end - r.now())
 }
 
-// verdict judges a finished run. A finding fails the test, unless it is a known fault.
+// verdict checks a finished run. Any finding other than a known fault fails the test.
 func (r *recorder) verdict() checker.Verdict {
 	r.t.Helper()
 	v := r.check()
@@ -113,7 +113,8 @@ func (r *recorder) verdict() checker.Verdict {
 	return v
 }
 
-// check judges a finished run, and logs each known fault that it has met.
+// check runs the checker on a finished run, and logs each known fault that occurred. It does not
+// fail the test.
 func (r *recorder) check() checker.Verdict {
 	r.t.Helper()
 	v := checker.Check(&r.run)
@@ -207,7 +208,7 @@ func (r *recorder) sampleAddress(s *service) checker.Address {
 	return a
 }
 
-// missed returns the nodes whose announcers have not got a version of a resource.
+// missed returns the nodes whose announcers have not yet received the given version of a resource.
 func (r *recorder) missed(resource string, version int) checker.Set {
 	return r.where(func(n *node) bool { return n.announcer != nil && n.announcer.seen[resource] < version })
 }

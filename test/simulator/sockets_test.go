@@ -116,7 +116,7 @@ func (l *listener) Addr() net.Addr {
 	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(l.machine.address, l.port))
 }
 
-// DialContext implements gossip.Network. It also reaches for kubelets, Services and
+// DialContext implements gossip.Network. It also connects to kubelets, Services, pods and
 // kube-proxy's health port.
 func (p *process) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
 	target, err := netip.ParseAddrPort(address)
@@ -160,7 +160,7 @@ func (p *process) dialItself(_ context.Context, _, address string) (net.Conn, er
 	return p.connect(p.machine, target.Port())
 }
 
-// connect returns neither a connection nor an error if no answer comes.
+// connect makes one connection attempt. It returns nil, nil if the SYN gets no reply.
 func (p *process) connect(to *machine, port uint16) (net.Conn, error) {
 	p.lock()
 	defer p.net.mu.Unlock()

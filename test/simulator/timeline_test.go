@@ -26,16 +26,16 @@ type entry struct {
 	who, text string
 }
 
-// faultMark stands before the beginning and the end of a fault.
+// faultMark labels the entries for the start and end of a fault.
 const faultMark = "FAULT"
 
-// warningMark stands before a warning or an error in a log.
+// warningMark is the prefix of logged warnings and errors.
 const warningMark = "WARN "
 
 // shownEntries is how much of the timeline a failure prints, besides the faults.
 const shownEntries = 120
 
-// notes returns a function that adds entries in somebody's name.
+// notes returns a printf-style function that adds entries labelled with who.
 func (tl *timeline) notes(who string) func(format string, args ...any) {
 	return func(format string, args ...any) {
 		tl.mu.Lock()
@@ -58,7 +58,7 @@ func (tl *timeline) whole() string { return tl.upTo(math.MaxInt64, math.MaxInt) 
 // text returns all faults, and the last few other entries.
 func (tl *timeline) text(few int) string { return tl.upTo(math.MaxInt64, few) }
 
-// upTo is text for the entries up to a time.
+// upTo is like text, but ignores entries after end.
 func (tl *timeline) upTo(end time.Duration, few int) string {
 	tl.mu.Lock()
 	defer tl.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package statetable keeps the state tables in a package's README.md equal to the code.
-// `make update` rewrites them.
+// Package statetable checks that the state tables in a package's README.md match the code. `make
+// update` rewrites them.
 package statetable
 
 import (

@@ -1,6 +1,5 @@
-// Package wire is what tests with real sockets have in common: hosts in network
-// namespaces of their own, and a place for what runs beside a test to write to.
-// Only tests may import it.
+// Package wire supports tests that use real sockets. It provides hosts in their own network
+// namespaces, and a log buffer for background programs. Only tests may import it.
 package wire
 
 import (
@@ -15,10 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Need skips a test where the right to make namespaces or one of the programs
-// is missing. With CCM_REQUIRE_NETNS=1 it fails it instead, where a skip would
-// hide a failure. With -short it always skips: such tests wait in real time, and
-// many need more programs than make test installs.
+// Need skips the test unless it runs as root and all programs are installed. With
+// CCM_REQUIRE_NETNS=1 it fails the test instead, so that a skip cannot hide a failure. With -short
+// it always skips: such tests wait in real time, and many need programs that make test does not
+// install.
 func Need(t testing.TB, programs ...string) {
 	t.Helper()
 	if testing.Short() {
@@ -42,13 +41,12 @@ func Need(t testing.TB, programs ...string) {
 	}
 }
 
-// Host is a network namespace without a name outside the process, and a thread
-// that lives in it. Both end with the test. Its methods fail the test where
-// something does not work; they are for the test's own goroutine, but Do may be
-// called from any.
+// Host is an anonymous network namespace and a thread inside it. Both are removed when the test
+// ends. Its methods fail the test on errors, so call them from the test's goroutine. Do and Dial
+// may be called from any goroutine.
 type Host struct {
 	T     testing.TB
-	Name  string          // in what the test says
+	Name  string          // for messages
 	Space netns.NsHandle  // the namespace
 	Net   *netlink.Handle // rtnetlink inside it
 
@@ -79,7 +77,7 @@ func NewHost(t testing.TB, name string) *Host {
 
 // live makes the namespace and runs jobs in it.
 func (h *Host) live(ready chan<- error) {
-	runtime.LockOSThread() // for good: the thread ends with the goroutine
+	runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 	var err error
 	if h.Space, err = netns.New(); err == nil {
 		h.Net, err = netlink.NewHandle()
@@ -90,8 +88,8 @@ func (h *Host) live(ready chan<- error) {
 	}
 }
 
-// Do runs f on the thread that lives in the namespace, and waits for its end.
-// What f starts on other goroutines is not in the namespace.
+// Do runs f inside the namespace and waits for it to return. Goroutines that f starts are not in
+// the namespace.
 func (h *Host) Do(f func()) {
 	done := make(chan struct{})
 	h.jobs <- func() { defer close(done); f() }
@@ -102,7 +100,7 @@ func (h *Host) Do(f func()) {
 func (h *Host) Go(f func(context.Context) error) {
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread() // for good, as in live
+		runtime.LockOSThread() // never unlocked, as in live
 		err := netns.Set(h.Space)
 		if err == nil {
 			err = f(h.T.Context())
@@ -112,7 +110,7 @@ func (h *Host) Go(f func(context.Context) error) {
 	h.T.Cleanup(func() { h.Must(<-done) })
 }
 
-// Must fails the test if err is one.
+// Must fails the test if err is not nil.
 func (h *Host) Must(err error) {
 	h.T.Helper()
 	if err != nil {
@@ -120,7 +118,7 @@ func (h *Host) Must(err error) {
 	}
 }
 
-// Sysctl sets a file below /proc/sys, which is named with slashes.
+// Sysctl sets a sysctl. key is its path under /proc/sys.
 func (h *Host) Sysctl(key, value string) {
 	h.T.Helper()
 	var err error

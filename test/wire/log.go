@@ -5,8 +5,7 @@ import (
 	"sync"
 )
 
-// Log is what several goroutines, or a program, write while a test reads it.
-// Its zero value is empty and ready for use.
+// Log is a buffer that is safe for concurrent use. The zero value is ready to use.
 type Log struct {
 	mu   sync.Mutex
 	text bytes.Buffer

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// ReloadRuleset saves the host's nftables rules and loads them again, as an administrator
-// and the next boot do. The nft of each Debian release saves once, and all load that.
-// check runs after each load.
+// ReloadRuleset saves the host's nftables rules and loads them again, as happens when an
+// administrator saves them for the next boot. It saves with the nft of each Debian release, loads
+// with that and each later release, and calls check after each load.
 func (h *Host) ReloadRuleset(check func()) {
 	h.T.Helper()
 	programs := []string{"/opt/nft-bookworm/nft", "/opt/nft-trixie/nft"} // scripts/need unpacks them
@@ -27,8 +27,8 @@ func (h *Host) ReloadRuleset(check func()) {
 	}
 }
 
-// InUserNamespace runs the test again in a user namespace, as in an unprivileged container,
-// passes on its result, and returns true. In there it returns false, and the test goes on.
+// InUserNamespace reruns the test in a user namespace, as in an unprivileged container, relays its
+// result, and returns true. Inside that namespace it returns false, and the caller continues.
 func InUserNamespace(t *testing.T) bool {
 	t.Helper()
 	const inside = "CCM_IN_USER_NAMESPACE"
@@ -47,8 +47,8 @@ func InUserNamespace(t *testing.T) bool {
 	return true
 }
 
-// RefusesRewriting tells whether the kernel lets no nftables rule change a packet on this
-// host. Newer kernels refuse that in a user namespace.
+// RefusesRewriting reports whether the kernel rejects nftables rules that modify packets on this
+// host, as newer kernels do in a user namespace.
 func (h *Host) RefusesRewriting() bool {
 	h.T.Helper()
 	return strings.Contains(h.Sh("LC_ALL=C nft --check 'table ip try { chain try { ip ttl set 1; }; }' 2>&1 || true"), "not permitted")

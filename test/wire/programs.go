@@ -39,8 +39,8 @@ func (h *Host) Sh(script string) string {
 	return string(out)
 }
 
-// Dial connects from the host, within five seconds. It is for any goroutine, and unlike Do
-// holds up no other caller.
+// Dial connects from the host, with a timeout of five seconds. It may be called from any goroutine
+// and, unlike Do, does not block other callers.
 func (h *Host) Dial(network, address string) (conn net.Conn, err error) {
 	done := make(chan struct{})
 	go func() {

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Eventually tries until check succeeds, and ends the test with the last error when
-// that has taken longer than within. Many checks start a program, so the pause between
-// two attempts grows to a tenth of the time waited, and to half a second at most.
+// Eventually calls check until it succeeds, and fails the test with the last error after the
+// timeout within. Many checks start a program, so the pause between attempts grows to a tenth of
+// the elapsed time, up to half a second.
 func Eventually(t testing.TB, within, pause time.Duration, check func() error) {
 	t.Helper()
 	begin := time.Now()

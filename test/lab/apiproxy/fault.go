@@ -13,7 +13,7 @@ import (
 	apirequest "k8s.io/apiserver/pkg/endpoints/request"
 )
 
-// A Fault handles requests in its own way, or leaves them to next.
+// A Fault is HTTP middleware that disrupts some requests, and passes the others to next.
 type Fault func(next http.Handler) http.Handler
 
 // A Match picks the requests that a fault is for. Empty fields pick all.
@@ -40,7 +40,7 @@ var requests = apirequest.RequestInfoFactory{
 	GrouplessAPIPrefixes: sets.NewString("api"),
 }
 
-// fault makes a Fault of what is done with the picked requests.
+// fault returns a Fault that calls do for the requests that match m.
 func fault(m Match, do func(w http.ResponseWriter, r *http.Request, next http.Handler)) Fault {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -87,7 +87,7 @@ func GoneOnce(resource string) Fault {
 	})
 }
 
-// Refuse answers requests with an error: 429, 500, 503, or what else.
+// Refuse fails matching requests with an HTTP status such as 429, 500 or 503.
 func Refuse(m Match, code int) Fault {
 	return fault(m, func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
 		refuse(w, code, metav1.StatusReasonUnknown)
@@ -121,8 +121,8 @@ func Drop(m Match) Fault {
 	})
 }
 
-// Swallow lets the server do what is asked and then loses its answer, so that
-// the client cannot know.
+// Swallow forwards matching requests but discards the responses, so the client cannot tell whether
+// they succeeded.
 func Swallow(m Match) Fault {
 	return fault(m, func(_ http.ResponseWriter, r *http.Request, next http.Handler) {
 		next.ServeHTTP(nowhere{}, r)

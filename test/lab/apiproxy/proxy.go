@@ -1,5 +1,5 @@
-// Package apiproxy stands between clients and an API server and can be told to
-// misbehave as a bad network, an overloaded server or a lost history would.
+// Package apiproxy is a proxy for the API server that injects faults: a bad network, an overloaded
+// server, or a compacted watch history.
 package apiproxy
 
 import (
@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// Config says where a Proxy listens and what is behind it.
+// Config sets a Proxy's listener and upstream server.
 type Config struct {
 	Listener  net.Listener // closed by Close
 	Cert      tls.Certificate
@@ -35,7 +35,7 @@ type Proxy struct {
 
 	mu      sync.Mutex
 	handler http.Handler
-	alive   context.Context // ends for requests in work when Break is called
+	alive   context.Context // cancelled by Break, to abort requests in flight
 	kill    context.CancelFunc
 }
 
@@ -44,7 +44,7 @@ func Start(c Config) *Proxy {
 	forward := httputil.NewSingleHostReverseProxy(c.Server)
 	forward.Transport = c.Transport
 	forward.FlushInterval = -1 // a watch event must not wait for the next one
-	// What breaks here is meant to break, and its clients say so.
+	// Errors here are intended, and the clients log them.
 	silent := log.New(io.Discard, "", 0)
 	forward.ErrorLog = silent
 	forward.ErrorHandler = func(http.ResponseWriter, *http.Request, error) {
@@ -68,8 +68,7 @@ func Start(c Config) *Proxy {
 	return p
 }
 
-// Set puts faults in place of those that were set before. The first sees a
-// request first. Requests that are in work are not affected.
+// Set replaces the faults, which apply in the given order. Requests in flight are not affected.
 func (p *Proxy) Set(faults ...Fault) {
 	handler := p.forward
 	for i := len(faults) - 1; i >= 0; i-- {
@@ -80,7 +79,7 @@ func (p *Proxy) Set(faults ...Fault) {
 	p.handler = handler
 }
 
-// Break ends all requests in work, watches among them, without an answer.
+// Break aborts all requests in flight, including watches.
 func (p *Proxy) Break() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,8 +87,8 @@ func (p *Proxy) Break() {
 	p.alive, p.kill = context.WithCancel(context.Background())
 }
 
-// Close ends all requests and the Proxy. It returns an error when the Proxy had
-// come to an end before.
+// Close aborts all requests and stops the Proxy. It returns an error if the Proxy had failed
+// earlier.
 func (p *Proxy) Close() error {
 	p.Break()
 	err := p.server.Close()
@@ -97,10 +96,10 @@ func (p *Proxy) Close() error {
 	return errors.Join(err, p.failure)
 }
 
-// ServeHTTP handles one request, which it reads whole before.
+// ServeHTTP reads the whole request body, and then passes the request through the faults.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	// A server may refuse a write without reading it. Of two HTTP/2 connections in a
-	// row one then loses the end of its answer now and then, and the client waits.
+	// A server may reject a write without reading its body. Proxying between two HTTP/2 connections
+	// then sometimes loses the end of the response, and the client hangs.
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		panic(http.ErrAbortHandler)

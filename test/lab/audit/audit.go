@@ -1,5 +1,5 @@
-// Package audit reads the audit log of an API server, to count who asked for
-// what and how often.
+// Package audit parses an API server's audit log, to count requests and find unused RBAC
+// permissions.
 package audit
 
 import (
@@ -16,21 +16,20 @@ import (
 	"time"
 )
 
-// An Event is one request that the API server has answered; of a watch, that it
-// has begun.
+// An Event is a completed API request, or the start of a watch.
 type Event struct {
 	Time        time.Time // when the request came in
 	User        string
 	UserAgent   string
 	Verb        string // get, list, watch, create, update, patch, delete, deletecollection
 	Group       string // of the API; empty is the core group
-	Resource    string // empty for what is no resource, as /healthz
+	Resource    string // empty for non-resource URLs such as /healthz
 	Subresource string
 	Namespace   string
 	Name        string
 	URI         string
 	Code        int
-	Denied      bool // for want of a right, and not because a namespace ends, for example
+	Denied      bool // by authorization, and not, for example, because a namespace is terminating
 }
 
 // Log is a list of events in the order of their time.
@@ -59,8 +58,8 @@ type record struct {
 	Annotations map[string]string `json:"annotations"`
 }
 
-// Read reads a log of JSON lines and returns what came in at or after since. A
-// last line without its end is left out: it is being written.
+// Read parses a log of JSON lines, and returns the requests that arrived at or after since. It
+// ignores an incomplete last line, which is still being written.
 func Read(r io.Reader, since time.Time) (Log, error) {
 	var log Log
 	lines := bufio.NewReader(r)
@@ -87,8 +86,8 @@ func Read(r io.Reader, since time.Time) (Log, error) {
 	return log, nil
 }
 
-// older says whether a line is surely from before since. Who waits for an event
-// reads a long log again and again, and decoding it all takes long.
+// older reports whether a line is certainly from before since, without decoding it. Tests poll long
+// logs, and decoding every line would be slow.
 func older(line []byte, since time.Time) bool {
 	const key = `"requestReceivedTimestamp":"`
 	i := bytes.Index(line, []byte(key))
@@ -100,8 +99,8 @@ func older(line []byte, since time.Time) bool {
 	return err == nil && at.Before(since)
 }
 
-// counts picks one stage of every request. The end of a watch comes long after
-// it, or never.
+// counts reports whether this is the one stage of its request that is counted. For a watch that is
+// the start, because it may never finish.
 func (r record) counts() bool {
 	if r.Verb == "watch" {
 		return r.Stage == "ResponseStarted"
@@ -119,7 +118,7 @@ func (r record) event() Event {
 	}
 }
 
-// Where returns the events for which keep says yes.
+// Where returns the events for which keep returns true.
 func (l Log) Where(keep func(Event) bool) Log {
 	var kept Log
 	for _, e := range l {
@@ -155,15 +154,15 @@ func (l Log) On(resource string) Log {
 	return l.Where(func(e Event) bool { return e.object() == resource })
 }
 
-// Writes returns the requests that change something, refused ones included.
-// What only looks like a write, as the review of a token, is left out.
+// Writes returns the mutating requests, even if they were rejected. It excludes requests that store
+// nothing, such as token reviews.
 func (l Log) Writes() Log {
 	return l.Verb("create", "update", "patch", "delete", "deletecollection").Where(func(e Event) bool {
 		return e.Group != "authentication.k8s.io" && e.Group != "authorization.k8s.io" && e.Subresource != "token"
 	})
 }
 
-// Forbidden returns the requests that were refused for want of a right.
+// Forbidden returns the requests that authorization denied.
 func (l Log) Forbidden() Log { return l.Where(func(e Event) bool { return e.Denied }) }
 
 // Succeeded returns the requests that were fulfilled.
@@ -188,8 +187,7 @@ type Count struct {
 	Code, N                       int
 }
 
-// Counts groups the events by who asked for what with which result, sorted,
-// the most frequent first.
+// Counts groups the events by client, verb, resource and status code, most frequent first.
 func (l Log) Counts() []Count {
 	n := map[Count]int{}
 	for _, e := range l {

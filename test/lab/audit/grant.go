@@ -16,7 +16,7 @@ type Grant struct {
 	Used    bool
 }
 
-// Same tells whether two grants are of one right to one account.
+// Same reports whether two grants give the same permission to the same account.
 func (g Grant) Same(other Grant) bool {
 	return g.Account == other.Account && g.Right.Namespace == other.Right.Namespace && g.Right.String() == other.Right.String()
 }
@@ -28,9 +28,8 @@ func Unused(grants []Grant) []Grant {
 	})
 }
 
-// Gather leaves the grants that one of several runs has seen in a directory, and
-// returns those of all runs. As long as one of them has left none, it returns nil:
-// so the last run to end gets them.
+// Gather saves this run's grants in dir, and returns the grants of all runs. It returns nil until
+// every run has saved its grants, so the last run to finish gets the result.
 func Gather(dir, run string, runs []string, mine []Grant) ([]Grant, error) {
 	text, err := json.Marshal(mine)
 	if err != nil {

@@ -17,7 +17,7 @@ type Right struct {
 	Names     []string // of the objects; none: all objects
 }
 
-// Rights takes the rules of a role apart. The namespace is that of its binding,
+// Rights splits a role's rules into single permissions. namespace is the binding's namespace, or
 // empty for a ClusterRoleBinding.
 func Rights(namespace string, rules []rbacv1.PolicyRule) []Right {
 	var all []Right
@@ -40,8 +40,8 @@ func (r Right) Rule() rbacv1.PolicyRule {
 	}
 }
 
-// Kind is all of the right that the API server names when it refuses what it
-// would grant: "patch services/status", "get leases.coordination.k8s.io".
+// Kind returns the verb and resource, which the API server names when it denies a request: "patch
+// services/status", "get leases.coordination.k8s.io".
 func (r Right) Kind() string { return strings.TrimSuffix(r.Verb+" "+r.Resource+"."+r.Group, ".") }
 
 // String is the kind of the right and the names of its objects.
@@ -49,7 +49,7 @@ func (r Right) String() string {
 	return strings.TrimSpace(r.Kind() + " " + strings.Join(r.Names, ", "))
 }
 
-// Covers tells whether a request needed the right, whatever came of it.
+// Covers reports whether request e required this permission, regardless of its outcome.
 func (r Right) Covers(e Event) bool {
 	return (r.Namespace == "" || r.Namespace == e.Namespace) &&
 		r.Group == e.Group && r.Resource == e.object() &&
@@ -57,12 +57,12 @@ func (r Right) Covers(e Event) bool {
 		(r.Verb == e.Verb || r.Verb == "list" && lists(e) || r.Verb == "create" && applies(e))
 }
 
-// lists tells whether a watch begins with a list. API servers before 1.34 do
-// not offer that, and are asked for a list.
+// lists reports whether e is a streaming list. With API servers before 1.34, clients send an
+// ordinary list instead.
 func lists(e Event) bool {
 	return e.Verb == "watch" && strings.Contains(e.URI, "sendInitialEvents=true")
 }
 
-// applies tells whether a patch has made the object: server-side apply needs
-// the right to create then.
+// applies reports whether e is a server-side apply that created its object, which requires the
+// create permission.
 func applies(e Event) bool { return e.Verb == "patch" && e.Code == http.StatusCreated }

@@ -1,5 +1,5 @@
-// Package expect is how the tests that share a lab wait for what must come, all
-// with one patience. What does not come ends the test.
+// Package expect lets lab tests wait for conditions with a common timeout. A wait that times out
+// fails the test.
 package expect
 
 import (
@@ -10,15 +10,14 @@ import (
 	"time"
 )
 
-// Patience bounds every wait for what should take a second or two: machines
-// are shared and slow.
+// Patience is the timeout for anything that should take a second or two. It is generous because
+// test machines are shared and slow.
 const Patience = 2 * time.Minute
 
-// SlowdownEnv names the variable that says how many times slower than usual this machine
-// is. An emulated machine sets it.
+// SlowdownEnv names the environment variable with a factor for timeouts. Emulated machines set it.
 const SlowdownEnv = "CCM_SLOWDOWN"
 
-// Scaled returns a timeout that is long enough on this machine.
+// Scaled multiplies timeout by the factor in SlowdownEnv.
 func Scaled(timeout time.Duration) time.Duration {
 	factor, err := strconv.Atoi(os.Getenv(SlowdownEnv))
 	if err != nil || factor < 1 {
@@ -27,8 +26,8 @@ func Scaled(timeout time.Duration) time.Duration {
 	return timeout * time.Duration(factor)
 }
 
-// Pause returns how long to wait before the next look: a tenth of the time since the
-// first, within bounds. Many looks cost a request or a process, and labs share the CPU.
+// Pause returns the delay before the next poll: a tenth of the time since begin, between 20 and 500
+// ms. Many polls cost a request or a process, and labs share the CPU.
 func Pause(begin time.Time) time.Duration {
 	return min(max(time.Since(begin)/10, 20*time.Millisecond), 500*time.Millisecond)
 }
@@ -41,8 +40,8 @@ func Must(t testing.TB, err error) {
 	}
 }
 
-// Bounded returns a context for one wait. It may be used in cleanups, when the
-// test's own has ended.
+// Bounded returns a context that expires after Patience. Unlike t.Context, it also works in
+// cleanups.
 func Bounded(t testing.TB) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), Patience)
@@ -50,14 +49,13 @@ func Bounded(t testing.TB) context.Context {
 	return ctx
 }
 
-// Eventually waits until ok returns no error, and ends the test with the last
-// one when it loses its patience.
+// Eventually polls ok until it returns nil, and fails the test with the last error after Patience.
 func Eventually(t testing.TB, what string, ok func(ctx context.Context) error) {
 	t.Helper()
 	Within(t, Patience, what, ok)
 }
 
-// Within is Eventually with another patience. It may be used in cleanups.
+// Within is like Eventually, with a custom timeout. It may be used in cleanups.
 func Within(t testing.TB, limit time.Duration, what string, ok func(ctx context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), limit)

@@ -1,4 +1,4 @@
-// Package manual runs the commands of the manual in a lab, as they are written there.
+// Package manual extracts commands from the manual and runs them verbatim in a lab.
 package manual
 
 import (
@@ -22,8 +22,8 @@ const patience = 8 * time.Minute
 
 // A Terminal is an administrator's shell, with the programs that the manual names.
 type Terminal struct {
-	Bin    string // its PATH begins with that
-	Plugin string // without the patience of the one in Bin
+	Bin    string // the first directory on its PATH
+	Plugin string // the plugin itself; the wrapper in Bin adds a longer timeout
 
 	Env []string // more variables, as NAME=VALUE
 

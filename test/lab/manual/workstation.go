@@ -52,8 +52,8 @@ cd "$1"; git init -q; git add -A; git -c user.name=test -c user.email=test@examp
 	return dir
 }
 
-// LoadStockImages gives the nodes what they would pull from Docker Hub. Debian's registry is
-// the program of the stock image.
+// LoadStockImages loads substitutes for the images that nodes would pull from Docker Hub. Debian's
+// docker-registry is the same program as in the official image.
 func LoadStockImages(t *testing.T, l *lab.Lab) {
 	t.Helper()
 	root, err := lab.Root(t.Context())

@@ -1,8 +1,8 @@
-// Package netns runs Go code inside a named network namespace, as
-// `ip netns exec` does for programs.
+// Package netns runs Go code inside a named network namespace, as `ip netns exec` does for
+// programs.
 //
-// A socket stays for its life in the namespace in which it was made. So code
-// that makes its sockets inside Do can use them from anywhere afterwards.
+// A socket always stays in the namespace in which it was created, so sockets opened inside Do can
+// be used from any goroutine afterwards.
 package netns
 
 import (

@@ -1,12 +1,11 @@
-// Package observe watches from outside, as a client in the LAN does, who
-// answers for an address and whether packets arrive.
+// Package observe measures, from a client on the LAN, which host responds for an address and
+// whether packets arrive.
 //
-// A Watcher asks for addresses by ARP and Neighbor Solicitation at a fixed pace
-// and records each answer with the time at which the kernel received it, so
-// that a busy machine shifts no result. Every question has a sender address of
-// its own, which the answer repeats: so it is known for each single question
-// whether it was answered, by whom, and after how long.
+// A Watcher sends ARP requests and Neighbor Solicitations at a fixed rate. It records each reply
+// with the kernel's receive timestamp, so that a busy machine does not skew the results. Requests
+// use different source addresses, which the replies repeat, so each reply can be matched to its
+// request.
 //
-// An Echo sends numbered datagrams and counts those that come back; a Series
-// repeats any other attempt, as a new connection.
+// An Echo sends numbered datagrams and counts how many return. A Series repeats any other
+// operation, such as opening a connection.
 package observe

@@ -25,7 +25,7 @@ type Echo struct {
 // Loss is what an Echo has counted.
 type Loss struct {
 	Sent       int
-	Lost       []time.Time // when those that never came back were sent
+	Lost       []time.Time // the send times of the lost datagrams
 	Duplicates int
 	// Longest is the longest time in which nothing that was sent came back,
 	// from the first lost datagram to the next that was not lost.
@@ -45,8 +45,7 @@ func StartEcho(conn net.Conn, perSecond int) *Echo {
 	return e
 }
 
-// Stop ends the sending, waits for the last answers as long as patience says,
-// and returns what was lost.
+// Stop stops sending, waits the duration patience for late replies, and returns the losses.
 func (e *Echo) Stop(patience time.Duration) Loss {
 	close(e.quit)
 	time.Sleep(patience)
@@ -55,8 +54,8 @@ func (e *Echo) Stop(patience time.Duration) Loss {
 	return e.loss()
 }
 
-// send keeps the pace: what a busy machine made late is sent at once, so that
-// the number of datagrams per second stays.
+// send sends one datagram per interval. After a stall it catches up at once, to keep the average
+// rate.
 func (e *Echo) send(interval time.Duration) {
 	payload := make([]byte, 8)
 	for next := time.Now(); ; next = next.Add(interval) {

@@ -30,11 +30,11 @@ const (
 
 var broadcast = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
-// An answer is one frame that says which MAC address has an IP address.
+// An answer is a frame that maps an IP address to a MAC.
 type answer struct {
-	addr netip.Addr       // whose MAC address it tells
-	mac  net.HardwareAddr // as its ARP or ND message says, not its frame
-	to   netip.Addr       // who is told; addr itself or a group when nobody had asked
+	addr netip.Addr       // the advertised IP
+	mac  net.HardwareAddr // from the ARP or NDP payload, not the Ethernet header
+	to   netip.Addr       // the recipient; addr itself or a multicast group if unsolicited
 }
 
 // ether puts a payload into a frame.
@@ -56,8 +56,7 @@ func arpQuestion(mac net.HardwareAddr, sender, target netip.Addr) []byte {
 	return ether(broadcast, mac, etherARP, arp)
 }
 
-// parseARP reads an ARP frame of either operation; both tell the sender's MAC
-// address.
+// parseARP parses an ARP request or reply. Both contain the sender's MAC.
 func parseARP(frame []byte) (answer, bool) {
 	if len(frame) < etherLen+arpLen || binary.BigEndian.Uint16(frame[12:]) != etherARP {
 		return answer{}, false
@@ -113,7 +112,7 @@ func parseNDP(frame []byte) (answer, bool) {
 	}, true
 }
 
-// solicitedNode is the group that every holder of addr listens to.
+// solicitedNode returns the solicited-node multicast group of addr.
 func solicitedNode(addr netip.Addr) netip.Addr {
 	group := netip.MustParseAddr("ff02::1:ff00:0").As16()
 	low := addr.As16()
@@ -126,7 +125,7 @@ func groupMAC(group netip.Addr) net.HardwareAddr {
 	return append(net.HardwareAddr{0x33, 0x33}, low[12:]...)
 }
 
-// checksum is that of ICMPv6 (RFC 8200, section 8.1).
+// checksum computes the ICMPv6 checksum (RFC 8200, section 8.1).
 func checksum(src, dst netip.Addr, icmp []byte) uint16 {
 	pseudo := append(src.AsSlice(), dst.AsSlice()...)
 	pseudo = binary.BigEndian.AppendUint32(pseudo, uint32(len(icmp)))

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// A Question is one request for an address.
+// A Question is one ARP request or Neighbor Solicitation.
 type Question struct {
 	Time    time.Time
-	Replies int // how many were heard
+	Replies int // how many were received
 }
 
 // A Reply is one answer to a question.
@@ -23,15 +23,15 @@ type Reply struct {
 	MAC   string
 }
 
-// An Announcement is a frame that tells the MAC address of an address without
-// a question of the Watcher: gratuitous ARP, an unsolicited advertisement, or
-// any other ARP frame whose sender uses the address.
+// An Announcement is a frame that advertises an address's MAC without a request from the Watcher:
+// gratuitous ARP, an unsolicited Neighbor Advertisement, or any other ARP frame sent from the
+// address.
 type Announcement struct {
 	Time time.Time
 	MAC  string
 }
 
-// A Gap is a time in which questions were asked and none was answered.
+// A Gap is a period in which no request got a reply.
 type Gap struct {
 	From, To  time.Time // the replies before and after it; To is now when it lasts
 	Questions int       // asked and not answered
@@ -40,16 +40,15 @@ type Gap struct {
 // Length returns how long the gap was.
 func (g Gap) Length() time.Duration { return g.To.Sub(g.From) }
 
-// A Run is a row of replies from one MAC address, without one of another in
-// between.
+// A Run is a sequence of consecutive replies with the same MAC.
 type Run struct {
 	MAC         string
 	First, Last time.Time
 	Replies     int
 }
 
-// An Observation is all that was heard of one address. Its methods may be
-// called while it grows.
+// An Observation records the requests, replies and announcements for one address. Its methods may
+// be called while the Watcher runs.
 type Observation struct {
 	addr netip.Addr
 
@@ -97,29 +96,29 @@ func (o *Observation) Replies(from, to time.Time) []Reply {
 	return within(o.replies, func(r Reply) time.Time { return r.Time }, from, to)
 }
 
-// Announcements returns those received in [from, to). A zero to means now.
+// Announcements returns the announcements received in [from, to). A zero to means now.
 func (o *Observation) Announcements(from, to time.Time) []Announcement {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return within(o.announcements, func(a Announcement) time.Time { return a.Time }, from, to)
 }
 
-// Questions returns those asked in [from, to). A zero to means now. The last
-// ones may still be answered.
+// Questions returns the requests sent in [from, to). A zero to means now. The latest requests may
+// still get replies.
 func (o *Observation) Questions(from, to time.Time) []Question {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return within(o.questions, func(q Question) time.Time { return q.Time }, from, to)
 }
 
-// Unanswered returns the questions asked in [from, to) that nobody has answered
-// yet. Let to be long enough ago for an answer.
+// Unanswered returns the requests sent in [from, to) that have no reply yet. to should be far
+// enough in the past for replies to have arrived.
 func (o *Observation) Unanswered(from, to time.Time) []Question {
 	return slices.DeleteFunc(o.Questions(from, to), func(q Question) bool { return q.Replies > 0 })
 }
 
-// within copies the part of a list that is in order of time which lies in
-// [from, to). A zero to means no end.
+// within returns a copy of the elements whose time is in [from, to). all must be sorted by time. A
+// zero to means no upper limit.
 func within[T any](all []T, at func(T) time.Time, from, to time.Time) []T {
 	byTime := func(x T, t time.Time) int { return at(x).Compare(t) }
 	begin, _ := slices.BinarySearchFunc(all, from, byTime)
@@ -130,7 +129,7 @@ func within[T any](all []T, at func(T) time.Time, from, to time.Time) []T {
 	return slices.Clone(all[begin:max(begin, end)])
 }
 
-// MACs returns who replied in [from, to), sorted. A zero to means now.
+// MACs returns the distinct MACs of the replies in [from, to), sorted. A zero to means now.
 func (o *Observation) MACs(from, to time.Time) []string {
 	var macs []string
 	for _, r := range o.Replies(from, to) {
@@ -140,8 +139,8 @@ func (o *Observation) MACs(from, to time.Time) []string {
 	return slices.Compact(macs)
 }
 
-// Gaps returns the times of at least length, after the first reply, in which
-// there was none.
+// Gaps returns the periods without replies that lasted at least length. It ignores the time before
+// the first reply.
 func (o *Observation) Gaps(length time.Duration) []Gap {
 	replies := o.Replies(time.Time{}, time.Time{})
 	var gaps []Gap
@@ -158,8 +157,8 @@ func (o *Observation) Gaps(length time.Duration) []Gap {
 	return gaps
 }
 
-// Runs returns who replied, in turn. Two that reply side by side show as many
-// short runs.
+// Runs groups consecutive replies by MAC. Two hosts that reply concurrently produce many short
+// runs.
 func (o *Observation) Runs() []Run {
 	var runs []Run
 	for _, r := range o.Replies(time.Time{}, time.Time{}) {
@@ -173,9 +172,8 @@ func (o *Observation) Runs() []Run {
 	return runs
 }
 
-// Moves counts how often the address changed hands after from: rows of replies
-// from one MAC address that lasted for at least long, after such a row from
-// another one. What is shorter is two that reply side by side.
+// Moves counts how often the address changed its MAC after from. It ignores runs shorter than long,
+// which come from two hosts replying concurrently.
 func (o *Observation) Moves(from time.Time, long time.Duration) int {
 	moves, holder := 0, ""
 	for _, r := range o.Runs() {
@@ -220,10 +218,9 @@ func (o *Observation) WaitOther(ctx context.Context, t time.Time, mac string) (R
 	})
 }
 
-// Alone returns the MAC address that alone has answered in the last quiet, and
-// since when it did: the time of the last reply from another one after from,
-// or from itself if there was none. ok is false while several answer, or
-// nobody, or quiet has not passed since from.
+// Alone returns the only MAC that has replied during the last period of length quiet. since is the
+// time of the last reply with a different MAC, or from if there has been none since then. ok is
+// false if several MACs or none replied, or if from is less than quiet ago.
 func (o *Observation) Alone(from time.Time, quiet time.Duration) (mac string, since time.Time, ok bool) {
 	now := time.Now()
 	macs := o.MACs(now.Add(-quiet), now)
@@ -239,7 +236,7 @@ func (o *Observation) Alone(from time.Time, quiet time.Duration) (mac string, si
 	return macs[0], since, true
 }
 
-// WaitAlone waits until Alone knows who.
+// WaitAlone waits until Alone succeeds, and returns its result.
 func (o *Observation) WaitAlone(ctx context.Context, from time.Time, quiet time.Duration) (mac string, since time.Time, err error) {
 	r, err := o.wait(ctx, fmt.Sprintf("not one MAC address alone for %s", quiet), func() (Reply, bool) {
 		mac, since, ok := o.Alone(from, quiet)
@@ -263,8 +260,7 @@ func (o *Observation) wait(ctx context.Context, complaint string, find func() (R
 	}
 }
 
-// String tells the story of the address: who replied, from when to when, and
-// how many of the questions nobody answered.
+// String returns the number of unanswered requests, and a timeline of the MACs that replied.
 func (o *Observation) String() string {
 	var timeline strings.Builder
 	fmt.Fprintf(&timeline, "%s: %d questions, %d unanswered", o.addr,

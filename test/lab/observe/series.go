@@ -26,8 +26,7 @@ type Attempt struct {
 	Err   error
 }
 
-// Repeat starts a Series that calls try every interval. The context of try ends
-// after patience.
+// Repeat starts a Series that calls try every interval, with the timeout patience.
 func Repeat(interval, patience time.Duration, try func(context.Context) error) *Series {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Series{try: try, cancel: cancel}
@@ -77,10 +76,10 @@ func StopAll(series ...*Series) Attempts {
 	return all
 }
 
-// Attempts are those of a Series, in their order.
+// Attempts lists the attempts of a Series, ordered by start time.
 type Attempts []Attempt
 
-// Failed returns those that ended with an error.
+// Failed returns the attempts that returned an error.
 func (a Attempts) Failed() Attempts {
 	return slices.DeleteFunc(slices.Clone(a), func(x Attempt) bool { return x.Err == nil })
 }

@@ -46,9 +46,8 @@ func openSocket(link *net.Interface, etherType uint16) (*socket, error) {
 	return &socket{file: file, raw: raw, to: to}, nil
 }
 
-// Widen lets the socket of a connection hold some thousand datagrams, beyond
-// the limit of the machine, while its reader gets no CPU. It takes
-// CAP_NET_ADMIN.
+// Widen enlarges a socket's receive buffer beyond the system limit, so that it can queue thousands
+// of datagrams while the reader is stalled. It requires CAP_NET_ADMIN.
 func Widen(c syscall.Conn) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -103,8 +102,7 @@ func timestamp(control []byte) time.Time {
 	return time.Now()
 }
 
-// dropped returns how many frames the kernel had no room for since it was last
-// asked.
+// dropped returns the number of frames that the kernel has dropped since the last call.
 func (s *socket) dropped() (n int, err error) {
 	control := s.raw.Control(func(fd uintptr) {
 		var stats *unix.TpacketStats

@@ -14,21 +14,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Config says what a Watcher asks, and as whom.
+// Config configures a Watcher.
 type Config struct {
 	Link      string
 	Addresses []netip.Addr  // of both families
 	Interval  time.Duration // between two questions for the same address
 
-	// Who asks: addresses that nobody has, used in turn. With n of them an
-	// answer that takes longer than n intervals is taken for one to a later
-	// question.
+	// The source addresses of the requests, used in rotation. No host may have them. With n
+	// senders, a reply that takes more than n intervals is attributed to a later request.
 	SendersV4, SendersV6 []netip.Addr
 }
 
-// A Watcher asks who has addresses until it is closed. Two that ask for the
-// same address at the same time need different senders, or each takes the
-// answers to the other for its own.
+// A Watcher sends ARP or NDP requests until it is closed. Two Watchers of the same address need
+// different senders, or they count each other's replies.
 type Watcher struct {
 	config Config
 	mac    net.HardwareAddr
@@ -67,8 +65,8 @@ func Watch(c Config) (*Watcher, error) {
 	return w, nil
 }
 
-// Close stops asking and listening. What was observed stays. It returns an
-// error when answers may have been missed, because the kernel had no room.
+// Close stops the Watcher, and keeps its observations. It returns an error if the receive buffer
+// overflowed, because replies may then be missing.
 func (w *Watcher) Close() error {
 	w.once.Do(func() { close(w.quit) })
 	for _, s := range []*socket{w.arp, w.ndp} {
@@ -119,8 +117,8 @@ func (w *Watcher) ask() {
 	}
 }
 
-// askFor records a question before it sends it, because the answer may be
-// faster than the way back from the system call.
+// askFor sends one request. It records the request first, because the reply can arrive before the
+// system call returns.
 func (w *Watcher) askFor(addr netip.Addr, turn int) {
 	senders, sock, question := w.config.SendersV4, w.arp, arpQuestion
 	if addr.Is6() {

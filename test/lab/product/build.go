@@ -1,6 +1,6 @@
-// Package product runs ccm-baremetal in a lab as its manifests would: with
-// their service accounts, roles and arguments, and with no capability that they
-// do not give.
+// Package product runs ccm-baremetal in a lab, either in pods (Deploy) or as plain processes
+// (Install). Both use the service accounts, roles and arguments from the manifests, and no
+// additional capabilities.
 package product
 
 import (
@@ -66,7 +66,7 @@ func Build(ctx context.Context, root, dir string, out io.Writer) error {
 	return nil
 }
 
-// RenderChart returns the objects that the chart makes of a file of values.
+// RenderChart renders the Helm chart with a values file.
 func RenderChart(ctx context.Context, namespace, values string) (string, error) {
 	root, err := lab.Root(ctx)
 	if err != nil {

@@ -29,9 +29,8 @@ type Deployment struct {
 	out       io.Writer
 }
 
-// Deploy installs the product as its users do: the nodes get its images, kubectl
-// applies the manifests. Of the options, CCMs and Nodes do not count: the manifests
-// say them. Deploy does not wait for anything to be ready; RolledOut does.
+// Deploy installs the product as users do: it loads the images on the nodes and applies the
+// manifests. It ignores Options.CCMs and Options.Nodes. Call RolledOut to wait for the pods.
 func Deploy(ctx context.Context, l *lab.Lab, o Options) (*Deployment, error) {
 	d, objects, err := build(ctx, l, o)
 	if err != nil {
@@ -74,8 +73,8 @@ func (d *Deployment) loadFor(ctx context.Context, objects string) error {
 	return d.Load(ctx, match[2])
 }
 
-// install loads the images before the objects are there: a kubelet that misses one looks
-// again only after a while.
+// install loads the images and then applies the objects. In the other order, a kubelet would back
+// off after a failed pull.
 func (d *Deployment) install(ctx context.Context, objects string) error {
 	if err := d.loadFor(ctx, objects); err != nil {
 		return err
@@ -88,7 +87,7 @@ func (d *Deployment) install(ctx context.Context, objects string) error {
 	return err
 }
 
-// objects returns what the options have kubectl apply.
+// objects returns the manifests that the options select.
 func (o Options) objects(ctx context.Context, l *lab.Lab, root string) (string, error) {
 	if o.Rendered != "" {
 		text, err := os.ReadFile(o.Rendered)
@@ -122,8 +121,7 @@ func (d *Deployment) Load(ctx context.Context, version string) error {
 	return os.WriteFile(loaded, nil, 0o600)
 }
 
-// RolledOut waits until every pod of the product is ready, and of the version that
-// was asked for last.
+// RolledOut waits until all of the product's pods are up to date and ready.
 func (d *Deployment) RolledOut(ctx context.Context) error {
 	for _, object := range []string{"deployment/" + CCM, "daemonset/" + Announcer} {
 		if _, err := d.kubectl(ctx, "rollout", "status", object); err != nil {
@@ -133,8 +131,8 @@ func (d *Deployment) RolledOut(ctx context.Context) error {
 	return nil
 }
 
-// complain tells which pods there are, and what they have said last. It works when
-// a context has ended.
+// complain returns an error that lists the pods and their last log lines. It uses its own context,
+// because the caller's may have expired.
 func (d *Deployment) complain() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
@@ -170,8 +168,7 @@ func (d *Deployment) Remove(ctx context.Context) error {
 // file holds the objects that were applied last.
 func (d *Deployment) file() string { return filepath.Join(d.Lab.Dir(), "product.yaml") }
 
-// Pods returns the pods of a program, CCM or Announcer, those that are being
-// deleted left out.
+// Pods returns the pods of a program, CCM or Announcer, excluding terminating pods.
 func (d *Deployment) Pods(ctx context.Context, program string) ([]corev1.Pod, error) {
 	list, err := d.Lab.Client().CoreV1().Pods(d.namespace).List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=" + program})
 	if err != nil {
@@ -180,8 +177,8 @@ func (d *Deployment) Pods(ctx context.Context, program string) ([]corev1.Pod, er
 	return slices.DeleteFunc(list.Items, func(p corev1.Pod) bool { return p.DeletionTimestamp != nil }), nil
 }
 
-// WaitSpread waits until ready controllers run on two nodes, and have had the time to
-// meet the machines and announcers.
+// WaitSpread waits until controllers have been ready on two nodes for five seconds, which gives
+// them time to contact the nodes and announcers.
 func (d *Deployment) WaitSpread(ctx context.Context) error {
 	for since := time.Now(); time.Since(since) < 5*time.Second; {
 		pods, err := d.Pods(ctx, CCM)
@@ -234,8 +231,8 @@ func (d *Deployment) Ask(ctx context.Context, pod *corev1.Pod, args ...string) (
 	return d.kubectl(ctx, append([]string{"exec", pod.Name, "--", pod.Spec.Containers[0].Name}, args...)...)
 }
 
-// Up makes a lab, compiles the product meanwhile, and deploys it
-// there. Who calls it takes the lab down. When Up fails it leaves nothing.
+// Up creates a lab while it compiles the product, and then deploys the product. The caller must
+// tear the lab down. On failure, Up leaves nothing behind.
 func Up(ctx context.Context, cluster lab.Options, o Options) (d *Deployment, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // of two that run at once, the first to fail ends the other

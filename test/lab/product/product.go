@@ -22,8 +22,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 )
 
-// Namespace is where the manifests put everything, and the chart if it is not
-// told otherwise.
+// Namespace is the namespace of the manifests, and the chart's default.
 const Namespace = "kube-system"
 
 // The names that are fixed in the API.
@@ -36,19 +35,19 @@ const (
 	HTTPPort   = 7957 // of the announcer: health and metrics
 	DebugPort  = 7958 // of the announcer, on loopback
 	GossipPort = 7956
-	CCMPort    = 10258 // of the first CCM; the next one has the next
+	CCMPort    = 10258 // of the first CCM; CCM i uses CCMPort+i
 )
 
 // DeadPodReason is the reason of a pod's Ready condition after the controller has marked it.
 const DeadPodReason = "CCMBaremetalNodeDead"
 
-// Options say what of the product to run. The zero value runs one CCM and an
-// announcer on every node, without any configuration.
+// Options select the parts of the product to run. The zero value runs one CCM and an announcer on
+// every node, without a configuration.
 type Options struct {
 	Manifests string // the directory in manifests to apply; empty: base
 	Rendered  string // a file of objects to apply instead, as the chart makes them
-	Namespace string // in which these are; default: Namespace
-	Config    string // the user's document; empty: none
+	Namespace string // of those objects; default: Namespace
+	Config    string // the configuration; empty: none
 	Programs  string // the directory where Build has put the programs; empty: build them (Deploy only)
 	CCMs      int    // default 1; less than 0: none
 	Nodes     []string
@@ -66,9 +65,9 @@ type Product struct {
 	arguments   map[string][]string // by program: those of the manifests
 }
 
-// Install builds the product, applies its manifests and starts what Options
-// say as processes on the hosts, so that a test decides when each one ends, stalls and
-// returns. It does not wait for anything to be ready. Deploy runs the product in pods.
+// Install builds the product, applies its manifests, and starts its programs as plain processes, so
+// that a test can kill, stall and restart each at an exact time. It does not wait for readiness.
+// Use Deploy to run the product in pods.
 func Install(ctx context.Context, l *lab.Lab, o Options) (*Product, error) {
 	if o.Out == nil {
 		o.Out = io.Discard
@@ -130,9 +129,9 @@ func prepare(ctx context.Context, l *lab.Lab, o Options) (*Product, error) {
 	return p, p.issueKubeconfigs(ctx)
 }
 
-// Apply runs kubectl apply, and takes the programs out of their pods. Those of the
-// controller stay pending. Those of the announcers sleep in their host's network, where
-// the kubelet's readiness probe finds the process: so the DaemonSet counts who is ready.
+// Apply runs kubectl apply, and then patches the workloads so that the programs do not run in pods.
+// The controller's pods stay Pending. The announcer's pods sleep in the host network, where their
+// readiness probe reaches the real process, so the DaemonSet's ready count is correct.
 func (p *Product) Apply(ctx context.Context, args ...string) error {
 	// Loading the schemas costs seconds, and package manifests has the objects validated.
 	if _, err := p.Lab.Kubectl(ctx, append([]string{"apply", "--validate=false", "--openapi-patch=false"}, args...)...); err != nil {
@@ -152,8 +151,7 @@ func (p *Product) Apply(ctx context.Context, args ...string) error {
 	return err
 }
 
-// readManifests takes the arguments of the programs from the objects that the
-// API server has made of the manifests.
+// readManifests reads the programs' arguments from the applied Deployment and DaemonSet.
 func (p *Product) readManifests(ctx context.Context) error {
 	deployment, err := p.Lab.Client().AppsV1().Deployments(p.namespace).Get(ctx, CCM, metav1.GetOptions{})
 	if err != nil {
@@ -182,8 +180,8 @@ func (p *Product) issueKubeconfigs(ctx context.Context) error {
 	return nil
 }
 
-// StartCCM starts the CCM number i on the control plane host, without
-// capabilities, as its manifest says, and with more flags.
+// StartCCM starts CCM number i on the control plane host, with the manifest's arguments plus flags,
+// and without capabilities.
 func (p *Product) StartCCM(i int, flags ...string) (*lab.Process, error) {
 	return p.StartCCMBy(p.kubeconfigs[CCM], i, flags...)
 }
@@ -199,8 +197,8 @@ func (p *Product) StartCCMBy(kubeconfig string, i int, flags ...string) (*lab.Pr
 	return p.Lab.Start(lab.ControlPlane, ccmName(i), slices.Concat(argv, p.arguments[CCM], port, flags), nil)
 }
 
-// freeLease spares the first controller that starts the 15 s until the Lease of those
-// before it expires. If the API server is away, it has to wait.
+// freeLease releases the leader Lease if no controller is running, which saves the next controller
+// a 15 s wait. It has no effect if the API server is down.
 func (p *Product) freeLease() {
 	if slices.ContainsFunc(p.Lab.Processes(), func(c *lab.Process) bool { return strings.HasPrefix(c.Name, CCM) && c.Running() }) {
 		return
@@ -234,15 +232,14 @@ func (p *Product) startAnnouncer(program, kubeconfig, node string, flags ...stri
 	return p.Lab.Start(node, Announcer, append(argv, flags...), []string{"NODE_NAME=" + node})
 }
 
-// Record returns the file in which a node's announcer remembers its past.
+// Record returns the path of the state file of a node's announcer.
 func (p *Product) Record(node string) string { return filepath.Join(p.dir, "record-"+node) }
 
-// FRR returns the directory that a node's announcer shares with an FRR beside
-// it. It is there if a test has made it.
+// FRR returns the directory that a node's announcer shares with its FRR sidecar. It exists only if
+// a test creates it.
 func (p *Product) FRR(node string) string { return filepath.Join(p.dir, "frr-"+node) }
 
-// confined is a command line that runs what follows with certain capabilities
-// only, as a container runtime would.
+// confined returns a command prefix that limits capabilities, as a container runtime would.
 func confined(capabilities string) []string {
 	return []string{"setpriv", "--no-new-privs", "--inh-caps=-all", "--ambient-caps=-all", "--bounding-set=" + capabilities}
 }
@@ -261,10 +258,10 @@ func (p *Product) Announcer(node string) *lab.Process {
 	return process
 }
 
-// Stop ends every process of the product by SIGTERM, all at once, and waits
-// for their ends; one that takes too long is killed and named in the error.
+// Stop sends SIGTERM to all of the product's processes and waits for them to exit. A process that
+// takes too long is killed and named in the error.
 func (p *Product) Stop(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second) // the grace that the manifests have the kubelet give
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second) // the pods' termination grace period
 	defer cancel()
 	var mine []*lab.Process
 	for _, process := range p.Lab.Processes() {
@@ -284,7 +281,7 @@ func (p *Product) Stop(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Configure writes the user's document, as `kubectl edit` would.
+// Configure writes the user's ConfigMap, as `kubectl edit` would.
 func (p *Product) Configure(ctx context.Context, document string) error {
 	return Configure(ctx, p.Lab, p.namespace, document)
 }
@@ -294,7 +291,7 @@ func (p *Product) Debug(ctx context.Context, node, path string) (string, error) 
 	return p.Lab.Get(ctx, node, fmt.Sprintf("http://127.0.0.1:%d%s", DebugPort, path))
 }
 
-// Ready waits until every running announcer says that it is ready.
+// Ready waits until /readyz succeeds for every running announcer.
 func (p *Product) Ready(ctx context.Context) error {
 	for _, n := range p.Lab.Nodes() {
 		process := p.Announcer(n.Name)
@@ -341,7 +338,7 @@ func (p *Product) Command(ctx context.Context, args ...string) (string, error) {
 	return p.Lab.Run(ctx, lab.ControlPlane, append([]string{filepath.Join(p.dir, CCM)}, args...)...)
 }
 
-// Configure writes the user's document of an installation in a namespace.
+// Configure creates or updates the user's ConfigMap in namespace.
 func Configure(ctx context.Context, l *lab.Lab, namespace, document string) error {
 	maps := l.Client().CoreV1().ConfigMaps(namespace)
 	object := &corev1.ConfigMap{

@@ -7,58 +7,64 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// Times of the manual that several exemptions use.
+// Durations from the manual that several exemptions use.
 const (
-	linkReturns  = 5 * time.Second  // until a link with a carrier counts as up
-	othersReturn = 10 * time.Second // a node whose carrier is back waits so long for the others
-	handOver     = 2 * time.Second  // an owner answers so long for a successor that it does not hear
-	reprobe      = 5 * time.Second  // between the probes of a minority
-	defend       = 10 * time.Second // between an owner's answers to another member's announcements
+	linkReturns  = 5 * time.Second  // until an interface with a carrier counts as up
+	othersReturn = 10 * time.Second // how long a node waits for the others after its carrier returns
+	handOver     = 2 * time.Second  // how long an owner keeps responding while it waits for its successor
+	reprobe      = 5 * time.Second  // between the ARP probes of a minority
+	defend       = 10 * time.Second // between an owner's responses to another member's gratuitous ARP
 	refresh      = time.Minute      // gratuitousRefresh
-	unheardAfter = 6 * time.Second  // until a link that nobody hears ranks last
-	heardAfter   = 30 * time.Second // until it no longer does
+	unheardAfter = 6 * time.Second  // until an interface that no other node can reach ranks last
+	heardAfter   = 30 * time.Second // until that interface recovers its rank
 	staleAfter   = 30 * time.Second // until a node without an API server ranks lower
 
 	// refreshWhileSplit replaces refresh while an announcer is missing.
 	refreshWhileSplit = 10 * time.Second
-	// searchEvery is how often announcers look for those that they miss.
+	// searchEvery is how often announcers try to contact missing members.
 	searchEvery = time.Second
-	// atOnce is how soon after the end of a fault the next one comes at once with it.
+	// atOnce is the longest gap between two faults that still count as simultaneous.
 	atOnce = 10 * time.Second
 	// lookout is the time from the first probe of a minority to the announcement that follows.
 	lookout = 10 * time.Millisecond
-	// probesTake is how long a node in doubt needs to find an address free.
+	// probesTake is how long a node sends ARP probes before it considers an address free.
 	probesTake = 300 * time.Millisecond
-	// correctedWithin is how soon an owner answers the announcement of a node that was cut off.
+	// correctedWithin is how soon an owner overrides the gratuitous ARP of a node that was cut off.
 	correctedWithin = 10 * time.Millisecond
-	// passedOverWithin is how long a node takes to notice a dead watch and to say so, and the next one to probe.
+	// passedOverWithin is the time for a node to detect and gossip that its watch is dead, plus the
+	// time for the next candidate to probe.
 	passedOverWithin = 15500 * time.Millisecond
 	// watchReturns is how long an announcer may wait before it tries the API server again.
 	watchReturns = 20 * time.Second
-	// auditWithin is how long a third node takes to end a stand-in that it does not hear.
+	// auditWithin is how long a third node takes to cancel a stand-in (proxy ARP by another node)
+	// whose replies do not arrive.
 	auditWithin = 5 * time.Second
 
 	// strandedAfter is how long nodes take to find that they reach neither their gateway nor the API server.
 	strandedAfter = 12 * time.Second
 
-	// notForwardingPenalty is how long a node ranks lower after it forwards again, at most.
+	// notForwardingPenalty is the longest time that a node ranks lower after it forwards again.
 	notForwardingPenalty = 10*time.Minute + regroupWithin
 
-	// proxyClears is a healthy minute, and the wait for a look at kube-proxy before and after it.
+	// proxyClears is how long a node ranks lower after kube-proxy recovers: a healthy minute, plus
+	// one polling interval before and after it.
 	proxyClears = 70 * time.Second
 
-	// regroupWithin is how long members take to agree on who is there, after a fault began or ended.
+	// regroupWithin is how long announcers take to agree on the membership after a fault begins or
+	// ends.
 	regroupWithin = 4 * time.Second
 
-	// rootWithin is how long an owner takes to become the home: it writes nothing in its
-	// first 5 s, then the controller needs up to 3 s, and a second between its passes.
+	// rootWithin is how long an owner takes to become the address's home (assigned node). The
+	// announcer writes nothing in its first 5 s. The controller then needs up to 3 s, plus a second
+	// between reconcile passes.
 	rootWithin = 9 * time.Second
 )
 
-// exemptions are tried in this order, so a known fault is blamed only for what the manual does not admit.
+// exemptions are tried in this order, so a symptom is attributed to a known fault only if the
+// manual does not allow it.
 var exemptions = slices.Concat(admitted, knownFaults)
 
-// admitted are the exemptions of the manual.
+// admitted lists the outages and moves that the manual allows.
 var admitted = []exemption{
 	{ // With quorum: majority, a minority withdraws.
 		name: "no-quorum", page: "pkg/announcer/plan/README.md#partitions",
@@ -70,19 +76,19 @@ var admitted = []exemption{
 			return o.Quorum && f.disturbs() && o.within(o.detected(), func(p place) bool { return p.feelsMinority(p.candidates()) == p.candidates() })
 		},
 	},
-	{ // Echo requests find a silent machine. Its addresses move once.
+	{ // Pings detect an unreachable node. Its addresses move once.
 		name: "failover", page: "docs/performance.md#addresses-and-resources", slower: (*Cluster).slowerPing,
 		allows: allowances{Unreachable: byPing, Moved: times(1)}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			return f.cutsOff() && o.touches(f) && o.undetected(f) && (o.symptom == Moved || o.echoDecides(f))
 		},
 	},
-	{ // Gossip finds what echo requests cannot.
+	{ // Gossip detects the failures that pings cannot.
 		name: "detection-by-gossip", page: "docs/membership.md#failure-detection", slower: (*Cluster).slowerGossip,
 		allows: allowances{Unreachable: byGossip, BothSides: byGossip}, after: byGossip,
 		covers: outage.awaitsGossip,
 	},
-	{ // The address fails over to a node that is gone too, and has to be found in turn.
+	{ // The address fails over to a node that is also down, which takes a second detection.
 		name: "successor-fails-too", page: "docs/membership.md#failure-detection", slower: (*Cluster).slowerGossip,
 		allows: allowances{Unreachable: byGossip, Moved: times(2)}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
@@ -101,7 +107,7 @@ var admitted = []exemption{
 				o.within(o.regrouped(), func(p place) bool { return !o.candidates().Meets(p.now().Running) }))
 		},
 	},
-	{ // A minority leaves the address to whoever answers, and asks again every 5 s.
+	{ // A minority does not take an address for which another host responds, and probes again every 5 s.
 		name: "minority-probes", page: "pkg/announcer/plan/README.md#partitions", slower: (*Cluster).slowerGossip,
 		allows: allowances{Unreachable: reprobe}, after: reprobe,
 		covers: func(o outage, f Fault) bool {
@@ -111,31 +117,31 @@ var admitted = []exemption{
 			})
 		},
 	},
-	{ // A node whose carrier is back probes before it answers.
+	{ // A node whose carrier returns probes before it announces.
 		name: "link-returns", page: "pkg/announcer/takeover/README.md#when-a-link-returns",
 		allows: allowances{Unreachable: probesTake}, after: time.Second,
 		covers: func(o outage, f Fault) bool { return f.takesCarrier() && o.over(f) && o.hitsCandidate(f) },
 	},
-	{ // It leaves an address to its former owner, whose port may come up later.
+	{ // Such a node leaves an address to its former owner, whose port may come up later.
 		name: "others-return", page: "pkg/announcer/takeover/README.md#when-a-link-returns",
 		allows: allowances{Unreachable: othersReturn}, after: othersReturn + time.Second,
 		covers: func(o outage, f Fault) bool {
 			return (f.takesCarrier() || o.sleptThrough(f, Fault.takesCarrier)) && o.over(f) && f.Hits.Meets(o.candidates()) && o.formerOwnerIsOut(f)
 		},
 	},
-	{ // The hold ends within 3 s when the node is gone, or gives no sign of forwarding.
+	{ // A node whose announcer is down loses its addresses within 3 s if it dies or stops forwarding.
 		name: "kubernetes-dies", page: "docs/reference/failover.md#when-an-address-moves", slower: (*Cluster).slowerPreset,
 		allows: allowances{Unreachable: 3 * time.Second, Moved: times(1)}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			return o.touches(f) && f.is(KubernetesDies, Shutdown)
 		},
 	},
-	{ // After the loss of a management link, gossip has to miss the announcer first.
+	{ // After the loss of a management interface, gossip must first detect that the announcer is unreachable.
 		name: "management-link-dies", page: "pkg/cloudprovider/deadnode/README.md#dead-nodes", slower: (*Cluster).slowerGossip,
 		allows: allowances{Unreachable: promises.DeadManagementLink.Figure, Moved: times(1)}, after: byGossip,
 		covers: func(o outage, f Fault) bool { return o.touches(f) && f.is(ManagementLinkDown) },
 	},
-	{ // A link that two nodes no longer hear ranks last after 6 s.
+	{ // An interface that two nodes can no longer reach ranks last after 6 s.
 		name: "link-unheard", page: "pkg/announcer/health/healthcheck/README.md#checks-between-nodes", slower: (*Cluster).slowerGossip,
 		allows: allowances{Unreachable: unheardAfter, Moved: times(1)}, after: unheardAfter,
 		covers: func(o outage, f Fault) bool {
@@ -147,12 +153,12 @@ var admitted = []exemption{
 		allows: allowances{Unreachable: promises.SysctlStopsForwarding.Figure, Moved: times(1)}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool { return f.is(ForwardingOff) && o.touches(f) },
 	},
-	{ // Two other nodes get no answer through the owner.
+	{ // The TCP probes of two other nodes fail through the owner.
 		name: "not-forwarding", page: "docs/reference/failover.md#a-node-that-does-not-forward",
 		allows: allowances{Unreachable: promises.OwnerStopsForwarding.Figure, Moved: times(1)}, after: regroupWithin, long: true,
 		covers: func(o outage, f Fault) bool { return f.is(DropForwarded) && o.touches(f) && o.ownedBefore(f) },
 	},
-	{ // That takes longer if the owner has never answered.
+	{ // Detection takes longer if no probe has ever succeeded through the owner.
 		name: "never-forwarded", page: "docs/reference/failover.md#a-node-that-does-not-forward",
 		allows: allowances{Unreachable: promises.NewOwnerDoesNotForward.Figure, Moved: times(1)}, after: regroupWithin, long: true,
 		covers: func(o outage, f Fault) bool { return f.is(DropForwarded) && o.touches(f) && !o.ownedBefore(f) },
@@ -162,14 +168,14 @@ var admitted = []exemption{
 		allows: allowances{Unreachable: 2 * SampleInterval, Moved: times(2)}, after: time.Second,
 		covers: func(o outage, f Fault) bool { return f.is(MoveEndpoints) && o.state().Local },
 	},
-	{ // An announcer is away, and nobody can stand in or the hold is over.
+	{ // An announcer is down, and no node can stand in or the stand-in has expired.
 		name: "no-stand-in", page: "pkg/announcer/health/detector/README.md#stand-ins",
 		allows: allowances{Moved: times(1)}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
 			return f.endsAnnouncer() && o.touches(f) && (!o.held(f) || o.BareLinks || o.Inspection)
 		},
 	},
-	{ // A switch drops a stand-in's answers. A third node has to notice that.
+	{ // A switch drops a stand-in's replies. A third node has to detect that.
 		name: "arp-inspection", page: "pkg/announcer/health/detector/README.md#stand-ins", slower: (*Cluster).slowerGossip,
 		allows: allowances{Unreachable: auditWithin}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
@@ -192,7 +198,7 @@ var admitted = []exemption{
 				f.is(NoNetwork) && (o.began(f, time.Minute) || !o.before(f).view().Answers.Meets(f.Hits)))
 		},
 	},
-	{ // It does after 15 s of ill health, and until a healthy minute has passed.
+	{ // A node ranks lower once kube-proxy has been unhealthy for 15 s, until it has been healthy for a minute.
 		name: "kube-proxy-unhealthy", page: "pkg/announcer/plan/README.md#the-rule",
 		allows: allowances{Moved: times(2)}, after: proxyClears,
 		covers: func(o outage, f Fault) bool {
@@ -206,7 +212,7 @@ var admitted = []exemption{
 			return f.is(ChangeRules) || f.disturbs() && o.within(o.StandIn+o.regrouped(), func(p place) bool { return f.affects.Meets(p.now().Older) })
 		},
 	},
-	{ // The rules of older releases leave a node out that later ones only rank lower.
+	{ // Older releases exclude a node that later releases only rank lower.
 		name: "older-rules-leave-out", page: "pkg/announcer/plan/README.md#during-an-upgrade",
 		allows: allowances{Unreachable: whileItLasts, Moved: times(1)}, after: probesTake,
 		covers: func(o outage, f Fault) bool {
@@ -226,7 +232,7 @@ var admitted = []exemption{
 		allows: allowances{Moved: times(1)}, after: time.Hour,
 		covers: func(o outage, f Fault) bool { return o.Hash && f.affects.Meets(o.move.To) && o.settled(f) },
 	},
-	{ // The former owner answers until it hears its successor. One sample may catch that.
+	{ // The former owner responds until it receives its successor's announcement. One sample may catch both.
 		name: "hand-over", page: "docs/operations.md#reboot-a-node",
 		allows: allowances{TwoMACs: SampleInterval, StaleCache: SampleInterval}, after: time.Hour, eachOutage: true,
 		covers: func(o outage, _ Fault) bool { return o.moves(SampleInterval) > 0 },
@@ -241,7 +247,7 @@ var admitted = []exemption{
 		allows: allowances{Moved: times(1)}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool { return o.healDecides(f) && !o.shortDeadUplink(f) },
 	},
-	{ // If neither is in a minority, that takes 20 s in all. Meanwhile both announce.
+	{ // If neither of two owners is in a minority, both announce for up to 20 s.
 		name: "dispute", page: "pkg/announcer/plan/README.md#partitions",
 		allows: allowances{TwoMACs: 20 * time.Second, Moved: whileItLasts}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
@@ -251,7 +257,7 @@ var admitted = []exemption{
 			return f.cutsGossip() && o.touches(f) && o.apart(o.view().Speakers) && o.inMinority(o.view().Speakers) == 0
 		},
 	},
-	{ // The owner answers a rival's announcement after 2 s, and at most every 10 s.
+	{ // The owner overrides another node's gratuitous ARP after 2 s, and at most every 10 s.
 		name: "owner-repeats", page: "docs/reference/wire.md#frames",
 		allows: allowances{StaleCache: handOver + defend}, after: handOver + defend,
 		covers: func(o outage, f Fault) bool { return f.disturbs() && f.affects.Meets(o.holders) && o.rivalAnnounced() },
@@ -261,7 +267,7 @@ var admitted = []exemption{
 		allows: allowances{WrongCondition: 15 * time.Second}, after: time.Hour, eachOutage: true,
 		covers: outage.outdatesCondition,
 	},
-	{ // An announcer repairs within a minute what another has written.
+	{ // An announcer corrects another announcer's wrong condition within a minute.
 		name: "condition-is-repaired", page: "docs/reference/services.md#announced",
 		allows: allowances{WrongCondition: time.Minute}, after: time.Hour, eachOutage: true,
 		covers: func(o outage, f Fault) bool {
@@ -270,7 +276,7 @@ var admitted = []exemption{
 			return written && o.outdatesCondition(f)
 		},
 	},
-	{ // A link counts as unheard until it has replied for 30 s.
+	{ // An interface stays Unheard until it has replied for 30 s.
 		name: "unheard-clears", page: "pkg/announcer/health/healthcheck/README.md#checks-between-nodes",
 		allows: allowances{WrongCondition: heardAfter + unheardAfter}, after: heardAfter + unheardAfter,
 		covers: func(o outage, f Fault) bool { return f.is(ServiceLinkDeaf) && o.touches(f) && o.state().Unheard },

@@ -2,13 +2,13 @@ package checker
 
 import "time"
 
-// A run with random faults may fail by a rare combination that heals by itself. This file tells
-// a bug from that.
+// A run with random faults may fail because of a rare combination that heals by itself. This file
+// distinguishes bugs from such combinations.
 
 // Recovery is how long a cluster has to recover from any faults.
 const Recovery = time.Minute
 
-// Bug says why a finding is a bug. It returns "" if the finding may be a rare combination.
+// Bug returns the reason why f must be a bug, or "" if a rare combination of faults may explain it.
 func (r *Run) Bug(f Finding) string {
 	switch {
 	case r.faultsBefore(f.Until) == 0:
@@ -20,7 +20,8 @@ func (r *Run) Bug(f Finding) string {
 	}
 }
 
-// faultsBefore counts the faults that the cluster may not have recovered from at some time.
+// faultsBefore counts the faults that are active at the given time, or ended at most Recovery
+// earlier.
 func (r *Run) faultsBefore(at time.Duration) int {
 	return r.countEvents(func(f Fault) bool { return f.From <= at && at <= f.Until+Recovery })
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Verdict is what Judge found in one run.
+// Verdict is the result of Check for one run.
 type Verdict struct {
 	Findings []Finding // by time
 	Tally
@@ -19,20 +19,20 @@ func (v Verdict) Unknown() []Finding {
 	return slices.DeleteFunc(slices.Clone(v.Findings), func(f Finding) bool { return f.Known != "" })
 }
 
-// Finding is something wrong that no exemption covers.
+// A Finding is an outage or a move that the manual does not allow.
 type Finding struct {
 	At, Until time.Duration // its first and its last moment
 	Symptom   Symptom
 	Text      string
 
-	// Known names the known fault of the product that explains it, and whose bound it keeps.
-	// It is empty if there is none.
+	// Known is the name of the known fault that explains the finding within its bound, or empty.
 	Known string
 }
 
 func (f Finding) String() string { return fmt.Sprintf("at %s: %s", f.At, f.Text) }
 
-// Check charges all that was wrong in a run to exemptions.
+// Check charges each outage and move in r to an exemption, and returns the uncovered remainder as
+// findings.
 func Check(r *Run) Verdict {
 	r = r.withEffects()
 	l := ledger{Run: r, spent: map[account]time.Duration{}}
@@ -51,8 +51,9 @@ func Check(r *Run) Verdict {
 	return l.verdict
 }
 
-// withEffects returns a copy of the run whose faults know whom they affect. A fault that ends an
-// announcer lasts until the next one knows the cluster, which takes an API server.
+// withEffects returns a copy of the run with Fault.affects and Fault.ended filled in. A fault that
+// terminates an announcer is extended until the new process has synced, which requires the API
+// server.
 func (r *Run) withEffects() *Run {
 	out := *r
 	out.Faults = slices.Clone(r.Faults)
@@ -70,7 +71,7 @@ func (r *Run) withEffects() *Run {
 	return &out
 }
 
-// ledger is the state of one judgement.
+// ledger tracks the allowances spent during one call of Check.
 type ledger struct {
 	*Run
 	spent       map[account]time.Duration
@@ -86,7 +87,7 @@ type account struct {
 	cause           int // the index of a fault, or the first sample of an outage
 }
 
-// follow judges all outages of one kind at one place.
+// follow checks every outage with symptom s for the address and client of p.
 func (l *ledger) follow(p place, s Symptom) {
 	for p.tick < len(l.Samples) {
 		if p.has(s) {
@@ -97,10 +98,11 @@ func (l *ledger) follow(p place, s Symptom) {
 	}
 }
 
-// checkOutage follows an outage from its first sample, and returns the place after its last.
+// checkOutage charges each sample of an outage, records any findings, and returns the place after
+// its last sample.
 func (l *ledger) checkOutage(o outage) place {
 	b, charged := bill{}, map[string]time.Duration{}
-	unexcused := map[string][]outage{} // the samples by known fault; "" has those that nothing covers
+	unexcused := map[string][]outage{} // samples by known fault; "" for uncovered samples
 	for ; o.goesOn(); o.tick++ {
 		o.holders |= o.view().Answers | o.view().Speakers | o.view().Cached
 		e, covered := l.charge(o, b)
@@ -124,9 +126,9 @@ func (l *ledger) checkOutage(o outage) place {
 	return o.place
 }
 
-// maxTotalOutage bounds the sum of an address's darkness in one run, so that many short outages
-// cannot add up unnoticed. It leaves out what the manual admits without a limit.
-// It grows with a slower preset as the time of gossip does.
+// maxTotalOutage limits how long an address may be unreachable in total during one run, so that
+// short outages cannot add up unnoticed. Unlimited allowances do not count. The limit scales with
+// gossip's detection time.
 const maxTotalOutage = 30 * time.Second
 
 func (l *ledger) addToTotalOutage(o outage, e exemption) {
@@ -151,10 +153,10 @@ func (l *ledger) checkMove(m Move) {
 	o := outage{place: place{l.Run, min(int((m.At+SampleInterval-1)/SampleInterval), len(l.Samples)-1), m.Address, 0}, symptom: Moved, move: m, holders: m.From}
 	o.since = o.tick
 	if o.ago(SampleInterval).has(StaleCache) && o.ago(SampleInterval).view().Answers == m.To {
-		return // the client has only caught up, and that outage is judged
+		return // the client only caught up, and its stale cache is checked separately
 	}
 	if !o.within(l.detected(), func(p place) bool { return p.at() < m.At && p.view().Answers != 0 }) {
-		return // the move ends a long darkness, and that outage is judged
+		return // the move ends a long outage, which is checked separately
 	}
 	e, covered := l.charge(o, bill{})
 	if covered {
@@ -166,7 +168,8 @@ func (l *ledger) checkMove(m Move) {
 	}
 }
 
-// charge takes one sample or one move from the first exemption that covers it and has any allowance left.
+// charge deducts one sample or move from the first exemption that covers it and has allowance left.
+// It returns false if there is no such exemption.
 func (l *ledger) charge(o outage, b bill) (exemption, bool) {
 	for _, e := range exemptions {
 		allowance := e.allowance(&l.Cluster, o.symptom)
@@ -197,7 +200,7 @@ func (l *ledger) charge(o outage, b bill) (exemption, bool) {
 	return exemption{}, false
 }
 
-// bill has what was paid for one outage.
+// A bill records how much of one outage was charged to each payer.
 type bill map[payer]payment
 
 // payer is a fault of the run, or a known fault of the product.
@@ -211,7 +214,7 @@ type payment struct {
 	largest time.Duration // of the payer's allowances that have applied to the outage
 }
 
-// pay takes one sample, unless the payer has already paid as much as its largest allowance.
+// pay charges one sample to p. It returns false if p has used up its largest allowance.
 func (b bill) pay(p payer, allowance time.Duration) bool {
 	sum := b[p]
 	sum.largest = max(sum.largest, allowance)

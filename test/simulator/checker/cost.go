@@ -3,7 +3,7 @@ package checker
 import "time"
 
 // Cost returns how long the first client's requests to one address failed during a run, and how
-// often the address moved. Unlike Judge, it applies no exemptions.
+// often the address moved. Unlike Check, it applies no exemptions.
 func (r *Run) Cost(address int) (outage time.Duration, moves int) {
 	begin := r.Faults[0].From
 	for tick := int(begin / SampleInterval); tick < len(r.Samples); tick++ {

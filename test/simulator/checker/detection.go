@@ -9,23 +9,24 @@ import (
 // detection is a row of docs/reference/timings.md: how long a preset needs to find a dead node.
 type detection struct{ byPing, byGossip time.Duration }
 
-// presets has the rows that are slower than the default. The others have to keep its figures.
+// presets lists the presets that are slower than the default. All others must meet the default's
+// bounds.
 var presets = map[string]detection{
 	"vm":  {1100 * time.Millisecond, 2 * time.Second},
 	"lan": {5 * time.Second, 6 * time.Second},
 	"wan": {30 * time.Second, 45 * time.Second},
 }
 
-// The figures of the default preset. Each is twice its time in the table.
+// The bounds for the default preset. Each is twice the time in docs/reference/timings.md.
 var (
 	byPing   = promises.SlowestFailover.Figure
 	byGossip = promises.FailoverByGossip.Figure
 )
 
-// slowerPing is how much later than byPing the cluster's preset may find a silent machine.
+// slowerPing returns the time that the cluster's preset adds to byPing.
 func (c *Cluster) slowerPing() time.Duration { return max(0, 2*presets[c.Detection].byPing-byPing) }
 
-// slowerGossip is the same for byGossip.
+// slowerGossip returns the time that the cluster's preset and size add to byGossip.
 func (c *Cluster) slowerGossip() time.Duration {
 	if c.SlowGossip {
 		return max(c.slowerPreset(), 2*amongForty-byGossip)
@@ -33,16 +34,16 @@ func (c *Cluster) slowerGossip() time.Duration {
 	return c.slowerPreset()
 }
 
-// amongForty is how long gossip needs among 40 Nodes, by the same page.
+// amongForty is gossip's detection time with 40 Nodes, from docs/reference/timings.md.
 const amongForty = 8 * time.Second
 
-// slowerPreset is slowerGossip for what does not depend on the size of the cluster.
+// slowerPreset returns the time that the preset adds to byGossip, ignoring the cluster's size.
 func (c *Cluster) slowerPreset() time.Duration {
 	return max(0, 2*presets[c.Detection].byGossip-byGossip)
 }
 
-// detected is byGossip with the cluster's preset.
+// detected returns how long gossip may take to detect a failure in this cluster.
 func (c *Cluster) detected() time.Duration { return byGossip + c.slowerGossip() }
 
-// regrouped is regroupWithin with the cluster's preset.
+// regrouped returns how long this cluster's announcers may take to agree on the membership.
 func (c *Cluster) regrouped() time.Duration { return regroupWithin + c.slowerGossip() }

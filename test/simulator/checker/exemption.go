@@ -5,33 +5,35 @@ import (
 	"time"
 )
 
-// exemption is a reason why something may be wrong for a time.
+// An exemption allows certain symptoms for a limited time during or after a fault.
 type exemption struct {
 	name string
 
-	// page is the section of the manual or of a README that admits it, from the root of the repository.
+	// page is the section of the manual or of a README that documents the exemption, relative to
+	// the repository's root.
 	page string
 
-	// known replaces page if the name is that of a known fault in test/promises. Such an entry
-	// excuses nothing: it gives a finding its name, and bounds the fault.
+	// known is set instead of page if name is a known fault in test/promises. The symptom is then
+	// still a finding: the entry only labels it and sets its bound.
 	known bool
 
 	// allows is the allowance of one fault for one address and client, by symptom.
 	allows allowances
 
-	// slower is set if the times include finding a fault. It returns what a slower preset adds.
+	// slower is set if the allowances include failure detection. It returns the time that a slower
+	// preset adds.
 	slower func(*Cluster) time.Duration
 
-	// covers tells whether a fault explains an outage at its current sample. It is asked while
-	// the fault lasts, and for the time after.
+	// covers reports whether a fault explains an outage at its current sample. It is called while
+	// the fault is active, and for the grace period in the field after.
 	covers func(outage, Fault) bool
 	after  time.Duration
 
-	// eachOutage is set where the manual gives the time to each outage, and not to each fault.
-	// The outage then has to begin within the time after.
+	// eachOutage is set if the allowance applies per outage instead of per fault. The outage must
+	// then begin before the grace period ends.
 	eachOutage bool
 
-	// long is set if two or three such outages would exceed maxTotalOutage, which therefore leaves them out.
+	// long excludes these outages from maxTotalOutage, because two or three would exceed it.
 	long bool
 }
 
@@ -43,7 +45,7 @@ func (e exemption) knownAs() string {
 	return ""
 }
 
-// applies tells whether the exemption covers an outage at its current sample, because of a fault.
+// applies reports whether, given fault f, the exemption covers the current sample of o.
 func (e exemption) applies(o outage, f Fault) bool {
 	at := o.at()
 	if e.eachOutage {
@@ -54,13 +56,13 @@ func (e exemption) applies(o outage, f Fault) bool {
 
 type allowances map[Symptom]time.Duration
 
-// whileItLasts is the allowance for what the manual admits as long as its cause lasts.
+// whileItLasts is an unlimited allowance: the symptom may last as long as its cause.
 const whileItLasts = time.Duration(math.MaxInt64)
 
 // times returns the allowance for a number of moves.
 func times(moves int) time.Duration { return time.Duration(moves) * SampleInterval }
 
-// allowance returns the allowance for a symptom with a cluster's preset.
+// allowance returns the allowance for symptom s, adjusted for the cluster's detection preset.
 func (e exemption) allowance(c *Cluster, s Symptom) time.Duration {
 	switch d := e.allows[s]; {
 	case d == 0 || d == whileItLasts || s == Moved:
@@ -72,7 +74,7 @@ func (e exemption) allowance(c *Cluster, s Symptom) time.Duration {
 	}
 }
 
-// source returns the page that admits it.
+// source returns the page that documents the exemption.
 func (e exemption) source() string {
 	if e.known {
 		return "docs/reference/known-faults.md"

@@ -5,39 +5,42 @@ import (
 	"time"
 )
 
-// What kinds of fault do, and how a fault relates to an outage.
+// This file classifies faults, and relates them to outages.
 
 func (f Fault) is(kinds ...Kind) bool { return slices.Contains(kinds, f.Kind) }
 
-// silences tells whether the fault makes whole machines silent.
+// silences reports whether the fault makes whole nodes unreachable.
 func (f Fault) silences() bool { return f.is(PowerOff, Unplug, Pause, Partition, SwitchOff) }
 
-// endsProcess tells whether another announcer starts after the fault.
+// endsProcess reports whether the fault terminates the announcer, so that a new process starts
+// afterwards.
 func (f Fault) endsProcess() bool {
 	return f.is(Crash, Restart, ChangeRules, Shutdown, KubernetesDies, PowerOff)
 }
 
-// endsAnnouncer tells whether the others lose an announcer whose machine still runs.
+// endsAnnouncer reports whether the fault makes an announcer unreachable while its node keeps
+// running.
 func (f Fault) endsAnnouncer() bool {
 	return f.is(Crash, Restart, Stall, ChangeRules, Shutdown, KubernetesDies, BlockGossip, ManagementLinkDown)
 }
 
-// cutsGossip tells whether the fault keeps announcers apart that share the clients' LAN.
+// cutsGossip reports whether the fault blocks gossip between announcers that still share the
+// clients' LAN.
 func (f Fault) cutsGossip() bool { return f.is(BlockGossip, BlockIP, ManagementLinkDown) }
 
-// disturbs tells whether the fault changes what announcers can find out about each other.
+// disturbs reports whether the fault affects how announcers observe each other.
 func (f Fault) disturbs() bool {
 	return f.silences() || f.endsAnnouncer() || f.is(BlockIP, BlockEcho, ServiceLinkDown, ServiceLinkDeaf)
 }
 
-// cutsOff tells whether the fault takes machines from the clients or from the other nodes.
+// cutsOff reports whether the fault disconnects nodes from the clients or from the other nodes.
 func (f Fault) cutsOff() bool { return f.silences() || f.is(ServiceLinkDown, BlockIP) }
 
-// takesCarrier tells whether the fault takes the carrier from links to the clients.
+// takesCarrier reports whether client-facing interfaces lose their carrier during the fault.
 func (f Fault) takesCarrier() bool { return f.is(Unplug, SwitchOff, ServiceLinkDown) }
 
-// formerOwnerIsOut tells whether the node that had the address before a fault is not back
-// for the nodes that the fault has hit.
+// formerOwnerIsOut reports whether the node that owned the address before f is still down, or
+// unreachable from the nodes that f hit.
 func (o outage) formerOwnerIsOut(f Fault) bool {
 	return o.before(f).within(handOver, func(then place) bool {
 		former := then.view().Answers
@@ -52,7 +55,7 @@ func (f Fault) cutsAPI() bool {
 	return f.silences() && !f.is(PowerOff) || f.is(CutAPI, APIOutage, ManagementLinkDown, Stall)
 }
 
-// missedChange tells whether a fault has kept a change that concerns the address from an announcer.
+// missedChange reports whether f made an announcer miss an API change that affects the address.
 func (o outage) missedChange(f Fault) bool {
 	return f.cutsAPI() && o.within(handOver, func(p place) bool {
 		return p.uninformed(o.holders|o.move.To).Meets(f.Hits) || f.is(APIOutage) && p.uninformed(o.holders) != 0
@@ -64,7 +67,7 @@ func (f Fault) sameEvent(other Fault) bool {
 	return f.Hits == other.Hits && f.From < other.Until && other.From < f.Until && !f.is(Partition) && !other.is(Partition)
 }
 
-// touches tells whether the fault hits a holder of the address, or cuts the client off.
+// touches reports whether f hits one of o.holders, or cuts the client off.
 func (o outage) touches(f Fault) bool {
 	return f.Hits.Meets(o.holders) || f.is(Partition) && o.client == 1
 }
@@ -72,7 +75,7 @@ func (o outage) touches(f Fault) bool {
 // hitsCandidate tells whether the fault hits a node that might take the address.
 func (o outage) hitsCandidate(f Fault) bool { return f.Hits.Meets(o.Workers & o.state().Forwarders) }
 
-// began tells whether the fault began at least so long ago.
+// began reports whether f began at least the given time before the current sample.
 func (o outage) began(f Fault, ago time.Duration) bool { return o.at() >= f.From+ago }
 
 // before returns the place just before the fault began.
@@ -101,37 +104,38 @@ func (o outage) shortDeadUplink(f Fault) bool {
 // over tells whether the fault has ended.
 func (o outage) over(f Fault) bool { return o.at() >= f.Until }
 
-// lately tells whether a fault of some sort lasts, or has ended within a time.
+// lately reports whether a fault that matches the predicate is active, or ended within the last d.
 func (o outage) lately(d time.Duration, sort func(Fault) bool) bool {
 	return slices.ContainsFunc(o.Faults, func(f Fault) bool { return f.From <= o.at() && o.at() <= f.Until+d && sort(f) })
 }
 
-// overlaps tells whether another fault disturbs the announcers, or has only just ended.
+// overlaps reports whether a fault other than f disturbs the announcers, or did until just now.
 func (o outage) overlaps(f Fault) bool {
 	return o.lately(linkReturns+o.regrouped(), func(other Fault) bool { return other != f && other.disturbs() })
 }
 
-// meetsAnother tells whether another fault has come at once with a fault so far. Harmless
-// kinds do not count.
+// meetsAnother reports whether another fault so far was simultaneous with f (see atOnce). It
+// ignores the harmless kinds.
 func (o outage) meetsAnother(f Fault, harmless ...Kind) bool {
 	return slices.ContainsFunc(o.Faults, func(other Fault) bool {
 		return other != f && !other.is(harmless...) && other.From <= o.at() && other.From <= f.Until+atOnce && f.From <= other.Until+atOnce
 	})
 }
 
-// amongThree tells whether two other faults have come at once with a fault so far.
+// amongThree reports whether two other faults so far were simultaneous with f.
 func (o outage) amongThree(f Fault) bool {
 	return slices.ContainsFunc(o.Faults, func(last Fault) bool {
 		return last.From >= f.From && last.From <= min(o.at(), f.Until+atOnce) && o.faultsAt(last.From) >= 3
 	})
 }
 
-// faultsAt counts the faults that last at some time, or have only just ended. A cordon is none.
+// faultsAt counts the faults that are active at the given time or have just ended, excluding
+// cordons.
 func (r *Run) faultsAt(at time.Duration) int {
 	return r.countEvents(func(f Fault) bool { return f.From <= at && at <= f.Until+atOnce && !f.is(Cordon) })
 }
 
-// countEvents counts the faults of some sort. The steps of a reboot are one.
+// countEvents counts the faults that match the predicate. The steps of a reboot count as one fault.
 func (r *Run) countEvents(sort func(Fault) bool) int {
 	var events []Fault
 	for _, f := range r.Faults {
@@ -142,8 +146,8 @@ func (r *Run) countEvents(sort func(Fault) bool) int {
 	return len(events)
 }
 
-// sleptThrough tells whether an announcer has just woken, and another fault of some sort began or
-// ended while it did not run.
+// sleptThrough reports whether f is a finished stall or pause of a candidate, during which another
+// fault that matches the predicate began or ended.
 func (o outage) sleptThrough(f Fault, sort func(Fault) bool) bool {
 	during := func(at time.Duration) bool { return f.From <= at && at <= f.Until }
 	return f.is(Stall, Pause) && o.over(f) && f.Hits.Meets(o.candidates()) &&
@@ -162,15 +166,15 @@ func (o outage) startedDuring(f Fault) (nodes Set) {
 	return nodes
 }
 
-// echoDecides tells whether the members can find the silent machines of a fault by echo requests.
+// echoDecides reports whether pings are enough to detect the nodes that f made unreachable.
 func (o outage) echoDecides(f Fault) bool {
 	if f.is(PowerOff) && o.at() >= f.ended {
-		return false // the machine replies again, and only its announcer is gone
+		return false // the node replies again, and only its announcer is down
 	}
 	return 2*f.Hits.Len() < o.Announcers.Len() && o.client == 0 && o.before(f).now().Echoless|o.now().Echoless == 0 && !o.overlaps(f)
 }
 
-// unpinged tells whether a fault's nodes answer no echo requests of any running announcer.
+// unpinged reports whether no running announcer can ping the nodes that f hit.
 func (o outage) unpinged(f Fault) bool {
 	blocked := func(node Set) bool {
 		return o.lately(o.regrouped(), func(other Fault) bool { return other.is(BlockEcho) && other.Hits.Meets(node) })
@@ -183,10 +187,11 @@ func (o outage) unpinged(f Fault) bool {
 	return true
 }
 
-// held tells whether the manual promises a stand-in for the holders of the address.
+// held reports whether the manual promises that the nodes hit by f keep their addresses through a
+// stand-in (the state plan.Held).
 func (o outage) held(f Fault) bool {
 	forbidden := o.lately(o.regrouped(), func(other Fault) bool { return other.is(Drain, Cordon, Taint) && other.Hits.Meets(f.Hits) }) || o.unpinged(f)
-	forbidden = forbidden || o.lately(o.at()-f.From, func(other Fault) bool { return other.is(ServiceLinkDeaf) }) // the stand-in may be unheard
+	forbidden = forbidden || o.lately(o.at()-f.From, func(other Fault) bool { return other.is(ServiceLinkDeaf) }) // the stand-in may be in the wrong VLAN
 	standIns := o.Workers &^ f.Hits
 	for p := o.place; p.at() >= f.From && p.tick > 0; p = p.ago(SampleInterval) {
 		standIns &= p.now().Running & p.now().OnLAN
@@ -195,16 +200,18 @@ func (o outage) held(f Fault) bool {
 		!o.within(o.regrouped(), func(p place) bool { return p.now().Echoless != 0 })
 }
 
-// awaitsGossip tells whether only gossip can find the fault. An announcer that stops says so
-// itself, and the time for dead Kubernetes includes that of the fast gossip. The slow gossip is
-// bypassed only by the health checks of a stand-in.
+// awaitsGossip reports whether only gossip can detect f. That excludes an announcer that stops
+// cleanly, because it notifies the others. It also excludes dead Kubernetes, whose own allowance
+// includes fast gossip. With slow gossip, that applies only if a stand-in's health checks are
+// running.
 func (o outage) awaitsGossip(f Fault) bool {
 	unchecked := o.SlowGossip && !o.held(f)
 	quicker := f.is(Restart, ChangeRules, Shutdown) || f.is(KubernetesDies) && !unchecked
 	return o.touches(f) && o.undetected(f) && (f.cutsOff() && !o.echoDecides(f) || f.endsAnnouncer() && (!quicker || o.overlaps(f)))
 }
 
-// undetected tells whether members may still have to find the fault. They find a short one after its end.
+// undetected reports whether members may not have detected f yet. A short fault may be detected
+// after it ends.
 func (o outage) undetected(f Fault) bool { return !o.over(f) || !o.began(f, o.regrouped()) }
 
 // returns tells whether a node may recover its rank now, after the fault.
@@ -219,30 +226,32 @@ func (o outage) returns(f Fault) bool {
 	return !f.is(Cordon, BlockEcho, Decoy) && o.at() <= f.Until+wait && (o.over(f) || f.disturbs())
 }
 
-// ownedBefore tells whether the node of a fault had the address for long enough to be seen serving it.
+// ownedBefore reports whether the node that f hit had owned the address long enough for a probe to
+// succeed through it.
 func (o outage) ownedBefore(f Fault) bool { return o.before(f).ago(atOnce).view().Answers == f.Hits }
 
-// lacksEvidence tells whether a condition is missing under which witnesses accuse an owner: a TCP
-// Service, links that they can pair, three announcers, no other fault, and no other node
-// that may have been accused in the last ten minutes. A drained or cordoned node is still a witness.
+// lacksEvidence reports whether peers may be unable to report the owner as not forwarding. They
+// need a TCP Service, interfaces that they can pair, three announcers, no other fault, and no other
+// node reported in the last ten minutes. A drained or cordoned node still probes.
 func (o outage) lacksEvidence(f Fault) bool {
 	otherReported := o.lately(notForwardingPenalty, func(other Fault) bool { return other.is(DropForwarded) && other.Hits != f.Hits })
 	peers := o.now().Running &^ o.now().Older &^ f.Hits
 	return o.OnlyUDP || o.BareLinks || peers.Len() < 2 || otherReported || o.meetsAnother(f, Drain, Cordon)
 }
 
-// settled tells whether the nodes of a fault may have come to the end of their settling.
+// settled reports whether the nodes that f hit may have finished settling (the hold-down after a
+// node returns).
 func (o outage) settled(f Fault) bool {
 	return f.disturbs() && o.at() >= f.Until+o.Settle && o.returns(f)
 }
 
-// prefersSuccessor tells whether a move leads to a preferred node from another.
+// prefersSuccessor reports whether the address moves from an ordinary node to a preferred node.
 func (o outage) prefersSuccessor() bool {
 	return o.Preferred.Meets(o.move.To) && !o.Preferred.Meets(o.move.From)
 }
 
-// leavesLastResort tells whether a move leads away from a node that wants no addresses, counts as
-// unheard, or may still be NotForwarding.
+// leavesLastResort reports whether the address moves off a node that is drained, tainted or
+// Unheard, or may still be NotForwarding.
 func (o outage) leavesLastResort() bool {
 	leaving := o.lately(0, func(f Fault) bool { return f.is(Drain, Taint) && f.Hits.Meets(o.move.From) })
 	reported := o.lately(notForwardingPenalty, func(f Fault) bool { return f.is(DropForwarded) && f.Hits.Meets(o.move.From) })
@@ -259,8 +268,8 @@ func (o outage) leftOutByOlderRules() (nodes Set) {
 	return nodes
 }
 
-// outdatesCondition tells whether a fault explains that the condition has to be written anew. It has
-// moved the address, perhaps long after its end, or it has lately hit the owner or a possible writer.
+// outdatesCondition reports whether f explains a stale Announced condition. Either f moved the
+// address, perhaps long after it ended, or it recently hit the owner or a possible writer.
 func (o outage) outdatesCondition(f Fault) bool {
 	moved := o.first().moves(time.Second) > 0
 	if o.first().at() > f.Until+atOnce+o.slowerGossip() {

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// What the samples up to an outage tell.
+// This file queries the samples that precede an outage.
 
-// within tells whether something was true at any sample of the last time.
+// within reports whether the predicate is true for any sample in the last d.
 func (p place) within(d time.Duration, is func(place) bool) bool {
 	for back := time.Duration(0); back <= d; back += SampleInterval {
 		if is(p.ago(back)) {
@@ -17,7 +17,7 @@ func (p place) within(d time.Duration, is func(place) bool) bool {
 	return false
 }
 
-// apart tells whether any two of some nodes cannot gossip.
+// apart reports whether any two of the given nodes cannot gossip with each other.
 func (p place) apart(nodes Set) bool {
 	for i := range nodes.all {
 		if nodes&^p.now().Gossip[i] != 0 {
@@ -41,7 +41,7 @@ func (p place) feelsMinority(nodes Set) (minority Set) {
 	return minority
 }
 
-// moves counts the moves of the address so long before and after the sample.
+// moves counts the moves of the address less than d before or after the sample.
 func (p place) moves(d time.Duration) (count int) {
 	for _, m := range p.Moves {
 		if m.Address == p.address && (m.At-p.at()).Abs() < d {
@@ -57,8 +57,8 @@ func (p place) hasRivalWriters() bool {
 	return p.apart(writers) || p.ago(searchEvery).apart(writers)
 }
 
-// overwritten tells whether the condition has changed since the present answers began, and a fault
-// explains that: its writer had been cut off or stalled, or knew of other members.
+// overwritten reports whether the condition has changed under the current owner, and a fault
+// explains the change: the writer may have been cut off or stalled, or seen a different membership.
 func (p place) overwritten() bool {
 	for q := p; q.tick > 0 && q.view().Answers == p.view().Answers; q = q.ago(SampleInterval) {
 		if now, was := q.state(), q.ago(SampleInterval).state(); now.Announced != was.Announced || now.Named != was.Named {
@@ -70,13 +70,14 @@ func (p place) overwritten() bool {
 	return false
 }
 
-// metWithin tells whether some announcers have gossiped with all others during the last time. The
-// time of a stand-in counts from when the first member misses them.
+// metWithin reports whether the given announcers could gossip with all others at some point in the
+// last d. A stand-in's time limit starts when the first member loses contact.
 func (p place) metWithin(d time.Duration, nodes Set) bool {
 	return p.within(d-SampleInterval, func(p place) bool { return nodes&^p.now().Running == 0 && !p.apart(p.now().Running) })
 }
 
-// hasProbingPeers tells whether most announcers could report that they miss some nodes on the clients' LAN.
+// hasProbingPeers reports whether a majority of announcers could report the given nodes as
+// unreachable on the clients' LAN.
 func (p place) hasProbingPeers(of Set) bool {
 	s := p.now()
 	peers := s.Running & s.OnLAN &^ s.FreshLink &^ of
@@ -87,8 +88,8 @@ func (p place) hasProbingPeers(of Set) bool {
 	return s.Older == 0 && (gatewayBreaksTie || 2*peers.Len() > p.Announcers.Len())
 }
 
-// hasThirdNode tells whether each possible stand-in for some nodes has another announcer that
-// could listen to it.
+// hasThirdNode reports whether, for each possible stand-in of the given nodes, another announcer
+// could verify that its replies arrive.
 func (p place) hasThirdNode(of Set) bool {
 	s := p.now()
 	for i := range (p.Workers & s.Running &^ of).all {
@@ -99,7 +100,8 @@ func (p place) hasThirdNode(of Set) bool {
 	return true
 }
 
-// neverMet tells whether one of some announcers has been apart from another since it started.
+// neverMet reports whether one of the given announcers has been unable to gossip with another of
+// them ever since it started.
 func (p place) neverMet(nodes Set) bool {
 	for q := p.ago(p.detected()); q.tick > 0 && q.apart(nodes); q = q.ago(SampleInterval) {
 		if nodes&^q.now().Running != 0 {
@@ -109,8 +111,8 @@ func (p place) neverMet(nodes Set) bool {
 	return false
 }
 
-// uninformed returns the running workers that have missed a change of the address's home or
-// endpoints, or of the Node of some others.
+// uninformed returns the running workers that have missed a change to the address's home or
+// endpoints, or to the Node object of its home or of a node in about.
 func (p place) uninformed(about Set) Set {
 	s, a := p.now(), p.state()
 	missed := a.MissedHome
@@ -128,7 +130,7 @@ func (o outage) rooted() bool {
 	if o.Hash || o.now().Older != 0 {
 		return false
 	}
-	// What came before a drain does not count, nor before a restart in a minority.
+	// Ownership before a drain, or before a restart in a minority, does not count.
 	uproots := func(f Fault) bool {
 		return f.Hits == o.move.From && f.Until < o.at() && (f.is(Drain) || f.endsProcess() && o.ago(o.regrouped()).inMinority(f.Hits) != 0)
 	}
@@ -152,7 +154,7 @@ func (o outage) rivalAnnounced() bool {
 	return first.within(handOver, func(p place) bool { return p.view().Cached != first.view().Cached || p.view().Answers.Len() > 1 })
 }
 
-// bothAnswered tells whether both nodes of a move have had the address lately.
+// bothAnswered reports whether the target of the move also responded for the address recently.
 func (o outage) bothAnswered() bool {
 	return o.within(refresh, func(p place) bool { return (p.state().Views[0].Answers | p.state().Views[1].Answers).Meets(o.move.To) })
 }

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// knownFaults are the known faults of test/promises that a record shows by itself, with their
-// bounds. Those without a limit come first, so that they use up no other allowance.
+// knownFaults has the bounds of the known faults in test/promises that can be recognized from a Run
+// alone. Unlimited entries come first, so that their symptoms use up no other allowance.
 var knownFaults = []exemption{
-	{ // A link that nobody hears keeps its rank if too few nodes can report it.
+	{ // An unreachable interface keeps its rank if too few nodes can report it.
 		name: "link-unheard-without-witnesses", known: true,
 		allows: allowances{Unreachable: whileItLasts, WrongCondition: whileItLasts},
 		covers: func(o outage, f Fault) bool {
@@ -20,7 +20,7 @@ var knownFaults = []exemption{
 		allows: allowances{Unreachable: whileItLasts},
 		covers: func(o outage, f Fault) bool { return f.is(DropForwarded) && o.touches(f) && o.lacksEvidence(f) },
 	},
-	{ // All other announcers have started since the fault began, so none has ever heard the link.
+	{ // All other announcers started after the fault began, so none has ever reached the interface.
 		name: "link-never-heard", known: true,
 		allows: allowances{Unreachable: whileItLasts, WrongCondition: whileItLasts},
 		covers: func(o outage, f Fault) bool {
@@ -35,14 +35,14 @@ var knownFaults = []exemption{
 				o.within(o.regrouped(), func(p place) bool { return !p.hasThirdNode(f.Hits) })
 		},
 	},
-	{ // On links without addresses, announcers that have never met yield to no one.
+	{ // On interfaces without IPs, announcers that have never gossiped do not yield to each other.
 		name: "strangers", known: true,
 		allows: allowances{TwoMACs: whileItLasts, Moved: whileItLasts, StaleCache: whileItLasts}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			return o.BareLinks && f.cutsGossip() && o.neverMet(o.holders|o.move.To)
 		},
 	},
-	{ // A Node without an announcer cannot be told from one on the other side of a split.
+	{ // A Node without an announcer looks the same as a Node across a partition.
 		name: "tie-without-announcers", known: true,
 		allows: allowances{Moved: times(1), Unreachable: whileItLasts, WrongCondition: whileItLasts}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
@@ -69,7 +69,7 @@ var knownFaults = []exemption{
 			})
 		},
 	},
-	{ // Once one has, the others pass the node over, or it gives way.
+	{ // Once another candidate has read the change, the others skip the outdated node, or it yields.
 		name: "missed-change", known: true,
 		allows: allowances{Unreachable: passedOverWithin, TwoMACs: handOver, StaleCache: handOver, Moved: times(2)}, after: watchReturns,
 		covers: outage.missedChange,
@@ -82,7 +82,7 @@ var knownFaults = []exemption{
 			return noEcho && f.cutsOff() && o.touches(f) && o.undetected(f)
 		},
 	},
-	{ // An announcer that wakes from a stall has yet to find what happened meanwhile.
+	{ // An announcer that resumes after a stall must first detect any faults that happened meanwhile.
 		name: "announcer-wakes", known: true, slower: (*Cluster).slowerGossip,
 		allows: allowances{Unreachable: byGossip}, after: byGossip,
 		covers: func(o outage, f Fault) bool { return o.sleptThrough(f, Fault.disturbs) },
@@ -109,7 +109,7 @@ var knownFaults = []exemption{
 			return f.is(BlockIP) && f.Hits.Len() == 2 && f.Hits == o.now().Running && o.lately(0, relayStalled)
 		},
 	},
-	{ // A majority behind a dead uplink has not found that out yet, and takes the other nodes for dead.
+	{ // A majority behind a dead uplink has not detected that yet, and considers the other nodes dead.
 		name: "short-dead-uplink", known: true,
 		allows: allowances{Moved: times(1)}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool { return o.healDecides(f) && o.shortDeadUplink(f) },
@@ -137,7 +137,7 @@ var knownFaults = []exemption{
 			return f.is(Partition, ServiceLinkDeaf, Pause, Stall) && o.touches(f) && o.meetsAnother(f)
 		},
 	},
-	{ // A node without its management link has given up a machine. It returns while that one is held, and ends the hold for all.
+	{ // A node that lost its management interface considers another node dead. It returns while that node has a stand-in, and cancels the stand-in for all members.
 		name: "stand-in-ends-early", known: true,
 		allows: allowances{Moved: times(1)}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {

@@ -10,9 +10,9 @@ type Symptom string
 
 // The symptoms.
 const (
-	Unreachable    Symptom = "dark"              // a node could serve it, and none that does answers
-	TwoMACs        Symptom = "two MACs"          // a request brings two
-	StaleCache     Symptom = "stale cache"       // one MAC answers, and a client has another
+	Unreachable    Symptom = "dark"              // a node could serve the address, but no ARP reply leads to such a node
+	TwoMACs        Symptom = "two MACs"          // one ARP request gets replies with two MACs
+	StaleCache     Symptom = "stale cache"       // a client has cached a MAC other than the one in the replies
 	BothSides      Symptom = "both sides answer" // of a partition, despite quorum: majority
 	WrongCondition Symptom = "wrong condition"   // Announced contradicts the wire
 	Moved          Symptom = "moved"             // it has no duration
@@ -23,7 +23,7 @@ var (
 	allSymptoms     = []Symptom{Unreachable, TwoMACs, StaleCache, BothSides, WrongCondition, Moved}
 )
 
-// startWithin is how long a new cluster has until it is judged.
+// startWithin is the startup period of a new cluster, which is not checked.
 const startWithin = 10 * time.Second
 
 // place is an address as one client sees it at one sample.
@@ -57,8 +57,8 @@ func (p place) serving() Set { return p.side() & p.now().OnLAN & p.Workers & p.s
 // candidates returns the nodes that could announce the address to the client, and serve it.
 func (p place) candidates() Set { return p.serving() & p.now().Running }
 
-// has tells whether the place shows a symptom. The second client differs from the first only
-// by its cache, unless there is a partition.
+// has reports whether the place shows symptom s. Without a partition, the second client differs
+// from the first only in its cache.
 func (p place) has(s Symptom) bool {
 	v, apart := p.view(), p.client == 0 || p.now().Partitioned
 	switch s {
@@ -77,9 +77,9 @@ func (p place) has(s Symptom) bool {
 	return false
 }
 
-// conditionIsWrong compares Announced with the wire, if the announcer that is to write it can.
-// Without any answer that takes a majority. The controller reports the absence of all
-// announcers, and it is not simulated.
+// conditionIsWrong reports whether Announced contradicts the ARP replies although the responsible
+// announcer could write it. If no node replies, writing requires a majority. The absence of all
+// announcers is reported by the controller, which is not simulated.
 func (p place) conditionIsWrong() bool {
 	s, a := p.now(), p.state()
 	writers := s.Running & s.API &^ s.Behind
@@ -90,11 +90,12 @@ func (p place) conditionIsWrong() bool {
 	return answers.Len() == 1 && speakers&^writers == 0 && (!a.Announced || a.Named != answers)
 }
 
-// inMajority tells whether each of some nodes, and at least one, gossips with most announcers.
+// inMajority reports whether nodes is not empty, and each of them gossips with a majority.
 func (p place) inMajority(nodes Set) bool { return nodes != 0 && p.inMinority(nodes) == 0 }
 
-// isMinority tells whether some announcers are half of the expected ones at most. With bystanders
-// the advertisement selects only the workers, and the other announcers only break a tie.
+// isMinority reports whether side contains at most half of the expected announcers. With
+// bystanders, the advertisement selects only the workers, and the other announcers only break a
+// tie.
 func (c *Cluster) isMinority(side Set) bool {
 	lead := (side & c.Workers).Len() - (c.Workers &^ side).Len()
 	if c.Bystanders > 0 && lead != 0 {
@@ -103,7 +104,7 @@ func (c *Cluster) isMinority(side Set) bool {
 	return 2*side.Len() <= c.Announcers.Len()
 }
 
-// inMinority returns those of some nodes that gossip only with a minority.
+// inMinority returns the subset of nodes that can gossip only with a minority.
 func (p place) inMinority(nodes Set) (minority Set) {
 	for i := range nodes.all {
 		if p.isMinority(p.now().Gossip[i]&p.now().Running | Node(i)) {
@@ -113,15 +114,15 @@ func (p place) inMinority(nodes Set) (minority Set) {
 	return minority
 }
 
-// outage is a symptom that has lasted from one sample to that of its place, or a move.
+// An outage is either a move, or a symptom that has lasted from sample since to the current sample.
 type outage struct {
 	place
 	symptom Symptom
 	since   int // its first sample
 	move    Move
 
-	// holders have answered for the address just before the outage or during it, as owner or
-	// stand-in, or were in the client's cache.
+	// holders are the nodes that were the address's owner or stand-in, or were in the client's
+	// cache, just before or during the outage.
 	holders Set
 }
 
@@ -135,8 +136,8 @@ func (o outage) lasted() time.Duration { return time.Duration(o.tick-o.since) * 
 // first returns the place at which the outage began.
 func (o outage) first() place { return o.ago(o.lasted()) }
 
-// goesOn tells whether the outage includes its place. A condition has to follow each new
-// owner, and each new writer waits anew, so both begin a new outage.
+// goesOn reports whether the outage continues at the current sample. For a wrong condition, a new
+// owner or stand-in begins a new outage, because each new writer starts its own delay.
 func (o outage) goesOn() bool {
 	if o.tick == len(o.Samples) || !o.has(o.symptom) {
 		return false
@@ -159,7 +160,7 @@ func (o outage) describe() string {
 	return text
 }
 
-// WellFor tells whether no address had any symptom during the last part of the run.
+// WellFor reports whether all addresses were free of symptoms during the last d of the run.
 func (r *Run) WellFor(d time.Duration) bool {
 	for tick := max(0, len(r.Samples)-int(d/SampleInterval)); tick < len(r.Samples); tick++ {
 		for address := range r.Addresses {

@@ -1,11 +1,11 @@
-// Package judge decides whether a run of the simulator kept the manual's promises. It reads
-// a record of the faults and of what clients saw, and nothing of what announcers think.
+// Package checker verifies that a simulator run kept the manual's promises. Its only input is a
+// record of the injected faults and of what clients observed, never the announcers' own decisions.
 //
-// Every tenth of a second in which something is wrong with an address, and every move, is
-// charged to a named exemption. An exemption belongs to one fault, covers only the addresses
-// which that fault touches, and has an allowance that is never renewed. A fault pays for an
-// outage once, with the largest of its allowances. What no exemption covers is a finding. A
-// finding that is a known fault of the product has that fault's name.
+// Every move, and every 100 ms in which an address shows a symptom, is charged to a named
+// exemption. An exemption applies to one fault, covers only the addresses that the fault affects,
+// and has an allowance that is never renewed. If several exemptions apply to the same fault and
+// outage, the largest allowance counts, not their sum. Anything left over is a finding. A finding
+// that matches a known fault of the product is labelled with that fault's name.
 package checker
 
 import (
@@ -16,7 +16,7 @@ import (
 // SampleInterval is the time between two samples.
 const SampleInterval = 100 * time.Millisecond
 
-// The largest cluster that a Sample holds.
+// The size of the largest cluster that a Sample can describe.
 const (
 	MaxNodes     = 8
 	MaxAddresses = 6
@@ -30,20 +30,20 @@ type Run struct {
 	Moves   []Move   // in order
 }
 
-// Cluster is what does not change during a run.
+// Cluster describes the properties that are fixed during a run.
 type Cluster struct {
 	Nodes, Addresses []string // their names
 
-	Announcers Set // the nodes that are meant to run one
+	Announcers Set // the nodes that should run an announcer
 	Workers    Set // the nodes that may own addresses
 	Preferred  Set // the workers that the advertisement prefers
 	Bystanders int // how many Nodes run no announcer
 
 	Quorum    bool // membership.quorum is majority
 	Hash      bool // there are no homes
-	Gateway   bool // the clients' LAN has one, on side 0 of a partition
-	BareLinks bool // the links to the clients have no addresses
-	OnlyUDP   bool // no Service has a TCP port, so no SYN can test a machine
+	Gateway   bool // the clients' LAN has a gateway, on side 0 of a partition
+	BareLinks bool // the client-facing interfaces have no IPs
+	OnlyUDP   bool // no Service has a TCP port, so TCP probes are impossible
 
 	Lossy      bool   // the network loses packets all the time
 	Inspection bool   // the switch drops the answers of stand-ins
@@ -59,7 +59,7 @@ type Kind string
 // The kinds.
 const (
 	PowerOff       Kind = "power off"
-	Shutdown       Kind = "shutdown" // Kubernetes ends in order, and the kernel still runs
+	Shutdown       Kind = "shutdown" // Kubernetes stops cleanly, and the kernel still runs
 	KubernetesDies Kind = "Kubernetes dies"
 	Pause          Kind = "machine pauses"
 
@@ -83,7 +83,7 @@ const (
 	APIOutage Kind = "API server down"
 
 	Drain          Kind = "drain"
-	Cordon         Kind = "cordon" // one that does not drain
+	Cordon         Kind = "cordon" // without a drain
 	Taint          Kind = "autoscaler's taint"
 	NoNetwork      Kind = "NetworkUnavailable"
 	ProxyUnhealthy Kind = "kube-proxy unhealthy"
@@ -94,7 +94,7 @@ const (
 	Decoy         Kind = "SYNs fail, and no owner is to blame"
 )
 
-// Fault is something that was done to the cluster for a time.
+// A Fault is a failure that was injected into the cluster for a period.
 type Fault struct {
 	Kind        Kind
 	Hits        Set
@@ -110,10 +110,10 @@ type Sample struct {
 	Far         Set // the nodes on side 1 of the partition
 
 	OnLAN     Set // exchange frames with the clients of their side
-	FreshLink Set // that link lost its carrier, and has had it again for under 5 s
-	Running   Set // the announcer runs and knows the cluster
+	FreshLink Set // the client-facing interface regained its carrier under 5 s ago
+	Running   Set // the announcer is running and has synced
 	Older     Set // the announcer is of an older release
-	Echoless  Set // that release sends no echo requests
+	Echoless  Set // the announcer's release sends no pings
 
 	API      Set // reach the API server
 	Behind   Set // the announcer has missed a change in the API server
@@ -146,8 +146,8 @@ type Address struct {
 
 // View is what one client sees of an address.
 type View struct {
-	Answers  Set // the nodes whose MACs its request brought
-	Speakers Set // the nodes that sent those answers: owners or stand-ins
+	Answers  Set // the nodes whose MACs were in the ARP replies
+	Speakers Set // the nodes that sent the replies: owners or stand-ins
 	Cached   Set // the node in its neighbour cache
 }
 

@@ -15,7 +15,7 @@ type Tally struct {
 	Faults           map[Kind]int
 	Symptoms         map[Symptom]Count
 	Uses             map[Use]Count
-	WorstTotalOutage time.Duration // the largest sum that maxTotalOutage bounds, with the default preset
+	WorstTotalOutage time.Duration // the closest approach to maxTotalOutage, with the default preset
 }
 
 // Use is an exemption, by its name, that covered a symptom.

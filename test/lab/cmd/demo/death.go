@@ -15,7 +15,7 @@ import (
 // takeoverBound is ten times the promise: the machine may be busy.
 const takeoverBound = 3 * time.Second
 
-// kill cuts the power of the owner, and counts what clients lose with either policy.
+// kill powers off the owner, and counts the failed requests for both external traffic policies.
 func (s *scenario) kill(ctx context.Context) error {
 	owner, err := s.owner(ctx)
 	if err != nil {
@@ -56,8 +56,8 @@ func (s *scenario) kill(ctx context.Context) error {
 	return s.kubectl(ctx, "get", "events", "--field-selector", "reason=NodeDead")
 }
 
-// localOn returns the URL of a Service with policy Local that a node announces. Addresses
-// are spread over the nodes, so one of a few Services is there.
+// localOn creates Services with policy Local until the given node announces one, and returns its
+// URL. Addresses are spread over the nodes, so a few Services are enough.
 func (s *scenario) localOn(ctx context.Context, node string) (string, error) {
 	for i := range 2 * replicas {
 		object := lab.LoadBalancer("default", fmt.Sprint("local-", i), "web")

@@ -1,6 +1,6 @@
-// Command demo shows ccm-baremetal at work as its users have it: nodes with kubelets,
-// the product's images in pods, an ordinary Service, a dead machine, a planned move.
-// It ends non-zero when any step failed, and leaves nothing behind.
+// Command demo runs ccm-baremetal as users do, in pods on nodes with real kubelets. It creates a
+// Service, kills an announcer, powers a node off and drains another. It cleans up after itself, and
+// exits non-zero if a step fails.
 package main
 
 import (
@@ -25,7 +25,8 @@ func main() {
 	}
 }
 
-// run makes the cluster, tells the opening and an ending, and takes the cluster down.
+// run starts the cluster, runs the opening steps and then the steps from ending, and tears the
+// cluster down.
 func run(ctx context.Context, config string, ending func(*scenario) []step) (err error) {
 	begin := time.Now()
 	fmt.Printf("starting a cluster of three nodes while ccm-baremetal compiles\n")

@@ -46,10 +46,10 @@ spec:
   ports: [{port: 80, targetPort: 8080}]
 `
 
-// patience is what a step may take before it has failed.
+// patience is the timeout of each step.
 const patience = 2 * time.Minute
 
-// scenario is the demo from an installation that was just applied to its end.
+// scenario is the state that the demo's steps share.
 type scenario struct {
 	lab     *lab.Lab
 	product *product.Deployment
@@ -58,7 +58,7 @@ type scenario struct {
 	seen    *observe.Observation // the client's view of the address
 }
 
-// A step is one part of the story.
+// A step is one titled section of the demo.
 type step struct {
 	title string
 	do    func(context.Context) error
@@ -166,7 +166,7 @@ func (s *scenario) curl(ctx context.Context) (string, error) {
 
 func (s *scenario) showCurl(out string) { fmt.Printf("$ curl %s\n%s", s.url(), out) }
 
-// explain shows what the announcer says that answers.
+// explain prints the output of "announcer explain" on the address's owner.
 func (s *scenario) explain(ctx context.Context) error {
 	owner, err := s.owner(ctx)
 	if err != nil {
@@ -181,7 +181,7 @@ func (s *scenario) explain(ctx context.Context) error {
 	return err
 }
 
-// owner returns the one node that answers.
+// owner waits until exactly one node responds to ARP for the address, and returns its name.
 func (s *scenario) owner(ctx context.Context) (string, error) {
 	mac, _, err := s.seen.WaitAlone(ctx, time.Now(), time.Second)
 	if err != nil {
@@ -203,7 +203,7 @@ func (s *scenario) crash(ctx context.Context) error {
 	if err := s.lab.KillProgram(owner, product.Announcer); err != nil {
 		return err
 	}
-	time.Sleep(8 * time.Second) // gossip misses it, and the kubelet starts another
+	time.Sleep(8 * time.Second) // gossip detects the crash, and the kubelet restarts the announcer
 	bytes, err := download.Stop()
 	if err != nil {
 		return err
