@@ -42,13 +42,13 @@ func TestAddressIsLocalOnlyWhileItIsServed(t *testing.T) {
 	l, a, _, _ := newLAN(t)
 	l.only(a)
 	a.start()
-	l.complains(a, "connection refused")
-	l.complains(a, "no known machine holds the address")
+	l.reportsProblem(a, "connection refused")
+	l.reportsProblem(a, "no known machine holds the address")
 	l.hasNoAddress(a)
 	a.startAPI()
 	l.reaches(l.client, a)
 	l.reaches(a.Host, a)
-	l.content(a)
+	l.reportsNoProblem(a)
 
 	// Simulate firewall reloads: first a saved ruleset with our tables, then a ruleset without
 	// them.
@@ -89,7 +89,7 @@ func TestOnlyDeclaredPortsAndPingAreReachable(t *testing.T) {
 		conn, err := dial(l.client, "udp", hostPort(address, 53))
 		a.Must(err)
 		defer conn.Close()
-		if err := ask(conn); !errors.Is(err, syscall.ECONNREFUSED) {
+		if err := sendRequest(conn); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("UDP to %s: %v, want a refusal", address, err)
 		}
 		l.pings(l.client, netip.MustParseAddr(address))
@@ -110,7 +110,7 @@ func (l *lan) pings(from *wire.Host, address netip.Addr) {
 	})
 }
 
-func TestKernelDoesNotSpeakForTheAddressOnOtherLinks(t *testing.T) {
+func TestKernelSendsNoARPForTheAddressOnOtherInterfaces(t *testing.T) {
 	l, a, _, _ := newLAN(t)
 	l.only(a)
 	l.secondLAN()
@@ -145,7 +145,7 @@ func TestAddressExpiresAfterACrash(t *testing.T) {
 	a.start()
 	l.agree(b, a, b)
 	l.hasTables(a, "")
-	l.ended(own)
+	l.wantReset(own)
 }
 
 func TestOnlyMachineLosesNoConnection(t *testing.T) {
@@ -234,7 +234,7 @@ func TestServerOfAnotherDistribution(t *testing.T) {
 	a.flags.APIServer, a.flags.KeyFile = "192.0.2.11:6443", filepath.Join(t.TempDir(), "token")
 	a.startAPI()
 	a.start()
-	l.complains(a, "waiting for the file "+a.flags.KeyFile)
+	l.reportsProblem(a, "waiting for the file "+a.flags.KeyFile)
 	a.Must(os.Rename(l.file("token", "secret\n"), a.flags.KeyFile))
 	l.reaches(l.client, a)
 }

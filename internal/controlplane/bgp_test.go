@@ -68,7 +68,7 @@ func TestRouterLearnsTheReadyMachines(t *testing.T) {
 	l.reaches(l.client, b)
 	l.agree(b, a, b)
 	b.set(unready)
-	l.complains(a, "the API server of the owner m12 is not ready")
+	l.reportsProblem(a, "the API server of the owner m12 is not ready")
 	l.reaches(l.client, b) // no API server is ready, but the route stays
 	b.stop()
 	l.nextHops()

@@ -46,14 +46,14 @@ func (l *lan) connect(from *wire.Host, m *machine) (conns []net.Conn) {
 		from.Must(err)
 		l.t.Cleanup(func() { conn.Close() })
 		secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
-		from.Must(ask(secure))
+		from.Must(sendRequest(secure))
 		conns = append(conns, secure)
 	}
 	return conns
 }
 
-// ask sends an HTTP request over a persistent connection and waits for the response.
-func ask(conn net.Conn) error {
+// sendRequest sends an HTTP request over a persistent connection and waits for the response.
+func sendRequest(conn net.Conn) error {
 	conn.SetDeadline(time.Now().Add(10 * time.Second))
 	if _, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: api\r\n\r\n"); err != nil {
 		return err
@@ -62,11 +62,11 @@ func ask(conn net.Conn) error {
 	return err
 }
 
-// ended fails the test unless all connections have been reset, as opposed to working or hanging.
-func (l *lan) ended(conns []net.Conn) {
+// wantReset fails the test unless all connections have been reset, as opposed to working or hanging.
+func (l *lan) wantReset(conns []net.Conn) {
 	l.t.Helper()
 	for _, conn := range conns {
-		if err := ask(conn); !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.ECONNABORTED) {
+		if err := sendRequest(conn); !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.ECONNABORTED) {
 			l.t.Errorf("a request from %s to the old owner ends in %v, want a reset", conn.LocalAddr(), err)
 		}
 	}
@@ -75,7 +75,7 @@ func (l *lan) ended(conns []net.Conn) {
 func (l *lan) alive(conns []net.Conn) {
 	l.t.Helper()
 	for _, conn := range conns {
-		if err := ask(conn); err != nil {
+		if err := sendRequest(conn); err != nil {
 			l.t.Errorf("the connection from %s has ended: %v", conn.LocalAddr(), err)
 		}
 	}
@@ -122,22 +122,22 @@ func (l *lan) eventually(check func() error) {
 
 // agree waits until the given hosts see exactly each other and agree that want has the VIP. If want
 // is nil, any of them will do. It returns the host that has the VIP.
-func (l *lan) agree(want *machine, machines ...*machine) (holder *machine) {
+func (l *lan) agree(want *machine, machines ...*machine) (active *machine) {
 	l.t.Helper()
 	l.eventually(func() error {
-		holder = want
+		active = want
 		for _, m := range machines {
 			r, err := m.report()
 			if err != nil {
 				return err
 			}
 			for _, candidate := range machines {
-				if holder == nil && candidate.Name == r.Owner {
-					holder = candidate
+				if active == nil && candidate.Name == r.Owner {
+					active = candidate
 				}
 			}
 			for _, seen := range r.Machines {
-				if holder == nil || len(r.Machines) != len(machines) || seen.Passive || (seen.Term > 0) != (seen.Name == holder.Name) {
+				if active == nil || len(r.Machines) != len(machines) || seen.Passive || (seen.Term > 0) != (seen.Name == active.Name) {
 					return fmt.Errorf("%s reports %+v", m.Name, r)
 				}
 			}
@@ -147,7 +147,7 @@ func (l *lan) agree(want *machine, machines ...*machine) (holder *machine) {
 		}
 		return nil
 	})
-	return holder
+	return active
 }
 
 // reaches waits until one of machines serves the requests that from sends to all VIPs, and returns
@@ -174,7 +174,7 @@ func leadsTo(from *wire.Host, m *machine) error {
 	return nil
 }
 
-func (l *lan) complains(m *machine, text string) {
+func (l *lan) reportsProblem(m *machine, text string) {
 	l.t.Helper()
 	l.eventually(func() error {
 		if r, err := m.report(); !strings.Contains(strings.Join(r.Problems, "\n"), text) {
@@ -184,8 +184,8 @@ func (l *lan) complains(m *machine, text string) {
 	})
 }
 
-// content waits until none of the hosts reports a problem.
-func (l *lan) content(machines ...*machine) {
+// reportsNoProblem waits until none of the hosts reports a problem.
+func (l *lan) reportsNoProblem(machines ...*machine) {
 	l.t.Helper()
 	for _, m := range machines {
 		l.reportsExactly(m)

@@ -22,12 +22,12 @@ func TestAddressFollowsHealth(t *testing.T) {
 	c.set(dying)
 	l.agree(b, a, b, c)
 	l.reaches(a.Host, b)
-	l.ended(conns)
+	l.wantReset(conns)
 
 	b.stopAPI() // no API server is ready, but one is live
 	l.agree(a, a, b, c)
 	l.reaches(l.client, a)
-	l.complains(c, "the API server of the owner m11 is not ready")
+	l.reportsProblem(c, "the API server of the owner m11 is not ready")
 }
 
 func TestFaultsOfTheOwnerMoveTheAddress(t *testing.T) {
@@ -54,16 +54,16 @@ func TestFaultsOfTheOwnerMoveTheAddress(t *testing.T) {
 			l, a, b, d := newLAN(t)
 			l.secondLAN()
 			l.boot()
-			l.content(a, b, d)
+			l.reportsNoProblem(a, b, d)
 			c.fault(l, a)
-			l.complains(a, c.problem)
+			l.reportsProblem(a, c.problem)
 			next := l.reaches(l.client, b, d)
 			var remaining []string
 			for _, address := range c.lost {
 				remaining = append(remaining, "m11 cannot connect to "+hostPort(address, 443))
 			}
 			l.reportsExactly(next, remaining...)
-			l.complains(a, c.problem)
+			l.reportsProblem(a, c.problem)
 		})
 	}
 }
@@ -84,12 +84,12 @@ func rebootTheSwitch(t testing.TB) {
 		l.hub.Up(m.Name + "-eth0")
 	})
 	back := time.Now()
-	holder := l.reaches(l.client, a, b, c)
+	active := l.reaches(l.client, a, b, c)
 	t.Logf("served %s after the last port", time.Since(back))
 	if err := promises.SwitchReboot.Check(time.Since(back)); err != nil {
 		t.Error(err)
 	}
-	conns := l.connect(l.client, holder)
+	conns := l.connect(l.client, active)
 	time.Sleep(time.Until(back.Add(6 * time.Second))) // by then every interface's hold-down has expired
 	l.alive(conns)
 }
@@ -111,7 +111,7 @@ func TestAddressComesToRestDuringAnOutageOfItsWholeNetwork(t *testing.T) {
 				t.Error("the address still moves")
 			}
 			l.each(func(m *machine) { l.plug(m.Host, "eth1") })
-			l.content(a, b, c)
+			l.reportsNoProblem(a, b, c)
 			l.reaches(l.client, a, b, c)
 		})
 	}
@@ -137,7 +137,7 @@ func TestSubnetMayBeOnlyARoute(t *testing.T) {
 	l.secondLAN()
 	sh(a.Host, "ip address flush eth1 scope global; ip route add 198.51.100.0/24 dev eth1; ip route add 2001:db8:1::/64 dev eth1")
 	l.boot()
-	l.content(a)
+	l.reportsNoProblem(a)
 }
 
 // The peers report the VIP as unreachable, but the owner still has clients.
@@ -148,13 +148,13 @@ func TestMachinesThatAreCutOffMoveNothing(t *testing.T) {
 	l.boot()
 	conns := l.connect(l.client, a)
 	l.unplug(b.Host, "eth1")
-	l.complains(b, "eth1 is cut off")
+	l.reportsProblem(b, "eth1 is cut off")
 	l.unplug(c.Host, "eth1")
 	for range 20 {
 		l.alive(conns)
 		time.Sleep(500 * time.Millisecond)
 	}
-	l.complains(a, "m13 cannot connect to "+other4)
+	l.reportsProblem(a, "m13 cannot connect to "+other4)
 	l.neverMoved()
 }
 
@@ -166,7 +166,7 @@ func TestAddressLeavesAMachineWhoseExtraPortIsClosed(t *testing.T) {
 	b.listen("192.0.2.12:9345")
 	l.boot()
 	kill(supervisor)
-	l.complains(a, "nothing listens on the extra port 9345")
+	l.reportsProblem(a, "nothing listens on the extra port 9345")
 	l.reaches(l.client, b)
 	if name, err := get(l.client, "https://"+hostPort(shared6, 9345)); name != b.Name {
 		t.Errorf("the extra port leads to %q: %v", name, err)
@@ -201,7 +201,7 @@ func TestLiveServerGetsTheAddressAfterARestart(t *testing.T) {
 	a.startAPI()
 	a.start()
 	l.reaches(l.client, a)
-	l.complains(a, "500")
+	l.reportsProblem(a, "500")
 }
 
 func TestRenewedFilesAreUsed(t *testing.T) {
@@ -210,9 +210,9 @@ func TestRenewedFilesAreUsed(t *testing.T) {
 	l.only(a, b)
 	l.boot()
 	b.set(func(s *server) { s.token = "second" })
-	l.complains(b, "renew "+b.flags.Kubeconfig)
+	l.reportsProblem(b, "renew "+b.flags.Kubeconfig)
 	b.Must(os.Rename(l.kubeconfig("192.0.2.12", "second"), b.flags.Kubeconfig))
-	l.content(b)
+	l.reportsNoProblem(b)
 
 	l.each(func(m *machine) { m.Must(os.Rename(l.file("key", "another"), m.flags.KeyFile)) })
 	time.Sleep(2 * keyReloadInterval)
@@ -247,7 +247,7 @@ func TestMachineThatReturnsDisplacesNobody(t *testing.T) {
 	l.unplug(a.Host, "eth0")
 	next := l.agree(nil, b, c)
 	l.reaches(l.client, next)
-	l.ended(conns)
+	l.wantReset(conns)
 	l.plug(a.Host, "eth0")
 	l.agree(next, a, b, c)
 	l.reaches(l.client, next)
@@ -269,7 +269,7 @@ func TestJoinerLeavesTheAddressToAnOwnerThatStalls(t *testing.T) {
 		conns := l.connect(l.client, a)
 		a.signal(syscall.SIGSTOP)
 		b.start()
-		l.complains(b, "looking for the machine that holds the address")
+		l.reportsProblem(b, "looking for the machine that holds the address")
 		time.Sleep(stall)
 		a.signal(syscall.SIGCONT)
 		l.agree(nil, a, b)

@@ -36,9 +36,9 @@ type endpoint struct {
 type localState uint8
 
 const (
-	inherited localState = iota // unknown: a previous process may have left the VIP behind
-	released                    // this process has removed the VIP
-	held                        // this process has added the VIP
+	inherited  localState = iota // unknown: a previous process may have left the VIP behind
+	released                     // this process has removed the VIP
+	configured                   // this process has added the VIP
 )
 
 func openEndpoint(address netip.Addr, flags Flags, server netip.AddrPort) (*endpoint, error) {
@@ -53,18 +53,18 @@ func openEndpoint(address netip.Addr, flags Flags, server netip.AddrPort) (*endp
 	}, nil
 }
 
-// holdOptions describes how to configure the VIP and its nftables rules on this host.
-type holdOptions struct {
+// configureOptions describes how to configure the VIP and its nftables rules on this host.
+type configureOptions struct {
 	lease     local.Lease
 	listeners local.Listeners
 	arpLinks  []string
 	paused    bool
 }
 
-// hold installs the VIP's nftables rules, and then adds the VIP to this host or renews its
+// configure installs the VIP's nftables rules, and then adds the VIP to this host or renews its
 // lifetime. If the error wraps filter.ErrARP, only the ARP rules failed and the VIP is still
 // served.
-func (e *endpoint) hold(now time.Time, h holdOptions) error {
+func (e *endpoint) configure(now time.Time, h configureOptions) error {
 	ports, err := e.ports(h)
 	if err != nil {
 		return err
@@ -73,10 +73,10 @@ func (e *endpoint) hold(now time.Time, h holdOptions) error {
 	if guarding != nil && !errors.Is(guarding, filter.ErrARP) {
 		return guarding
 	}
-	if err := e.local.Hold(now, h.lease); err != nil {
+	if err := e.local.Ensure(now, h.lease); err != nil {
 		return err
 	}
-	e.state = held
+	e.state = configured
 	return guarding
 }
 
@@ -90,7 +90,7 @@ func (e *endpoint) release(reset bool) error {
 // ports returns the TCP ports to expose on the VIP, and opens any relays that they need. These are
 // --port, --extra-port and, if the VIP is in the gossip's IP family, the gossip port through which
 // new hosts join.
-func (e *endpoint) ports(h holdOptions) ([]filter.Port, error) {
+func (e *endpoint) ports(h configureOptions) ([]filter.Port, error) {
 	ports := []filter.Port{{Public: e.flags.Port, Filtered: e.server.Port(), Paused: h.paused}}
 	if extra := e.flags.ExtraPort; extra != 0 {
 		ports = append(ports, filter.Port{Public: extra, Filtered: extra, Paused: h.paused})

@@ -32,7 +32,7 @@ func TestFirewalldRefusesAtTheSharedAddressWhatItRefusesAtTheOwn(t *testing.T) {
 		a.set(func(s *server) { s.bind = c.bind })
 		l.boot()
 		l.reaches(a.Host, a)
-		l.content(a)
+		l.reportsNoProblem(a)
 		targets := []string{"192.0.2.11:6443", hostPort(shared4, c.port), hostPort(shared6, c.port)}
 		if c.extra != 0 {
 			if name, err := get(l.client, "https://"+hostPort(shared4, c.extra)); name != a.Name {

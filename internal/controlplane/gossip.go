@@ -22,9 +22,9 @@ const (
 	// clusters. Changing the label would partition upgraded hosts from the others.
 	gossipLabel = "control-plane"
 
-	// holderContact is the name under which the VIP itself is listed as a gossip contact. It is not
+	// vipContact is the name under which the VIP itself is listed as a gossip contact. It is not
 	// a valid Node name, so it cannot collide with one.
-	holderContact = "(holder)"
+	vipContact = "(holder)"
 
 	// termRetention is how long after the active host disappears its successor may take the VIP
 	// without an ARP or NDP probe.
@@ -39,10 +39,10 @@ const (
 // peerGossip tracks the other control-plane hosts through the gossip.
 type peerGossip struct {
 	*gossip.Members
-	name   string
-	own    netip.Addr // this host's gossip address
-	shared netip.Addr // the VIP in the same IP family as own, if any
-	key    []byte     // the gossip key read at startup
+	name string
+	own  netip.Addr // this host's gossip address
+	vip  netip.Addr // the VIP in the same IP family as own, if any
+	key  []byte     // the gossip key read at startup
 
 	contacts atomic.Pointer[map[string]netip.Addr] // addresses to join, by name
 	known    map[string]knownMember                // by name
@@ -67,13 +67,13 @@ func (l *loop) openGossip(pings gossip.Echo) (*peerGossip, error) {
 	g := &peerGossip{name: l.self.Name, own: l.api.Address().Addr(), key: key, known: map[string]knownMember{}}
 	for _, a := range l.addresses {
 		if a.Is4() == g.own.Is4() {
-			g.shared = a
+			g.vip = a
 		}
 	}
-	g.contacts.Store(&map[string]netip.Addr{holderContact: g.shared})
+	g.contacts.Store(&map[string]netip.Addr{vipContact: g.vip})
 	g.Members, err = gossip.New(gossip.Options{
 		Name: g.name, Address: g.own, Port: int(l.flags.GossipPort), Label: gossipLabel,
-		Detection: config.Detection(l.flags.Detection), Keys: [][]byte{key}, Kick: l.kick, Log: l.log,
+		Detection: config.Detection(l.flags.Detection), Keys: [][]byte{key}, Kick: l.trigger, Log: l.log,
 		Contacts: func() (map[string]netip.Addr, error) { return *g.contacts.Load(), nil },
 		Machines: &gossip.Machines{ // no stand-ins: a host loses the VIP when its process exits
 			Echo: pings,
@@ -182,7 +182,7 @@ func (g *peerGossip) publish(self member, absent map[string]netip.Addr, nodes ma
 		}
 	}
 	if self.Term == 0 && g.term == 0 {
-		contacts[holderContact] = g.shared
+		contacts[vipContact] = g.vip
 	}
 	g.contacts.Store(&contacts)
 }

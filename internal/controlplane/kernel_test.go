@@ -34,8 +34,8 @@ func TestAnotherPortIsServedInAUserNamespace(t *testing.T) {
 		}
 	}
 	if a.RefusesRewriting() {
-		l.complains(a, "in a user namespace, so the host's firewall rules apply to port 443")
+		l.reportsProblem(a, "in a user namespace, so the host's firewall rules apply to port 443")
 	} else {
-		l.content(a)
+		l.reportsNoProblem(a)
 	}
 }

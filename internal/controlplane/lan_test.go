@@ -221,7 +221,7 @@ func (l *lan) bootApart() {
 		m.startAPI()
 		m.start()
 		if l.reaches(l.client, l.machines[0]); i > 0 {
-			l.complains(m, "is left to")
+			l.reportsProblem(m, "is left to")
 		}
 	}
 }

@@ -40,13 +40,13 @@ type loop struct {
 	router      *bgp.Speaker
 	status      *status
 	log         *slog.Logger
-	kicks       chan struct{}
+	triggers    chan struct{}
 
 	self       owner.Machine
 	view       owner.View
 	history    owner.History
 	stepDown   owner.StepDown
-	handOver   owner.HandOver
+	handover   owner.Handover
 	succession owner.Succession
 
 	started  time.Time
@@ -57,9 +57,9 @@ type loop struct {
 	failedAt time.Time // when failure was last set
 }
 
-func (l *loop) kick() {
+func (l *loop) trigger() {
 	select {
-	case l.kicks <- struct{}{}:
+	case l.triggers <- struct{}{}:
 	default:
 	}
 }
@@ -71,7 +71,7 @@ func (l *loop) runWhile(ctx context.Context, condition func() bool) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-l.kicks:
+		case <-l.triggers:
 		case <-time.After(passInterval):
 		}
 	}
@@ -89,9 +89,9 @@ func (l *loop) pass(ctx context.Context) {
 	}
 	// With layer 2, a host is active while it responds to ARP or NDP for the VIP. With BGP alone,
 	// it is active while it is elected.
-	holds := l.layer2 == nil && elected || len(l.speaker.Answering()) > 0
+	isActive := l.layer2 == nil && elected || len(l.speaker.Answering()) > 0
 	switch {
-	case !holds:
+	case !isActive:
 		l.self.Term = 0
 	case l.self.Term == 0:
 		l.self.Term = l.view.NextTerm()
@@ -112,7 +112,7 @@ func (l *loop) pass(ctx context.Context) {
 // owner has died and been replaced. Otherwise the watches of the local kubelet and kube-proxy would
 // miss all events until their next HTTP/2 ping. With BGP alone nothing is reset, because a
 // connection may lead to any host.
-func (l *loop) resetConnectionsToDeadOwner(f *facts) {
+func (l *loop) resetConnectionsToDeadOwner(f *passState) {
 	led, died := l.succession.Step(f.now, l.self, l.view)
 	if !died || l.layer2 == nil {
 		return
@@ -127,7 +127,7 @@ func (l *loop) resetConnectionsToDeadOwner(f *facts) {
 
 // decide updates whether this host stays out of the election (l.self.Passive), and advances the
 // planned handover of the VIP after a shutdown signal or a cordon (l.self.Leaving).
-func (l *loop) decide(f *facts) {
+func (l *loop) decide(f *passState) {
 	if f.now.Sub(l.failedAt) >= retryDelay {
 		l.failure = nil
 	}
@@ -136,34 +136,34 @@ func (l *loop) decide(f *facts) {
 		f.problem("this machine has released the address, because a machine that it cannot reach may have a ready API server")
 	}
 	noLink := l.layer2 != nil && len(f.want) == 0
-	l.searched = l.searched || !l.view.Searches(f.now.Sub(l.started), l.unnoticedStall())
+	l.searched = l.searched || !l.view.Searches(f.now.Sub(l.started), l.maxUndetectedStall())
 	l.self.Passive = l.starting(f) || noLink || steppedDown || l.failure != nil
 
-	s := owner.HandOverInput{
-		Wanted:    l.stopping || l.self.Cordoned && l.view.HasUncordonedMachine(l.self),
-		Successor: !l.stopping || l.view.HasSuccessor(l.self),
-		Holding:   slices.ContainsFunc(l.endpoints, func(e *endpoint) bool { return e.state == held }),
-		Answering: len(f.answering) > 0,
+	s := owner.HandoverInput{
+		Wanted:     l.stopping || l.self.Cordoned && l.view.HasUncordonedMachine(l.self),
+		Successor:  !l.stopping || l.view.HasSuccessor(l.self),
+		Configured: slices.ContainsFunc(l.endpoints, func(e *endpoint) bool { return e.state == configured }),
+		Answering:  len(f.answering) > 0,
 	}
 	if len(l.peerings) > 0 {
 		s.Linger = l.peerings[0].Pause
 	}
-	if l.handOver.Phase == owner.Serving && s.Wanted && s.Holding && s.Successor {
+	if l.handover.Phase == owner.Serving && s.Wanted && s.Configured && s.Successor {
 		l.log.Info("handing the address over", "stopping", l.stopping, "cordoned", l.self.Cordoned)
 	}
-	l.handOver.Step(f.now, s)
-	l.self.Leaving = l.handOver.Leaving()
+	l.handover.Step(f.now, s)
+	l.self.Leaving = l.handover.Leaving()
 }
 
 // starting reports whether the process is still waiting for its first API server probe, or still
 // searching for the host that has the VIP.
-func (l *loop) starting(f *facts) bool { return f.unprobed || !l.searched }
+func (l *loop) starting(f *passState) bool { return f.unprobed || !l.searched }
 
-// unnoticedStall returns how long a live host that has the VIP may fail to respond to probes for it
+// maxUndetectedStall returns how long a live host that has the VIP may fail to respond to probes for it
 // because its process has stalled. The kernel responds to ARP, but only the process responds to
 // NDP. The result is therefore the failure detection time if an IPv6 VIP is announced on layer 2,
 // and zero otherwise.
-func (l *loop) unnoticedStall() time.Duration {
+func (l *loop) maxUndetectedStall() time.Duration {
 	if l.layer2 == nil || !slices.ContainsFunc(l.addresses, netip.Addr.Is6) {
 		return 0
 	}
@@ -192,14 +192,14 @@ func linksOf(want []plan.Announcement) (links []plan.Link) {
 func (l *loop) leave(ctx context.Context) {
 	l.log.Info("stopping")
 	l.stopping = true
-	l.runWhile(ctx, func() bool { return l.handOver.Phase != owner.Done })
+	l.runWhile(ctx, func() bool { return l.handover.Phase != owner.Done })
 
-	routers, done := context.WithTimeout(ctx, bgpShutdownTimeout)
+	shutdown, done := context.WithTimeout(ctx, bgpShutdownTimeout)
 	go func() {
 		defer done()
-		l.router.Leave(routers)
+		l.router.Leave(shutdown)
 	}()
-	l.runWhile(routers, func() bool { return true }) // keep renewing the VIP while it is routed
+	l.runWhile(shutdown, func() bool { return true }) // keep renewing the VIP while it is routed
 
 	l.speaker.Close()
 	for _, e := range l.endpoints {

@@ -22,8 +22,8 @@ import (
 // hosts' reports that the VIP is unreachable.
 const activeClientPeriod = 3 * time.Second
 
-// facts contains the inputs of one reconcile pass, and the problems that the pass finds.
-type facts struct {
+// passState contains the inputs of one reconcile pass, and the problems that the pass finds.
+type passState struct {
 	now       time.Time
 	nodes     map[string]apiserver.Node
 	links     []plan.Link // usable interfaces; Prefixes includes on-link routes
@@ -38,13 +38,13 @@ type facts struct {
 	problems []string
 }
 
-func (f *facts) problem(format string, args ...any) {
+func (f *passState) problem(format string, args ...any) {
 	f.problems = append(f.problems, fmt.Sprintf(format, args...))
 }
 
 // answersOn returns the names of the interfaces on which this host currently responds to ARP or NDP
 // for a.
-func (f *facts) answersOn(a netip.Addr) (names []string) {
+func (f *passState) answersOn(a netip.Addr) (names []string) {
 	for _, w := range f.answering {
 		if w.Address == a {
 			for _, link := range w.Links {
@@ -57,7 +57,7 @@ func (f *facts) answersOn(a netip.Addr) (names []string) {
 
 // conflictingMAC returns the MAC of another host that replied to the ARP or NDP probe for a, or ""
 // if none did.
-func (f *facts) conflictingMAC(a netip.Addr) string {
+func (f *passState) conflictingMAC(a netip.Addr) string {
 	for _, w := range f.withheld {
 		if w.Address == a && w.MAC != "" {
 			return w.MAC
@@ -68,8 +68,8 @@ func (f *facts) conflictingMAC(a netip.Addr) string {
 
 // observe collects the inputs for a reconcile pass. It also updates the view of the other hosts,
 // and this host's own health, cordon state and reachability in l.self.
-func (l *loop) observe() *facts {
-	f := &facts{
+func (l *loop) observe() *passState {
+	f := &passState{
 		now: time.Now(), nodes: l.api.Nodes(), sessions: l.router.Sessions(),
 		answering: l.speaker.Answering(), withheld: l.speaker.Withheld(),
 	}
@@ -91,14 +91,14 @@ func (l *loop) observe() *facts {
 // to that host. It returns the zero Subject, which suspends the checks, while this host still has
 // the VIP configured although it no longer leads and uses no BGP. The host would otherwise connect
 // to itself and conclude that its interface works.
-func (l *loop) subject(f *facts, e *endpoint) check.Subject {
-	if e.state == held && len(l.peerings) == 0 && !l.view.Leads(l.self) {
+func (l *loop) subject(f *passState, e *endpoint) check.Subject {
+	if e.state == configured && len(l.peerings) == 0 && !l.view.Leads(l.self) {
 		return check.Subject{}
 	}
 	return check.Subject{Term: l.self.CheckedTerm, MAC: f.conflictingMAC(e.address)}
 }
 
-func (l *loop) observeLinks(f *facts) {
+func (l *loop) observeLinks(f *passState) {
 	table, err := l.links.Table()
 	if err != nil {
 		f.problem("waiting for %v", err)
@@ -114,7 +114,7 @@ func (l *loop) observeLinks(f *facts) {
 
 // observeServer updates this host's health from the latest API server probe and from the TCP ports
 // that are listening.
-func (l *loop) observeServer(f *facts) {
+func (l *loop) observeServer(f *passState) {
 	level, why := l.api.Level()
 	f.unprobed = errors.Is(why, apiserver.ErrNotProbed)
 	if f.unprobed {
@@ -143,7 +143,7 @@ func (l *loop) observeServer(f *facts) {
 
 // ownNode returns this host's Node and its name, matching by name first and then by IP. It returns
 // zero values if there is no match.
-func (l *loop) ownNode(f *facts) (string, apiserver.Node) {
+func (l *loop) ownNode(f *passState) (string, apiserver.Node) {
 	if n, ok := f.nodes[l.self.Name]; ok {
 		return l.self.Name, n
 	}
@@ -157,7 +157,7 @@ func (l *loop) ownNode(f *facts) (string, apiserver.Node) {
 
 // reach rates how well clients could reach e's VIP on this host, by layer 2 or BGP, whichever is
 // better. It records problems and the layer 2 announcement in f.
-func (l *loop) reach(f *facts, e *endpoint) (reach owner.Reach) {
+func (l *loop) reach(f *passState, e *endpoint) (reach owner.Reach) {
 	if l.layer2 != nil {
 		reach = l.reachByLink(f, e)
 	}
@@ -179,7 +179,7 @@ const noFamily = "%s cannot be served here: give this machine an address and a r
 
 // reachByLink rates how well clients could reach e's VIP on this host by layer 2. If there is a
 // usable interface, it also appends the VIP's announcement to f.want.
-func (l *loop) reachByLink(f *facts, e *endpoint) owner.Reach {
+func (l *loop) reachByLink(f *passState, e *endpoint) owner.Reach {
 	links := plan.FixedLinks(f.links, e.address, *l.layer2)
 	inSubnet := slices.ContainsFunc(links, func(link plan.Link) bool {
 		return slices.ContainsFunc(link.Prefixes, func(p netip.Prefix) bool { return p.Contains(e.address) })
@@ -245,7 +245,7 @@ func (l *loop) currentSource(a netip.Addr) netip.Addr {
 
 // unnumbered reports whether an interface with a default route has no IP in a's family. In that
 // case the kubelet looks for its node IP on lo, where it could pick the VIP.
-func (f *facts) unnumbered(a netip.Addr) bool {
+func (f *passState) unnumbered(a netip.Addr) bool {
 	return slices.ContainsFunc(f.numbered, func(link plan.Link) bool {
 		return link.Default && !slices.ContainsFunc(link.Prefixes, func(p netip.Prefix) bool { return p.Addr().Is4() == a.Is4() })
 	})

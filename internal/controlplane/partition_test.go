@@ -36,7 +36,7 @@ func TestMachinesMeetThroughTheAddress(t *testing.T) {
 	l.reaches(l.client, c)
 }
 
-func TestOwnerWithoutGossipSaysWhyAndReleasesTheAddress(t *testing.T) {
+func TestOwnerWithoutGossipReportsWhyAndReleasesTheAddress(t *testing.T) {
 	block := func(verdict string) func(*machine) {
 		return func(m *machine) {
 			sh(m.Host, "nft 'table inet wall { chain in { type filter hook input priority 10; meta l4proto {tcp, udp} th dport 7960 "+verdict+"; }; }'")
@@ -64,7 +64,7 @@ func TestOwnerWithoutGossipSaysWhyAndReleasesTheAddress(t *testing.T) {
 				l, a, b, d := buildLAN(t)
 				l.each(c.apart)
 				l.bootApart()
-				l.complains(a, c.problem)
+				l.reportsProblem(a, c.problem)
 				c.fault(a)
 				l.hasNoAddress(a)
 				l.succeededBy(b, d)
@@ -132,7 +132,7 @@ func TestStrangerKeepsTheAddress(t *testing.T) {
 	})
 	a.start()
 	for _, address := range a.flags.Addresses {
-		l.complains(a, address+" is left to "+stranger.mac("eth0"))
+		l.reportsProblem(a, address+" is left to "+stranger.mac("eth0"))
 	}
 	b.start()
 	stranger.flags.Port = 6443
@@ -201,7 +201,7 @@ func TestSwitchThatAnswersForADeadOwnerIsOverruled(t *testing.T) {
 		l, _, b, _ := newLAN(t)
 		boot(l)
 		powerCut(l, b)
-		l.complains(b, "--take-over-silent")
+		l.reportsProblem(b, "--take-over-silent")
 		if addresses := sh(b.Host, "ip address"); strings.Contains(addresses, shared4) {
 			t.Errorf("it has taken the address:\n%s", addresses)
 		}

@@ -12,10 +12,10 @@ import (
 
 // report publishes the result of a reconcile pass on the status page, and logs changes of the owner
 // and of the problems. absent contains the Nodes that are missing from the gossip.
-func (l *loop) report(f *facts, absent map[string]netip.Addr) {
+func (l *loop) report(f *passState, absent map[string]netip.Addr) {
 	machines := l.machines()
-	holders := slices.DeleteFunc(slices.Clone(machines), func(m owner.Machine) bool { return m.Term == 0 })
-	r := report.Report{Machine: l.self.Name, Addresses: l.addresses, Machines: machines, Owner: owner.Elect(holders, l.addresses[0])}
+	activeHosts := slices.DeleteFunc(slices.Clone(machines), func(m owner.Machine) bool { return m.Term == 0 })
+	r := report.Report{Machine: l.self.Name, Addresses: l.addresses, Machines: machines, Owner: owner.Elect(activeHosts, l.addresses[0])}
 	if l.failure != nil {
 		f.problem("%v", l.failure)
 	}
@@ -47,7 +47,7 @@ func (l *loop) reportWaiting(why string) {
 
 // ownerProblems adds a problem to f if the VIP has no owner, or if another host owns it and gossips
 // that it is unready or cannot serve it. Every host's status page thus shows the owner's problems.
-func (l *loop) ownerProblems(f *facts, r report.Report) {
+func (l *loop) ownerProblems(f *passState, r report.Report) {
 	i := slices.IndexFunc(l.view.Others, func(m owner.Machine) bool { return m.Name == r.Owner })
 	if r.Owner == "" {
 		f.problem("no known machine holds the address")
@@ -55,18 +55,18 @@ func (l *loop) ownerProblems(f *facts, r report.Report) {
 	if i < 0 {
 		return
 	}
-	holder := l.view.Others[i]
-	if !holder.Ready {
-		f.problem("the API server of the owner %s is not ready", holder.Name)
+	active := l.view.Others[i]
+	if !active.Ready {
+		f.problem("the API server of the owner %s is not ready", active.Name)
 	}
 	for _, e := range l.endpoints {
-		if holder.Known && holder.Reach[e.family] == owner.NoReach {
-			f.problem("the owner %s cannot serve %s", holder.Name, e.address)
+		if active.Known && active.Reach[e.family] == owner.NoReach {
+			f.problem("the owner %s cannot serve %s", active.Name, e.address)
 		}
 	}
 }
 
-func (l *loop) checkProblems(f *facts) {
+func (l *loop) checkProblems(f *passState) {
 	for _, e := range l.endpoints {
 		at := netip.AddrPortFrom(e.address, l.flags.Port)
 		switch check := l.self.Check[e.family]; {
@@ -83,7 +83,7 @@ func (l *loop) checkProblems(f *facts) {
 	}
 }
 
-func (l *loop) gossipProblems(f *facts, absent map[string]netip.Addr) {
+func (l *loop) gossipProblems(f *passState, absent map[string]netip.Addr) {
 	if len(l.view.Others)+1 >= len(f.nodes) {
 		absent = nil // all hosts have joined, under names and IPs that differ from their Nodes'
 	}
@@ -94,7 +94,7 @@ func (l *loop) gossipProblems(f *facts, absent map[string]netip.Addr) {
 	}
 }
 
-func (l *loop) speakerProblems(f *facts) {
+func (l *loop) speakerProblems(f *passState) {
 	for _, w := range f.withheld {
 		hint := ""
 		if l.self.Check[owner.Family(w.Address)] >= owner.Silent {

@@ -46,6 +46,6 @@ func TestAddressStaysWhileARouteOrARuleIsReplaced(t *testing.T) {
 	}
 
 	sh(a.Host, "ip -6 rule delete priority 40000 table 7")
-	l.complains(a, "cannot be served here")
+	l.reportsProblem(a, "cannot be served here")
 	l.reaches(l.client, b)
 }

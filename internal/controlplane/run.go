@@ -42,7 +42,7 @@ import (
 // because kubeadm may not have written them yet.
 func Run(ctx context.Context, name string, s Settings, log *slog.Logger) error {
 	l := &loop{
-		Settings: s, log: log, kicks: make(chan struct{}, 1), status: &status{}, absentNodes: absentNodes{port: s.flags.GossipPort},
+		Settings: s, log: log, triggers: make(chan struct{}, 1), status: &status{}, absentNodes: absentNodes{port: s.flags.GossipPort},
 		self: owner.Machine{Name: name, Details: owner.Details{Known: true}},
 	}
 	stop, err := l.status.serve()
@@ -53,7 +53,7 @@ func Run(ctx context.Context, name string, s Settings, log *slog.Logger) error {
 	if !l.awaitFiles(ctx) {
 		return nil
 	}
-	l.api, err = apiserver.New(apiserver.Options{Kubeconfig: s.flags.Kubeconfig, Address: s.apiServer, Kick: l.kick, Log: log})
+	l.api, err = apiserver.New(apiserver.Options{Kubeconfig: s.flags.Kubeconfig, Address: s.apiServer, Notify: l.trigger, Log: log})
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func Run(ctx context.Context, name string, s Settings, log *slog.Logger) error {
 // open opens all sockets, runs the loop until ctx is cancelled or a background task fails, and
 // closes the sockets again.
 func (l *loop) open(ctx context.Context) error {
-	l.links = links.NewWatcher(l.kick, l.log)
+	l.links = links.NewWatcher(l.trigger, l.log)
 	tasks := []task{l.api.Run, l.links.Run, l.absentNodes.run}
 	for _, a := range l.addresses {
 		e, err := openEndpoint(a, l.flags, l.api.Address())
@@ -85,7 +85,7 @@ func (l *loop) open(ctx context.Context) error {
 	if l.gossip, err = l.openGossip(pings); err != nil {
 		return err
 	}
-	l.speaker = l2.New(l2.Options{Node: l.self.Name, Log: l.log, Kick: l.kick})
+	l.speaker = l2.New(l2.Options{Node: l.self.Name, Log: l.log, Kick: l.trigger})
 	defer l.speaker.Close()
 	l.router = bgp.New(bgp.Options{Node: l.self.Name, Password: l.password, Dial: bgp.Dial, Log: l.log})
 	defer l.router.Close()

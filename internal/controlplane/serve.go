@@ -22,17 +22,17 @@ const splitBrainPeriod = 3 * time.Second
 // updates the BGP routes and layer 2 announcements. In that order, no traffic arrives before a VIP
 // is configured. If configuring fails or this host loses a split-brain tie, serve withdraws
 // everything and returns the error.
-func (l *loop) serve(ctx context.Context, f *facts, elected bool) error {
+func (l *loop) serve(ctx context.Context, f *passState, elected bool) error {
 	routed := len(l.peerings) > 0 && l.failure == nil && (elected || l.view.Advertises(l.self))
-	lingers := len(l.peerings) > 0 && l.handOver.Lingers()
+	lingers := len(l.peerings) > 0 && l.handover.Lingers()
 	err := l.resolveSplitBrain(f)
 	for _, e := range l.endpoints {
 		arpLinks, probing := l.chooseAction(f, e, elected)
 		advertised := routed && l.self.Reach[e.family] > owner.NoReach
-		stillRouted := lingers && e.state == held // slow routers may use the withdrawn route
+		stillRouted := lingers && e.state == configured // slow routers may use the withdrawn route
 		switch {
 		case arpLinks != nil || advertised || stillRouted:
-			err = errors.Join(err, l.hold(f, e, arpLinks))
+			err = errors.Join(err, l.configure(f, e, arpLinks))
 		case e.state == inherited && (probing || l.starting(f)):
 			// Keep a VIP left by a crashed process, so that a single host does not lose its
 			// connections.
@@ -53,7 +53,7 @@ func (l *loop) serve(ctx context.Context, f *facts, elected bool) error {
 // is about to. probing is true if an ARP or NDP probe is required and no other host has replied.
 // While links is nil, layer 2 must not configure the VIP, because an unrelated host may be using
 // it.
-func (l *loop) chooseAction(f *facts, e *endpoint, elected bool) (links []string, probing bool) {
+func (l *loop) chooseAction(f *passState, e *endpoint, elected bool) (links []string, probing bool) {
 	i := slices.IndexFunc(f.want, func(w plan.Announcement) bool { return w.Address == e.address })
 	if i < 0 {
 		return nil, false
@@ -86,7 +86,7 @@ func (l *loop) chooseAction(f *facts, e *endpoint, elected bool) (links []string
 // resolveSplitBrain breaks the tie between hosts that cannot gossip with each other and took the
 // VIP at the same time. It returns an error on the host with the higher MAC, which makes that host
 // release the VIP and probe again later.
-func (l *loop) resolveSplitBrain(f *facts) error {
+func (l *loop) resolveSplitBrain(f *passState) error {
 	if l.self.Term == 0 || !l.view.Minority() || f.now.Sub(l.tookAt) > splitBrainPeriod {
 		return nil
 	}
@@ -100,17 +100,17 @@ func (l *loop) resolveSplitBrain(f *facts) error {
 	return nil
 }
 
-// hold adds e's VIP to this host or renews it, and lets the kernel reply to ARP for it only on
+// configure adds e's VIP to this host or renews it, and lets the kernel reply to ARP for it only on
 // arpLinks. It returns an error only if the VIP cannot be served, and records lesser problems in f.
-func (l *loop) hold(f *facts, e *endpoint, arpLinks []string) error {
-	h := holdOptions{
+func (l *loop) configure(f *passState, e *endpoint, arpLinks []string) error {
+	h := configureOptions{
 		lease:     local.Lease{Lifetime: l.lifetime(), Unnumbered: f.unnumbered(e.address)},
-		listeners: f.listeners, arpLinks: arpLinks, paused: l.handOver.Paused(),
+		listeners: f.listeners, arpLinks: arpLinks, paused: l.handover.Paused(),
 	}
-	if l.handOver.Phase == owner.Pausing || l.handOver.Lingers() {
+	if l.handover.Phase == owner.Pausing || l.handover.Lingers() {
 		h.lease.Source = l.currentSource(e.address)
 	}
-	err := e.hold(f.now, h)
+	err := e.configure(f.now, h)
 	if cause := e.filter.NoRewrite(); cause != nil && e.flags.Port != e.server.Port() {
 		f.problem("%v, so the host's firewall rules apply to port %d of %s, not to the API server's port %d", cause, e.flags.Port, e.address, e.server.Port())
 	}
@@ -159,7 +159,7 @@ func (l *loop) route(advertise bool) {
 	peerings := slices.Clone(l.peerings)
 	for i := range peerings {
 		peerings[i].Routes = slices.DeleteFunc(slices.Clone(peerings[i].Routes), func(r plan.Route) bool {
-			return !advertise || !slices.ContainsFunc(l.endpoints, func(e *endpoint) bool { return e.state == held && r.Prefix.Contains(e.address) })
+			return !advertise || !slices.ContainsFunc(l.endpoints, func(e *endpoint) bool { return e.state == configured && r.Prefix.Contains(e.address) })
 		})
 	}
 	l.router.Set(peerings)

@@ -93,7 +93,7 @@ func parseAddresses(texts []string) ([]netip.Addr, error) {
 // defaults and validation are the same as for Services.
 func (f Flags) configuration() (config.Config, error) {
 	type object = map[string]any
-	document := object{
+	cfg := object{
 		"apiVersion": config.APIVersion, "kind": config.Kind,
 		"pools": []object{{"addresses": f.Addresses}}, "membership": object{"detection": f.Detection},
 	}
@@ -106,16 +106,16 @@ func (f Flags) configuration() (config.Config, error) {
 		if err := yaml.UnmarshalStrict([]byte(cmp.Or(f.BGPAdvertisement, "{}")), &attributes); err != nil {
 			return config.Config{}, fmt.Errorf("--bgp-advertisement: %w", err)
 		}
-		document["bgp"] = bgp
+		cfg["bgp"] = bgp
 		advertisements = append(advertisements, object{"name": "bgp", "bgp": attributes})
 	}
 	if len(f.Interfaces) > 0 {
 		advertisements = append(advertisements, object{"name": "layer2", "layer2": object{"interfaces": f.Interfaces}})
 	}
 	if advertisements != nil {
-		document["advertisements"] = advertisements
+		cfg["advertisements"] = advertisements
 	}
-	text, err := json.Marshal(document)
+	text, err := json.Marshal(cfg)
 	if err != nil {
 		return config.Config{}, err
 	}

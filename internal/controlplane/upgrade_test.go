@@ -12,8 +12,8 @@ import (
 func earlierAnnouncer(t *testing.T, commit string) string {
 	dir := t.TempDir()
 	build := exec.Command("sh", "-ec", `git -C ../.. archive `+commit+` | tar -x -C "$0"; cd "$0"; CGO_ENABLED=0 go build -trimpath ./cmd/announcer`, dir)
-	if said, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the announcer of %s: %v: %s", commit, err, said)
+	if output, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build the announcer of %s: %v: %s", commit, err, output)
 	}
 	return filepath.Join(dir, "announcer")
 }
@@ -39,13 +39,13 @@ func upgradeAndRollBack(t *testing.T, earlier string) {
 				l.agree(nil, a, b, c)
 			})
 			// Each mix of versions must also survive the loss of the owner's API server.
-			holder := l.agree(nil, a, b, c)
-			holder.stopAPI()
-			l.complains(holder, "connection refused")
+			active := l.agree(nil, a, b, c)
+			active.stopAPI()
+			l.reportsProblem(active, "connection refused")
 			next := l.reaches(l.client, a, b, c)
-			holder.startAPI()
+			active.startAPI()
 			l.agree(next, a, b, c)
-			l.content(holder)
+			l.reportsNoProblem(active)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func (t *Table) update(want Elements, all bool) error {
 		return err
 	}
 	for i, s := range t.layout.Sets {
-		set, had := t.describe(i, s), t.elements[s.Name]
+		set, had := t.librarySet(i, s), t.elements[s.Name]
 		if all && len(had) > 0 {
 			t.conn.FlushSet(set)
 			had = nil
@@ -75,7 +75,7 @@ func (t *Table) RenewSet(name string) error {
 	if err := t.open(); err != nil {
 		return err
 	}
-	set := t.describe(i, t.layout.Sets[i])
+	set := t.librarySet(i, t.layout.Sets[i])
 	t.conn.FlushSet(set)
 	if err := inChunks(t.conn.SetAddElements, set, t.elements[name].without(nil)); err != nil {
 		return t.closeOnError(err)

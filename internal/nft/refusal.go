@@ -34,19 +34,19 @@ func (r *Refusal) Error() string {
 // permission or the test itself failed. Each rejection may make the kernel try to load a module,
 // which takes a few milliseconds.
 func (t *Table) Try(layout Layout) error {
-	trial := NewTable(t.table.Family, t.table.Name+"-trial")
-	defer trial.Close()
-	refused := trial.try(layout)
+	scratch := NewTable(t.table.Family, t.table.Name+"-trial")
+	defer scratch.Close()
+	refused := scratch.try(layout)
 	if !isRefusal(refused) {
 		return refused
 	}
-	if err := trial.try(Layout{}); errors.Is(err, unix.EPERM) {
+	if err := scratch.try(Layout{}); errors.Is(err, unix.EPERM) {
 		return err
 	}
 	// The library does not report which message failed, so bisect for the first rejected
 	// expression.
 	all := layout.expressions()
-	enough := sort.Search(len(all), func(n int) bool { return isRefusal(trial.try(layout.upTo(n))) })
+	enough := sort.Search(len(all), func(n int) bool { return isRefusal(scratch.try(layout.upTo(n))) })
 	if enough == 0 {
 		return t.refusalOfChains(layout, refused)
 	}
@@ -103,9 +103,9 @@ func (l *Layout) upTo(n int) Layout {
 // refusalOfChains explains err for a layout whose sets or chains the kernel rejects even without
 // any rules. It names the missing kernel option if it can.
 func (t *Table) refusalOfChains(layout Layout, err error) *Refusal {
-	translates := func(c Chain) bool { return c.Hook != nil && c.Hook.Type == nftables.ChainTypeNAT }
+	isNAT := func(c Chain) bool { return c.Hook != nil && c.Hook.Type == nftables.ChainTypeNAT }
 	switch {
-	case errors.Is(err, unix.ENOENT) && slices.ContainsFunc(layout.Chains, translates):
+	case errors.Is(err, unix.ENOENT) && slices.ContainsFunc(layout.Chains, isNAT):
 		return &Refusal{Lacks: []string{"CONFIG_NFT_NAT"}}
 	case errors.Is(err, unix.ENOENT) || lacksFamily(err):
 		return &Refusal{Lacks: []string{"CONFIG_NF_TABLES_" + t.familyOption()}}

@@ -133,7 +133,7 @@ func (t *Table) replace(layout Layout, elements Elements) error {
 func (t *Table) create(layout Layout, elements Elements) error {
 	t.conn.AddTable(&t.table)
 	for i, s := range layout.Sets {
-		set := t.describe(i, s)
+		set := t.librarySet(i, s)
 		if err := errors.Join(t.conn.AddSet(set, nil), inChunks(t.conn.SetAddElements, set, elements[s.Name].without(nil))); err != nil {
 			return err
 		}
@@ -155,12 +155,12 @@ func (t *Table) create(layout Layout, elements Elements) error {
 	return nil
 }
 
-// describe converts s to the nftables library's type. It derives the set's ID from its index in the
+// librarySet converts s to the nftables library's type. It derives the set's ID from its index in the
 // layout, because the library would otherwise take an ID from a global counter.
-func (t *Table) describe(place int, s Set) *nftables.Set {
+func (t *Table) librarySet(index int, s Set) *nftables.Set {
 	const maxDynamicElements = 1 << 18
 	set := &nftables.Set{
-		Table: &t.table, ID: uint32(place + 1), Name: s.Name, KeyType: s.Key, DataType: s.Value, IsMap: s.Value.Bytes > 0,
+		Table: &t.table, ID: uint32(index + 1), Name: s.Name, KeyType: s.Key, DataType: s.Value, IsMap: s.Value.Bytes > 0,
 		HasTimeout: true, Timeout: s.Dynamic, Dynamic: s.Dynamic > 0,
 	}
 	if s.Key == nftables.TypeIFName { // otherwise nft lists and saves the names as empty
@@ -184,12 +184,12 @@ func (t *Table) rules() ([]byte, error) {
 		return nil, err
 	}
 	header := []byte{byte(t.table.Family), unix.NFNETLINK_V0, 0, 0}
-	answers, err := t.socket.Execute(netlink.Message{
+	replies, err := t.socket.Execute(netlink.Message{
 		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETRULE, Flags: netlink.Request | netlink.Dump},
 		Data:   slices.Concat(header, name),
 	})
 	var dump []byte
-	for _, m := range answers {
+	for _, m := range replies {
 		dump = append(dump, m.Data[min(len(header), len(m.Data)):]...) // skip the generation ID, which changes with any table
 	}
 	return dump, err

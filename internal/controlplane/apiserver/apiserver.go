@@ -40,7 +40,7 @@ var ErrNotProbed = errors.New("not probed yet")
 type Options struct {
 	Kubeconfig string
 	Address    netip.AddrPort // defaults to the server in the kubeconfig
-	Kick       func()         // called when the level or a Node changes; must not block
+	Notify     func()         // called when the level or a Node changes; must not block
 	Log        *slog.Logger
 }
 
@@ -162,10 +162,10 @@ func (w *Watcher) probe(ctx context.Context) (owner.Level, error) {
 }
 
 // status requests the health endpoint at path and returns the HTTP status code, with an error
-// unless it is 200. standsFor is the level that a success would confirm. If the server is at that
+// unless it is 200. levelIfOK is the level that a success would confirm. If the server is at that
 // level or above and takes longer than slowThreshold to respond, status marks it as Failing while
 // it continues to wait.
-func (w *Watcher) status(ctx context.Context, path string, standsFor owner.Level) (int, error) {
+func (w *Watcher) status(ctx context.Context, path string, levelIfOK owner.Level) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var status int
@@ -183,7 +183,7 @@ func (w *Watcher) status(ctx context.Context, path string, standsFor owner.Level
 	select {
 	case <-done:
 	case <-time.After(slowThreshold):
-		if level, _ := w.Level(); level >= standsFor {
+		if level, _ := w.Level(); level >= levelIfOK {
 			w.setLevel(owner.Failing, fmt.Errorf("%s takes more than %v", path, slowThreshold))
 		}
 		<-done
@@ -201,7 +201,7 @@ func (w *Watcher) setLevel(level owner.Level, why error) {
 	}
 	w.mu.Unlock()
 	if changed {
-		w.o.Kick()
+		w.o.Notify()
 	}
 }
 

@@ -130,7 +130,7 @@ func (w *Watcher) setNodes(nodes map[string]Node) {
 	w.mu.Lock()
 	w.nodes = nodes
 	w.mu.Unlock()
-	w.o.Kick()
+	w.o.Notify()
 }
 
 func (w *Watcher) node(n corev1.Node) Node {

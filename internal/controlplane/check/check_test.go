@@ -14,8 +14,8 @@ import (
 func TestOutageIsFoundInTimeThoughItInterruptsAHandshake(t *testing.T) {
 	for _, handshake := range []time.Duration{0, owner.CheckInterval} {
 		synctest.Test(t, func(t *testing.T) {
-			c, holder, outage := New(netip.MustParseAddrPort("192.0.2.10:6443")), Subject{Term: 2}, time.Now()
-			c.ResultFor(holder)
+			c, subject, outage := New(netip.MustParseAddrPort("192.0.2.10:6443")), Subject{Term: 2}, time.Now()
+			c.ResultFor(subject)
 			<-c.changed
 			go c.repeat(t.Context(), func() owner.Check {
 				if time.Now().After(outage) {
@@ -26,9 +26,9 @@ func TestOutageIsFoundInTimeThoughItInterruptsAHandshake(t *testing.T) {
 				return owner.Works
 			})
 			time.Sleep(owner.CheckInterval + failureThreshold*connectTimeout - time.Millisecond)
-			early := c.ResultFor(holder)
+			early := c.ResultFor(subject)
 			time.Sleep(2 * time.Millisecond)
-			if got := c.ResultFor(holder); early != owner.Works || got != owner.Unreachable {
+			if got := c.ResultFor(subject); early != owner.Works || got != owner.Unreachable {
 				t.Errorf("after a handshake of %s: first %d, then %d", handshake, early, got)
 			}
 		})

@@ -67,8 +67,8 @@ func Open(address netip.Addr) (*Filter, error) {
 	if _, err := f.ip.Exists(); err != nil {
 		return nil, fmt.Errorf("read nftables: %w; this needs NET_ADMIN", err)
 	}
-	trial := nft.Layout{Chains: []nft.Chain{{Name: "trial", Rules: []nft.Expr{setTCPPort(tcpSource, 1)}}}}
-	if refusal, refused := errors.AsType[*nft.Refusal](f.ip.Try(trial)); refused {
+	rewriteTest := nft.Layout{Chains: []nft.Chain{{Name: "trial", Rules: []nft.Expr{setTCPPort(tcpSource, 1)}}}}
+	if refusal, refused := errors.AsType[*nft.Refusal](f.ip.Try(rewriteTest)); refused {
 		f.noRewrite = refusal
 	}
 	return f, nil

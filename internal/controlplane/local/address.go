@@ -54,14 +54,14 @@ func (a *Address) ownLink() string {
 	return "dummy-ccm-cp6"
 }
 
-// Hold adds the VIP to this host or renews its lifetime. The caller must call it several times a
+// Ensure adds the VIP to this host or renews its lifetime. The caller must call it several times a
 // second. With an unchanged lease, it writes at most once per refreshInterval.
-func (a *Address) Hold(now time.Time, lease Lease) error {
+func (a *Address) Ensure(now time.Time, lease Lease) error {
 	if lease == a.lease && now.Sub(a.refreshed) < refreshInterval {
 		return nil
 	}
 	a.released = false
-	if err := a.hold(lease); err != nil {
+	if err := a.apply(lease); err != nil {
 		return fmt.Errorf("add the address %s: %w", a.address, err)
 	}
 	a.lease = lease
@@ -69,15 +69,15 @@ func (a *Address) Hold(now time.Time, lease Lease) error {
 	return nil
 }
 
-// hold adds or renews the VIP in the kernel, and adds or removes the route for lease.Source when a
+// apply adds or renews the VIP in the kernel, and adds or removes the route for lease.Source when a
 // handover begins or ends. It does nothing if another program has put the VIP on lo.
-func (a *Address) hold(lease Lease) error {
+func (a *Address) apply(lease Lease) error {
 	s, err := a.readKernel()
 	if err != nil || s.foreignOnLoopback {
 		return err
 	}
-	handOverEnded := a.lease.Source.IsValid() && !lease.Source.IsValid()
-	if a.refreshed.IsZero() || handOverEnded {
+	handoverEnded := a.lease.Source.IsValid() && !lease.Source.IsValid()
+	if a.refreshed.IsZero() || handoverEnded {
 		if err := a.remove(s); err != nil { // the kernel creates its local route only for a new address
 			return err
 		}
@@ -85,8 +85,8 @@ func (a *Address) hold(lease Lease) error {
 		s.onLoopback = false
 	}
 	link, err := a.place(s, lease)
-	handOverBegan := lease.Source.IsValid() && !a.lease.Source.IsValid()
-	if err == nil && handOverBegan && !s.foreign {
+	handoverBegan := lease.Source.IsValid() && !a.lease.Source.IsValid()
+	if err == nil && handoverBegan && !s.foreign {
 		_ = a.addSourceRoute(lease.Source, link) // best effort: a failure only resets a few connections
 	}
 	return err

@@ -16,9 +16,9 @@ const (
 )
 
 const (
-	// minWitnesses is how many peers must find the VIP Unreachable before the active host is
+	// minFailedPeerChecks is how many peers must find the VIP Unreachable before the active host is
 	// suspected. With a single report, either side could be the one that is cut off.
-	minWitnesses = 2
+	minFailedPeerChecks = 2
 
 	// CheckInterval is the longest time between the starts of two checks.
 	CheckInterval = 2 * time.Second
@@ -41,14 +41,14 @@ type Cutoff struct {
 // has moved. hasClients reports whether a remote client has just reached the VIP on this host,
 // which overrides the peers' failed checks.
 func (c *Cutoff) Step(now time.Time, self Machine, v View, hasClients func() bool) bool {
-	holder := v.Leads(self)
+	active := v.Leads(self)
 	own := self.Check[c.Family]
 	answered, unreachable := c.count(v, max(self.Term, v.Term()))
 	// The active host is suspect if no peer reaches it. Any other host is suspect if it cannot
 	// reach the VIP while a peer can.
-	suspect := holder && answered == 0 && unreachable >= minWitnesses
-	refuted := holder && answered > 0
-	if !holder {
+	suspect := active && answered == 0 && unreachable >= minFailedPeerChecks
+	refuted := active && answered > 0
+	if !active {
 		suspect = answered > 0 && own == Unreachable
 		refuted = own == Works || own == Refused
 	}
@@ -61,7 +61,7 @@ func (c *Cutoff) Step(now time.Time, self Machine, v View, hasClients func() boo
 	case c.suspected.IsZero():
 		c.suspected = now
 	case now.Sub(c.suspected) >= confirmDelay:
-		c.cutOff = !holder || !hasClients()
+		c.cutOff = !active || !hasClients()
 		c.suspected = now
 	}
 	return c.cutOff

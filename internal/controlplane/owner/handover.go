@@ -25,24 +25,24 @@ const (
 	yieldTimeout  = 2 * time.Second
 )
 
-// HandOverInput is the input to HandOver.Step.
-type HandOverInput struct {
-	Wanted    bool // the process is stopping, or the host is cordoned and has a successor
-	Successor bool
-	Holding   bool          // the VIP is configured on this host
-	Answering bool          // this host responds to ARP or NDP for the VIP
-	Linger    time.Duration // how long routers may still use a withdrawn route
+// HandoverInput is the input to Handover.Step.
+type HandoverInput struct {
+	Wanted     bool // the process is stopping, or the host is cordoned and has a successor
+	Successor  bool
+	Configured bool          // the VIP is configured on this host
+	Answering  bool          // this host responds to ARP or NDP for the VIP
+	Linger     time.Duration // how long routers may still use a withdrawn route
 }
 
-// HandOver is the state machine for a planned move of the VIP to another host. The zero value is in
+// Handover is the state machine for a planned move of the VIP to another host. The zero value is in
 // phase Serving.
-type HandOver struct {
+type Handover struct {
 	Phase Phase
 	since time.Time // when Phase began
 }
 
 // Step advances the handover to its next phase if a transition is due.
-func (h *HandOver) Step(now time.Time, s HandOverInput) {
+func (h *Handover) Step(now time.Time, s HandoverInput) {
 	if next := h.next(now.Sub(h.since), s); next != h.Phase {
 		h.Phase = next
 		h.since = now
@@ -51,12 +51,12 @@ func (h *HandOver) Step(now time.Time, s HandOverInput) {
 
 // next returns the phase that the handover should be in after spending elapsed in the current
 // phase, which it returns if no transition is due. README.md lists the transitions.
-func (h *HandOver) next(elapsed time.Duration, s HandOverInput) Phase {
+func (h *Handover) next(elapsed time.Duration, s HandoverInput) Phase {
 	yielded := !s.Answering || elapsed >= yieldTimeout
 	switch {
 	case !s.Wanted:
 		return Serving
-	case !s.Holding || !s.Successor:
+	case !s.Configured || !s.Successor:
 		return Done
 	case h.Phase == Serving:
 		return Pausing
@@ -74,14 +74,14 @@ func (h *HandOver) next(elapsed time.Duration, s HandOverInput) Phase {
 
 // Leaving reports whether the handover has reached the point where another host should take the
 // VIP.
-func (h HandOver) Leaving() bool { return h.Phase >= Yielding }
+func (h Handover) Leaving() bool { return h.Phase >= Yielding }
 
 // Lingers reports whether the VIP should stay configured although its BGP route is withdrawn, so
 // that traffic from slow routers is still served (connection draining).
-func (h HandOver) Lingers() bool { return h.Leaving() && h.Phase != Done }
+func (h Handover) Lingers() bool { return h.Leaving() && h.Phase != Done }
 
 // Paused reports whether SYNs to the VIP should be dropped in this phase, so that their
 // retransmissions reach the next owner.
-func (h HandOver) Paused() bool {
+func (h Handover) Paused() bool {
 	return h.Phase == Pausing || h.Phase == Yielding || h.Phase == Closing
 }

@@ -21,7 +21,7 @@ func at(l Level, changes ...func(*Machine)) Machine {
 	return m
 }
 
-func holds(m *Machine)    { m.Term = 2 }
+func hasVIP(m *Machine)   { m.Term = 2 }
 func leaves(m *Machine)   { m.Leaving = true }
 func passive(m *Machine)  { m.Passive = true }
 func cordoned(m *Machine) { m.Cordoned = true }
@@ -53,24 +53,24 @@ func TestElect(t *testing.T) {
 		"one is only live":                         {at(Failing), at(Live), second},
 		"one that starts is not live yet":          {at(Down), at(Live, was(Failing)), ""},
 		"the hash decides among equals":            {at(Ready), at(Ready), first},
-		"the holder is not displaced":              {at(Ready), at(Ready, holds), second},
-		"an unready holder hands over":             {at(Live, holds), at(Ready), second},
-		"a holder may fail for a moment":           {at(Ready), at(Failing, was(Ready), holds), second},
-		"a challenger has just failed too":         {at(Live, was(Ready)), at(Live, holds), second},
-		"a challenger has only just recovered":     {at(Ready, was(Live)), at(Live, holds), second},
-		"a holder that is down cannot wait":        {at(Down, holds), at(Ready, was(Failing)), second},
-		"a closed extra port counts":               {at(Partial, holds), at(Ready), second},
-		"a leaving holder hands over":              {at(Ready, leaves, holds), at(Live), second},
-		"the holder stays if none works":           {at(Failing), at(Down, holds), second},
-		"a leaving machine takes nothing":          {at(Ready, leaves), at(Down, holds), second},
-		"a passive machine keeps nothing":          {at(Ready, passive, holds), at(Down), ""},
-		"the later of two holders keeps it":        {at(Ready, holds), at(Ready, term(3)), second},
-		"health counts more than a term":           {at(Live, term(3)), at(Ready, holds), second},
-		"the subnet counts more than a term":       {at(Ready, holds, reach(Indirect, Indirect)), at(Ready), second},
-		"the subnet counts more than readiness":    {at(Ready, reach(Indirect, Indirect)), at(Live, holds), second},
-		"both families count more than a term":     {at(Ready, holds, reach(Direct, NoReach)), at(Ready), second},
-		"readiness counts more than both families": {at(Live, holds), at(Ready, reach(Direct, NoReach)), second},
-		"beside an earlier build, links do not":    {at(Ready, earlier), at(Ready, holds, reach(Indirect, NoReach)), second},
+		"the holder is not displaced":              {at(Ready), at(Ready, hasVIP), second},
+		"an unready holder hands over":             {at(Live, hasVIP), at(Ready), second},
+		"a holder may fail for a moment":           {at(Ready), at(Failing, was(Ready), hasVIP), second},
+		"a challenger has just failed too":         {at(Live, was(Ready)), at(Live, hasVIP), second},
+		"a challenger has only just recovered":     {at(Ready, was(Live)), at(Live, hasVIP), second},
+		"a holder that is down cannot wait":        {at(Down, hasVIP), at(Ready, was(Failing)), second},
+		"a closed extra port counts":               {at(Partial, hasVIP), at(Ready), second},
+		"a leaving holder hands over":              {at(Ready, leaves, hasVIP), at(Live), second},
+		"the holder stays if none works":           {at(Failing), at(Down, hasVIP), second},
+		"a leaving machine takes nothing":          {at(Ready, leaves), at(Down, hasVIP), second},
+		"a passive machine keeps nothing":          {at(Ready, passive, hasVIP), at(Down), ""},
+		"the later of two holders keeps it":        {at(Ready, hasVIP), at(Ready, term(3)), second},
+		"health counts more than a term":           {at(Live, term(3)), at(Ready, hasVIP), second},
+		"the subnet counts more than a term":       {at(Ready, hasVIP, reach(Indirect, Indirect)), at(Ready), second},
+		"the subnet counts more than readiness":    {at(Ready, reach(Indirect, Indirect)), at(Live, hasVIP), second},
+		"both families count more than a term":     {at(Ready, hasVIP, reach(Direct, NoReach)), at(Ready), second},
+		"readiness counts more than both families": {at(Live, hasVIP), at(Ready, reach(Direct, NoReach)), second},
+		"beside an earlier build, links do not":    {at(Ready, earlier), at(Ready, hasVIP, reach(Indirect, NoReach)), second},
 	} {
 		c.first.Name, c.second.Name = first, second
 		machines := []Machine{c.first, c.second}

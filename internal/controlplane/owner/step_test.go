@@ -38,7 +38,7 @@ func TestCommonOutageMovesNothing(t *testing.T) {
 		outage               Level
 		failLag, recoveryLag int
 	}{{Live, 2500, 2500}, {Failing, 2500, 2500}, {Down, 200, 500}} {
-		var holder, challenger History
+		var active, challenger History
 		level := func(ms, from, until int) Level {
 			if from <= ms && ms < until {
 				return c.outage
@@ -46,8 +46,8 @@ func TestCommonOutageMovesNothing(t *testing.T) {
 			return Ready
 		}
 		for ms := 0; ms < 30_000; ms += 100 {
-			a, b := at(Ready, holds), at(Ready)
-			a.Name, a.Health = "a", holder.Step(after(ms), level(ms, 5000, 15_000+c.recoveryLag))
+			a, b := at(Ready, hasVIP), at(Ready)
+			a.Name, a.Health = "a", active.Step(after(ms), level(ms, 5000, 15_000+c.recoveryLag))
 			b.Name, b.Health = "b", challenger.Step(after(ms), level(ms, 5000+c.failLag, 15_000))
 			if Elect([]Machine{a, b}, address) != "a" {
 				t.Fatalf("%+v: the address moves at %d ms", c, ms)
@@ -65,15 +65,15 @@ func TestStepDown(t *testing.T) {
 		view View
 		want bool
 	}{
-		{0, at(Live, holds), alone, false}, // it has never been ready
-		{1000, at(Ready, holds), alone, false},
-		{2000, at(Down, holds), View{Nodes: 1}, false},
-		{2000, at(Down, holds), View{Nodes: 3, Others: []Machine{at(Down)}}, false},
-		{3000, at(Live, holds), alone, true},
+		{0, at(Live, hasVIP), alone, false}, // it has never been ready
+		{1000, at(Ready, hasVIP), alone, false},
+		{2000, at(Down, hasVIP), View{Nodes: 1}, false},
+		{2000, at(Down, hasVIP), View{Nodes: 3, Others: []Machine{at(Down)}}, false},
+		{3000, at(Live, hasVIP), alone, true},
 		{14_999, at(Live), alone, true},
 		{15_000, at(Live), alone, false},
-		{16_000, at(Live, holds), alone, false}, // no other host took the VIP
-		{17_000, at(Down, holds), alone, true},
+		{16_000, at(Live, hasVIP), alone, false}, // no other host took the VIP
+		{17_000, at(Down, hasVIP), alone, true},
 		{18_000, at(Ready), alone, false},
 	} {
 		if got := r.Step(after(step.ms), step.self, step.view); got != step.want {
@@ -86,20 +86,20 @@ func TestCutoff(t *testing.T) {
 	finds := func(c Check, term uint32) Machine {
 		return at(Ready, func(m *Machine) { m.Check[0], m.CheckedTerm = c, term })
 	}
-	holder, unreachable, works := at(Ready, holds), finds(Unreachable, 2), finds(Works, 2)
+	active, unreachable, works := at(Ready, hasVIP), finds(Unreachable, 2), finds(Works, 2)
 	for name, c := range map[string]struct {
 		self          Machine
 		others        []Machine
 		clients, want bool
 	}{
-		"two witnesses":               {holder, []Machine{unreachable, unreachable}, false, true},
-		"one witness":                 {holder, []Machine{unreachable}, false, false},
-		"a third one gets through":    {holder, []Machine{unreachable, unreachable, works}, false, false},
-		"it has clients":              {holder, []Machine{unreachable, unreachable}, true, false},
-		"they mean the former holder": {holder, []Machine{finds(Unreachable, 1), unreachable}, false, false},
-		"it may be a firewall":        {holder, []Machine{finds(Silent, 2), unreachable}, false, false},
-		"only this witness fails":     {unreachable, []Machine{holder, works}, false, true},
-		"both witnesses fail":         {unreachable, []Machine{holder, unreachable}, false, false},
+		"two witnesses":               {active, []Machine{unreachable, unreachable}, false, true},
+		"one witness":                 {active, []Machine{unreachable}, false, false},
+		"a third one gets through":    {active, []Machine{unreachable, unreachable, works}, false, false},
+		"it has clients":              {active, []Machine{unreachable, unreachable}, true, false},
+		"they mean the former holder": {active, []Machine{finds(Unreachable, 1), unreachable}, false, false},
+		"it may be a firewall":        {active, []Machine{finds(Silent, 2), unreachable}, false, false},
+		"only this witness fails":     {unreachable, []Machine{active, works}, false, true},
+		"both witnesses fail":         {unreachable, []Machine{active, unreachable}, false, false},
 	} {
 		var cutoff Cutoff
 		step := func(ms int, self Machine, others ...Machine) bool {
@@ -111,23 +111,23 @@ func TestCutoff(t *testing.T) {
 		if got := step(2500, c.self, c.others...); got != c.want || step(3000, at(Ready), at(Ready, term(3))) != c.want {
 			t.Errorf("%s: %v, want %v, also after a move", name, got, c.want)
 		}
-		if step(3500, holder, at(Ready, term(3)), finds(Works, 3)) != c.want {
+		if step(3500, active, at(Ready, term(3)), finds(Works, 3)) != c.want {
 			t.Errorf("%s: while it yields, a check of its successor changes the verdict", name)
 		}
-		if step(4000, works, holder) {
+		if step(4000, works, active) {
 			t.Errorf("%s: the verdict outlasts a successful check", name)
 		}
 	}
 }
 
-func TestHandOver(t *testing.T) {
+func TestHandover(t *testing.T) {
 	names := []string{"Serving", "Pausing", "Yielding", "Lingering", "Closing", "Done"}
-	layer2 := HandOverInput{Wanted: true, Successor: true, Holding: true, Answering: true}
-	routed := HandOverInput{Wanted: true, Successor: true, Holding: true, Linger: 3 * time.Second}
+	layer2 := HandoverInput{Wanted: true, Successor: true, Configured: true, Answering: true}
+	routed := HandoverInput{Wanted: true, Successor: true, Configured: true, Linger: 3 * time.Second}
 	rows := [][]string{{"Phase", "Next phase", "When"}}
 	for _, c := range []struct {
 		from, to Phase
-		s        HandOverInput
+		s        HandoverInput
 		ms       int
 		when     string
 	}{
@@ -138,7 +138,7 @@ func TestHandOver(t *testing.T) {
 		{Lingering, Closing, routed, 3000, "SYNs have passed for `leavePause`"},
 		{Closing, Done, routed, 500, "SYNs were dropped for 0.5 s"},
 	} {
-		h := HandOver{Phase: c.from, since: after(0)}
+		h := Handover{Phase: c.from, since: after(0)}
 		if h.Step(after(c.ms-1), c.s); c.ms > 0 && h.Phase != c.from {
 			t.Errorf("%s ends before %d ms", names[c.from], c.ms)
 		}
@@ -148,10 +148,10 @@ func TestHandOver(t *testing.T) {
 		rows = append(rows, []string{names[c.from], names[c.to], c.when})
 	}
 	for from := range Done + 1 {
-		for s, want := range map[HandOverInput]Phase{
-			{Wanted: true, Holding: true}: Done, {Wanted: true, Successor: true}: Done, {Holding: true, Successor: true}: Serving,
+		for s, want := range map[HandoverInput]Phase{
+			{Wanted: true, Configured: true}: Done, {Wanted: true, Successor: true}: Done, {Configured: true, Successor: true}: Serving,
 		} {
-			h := HandOver{Phase: from}
+			h := Handover{Phase: from}
 			if h.Step(after(0), s); h.Phase != want {
 				t.Errorf("%s with %+v is followed by %s, want %s", names[from], s, names[h.Phase], names[want])
 			}

@@ -5,10 +5,10 @@ import "time"
 // Succession detects that the active host has died and another host has taken the VIP. Connections
 // to the dead host are then broken, but an idle connection does not notice.
 type Succession struct {
-	holders map[string]formerHolder // other hosts that have led and not yet released the VIP
+	leaders map[string]formerLeader // other hosts that have led and not yet released the VIP
 }
 
-type formerHolder struct {
+type formerLeader struct {
 	term uint32
 	led  time.Time // when the host was last seen without a successor
 }
@@ -20,22 +20,22 @@ type formerHolder struct {
 // A planned handover is not reported, because the old owner resets its connections itself. Nor does
 // a host that is merely partitioned report a death, because it takes no higher term.
 func (s *Succession) Step(now time.Time, self Machine, v View) (led time.Time, died bool) {
-	top, before := max(self.Term, v.Term()), s.holders
-	s.holders = map[string]formerHolder{}
+	top, before := max(self.Term, v.Term()), s.leaders
+	s.leaders = map[string]formerLeader{}
 	for _, m := range v.Others {
 		f, known := before[m.Name]
 		delete(before, m.Name)
 		switch {
 		case m.Term == 0 || m.Leaving:
 		case m.Term == top && self.Term < top:
-			s.holders[m.Name] = formerHolder{m.Term, now}
+			s.leaders[m.Name] = formerLeader{m.Term, now}
 		case known:
-			s.holders[m.Name] = f
+			s.leaders[m.Name] = f
 		}
 	}
 	for name, f := range before { // hosts that are no longer members
 		if top <= f.term {
-			s.holders[name] = f
+			s.leaders[name] = f
 			continue
 		}
 		died = true

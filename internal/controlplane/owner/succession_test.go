@@ -10,7 +10,7 @@ import (
 
 // Steps are one second apart, and each lists the members with their terms. This host is c, and "!"
 // marks a host that is leaving.
-func TestSuccessionFindsOnlyADeadHolder(t *testing.T) {
+func TestSuccessionFindsOnlyADeadOwner(t *testing.T) {
 	for name, c := range map[string]struct{ steps, want string }{
 		"another machine takes over":      {"a2 b0 c0, a2 b0 c0, b0 c0, b3 c0, b3 c0", "at 3, led until 1"},
 		"this machine takes over":         {"a2 b0 c0, b0 c3", "at 1, led until 0"},

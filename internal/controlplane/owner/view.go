@@ -29,9 +29,9 @@ func (v View) Term() (term uint32) {
 // announcement.
 func (v View) Leads(self Machine) bool { return self.Term > 0 && self.Term >= v.Term() }
 
-// with returns self and the other hosts in a form in which their ranks can be compared: if any
+// normalized returns self and the other hosts in a form in which their ranks can be compared: if any
 // candidate runs a release without Details, all hosts' Details are stripped.
-func (v View) with(self Machine) (Machine, []Machine) {
+func (v View) normalized(self Machine) (Machine, []Machine) {
 	all := withCommonDetails(append([]Machine{self}, v.Others...))
 	return all[0], all[1:]
 }
@@ -43,7 +43,7 @@ func (v View) HasSuccessor(self Machine) bool {
 	for i, m := range v.Others {
 		v.Others[i].Leaving = m.Leaving && !m.Cordoned
 	}
-	_, others := v.with(self)
+	_, others := v.normalized(self)
 	return slices.ContainsFunc(others, Machine.canTake)
 }
 
@@ -51,7 +51,7 @@ func (v View) HasSuccessor(self Machine) bool {
 // least as well as self.
 func (v View) HasUncordonedMachine(self Machine) bool {
 	self.Leaving = false
-	self, others := v.with(self)
+	self, others := v.normalized(self)
 	return slices.ContainsFunc(others, func(m Machine) bool {
 		available := m.canTake() || m.Term > 0 && !m.Passive && !m.Leaving
 		return available && !m.Cordoned && m.fitness().compare(self.fitness()) >= 0
@@ -83,16 +83,16 @@ const joinTimeout = 500 * time.Millisecond
 // respond to neither gossip nor probes although it is alive. The search finishes early once that
 // host is found or every host has reported its state.
 func (v View) Searches(age, stall time.Duration) bool {
-	allHeard := v.Complete && !slices.ContainsFunc(v.Others, func(m Machine) bool { return !m.Known })
+	allReported := v.Complete && !slices.ContainsFunc(v.Others, func(m Machine) bool { return !m.Known })
 	stillJoining := len(v.Others) == 0 && age < joinTimeout
-	holderMayBeStalled := v.LastTerm == 0 && !allHeard && age < stall
-	return stillJoining || holderMayBeStalled
+	ownerMayBeStalled := v.LastTerm == 0 && !allReported && age < stall
+	return stillJoining || ownerMayBeStalled
 }
 
 // MustProbe reports whether the elected host must send an ARP or NDP probe for the VIP, and leave
 // the VIP to any host that replies. The argument is true if this host already announces the VIP. In
 // that case, or when it succeeds a known active host, it needs to probe only if v.InDoubt.
-func (v View) MustProbe(holds bool) bool { return v.InDoubt() || !holds && v.LastTerm == 0 }
+func (v View) MustProbe(announcing bool) bool { return v.InDoubt() || !announcing && v.LastTerm == 0 }
 
 // Answer describes a reply to an ARP or NDP probe for the VIP.
 type Answer struct {

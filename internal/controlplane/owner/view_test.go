@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-func TestSearchForTheHolder(t *testing.T) {
+func TestSearchForTheActiveHost(t *testing.T) {
 	const stall = 2 * time.Second
-	idle, unheard := at(Ready), Machine{}
+	idle, unreported := at(Ready), Machine{}
 	for name, c := range map[string]struct {
 		view        View
 		stall, want time.Duration
@@ -17,8 +17,8 @@ func TestSearchForTheHolder(t *testing.T) {
 		"the only Node":                   {View{Complete: true}, stall, joinTimeout},
 		"with another that joins":         {View{Others: []Machine{idle}}, stall, stall},
 		"all are there":                   {View{Others: []Machine{idle}, Complete: true}, stall, 0},
-		"one has not told its state":      {View{Others: []Machine{unheard}, Complete: true}, stall, stall},
-		"the holder is there":             {View{Others: []Machine{at(Ready, holds)}, LastTerm: 2}, stall, 0},
+		"one has not told its state":      {View{Others: []Machine{unreported}, Complete: true}, stall, stall},
+		"the holder is there":             {View{Others: []Machine{at(Ready, hasVIP)}, LastTerm: 2}, stall, 0},
 	} {
 		var age time.Duration
 		for age < time.Minute && c.view.Searches(age, c.stall) {
@@ -83,7 +83,7 @@ func TestCordonedMachineHandsOverOnlyToAnEqual(t *testing.T) {
 		"one family":       {at(Ready, reach(Direct, NoReach)), false},
 		"stopping":         {at(Ready, leaves), false},
 	} {
-		for _, self := range []Machine{at(Ready, cordoned, holds), at(Ready, cordoned, leaves)} {
+		for _, self := range []Machine{at(Ready, cordoned, hasVIP), at(Ready, cordoned, leaves)} {
 			if got := (View{Others: []Machine{c.other}}).HasUncordonedMachine(self); got != c.want {
 				t.Errorf("%s: %v, want %v", name, got, c.want)
 			}
@@ -93,7 +93,7 @@ func TestCordonedMachineHandsOverOnlyToAnEqual(t *testing.T) {
 
 func TestCordonedMachineSucceedsOneThatStops(t *testing.T) {
 	for other, want := range map[Machine]bool{at(Ready, leaves): false, at(Ready, leaves, cordoned): true, at(Failing): false} {
-		if got := (View{Others: []Machine{other}}).HasSuccessor(at(Ready, holds)); got != want {
+		if got := (View{Others: []Machine{other}}).HasSuccessor(at(Ready, hasVIP)); got != want {
 			t.Errorf("%+v: %v, want %v", other, got, want)
 		}
 	}

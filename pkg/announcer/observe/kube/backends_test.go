@@ -13,9 +13,9 @@ import (
 )
 
 func TestBackendsAreOurServicesWithAnEndpointOnTheNodes(t *testing.T) {
-	kicks := 0
-	w := New(Options{Node: "n1", Namespace: "kube-system", Kick: func() { kicks++ }, Log: (&journal{}).logger()})
-	w.activeConfig.offer([]byte(documentFor("192.0.2.0/24")), nil)
+	notifications := 0
+	w := New(Options{Node: "n1", Namespace: "kube-system", Kick: func() { notifications++ }, Log: (&logBuffer{}).logger()})
+	w.activeConfig.offer([]byte(configFor("192.0.2.0/24")), nil)
 	at := func(address, node string, ready bool) discoveryv1.Endpoint {
 		return discoveryv1.Endpoint{Addresses: []string{address}, NodeName: &node, Conditions: discoveryv1.EndpointConditions{Ready: &ready}}
 	}
@@ -39,8 +39,8 @@ func TestBackendsAreOurServicesWithAnEndpointOnTheNodes(t *testing.T) {
 	addSlice("far", "far-a", at("10.244.1.2", "n1", true))
 	addSlice("ignored", "ignored-a", at("10.244.2.3", "n2", true))
 	addSlice("backend", "backend-a", at("10.244.2.2", "n3", true), at("10.244.2.3", "", true))
-	kicks = 0
-	if addSlice("web", "web-a", at("10.244.2.2", "n2", false)); kicks > 0 {
+	notifications = 0
+	if addSlice("web", "web-a", at("10.244.2.2", "n2", false)); notifications > 0 {
 		t.Error("another address of an endpoint has caused a pass")
 	}
 

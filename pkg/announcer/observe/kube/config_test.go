@@ -14,8 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// documentFor returns a minimal valid configuration with one pool that has the given addresses.
-func documentFor(pool string) string {
+// configFor returns a minimal valid configuration with one pool that has the given addresses.
+func configFor(pool string) string {
 	return "apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\npools:\n- addresses: [" + pool + "]\n"
 }
 
@@ -26,7 +26,7 @@ func accepted(text string) *corev1.ConfigMap {
 	}
 }
 
-func TestInvalidDocumentKeepsTheLastGoodOneAndSaysSoOnce(t *testing.T) {
+func TestInvalidConfigurationKeepsTheLastGoodOneAndIsLoggedOnce(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	good, _ := r.Config()
 	bad := accepted("pools: [nonsense]")
@@ -48,7 +48,7 @@ func TestInvalidDocumentKeepsTheLastGoodOneAndSaysSoOnce(t *testing.T) {
 		return ""
 	})
 	r.api.Delete(bad)
-	r.api.Put(machine("later"))
+	r.api.Put(newNode("later"))
 	r.has(t, "3", func(s plan.Snapshot) string { return fmt.Sprint(len(s.Nodes)) })
 	if c, err := r.Config(); err != nil || c.Hash != good.Hash {
 		t.Errorf("now %q in force (%v), want %q", c.Hash, err, good.Hash)
@@ -56,7 +56,7 @@ func TestInvalidDocumentKeepsTheLastGoodOneAndSaysSoOnce(t *testing.T) {
 	if got := r.log.count("configuration refused, keeping the last good one"); got != 2 {
 		t.Errorf("%d complaints, want one for each of two faults", got)
 	}
-	r.api.Put(accepted(documentFor("198.51.100.0/24")))
+	r.api.Put(accepted(configFor("198.51.100.0/24")))
 	r.has(t, "true", func(s plan.Snapshot) string { return fmt.Sprint(s.Config.Hash != good.Hash) })
 	if err := r.ConfigError(); err != nil {
 		t.Errorf("still at fault: %v", err)
@@ -82,7 +82,7 @@ func TestWithoutValidConfigurationNothingIsKnown(t *testing.T) {
 func TestConfigurationFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.yaml")
 	api := populated(t)
-	api.Put(accepted(documentFor("203.0.113.0/24"))) // must be ignored
+	api.Put(accepted(configFor("203.0.113.0/24"))) // must be ignored
 	r := run(t, api, func(o *Options) { o.File = file })
 	eventually(t, "the missing file is named", func() string {
 		if _, err := r.Watcher.snapshot(); !strings.Contains(fmt.Sprint(err), file) || !strings.Contains(fmt.Sprint(err), "no such file") {
@@ -91,7 +91,7 @@ func TestConfigurationFile(t *testing.T) {
 		return ""
 	})
 	write := func(pool string) {
-		if err := os.WriteFile(file, []byte(documentFor(pool)), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(configFor(pool)), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -22,7 +22,7 @@ func allocations(s plan.Snapshot) string {
 }
 
 func TestDryRunConfirmsAdoptableAddresses(t *testing.T) {
-	for rehearse, want := range map[bool]string{
+	for dryRun, want := range map[bool]string{
 		true:  "judged=false metallb=true outside=false shop=true waiting=false",
 		false: "judged=false metallb=false outside=false shop=true waiting=false",
 	} {
@@ -35,7 +35,7 @@ func TestDryRunConfirmsAdoptableAddresses(t *testing.T) {
 		judged := balancer("web", "judged", "192.0.2.8")
 		judged.Status.Conditions[0].Status = "False"
 		api.Put(judged)
-		r := run(t, api, func(o *Options) { o.DryRun = rehearse }).known(t)
+		r := run(t, api, func(o *Options) { o.DryRun = dryRun }).known(t)
 		r.has(t, want, allocations)
 	}
 }

@@ -19,7 +19,7 @@ var (
 	servesTerminating  = discoveryv1.EndpointConditions{Ready: &no, Serving: &yes, Terminating: &yes}
 	isTerminating      = discoveryv1.EndpointConditions{Ready: &no, Serving: &no, Terminating: &yes}
 	publishedNotReady  = discoveryv1.EndpointConditions{Ready: &yes, Serving: &no, Terminating: &yes}
-	saysNothing        = discoveryv1.EndpointConditions{}
+	noConditions       = discoveryv1.EndpointConditions{}
 	servingButNotReady = discoveryv1.EndpointConditions{Ready: &no, Serving: &yes}
 )
 
@@ -54,7 +54,7 @@ func TestEndpoints(t *testing.T) {
 			plan.Endpoints{Ready: []string{"n1", "n2"}}},
 		{"the same endpoint in two slices", []endpoints{{endpoint("n1", isReady)}, {endpoint("n1", isReady), endpoint("n2", isReady)}},
 			plan.Endpoints{Ready: []string{"n1", "n2"}}},
-		{"no condition means ready", []endpoints{{endpoint("n1", saysNothing)}}, plan.Endpoints{Ready: []string{"n1"}}},
+		{"no condition means ready", []endpoints{{endpoint("n1", noConditions)}}, plan.Endpoints{Ready: []string{"n1"}}},
 		{"not ready", []endpoints{{endpoint("n1", isUnready)}}, plan.Endpoints{}},
 		{"serves while it terminates", []endpoints{{endpoint("n1", servesTerminating), endpoint("n2", isReady)}},
 			plan.Endpoints{Ready: []string{"n2"}, Terminating: []string{"n1"}}},

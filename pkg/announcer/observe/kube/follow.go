@@ -50,7 +50,7 @@ func follow(ctx context.Context, k lister, example runtime.Object, store cache.R
 	// The default backoff grows to a minute, which would delay new Services for too long when the
 	// API server returns from a long outage.
 	backoff := wait.Backoff{Duration: 500 * time.Millisecond, Factor: 2, Jitter: 1, Steps: 10, Cap: 8 * time.Second}
-	reflector := cache.NewReflectorWithOptions(lw, example, store, cache.ReflectorOptions{Name: o.what, Backoff: &backoff})
+	reflector := cache.NewReflectorWithOptions(lw, example, store, cache.ReflectorOptions{Name: o.resource, Backoff: &backoff})
 	for delay := backoff.DelayWithReset(clock.RealClock{}, 2*time.Minute); ctx.Err() == nil; {
 		watching, endWatch := context.WithCancel(ctx)
 		relist = relister{endWatch: endWatch}
@@ -94,7 +94,7 @@ func withSelectors[T any](ctx context.Context, o *followOptions, lo metav1.ListO
 }
 
 type followOptions struct {
-	what           string      // resource name for messages, such as "EndpointSlices"
+	resource       string      // resource name for messages, such as "EndpointSlices"
 	fields, labels string      // selectors
 	fieldsOptional bool        // fields only saves traffic, because the store filters too
 	onResult       func(error) // called with the result of each list or watch request
@@ -182,20 +182,20 @@ func (r *readErrors) retry() {
 // note records the result of a list or watch request for the named resource. It logs when the
 // resource starts to fail and when it recovers. A recovery also makes the other reflectors retry
 // immediately.
-func (r *readErrors) note(what string, err error) {
+func (r *readErrors) note(resource string, err error) {
 	r.mu.Lock()
-	was := r.down[what]
-	r.down[what] = err
+	was := r.down[resource]
+	r.down[resource] = err
 	if err == nil {
-		delete(r.down, what)
+		delete(r.down, resource)
 	}
 	r.since = updateSince(r.since, len(r.down) > 0, time.Now())
 	r.mu.Unlock()
 	switch {
 	case err != nil && was == nil:
-		r.log.Warn("cannot read from the API server, using cached data", "what", what, "err", err)
+		r.log.Warn("cannot read from the API server, using cached data", "what", resource, "err", err)
 	case err == nil && was != nil:
-		r.log.Info("can read again", "what", what)
+		r.log.Info("can read again", "what", resource)
 		r.retry() // the other resources are probably readable too
 	}
 }
@@ -208,8 +208,8 @@ func (r *readErrors) downSince() time.Time {
 	return r.since
 }
 
-// unreachable returns the sorted names of the resources whose last list or watch request failed.
-func (r *readErrors) unreachable() []string {
+// unreadable returns the sorted names of the resources whose last list or watch request failed.
+func (r *readErrors) unreadable() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Sorted(maps.Keys(r.down))
@@ -218,21 +218,21 @@ func (r *readErrors) unreachable() []string {
 // missing formats the name of a resource that has not been read yet, for a "waiting for" message.
 // It appends the last error if that was an RBAC or authentication error, which waiting will not
 // fix.
-func (r *readErrors) missing(what string) string {
+func (r *readErrors) missing(resource string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err := r.down[what]; apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) {
-		return fmt.Sprintf("%s (%v)", what, err)
+	if err := r.down[resource]; apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) {
+		return fmt.Sprintf("%s (%v)", resource, err)
 	}
-	return what
+	return resource
 }
 
 // updateSince returns the time at which a condition became true, given the previous such time and
 // the condition's current value. The result is since if the condition was already true, now if it
 // has just become true, and zero if it is false.
-func updateSince(since time.Time, is bool, now time.Time) time.Time {
+func updateSince(since time.Time, isTrueNow bool, now time.Time) time.Time {
 	switch {
-	case !is:
+	case !isTrueNow:
 		return time.Time{}
 	case since.IsZero():
 		return now

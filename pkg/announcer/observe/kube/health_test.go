@@ -20,7 +20,7 @@ func TestReadyUnknownNeverCounts(t *testing.T) {
 	for status, want := range map[corev1.ConditionStatus]bool{
 		corev1.ConditionTrue: false, corev1.ConditionUnknown: false, corev1.ConditionFalse: true,
 	} {
-		o := machine("n1", "192.0.2.11")
+		o := newNode("n1", "192.0.2.11")
 		o.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: status}}
 		if n, _ := convertNode(o); n.notReady != want {
 			t.Errorf("Ready %s: not ready is %v", status, n.notReady)
@@ -130,23 +130,23 @@ func TestSilenceOfTheAPIServer(t *testing.T) {
 	if _, err := c.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
-	heard := time.Now()
-	if since := p.silentSince(heard.Add(apiSilenceTimeout - time.Second)); !since.IsZero() {
+	lastRead := time.Now()
+	if since := p.silentSince(lastRead.Add(apiSilenceTimeout - time.Second)); !since.IsZero() {
 		t.Errorf("silent since %s", since)
 	}
-	since := p.silentSince(heard.Add(apiSilenceTimeout))
-	if age := heard.Sub(since); since.IsZero() || age < 0 || age > time.Minute {
-		t.Errorf("silent since %s, was heard %s", since, heard)
+	since := p.silentSince(lastRead.Add(apiSilenceTimeout))
+	if age := lastRead.Sub(since); since.IsZero() || age < 0 || age > time.Minute {
+		t.Errorf("silent since %s, was heard %s", since, lastRead)
 	}
 	p.usesHTTP2.Store(false)
-	if since := p.silentSince(heard.Add(time.Hour)); !since.IsZero() {
+	if since := p.silentSince(lastRead.Add(time.Hour)); !since.IsZero() {
 		t.Errorf("silence counts without pings: since %s", since)
 	}
 }
 
-func TestOwnHealthIsAmongTheFacts(t *testing.T) {
+func TestSourceIncludesOwnHealth(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
-	own := machine("n1", "192.0.2.11")
+	own := newNode("n1", "192.0.2.11")
 	own.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionFalse}}
 	r.api.Put(own)
 	eventually(t, "the facts", func() string {
@@ -159,7 +159,7 @@ func TestOwnHealthIsAmongTheFacts(t *testing.T) {
 
 func TestDataPathIsFollowedAsConfigured(t *testing.T) {
 	api := populated(t)
-	r := &running{api: api, log: &journal{}}
+	r := &running{api: api, log: &logBuffer{}}
 	r.Watcher = New(Options{Node: "n1", API: clientOf(t, api), Kick: func() {}, Log: r.log.logger()})
 	looks := make(chan struct{}, 1)
 	r.probe = func(context.Context) probeResult {
@@ -168,7 +168,7 @@ func TestDataPathIsFollowedAsConfigured(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	r.activeConfig.offer([]byte(documentFor("192.0.2.0/24")), nil)
+	r.activeConfig.offer([]byte(configFor("192.0.2.0/24")), nil)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -179,7 +179,7 @@ func TestDataPathIsFollowedAsConfigured(t *testing.T) {
 	<-done
 	off, stop := context.WithCancel(context.Background())
 	stop()
-	r.activeConfig.offer([]byte(documentFor("192.0.2.0/24")+"\ndataPathCheck: off\n"), nil)
+	r.activeConfig.offer([]byte(configFor("192.0.2.0/24")+"\ndataPathCheck: off\n"), nil)
 	r.watchProxy(off)
 	if r.proxy.read() != (selfstate.Proxy{}) || len(looks) > 0 {
 		t.Error("it was looked at though that is switched off")

@@ -18,8 +18,8 @@ func TestPlanGetsOnLinkRoutesButNoUnnamedVirtualBridge(t *testing.T) {
 	}}
 	for pattern, want := range map[string]string{"*": "eth1", "eth*": "eth1", "br-*": "br-1a2b3c4d5e6f"} {
 		w := New(Options{Node: "n1"})
-		told := w.linksView(table, config.Config{Advertisements: []config.Advertisement{{Layer2: &config.Layer2{Interfaces: []string{pattern}}}}})
-		if got := plan.FixedLinks(told, netip.MustParseAddr("203.0.113.7"), config.Layer2{}); len(got) != 1 || got[0].Name != want {
+		usableLinks := w.linksView(table, config.Config{Advertisements: []config.Advertisement{{Layer2: &config.Layer2{Interfaces: []string{pattern}}}}})
+		if got := plan.FixedLinks(usableLinks, netip.MustParseAddr("203.0.113.7"), config.Layer2{}); len(got) != 1 || got[0].Name != want {
 			t.Errorf("beside an advertisement on %s it is announced on %+v, want %s", pattern, got, want)
 		}
 	}

@@ -34,7 +34,7 @@ func bigSlice(i, endpoints, nodes int) *discoveryv1.EndpointSlice {
 }
 
 func bigNode(i int) *corev1.Node {
-	o := machine(fmt.Sprint("node-", i), fmt.Sprintf("10.200.%d.%d", i>>8, i&255))
+	o := newNode(fmt.Sprint("node-", i), fmt.Sprintf("10.200.%d.%d", i>>8, i&255))
 	for l := range 20 {
 		o.Labels[fmt.Sprint("example.org/label-", l)] = fmt.Sprint("value-", i%7)
 	}
@@ -49,7 +49,7 @@ func TestBigClusterFitsIntoLittleMemory(t *testing.T) {
 	api := fakeapi.New().Start(t) // gets no requests: the stores are filled directly
 	w := New(Options{
 		Node: "node-0", API: clientOf(t, api), Namespace: "kube-system", Kick: func() {},
-		Links: fixedLinks{&links.Table{}}, Log: (&journal{}).logger(),
+		Links: fixedLinks{&links.Table{}}, Log: (&logBuffer{}).logger(),
 	})
 	before := heap()
 	for _, store := range []interface{ Replace([]any, string) error }{&w.services, &w.slices, &w.nodes, &w.api} {
@@ -57,7 +57,7 @@ func TestBigClusterFitsIntoLittleMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w.activeConfig.offer([]byte(documentFor("10.0.0.0/8")), nil)
+	w.activeConfig.offer([]byte(configFor("10.0.0.0/8")), nil)
 	for i := range services {
 		must(t, w.services.Add(bigService(i)))
 		must(t, w.slices.Add(bigSlice(i, endpointsEach, nodes)))
@@ -65,7 +65,7 @@ func TestBigClusterFitsIntoLittleMemory(t *testing.T) {
 	for i := range nodes {
 		must(t, w.nodes.Add(bigNode(i)))
 	}
-	s, err := worldOf(w.With(members{}))
+	s, err := snapshotOf(w.With(members{}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,13 +97,13 @@ func must(t *testing.T, err error) {
 
 // BenchmarkOneChange measures the cost of a snapshot after one of many Services has changed.
 func BenchmarkOneChange(b *testing.B) {
-	w := New(Options{Node: "node-0", Namespace: "kube-system", Kick: func() {}, Links: fixedLinks{&links.Table{}}, Log: (&journal{}).logger()})
+	w := New(Options{Node: "node-0", Namespace: "kube-system", Kick: func() {}, Links: fixedLinks{&links.Table{}}, Log: (&logBuffer{}).logger()})
 	for _, store := range []interface{ Replace([]any, string) error }{&w.services, &w.slices, &w.nodes, &w.api} {
 		if err := store.Replace(nil, ""); err != nil {
 			b.Fatal(err)
 		}
 	}
-	w.activeConfig.offer([]byte(documentFor("10.0.0.0/8")), nil)
+	w.activeConfig.offer([]byte(configFor("10.0.0.0/8")), nil)
 	for i := range 10000 {
 		w.services.Add(bigService(i))
 		w.slices.Add(bigSlice(i, 4, 1000))
@@ -111,7 +111,7 @@ func BenchmarkOneChange(b *testing.B) {
 	var last plan.Snapshot
 	for i := 0; b.Loop(); i++ {
 		w.slices.Add(bigSlice(4711, 1+i%2, 1000))
-		last, _ = worldOf(w.With(members{}))
+		last, _ = snapshotOf(w.With(members{}))
 	}
 	if len(last.Services) != 10000 {
 		b.Fatal(len(last.Services))

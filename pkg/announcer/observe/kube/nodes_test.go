@@ -13,8 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// machine returns a Node with InternalIPs.
-func machine(name string, internal ...string) *corev1.Node {
+// newNode returns a Node with InternalIPs.
+func newNode(name string, internal ...string) *corev1.Node {
 	o := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelOSStable: "linux"}}}
 	o.Status.Addresses = append(o.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeHostName, Address: name})
 	for _, a := range internal {
@@ -25,7 +25,7 @@ func machine(name string, internal ...string) *corev1.Node {
 
 func TestConvertNode(t *testing.T) {
 	now := metav1.Now()
-	o := machine("n1", "192.0.2.11", "2001:db8::11")
+	o := newNode("n1", "192.0.2.11", "2001:db8::11")
 	o.DeletionTimestamp = &now
 	o.Spec.Taints = []corev1.Taint{{Key: "z", Effect: "NoExecute"}, {Key: "a", Effect: "NoSchedule"}, {Key: "z", Effect: "NoSchedule"}}
 	o.Status.Addresses = append(o.Status.Addresses,
@@ -59,7 +59,7 @@ func TestConvertNode(t *testing.T) {
 
 func TestHeartbeatOfANodeIsNoChange(t *testing.T) {
 	beat := func(at time.Time) node {
-		o := machine("n1", "192.0.2.11")
+		o := newNode("n1", "192.0.2.11")
 		o.ResourceVersion = at.String()
 		o.Annotations = map[string]string{"example.org/seen": at.String()}
 		o.Status.Conditions = []corev1.NodeCondition{
@@ -76,8 +76,8 @@ func TestHeartbeatOfANodeIsNoChange(t *testing.T) {
 }
 
 func TestGossipAddress(t *testing.T) {
-	n, _ := convertNode(machine("n1", "192.0.2.11", "10.9.0.11", "2001:db8::11"))
-	none, _ := convertNode(machine("n2"))
+	n, _ := convertNode(newNode("n1", "192.0.2.11", "10.9.0.11", "2001:db8::11"))
+	none, _ := convertNode(newNode("n2"))
 	tests := []struct {
 		name      string
 		n         node
@@ -127,7 +127,7 @@ func TestAllGossipByOneFamilyWhateverTheOrder(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			nodes := map[string]node{"w": {Node: plan.Node{Labels: map[string]string{corev1.LabelOSStable: "windows"}}, internal: addrs("198.51.100.1")}}
 			for i, internal := range tt.nodes {
-				nodes[fmt.Sprint(i)], _ = convertNode(machine(fmt.Sprint(i), internal...))
+				nodes[fmt.Sprint(i)], _ = convertNode(newNode(fmt.Sprint(i), internal...))
 			}
 			for i, want := range tt.want {
 				got, err := nodes[fmt.Sprint(i)].prefer(gossipFamily(nodes)).gossipAddress(netip.Prefix{})
@@ -141,7 +141,7 @@ func TestAllGossipByOneFamilyWhateverTheOrder(t *testing.T) {
 
 func TestDrainAnnotation(t *testing.T) {
 	for value, want := range map[string]bool{"true": true, " True ": true, "1": true, "false": false, "": false, "yes": false} {
-		o := machine("n1", "192.0.2.11")
+		o := newNode("n1", "192.0.2.11")
 		o.Annotations = map[string]string{"ccm-baremetal.io/drain": value}
 		if n, _ := convertNode(o); n.Drain != want {
 			t.Errorf("%q: drain %t, want %t", value, n.Drain, want)

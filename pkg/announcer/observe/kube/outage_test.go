@@ -52,7 +52,7 @@ func TestServicesAreReadWhereTheirTypeIsNoSelector(t *testing.T) {
 
 func TestOutageOfTheAPIServerTakesNothingAway(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
-	kicks := r.kicks.Load()
+	notifications := r.notifications.Load()
 	r.api.Stop()
 	eventually(t, "the outage is noticed", func() string {
 		if down := r.UnreadableResources(); len(down) < 5 {
@@ -63,15 +63,15 @@ func TestOutageOfTheAPIServerTakesNothingAway(t *testing.T) {
 	r.has(t, "web/shop[192.0.2.100][n2]", services)
 	time.Sleep(2 * apiCheckInterval)
 	eventually(t, "the outage kicks", func() string {
-		if r.kicks.Load() == kicks {
+		if r.notifications.Load() == notifications {
 			return "no kick"
 		}
 		return ""
 	})
-	kicks = r.kicks.Load()
+	notifications = r.notifications.Load()
 	time.Sleep(3 * time.Second) // several attempts of each reflector
-	if got := r.kicks.Load(); got != kicks {
-		t.Errorf("the same outage kicked %d more times", got-kicks)
+	if got := r.notifications.Load(); got != notifications {
+		t.Errorf("the same outage kicked %d more times", got-notifications)
 	}
 	if got := r.log.count("cannot read"); got != 5 {
 		t.Errorf("the outage was logged %d times, want once for each of 5 kinds", got)

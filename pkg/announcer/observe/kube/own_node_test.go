@@ -2,7 +2,7 @@ package kube
 
 import "testing"
 
-func TestOwnNodeIsNotToldWithoutAnAPIServer(t *testing.T) {
+func TestOwnNodeFailsWithoutAnAPIServer(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	if n, err := r.OwnNode(); err != nil || n.Name != "n1" {
 		t.Fatalf("got %+v, %v", n, err)

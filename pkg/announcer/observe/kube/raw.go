@@ -54,9 +54,9 @@ type JSONStore interface {
 // Follow lists and watches the objects selected by s and keeps the store in sync with them, until
 // ctx is cancelled. While they cannot be read, the store keeps its contents. onResult is called
 // with the result of each request.
-func (r Raw) Follow(ctx context.Context, s Selection, texts JSONStore, onResult func(error)) {
+func (r Raw) Follow(ctx context.Context, s Selection, store JSONStore, onResult func(error)) {
 	k := untypedKind{r.api.others.Resource(schema.GroupVersionResource{Group: s.Group, Version: s.Version, Resource: s.Resource}).Namespace(s.Namespace)}
-	follow(ctx, k, &unstructured.Unstructured{}, jsonStoreAdapter{texts}, followOptions{what: s.Resource, fields: s.Fields, labels: s.Labels, onResult: onResult})
+	follow(ctx, k, &unstructured.Unstructured{}, jsonStoreAdapter{store}, followOptions{resource: s.Resource, fields: s.Fields, labels: s.Labels, onResult: onResult})
 }
 
 // untypedKind lists and watches a resource through the dynamic client.
@@ -75,7 +75,7 @@ func (k untypedKind) watch(ctx context.Context, o metav1.ListOptions) (watch.Int
 
 // jsonStoreAdapter is a reflector store that encodes objects as JSON and passes them to a
 // JSONStore.
-type jsonStoreAdapter struct{ texts JSONStore }
+type jsonStoreAdapter struct{ store JSONStore }
 
 func (s jsonStoreAdapter) Add(o any) error {
 	u := o.(*unstructured.Unstructured)
@@ -83,28 +83,28 @@ func (s jsonStoreAdapter) Add(o any) error {
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", u.GetName(), err)
 	}
-	s.texts.Put(u.GetName(), text)
+	s.store.Put(u.GetName(), text)
 	return nil
 }
 
 func (s jsonStoreAdapter) Update(o any) error { return s.Add(o) }
 
 func (s jsonStoreAdapter) Delete(o any) error {
-	s.texts.Delete(o.(*unstructured.Unstructured).GetName())
+	s.store.Delete(o.(*unstructured.Unstructured).GetName())
 	return nil
 }
 
 func (s jsonStoreAdapter) Replace(all []any, _ string) error {
-	texts := make(map[string][]byte, len(all))
+	store := make(map[string][]byte, len(all))
 	for _, o := range all {
 		u := o.(*unstructured.Unstructured)
 		text, err := u.MarshalJSON()
 		if err != nil {
 			return fmt.Errorf("encode %s: %w", u.GetName(), err)
 		}
-		texts[u.GetName()] = text
+		store[u.GetName()] = text
 	}
-	s.texts.Replace(texts)
+	s.store.Replace(store)
 	return nil
 }
 

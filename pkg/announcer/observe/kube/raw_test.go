@@ -28,7 +28,7 @@ func (ts *texts) do(change func()) {
 func (ts *texts) Replace(items map[string][]byte) { ts.do(func() { ts.items = items }) }
 func (ts *texts) Put(name string, text []byte)    { ts.do(func() { ts.items[name] = text }) }
 func (ts *texts) Delete(name string)              { ts.do(func() { delete(ts.items, name) }) }
-func (ts *texts) tell(err error)                  { ts.do(func() { ts.err = err }) }
+func (ts *texts) recordResult(err error)          { ts.do(func() { ts.err = err }) }
 
 func (ts *texts) waitFor(t *testing.T, part string, names ...string) {
 	t.Helper()
@@ -56,7 +56,7 @@ func TestUntypedResourcesAreWatched(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		clientOf(t, api).Raw().Follow(t.Context(), Selection{Version: "v1", Resource: "services", Namespace: "web"}, x, x.tell)
+		clientOf(t, api).Raw().Follow(t.Context(), Selection{Version: "v1", Resource: "services", Namespace: "web"}, x, x.recordResult)
 	}()
 	t.Cleanup(func() {
 		api.Stop()

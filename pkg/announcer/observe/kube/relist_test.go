@@ -153,7 +153,7 @@ func (a *restorableAPI) followers(t *testing.T, count int) (stores []cache.Store
 		store := cache.NewStore(cache.MetaNamespaceKeyFunc)
 		stores = append(stores, store)
 		running.Go(func() {
-			follow(ctx, api.nodes(), &corev1.Node{}, store, followOptions{what: "Nodes", onResult: func(error) {}})
+			follow(ctx, api.nodes(), &corev1.Node{}, store, followOptions{resource: "Nodes", onResult: func(error) {}})
 		})
 	}
 	time.Sleep(time.Minute)

@@ -34,7 +34,7 @@ func (w *Watcher) NewSecret(name string, changed func()) *Secret {
 func (s *Secret) Run(ctx context.Context) error {
 	o := s.watcher.followOptions(s.String())
 	o.fields = "metadata.name=" + s.name // RBAC allows only this name
-	store := namedStore[*corev1.Secret]{name: s.name, onObject: s.take, onList: func() { s.seen.Store(true) }}
+	store := namedStore[*corev1.Secret]{name: s.name, onObject: s.update, onList: func() { s.seen.Store(true) }}
 	follow(ctx, s.watcher.o.API.secrets(s.watcher.o.Namespace), &corev1.Secret{}, store, o)
 	return nil
 }
@@ -56,8 +56,8 @@ func (s *Secret) Data() (map[string][]byte, error) {
 	return nil, errors.New(s.watcher.readErrors.missing(s.String()))
 }
 
-// take caches o's data, and calls s.changed if the data is new or different.
-func (s *Secret) take(o *corev1.Secret) {
+// update caches o's data, and calls s.changed if the data is new or different.
+func (s *Secret) update(o *corev1.Secret) {
 	s.mu.Lock()
 	changed := s.data == nil || !maps.EqualFunc(s.data, o.Data, bytes.Equal)
 	s.data = map[string][]byte{}

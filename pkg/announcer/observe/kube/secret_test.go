@@ -38,7 +38,7 @@ func TestSecretIsFollowed(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	says := func(want string) {
+	wantData := func(want string) {
 		t.Helper()
 		eventually(t, "the Secret", func() string {
 			data, err := s.Data()
@@ -52,27 +52,27 @@ func TestSecretIsFollowed(t *testing.T) {
 			return ""
 		})
 	}
-	says("there is no Secret kube-system/keys yet")
+	wantData("there is no Secret kube-system/keys yet")
 	api.Put(secret())
-	says("")
+	wantData("")
 	api.Put(secret("a"))
-	says("a")
+	wantData("a")
 	o := secret("a")
 	o.Labels = map[string]string{"changed": "yes"}
 	api.Put(o)
 	api.Put(secret("a", "b"))
-	says("a b")
+	wantData("a b")
 	if n := changes.Load(); n != 3 {
 		t.Errorf("%d changes were told, want 3", n)
 	}
 	api.Delete(secret())
 	api.Put(balancer("web", "later", "192.0.2.101"))
-	says("a b")
+	wantData("a b")
 	api.Stop()
-	says("a b")
+	wantData("a b")
 	api.Start(t)
 	api.Put(secret("c"))
-	says("c")
+	wantData("c")
 	if got := r.log.count("value of"); got != 0 {
 		t.Error("a value is in the log")
 	}

@@ -81,12 +81,12 @@ func (w *Watcher) snapshot() (plan.Snapshot, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var missing []string
-	for what, unknown := range map[string]bool{
+	for resource, unknown := range map[string]bool{
 		"Services": !w.services.synced, "EndpointSlices": !w.slices.synced,
 		"Nodes": !w.nodes.synced, "Service " + apiService: !w.api.synced,
 	} {
 		if unknown {
-			missing = append(missing, w.readErrors.missing(what))
+			missing = append(missing, w.readErrors.missing(resource))
 		}
 	}
 	for _, err := range []error{configErr, linksErr} {
@@ -291,16 +291,16 @@ func (w *Watcher) UnusableLinks() map[string]links.Cause {
 // invalidate the affected views, and report whether a reconcile pass is needed.
 
 func (w *Watcher) serviceChanged(key string, before, after *service) bool {
-	if before != nil && after != nil && sameDecision(*before, *after) {
+	if before != nil && after != nil && equalExceptAnnounced(*before, *after) {
 		return false // usually this node's own write; another node's can wait for the next pass
 	}
 	w.views.outdated[key] = true
 	return w.mayBeOurs(before) || w.mayBeOurs(after)
 }
 
-// sameDecision reports whether two versions of a Service are equal except for the Announced
+// equalExceptAnnounced reports whether two versions of a Service are equal except for the Announced
 // condition, which the announcers write themselves.
-func sameDecision(a, b service) bool {
+func equalExceptAnnounced(a, b service) bool {
 	a.announced, b.announced = Announced{}, Announced{}
 	return reflect.DeepEqual(a, b)
 }
@@ -314,16 +314,16 @@ func (w *Watcher) sliceChanged(key string, before, after *slice) bool {
 	if before != nil && after != nil && w.onlyUnusedPodsDiffer(*before, *after) {
 		return false
 	}
-	kick := false
+	notify := false
 	if before != nil {
 		w.removeSliceKey(before.service, key)
-		kick = w.endpointsChanged(before.service)
+		notify = w.endpointsChanged(before.service)
 	}
 	if after != nil {
 		w.sliceKeys[after.service] = append(w.sliceKeys[after.service], key)
-		kick = w.endpointsChanged(after.service) || kick
+		notify = w.endpointsChanged(after.service) || notify
 	}
-	return kick
+	return notify
 }
 
 func (w *Watcher) removeSliceKey(service, key string) {

@@ -15,7 +15,7 @@ import (
 type table[O metav1.Object, T any] struct {
 	convert func(O) (T, bool)                       // returns false if the object should not be cached
 	changed func(key string, before, after *T) bool // reports whether a reconcile pass is needed
-	kick    func()
+	notify  func()
 
 	mu     *sync.Mutex // the Watcher's mutex; held while changed runs
 	rows   map[string]T
@@ -59,10 +59,10 @@ func (t *table[O, T]) Add(in any) error {
 		return err
 	}
 	t.mu.Lock()
-	kick := t.set(o)
+	notify := t.set(o)
 	t.mu.Unlock()
-	if kick {
-		t.kick()
+	if notify {
+		t.notify()
 	}
 	return nil
 }
@@ -95,20 +95,20 @@ func (t *table[O, T]) Replace(list []any, _ string) error {
 		objects[key(o)] = o
 	}
 	t.mu.Lock()
-	kick := !t.synced
+	notify := !t.synced
 	t.synced = true
 	for k, row := range t.rows {
 		if _, ok := objects[k]; !ok {
 			delete(t.rows, k)
-			kick = t.changed(k, &row, nil) || kick
+			notify = t.changed(k, &row, nil) || notify
 		}
 	}
 	for _, o := range objects {
-		kick = t.set(o) || kick
+		notify = t.set(o) || notify
 	}
 	t.mu.Unlock()
-	if kick {
-		t.kick()
+	if notify {
+		t.notify()
 	}
 	return nil
 }

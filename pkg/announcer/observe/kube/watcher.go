@@ -91,7 +91,7 @@ func New(o Options) *Watcher {
 }
 
 func newTable[O metav1.Object, T any](w *Watcher, convert func(O) (T, bool), changed func(string, *T, *T) bool) table[O, T] {
-	return table[O, T]{convert: convert, changed: changed, kick: w.o.Kick, mu: &w.mu, rows: map[string]T{}}
+	return table[O, T]{convert: convert, changed: changed, notify: w.o.Kick, mu: &w.mu, rows: map[string]T{}}
 }
 
 // Run watches the cluster, the configuration and kube-proxy's health until ctx is cancelled. Failed
@@ -140,8 +140,8 @@ func (w *Watcher) followConfig(ctx context.Context) {
 
 // followOptions returns options for a reflector whose failures are tracked and logged in
 // w.readErrors under the given resource name.
-func (w *Watcher) followOptions(what string) followOptions {
-	return followOptions{what: what, onResult: func(err error) { w.readErrors.note(what, err) }, reconnected: w.readErrors.reconnected}
+func (w *Watcher) followOptions(resource string) followOptions {
+	return followOptions{resource: resource, onResult: func(err error) { w.readErrors.note(resource, err) }, reconnected: w.readErrors.reconnected}
 }
 
 // NoteReturns takes plan.Snapshot.Returns, a counter that changes when a network partition heals.
@@ -194,7 +194,7 @@ func (w *Watcher) ConfigText() string {
 
 // UnreadableResources returns the sorted names of the resources that currently cannot be read from
 // the API server. Their cached objects stay in use.
-func (w *Watcher) UnreadableResources() []string { return w.readErrors.unreachable() }
+func (w *Watcher) UnreadableResources() []string { return w.readErrors.unreadable() }
 
 // Contacts returns the gossip addresses of all Nodes on which an announcer can
 // run, by name. A Node that has no address yet is left out. The caller must not change the map.

@@ -24,25 +24,25 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-// journal captures log output for tests to inspect.
-type journal struct {
+// logBuffer captures log output for tests to inspect.
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (j *journal) Write(p []byte) (int, error) {
+func (j *logBuffer) Write(p []byte) (int, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.text.Write(p)
 }
 
-func (j *journal) count(part string) int {
+func (j *logBuffer) count(part string) int {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return strings.Count(j.text.String(), part)
 }
 
-func (j *journal) logger() *slog.Logger {
+func (j *logBuffer) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(j, &slog.HandlerOptions{Level: slog.LevelInfo}))
 }
 
@@ -58,28 +58,30 @@ func (members) View() (detector.View, error) {
 	return detector.View{Members: []plan.Member{{Name: "n1"}}, Returns: 7, Arrival: plan.Arrival{Deaths: 1}}, nil
 }
 
-// unmet implements Members for a gossip that has not started.
-type unmet struct{}
+// unstartedMembers implements Members for a gossip that has not started.
+type unstartedMembers struct{}
 
-func (unmet) View() (detector.View, error) { return detector.View{}, errors.New("the gossip key") }
+func (unstartedMembers) View() (detector.View, error) {
+	return detector.View{}, errors.New("the gossip key")
+}
 
 // running is a running Watcher with its fake API server, its log and its notification count.
 type running struct {
 	*Watcher
-	api   *fakeapi.Server
-	log   *journal
-	kicks atomic.Int64
+	api           *fakeapi.Server
+	log           *logBuffer
+	notifications atomic.Int64
 }
 
 // run runs a Watcher against api until the test ends. If change is not nil, it adjusts the options
 // first.
 func run(t *testing.T, api *fakeapi.Server, change func(*Options)) *running {
 	t.Helper()
-	r := &running{api: api, log: &journal{}}
+	r := &running{api: api, log: &logBuffer{}}
 	o := Options{
 		Node: "n1", API: clientOf(t, api), Namespace: "kube-system",
 		Links: fixedLinks{&links.Table{Links: []links.Link{{Link: plan.Link{Name: "eth0", Index: 2, Up: true}, MTU: 1450, Addresses: addrs("192.0.2.11")}}}},
-		Kick:  func() { r.kicks.Add(1) },
+		Kick:  func() { r.notifications.Add(1) },
 		Log:   r.log.logger(),
 	}
 	if change != nil {
@@ -115,7 +117,7 @@ func (r *running) known(t *testing.T) *running {
 	return r
 }
 
-func worldOf(s *Source) (plan.Snapshot, error) {
+func snapshotOf(s *Source) (plan.Snapshot, error) {
 	f, err := s.Facts()
 	return f.World, err
 }
@@ -124,7 +126,7 @@ func worldOf(s *Source) (plan.Snapshot, error) {
 func (r *running) has(t *testing.T, want string, show func(plan.Snapshot) string) {
 	t.Helper()
 	eventually(t, "the snapshot", func() string {
-		s, err := worldOf(r.With(members{}))
+		s, err := snapshotOf(r.With(members{}))
 		if err != nil {
 			t.Fatalf("the snapshot failed after it had been known: %v", err)
 		}
@@ -147,9 +149,9 @@ func services(s plan.Snapshot) string {
 // and default/kubernetes with their endpoints.
 func populated(t *testing.T) *fakeapi.Server {
 	api := fakeapi.New().Start(t)
-	api.Put(accepted(documentFor("192.0.2.0/24")))
-	api.Put(machine("n1", "192.0.2.11"))
-	api.Put(machine("n2", "192.0.2.12"))
+	api.Put(accepted(configFor("192.0.2.0/24")))
+	api.Put(newNode("n1", "192.0.2.11"))
+	api.Put(newNode("n2", "192.0.2.12"))
 	api.Put(balancer("web", "shop", "192.0.2.100"))
 	api.Put(endpointSlice("web", "shop", "shop-1", endpoint("n2", isReady)))
 	kubernetes := balancer("default", "kubernetes")
@@ -161,7 +163,7 @@ func populated(t *testing.T) *fakeapi.Server {
 
 func TestSnapshot(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
-	got, err := worldOf(r.With(members{}))
+	got, err := snapshotOf(r.With(members{}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -190,10 +192,10 @@ func TestSnapshot(t *testing.T) {
 	if diff := cmp.Diff(want, got, compareNet); diff != "" {
 		t.Error(diff)
 	}
-	if text := r.ConfigText(); text != documentFor("192.0.2.0/24") {
+	if text := r.ConfigText(); text != configFor("192.0.2.0/24") {
 		t.Errorf("document %q", text)
 	}
-	if _, err := worldOf(r.With(unmet{})); err == nil || err.Error() != "waiting for the gossip key" {
+	if _, err := snapshotOf(r.With(unstartedMembers{})); err == nil || err.Error() != "waiting for the gossip key" {
 		t.Errorf("without members: %v", err)
 	}
 	if uid := r.UID("web/shop"); uid != string(shop.UID) {
@@ -226,12 +228,12 @@ func TestSnapshotNamesWhatIsMissing(t *testing.T) {
 	}
 }
 
-func TestUnchangedWorldCostsNothing(t *testing.T) {
+func TestUnchangedSnapshotCostsNothing(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	source := r.With(members{})
-	first, _ := worldOf(source)
-	allocations := testing.AllocsPerRun(100, func() { worldOf(source) })
-	second, _ := worldOf(source)
+	first, _ := snapshotOf(source)
+	allocations := testing.AllocsPerRun(100, func() { snapshotOf(source) })
+	second, _ := snapshotOf(source)
 	if &first.Services[0] != &second.Services[0] || &first.Nodes[0] != &second.Nodes[0] {
 		t.Error("an unchanged part was built again")
 	}
@@ -242,7 +244,7 @@ func TestUnchangedWorldCostsNothing(t *testing.T) {
 
 func TestSnapshotsAreImmutable(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
-	before, _ := worldOf(r.With(members{}))
+	before, _ := snapshotOf(r.With(members{}))
 	r.api.Put(balancer("web", "shop", "192.0.2.101"))
 	r.api.Put(endpointSlice("web", "shop", "shop-1", endpoint("n1", isReady)))
 	r.has(t, "web/shop[192.0.2.101][n1]", services)
@@ -268,7 +270,7 @@ func TestServicesThatAreNotOursAreLeftOut(t *testing.T) {
 	r.has(t, "web/ignore[192.0.2.102][] web/shop[192.0.2.100][n2]", services)
 
 	// A new configuration re-evaluates which Services are ours.
-	api.Put(accepted(documentFor("192.0.2.0/24") + "services: {loadBalancerClass: example.org/other, handleUnclassed: false}\n"))
+	api.Put(accepted(configFor("192.0.2.0/24") + "services: {loadBalancerClass: example.org/other, handleUnclassed: false}\n"))
 	r.has(t, "web/other[192.0.2.101][]", services)
 }
 
@@ -294,10 +296,10 @@ func TestEndpointsOfSeveralSlicesFollow(t *testing.T) {
 	r.has(t, "web/shop[192.0.2.100][n2]", services)
 }
 
-func TestOnlyWhatMattersKicks(t *testing.T) {
+func TestOnlyRelevantChangesNotify(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	marker := func(name string) { // once this Node appears, all earlier changes have been seen
-		r.api.Put(machine(name))
+		r.api.Put(newNode(name))
 		r.has(t, "true", func(s plan.Snapshot) string {
 			return fmt.Sprint(s.Nodes[len(s.Nodes)-1].Name == name)
 		})
@@ -307,9 +309,9 @@ func TestOnlyWhatMattersKicks(t *testing.T) {
 		r.has(t, "z/"+name+"[]["+name+"]", func(s plan.Snapshot) string { return services(plan.Snapshot{Services: s.Services[len(s.Services)-1:]}) })
 	}
 	marker("x1")
-	before := r.kicks.Load()
+	before := r.notifications.Load()
 	for i := range 20 {
-		beat := machine("n2", "192.0.2.12")
+		beat := newNode("n2", "192.0.2.12")
 		beat.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, LastHeartbeatTime: metav1.NewTime(created.Add(time.Duration(i) * time.Second))}}
 		r.api.Put(beat)
 		rewritten := endpointSlice("web", "shop", "shop-1", endpoint("n2", isReady))
@@ -319,10 +321,10 @@ func TestOnlyWhatMattersKicks(t *testing.T) {
 		noted := balancer("web", "shop", "192.0.2.100")
 		noted.Annotations = map[string]string{"example.org/note": fmt.Sprint(i)}
 		r.api.Put(noted)
-		r.api.Put(accepted(documentFor("192.0.2.0/24")))
+		r.api.Put(accepted(configFor("192.0.2.0/24")))
 	}
 	marker("x2")
-	if got := r.kicks.Load() - before; got != 3 {
+	if got := r.notifications.Load() - before; got != 3 {
 		t.Errorf("%d kicks, want the 3 of the markers", got)
 	}
 }
@@ -346,7 +348,7 @@ func TestVirtualLinksAreLeftOutUnlessTheyAreMeant(t *testing.T) {
 	if diff := cmp.Diff(map[string]links.Cause{"lo": links.Loopback, "cali1": links.Virtual}, r.UnusableLinks()); diff != "" {
 		t.Error(diff)
 	}
-	api.Put(accepted(documentFor("192.0.2.0/24") + "advertisements: [{name: lan, layer2: {interfaces: [cali1]}}]\n"))
+	api.Put(accepted(configFor("192.0.2.0/24") + "advertisements: [{name: lan, layer2: {interfaces: [cali1]}}]\n"))
 	r.has(t, "cali1 eth0", shown)
 	if diff := cmp.Diff(map[string]links.Cause{"lo": links.Loopback}, r.UnusableLinks()); diff != "" {
 		t.Error(diff)
@@ -355,10 +357,10 @@ func TestVirtualLinksAreLeftOutUnlessTheyAreMeant(t *testing.T) {
 
 func TestPeersAreAllNodesOnWhichAnAnnouncerCanRun(t *testing.T) {
 	api := populated(t)
-	windows := machine("win", "192.0.2.13")
+	windows := newNode("win", "192.0.2.13")
 	windows.Labels[corev1.LabelOSStable] = "windows"
 	api.Put(windows)
-	api.Put(machine("new"))
+	api.Put(newNode("new"))
 	r := run(t, api, nil).known(t)
 	got, err := r.Contacts()
 	want := map[string]netip.Addr{"n1": netip.MustParseAddr("192.0.2.11"), "n2": netip.MustParseAddr("192.0.2.12")}
@@ -373,8 +375,8 @@ func TestPeersAreAllNodesOnWhichAnAnnouncerCanRun(t *testing.T) {
 
 func TestPeersKeepToTheFamilyThatIsBound(t *testing.T) {
 	api := populated(t)
-	api.Put(machine("n1", "192.0.2.11", "2001:db8::11"))
-	api.Put(machine("n2", "192.0.2.12", "2001:db8::12"))
+	api.Put(newNode("n1", "192.0.2.11", "2001:db8::11"))
+	api.Put(newNode("n2", "192.0.2.12", "2001:db8::12"))
 	got, err := run(t, api, nil).known(t).ContactsOf(netip.MustParseAddr("2001:db8::11"))
 	if want := netip.MustParseAddr("2001:db8::12"); err != nil || got["n2"] != want {
 		t.Errorf("contacts are %v, %v; want n2 at %s", got, err, want)
@@ -385,22 +387,22 @@ func TestPeersKeepToTheFamilyThatIsBound(t *testing.T) {
 // our own writes would make the next reconcile pass recompute everything.
 func TestOwnConditionChangesNoSnapshot(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
-	before, _ := worldOf(r.With(members{}))
+	before, _ := snapshotOf(r.With(members{}))
 	if got := r.Announced("web/shop"); got != (Announced{}) {
 		t.Errorf("there is a condition already: %v", got)
 	}
-	told := balancer("web", "shop", "192.0.2.100")
-	told.Status.Conditions = append(told.Status.Conditions, metav1.Condition{
+	announced := balancer("web", "shop", "192.0.2.100")
+	announced.Status.Conditions = append(announced.Status.Conditions, metav1.Condition{
 		Type: "ccm-baremetal.io/Announced", Status: metav1.ConditionTrue, Reason: "Layer2", Message: "from n1",
 	})
-	r.api.Put(told)
+	r.api.Put(announced)
 	eventually(t, "the condition", func() string {
 		if got, want := r.Announced("web/shop"), (Announced{Status: "True", Reason: "Layer2", Message: "from n1"}); got != want {
 			return fmt.Sprintf("is %v", got)
 		}
 		return ""
 	})
-	after, _ := worldOf(r.With(members{}))
+	after, _ := snapshotOf(r.With(members{}))
 	if &before.Services[0] != &after.Services[0] {
 		t.Error("the Services were built again")
 	}

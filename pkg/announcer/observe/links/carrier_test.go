@@ -18,7 +18,7 @@ import (
 // each dump (up, down, gone), with "!" if a notification reported it down in between. The second is
 // the expected state, where "back" means Recovering.
 func TestCarrierCountsAfterAWhile(t *testing.T) {
-	for name, story := range map[string][2]string{
+	for name, scenario := range map[string][2]string{
 		"up at the start":                  {"up up up", "up up up"},
 		"down at the start":                {"down down up up", "down down up up"},
 		"lost and back":                    {"up down up up up up up up up", "up down back back back back back up up"},
@@ -33,21 +33,21 @@ func TestCarrierCountsAfterAWhile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c, now := carriers{}, time.Unix(0, 0)
 			var got []string
-			for word := range strings.FieldsSeq(story[0]) {
+			for word := range strings.FieldsSeq(scenario[0]) {
 				table := &Table{}
-				state, told := strings.CutSuffix(word, "!")
+				state, dropped := strings.CutSuffix(word, "!")
 				if state != "gone" {
 					table.Links = []Link{{Link: plan.Link{Index: 7, Up: state == "up"}}}
 				}
-				wake := c.applyHoldDown(table, map[int]bool{7: told}, now)
-				got = append(got, said(table))
+				wake := c.applyHoldDown(table, map[int]bool{7: dropped}, now)
+				got = append(got, stateOf(table))
 				if waits := got[len(got)-1] == "back"; waits == wake.IsZero() {
 					t.Errorf("at %s: to be looked at again at %s", now.Sub(time.Unix(0, 0)), wake)
 				}
 				now = now.Add(time.Second)
 			}
-			if s := strings.Join(got, " "); s != story[1] {
-				t.Errorf("%s\nis %s\nwant %s", story[0], s, story[1])
+			if s := strings.Join(got, " "); s != scenario[1] {
+				t.Errorf("%s\nis %s\nwant %s", scenario[0], s, scenario[1])
 			}
 			if len(c) > 1 {
 				t.Errorf("%d links are remembered", len(c))
@@ -56,7 +56,7 @@ func TestCarrierCountsAfterAWhile(t *testing.T) {
 	}
 }
 
-func said(table *Table) string {
+func stateOf(table *Table) string {
 	switch {
 	case len(table.Links) == 0:
 		return "gone"
@@ -118,13 +118,13 @@ func FuzzLinkMessage(f *testing.F) {
 
 // No netlink notification marks the end of the hold-down, so the Watcher needs its own timer.
 func TestReturningLinkCountsWithoutAnEvent(t *testing.T) {
-	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *journal, kicks *atomic.Int64) {
+	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *logBuffer, notifications *atomic.Int64) {
 		state := func() string {
 			table, err := l.Table()
 			if err != nil {
 				t.Fatal(err)
 			}
-			return said(table)
+			return stateOf(table)
 		}
 		steps := []struct {
 			down bool
@@ -144,7 +144,7 @@ func TestReturningLinkCountsWithoutAnEvent(t *testing.T) {
 				t.Errorf("step %d: the link is %s, want %s", i, state(), s.want)
 			}
 		}
-		if n := kicks.Load(); n != 4 {
+		if n := notifications.Load(); n != 4 {
 			t.Errorf("%d kicks, want one for each change", n)
 		}
 		before := k.count(&k.readings)

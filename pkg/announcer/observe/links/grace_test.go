@@ -39,10 +39,10 @@ func (w *Watcher) hasAddresses(t *testing.T, want ...string) Link {
 }
 
 func TestAddressesAndRoutesThatAreBackWithinASecondChangeNothing(t *testing.T) {
-	withLinks(t, func(t *testing.T, k *fakeKernel, _ *Watcher, _ *journal, kicks *atomic.Int64) {
+	withLinks(t, func(t *testing.T, k *fakeKernel, _ *Watcher, _ *logBuffer, notifications *atomic.Int64) {
 		k.configure("192.0.2.1", "192.0.2.11/24", "2001:db8::11/64")
 		time.Sleep(time.Second)
-		before := kicks.Load()
+		before := notifications.Load()
 		for range 5 { // longer than Grace in total
 			k.configure("")
 			time.Sleep(time.Second / 2)
@@ -52,14 +52,14 @@ func TestAddressesAndRoutesThatAreBackWithinASecondChangeNothing(t *testing.T) {
 			time.Sleep(2 * minReadInterval)
 		}
 		time.Sleep(time.Minute)
-		if changes := kicks.Load() - before; changes > 0 {
+		if changes := notifications.Load() - before; changes > 0 {
 			t.Errorf("the table has changed %d times", changes)
 		}
 	})
 }
 
 func TestNewAddressCountsAtOnceAndRemovedOneAfterGrace(t *testing.T) {
-	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *journal, _ *atomic.Int64) {
+	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *logBuffer, _ *atomic.Int64) {
 		k.configure("192.0.2.1", "192.0.2.11/24")
 		time.Sleep(time.Second)
 		k.configure("", "198.51.100.11/24")
@@ -75,7 +75,7 @@ func TestNewAddressCountsAtOnceAndRemovedOneAfterGrace(t *testing.T) {
 }
 
 func TestLostCarrierEndsTheGraceAtOnce(t *testing.T) {
-	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *journal, _ *atomic.Int64) {
+	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *logBuffer, _ *atomic.Int64) {
 		k.configure("192.0.2.1", "192.0.2.11/24")
 		time.Sleep(time.Second)
 		k.configure("")

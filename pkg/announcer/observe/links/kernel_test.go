@@ -96,7 +96,7 @@ func openEcho(h *wire.Host) (c *ping.Conn) {
 	return c
 }
 
-const pingEvery = 10 * time.Millisecond
+const pingInterval = 10 * time.Millisecond
 
 // missed pings the given IP until it replies, and returns the number of pings lost before that.
 func missed(t *testing.T, c *ping.Conn, to string) int {
@@ -104,7 +104,7 @@ func missed(t *testing.T, c *ping.Conn, to string) int {
 	c.Replies()
 	for n := range 1000 {
 		c.Request(netip.MustParseAddr(to))
-		if time.Sleep(pingEvery); len(c.Replies()) > 0 {
+		if time.Sleep(pingInterval); len(c.Replies()) > 0 {
 			return n
 		}
 	}
@@ -159,7 +159,7 @@ func bondFailsOverInTime(t *testing.T, timers func(*netlink.Bond)) {
 		m.sw.Must(m.sw.Net.LinkSetNoMaster(m.sw.Link(port))) // the carrier stays
 	}
 	// Count lost pings, as the failure detector does, so that a stall of this test adds no time.
-	silence := time.Duration(missed(t, pings, "192.0.2.2")) * pingEvery
+	silence := time.Duration(missed(t, pings, "192.0.2.2")) * pingInterval
 	t.Logf("silent for %s; it says %s", silence, before.Silence)
 	if silence > 2*before.Silence {
 		t.Errorf("want %s, or twice that on a busy machine", before.Silence)

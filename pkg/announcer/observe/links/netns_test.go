@@ -57,7 +57,7 @@ type namespace struct {
 }
 
 func watchNamespace(t *testing.T) *namespace {
-	k := &namespace{t: t, links: NewWatcher(func() {}, (&journal{}).logger())}
+	k := &namespace{t: t, links: NewWatcher(func() {}, (&logBuffer{}).logger())}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- k.links.Run(ctx) }()

@@ -37,7 +37,7 @@ func TestForeignRoutesCostNothing(t *testing.T) {
 	}
 	var readings atomic.Int64
 	read := k.links.read
-	silent := NewWatcher(func() {}, (&journal{}).logger())
+	silent := NewWatcher(func() {}, (&logBuffer{}).logger())
 	silent.read = func() (reading, error) {
 		readings.Add(1)
 		return read()

@@ -19,9 +19,9 @@ type stack struct {
 	links map[int]netlink.Link
 	ports map[int][]netlink.Link // by the index of their master
 
-	// switched contains all Open vSwitch ports. The kernel does not record which bridge each
+	// ovsPorts contains all Open vSwitch ports. The kernel does not record which bridge each
 	// belongs to.
-	switched []netlink.Link
+	ovsPorts []netlink.Link
 
 	hasNIC bool // the node has an Ethernet device, so it is not a container
 }
@@ -35,7 +35,7 @@ func newStack(links []netlink.Link) stack {
 	for _, l := range links {
 		master := l.Attrs().MasterIndex
 		if s.kind(master) == "openvswitch" {
-			s.switched = append(s.switched, l)
+			s.ovsPorts = append(s.ovsPorts, l)
 		} else {
 			s.ports[master] = append(s.ports[master], l)
 		}
@@ -60,7 +60,7 @@ func (s stack) below(l netlink.Link) []netlink.Link {
 	case "bond", "team", "bridge":
 		return s.ports[a.Index]
 	case "openvswitch":
-		return s.switched
+		return s.ovsPorts
 	case "vlan", "macvlan", "ipvlan":
 		if parent := s.links[a.ParentIndex]; parent != nil && a.NetNsID < 0 { // otherwise the parent is in another namespace
 			return []netlink.Link{parent}
@@ -96,7 +96,7 @@ func (s stack) describe(l *Link) {
 		case kind == "bridge" || kind == "openvswitch":
 			bridged = true
 		case len(s.below(part)) == 0:
-			uplink = uplink || s.leadsOut(part)
+			uplink = uplink || s.mayBeUplink(part)
 		case kind == "bond" || kind == "team":
 			l.addBond(part, s.below(part))
 		}
@@ -104,9 +104,9 @@ func (s stack) describe(l *Link) {
 	l.Virtual = bridged && !uplink && !l.Default
 }
 
-// leadsOut reports whether port may be an uplink to other hosts, as opposed to a dummy, a tap or a
+// mayBeUplink reports whether port may be an uplink to other hosts, as opposed to a dummy, a tap or a
 // pod's veth.
-func (s stack) leadsOut(port netlink.Link) bool {
+func (s stack) mayBeUplink(port netlink.Link) bool {
 	a := port.Attrs()
 	switch port.Type() {
 	case "dummy", "tuntap":

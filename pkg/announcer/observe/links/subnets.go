@@ -31,5 +31,5 @@ func (r reading) subnets(l Link) []subnet.Subnet {
 // isOnLink reports whether r is a single-path route without a gateway through the interface with
 // the given index.
 func isOnLink(r netlink.Route, index int) bool {
-	return r.Gw == nil && len(r.MultiPath) == 0 && leavesBy(r, index)
+	return r.Gw == nil && len(r.MultiPath) == 0 && usesInterface(r, index)
 }

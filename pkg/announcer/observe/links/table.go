@@ -230,7 +230,7 @@ func (l *Link) addRoutes(all []netlink.Route) {
 		isDefault := r.Dst == nil || (ok && prefix.Bits() == 0)
 		isToSubnet := !isDefault && ok && !prefix.Addr().IsLinkLocalUnicast()
 		isUseful := isDefault || isToSubnet
-		if !isUseful || !leavesBy(r, l.Index) {
+		if !isUseful || !usesInterface(r, l.Index) {
 			continue
 		}
 		if isDefault {
@@ -251,9 +251,9 @@ func (l *Link) addRoutes(all []netlink.Route) {
 	}
 }
 
-// leavesBy reports whether r is a unicast route with a next hop on the interface with the given
+// usesInterface reports whether r is a unicast route with a next hop on the interface with the given
 // index.
-func leavesBy(r netlink.Route, index int) bool {
+func usesInterface(r netlink.Route, index int) bool {
 	if r.Type != unix.RTN_UNICAST && r.Type != unix.RTN_UNSPEC {
 		return false
 	}

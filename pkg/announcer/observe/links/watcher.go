@@ -53,7 +53,7 @@ const (
 // the result. An interface that loses its carrier is down immediately, and is Recovering for the
 // first 5 s after the carrier returns. A removed address or route stays in the Table for Grace.
 type Watcher struct {
-	kick      func()
+	notify    func()
 	log       *slog.Logger
 	subscribe func() (receiver, error)
 	read      func() (reading, error)
@@ -75,8 +75,8 @@ type receiver interface {
 
 // NewWatcher returns a Watcher for the network namespace in which Run is called. The callback is
 // invoked after each change to the Table, and must not block.
-func NewWatcher(kick func(), log *slog.Logger) *Watcher {
-	return &Watcher{kick: kick, log: log, subscribe: subscribeLinks, read: readLinks, carriers: carriers{}}
+func NewWatcher(notify func(), log *slog.Logger) *Watcher {
+	return &Watcher{notify: notify, log: log, subscribe: subscribeLinks, read: readLinks, carriers: carriers{}}
 }
 
 // Table returns the latest snapshot of the interfaces, or an error if they have not been read yet.
@@ -225,7 +225,7 @@ func (w *Watcher) set(table *Table) {
 		w.log.Info("interface watch recovered")
 	}
 	if changed {
-		w.kick()
+		w.notify()
 	}
 }
 

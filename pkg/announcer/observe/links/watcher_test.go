@@ -112,16 +112,16 @@ func (k *fakeKernel) fails(err error) {
 }
 
 // withLinks runs test in a synctest bubble, with a running Watcher on a fake kernel.
-func withLinks(t *testing.T, test func(t *testing.T, k *fakeKernel, l *Watcher, log *journal, kicks *atomic.Int64)) {
+func withLinks(t *testing.T, test func(t *testing.T, k *fakeKernel, l *Watcher, log *logBuffer, notifications *atomic.Int64)) {
 	synctest.Test(t, func(t *testing.T) {
-		k, log, kicks := &fakeKernel{name: "a"}, &journal{}, new(atomic.Int64)
-		l := NewWatcher(func() { kicks.Add(1) }, log.logger())
+		k, log, notifications := &fakeKernel{name: "a"}, &logBuffer{}, new(atomic.Int64)
+		l := NewWatcher(func() { notifications.Add(1) }, log.logger())
 		l.subscribe, l.read = k.subscribe, k.read
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- l.Run(ctx) }()
 		synctest.Wait()
-		test(t, k, l, log, kicks)
+		test(t, k, l, log, notifications)
 		cancel()
 		if err := <-done; err != nil {
 			t.Errorf("Run: %v", err)
@@ -139,29 +139,29 @@ func (w *Watcher) name(t *testing.T) string {
 }
 
 func TestLinksAreReadAgainAfterEachBatchOfMessages(t *testing.T) {
-	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *journal, kicks *atomic.Int64) {
-		if l.name(t) != "a" || kicks.Load() != 1 {
-			t.Fatalf("at first %s, %d kicks", l.name(t), kicks.Load())
+	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *logBuffer, notifications *atomic.Int64) {
+		if l.name(t) != "a" || notifications.Load() != 1 {
+			t.Fatalf("at first %s, %d kicks", l.name(t), notifications.Load())
 		}
 		time.Sleep(time.Second)
 		k.becomes("b", nil)
 		time.Sleep(2 * debounceDelay)
 		synctest.Wait()
-		if l.name(t) != "b" || kicks.Load() != 2 {
-			t.Errorf("after a message %s, %d kicks", l.name(t), kicks.Load())
+		if l.name(t) != "b" || notifications.Load() != 2 {
+			t.Errorf("after a message %s, %d kicks", l.name(t), notifications.Load())
 		}
 		for range 50 {
 			k.becomes("b", nil)
 		}
 		time.Sleep(time.Second)
-		if k.count(&k.readings) != 3 || kicks.Load() != 2 {
-			t.Errorf("a storm that changes nothing: %d readings, %d kicks", k.count(&k.readings), kicks.Load())
+		if k.count(&k.readings) != 3 || notifications.Load() != 2 {
+			t.Errorf("a storm that changes nothing: %d readings, %d kicks", k.count(&k.readings), notifications.Load())
 		}
 	})
 }
 
 func TestInterruptedReadingIsRepeatedAtOnceByTheSameSubscription(t *testing.T) {
-	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, log *journal, _ *atomic.Int64) {
+	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, log *logBuffer, _ *atomic.Int64) {
 		for name, interrupted := range map[string]int{"b": 1, "c": maxReadAttempts - 1, "d": 3 * maxReadAttempts} {
 			time.Sleep(time.Second)
 			k.mu.Lock()
@@ -178,7 +178,7 @@ func TestInterruptedReadingIsRepeatedAtOnceByTheSameSubscription(t *testing.T) {
 }
 
 func TestLinksSubscribeAgainAfterAnOverflow(t *testing.T) {
-	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, log *journal, _ *atomic.Int64) {
+	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, log *logBuffer, _ *atomic.Int64) {
 		for i, name := range []string{"b", "c", "d"} {
 			k.becomes(name, unix.ENOBUFS)
 			time.Sleep(maxRetryDelay)
@@ -194,13 +194,13 @@ func TestLinksSubscribeAgainAfterAnOverflow(t *testing.T) {
 }
 
 func TestWatcherKeepsItsTableAndLogsAnErrorOnce(t *testing.T) {
-	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, log *journal, kicks *atomic.Int64) {
+	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, log *logBuffer, notifications *atomic.Int64) {
 		k.fails(errors.New("out of memory"))
 		k.becomes("b", nil)
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if l.name(t) != "a" || kicks.Load() != 1 {
-			t.Errorf("in the outage %s, %d kicks", l.name(t), kicks.Load())
+		if l.name(t) != "a" || notifications.Load() != 1 {
+			t.Errorf("in the outage %s, %d kicks", l.name(t), notifications.Load())
 		}
 		if got := log.count("cannot watch interfaces"); got != 1 {
 			t.Errorf("%d complaints", got)
@@ -208,14 +208,14 @@ func TestWatcherKeepsItsTableAndLogsAnErrorOnce(t *testing.T) {
 		k.fails(nil)
 		time.Sleep(2 * maxRetryDelay)
 		synctest.Wait()
-		if l.name(t) != "b" || kicks.Load() != 2 {
-			t.Errorf("after the outage %s, %d kicks", l.name(t), kicks.Load())
+		if l.name(t) != "b" || notifications.Load() != 2 {
+			t.Errorf("after the outage %s, %d kicks", l.name(t), notifications.Load())
 		}
 	})
 }
 
 func TestLinksAreUnknownUntilTheFirstReading(t *testing.T) {
-	l := NewWatcher(func() {}, (&journal{}).logger())
+	l := NewWatcher(func() {}, (&logBuffer{}).logger())
 	if _, err := l.Table(); err == nil || err.Error() != "links" {
 		t.Errorf("before any reading: %v", err)
 	}
