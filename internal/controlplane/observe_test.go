@@ -13,7 +13,7 @@ func TestFormerOwnerDoesNotCheckItselfForItsSuccessor(t *testing.T) {
 		state      localState
 		want       uint32
 	}{
-		"holder":                    {2, 0, configured, 2},
+		"active":                    {2, 0, configured, 2},
 		"it yields":                 {2, 3, configured, 0},
 		"it no longer answers":      {0, 3, configured, 0},
 		"it has released":           {0, 3, released, 3},

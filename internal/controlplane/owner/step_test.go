@@ -92,14 +92,14 @@ func TestCutoff(t *testing.T) {
 		others        []Machine
 		clients, want bool
 	}{
-		"two witnesses":               {active, []Machine{unreachable, unreachable}, false, true},
-		"one witness":                 {active, []Machine{unreachable}, false, false},
+		"two peers fail":              {active, []Machine{unreachable, unreachable}, false, true},
+		"one peer fails":              {active, []Machine{unreachable}, false, false},
 		"a third one gets through":    {active, []Machine{unreachable, unreachable, works}, false, false},
 		"it has clients":              {active, []Machine{unreachable, unreachable}, true, false},
-		"they mean the former holder": {active, []Machine{finds(Unreachable, 1), unreachable}, false, false},
+		"a check of the former owner": {active, []Machine{finds(Unreachable, 1), unreachable}, false, false},
 		"it may be a firewall":        {active, []Machine{finds(Silent, 2), unreachable}, false, false},
-		"only this witness fails":     {unreachable, []Machine{active, works}, false, true},
-		"both witnesses fail":         {unreachable, []Machine{active, unreachable}, false, false},
+		"only this peer fails":        {unreachable, []Machine{active, works}, false, true},
+		"both standby hosts fail":     {unreachable, []Machine{active, unreachable}, false, false},
 	} {
 		var cutoff Cutoff
 		step := func(ms int, self Machine, others ...Machine) bool {

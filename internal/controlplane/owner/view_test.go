@@ -17,8 +17,8 @@ func TestSearchForTheActiveHost(t *testing.T) {
 		"the only Node":                   {View{Complete: true}, stall, joinTimeout},
 		"with another that joins":         {View{Others: []Machine{idle}}, stall, stall},
 		"all are there":                   {View{Others: []Machine{idle}, Complete: true}, stall, 0},
-		"one has not told its state":      {View{Others: []Machine{unreported}, Complete: true}, stall, stall},
-		"the holder is there":             {View{Others: []Machine{at(Ready, hasVIP)}, LastTerm: 2}, stall, 0},
+		"one has not sent its state":      {View{Others: []Machine{unreported}, Complete: true}, stall, stall},
+		"the owner is there":              {View{Others: []Machine{at(Ready, hasVIP)}, LastTerm: 2}, stall, 0},
 	} {
 		var age time.Duration
 		for age < time.Minute && c.view.Searches(age, c.stall) {
@@ -38,7 +38,7 @@ func TestTakingTheAddress(t *testing.T) {
 	}{
 		"the first machine":           {View{}, true, 2},
 		"after a power cut":           {View{Others: []Machine{{}, {}}, Nodes: 3}, true, 2},
-		"the holder has died":         {View{Others: []Machine{{}}, Nodes: 3, LastTerm: 4}, false, 5},
+		"the owner has died":          {View{Others: []Machine{{}}, Nodes: 3, LastTerm: 4}, false, 5},
 		"one of two is left":          {View{Nodes: 2, LastTerm: 4}, true, 1},
 		"gossip is silent":            {View{Others: []Machine{{}}, Nodes: 3, LastTerm: 4, Isolated: true}, true, 1},
 		"hand-over within a minority": {View{Others: []Machine{{Term: 4}}, Nodes: 5, LastTerm: 4}, false, 5},
@@ -76,7 +76,7 @@ func TestCordonedMachineHandsOverOnlyToAnEqual(t *testing.T) {
 		want  bool
 	}{
 		"ready":            {at(Ready), true},
-		"the next holder":  {at(Failing, was(Ready), term(3)), true},
+		"the next owner":   {at(Failing, was(Ready), term(3)), true},
 		"an earlier build": {at(Ready, earlier), true},
 		"cordoned too":     {at(Ready, cordoned), false},
 		"only just ready":  {at(Ready, was(Failing)), false},

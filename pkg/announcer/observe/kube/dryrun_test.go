@@ -23,8 +23,8 @@ func allocations(s plan.Snapshot) string {
 
 func TestDryRunConfirmsAdoptableAddresses(t *testing.T) {
 	for dryRun, want := range map[bool]string{
-		true:  "judged=false metallb=true outside=false shop=true waiting=false",
-		false: "judged=false metallb=false outside=false shop=true waiting=false",
+		true:  "denied=false metallb=true outside=false shop=true waiting=false",
+		false: "denied=false metallb=false outside=false shop=true waiting=false",
 	} {
 		api := populated(t)
 		for name, addresses := range map[string][]string{"metallb": {"192.0.2.7"}, "outside": {"203.0.113.7"}, "waiting": nil} {
@@ -32,9 +32,9 @@ func TestDryRunConfirmsAdoptableAddresses(t *testing.T) {
 			o.Status.Conditions = nil
 			api.Put(o)
 		}
-		judged := balancer("web", "judged", "192.0.2.8")
-		judged.Status.Conditions[0].Status = "False"
-		api.Put(judged)
+		denied := balancer("web", "denied", "192.0.2.8")
+		denied.Status.Conditions[0].Status = "False"
+		api.Put(denied)
 		r := run(t, api, func(o *Options) { o.DryRun = dryRun }).known(t)
 		r.has(t, want, allocations)
 	}

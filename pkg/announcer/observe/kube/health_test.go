@@ -136,7 +136,7 @@ func TestSilenceOfTheAPIServer(t *testing.T) {
 	}
 	since := p.silentSince(lastRead.Add(apiSilenceTimeout))
 	if age := lastRead.Sub(since); since.IsZero() || age < 0 || age > time.Minute {
-		t.Errorf("silent since %s, was heard %s", since, lastRead)
+		t.Errorf("silent since %s, last read at %s", since, lastRead)
 	}
 	p.usesHTTP2.Store(false)
 	if since := p.silentSince(lastRead.Add(time.Hour)); !since.IsZero() {
@@ -149,7 +149,7 @@ func TestSourceIncludesOwnHealth(t *testing.T) {
 	own := newNode("n1", "192.0.2.11")
 	own.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionFalse}}
 	r.api.Put(own)
-	eventually(t, "the facts", func() string {
+	eventually(t, "the inputs", func() string {
 		if f, err := r.With(members{}).Facts(); err != nil || !f.NotReady || !f.APILostAt.IsZero() {
 			return fmt.Sprintf("say NotReady %t, API server lost at %s: %v", f.NotReady, f.APILostAt, err)
 		}

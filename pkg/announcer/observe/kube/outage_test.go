@@ -62,16 +62,16 @@ func TestOutageOfTheAPIServerTakesNothingAway(t *testing.T) {
 	})
 	r.has(t, "web/shop[192.0.2.100][n2]", services)
 	time.Sleep(2 * apiCheckInterval)
-	eventually(t, "the outage kicks", func() string {
+	eventually(t, "the outage notifies", func() string {
 		if r.notifications.Load() == notifications {
-			return "no kick"
+			return "no notification"
 		}
 		return ""
 	})
 	notifications = r.notifications.Load()
 	time.Sleep(3 * time.Second) // several attempts of each reflector
 	if got := r.notifications.Load(); got != notifications {
-		t.Errorf("the same outage kicked %d more times", got-notifications)
+		t.Errorf("the same outage notified %d more times", got-notifications)
 	}
 	if got := r.log.count("cannot read"); got != 5 {
 		t.Errorf("the outage was logged %d times, want once for each of 5 kinds", got)

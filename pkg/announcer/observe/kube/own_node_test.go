@@ -10,7 +10,7 @@ func TestOwnNodeFailsWithoutAnAPIServer(t *testing.T) {
 	r.api.Stop()
 	eventually(t, "the Node is withheld", func() string {
 		if _, err := r.OwnNode(); err == nil {
-			return "it is still told"
+			return "OwnNode still succeeds"
 		}
 		return ""
 	})

@@ -71,7 +71,7 @@ func TestUntypedResourcesAreWatched(t *testing.T) {
 
 	forbid(api, "services")
 	api.CutWatches()
-	eventually(t, "the fault is told", func() string {
+	eventually(t, "the error is reported", func() string {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		if !apierrors.IsForbidden(x.err) {

@@ -47,7 +47,7 @@ func TestSecretIsFollowed(t *testing.T) {
 				got = err.Error()
 			}
 			if got != want {
-				return fmt.Sprintf("it says %q, want %q", got, want)
+				return fmt.Sprintf("got %q, want %q", got, want)
 			}
 			return ""
 		})
@@ -63,7 +63,7 @@ func TestSecretIsFollowed(t *testing.T) {
 	api.Put(secret("a", "b"))
 	wantData("a b")
 	if n := changes.Load(); n != 3 {
-		t.Errorf("%d changes were told, want 3", n)
+		t.Errorf("%d changes were signalled, want 3", n)
 	}
 	api.Delete(secret())
 	api.Put(balancer("web", "later", "192.0.2.101"))

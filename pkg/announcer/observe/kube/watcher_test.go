@@ -108,7 +108,7 @@ func run(t *testing.T, api *fakeapi.Server, change func(*Options)) *running {
 
 func (r *running) known(t *testing.T) *running {
 	t.Helper()
-	eventually(t, "the world becomes known", func() string {
+	eventually(t, "the caches sync", func() string {
 		if _, err := r.Watcher.snapshot(); err != nil {
 			return err.Error()
 		}
@@ -325,7 +325,7 @@ func TestOnlyRelevantChangesNotify(t *testing.T) {
 	}
 	marker("x2")
 	if got := r.notifications.Load() - before; got != 3 {
-		t.Errorf("%d kicks, want the 3 of the markers", got)
+		t.Errorf("%d notifications, want the 3 of the markers", got)
 	}
 }
 

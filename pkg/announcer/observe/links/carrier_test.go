@@ -145,7 +145,7 @@ func TestReturningLinkCountsWithoutAnEvent(t *testing.T) {
 			}
 		}
 		if n := notifications.Load(); n != 4 {
-			t.Errorf("%d kicks, want one for each change", n)
+			t.Errorf("%d notifications, want one for each change", n)
 		}
 		before := k.count(&k.readings)
 		time.Sleep(time.Hour)

@@ -160,7 +160,7 @@ func bondFailsOverInTime(t *testing.T, timers func(*netlink.Bond)) {
 	}
 	// Count lost pings, as the failure detector does, so that a stall of this test adds no time.
 	silence := time.Duration(missed(t, pings, "192.0.2.2")) * pingInterval
-	t.Logf("silent for %s; it says %s", silence, before.Silence)
+	t.Logf("silent for %s; Link.Silence is %s", silence, before.Silence)
 	if silence > 2*before.Silence {
 		t.Errorf("want %s, or twice that on a busy machine", before.Silence)
 	}

@@ -141,21 +141,21 @@ func (w *Watcher) name(t *testing.T) string {
 func TestLinksAreReadAgainAfterEachBatchOfMessages(t *testing.T) {
 	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *logBuffer, notifications *atomic.Int64) {
 		if l.name(t) != "a" || notifications.Load() != 1 {
-			t.Fatalf("at first %s, %d kicks", l.name(t), notifications.Load())
+			t.Fatalf("at first %s, %d notifications", l.name(t), notifications.Load())
 		}
 		time.Sleep(time.Second)
 		k.becomes("b", nil)
 		time.Sleep(2 * debounceDelay)
 		synctest.Wait()
 		if l.name(t) != "b" || notifications.Load() != 2 {
-			t.Errorf("after a message %s, %d kicks", l.name(t), notifications.Load())
+			t.Errorf("after a message %s, %d notifications", l.name(t), notifications.Load())
 		}
 		for range 50 {
 			k.becomes("b", nil)
 		}
 		time.Sleep(time.Second)
 		if k.count(&k.readings) != 3 || notifications.Load() != 2 {
-			t.Errorf("a storm that changes nothing: %d readings, %d kicks", k.count(&k.readings), notifications.Load())
+			t.Errorf("a storm that changes nothing: %d readings, %d notifications", k.count(&k.readings), notifications.Load())
 		}
 	})
 }
@@ -200,7 +200,7 @@ func TestWatcherKeepsItsTableAndLogsAnErrorOnce(t *testing.T) {
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if l.name(t) != "a" || notifications.Load() != 1 {
-			t.Errorf("in the outage %s, %d kicks", l.name(t), notifications.Load())
+			t.Errorf("in the outage %s, %d notifications", l.name(t), notifications.Load())
 		}
 		if got := log.count("cannot watch interfaces"); got != 1 {
 			t.Errorf("%d complaints", got)
@@ -209,7 +209,7 @@ func TestWatcherKeepsItsTableAndLogsAnErrorOnce(t *testing.T) {
 		time.Sleep(2 * maxRetryDelay)
 		synctest.Wait()
 		if l.name(t) != "b" || notifications.Load() != 2 {
-			t.Errorf("after the outage %s, %d kicks", l.name(t), notifications.Load())
+			t.Errorf("after the outage %s, %d notifications", l.name(t), notifications.Load())
 		}
 	})
 }
