@@ -135,7 +135,7 @@ func TestHandover(t *testing.T) {
 		{Pausing, Yielding, layer2, 500, "SYNs were dropped for 0.5 s"},
 		{Yielding, Done, layer2, 2000, "The successor has announced, or after 2 s"},
 		{Yielding, Lingering, routed, 300, "Routes were withdrawn 0.3 s ago"},
-		{Lingering, Closing, routed, 3000, "SYNs have passed for `leavePause`"},
+		{Lingering, Closing, routed, 3000, "SYNs were accepted again for `leavePause`"},
 		{Closing, Done, routed, 500, "SYNs were dropped for 0.5 s"},
 	} {
 		h := Handover{Phase: c.from, since: after(0)}
@@ -157,6 +157,6 @@ func TestHandover(t *testing.T) {
 			}
 		}
 	}
-	statetable.Check(t, "## Hand-over", append(rows,
-		[]string{"Any", "Done", "There is no successor, or the address has gone"}, []string{"Any", "Serving", "The cordon no longer counts"}))
+	statetable.Check(t, "## Handover", append(rows,
+		[]string{"Any", "Done", "There is no successor, or the VIP is no longer configured"}, []string{"Any", "Serving", "The Node is uncordoned, or no uncordoned host can serve as well"}))
 }
