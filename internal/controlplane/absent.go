@@ -74,7 +74,7 @@ func (a *absentNodes) diagnose(address netip.Addr) string {
 	switch {
 	case err == nil:
 		_ = conn.Close()
-		return fmt.Sprintf("%s is open but does not join; each machine needs the same --key-file, its own --node-name, and UDP on that port", at)
+		return fmt.Sprintf("%s is open, but that machine has not joined; each machine needs the same --key-file, its own --node-name, and UDP on that port", at)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Sprintf("%s refuses connections; start the announcer there, or open the port", at)
 	}

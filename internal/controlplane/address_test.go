@@ -43,7 +43,7 @@ func TestAddressIsLocalOnlyWhileItIsServed(t *testing.T) {
 	l.only(a)
 	a.start()
 	l.reportsProblem(a, "connection refused")
-	l.reportsProblem(a, "no known machine holds the address")
+	l.reportsProblem(a, "no known machine has the address")
 	l.hasNoAddress(a)
 	a.startAPI()
 	l.reaches(l.client, a)

@@ -269,7 +269,7 @@ func TestJoinerLeavesTheAddressToAnOwnerThatStalls(t *testing.T) {
 		conns := l.connect(l.client, a)
 		a.signal(syscall.SIGSTOP)
 		b.start()
-		l.reportsProblem(b, "looking for the machine that holds the address")
+		l.reportsProblem(b, "looking for the machine that has the address")
 		time.Sleep(stall)
 		a.signal(syscall.SIGCONT)
 		l.agree(nil, a, b)

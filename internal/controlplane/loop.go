@@ -102,7 +102,7 @@ func (l *loop) pass(ctx context.Context) {
 	l.gossip.publish(member{Machine: l.self, links: linksOf(f.want)}, absent, f.nodes)
 	switch {
 	case !l.searched:
-		l.reportWaiting("looking for the machine that holds the address")
+		l.reportWaiting("looking for the machine that has the address")
 	case !f.unprobed:
 		l.report(f, absent)
 	}
@@ -117,10 +117,10 @@ func (l *loop) resetConnectionsToDeadOwner(f *passState) {
 	if !died || l.layer2 == nil {
 		return
 	}
-	l.log.Info("the owner has died, ending this machine's connections to it")
+	l.log.Info("the owner has died, resetting this machine's connections to it")
 	for _, address := range l.addresses {
 		if err := local.ResetIdleClients(address, led); err != nil {
-			l.log.Warn("cannot end the connections to the dead owner", "err", err)
+			l.log.Warn("cannot reset the connections to the dead owner", "err", err)
 		}
 	}
 }
@@ -206,6 +206,6 @@ func (l *loop) leave(ctx context.Context) {
 		l.release(e, l.view.HasSuccessor(l.self))
 	}
 	if err := l.gossip.Leave(ctx); err != nil {
-		l.log.Warn("cannot tell the other machines that this one stops", "err", err)
+		l.log.Warn("cannot notify the other machines of the shutdown", "err", err)
 	}
 }

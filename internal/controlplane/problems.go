@@ -50,7 +50,7 @@ func (l *loop) reportWaiting(why string) {
 func (l *loop) ownerProblems(f *passState, r report.Report) {
 	i := slices.IndexFunc(l.view.Others, func(m owner.Machine) bool { return m.Name == r.Owner })
 	if r.Owner == "" {
-		f.problem("no known machine holds the address")
+		f.problem("no known machine has the address")
 	}
 	if i < 0 {
 		return
@@ -73,7 +73,7 @@ func (l *loop) checkProblems(f *passState) {
 		case check == owner.Refused:
 			f.problem("%s rejects or drops connections from this machine: check the owner's API server and firewall", at)
 		case check >= owner.Silent:
-			f.problem("%s does not answer this machine", at)
+			f.problem("%s is unreachable from this machine", at)
 		}
 		for _, m := range l.view.Others {
 			if l.self.Term > 0 && m.CheckedTerm == l.self.Term && m.Check[e.family] > owner.Works {
@@ -98,10 +98,10 @@ func (l *loop) speakerProblems(f *passState) {
 	for _, w := range f.withheld {
 		hint := ""
 		if l.self.Check[owner.Family(w.Address)] >= owner.Silent {
-			hint = "; if a switch answers in place of a dead owner, start a majority of the machines or set --take-over-silent"
+			hint = "; if a switch responds on behalf of a dead owner, start a majority of the machines or set --take-over-silent"
 		}
 		if w.MAC != "" {
-			f.problem("%s is left to %s, which answers for it on %s%s", w.Address, cmp.Or(w.Node, w.MAC), w.Link, hint)
+			f.problem("%s is left to %s, which already responds to ARP or NDP for it on %s%s", w.Address, cmp.Or(w.Node, w.MAC), w.Link, hint)
 		}
 	}
 	for _, c := range l.speaker.Conflicts() {

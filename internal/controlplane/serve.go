@@ -68,7 +68,7 @@ func (l *loop) chooseAction(f *passState, e *endpoint, elected bool) (links []st
 	case !l.view.MustProbe(links != nil):
 		action = plan.Answer
 	case mac != "" && l.view.Overrules(answer):
-		l.log.Warn("taking the address from a host that only answers ARP or NDP", "address", e.address, "mac", mac)
+		l.log.Warn("taking the address from a host that responds to ARP or NDP but not to TCP or ping", "address", e.address, "mac", mac)
 		action = plan.Answer
 	default:
 		action = plan.ProbeThenAnswer

@@ -69,7 +69,7 @@ func New(o Options) (*Watcher, error) {
 		w.o.Address, _ = netip.ParseAddrPort(u.Host)
 	}
 	if !w.o.Address.Addr().IsGlobalUnicast() {
-		return nil, fmt.Errorf("%s names the server %s, not this machine's IP address and a port: set --api-server", o.Kubeconfig, server)
+		return nil, fmt.Errorf("%s points to the server %s, which is not this machine's IP address and a port: set --api-server", o.Kubeconfig, server)
 	}
 	return w, nil
 }
@@ -220,7 +220,7 @@ func (w *Watcher) get(ctx context.Context, path string) (*http.Response, error) 
 	}
 	response, err := w.currentClient().Do(request)
 	if err == nil && response.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s answers %s", request.URL, response.Status)
+		err = fmt.Errorf("%s returned %s", request.URL, response.Status)
 	}
 	return response, err
 }

@@ -195,7 +195,7 @@ func (r *readErrors) note(resource string, err error) {
 	case err != nil && was == nil:
 		r.log.Warn("cannot read from the API server, using cached data", "what", resource, "err", err)
 	case err == nil && was != nil:
-		r.log.Info("can read again", "what", resource)
+		r.log.Info("can read again from the API server", "what", resource)
 		r.retry() // the other resources are probably readable too
 	}
 }

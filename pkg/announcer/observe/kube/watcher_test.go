@@ -216,7 +216,7 @@ func TestSnapshotNamesWhatIsMissing(t *testing.T) {
 	api := fakeapi.New().Start(t)
 	api.Stop()
 	r := run(t, api, func(o *Options) { o.Links = links.NewWatcher(o.Kick, o.Log) })
-	const want = "waiting for EndpointSlices, Nodes, Service default/kubernetes, Services, a configuration in ConfigMap kube-system/ccm-baremetal-accepted, links"
+	const want = "waiting for EndpointSlices, Nodes, Service default/kubernetes, Services, a configuration in ConfigMap kube-system/ccm-baremetal-accepted, interfaces"
 	if _, err := r.Watcher.snapshot(); err == nil || err.Error() != want {
 		t.Errorf("got %v\nwant %s", err, want)
 	}

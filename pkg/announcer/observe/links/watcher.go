@@ -89,7 +89,7 @@ func (w *Watcher) Table() (*Table, error) {
 	case w.err != nil:
 		return nil, fmt.Errorf("interfaces: %w", w.err)
 	default:
-		return nil, errors.New("links")
+		return nil, errors.New("interfaces")
 	}
 }
 

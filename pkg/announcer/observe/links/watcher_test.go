@@ -216,7 +216,7 @@ func TestWatcherKeepsItsTableAndLogsAnErrorOnce(t *testing.T) {
 
 func TestLinksAreUnknownUntilTheFirstReading(t *testing.T) {
 	l := NewWatcher(func() {}, (&logBuffer{}).logger())
-	if _, err := l.Table(); err == nil || err.Error() != "links" {
+	if _, err := l.Table(); err == nil || err.Error() != "interfaces" {
 		t.Errorf("before any reading: %v", err)
 	}
 	l.failed(errors.New("read links: permission denied"))
