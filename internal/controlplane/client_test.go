@@ -62,7 +62,8 @@ func sendRequest(conn net.Conn) error {
 	return err
 }
 
-// wantReset fails the test unless all connections have been reset, as opposed to working or hanging.
+// wantReset fails the test unless all connections have been reset, as opposed to working or
+// hanging.
 func (l *lan) wantReset(conns []net.Conn) {
 	l.t.Helper()
 	for _, conn := range conns {

@@ -159,10 +159,10 @@ func (l *loop) decide(f *passState) {
 // searching for the host that has the VIP.
 func (l *loop) starting(f *passState) bool { return f.unprobed || !l.searched }
 
-// maxUndetectedStall returns how long a live host that has the VIP may fail to respond to probes for it
-// because its process has stalled. The kernel responds to ARP, but only the process responds to
-// NDP. The result is therefore the failure detection time if an IPv6 VIP is announced on layer 2,
-// and zero otherwise.
+// maxUndetectedStall returns how long a live host that has the VIP may fail to respond to probes
+// for it because its process has stalled. The kernel responds to ARP, but only the process responds
+// to NDP. The result is therefore the failure detection time if an IPv6 VIP is announced on layer
+// 2, and zero otherwise.
 func (l *loop) maxUndetectedStall() time.Duration {
 	if l.layer2 == nil || !slices.ContainsFunc(l.addresses, netip.Addr.Is6) {
 		return 0

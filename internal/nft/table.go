@@ -155,8 +155,8 @@ func (t *Table) create(layout Layout, elements Elements) error {
 	return nil
 }
 
-// librarySet converts s to the nftables library's type. It derives the set's ID from its index in the
-// layout, because the library would otherwise take an ID from a global counter.
+// librarySet converts s to the nftables library's type. It derives the set's ID from its index in
+// the layout, because the library would otherwise take an ID from a global counter.
 func (t *Table) librarySet(index int, s Set) *nftables.Set {
 	const maxDynamicElements = 1 << 18
 	set := &nftables.Set{

@@ -29,8 +29,8 @@ func (v View) Term() (term uint32) {
 // announcement.
 func (v View) Leads(self Machine) bool { return self.Term > 0 && self.Term >= v.Term() }
 
-// normalized returns self and the other hosts in a form in which their ranks can be compared: if any
-// candidate runs a release without Details, all hosts' Details are stripped.
+// normalized returns self and the other hosts in a form in which their ranks can be compared: if
+// any candidate runs a release without Details, all hosts' Details are stripped.
 func (v View) normalized(self Machine) (Machine, []Machine) {
 	all := withCommonDetails(append([]Machine{self}, v.Others...))
 	return all[0], all[1:]

@@ -104,8 +104,8 @@ func (s stack) describe(l *Link) {
 	l.Virtual = bridged && !uplink && !l.Default
 }
 
-// mayBeUplink reports whether port may be an uplink to other hosts, as opposed to a dummy, a tap or a
-// pod's veth.
+// mayBeUplink reports whether port may be an uplink to other hosts, as opposed to a dummy, a tap or
+// a pod's veth.
 func (s stack) mayBeUplink(port netlink.Link) bool {
 	a := port.Attrs()
 	switch port.Type() {

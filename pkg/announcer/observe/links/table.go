@@ -251,8 +251,8 @@ func (l *Link) addRoutes(all []netlink.Route) {
 	}
 }
 
-// usesInterface reports whether r is a unicast route with a next hop on the interface with the given
-// index.
+// usesInterface reports whether r is a unicast route with a next hop on the interface with the
+// given index.
 func usesInterface(r netlink.Route, index int) bool {
 	if r.Type != unix.RTN_UNICAST && r.Type != unix.RTN_UNSPEC {
 		return false
