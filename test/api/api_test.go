@@ -1,6 +1,6 @@
-// Package api checks that the promised Go packages stay compatible with the previous release.
-// It reads the compiler's export data, so with the gate's flags it compiles only what has changed
-// since that release.
+// Package api checks that the promised Go packages stay compatible with the previous release. It
+// reads the compiler's export data, so with the build flags of scripts/test it compiles only the
+// packages that have changed since that release.
 package api
 
 import (

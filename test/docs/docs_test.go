@@ -1,5 +1,5 @@
-// Package docs holds the documentation to its word: links lead somewhere, what it
-// names is there, and its examples are accepted.
+// Package docs tests the documentation: links must resolve, the names that it mentions must exist,
+// and its examples must be valid.
 package docs
 
 import (

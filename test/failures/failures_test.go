@@ -1,5 +1,5 @@
-// Package failures tests scripts/failures, which tells of a long run of tests what
-// the failed ones said.
+// Package failures tests the reports of scripts/test, and scripts/failures, which extracts the
+// output of failed tests from a long log.
 package failures
 
 import (

@@ -100,7 +100,7 @@ var ours = map[string][]string{
 	},
 	"pkg/announcer/observe/links": {"internal/subnet", "pkg/announcer/plan"},
 
-	// Judge health.
+	// Evaluate health.
 	"pkg/announcer/health/detector": {"pkg/announcer/plan"},
 	"pkg/announcer/health/gossip": {
 		"internal/quota", "pkg/announcer/election", "pkg/announcer/health/detector", "pkg/announcer/plan", "pkg/config",
@@ -229,7 +229,8 @@ var ours = map[string][]string{
 	"pkg/cloudprovider/subnetsurvey": {"internal/nodereport", "internal/subnet", "pkg/cloudprovider/balancer", "pkg/config"},
 	"pkg/cloudprovider/watchdog":     {"pkg/config"},
 
-	// The commands. Reading judges nothing, so gather never imports diagnose.
+	// The commands. Reading the cluster is separate from evaluating it, so gather never imports
+	// diagnose.
 	"internal/cli/check": {
 		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
 		"internal/cli/diagnose/probecheck", "internal/cli/diagnose/servicecheck", "internal/cli/explain", "internal/cli/gather",

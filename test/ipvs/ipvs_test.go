@@ -1,6 +1,5 @@
-// Package ipvs runs whole announcers on bonds, VLANs and VRFs, and beside kube-proxy in IPVS
-// mode. The API server is a fake, so that all of it fits into the emulated machine of
-// test/kernel.
+// Package ipvs tests complete announcers on bonds, VLANs and VRFs, and with kube-proxy in IPVS
+// mode. It uses a fake API server, so that everything fits into the VM of test/kernel.
 package ipvs
 
 import (

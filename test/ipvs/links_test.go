@@ -20,8 +20,9 @@ import (
 // maxOutage is how long requests may fail while the owner's kernel lives.
 const maxOutage = 5 * time.Second
 
-// TestRealKernelRequestsByEachKindOfLink judges by a client's requests. To spare the emulated
-// machine, the nodes have no kube-proxy: each has the address as under IPVS, and answers itself.
+// TestRealKernelRequestsByEachKindOfLink checks that a client is served through each kind of
+// interface. To reduce the VM's load, the nodes run no kube-proxy: each has the address configured,
+// as with IPVS, and serves the requests itself.
 func TestRealKernelRequestsByEachKindOfLink(t *testing.T) {
 	if os.Getenv("CCM_SOAK") == "" {
 		t.Skip("takes minutes of a core: make soak runs it")
@@ -42,8 +43,9 @@ func TestRealKernelRequestsByEachKindOfLink(t *testing.T) {
 	t.Run("StandInInAVRF", standInInAVRF)
 }
 
-// bondChangesItsMAC changes the MAC of a held machine's bond. The stand-in knows only the former
-// MAC. With UDP no SYN can tell, and the kubelet answers on.
+// bondChangesItsMAC changes the bond's MAC on a node whose announcer is down, so its stand-in
+// advertises an outdated MAC. With a UDP Service no TCP probe can detect that, and the kubelet
+// still responds.
 func bondChangesItsMAC(t *testing.T, protocol corev1.Protocol) {
 	s := newSite(t, protocol, "", func(n *node, address string) { n.bond("active-backup fail_over_mac active", address) })
 	ip(s.client, "address add 192.0.2.200/24 dev eth0")
@@ -187,12 +189,12 @@ func (s site) served() (by *node) {
 	return by
 }
 
-// hold kills the announcer of the owner, and returns that node. New clients still have to reach it.
+// hold kills the owner's announcer, checks that new clients still reach that node, and returns it.
 func (s site) hold() *node {
 	s.t.Helper()
 	owner := s.served()
 	owner.Must(owner.announcer.Kill())
-	time.Sleep(maxOutage + time.Second) // longer than a hold without a sign
+	time.Sleep(maxOutage + time.Second) // a stand-in whose health checks fail would have stopped by then
 	ip(s.client, "neighbour flush all")
 	if next := s.served(); next != owner {
 		s.t.Fatalf("without its announcer, %s has lost the address to %s", owner.Name, next.Name)

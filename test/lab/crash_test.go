@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// holdLab makes a lab and holds it until the program is killed.
+// holdLab starts a lab and blocks until the program is killed.
 func holdLab(name string) {
 	_, err := Up(context.Background(), Options{Name: name, Nodes: 2, NodeLifecycle: true, Uninitialized: true, Out: os.Stderr})
 	if err != nil {

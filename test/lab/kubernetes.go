@@ -32,8 +32,8 @@ var packaged = []string{"1.34.3", "1.33.4", "1.32.3", "1.31.4", "1.30.3"}
 // conda-forge, or from source.
 type offer struct {
 	version string // such as "1.34.3"
-	dir     string // that holds the programs
-	client  string // micromamba or its like, which installs packages
+	dir     string // the local directory with the programs
+	client  string // the path of micromamba, mamba or conda
 }
 
 func (o offer) String() string {

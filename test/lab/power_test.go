@@ -114,7 +114,7 @@ func waitRebooted(t *testing.T, l *Lab, node string) {
 	})
 }
 
-// testShutDown holds a node in the middle of its shutdown, looks at it, and turns it on again.
+// testShutDown inspects a node in the middle of its shutdown, and then powers it on again.
 func testShutDown(t *testing.T, l *Lab, pod Pod) {
 	node := pod.Node
 	mine, err := l.Start(node, "mine", []string{"sleep", "1000"}, nil)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// sharing lists the modules in which the gate compiles Kubernetes' libraries.
+// sharing lists the modules in which CI compiles Kubernetes' libraries.
 var sharing = []string{"test/lab", "tools/frrk8s", "tools/install", "tools/monitoring", "tools/templates"}
 
 // harmless lists the modules of which a tool may need a newer version. client-go does not import

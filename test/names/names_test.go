@@ -1,5 +1,5 @@
-// Package names keeps docs/reference/names.md, the list of all that we write into
-// objects of the API and read from them, in step with the constants in the code.
+// Package names keeps docs/reference/names.md in sync with the constants in the code. That page
+// lists every name that the product reads from or writes to API objects.
 package names
 
 import (

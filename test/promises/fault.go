@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// A Fault is a known way in which the product fails its users. It stays on the list until
-// it is mended. No test widens a bound for it: a test names the fault where it meets it.
+// A Fault is a known way in which the product fails its users. It stays on the list until it is
+// fixed. Tests never relax a bound for it: they report it by name when it occurs.
 type Fault struct {
 	Name string // in lower case with dashes, as runs print it
-	When string // what brings it about
+	When string // the cause
 	What string // what a user sees, in a sentence or two
-	Test string // that meets it, as "directory TestName"; empty: none does
+	Test string // the test that reproduces it, as "directory TestName"; may be empty
 }
 
 // Faults returns the list of known faults.

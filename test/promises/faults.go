@@ -2,9 +2,10 @@ package promises
 
 // The tests that meet most of the known faults.
 const (
-	// ScenarioTest is the test that repeats faults in the simulator. It has a story for each fault that names it.
+	// ScenarioTest reproduces known faults in the simulator. It has a scenario for each fault that
+	// refers to it.
 	ScenarioTest = "test/simulator TestKnownFaults"
-	// byChance meets the faults that no story repeats.
+	// byChance is the test that occasionally hits the faults which have no scenario.
 	byChance = "test/simulator TestRandomFaults"
 )
 

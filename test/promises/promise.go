@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// A Claim is one thing that users are told, and the tests that hold the product to it.
+// A Claim is a statement in the manual, with the tests that verify it.
 type Claim struct {
 	Says       string   // the promise in one sentence
 	Page       string   // the page that makes it, from the root of the repository

@@ -10,7 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// What witnesses may conclude from a Service that answers through one node and not through another.
+// These tests cover what probing peers may conclude when a Service responds through one node but
+// not through another.
 
 // editServices changes all Services, and then forgets the moves that this has caused.
 func (s *scene) editServices(edit func(*service)) {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// TestFailoverTime holds the promises of docs/performance.md. Only detection by gossip,
-// which probes at random, may exceed its promise in single trials.
+// TestFailoverTime checks the promises of docs/performance.md. Only detection by gossip, which
+// probes in random order, may exceed its promise in individual attempts.
 func TestFailoverTime(t *testing.T) {
 	silentCut := func(c *cluster, n *node, _ *rand.Rand) fault { return c.partition([]*node{n}, true) }
 	for _, test := range []struct {

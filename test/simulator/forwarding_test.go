@@ -35,7 +35,8 @@ func shutOut(_ *cluster, n *node, _ *rand.Rand) fault {
 	return n.fault("gets no answer from any Service", checker.Decoy, begin, end)
 }
 
-// podsRefuse is a rollout without readiness probes. The judge's clients ask only whether a node forwards.
+// podsRefuse simulates a rollout without readiness probes. The checker sees no outage, because it
+// considers only whether a node forwards.
 func podsRefuse(_ *cluster, n *node, _ *rand.Rand) fault {
 	begin, end := toggle(&n.podsRefuse, func() {})
 	return n.fault("reaches only pods that do not listen yet", checker.Decoy, begin, end)
@@ -160,7 +161,8 @@ func TestOverloadMovesAnAddressOnce(t *testing.T) {
 		}
 		s.movesOnlyFrom(t, first)
 
-		// Other failovers do not wait, and the accused node is still the last resort.
+		// Other failovers are not delayed, and the node that was reported as failing is still the
+		// last resort.
 		s.change(func() { s.wiring.forwards = s.forwards })
 		local := s.services[len(s.services)-1]
 		s.change(s.endpointsOn([]*node{first}).begin)
@@ -246,7 +248,7 @@ func TestOwnerWithForwardingOffNeedsNoPeerCheck(t *testing.T) {
 	}
 }
 
-// The node still serves the other family, and a rank would hold for both.
+// The node still serves the other family, and a lower rank would apply to both.
 func TestForwardingOffForOneOfTwoFamiliesOnlyWarns(t *testing.T) {
 	atRest(t, "", layout{workers: 2, ipv6: true}, func(t *testing.T, s *scene) {
 		s.change(func() { s.addService("old", netip.MustParseAddr("192.0.2.150"), s.nodes) })
@@ -261,7 +263,8 @@ func TestForwardingOffForOneOfTwoFamiliesOnlyWarns(t *testing.T) {
 	})
 }
 
-// Reports and the witnesses' SYNs begin only with a suspicion, so they cost a healthy cluster nothing.
+// Reports and peer checks start only when an owner is suspected, so they cost a healthy cluster
+// nothing.
 func TestHealthyOwnersGetOnlyTheirBaselines(t *testing.T) {
 	const owners, askers, baselines = 4, 2, 6
 	atRest(t, "", layout{workers: owners}, func(t *testing.T, s *scene) {

@@ -19,8 +19,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// The stories of the rule for a node that is gone. Announcers report such a node, and
-// controllers mark its pods.
+// These scenarios test when a node counts as dead. Announcers report a dead node, and controllers
+// mark its pods not ready.
 
 // describePods adds to a Service's slice what Kubernetes says of the pods behind a selector.
 func (c *cluster) describePods(o *discoveryv1.EndpointSlice, s *service) {
@@ -137,7 +137,7 @@ func TestNodeIsGoneWhenNothingOfKubernetesAnswers(t *testing.T) {
 	}
 }
 
-// In each story a part of the evidence says that w1 is gone, and is wrong.
+// In each scenario, part of the evidence wrongly suggests that w1 is dead.
 func TestNodeIsNotGoneWhileSomethingOfKubernetesAnswers(t *testing.T) {
 	type plot func(c *cluster, n *node)
 	var (
@@ -211,7 +211,7 @@ func TestNodeWithoutCarrierReportsNobody(t *testing.T) {
 	})
 }
 
-// Such a report ends no hold, and a controller waits for the Leases.
+// Such a report does not cancel a stand-in, and a controller waits for the Leases.
 func TestNodeWithoutManagementLinkReportsWithoutPeers(t *testing.T) {
 	atRest(t, "", layout{workers: 3, secondLink: true}, func(t *testing.T, s *scene) {
 		s.change(managementLinkDown(s.cluster, s.nodes[0], nil).begin)
@@ -250,7 +250,7 @@ func TestHoldEndsWhenOnlyForwardingStops(t *testing.T) {
 	})
 }
 
-// Echo requests find a silent machine sooner than any other check of a hold.
+// If a node whose announcer is down loses power, pings detect that sooner than any other check.
 func TestHeldMachineLosesPower(t *testing.T) {
 	atRest(t, "", layout{workers: 3}, func(t *testing.T, s *scene) {
 		n := s.nodes[0]

@@ -27,8 +27,8 @@ type group struct {
 	members   map[*machine]*gossip.Members // that run
 }
 
-// timeGossip runs a trial several times, each time in a new group whose members know
-// each other, and holds the times that it returns to bounds.
+// timeGossip runs attempt several times, each time in a new, fully joined group. It checks the
+// returned durations against the bounds median and worst.
 func timeGossip(t *testing.T, size int, d config.Detection, median, worst time.Duration, attempt func(*group) time.Duration) {
 	t.Helper()
 	var times []time.Duration
@@ -202,7 +202,7 @@ func TestPartitionHeals(t *testing.T) {
 	}
 }
 
-// TestDetectionPresets holds the times by gossip of docs/reference/timings.md.
+// TestDetectionPresets checks gossip's detection times in docs/reference/timings.md.
 func TestDetectionPresets(t *testing.T) {
 	for preset, want := range map[config.Detection]time.Duration{
 		config.Rapid: 500 * ms, config.Fast: time.Second, config.LAN: 6 * time.Second, config.WAN: 45 * time.Second,

@@ -16,15 +16,15 @@ type faultScenario struct {
 	layout layout
 	plot   func(*cluster) episode
 
-	// symptoms are the findings by which the fault shows, unless the judge knows it by name.
+	// symptoms identify the fault's findings if the checker does not recognize the fault itself.
 	symptoms []checker.Symptom
 
 	// bound checks that the fault is no worse than the list says. It may be nil.
 	bound func(*testing.T, *checker.Run)
 }
 
-// TestKnownFaults wants the judge to reject each story at least once in twenty runs, so that no
-// fault stays on the list after it is gone. Any other finding fails the story as usual.
+// TestKnownFaults requires each scenario to reproduce its fault at least once in twenty runs, so
+// that a fixed fault cannot stay on the list. Any other finding fails the test as usual.
 func TestKnownFaults(t *testing.T) {
 	if !promises.Soak() {
 		t.Skip("depends on chance: set CCM_SOAK=1")
@@ -42,7 +42,7 @@ func TestKnownFaults(t *testing.T) {
 	}
 }
 
-// rejected runs the story once, and tells whether the judge has found its fault.
+// rejected runs the scenario once, and reports whether the checker found its fault.
 func (s faultScenario) rejected(t *testing.T, known promises.Fault, seed uint64) (found bool) {
 	s.layout.seed = seed
 	run := recorded(t, s.layout, s.plot, func(r *recorder) {
@@ -173,7 +173,8 @@ var faultScenarios = map[string]faultScenario{
 		bound:    func(t *testing.T, run *checker.Run) { answeredAfter(t, run, run.Faults[0].From+2*sec) },
 	},
 
-	// w1 cannot tell a pause from a firewall, so it is no witness, and w2 is not told that it was dead.
+	// w1 cannot distinguish a pause from a firewall, so it does not confirm the failure, and w2
+	// never finds out that it was considered dead.
 	"pause-without-witness": {
 		layout: layout{workers: 3},
 		plot: func(c *cluster) episode {

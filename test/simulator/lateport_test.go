@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/nodereport"
 )
 
-// The stories of a switch whose ports return one after the other, and of what controllers hear then.
+// These scenarios test the reports to the controllers when a switch's ports return one by one.
 
 // switchGoesOff takes the carrier from all nodes for a time, and returns their ports.
 func (s *scene) switchGoesOff(off time.Duration) (ports []fault) {

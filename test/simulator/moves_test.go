@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// agreeWithin is how long a story gives the announcers to detect a change and hand over.
+	// agreeWithin is the time that a scenario allows for detecting a change and handing over.
 	agreeWithin = 4 * time.Second
 
-	// leaveWithin is how long a story waits for late moves, after settling.
+	// leaveWithin is how long a scenario waits for late moves after settling.
 	leaveWithin = 10 * time.Second
 )
 

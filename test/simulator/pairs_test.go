@@ -72,7 +72,7 @@ func TestNodeBootsWhileTheOwnersLinkRecovers(t *testing.T) {
 	})
 }
 
-// w1 takes w2's addresses while no client can hear it, and no witness tells it so.
+// w1 takes w2's addresses while its frames reach no client, and no peer is left to report that.
 func TestLinkIsLostWhileTheOtherIsInTheWrongVLAN(t *testing.T) {
 	keepsPromises(t, layout{workers: 2, bareLinks: true}, func(c *cluster) episode {
 		return episode{spans: []span{{serviceLinkDeaf(c, c.nodes[0], nil), 0, 35 * sec}, {serviceLinkDown(c, c.nodes[1], nil), 7 * sec, 70 * sec}}}
@@ -147,7 +147,8 @@ func TestLinkReturnsAfterItsSuccessorsHasGoneToo(t *testing.T) {
 	}
 }
 
-// w4 drops w3 during a short partition and takes its address. w2 still holds w3 afterwards.
+// w4 gives up on w3 during a short partition and takes its address. Afterwards, w2 still treats w3
+// as an owner whose announcer is down.
 func TestKubernetesDiesDuringAShortPartition(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 4, majority: true, hash: true, gateway: true, inspection: true}, func(c *cluster) episode {
 		return episode{spans: []span{{c.partition([]*node{c.nodes[3], c.nodes[0]}, false), 0, 1145 * ms}, {killKubernetes(c, c.nodes[2], nil), 112 * ms, 12 * sec}}}
@@ -169,7 +170,8 @@ func TestLastNodeReturnsFromTheWrongVLAN(t *testing.T) {
 	})
 }
 
-// w4 misses w2's echo replies before it notices that it hears nobody. The others still hold w2.
+// w4 misses w2's ping replies before it detects that it receives nothing at all. The others still
+// stand in for w2.
 func TestNodeGoesDeafDuringAHold(t *testing.T) {
 	keepsPromises(t, layout{workers: 4, detection: config.Rapid}, func(c *cluster) episode {
 		return episode{spans: []span{{crash(c, c.nodes[1], nil), 0, 15 * sec}, {c.receivesNoIP(c.nodes[3]), 4 * sec, 10 * sec}}}
@@ -409,7 +411,8 @@ func TestNodeThatNobodyHearsRegainsItsQuorumForAMoment(t *testing.T) {
 	}
 }
 
-// The cut looks like a firewall to w2 and w5 at first. If they held the machines behind it, they would have a quorum.
+// At first the cut looks like a firewall to w2 and w5. If they assumed that only the announcers
+// behind it were down, they would have a quorum.
 func TestMinorityLosesItsEchoRepliesJustAfterTheCut(t *testing.T) {
 	keepsPromises(t, layout{workers: 5, majority: true, bareLinks: true}, func(c *cluster) episode {
 		far := []*node{c.nodes[1], c.nodes[4]}

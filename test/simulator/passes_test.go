@@ -87,9 +87,9 @@ func newCrowdedCluster(t *testing.T, size int) *crowdedCluster {
 	for _, n := range c.nodes {
 		c.startDaemon(n)
 	}
-	// A daemon makes one pass when a full exchange first shows that the others would hold its
-	// machine. Among the crowd that would come at a random time, so the daemons meet alone first.
-	// They therefore have the gossip times of a small cluster.
+	// A daemon runs one pass when a full state exchange first shows that the others would stand in
+	// for it. In the crowd that would happen at a random time, so the daemons join each other
+	// first. They therefore use the gossip timers of a small cluster.
 	time.Sleep(20 * time.Second)
 	c.change(func() {
 		for number := range size - daemons {

@@ -10,16 +10,17 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
-// Episodes that once broke a promise. Package judge judges them as it does random ones.
+// These episodes once broke a promise. The checker evaluates them like random episodes.
 
 const sec = time.Second
 
-// keepsPromises plays an episode on a cluster at rest with six Services, and judges the run.
+// keepsPromises runs an episode on a settled cluster with six Services. Any finding other than a
+// known fault fails the test.
 func keepsPromises(t *testing.T, l layout, plot func(*cluster) episode) *checker.Run {
 	return recorded(t, l, plot, func(r *recorder) { r.verdict() })
 }
 
-// recorded plays such an episode, and leaves the judgement to atEnd.
+// recorded is like keepsPromises, but leaves checking the run to atEnd.
 func recorded(t *testing.T, l layout, plot func(*cluster) episode, atEnd func(*recorder)) (run *checker.Run) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecorder(newCluster(t, l, 6))
@@ -102,7 +103,8 @@ func TestOneOfTwoLosesItsManagementLink(t *testing.T) {
 	})
 }
 
-// The Services with the policy Cluster still answer through the node, which must not keep its hold.
+// The Services with policy Cluster still respond through the node, but its stand-in must stop
+// anyway.
 func TestOwnerOfALocalAddressShutsDown(t *testing.T) {
 	keepsPromises(t, layout{workers: 2}, func(c *cluster) episode {
 		return episode{spans: c.reboot(c.ownerOfLocal(), nil, 0, 5*sec)}
@@ -259,7 +261,7 @@ func TestNodeWithoutAPIServerAnnouncesByItsOldView(t *testing.T) {
 	}
 }
 
-// The hold ends before the slow gossip has confirmed that the announcer is gone.
+// The stand-in stops before slow gossip has confirmed that the announcer is down.
 func TestKubernetesIsKilledAmongFortyNodes(t *testing.T) {
 	for _, onlyUDP := range []bool{false, true} {
 		keepsPromises(t, layout{workers: 4, bystanders: slowGossipNodes - 4, onlyUDP: onlyUDP}, func(c *cluster) episode {

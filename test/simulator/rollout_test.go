@@ -53,7 +53,7 @@ func TestRolloutOfAHealthyClusterLogsNoWarning(t *testing.T) {
 	}
 }
 
-// The trial that finds a paused node silent may end just after the node has rejoined.
+// The probe round that finds a paused node unreachable may finish just after the node has rejoined.
 func TestNodeThatHasRejoinedIsNotReportedSilent(t *testing.T) {
 	for length := 500 * time.Millisecond; length <= 600*time.Millisecond; length += 50 * time.Millisecond {
 		runScenario(t, layout{workers: 3}, func(s *scenario) {

@@ -22,9 +22,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// Large clusters are judged by counts, which the load of the machine does not change.
+// Tests of large clusters check counts, which do not depend on the test machine's load.
 
-// cost is what some time has cost a node, at the mean of those with a whole announcer.
+// cost is the work of one node during a period, averaged over the nodes with a complete announcer.
 type cost struct {
 	traffic
 	passes int
@@ -418,7 +418,7 @@ func TestStalledAnnouncerOfALargeClusterKeepsItsAddresses(t *testing.T) {
 	})
 }
 
-// TestFailoverTimeByClusterSize holds the times for large clusters in docs/reference/timings.md.
+// TestFailoverTimeByClusterSize checks the times for large clusters in docs/reference/timings.md.
 func TestFailoverTimeByClusterSize(t *testing.T) {
 	const small = config.SmallCluster
 	// memberlist probes in a random order, so up to one failover in ten takes 2 s longer than the

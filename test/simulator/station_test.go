@@ -32,7 +32,7 @@ func TestHoldEndsWhenTheOwnersMACTakesNoFrames(t *testing.T) {
 		{"links without addresses", layout{workers: 4, onlyUDP: true, bareLinks: true}, 10 * time.Second},
 	} {
 		atRest(t, test.name, test.layout, func(t *testing.T, s *scene) {
-			owner, before := s.nodes[2].machine, s.served() // its links have twins, so it can be held
+			owner, before := s.nodes[2].machine, s.served() // another node has the same interface names, and can stand in
 			address := s.addresses[slices.IndexFunc(s.addresses, func(a netip.Addr) bool { return before[a] == owner })]
 			s.change(crash(s.cluster, s.nodeOf(owner), nil).begin)
 			time.Sleep(test.after)

@@ -16,7 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// maxOutage is how long an address may be dark while its owner's kernel lives.
+// maxOutage is how long an address may be unreachable while its owner's kernel is running.
 const maxOutage = 5 * time.Second
 
 // scene is a cluster at rest, and what a test has seen of it.
@@ -44,7 +44,8 @@ func atRest(t *testing.T, name string, l layout, test func(t *testing.T, s *scen
 	})
 }
 
-// served returns the machine that serves each address to a new client. Dark ones are left out.
+// served returns the machine that serves each address to a new client. It omits unreachable
+// addresses.
 func (s *scene) served() map[netip.Addr]*machine {
 	s.change(func() { s.clients[0].ask(s.network, s.addresses) })
 	time.Sleep(2 * time.Millisecond)

@@ -1,5 +1,5 @@
-// Package statetable checks that the state tables in a package's README.md match the code. `make
-// update` rewrites them.
+// Package statetable checks that the state tables in a package's README.md match the code. Run
+// `make update` to rewrite them.
 package statetable
 
 import (

@@ -80,7 +80,7 @@ func (c *cluster) cordon(t *testing.T) {
 	expect.Must(t, err)
 }
 
-// handedOver judges the requests during a planned move.
+// handedOver checks the requests that were sent during a planned move.
 func handedOver(t *testing.T, from, to string, attempts observe.Attempts) {
 	t.Helper()
 	t.Logf("from %s to %s: %s", from, to, attempts)
@@ -232,7 +232,8 @@ func (c *cluster) load(t *testing.T) *observe.Series {
 	return repeat(t, time.Second/soak[time.Duration](10, 50), c.readyz(t, endpoint))
 }
 
-// outage judges the longest time between two successes around a fault.
+// outage injects a fault, and checks that the longest gap between successful requests is within
+// limit.
 func (c *cluster) outage(t *testing.T, limit time.Duration, fault func() error) {
 	t.Helper()
 	requests := c.load(t)

@@ -1,9 +1,9 @@
-// Package bootstrap tests the address of the control plane in a cluster that
-// kubeadm makes through it, on three machines with kubelets and stacked etcd:
+// Package bootstrap tests the control plane's address. kubeadm bootstraps a cluster through that
+// address, on three nodes with stacked etcd:
 //
 //	cd test/lab && CGO_ENABLED=0 GOFLAGS=-trimpath go test -vet=off -v ./bootstrap
 //
-// CCM_SOAK=1 repeats the faults at 50 requests a second, and holds them to one second.
+// CCM_SOAK=1 repeats the faults at 50 requests a second, and limits each outage to one second.
 package bootstrap
 
 import (

@@ -1,7 +1,6 @@
-// Package clusterapi tests manifests/capi with the controllers of Cluster API, from
-// clusterctl generate to a rollout. A stand-in for the infrastructure provider boots
-// the lab's machines from their user data. It needs two idle cores, and runs only in
-// a soak:
+// Package clusterapi tests manifests/capi with the Cluster API controllers, from clusterctl
+// generate to a rollout. A fake infrastructure provider boots the lab's machines from their user
+// data. The test needs two idle cores, and runs only in a soak:
 //
 //	cd test/lab && CCM_SOAK=1 CGO_ENABLED=0 GOFLAGS=-trimpath go test -vet=off -v -timeout 1h ./clusterapi
 package clusterapi

@@ -152,8 +152,8 @@ func (m *migration) waitCondition(t *testing.T, name string) {
 	})
 }
 
-// unnoticed returns a test in which a client makes requests and holds connections during
-// some steps. It may lose none, and no address may leave its Service or its node.
+// unnoticed returns a test that runs steps while a client sends requests and keeps connections
+// open. No request or connection may fail, and no address may leave its Service or its node.
 func (m *migration) unnoticed(steps func(*testing.T)) func(*testing.T) {
 	return func(t *testing.T) {
 		begin := time.Now()
@@ -168,7 +168,8 @@ func (m *migration) unnoticed(steps func(*testing.T)) func(*testing.T) {
 	}
 }
 
-// use sends requests and downloads through an address, and judges them at the test's end.
+// use starts requests and downloads through address, and checks at the end of the test that none
+// failed.
 func (m *migration) use(t *testing.T, address netip.Addr) {
 	t.Helper()
 	requests := m.Connects(lab.Client, urlOf(address), 200*time.Millisecond, 10*time.Second)

@@ -1,6 +1,6 @@
-// Command conformance runs Kubernetes' own end-to-end tests for load balancers against
-// the product in a lab. `make conformance` builds it beside the programs in upstream,
-// which alone import Kubernetes' test framework.
+// Command conformance runs Kubernetes' own end-to-end tests for load balancers against the product
+// in a lab. `make conformance` builds it together with the programs in the directory upstream,
+// which are the only importers of Kubernetes' test framework.
 package main
 
 import (

@@ -1,7 +1,6 @@
-// Command controlplane is the Kubernetes of the lab in one binary: which program
-// it is follows from the name it is called by, as in busybox. One binary shares
-// most of the compile and link work, and so much of the disk, that separate ones
-// would repeat.
+// Command controlplane contains all of the lab's Kubernetes programs in one binary. Like busybox,
+// it dispatches on the name that it is called by. This saves most of the build time and disk space
+// of separate binaries.
 package main
 
 import (

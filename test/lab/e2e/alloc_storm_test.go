@@ -161,8 +161,9 @@ func (s *storm) lags() []time.Duration {
 	return all
 }
 
-// A soak creates a thousand Services and judges how soon they are served. Slow: the API
-// server needs its time for so many writes, and then for a minute nothing may be written.
+// In a soak, this test creates a thousand Services and checks how soon they are served. It is slow:
+// the API server takes a while for so many writes, and the test then verifies that nothing is
+// written for a minute.
 func TestStormOfServices(t *testing.T) {
 	atRest(t)
 	n := times(150, 1000)

@@ -54,8 +54,8 @@ func withoutCCMs(t *testing.T) {
 	})
 }
 
-// At start the list of Services takes long, while their watch works: nobody
-// gets an address before all that is held is known.
+// At startup, listing Services is slow while watching them works. No Service may get an address
+// before all existing allocations are loaded.
 func TestSlowListAtStartGivesNoAddressInUse(t *testing.T) {
 	atRest(t)
 	var old []*corev1.Service

@@ -36,9 +36,9 @@ bgp:
   - {name: r1, address: 198.51.100.1, asn: 64501, connectTime: 1s, passwordSecret: ` + bgpSecret + `, nodeSelector: "kubernetes.io/hostname in (n1, n2, n3)"}
 `
 
-// A Service whose sessions an FRR beside each announcer has, run as
-// manifests/bgp-frr does. The tables of the router's own FRR judge. The changes are left to
-// the soak, because each has three FRRs reload their configuration.
+// An FRR sidecar runs each announcer's BGP sessions, as in manifests/bgp-frr. The test checks the
+// router's routing tables. Only the soak tests changes, because each one makes three FRRs reload
+// their configuration.
 func TestServiceByFRR(t *testing.T) {
 	atRest(t)
 	router := newFRR(t)

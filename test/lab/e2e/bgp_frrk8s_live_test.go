@@ -27,9 +27,9 @@ bgp:
   - {name: r1, address: 198.51.100.1, asn: 64501, connectTime: 1s, passwordSecret: ` + bgpSecret + `, nodeSelector: "kubernetes.io/hostname in (n1, n2)"}
 `
 
-// A Service whose sessions a real frr-k8s has: its controller, its reloader and
-// its status exporter on each node, with the rights of its manifests, and FRR.
-// The tables of the router's own FRR judge.
+// A real frr-k8s runs the BGP sessions. Each node has FRR and frr-k8s's controller, reloader and
+// status exporter, with the permissions from its manifests. The test checks the router's routing
+// tables.
 func TestServiceByARunningFRRK8s(t *testing.T) {
 	if !soak() {
 		t.Skip("it takes three minutes, most of which frr-k8s waits: make soak runs it")

@@ -40,8 +40,8 @@ bgp:
   - {name: r2, address: "2001:db8:51::1", asn: internal, families: [IPv4, IPv6], bfdProfile: fast, nodeSelector: "kubernetes.io/hostname in (n1, n2)"}
 `
 
-// No frr-k8s runs here: what it would read is judged as the API server
-// with its CRDs has it, and what it would tell is written by the test.
+// frr-k8s does not run here. The test installs its CRDs, checks the objects that it would read, and
+// writes the status that it would report.
 func TestServiceByFRRK8s(t *testing.T) {
 	atRest(t)
 	makeFRRK8sNamespace(t)
@@ -102,8 +102,8 @@ func startOnItsNode(node string) error {
 	return err
 }
 
-// makeFRRK8sNamespace makes the namespace, which stays with the rights in it:
-// they are judged after all other tests.
+// makeFRRK8sNamespace creates frr-k8s's namespace. It is not deleted, because the last test checks
+// the permissions in it.
 func makeFRRK8sNamespace(t *testing.T) {
 	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: frrK8s}}
 	_, err := cluster.Client().CoreV1().Namespaces().Create(bounded(t), namespace, metav1.CreateOptions{})

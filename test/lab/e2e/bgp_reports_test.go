@@ -22,8 +22,8 @@ bgp:
   - {name: typo, address: 198.51.100.1, port: 197, asn: 64501, nodeSelector: "kubernetes.io/hostname in (n2, n3)"}
 `
 
-// Two ordinary mistakes leave no session: a missing Secret, and a wrong port. A client behind
-// FRR judges what the condition and the commands say.
+// Two common mistakes prevent a session: a missing Secret and a wrong port. The condition and the
+// commands must agree with the experience of a client behind FRR.
 func TestReportsFollowTheBGPSessions(t *testing.T) {
 	atRest(t)
 	router, p := newFRR(t), newPlugin(t)

@@ -43,8 +43,8 @@ router bgp 64501
  exit-address-family
 `
 
-// frr is FRR on the lab's router. Its tables, and those of the kernel under it,
-// are the judge of what the announcers say.
+// frr is FRR on the lab's router. Tests verify the announcers' routes in its tables and in the
+// router's kernel.
 type frr struct {
 	*ecmp.Router
 	t *testing.T

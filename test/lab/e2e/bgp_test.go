@@ -49,9 +49,9 @@ const routedLabel = "routed"
 // routed are the nodes that have a session with the router.
 var routed = []string{"n1", "n2", "n3"}
 
-// A Service behind a real router: FRR, with a password from a Secret, and the
-// announcers with no right but those of manifests/bgp. The router's own tables
-// and the packets of a client behind it judge.
+// The Service is behind a real FRR router, with a password from a Secret. The announcers have only
+// the permissions of manifests/bgp. The test checks the router's tables, and the traffic of a
+// client behind it.
 func TestRoutedService(t *testing.T) {
 	atRest(t)
 	router := newFRR(t)

@@ -19,7 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// A fault befalls a node until it is mended.
+// A fault affects a node from begin until repair.
 type fault struct {
 	name          string
 	begin, repair func(hosts ...string)
@@ -51,8 +51,8 @@ func bounds(pair []fault) (unreachable, twice time.Duration) {
 	return time.Duration(times(3, 1)) * time.Second, time.Second
 }
 
-// passedOverWithin is how long a node without an API server may keep an address dark or disputed,
-// by pkg/announcer/plan/README.md.
+// passedOverWithin is how long an address may be unreachable or have two owners because a node has
+// lost the API server. See pkg/announcer/plan/README.md.
 const passedOverWithin = 20 * time.Second
 
 // broken fails the test, unless one of the faults has kept news of the other from a node. That is a known fault.
@@ -168,7 +168,7 @@ func (f *fleet) endsAtHome(t *testing.T, within time.Duration) {
 	t.Logf("in the end the nodes own %v", shares(owners))
 }
 
-// befall lets two faults overlap on two nodes, and judges what the client has seen.
+// befall injects two overlapping random faults on two nodes, and checks the client's observations.
 func (f *fleet) befall(t *testing.T, r *rand.Rand, cuts cutLog, apiOutage bool) {
 	all, order, mark := faults(t, cuts), r.Perm(nodes), time.Now()
 	pair := []fault{all[r.IntN(len(all))], all[r.IntN(len(all))]}
@@ -292,7 +292,7 @@ func TestBusyMachineMovesNoAddress(t *testing.T) {
 	}
 	stayed(mark)
 
-	// The loss makes baselines fail, so witnesses have to judge healthy owners under this load.
+	// Packet loss makes baseline probes fail, so peers must check healthy owners under this load.
 	suspected := suspicions() - suspectedBefore
 	t.Logf("owners were suspected of not forwarding %d times", suspected)
 	if suspected == 0 && duration >= 20*time.Minute {

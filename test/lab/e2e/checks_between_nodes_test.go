@@ -18,11 +18,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 )
 
-// maxOutage is how long an address may be dark after Kubernetes has died on its owner.
+// maxOutage is how long an address may be unreachable after Kubernetes dies on its owner.
 const maxOutage = 5 * time.Second
 
-// TestAddressesDoNotStayUnreachable breaks what neither gossip nor echo requests notice, and judges
-// by the requests of a client.
+// TestAddressesDoNotStayUnreachable injects faults that neither gossip nor pings detect, and checks
+// that a client's requests recover.
 func TestAddressesDoNotStayUnreachable(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { tellLogs(t); startMissing(t) })

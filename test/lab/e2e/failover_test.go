@@ -127,14 +127,15 @@ func pullPlug(t testing.TB, o *observe.Observation) time.Duration {
 	return reply.Time.Sub(mark)
 }
 
-// checkFailoverTimes prints a distribution and holds it to the bounds of a takeover.
+// checkFailoverTimes logs the distribution of gaps, and checks it against the bounds for detection
+// by ping.
 func checkFailoverTimes(t *testing.T, what string, gaps []time.Duration) {
 	t.Helper()
 	checkTimes(t, what, gaps, byEcho)
 }
 
-// takeover is how long one may take. A few have no median to speak of: they are
-// held to the worst.
+// takeover contains the bounds for failover times. A small sample has no meaningful median, so only
+// worst applies to it.
 type takeover struct{ median, worst time.Duration }
 
 const tooFew = 4

@@ -23,8 +23,8 @@ const (
 	removeDropPolicy = "nft delete table inet strict"
 )
 
-// TestOwnerThatDoesNotForward breaks a node that stays Ready and keeps its announcer, and judges by
-// the requests of a client.
+// TestOwnerThatDoesNotForward breaks forwarding on a node that stays Ready and keeps its announcer,
+// and checks that a client's requests recover.
 func TestOwnerThatDoesNotForward(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { tellLogs(t) })

@@ -165,7 +165,8 @@ var groups = map[string]group{
 	},
 }
 
-// inEachGroup judges what the other tests have done in the same lab.
+// inEachGroup is the test that every group runs. It checks the API requests made during the group's
+// other tests.
 const inEachGroup = "TestRightsAreExactlyThoseThatAreUsed"
 
 // chosenGroup is the one to run, empty for all tests.

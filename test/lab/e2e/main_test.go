@@ -1,10 +1,10 @@
-// Package e2e tests ccm-baremetal as a whole: both programs, with the accounts
-// and rights of their manifests, on a real control plane in the lab.
+// Package e2e tests the controller and the announcers together on a real control plane, with the
+// service accounts and permissions from their manifests.
 //
-// The tests share one lab and one installation, and run one after the other. Each
-// begins with atRest; what it creates it removes, and what it breaks it mends.
-// CCM_E2E_GROUP=NAME runs one of several groups, so that they can run side by side.
-// CCM_SOAK=1 adds the slow tests of that group, and runs all longer and more often.
+// The tests share one lab and one installation, and run sequentially. Each begins with atRest, and
+// must delete the objects that it creates and repair the faults that it injects. CCM_E2E_GROUP=NAME
+// runs one group of tests, so that groups can run in parallel. CCM_SOAK=1 adds the group's slow
+// tests, and increases durations and repetitions.
 package e2e
 
 import (

@@ -17,8 +17,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 )
 
-// TestAddressesMoveOnlyForACause judges by a client's open connections, and by the MACs
-// that it hears, that 50 addresses move at most once, and only when they have to.
+// TestAddressesMoveOnlyForACause checks that 50 addresses move at most once, and only when
+// necessary. It observes a client's open connections and the MACs in ARP replies.
 func TestAddressesMoveOnlyForACause(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { startMissing(t); enforce(t, document) })

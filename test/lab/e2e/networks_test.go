@@ -23,8 +23,8 @@ func namedLinks(link string) string {
 	return "advertisements: [{name: lan, pools: [lan], layer2: {}}, {name: second, pools: [second], layer2: {interfaces: [" + link + "]}}]\n"
 }
 
-// TestRequestsOnUnusualNetworks gives the nodes links that mislead the choice of a link or an
-// owner, and judges by the requests of a client.
+// TestRequestsOnUnusualNetworks gives the nodes interfaces that could mislead the choice of an
+// interface or an owner, and checks that a client is still served.
 func TestRequestsOnUnusualNetworks(t *testing.T) {
 	if !soak() {
 		t.Skip("takes minutes: make soak runs it")

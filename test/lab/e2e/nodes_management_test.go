@@ -78,8 +78,8 @@ func serveHosts(t *testing.T, kubectl func(context.Context, ...string) (string, 
 	}
 }
 
-// overlay applies a directory of manifests. It stays: the test of rights, which
-// comes last, judges it too.
+// overlay applies a directory of manifests and leaves it in place, so that the final test of
+// permissions covers it too.
 func overlay(t *testing.T, name string) {
 	t.Helper()
 	root, err := lab.Root(bounded(t))

@@ -52,7 +52,7 @@ const (
 	blockMove = "clusterctl.cluster.x-k8s.io/block-move" // CAPM3 keeps it on every claimed host
 )
 
-// table holds every row. Where a host has no consumer, nobody uses it.
+// table lists the test cases. A host without a consumer is unused.
 var table = []row{
 	{host: used("row-provisioned", "")},
 	{host: used("row-adopted", "externally provisioned")},

@@ -73,7 +73,7 @@ func (p *plugin) testColour() {
 		{"NO_COLOR=", pipe, false},
 	} {
 		argv := append([]string{"env", "SHELL=/bin/sh", "TERM=xterm", "NO_COLOR=", c.env}, c.argv...)
-		out, err := cluster.Run(bounded(p.t), lab.ControlPlane, argv...) // testDoctor judges the exit code
+		out, err := cluster.Run(bounded(p.t), lab.ControlPlane, argv...) // testDoctor checks the exit code
 		if !strings.Contains(out, "gossip") || strings.Contains(out, "\x1b[32mok\x1b[0m") != c.coloured {
 			p.t.Errorf("%v printed %q (%v), want colour: %t", argv, out, err, c.coloured)
 		}

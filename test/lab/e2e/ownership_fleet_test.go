@@ -180,15 +180,15 @@ func (f *fleet) answered(t testing.TB, a netip.Addr, since time.Time) {
 	}
 }
 
-// planned makes a planned move and judges it: every question for every address
-// is answered, by at most two hosts, of which one is silent after two seconds;
-// and no datagram through an address that moves is lost.
+// planned performs a planned move off node and checks it. Every ARP request for every address must
+// get replies from one or two hosts, and from only one after two seconds. No datagram to a moving
+// address may be lost.
 func (f *fleet) planned(t testing.TB, node string, move func()) {
 	t.Helper()
 	f.plannedBy(t, 2, node, move)
 }
 
-// plannedBy is planned where so many nodes may answer for one address.
+// plannedBy is like planned, but allows up to most nodes to respond for one address.
 func (f *fleet) plannedBy(t testing.TB, most int, node string, move func()) {
 	t.Helper()
 	owners := f.settled(t, time.Now(), healBound)

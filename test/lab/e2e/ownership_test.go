@@ -40,8 +40,8 @@ func TestOwnership(t *testing.T) {
 	t.Run("Rapid", func(t *testing.T) {
 		defer restarted(t, document)
 		restarted(t, withMembership("settle: 0s, standIn: 0s, detection: rapid"))
-		// Who is that quick may take a stall of the busy machine for a death, so
-		// what happens to other addresses is not judged.
+		// Such fast detection may mistake a stall of the busy machine for a failure, so the other
+		// addresses are not checked.
 		f.testFailures(t, 2, takeover{2 * 600 * time.Millisecond, 2 * time.Second}, func(testing.TB, loss) {})
 	})
 	t.Run("ColdStart", f.testColdStart)
@@ -52,9 +52,8 @@ func TestOwnership(t *testing.T) {
 	t.Run("StaleNode", f.testStaleNode)
 }
 
-// testFailures runs a scenario in which owners die, and come back. Their addresses are answered by
-// others in time, and are theirs again afterwards; those of all other nodes, at which judge looks,
-// stay where they are.
+// testFailures makes owners fail and return. Other nodes must take their addresses within bound,
+// and give them back afterwards. checkOthers verifies that the remaining addresses did not move.
 func (f *fleet) testFailures(t *testing.T, few int, bound takeover, checkOthers func(testing.TB, loss)) {
 	for _, fault := range []struct {
 		name         string
@@ -120,9 +119,9 @@ func (f *fleet) testColdStart(t *testing.T) {
 	}
 }
 
-// testRollingUpdate runs a scenario in which all announcers are replaced one after the other, as a
-// DaemonSet does it, and hand over. Without stand-ins a stall counts as a death, so each
-// replacement is a trial.
+// testRollingUpdate replaces the announcers one by one, as a DaemonSet does, and checks each
+// handover. Without stand-ins a stall looks like a failure, so each replacement is a separate
+// attempt that the canary can void.
 func (f *fleet) testRollingUpdate(t *testing.T) {
 	defer restarted(t, document)
 	restarted(t, withMembership("settle: 0s, standIn: 0s"))
@@ -188,9 +187,9 @@ func (f *fleet) testReleasesSideBySide(t *testing.T) {
 	f.checkMove(t, mark, 2, f.watcher.Of)
 }
 
-// testReleasesStandInForEachOther runs a scenario in which announcers of three earlier releases, the
-// oldest and the newest among them, run beside one of today's. The others hold the machine of each
-// kind, and replace it when it is cut off.
+// testReleasesStandInForEachOther runs announcers of three earlier releases, including the oldest
+// and the newest, beside a current announcer. For each release, the others must stand in while its
+// announcer is down, and take over when its node is cut off.
 func (f *fleet) testReleasesStandInForEachOther(t *testing.T) {
 	defer restarted(t, document)
 	programs := map[string]string{} // by node

@@ -39,13 +39,11 @@ var former struct {
 	restless bool // not even its beginning was at rest
 }
 
-// atRest is what every test begins with that uses the shared installation. It
-// waits until nothing is left of the tests before: all programs run and agree on
-// the shared document, one CCM leads, every announcer sees all others in order,
-// there are no Services but those of the cluster and no Nodes but those of the
-// lab, and nothing is being written. What can be mended is mended. If it does
-// not come to that, the log of the test says what is the matter, and the test
-// goes on: what it says then is the second thing to read.
+// atRest must be called first by every test that uses the shared installation. It repairs leftover
+// faults, and waits until earlier tests have left no trace: all programs run with the shared
+// configuration, one CCM leads, all announcers see each other as healthy, there are no extra
+// Services or Nodes, and nothing is being written. If that times out, atRest logs the reason and
+// the test continues. Read that message before the test's own failures.
 func atRest(t *testing.T) {
 	t.Helper()
 	r := resting{t: t, after: cmp.Or(former.name, "the installation"), failed: former.failed, began: time.Now()}
@@ -184,9 +182,9 @@ func sameNames(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// lenient is the shared document, which moreover may take away what is held. A
-// CCM that has not yet seen Services go would refuse to take their pool away, and
-// go on doing so until the document is another one.
+// lenient is the shared configuration with allowMassChange. Without it, a CCM that has not yet seen
+// the deletion of some Services would refuse to remove their pool, until the configuration changes
+// again.
 var lenient = strings.Replace(document, "pools:\n", "services: {allowMassChange: true}\npools:\n", 1)
 
 // sharedDocument says whether the shared document is not in force. After two

@@ -114,7 +114,7 @@ func restartInEveryWay(t *testing.T, node string) {
 	}
 }
 
-// answeredSoon judges how long new clients have waited for an answer.
+// answeredSoon checks how long new clients had to wait for an ARP reply.
 func (f *fleet) answeredSoon(t *testing.T, since time.Time) {
 	var waits []time.Duration
 	for _, a := range f.addresses {
@@ -240,8 +240,8 @@ func (f *fleet) testStandInEnds(t *testing.T) {
 	})
 }
 
-// testFirewall checks that a machine that stops answering echo requests keeps its addresses, and
-// gossip alone judges it from then on.
+// testFirewall checks that a node that stops replying to pings keeps its addresses, and that gossip
+// alone detects its failure from then on.
 func (f *fleet) testFirewall(t *testing.T) {
 	defer plug(t)(names()...)
 	f.unnoticed(t, func(t *testing.T, node string) {

@@ -15,9 +15,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// This file's name makes its test the last: it judges what all others made the
-// two programs do. A right that is missing shows as a refused request. Only a soak runs
-// all tests, so only a soak can tell that a right is not needed.
+// The file's name makes this test run last. It checks the API requests that both programs made
+// during all other tests. A missing permission appears as a denied request. Only a soak runs all
+// tests, so only a soak can find an unused permission.
 func TestRightsAreExactlyThoseThatAreUsed(t *testing.T) {
 	if chosenGroup == "" && flag.Lookup("test.run").Value.String() != "" {
 		t.Skip("with -run, most of what the programs can do was not asked of them")
@@ -41,8 +41,8 @@ func TestRightsAreExactlyThoseThatAreUsed(t *testing.T) {
 	}
 }
 
-// allWereUsed looks for rights that nothing has used. Of several groups the last to end judges
-// that, by what each of them leaves in the directory CCM_E2E_RIGHTS.
+// allWereUsed fails for permissions that were never used. If groups run separately, each saves its
+// results in the directory CCM_E2E_RIGHTS, and the last to finish does the check.
 func allWereUsed(t *testing.T, grants []audit.Grant) {
 	t.Helper()
 	if chosenGroup != "" {
@@ -63,9 +63,8 @@ func allWereUsed(t *testing.T, grants []audit.Grant) {
 	allWereGranted(t, grants)
 }
 
-// allWereGranted looks for the rights of the manifests that go beside
-// manifests/base. They are judged only if they were applied, which is for the tests
-// of what they are for.
+// allWereGranted checks that grants includes the permissions of the optional manifests. Those are
+// audited only if the tests of their features have applied them.
 func allWereGranted(t *testing.T, grants []audit.Grant) {
 	t.Helper()
 	for _, want := range []audit.Grant{

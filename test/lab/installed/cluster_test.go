@@ -1,15 +1,15 @@
-// Package installed tests ccm-baremetal as its users install it: its images run in
-// pods, and kubectl applies the manifests. It has the tests that need that: rollouts,
-// evictions, probes, dead machines. Package e2e starts the programs itself.
+// Package installed tests ccm-baremetal as users install it, with its images in pods and its
+// manifests applied by kubectl. It contains the tests that need this: rollouts, evictions, kubelet
+// probes and dead nodes. Package e2e runs the programs as plain processes instead.
 //
-// Each test has a cluster of its own. The gate runs those that scripts/test names, and
-// make soak all. To run one:
+// Each test has its own cluster. CI runs the tests named in scripts/test, and make soak runs all of
+// them. To run one:
 //
 //	cd test/lab && CGO_ENABLED=0 GOFLAGS=-trimpath go test -vet=off -v -run TestTwoNodes ./installed
 //
-// CCM_KUBERNETES=1.30 chooses that release, "oldest" the oldest that is supported, and
-// "newest" the one that the lab compiles.
-// CCM_PROXY_MODE=iptables chooses that mode of kube-proxy where a test names none.
+// CCM_KUBERNETES selects the Kubernetes version: for example 1.30, "oldest" for the oldest
+// supported version, or "newest" for the version that the lab compiles. CCM_PROXY_MODE=iptables
+// sets kube-proxy's mode for tests that do not choose one.
 package installed
 
 import (

@@ -102,8 +102,8 @@ func (c *cluster) pause(t *testing.T, node string) {
 	}
 }
 
-// cutPower holds the death of a node to the promises. A soak turns the node on again, and
-// so does a trial that follows a void one.
+// cutPower powers a node off and checks the outage against the promises. The node is powered on
+// again before a retry, and in a soak.
 func (c *cluster) cutPower(t *testing.T, victim func(*testing.T) string, web, local service) {
 	var dead string
 	err := canary.RetryOnStall(t, canary.Detection, func() error {

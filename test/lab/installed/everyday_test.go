@@ -141,8 +141,8 @@ func (s *shop) byOwner(t *testing.T, addresses []netip.Addr) map[string][]netip.
 	return owned
 }
 
-// waitWhole ends what the story before has left. Rebalance waits for nodes that settle, so
-// no address moves later for that reason.
+// waitWhole waits for the cluster to recover from the previous scenario. Rebalance waits for
+// settling nodes, so settling cannot move an address later.
 func (s *shop) waitWhole(t *testing.T) {
 	t.Helper()
 	if s.rebooting {

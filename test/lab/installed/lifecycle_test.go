@@ -143,7 +143,7 @@ func TestOneNode(t *testing.T) {
 	step(t, "Uninstall", func(t *testing.T) {
 		expect.Must(t, c.installed.Remove(expect.Bounded(t)))
 		web.checkAddress(t)
-		c.kubectl(t, "-n", "shop", "delete", "service", web.name) // no finalizer holds it
+		c.kubectl(t, "-n", "shop", "delete", "service", web.name) // no finalizer blocks the deletion
 	})
 }
 

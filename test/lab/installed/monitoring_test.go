@@ -96,7 +96,8 @@ func (c *cluster) sendDatagrams(t *testing.T, addresses []netip.Addr, each int) 
 	}
 }
 
-// holdsOnly fails unless the expressions of just these alerts hold, however briefly.
+// holdsOnly returns an error unless the expressions of exactly these alerts are true, however
+// briefly.
 func (s scraper) holdsOnly(ctx context.Context, t *testing.T, want ...string) error {
 	var file struct {
 		Groups []struct {

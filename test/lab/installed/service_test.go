@@ -128,8 +128,8 @@ func (s service) unnoticed(t *testing.T, do func(*testing.T)) {
 	})
 }
 
-// killOwner turns off the node that answers, waits until another one does, and
-// returns the dead one. Package e2e judges the time, on a quiet machine.
+// killOwner powers off the Service's owner, waits for a failover, and returns the dead node's name.
+// Package e2e checks the failover time, on a quiet machine.
 func (s service) killOwner(t *testing.T) string {
 	t.Helper()
 	seen, owner := s.watch(t)

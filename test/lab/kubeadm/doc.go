@@ -1,4 +1,3 @@
-// Package kubeadm holds the example files of manifests/kubeadm to kubeadm's own
-// validation. It is in this module because kubeadm is a part of Kubernetes,
-// which no other module of ours requires.
+// Package kubeadm checks the examples in manifests/kubeadm with kubeadm's own validation. It is in
+// this module because no other module depends on k8s.io/kubernetes.
 package kubeadm

@@ -22,7 +22,7 @@ import (
 
 // An overlay is a directory for kustomize.
 type overlay struct {
-	programs  bool   // it holds the programs, and not only rights
+	programs  bool   // it contains the workloads, and not only RBAC
 	namespace string // which has to be there before
 }
 
@@ -38,8 +38,8 @@ var overlays = map[string]overlay{
 // frrNamespace is where frr-k8s is, and what our accounts may do there.
 const frrNamespace = "frr-k8s-system"
 
-// elsewhere are the manifests that no API server of a workload cluster without
-// add-ons takes, and who judges them.
+// elsewhere lists the manifests that cannot be applied to a plain workload cluster, and where each
+// is tested instead.
 var elsewhere = map[string]string{
 	"capi":       "templates with variables, and the kinds of Cluster API and Metal3, HelmChartProxy among them: tools/templates decodes them strictly",
 	"kubeadm":    "read by kubeadm, whose own validation test/lab/kubeadm asks",
@@ -64,7 +64,7 @@ func TestOverlaysAreApplied(t *testing.T) {
 	for name, o := range overlays {
 		dir := filepath.Join(root, "manifests", name)
 		if _, err := os.Stat(dir); err != nil {
-			continue // judged above
+			continue // tested above
 		}
 		t.Run(name, func(t *testing.T) {
 			if o.namespace != "" {
@@ -108,8 +108,8 @@ announcer: {maxUnavailable: 3, extraArgs: [--log-level=debug], nodeSelector: {ku
 	}
 }
 
-// What is applied is held to the API server's schemas: a key that it does not know
-// is an error, and not left out.
+// Applied objects are validated against the API server's schemas: an unknown field is an error, and
+// is not silently dropped.
 func TestUnknownKeysAreRefused(t *testing.T) {
 	path := rendered(t, product.Namespace, "{}")
 	text, err := os.ReadFile(path)
@@ -122,8 +122,8 @@ func TestUnknownKeysAreRefused(t *testing.T) {
 	}
 }
 
-// apply has the API server judge objects strictly, makes them, and deletes them
-// after the test. A warning of the API server is an error here.
+// apply creates objects with strict server-side validation, and deletes them after the test. A
+// warning from the API server fails the test.
 func apply(t *testing.T, objects ...string) {
 	t.Helper()
 	out, err := cluster.Kubectl(expect.Bounded(t), append([]string{"apply", "--validate=strict"}, objects...)...)

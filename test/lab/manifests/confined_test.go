@@ -105,7 +105,7 @@ func (c *confined) start(t *testing.T, former *lab.Process, start func() (*lab.P
 	c.runs = append(c.runs, &process{started, begin, begin})
 }
 
-// grant makes the roles hold the rights that are not missing.
+// grant updates the roles to contain all permissions that are not currently revoked.
 func (c *confined) grant(t *testing.T) {
 	t.Helper()
 	rules := func(namespace string) []byte {

@@ -1,4 +1,3 @@
-// Package manifests gives everything that is installed to a real API server: the
-// directories for kustomize and what the chart makes of values. It runs the product
-// as the chart installs it.
+// Package manifests applies the kustomize directories and the rendered Helm chart to a real API
+// server. It also runs the product as the chart installs it.
 package manifests

@@ -1,7 +1,6 @@
-// Command node is what the nodes of the lab run beside Kubernetes. Called as
-// `node pod` it is the program in a pod, and as `node pause` the one that holds a
-// pod's namespaces. As `node machine` it is a machine for a kubelet. It has only the
-// standard library, so that many can run at once.
+// Command node is the helper program on the lab's nodes. `node pod` is the server in test pods,
+// `node pause` is the sandbox process of a pod, and `node machine` is the init process under which
+// a kubelet runs. It uses only the standard library, so that many instances can run at once.
 package main
 
 import (

@@ -83,10 +83,9 @@ func echoTCP() error {
 	}
 }
 
-// widen lets a socket hold some thousand datagrams while the pod gets no CPU: what
-// is lost is to be the fault of whoever leads packets to it. (Package observe
-// does the same; this program is built of nothing but the standard library.) A
-// container may lack the right to that.
+// widen enlarges a socket's receive buffer, so that a stalled pod does not cause packet loss that
+// tests would blame on the product. A container may lack the capability for this. It duplicates
+// observe.Widen, because this program uses only the standard library.
 func widen(conn *net.UDPConn) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {

@@ -165,7 +165,7 @@ func (d *Deployment) Remove(ctx context.Context) error {
 	return err
 }
 
-// file holds the objects that were applied last.
+// file returns the path of the manifests that were applied last.
 func (d *Deployment) file() string { return filepath.Join(d.Lab.Dir(), "product.yaml") }
 
 // Pods returns the pods of a program, CCM or Announcer, excluding terminating pods.

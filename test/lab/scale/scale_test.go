@@ -1,5 +1,5 @@
-// Package scale measures the announcer in a cluster that is bigger than any
-// lab: the real program, and a stub of the API server.
+// Package scale measures the real announcer against a fake API server, in clusters that are too
+// large for a lab.
 package scale
 
 import (
@@ -35,8 +35,8 @@ const (
 	// which nothing is promised of.
 	allBound = 90 << 20
 
-	// plainBound holds for a moment after the start, where the API server is
-	// older than streaming lists and sends each list as one message.
+	// plainBound applies just after startup, if the API server does not support streaming lists and
+	// sends each list as one message.
 	plainBound = 160 << 20
 )
 

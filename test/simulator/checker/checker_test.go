@@ -69,13 +69,15 @@ func (r *record) fault(kind Kind, hits Set, from, lasts time.Duration) {
 	r.Faults = append(r.Faults, Fault{Kind: kind, Hits: hits, From: from, Until: from + lasts})
 }
 
-// unheard mends a's link at a time, and lets the condition say for longer that nobody hears it.
+// unheard adds a fault of node a's interface that ends at the time repaired. The condition stays
+// Unheard for the duration longer.
 func (r *record) unheard(repaired, longer time.Duration) {
 	r.fault(ServiceLinkDeaf, a, repaired-10*sec, 10*sec)
 	r.during(repaired, repaired+longer, func(s *Sample) { s.Addresses[0].Announced, s.Addresses[0].Unheard = false, true })
 }
 
-// leftOut makes the first address dark while a, which alone could serve it, has NetworkUnavailable.
+// leftOut makes the first address unreachable while its only candidate, node a, has
+// NetworkUnavailable.
 func (r *record) leftOut(from time.Duration, older Set) {
 	r.fault(NoNetwork, a, from, 10*sec)
 	r.during(from, from+10*sec, func(s *Sample) { s.Older, s.Addresses[0].Forwarders = older, a })

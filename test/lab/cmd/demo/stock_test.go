@@ -26,8 +26,8 @@ const (
 	slowDetection = "membership: {detection: lan}\n"
 )
 
-// TestStockSystem boots Debian 13 in an emulated machine without a network, and runs there
-// again: the demo up to a served request, and a failover. It judges no times.
+// TestStockSystem boots Debian 13 in a VM without a network, and reruns itself there. In the VM it
+// runs the demo up to a served request, and then a failover. It does not check timing.
 func TestStockSystem(t *testing.T) {
 	if os.Getenv(expect.SlowdownEnv) != "" {
 		expect.Must(t, run(t.Context(), configuration+slowDetection, failover))

@@ -1,5 +1,5 @@
-// Command lab runs a Kubernetes cluster in network namespaces, for trying the
-// product out and for looking into its tests.
+// Command lab runs a Kubernetes cluster in network namespaces, for trying out the product and
+// debugging its tests.
 package main
 
 import (
