@@ -59,6 +59,10 @@ func TestScriptReportsOnItsParts(t *testing.T) {
 			want: []string{`(?m)^lab-main +ok .*\n\nPassed in .*\nmake check would add`, `1 of 9 seeds from 5 on`},
 		},
 		{
+			name: "the former name of a part", argument: "simulator-stories", failing: "Test_of_simulator",
+			want: []string{`(?m)^simulator-scenarios +FAILED `},
+		},
+		{
 			name: "no such part", argument: "lab-route",
 			want: []string{`there is no part "lab-route"`, `(?m)^lab-routes `},
 		},
