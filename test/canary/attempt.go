@@ -43,10 +43,10 @@ func retryOnStall(t T, detection time.Duration, longest func(since time.Time) ti
 		}
 		stood := longest(began).Round(time.Millisecond)
 		if stood <= detection || run == maxAttempts {
-			t.Logf("run %d of the trial counts; the machine's longest stall in it was %s", run, stood)
+			t.Logf("attempt %d counts; the machine's longest stall during it was %s", run, stood)
 			return err
 		}
-		t.Logf("VOID TRIAL: the machine stood still for %s, and detection takes %s: %v", stood, detection, err)
+		t.Logf("VOID ATTEMPT: the machine stalled for %s, and detection takes %s: %v", stood, detection, err)
 	}
 }
 

@@ -37,7 +37,7 @@ func TestAttemptIsRepeatedOnlyAfterAStall(t *testing.T) {
 				ran++
 				return scenario[ran-1].err
 			})
-			if ran != len(scenario) || !errors.Is(err, scenario[ran-1].err) || strings.Count(log.String(), "VOID TRIAL") != ran-1 {
+			if ran != len(scenario) || !errors.Is(err, scenario[ran-1].err) || strings.Count(log.String(), "VOID ATTEMPT") != ran-1 {
 				t.Errorf("%d runs, want %d; the result is %v, and the log:\n%s", ran, len(scenario), err, &log)
 			}
 		})

@@ -244,7 +244,7 @@ func TestHoldEndsWhenOnlyForwardingStops(t *testing.T) {
 			crash(s.cluster, n, nil).begin()
 		})
 		if took := until(t, func() bool { m := s.served()[address]; return m != nil && m != n.machine }); took > maxOutage {
-			t.Errorf("dark for %s, want at most %s", took, maxOutage)
+			t.Errorf("unreachable for %s, want at most %s", took, maxOutage)
 		}
 		s.reportsNobody(t, s.nodes[1], time.Second)
 	})

@@ -37,7 +37,7 @@ func TestKnownFaults(t *testing.T) {
 					return
 				}
 			}
-			t.Errorf("the judge has not found the fault in %d runs. If it is fixed, remove it from test/promises, and let the story pass", runs)
+			t.Errorf("the checker did not find the fault in %d runs. If it is fixed, remove it from test/promises, and turn the scenario into a regression test", runs)
 		})
 	}
 }
@@ -75,7 +75,7 @@ func TestKnownFaultsHaveScenarios(t *testing.T) {
 	}
 	slices.Sort(want)
 	if got := slices.Sorted(maps.Keys(faultScenarios)); !slices.Equal(got, want) {
-		t.Errorf("there are stories for %v, and test/promises wants them for %v", got, want)
+		t.Errorf("there are scenarios for %v, and test/promises wants them for %v", got, want)
 	}
 }
 

@@ -63,7 +63,7 @@ func TestNodeThatDiesWithTheSwitchIsReportedAfterTenSeconds(t *testing.T) {
 			t.Errorf("it is reported %s after the wait", late)
 		}
 		if found.Alone || found.Since.Sub(due).Abs() > 100*ms {
-			t.Errorf("the report is %+v, want one with witnesses as of %s", found, due)
+			t.Errorf("the report is %+v, want one that peers confirm as of %s", found, due)
 		}
 	})
 }

@@ -406,7 +406,7 @@ func TestNodeThatNobodyHearsRegainsItsQuorumForAMoment(t *testing.T) {
 			longest = max(longest, outage)
 		}
 		if longest > 5*sec+checker.SampleInterval {
-			t.Errorf("%s is dark for %s after w2 has woken up", address, longest)
+			t.Errorf("%s is unreachable for %s after w2 has woken up", address, longest)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func TestHoldEndsWhenTheOwnersMACTakesNoFrames(t *testing.T) {
 			s.movesOnlyFrom(t)
 			s.change(func() { s.wiring.drops = func(_, to *machine, _ []byte) bool { return to == owner } })
 			if took := until(t, func() bool { m := s.served()[address]; return m != nil && m != owner }); took > maxOutage {
-				t.Errorf("dark for %s, want at most %s", took, maxOutage)
+				t.Errorf("unreachable for %s, want at most %s", took, maxOutage)
 			}
 			s.movesOnlyFrom(t, s.nodeOf(owner))
 		})

@@ -65,9 +65,9 @@ func (s *scene) recovers(t *testing.T, bound time.Duration) {
 	t.Helper()
 	whole := func() bool { return len(s.served()) == len(s.addresses) }
 	if took := until(t, whole); took > bound {
-		t.Errorf("addresses were dark for %s, want at most %s", took, bound)
+		t.Errorf("addresses were unreachable for %s, want at most %s", took, bound)
 	} else {
-		t.Logf("dark for %s", took.Round(10*ms))
+		t.Logf("unreachable for %s", took.Round(10*ms))
 	}
 	if time.Sleep(10 * time.Second); !whole() {
 		t.Errorf("only %v are served afterwards", s.served())
@@ -105,7 +105,7 @@ func TestKubernetesKilledOnAnOwner(t *testing.T) {
 		{name: "slow gossip", layout: layout{workers: 4, bystanders: slowGossipNodes - 4}},
 		{name: "only UDP", layout: layout{workers: 3, onlyUDP: true}},
 		{name: "IPv6", layout: layout{workers: 3, ipv6: true}},
-		{name: "during a hold", layout: layout{workers: 3}, announcerDown: true},
+		{name: "while the announcer is down", layout: layout{workers: 3}, announcerDown: true},
 	} {
 		atRest(t, test.name, test.layout, func(t *testing.T, s *scene) {
 			n := s.nodeOf(s.served()[s.addresses[0]])
@@ -146,7 +146,7 @@ func TestHoldLastsWhileThereIsASign(t *testing.T) {
 			})
 			took := until(t, func() bool { m := s.served()[s.addresses[0]]; return m != nil && m != owner })
 			if took < test.least || took > test.most {
-				t.Errorf("held for %s, want %s to %s", took, test.least, test.most)
+				t.Errorf("the stand-in lasted %s, want %s to %s", took, test.least, test.most)
 			}
 		})
 	}

@@ -7,7 +7,7 @@ func TestLastRunChecksWhichRightsAreUsed(t *testing.T) {
 	get, list := Right{Resource: "nodes", Verb: "get"}, Right{Resource: "nodes", Verb: "list"}
 	first, err := Gather(dir, "a", runs, []Grant{{"ccm", get, true}, {"ccm", list, false}})
 	if first != nil || err != nil {
-		t.Fatalf("the first of two runs judges %v, %v", first, err)
+		t.Fatalf("the first of two runs got %v, %v", first, err)
 	}
 	all, err := Gather(dir, "b", runs, []Grant{{"ccm", get, false}, {"ccm", list, false}, {"announcer", get, false}})
 	if len(all) != 5 || err != nil {

@@ -182,7 +182,7 @@ func (f *fleet) befall(t *testing.T, r *rand.Rand, cuts cutLog, apiOutage bool) 
 		pause()
 	}
 	for _, i := range r.Perm(len(pair)) {
-		t.Logf("%s mended %s", time.Now().Format("15:04:05.000"), names()[order[i]])
+		t.Logf("%s repaired %s", time.Now().Format("15:04:05.000"), names()[order[i]])
 		pair[i].repair(names()[order[i]])
 		pause()
 	}
@@ -296,6 +296,6 @@ func TestBusyMachineMovesNoAddress(t *testing.T) {
 	suspected := suspicions() - suspectedBefore
 	t.Logf("owners were suspected of not forwarding %d times", suspected)
 	if suspected == 0 && duration >= 20*time.Minute {
-		t.Error("want some, or the witnesses were not tested")
+		t.Error("want some, or the peer checks were not tested")
 	}
 }

@@ -302,7 +302,7 @@ func (f *foreigner) startController() {
 	}
 	f.unchanged()
 	if got := len(allocations(f.t).Holders); got != len(f.addresses()) {
-		f.t.Errorf("%d addresses are held", got)
+		f.t.Errorf("%d addresses are allocated", got)
 	}
 	f.answeredBy(began, time.Now(), speakerOn)
 }

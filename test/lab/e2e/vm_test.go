@@ -15,7 +15,7 @@ import (
 // TestDetectionForVirtualMachines measures the preset vm by the requests of a client.
 func TestDetectionForVirtualMachines(t *testing.T) {
 	if !soak() {
-		t.Skip("takes minutes, and judges times: make soak runs it")
+		t.Skip("takes minutes, and checks timing: make soak runs it")
 	}
 	atRest(t)
 	t.Cleanup(func() { tellLogs(t); plug(t)(names()...); restarted(t, document) })

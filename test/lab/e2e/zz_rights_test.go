@@ -54,7 +54,7 @@ func allWereUsed(t *testing.T, grants []audit.Grant) {
 		grants, err = audit.Gather(dir, chosenGroup, slices.Collect(maps.Keys(groups)), grants)
 		must(t, err)
 		if grants == nil {
-			t.Skip("other groups have not ended: the last one judges which rights are used")
+			t.Skip("other groups are still running: the last to finish checks for unused permissions")
 		}
 	}
 	for _, g := range audit.Unused(grants) {

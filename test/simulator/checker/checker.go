@@ -141,7 +141,7 @@ func (l *ledger) addToTotalOutage(o outage, e exemption) {
 		l.verdict.WorstTotalOutage = max(l.verdict.WorstTotalOutage, *sum)
 	}
 	if bound := maxTotalOutage * (l.detected() / byGossip); *sum == bound+SampleInterval {
-		text := fmt.Sprintf("%s has been dark for over %s in all", l.Addresses[o.address], bound)
+		text := fmt.Sprintf("%s has been unreachable for over %s in total", l.Addresses[o.address], bound)
 		l.verdict.Findings = append(l.verdict.Findings, Finding{At: o.at(), Until: o.at(), Symptom: Unreachable, Text: text})
 	}
 }

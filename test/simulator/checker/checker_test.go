@@ -92,7 +92,7 @@ func TestCheck(t *testing.T) {
 		want  string // in the first finding, after the name of its known fault; empty: there is none
 	}{
 		{"nothing happens", func(*record) {}, ""},
-		{"dark without a fault", func(r *record) { r.unreachable(0, at, SampleInterval) }, "first, dark"},
+		{"unreachable without a fault", func(r *record) { r.unreachable(0, at, SampleInterval) }, "first, unreachable"},
 		{"a failover in time", func(r *record) {
 			r.fault(PowerOff, a, at, 20*sec)
 			r.unreachable(0, at, sec/2)
@@ -130,7 +130,7 @@ func TestCheck(t *testing.T) {
 			r.Detection = "lan"
 			r.fault(Drain, a, at, 20*sec)
 			r.unreachable(0, at, SampleInterval)
-		}, "first, dark"},
+		}, "first, unreachable"},
 		{"a fault pays once, with its largest allowance", func(r *record) {
 			r.Inspection = true
 			r.fault(KubernetesDies, a, at, 20*sec) // 3 s for that, and 5 s for the inspection
@@ -173,10 +173,10 @@ func TestCheck(t *testing.T) {
 			r.owner(0, c, at+SampleInterval)
 			r.owner(0, a, at+50*sec)
 		}, ""},
-		{"dark during another node's fault", func(r *record) {
+		{"unreachable during another node's fault", func(r *record) {
 			r.fault(PowerOff, a, at, 20*sec)
 			r.unreachable(1, at, SampleInterval)
-		}, "second, dark"},
+		}, "second, unreachable"},
 		{"an allowance is not renewed", func(r *record) {
 			r.fault(PowerOff, a, at, 20*sec)
 			r.unreachable(0, at, sec/2)
@@ -190,11 +190,11 @@ func TestCheck(t *testing.T) {
 		{"a drain loses a request", func(r *record) {
 			r.fault(Drain, a, at, 20*sec)
 			r.unreachable(0, at, SampleInterval)
-		}, "first, dark"},
+		}, "first, unreachable"},
 		{"a restart loses a request", func(r *record) {
 			r.fault(Restart, a, at, 20*sec)
 			r.unreachable(0, at, SampleInterval)
-		}, "first, dark"},
+		}, "first, unreachable"},
 		{"a crash moves an address", func(r *record) {
 			r.fault(Crash, a, at, 20*sec)
 			r.owner(0, c, at+sec)
@@ -242,7 +242,7 @@ func TestCheck(t *testing.T) {
 			r.during(at-10*sec, at, func(s *Sample) { s.Running &^= c })
 			r.during(at, at+61*sec, func(s *Sample) { s.Addresses[0].Named = c })
 		}, "no exemption covers 1s"},
-		{"a mended link is still called unheard", func(r *record) { r.unheard(at, 30*sec) }, ""},
+		{"a repaired interface is still reported as Unheard", func(r *record) { r.unheard(at, 30*sec) }, ""},
 		{"it is called unheard for a minute", func(r *record) { r.unheard(at, 60*sec) }, "first, wrong condition"},
 		{"a lone announcer restarts at once", func(r *record) {
 			r.fault(Restart, a, at, sec/2)
@@ -250,7 +250,7 @@ func TestCheck(t *testing.T) {
 			r.during(at, at+sec/2, func(s *Sample) { s.Running &^= a })
 			r.unreachable(0, at, 3*sec)
 		}, ""},
-		{"the only candidate has NetworkUnavailable", func(r *record) { r.leftOut(at, 0) }, "first, dark"},
+		{"the only candidate has NetworkUnavailable", func(r *record) { r.leftOut(at, 0) }, "first, unreachable"},
 		{"it has while an older release runs", func(r *record) { r.leftOut(at, c) }, ""},
 		{"the only node without echo requests dies", func(r *record) {
 			r.during(0, at, func(s *Sample) { s.Echoless = a })
@@ -266,13 +266,13 @@ func TestCheck(t *testing.T) {
 			r.fault(CutAPI, c, at, 20*sec)
 			r.during(at, at+20*sec, func(s *Sample) { s.Addresses[1].MissedHome = c })
 			r.unreachable(0, at+sec, sec)
-		}, "first, dark"},
+		}, "first, unreachable"},
 		{"short outages add up", func(r *record) {
 			for from := at; from < 9*time.Minute; from += 20 * sec {
 				r.fault(Stall, a, from, 5*sec)
 				r.unreachable(0, from, 2*sec)
 			}
-		}, "first has been dark for over"},
+		}, "first has been unreachable for over"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			r := atRest()

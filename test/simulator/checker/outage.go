@@ -10,7 +10,7 @@ type Symptom string
 
 // The symptoms.
 const (
-	Unreachable    Symptom = "dark"              // a node could serve the address, but no ARP reply leads to such a node
+	Unreachable    Symptom = "unreachable"       // a node could serve the address, but no ARP reply leads to such a node
 	TwoMACs        Symptom = "two MACs"          // one ARP request gets replies with two MACs
 	StaleCache     Symptom = "stale cache"       // a client has cached a MAC other than the one in the replies
 	BothSides      Symptom = "both sides answer" // of a partition, despite quorum: majority

@@ -90,6 +90,6 @@ func (t Tally) String() string {
 		}
 	}
 	_ = w.Flush()
-	fmt.Fprintf(&b, "Limited exemptions of the manual left one address dark for %s of a run, of %s that are allowed.\n", t.WorstTotalOutage, maxTotalOutage)
+	fmt.Fprintf(&b, "Under time-limited exemptions, an address was unreachable for at most %s per run. The limit is %s.\n", t.WorstTotalOutage, maxTotalOutage)
 	return b.String()
 }
