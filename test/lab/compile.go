@@ -86,7 +86,7 @@ func (p *progress) report() (stop func()) {
 			case <-quit:
 				return
 			case <-tick.C:
-				fmt.Fprintf(p.out, "%s: building from Go modules, %d packages compiled after %s (once, a quarter of an hour on two cores)\n",
+				fmt.Fprintf(p.out, "%s: building from Go modules, %d packages compiled after %s (first run only)\n",
 					p.name, p.compiled.Load(), p.elapsed())
 			}
 		}

@@ -37,7 +37,7 @@ func (s *scenario) kill(ctx context.Context) error {
 		return err
 	}
 	if gap > takeoverBound {
-		return errors.New("that took too long")
+		return errors.New("the failover took too long")
 	}
 	reason, err := s.lab.WaitPodReady(ctx, "default", "web", owner, false)
 	if err != nil {
@@ -46,13 +46,13 @@ func (s *scenario) kill(ctx context.Context) error {
 	if reason != product.DeadPodReason {
 		return errors.New("the dead node's pod got requests until Kubernetes noticed")
 	}
-	fmt.Printf("its pod leaves the Services after %.1f s; Kubernetes needs about 50 s\n", time.Since(fault).Seconds())
+	fmt.Printf("the dead node's pod was marked not ready after %.1f s; Kubernetes alone takes about 50 s\n", time.Since(fault).Seconds())
 	time.Sleep(time.Until(fault.Add(8 * time.Second)))
 	if err := s.lab.WaitSteady(ctx, s.url()); err != nil {
 		return err
 	}
-	fmt.Println("policy Cluster:", cluster.Stop().Outage(fault))
-	fmt.Println("policy Local:  ", local.Stop().Outage(fault))
+	fmt.Println("externalTrafficPolicy Cluster:", cluster.Stop().Outage(fault))
+	fmt.Println("externalTrafficPolicy Local:  ", local.Stop().Outage(fault))
 	return s.kubectl(ctx, "get", "events", "--field-selector", "reason=NodeDead")
 }
 
@@ -100,6 +100,6 @@ func (s *scenario) takeOver(ctx context.Context, owner string) (time.Duration, e
 		return 0, err
 	}
 	gap := reply.Time.Sub(fault)
-	fmt.Printf("%s is dead; %s answers ARP %.2f s later\n", owner, s.lab.HostOf(reply.MAC), gap.Seconds())
+	fmt.Printf("%s is off; %s took over the IP after %.2f s\n", owner, s.lab.HostOf(reply.MAC), gap.Seconds())
 	return gap, nil
 }

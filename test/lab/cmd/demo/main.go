@@ -35,7 +35,7 @@ func run(ctx context.Context, config string, ending func(*scenario) []step) (err
 		return err
 	}
 	defer func() {
-		fmt.Println("\n==> cleaning up: machines, namespaces, files")
+		fmt.Println("\n==> removing the nodes, network namespaces and files")
 		err = errors.Join(err, d.Lab.Down())
 		if err == nil {
 			fmt.Printf("==> done, everything worked (%.0f s, builds included)\n", time.Since(begin).Seconds())
@@ -45,7 +45,7 @@ func run(ctx context.Context, config string, ending func(*scenario) []step) (err
 	if err := runSteps(ctx, append(s.opening(), ending(s)...)); err != nil {
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
 		defer cancel()
-		fmt.Printf("\n--- what the pods have said last:\n%s", d.LastWords(last))
+		fmt.Printf("\n--- the pods' last log lines:\n%s", d.LastWords(last))
 		return err
 	}
 	return nil

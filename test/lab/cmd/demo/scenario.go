@@ -67,18 +67,18 @@ type step struct {
 // opening returns the steps up to the first served request.
 func (s *scenario) opening() []step {
 	return []step{
-		{"ccm-baremetal was installed by `kubectl apply -k manifests/datapath` and a configuration", s.install},
-		{"three pods, and an ordinary Service of type LoadBalancer", s.create},
-		{"a client in the same network uses the address", s.use},
+		{"ccm-baremetal is installed with `kubectl apply -k manifests/datapath` and this configuration", s.install},
+		{"creating three pods and an ordinary Service of type LoadBalancer", s.create},
+		{"connecting to the Service's IP from a client on the same network", s.use},
 	}
 }
 
 // disruptions returns the steps that follow the opening.
 func (s *scenario) disruptions() []step {
 	return []step{
-		{"the announcer that answers is killed during a download", s.crash},
-		{"the machine that answers dies: its power is off", s.kill},
-		{"a planned move: the node that answers now is to be rebooted", s.drain},
+		{"crash: killing the announcer on the IP's node during a download", s.crash},
+		{"failover: powering off the node that announces the IP", s.kill},
+		{"planned move: draining the node that now announces the IP, as before a reboot", s.drain},
 	}
 }
 
@@ -122,7 +122,7 @@ func (s *scenario) create(ctx context.Context) error {
 		return err
 	}
 	s.address = addresses[0]
-	fmt.Printf("it has an address %.1f s after kubectl was called\n", time.Since(created).Seconds())
+	fmt.Printf("the Service got its IP %.1f s after kubectl apply\n", time.Since(created).Seconds())
 	if _, err := s.lab.Kubectl(ctx, "rollout", "status", "deployment/web"); err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (s *scenario) use(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("the address answers ping in %.2f ms\n", took.Seconds()*1000)
+	fmt.Printf("the IP replies to ping in %.2f ms\n", took.Seconds()*1000)
 	return s.explain(ctx)
 }
 
@@ -212,8 +212,8 @@ func (s *scenario) crash(ctx context.Context) error {
 	if macs := s.seen.MACs(mark, end); len(macs) != 1 {
 		return fmt.Errorf("the address has moved: %v answered", macs)
 	}
-	fmt.Printf("the download goes on after %d bytes, and %s keeps the address; of %d ARP requests %d were lost\n",
-		bytes, owner, len(s.seen.Questions(mark, end)), len(s.seen.Unanswered(mark, end)))
+	fmt.Printf("the download survived (%d bytes so far), and %s kept the IP; %d of %d ARP requests got no reply\n",
+		bytes, owner, len(s.seen.Unanswered(mark, end)), len(s.seen.Questions(mark, end)))
 	return s.kubectl(ctx, "get", "pods", "--namespace", product.Namespace, "--field-selector", "spec.nodeName="+owner)
 }
 
@@ -241,15 +241,15 @@ func (s *scenario) drain(ctx context.Context) error {
 		return err
 	}
 	lost, asked := s.seen.Unanswered(mark, end), s.seen.Questions(mark, end)
-	fmt.Printf("%s has handed over to %s; of %d HTTP requests %d failed, of %d ARP requests %d were lost\n",
-		owner, next, len(done), len(done.Failed()), len(asked), len(lost))
+	fmt.Printf("the IP moved from %s to %s; %d of %d HTTP requests failed, and %d of %d ARP requests got no reply\n",
+		owner, next, len(done.Failed()), len(done), len(lost), len(asked))
 	if failed := done.Failed(); len(lost) > 0 || len(failed) > 0 {
-		return fmt.Errorf("want none lost: %v", failed)
+		return fmt.Errorf("a planned move must not lose requests: %v", failed)
 	}
 	if _, err := download.Stop(); err != nil {
 		return err
 	}
-	fmt.Printf("a download from before the move goes on: %s passes its packets to %s\n", next, owner)
+	fmt.Printf("a download that began before the move survived: %s forwards its packets to %s\n", next, owner)
 	return nil
 }
 

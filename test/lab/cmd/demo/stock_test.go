@@ -63,7 +63,7 @@ func TestStockSystem(t *testing.T) {
 
 // failover is the demo's dead machine without its figures.
 func failover(s *scenario) []step {
-	return []step{{"the machine that answers dies, and another one serves", func(ctx context.Context) error {
+	return []step{{"failover: powering off the node that announces the IP", func(ctx context.Context) error {
 		owner, err := s.owner(ctx)
 		if err != nil {
 			return err

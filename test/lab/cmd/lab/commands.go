@@ -229,7 +229,7 @@ same when needed. Kubernetes comes from the first of these that has it:
      kube-apiserver, kube-controller-manager, kube-scheduler, kube-proxy, kubelet
      and kubectl, of one minor version since 1.30
   2. conda-forge, if micromamba, mamba or conda is on PATH: up to a minute
-  3. its Go modules: a quarter of an hour on two cores
+  3. its Go modules, which is much slower (see docs/development/testing.md)
 
 What was installed or compiled stays in the user's cache directory.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
