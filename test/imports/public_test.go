@@ -61,7 +61,7 @@ func exportedMentions(t *testing.T, path string, packages []string) []string {
 	return found
 }
 
-// isExportedType tells whether a receiver is an exported type, or a pointer to one.
+// isExportedType reports whether a receiver is an exported type, or a pointer to one.
 func isExportedType(receiver ast.Expr) bool {
 	for n := range ast.Preorder(receiver) {
 		if name, ok := n.(*ast.Ident); ok {

@@ -10,7 +10,7 @@ var public = []string{
 	"pkg/migrate",
 }
 
-// pure are the packages that decide: values in, values out.
+// pure lists the packages that only compute results from their inputs, without I/O or clocks.
 var pure = []string{
 	"internal/cli/reports",
 	"internal/cli/locate",
@@ -54,8 +54,8 @@ var pureOnObjects = []string{
 	"internal/kubenode", "pkg/cloudprovider/balancer",
 }
 
-// impure is what a pure package must not import itself. An entry that ends in
-// a slash stands for everything below it.
+// impure lists the packages that a pure package must not import directly. An entry that ends in a
+// slash matches everything below it.
 var impure = []string{
 	"os", "os/", "net", "net/http", "net/http/", "log", "log/", "syscall", "context",
 	"crypto/rand", "math/rand", "math/rand/",
@@ -67,7 +67,7 @@ var impure = []string{
 // clocks are the functions of package time that read the clock or wait.
 var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "Tick", "NewTimer", "NewTicker"}
 
-// ours says which of our own packages a package may import.
+// ours maps each package to the packages of this module that it may import.
 var ours = map[string][]string{
 	// What all programs share.
 	"internal/condition":   {},
@@ -341,7 +341,7 @@ var ours = map[string][]string{
 	"internal/cli/usage": {"internal/version"},
 }
 
-// foreign is what a package outside the pure ones must not import directly.
+// foreign lists the third-party import prefixes that each package must not import directly.
 var foreign = map[string][]string{
 	"pkg/announcer/speaker/l2":    {"k8s.io/", "github.com/vishvananda/", "github.com/hashicorp/"},
 	"pkg/announcer/speaker/bgp":   {"k8s.io/", "github.com/vishvananda/", "github.com/hashicorp/", "github.com/mdlayher/"},
@@ -356,7 +356,7 @@ var foreign = map[string][]string{
 	"pkg/announcer": {"k8s.io/", "github.com/mdlayher/", "github.com/hashicorp/", "github.com/vishvananda/"},
 }
 
-// linked is what a binary must not contain, however indirectly.
+// linked lists the import prefixes that each binary must not depend on, even indirectly.
 var linked = map[string][]string{
 	"cmd/announcer":         {module + "/pkg/cloudprovider", "k8s.io/cloud-provider", "k8s.io/apiserver", "github.com/osrg/gobgp/v4/pkg/server", "google.golang.org/grpc"},
 	"cmd/kubectl-baremetal": {module + "/pkg/cloudprovider/service", module + "/pkg/cloudprovider/configsync", "k8s.io/cloud-provider", "k8s.io/client-go/informers", "k8s.io/client-go/kubernetes/typed/batch", "github.com/osrg/gobgp/v4/pkg/server", "github.com/hashicorp/memberlist", "github.com/mdlayher/", "github.com/vishvananda/netlink"},

@@ -202,7 +202,7 @@ func (s site) hold() *node {
 	return owner
 }
 
-// logged tells whether any announcer has said something since the cluster was whole.
+// logged reports whether any announcer has logged text since the cluster finished starting.
 func (s site) logged(text string) bool {
 	for _, n := range s.nodes {
 		if strings.Contains(n.log.String()[n.started:], text) {

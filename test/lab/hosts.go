@@ -94,7 +94,7 @@ func (l *Lab) links(h Host) []Link {
 	return []Link{h.Link}
 }
 
-// IsNode says whether the host is a node of the cluster.
+// IsNode reports whether the host is a Kubernetes node.
 func (h Host) IsNode() bool { return h.PodsV4.IsValid() }
 
 func planHosts(lab string, nodes int) []Host {

@@ -113,7 +113,7 @@ func (l *Lab) waitServing(ctx context.Context, p *Pod) error {
 	})
 }
 
-// PodReady says whether a pod is ready to serve.
+// PodReady reports whether a pod's Ready condition is True.
 func PodReady(pod *corev1.Pod) bool {
 	for _, c := range pod.Status.Conditions {
 		if c.Type == corev1.PodReady {

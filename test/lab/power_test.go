@@ -75,7 +75,8 @@ func testKillNode(t *testing.T, l *Lab) {
 	waitRebooted(t, l, "n3")
 }
 
-// tracked sends the same datagram at each call, and tells whether the node's conntrack knew it.
+// tracked sends the same datagram on each call, and reports whether the node already had a
+// conntrack entry for it.
 func tracked(t *testing.T, l *Lab, node string) bool {
 	t.Helper()
 	expect.Must(t, l.nft(t.Context(), node, `table ip tracked { chain output { type filter hook output priority filter; }; }

@@ -25,12 +25,12 @@ type Promise[T time.Duration | int | float64] struct {
 	Claim
 	Figure T
 
-	// Multiple is how many times the figure a test allows on a shared machine.
+	// Multiple is the factor by which a test may exceed Figure on a shared machine.
 	Multiple float64
 
-	// Without is what the product gives without the feature. The bound of a shared machine
-	// stays below it, so that a test can tell the two apart. Evidence says how it is known.
-	// A promise whose multiple is 1 needs neither.
+	// Without is the result without the feature. The bound for a shared machine must be lower, so
+	// that the test fails if the feature breaks. Evidence gives the source of Without. Neither is
+	// needed if Multiple is 1.
 	Without  T
 	Evidence string
 }

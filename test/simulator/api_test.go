@@ -72,7 +72,7 @@ func mustJSON(v any) []byte {
 	return text
 }
 
-// reaches tells whether a machine's requests get through.
+// reaches reports whether m can reach the API server.
 func (a *apiServer) reaches(m *machine) bool {
 	return !a.down && !a.cut[m] && m.on(m.side) && (m.side == 0 || !a.oneSided)
 }
@@ -84,10 +84,10 @@ type apiClient struct {
 	seen map[string]int // the resourceVersion that the process has got, by resource
 }
 
-// synced tells whether the process has listed everything once.
+// synced reports whether the process has listed every resource at least once.
 func (c *apiClient) synced() bool { return len(c.seen) == len(kinds) }
 
-// behind tells whether the process has missed a change.
+// behind reports whether the API server has a change that the process has not received.
 func (c *apiClient) behind() bool {
 	for resource, version := range c.seen {
 		if version < len(c.api.history[resource]) {

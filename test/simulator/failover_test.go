@@ -88,7 +88,7 @@ func until(t *testing.T, done func() bool) time.Duration {
 	return time.Since(began)
 }
 
-// within tells whether times keep two bounds, and fails the test if they do not.
+// within reports whether times meets the bounds median and worst, and fails the test if not.
 func within(t *testing.T, median, worst time.Duration, times []time.Duration) bool {
 	t.Helper()
 	slices.Sort(times)

@@ -52,7 +52,7 @@ func forwardingOffEverywhere(c *cluster, _ *rand.Rand) fault {
 	return fault{name: "all nodes have their forwarding sysctls set to 0", kind: checker.Decoy, begin: begin, end: end}
 }
 
-// owns tells whether the first client sends any address to a node.
+// owns reports whether the first client's neighbour cache maps any address to n.
 func (s *scene) owns(n *node) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

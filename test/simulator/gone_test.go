@@ -34,7 +34,7 @@ func (c *cluster) describePods(o *discoveryv1.EndpointSlice, s *service) {
 	}
 }
 
-// hasPods tells whether the pods of a machine run, if its kernel does.
+// hasPods reports whether the machine's pods are running, assuming that its kernel is.
 func (m *machine) hasPods() bool { return !m.gutted && !m.stopped }
 
 // knockAtPod connects to a pod. Its address ends with the number of its machine.

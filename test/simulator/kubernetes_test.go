@@ -40,7 +40,8 @@ func (s *service) clusterIP() netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 96, 0, s.address.As16()[15]})
 }
 
-// accepts tells whether a node would forward the Service's traffic.
+// accepts reports whether n would forward the Service's traffic, given its endpoints and traffic
+// policy.
 func (s *service) accepts(n *node) bool {
 	return len(s.endpoints) > 0 && (!s.local || slices.Contains(s.endpoints, n))
 }

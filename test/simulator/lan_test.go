@@ -24,7 +24,8 @@ const clientLAN = 2
 // managementLAN is the index of the gossip interfaces, in layouts where they are separate.
 const managementLAN = 4
 
-// onLink tells whether the machine's link with an index works, on one side of a partition.
+// onLink reports whether the machine is on the given side of a partition, and its interface with
+// index lan works.
 func (m *machine) onLink(lan, side int) bool {
 	switch lan {
 	case clientLAN:

@@ -46,7 +46,7 @@ type layout struct {
 	secondLink bool
 }
 
-// separateLink tells whether gossip avoids the clients' LAN.
+// separateLink reports whether gossip uses a different interface than the clients.
 func (l layout) separateLink() bool { return l.bareLinks || l.secondLink }
 
 func drawLayout(r *rand.Rand) layout {

@@ -20,7 +20,8 @@ type linkWatcher struct {
 	table   *links.Table
 }
 
-// up tells whether links.Watcher calls a link up. It knows of no loss before its own start.
+// up reports whether links.Watcher would consider the interface up. A carrier loss before the
+// watcher started does not count.
 func (w *linkWatcher) up(c cable) bool {
 	return c.up() && (c.lost.Before(w.started) || time.Since(c.back) >= carrierDelay)
 }

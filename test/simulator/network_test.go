@@ -171,7 +171,7 @@ func (n *network) numbered(number int) *machine {
 	return n.machines[number-1]
 }
 
-// runsOn tells whether the machine's kernel runs, on that side of a partition.
+// runsOn reports whether the machine's kernel is running, and on the given side of a partition.
 func (m *machine) runsOn(side int) bool { return m != nil && !m.off && !m.paused && m.side == side }
 
 // on reports whether the machine is on the given side of a partition, and its management interface
@@ -182,7 +182,7 @@ func (m *machine) on(side int) bool { return m.runsOn(side) && m.management.up()
 // interface works.
 func (m *machine) onLAN(side int) bool { return m.runsOn(side) && m.service.up() && !m.deaf }
 
-// passes tells whether an IP packet gets from one machine to another.
+// passes reports whether an IP packet can travel from one machine to another.
 func (n *network) passes(from, to *machine, p protocol) bool {
 	if !from.on(from.side) || !to.on(from.side) {
 		return from == to && !from.off
@@ -190,7 +190,7 @@ func (n *network) passes(from, to *machine, p protocol) bool {
 	return !n.filters.drop(from, to, p)
 }
 
-// connects tells whether packets pass in both directions.
+// connects reports whether packets pass in both directions between a and b.
 func (n *network) connects(a, b *machine, p protocol) bool {
 	return n.passes(a, b, p) && n.passes(b, a, p)
 }

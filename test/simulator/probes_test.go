@@ -58,8 +58,8 @@ func (n *network) carries(lan int, from, to *machine, frame []byte) bool {
 // sender returns the machine with a frame's Ethernet source, nil for the gateway and clients.
 func (n *network) sender(frame []byte) *machine { return n.withMAC(frame[6:]) }
 
-// answerForHosts replies to a SYN as the data path of a machine does, and to ARP as the
-// gateway and kernels do. It tells whether the frame needs no other delivery.
+// answerForHosts simulates the replies that do not come from announcers: to SYNs, and to ARP
+// requests for the gateway or a machine. It returns true if the frame needs no further delivery.
 func (n *network) answerForHosts(from *machine, lan int, frame []byte) (done bool) {
 	if n.wiring.frames != nil {
 		n.wiring.frames[from]++
@@ -116,8 +116,8 @@ func (n *network) answerSYN(from *machine, lan int, frame []byte) {
 	}
 }
 
-// forwards tells whether a machine's data path serves an address. Traffic to the pods of other
-// nodes takes the management link.
+// forwards reports whether m would forward traffic for address to a pod. Traffic to pods on other
+// nodes uses the management interface.
 func (c *cluster) forwards(m *machine, address netip.Addr) bool {
 	if c.broken || m.dropsForwarded || c.sysctlsOf(m).For(address) != "" {
 		return false
@@ -173,7 +173,7 @@ func answerKnock(ctx context.Context, open, reached bool) (net.Conn, error) {
 	return nil, ctx.Err()
 }
 
-// hasKubelet tells whether the kubelet of a machine runs, if its kernel does.
+// hasKubelet reports whether the machine's kubelet is running, assuming that its kernel is.
 func (m *machine) hasKubelet() bool { return m.hasPods() && !m.noKubelet }
 
 // askProxy connects to the health port of the machine's own kube-proxy.

@@ -42,7 +42,7 @@ func TestOwnerWhoseKubeProxyEndsHandsItsAddressesOver(t *testing.T) {
 	})
 }
 
-// unanswered tells whether no node has answered the first client's last request for some address.
+// unanswered reports whether any of the first client's latest requests got no reply.
 func (s *scene) unanswered() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -150,8 +150,8 @@ func watchAvoided(t *testing.T, router *frr, vip netip.Addr, node string) <-chan
 	return out
 }
 
-// path tells whether the router has a path of a node, and whether it is to be
-// avoided.
+// path reports whether the router has a path to a through node, and whether that path is marked as
+// one to avoid.
 func (f *frr) path(ctx context.Context, a netip.Addr, node string) (there, avoid bool, err error) {
 	out, err := f.show(ctx, "show bgp ipv4 unicast "+a.String()+"/32 json")
 	if err != nil {

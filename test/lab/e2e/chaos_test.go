@@ -37,7 +37,7 @@ const (
 	blinds          // the node does not learn of new homes
 )
 
-// in tells whether one of the faults has the effect.
+// in reports whether either fault has effect e.
 func (e effect) in(pair []fault) bool {
 	return slices.ContainsFunc(pair, func(f fault) bool { return f.effect == e })
 }

@@ -92,7 +92,7 @@ func tellLast(w io.Writer) {
 	}
 }
 
-// soak tells whether to take the time for many repetitions.
+// soak reports whether CCM_SOAK is set, which enables slow tests and more repetitions.
 func soak() bool { return os.Getenv("CCM_SOAK") != "" }
 
 // times is how often to repeat something: few in a normal run, many in a soak.

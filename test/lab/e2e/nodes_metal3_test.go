@@ -227,7 +227,7 @@ func suspected(t *testing.T, node string) string {
 	return ""
 }
 
-// logged tells whether one of the CCMs has said something.
+// logged reports whether any CCM has logged text.
 func logged(text string) bool {
 	return slices.ContainsFunc(cluster.Processes(), func(p *lab.Process) bool {
 		return strings.HasPrefix(p.Name, product.CCM) && strings.Contains(p.Log(), text)

@@ -103,9 +103,8 @@ func TestNodesOnly(t *testing.T) {
 	complaints()
 }
 
-// complaint tells whether a line of a log is a warning or an error, in the
-// format of klog or in that of slog. How quickly a Lease could be renewed is the
-// machine's business.
+// complaint reports whether a klog or slog line is a warning or an error. It ignores leader
+// election, because slow Lease renewals depend on the test machine.
 func complaint(line string) bool {
 	if strings.Contains(line, " leaderelection.go:") {
 		return false

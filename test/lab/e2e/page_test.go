@@ -45,8 +45,8 @@ func debug(ctx context.Context, node string) (debugPage, error) {
 	return p, nil
 }
 
-// sees says whether the announcer sees other members than these, not counting
-// those that are passive or away.
+// sees returns an error unless the announcer's members are exactly want, ignoring passive members
+// and stopped announcers.
 func (p debugPage) sees(want ...string) error {
 	var all []string
 	for _, m := range p.World.Members {
@@ -60,8 +60,8 @@ func (p debugPage) sees(want ...string) error {
 	return nil
 }
 
-// linkDown tells whether one of its links does not count as up. One that was
-// plugged in again counts after five seconds.
+// linkDown reports whether any of the member's interfaces counts as down. A reconnected interface
+// counts as up after five seconds.
 func (m debugMember) linkDown() bool {
 	return slices.ContainsFunc(m.Links, func(l struct{ Up bool }) bool { return !l.Up })
 }

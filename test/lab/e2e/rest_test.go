@@ -137,7 +137,7 @@ func (r resting) startEnded() {
 	}
 }
 
-// crashed tells whether a program that has ended was in a panic.
+// crashed reports whether an exited program's log ends with a panic or a fatal error.
 func crashed(p *lab.Process) bool {
 	words := lastWords(p, 300)
 	return strings.Contains(words, "\npanic: ") || strings.Contains(words, "\nfatal error: ")
@@ -187,8 +187,8 @@ func sameNames(a, b []string) bool {
 // again.
 var lenient = strings.Replace(document, "pools:\n", "services: {allowMassChange: true}\npools:\n", 1)
 
-// sharedDocument says whether the shared document is not in force. After two
-// seconds it is put in force anew.
+// sharedDocument returns an error unless the shared configuration is active. After two seconds, it
+// applies that configuration again.
 func (r resting) sharedDocument(ctx context.Context) error {
 	late := time.Since(r.began) > 2*time.Second
 	var text [2]string
@@ -214,7 +214,7 @@ func (r resting) sharedDocument(ctx context.Context) error {
 	return fmt.Errorf("wanted is\n%s\nand in force is\n%s", text[0], text[1])
 }
 
-// oneLeads says whether no CCM leads.
+// oneLeads returns an error unless a CCM is the leader.
 func oneLeads(ctx context.Context) error {
 	lease, err := cluster.Client().CoordinationV1().Leases(product.Namespace).Get(ctx, product.Lease, metav1.GetOptions{})
 	switch {
@@ -228,10 +228,11 @@ func oneLeads(ctx context.Context) error {
 	return nil
 }
 
-// podsAreReady says whether a pod of the announcers does not count as ready.
+// podsAreReady returns an error unless all announcer pods are ready.
 func podsAreReady(ctx context.Context) error { return countReady(ctx, nodes) }
 
-// announcersAgree says what an announcer sees that is not as it should be.
+// announcersAgree returns an error if any announcer's view of the cluster is not the expected idle
+// state.
 func announcersAgree(ctx context.Context) error {
 	configs := map[string][]string{} // who acts on which
 	for _, n := range names() {

@@ -15,7 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 )
 
-// A connection is a client's, to a pod. end tells whether it was still alive.
+// A connection is a client's open connection to a pod. end returns an error if it had broken.
 type connection struct {
 	what string
 	end  func() error

@@ -198,7 +198,7 @@ func (s *shop) switchReboots(t *testing.T) error {
 	return errors.Join(append(errs, promises.SwitchReboot.Check(slowest))...)
 }
 
-// moved tells whether two nodes have answered for an address, or announced it.
+// moved reports whether more than one MAC has been advertised for the address since the given time.
 func moved(seen *observe.Observation, since time.Time) bool {
 	macs := seen.MACs(since, time.Time{})
 	return len(macs) > 1 || slices.ContainsFunc(seen.Announcements(since, time.Time{}), func(a observe.Announcement) bool {

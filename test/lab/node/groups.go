@@ -11,8 +11,7 @@ import (
 // groupsDir is where every program looks for control groups.
 const groupsDir = "/sys/fs/cgroup"
 
-// A hierarchy of control groups. Version 2 has one, version 1 one for each
-// controller or few.
+// A hierarchy is a cgroup hierarchy. cgroup v2 has only one, and v1 has one per set of controllers.
 type hierarchy struct {
 	dir  string // where it is mounted
 	home string // the group from which this process came
@@ -53,9 +52,9 @@ func mountGroups(options string) (hierarchies, error) {
 	return all, nil
 }
 
-// parseGroups reads /proc/self/cgroup: the group of the process by the
-// controllers of each hierarchy. That of version 2 has no name, and counts only
-// where it is alone: beside others it has no controllers.
+// parseGroups parses /proc/self/cgroup into a map from each hierarchy's controllers to the
+// process's cgroup. The v2 hierarchy has the empty key. It is omitted if v1 hierarchies exist,
+// because it then has no controllers.
 func parseGroups(text string) map[string]string {
 	groups := map[string]string{}
 	for line := range strings.Lines(text) {
@@ -100,8 +99,8 @@ func join(dir string) error {
 	return os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte("0"), 0)
 }
 
-// copyCPUSet gives a new group the processors and memory of the root. Without them
-// version 1 takes no process in. In version 2 a group inherits them.
+// copyCPUSet copies the root's CPUs and memory nodes to a new cgroup. With v1, no process can join
+// without them. With v2 they are inherited.
 func (h hierarchy) copyCPUSet(dir string) error {
 	if h.v2 {
 		return nil

@@ -33,12 +33,12 @@ type machine struct {
 	GroupOptions string `json:"groupOptions"`
 }
 
-// A daemon starts when the one before it answers. One that exits with code 0 is
-// started again, as by systemd. Any other end takes the machine down.
+// A daemon starts once the previous daemon accepts connections. It is restarted after exit code 0,
+// and any other exit shuts the machine down.
 type daemon struct {
 	Argv   []string `json:"argv"`
-	Log    string   `json:"log,omitempty"`    // empty: that of the machine
-	Socket string   `json:"socket,omitempty"` // where it answers; empty: nobody waits for it
+	Log    string   `json:"log,omitempty"`    // empty: the machine's log
+	Socket string   `json:"socket,omitempty"` // the socket to wait for; may be empty
 }
 
 // answerTimeout bounds the start of a daemon, on a machine that is very busy.
@@ -55,8 +55,8 @@ func readMachine(args []string) (m machine, err error) {
 	return m, json.Unmarshal(text, &m)
 }
 
-// runMachine runs a machine until it goes down. Whoever kills this process turns
-// its power off: the kernel then ends all that runs on it.
+// runMachine runs a machine until it shuts down. Killing this process acts as a power cut: the
+// kernel then kills all of the machine's processes.
 func runMachine(args []string) error {
 	m, err := readMachine(args)
 	if err != nil {
@@ -163,8 +163,8 @@ func (d *daemon) waitAnswer() error {
 	}
 }
 
-// mount gives the machine its own file systems. What it does not name is the
-// disk of the real machine, which has the programs.
+// mount mounts the machine's private file systems. All other paths, including the programs, come
+// from the real machine.
 func (m machine) mount() error {
 	steps := []func() error{
 		func() error { return mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, "") },
@@ -184,8 +184,8 @@ func (m machine) mount() error {
 	return nil
 }
 
-// enterInit leaves the root of the machine's control groups to the kubelet:
-// version 2 divides a group only while no process is in it.
+// enterInit moves this process out of the machine's root cgroup, for the kubelet's sake: cgroup v2
+// can delegate controllers only from a cgroup without processes.
 func (m machine) enterInit() error {
 	// This mount shows the host's groups, and Linux refuses a second one of version 2 on top of it.
 	if err := syscall.Unmount(groupsDir, syscall.MNT_DETACH); err != nil {

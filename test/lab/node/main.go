@@ -34,7 +34,7 @@ func run(args []string) error {
 	return commands[args[0]](args[1:])
 }
 
-// untilStopped gives a command a context that ends when it is asked to end.
+// untilStopped gives a command a context that SIGINT or SIGTERM cancels.
 func untilStopped(command func(context.Context, []string) error) func([]string) error {
 	return func(args []string) error {
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -43,8 +43,8 @@ func untilStopped(command func(context.Context, []string) error) func([]string) 
 	}
 }
 
-// pause does nothing. It has no children to bury: no pod of the lab shares its
-// processes.
+// pause blocks until ctx is done. It need not reap children, because no lab pod shares its PID
+// namespace.
 func pause(ctx context.Context, _ []string) error {
 	<-ctx.Done()
 	return nil

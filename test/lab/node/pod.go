@@ -19,8 +19,8 @@ const (
 	udpPort  = 8082
 )
 
-// pod serves on all addresses of its container: HTTP that says who answers, and TCP
-// and UDP that send back what they get. An argument is another port for HTTP.
+// pod serves HTTP, TCP echo and UDP echo on all of its container's addresses. An optional argument
+// overrides the HTTP port.
 func pod(ctx context.Context, args []string) error {
 	address := fmt.Sprint(":", httpPort)
 	if len(args) > 0 {
@@ -44,8 +44,8 @@ func pod(ctx context.Context, args []string) error {
 	}
 }
 
-// handler says who answers; /client says whom the pod believes to answer, and
-// /download never ends.
+// handler responds with the names of the pod and its node. /client returns the client's address,
+// and /download streams data forever.
 func handler(name, node string) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
@@ -78,7 +78,7 @@ func echoTCP() error {
 		}
 		go func() {
 			defer conn.Close()
-			_, _ = io.Copy(conn, conn) // its error is the client's affair
+			_, _ = io.Copy(conn, conn) // the client detects any error
 		}()
 	}
 }
@@ -116,7 +116,7 @@ func echoUDP() error {
 			return err
 		}
 		if err == nil {
-			_, _ = conn.WriteToUDPAddrPort(buffer[:n], from) // a lost answer is seen by the one who counts
+			_, _ = conn.WriteToUDPAddrPort(buffer[:n], from) // the client counts lost replies
 		}
 	}
 }

@@ -1,5 +1,4 @@
-// Known prints the known faults that a run of the tests has met, and how often. Its arguments
-// are the logs of that run.
+// Known reads the test logs named in its arguments, and prints how often each known fault occurred.
 package main
 
 import (

@@ -50,7 +50,7 @@ func (o outage) formerOwnerIsOut(f Fault) bool {
 	})
 }
 
-// cutsAPI tells whether announcers may miss changes during the fault.
+// cutsAPI reports whether announcers may miss API changes during the fault.
 func (f Fault) cutsAPI() bool {
 	return f.silences() && !f.is(PowerOff) || f.is(CutAPI, APIOutage, ManagementLinkDown, Stall)
 }
@@ -62,7 +62,7 @@ func (o outage) missedChange(f Fault) bool {
 	})
 }
 
-// sameEvent tells whether two faults are steps of one reboot.
+// sameEvent reports whether two faults are steps of the same reboot.
 func (f Fault) sameEvent(other Fault) bool {
 	return f.Hits == other.Hits && f.From < other.Until && other.From < f.Until && !f.is(Partition) && !other.is(Partition)
 }
@@ -72,7 +72,7 @@ func (o outage) touches(f Fault) bool {
 	return f.Hits.Meets(o.holders) || f.is(Partition) && o.client == 1
 }
 
-// hitsCandidate tells whether the fault hits a node that might take the address.
+// hitsCandidate reports whether f hits a node that might take the address.
 func (o outage) hitsCandidate(f Fault) bool { return f.Hits.Meets(o.Workers & o.state().Forwarders) }
 
 // began reports whether f began at least the given time before the current sample.
@@ -84,7 +84,8 @@ func (o outage) before(f Fault) place { return o.ago(o.at() - f.From + 2*SampleI
 // atEnd returns the place just before the fault ended.
 func (o outage) atEnd(f Fault) place { return o.ago(o.at() - f.Until + SampleInterval) }
 
-// healDecides tells whether a partition has ended during which no majority served the address to the first client.
+// healDecides reports whether f is a healed partition during which no majority served the address
+// to the first client.
 func (o outage) healDecides(f Fault) bool {
 	if !f.is(Partition) || !o.over(f) {
 		return false
@@ -93,15 +94,15 @@ func (o outage) healDecides(f Fault) bool {
 	return last.view().Answers == 0 || last.inMinority(o.move.From) != 0 && last.state().Views[1].Answers == o.move.To
 }
 
-// shortDeadUplink tells whether a partition that has ended kept a majority from its gateway and the
-// API server, and was too short for them to notice that.
+// shortDeadUplink reports whether the healed partition f cut a majority off from its gateway and
+// the API server, too briefly for those nodes to detect it.
 func (o outage) shortDeadUplink(f Fault) bool {
 	last := o.atEnd(f)
 	stranded := o.Gateway && !last.now().API.Meets(f.Hits)
 	return stranded && last.inMajority(f.Hits) && f.Until-f.From < strandedAfter
 }
 
-// over tells whether the fault has ended.
+// over reports whether f has ended by the current sample.
 func (o outage) over(f Fault) bool { return o.at() >= f.Until }
 
 // lately reports whether a fault that matches the predicate is active, or ended within the last d.
@@ -214,7 +215,7 @@ func (o outage) awaitsGossip(f Fault) bool {
 // after it ends.
 func (o outage) undetected(f Fault) bool { return !o.over(f) || !o.began(f, o.regrouped()) }
 
-// returns tells whether a node may recover its rank now, after the fault.
+// returns reports whether a node that f hit may be recovering its rank at the current sample.
 func (o outage) returns(f Fault) bool {
 	wait := 3*o.Settle + 10*time.Second
 	if o.StandIn == 0 || o.BareLinks || o.Inspection || o.within(wait, func(p place) bool { return p.now().Echoless != 0 }) {

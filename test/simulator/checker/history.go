@@ -51,7 +51,8 @@ func (p place) moves(d time.Duration) (count int) {
 	return count
 }
 
-// hasRivalWriters tells whether two announcers reach the API server, and may not have found each other.
+// hasRivalWriters reports whether two announcers can write to the API server but may not be in
+// contact with each other.
 func (p place) hasRivalWriters() bool {
 	writers := p.now().Running & p.now().API
 	return p.apart(writers) || p.ago(searchEvery).apart(writers)
@@ -125,7 +126,8 @@ func (p place) uninformed(about Set) Set {
 	return missed & s.Running & p.Workers
 }
 
-// rooted tells whether the controller has had the time to make the node that loses the address its home.
+// rooted reports whether the node that loses the address had owned it long enough to become its
+// home.
 func (o outage) rooted() bool {
 	if o.Hash || o.now().Older != 0 {
 		return false
@@ -148,7 +150,8 @@ func (o outage) rooted() bool {
 	return streak >= rootWithin
 }
 
-// rivalAnnounced tells whether the cache went wrong by an announcement, or at the end of a dispute.
+// rivalAnnounced reports whether the client's cache became stale through another node's gratuitous
+// ARP, or just after two nodes had responded.
 func (o outage) rivalAnnounced() bool {
 	first := o.first()
 	return first.within(handOver, func(p place) bool { return p.view().Cached != first.view().Cached || p.view().Answers.Len() > 1 })

@@ -156,8 +156,8 @@ var knownFaults = []exemption{
 	},
 }
 
-// losesTie tells whether a candidate gossips with half of the workers, and is in a minority only
-// because of the Nodes that run no announcer.
+// losesTie reports whether a candidate gossips with half of the workers, and is in a minority only
+// because of Nodes without an announcer.
 func (p place) losesTie() bool {
 	for i := range p.candidates().all {
 		met := p.now().Gossip[i]&p.now().Running | Node(i)

@@ -167,7 +167,7 @@ func Node(index int) Set { return 1 << index }
 // Len returns the number of nodes.
 func (s Set) Len() int { return bits.OnesCount8(uint8(s)) }
 
-// Meets tells whether two sets have a node in common.
+// Meets reports whether the two sets intersect.
 func (s Set) Meets(other Set) bool { return s&other != 0 }
 
 // all yields the indexes of the nodes.

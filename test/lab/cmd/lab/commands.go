@@ -128,8 +128,8 @@ func (c *command) kubectl() *cobra.Command {
 	}
 }
 
-// become turns this process into a command on a host, so that signals, the
-// terminal and the exit code are those of the command.
+// become replaces this process with a command on a host, so that the command gets the signals and
+// the terminal, and sets the exit code.
 func (c *command) become(host string, argv []string) error {
 	l, err := lab.Attach(c.name)
 	if err != nil {

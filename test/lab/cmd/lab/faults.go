@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 )
 
-// inLab returns what a command runs that does something to the lab.
+// inLab returns a cobra RunE function that attaches to the lab and calls do.
 func (c *command) inLab(do func(ctx context.Context, l *lab.Lab, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		l, err := lab.Attach(c.name)
