@@ -98,7 +98,7 @@ func TestPartitionedAnnouncersAreQueriedIndividually(t *testing.T) {
 	flags := []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", samples.ByNode(t, alone(t, "n1", 0), alone(t, "n2", 1, 2), alone(t, "n3", 3))}
 	says(t, flags, "status", "nodes warn "+cause+"each address is still announced by one node -> open port 7956", "!announcer lost", "!fail ")
 	for _, node := range []string{"n1", "n2", "n3"} {
-		says(t, flags, "explain shop/s1 --node "+node, cause, "announced by n2, eth0 confirmed n2 says that it answers")
+		says(t, flags, "explain shop/s1 --node "+node, cause, "announced by n2, eth0 confirmed n2 reports that it announces it")
 	}
 	says(t, flags, "check 192.0.2.103", cause, "ok owner n3 announces it", "error: <nil>")
 
@@ -119,7 +119,7 @@ func TestViewOfAMajorityCountsWhileOneNodeIsCutOff(t *testing.T) {
 		return []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", samples.ByNode(t, samples.PagesOf(first, nil), samples.PagesOf(p, nil), n3)}
 	}
 	says(t, flags(alone(t, "n3")), "explain shop/s1", "n3: cut off from n1 and n2", "announced by n2", "candidates 1. n2")
-	says(t, flags(alone(t, "n3", 1)), "explain shop/s1", "n2 and n3 each say that they answer", "!candidates")
+	says(t, flags(alone(t, "n3", 1)), "explain shop/s1", "n2 and n3 each report that they announce it", "!candidates")
 }
 
 // The announcer on n3 runs an older release, which rejects a configuration key that the plugin
@@ -180,7 +180,7 @@ func TestCheckCountsAttemptsAndLooksAtNetworkPolicies(t *testing.T) {
 	policy := func(rules ...networking.NetworkPolicyIngressRule) []networking.NetworkPolicy {
 		return []networking.NetworkPolicy{{ObjectMeta: meta("shop", "deny"), Spec: networking.NetworkPolicySpec{PolicyTypes: []networking.PolicyType{"Ingress"}, Ingress: rules}}}
 	}
-	const passes = " Not tried: the application, large packets (MTU), and the way between your clients and the nodes. If a client fails, see docs/troubleshooting.md#what-no-node-can-see error: <nil>"
+	const passes = " Not tried: the application, large packets (MTU), and the path between your clients and the nodes. If a client fails, see docs/troubleshooting.md#what-no-node-can-see error: <nil>"
 	const closed = "NetworkPolicy deny admits no client from outside the cluster to port 8080"
 	clients := networking.NetworkPolicyIngressRule{From: []networking.NetworkPolicyPeer{{IPBlock: &networking.IPBlock{CIDR: "203.0.113.0/24"}}}}
 	for _, c := range []struct {
@@ -226,7 +226,7 @@ func TestServiceWithoutAnAddressGetsOneCause(t *testing.T) {
 		says(t, flags, name+" inner -n shop", "error: the Service shop/inner is of type ClusterIP")
 		says(t, flags, name+" shop/none", "error: there is no Service none in namespace shop")
 	}
-	says(t, flags, "check", "<pending> shop/db warn address it has none to try: no free address", "error: <nil>")
+	says(t, flags, "check", "<pending> shop/db warn address none is allocated: no free address", "error: <nil>")
 }
 
 func TestDrainSaysWhetherToReboot(t *testing.T) {

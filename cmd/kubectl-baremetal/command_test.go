@@ -172,8 +172,8 @@ func TestDrainWaitsUntilNothingIsAnnounced(t *testing.T) {
 	kubeconfig := a.serve(t)
 	out, err := command(t, "drain", "n2", "--kubeconfig", kubeconfig, "--announcer-url", url)
 	want := `node n2: annotation ccm-baremetal.io/drain is true. To undo: kubectl baremetal undrain n2
-node n2: has not noticed yet
-node n2: still answers for 1 address
+node n2: has not seen the annotation yet
+node n2: still announces 1 address
 node n2: drained, it announces nothing
 node n2: may be rebooted once its pods are evicted: kubectl drain n2 --ignore-daemonsets
 `
@@ -198,7 +198,7 @@ func TestDrainThatDoesNotEndSaysSo(t *testing.T) {
 	url := samples.Announcer(t, func(int) debugapi.Plan { return p })
 	kubeconfig := newAPI(t).serve(t)
 	_, err := command(t, "drain", "n2", "--timeout", "2s", "--kubeconfig", kubeconfig, "--announcer-url", url)
-	if err == nil || !strings.Contains(err.Error(), "not drained yet: still answers for") {
+	if err == nil || !strings.Contains(err.Error(), "not drained yet: still announces") {
 		t.Error(err)
 	}
 	_, err = command(t, "drain", "n3", "--timeout", "2s", "--kubeconfig", kubeconfig, "--announcer-url", url)
@@ -281,7 +281,7 @@ func TestDumpHasEverythingButSecrets(t *testing.T) {
 	p.Document += "# password: " + hidden + "\n"
 	file := filepath.Join(t.TempDir(), "dump.tar.gz")
 	out, err := command(t, "dump", "-f", file, "--kubeconfig", newAPI(t).serve(t), "--announcer-url", samples.Announcer(t, func(int) debugapi.Plan { return p }))
-	if err != nil || !strings.Contains(out, "Read it before you send it") {
+	if err != nil || !strings.Contains(out, "Review it before you send it") {
 		t.Fatalf("%v: %s", err, out)
 	}
 	archive, err := os.ReadFile(file)

@@ -33,7 +33,7 @@ func TestExplainTakesServicesAsKubectlDoes(t *testing.T) {
 	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", samples.Announcer(t, func(int) debugapi.Plan { return p })}
 	for _, question := range [][]string{{"shop/s1"}, {"s1", "-n", "shop"}, {"service/s1", "-n", "shop"}, {"svc/s1", "-n", "shop"}} {
 		out, err := command(t, append(append([]string{"explain"}, question...), flags...)...)
-		if err != nil || !strings.Contains(out, "192.0.2.101, held by shop/s1") {
+		if err != nil || !strings.Contains(out, "192.0.2.101, allocated to shop/s1") {
 			t.Errorf("%v: %v\n%s", question, err, out)
 		}
 	}

@@ -175,7 +175,7 @@ func TestLargeClusterIsReadWithLittleAndOneDissenterIsFound(t *testing.T) {
 	for name, want := range map[string][]string{
 		"status":  {gap, "1000 of ours, 0 not served"},
 		"doctor":  {gap, "1500 on " + largeName(0), "and 990 more"},
-		"history": {largeName(3) + " -> " + largeName(dissenter), largeName(dissenter) + ": hears half", largeName(499) + " stands in for " + largeName(999)},
+		"history": {largeName(3) + " -> " + largeName(dissenter), largeName(dissenter) + ": lost contact with the majority", largeName(499) + " stands in for " + largeName(999)},
 	} {
 		l.fetched.Store(0)
 		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")

@@ -74,7 +74,7 @@ func TestCommandsNameADeadNode(t *testing.T) {
 		"drain n3":                       {first, "node n3: drained, its announcer is gone node n3: may be rebooted error: <nil>"},
 		"services -o wide":               {first, "!d announcing"}, // since the move, not for days
 		"explain 192.0.2.101":            {first, "last move " + output.Clock(died.Time, now) + ", n3 -> n2, machine silent error: <nil>"},
-		"history":                        {first, "n1 -> n3, drained: 192.0.2.101 (shop/s1)", "Without the journal of n3: no answer within 12s"},
+		"history":                        {first, "n1 -> n3, drained: 192.0.2.101 (shop/s1)", "The journal of n3 could not be read: no answer within 12s"},
 		"history s2 -n shop":             {first, "n2 -> nobody, no endpoints", "!drained"},
 		"history --node n1":              {first, "n1: drain requested", "!no endpoints"},
 		"history 192.0.2.101 --since 1h": {first, "n3 -> n2", "!drained"},

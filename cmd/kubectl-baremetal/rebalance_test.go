@@ -43,7 +43,7 @@ func TestRebalance(t *testing.T) {
 	}{
 		"dry run": {"--dry-run", 2, 0, "2/2 192.0.2.101 (shop/s1) would move from n3 to n2\n"},
 		"moves":   {"--timeout=1m", 2, 2, "2/2 192.0.2.101 (shop/s1) moved from n3 to n2\n"},
-		"stuck":   {"--timeout=3s", 0, 1, "move 192.0.2.100 to n2: its new home did not start to answer"},
+		"stuck":   {"--timeout=3s", 0, 1, "move 192.0.2.100 to n2: the new node did not start to announce"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := newAPI(t)

@@ -114,7 +114,7 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, format output.Fo
 	case c.APINeverResponded(err):
 		return err
 	case len(args) > 0 && len(result.Addresses) == 0:
-		return cmp.Or(explain.WhyNoElection(ctx, c, args[0]), err, fmt.Errorf("%q is no address or Service that the announcers know; see %s services", args[0], cluster.Program))
+		return cmp.Or(explain.WhyNoElection(ctx, c, args[0]), err, fmt.Errorf("the announcers have no address or Service %q; see %s services", args[0], cluster.Program))
 	case err != nil:
 		return err
 	}
@@ -186,10 +186,10 @@ func (t checkResult) Print(w io.Writer) {
 		}
 	}
 	if len(blocks) == 0 {
-		blocks = append(blocks, "No Service holds an address.\n")
+		blocks = append(blocks, "No Service has an address.\n")
 	}
 	for _, p := range t.Pending {
-		blocks = append(blocks, block("<pending>  "+p.Service, finding.Finding{Name: "address", Verdict: finding.Warn, Seen: "it has none to try: " + p.Why, Do: p.Do}))
+		blocks = append(blocks, block("<pending>  "+p.Service, finding.Finding{Name: "address", Verdict: finding.Warn, Seen: "none is allocated: " + p.Why, Do: p.Do}))
 	}
 	if len(t.Addresses) > 0 && !t.failed() {
 		blocks = append(blocks, t.limits())
@@ -207,7 +207,7 @@ func (t checkResult) limits() string {
 	if opened {
 		did = "Connections were opened with small packets only, and no request was sent."
 	}
-	return did + "\nNot tried: the application, large packets (MTU), and the way between your clients and the nodes.\n" +
+	return did + "\nNot tried: the application, large packets (MTU), and the path between your clients and the nodes.\n" +
 		"If a client fails, see docs/troubleshooting.md#what-no-node-can-see\n"
 }
 

@@ -39,7 +39,7 @@ func (d Diagnosis) summary() string {
 	}
 	headline := map[finding.Verdict]string{
 		finding.Fail:    "Something does not work",
-		finding.Warn:    "Something needs a look",
+		finding.Warn:    "Something needs attention",
 		finding.Unknown: "No problem found, but not everything could be checked",
 		finding.OK:      "No problem found",
 	}[d.Verdict]

@@ -153,7 +153,7 @@ func dryRunDrain(ctx context.Context, c *cluster.Cluster, node string, w io.Writ
 		fmt.Fprintln(w, "drain would refuse:", sanitize.Line(refusal.Error()))
 	}
 	if stay := staying(p, s, node); len(stay) > 0 {
-		_, err = fmt.Fprintf(w, "%s would stay on %s: no other node can serve them (kubectl baremetal explain ADDRESS says why)\n", strings.Join(stay, ", "), node)
+		_, err = fmt.Fprintf(w, "%s would stay on %s: no other node can serve them (kubectl baremetal explain ADDRESS shows why)\n", strings.Join(stay, ", "), node)
 	}
 	return err
 }
@@ -256,7 +256,7 @@ func drainState(ctx context.Context, a *cluster.Announcers, node string) (state 
 	p, _ = a.Plan(ctx, "")
 	i := slices.IndexFunc(p.Outages, func(o debugapi.Outage) bool { return o.Node == node })
 	if i < 0 || isMember(p, node) {
-		return "cannot be asked: " + err.Error(), inProgress
+		return "cannot be queried: " + err.Error(), inProgress
 	}
 	stage = announcerDown
 	if p.Outages[i].Cause == plan.CauseMachineSilent {
@@ -274,13 +274,13 @@ func isMember(p debugapi.Plan, node string) bool {
 // drain, because it can move only after the pods do.
 func progress(p debugapi.Plan, node string) (state string, stage drainStage) {
 	if p.World.Node != node {
-		return fmt.Sprintf("cannot be asked: the announcer on %s answered instead", p.World.Node), inProgress
+		return fmt.Sprintf("cannot be queried: the announcer on %s answered instead", p.World.Node), inProgress
 	}
 	if !slices.ContainsFunc(p.World.Members, func(m plan.Member) bool { return m.Name == node && m.Draining }) {
 		if slices.ContainsFunc(p.World.Nodes, func(n plan.Node) bool { return n.Name == node && n.Drain }) {
-			return "hands its addresses over", inProgress
+			return "is handing its addresses over", inProgress
 		}
-		return "has not noticed yet", inProgress
+		return "has not seen the annotation yet", inProgress
 	}
 	var withPods, stuck, left, routers []string
 	for _, a := range p.Answering {
@@ -293,7 +293,7 @@ func progress(p debugapi.Plan, node string) (state string, stage drainStage) {
 		}
 	}
 	if n := len(p.Answering) - len(withPods); n > 0 {
-		left = append(left, "answers for "+output.Addresses(n))
+		left = append(left, "announces "+output.Addresses(n))
 	}
 	if len(stuck) > 0 {
 		left = append(left, "and no other node can serve "+output.ShortList(stuck))

@@ -91,7 +91,7 @@ func (o rebalanceOptions) rebalance(ctx context.Context, c *cluster.Cluster, w i
 		return err
 	}
 	if len(steps) == 0 {
-		fmt.Fprintln(w, "nothing to move: the addresses are even over the nodes that may announce them")
+		fmt.Fprintln(w, "nothing to move: the addresses are spread evenly over the nodes that may announce them")
 	}
 	for i, step := range steps {
 		verb := "would move"
@@ -153,7 +153,7 @@ func joiningNodes(ctx context.Context, client kubeclient.Client, p debugapi.Plan
 		case m.Settling:
 			out = append(out, "node "+m.Name+" is still settling")
 		case m.Passive || m.Away || m.Draining:
-			out = append(out, "node "+m.Name+" does not take part yet")
+			out = append(out, "node "+m.Name+" is not eligible yet")
 		}
 	}
 	for _, t := range reports.FromPlan(p).Problems(time.Now()) {
@@ -203,7 +203,7 @@ func (o rebalanceOptions) move(ctx context.Context, client kubeclient.Client, a 
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("its new home did not start to answer for it: %w", last)
+			return fmt.Errorf("the new node did not start to announce it: %w", last)
 		case <-time.After(pollInterval):
 		}
 	}

@@ -52,7 +52,7 @@ func (t tally) String() string {
 	switch {
 	case !t.watched:
 		// The node had no IP, or connection draining is off, or it ended before this command began.
-		return "any that outlasted the advertisement's linger were cut earlier"
+		return "any that were still open when the advertisement's linger ran out were cut"
 	case t.cut > 0:
 		return fmt.Sprintf("%d finished, %d cut when the advertisement's linger ran out", t.finished, t.cut)
 	}

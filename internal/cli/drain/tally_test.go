@@ -43,7 +43,7 @@ func TestWatchConnectionsReportsFinishedAndCut(t *testing.T) {
 		"the announcer restarts": {[]report{draining(counts{web: 2}), restarting, draining(counts{web: 2}), draining(counts{web: 0})}, "2 finished, 0 cut"},
 		"the IP returns":         {[]report{draining(counts{web: 2}), answers}, "0 finished, 0 cut"},
 		"the route returns":      {[]report{draining(counts{web: 2}), advertises}, "0 finished, 0 cut"},
-		"draining ended before":  {[]report{ended}, "any that outlasted the advertisement's linger were cut earlier"},
+		"draining ended before":  {[]report{ended}, "any that were still open when the advertisement's linger ran out were cut"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -77,7 +77,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 			if err := os.WriteFile(file, archive, 0o600); err != nil {
 				return fmt.Errorf("write the archive: %w", err)
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %d files. Read it before you send it: names and addresses are in it.\n", file, count)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %d files. Review it before you send it: it contains names and IP addresses.\n", file, count)
 			return err
 		},
 	}

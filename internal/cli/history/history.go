@@ -157,6 +157,6 @@ func (h history) print(w io.Writer, addresses int) {
 		fmt.Fprintln(w, "The journals have no matching entry in this period; --since looks further back.")
 	}
 	for _, u := range h.Unread {
-		fmt.Fprintln(w, sanitize.Line(fmt.Sprintf("Without the journal of %s: %s", u.Node, u.Why)))
+		fmt.Fprintln(w, sanitize.Line(fmt.Sprintf("The journal of %s could not be read: %s", u.Node, u.Why)))
 	}
 }

@@ -139,14 +139,14 @@ func (i impact) write(w io.Writer, file string) {
 		}
 	}
 	if i.NobodyAnnounces != "" {
-		fmt.Fprintf(w, "%s: warning: whichever address a Service gets, nobody announces it: %s\n", file, i.NobodyAnnounces.Explain())
+		fmt.Fprintf(w, "%s: warning: no node would announce any address: %s\n", file, i.NobodyAnnounces.Explain())
 	}
 	if i.ActiveHash == "" {
 		fmt.Fprintf(w, "%s: the cluster has no active configuration to compare with\n", file)
 	}
 	moving := ""
 	if len(i.Moves) > 0 {
-		moving = fmt.Sprintf(", and %d would move to another node, which resets their connections unless the nftables table is installed", len(i.Moves))
+		moving = fmt.Sprintf(", and %d would move to another node, which resets their connections unless the nftables rules are enabled", len(i.Moves))
 		output.Table(w, "  SERVICE\tADDRESS\tFROM\tTO\tCAUSE", i.Moves, func(m ownerMove) string {
 			return fmt.Sprintf("  %s\t%s\t%s\t%s\t%s", strings.Join(m.Services, ", "), m.Address, m.From, m.To, m.Cause)
 		})

@@ -160,9 +160,9 @@ func (s Session) print(w io.Writer, now time.Time) {
 	if s.RouterID != "" {
 		here += ", router ID " + s.RouterID
 	}
-	line(w, "here", here)
+	line(w, "local", here)
 	if s.Timers != nil {
-		line(w, "agreed", describeTimers(*s.Timers))
+		line(w, "timers", describeTimers(*s.Timers))
 	}
 	if s.BFD != "" {
 		line(w, "BFD", s.BFD)
@@ -206,7 +206,7 @@ func (r Route) String() string {
 		text += fmt.Sprintf(", AS path longer by %d", r.ASPathPrepend)
 	}
 	if len(r.Conflict) > 0 {
-		text += "; the preference of " + strings.Join(r.Conflict, ", ") + " does not count"
+		text += "; the preference of " + strings.Join(r.Conflict, ", ") + " is ignored"
 	}
 	return text
 }

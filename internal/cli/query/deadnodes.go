@@ -12,7 +12,7 @@ func (e Endpoints) deadNodeLines() (lines []string) {
 		if why := e.DeadNodes[node].Why(); why != "" {
 			lines = append(lines, node+" seems dead, but its pods still get requests, because "+why)
 		} else {
-			lines = append(lines, node+" is dead: the nftables table makes kube-proxy choose another pod, in nftables or iptables mode")
+			lines = append(lines, node+" is dead: the nftables rules make kube-proxy choose another pod, in nftables or iptables mode")
 		}
 	}
 	return lines

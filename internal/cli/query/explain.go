@@ -169,16 +169,16 @@ func (e *Explanation) Confirm(f reports.Set) {
 	switch _, queried := f.Summaries[e.Owner]; {
 	case e.ObserveOnly || e.Owner == "" || e.StandIn != "":
 	case len(e.AnsweredBy) > 1:
-		e.confirmed = output.List(e.AnsweredBy) + " each say that they answer"
+		e.confirmed = output.List(e.AnsweredBy) + " each report that they announce it"
 	case slices.Contains(e.AnsweredBy, e.Owner):
-		e.confirmed = e.Owner + " says that it answers on " + strings.Join(f.Summaries[e.Owner].Answers[e.Address].Links, ", ") +
-			"; kubectl baremetal check finds out whether requests get through"
+		e.confirmed = e.Owner + " reports that it announces it on " + strings.Join(f.Summaries[e.Owner].Answers[e.Address].Links, ", ") +
+			"; kubectl baremetal check tests whether requests get through"
 	case e.Delay != nil && e.Delay.Node == e.Owner:
-		e.confirmed = "no: " + e.Owner + " says that it does NOT answer"
+		e.confirmed = "no: " + e.Owner + " reports that it does NOT announce it"
 	case queried:
-		e.confirmed = "no: " + e.Owner + " says that it does NOT answer; if that lasts, its announcer's log says why"
+		e.confirmed = "no: " + e.Owner + " reports that it does NOT announce it; if this persists, see its announcer's log"
 	default:
-		e.confirmed = "no: the announcer on " + e.Owner + " could not be asked"
+		e.confirmed = "no: the announcer on " + e.Owner + " could not be queried"
 	}
 }
 
@@ -213,7 +213,7 @@ func Explain(p debugapi.Plan, what string) (Answer, error) {
 	for _, address := range addresses {
 		v, ok := plan.Explain(s, address)
 		if !ok {
-			return Answer{}, fmt.Errorf("no Service of ours holds %s", address)
+			return Answer{}, fmt.Errorf("no Service of ours has the address %s", address)
 		}
 		e := newExplanation(s, v)
 		e.Advertisements = advertisements(s, v)
@@ -255,7 +255,7 @@ func resolveAddresses(s plan.Snapshot, what string) ([]netip.Addr, error) {
 			continue
 		}
 		if len(svc.Addresses) == 0 {
-			return nil, fmt.Errorf("the Service %s holds no address; its condition ccm-baremetal.io/Allocated says why", what)
+			return nil, fmt.Errorf("the Service %s has no address; its condition ccm-baremetal.io/Allocated has the reason", what)
 		}
 		return svc.Addresses, nil
 	}

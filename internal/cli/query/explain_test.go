@@ -185,7 +185,7 @@ func TestExplainHandOverAndSilence(t *testing.T) {
 	p := page(t)
 	p.Answering[0].Yield = true
 	out, err := runAgainst(t, p, "explain", "192.0.2.101")
-	if want := "still answering on eth0 until the new owner is heard"; err != nil || !strings.Contains(out, want) {
+	if want := "still answering on eth0 until the new owner announces it"; err != nil || !strings.Contains(out, want) {
 		t.Errorf("%v, without %q:\n%s", err, want, out)
 	}
 	p.Answering = nil
@@ -258,8 +258,8 @@ func TestExplainErrors(t *testing.T) {
 		want string
 	}{
 		{"no such Service", p, []string{"explain", "web/none"}, "the Service web/none is not ours"},
-		{"no address yet", p, []string{"explain", "web/pending"}, "holds no address; its condition ccm-baremetal.io/Allocated says why"},
-		{"nobody's address", p, []string{"explain", "192.0.2.1"}, "no Service of ours holds 192.0.2.1"},
+		{"no address yet", p, []string{"explain", "web/pending"}, "has no address; its condition ccm-baremetal.io/Allocated has the reason"},
+		{"nobody's address", p, []string{"explain", "192.0.2.1"}, "no Service of ours has the address 192.0.2.1"},
 		{"nonsense", p, []string{"explain", "shop"}, `"shop" is neither an address nor NAMESPACE/SERVICE`},
 		{"unknown output", p, []string{"members", "-o", "xml"}, `invalid argument "xml" for "-o, --output" flag: must be text, wide, json or yaml; for lists also name`},
 		{"nothing to suppose", p, []string{"simulate"}, "nothing to simulate: give --drain, --lose, --config or --trace"},

@@ -27,7 +27,7 @@ func (a Answer) Print(w io.Writer) {
 }
 
 func (e Explanation) print(w io.Writer, node string) {
-	fmt.Fprintf(w, "%s, held by %s\n", e.Address, strings.Join(e.Services, ", "))
+	fmt.Fprintf(w, "%s, allocated to %s\n", e.Address, strings.Join(e.Services, ", "))
 	for i, c := range e.Conflicts {
 		line(w, title(i, "conflict"), condition.ForPeople(c))
 	}
@@ -63,7 +63,7 @@ func (e Explanation) print(w io.Writer, node string) {
 	e.printCandidates(w)
 	e.printRouters(w)
 	for i, h := range e.Overruled {
-		line(w, title(i, "no say"), h.Service+": "+describeReason(h.Reason))
+		line(w, title(i, "ignored"), h.Service+": "+describeReason(h.Reason))
 	}
 	if m := e.LastMove; m != nil && m.Cause != plan.CauseReleased { // a release belongs to the IP's previous Service
 		line(w, "last move", output.Clock(m.Time, time.Now())+", "+timeline.Move(*m))
@@ -74,7 +74,7 @@ func (e Explanation) print(w io.Writer, node string) {
 func (e Explanation) printOwner(w io.Writer, node string) {
 	switch {
 	case e.Reason == plan.OnlyBGP && !slices.ContainsFunc(e.Routers, func(a Advertiser) bool { return a.Reason == "" }):
-		line(w, "announced by", "nobody: no node that should advertise it has a BGP session (kubectl baremetal bgp says why)")
+		line(w, "announced by", "nobody: no node that should advertise it has a BGP session (kubectl baremetal bgp shows why)")
 	case e.Reason == plan.OnlyBGP:
 		line(w, "announced by", "every node that can serve it: OnlyBGP (it is advertised to routers, see kubectl baremetal bgp)")
 	case e.Reason == plan.AnnouncedByOthers:
@@ -96,7 +96,7 @@ func (e Explanation) printOwner(w io.Writer, node string) {
 			line(w, "as "+node+" sees it", e.localView())
 		}
 		if e.Delay != nil {
-			line(w, "held back", e.Delay.String())
+			line(w, "delayed", e.Delay.String())
 		}
 	}
 }
@@ -122,9 +122,9 @@ func (e Explanation) printCandidates(w io.Writer) {
 func (e Explanation) printStandIn(w io.Writer) {
 	switch {
 	case e.StandIn != "":
-		line(w, "stand-in", e.StandIn+" answers with the MAC of "+e.Owner+", whose announcer is away")
+		line(w, "stand-in", e.StandIn+" does proxy ARP or NDP with the MAC of "+e.Owner+", whose announcer is down")
 	case e.NoEcho:
-		line(w, "stand-in", "none is possible: "+e.Owner+" answers no echo requests")
+		line(w, "stand-in", "none is possible: "+e.Owner+" does not respond to pings")
 	}
 }
 
@@ -168,7 +168,7 @@ func (e Explanation) localView() string {
 	text := describeReason(e.Reason)
 	switch {
 	case e.HandingOver:
-		text += "; still answering on " + strings.Join(e.Answering, ", ") + " until the new owner is heard"
+		text += "; still answering on " + strings.Join(e.Answering, ", ") + " until the new owner announces it"
 	case len(e.Answering) > 0:
 		text += "; answering on " + strings.Join(e.Answering, ", ")
 	case e.ObserveOnly && e.Reason == plan.Owner:

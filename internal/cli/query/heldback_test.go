@@ -19,7 +19,7 @@ func TestExplainSaysWhyTheOwnerWaits(t *testing.T) {
 	p.Answering = nil
 	p.Orders = []debugapi.Order{waitsForKubeProxy}
 	for want, format := range map[string]string{
-		"NOT answering\n  held back       " + p.World.Node + " waits: the address is new (KubeProxyPending)\n": "text",
+		"NOT answering\n  delayed         " + p.World.Node + " waits: the address is new (KubeProxyPending)\n": "text",
 		`"row": "KubeProxyPending"`: "json",
 	} {
 		out, err := runAgainst(t, p, "explain", "192.0.2.101", "-o", format)

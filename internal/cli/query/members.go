@@ -46,7 +46,7 @@ func (m Member) StateText() string {
 	case len(m.StandIns) > 0:
 		return m.State + " (stand-in: " + strings.Join(m.StandIns, ", ") + ")"
 	case m.NoEcho:
-		return m.State + " (no echo)"
+		return m.State + " (no ping)"
 	}
 	return m.State
 }
@@ -142,7 +142,7 @@ func (ms Members) Print(w io.Writer) {
 	fmt.Fprint(w, membersLegend)
 }
 
-const membersLegend = "\n* the announcer that was asked. RULES is the version of the election rules.\n"
+const membersLegend = "\n* the queried announcer. RULES is the version of the election rules.\n"
 
 // noAnnouncer is the state shown for a Node without an announcer.
 const noAnnouncer = "no announcer"

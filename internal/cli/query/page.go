@@ -208,11 +208,11 @@ func Get(ctx context.Context, client *http.Client, address, path string) (io.Rea
 	}
 	response, err := client.Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("ask the announcer: %w", err)
+		return nil, fmt.Errorf("query the announcer: %w", err)
 	}
 	if response.StatusCode != http.StatusOK {
 		response.Body.Close()
-		return nil, fmt.Errorf("ask the announcer: %s says %s", request.URL, response.Status)
+		return nil, fmt.Errorf("query the announcer: %s returned %s", request.URL, response.Status)
 	}
 	return response.Body, nil
 }

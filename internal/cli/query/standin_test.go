@@ -18,9 +18,9 @@ func TestStandInsAndMachinesWithoutEchoAreNamed(t *testing.T) {
 	}
 	p.Verdicts = plan.Decide(s)
 	for command, wanted := range map[string][]string{
-		"members":              {"active (no echo)", "away (stand-in: n1)"},
-		"explain 198.51.100.7": {"n1 answers with the MAC of n3, whose announcer is away"},
-		"explain 192.0.2.101":  {"none is possible: n1 answers no echo requests"},
+		"members":              {"active (no ping)", "away (stand-in: n1)"},
+		"explain 198.51.100.7": {"n1 does proxy ARP or NDP with the MAC of n3, whose announcer is down"},
+		"explain 192.0.2.101":  {"none is possible: n1 does not respond to pings"},
 	} {
 		out, err := runAgainst(t, p, strings.Fields(command)...)
 		for _, want := range wanted {

@@ -78,7 +78,7 @@ func (e Explanation) printTraffic(w io.Writer) {
 		line(w, title(i, "traffic"), t.String())
 	}
 	if skipped := len(e.receivers()) - maxTrafficNodes; skipped > 0 && len(e.Traffic) > 0 {
-		line(w, "", output.Count(skipped, "more node was", "more nodes were")+" not asked")
+		line(w, "", output.Count(skipped, "more node was", "more nodes were")+" not queried")
 	}
 }
 

@@ -47,7 +47,7 @@ func TestTrafficQueriesAreLimited(t *testing.T) {
 	for i := range maxTrafficNodes + 4 {
 		e.Routers = append(e.Routers, Advertiser{Node: fmt.Sprint("n", i)})
 	}
-	if got := trafficLines(e, nil, serviceproxy.Unknown); len(e.TrafficNodes()) != maxTrafficNodes || !strings.HasSuffix(got, " 4 more nodes were not asked\n") {
+	if got := trafficLines(e, nil, serviceproxy.Unknown); len(e.TrafficNodes()) != maxTrafficNodes || !strings.HasSuffix(got, " 4 more nodes were not queried\n") {
 		t.Errorf("it asks %v, and says:\n%s", e.TrafficNodes(), got)
 	}
 }

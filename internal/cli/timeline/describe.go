@@ -33,9 +33,9 @@ func Describe(e debugapi.Entry, limit int) string {
 	case debugapi.Undrained:
 		return e.Node + ": drain ended"
 	case debugapi.CutOff:
-		return e.Node + ": hears half of the announcers or fewer"
+		return e.Node + ": lost contact with the majority of announcers"
 	case debugapi.Rejoined:
-		return e.Node + ": hears a majority again"
+		return e.Node + ": in contact with the majority again"
 	case debugapi.Forwarding:
 		if e.Detail == "" {
 			return e.Node + ": forwarding fault ended"

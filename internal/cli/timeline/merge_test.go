@@ -80,21 +80,21 @@ func TestMerge(t *testing.T) {
 		"a node that is cut off buries nobody": {[]Journal{
 			journal("n1", of(11, debugapi.CutOff, "n1"), doubtful(down(12, "n2", silent)), doubtful(move(12, "n2", "n1", silent)), of(50, up, "n2")),
 			journal("n2", down(10, "n1", silent)),
-		}, "10 n1: machine silent | 11 n1: hears half of the announcers or fewer"},
+		}, "10 n1: machine silent | 11 n1: lost contact with the majority of announcers"},
 		"nor one that is just rejoining the majority": {[]Journal{
 			journal("n1", of(11, debugapi.CutOff, "n1"), doubtful(down(12, "n3", silent))),
 			journal("n3", of(10, debugapi.CutOff, "n3"), of(13, debugapi.Rejoined, "n3")),
-		}, "10 n3: hears half of the announcers or fewer | 11 n1: hears half of the announcers or fewer | 13 n3: hears a majority again"},
+		}, "10 n3: lost contact with the majority of announcers | 11 n1: lost contact with the majority of announcers | 13 n3: in contact with the majority again"},
 		"of two nodes that rejoin together, neither is refuted": {[]Journal{
 			journal("n1", of(11, debugapi.CutOff, "n1"), doubtful(down(12, "n2", silent)), of(14, debugapi.Rejoined, "n1")),
 			journal("n2", of(10, debugapi.CutOff, "n2"), of(13, debugapi.Rejoined, "n2")),
-		}, "10 n2: hears half of the announcers or fewer | 11 n1: hears half of the announcers or fewer | 12 n2: machine silent | " +
-			"13 n2: hears a majority again | 14 n1: hears a majority again"},
+		}, "10 n2: lost contact with the majority of announcers | 11 n1: lost contact with the majority of announcers | 12 n2: machine silent | " +
+			"13 n2: in contact with the majority again | 14 n1: in contact with the majority again"},
 		"nodes that do not hear each other move nothing": {[]Journal{
 			journal("n1", of(5, debugapi.CutOff, "n1"), doubtful(move(20, "n2", "n3", plan.CauseStandInEnded))),
 			journal("n2", of(5, debugapi.CutOff, "n2")),
 			journal("n3", of(5, debugapi.CutOff, "n3"), doubtful(move(21, "n2", "", plan.CauseStandInEnded))),
-		}, "5 n1: hears half of the announcers or fewer | 5 n2: hears half of the announcers or fewer | 5 n3: hears half of the announcers or fewer"},
+		}, "5 n1: lost contact with the majority of announcers | 5 n2: lost contact with the majority of announcers | 5 n3: lost contact with the majority of announcers"},
 		"the survivor of two is believed": {[]Journal{
 			journal("n1", of(60, up, "n1")), journal("n2", doubtful(down(10, "n1", silent)), doubtful(move(11, "n1", "n2", silent))),
 		}, "10 n1: machine silent | 11 n1 -> n2, machine silent | 60 n1: announcer back"},

@@ -76,9 +76,9 @@ func nodesOf(f reports.Set, problems []reports.Problem, services []uiService) []
 	}
 	for _, t := range problems {
 		// The full message is shown above the cards.
-		cards[t.Node] = uiNode{State: cmp.Or(string(t.Cause), "in trouble"), Tone: bad, links: cards[t.Node].links}
+		cards[t.Node] = uiNode{State: cmp.Or(string(t.Cause), "has a problem"), Tone: bad, links: cards[t.Node].links}
 		for _, node := range t.Partitioned {
-			cards[node] = uiNode{State: "not heard by " + p.World.Node, Tone: bad}
+			cards[node] = uiNode{State: "unreachable from " + p.World.Node, Tone: bad}
 		}
 	}
 

@@ -138,7 +138,7 @@ func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string
 	text := fmt.Sprintf("All Services are %s (%d)", word, count)
 	switch {
 	case len(services) == 0:
-		text = "No Service asks for an address"
+		text = "No Service requests an address"
 	case r.Unchecked > 0:
 		text = fmt.Sprintf("%s %s, and another program announces %d", output.Count(count, "Service is", "Services are"), word, r.Unchecked)
 	case len(names[noPods]) > 0:

@@ -164,7 +164,7 @@ func (s uiService) Problems() []finding.Finding {
 	case s.State == notServed:
 		return []finding.Finding{{Seen: s.Why(), Do: s.Remedy()}}
 	case s.State == inDoubt && !s.InDoubt():
-		return []finding.Finding{{Seen: "its condition says that it is announced, but the announcers name no node", Do: shell.Command("kubectl baremetal explain %s", s.Service)}}
+		return []finding.Finding{{Seen: "its Announced condition is True, but the announcers have elected no node", Do: shell.Command("kubectl baremetal explain %s", s.Service)}}
 	}
 	return s.Findings
 }

@@ -156,7 +156,7 @@ func handler(host string, read func(context.Context) (uiPage, error)) http.Handl
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cache-Control", "no-store")
 		if !slices.Contains(names, r.Host) {
-			http.Error(w, "ask for it by "+host, http.StatusMisdirectedRequest)
+			http.Error(w, "open this page at "+host, http.StatusMisdirectedRequest)
 			return
 		}
 		mux.ServeHTTP(w, r)

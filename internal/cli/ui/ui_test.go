@@ -163,7 +163,7 @@ func TestHeadline(t *testing.T) {
 		"1 of 2 Services may be unreachable: s0 doubt":              {states: []state{inDoubt, served}},
 		"It is not known whether all Services are served doubt":     {states: []state{notChecked}},
 		"1 Service is served, and another program announces 1 good": {[]state{served, notChecked}, diagnose.Report{Unchecked: 1}},
-		"No Service asks for an address good":                       {},
+		"No Service requests an address good":                       {},
 		"All Services with pods are served (1) good":                {states: []state{served, noPods}},
 		"All Services are served (2) good":                          {states: []state{servedWithWarning, served}},
 	} {

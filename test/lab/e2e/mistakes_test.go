@@ -37,7 +37,7 @@ bgp:
 var mistakes = []mistake{
 	{
 		name: "NothingIsWrong", quick: true, make: func(s *scene) { s.expose() },
-		requests: allWork, announced: "Layer2", status: `services ok 1 of ours, 0 not served; tried 1 of 1$`, check: `ok tcp/80 .*: 9 of 9 connection attempts answered ok compare .*tried 4 of 4 ready pods`, explain: `confirmed n\d says that it answers on eth0`,
+		requests: allWork, announced: "Layer2", status: `services ok 1 of ours, 0 not served; tried 1 of 1$`, check: `ok tcp/80 .*: 9 of 9 connection attempts answered ok compare .*tried 4 of 4 ready pods`, explain: `confirmed n\d reports that it announces it on eth0`,
 	},
 	{
 		name: "SelectorMistyped", quick: true,

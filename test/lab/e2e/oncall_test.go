@@ -42,7 +42,7 @@ func (p *plugin) kubectl(args ...string) string {
 }
 
 func (p *plugin) testHabits(address string) {
-	p.prints("explain web -n plugin", 0, address+", held by plugin/web")
+	p.prints("explain web -n plugin", 0, address+", allocated to plugin/web")
 	p.prints("explain service/web -n plugin -o yaml", 0, "- address: "+address)
 	p.prints("services -A -o wide", 0, "POOLS SINCE", address+" Allocated Layer2 lan")
 	p.prints("services -n plugin -o name", 0, "service/web")

@@ -60,7 +60,7 @@ func (c *tableCluster) countDatagrams(t *testing.T, all scrapers) {
 	owner := c.owner(t, counted[0])
 	expect.Eventually(t, "both addresses to be announced", func(ctx context.Context) error {
 		said, err := c.runPlugin(ctx, "explain", "shop/counted")
-		if err == nil && strings.Count(said, "says that it answers") != len(counted) {
+		if err == nil && strings.Count(said, "reports that it announces it") != len(counted) {
 			err = errors.New(said)
 		}
 		return err
