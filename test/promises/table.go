@@ -50,7 +50,7 @@ var (
 	SwitchReboot = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "After a switch was off, every address is answered within a second of its port's return. None moves, and no connection is reset.",
-			Page: "docs/reference/timings.md", Words: "answers within 1 s",
+			Page: "docs/reference/timings.md", Words: "responds within 1 s",
 			Conditions: "Layer 2, default settings. The ports return within 10 s of each other, and forward at once.",
 			Tests: []string{
 				"test/lab/installed TestEverydayEvents", "test/simulator TestSwitchRebootMovesNothing",
@@ -171,7 +171,7 @@ var (
 	CleanReboot = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "The pods of a node that shuts down are marked as not ready within 3 s of their end.",
-			Page: "docs/reference/timings.md", Words: "within 3 s of its end",
+			Page: "docs/reference/timings.md", Words: "within 3 s after Kubernetes and the pods stop",
 			Conditions: "At least three Nodes, a pod on another node, and a working control plane. Nodes reach each other's kubelets.",
 			Tests:      []string{"test/lab/installed TestEverydayEvents", "test/simulator TestNodeIsGoneWhenNothingOfKubernetesAnswers"},
 		},
@@ -181,7 +181,7 @@ var (
 	DeadManagementLink = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "A node that loses only its management link costs its clients 5 s at most.",
-			Page: "docs/reference/timings.md", Words: "5 s after the link",
+			Page: "docs/reference/timings.md", Words: "5 s after the interface",
 			Conditions: CleanReboot.Conditions + " Up to 32 Nodes. Only make soak measures requests.",
 			Tests:      []string{"test/lab/installed TestDeadManagementLink", "test/simulator TestManagementLinkDies"},
 		},
@@ -190,7 +190,7 @@ var (
 	MarksOfTwo = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "With two Nodes, the pods of the dead one are marked as not ready within 15 s.",
-			Page: "docs/reference/timings.md", Words: "the marks take about 15 s",
+			Page: "docs/reference/timings.md", Words: "marking takes about 15 s",
 			Conditions: "The API server and a controller survive. Only make soak measures it.",
 			Tests:      []string{"test/lab/installed TestOneOfTwoNodesIsAvoidedAndMarked"},
 		},
@@ -251,7 +251,7 @@ var (
 	DeadNodeReset = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "With the nftables table, connections to a dead node's pods are reset after 10 to 15 s.",
-			Page: "docs/reference/timings.md", Words: "after 10 to 15 s",
+			Page: "docs/reference/timings.md", Words: "After 10 to 15 s",
 			Conditions: "The address's owner lives, and hears a third announcer or its gateway. nf_conntrack_tcp_loose is 1.",
 			Tests:      []string{"test/lab/installed TestDatapath", "test/lab/installed TestTableAvoidsADeadNode"},
 		},
