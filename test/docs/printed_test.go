@@ -47,6 +47,7 @@ var printedLinks = []string{
 	"docs/reference/chart.md",
 	"docs/reference/configuration.md",
 	"docs/reference/conformance.md",
+	"docs/reference/failover.md#the-table-avoids-dead-nodes",
 	"docs/reference/failover.md#which-pods-are-marked",
 	"docs/reference/frr.md",
 	"docs/reference/known-faults.md",

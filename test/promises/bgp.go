@@ -32,7 +32,7 @@ var (
 	KilledAnnouncer = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "A router drops the routes of an announcer that was killed and does not return within 10 s.",
-			Page: "docs/promises.md", Words: "its routes go within 10 s",
+			Page: "docs/promises.md", Words: "routers drop its routes within 10 s",
 			Conditions: HoldTime.Conditions,
 			Tests:      []string{eventTable},
 		},

@@ -52,7 +52,7 @@ var exact = []Claim{
 	},
 	{
 		Says: "A Service that is pending or unannounced says why.",
-		Page: "docs/promises.md", Words: "says why",
+		Page: "docs/promises.md", Words: "reports why",
 		Conditions: "The API server and the controller work.",
 		Tests: []string{
 			"test/lab/e2e TestAnnouncedConditionTellsTheTruth", "test/lab/e2e TestServicesSayThatNoAnnouncerIsLeft",
