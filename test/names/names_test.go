@@ -47,14 +47,14 @@ var annotations = map[string]about{
 
 // others are names with our domain that are no annotations.
 var others = map[string]string{
-	domain + "Allocated":    "condition of Services, by `ccm-baremetal`: [reasons](services.md#status)",
-	domain + "Placed":       "condition of Services with the [homes](failover.md#homes) of their addresses",
-	domain + "Announced":    "condition of Services, by the announcers; `NoAnnouncer` and `AnnouncedByOthers` by `ccm-baremetal`: [reasons](services.md#status)",
-	domain + "announcer":    "`loadBalancerClass` of the Services that are ours, unless `services.loadBalancerClass` says otherwise",
+	domain + "Allocated":    "Service condition, set by `ccm-baremetal`: [reasons](services.md#status)",
+	domain + "Placed":       "Service condition that records the [home](failover.md#homes) (assigned node) of each address",
+	domain + "Announced":    "Service condition, set by the announcers; `NoAnnouncer` and `AnnouncedByOthers` by `ccm-baremetal`: [reasons](services.md#status)",
+	domain + "announcer":    "`loadBalancerClass` of the Services that ccm-baremetal manages, unless `services.loadBalancerClass` overrides it",
 	domain + "v1alpha1":     "`apiVersion` of the [configuration](configuration.md)",
-	domain + "witness/v1":   "derives the keys that sign reports of dead nodes",
-	domain + "gossip/v1":    "derives gossip keys",
-	domain + "gossip/v1/id": "derives the IDs of gossip keys",
+	domain + "witness/v1":   "label used to derive the keys that sign reports of dead nodes",
+	domain + "gossip/v1":    "label used to derive gossip keys",
+	domain + "gossip/v1/id": "label used to derive the IDs of gossip keys",
 }
 
 // events are the reasons of Events, besides those of the conditions.
@@ -255,25 +255,25 @@ func typed(t *testing.T, dir string) []constant {
 
 func TestReferenceOfNamesIsUpToDate(t *testing.T) {
 	var b strings.Builder
-	b.WriteString("<!-- Generated from the source by: make update -->\n# Names in objects of the API\n\n" +
-		"Changing one of these is an API change. How Services use them: [Services](services.md); Nodes: [Nodes](../nodes.md), [election](failover.md#how-the-owner-is-chosen). [Metrics](metrics.md) have a page of their own.\n" +
-		"Annotations of other products that are understood, and labels and taints of Kubernetes that count, are on those pages.\n\n" +
+	b.WriteString("<!-- Generated from the source by: make update -->\n# Annotations, conditions, events and reasons\n\n" +
+		"These names are part of the API, as are the [metrics](metrics.md). For their use, see [Services](services.md), [Nodes](../nodes.md) and [Failover rules](failover.md#how-the-owner-is-chosen).\n" +
+		"Those pages also list the supported annotations of other products, and the Kubernetes labels and taints that have an effect.\n\n" +
 		"## Annotations\n\n| annotation | on | written by | meaning |\n|---|---|---|---|\n")
 	found := ours(t)
 	for _, name := range slices.Sorted(maps.Keys(annotations)) {
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", name, annotations[name].on, annotations[name].writer, found[name].meaning())
 	}
-	b.WriteString("\n## Other names of the domain\n\n| name | what it is |\n|---|---|\n")
+	b.WriteString("\n## Other names under ccm-baremetal.io\n\n| name | what it is |\n|---|---|\n")
 	for _, name := range slices.Sorted(maps.Keys(others)) {
 		fmt.Fprintf(&b, "| `%s` | %s |\n", name, others[name])
 	}
-	b.WriteString("\n## Events\n\nBesides these, an Event on a Service has the reason of the [condition](services.md#status) that it tells of.\n\n" +
+	b.WriteString("\n## Events\n\nIn addition to these, events that report a Service's [condition](services.md#status) use that condition's reason.\n\n" +
 		"| reason | type | on | meaning |\n|---|---|---|---|\n")
 	said := reasons(t)
 	for _, name := range slices.Sorted(maps.Keys(events)) {
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", name, events[name].writer, events[name].on, said[name].meaning())
 	}
-	b.WriteString("\n## Reasons in `announcer explain` and `/debug/plan`\n\nWhy an address is announced from where it is, or not at all, and why a node is left out. [The rule](failover.md#how-the-owner-is-chosen) has their order.\n\n| reason | meaning |\n|---|---|\n")
+	b.WriteString("\n## Reasons in `announcer explain` and `/debug/plan`\n\nThese reasons explain why a node does or does not announce an address. [Failover rules](failover.md#how-the-owner-is-chosen) lists the order in which they apply.\n\n| reason | meaning |\n|---|---|\n")
 	for _, c := range typed(t, "pkg/announcer/plan") {
 		fmt.Fprintf(&b, "| `%s` | %s |\n", c.value, c.meaning())
 	}
