@@ -13,6 +13,23 @@ type Fault struct {
 	When string // the cause
 	What string // what a user sees, in a sentence or two
 	Test string // the test that reproduces it, as "directory TestName"; may be empty
+
+	// Combined is true if the fault occurs only when several failures coincide.
+	Combined bool
+}
+
+// The generated pages that list the known faults, relative to the repository's root.
+const (
+	ReferencePage = "docs/reference/known-faults.md"
+	CombinedPage  = "test/simulator/known-faults.md"
+)
+
+// Page returns the path of the page that lists the fault.
+func (f Fault) Page() string {
+	if f.Combined {
+		return CombinedPage
+	}
+	return ReferencePage
 }
 
 // Faults returns the list of known faults.
@@ -52,7 +69,7 @@ func Report(faults []Fault, log string) string {
 		}
 	}
 	if b.Len() == 0 {
-		return "This run met none of the faults in docs/reference/known-faults.md.\n"
+		return "This run hit none of the known faults in test/promises/faults.go.\n"
 	}
-	return "Of the faults in docs/reference/known-faults.md, this run met:\n" + b.String()
+	return "This run hit these known faults from test/promises/faults.go:\n" + b.String()
 }

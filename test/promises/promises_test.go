@@ -32,7 +32,7 @@ func TestFaultThatIsSeenIsCounted(t *testing.T) {
 	var r recorder
 	longOutage.Seen(&r, errors.New("for 35 s"))
 	longOutage.Seen(&r, errors.New("for 11 s"))
-	want := "Of the faults in docs/reference/known-faults.md, this run met:\n   2  outage-for-long\n"
+	want := "This run hit these known faults from test/promises/faults.go:\n   2  outage-for-long\n"
 	if got := Report([]Fault{outage, longOutage}, r.log.String()); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}

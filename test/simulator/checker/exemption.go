@@ -3,6 +3,8 @@ package checker
 import (
 	"math"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 // An exemption allows certain symptoms for a limited time during or after a fault.
@@ -77,7 +79,7 @@ func (e exemption) allowance(c *Cluster, s Symptom) time.Duration {
 // source returns the page that documents the exemption.
 func (e exemption) source() string {
 	if e.known {
-		return "docs/reference/known-faults.md"
+		return promises.Known(e.name).Page()
 	}
 	return e.page
 }
