@@ -12,11 +12,11 @@ var exact = []Claim{
 		Says: "A restart or a crash of the announcer moves no address and resets no connection.",
 		Page: "docs/promises.md", Words: "resets no connection",
 		Conditions: "Layer 2. The announcer is back within membership.standIn, a minute by default. No switch inspects ARP. " +
-			"Without the nftables table, nodes reach each other's port 10250.",
+			"Without the nftables rules, nodes reach each other's port 10250.",
 		Tests: []string{"test/lab/e2e TestAddressesStayWithTheirMachines", "test/lab/e2e TestBusyMachineMovesNoAddress"},
 	},
 	{
-		Says: "A hand-over loses no ARP or NDP request.",
+		Says: "A handover loses no ARP or NDP request.",
 		Page: "docs/reference/failover.md", Words: "loses no ARP or NDP request",
 		Conditions: "Another node can announce the address.",
 		Tests:      []string{"test/lab/e2e TestOwnership", "test/lab/e2e TestSIGTERMOfTheOwnerLosesNoRequest", "test/lab/e2e TestDrainAnnotationLosesNoAnswer"},
@@ -24,7 +24,7 @@ var exact = []Claim{
 	{
 		Says: "A drain, a rebalance and a Service's rollout reset no TCP connection.",
 		Page: "docs/reference/failover.md", Words: "TCP connections survive",
-		Conditions: "The nftables table is on, the Node addresses share a subnet, and the connection ends within linger.",
+		Conditions: "The nftables rules are enabled, the Node addresses share a subnet, and the connection ends within linger.",
 		Tests: []string{
 			"test/lab/installed TestDatapath",
 			"pkg/announcer/speaker/datapath TestConnectionsSurviveChainsOfMovesAndRestarts",
@@ -32,7 +32,7 @@ var exact = []Claim{
 		},
 	},
 	{
-		Says: "An address leaves a node on which Kubernetes has died, or whose link the others no longer hear.",
+		Says: "An address leaves a node on which Kubernetes has died, or whose interface other nodes can no longer reach.",
 		Page: "docs/reference/failover.md", Words: "Kubernetes dies",
 		Conditions: "Layer 2, and another node can announce the address.",
 		Tests:      []string{"test/lab/e2e TestAddressesDoNotStayUnreachable"},
@@ -51,7 +51,7 @@ var exact = []Claim{
 		Tests:      []string{"pkg/announcer/speaker/bgp TestPlannedLeaveLosesNoDatagram"},
 	},
 	{
-		Says: "A Service that is pending or unannounced says why.",
+		Says: "A Service that is pending or unannounced reports why.",
 		Page: "docs/promises.md", Words: "reports why",
 		Conditions: "The API server and the controller work.",
 		Tests: []string{
@@ -69,7 +69,7 @@ var exact = []Claim{
 		},
 	},
 	{
-		Says: "No Service's address is configured on a host's link, and no Node's own address is announced.",
+		Says: "No Service's address is configured on a host's interface, and no Node's own address is announced.",
 		Page: "docs/promises.md", Words: "no Node's own address is announced",
 		Conditions: "Always.",
 		Tests:      []string{"test/lab/e2e TestKilledAnnouncerLeavesNothingOnTheNode", "test/lab/e2e TestNodeAddressIsNeverAnnounced"},

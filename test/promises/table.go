@@ -41,7 +41,7 @@ var (
 		Claim: Claim{
 			Says: "Gossip finds a dead node or announcer in a second or two.",
 			Page: "docs/reference/timings.md", Words: "a second or two",
-			Conditions: "Default settings and up to 32 Nodes. Echo cannot decide: two nodes, no ping, or only the process died.",
+			Conditions: "Default settings and up to 32 Nodes. Ping cannot detect it: two nodes, no ping, or only the process died.",
 			Tests:      []string{"test/lab/e2e TestOwnership", "test/lab/e2e TestHardFailureOfTheOwner"},
 		},
 		Figure: 2 * time.Second, Multiple: 1.5,
@@ -49,7 +49,7 @@ var (
 	}
 	SwitchReboot = Promise[time.Duration]{
 		Claim: Claim{
-			Says: "After a switch was off, every address is answered within a second of its port's return. None moves, and no connection is reset.",
+			Says: "After a switch was off, every address is reachable within a second of its port's return. None moves, and no connection is reset.",
 			Page: "docs/reference/timings.md", Words: "responds within 1 s",
 			Conditions: "Layer 2, default settings. The ports return within 10 s of each other, and forward at once.",
 			Tests: []string{
@@ -72,7 +72,7 @@ var (
 	}
 )
 
-const forwardingEvidence = "One answers through another candidate, and has a pod on another node. " +
+const forwardingEvidence = "One Service responds through another candidate, and has a pod on another node. " +
 	"With the policy Cluster, it has neither session affinity nor topology hints. " +
 	"No other node has become NotForwarding in the last ten minutes."
 
@@ -82,7 +82,7 @@ var (
 		Claim: Claim{
 			Says: "The addresses of an owner that stops forwarding move within 20 s.",
 			Page: "docs/reference/timings.md", Words: "within 20 s",
-			Conditions: "Layer 2, and three announcers in its network. A TCP Service answered through the owner before, and none does now. " + forwardingEvidence,
+			Conditions: "Layer 2, and three announcers in its network. A TCP Service responded through the owner before, and none does now. " + forwardingEvidence,
 			Tests:      []string{"test/simulator TestOwnerThatDropsPacketsLosesItsAddresses", "test/lab/e2e TestOwnerThatDoesNotForward"},
 		},
 		Figure: 20 * time.Second, Multiple: 1,
@@ -91,7 +91,7 @@ var (
 		Claim: Claim{
 			Says: "A node that gets an address and does not serve it loses it within 30 s.",
 			Page: "docs/reference/timings.md", Words: "within 30 s",
-			Conditions: "Layer 2, and three announcers in its network. The node is not settling, and no TCP Service answers through it. " + forwardingEvidence,
+			Conditions: "Layer 2, and three announcers in its network. The node is not settling, and no TCP Service responds through it. " + forwardingEvidence,
 			Tests:      []string{"test/simulator TestNodeThatNeverForwardedLosesItsFirstAddress", "test/lab/e2e TestNewOwnerThatDoesNotForward"},
 		},
 		Figure: 30 * time.Second, Multiple: 1,
@@ -107,9 +107,9 @@ var (
 	}
 	KubeProxyEnds = Promise[time.Duration]{
 		Claim: Claim{
-			Says: "A node whose kube-proxy has ended gives up its addresses and routes within 130 s.",
+			Says: "A node whose kube-proxy has exited gives up its addresses and routes within 130 s.",
 			Page: "docs/reference/timings.md", Words: "within 130 s",
-			Conditions: "Its health port has answered before, and refuses connections. That of another candidate answers.",
+			Conditions: "Its health port responded before, and now refuses connections. Another candidate's kube-proxy is healthy.",
 			Tests:      []string{"test/simulator TestOwnerWhoseKubeProxyEndsHandsItsAddressesOver", "test/lab/e2e TestOwnerWhoseKubeProxyEnds"},
 		},
 		Figure: 130 * time.Second, Multiple: 1,
@@ -136,7 +136,7 @@ var (
 			Tests:      []string{"test/lab/installed TestMainPath", "test/lab/installed TestDeadNodeCostsFewRequests"},
 		},
 		Figure: 60, Multiple: 4,
-		Without: 278, Evidence: "Measured once with nodes.deadAfter: 0s, in the time that the gate watches. It was 610 in all.",
+		Without: 278, Evidence: "Measured once with nodes.deadAfter: 0s, in the time that CI observes. It was 610 in all.",
 	}
 	DeadNodeStragglers = Promise[int]{
 		Claim: Claim{
@@ -146,7 +146,7 @@ var (
 			Tests:      []string{"test/lab/installed TestMainPath", "test/lab/installed TestDeadNodeCostsFewRequests"},
 		},
 		Figure: 10, Multiple: 5,
-		Without: 111, Evidence: "Measured once with nodes.deadAfter: 0s, in the time that the gate watches.",
+		Without: 111, Evidence: "Measured once with nodes.deadAfter: 0s, in the time that CI observes.",
 	}
 	PodsMarked = Promise[time.Duration]{
 		Claim: Claim{
@@ -170,17 +170,17 @@ var (
 	}
 	CleanReboot = Promise[time.Duration]{
 		Claim: Claim{
-			Says: "The pods of a node that shuts down are marked as not ready within 3 s of their end.",
+			Says: "The pods of a node that shuts down are marked as not ready within 3 s after they stop.",
 			Page: "docs/reference/timings.md", Words: "within 3 s after Kubernetes and the pods stop",
 			Conditions: "At least three Nodes, a pod on another node, and a working control plane. Nodes reach each other's kubelets.",
 			Tests:      []string{"test/lab/installed TestEverydayEvents", "test/simulator TestNodeIsGoneWhenNothingOfKubernetesAnswers"},
 		},
 		Figure: 3 * time.Second, Multiple: 3,
-		Without: 30 * time.Second, Evidence: "Measured seven times while only silent machines were marked: 30 to 47 s.",
+		Without: 30 * time.Second, Evidence: "Measured seven times while only unreachable hosts were marked: 30 to 47 s.",
 	}
 	DeadManagementLink = Promise[time.Duration]{
 		Claim: Claim{
-			Says: "A node that loses only its management link costs its clients 5 s at most.",
+			Says: "A node that loses only its management interface costs its clients 5 s at most.",
 			Page: "docs/reference/timings.md", Words: "5 s after the interface",
 			Conditions: CleanReboot.Conditions + " Up to 32 Nodes. Only make soak measures requests.",
 			Tests:      []string{"test/lab/installed TestDeadManagementLink", "test/simulator TestManagementLinkDies"},
@@ -198,7 +198,7 @@ var (
 	}
 	DeadNodeWithTable = Promise[int]{
 		Claim: Claim{
-			Says: "With the nftables table a dead node with one pod of three costs few new connections, also without a control plane.",
+			Says: "With the nftables rules, a dead node with one pod of three costs few new connections, also without a control plane.",
 			Page: "docs/promises.md", Words: "| One pod of three | 2 | at most 9 |",
 			Conditions: "kube-proxy in nftables or iptables mode, three Nodes with a pod each, and no sessionAffinity. " +
 				"A client with Linux 6.5's SYN timers makes 50 requests a second for 20 s, and waits 10 s for each.",
@@ -208,11 +208,11 @@ var (
 			},
 		},
 		Figure: mostFailures(1.0 / 3), Multiple: 5,
-		Without: 314, Evidence: "Measured in the same run: an address of MetalLB, which the table leaves alone.",
+		Without: 314, Evidence: "Measured in the same run: an address of MetalLB, which the nftables rules ignore.",
 	}
 	DeadNodeOfTwoWithTable = Promise[int]{
 		Claim: Claim{
-			Says: "With the nftables table a dead node with one pod of two costs few new connections.",
+			Says: "With the nftables rules, a dead node with one pod of two costs few new connections.",
 			Page: "docs/promises.md", Words: "| One pod of two | 10 | at most 21 |",
 			Conditions: "The same, but with two Nodes. Only make soak measures it.",
 			Tests:      DeadNodeWithTable.Tests[:1],
@@ -250,9 +250,9 @@ var (
 	}
 	DeadNodeReset = Promise[time.Duration]{
 		Claim: Claim{
-			Says: "With the nftables table, connections to a dead node's pods are reset after 10 to 15 s.",
+			Says: "With the nftables rules, connections to a dead node's pods are reset after 10 to 15 s.",
 			Page: "docs/reference/timings.md", Words: "After 10 to 15 s",
-			Conditions: "The address's owner lives, and hears a third announcer or its gateway. nf_conntrack_tcp_loose is 1.",
+			Conditions: "The address's owner is up, and can reach a third announcer or its gateway. nf_conntrack_tcp_loose is 1.",
 			Tests:      []string{"test/lab/installed TestDatapath", "test/lab/installed TestTableAvoidsADeadNode"},
 		},
 		Figure: 15 * time.Second, Multiple: 2,
@@ -264,7 +264,7 @@ var (
 var (
 	ControlPlaneFailover = Promise[time.Duration]{
 		Claim: Claim{
-			Says: "The API is away for 1 s at most when the owner or its API server dies.",
+			Says: "The API is unreachable for 1 s at most when the owner or its API server dies.",
 			Page: "docs/reference/timings.md", Words: "1 s at most",
 			Conditions: "Layer 2, default settings, three machines that can ping each other. The dead machine did not lead etcd.",
 			Tests:      []string{"test/lab/bootstrap TestKubeadmThroughTheAddress"},
@@ -276,7 +276,7 @@ var (
 		Claim: Claim{
 			Says: "A planned move delays a request by 1.5 s at most.",
 			Page: "docs/reference/timings.md", Words: "1.5 s at most",
-			Conditions: "Another machine is ready. Only make soak judges the delay.",
+			Conditions: "Another machine is ready. Only make soak checks the delay.",
 			Tests:      []string{"internal/controlplane TestReplacingTheOwnerLosesNoRequest", "test/lab/bootstrap TestKubeadmThroughTheAddress"},
 		},
 		Figure: 1500 * time.Millisecond, Multiple: 1,
@@ -293,7 +293,7 @@ var (
 			Tests:      []string{"test/lab/installed TestOnCall"},
 		},
 		Figure: 5 * time.Second, Multiple: 3,
-		Without: 40 * time.Second, Evidence: "Measured once, without the plugin's limits on silence: the quickest of eleven commands.",
+		Without: 40 * time.Second, Evidence: "Measured once, without the plugin's timeouts: the quickest of eleven commands.",
 	}
 )
 
@@ -303,7 +303,7 @@ var (
 		Claim: Claim{
 			Says: "A new Service gets its address in 300 ms at the median.",
 			Page: "docs/promises.md", Words: "300 ms at the median",
-			Conditions: "1,000 Services are created at once. Only make soak has that many, and judges the time.",
+			Conditions: "1,000 Services are created at once. Only make soak has that many, and checks the time.",
 			Tests:      []string{"test/lab/e2e TestStormOfServices"},
 		},
 		Figure: 300 * time.Millisecond, Multiple: 1,
