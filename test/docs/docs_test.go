@@ -59,10 +59,10 @@ func pages(t *testing.T) map[string]string {
 	return all
 }
 
-// A block is what stands between ``` and ```.
+// A block is a fenced code block.
 type block struct{ language, text string }
 
-// split returns a page without its blocks, and these.
+// split separates a page into its prose and its code blocks.
 func split(page string) (string, []block) {
 	var prose strings.Builder
 	var blocks []block
@@ -90,9 +90,8 @@ var (
 	code    = regexp.MustCompile("`[^`\n]+`")
 )
 
-// anchors returns the names by which links lead to the headings of a page: in
-// lower case, without punctuation, with dashes for blanks, and numbered if there
-// are several of a name.
+// anchors returns the link anchors of a page's headings: in lower case, without punctuation, with
+// dashes for spaces, and numbered if a heading repeats.
 func anchors(page string) []string {
 	prose, _ := split(page)
 	var all []string
@@ -116,7 +115,7 @@ func anchors(page string) []string {
 	return all
 }
 
-// dead says what is wrong with a link on a page; "" for nothing.
+// dead returns why the link from page to target is broken, or "" if it resolves.
 func dead(pages map[string]string, page, target string) string {
 	if strings.Contains(target, "://") {
 		return ""
@@ -165,7 +164,7 @@ func TestDeadLinksAreFound(t *testing.T) {
 	}
 }
 
-// The names of what the documentation speaks of, wherever they stand in it.
+// Patterns for the paths, metrics, make targets and tests that pages mention.
 var (
 	ourPath   = regexp.MustCompile(`(?:^|[\s` + "`" + `(])((?:manifests|docs|pkg|internal|cmd|test|tools|scripts)/[\w./-]*\w)`)
 	ourMetric = regexp.MustCompile(`\b(?:announcer|ccm_baremetal)_[a-z0-9_]*[a-z0-9]\b`)
@@ -173,8 +172,8 @@ var (
 	ourTest   = regexp.MustCompile(`\bTest[A-Z]\w+`)
 )
 
-// names returns what the first group of the pattern, or else all of it, matches
-// on each page.
+// names maps each match of pattern to the pages that contain it. If the pattern has a group, the
+// group's text is the key.
 func names(t *testing.T, pattern *regexp.Regexp) map[string][]string {
 	t.Helper()
 	found := map[string][]string{}
@@ -224,7 +223,7 @@ func TestTargetsOfMakeAreThere(t *testing.T) {
 	}
 }
 
-// A page may name a test by its beginning.
+// A page may refer to a test by a prefix of its name.
 func TestTestsAreThere(t *testing.T) {
 	var tests strings.Builder
 	for _, text := range read(t, "_test.go") {
@@ -237,11 +236,11 @@ func TestTestsAreThere(t *testing.T) {
 	}
 }
 
-// parts are the keys of the document with which an example may begin.
+// parts are the top-level keys that identify an example as a configuration fragment.
 var parts = []string{"services", "pools", "advertisements", "bgp", "membership", "nodes"}
 
-// document makes a whole document of an example that is one, is a part of one, or has one in its Helm values.
-// It returns "" for an example of something else.
+// document returns a complete configuration for a YAML example, which may be a configuration, a
+// fragment, or Helm values that contain a configuration. It returns "" for any other example.
 func document(example string) (string, error) {
 	var keys map[string]any
 	if err := yaml.Unmarshal([]byte(example), &keys); err != nil {

@@ -130,10 +130,10 @@ func (s section) nodes() []plan.Node {
 	return nodes
 }
 
-// An effect says where a configuration announces its pools, and what no reader would want of that.
+// An effect describes where a configuration announces its pools, and any unintended results.
 type effect struct{ lines, problems []string }
 
-// effectOf asks the announcers' plan about the first address of each range of each pool.
+// effectOf computes the announcers' plan for the first address of each range of each pool.
 func effectOf(c config.Config, nodes []plan.Node) effect {
 	var e effect
 	served := map[string]bool{} // by peer
@@ -184,7 +184,8 @@ func (e *effect) add(pool config.Pool, address netip.Addr, byWay map[string][]st
 	}
 }
 
-// linksOf returns the links on which the snapshot's node would answer for an address as its owner.
+// linksOf returns the interfaces on which the snapshot's node would announce an address if it were
+// the owner.
 func linksOf(s plan.Snapshot, address netip.Addr) []plan.Link {
 	v, _ := plan.Explain(s, address)
 	if !slices.Contains(v.Candidates, s.Node) {
@@ -193,7 +194,7 @@ func linksOf(s plan.Snapshot, address netip.Addr) []plan.Link {
 	return v.Links
 }
 
-// snapshotOf is what one node sees of a healthy cluster with one Service.
+// snapshotOf returns one node's view of a healthy cluster with one Service.
 func snapshotOf(c config.Config, nodes []plan.Node, node string, address netip.Addr) plan.Snapshot {
 	lan := []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24"), netip.MustParsePrefix("2001:db8:51::/64")}
 	links := []plan.Link{

@@ -25,10 +25,10 @@ const (
 	domain    = "ccm-baremetal.io/"
 )
 
-// about says of a name on which object it is, and who writes it.
+// about gives the object that carries a name, and either an annotation's writer or an event's type.
 type about struct{ on, writer string }
 
-// annotations are all that we know.
+// annotations lists all of the product's annotations.
 var annotations = map[string]about{
 	domain + "addresses":      {"Service", "you"},
 	domain + "pool":           {"Service", "you"},
@@ -45,7 +45,7 @@ var annotations = map[string]about{
 	domain + "refused":        {"ConfigMap `ccm-baremetal-accepted`", "`ccm-baremetal`"},
 }
 
-// others are names with our domain that are no annotations.
+// others describes the names under our domain that are not annotations.
 var others = map[string]string{
 	domain + "Allocated":    "Service condition, set by `ccm-baremetal`: [reasons](services.md#status)",
 	domain + "Placed":       "Service condition that records the [home](failover.md#homes) (assigned node) of each address",
@@ -88,10 +88,10 @@ var events = map[string]about{
 	"NodeAddressesReplaced": {"Node", "Warning"},
 }
 
-// A constant is a string that the code has a name for.
+// A constant is a constant declaration found in the source.
 type constant struct{ name, kind, value, comment string }
 
-// constants returns those of all packages below a directory, without tests.
+// constants returns the constants declared in the non-test files below dir.
 func constants(t *testing.T, dir string) []constant {
 	t.Helper()
 	var all []constant
@@ -139,8 +139,8 @@ func declared(g *ast.GenDecl) []constant {
 	return all
 }
 
-// text returns what a string literal says, or one after the constant with our
-// domain; "" for everything else.
+// text evaluates a string literal, or an expression of the form prefix + literal. It returns "" for
+// any other expression.
 func text(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.BasicLit:
@@ -155,14 +155,14 @@ func text(e ast.Expr) string {
 	return ""
 }
 
-// meaning is a constant's comment, without what is for programmers only.
+// meaning returns the constant's comment without the leading name and the note about API changes.
 func (c constant) meaning() string {
 	said, _, _ := strings.Cut(c.comment, " Changing ")
 	said = strings.TrimSuffix(strings.TrimPrefix(said, c.name+" "), ".")
 	return said
 }
 
-// ours returns the names with our domain.
+// ours returns the constants whose value starts with our domain, by value.
 func ours(t *testing.T) map[string]constant {
 	t.Helper()
 	all := map[string]constant{}
@@ -184,8 +184,7 @@ func TestEveryNameOfOurDomainIsKnown(t *testing.T) {
 	}
 }
 
-// reasons returns the constants that are reasons of Events about what the CCM or an
-// announcer did, and of nothing else.
+// reasons returns the constants that are used only as event reasons, by value.
 func reasons(t *testing.T) map[string]constant {
 	t.Helper()
 	exported := []string{"Announcing", "ReasonNodeDead", "ReasonNotInitialized", "ReasonOverwritten", "ReasonNotWritten"}
@@ -205,8 +204,8 @@ func TestEveryReasonOfAnEventIsKnown(t *testing.T) {
 	}
 }
 
-// The reasons of the condition Announced that the announcers have for themselves
-// say in their comment with which status they come.
+// The comment of each of the announcers' own reasons for Announced starts with the condition's
+// status.
 func TestEveryReasonOfAnnouncedIsExplained(t *testing.T) {
 	page, err := os.ReadFile(root + "/docs/reference/services.md")
 	if err != nil {
@@ -228,7 +227,7 @@ func TestEveryReasonOfAnnouncedIsExplained(t *testing.T) {
 	}
 }
 
-// Whoever meets a reason of the CCM's condition finds out what to do about it.
+// The manual must explain every reason of the Allocated condition.
 func TestEveryReasonOfAllocatedIsExplained(t *testing.T) {
 	page, err := os.ReadFile(root + "/docs/reference/services.md")
 	if err != nil {

@@ -54,13 +54,13 @@ type T interface {
 
 const seenPrefix = "KNOWN FAULT "
 
-// Seen logs that a test has met the fault. Report counts these lines.
+// Seen logs that a test hit the fault, with the symptom in how. Report counts these lines.
 func (f Fault) Seen(t T, how error) {
 	t.Helper()
 	t.Logf("%s%s: %v", seenPrefix, f.Name, how)
 }
 
-// Report returns the faults that the log of a run has, and how often.
+// Report returns a summary of how often each of the faults appears in a test run's log.
 func Report(faults []Fault, log string) string {
 	var b strings.Builder
 	for _, f := range faults {

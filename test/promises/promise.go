@@ -40,7 +40,7 @@ type row interface{ claim() Claim }
 
 func (c Claim) claim() Claim { return c }
 
-// Claims returns all that is promised, with a figure or without.
+// Claims returns all claims, with or without a figure.
 func Claims() (all []Claim) {
 	for _, p := range figures {
 		all = append(all, p.claim())
@@ -51,8 +51,8 @@ func Claims() (all []Claim) {
 // Soak reports whether the tests have the machine to themselves, as in make soak.
 func Soak() bool { return os.Getenv("CCM_SOAK") != "" }
 
-// Bound returns the most that a test in real time accepts: the figure in a soak, and else
-// its multiple. A test in simulated time always uses Figure.
+// Bound returns the largest value that a real-time test accepts: Figure in a soak, and Figure times
+// Multiple otherwise. A test in simulated time always uses Figure.
 func (p Promise[T]) Bound() T {
 	if Soak() {
 		return p.Figure

@@ -2,7 +2,7 @@ package promises
 
 import "time"
 
-// figures lists the promises of this file.
+// figures lists all promises that have a figure.
 var figures = []row{
 	Failover, SlowestFailover, FailoverByGossip, SwitchReboot, BFD, HoldTime, HoldAndRestartTime, KilledAnnouncer, RoutesReturn,
 	KilledAnnouncerAfterRefusal,
@@ -76,7 +76,7 @@ const forwardingEvidence = "One Service responds through another candidate, and 
 	"With the policy Cluster, it has neither session affinity nor topology hints. " +
 	"No other node has become NotForwarding in the last ten minutes."
 
-// A node that lives and does not serve.
+// A node that is up but does not forward.
 var (
 	OwnerStopsForwarding = Promise[time.Duration]{
 		Claim: Claim{
