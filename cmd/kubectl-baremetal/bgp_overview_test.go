@@ -44,7 +44,7 @@ func TestBGPOverviewWithOlderAndUnreachableAnnouncers(t *testing.T) {
 
 func TestPageShowsBGPSessions(t *testing.T) {
 	c := routedCase{sessions: "ss"}
-	held := []debugapi.Held{{Address: c.page(t, 0).Verdicts[0].Address, Services: []string{"shop/s0"}, Advertisers: 2}}
+	held := []debugapi.ServiceAddress{{Address: c.page(t, 0).Verdicts[0].Address, Services: []string{"shop/s0"}, Advertisers: 2}}
 	var pages []http.HandlerFunc
 	for i, node := range []string{"n1", "n2", "n3"} {
 		var entries []debugapi.Entry

@@ -92,7 +92,7 @@ func newLargeCluster(t *testing.T) (*largeCluster, *api) {
 		svc.Status.Conditions[0].Message = config.Verdict([]config.Confirmation{{Address: address, Pool: "lan"}})
 		services.Items = append(services.Items, *svc)
 
-		at, held := began.Add(time.Duration(i)*5*time.Second), []debugapi.Held{{Address: address, Services: []string{"shop/" + serviceName}}}
+		at, held := began.Add(time.Duration(i)*5*time.Second), []debugapi.ServiceAddress{{Address: address, Services: []string{"shop/" + serviceName}}}
 		l.journal = append(l.journal,
 			debugapi.Entry{Time: at, Kind: debugapi.Down, Node: name, Cause: plan.CauseAnnouncerStopped},
 			debugapi.Entry{Time: at, Kind: debugapi.StandIn, Node: name, To: largeName((i + 500) % largeNodes), Addresses: held},

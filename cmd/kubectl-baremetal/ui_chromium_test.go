@@ -135,8 +135,8 @@ func scenePlan(t *testing.T) debugapi.Plan {
 // sceneHistory returns journal entries for three IP moves in the last three hours.
 func sceneHistory() []debugapi.Entry {
 	move := func(ago time.Duration, from, to string, cause plan.Cause, address, service string) debugapi.Entry {
-		held := debugapi.Held{Address: netip.MustParseAddr(address), Services: []string{service}}
-		return debugapi.Entry{Time: time.Now().Add(-ago), Kind: debugapi.Moved, From: from, To: to, Cause: cause, Addresses: []debugapi.Held{held}}
+		held := debugapi.ServiceAddress{Address: netip.MustParseAddr(address), Services: []string{service}}
+		return debugapi.Entry{Time: time.Now().Add(-ago), Kind: debugapi.Moved, From: from, To: to, Cause: cause, Addresses: []debugapi.ServiceAddress{held}}
 	}
 	return []debugapi.Entry{
 		move(3*time.Hour, "n3", "", plan.CauseNoEndpoints, "192.0.2.203", "media/tv"),

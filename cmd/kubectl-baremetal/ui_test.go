@@ -98,7 +98,7 @@ func thirdNodeDies(s *stage) {
 		for i, v := range s.plan.Verdicts {
 			if before[i].Owner == "n3" && v.Owner == heir {
 				outage.Addresses = append(outage.Addresses, v.Address)
-				move.Addresses = append(move.Addresses, debugapi.Held{Address: v.Address, Services: v.Services})
+				move.Addresses = append(move.Addresses, debugapi.ServiceAddress{Address: v.Address, Services: v.Services})
 			}
 		}
 		if len(move.Addresses) > 0 {

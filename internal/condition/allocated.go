@@ -59,9 +59,9 @@ func Allocated(confirmed []Confirmation, notes ...string) string {
 	return Join(parts...)
 }
 
-// WithRemark appends text to an Allocated message as a note, escaped so that it cannot confirm an
+// WithNote appends text to an Allocated message as a note, escaped so that it cannot confirm an
 // IP.
-func WithRemark(message, text string) string { return Join(message, escapeNote(text)) }
+func WithNote(message, text string) string { return Join(message, escapeNote(text)) }
 
 // escapeNote escapes text so that it forms a single message part and does not begin with an IP,
 // which would be parsed as a Confirmation.

@@ -34,7 +34,7 @@ func TestAllocatedConfirmsWhatWasGivenAndNothingElse(t *testing.T) {
 		if got := Confirmed(message); !slices.Equal(got, bare(c.confirmed)) {
 			t.Errorf("%s: %q confirms %+v", name, message, got)
 		}
-		more := WithRemark(message, "192.0.2.66 and; 192.0.2.67")
+		more := WithNote(message, "192.0.2.66 and; 192.0.2.67")
 		if got := Confirmed(more); !slices.Equal(got, bare(c.confirmed)) {
 			t.Errorf("%s: with a remark it confirms %+v: %s", name, got, more)
 		}
@@ -71,7 +71,7 @@ func FuzzAllocated(f *testing.F) {
 		}
 		want := []Confirmation{{Address: given, Pool: pool}}
 		message := Allocated([]Confirmation{{Address: given, Pool: pool, Note: note}}, text, note)
-		for _, m := range []string{message, WithRemark(message, text)} {
+		for _, m := range []string{message, WithNote(message, text)} {
 			if got := Confirmed(m); !slices.Equal(got, want) {
 				t.Errorf("%q confirms %+v", m, got)
 			}

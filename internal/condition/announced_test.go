@@ -61,7 +61,7 @@ func TestForPeopleRewordsConflicts(t *testing.T) {
 		"n2": "192.0.2.1 of n1: the kernel of node n2 (the address is on one of its interfaces), m, claims it on eth0",
 	} {
 		c := Conflict{Address: netip.MustParseAddr("192.0.2.1"), Owner: "n1", Link: "eth0", MAC: "m", Node: node}
-		if got := ForPeople(c.String()); got != want {
+		if got := ForDisplay(c.String()); got != want {
 			t.Errorf("got %q", got)
 		}
 	}

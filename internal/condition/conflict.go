@@ -53,9 +53,9 @@ func (c Conflict) String() string {
 	return fmt.Sprintf("%s of %s: %s, %s%s%s", c.Address, c.Owner, whose, c.MAC, claimsItOn, c.Link)
 }
 
-// ForPeople rewords the conflicts in an Announced message for display. The stored wording cannot
+// ForDisplay rewords the conflicts in an Announced message for display. The stored wording cannot
 // change, because other releases parse it.
-func ForPeople(message string) string {
+func ForDisplay(message string) string {
 	return strings.NewReplacer(
 		foreignHost, "another machine",
 		ipvsGuess, "(the address is on one of its interfaces)",

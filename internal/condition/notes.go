@@ -14,9 +14,9 @@ const (
 	notUnderstood   = "not understood: "
 )
 
-// RemarksIn returns the parts of an Allocated message that are notes for the user: everything
+// NotesIn returns the parts of an Allocated message that are notes for the user: everything
 // except the confirmed IPs and the "not announced yet" mark.
-func RemarksIn(message string) []string {
+func NotesIn(message string) []string {
 	return slices.DeleteFunc(Parts(message), func(part string) bool {
 		_, confirms := confirmation(part)
 		return part == "" || confirms || strings.HasPrefix(part, notAnnouncedYet)
@@ -62,7 +62,7 @@ func MarkUnannounced(message string, addresses []netip.Addr) string {
 	for i, address := range addresses {
 		texts[i] = address.String()
 	}
-	return WithRemark(message, notAnnouncedYet+strings.Join(texts, ", "))
+	return WithNote(message, notAnnouncedYet+strings.Join(texts, ", "))
 }
 
 // UnannouncedIn returns the IPs that an Allocated message lists as not announced yet. See

@@ -27,7 +27,7 @@ func today() map[string]string {
 			{Address: v6, Note: "kept though it is in no pool any more"},
 		}),
 		"Allocated/remark":      Allocated(nil, "192.0.2.1 is in use by web/other"),
-		"Allocated/annotations": WithRemark(Allocated(both[:1]), NotUnderstood([]string{"ccm-baremetal.io/adresses", "ccm-baremetal.io/pol"})),
+		"Allocated/annotations": WithNote(Allocated(both[:1]), NotUnderstood([]string{"ccm-baremetal.io/adresses", "ccm-baremetal.io/pol"})),
 		"Allocated/sharing":     Allocated(both[:1], SharingEnds(time.Date(2026, time.March, 1, 8, 0, 31, 0, time.UTC), "ports clash")),
 		"Allocated/routed-via":  Allocated([]Confirmation{{Address: v4, Pool: "public", Note: KeptIfRoutedVia}}),
 		"Allocated/joined":      Allocated([]Confirmation{{Address: v4, Pool: "public", Joined: 2, Note: KeptIfRoutedVia}}),
@@ -70,7 +70,7 @@ func read(conditionType, message string) string {
 		for _, c := range Confirmed(message) {
 			found("confirmed", fmt.Sprintf("%s pool %q joined %d", c.Address, c.Pool, c.Joined))
 		}
-		found("remarks", RemarksIn(message))
+		found("remarks", NotesIn(message))
 		found("not understood", NotUnderstoodIn(message))
 		found("sharing ends", SharingEndsIn(message))
 		found("kept next hops", KeptNextHopsIn(message))

@@ -73,9 +73,9 @@ func (l *loop) openGossip(pings gossip.Echo) (*peerGossip, error) {
 	g.contacts.Store(&map[string]netip.Addr{vipContact: g.vip})
 	g.Members, err = gossip.New(gossip.Options{
 		Name: g.name, Address: g.own, Port: int(l.flags.GossipPort), Label: gossipLabel,
-		Detection: config.Detection(l.flags.Detection), Keys: [][]byte{key}, Kick: l.trigger, Log: l.log,
+		Detection: config.Detection(l.flags.Detection), Keys: [][]byte{key}, Notify: l.trigger, Log: l.log,
 		Contacts: func() (map[string]netip.Addr, error) { return *g.contacts.Load(), nil },
-		Machines: &gossip.Machines{ // no stand-ins: a host loses the VIP when its process exits
+		Hosts: &gossip.Hosts{ // no stand-ins: a host loses the VIP when its process exits
 			Echo: pings,
 		},
 	})

@@ -85,7 +85,7 @@ func (l *loop) open(ctx context.Context) error {
 	if l.gossip, err = l.openGossip(pings); err != nil {
 		return err
 	}
-	l.speaker = l2.New(l2.Options{Node: l.self.Name, Log: l.log, Kick: l.trigger})
+	l.speaker = l2.New(l2.Options{Node: l.self.Name, Log: l.log, Notify: l.trigger})
 	defer l.speaker.Close()
 	l.router = bgp.New(bgp.Options{Node: l.self.Name, Password: l.password, Dial: bgp.Dial, Log: l.log})
 	defer l.router.Close()

@@ -34,7 +34,7 @@ func (t *Table) choose(s Service, address netip.Addr) string {
 		return "" // the address is not announced by layer 2
 	case home != "":
 		// The home stays, unless a rule below replaces it.
-	case len(all) > 1 || slices.Contains(s.Held, address):
+	case len(all) > 1 || slices.Contains(s.Ingress, address):
 		// The IP is in use without a home, so its owner was elected by hash. The hash winner among
 		// all selected nodes is either that owner or not a candidate, so making it the home moves
 		// no traffic.
@@ -67,8 +67,8 @@ func (t *Table) choose(s Service, address netip.Addr) string {
 // which therefore comes from another product. MetalLB uses the same hash, but announces both
 // families from the winner for the Service's first IP.
 func hashedBy(s Service, address netip.Addr) netip.Addr {
-	if len(s.Reports) == 0 && dualStack(s.Held) {
-		return s.Held[0]
+	if len(s.Reports) == 0 && dualStack(s.Ingress) {
+		return s.Ingress[0]
 	}
 	return address
 }

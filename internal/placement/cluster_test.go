@@ -88,8 +88,8 @@ func (c *cluster) control() bool {
 	c.table.Configure(c.config, nodes)
 	before := c.writes
 	for _, s := range c.services {
-		if homes, _ := c.table.Place(*s); !slices.Equal(homes, s.Stored) || !slices.Equal(s.Held, s.Addresses) {
-			s.Stored, s.Held = homes, s.Addresses
+		if homes, _ := c.table.Place(*s); !slices.Equal(homes, s.Stored) || !slices.Equal(s.Ingress, s.Addresses) {
+			s.Stored, s.Ingress = homes, s.Addresses
 			c.writes++
 		}
 	}
@@ -110,7 +110,7 @@ func (c *cluster) snapshot() plan.Snapshot {
 	}
 	for _, s := range c.services {
 		out.Services = append(out.Services, plan.Service{
-			Name: s.Key, Created: s.Created, Addresses: s.Held, Homes: s.Stored, Allocated: true,
+			Name: s.Key, Created: s.Created, Addresses: s.Ingress, Homes: s.Stored, Allocated: true,
 			Local: c.pods[s.Key] != nil, Endpoints: plan.Endpoints{Ready: c.pods[s.Key], Nodeless: true},
 		})
 	}

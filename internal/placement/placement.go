@@ -30,7 +30,7 @@ type Service struct {
 	Addresses []netip.Addr // the IPs that the allocator has just decided on
 
 	// The ingress IPs, homes and owners in the Service's current status.
-	Held    []netip.Addr
+	Ingress []netip.Addr
 	Stored  config.Homes
 	Reports map[netip.Addr]condition.OwnerReport
 }
@@ -114,8 +114,8 @@ func (t *Table) Configure(c config.Config, nodes []Node) {
 // Restore loads the IPs and homes from a Service's status into the table, without choosing any.
 // Call it for every Service before the first Place.
 func (t *Table) Restore(s Service) {
-	t.addresses[s.Key] = s.Held
-	for _, a := range s.Held {
+	t.addresses[s.Key] = s.Ingress
+	for _, a := range s.Ingress {
 		t.set(a, t.holders[a].with(holder{s.Key, s.Created, s.Stored.Of(a), s.Reports[a]}))
 	}
 }

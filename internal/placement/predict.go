@@ -57,7 +57,7 @@ func predict(s plan.Snapshot, reports map[netip.Addr]condition.OwnerReport, chos
 		if chosen(svc) {
 			one := Service{
 				Key: svc.Namespace + "/" + svc.Name, Created: svc.Created, Labels: svc.Labels,
-				Addresses: svc.Addresses, Held: svc.Addresses, Stored: svc.Homes, Reports: reports,
+				Addresses: svc.Addresses, Ingress: svc.Addresses, Stored: svc.Homes, Reports: reports,
 			}
 			all = append(all, one)
 			place[one.Key] = i

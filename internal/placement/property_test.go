@@ -186,7 +186,7 @@ func BenchmarkPlace10000AddressesOn1000Nodes(b *testing.B) {
 	}
 	for b.Loop() {
 		for _, s := range c.services {
-			s.Held, s.Stored = nil, nil
+			s.Ingress, s.Stored = nil, nil
 		}
 		c.restart()
 		c.control()

@@ -65,7 +65,7 @@ func (c *cluster) do(verb string, args []string) {
 		c.resize(args[0], 1)
 		s := c.service(args[0])
 		s.Addresses = append(s.Addresses, netip.MustParseAddr(args[1]))
-		s.Held = s.Addresses
+		s.Ingress = s.Addresses
 	case "pods":
 		c.pods[args[0]] = args[1:]
 	case "delete":

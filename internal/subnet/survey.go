@@ -145,9 +145,9 @@ func (s Survey) onInterfaces(interfaces map[string][]string) Survey {
 	return s
 }
 
-// HasSilentSubnet reports whether the survey may have missed a subnet: some Node did not respond,
+// HasUnreportedSubnet reports whether the survey may have missed a subnet: some Node did not respond,
 // and its InternalIPs are outside all reported subnets.
-func (s Survey) HasSilentSubnet() bool {
+func (s Survey) HasUnreportedSubnet() bool {
 	var reported []Subnet
 	for _, n := range s.Nodes {
 		reported = append(reported, n.Subnets...)

@@ -50,7 +50,7 @@ import (
 type Source interface {
 	// Inputs returns the observed state, or an error while any part of it is unknown. After an
 	// error, the current announcements stay in place.
-	Inputs() (selfstate.Facts, error)
+	Inputs() (selfstate.Inputs, error)
 }
 
 // A Speaker announces addresses by layer 2. Set makes it announce exactly the addresses in want.

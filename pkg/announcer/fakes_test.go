@@ -28,16 +28,16 @@ type fakeSource struct {
 	reads int // how often a snapshot was taken
 }
 
-func (w *fakeSource) Inputs() (selfstate.Facts, error) {
+func (w *fakeSource) Inputs() (selfstate.Inputs, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.reads++
 	if w.err != nil {
-		return selfstate.Facts{}, w.err
+		return selfstate.Inputs{}, w.err
 	}
 	s := w.state
 	s.Members, s.Services = slices.Clone(s.Members), slices.Clone(s.Services)
-	return selfstate.Facts{World: s, LastPingAnswered: time.Now()}, nil
+	return selfstate.Inputs{Cluster: s, LastPingAnswered: time.Now()}, nil
 }
 
 func (w *fakeSource) change(edit func(*plan.Snapshot)) {

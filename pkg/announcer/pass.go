@@ -59,7 +59,7 @@ func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
 	}
 
 	// Health: determine this node's rank.
-	inputs.World.Links, inputs.Reclaim = a.takeover.RankLinks(p.Started, inputs.World.Links)
+	inputs.Cluster.Links, inputs.Reclaim = a.takeover.RankLinks(p.Started, inputs.Cluster.Links)
 	a.self = a.selfState.Step(p.Started, inputs)
 	if a.self.Passive {
 		return passiveReasons[a.self.Phase]

@@ -32,9 +32,9 @@ func Verdict(confirmed []Confirmation, remarks ...string) string {
 // VerdictParts splits a condition message into its entries, such as addresses and notes.
 func VerdictParts(message string) []string { return condition.Parts(message) }
 
-// WithRemark appends text as a note to the message of an Allocated condition. The note is never
+// WithNote appends text as a note to the message of an Allocated condition. The note is never
 // parsed as an allocated address.
-func WithRemark(message, text string) string { return condition.WithRemark(message, text) }
+func WithRemark(message, text string) string { return condition.WithNote(message, text) }
 
 // SharingEnds returns the note for the Allocated condition of a Service that is no longer
 // compatible with the Services sharing its address. at is when the sharing ends, and why is the

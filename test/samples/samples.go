@@ -59,8 +59,8 @@ func Plan(t *testing.T) debugapi.Plan {
 
 // Night returns five hours of journal entries. The last ones record that n3 died 77 s before now.
 func Night(now time.Time) []debugapi.Entry {
-	addresses := func(i int) []debugapi.Held {
-		return []debugapi.Held{{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)}), Services: []string{fmt.Sprint("shop/s", i)}}}
+	addresses := func(i int) []debugapi.ServiceAddress {
+		return []debugapi.ServiceAddress{{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)}), Services: []string{fmt.Sprint("shop/s", i)}}}
 	}
 	ago := func(minutes time.Duration) time.Time { return now.Add(-minutes * time.Minute) }
 	return []debugapi.Entry{

@@ -56,7 +56,7 @@ func newCrowdMember(number int, configHash string) *crowdMember {
 	}
 	return &crowdMember{
 		Contact: detector.Contact{Name: name, Address: netip.AddrPortFrom(address, 7956)},
-		table:   detector.New(time.Now(), detector.Settings{Name: name, InstanceID: uint64(number), Rules: election.Rules, WatchesMachines: true}),
+		table:   detector.New(time.Now(), detector.Settings{Name: name, InstanceID: uint64(number), Rules: election.Rules, WatchesHosts: true}),
 		state:   detector.State{Config: configHash, Links: []plan.Link{link}, Digest: plan.DigestOf(nil)},
 	}
 }

@@ -37,7 +37,7 @@ func (c *cluster) runGossiper(ctx context.Context, n *node, a *announcer) {
 		Name: n.name, Address: n.address, Port: c.config.Membership.Port, Label: "simulated", Keys: [][]byte{[]byte("simulated")},
 		Detection: c.config.Membership.Detection, LargeCluster: len(c.roster().contacts) > config.SmallCluster,
 		Contacts: func() (map[string]netip.Addr, error) { return c.roster().contacts, nil },
-		Machines: &gossip.Machines{Echo: a.process, StandIn: func() map[string]detector.HoldLimit { return c.roster().limits }},
+		Hosts:    &gossip.Hosts{Echo: a.process, StandIn: func() map[string]detector.HoldLimit { return c.roster().limits }},
 		Network:  a.process,
 	})
 	if err != nil {

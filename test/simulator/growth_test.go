@@ -46,10 +46,10 @@ var partsOfAPass = map[string]func(loop.Pass) func(){
 		state, now := selfstate.New(p.Started, nil), p.Started
 		before := p.Snapshot
 		before.Members = slices.Concat(before.Members, before.Departed)
-		state.Step(now, selfstate.Facts{World: before})
+		state.Step(now, selfstate.Inputs{Cluster: before})
 		return func() {
 			now = now.Add(time.Second)
-			state.Step(now, selfstate.Facts{World: p.Snapshot})
+			state.Step(now, selfstate.Inputs{Cluster: p.Snapshot})
 			state.RecordDecision(p.Verdicts, nil, plan.SysctlEffect{})
 		}
 	},

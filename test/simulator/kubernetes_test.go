@@ -201,7 +201,7 @@ func (c *cluster) placeHomes() {
 			Reports: condition.OwnersIn(c.condition(s, config.ConditionAnnounced).Message),
 		}
 		if placed != "" {
-			in.Held = in.Addresses
+			in.Ingress = in.Addresses
 		}
 		if all, _ := c.homes.Place(in); all.String() != placed {
 			o := c.api.services[s.name]

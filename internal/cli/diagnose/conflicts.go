@@ -51,7 +51,7 @@ func conflicts(obs observed.State) finding.Finding {
 	}
 	switch {
 	case len(all) > 0:
-		return finding.Failure(name, condition.ForPeople(strings.Join(slices.Sorted(maps.Values(all)), "\n")), remedy)
+		return finding.Failure(name, condition.ForDisplay(strings.Join(slices.Sorted(maps.Values(all)), "\n")), remedy)
 	case obs.Services.Why != "":
 		return finding.Inconclusive(name, obs.Services.Why, "")
 	}

@@ -52,7 +52,7 @@ func assign(set reports.Set, routed map[netip.Addr][]string, probes []model.Prob
 			continue
 		}
 		p.Compared = map[string]debugapi.Check{}
-		p.ClientNode = healthcheck.Asker(set.Snapshot, v)
+		p.ClientNode = healthcheck.ProbeSource(set.Snapshot, v)
 		if p.ClientNode != "" {
 			a.probeSetFor(p.ClientNode, p).AsClient = true
 		}

@@ -131,13 +131,13 @@ func Read(ctx context.Context, c *cluster.Cluster, since time.Duration) (h histo
 // Service need not exist any more. Configuration changes are always kept.
 func filterEntries(c *cluster.Cluster, entries []debugapi.Entry, arg string) ([]debugapi.Entry, error) {
 	if address, err := netip.ParseAddr(arg); err == nil {
-		return timeline.About(entries, func(h debugapi.Held) bool { return h.Address == address.Unmap() }), nil
+		return timeline.About(entries, func(h debugapi.ServiceAddress) bool { return h.Address == address.Unmap() }), nil
 	}
 	names := c.Names(arg)
 	if !strings.Contains(names[len(names)-1], "/") {
 		return nil, fmt.Errorf("%q is neither an address nor a Service; for a node give --node", arg)
 	}
-	return timeline.About(entries, func(h debugapi.Held) bool {
+	return timeline.About(entries, func(h debugapi.ServiceAddress) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(h.Services, name) })
 	}), nil
 }

@@ -100,7 +100,7 @@ func (ic impactChecker) check(f *checkedFile) {
 	f.Warnings = append(f.Warnings, ic.hostWarnings(f.config)...)
 	f.Warnings = append(f.Warnings, ic.controlPlane.warnings(f.config)...)
 	affected := found.Addresses()
-	i := &impact{InUse: found.InUse, Affected: len(affected), Effects: effects(found.Effects), Silent: effects(found.Silent), Moves: ic.ownerMoves(f.config)}
+	i := &impact{InUse: found.InUse, Affected: len(affected), Effects: effects(found.Effects), Silent: effects(found.NotAnnounced), Moves: ic.ownerMoves(f.config)}
 	i.NobodyAnnounces = ic.survey.NobodyAnnounces(f.config)
 	if ic.activeConfig != nil {
 		i.ActiveHash = ic.activeConfig.Hash

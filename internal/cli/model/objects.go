@@ -107,7 +107,7 @@ func LeaseAge(l *coordination.Lease, now time.Time) (age time.Duration, current 
 // our Allocated condition.
 func ShowsOtherAddresses(svc *v1.Service) bool {
 	given := balancer.ConfirmedBy(balancer.Allocated(svc))
-	shown := balancer.Held(svc)
+	shown := balancer.IngressIPs(svc)
 	slices.SortFunc(given, netip.Addr.Compare)
 	slices.SortFunc(shown, netip.Addr.Compare)
 	return svc.Spec.Type == v1.ServiceTypeLoadBalancer && len(given) > 0 && !slices.Equal(given, shown)

@@ -73,7 +73,7 @@ func (u Uses) Describe(address netip.Addr) string {
 func (u Uses) InPools(c config.Config, services []*v1.Service, reserved []netip.Addr) (warnings []Warning) {
 	holders := map[netip.Addr][]*v1.Service{}
 	for _, svc := range services {
-		for _, address := range balancer.Held(svc) {
+		for _, address := range balancer.IngressIPs(svc) {
 			holders[address] = append(holders[address], svc)
 		}
 	}

@@ -29,7 +29,7 @@ func (a Answer) Print(w io.Writer) {
 func (e Explanation) print(w io.Writer, node string) {
 	fmt.Fprintf(w, "%s, allocated to %s\n", e.Address, strings.Join(e.Services, ", "))
 	for i, c := range e.Conflicts {
-		line(w, title(i, "conflict"), condition.ForPeople(c))
+		line(w, title(i, "conflict"), condition.ForDisplay(c))
 	}
 	for _, f := range e.Findings {
 		line(w, "problem", f.Service+": "+f.Seen)

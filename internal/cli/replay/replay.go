@@ -164,7 +164,7 @@ func newCluster(t Trace, r Rule) *cluster {
 	c := &cluster{trace: t, rule: r, nodes: map[string]*node{}, ownersByState: map[string][]string{}, snapshot: initialSnapshot(t)}
 	for _, name := range t.Nodes {
 		n := &node{state: settling.New(epoch, nil)}
-		n.history = n.state.Step(epoch, settling.Facts{}).History
+		n.history = n.state.Step(epoch, settling.Inputs{}).History
 		c.nodes[name] = n
 		c.ordered = append(c.ordered, n)
 	}
@@ -255,7 +255,7 @@ func (c *cluster) settle(n *node, now time.Duration) {
 	if n.down {
 		return
 	}
-	f := settling.Facts{Settle: c.rule.Settle, Preceded: true, Covered: c.rule.StandIn > 0, Deaths: n.deaths}
+	f := settling.Inputs{Settle: c.rule.Settle, Preceded: true, Covered: c.rule.StandIn > 0, Deaths: n.deaths}
 	for _, m := range c.ordered {
 		if !m.down {
 			f.Members++

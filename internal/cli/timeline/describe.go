@@ -42,7 +42,7 @@ func Describe(e debugapi.Entry, limit int) string {
 		}
 		return e.Node + ": does not forward: " + e.Detail
 	case debugapi.Conflicted:
-		return "conflict: " + condition.ForPeople(e.Detail)
+		return "conflict: " + condition.ForDisplay(e.Detail)
 	case debugapi.ConflictEnded:
 		return "conflict ended: " + addresses(e, limit)
 	case debugapi.Configured:
@@ -92,9 +92,9 @@ func addresses(e debugapi.Entry, limit int) string {
 
 // About returns the entries that list an IP for which wanted is true, with all other IPs removed
 // from them. Configuration changes are always included.
-func About(entries []debugapi.Entry, wanted func(debugapi.Held) bool) (out []debugapi.Entry) {
+func About(entries []debugapi.Entry, wanted func(debugapi.ServiceAddress) bool) (out []debugapi.Entry) {
 	for _, e := range entries {
-		e.Addresses = slices.DeleteFunc(slices.Clone(e.Addresses), func(h debugapi.Held) bool { return !wanted(h) })
+		e.Addresses = slices.DeleteFunc(slices.Clone(e.Addresses), func(h debugapi.ServiceAddress) bool { return !wanted(h) })
 		if len(e.Addresses) > 0 || e.Kind == debugapi.Configured {
 			out = append(out, e)
 		}

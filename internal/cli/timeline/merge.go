@@ -43,7 +43,7 @@ type Journal struct {
 // observation is an entry of one node's journal, reduced to at most one IP.
 type observation struct {
 	debugapi.Entry
-	ip       debugapi.Held
+	ip       debugapi.ServiceAddress
 	observer string
 }
 
@@ -130,7 +130,7 @@ func appendObservations(observations []observation, observer string, entries []d
 		addresses := e.Addresses
 		e.Addresses = nil
 		if len(addresses) == 0 {
-			addresses = []debugapi.Held{{}}
+			addresses = []debugapi.ServiceAddress{{}}
 		}
 		for _, ip := range addresses {
 			observations = append(observations, observation{e, ip, observer})

@@ -24,8 +24,8 @@ func down(seconds float64, node string, cause plan.Cause) debugapi.Entry {
 }
 
 func move(seconds float64, from, to string, cause plan.Cause) debugapi.Entry {
-	ip := debugapi.Held{Address: netip.MustParseAddr("192.0.2.1"), Services: []string{"a/b"}}
-	return debugapi.Entry{Time: at(seconds), Kind: debugapi.Moved, From: from, To: to, Cause: cause, Addresses: []debugapi.Held{ip}}
+	ip := debugapi.ServiceAddress{Address: netip.MustParseAddr("192.0.2.1"), Services: []string{"a/b"}}
+	return debugapi.Entry{Time: at(seconds), Kind: debugapi.Moved, From: from, To: to, Cause: cause, Addresses: []debugapi.ServiceAddress{ip}}
 }
 
 func doubtful(e debugapi.Entry) debugapi.Entry {

@@ -152,6 +152,6 @@ func (m *routeMerger) addSession(o observation) {
 func derived(o observation, kind debugapi.Kind, cause plan.Cause) observation {
 	return observation{
 		Entry: debugapi.Entry{Time: o.Time, Kind: kind, Cause: cause},
-		ip:    debugapi.Held{Address: o.ip.Address, Services: o.ip.Services},
+		ip:    debugapi.ServiceAddress{Address: o.ip.Address, Services: o.ip.Services},
 	}
 }

@@ -98,7 +98,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	defer router.Close()
 	probes := newProbes(o, h, prober.Options{
 		Links: linkWatcher.Table, ReversePath: kube.ReversePath, Kubelet: cluster.Kubelet, Pods: cluster.Pods, ReadyPods: cluster.ReadyPods,
-		Answering: speaker.Answering, Release: gossip.release, Kick: trigger.notify, GoneChanged: notifyAll,
+		Answering: speaker.Answering, Release: gossip.release, Notify: trigger.notify, GoneChanged: notifyAll,
 	})
 	dead := &deadNodes{gossip: gossip, probes: probes, changed: membersChanged}
 	table := newDatapathTable(ctx, h, cluster, probes.tcp, dead, trigger.notify, log)
@@ -157,7 +157,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 // a reconcile pass when they change.
 func newClusterWatcher(o Options, h Host, links kube.Links, notify func()) *kube.Watcher {
 	return kube.New(kube.Options{
-		Node: o.Node, API: h.API, Namespace: o.Namespace, File: o.ConfigFile, Links: links, Kick: notify, Log: o.Log,
+		Node: o.Node, API: h.API, Namespace: o.Namespace, File: o.ConfigFile, Links: links, Notify: notify, Log: o.Log,
 		DryRun: o.ObserveOnly, Dial: h.Dial,
 	})
 }

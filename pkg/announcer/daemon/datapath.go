@@ -42,7 +42,7 @@ func newDatapathTable(ctx context.Context, h Host, cluster *kube.Watcher, tcp *p
 		}
 		return names
 	}
-	reconciler := datapath.New(datapath.Options{Host: h.Datapath, Pinger: h.DatapathEcho, Dead: dead, Kick: notify, Log: log, Stopping: ctx.Done()})
+	reconciler := datapath.New(datapath.Options{Host: h.Datapath, Pinger: h.DatapathEcho, Dead: dead, Notify: notify, Log: log, Stopping: ctx.Done()})
 	observe := func(p announcer.Pass) { reconciler.Observe(p.Snapshot, p.Verdicts) }
 	return datapathTable{reconciler.Run, observe, reconciler.Started, reconciler.Works, reconciler.Report, reconciler.Traffic}
 }

@@ -25,8 +25,8 @@ const observersLabel = "/observe-only"
 // addresses) in a dry run, so it adds the homes that would change an owner. It also drops the
 // Announced conditions, so that the announcer does not wait for other nodes, since it takes no
 // address.
-func dryRunInputs(f selfstate.Facts) selfstate.Facts {
-	f.World.Services = placement.AfterAdoption(f.World)
+func dryRunInputs(f selfstate.Inputs) selfstate.Inputs {
+	f.Cluster.Services = placement.AfterAdoption(f.Cluster)
 	f.Announced = nil
 	return f
 }

@@ -175,10 +175,10 @@ func (g *gossipRunner) knownOptions() (gossip.Options, error) {
 		Port:      c.Membership.Port,
 		Detection: c.Membership.Detection,
 		Contacts:  func() (map[string]netip.Addr, error) { return g.o.cluster.ContactsOf(address) },
-		Machines:  g.machines(),
+		Hosts:     g.machines(),
 		Network:   g.o.host.Gossip,
 		Rules:     g.o.rules,
-		Kick:      g.o.notify,
+		Notify:    g.o.notify,
 		Log:       g.o.log,
 
 		LargeCluster: len(contacts) > config.SmallCluster,
@@ -187,11 +187,11 @@ func (g *gossipRunner) knownOptions() (gossip.Options, error) {
 
 // machines returns the settings for monitoring other nodes by ping, or nil if this host cannot send
 // pings.
-func (g *gossipRunner) machines() *gossip.Machines {
+func (g *gossipRunner) machines() *gossip.Hosts {
 	if g.o.host.Echo == nil {
 		return nil
 	}
-	return &gossip.Machines{Echo: g.o.host.Echo, StandIn: g.holdLimits}
+	return &gossip.Hosts{Echo: g.o.host.Echo, StandIn: g.holdLimits}
 }
 
 // fillFromAPI adds the keys and the cluster's label to the options.

@@ -16,8 +16,8 @@ type sources struct {
 
 // Inputs returns the observed cluster state, combined with the probe results and the BGP session
 // state. It implements announcer.Source.
-func (s sources) Inputs() (selfstate.Facts, error) {
-	f, err := s.cluster.Facts()
+func (s sources) Inputs() (selfstate.Inputs, error) {
+	f, err := s.cluster.Inputs()
 	if err != nil {
 		return f, err
 	}
@@ -25,8 +25,8 @@ func (s sources) Inputs() (selfstate.Facts, error) {
 		f = dryRunInputs(f)
 	}
 	f.NoSession = s.sessions.noSession.Load()
-	f.Kubelets = s.probes.kubelets.exchange(f.World.Links)
+	f.Kubelets = s.probes.kubelets.exchange(f.Cluster.Links)
 	f.Forwards = s.probes.forwards.Load()
-	f.World = s.probes.Annotate(f.World)
+	f.Cluster = s.probes.Annotate(f.Cluster)
 	return f, nil
 }

@@ -50,16 +50,16 @@ func newProbes(o Options, h Host, with prober.Options) *probes {
 	p := &probes{
 		Prober:      prober.New(with),
 		tcp:         with.TCP,
-		kubelets:    newKubeletProbes(with.TCP, h, with.Kubelet, with.Kick),
+		kubelets:    newKubeletProbes(with.TCP, h, with.Kubelet, with.Notify),
 		observeOnly: o.ObserveOnly,
 	}
 	// A node cannot send to its own MAC, so it tests a new address through its own data path. Each
 	// attempt uses a new source port, so that it does not match an earlier attempt's conntrack
 	// entry.
-	p.newAddresses = p.tcp.Watch(prober.WatchOptions{Kind: prober.NewAddress, UntilOpen: true, Notify: with.Kick})
+	p.newAddresses = p.tcp.Watch(prober.WatchOptions{Kind: prober.NewAddress, UntilOpen: true, Notify: with.Notify})
 	p.forwarding = p.tcp.Watch(prober.WatchOptions{Kind: prober.Forwarding, UntilOpen: true, Notify: func() {
 		p.forwards.Store(true)
-		with.Kick()
+		with.Notify()
 	}})
 	return p
 }

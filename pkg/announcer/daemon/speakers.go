@@ -34,7 +34,7 @@ func newSpeakers(o Options, h Host, cluster *kube.Watcher, notify func()) (layer
 	shutdown := shutdownCheck{node: cluster.OwnNode, kubelet: cluster.Kubelet, dial: h.probeDial(), log: log}
 	presumed := &proxies{host: h, cluster: cluster}
 	speaker := l2.New(l2.Options{
-		Node: o.Node, Log: log, Kick: notify, Sockets: h.Sockets,
+		Node: o.Node, Log: log, Notify: notify, Sockets: h.Sockets,
 		NodeOf: nodeOf, MayProxy: presumed.has, ProxyControls: presumed.controls,
 	})
 	return speaker, routers{

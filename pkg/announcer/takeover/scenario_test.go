@@ -38,12 +38,12 @@ func TestScenarios(t *testing.T) {
 }
 
 func TestEveryRowHasAScenario(t *testing.T) {
-	var stories string
+	var scenarios string
 	for _, file := range scenarioFiles(t) {
-		stories += string(readScenario(t, file).Files[0].Data)
+		scenarios += string(readScenario(t, file).Files[0].Data)
 	}
 	for _, row := range table {
-		if !strings.Contains(stories, fmt.Sprintf("%s, by %s", row.Action, row.Name)) {
+		if !strings.Contains(scenarios, fmt.Sprintf("%s, by %s", row.Action, row.Name)) {
 			t.Errorf("no scenario reaches the row %s", row.Name)
 		}
 	}

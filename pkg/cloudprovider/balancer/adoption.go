@@ -24,7 +24,7 @@ func (s Snapshot) AdoptionImpact(c config.Config, now time.Time) Impact {
 		if svc.Spec.Type != v1.ServiceTypeLoadBalancer || svc.DeletionTimestamp != nil {
 			continue
 		}
-		shown := Held(svc)
+		shown := IngressIPs(svc)
 		for _, a := range shown {
 			inUse[a] = struct{}{}
 		}

@@ -36,7 +36,7 @@ func TracesOn(svc *v1.Service, rules config.Services) Traces {
 	if len(t.Conditions) == 0 {
 		return t
 	}
-	for _, a := range Held(svc) {
+	for _, a := range IngressIPs(svc) {
 		if Confirms(svc, a) {
 			t.Given = append(t.Given, a)
 		} else {

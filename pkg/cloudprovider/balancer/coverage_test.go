@@ -53,7 +53,7 @@ func TestNobodyAnnounces(t *testing.T) {
 func TestImpactNamesTheExcludeLabelAndCountsNoChangeOfReason(t *testing.T) {
 	s := NewSnapshot([]v1.Service{*fakeapi.AllocatedService("web", "192.0.2.1")}, []v1.Node{controlPlaneNode()}, nil, nil)
 	impact := s.Impact(new(loaded(t, fakeapi.LAN+selectsNoNode)), loaded(t, fakeapi.LAN), time.Now())
-	if len(impact.Effects) > 0 || len(impact.Silent) != 1 || !strings.Contains(impact.Silent[0].Message, config.LabelExclude) {
+	if len(impact.Effects) > 0 || len(impact.NotAnnounced) != 1 || !strings.Contains(impact.NotAnnounced[0].Message, config.LabelExclude) {
 		t.Errorf("%+v", impact)
 	}
 }

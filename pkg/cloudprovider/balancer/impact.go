@@ -41,9 +41,9 @@ type Impact struct {
 	InUse   int      // the number of allocated IPs; a shared IP counts once
 	Effects []Effect // sorted by address, then by Service; one for each pair
 
-	// Silent lists all IPs that no Node would be selected to announce, including IPs for which that
+	// NotAnnounced lists all IPs that no Node would be selected to announce, including IPs for which that
 	// is already the case. It is sorted like Effects, and omits pools with announcedByOthers.
-	Silent []Effect
+	NotAnnounced []Effect
 }
 
 // Addresses returns one sentence for each affected IP, sorted by IP.
@@ -73,7 +73,7 @@ func newImpact(inUse int, effects, notAnnounced []Effect) Impact {
 	slices.SortStableFunc(effects, same)
 	effects = slices.CompactFunc(effects, func(a, b Effect) bool { return same(a, b) == 0 })
 	slices.SortFunc(notAnnounced, same)
-	return Impact{InUse: inUse, Effects: effects, Silent: notAnnounced}
+	return Impact{InUse: inUse, Effects: effects, NotAnnounced: notAnnounced}
 }
 
 // Impact predicts how replacing the active configuration with c would affect the IPs in use.

@@ -81,7 +81,7 @@ func RequestOf(svc *v1.Service, namespace map[string]string, dialects []config.D
 		Ports:           ports(svc),
 		Local:           svc.Spec.ExternalTrafficPolicy == v1.ServiceExternalTrafficPolicyLocal,
 		Selector:        labels.Set(svc.Spec.Selector).String(),
-		Held:            Held(svc),
+		Held:            IngressIPs(svc),
 
 		SharingKeyInvalid: key.Err() != nil,
 	}
@@ -142,8 +142,8 @@ func ports(svc *v1.Service) []ipam.Port {
 	return out
 }
 
-// Held returns the IPs in status.loadBalancer.ingress, in order.
-func Held(svc *v1.Service) []netip.Addr {
+// IngressIPs returns the IPs in status.loadBalancer.ingress, in order.
+func IngressIPs(svc *v1.Service) []netip.Addr {
 	var out []netip.Addr
 	for _, entry := range svc.Status.LoadBalancer.Ingress {
 		if a, err := netip.ParseAddr(entry.IP); err == nil {

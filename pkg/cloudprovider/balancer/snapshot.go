@@ -63,7 +63,7 @@ func (s Snapshot) Impact(before *config.Config, c config.Config, now time.Time) 
 			continue
 		}
 		answer, _ := b.Decide(svc, now) // fails only before Restore
-		if len(Held(svc)) == 0 && len(answer.Addresses) > 0 {
+		if len(IngressIPs(svc)) == 0 && len(answer.Addresses) > 0 {
 			b.Release(KeyOf(svc), now) // the Service has no IP to lose yet
 			b.Expect(svc)
 		}

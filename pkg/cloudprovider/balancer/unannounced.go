@@ -23,7 +23,7 @@ func (b *Balancer) Unannounced(svc *v1.Service) []netip.Addr {
 	if c := Allocated(svc); c != nil {
 		marked = condition.UnannouncedIn(c.Message)
 	}
-	had := append(Held(svc), ConfirmedBy(Allocated(svc))...)
+	had := append(IngressIPs(svc), ConfirmedBy(Allocated(svc))...)
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -81,7 +81,7 @@ func describeDeclined(svc *v1.Service, addresses []netip.Addr) []string {
 	}
 	var out []string
 	for _, a := range condition.WithheldIn(announced.Message) {
-		if next := ipam.Replacement(a, Held(svc), addresses); next.IsValid() {
+		if next := ipam.Replacement(a, IngressIPs(svc), addresses); next.IsValid() {
 			mac := condition.ConflictsIn(announced.Message)[a].MAC
 			out = append(out, fmt.Sprintf("%s replaces %s, which the machine with the MAC %s uses; remove that address from its pool", next, a, mac))
 		}

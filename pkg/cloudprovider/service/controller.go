@@ -336,8 +336,8 @@ func (c *Controller) Confirmed() []*v1.Service {
 	}
 	return slices.DeleteFunc(c.list(), func(svc *v1.Service) bool {
 		ours, err := c.balancer.Ours(svc)
-		has := slices.ContainsFunc(balancer.Held(svc), func(a netip.Addr) bool { return balancer.Confirms(svc, a) })
-		return err != nil || !ours || !has || svc.DeletionTimestamp != nil || c.balancer.LeftToOthers(balancer.Held(svc))
+		has := slices.ContainsFunc(balancer.IngressIPs(svc), func(a netip.Addr) bool { return balancer.Confirms(svc, a) })
+		return err != nil || !ours || !has || svc.DeletionTimestamp != nil || c.balancer.LeftToOthers(balancer.IngressIPs(svc))
 	})
 }
 

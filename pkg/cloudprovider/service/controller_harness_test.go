@@ -180,7 +180,7 @@ func (api *apiserver) address(t *testing.T, key string) string {
 		t.Fatal(err)
 	}
 	var out []string
-	for _, a := range balancer.Held(svc) {
+	for _, a := range balancer.IngressIPs(svc) {
 		out = append(out, a.String())
 	}
 	return strings.Join(out, ",")

@@ -40,7 +40,7 @@ func (c *Controller) place(svc *v1.Service, d ipam.Decision, now time.Time) *met
 
 // homesService converts svc for package placement. The caller fills in Addresses.
 func homesService(svc *v1.Service) placement.Service {
-	s := placement.Service{Key: string(balancer.KeyOf(svc)), Created: svc.CreationTimestamp.Time, Labels: svc.Labels, Held: balancer.Held(svc)}
+	s := placement.Service{Key: string(balancer.KeyOf(svc)), Created: svc.CreationTimestamp.Time, Labels: svc.Labels, Ingress: balancer.IngressIPs(svc)}
 	if c := balancer.Placed(svc); c != nil {
 		s.Stored = config.ParseHomes(c.Message)
 	}

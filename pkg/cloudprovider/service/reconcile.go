@@ -117,7 +117,7 @@ func (c *Controller) reconcile(svc *v1.Service, now time.Time) *write {
 		return nil
 	}
 	// An address that the patch takes out of the status is released only after the write.
-	removesAddresses := w.patch != nil && balancer.Allocated(svc) != nil && len(balancer.Held(svc)) > 0
+	removesAddresses := w.patch != nil && balancer.Allocated(svc) != nil && len(balancer.IngressIPs(svc)) > 0
 	if !stays && !removesAddresses {
 		c.balancer.Release(key, now)
 	}

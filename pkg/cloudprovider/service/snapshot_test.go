@@ -150,7 +150,7 @@ func TestSurveyedImpactIsThatOfTheController(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	silent := s.Impact(nil, load(t, "pools:\n- {name: public, addresses: [192.0.2.12-192.0.2.13]}\nadvertisements: [{name: x, nodeSelector: a=b, layer2: {}}]\n"), time.Now())
-	if len(silent.Silent) != 2 || len(silent.Effects) != 0 || silent.InUse != 2 {
+	if len(silent.NotAnnounced) != 2 || len(silent.Effects) != 0 || silent.InUse != 2 {
 		t.Errorf("%+v", silent)
 	}
 }

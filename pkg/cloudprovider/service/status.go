@@ -72,7 +72,7 @@ func unmanagedStatus(svc *v1.Service, given []netip.Addr) status {
 	}
 	s.dropFinalizer = balancer.HasFinalizer(svc)
 	foreign := func(a netip.Addr) bool { return !slices.Contains(given, a) }
-	if !slices.ContainsFunc(balancer.Held(svc), foreign) {
+	if !slices.ContainsFunc(balancer.IngressIPs(svc), foreign) {
 		s.ingress = nil
 	}
 	return s
@@ -119,11 +119,11 @@ func allocatedCondition(svc *v1.Service, d ipam.Decision, now time.Time) *metav1
 		c.Status = metav1.ConditionTrue
 	}
 	for _, notice := range notices(svc, d.Addresses) {
-		c.Message = condition.WithRemark(c.Message, notice.message)
+		c.Message = condition.WithNote(c.Message, notice.message)
 	}
 	c.Message = sanitize.Cut(c.Message, maxMessageBytes) // the confirmed IPs come first, and are never cut
 	old := balancer.Allocated(svc)
-	kept := c.Status == metav1.ConditionFalse || slices.ContainsFunc(balancer.Held(svc), func(a netip.Addr) bool {
+	kept := c.Status == metav1.ConditionFalse || slices.ContainsFunc(balancer.IngressIPs(svc), func(a netip.Addr) bool {
 		return slices.Contains(d.Addresses, a)
 	})
 	if old != nil && old.Status == c.Status && kept {

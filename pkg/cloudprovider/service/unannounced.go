@@ -44,7 +44,7 @@ func (c *Controller) unannounced(svc *v1.Service, now time.Time) []netip.Addr {
 			others = append(others, a)
 		}
 	}
-	if len(taken) == 0 || haveOneOwner(balancer.Held(svc), announced.Message) {
+	if len(taken) == 0 || haveOneOwner(balancer.IngressIPs(svc), announced.Message) {
 		return others
 	}
 

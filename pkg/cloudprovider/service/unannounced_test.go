@@ -138,7 +138,7 @@ func (api *apiserver) wantIngress(t *testing.T, key, want string) {
 	t.Helper()
 	synctest.Wait()
 	svc, _ := api.get(key)
-	if got := fmt.Sprint(balancer.Held(svc)); got != "["+want+"]" {
+	if got := fmt.Sprint(balancer.IngressIPs(svc)); got != "["+want+"]" {
 		t.Fatalf("%s has %s, want [%s]: %s", key, got, want, balancer.Allocated(svc).Message)
 	}
 }

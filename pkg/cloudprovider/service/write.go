@@ -182,7 +182,7 @@ func (c *Controller) observeAllocated(w write) {
 
 // newAddresses returns the allocated IPs that w adds to the Service's ingress.
 func (w write) newAddresses() []netip.Addr {
-	before := balancer.Held(w.svc)
+	before := balancer.IngressIPs(w.svc)
 	return slices.DeleteFunc(balancer.ConfirmedBy(w.want.condition), func(a netip.Addr) bool { return slices.Contains(before, a) })
 }
 

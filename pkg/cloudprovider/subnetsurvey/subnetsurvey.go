@@ -99,7 +99,7 @@ func (c *Collector) Survey(ctx context.Context) (subnet.Survey, error) {
 	switch {
 	case errors.Is(all, nodereport.ErrTooOld):
 		survey.Awaited = "some announcers are too old to report their subnets: upgrade them to v0.4.0 or later"
-	case waited < silentSubnetTimeout && survey.HasSilentSubnet():
+	case waited < silentSubnetTimeout && survey.HasUnreportedSubnet():
 		survey.Awaited = fmt.Sprintf("some Nodes are in a subnet from which no announcer reports: wait up to %.0f minutes", silentSubnetTimeout.Minutes())
 	}
 	return survey, nil

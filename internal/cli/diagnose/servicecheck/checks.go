@@ -75,7 +75,7 @@ func (s *Service) runChecks(obs observed.State, svc *v1.Service) {
 	}
 	ofService := slices.Clone(s.Findings)
 	s.byAddress = map[netip.Addr][]finding.Finding{}
-	for _, address := range balancer.Held(svc) {
+	for _, address := range balancer.IngressIPs(svc) {
 		var found []finding.Finding
 		for _, check := range addressChecks {
 			found = append(found, check(obs, svc, address)...)
@@ -135,7 +135,7 @@ func EvaluateAll(obs observed.State) ([]Service, []Other) {
 		case managed || balancer.Allocated(svc) != nil:
 			s := Evaluate(obs, svc, owners)
 			s.Pools = finding.Distinct(pools[s.Service])
-			for _, address := range balancer.Held(svc) {
+			for _, address := range balancer.IngressIPs(svc) {
 				if at := moves[address].Time; at.After(s.moved) {
 					s.moved = at
 				}
@@ -187,10 +187,10 @@ func Evaluate(obs observed.State, svc *v1.Service, owners plan.Outcome) Service 
 // show yet, and the notes of the Allocated condition.
 func describeAnnouncement(obs observed.State, svc *v1.Service, announced Condition, owners plan.Outcome) (text, remedy string) {
 	var leftOut plan.Reason
-	for _, address := range balancer.Held(svc) {
+	for _, address := range balancer.IngressIPs(svc) {
 		leftOut = cmp.Or(leftOut, observed.MostLeftOut(owners.Verdict(address)))
 	}
-	text = condition.ForPeople(announced.Message)
+	text = condition.ForDisplay(announced.Message)
 	if announced.Reason == string(plan.NoEligibleNode) && leftOut != "" && leftOut != plan.ExcludeLabel { // the message names that label
 		text += " (" + leftOut.Meaning() + ")"
 	}
@@ -210,7 +210,7 @@ func describeAnnouncement(obs observed.State, svc *v1.Service, announced Conditi
 
 // allocationNotes returns the notes that follow the IPs in the message of the Allocated condition.
 func allocationNotes(svc *v1.Service) []string {
-	return condition.RemarksIn(conditionOf(balancer.Allocated(svc)).Message)
+	return condition.NotesIn(conditionOf(balancer.Allocated(svc)).Message)
 }
 
 func conditionOf(c *metav1.Condition) Condition {

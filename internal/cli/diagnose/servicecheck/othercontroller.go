@@ -69,7 +69,7 @@ func overwritten(obs observed.State, svc *v1.Service) []finding.Finding {
 	}
 	given := finding.AddressList(balancer.ConfirmedBy(balancer.Allocated(svc)))
 	c := finding.Finding{Name: StatusFinding, Verdict: finding.Warn}
-	switch shown := balancer.Held(svc); {
+	switch shown := balancer.IngressIPs(svc); {
 	case !differs:
 		c.Seen = who + " has changed its address several times in the last minutes"
 	case len(shown) == 0:

@@ -116,7 +116,7 @@ func podsOnUnreachableNodes(obs observed.State, svc *v1.Service) []finding.Findi
 	}
 	where := output.ShortList(finding.Distinct(nodes))
 	switch {
-	case len(nodes) == 0 || len(balancer.Held(svc)) == 0:
+	case len(nodes) == 0 || len(balancer.IngressIPs(svc)) == 0:
 		return nil
 	case len(nodes) == ready:
 		return []finding.Finding{finding.Failure(PodsFinding, "all requests fail: its only pods are on "+where+", whose host is unreachable",

@@ -12,10 +12,10 @@ const maxMembers = 10_000
 
 // Settings describe this announcer. They do not change while its process runs.
 type Settings struct {
-	Name            string // the name of this Node
-	InstanceID      uint64 // a random number that identifies this process
-	Rules           int    // the newest version of the election rules that this announcer supports
-	WatchesMachines bool   // whether this announcer pings other hosts
+	Name         string // the name of this Node
+	InstanceID   uint64 // a random number that identifies this process
+	Rules        int    // the newest version of the election rules that this announcer supports
+	WatchesHosts bool   // whether this announcer pings other hosts
 
 	Address           netip.Addr    // this announcer's gossip address
 	EchoRetryInterval time.Duration // the minimum interval between two pings to a host
@@ -105,7 +105,7 @@ type member struct {
 
 // New returns a Detector with no other members. This announcer starts passive: it takes no IPs yet.
 func New(now time.Time, s Settings) *Detector {
-	own := metadata{passive: true, rules: s.Rules, instanceID: s.InstanceID, seq: 1, watchesHosts: s.WatchesMachines}
+	own := metadata{passive: true, rules: s.Rules, instanceID: s.InstanceID, seq: 1, watchesHosts: s.WatchesHosts}
 	return &Detector{
 		settings:     s,
 		self:         self{metadata: own},

@@ -61,7 +61,7 @@ func (s *step) mergeState(b []byte) {
 		s.excuseIfKnown(links)
 	}
 	s.syncAllHosts()
-	if !s.settings.WatchesMachines || len(holds) == 0 {
+	if !s.settings.WatchesHosts || len(holds) == 0 {
 		return
 	}
 

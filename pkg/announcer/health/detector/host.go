@@ -112,7 +112,7 @@ func (d *Detector) countHosts(is func(*hostRecord) bool) int {
 // be called after every change to a member's process, metadata or interfaces. It does not scan
 // other members, because it runs while memberlist holds its lock.
 func (s *step) syncHost(m *member) {
-	if !s.settings.WatchesMachines {
+	if !s.settings.WatchesHosts {
 		return
 	}
 	if m.staying() && !m.meta.watchesHosts {
@@ -141,7 +141,7 @@ func (s *step) syncAllHosts() {
 // allWatchHosts reports whether all members, including this node, have pings enabled. Otherwise
 // no host is held or declared Dead, and gossip alone decides.
 func (d *Detector) allWatchHosts() bool {
-	return d.settings.WatchesMachines && len(d.withoutEcho) == 0
+	return d.settings.WatchesHosts && len(d.withoutEcho) == 0
 }
 
 // awaitsQuorum reports whether m's announcer is back, but does not see a quorum of members yet. Its

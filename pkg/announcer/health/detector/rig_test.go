@@ -34,7 +34,7 @@ func newRig(name string) *rig {
 }
 
 func newRigAt(now *time.Time, name string, instanceID uint64) *rig {
-	return &rig{Detector: New(*now, Settings{Name: name, InstanceID: instanceID, Rules: 3, WatchesMachines: true, Grace: grace, GossipTimeout: grace, IsolationTimeout: quiet, EchoRetryInterval: echoRetry}), now: now}
+	return &rig{Detector: New(*now, Settings{Name: name, InstanceID: instanceID, Rules: 3, WatchesHosts: true, Grace: grace, GossipTimeout: grace, IsolationTimeout: quiet, EchoRetryInterval: echoRetry}), now: now}
 }
 
 func (r *rig) do(e Event) Effects {

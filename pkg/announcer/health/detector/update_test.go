@@ -20,7 +20,7 @@ func TestUpdateIsAChangeOnlyIfADecisionCanDependOnIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			now := time.Unix(1_000_000, 0)
-			table := New(now, Settings{Name: "self", InstanceID: 1, WatchesMachines: true, Grace: time.Second, IsolationTimeout: time.Minute})
+			table := New(now, Settings{Name: "self", InstanceID: 1, WatchesHosts: true, Grace: time.Second, IsolationTimeout: time.Minute})
 			other := Contact{"other", netip.MustParseAddrPort("192.0.2.2:7956")}
 			meta := metadata{instanceID: 2, seq: 1, watchesHosts: true}
 			table.Step(now, Joined{Contact: other, Metadata: meta.encode()})

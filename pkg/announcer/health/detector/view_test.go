@@ -135,7 +135,7 @@ func TestLinksOfStrangersAreForgotten(t *testing.T) {
 
 func TestBoundsOfWhatMembersMakeUsStore(t *testing.T) {
 	r := newRig("a")
-	r.settings.WatchesMachines = false // or each join would look at all members
+	r.settings.WatchesHosts = false // or each join would look at all members
 	for i := range maxMembers {
 		name := fmt.Sprint("n", i)
 		if err := r.offer(name, metadata{instanceID: 1}); err != nil {

@@ -57,8 +57,8 @@ type Options struct {
 	// error leaves the membership unchanged.
 	Contacts func() (map[string]netip.Addr, error)
 
-	// Machines enables monitoring of hosts by ping. If it is nil, gossip alone decides.
-	Machines *Machines
+	// Hosts enables monitoring of hosts by ping. If it is nil, gossip alone decides.
+	Hosts *Hosts
 
 	// Network carries the gossip. Nil means the host's network.
 	Network Network
@@ -67,8 +67,8 @@ type Options struct {
 	// election.Rules.
 	Rules int
 
-	Kick func() // called when the result of View or Dead may have changed; must not block
-	Log  *slog.Logger
+	Notify func() // called when the result of View or Dead may have changed; must not block
+	Log    *slog.Logger
 }
 
 // State is the state that this announcer publishes to the other members.
@@ -132,8 +132,8 @@ func create(o Options, c *memberlist.Config) (*Members, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	if o.Kick == nil {
-		o.Kick = func() {}
+	if o.Notify == nil {
+		o.Notify = func() {}
 	}
 	if o.Network == nil {
 		o.Network = newHostNetwork(o.Address)
@@ -161,7 +161,7 @@ func create(o Options, c *memberlist.Config) (*Members, error) {
 		return nil, fmt.Errorf("open gossip on %s: %w", netip.AddrPortFrom(o.Address, uint16(o.Port)), err)
 	}
 	go m.runPublisher(ctx)
-	if t, err := timingOf(o.Detection); err == nil && o.Machines != nil {
+	if t, err := timingOf(o.Detection); err == nil && o.Hosts != nil {
 		m.tasks.run(func() { m.watch(ctx, t) })
 	}
 	return m, nil

@@ -102,7 +102,7 @@ func TestFirstMetadataOfAProcessIsPassive(t *testing.T) {
 	o := c.options("a")
 	var a *running
 	changed := make(chan struct{}, 1)
-	o.Kick = func() { signal(changed) }
+	o.Notify = func() { signal(changed) }
 	a = c.start(o)
 	done := make(chan struct{})
 	go func() {

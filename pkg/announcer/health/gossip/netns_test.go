@@ -65,7 +65,7 @@ func beMember(spec string) error {
 	changed := make(chan struct{}, 1)
 	o := Options{
 		Name: s.Name, Address: s.Contacts[s.Name], Port: 7956, Label: "test", Keys: [][]byte{[]byte("a secret")},
-		Detection: s.Detection, Kick: func() { signal(changed) },
+		Detection: s.Detection, Notify: func() { signal(changed) },
 		Contacts: func() (map[string]netip.Addr, error) { return s.Contacts, nil },
 	}
 	c, err := memberlistConfig(o)

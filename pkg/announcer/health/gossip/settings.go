@@ -143,7 +143,7 @@ func detectorSettings(o Options, c *memberlist.Config) detector.Settings {
 		Name:              o.Name,
 		InstanceID:        rand.Uint64(),
 		Rules:             cmp.Or(o.Rules, election.Rules),
-		WatchesMachines:   o.Machines != nil,
+		WatchesHosts:      o.Hosts != nil,
 		Address:           o.Address,
 		EchoRetryInterval: t.echoRetryInterval,
 		LargeCluster:      o.LargeCluster,

@@ -43,7 +43,7 @@ func (m *Members) step(e detector.Event) detector.Effects {
 	if effects.Changed {
 		m.unreviewed.Store(true)
 		signal(m.wakeWatcher)
-		m.opts.Kick()
+		m.opts.Notify()
 	}
 	m.send(effects.Send)
 	for _, p := range effects.Ping {

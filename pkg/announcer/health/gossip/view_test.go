@@ -69,7 +69,7 @@ func TestIsolationIsNoticed(t *testing.T) {
 	c.detection = "fast"
 	changed := make(chan struct{}, 1)
 	o := c.options("a")
-	o.Kick = func() { signal(changed) }
+	o.Notify = func() { signal(changed) }
 	a := c.start(o)
 	if a.Isolated() {
 		t.Error("alone from the beginning is no isolation")
@@ -132,7 +132,7 @@ func TestCrashIsKnownAtOnceAndHeldUntilReleased(t *testing.T) {
 	c.addContacts("a", "b")
 	for _, name := range []string{"a", "b"} {
 		o := c.options(name)
-		o.Machines = &Machines{
+		o.Hosts = &Hosts{
 			Echo: &mirror{},
 			StandIn: func() map[string]detector.HoldLimit {
 				return map[string]detector.HoldLimit{"a": {Duration: time.Hour}, "b": {Duration: time.Hour}}

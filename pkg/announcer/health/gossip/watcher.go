@@ -15,9 +15,9 @@ const (
 	minReviewInterval = 100 * time.Millisecond
 )
 
-// Machines configures the monitoring of hosts by ping, in addition to the monitoring of processes
+// Hosts configures the monitoring of hosts by ping, in addition to the monitoring of processes
 // by gossip. Echo is required.
-type Machines struct {
+type Hosts struct {
 	Echo Echo
 
 	// StandIn returns how long each Node, by name, may keep its IPs while its announcer is down. If
@@ -53,9 +53,9 @@ func (m *Members) watch(ctx context.Context, t timing) {
 		if reviewDue {
 			w.review(ctx)
 		}
-		round := m.step(detector.Round{Replies: m.opts.Machines.Echo.Replies()})
+		round := m.step(detector.Round{Replies: m.opts.Hosts.Echo.Replies()})
 		for _, to := range round.Echo {
-			m.opts.Machines.Echo.Request(to)
+			m.opts.Hosts.Echo.Request(to)
 		}
 		sent := time.Now()
 		switch {
@@ -85,7 +85,7 @@ func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 func (w *watcher) review(ctx context.Context) {
 	w.lastReview = time.Now()
 	var review detector.Review
-	if limits := w.opts.Machines.StandIn; limits != nil {
+	if limits := w.opts.Hosts.StandIn; limits != nil {
 		review.Limits = limits()
 	}
 	w.reconcileExitWatches(ctx, w.step(review).Watched)

@@ -203,7 +203,7 @@ func StandIns(s plan.Snapshot, verdicts []plan.Verdict) []StandIn {
 			continue
 		}
 		seen[k] = true
-		if Asker(s, v) != s.Node {
+		if ProbeSource(s, v) != s.Node {
 			continue
 		}
 		for _, path := range v.Paths() {
@@ -215,9 +215,9 @@ func StandIns(s plan.Snapshot, verdicts []plan.Verdict) []StandIn {
 	return out
 }
 
-// Asker returns the node that should probe v's IP as a client would. That node is in the owner's
+// ProbeSource returns the node that should probe v's IP as a client would. That node is in the owner's
 // LAN, and is neither the owner nor its stand-in. The result is "" if there is no such node.
-func Asker(s plan.Snapshot, v *plan.Verdict) string {
+func ProbeSource(s plan.Snapshot, v *plan.Verdict) string {
 	for name := range probeSources(s, v) {
 		if name != v.Owner && name != v.StandIn {
 			return name

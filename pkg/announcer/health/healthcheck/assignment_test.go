@@ -72,12 +72,12 @@ func TestNodeWhoseLinkDoesNotWorkChecksNoStandIn(t *testing.T) {
 		s := threeNodes(t, 2)
 		s.Members[0].Away = true
 		v := &plan.Decide(s)[0]
-		third := Asker(s, v)
+		third := ProbeSource(s, v)
 		if third == "" {
 			t.Fatal("no node audits the stand-in")
 		}
 		spoil(&member(s, third).Links[0])
-		if got := Asker(s, v); got != "" {
+		if got := ProbeSource(s, v); got != "" {
 			t.Errorf("%s audits the stand-in by a link that is %s", got, what)
 		}
 	}

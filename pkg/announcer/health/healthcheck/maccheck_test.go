@@ -13,7 +13,7 @@ func TestUnicastEndsAHoldOnlyIfItHasWorked(t *testing.T) {
 		long           time.Duration
 		away, answered bool
 	}
-	sound, dark := phase{time.Minute, false, true}, phase{time.Minute, true, false}
+	sound, broken := phase{time.Minute, false, true}, phase{time.Minute, true, false}
 	for name, test := range map[string]struct {
 		phases []phase
 		after  time.Duration // from the beginning of the last phase; zero: the hold goes on
@@ -21,12 +21,12 @@ func TestUnicastEndsAHoldOnlyIfItHasWorked(t *testing.T) {
 	}{
 		"at rest":                       {[]phase{{time.Hour, false, true}}, 0, 6},
 		"the MAC stays":                 {[]phase{sound, {time.Minute, true, true}}, 0, 61},
-		"it changes as the hold begins": {[]phase{sound, dark}, 3 * time.Second, 7},
-		"it changes without a baseline": {[]phase{{time.Second, true, true}, dark}, 3 * time.Second, 7},
-		"it changes during a baseline":  {[]phase{{maxBaselineInterval, false, true}, {time.Second, false, false}, dark}, 3 * time.Second, 8},
+		"it changes as the hold begins": {[]phase{sound, broken}, 3 * time.Second, 7},
+		"it changes without a baseline": {[]phase{{time.Second, true, true}, broken}, 3 * time.Second, 7},
+		"it changes during a baseline":  {[]phase{{maxBaselineInterval, false, true}, {time.Second, false, false}, broken}, 3 * time.Second, 8},
 		"a bond fails over":             {[]phase{sound, {2 * time.Second, true, false}, {time.Minute, true, true}}, 0, 65},
-		"it never worked":               {[]phase{{time.Hour, false, false}, dark}, 0, 20},
-		"ports were isolated long ago":  {[]phase{sound, {time.Hour, false, false}, dark}, 0, 20},
+		"it never worked":               {[]phase{{time.Hour, false, false}, broken}, 0, 20},
+		"ports were isolated long ago":  {[]phase{sound, {time.Hour, false, false}, broken}, 0, 20},
 	} {
 		var u MACCheck
 		var after time.Duration

@@ -50,7 +50,7 @@ type Options struct {
 	ReadyPods func(service string, port uint16) []plan.Endpoint
 
 	Release     func(node string, why detector.ReleaseReason) // ends a node's hold, so that its IPs fail over
-	Kick        func()                                        // called when the findings change; must not block
+	Notify      func()                                        // called when the findings change; must not block
 	GoneChanged func()                                        // called when the result of Gone changes; must not block
 	Log         *slog.Logger
 }
@@ -210,7 +210,7 @@ func (r *runState) publish(findings map[int]plan.Findings) {
 	differs := func(index int) bool { return !reflect.DeepEqual(before[index], findings[index]) }
 	indexes := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(findings))
 	if slices.ContainsFunc(indexes, differs) {
-		r.o.Kick()
+		r.o.Notify()
 	}
 }
 

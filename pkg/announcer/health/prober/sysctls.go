@@ -17,7 +17,7 @@ func (r *runState) refreshSysctls(now time.Time) {
 	r.sysctlsRead = now
 	changed := r.readSysctls(r.decision.Links)
 	if changed {
-		r.o.Kick()
+		r.o.Notify()
 	}
 }
 

@@ -22,7 +22,7 @@ const maxProbedServices = 3
 // owner and succeed. Services with pods on other nodes also test the pod network, so they come
 // first.
 func (s *step) servicesToProbe() []netip.AddrPort {
-	w := &s.World
+	w := &s.Cluster
 	needsProof := s.self.Settled.LeftCleanly && !s.Forwards
 	if !needsProof || w.Config.SYNCheck == config.DataPathOff {
 		return nil
@@ -53,9 +53,9 @@ func (s *step) fitToServe() bool {
 	if !s.Forwards || !s.self.Settled.LeftCleanly {
 		return false
 	}
-	own := s.World.Own()
+	own := s.Cluster.Own()
 	healthy := own.Ready && !own.LacksNetwork()
-	onlyCordoned := own.Cordoned && !own.Drains(s.World.Config)
+	onlyCordoned := own.Cordoned && !own.Drains(s.Cluster.Config)
 	if !healthy || onlyCordoned {
 		return false
 	}
@@ -65,7 +65,7 @@ func (s *step) fitToServe() bool {
 // isHomeOfMovedIP reports whether this node is still the home (assigned node) of an IP that another
 // node now owns. That IP would move back, and its connections would be reset a second time.
 func (s *step) isHomeOfMovedIP() bool {
-	w := &s.World
+	w := &s.Cluster
 	return slices.ContainsFunc(w.Services, func(svc plan.Service) bool {
 		return slices.ContainsFunc(svc.Homes, func(h config.Home) bool {
 			i, found := plan.FindVerdict(s.verdicts, h.Address)

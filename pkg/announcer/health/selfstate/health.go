@@ -55,7 +55,7 @@ const (
 // time is reset on recovery.
 func (s *step) updateHealth() {
 	s.notReadySince = trueSince(s.notReadySince, s.NotReady, s.now)
-	s.noNetworkSince = trueSince(s.noNetworkSince, s.World.Own().LacksNetwork(), s.now)
+	s.noNetworkSince = trueSince(s.noNetworkSince, s.Cluster.Own().LacksNetwork(), s.now)
 }
 
 func (s *step) longNotReady() bool { return s.lasted(s.notReadySince, notReadyGrace) }
@@ -90,6 +90,6 @@ func (s *step) serves() bool {
 	if isHeld && held.Unfit == "" {
 		return true
 	}
-	return slices.ContainsFunc(s.verdicts, func(v plan.Verdict) bool { return v.Owner == s.World.Node }) ||
+	return slices.ContainsFunc(s.verdicts, func(v plan.Verdict) bool { return v.Owner == s.Cluster.Node }) ||
 		slices.ContainsFunc(s.peerings, func(p plan.Peering) bool { return len(p.Routes) > 0 })
 }

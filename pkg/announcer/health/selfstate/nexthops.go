@@ -20,10 +20,10 @@ import (
 func (s *step) classifyNextHops() {
 	established := map[netip.Addr]bool{}
 	var contested []netip.Addr
-	for i := range s.World.Services {
-		svc := &s.World.Services[i]
+	for i := range s.Cluster.Services {
+		svc := &s.Cluster.Services[i]
 		for _, address := range svc.Addresses {
-			if _, routed := slices.BinarySearchFunc(s.World.NextHops, address, netip.Addr.Compare); !routed {
+			if _, routed := slices.BinarySearchFunc(s.Cluster.NextHops, address, netip.Addr.Compare); !routed {
 				continue
 			}
 			e := s.evidenceOf(svc)
@@ -70,10 +70,10 @@ func (s *step) isEstablished(svc *plan.Service, e config.Evidence, address netip
 // of the first interface.
 func (s *step) splitNextHops() (routers []netip.Addr, links []plan.Link) {
 	if len(s.establishedHops) == 0 {
-		return s.World.NextHops, s.World.Links
+		return s.Cluster.NextHops, s.Cluster.Links
 	}
-	links = slices.Clone(s.World.Links)
-	for _, hop := range s.World.NextHops {
+	links = slices.Clone(s.Cluster.Links)
+	for _, hop := range s.Cluster.NextHops {
 		switch {
 		case !s.establishedHops[hop]:
 			routers = append(routers, hop)

@@ -46,8 +46,8 @@ func TestNextHopIsEstablishedOnlyByEvidence(t *testing.T) {
 			if c.byController {
 				svc.KeptNextHops = svc.Addresses
 			}
-			n.World.Services, n.World.NextHops = []plan.Service{svc}, []netip.Addr{gateway, vip}
-			n.World.Links = []plan.Link{{Name: "eth0"}, {Name: "eth1", Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}}
+			n.Cluster.Services, n.Cluster.NextHops = []plan.Service{svc}, []netip.Addr{gateway, vip}
+			n.Cluster.Links = []plan.Link{{Name: "eth0"}, {Name: "eth1", Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}}
 			var s plan.Snapshot
 			for _, condition := range c.conditions {
 				n.Announced = func(string) Condition { return condition }
@@ -60,7 +60,7 @@ func TestNextHopIsEstablishedOnlyByEvidence(t *testing.T) {
 			if !slices.Equal(s.NextHops, routers) || !slices.Equal(s.Links[1].RoutesVia, published) {
 				t.Errorf("it takes %v for routers and tells %v, want %v and %v", s.NextHops, s.Links[1].RoutesVia, routers, published)
 			}
-			if n.World.Links[1].RoutesVia != nil {
+			if n.Cluster.Links[1].RoutesVia != nil {
 				t.Error("the facts were changed")
 			}
 		})

@@ -39,7 +39,7 @@ func (s *step) updateSysctls() {
 // sysctlsOff reports whether sysctls disable forwarding on every interface on which this node would
 // serve. It is false if dataPathCheck is off.
 func (s *step) sysctlsOff() bool {
-	return s.sysctls.Everywhere && s.World.Config.DataPathCheck != config.DataPathOff
+	return s.sysctls.Everywhere && s.Cluster.Config.DataPathCheck != config.DataPathOff
 }
 
 func (s *step) longForwardingOff() bool { return s.lasted(s.sysctlsOffSince, sysctlGrace) }
@@ -66,7 +66,7 @@ func (s *step) reportedFailing() bool { return !s.failureReport.since.IsZero() }
 // report once its hold-down has passed and the node is cleared. A report carries over from the
 // previous announcer process.
 func (s *step) updateFailureReport() {
-	w := &s.World
+	w := &s.Cluster
 	held, _ := s.heldSelf()
 	s.updateOthersReported()
 	switch {
@@ -88,8 +88,8 @@ func (s *step) updateFailureReport() {
 func (s *step) updateOthersReported() {
 	before := s.othersReported
 	s.othersReported = map[string]time.Time{}
-	for i := range s.World.Members {
-		if m := &s.World.Members[i]; m.Unfit == plan.NotForwarding && m.Name != s.World.Node {
+	for i := range s.Cluster.Members {
+		if m := &s.Cluster.Members[i]; m.Unfit == plan.NotForwarding && m.Name != s.Cluster.Node {
 			s.othersReported[m.Name] = trueSince(before[m.Name], true, s.now)
 		}
 	}
@@ -113,8 +113,8 @@ func (s *step) otherJustReported() bool {
 // acceptFailureReport stores the first gossiped report that this node does not forward, if any. It
 // skips reports about Services whose failure does not prove a fault of this node.
 func (s *step) acceptFailureReport() {
-	node := s.World.Node
-	for peer, r := range healthcheck.Reports(s.World.Members, plan.ReportAccused) {
+	node := s.Cluster.Node
+	for peer, r := range healthcheck.Reports(s.Cluster.Members, plan.ReportAccused) {
 		if r.Node != node {
 			continue
 		}
@@ -134,8 +134,8 @@ func (s *step) acceptFailureReport() {
 // cleared reports whether a peer has confirmed that this node forwards again, or no peer is able to
 // test that.
 func (s *step) cleared() bool {
-	for _, r := range healthcheck.Reports(s.World.Members, plan.ReportCleared) {
-		if r.Node == s.World.Node {
+	for _, r := range healthcheck.Reports(s.Cluster.Members, plan.ReportCleared) {
+		if r.Node == s.Cluster.Node {
 			return true
 		}
 	}

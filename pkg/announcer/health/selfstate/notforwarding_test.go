@@ -20,7 +20,7 @@ func newCandidate(t *testing.T) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &n.World
+	w := &n.Cluster
 	w.Config = c
 	w.Services = []plan.Service{{
 		Namespace: "shop", Name: "web", Allocated: true, Addresses: []netip.Addr{shopTarget.Addr()},
@@ -42,7 +42,7 @@ func (n *node) decide(sysctls plan.SysctlEffect) {
 
 // peerReports sets n1's forwarding report.
 func (n *node) peerReports(kind plan.ReportKind, about string) {
-	n.World.Members[1].Links[0].Forwarding = []plan.ForwardingReport{{Kind: kind, Node: about, Target: shopTarget, Control: "n2"}}
+	n.Cluster.Members[1].Links[0].Forwarding = []plan.ForwardingReport{{Kind: kind, Node: about, Target: shopTarget, Control: "n2"}}
 }
 
 func TestFailureReportLastsTenMinutesAndUntilItIsCleared(t *testing.T) {
@@ -66,7 +66,7 @@ func TestFailureReportLastsTenMinutesAndUntilItIsCleared(t *testing.T) {
 
 func TestFailureReportWaitsTenMinutesAfterAnotherNodeFailed(t *testing.T) {
 	n := newCandidate(t)
-	n.World.Members[2].Unfit = plan.NotForwarding
+	n.Cluster.Members[2].Unfit = plan.NotForwarding
 	n.publishes(time.Minute, "Serving")
 	n.peerReports(plan.ReportAccused, "n0")
 	n.publishes(failureReportHoldDown-time.Minute-1, "Serving")
@@ -83,7 +83,7 @@ func TestFailureReportIsIgnoredWhileSysctlsAreOff(t *testing.T) {
 
 func TestFailureReportWithoutEvidenceIsIgnored(t *testing.T) {
 	n := newCandidate(t)
-	n.World.Services[0].Affinity = true
+	n.Cluster.Services[0].Affinity = true
 	n.peerReports(plan.ReportAccused, "n0")
 	n.publishes(time.Minute, "Serving")
 }
@@ -91,7 +91,7 @@ func TestFailureReportWithoutEvidenceIsIgnored(t *testing.T) {
 func TestFailureReportNamesThePodsOfALocalService(t *testing.T) {
 	for _, local := range []bool{false, true} {
 		n := newCandidate(t)
-		n.World.Services[0].Local = local
+		n.Cluster.Services[0].Local = local
 		n.peerReports(plan.ReportAccused, "n0")
 		if fault := n.after(0).ForwardingFault; fault == "" || strings.Contains(fault, "the pods of shop/web on n0") != local {
 			t.Errorf("with Local %t it says %q", local, fault)

@@ -13,7 +13,7 @@ import (
 func TestNodeWithoutAPIServerPassesNobodyOver(t *testing.T) {
 	address := netip.MustParseAddr("192.0.2.100")
 	n := newNode(t, "nny", nil)
-	n.World.Members[1].Claims = plan.DigestOf(nil)
+	n.Cluster.Members[1].Claims = plan.DigestOf(nil)
 	n.after(time.Minute)
 	n.RecordDecision(nil, nil, plan.SysctlEffect{})
 	n.APILostAt = n.now

@@ -79,9 +79,9 @@ func (s *step) advance() {
 
 func (s *step) stops() bool           { return s.stopping }
 func (s *step) restarts() bool        { return s.stopping && s.holdable }
-func (s *step) synced() bool          { return s.World.Node != "" }
+func (s *step) synced() bool          { return s.Cluster.Node != "" }
 func (s *step) contactTimedOut() bool { return s.lasted(s.phaseBegan, FirstContactTimeout) }
-func (s *step) shouldDrain() bool     { return plan.Leaving(s.World) }
+func (s *step) shouldDrain() bool     { return plan.Leaving(s.Cluster) }
 func (s *step) shouldServe() bool     { return !s.shouldDrain() }
 
 // contactDeadline returns when this node stops waiting for its first contact with another
@@ -96,7 +96,7 @@ func (s *step) contactDeadline() time.Time {
 // hasContact reports whether the membership includes another announcer, or the cluster has no other
 // Node.
 func (s *step) hasContact() bool {
-	w := &s.World
+	w := &s.Cluster
 	return slices.ContainsFunc(w.Members, func(m plan.Member) bool { return m.Name != w.Node }) ||
 		!slices.ContainsFunc(w.Nodes, func(n plan.Node) bool { return n.Name != w.Node })
 }

@@ -31,7 +31,7 @@ func (s *step) updateProxyWatch() {
 		w.state = held.Proxy // inherit the previous process's observation
 	}
 	switch {
-	case s.World.Config.DataPathCheck == config.DataPathOff:
+	case s.Cluster.Config.DataPathCheck == config.DataPathOff:
 		w.state = ""
 	case s.Proxy.Port == Answered:
 		w.state = plan.ProxyAnswers

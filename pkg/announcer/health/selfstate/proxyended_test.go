@@ -14,7 +14,7 @@ const proxyUp, proxyDown = "Serving", "Serving DataPathDown"
 // members gossip.
 func (n *node) proxies(own ProxyPort, others plan.ProxyState) {
 	n.Proxy.Port = own
-	n.World.Members[1].Proxy, n.World.Members[2].Proxy = others, others
+	n.Cluster.Members[1].Proxy, n.Cluster.Members[2].Proxy = others, others
 	n.decide(plan.SysctlEffect{})
 }
 
@@ -46,7 +46,7 @@ func TestRankForAnEndedProxyEndsAMinuteAfterItsCause(t *testing.T) {
 		n.publishes(1, proxyUp)
 	}
 	n := newWithoutProxy(t)
-	n.World.Config.DataPathCheck = config.DataPathOff
+	n.Cluster.Config.DataPathCheck = config.DataPathOff
 	n.publishes(0, proxyUp)
 }
 
@@ -68,7 +68,7 @@ func TestProxyThatEndsEverywhereLowersNoRank(t *testing.T) {
 func TestEndedProxyIsRememberedOverARestart(t *testing.T) {
 	for unfit, wait := range map[plan.Reason]time.Duration{"": proxyEndedGrace, plan.DataPathDown: 0} {
 		n := newCandidate(t)
-		self := &n.World.Members[0]
+		self := &n.Cluster.Members[0]
 		self.Away, self.Standing = true, plan.Standing{Proxy: plan.ProxyEnded, Unfit: unfit}
 		n.proxies(Unchecked, plan.ProxyAnswers)
 		self.Away, self.Standing = false, plan.Standing{}

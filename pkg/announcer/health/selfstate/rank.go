@@ -131,7 +131,7 @@ func (s *step) rank() {
 func (s *step) deferPromotion() {
 	published := s.before.Standing // the standing that was last published
 	next := &s.self.Standing
-	if s.World.Arrival.Deaths > s.before.Snapshot.Arrival.Deaths {
+	if s.Cluster.Arrival.Deaths > s.before.Snapshot.Arrival.Deaths {
 		// The detector has already published this in response to the death notice.
 		published.Settling = true
 		published.Keeping = false
@@ -140,7 +140,7 @@ func (s *step) deferPromotion() {
 	staleEnds := published.Stale && !next.Stale
 	keepingBegins := !published.Keeping && next.Keeping
 	promoted := settlingEnds || staleEnds || keepingBegins
-	hasOthers := len(s.World.Members) > 1 || len(s.World.Absent) > 0
+	hasOthers := len(s.Cluster.Members) > 1 || len(s.Cluster.Absent) > 0
 	othersKnowRank := hasOthers && !s.before.Passive
 
 	// Without a promotion began is zero, which counts as answered.
@@ -163,9 +163,9 @@ func (s *step) deferPromotion() {
 }
 
 // settlingInputs builds the input for the hold-down state machine of package settling.
-func (s *step) settlingInputs() settling.Facts {
-	w := &s.World
-	f := settling.Facts{
+func (s *step) settlingInputs() settling.Inputs {
+	w := &s.Cluster
+	f := settling.Inputs{
 		Settle:   w.Config.Membership.Settle,
 		Members:  len(w.Members),
 		Fit:      s.fitToServe(),
@@ -191,7 +191,7 @@ func (s *step) waits() bool { return s.self.Settled.Settling }
 // be serving, so this node must be in hold-down (settling) when they first see it. It is false if
 // settling is disabled.
 func (s *step) alone() bool {
-	w := &s.World
+	w := &s.Cluster
 	metNobody := len(w.Members) == 1 && len(s.rejoin.departed) == 0
 	if w.Config.Membership.Settle <= 0 || !metNobody {
 		return false
@@ -223,7 +223,7 @@ func (s *step) keeps() bool {
 // members kept its IPs in place during the restart. It returns false otherwise, and once this
 // process has become active.
 func (s *step) heldSelf() (plan.Member, bool) {
-	w := &s.World
+	w := &s.Cluster
 	if i := slices.IndexFunc(w.Members, func(m plan.Member) bool { return m.Name == w.Node && m.Away }); i >= 0 {
 		return w.Members[i], true
 	}

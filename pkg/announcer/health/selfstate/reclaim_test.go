@@ -10,11 +10,11 @@ func TestNodeThatRejoinsIsStaleOnlyIfItsAddressesWereTaken(t *testing.T) {
 	for outcome, want := range map[Reclaim]bool{Reclaimed: false, NoReclaim: true} {
 		n := newNode(t, "yyy", nil)
 		n.after(0)
-		n.World, n.APILostAt, n.Reclaim = clusterOf("n--"), n.now, Reclaiming
+		n.Cluster, n.APILostAt, n.Reclaim = clusterOf("n--"), n.now, Reclaiming
 		n.after(18 * time.Second)
 		n.after(0)
-		n.World = clusterOf("nyy")
-		n.World.Returns++
+		n.Cluster = clusterOf("nyy")
+		n.Cluster.Returns++
 		if n.after(200 * time.Millisecond).Stale {
 			t.Error("it is stale while it probes for its addresses")
 		}

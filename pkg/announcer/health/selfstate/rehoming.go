@@ -50,7 +50,7 @@ func (s *step) nextRehomePoll() time.Time {
 // could serve. It returns 0 unless the Node is drained: any other kind of departure changes the
 // election on all nodes at once, so there is nothing to wait for.
 func (s *step) movableHomes() int {
-	w := &s.World
+	w := &s.Cluster
 	if !w.Own().Drains(w.Config) {
 		return 0
 	}

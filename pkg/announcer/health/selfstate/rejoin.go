@@ -35,7 +35,7 @@ type rejoinState struct {
 // incomplete. It increments Reannouncements when the announcement is due.
 func (s *step) updateRejoin() {
 	m := &s.rejoin
-	w := &s.World
+	w := &s.Cluster
 	declaredDead := w.Arrival.Deaths > s.before.Snapshot.Arrival.Deaths
 	wasCutOff := m.connectedSince.IsZero() || s.foundBefore.has(isStranded)
 	wasApart := wasCutOff || declaredDead
@@ -66,7 +66,7 @@ func (s *step) updateRejoin() {
 // clients may have cached other owners. It adds such returns to rejoin.returns.
 func (s *step) recordReturns() bool {
 	m := &s.rejoin
-	w := &s.World
+	w := &s.Cluster
 	merges := w.Returns - m.gossipedReturns
 	if hasNewActiveMember(m.members, w.Members) {
 		merges++

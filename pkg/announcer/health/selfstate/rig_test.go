@@ -35,15 +35,15 @@ func clusterOf(nodes string) plan.Snapshot {
 // node runs a State as the loop does.
 type node struct {
 	*State
-	Facts
+	Inputs
 	t         *testing.T
 	now       time.Time
 	pingsLost bool // no member answers its pings
 }
 
 func newNode(t *testing.T, nodes string, h settling.History) *node {
-	n := &node{State: New(noon, h), Facts: Facts{World: clusterOf(nodes)}, t: t, now: noon}
-	n.World.Config.Membership.Settle = 30 * time.Second
+	n := &node{State: New(noon, h), Inputs: Inputs{Cluster: clusterOf(nodes)}, t: t, now: noon}
+	n.Cluster.Config.Membership.Settle = 30 * time.Second
 	return n
 }
 
@@ -53,7 +53,7 @@ func (n *node) after(d time.Duration) SelfState {
 		if !n.pingsLost {
 			n.LastPingAnswered = n.now
 		}
-		if state := n.Step(n.now, n.Facts); state.Next.IsZero() || state.Next.After(end) {
+		if state := n.Step(n.now, n.Inputs); state.Next.IsZero() || state.Next.After(end) {
 			n.now = end
 			return state
 		}

@@ -16,11 +16,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Facts contains an announcer's raw observations at one moment.
-type Facts struct {
-	// World describes the cluster, the members and the local interfaces. Its Self, Departed and
+// Inputs contains an announcer's raw observations at one moment.
+type Inputs struct {
+	// Cluster describes the cluster, the members and the local interfaces. Its Self, Departed and
 	// Awaited are empty, and its Returns counts only the returns that gossip has seen.
-	World plan.Snapshot
+	Cluster plan.Snapshot
 
 	NotReady         bool      // the local Node's Ready condition is False (not Unknown)
 	APILostAt        time.Time // when the API server became unreachable; zero while it is reachable
@@ -124,7 +124,7 @@ func New(now time.Time, h settling.History) *State {
 // methods.
 type step struct {
 	*State
-	Facts
+	Inputs
 	now time.Time
 
 	before      SelfState // the result of the previous step
@@ -135,8 +135,8 @@ type step struct {
 
 // Step updates the node's phase and rank from the observed state, and returns them with the
 // snapshot for the election. Call it only when all inputs are available.
-func (s *State) Step(now time.Time, f Facts) SelfState {
-	st := &step{State: s, Facts: f, now: now, before: s.self, foundBefore: s.found}
+func (s *State) Step(now time.Time, f Inputs) SelfState {
+	st := &step{State: s, Inputs: f, now: now, before: s.self, foundBefore: s.found}
 	s.lastStep = now
 	st.updateStartupGrace()
 	st.advance()
@@ -144,9 +144,9 @@ func (s *State) Step(now time.Time, f Facts) SelfState {
 	if s.self.Phase.takesPart() {
 		if s.self.Passive {
 			s.self.Passive = false
-			s.heldInVain = plan.HeldInVain(f.World)
+			s.heldInVain = plan.HeldInVain(f.Cluster)
 		}
-		s.self.Resuming = f.World.Presence(f.World.Node) == plan.Held
+		s.self.Resuming = f.Cluster.Presence(f.Cluster.Node) == plan.Held
 		st.updateRejoin()
 		st.rank()
 		st.classifyNextHops()
@@ -179,7 +179,7 @@ func (s *State) RecordDecision(verdicts []plan.Verdict, peerings []plan.Peering,
 // meaning that other nodes can stand in for it, the phase becomes Restarting and the node keeps its
 // IPs. Otherwise the phase becomes Leaving, and the caller keeps calling Step during the handover.
 func (s *State) Stop(now time.Time, holdable bool) SelfState {
-	st := &step{State: s, Facts: Facts{World: s.self.Snapshot}, now: now, stopping: true, holdable: holdable}
+	st := &step{State: s, Inputs: Inputs{Cluster: s.self.Snapshot}, now: now, stopping: true, holdable: holdable}
 	st.advance()
 	return s.self
 }
@@ -187,7 +187,7 @@ func (s *State) Stop(now time.Time, holdable bool) SelfState {
 // End records that the process has stopped cleanly. It returns the history to store, or nil if that
 // is unchanged.
 func (s *State) End(now time.Time) settling.History {
-	return s.settling.Step(now, settling.Facts{Stopping: true}).History
+	return s.settling.Step(now, settling.Inputs{Stopping: true}).History
 }
 
 // nextDeadline returns when the next timer expires that can change the phase or rank, or zero if

@@ -21,7 +21,7 @@ var atHome = []plan.Verdict{{Owner: "n0", Home: "n0", Eligible: 3}}
 // returned creates a node that has lost power and now joins two established members.
 func returned(t *testing.T) *node {
 	n := newNode(t, "yyy", crashed)
-	n.World.Arrival.Preceded = true
+	n.Cluster.Arrival.Preceded = true
 	return n
 }
 
@@ -39,7 +39,7 @@ func TestSettlingOutlastsALostAPIServer(t *testing.T) {
 
 func TestSettlingEndsIfNobodyHasAnAPIServer(t *testing.T) {
 	n := returned(t)
-	n.World.Members, n.APILostAt = clusterOf("nnn").Members, noon
+	n.Cluster.Members, n.APILostAt = clusterOf("nnn").Members, noon
 	n.publishes(30*sec-1, "Serving NoAPI Settling")
 	n.publishes(1, "Serving NoAPI")
 }
@@ -52,16 +52,16 @@ func TestNodeThatLeftCleanlyServesOnceItForwards(t *testing.T) {
 	}{
 		"it forwards":              {func(*node) {}, "Serving"},
 		"its connection fails":     {func(n *node) { n.Forwards = false }, "Serving Settling"},
-		"its Node is not Ready":    {func(n *node) { n.World.Nodes[0].Ready = false }, "Serving Settling"},
-		"its Node is cordoned":     {func(n *node) { n.World.Nodes[0].Cordoned = true }, "Serving Settling"},
-		"a cordon drains it":       {func(n *node) { n.World.Nodes[0].Cordoned, n.World.Config.DrainOnCordon = true, true }, "Drained"},
+		"its Node is not Ready":    {func(n *node) { n.Cluster.Nodes[0].Ready = false }, "Serving Settling"},
+		"its Node is cordoned":     {func(n *node) { n.Cluster.Nodes[0].Cordoned = true }, "Serving Settling"},
+		"a cordon drains it":       {func(n *node) { n.Cluster.Nodes[0].Cordoned, n.Cluster.Config.DrainOnCordon = true, true }, "Drained"},
 		"it lacks the API server":  {func(n *node) { n.APILostAt = noon.Add(-plan.NoAPIAfter) }, "Serving NoAPI Settling"},
-		"an address would go back": {func(n *node) { n.World.Services[0].Homes = config.Homes{{Address: address, Node: "n0"}} }, "Serving Settling"},
+		"an address would go back": {func(n *node) { n.Cluster.Services[0].Homes = config.Homes{{Address: address, Node: "n0"}} }, "Serving Settling"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, "yyy", crashed.With(settling.Event{At: noon.Add(-time.Minute), Kind: settling.Stop}))
-			n.World.Arrival.Preceded = true
-			n.World.Services = []plan.Service{{
+			n.Cluster.Arrival.Preceded = true
+			n.Cluster.Services = []plan.Service{{
 				ClusterIP: netip.MustParseAddr("10.96.0.7"), Ports: []plan.Port{{Protocol: plan.TCP, Number: 80}},
 				Endpoints: plan.Endpoints{Ready: []string{"n1"}},
 			}}
@@ -79,21 +79,21 @@ func TestNodeThatLeftCleanlyServesOnceItForwards(t *testing.T) {
 func TestLoneNodeSettlesUntilItMeetsAnother(t *testing.T) {
 	for settle, want := range map[time.Duration]string{30 * sec: "Serving Settling", 0: "Serving"} {
 		n := newNode(t, "y--", nil)
-		n.World.Config.Membership.Settle = settle
+		n.Cluster.Config.Membership.Settle = settle
 		n.publishes(0, "Meeting")
 		if due := n.now.Add(FirstContactTimeout); !n.self.Next.Equal(due) {
 			t.Errorf("the next step is due at %s, want %s", n.self.Next, due)
 		}
 		n.publishes(FirstContactTimeout-1, "Meeting")
 		n.publishes(time.Hour, want)
-		n.World.Members = clusterOf("yy-").Members
+		n.Cluster.Members = clusterOf("yy-").Members
 		n.publishes(0, "Serving")
 	}
 }
 
 func TestStrandedNeedsBothLosses(t *testing.T) {
 	n := newNode(t, "yy-", nil)
-	n.World.Links = []plan.Link{{Findings: plan.Findings{NoGateway: true}}}
+	n.Cluster.Links = []plan.Link{{Findings: plan.Findings{NoGateway: true}}}
 	n.publishes(time.Minute, "Serving")
 	n.APILostAt = n.now
 	n.publishes(0, "Serving Stranded")
@@ -144,7 +144,7 @@ func TestMissingPodNetworkCountsAtOnceOnlyWithoutClients(t *testing.T) {
 			n := newNode(t, "yyy", nil)
 			n.after(0)
 			n.RecordDecision(c.verdicts, c.peerings, plan.SysctlEffect{})
-			if n.World.Nodes[0].NetworkUnavailable = true; c.grace > 0 {
+			if n.Cluster.Nodes[0].NetworkUnavailable = true; c.grace > 0 {
 				n.publishes(c.grace-1, "Serving")
 			}
 			n.publishes(1, "Serving NetworkUnavailable")
@@ -156,9 +156,9 @@ func TestMissingPodNetworkCountsAtOnceOnlyWithoutClients(t *testing.T) {
 
 func TestElectionGetsWhatIsPublished(t *testing.T) {
 	n := newNode(t, "yyy", nil)
-	n.World.Config.Membership.Quorum = config.QuorumMajority
+	n.Cluster.Config.Membership.Quorum = config.QuorumMajority
 	n.after(0)
-	n.World.Members = n.World.Members[:1]
+	n.Cluster.Members = n.Cluster.Members[:1]
 	state := n.after(0)
 	if own := state.Snapshot.Members[0]; state.Unfit != plan.NoQuorum || own.Standing != state.Standing {
 		t.Errorf("it publishes %+v, and is elected as %+v", state.Standing, own.Standing)
@@ -166,7 +166,7 @@ func TestElectionGetsWhatIsPublished(t *testing.T) {
 	if !strings.Contains(state.Reason, "minority") {
 		t.Errorf("the cause is %q", state.Reason)
 	}
-	if n.World.Members[0].Unfit != "" {
+	if n.Cluster.Members[0].Unfit != "" {
 		t.Error("it has changed its facts")
 	}
 }
@@ -193,9 +193,9 @@ func TestPromotionWaitsForAPingReply(t *testing.T) {
 // The detector publishes Settling after a death notice, even if settling is disabled.
 func TestDeathIsADemotionWithoutSettling(t *testing.T) {
 	n := newNode(t, "yyy", nil)
-	n.World.Config.Membership.Settle, n.pingsLost = 0, true
+	n.Cluster.Config.Membership.Settle, n.pingsLost = 0, true
 	n.publishes(sec, "Serving")
-	n.World.Arrival.Deaths++
+	n.Cluster.Arrival.Deaths++
 	n.publishes(sec, "Serving Settling")
 	n.LastPingAnswered = n.now
 	n.publishes(0, "Serving")
@@ -215,7 +215,7 @@ func TestKeepingBeginsWithAPingReplyAndEndsWithADeath(t *testing.T) {
 	}
 	n.LastPingAnswered = n.now
 	n.publishes(sec, "Serving Keeping Settling")
-	n.World.Arrival.Deaths++
+	n.Cluster.Arrival.Deaths++
 	n.publishes(0, "Serving Settling")
 }
 
@@ -231,7 +231,7 @@ func TestKeepingLastsWhileTheEndOfSettlingWaits(t *testing.T) {
 
 func TestKeepingOutlivesARestart(t *testing.T) {
 	n := returned(t)
-	n.World.Members[0].Away, n.World.Members[0].Standing = true, plan.Standing{Settling: true, Keeping: true}
+	n.Cluster.Members[0].Away, n.Cluster.Members[0].Standing = true, plan.Standing{Settling: true, Keeping: true}
 	n.publishes(0, "Serving Keeping Settling")
 }
 
@@ -239,14 +239,14 @@ func TestDrainWaitsForEachHome(t *testing.T) {
 	n := newNode(t, "yyy", nil)
 	n.after(0)
 	n.RecordDecision(slices.Repeat(atHome, 2), nil, plan.SysctlEffect{})
-	n.World.Nodes[0].Drain = true
+	n.Cluster.Nodes[0].Drain = true
 	n.publishes(rehomeTimeout-1, "Rehoming")
 	n.RecordDecision(atHome, nil, plan.SysctlEffect{})
 	n.publishes(rehomeTimeout-1, "Rehoming")
 	n.RecordDecision(nil, nil, plan.SysctlEffect{})
 	n.publishes(homeSpreadDelay-1, "Rehoming")
 	n.publishes(1, "Drained")
-	n.World.Nodes[0].Drain = false
+	n.Cluster.Nodes[0].Drain = false
 	n.publishes(0, "Serving")
 }
 
@@ -257,7 +257,7 @@ func TestStop(t *testing.T) {
 		want              Phase
 	}{{"yyy", false, true, Restarting}, {"yyy", false, false, Leaving}, {"yyy", true, true, Leaving}, {"y--", false, true, Leaving}} {
 		n := newNode(t, c.nodes, nil)
-		n.World.Nodes[0].Drain = c.drained
+		n.Cluster.Nodes[0].Drain = c.drained
 		passive := n.after(0).Passive
 		if state := n.Stop(n.now, c.holdable); state.Phase != c.want || state.Passive != passive {
 			t.Errorf("%+v: %s, passive: %t", c, state.Phase, state.Passive)
@@ -276,9 +276,9 @@ func TestNodeThatWasCutOffAnnouncesAgainWhenItHasRegrouped(t *testing.T) {
 	} {
 		n := newNode(t, "yyy", nil)
 		n.after(sec)
-		n.World = clusterOf(c.during)
+		n.Cluster = clusterOf(c.during)
 		n.after(time.Minute)
-		n.World = clusterOf(c.after)
+		n.Cluster = clusterOf(c.after)
 		if state := n.after(0); state.Snapshot.Returns != 1 || c.wait > 0 && n.after(c.wait-1).Reannouncements != 0 {
 			t.Errorf("%s: too early, it has %d returns and %d repeats", name, state.Snapshot.Returns, n.self.Reannouncements)
 		}
@@ -291,7 +291,7 @@ func TestNodeThatWasCutOffAnnouncesAgainWhenItHasRegrouped(t *testing.T) {
 func TestDepartedMembersAreKnownWhileTheirNodeExists(t *testing.T) {
 	n := newNode(t, "yyy", nil)
 	for _, step := range []struct{ nodes, want string }{{"yyy", ""}, {"y-y", "n1"}, {"y-y", "n1"}, {"y--", "n1 n2"}, {"yy-", "n2"}, {"yy", ""}} {
-		n.World = clusterOf(step.nodes)
+		n.Cluster = clusterOf(step.nodes)
 		var got []string
 		for _, m := range n.after(sec).Snapshot.Departed {
 			got = append(got, m.Name)

@@ -25,7 +25,7 @@ func (s *step) snapshot() plan.Snapshot {
 // withDeparted returns the observed snapshot with Departed filled in, which Snapshot.Confidence
 // needs.
 func (s *step) withDeparted() plan.Snapshot {
-	out := s.World
+	out := s.Cluster
 	out.Departed = s.rejoin.departed
 	return out
 }
@@ -36,8 +36,8 @@ func (s *step) withDeparted() plan.Snapshot {
 // In a process's first election, this node keeps the rank that the other members have on record:
 // passive, or the previous process's rank. That election thus reproduces the owners so far.
 func (s *step) withSelf() []plan.Member {
-	members := s.World.Members
-	i := slices.IndexFunc(members, func(m plan.Member) bool { return m.Name == s.World.Node })
+	members := s.Cluster.Members
+	i := slices.IndexFunc(members, func(m plan.Member) bool { return m.Name == s.Cluster.Node })
 	if i < 0 {
 		return members
 	}

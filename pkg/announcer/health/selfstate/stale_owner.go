@@ -63,7 +63,7 @@ func (offered offers) update(now time.Time, s plan.Snapshot, before, after []pla
 // has not taken the IP within offerTimeout. The entry lasts until the member reaches the API server
 // again. A node that has no API server itself adds no entries.
 func (s *step) unaware() (nodes map[netip.Addr]string) {
-	withoutAPI := plan.MemberNames(s.World.Members, func(m *plan.Member) bool { return m.NoAPI && !m.Away })
+	withoutAPI := plan.MemberNames(s.Cluster.Members, func(m *plan.Member) bool { return m.NoAPI && !m.Away })
 	for address, o := range s.offers {
 		hasNewerData := withoutAPI[o.node] && s.APILostAt.IsZero()
 		timedOut := hasNewerData && s.lasted(o.since, offerTimeout)

@@ -22,7 +22,7 @@ func TestMemberIsPassedOverOnlyWhileItHasNoAPIServer(t *testing.T) {
 		{"it runs a release that tells no claims", "yny", 0, ""},
 	} {
 		n := newNode(t, c.nodes, nil)
-		n.World.Members[1].Claims = c.claims
+		n.Cluster.Members[1].Claims = c.claims
 		n.after(time.Minute)
 		n.RecordDecision(nil, nil, plan.SysctlEffect{})
 		n.after(0)
@@ -35,7 +35,7 @@ func TestMemberIsPassedOverOnlyWhileItHasNoAPIServer(t *testing.T) {
 		if got := n.after(0).Snapshot.Unaware[address]; got != c.want {
 			t.Errorf("%s: %q is passed over, want %q", c.what, got, c.want)
 		}
-		n.World.Members[1].NoAPI = false
+		n.Cluster.Members[1].NoAPI = false
 		if late := n.after(0).Snapshot.Unaware; late != nil {
 			t.Errorf("%s: %v are passed over with an API server", c.what, late)
 		}

@@ -57,7 +57,7 @@ func (s *step) updateAPITimes() {
 	// lacksAPI becomes true only after plan.NoAPIAfter, so the loss began that much earlier.
 	a.lackingSince = trueSince(a.lackingSince, s.lacksAPI(), s.now.Add(-plan.NoAPIAfter))
 	hadNoUplink := a.noUplink
-	a.noUplink = !s.APILostAt.IsZero() && slices.ContainsFunc(s.World.Links, func(l plan.Link) bool { return l.NoGateway })
+	a.noUplink = !s.APILostAt.IsZero() && slices.ContainsFunc(s.Cluster.Links, func(l plan.Link) bool { return l.NoGateway })
 	if hadNoUplink && !a.noUplink {
 		a.uplinkReturned = s.now
 	}
@@ -84,11 +84,11 @@ func (s *step) stillStale() bool { return s.foundBefore.has(isStale) && s.lacksA
 // nothing. Each node reconnects with its own backoff.
 func (s *step) allLackAPI() bool {
 	otherHasAPI := func(m plan.Member) bool {
-		isOther := m.Name != s.World.Node && !m.Away
+		isOther := m.Name != s.Cluster.Node && !m.Away
 		return isOther && !m.NoAPI
 	}
-	amongOthers := !s.rejoin.connectedSince.IsZero() && len(s.World.Members) > 1
-	return amongOthers && !slices.ContainsFunc(s.World.Members, otherHasAPI)
+	amongOthers := !s.rejoin.connectedSince.IsZero() && len(s.Cluster.Members) > 1
+	return amongOthers && !slices.ContainsFunc(s.Cluster.Members, otherHasAPI)
 }
 
 // rejoinedStale reports whether this node has just rejoined after a partition, and still lacks the
@@ -127,10 +127,10 @@ func (s *step) missesChanges() bool {
 // Members whose announcer is down are not counted, because their state is outdated.
 func (s *step) apiLead() int {
 	lead := 0
-	for i := range s.World.Members {
-		switch m := &s.World.Members[i]; {
+	for i := range s.Cluster.Members {
+		switch m := &s.Cluster.Members[i]; {
 		case m.Away:
-		case m.Name == s.World.Node && s.lacksAPI(), m.Name != s.World.Node && m.NoAPI:
+		case m.Name == s.Cluster.Node && s.lacksAPI(), m.Name != s.Cluster.Node && m.NoAPI:
 			lead--
 		default:
 			lead++

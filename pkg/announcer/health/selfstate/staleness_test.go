@@ -40,13 +40,13 @@ func TestStaleness(t *testing.T) {
 		n := newNode(t, "yy", nil)
 		n.after(0)
 		for _, s := range steps {
-			returns := n.World.Returns
-			n.now, n.World, n.APILostAt = noon.Add(time.Duration(s.second)*sec), clusterOf(s.nodes), time.Time{}
-			for i := range n.World.Members {
-				n.World.Members[i].Passive = true
+			returns := n.Cluster.Returns
+			n.now, n.Cluster, n.APILostAt = noon.Add(time.Duration(s.second)*sec), clusterOf(s.nodes), time.Time{}
+			for i := range n.Cluster.Members {
+				n.Cluster.Members[i].Passive = true
 			}
-			if n.World.Returns = returns; s.merges {
-				n.World.Returns++
+			if n.Cluster.Returns = returns; s.merges {
+				n.Cluster.Returns++
 			}
 			if s.nodes[0] == 'n' {
 				n.APILostAt = n.now.Add(-plan.NoAPIAfter)

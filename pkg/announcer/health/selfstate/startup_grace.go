@@ -67,7 +67,7 @@ func (s *step) updateStartupGrace() {
 		met := s.knownNodes()
 		a.nodes = slices.DeleteFunc(a.nodes, func(node string) bool { return met[node] })
 	}
-	metNobody := len(s.World.Members) == 1 && s.lasted(a.began, FirstContactTimeout)
+	metNobody := len(s.Cluster.Members) == 1 && s.lasted(a.began, FirstContactTimeout)
 	lastSurvivor := !a.newNode && metNobody
 	if s.lasted(a.deadline(), 0) || lastSurvivor {
 		a.nodes = nil
@@ -81,7 +81,7 @@ func (s *step) kubeletsToProbe() []string {
 	dropped := func(m plan.Member) bool {
 		return slices.ContainsFunc(m.Links, func(l plan.Link) bool { return l.NoStandIn })
 	}
-	if s.World.Config.Membership.StandIn == 0 || slices.ContainsFunc(s.World.Members, dropped) {
+	if s.Cluster.Config.Membership.StandIn == 0 || slices.ContainsFunc(s.Cluster.Members, dropped) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(s.startup.nodes), func(node string) bool { return s.Kubelets != nil && s.Kubelets[node] == nil })
@@ -103,7 +103,7 @@ func (s *step) awaited() (out []plan.Member) {
 // resumed reports whether this node kept its IPs while it had no announcer, before this process
 // started.
 func (s *step) resumed() bool {
-	wasHeld := s.World.Arrival.Resumed && !s.heldInVain
+	wasHeld := s.Cluster.Arrival.Resumed && !s.heldInVain
 	return wasHeld || s.startup.resumes
 }
 
@@ -111,7 +111,7 @@ func (s *step) resumed() bool {
 // traffic, so that this node waits for them at startup. These are the owners named in Announced
 // conditions, or all such Nodes if an allocated Service has no condition yet.
 func (s *step) toAwait() (out []string) {
-	w := &s.World
+	w := &s.Cluster
 	owners := map[string]bool{}
 	all := false
 	for i := range w.Services {
@@ -143,8 +143,8 @@ func (s *step) toAwait() (out []string) {
 // condition yet, as the IP's home or through local endpoints. It must then skip the hold-down
 // (settling), or it would lose those clients.
 func (s *step) wasAwaited() bool {
-	node := s.World.Node
-	return slices.ContainsFunc(s.World.Services, func(svc plan.Service) bool {
+	node := s.Cluster.Node
+	return slices.ContainsFunc(s.Cluster.Services, func(svc plan.Service) bool {
 		isHome := slices.ContainsFunc(svc.Homes, func(h config.Home) bool { return h.Node == node })
 		placedLocal := svc.Local && len(svc.Homes) > 0
 		servesLocal := placedLocal && slices.Contains(svc.Endpoints.Ready, node)
@@ -156,8 +156,8 @@ func (s *step) wasAwaited() bool {
 // knownNodes returns the set of nodes that this node need not wait for at startup, because their
 // announcer is active or has left.
 func (s *step) knownNodes() map[string]bool {
-	met := plan.MemberNames(s.World.Members, func(m *plan.Member) bool { return !m.Passive })
-	for _, node := range s.World.Left {
+	met := plan.MemberNames(s.Cluster.Members, func(m *plan.Member) bool { return !m.Passive })
+	for _, node := range s.Cluster.Left {
 		met[node] = true
 	}
 	return met

@@ -13,13 +13,15 @@ import (
 // coldStart returns n0 in a cluster in which n1 and n2 are Ready and have no announcer yet.
 func coldStart(t *testing.T, h settling.History, c Condition) *node {
 	n := newNode(t, "y--", h)
-	n.World.Services, n.World.Config.Membership.StandIn = []plan.Service{{Allocated: true}}, time.Minute
+	n.Cluster.Services, n.Cluster.Config.Membership.StandIn = []plan.Service{{Allocated: true}}, time.Minute
 	n.Announced = func(string) Condition { return c }
 	return n
 }
 
 func meets(name string, passive bool) func(*node) {
-	return func(n *node) { n.World.Members = append(n.World.Members, plan.Member{Name: name, Passive: passive}) }
+	return func(n *node) {
+		n.Cluster.Members = append(n.Cluster.Members, plan.Member{Name: name, Passive: passive})
+	}
 }
 
 // A plus marks a node that keeps serving its IPs, instead of only remaining their home.
@@ -39,9 +41,9 @@ func TestWhoIsAwaited(t *testing.T) {
 		"one has arrived":        {nil, nothing, meets("n1", false), sec, "n2+"},
 		"one has not synced":     {nil, nothing, meets("n1", true), sec, "n1+ n2+"},
 		"a host dies":            {nil, nothing, func(n *node) { delete(n.Kubelets, "n1") }, 2 * sec, "n1 n2+"},
-		"a Node is not Ready":    {nil, func(n *node) { n.World.Nodes[1].Ready = false }, nothing, 2 * sec, "n2+"},
-		"a Node expects none":    {nil, func(n *node) { n.World.Nodes[1].Deleting = true }, nothing, 2 * sec, "n2+"},
-		"stand-ins are off":      {nil, func(n *node) { n.World.Config.Membership.StandIn = 0 }, nothing, 2 * sec, "n1 n2"},
+		"a Node is not Ready":    {nil, func(n *node) { n.Cluster.Nodes[1].Ready = false }, nothing, 2 * sec, "n2+"},
+		"a Node expects none":    {nil, func(n *node) { n.Cluster.Nodes[1].Deleting = true }, nothing, 2 * sec, "n2+"},
+		"stand-ins are off":      {nil, func(n *node) { n.Cluster.Config.Membership.StandIn = 0 }, nothing, 2 * sec, "n1 n2"},
 		"only one has addresses": {nil, func(n *node) { n.Announced = byN1 }, nothing, 2 * sec, "n1+"},
 		"an observer":            {nil, func(n *node) { n.Announced = nil }, nothing, 2 * sec, ""},
 		"a restart among others": {crashed, meets("n1", false), nothing, restartGrace - 1, "n2+"},
@@ -83,8 +85,8 @@ func TestAwaitedNodeNeedNotSettle(t *testing.T) {
 		want         string
 	}{{"n0", "", nil, "Serving"}, {"n1", "", nil, "Serving Settling"}, {"n0", "True", nil, "Serving Settling"}, {"n0", "", crashed, "Serving Settling"}} {
 		n := coldStart(t, c.history, Condition{Status: c.status})
-		n.World.Members, n.World.Arrival.Preceded = clusterOf("yyy").Members, true
-		n.World.Services[0].Homes = config.Homes{{Node: c.home}}
+		n.Cluster.Members, n.Cluster.Arrival.Preceded = clusterOf("yyy").Members, true
+		n.Cluster.Services[0].Homes = config.Homes{{Node: c.home}}
 		n.publishes(0, c.want)
 	}
 }

@@ -39,8 +39,8 @@ const maxFounderDepartures = 1
 // hold-down would move them again. Before that, it may still be discovering the members one by one.
 const founderServingDelay = 2 * time.Second
 
-// Facts is the observed state that Step evaluates.
-type Facts struct {
+// Inputs is the observed state that Step evaluates.
+type Inputs struct {
 	Settle time.Duration // membership.settle
 
 	Preceded bool // the announcer has met a member that was established before it
@@ -125,7 +125,7 @@ var table = []transition{
 
 // Step advances the hold-down state machine with the observed state, and returns the result. The
 // first call marks the moment when the announcer joins the election.
-func (s *State) Step(now time.Time, f Facts) Result {
+func (s *State) Step(now time.Time, f Inputs) Result {
 	st := &step{State: s, now: now, inputs: f}
 	if s.phase == Starting {
 		s.deaths = f.Deaths // earlier deaths do not count, because the process owned nothing
@@ -152,7 +152,7 @@ func (s *State) Step(now time.Time, f Facts) Result {
 type step struct {
 	*State
 	now    time.Time
-	inputs Facts
+	inputs Inputs
 	result Result
 }
 

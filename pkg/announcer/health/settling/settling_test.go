@@ -15,14 +15,14 @@ type node struct {
 	*State
 	now    time.Time
 	stored History
-	inputs Facts
+	inputs Inputs
 	last   Result
 }
 
-func newNode(f Facts) *node { return (&node{now: noon}).start(f) }
+func newNode(f Inputs) *node { return (&node{now: noon}).start(f) }
 
 // start starts another process a second later, and lets it take part.
-func (n *node) start(f Facts) *node {
+func (n *node) start(f Inputs) *node {
 	n.now, n.inputs = n.now.Add(time.Second), f
 	n.inputs.Settle, n.State = settle, New(n.now, n.stored)
 	return n.after(0)
@@ -56,10 +56,10 @@ func (n *node) want(t *testing.T, phase Phase, next, ready time.Duration) {
 	}
 }
 
-var late = Facts{Preceded: true}
+var late = Inputs{Preceded: true}
 
 func TestFounderDoesNotSettle(t *testing.T) {
-	n := newNode(Facts{})
+	n := newNode(Inputs{})
 	n.want(t, Founding, settle, 0)
 	n.after(settle).want(t, Established, 0, 0)
 	n.inputs.Preceded = true
@@ -74,18 +74,18 @@ func TestJoinerSettles(t *testing.T) {
 }
 
 func TestFounderSettlesWhenItMeetsAnEstablishedMember(t *testing.T) {
-	n := newNode(Facts{})
+	n := newNode(Inputs{})
 	n.inputs.Preceded = true
 	n.after(5*time.Second).want(t, Settling, settle, 0)
 	n.after(settle).want(t, Established, 0, 0)
 }
 
 func TestFounderThatServesWithAMajorityDoesNotSettle(t *testing.T) {
-	n := newNode(Facts{})
+	n := newNode(Inputs{})
 	n.inputs.InMajority, n.inputs.Preceded = founderServingDelay-1, true
 	n.after(0).want(t, Settling, settle, 0)
 
-	n = newNode(Facts{})
+	n = newNode(Inputs{})
 	n.inputs.InMajority, n.inputs.Preceded = founderServingDelay, true
 	n.after(0).want(t, Established, 0, 0)
 }
@@ -93,7 +93,7 @@ func TestFounderThatServesWithAMajorityDoesNotSettle(t *testing.T) {
 func TestSettleOfZeroTurnsItOff(t *testing.T) {
 	s := New(noon, nil)
 	for deaths := range 3 {
-		if r := s.Step(noon, Facts{Preceded: true, Deaths: deaths}); r.Phase != Established || r.Settling || r.ReadyAt.After(noon) {
+		if r := s.Step(noon, Inputs{Preceded: true, Deaths: deaths}); r.Phase != Established || r.Settling || r.ReadyAt.After(noon) {
 			t.Errorf("after %d deaths: %+v", deaths, r)
 		}
 	}
@@ -101,10 +101,10 @@ func TestSettleOfZeroTurnsItOff(t *testing.T) {
 
 // The first crash may be a power cut that has hit all nodes.
 func TestFounderThatCrashesAgainAndAgainSettles(t *testing.T) {
-	n := newNode(Facts{})
-	n.start(Facts{}).want(t, Founding, settle, 0)
+	n := newNode(Inputs{})
+	n.start(Inputs{}).want(t, Founding, settle, 0)
 	for _, wait := range []time.Duration{2 * time.Minute, 8 * time.Minute, 32 * time.Minute} {
-		n.start(Facts{}).want(t, Settling, wait, settle)
+		n.start(Inputs{}).want(t, Settling, wait, settle)
 	}
 }
 
@@ -117,10 +117,10 @@ func TestCrashesQuadrupleTheWaitForSixHours(t *testing.T) {
 }
 
 func TestCleanStopsAreNoDepartures(t *testing.T) {
-	founder, joiner := newNode(Facts{}), newNode(late)
+	founder, joiner := newNode(Inputs{}), newNode(late)
 	for range 3 {
 		founder.stop()
-		founder.start(Facts{}).want(t, Founding, settle, 0)
+		founder.start(Inputs{}).want(t, Founding, settle, 0)
 		joiner.stop()
 		joiner.start(late).want(t, Settling, settle, settle)
 	}
@@ -162,7 +162,7 @@ func TestFitNodeEndsItsWaitOnlyAfterACleanStop(t *testing.T) {
 }
 
 func TestDeathsCountLikeCrashes(t *testing.T) {
-	n := newNode(Facts{Deaths: 1}) // before it took part
+	n := newNode(Inputs{Deaths: 1}) // before it took part
 	n.after(time.Hour).want(t, Established, 0, 0)
 	for _, wait := range []time.Duration{settle, 2 * time.Minute, 8 * time.Minute} {
 		n.die().want(t, Settling, wait, 0)
@@ -172,7 +172,7 @@ func TestDeathsCountLikeCrashes(t *testing.T) {
 }
 
 func TestAnnouncerThatNeverTookPartLeavesNoTrace(t *testing.T) {
-	if r := New(noon, nil).Step(noon, Facts{Stopping: true, Resumed: true}); r.History != nil || r.Phase != Starting {
+	if r := New(noon, nil).Step(noon, Inputs{Stopping: true, Resumed: true}); r.History != nil || r.Phase != Starting {
 		t.Errorf("%+v", r)
 	}
 }
@@ -180,17 +180,17 @@ func TestAnnouncerThatNeverTookPartLeavesNoTrace(t *testing.T) {
 func TestLongWaitIsShortened(t *testing.T) {
 	for _, c := range []struct {
 		what   string
-		inputs Facts
+		inputs Inputs
 		age    time.Duration // of its first death
 		want   time.Duration
 	}{
-		{"one of two settles", Facts{Members: 2, Settling: 1}, 0, time.Hour},
-		{"the only one settles", Facts{Members: 1, Settling: 1}, 0, time.Hour},
-		{"two of three settle", Facts{Members: 3, Settling: 2}, 0, 3 * settle},
-		{"two of five settle", Facts{Members: 5, Settling: 2}, 0, time.Hour},
-		{"two of four settle", Facts{Members: 4, Settling: 2}, 0, 3 * settle},
-		{"it has stand-ins", Facts{Covered: true}, 90 * time.Minute, 3 * settle},
-		{"it has stand-ins, and its failures are chronic", Facts{Covered: true}, 91 * time.Minute, time.Hour},
+		{"one of two settles", Inputs{Members: 2, Settling: 1}, 0, time.Hour},
+		{"the only one settles", Inputs{Members: 1, Settling: 1}, 0, time.Hour},
+		{"two of three settle", Inputs{Members: 3, Settling: 2}, 0, 3 * settle},
+		{"two of five settle", Inputs{Members: 5, Settling: 2}, 0, time.Hour},
+		{"two of four settle", Inputs{Members: 4, Settling: 2}, 0, 3 * settle},
+		{"it has stand-ins", Inputs{Covered: true}, 90 * time.Minute, 3 * settle},
+		{"it has stand-ins, and its failures are chronic", Inputs{Covered: true}, 91 * time.Minute, time.Hour},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			n := newNode(c.inputs).after(time.Hour).die().after(c.age)
@@ -207,18 +207,18 @@ func TestLongWaitIsShortened(t *testing.T) {
 // Restarts that moved no IP never count as departures, whether the process stopped cleanly or
 // crashed.
 func TestResumingIsNoDeparture(t *testing.T) {
-	n := newNode(Facts{})
+	n := newNode(Inputs{})
 	for i := range 10 {
 		if i%2 == 0 {
 			n.stop()
 		}
-		n.start(Facts{Preceded: true, Resumed: true}).want(t, Resuming, settle, settle)
+		n.start(Inputs{Preceded: true, Resumed: true}).want(t, Resuming, settle, settle)
 	}
 	n.die().want(t, Settling, settle, settle)
 }
 
 func TestFirstProcessLeavesARecordAlsoIfItResumes(t *testing.T) {
-	if r := New(noon, nil).Step(noon, Facts{Settle: settle, Resumed: true}); len(r.History) != 1 || r.History[0].Kind != Start {
+	if r := New(noon, nil).Step(noon, Inputs{Settle: settle, Resumed: true}); len(r.History) != 1 || r.History[0].Kind != Start {
 		t.Errorf("the history is %v", r.History)
 	}
 }
@@ -245,7 +245,7 @@ func TestStateTableInTheReadmeIsCurrent(t *testing.T) {
 }
 
 func TestWaitIsShortenedFromItsStart(t *testing.T) {
-	n := newNode(Facts{}).after(time.Hour)
+	n := newNode(Inputs{}).after(time.Hour)
 	n.inputs.Deaths += 4
 	n.after(0).after(20 * time.Second)
 	n.inputs.Covered = true

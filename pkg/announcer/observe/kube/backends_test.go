@@ -14,7 +14,7 @@ import (
 
 func TestBackendsAreOurServicesWithAnEndpointOnTheNodes(t *testing.T) {
 	notifications := 0
-	w := New(Options{Node: "n1", Namespace: "kube-system", Kick: func() { notifications++ }, Log: (&logBuffer{}).logger()})
+	w := New(Options{Node: "n1", Namespace: "kube-system", Notify: func() { notifications++ }, Log: (&logBuffer{}).logger()})
 	w.activeConfig.offer([]byte(configFor("192.0.2.0/24")), nil)
 	at := func(address, node string, ready bool) discoveryv1.Endpoint {
 		return discoveryv1.Endpoint{Addresses: []string{address}, NodeName: &node, Conditions: discoveryv1.EndpointConditions{Ready: &ready}}

@@ -107,7 +107,7 @@ func (w *Watcher) watchAPI(ctx context.Context) {
 		}
 		if lost := w.apiLostSince(time.Now()); !lost.Equal(last) {
 			last = lost
-			w.o.Kick()
+			w.o.Notify()
 		}
 	}
 }

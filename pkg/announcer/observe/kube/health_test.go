@@ -150,7 +150,7 @@ func TestSourceIncludesOwnHealth(t *testing.T) {
 	own.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionFalse}}
 	r.api.Put(own)
 	eventually(t, "the inputs", func() string {
-		if f, err := r.With(members{}).Facts(); err != nil || !f.NotReady || !f.APILostAt.IsZero() {
+		if f, err := r.With(members{}).Inputs(); err != nil || !f.NotReady || !f.APILostAt.IsZero() {
 			return fmt.Sprintf("say NotReady %t, API server lost at %s: %v", f.NotReady, f.APILostAt, err)
 		}
 		return ""
@@ -160,7 +160,7 @@ func TestSourceIncludesOwnHealth(t *testing.T) {
 func TestDataPathIsFollowedAsConfigured(t *testing.T) {
 	api := populated(t)
 	r := &running{api: api, log: &logBuffer{}}
-	r.Watcher = New(Options{Node: "n1", API: clientOf(t, api), Kick: func() {}, Log: r.log.logger()})
+	r.Watcher = New(Options{Node: "n1", API: clientOf(t, api), Notify: func() {}, Log: r.log.logger()})
 	looks := make(chan struct{}, 1)
 	r.probe = func(context.Context) probeResult {
 		looks <- struct{}{}

@@ -30,7 +30,7 @@ func (w *Watcher) watchProxy(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		if w.checkProxy(ctx) {
-			w.o.Kick()
+			w.o.Notify()
 		}
 		select {
 		case <-ctx.Done():

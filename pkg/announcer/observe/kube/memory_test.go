@@ -48,7 +48,7 @@ func TestBigClusterFitsIntoLittleMemory(t *testing.T) {
 	const services, endpointsEach, nodes = 5000, 4, 500
 	api := fakeapi.New().Start(t) // gets no requests: the stores are filled directly
 	w := New(Options{
-		Node: "node-0", API: clientOf(t, api), Namespace: "kube-system", Kick: func() {},
+		Node: "node-0", API: clientOf(t, api), Namespace: "kube-system", Notify: func() {},
 		Links: fixedLinks{&links.Table{}}, Log: (&logBuffer{}).logger(),
 	})
 	before := heap()
@@ -97,7 +97,7 @@ func must(t *testing.T, err error) {
 
 // BenchmarkOneChange measures the cost of a snapshot after one of many Services has changed.
 func BenchmarkOneChange(b *testing.B) {
-	w := New(Options{Node: "node-0", Namespace: "kube-system", Kick: func() {}, Links: fixedLinks{&links.Table{}}, Log: (&logBuffer{}).logger()})
+	w := New(Options{Node: "node-0", Namespace: "kube-system", Notify: func() {}, Links: fixedLinks{&links.Table{}}, Log: (&logBuffer{}).logger()})
 	for _, store := range []interface{ Replace([]any, string) error }{&w.services, &w.slices, &w.nodes, &w.api} {
 		if err := store.Replace(nil, ""); err != nil {
 			b.Fatal(err)

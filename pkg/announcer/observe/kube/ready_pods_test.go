@@ -9,7 +9,7 @@ import (
 )
 
 func TestReadyPodsAreSelectedOnesAtTheirTargetPort(t *testing.T) {
-	w := New(Options{Node: "n1", Namespace: "kube-system", Kick: func() {}, Log: (&logBuffer{}).logger()})
+	w := New(Options{Node: "n1", Namespace: "kube-system", Notify: func() {}, Log: (&logBuffer{}).logger()})
 	web := balancer("shop", "web", "192.0.2.1")
 	web.Spec.Ports = []corev1.ServicePort{{Name: "dns", Port: 53, Protocol: corev1.ProtocolUDP}, {Name: "http", Port: 80}, {Name: "https", Port: 443}}
 	must(t, w.services.Add(web))

@@ -42,19 +42,19 @@ type Source struct {
 // With returns a Source that combines w's cluster state with the given gossip membership.
 func (w *Watcher) With(members Members) *Source { return &Source{watcher: w, members: members} }
 
-// Facts returns the inputs of a reconcile pass: the cached cluster state, the gossip membership and
+// Inputs returns the inputs of a reconcile pass: the cached cluster state, the gossip membership and
 // this node's health signals. Until all have synced, it returns an error that names the missing
 // inputs. After its first success it never fails. The result is never modified, so the caller may
 // keep it.
-func (s *Source) Facts() (selfstate.Facts, error) {
+func (s *Source) Inputs() (selfstate.Inputs, error) {
 	w := s.watcher
 	snapshot, err := w.snapshot()
 	if err != nil {
-		return selfstate.Facts{}, err
+		return selfstate.Inputs{}, err
 	}
 	v, err := s.members.View()
 	if err != nil {
-		return selfstate.Facts{}, fmt.Errorf("waiting for %w", err)
+		return selfstate.Inputs{}, fmt.Errorf("waiting for %w", err)
 	}
 	snapshot.Members = v.Members
 	snapshot.Absent = v.Absent
@@ -64,8 +64,8 @@ func (s *Source) Facts() (selfstate.Facts, error) {
 	snapshot.Arrival = v.Arrival
 	snapshot.Returns = v.Returns
 	snapshot.Gossip = v.Gossip
-	return selfstate.Facts{
-		World: snapshot, LastPingAnswered: v.Answered, NotReady: w.notReady(), APILostAt: w.apiLostSince(time.Now()), Proxy: w.proxy.read(),
+	return selfstate.Inputs{
+		Cluster: snapshot, LastPingAnswered: v.Answered, NotReady: w.notReady(), APILostAt: w.apiLostSince(time.Now()), Proxy: w.proxy.read(),
 		Announced: func(service string) selfstate.Condition {
 			c := w.Announced(service)
 			return selfstate.Condition{Status: c.Status, Message: c.Message, ServedSince: c.ServedSince}

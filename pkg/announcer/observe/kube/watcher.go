@@ -49,9 +49,9 @@ type Options struct {
 	// Dial connects to kube-proxy's health port. If it is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	// Kick is called after each change that needs a reconcile pass. It must not block.
-	Kick func()
-	Log  *slog.Logger
+	// Notify is called after each change that needs a reconcile pass. It must not block.
+	Notify func()
+	Log    *slog.Logger
 }
 
 // Watcher watches the cluster's objects and the configuration, and caches the fields that the
@@ -78,7 +78,7 @@ func New(o Options) *Watcher {
 	w := &Watcher{
 		o:            o,
 		readErrors:   &readErrors{log: o.Log, down: map[string]error{}},
-		activeConfig: &activeConfig{log: o.Log, changed: o.Kick, accepted: o.File == ""},
+		activeConfig: &activeConfig{log: o.Log, changed: o.Notify, accepted: o.File == ""},
 		sliceKeys:    map[string][]string{},
 		views:        views{outdated: map[string]bool{}},
 	}
@@ -91,7 +91,7 @@ func New(o Options) *Watcher {
 }
 
 func newTable[O metav1.Object, T any](w *Watcher, convert func(O) (T, bool), changed func(string, *T, *T) bool) table[O, T] {
-	return table[O, T]{convert: convert, changed: changed, notify: w.o.Kick, mu: &w.mu, rows: map[string]T{}}
+	return table[O, T]{convert: convert, changed: changed, notify: w.o.Notify, mu: &w.mu, rows: map[string]T{}}
 }
 
 // Run watches the cluster, the configuration and kube-proxy's health until ctx is cancelled. Failed

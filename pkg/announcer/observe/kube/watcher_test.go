@@ -80,9 +80,9 @@ func run(t *testing.T, api *fakeapi.Server, change func(*Options)) *running {
 	r := &running{api: api, log: &logBuffer{}}
 	o := Options{
 		Node: "n1", API: clientOf(t, api), Namespace: "kube-system",
-		Links: fixedLinks{&links.Table{Links: []links.Link{{Link: plan.Link{Name: "eth0", Index: 2, Up: true}, MTU: 1450, Addresses: addrs("192.0.2.11")}}}},
-		Kick:  func() { r.notifications.Add(1) },
-		Log:   r.log.logger(),
+		Links:  fixedLinks{&links.Table{Links: []links.Link{{Link: plan.Link{Name: "eth0", Index: 2, Up: true}, MTU: 1450, Addresses: addrs("192.0.2.11")}}}},
+		Notify: func() { r.notifications.Add(1) },
+		Log:    r.log.logger(),
 	}
 	if change != nil {
 		change(&o)
@@ -118,8 +118,8 @@ func (r *running) known(t *testing.T) *running {
 }
 
 func snapshotOf(s *Source) (plan.Snapshot, error) {
-	f, err := s.Facts()
-	return f.World, err
+	f, err := s.Inputs()
+	return f.Cluster, err
 }
 
 // has waits until show returns want for the current snapshot.
@@ -215,7 +215,7 @@ func TestSnapshot(t *testing.T) {
 func TestSnapshotNamesWhatIsMissing(t *testing.T) {
 	api := fakeapi.New().Start(t)
 	api.Stop()
-	r := run(t, api, func(o *Options) { o.Links = links.NewWatcher(o.Kick, o.Log) })
+	r := run(t, api, func(o *Options) { o.Links = links.NewWatcher(o.Notify, o.Log) })
 	const want = "waiting for EndpointSlices, Nodes, Service default/kubernetes, Services, a configuration in ConfigMap kube-system/ccm-baremetal-accepted, interfaces"
 	if _, err := r.Watcher.snapshot(); err == nil || err.Error() != want {
 		t.Errorf("got %v\nwant %s", err, want)

@@ -54,22 +54,22 @@ const (
 
 // Entry is one recorded event. It is also the format of a line in the journal file.
 type Entry struct {
-	Time      time.Time  `json:"time"`
-	Kind      Kind       `json:"kind"`
-	Node      string     `json:"node,omitempty"`
-	From      string     `json:"from,omitempty"` // empty if there was no owner
-	To        string     `json:"to,omitempty"`   // empty if there is no owner
-	Peer      string     `json:"peer,omitempty"`
-	Cause     plan.Cause `json:"cause,omitempty"`
-	Detail    string     `json:"detail,omitempty"`
-	Addresses []Held     `json:"addresses,omitempty"`
+	Time      time.Time        `json:"time"`
+	Kind      Kind             `json:"kind"`
+	Node      string           `json:"node,omitempty"`
+	From      string           `json:"from,omitempty"` // empty if there was no owner
+	To        string           `json:"to,omitempty"`   // empty if there is no owner
+	Peer      string           `json:"peer,omitempty"`
+	Cause     plan.Cause       `json:"cause,omitempty"`
+	Detail    string           `json:"detail,omitempty"`
+	Addresses []ServiceAddress `json:"addresses,omitempty"`
 
 	// Doubtful is true if the announcer that wrote the entry may itself have been cut off.
 	Doubtful bool `json:"doubtful,omitempty"`
 }
 
-// Held is an address, and the Services to which it was allocated at the time.
-type Held struct {
+// ServiceAddress is an address, and the Services to which it was allocated at the time.
+type ServiceAddress struct {
 	Address  netip.Addr `json:"address"`
 	Services []string   `json:"services"`
 
@@ -84,14 +84,14 @@ const groupingWindow = time.Second
 // AppendGrouped records event e for one address, and returns the updated list. If an entry at the
 // end of list describes the same event at about the same time, the address is added to that entry.
 // Otherwise e is appended with just that address.
-func AppendGrouped(list []Entry, e Entry, address Held) []Entry {
+func AppendGrouped(list []Entry, e Entry, address ServiceAddress) []Entry {
 	for i := len(list) - 1; i >= 0 && list[i].Kind == e.Kind && e.Time.Sub(list[i].Time) < groupingWindow; i-- {
 		if o := &list[i]; o.Node == e.Node && o.From == e.From && o.To == e.To && o.Peer == e.Peer && o.Cause == e.Cause && o.Detail == e.Detail {
 			o.Addresses = append(o.Addresses, address)
 			return list
 		}
 	}
-	e.Addresses = []Held{address}
+	e.Addresses = []ServiceAddress{address}
 	return append(list, e)
 }
 

@@ -181,7 +181,7 @@ func (d *differ) diffStandIns(p announcer.Pass) (out []debugapi.Entry) {
 		now[pair] = true
 		isNew := !d.standIns[pair] && (d.sawPass || v.StandIn == p.Snapshot.Node)
 		if isNew {
-			out = debugapi.AppendGrouped(out, debugapi.Entry{Kind: debugapi.StandIn, Node: v.Owner, To: v.StandIn}, debugapi.Held{Address: v.Address, Services: v.Services})
+			out = debugapi.AppendGrouped(out, debugapi.Entry{Kind: debugapi.StandIn, Node: v.Owner, To: v.StandIn}, debugapi.ServiceAddress{Address: v.Address, Services: v.Services})
 		}
 	}
 	d.standIns = now
@@ -194,7 +194,7 @@ func (d *differ) diffStandIns(p announcer.Pass) (out []debugapi.Entry) {
 // changes again before then, neither move is recorded.
 func (d *differ) diffMoves(p announcer.Pass, withheld []netip.Addr) (out []debugapi.Entry) {
 	note := func(c plan.Change) {
-		out = debugapi.AppendGrouped(out, debugapi.Entry{Kind: debugapi.Moved, From: c.From, To: c.To, Cause: c.Why}, debugapi.Held{Address: c.Address, Services: c.Services})
+		out = debugapi.AppendGrouped(out, debugapi.Entry{Kind: debugapi.Moved, From: c.From, To: c.To, Cause: c.Why}, debugapi.ServiceAddress{Address: c.Address, Services: c.Services})
 	}
 	isWithheld := func(address netip.Addr) bool {
 		_, found := slices.BinarySearchFunc(withheld, address, netip.Addr.Compare)
@@ -225,8 +225,8 @@ func (d *differ) diffMoves(p announcer.Pass, withheld []netip.Addr) (out []debug
 // the last pass.
 func (d *differ) diffConflicts(p announcer.Pass, conflicts []Conflict) (out []debugapi.Entry) {
 	note := func(kind debugapi.Kind, c Conflict) {
-		affected := debugapi.Held{Address: c.Address, Services: plan.Outcome{Verdicts: p.Verdicts}.Verdict(c.Address).Services}
-		out = append(out, debugapi.Entry{Kind: kind, Node: c.Node, Detail: c.Text, Addresses: []debugapi.Held{affected}})
+		affected := debugapi.ServiceAddress{Address: c.Address, Services: plan.Outcome{Verdicts: p.Verdicts}.Verdict(c.Address).Services}
+		out = append(out, debugapi.Entry{Kind: kind, Node: c.Node, Detail: c.Text, Addresses: []debugapi.ServiceAddress{affected}})
 	}
 	now := map[netip.Addr]Conflict{}
 	for _, c := range conflicts {

@@ -41,7 +41,7 @@ func (d *routeDiffer) remember(e debugapi.Entry) {
 // whose outage has ended.
 func (d *routeDiffer) diff(p announcer.Pass) (out []debugapi.Entry) {
 	note := func(kind debugapi.Kind, cause plan.Cause, address netip.Addr, services []string) {
-		out = debugapi.AppendGrouped(out, debugapi.Entry{Time: p.Started, Kind: kind, Cause: cause}, debugapi.Held{Address: address, Services: services})
+		out = debugapi.AppendGrouped(out, debugapi.Entry{Time: p.Started, Kind: kind, Cause: cause}, debugapi.ServiceAddress{Address: address, Services: services})
 	}
 	restarting := anyAnnouncerRestarts(p)
 	stillRouted := 0

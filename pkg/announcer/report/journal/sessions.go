@@ -125,14 +125,14 @@ func (d *sessionDiffer) losses(now time.Time, sessions []Session) (out []debugap
 
 // addressesOnlyOn returns the addresses that s advertises, and that neither the other sessions nor
 // layer 2 announce.
-func (d *sessionDiffer) addressesOnlyOn(s Session, others []Session) (out []debugapi.Held) {
+func (d *sessionDiffer) addressesOnlyOn(s Session, others []Session) (out []debugapi.ServiceAddress) {
 	own, elsewhere := routesOf(s), routesOf(others...)
 	for i := range d.verdicts {
 		v := &d.verdicts[i]
 		if v.Owner != "" || v.Routed == nil || !own.Contains(v.Address) || elsewhere.Contains(v.Address) {
 			continue
 		}
-		affected := debugapi.Held{Address: v.Address, Services: v.Services}
+		affected := debugapi.ServiceAddress{Address: v.Address, Services: v.Services}
 		for _, service := range v.Services {
 			affected.Advertisers = max(affected.Advertisers, v.Advertising(service))
 		}
@@ -159,11 +159,11 @@ func (d *sessionDiffer) recoveries(now time.Time, sessions []Session) (out []deb
 
 // advertisedAgainOn returns the addresses that session s advertises and that an earlier entry
 // recorded as having lost their last session.
-func (d *sessionDiffer) advertisedAgainOn(s Session) (out []debugapi.Held) {
+func (d *sessionDiffer) advertisedAgainOn(s Session) (out []debugapi.ServiceAddress) {
 	own := routesOf(s)
 	for _, address := range slices.SortedFunc(maps.Keys(d.unadvertised), netip.Addr.Compare) {
 		if own.Contains(address) {
-			out = append(out, debugapi.Held{Address: address, Services: plan.Outcome{Verdicts: d.verdicts}.Verdict(address).Services})
+			out = append(out, debugapi.ServiceAddress{Address: address, Services: plan.Outcome{Verdicts: d.verdicts}.Verdict(address).Services})
 		}
 	}
 	return out

@@ -73,7 +73,7 @@ type Options struct {
 	Host   Host
 	Pinger Pinger // if nil, a node lingers only while it is a gossip member
 	Dead   DeadOptions
-	Kick   func() // called when Started or Works changes; must not block
+	Notify func() // called when Started or Works changes; must not block
 	Log    *slog.Logger
 
 	// Stopping is closed at SIGTERM. Run continues until the addresses have been handed over.
@@ -245,7 +245,7 @@ func (rec *Reconciler) step() <-chan time.Time {
 	rec.applying = false
 	rec.mu.Unlock()
 	if first {
-		rec.o.Kick()
+		rec.o.Notify()
 	}
 	signal(rec.recount)
 	signal(rec.written)
@@ -314,6 +314,6 @@ func (rec *Reconciler) recordWrite(err error) {
 		}
 	}
 	if rec.Works() != worked {
-		rec.o.Kick()
+		rec.o.Notify()
 	}
 }

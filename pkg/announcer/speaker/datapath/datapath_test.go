@@ -138,7 +138,7 @@ func withReconciler(t *testing.T, test func(*testing.T, *rig)) {
 		}}
 		r.Reconciler = New(Options{
 			Host: &r.host, Pinger: &r.host, Dead: r.cluster.options(), Stopping: r.stopping,
-			Kick: func() { r.notifications.Add(1) }, Log: slog.New(slog.NewTextHandler(&r.log, nil)),
+			Notify: func() { r.notifications.Add(1) }, Log: slog.New(slog.NewTextHandler(&r.log, nil)),
 		})
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error)

@@ -36,7 +36,7 @@ func inBubble(t *testing.T, f func(b *bench)) {
 		b := &bench{t: t, net: newNetwork(), log: &journal{}, notifications: make(chan struct{}, 1000), start: time.Now()}
 		b.s = New(Options{
 			Log:      slog.New(slog.NewTextHandler(b.log, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
-			Kick:     func() { b.notifications <- struct{}{} },
+			Notify:   func() { b.notifications <- struct{}{} },
 			NodeOf:   func(mac string) string { return b.nodes[mac] },
 			MayProxy: func(string) bool { return b.proxy.Load() },
 			Sockets:  b.net,

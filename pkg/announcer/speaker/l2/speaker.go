@@ -16,11 +16,11 @@ type Options struct {
 	Node string       // this node's name
 	Log  *slog.Logger // nil disables logging
 
-	// Kick signals to the caller that Answering, Withheld or Conflicts may have changed. It is
+	// Notify signals to the caller that Answering, Withheld or Conflicts may have changed. It is
 	// called when a handover ends, when an IP is left to another host or taken after its probes got
 	// no reply, and when a conflict begins or ends. It must not block and must not call the
 	// Speaker. It may be nil.
-	Kick func()
+	Notify func()
 
 	// NodeOf returns the name of the Node with the given MAC, or "". It is called for MACs that no
 	// Announcement has listed as a member's. The loop goroutine calls it synchronously. It may be
@@ -80,7 +80,7 @@ const sightingQueueSize = 256
 // New starts a Speaker that announces nothing yet. The caller must close it.
 func New(o Options) *Speaker {
 	s := &Speaker{
-		self: o.Node, log: o.Log, notify: o.Kick, nodeOf: o.NodeOf, mayProxy: o.MayProxy, sockets: o.Sockets,
+		self: o.Node, log: o.Log, notify: o.Notify, nodeOf: o.NodeOf, mayProxy: o.MayProxy, sockets: o.Sockets,
 		proxyControls: o.ProxyControls,
 
 		calls:     make(chan func()),
