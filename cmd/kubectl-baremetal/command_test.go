@@ -159,10 +159,10 @@ func TestDrainDryRunSaysWhatMovesAndWhatStays(t *testing.T) {
 
 func TestDrainWaitsUntilNothingIsAnnounced(t *testing.T) {
 	a := newAPI(t)
-	url := samples.Announcer(t, func(asked int) debugapi.Plan {
+	url := samples.Announcer(t, func(requests int) debugapi.Plan {
 		p := samples.Plan(t)
-		p.World.Members[1].Draining = asked > 2
-		if asked > 4 {
+		p.World.Members[1].Draining = requests > 2
+		if requests > 4 {
 			p.Answering = nil
 		} else {
 			p.Answering = p.Answering[:1]

@@ -158,9 +158,9 @@ var faultScreens = map[string]screen{
 		members[1].Links[0].Unheard = true
 	}, "status; doctor; check"},
 	"node-gets-another-lease": {func(s *stage) {
-		world := &s.plan.World
-		world.Members, world.Departed = world.Members[:2], world.Members[2:]
-		world.Departed[0].Links[0].NodeIP = false
+		snapshot := &s.plan.World
+		snapshot.Members, snapshot.Departed = snapshot.Members[:2], snapshot.Members[2:]
+		snapshot.Departed[0].Links[0].NodeIP = false
 		s.plan.Outages = []debugapi.Outage{{Node: "n3", Cause: plan.CauseStandInEnded, Since: time.Now()}}
 	}, "status"},
 	"source-ranges": {func(s *stage) {

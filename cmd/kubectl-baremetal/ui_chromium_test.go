@@ -194,8 +194,8 @@ func TestChromiumShowsThePageAndTakesNoStringForMarkup(t *testing.T) {
 			t.Errorf("the page does not show as it is the hostile string in %s: %s", where, text)
 		}
 	}
-	if asked := b.requestsTo(elsewhere); len(asked) > 0 {
-		t.Errorf("the browser asked for %q", asked)
+	if requests := b.requestsTo(elsewhere); len(requests) > 0 {
+		t.Errorf("the browser asked for %q", requests)
 	}
 	checkPicture(t, picture)
 }
@@ -256,7 +256,7 @@ func TestChromiumObeysThePolicy(t *testing.T) {
 <script src="http://elsewhere.test/script"></script><style>@import "http://elsewhere.test/style";</style><iframe src="http://elsewhere.test/frame"></iframe>`
 	for name, c := range map[string]struct {
 		policy, title string
-		asked         int
+		requests      int
 	}{
 		"with the policy":    {ui.Policy(), "quiet", 0},
 		"without any policy": {"", "ran", 4},
@@ -275,10 +275,10 @@ func TestChromiumObeysThePolicy(t *testing.T) {
 			if title := textOf(find(document, "title")); title != c.title {
 				t.Errorf("the title is %q, want %q", title, c.title)
 			}
-			asked := b.requestsTo(elsewhere)
-			slices.Sort(asked)
-			if asked = slices.Compact(asked); len(asked) != c.asked { // the browser may retry
-				t.Errorf("the browser asked for %q, want %d", asked, c.asked)
+			requests := b.requestsTo(elsewhere)
+			slices.Sort(requests)
+			if requests = slices.Compact(requests); len(requests) != c.requests { // the browser may retry
+				t.Errorf("the browser asked for %q, want %d", requests, c.requests)
 			}
 		})
 	}

@@ -143,13 +143,13 @@ func TestPageAnswersAtAGlance(t *testing.T) {
 				t.Fatal(err)
 			}
 			// Any announcer may be the first to answer.
-			shown := askedAnnouncer.ReplaceAllString(timeless(outline(t, document)), "$1 NODE")
+			shown := queriedAnnouncer.ReplaceAllString(timeless(outline(t, document)), "$1 NODE")
 			golden.Check(t, filepath.Join("testdata", "screens", "page-"+name+".txt"), shown)
 		})
 	}
 }
 
-var askedAnnouncer = regexp.MustCompile(`(announcer on|Sessions of) n\d`)
+var queriedAnnouncer = regexp.MustCompile(`(announcer on|Sessions of) n\d`)
 
 func TestPageNamesServicesThatCouldNotBeTried(t *testing.T) {
 	s := newStage(t)

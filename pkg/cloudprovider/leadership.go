@@ -62,8 +62,8 @@ func (l *leadership) resign(ctx context.Context) error {
 		return err
 	}
 	holder := lease.Spec.HolderIdentity
-	heldByThisHost := holder != nil && strings.HasPrefix(*holder, host+"_")
-	if !l.fence.Leads() || !heldByThisHost {
+	holderIsThisHost := holder != nil && strings.HasPrefix(*holder, host+"_")
+	if !l.fence.Leads() || !holderIsThisHost {
 		return nil
 	}
 	lease.Spec.HolderIdentity = new("")

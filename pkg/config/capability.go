@@ -46,7 +46,7 @@ func (d *decoder) checkCapabilities(docs []placed[peerDoc], peers []Peer, backen
 			if !lacks || c.usedByPeer == nil || reported[why] {
 				continue
 			}
-			if at, asked := c.usedByPeer(peerInContext{docs, peers, i}); asked {
+			if at, used := c.usedByPeer(peerInContext{docs, peers, i}); used {
 				d.fail(at, "the backend %s %s", backend, why)
 				reported[why] = true
 			}
@@ -62,7 +62,7 @@ func (d *decoder) checkRouteCapabilities(doc bgpAdvertisementDoc, backend Backen
 		if !lacks || c.usedByRoutes == nil {
 			continue
 		}
-		if at, asked := c.usedByRoutes(doc); asked {
+		if at, used := c.usedByRoutes(doc); used {
 			d.fail(at, "the backend %s %s", backend, why)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 // A Recorder is a record.EventRecorder that stores each event as "type reason namespace/name:
 // message". It is safe for concurrent use.
 type Recorder struct {
-	mu   sync.Mutex
-	told []string
+	mu       sync.Mutex
+	recorded []string
 }
 
 // Event records an event about object.
@@ -26,7 +26,7 @@ func (r *Recorder) Event(object runtime.Object, kind, reason, message string) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.told = append(r.told, fmt.Sprintf("%s %s %s/%s: %s", kind, reason, m.GetNamespace(), m.GetName(), message))
+	r.recorded = append(r.recorded, fmt.Sprintf("%s %s %s/%s: %s", kind, reason, m.GetNamespace(), m.GetName(), message))
 }
 
 // Eventf is Event with a format.
@@ -43,5 +43,5 @@ func (r *Recorder) AnnotatedEventf(object runtime.Object, _ map[string]string, k
 func (r *Recorder) With(prefix string) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(r.told), func(e string) bool { return !strings.HasPrefix(e, prefix) })
+	return slices.DeleteFunc(slices.Clone(r.recorded), func(e string) bool { return !strings.HasPrefix(e, prefix) })
 }

@@ -59,7 +59,7 @@ func New(t testing.TB, host Host, o Options) *Router {
 	must(t, os.WriteFile(file, []byte(o.text()), 0o600))
 	r := &Router{t: t, host: host, client: built.client, socket: "unix://" + filepath.Join(dir, "api")}
 	host.Start(built.daemon, "-f", file, "--api-hosts", r.socket, "--pprof-disable")
-	r.eventually(func() error { _, err := r.Ask("neighbor"); return err })
+	r.eventually(func() error { _, err := r.Query("neighbor"); return err })
 	return r
 }
 
@@ -134,8 +134,8 @@ func keepOpen(path string) (string, error) {
 	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), fd), nil
 }
 
-// Ask runs the gobgp client against the router, and returns its output.
-func (r *Router) Ask(args ...string) (string, error) {
+// Query runs the gobgp client against the router, and returns its output.
+func (r *Router) Query(args ...string) (string, error) {
 	return r.host.Output(r.client, append([]string{"--target", r.socket}, args...)...)
 }
 
@@ -145,7 +145,7 @@ func (r *Router) Paths(prefix string) ([]string, error) {
 	if strings.Contains(prefix, ":") {
 		family = "ipv6"
 	}
-	out, err := r.Ask("global", "rib", "-a", family)
+	out, err := r.Query("global", "rib", "-a", family)
 	var lines []string
 	for line := range strings.Lines(out) {
 		if strings.HasPrefix(strings.TrimLeft(line, "NS*> "), prefix+" ") { // after marks for stale and best
@@ -178,7 +178,7 @@ func (r *Router) WaitPaths(prefix string, n int, want ...string) {
 func (r *Router) WaitGone() {
 	r.t.Helper()
 	r.eventually(func() error {
-		out, err := r.Ask("neighbor")
+		out, err := r.Query("neighbor")
 		if err == nil && strings.Contains(out, "Establ") {
 			err = errors.New(out)
 		}

@@ -24,9 +24,9 @@ const (
 	// testTimeout aborts a hanging test. It is measured by the VM's clock.
 	testTimeout = 5 * time.Minute
 
-	// reportWithin is how long before the test's deadline the VM is killed, to leave time for the
+	// reportTimeout is how long before the test's deadline the VM is killed, to leave time for the
 	// report.
-	reportWithin = 10 * time.Second
+	reportTimeout = 10 * time.Second
 )
 
 //go:embed boot
@@ -43,7 +43,7 @@ func runEmulated(t *testing.T) {
 	ctx := t.Context()
 	if deadline, ok := t.Deadline(); ok {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-reportWithin))
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-reportTimeout))
 		defer cancel()
 	}
 	cmd := machine(ctx, job)
@@ -101,12 +101,12 @@ func writeJob(dir, test string) error {
 
 // pattern returns a -test.run pattern for exactly one test. It keeps any subtest filters from the
 // user's pattern, asked.
-func pattern(test, asked string) string {
+func pattern(test, requested string) string {
 	levels := strings.Split(test, "/")
 	for i, name := range levels {
 		levels[i] = "^" + regexp.QuoteMeta(name) + "$"
 	}
-	if below := strings.Split(asked, "/"); len(below) > len(levels) {
+	if below := strings.Split(requested, "/"); len(below) > len(levels) {
 		levels = append(levels, below[len(levels):]...)
 	}
 	return strings.Join(levels, "/")

@@ -45,12 +45,12 @@ const (
 
 // The source addresses of Watch's ARP and NDP requests. No host has them.
 const (
-	firstAsker = 201
-	lastAsker  = 254
+	firstProbeSource = 201
+	lastProbeSource  = 254
 )
 
-func askers() (v4, v6 []netip.Addr) {
-	for i := firstAsker; i <= lastAsker; i++ {
+func probeSources() (v4, v6 []netip.Addr) {
+	for i := firstProbeSource; i <= lastProbeSource; i++ {
 		v4 = append(v4, netip.MustParseAddr(fmt.Sprintf("198.51.100.%d", i)))
 		v6 = append(v6, netip.MustParseAddr(fmt.Sprintf("2001:db8:51::%d", i)))
 	}

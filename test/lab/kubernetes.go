@@ -106,7 +106,7 @@ func offers(ctx context.Context, out io.Writer) []offer {
 		if _, err := os.Stat(filepath.Join(dir, "kube-apiserver")); dir == "" || err != nil {
 			continue
 		}
-		release, err := releaseOf(ask(ctx, dir))
+		release, err := releaseOf(queryVersions(ctx, dir))
 		if err != nil {
 			fmt.Fprintf(out, "Kubernetes in %s is of no use to the lab: %v\n", dir, err)
 			continue
@@ -133,9 +133,9 @@ func (o offer) get(ctx context.Context, out io.Writer) (string, error) {
 	return ensure(ctx, kubernetesTarget(o.version), out)
 }
 
-// ask returns the version output of each Kubernetes program in dir, omitting programs that fail to
+// queryVersions returns the version output of each Kubernetes program in dir, omitting programs that fail to
 // run.
-func ask(ctx context.Context, dir string) map[string]string {
+func queryVersions(ctx context.Context, dir string) map[string]string {
 	said := map[string]string{}
 	for _, name := range kubernetesPrograms {
 		args := []string{"--version"}
@@ -149,7 +149,7 @@ func ask(ctx context.Context, dir string) map[string]string {
 	return said
 }
 
-var versionSaid = regexp.MustCompile(`\bv(\d+\.\d+\.\d+\S*)`)
+var versionPattern = regexp.MustCompile(`\bv(\d+\.\d+\.\d+\S*)`)
 
 // releaseOf parses the Kubernetes release from the programs' version output. All programs must be
 // present and have the same supported minor version. Any version of etcd is accepted.
@@ -163,7 +163,7 @@ func releaseOf(said map[string]string) (string, error) {
 		if name == "etcd" {
 			continue
 		}
-		match := versionSaid.FindStringSubmatch(text)
+		match := versionPattern.FindStringSubmatch(text)
 		if match == nil {
 			return "", fmt.Errorf("%s tells no version: %q", name, text)
 		}

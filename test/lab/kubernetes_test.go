@@ -159,7 +159,7 @@ func TestAnInterruptedInstallationIsNone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if said := ask(t.Context(), dir); !maps.Equal(said, saying("1.34.3")) {
+		if said := queryVersions(t.Context(), dir); !maps.Equal(said, saying("1.34.3")) {
 			t.Errorf("%s has %v", dir, said)
 		}
 	}
@@ -170,7 +170,7 @@ func TestAnInterruptedInstallationIsNone(t *testing.T) {
 }
 
 func TestCompiledVersionIsThatOfTheModule(t *testing.T) {
-	if got := compiledVersion(); !versionSaid.MatchString("v" + got) {
+	if got := compiledVersion(); !versionPattern.MatchString("v" + got) {
 		t.Errorf("go.mod requires Kubernetes %q", got)
 	}
 }

@@ -35,7 +35,7 @@ func TestOptions(t *testing.T) {
 // nobody has an address that is kept free for pools or for Watch.
 func TestHostsDiffer(t *testing.T) {
 	taken := map[string]string{}
-	v4, v6 := askers()
+	v4, v6 := probeSources()
 	for _, a := range append(v4, v6...) {
 		taken[a.String()] = "Watch"
 	}

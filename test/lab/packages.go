@@ -80,7 +80,7 @@ func installPackages(ctx context.Context, o offer, out io.Writer) (string, error
 			"kubernetes-server="+o.version, "kubernetes-node="+o.version, "kubernetes-client="+o.version, "etcd"); err != nil {
 			return err
 		}
-		if _, err := releaseOf(ask(ctx, filepath.Join(work, "bin"))); err != nil {
+		if _, err := releaseOf(queryVersions(ctx, filepath.Join(work, "bin"))); err != nil {
 			return err
 		}
 		fmt.Fprintf(out, "Kubernetes %s: installed in %s\n", o.version, time.Since(begin).Round(time.Second))

@@ -60,7 +60,7 @@ func (l *Lab) HTTPClient(host string) *http.Client {
 // at a time.
 func (l *Lab) Watch(host string, interval time.Duration, addrs ...netip.Addr) (w *observe.Watcher, err error) {
 	c := observe.Config{Link: "eth0", Addresses: addrs, Interval: interval}
-	c.SendersV4, c.SendersV6 = askers()
+	c.SendersV4, c.SendersV6 = probeSources()
 	err = netns.Do(l.namespace(host), func() error {
 		w, err = observe.Watch(c)
 		return err

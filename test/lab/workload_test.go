@@ -20,7 +20,7 @@ func testClusterIP(t *testing.T, l *Lab, pods []Pod) {
 	s = createService(t, l, s)
 	for _, ip := range s.Spec.ClusterIPs {
 		addr := netip.AddrPortFrom(netip.MustParseAddr(ip), 80)
-		askUntilAll(t, l, "n2", addr, pods)
+		requestUntilAll(t, l, "n2", addr, pods)
 	}
 }
 
@@ -38,7 +38,7 @@ func testLoadBalancer(t *testing.T, l *Lab, pods []Pod) {
 		if err := l.SetNeighbour(t.Context(), Client, vip, node.MAC); err != nil {
 			t.Fatal(err)
 		}
-		askUntilAll(t, l, Client, netip.AddrPortFrom(vip, 80), pods)
+		requestUntilAll(t, l, Client, netip.AddrPortFrom(vip, 80), pods)
 	}
 	echo, err := l.Echo(t.Context(), Client, netip.AddrPortFrom(vip, PodUDPPort), 200)
 	if err != nil {
@@ -54,8 +54,8 @@ func testLoadBalancer(t *testing.T, l *Lab, pods []Pod) {
 	}
 }
 
-// askUntilAll asks until every pod has answered once.
-func askUntilAll(t *testing.T, l *Lab, host string, addr netip.AddrPort, pods []Pod) {
+// requestUntilAll asks until every pod has answered once.
+func requestUntilAll(t *testing.T, l *Lab, host string, addr netip.AddrPort, pods []Pod) {
 	t.Helper()
 	missing := map[string]bool{}
 	for _, p := range pods {

@@ -37,15 +37,15 @@ func ByNode(t *testing.T, handlers ...http.HandlerFunc) string {
 
 // Announcer starts a fake announcer and returns its URL. It responds to request number n, counted
 // from 1, with page(n).
-func Announcer(t *testing.T, page func(asked int) debugapi.Plan) string {
+func Announcer(t *testing.T, page func(requests int) debugapi.Plan) string {
 	t.Helper()
 	var mu sync.Mutex
-	asked := 0
+	requests := 0
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		mu.Lock()
 		defer mu.Unlock()
-		asked++
-		_ = json.NewEncoder(w).Encode(page(asked))
+		requests++
+		_ = json.NewEncoder(w).Encode(page(requests))
 	}))
 	t.Cleanup(server.Close)
 	return server.URL

@@ -62,7 +62,7 @@ func (c *cluster) failOver(draw func(*cluster, *node, *rand.Rand) fault) time.Du
 	})
 	time.Sleep(3 * time.Second)
 	c.change(f.end)
-	time.Sleep(carrierDelay + agreeWithin)
+	time.Sleep(carrierDelay + agreeTimeout)
 	return took
 }
 

@@ -176,8 +176,8 @@ func TestOverloadMovesAnAddressOnce(t *testing.T) {
 }
 
 // Without homes, the addresses show the node's rank: they return as soon as it is normal.
-func TestAccusationEnds(t *testing.T) {
-	accused := func(name string, test func(*testing.T, *scene, *node, fault)) {
+func TestFailureReportEnds(t *testing.T) {
+	whileReported := func(name string, test func(*testing.T, *scene, *node, fault)) {
 		atRest(t, name, layout{workers: 3, hash: true}, func(t *testing.T, s *scene) {
 			n := s.ownerOfLocal()
 			f := dropForwarded(s.cluster, n, nil)
@@ -191,16 +191,16 @@ func TestAccusationEnds(t *testing.T) {
 			}
 		})
 	}
-	accused("after ten minutes", func(_ *testing.T, s *scene, _ *node, f fault) {
+	whileReported("after ten minutes", func(_ *testing.T, s *scene, _ *node, f fault) {
 		s.change(f.end)
 		time.Sleep(10*time.Minute - sec)
 	})
-	accused("when the node forwards, and not by restarts", func(_ *testing.T, s *scene, _ *node, f fault) {
+	whileReported("when the node forwards, and not by restarts", func(_ *testing.T, s *scene, _ *node, f fault) {
 		s.restartAll()
 		time.Sleep(10*time.Minute + 20*sec)
 		s.change(f.end)
 	})
-	accused("when there is nothing to ask", func(_ *testing.T, s *scene, _ *node, _ fault) {
+	whileReported("when there is nothing to ask", func(_ *testing.T, s *scene, _ *node, _ fault) {
 		s.change(func() {
 			s.onlyUDP = true
 			for _, svc := range s.services {
@@ -266,7 +266,7 @@ func TestForwardingOffForOneOfTwoFamiliesOnlyWarns(t *testing.T) {
 // Reports and peer checks start only when an owner is suspected, so they cost a healthy cluster
 // nothing.
 func TestHealthyOwnersGetOnlyTheirBaselines(t *testing.T) {
-	const owners, askers, baselines = 4, 2, 6
+	const owners, probers, baselines = 4, 2, 6
 	atRest(t, "", layout{workers: owners}, func(t *testing.T, s *scene) {
 		syns := 0
 		s.change(func() {
@@ -277,7 +277,7 @@ func TestHealthyOwnersGetOnlyTheirBaselines(t *testing.T) {
 		})
 		time.Sleep(baselines * 10 * sec)
 		s.change(func() {
-			if most := owners * askers * baselines; syns == 0 || syns > most {
+			if most := owners * probers * baselines; syns == 0 || syns > most {
 				t.Errorf("%d SYNs, want up to %d", syns, most)
 			}
 		})

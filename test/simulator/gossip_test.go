@@ -95,12 +95,12 @@ func (g *group) converge() time.Duration {
 }
 
 // allKnow returns how long it takes until every member knows something of some machines.
-func (g *group) allKnow(fact func(plan.Member) bool, of ...*machine) time.Duration {
+func (g *group) allKnow(matches func(plan.Member) bool, of ...*machine) time.Duration {
 	return until(g.t, func() bool {
 		for _, members := range g.members {
 			view := members.Members()
 			for _, m := range of {
-				if !slices.ContainsFunc(view, func(seen plan.Member) bool { return seen.Name == m.name && fact(seen) }) {
+				if !slices.ContainsFunc(view, func(seen plan.Member) bool { return seen.Name == m.name && matches(seen) }) {
 					return false
 				}
 			}
@@ -119,8 +119,8 @@ func (g *group) split(count, side int) time.Duration {
 	return g.converge()
 }
 
-// tell publishes links of the first machine, and returns how long it takes until all know them.
-func (g *group) tell(links int, up bool) time.Duration {
+// publishLinks publishes links of the first machine, and returns how long it takes until all know them.
+func (g *group) publishLinks(links int, up bool) time.Duration {
 	var all []plan.Link
 	for i := range links {
 		all = append(all, plan.Link{
@@ -166,24 +166,24 @@ func TestDepartureIsKnownToAll(t *testing.T) {
 func TestLinksAreKnownToAll(t *testing.T) {
 	last := func(g *group) *machine { return g.machines[len(g.machines)-1] }
 	for name, attempt := range map[string]func(*group) time.Duration{
-		"at first":           func(g *group) time.Duration { return g.tell(2, true) },
-		"after a change":     func(g *group) time.Duration { g.tell(2, true); return g.tell(2, false) },
-		"more than a packet": func(g *group) time.Duration { return g.tell(60, true) },
+		"at first":           func(g *group) time.Duration { return g.publishLinks(2, true) },
+		"after a change":     func(g *group) time.Duration { g.publishLinks(2, true); return g.publishLinks(2, false) },
+		"more than a packet": func(g *group) time.Duration { return g.publishLinks(60, true) },
 		"by a newcomer": func(g *group) time.Duration {
 			g.kill(last(g))
-			g.tell(60, true)
+			g.publishLinks(60, true)
 			g.start(last(g))
-			return g.tell(60, true)
+			return g.publishLinks(60, true)
 		},
 	} {
 		t.Run(name, func(t *testing.T) { timeGossip(t, 4, config.LAN, 5*ms, 5*ms, attempt) })
 	}
 	t.Run("after a restart", func(t *testing.T) {
 		timeGossip(t, 4, config.LAN, 600*ms, 1500*ms, func(g *group) time.Duration {
-			g.tell(60, true)
+			g.publishLinks(60, true)
 			g.kill(g.machines[0])
 			g.start(g.machines[0])
-			return g.tell(2, true)
+			return g.publishLinks(2, true)
 		})
 	})
 }

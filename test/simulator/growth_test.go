@@ -26,7 +26,7 @@ import (
 func TestPassGrowsLinearly(t *testing.T) {
 	const small, factor, bound = 500, 16, 5.0
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	few, many := troubledCluster(t, small), troubledCluster(t, factor*small)
+	few, many := degradedCluster(t, small), degradedCluster(t, factor*small)
 	for name, prepare := range partsOfAPass {
 		t.Run(name, func(t *testing.T) {
 			base := leastCPUTime(t, factor, prepare(few))
@@ -99,10 +99,10 @@ var partsOfAPass = map[string]func(loop.Pass) func(){
 	},
 }
 
-// troubledCluster returns a pass in which all lists are long. A quarter of the nodes are dead. All
+// degradedCluster returns a pass in which all lists are long. A quarter of the nodes are dead. All
 // members announce something unexpected, and half of them have no API server. There is a Service
 // for every fourth node. Only ten of them have endpoints, because an election has to hash all nodes.
-func troubledCluster(t *testing.T, nodes int) loop.Pass {
+func degradedCluster(t *testing.T, nodes int) loop.Pass {
 	c, err := config.Load([]byte(layout{}.document()))
 	if err != nil {
 		t.Fatal(err)

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// agreeWithin is the time that a scenario allows for detecting a change and handing over.
-	agreeWithin = 4 * time.Second
+	// agreeTimeout is the time that a scenario allows for detecting a change and handing over.
+	agreeTimeout = 4 * time.Second
 
-	// leaveWithin is how long a scenario waits for late moves after settling.
-	leaveWithin = 10 * time.Second
+	// leaveTimeout is how long a scenario waits for late moves after settling.
+	leaveTimeout = 10 * time.Second
 )
 
 // scenario is a cluster at rest, and the moves that its client sees.
@@ -29,7 +29,7 @@ type scenario struct {
 func runScenario(t *testing.T, l layout, test func(*scenario)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &scenario{newCluster(t, l, 6), map[netip.Addr]int{}}
-		time.Sleep(s.config.Membership.Settle + leaveWithin)
+		time.Sleep(s.config.Membership.Settle + leaveTimeout)
 		s.owners()
 		s.change(func() { s.clients[0].moved = func(a netip.Addr, _, _ *machine) { s.moves[a]++ } })
 		if test(s); t.Failed() {
@@ -86,7 +86,7 @@ func (s *scenario) during(d time.Duration, faults ...fault) func() {
 			time.Sleep(2 * time.Second)
 		}
 		if len(faults[0].hits) > 0 {
-			time.Sleep(s.config.Membership.Settle + leaveWithin)
+			time.Sleep(s.config.Membership.Settle + leaveTimeout)
 		}
 	}
 }
@@ -179,7 +179,7 @@ func TestNodeThatRejoinsWithoutAPIServerTakesNothing(t *testing.T) {
 			time.Sleep(nodeMonitorGrace + 10*time.Second)
 			before := s.owners()
 			s.change(cut.end)
-			time.Sleep(agreeWithin)
+			time.Sleep(agreeTimeout)
 			if after := s.owners(); !maps.Equal(after, before) {
 				t.Errorf("of %d nodes %v were the owners, and %v are now", workers, before, after)
 			}
@@ -201,7 +201,7 @@ func TestClientLearnsTheOwnerWhenItsSideOfAPartitionReboots(t *testing.T) {
 		cut, off := s.partition(s.nodes[1:], false), powerOff(s.cluster, s.nodes[0], nil)
 		for _, step := range []func(){cut.begin, off.begin, cut.end, off.end} {
 			s.change(step)
-			time.Sleep(agreeWithin)
+			time.Sleep(agreeTimeout)
 		}
 		for a, owner := range s.owners() {
 			if owner != s.nodes[1].machine {
@@ -273,7 +273,7 @@ func TestFoundersKeepTheirAddressesWhenTheyMeetAnEstablishedNodeLate(t *testing.
 		time.Sleep(100 * ms)
 		s.change(func() { first.end(); second.end() })
 		time.Sleep(15 * time.Second)
-		s.movesOnce(func() { s.change(blocked.end); time.Sleep(agreeWithin) })
+		s.movesOnce(func() { s.change(blocked.end); time.Sleep(agreeTimeout) })
 	})
 }
 
@@ -288,7 +288,7 @@ func TestClientLearnsTheOwnerWhenItsStallEnds(t *testing.T) {
 			}
 			s.change(step)
 		}
-		time.Sleep(agreeWithin)
+		time.Sleep(agreeTimeout)
 		s.change(func() {
 			for a, owner := range s.clients[0].cache {
 				if owner != s.nodes[0].machine {

@@ -67,7 +67,7 @@ func (s *scene) wantRequestsServed(t *testing.T, svc *service, d time.Duration) 
 	}
 }
 
-func (s *scene) wantAnnouncedToSay(t *testing.T, svc *service, text string) {
+func (s *scene) wantAnnouncedMessage(t *testing.T, svc *service, text string) {
 	t.Helper()
 	s.change(func() {
 		if got := s.condition(svc, config.ConditionAnnounced).Message; !strings.Contains(got, text) {
@@ -97,7 +97,7 @@ func TestOwnerKeepsItsIPAgainstAnotherProgram(t *testing.T) {
 			s.startProgram(t, n, svc.address, test.onInterface)
 			time.Sleep(15 * sec)
 			s.wantRequestsServed(t, svc, 45*sec)
-			s.wantAnnouncedToSay(t, svc, "another program on node "+n.name)
+			s.wantAnnouncedMessage(t, svc, "another program on node "+n.name)
 		})
 	}
 }

@@ -462,11 +462,11 @@ func answeredAfter(t *testing.T, run *checker.Run, at time.Duration) {
 
 // The owner of the Local Service is repaired, but stays NotForwarding. It is the last resort while
 // the other node with a pod is cut off, and hands the address back when that node returns.
-func TestAccusedNodeIsALastResort(t *testing.T) {
+func TestNodeReportedAsFailingIsALastResort(t *testing.T) {
 	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
-		accused, other := c.nodesOfLocal()
+		reported, other := c.nodesOfLocal()
 		return episode{spans: []span{
-			{dropForwarded(c, accused, nil), 0, 20 * sec},
+			{dropForwarded(c, reported, nil), 0, 20 * sec},
 			{c.partition([]*node{other}, false), 90 * sec, 115 * sec},
 		}, rest: 10 * sec}
 	})

@@ -18,7 +18,7 @@ func TestMachinesThatPauseInTurnKeepTheirAddressesWithThePresetLAN(t *testing.T)
 				s.change(f.end)
 				time.Sleep(2 * sec)
 			}
-			time.Sleep(leaveWithin)
+			time.Sleep(leaveTimeout)
 		})
 	})
 }

@@ -176,8 +176,8 @@ func answerKnock(ctx context.Context, open, reached bool) (net.Conn, error) {
 // hasKubelet reports whether the machine's kubelet is running, assuming that its kernel is.
 func (m *machine) hasKubelet() bool { return m.hasPods() && !m.noKubelet }
 
-// askProxy connects to the health port of the machine's own kube-proxy.
-func (p *process) askProxy() (net.Conn, error) {
+// dialProxy connects to the health port of the machine's own kube-proxy.
+func (p *process) dialProxy() (net.Conn, error) {
 	p.lock()
 	defer p.net.mu.Unlock()
 	if p.machine.noProxy {

@@ -13,7 +13,7 @@ func (s *scenario) rebootsCleanly(n *node) {
 	stop, off := shutdown(s.cluster, n, nil), powerOff(s.cluster, n, nil)
 	for _, step := range []func(){stop.begin, off.begin, func() { off.end(); stop.end() }} {
 		s.change(step)
-		time.Sleep(agreeWithin)
+		time.Sleep(agreeTimeout)
 	}
 }
 
@@ -67,7 +67,7 @@ func TestRebootedNodeTakesNothingUntilItForwards(t *testing.T) {
 		s.change(func() { late.noRules = true })
 		s.rebootsCleanly(late)
 		s.change(func() { first.end(); second.begin() })
-		time.Sleep(agreeWithin)
+		time.Sleep(agreeTimeout)
 		if n := s.shares()[late]; n > 0 {
 			t.Errorf("it has taken %d addresses", n)
 		}

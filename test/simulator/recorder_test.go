@@ -86,9 +86,9 @@ func (r *recorder) finish() {
 	r.change(func() { r.clients[0].moved = nil })
 }
 
-// watch takes samples for the duration d. It may return up to replyWithin late.
+// watch takes samples for the duration d. It may return up to replyTimeout late.
 func (r *recorder) watch(d time.Duration) {
-	const replyWithin = 2 * time.Millisecond
+	const replyTimeout = 2 * time.Millisecond
 	end := r.now() + d
 	for due := time.Duration(len(r.run.Samples)) * checker.SampleInterval; due <= end; due += checker.SampleInterval {
 		time.Sleep(due - r.now())
@@ -97,7 +97,7 @@ func (r *recorder) watch(d time.Duration) {
 			c.ask(r.network, r.addresses)
 		}
 		r.mu.Unlock()
-		time.Sleep(replyWithin)
+		time.Sleep(replyTimeout)
 		r.mu.Lock()
 		r.run.Samples = append(r.run.Samples, r.sample())
 		r.mu.Unlock()
@@ -202,8 +202,8 @@ func (r *recorder) sampleAddress(s *service) checker.Address {
 		Unheard:   announced.Reason == string(plan.Unheard),
 	}
 	for i, c := range r.clients {
-		asker := r.clients[c.side]
-		a.Views[i] = checker.View{Answers: r.set(asker.answers[s.address]...), Speakers: r.set(asker.speakers[s.address]...), Cached: r.set(c.cache[s.address])}
+		source := r.clients[c.side]
+		a.Views[i] = checker.View{Answers: r.set(source.answers[s.address]...), Speakers: r.set(source.speakers[s.address]...), Cached: r.set(c.cache[s.address])}
 	}
 	return a
 }

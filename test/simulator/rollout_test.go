@@ -19,7 +19,7 @@ func (s *scenario) rollOut(away time.Duration) {
 		s.change(f.begin)
 		time.Sleep(away)
 		s.change(f.end)
-		time.Sleep(agreeWithin + sec)
+		time.Sleep(agreeTimeout + sec)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestNodeThatHasRejoinedIsNotReportedSilent(t *testing.T) {
 				s.change(f.begin)
 				time.Sleep(length)
 				s.change(f.end)
-				time.Sleep(agreeWithin)
+				time.Sleep(agreeTimeout)
 			})
 			_, later, rejoined := strings.Cut(strings.Join(lines, ""), "rejoined")
 			if !rejoined || strings.Contains(later, "kubelet") {
@@ -97,10 +97,10 @@ func TestDeletedGossipSecretMovesNoAddress(t *testing.T) {
 							time.Sleep(30 * sec)
 						})
 						if restarts {
-							time.Sleep(agreeWithin) // a rollout waits until the pod is Ready
+							time.Sleep(agreeTimeout) // a rollout waits until the pod is Ready
 						}
 						s.rollOut(2 * sec)
-						time.Sleep(s.config.Membership.Settle + leaveWithin)
+						time.Sleep(s.config.Membership.Settle + leaveTimeout)
 					})
 				})
 			})

@@ -356,7 +356,7 @@ func TestMembersWithDifferentTimesMoveNoAddress(t *testing.T) {
 					}
 				})
 				slow := s.nodes[l.workers+l.gossipers:][:4]
-				time.Sleep(s.config.Membership.Settle + leaveWithin)
+				time.Sleep(s.config.Membership.Settle + leaveTimeout)
 				if old, young := s.metric(quick[0].announcer, restartRequired), s.metric(slow[0].announcer, restartRequired); old != 1 || young != 0 {
 					t.Errorf("%s is %d with the quick gossip, and %d with the slow one", restartRequired, old, young)
 				}

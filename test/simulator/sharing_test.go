@@ -30,7 +30,7 @@ func TestEditOfAServiceLeavesTheSharedAddressToTheOther(t *testing.T) {
 					s.putService(untouched)
 					s.putEndpoints(untouched)
 				})
-				time.Sleep(agreeWithin)
+				time.Sleep(agreeTimeout)
 				s.movesOnce(func() {
 					if c.noted {
 						s.change(func() { s.noteParting(edited) })

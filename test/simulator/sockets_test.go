@@ -132,7 +132,7 @@ func (p *process) DialContext(ctx context.Context, _, address string) (net.Conn,
 	case podPort:
 		return p.knockAtPod(ctx, target.Addr())
 	case proxyPort:
-		return p.askProxy()
+		return p.dialProxy()
 	}
 	p.spend(connectionCost)
 	p.lock()

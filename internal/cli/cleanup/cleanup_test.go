@@ -271,12 +271,12 @@ func TestCleanupDoesNotWaitForAnUnreachableNode(t *testing.T) {
 				return c.forbidden, nil, apierrors.NewForbidden(v1.Resource("nodes"), "", errors.New("no"))
 			})
 			result, err := clean(client, options{yes: true})
-			var said bytes.Buffer
-			if err := output.Write(&said, output.Text, result); err != nil {
+			var printed bytes.Buffer
+			if err := output.Write(&printed, output.Text, result); err != nil {
 				t.Fatal(err)
 			}
-			if result.Done != c.done || (err == nil) != c.done || !strings.Contains(said.String(), c.want) {
-				t.Errorf("done: %t, %v, and it says:\n%s", result.Done, err, &said)
+			if result.Done != c.done || (err == nil) != c.done || !strings.Contains(printed.String(), c.want) {
+				t.Errorf("done: %t, %v, and it says:\n%s", result.Done, err, &printed)
 			}
 		})
 	}

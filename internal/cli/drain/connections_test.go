@@ -14,11 +14,11 @@ import (
 )
 
 func TestDrainWaitsUntilLingeringEndsWhereNothingIsCounted(t *testing.T) {
-	url := samples.Announcer(t, func(asked int) debugapi.Plan {
+	url := samples.Announcer(t, func(requests int) debugapi.Plan {
 		p := samples.Plan(t)
 		p.World.Links = []plan.Link{{Name: "bpfin.cali"}}
 		p.Datapath = &debugapi.Datapath{}
-		if asked < 3 {
+		if requests < 3 {
 			p.Datapath.Lingering = []debugapi.Lingering{{Node: "n2", Until: time.Now()}}
 		}
 		return p
@@ -53,9 +53,9 @@ func TestDrainReportsAndAwaitsOpenConnections(t *testing.T) {
 		"too long":             {[]*debugapi.Datapath{left(new(1))}, 4 * time.Second, "node n2 is drained, but 1 connection is left"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			url := samples.Announcer(t, func(asked int) debugapi.Plan {
+			url := samples.Announcer(t, func(requests int) debugapi.Plan {
 				p := samples.Plan(t)
-				p.Datapath = c.pages[min(asked, len(c.pages))-1]
+				p.Datapath = c.pages[min(requests, len(c.pages))-1]
 				return p
 			})
 			a := cluster.AnnouncerAt(url, time.Minute)

@@ -47,10 +47,10 @@ func TestWatchConnectionsReportsFinishedAndCut(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			url := samples.Announcer(t, func(asked int) debugapi.Plan {
+			url := samples.Announcer(t, func(requests int) debugapi.Plan {
 				p := samples.Plan(t)
 				p.Answering, p.BGP, p.Datapath = nil, nil, &debugapi.Datapath{}
-				c.reports[min(asked, len(c.reports))-1](&p)
+				c.reports[min(requests, len(c.reports))-1](&p)
 				return p
 			})
 			var out bytes.Buffer

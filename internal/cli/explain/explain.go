@@ -115,7 +115,7 @@ func (l live) AddAllSummaries(ctx context.Context, f reports.Set) {
 		return
 	}
 	for _, m := range f.Plan.World.Members {
-		if _, asked := f.Summaries[m.Name]; !asked {
+		if _, queried := f.Summaries[m.Name]; !queried {
 			f.Unread[m.Name] = err.Error()
 		}
 	}

@@ -17,7 +17,7 @@ import (
 var everything = Installation{Namespace: "kube-system", FRRK8s: "frr-k8s-system", Passwords: []string{"bgp-tor"}}
 
 func TestPermissionsDependOnTheInstallation(t *testing.T) {
-	asked := func(i Installation) map[string]bool {
+	requested := func(i Installation) map[string]bool {
 		out := map[string]bool{}
 		for _, r := range Permissions(i) {
 			out[r.Manifests+" "+r.Namespace+" "+r.Verb+" "+r.Resource+" "+r.Name] = true
@@ -36,7 +36,7 @@ func TestPermissionsDependOnTheInstallation(t *testing.T) {
 		{Installation{Namespace: "kube-system", Sidecar: true, Passwords: []string{"bgp-tor"}}, map[string]bool{beside: true, ours: false}},
 		{everything, map[string]bool{ours: false, theirs: true, objects: true}},
 	} {
-		got := asked(c.installed)
+		got := requested(c.installed)
 		for right, want := range c.want {
 			if got[right] != want {
 				t.Errorf("%+v: asked for %s: %t", c.installed, right, got[right])
@@ -120,7 +120,7 @@ func TestMarkingPermissionsMatchTheRoles(t *testing.T) {
 			granted = append(granted, r)
 		}
 	}
-	if asked := MarkingPermissions("kube-system"); !slices.Equal(asked, granted) {
-		t.Errorf("doctor asks for\n%v\nand the roles give\n%v", asked, granted)
+	if requested := MarkingPermissions("kube-system"); !slices.Equal(requested, granted) {
+		t.Errorf("doctor asks for\n%v\nand the roles give\n%v", requested, granted)
 	}
 }

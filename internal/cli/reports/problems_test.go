@@ -29,8 +29,8 @@ func TestProblemsShowWhereTheAddressesAre(t *testing.T) {
 		}
 		p := debugapi.Plan{Verdicts: c.verdicts, Outages: []debugapi.Outage{o}, World: plan.Snapshot{Nodes: []plan.Node{{Name: "n1", Ready: true}}}}
 		got := ""
-		for _, trouble := range FromPlan(p).Problems(now) {
-			got += trouble.Text
+		for _, problem := range FromPlan(p).Problems(now) {
+			got += problem.Text
 		}
 		if got != want {
 			t.Errorf("%q, want %q", got, want)

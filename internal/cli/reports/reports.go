@@ -125,9 +125,9 @@ func (set Set) Responders(address netip.Addr) (nodes []string) {
 // NotResponding reports whether the node that should respond to ARP or NDP for the IP of v reports
 // that it does not. It returns false if that node was not queried.
 func (set Set) NotResponding(v *plan.Verdict) bool {
-	s, asked := set.Summaries[v.Answerer()]
+	s, queried := set.Summaries[v.Answerer()]
 	_, answers := s.Answers[v.Address]
-	return asked && !answers
+	return queried && !answers
 }
 
 // OwnerUncertain reports whether a network partition makes it doubtful that owner, the plan's

@@ -58,7 +58,7 @@ type Summary struct {
 	Pools    []inspect.Pool         `json:"pools"`
 	Services int                    `json:"services"`
 	Tried    int                    `json:"tried"`    // the number of Services that were probed
-	Trouble  []servicecheck.Service `json:"trouble"`  // Services that are not served
+	Failing  []servicecheck.Service `json:"trouble"`  // Services that are not served
 	Idle     []servicecheck.Service `json:"idle"`     // Services that have no pod, as when scaled to zero
 	Warnings []servicecheck.Service `json:"warnings"` // Services that may be served, but have a problem
 	Others   []servicecheck.Other   `json:"others"`   // Services of type LoadBalancer that are not ours
@@ -129,7 +129,7 @@ func newSummary(m *model.Cluster) Summary {
 	r := diagnose.Status(m)
 	return Summary{
 		Checks: r.Checks, Pools: Pools(m), Services: len(r.Services), Tried: r.Tried, Unchecked: r.Unchecked,
-		Trouble: r.Failing, Idle: r.Idle, Warnings: r.Warnings, Others: r.Others, rows: r.Rows(),
+		Failing: r.Failing, Idle: r.Idle, Warnings: r.Warnings, Others: r.Others, rows: r.Rows(),
 	}
 }
 
@@ -140,7 +140,7 @@ func (s Summary) Print(w io.Writer) { s.print(w, ServiceList.Print) }
 func (s Summary) PrintWide(w io.Writer) { s.print(w, ServiceList.PrintWide) }
 
 // Names returns "service/NAME" for each Service that is not served, for --output name.
-func (s Summary) Names() []string { return ServiceList{Services: s.Trouble}.Names() }
+func (s Summary) Names() []string { return ServiceList{Services: s.Failing}.Names() }
 
 func (s Summary) print(w io.Writer, table func(ServiceList, io.Writer)) {
 	for _, c := range s.rows {
@@ -153,15 +153,15 @@ func (s Summary) print(w io.Writer, table func(ServiceList, io.Writer)) {
 		fmt.Fprintln(w)
 		printPools(w, s.Pools)
 	}
-	if len(s.Trouble) > 0 {
+	if len(s.Failing) > 0 {
 		fmt.Fprintln(w)
-		table(ServiceList{Services: s.Trouble}, w)
+		table(ServiceList{Services: s.Failing}, w)
 	}
 }
 
 // Colours returns the terminal colours for the verdicts of checks and the reasons of conditions.
 func (s Summary) Colours() output.Colours {
-	v := ServiceList{Services: s.Trouble}.Colours()
+	v := ServiceList{Services: s.Failing}.Colours()
 	maps.Copy(v, output.VerdictColours())
 	return v
 }

@@ -120,7 +120,7 @@ func wellFormed(t *testing.T, page string) {
 func TestUIIsReadOnlyAndAnswersToItsOwnNameOnly(t *testing.T) {
 	var fault error
 	h := handler("127.0.0.1:8958", func(context.Context) (uiPage, error) { return uiPage{}, fault })
-	ask := func(method, host, path string) *httptest.ResponseRecorder {
+	send := func(method, host, path string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(method, path, nil)
 		r.Host = host
 		w := httptest.NewRecorder()
@@ -140,12 +140,12 @@ func TestUIIsReadOnlyAndAnswersToItsOwnNameOnly(t *testing.T) {
 		{"GET", "127.0.0.1:8958", "/", 200}, {"GET", "localhost:8958", "/", 200}, {"GET", "evil.example", "/", 421},
 		{"POST", "127.0.0.1:8958", "/", 405}, {"GET", "127.0.0.1:8958", "/debug", 404},
 	} {
-		if w := ask(c.method, c.host, c.path); w.Code != c.want {
+		if w := send(c.method, c.host, c.path); w.Code != c.want {
 			t.Errorf("%+v: %d", c, w.Code)
 		}
 	}
 	fault = errors.New("no cluster")
-	if w := ask("GET", "127.0.0.1:8958", "/"); w.Code != http.StatusBadGateway || !strings.Contains(w.Body.String(), "no cluster") {
+	if w := send("GET", "127.0.0.1:8958", "/"); w.Code != http.StatusBadGateway || !strings.Contains(w.Body.String(), "no cluster") {
 		t.Errorf("%d: %s", w.Code, w.Body)
 	}
 	if _, err := listenLoopback("0.0.0.0:0"); err == nil || !strings.Contains(err.Error(), "not a loopback address") {

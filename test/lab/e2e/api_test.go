@@ -205,7 +205,7 @@ func replaceAnnouncers(t *testing.T, start func(node string) error) {
 func answerers(t *testing.T, a string) []string {
 	t.Helper()
 	addr := netip.MustParseAddr(a)
-	w, err := cluster.Watch(lab.Client, askEvery, addr)
+	w, err := cluster.Watch(lab.Client, probeInterval, addr)
 	must(t, err)
 	begin := time.Now()
 	time.Sleep(time.Second)

@@ -61,7 +61,7 @@ func TestServiceByARunningFRRK8s(t *testing.T) {
 	router.waitForwards(vip, byFRRK8s...)
 	reachable(t, vip)
 
-	t.Run("RouterIsToldTheCommunities", func(t *testing.T) { toldByFRRK8s(t, router, vip) })
+	t.Run("RouterIsToldTheCommunities", func(t *testing.T) { advertisedByFRRK8s(t, router, vip) })
 	t.Run("ItsReportsAreRead", func(t *testing.T) { reportsOfFRRK8sAreRead(t, vip) })
 	t.Run("NothingHappensAtRest", func(t *testing.T) { nothingHappensToFRRK8sAtRest(t, router) })
 	t.Run("ServicesComeAndGoWithoutAReset", func(t *testing.T) { servicesComeAndGoByFRRK8s(t, router, vip) })
@@ -69,7 +69,7 @@ func TestServiceByARunningFRRK8s(t *testing.T) {
 	t.Run("EndLosesNothing", func(t *testing.T) { endByFRRK8sLosesNothing(t, release, router, vip) })
 }
 
-func toldByFRRK8s(t *testing.T, router *frr, vip netip.Addr) {
+func advertisedByFRRK8s(t *testing.T, router *frr, vip netip.Addr) {
 	out, err := router.show(bounded(t), "show bgp ipv4 unicast "+vip.String()+"/32")
 	must(t, err)
 	for _, community := range []string{"Community: 64500:7\n", "Large Community: 64500:1:2\n"} {
@@ -216,8 +216,8 @@ func drainByFRRK8sLosesNothing(t *testing.T, release *frrK8sRelease, router *frr
 	f.lostNothing(t)
 }
 
-// endsWithin is what an announcer has that ends, and the end of its process.
-const endsWithin = 19*time.Second + 3*time.Second
+// exitTimeout is what an announcer has that ends, and the end of its process.
+const exitTimeout = 19*time.Second + 3*time.Second
 
 func endByFRRK8sLosesNothing(t *testing.T, release *frrK8sRelease, router *frr, vip netip.Addr) {
 	f := newFlows(t, vip)
@@ -226,8 +226,8 @@ func endByFRRK8sLosesNothing(t *testing.T, release *frrK8sRelease, router *frr, 
 	seen, began := watchAvoided(t, router, vip, "n2"), time.Now()
 	must(t, installed.Announcer("n2").Signal(syscall.SIGTERM))
 	must(t, installed.Announcer("n2").Wait(bounded(t)))
-	if took := time.Since(began); took > endsWithin {
-		t.Errorf("the announcer ended after %s, want %s at most", took, endsWithin)
+	if took := time.Since(began); took > exitTimeout {
+		t.Errorf("the announcer ended after %s, want %s at most", took, exitTimeout)
 	} else {
 		t.Logf("the announcer ended after %.1f s", took.Seconds())
 	}

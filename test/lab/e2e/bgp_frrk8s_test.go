@@ -177,7 +177,7 @@ func withoutFRRK8s(t *testing.T) {
 func asked(t *testing.T, node string, words ...string) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%s to say %q", node, words), func(ctx context.Context) error {
-		out, err := installed.Ask(ctx, node, "bgp")
+		out, err := installed.Query(ctx, node, "bgp")
 		for _, w := range words {
 			if err == nil && !strings.Contains(out, w) {
 				err = fmt.Errorf("no %q in:\n%s", w, out)

@@ -135,7 +135,7 @@ func (f *frr) waitNeighbours(want ...string) map[string]neighbour {
 		}
 		slices.Sort(got)
 		if !slices.Equal(got, want) {
-			said, _ := installed.Ask(ctx, "n1", "bgp")
+			said, _ := installed.Query(ctx, "n1", "bgp")
 			return fmt.Errorf("there are %v; n1 says:\n%s", got, said)
 		}
 		return nil

@@ -66,7 +66,7 @@ func TestRoutedService(t *testing.T) {
 	t.Run("NoSessionWithoutThePassword", func(t *testing.T) { noSessionWithoutThePassword(t, router) })
 	router.waitForwards(vip, routed...)
 	reachable(t, vip)
-	t.Run("ExplainAndTheRouterAgree", func(t *testing.T) { toldWithCommunity(t, router, vip) })
+	t.Run("ExplainAndTheRouterAgree", func(t *testing.T) { advertisedWithCommunity(t, router, vip) })
 	t.Run("LocalPolicyFollowsEndpoints", func(t *testing.T) { localPolicyFollowsEndpoints(t, router, s, vip, pods) })
 	t.Run("ZeroEndpointsWithdraw", func(t *testing.T) { zeroEndpointsWithdraw(t, router, vip, pods) })
 	t.Run("OneServiceIsOneUpdate", func(t *testing.T) { oneServiceIsOneUpdate(t, router) })
@@ -100,7 +100,7 @@ func routedService(name string) *corev1.Service {
 
 func noSessionWithoutThePassword(t *testing.T, router *frr) {
 	eventually(t, "n1 to miss the Secret", func(ctx context.Context) error {
-		out, err := installed.Ask(ctx, "n1", "bgp")
+		out, err := installed.Query(ctx, "n1", "bgp")
 		if err == nil && !strings.Contains(out, bgpSecret) {
 			err = fmt.Errorf("it says:\n%s", out)
 		}
@@ -128,18 +128,18 @@ func forgetPassword(t *testing.T) {
 	}
 }
 
-func toldWithCommunity(t *testing.T, router *frr, vip netip.Addr) {
+func advertisedWithCommunity(t *testing.T, router *frr, vip netip.Addr) {
 	out, err := router.show(bounded(t), "show bgp ipv4 unicast "+vip.String()+"/32")
 	must(t, err)
 	if n := strings.Count(out, "64500:7"); n != len(routed) {
 		t.Errorf("%d paths have the community, want %d:\n%s", n, len(routed), out)
 	}
-	said, err := installed.Ask(bounded(t), "n2", "bgp", "r1")
+	said, err := installed.Query(bounded(t), "n2", "bgp", "r1")
 	must(t, err)
 	if !strings.Contains(said, vip.String()+"/32 for routed/web by tor") || strings.Contains(said, bgpPassword) {
 		t.Errorf("n2 says:\n%s", said)
 	}
-	said, err = installed.Ask(bounded(t), "n4", "bgp")
+	said, err = installed.Query(bounded(t), "n4", "bgp")
 	must(t, err)
 	if !strings.Contains(said, "n4 has no BGP session") {
 		t.Errorf("n4 says:\n%s", said)

@@ -51,14 +51,14 @@ func bounds(pair []fault) (unreachable, twice time.Duration) {
 	return time.Duration(times(3, 1)) * time.Second, time.Second
 }
 
-// passedOverWithin is how long an address may be unreachable or have two owners because a node has
+// passOverTimeout is how long an address may be unreachable or have two owners because a node has
 // lost the API server. See pkg/announcer/plan/README.md.
-const passedOverWithin = 20 * time.Second
+const passOverTimeout = 20 * time.Second
 
 // broken fails the test, unless one of the faults has kept news of the other from a node. That is a known fault.
 func broken(t *testing.T, pair []fault, long time.Duration, how error) {
 	t.Helper()
-	if silences.in(pair) && blinds.in(pair) && long <= passedOverWithin {
+	if silences.in(pair) && blinds.in(pair) && long <= passOverTimeout {
 		promises.Known("missed-change").Seen(t, how)
 		return
 	}
@@ -108,7 +108,7 @@ func seeded(t *testing.T) *rand.Rand {
 // TestRandomFaults has two faults at a time befall 50 addresses, while Services come
 // and go and the API server fails. It plays two rounds, and in a soak goes on for an hour.
 func TestRandomFaults(t *testing.T) {
-	const settledWithin = 2 * time.Minute
+	const settleTimeout = 2 * time.Minute
 	r := seeded(t)
 	atRest(t)
 	t.Cleanup(func() { restarted(t, document); keepCCMs(t) })
@@ -117,7 +117,7 @@ func TestRandomFaults(t *testing.T) {
 	defer cuts.checkMarks(t, time.Now(), pods)
 	f := launch(t, "chaos")
 
-	until := time.Now().Add(time.Hour - settledWithin)
+	until := time.Now().Add(time.Hour - settleTimeout)
 	goesOn := func(round int) bool { return round < 2 || soak() && time.Now().Before(until) }
 	for round := 0; goesOn(round) && !t.Failed(); round++ {
 		keepCCMs(t)
@@ -125,14 +125,14 @@ func TestRandomFaults(t *testing.T) {
 		f.befall(t, r, cuts, round%8 == 1)
 		keepCCMs(t)
 		address(t, passing)
-		distinct(t, allocatedIPs(t, "chaos"), fleetSize+1)
+		distinct(t, allocatedIPs(t, "chaos"), addressSetSize+1)
 		allKnow(t, passing, true)
 		remove(t, passing)
 		allKnow(t, passing, false) // a watch that is still away would be a third fault in the next round
 		f.settled(t, time.Now(), patience)
 	}
 	if !t.Failed() {
-		f.endsAtHome(t, settledWithin)
+		f.endsAtHome(t, settleTimeout)
 	}
 }
 
@@ -155,7 +155,7 @@ func allKnow(t *testing.T, s *corev1.Service, want bool) {
 
 // endsAtHome waits until no node settles any more. Each address must then be where the
 // controller has it, so that none is still to move.
-func (f *fleet) endsAtHome(t *testing.T, within time.Duration) {
+func (f *addressSet) endsAtHome(t *testing.T, within time.Duration) {
 	eventuallyWithin(t, within, "no node to settle", func(ctx context.Context) error {
 		page, err := debug(ctx, names()[0])
 		if err == nil && slices.ContainsFunc(page.World.Members, func(m debugMember) bool { return m.Settling }) {
@@ -169,7 +169,7 @@ func (f *fleet) endsAtHome(t *testing.T, within time.Duration) {
 }
 
 // befall injects two overlapping random faults on two nodes, and checks the client's observations.
-func (f *fleet) befall(t *testing.T, r *rand.Rand, cuts cutLog, apiOutage bool) {
+func (f *addressSet) befall(t *testing.T, r *rand.Rand, cuts cutLog, apiOutage bool) {
 	all, order, mark := faults(t, cuts), r.Perm(nodes), time.Now()
 	pair := []fault{all[r.IntN(len(all))], all[r.IntN(len(all))]}
 	pause := func() { time.Sleep(time.Duration(200+r.IntN(3800)) * time.Millisecond) }
@@ -195,7 +195,7 @@ func (f *fleet) befall(t *testing.T, r *rand.Rand, cuts cutLog, apiOutage bool) 
 	for _, a := range f.addresses {
 		o := f.watcher.Of(a)
 		for _, gap := range o.Gaps(longest) {
-			asking := time.Duration(len(o.Questions(gap.From, gap.To))) * fleetEvery // less if the client got no CPU
+			asking := time.Duration(len(o.Questions(gap.From, gap.To))) * addressSetInterval // less if the client got no CPU
 			if gap.To.After(mark) && asking >= longest {
 				broken(t, pair, gap.Length(), fmt.Errorf("%s was not answered for %s from %s on, want %s at most", a, gap.Length(), gap.From.Format("15:04:05.000"), longest))
 			}
@@ -207,7 +207,7 @@ func (f *fleet) befall(t *testing.T, r *rand.Rand, cuts cutLog, apiOutage bool) 
 }
 
 // oneMAC fails the test if two MACs have answered for an address for longer than a bound.
-func (f *fleet) oneMAC(t *testing.T, since time.Time, bound time.Duration) {
+func (f *addressSet) oneMAC(t *testing.T, since time.Time, bound time.Duration) {
 	t.Helper()
 	for _, a := range f.addresses {
 		if _, err := overlap(f.watcher.Of(a), since, bound); err != nil {
@@ -233,7 +233,7 @@ func twoMACs(replies []observe.Reply) (from time.Time, long time.Duration) {
 		if replies[i].MAC == replies[i-1].MAC {
 			continue
 		}
-		if replies[i].Time.Sub(last) > 4*fleetEvery {
+		if replies[i].Time.Sub(last) > 4*addressSetInterval {
 			began = replies[i].Time
 		}
 		if last = replies[i].Time; last.Sub(began) > long {

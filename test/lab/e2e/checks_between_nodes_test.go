@@ -25,7 +25,7 @@ const maxOutage = 5 * time.Second
 // that a client's requests recover.
 func TestAddressesDoNotStayUnreachable(t *testing.T) {
 	atRest(t)
-	t.Cleanup(func() { tellLogs(t); startMissing(t) })
+	t.Cleanup(func() { printLogsOnFailure(t); startMissing(t) })
 	text := strings.Replace(document, "198.51.100.159]", `198.51.100.159, "2001:db8:51::100/124"]`, 1)
 	temporarily(t, text)
 	p := newPlugin(t)

@@ -38,7 +38,7 @@ func TestSimulatedDrainIsWhatThenHappens(t *testing.T) {
 	from := map[string]string{} // the owner of each address
 	for vip, svc := range services {
 		saysAnnounced(t, svc, metav1.ConditionTrue, "Layer2", "announcing "+vip+" from ")
-		explained, err := installed.Ask(bounded(t), "n1", "explain", vip, "-o", "json")
+		explained, err := installed.Query(bounded(t), "n1", "explain", vip, "-o", "json")
 		must(t, err)
 		var page struct {
 			Addresses []struct{ Owner string }
@@ -51,7 +51,7 @@ func TestSimulatedDrainIsWhatThenHappens(t *testing.T) {
 	for _, owner := range from {
 		drained = max(drained, owner)
 	}
-	out, err := installed.Ask(bounded(t), "n1", "simulate", "--drain", drained, "-o", "json")
+	out, err := installed.Query(bounded(t), "n1", "simulate", "--drain", drained, "-o", "json")
 	must(t, err)
 	var predicted struct {
 		Moves []struct{ Address, From, To, Cause string }

@@ -27,14 +27,14 @@ const (
 // and checks that a client's requests recover.
 func TestOwnerThatDoesNotForward(t *testing.T) {
 	atRest(t)
-	t.Cleanup(func() { tellLogs(t) })
+	t.Cleanup(func() { printLogsOnFailure(t) })
 	p := newPlugin(t)
 	serve(t, "forwarding", "web")
 	s := lab.LoadBalancer("forwarding", "web", "web")
 	s.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
 	a := address(t, create(t, s))
 	reachable(t, a)
-	isTold := func(t *testing.T, node, words string) {
+	isReported := func(t *testing.T, node, words string) {
 		p.t = t
 		waitEvent(t, "default", node, "Warning ForwardingFault", words)
 		for _, command := range [][]string{{"status"}, {"explain", a.String()}, {"history"}} {
@@ -44,7 +44,7 @@ func TestOwnerThatDoesNotForward(t *testing.T) {
 
 	t.Run("Sysctl", func(t *testing.T) {
 		node := breakOwner(t, a, promises.SysctlStopsForwarding, "sysctl net.ipv4.ip_forward=0", "sysctl net.ipv4.ip_forward=1")
-		isTold(t, node, "net.ipv4.ip_forward is 0")
+		isReported(t, node, "net.ipv4.ip_forward is 0")
 		page, err := layer2Metrics(t.Context(), node)
 		must(t, err)
 		if want := `announcer_forwarding_fault{cause="net.ipv4.ip_forward"} 1`; !strings.Contains(page, want) {
@@ -57,7 +57,7 @@ func TestOwnerThatDoesNotForward(t *testing.T) {
 			enforce(t, document)
 		})
 		node := breakOwner(t, a, promises.OwnerStopsForwarding, addDropPolicy, removeDropPolicy)
-		isTold(t, node, "through "+node+", but got one")
+		isReported(t, node, "through "+node+", but got one")
 	})
 	t.Run("BrokenWorkload", func(t *testing.T) {
 		o := watch(t, a)
@@ -99,7 +99,7 @@ func breakOwnerBeside(t *testing.T, commit string) {
 // A node has its firewall before it owns anything, so no Service has ever answered through it.
 func TestNewOwnerThatDoesNotForward(t *testing.T) {
 	atRest(t)
-	t.Cleanup(func() { tellLogs(t); restarted(t, document) })
+	t.Cleanup(func() { printLogsOnFailure(t); restarted(t, document) })
 	serve(t, "never", "web")
 	broken := names()[0]
 	runUntilTheEnd(t, broken, addDropPolicy, removeDropPolicy)
@@ -133,7 +133,7 @@ func TestHealthyOwnerKeepsItsConnections(t *testing.T) {
 	for name, affinity := range map[string]corev1.ServiceAffinity{"pods-on-the-owner": corev1.ServiceAffinityNone, "affinity": corev1.ServiceAffinityClientIP} {
 		t.Run(name, func(t *testing.T) {
 			atRest(t)
-			t.Cleanup(func() { tellLogs(t) })
+			t.Cleanup(func() { printLogsOnFailure(t) })
 			pods := serve(t, name, "web")
 			s := lab.LoadBalancer(name, "web", "web")
 			s.Spec.SessionAffinity = affinity

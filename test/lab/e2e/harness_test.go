@@ -27,8 +27,8 @@ const allocated = "ccm-baremetal.io/Allocated"
 // patience bounds every wait for what should take a second or two.
 const patience = expect.Patience
 
-// askEvery is the interval at which observers ask for an address.
-const askEvery = 20 * time.Millisecond
+// probeInterval is the interval at which observers ask for an address.
+const probeInterval = 20 * time.Millisecond
 
 // The words of package expect, which every line of these tests is full of.
 
@@ -158,7 +158,7 @@ func watch(t *testing.T, a netip.Addr) *observe.Observation {
 // look observes an address from the client until the test ends.
 func look(t *testing.T, a netip.Addr) *observe.Observation {
 	t.Helper()
-	w, err := cluster.Watch(lab.Client, askEvery, a)
+	w, err := cluster.Watch(lab.Client, probeInterval, a)
 	must(t, err)
 	t.Cleanup(func() {
 		if err := w.Close(); err != nil {

@@ -76,14 +76,14 @@ func run(m *testing.M) (code int, err error) {
 		return 1, err
 	}
 	if code = m.Run(); code != 0 {
-		tellLast(os.Stderr)
+		printLastLogs(os.Stderr)
 	}
 	return code, nil
 }
 
-// tellLast prints the end of what the programs of the installation have said,
+// printLastLogs prints the end of what the programs of the installation have said,
 // for the lab and its logs are gone when the tests are.
-func tellLast(w io.Writer) {
+func printLastLogs(w io.Writer) {
 	for _, p := range cluster.Processes() {
 		if !strings.HasPrefix(p.Name, product.CCM) && p.Name != product.Announcer {
 			continue

@@ -45,7 +45,7 @@ func several(t *testing.T, namespace string, n int) map[netip.Addr]*observe.Obse
 	for i := range n {
 		addresses = append(addresses, address(t, create(t, lab.LoadBalancer(namespace, fmt.Sprint("web-", i), "web"))))
 	}
-	w, err := cluster.Watch(lab.Client, askEvery, addresses...)
+	w, err := cluster.Watch(lab.Client, probeInterval, addresses...)
 	must(t, err)
 	t.Cleanup(func() {
 		if err := w.Close(); err != nil {

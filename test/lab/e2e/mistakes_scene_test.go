@@ -209,7 +209,7 @@ func (s *scene) powerOffOwnerOf(a netip.Addr) {
 
 // answerers returns the hosts that answer the client's ARP requests for an address.
 func (s *scene) answerers(a netip.Addr) (hosts []string) {
-	w, err := cluster.Watch(lab.Client, askEvery, a)
+	w, err := cluster.Watch(lab.Client, probeInterval, a)
 	must(s.T, err)
 	defer func() { must(s.T, w.Close()) }()
 	began := time.Now()

@@ -121,7 +121,7 @@ func startOneByOne(t *testing.T, _ string) {
 
 // testCordons runs a scenario in which two nodes are cordoned in turn, as kured does. The second
 // fills the first one up again.
-func (f *fleet) testCordons(t *testing.T) {
+func (f *addressSet) testCordons(t *testing.T) {
 	nobodySettles(t)
 	for _, node := range names()[:2] {
 		cordon := func(on bool) {
@@ -140,7 +140,7 @@ func (f *fleet) testCordons(t *testing.T) {
 }
 
 // testBriefOutage runs a scenario in which a machine is back long before Kubernetes would miss it.
-func (f *fleet) testBriefOutage(t *testing.T) {
+func (f *addressSet) testBriefOutage(t *testing.T) {
 	l := f.lose(t, 1, cut(t))
 	after := f.settled(t, time.Now(), healBound)
 	allAtHome(t, "moves", after)

@@ -35,7 +35,7 @@ func TestPoolOverlapsARunningMachine(t *testing.T) {
 	switchOff := answerFor(t, machine.Name, "198.51.100.65/32")
 	connections := connectTo(t, machine, first)
 	// The machine's replies to an observer on the client would repair the client's cache.
-	watcher, err := cluster.Watch(lab.Router, askEvery, first)
+	watcher, err := cluster.Watch(lab.Router, probeInterval, first)
 	must(t, err)
 	t.Cleanup(func() { must(t, watcher.Close()) })
 	seen := watcher.Of(first)

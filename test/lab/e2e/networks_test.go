@@ -30,7 +30,7 @@ func TestRequestsOnUnusualNetworks(t *testing.T) {
 		t.Skip("takes minutes: make soak runs it")
 	}
 	atRest(t)
-	t.Cleanup(func() { tellLogs(t); startMissing(t) })
+	t.Cleanup(func() { printLogsOnFailure(t); startMissing(t) })
 	restore(t)
 	serve(t, "networks", "web")
 	t.Run("BridgeOfContainers", testBridgeOfContainers)

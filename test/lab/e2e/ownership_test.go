@@ -54,7 +54,7 @@ func TestOwnership(t *testing.T) {
 
 // testFailures makes owners fail and return. Other nodes must take their addresses within bound,
 // and give them back afterwards. checkOthers verifies that the remaining addresses did not move.
-func (f *fleet) testFailures(t *testing.T, few int, bound takeover, checkOthers func(testing.TB, loss)) {
+func (f *addressSet) testFailures(t *testing.T, few int, bound takeover, checkOthers func(testing.TB, loss)) {
 	for _, fault := range []struct {
 		name         string
 		take, repair func(testing.TB) func(hosts ...string)
@@ -78,7 +78,7 @@ func (f *fleet) testFailures(t *testing.T, few int, bound takeover, checkOthers 
 
 // testHalfOfTheNodes runs a scenario in which two of four go at once, and take half of the
 // membership with them.
-func (f *fleet) testHalfOfTheNodes(t *testing.T) {
+func (f *addressSet) testHalfOfTheNodes(t *testing.T) {
 	const bound = 2 * 2 * time.Second
 	var gaps []time.Duration
 	for range times(1, 5) {
@@ -96,7 +96,7 @@ const settling = "settle: 30s"
 
 // testColdStart runs a scenario in which the announcers of a new cluster start one after the other:
 // none of them ends up with more than twice its share.
-func (f *fleet) testColdStart(t *testing.T) {
+func (f *addressSet) testColdStart(t *testing.T) {
 	defer restarted(t, document)
 	enforce(t, withMembership(settling))
 	kill(t)(names()...)
@@ -113,7 +113,7 @@ func (f *fleet) testColdStart(t *testing.T) {
 	counts := shares(owners)
 	t.Logf("started %s apart; addresses by node: %v", apart, counts)
 	for n, share := range counts {
-		if most := 2 * fleetSize / len(names()); share > most {
+		if most := 2 * addressSetSize / len(names()); share > most {
 			t.Errorf("%s owns %d addresses, want at most %d", n, share, most)
 		}
 	}
@@ -122,7 +122,7 @@ func (f *fleet) testColdStart(t *testing.T) {
 // testRollingUpdate replaces the announcers one by one, as a DaemonSet does, and checks each
 // handover. Without stand-ins a stall looks like a failure, so each replacement is a separate
 // attempt that the canary can void.
-func (f *fleet) testRollingUpdate(t *testing.T) {
+func (f *addressSet) testRollingUpdate(t *testing.T) {
 	defer restarted(t, document)
 	restarted(t, withMembership("settle: 0s, standIn: 0s"))
 	f.settled(t, time.Now(), healBound)
@@ -141,7 +141,7 @@ func (f *fleet) testRollingUpdate(t *testing.T) {
 // replaced by today's, one after the other. As long as one of them is left, all obey its election
 // rules, so each address has one owner all the time. By those, a node takes its addresses back once
 // it has settled. The last one comes back under today's rules, and takes nothing.
-func (f *fleet) testReleasesSideBySide(t *testing.T) {
+func (f *addressSet) testReleasesSideBySide(t *testing.T) {
 	const settle = 8 * time.Second
 	defer restarted(t, document)
 	release, err := lab.FormerRelease(t.Context(), lab.WithoutStandIns)
@@ -190,7 +190,7 @@ func (f *fleet) testReleasesSideBySide(t *testing.T) {
 // testReleasesStandInForEachOther runs announcers of three earlier releases, including the oldest
 // and the newest, beside a current announcer. For each release, the others must stand in while its
 // announcer is down, and take over when its node is cut off.
-func (f *fleet) testReleasesStandInForEachOther(t *testing.T) {
+func (f *addressSet) testReleasesStandInForEachOther(t *testing.T) {
 	defer restarted(t, document)
 	programs := map[string]string{} // by node
 	for node, commit := range map[string]string{"n1": lab.PreviousRelease, "n3": lab.WithDatapath, "n4": lab.WithoutSubnets} {
@@ -231,7 +231,7 @@ func (f *fleet) testReleasesStandInForEachOther(t *testing.T) {
 }
 
 // owns waits until a node alone answers for its addresses.
-func (f *fleet) owns(t *testing.T, node string, addresses []netip.Addr) {
+func (f *addressSet) owns(t *testing.T, node string, addresses []netip.Addr) {
 	t.Helper()
 	for _, a := range addresses {
 		eventually(t, fmt.Sprintf("%s to answer for %s", node, a), func(context.Context) error {
@@ -247,7 +247,7 @@ func (f *fleet) owns(t *testing.T, node string, addresses []netip.Addr) {
 // testTwoLeaveAtOnce runs a scenario in which the label by which the DaemonSet selects its nodes is
 // removed from two of them: their pods are deleted at once. An address may go from the one that
 // hears of it first to the other, and from there to one that stays.
-func (f *fleet) testTwoLeaveAtOnce(t *testing.T) {
+func (f *addressSet) testTwoLeaveAtOnce(t *testing.T) {
 	withoutStandIns(t)
 	leaving := busiest(f.settled(t, time.Now(), healBound), 2)
 	f.plannedBy(t, 1+len(leaving), leaving[0], func() {
@@ -265,7 +265,7 @@ func (f *fleet) testTwoLeaveAtOnce(t *testing.T) {
 // drainAnnotation asks a node's announcer to give its addresses away.
 const drainAnnotation = "ccm-baremetal.io/drain"
 
-func (f *fleet) testDrains(t *testing.T) {
+func (f *addressSet) testDrains(t *testing.T) {
 	for range times(1, 5) {
 		node := busiest(f.settled(t, time.Now(), healBound), 1)[0]
 		f.planned(t, node, func() {
@@ -285,7 +285,7 @@ func drain(t *testing.T, node, value string) {
 }
 
 // silentNode waits until a node has not answered for any address for a second.
-func (f *fleet) silentNode(t *testing.T, node string) {
+func (f *addressSet) silentNode(t *testing.T, node string) {
 	t.Helper()
 	eventually(t, node+" to fall silent", func(context.Context) error {
 		now := time.Now()
@@ -300,7 +300,7 @@ func (f *fleet) silentNode(t *testing.T, node string) {
 
 // testStalls runs a scenario in which a node stalls again and again, for some time that is or is
 // not taken for its death. Without stand-ins its addresses move away once, and come back once.
-func (f *fleet) testStalls(t *testing.T) {
+func (f *addressSet) testStalls(t *testing.T) {
 	defer restarted(t, document)
 	restarted(t, withMembership(settling+", standIn: 0s"))
 	owners := f.settled(t, time.Now(), healBound)
@@ -321,7 +321,7 @@ func (f *fleet) testStalls(t *testing.T) {
 
 // damped fails the test unless the addresses of a node that was away again and
 // again have moved away, and back once at most.
-func (f *fleet) damped(t *testing.T, what string, share int, since time.Time) {
+func (f *addressSet) damped(t *testing.T, what string, share int, since time.Time) {
 	t.Helper()
 	moves := f.moves(since)
 	t.Logf("%s of a node with %d addresses: %d moves", what, share, moves)
@@ -333,7 +333,7 @@ func (f *fleet) damped(t *testing.T, what string, share int, since time.Time) {
 // testCrashes runs a scenario in which an announcer is killed and started again and again, sooner
 // and later than its death is noticed. Without stand-ins its addresses move away once, and come
 // back once at most.
-func (f *fleet) testCrashes(t *testing.T) {
+func (f *addressSet) testCrashes(t *testing.T) {
 	const settle = 5 * time.Second
 	defer restarted(t, document)
 	restarted(t, withMembership(fmt.Sprintf("standIn: 0s, settle: %s", settle)))
@@ -361,7 +361,7 @@ const wrongTenantBound = 35 * time.Second
 // testStaleNode runs a scenario in which a node is cut from the API server alone, and meanwhile an
 // address of its gets a new owner: the traffic does not go to the old one's pods for longer than
 // promised, the address is always answered, and so are all others.
-func (f *fleet) testStaleNode(t *testing.T) {
+func (f *addressSet) testStaleNode(t *testing.T) {
 	const namespace = "stale"
 	serve(t, namespace, "before")
 	serve(t, namespace, "after")

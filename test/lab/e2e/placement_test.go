@@ -149,7 +149,7 @@ func (ta threeAddresses) unplugUnderLoad(t *testing.T, victim string, moving net
 		echoes[a] = dialEcho(t, a)
 	}
 	began := time.Now()
-	client := observe.Repeat(askEvery, 5*time.Second, func(context.Context) error {
+	client := observe.Repeat(probeInterval, 5*time.Second, func(context.Context) error {
 		a := ta.addresses[turn.Add(1)%3]
 		if err := echoes[a](); a != moving {
 			return err

@@ -116,7 +116,7 @@ type site struct {
 // newSite returns when the client reaches both Services. Its router begins with the first prefix.
 func newSite(t *testing.T, namespace string, startRouter func(*site)) *site {
 	atRest(t)
-	t.Cleanup(func() { tellLogs(t) })
+	t.Cleanup(func() { printLogsOnFailure(t) })
 	s := &site{t: t, plugin: newPlugin(t)}
 	acceptAdvertisements(t)
 	startRouter(s)

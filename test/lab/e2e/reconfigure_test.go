@@ -37,7 +37,7 @@ func TestNetworkdReconfiguresALinkAndItsConnectionsLive(t *testing.T) {
 // has to stay there, and its connections have to live.
 func keepsConnections(t *testing.T, namespace string, prepare func(owner lab.Host) (apply func())) {
 	atRest(t)
-	t.Cleanup(func() { tellLogs(t) })
+	t.Cleanup(func() { printLogsOnFailure(t) })
 	serve(t, namespace, "web")
 	s := lab.LoadBalancer(namespace, "web", "web")
 	s.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal // no connection survives a move

@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	// restWithin bounds the wait for what the test before has caused. What has not
+	// restTimeout bounds the wait for what the test before has caused. What has not
 	// come to rest by then most likely never will, and the next test waits for it
 	// restBriefly.
-	restWithin  = 3 * time.Minute
+	restTimeout = 3 * time.Minute
 	restBriefly = 5 * time.Second
 
 	// still is how long neither program must have written anything, and aLeader
@@ -47,7 +47,7 @@ var former struct {
 func atRest(t *testing.T) {
 	t.Helper()
 	r := resting{t: t, after: cmp.Or(former.name, "the installation"), failed: former.failed, began: time.Now()}
-	limit := restWithin
+	limit := restTimeout
 	if former.restless {
 		limit = restBriefly
 	}

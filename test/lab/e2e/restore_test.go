@@ -17,7 +17,7 @@ import (
 // The announcers run on, and so may the leading controller.
 func TestProgramsRecoverFromARestoreOfEtcd(t *testing.T) {
 	atRest(t)
-	t.Cleanup(func() { tellLogs(t) })
+	t.Cleanup(func() { printLogsOnFailure(t) })
 	serve(t, "restored", "web")
 	data, backup := filepath.Join(cluster.Dir(), "etcd"), filepath.Join(t.TempDir(), "etcd")
 	withoutEtcd(t, func() { must(t, os.CopyFS(backup, os.DirFS(data))) })

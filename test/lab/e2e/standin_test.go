@@ -59,7 +59,7 @@ func someIPv6(i int, s *corev1.Service) {
 
 // unnoticed does something to the busiest node, or to all, and fails the test if a
 // connection breaks, a datagram is lost or an address has another MAC.
-func (f *fleet) unnoticed(t *testing.T, disturb func(t *testing.T, node string)) {
+func (f *addressSet) unnoticed(t *testing.T, disturb func(t *testing.T, node string)) {
 	owners := f.settled(t, time.Now(), healBound)
 	node := busiest(owners, 1)[0]
 	downloads := map[netip.Addr]*lab.Download{}
@@ -115,7 +115,7 @@ func restartInEveryWay(t *testing.T, node string) {
 }
 
 // answeredSoon checks how long new clients had to wait for an ARP reply.
-func (f *fleet) answeredSoon(t *testing.T, since time.Time) {
+func (f *addressSet) answeredSoon(t *testing.T, since time.Time) {
 	var waits []time.Duration
 	for _, a := range f.addresses {
 		o := f.watcher.Of(a)
@@ -195,7 +195,7 @@ func othersSee(t *testing.T, node, what string, is func(debugMember) bool) {
 
 // testStandInEnds checks that a stand-in ends when the Node is cordoned, drained or not Ready, when
 // the time is up, and when the machine dies. Only the last loses a request.
-func (f *fleet) testStandInEnds(t *testing.T) {
+func (f *addressSet) testStandInEnds(t *testing.T) {
 	page, err := debug(bounded(t), names()[0])
 	must(t, err)
 	returning := withPlainHash(page.Document) // a home would follow its address off a drained Node
@@ -242,7 +242,7 @@ func (f *fleet) testStandInEnds(t *testing.T) {
 
 // testFirewall checks that a node that stops replying to pings keeps its addresses, and that gossip
 // alone detects its failure from then on.
-func (f *fleet) testFirewall(t *testing.T) {
+func (f *addressSet) testFirewall(t *testing.T) {
 	defer plug(t)(names()...)
 	f.unnoticed(t, func(t *testing.T, node string) {
 		must(t, cluster.Drop(t.Context(), "icmp type echo-request", node))
@@ -255,7 +255,7 @@ func (f *fleet) testFirewall(t *testing.T) {
 
 // testSettlingEndsUnheard runs a scenario in which a node's gossip stops reaching the others just
 // before it has settled. They keep its addresses, so it must not take them.
-func (f *fleet) testSettlingEndsUnheard(t *testing.T) {
+func (f *addressSet) testSettlingEndsUnheard(t *testing.T) {
 	const settle = 3 * time.Second
 	page, err := debug(bounded(t), names()[0])
 	must(t, err)

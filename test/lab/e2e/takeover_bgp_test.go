@@ -181,7 +181,7 @@ func (a *advertised) switchOver() {
 		_, err := installed.StartAnnouncer(node)
 		must(a.t, err)
 		a.router.waitForwards(a.vip, speakers...)
-		said, err := installed.Ask(bounded(a.t), node, "bgp", "tor")
+		said, err := installed.Query(bounded(a.t), node, "bgp", "tor")
 		must(a.t, err)
 		if !strings.Contains(said, a.vip.String()+"/32 for takeover-bgp/web") {
 			a.t.Errorf("%s says:\n%s", node, said)

@@ -122,7 +122,7 @@ func metalLB(t *testing.T) *foreigner {
 			f.speak(false)
 		}
 	})
-	w, err := cluster.Watch(lab.Client, askEvery, f.addresses()...)
+	w, err := cluster.Watch(lab.Client, probeInterval, f.addresses()...)
 	must(t, err)
 	t.Cleanup(func() { must(t, w.Close()) })
 	for _, a := range f.addresses() {
@@ -258,7 +258,7 @@ func (f *foreigner) agreed(address netip.Addr) (owner string) {
 	eventually(f.t, "an owner of "+address.String(), func(ctx context.Context) error {
 		said := map[string]bool{}
 		for _, node := range names() {
-			out, err := installed.Ask(ctx, node, "explain", address.String(), "-o", "json")
+			out, err := installed.Query(ctx, node, "explain", address.String(), "-o", "json")
 			if err != nil {
 				return fmt.Errorf("on %s: %w: %s", node, err, out)
 			}
@@ -334,7 +334,7 @@ func (f *foreigner) switchOver() {
 	f.t.Logf("all addresses where the rehearsal had them after %s", time.Since(began))
 	for address, e := range echoes {
 		loss, gap := e.Stop(time.Second), time.Duration(0)
-		for _, g := range f.seen[address].Gaps(askEvery * 5) {
+		for _, g := range f.seen[address].Gaps(probeInterval * 5) {
 			gap = max(gap, g.Length())
 		}
 		f.t.Logf("%s, now on %s: no reply to ARP or NDP for %s; %s", address, f.owners[address], gap, loss)

@@ -18,7 +18,7 @@ func TestDetectionForVirtualMachines(t *testing.T) {
 		t.Skip("takes minutes, and checks timing: make soak runs it")
 	}
 	atRest(t)
-	t.Cleanup(func() { tellLogs(t); plug(t)(names()...); restarted(t, document) })
+	t.Cleanup(func() { printLogsOnFailure(t); plug(t)(names()...); restarted(t, document) })
 	restarted(t, withMembership("settle: 0s, detection: vm"))
 	serve(t, "vm", "web")
 	s := lab.LoadBalancer("vm", "web", "web")

@@ -129,7 +129,7 @@ func (c *cluster) waitRoutesSent(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			said, err := c.installed.Ask(ctx, pod, "bgp")
+			said, err := c.installed.Query(ctx, pod, "bgp")
 			if err == nil && !strings.Contains(said, "hold time 9s, keepalive 3s, graceful restart 8s") {
 				err = fmt.Errorf("it says:\n%s", said)
 			}

@@ -164,7 +164,7 @@ func (s *shop) waitServed(t *testing.T) {
 // switchReboots turns the switch off for 10 s, and its ports return 4 s apart. No address may
 // move, no pod be marked and no connection break, also when the nodes stop waiting for each other.
 func (s *shop) switchReboots(t *testing.T) error {
-	const othersReturnWithin = 10 * time.Second
+	const othersReturnTimeout = 10 * time.Second
 	s.waitWhole(t)
 	s.waitSpread(t) // so that a controller is back before the last node
 	begin := time.Now()
@@ -181,7 +181,7 @@ func (s *shop) switchReboots(t *testing.T) error {
 	time.Sleep(10 * time.Second)
 	expect.Must(t, s.SwitchOn(expect.Bounded(t), 4*time.Second))
 	back := time.Now()
-	time.Sleep(othersReturnWithin + 2*time.Second)
+	time.Sleep(othersReturnTimeout + 2*time.Second)
 
 	errs := []error{failedAfter(endRequests(), back, promises.SwitchReboot.Bound()), endConnections().beyond(0), s.markedSince(t, begin)}
 	var slowest time.Duration

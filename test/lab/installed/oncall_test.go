@@ -196,11 +196,11 @@ func (term terminal) waitMembers(t *testing.T, pattern string) {
 }
 
 // everyCommandNames runs the commands during a fault, before Kubernetes knows of it.
-func (term terminal) everyCommandNames(t *testing.T, trouble string) {
+func (term terminal) everyCommandNames(t *testing.T, problem string) {
 	commands := map[string]string{
-		"status": `nodes +\w+ +` + trouble, "doctor": `.*\n\n\w+ +nodes +` + trouble, "explain web0 -n shop": trouble, "members": trouble,
-		"check": trouble, "history": trouble, "services -o wide": trouble, "pools": trouble, "rebalance --dry-run": trouble,
-		"ui --once": `(?s).*>nodes: ` + trouble, "dump -f " + filepath.Join(t.TempDir(), "dump"): `\S+ \d+ files`,
+		"status": `nodes +\w+ +` + problem, "doctor": `.*\n\n\w+ +nodes +` + problem, "explain web0 -n shop": problem, "members": problem,
+		"check": problem, "history": problem, "services -o wide": problem, "pools": problem, "rebalance --dry-run": problem,
+		"ui --once": `(?s).*>nodes: ` + problem, "dump -f " + filepath.Join(t.TempDir(), "dump"): `\S+ \d+ files`,
 	}
 	time.Sleep(3 * time.Second)
 	err := canary.RetryOnStall(t, canary.Detection, func() (all error) {

@@ -59,7 +59,7 @@ type Observation struct {
 	announcements []Announcement
 }
 
-func (o *Observation) asked(sender netip.Addr, at time.Time) {
+func (o *Observation) recordProbe(sender netip.Addr, at time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.open == nil {
@@ -77,7 +77,7 @@ func (o *Observation) unasked(sender netip.Addr) {
 	o.questions = o.questions[:len(o.questions)-1]
 }
 
-func (o *Observation) heard(a answer, at time.Time) {
+func (o *Observation) recordAnswer(a answer, at time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	i, ok := o.open[a.to]

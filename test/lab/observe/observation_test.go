@@ -23,26 +23,26 @@ func newTape() tape {
 
 func (tp tape) at(ms int) time.Time { return tp.zero.Add(time.Duration(ms) * time.Millisecond) }
 
-func (tp tape) ask(sender, ms int) { tp.asked(tp.senders[sender], tp.at(ms)) }
+func (tp tape) probe(sender, ms int) { tp.recordProbe(tp.senders[sender], tp.at(ms)) }
 
-func (tp tape) hear(mac net.HardwareAddr, to netip.Addr, ms int) {
-	tp.heard(answer{addr: tp.addr, mac: mac, to: to}, tp.at(ms))
+func (tp tape) receive(mac net.HardwareAddr, to netip.Addr, ms int) {
+	tp.recordAnswer(answer{addr: tp.addr, mac: mac, to: to}, tp.at(ms))
 }
 
 // TestObservation plays a take-over: the first owner answers, dies, a second
 // announces itself and answers, and both answer once.
 func TestObservation(t *testing.T) {
 	x := newTape()
-	x.ask(0, 0)
-	x.hear(ourMAC, x.senders[0], 1)
-	x.ask(1, 20) // never answered
-	x.ask(2, 40) // never answered
-	x.hear(theirMAC, x.addr, 50)
-	x.ask(0, 60)
-	x.hear(theirMAC, x.senders[0], 61)
-	x.ask(1, 80)
-	x.hear(theirMAC, x.senders[1], 82)
-	x.hear(ourMAC, x.senders[1], 83)
+	x.probe(0, 0)
+	x.receive(ourMAC, x.senders[0], 1)
+	x.probe(1, 20) // never answered
+	x.probe(2, 40) // never answered
+	x.receive(theirMAC, x.addr, 50)
+	x.probe(0, 60)
+	x.receive(theirMAC, x.senders[0], 61)
+	x.probe(1, 80)
+	x.receive(theirMAC, x.senders[1], 82)
+	x.receive(ourMAC, x.senders[1], 83)
 
 	us, them := ourMAC.String(), theirMAC.String()
 	replies := x.Replies(time.Time{}, time.Time{})
@@ -83,10 +83,10 @@ func TestAlone(t *testing.T) {
 	x.zero = time.Now().Add(-10 * time.Second)
 	for ms := 0; ms < 30000; ms += 20 { // until long after the test
 		sender := ms / 20 % 3
-		x.ask(sender, ms)
-		x.hear(ourMAC, x.senders[sender], ms+1)
+		x.probe(sender, ms)
+		x.receive(ourMAC, x.senders[sender], ms+1)
 		if ms == 4000 || ms == 7000 {
-			x.hear(theirMAC, x.senders[sender], ms+2)
+			x.receive(theirMAC, x.senders[sender], ms+2)
 		}
 	}
 	us := ourMAC.String()
@@ -119,12 +119,12 @@ func TestMoves(t *testing.T) {
 	x := newTape()
 	for ms := 0; ms < 4000; ms += 20 {
 		sender := ms / 20 % 3
-		x.ask(sender, ms)
+		x.probe(sender, ms)
 		if ms < 1200 || ms > 3000 {
-			x.hear(ourMAC, x.senders[sender], ms+1)
+			x.receive(ourMAC, x.senders[sender], ms+1)
 		}
 		if ms > 1000 && ms < 3000 {
-			x.hear(theirMAC, x.senders[sender], ms+2)
+			x.receive(theirMAC, x.senders[sender], ms+2)
 		}
 	}
 	for from, want := range map[int]int{0: 2, 1100: 2, 1500: 1, 2999: 1, 3500: 0} {
@@ -136,8 +136,8 @@ func TestMoves(t *testing.T) {
 
 func TestLateReplyToAnEarlierQuestionIsNoTakeover(t *testing.T) {
 	x := newTape()
-	x.ask(0, 0)
-	x.hear(ourMAC, x.senders[0], 30) // the fault was at 10 ms
+	x.probe(0, 0)
+	x.receive(ourMAC, x.senders[0], 30) // the fault was at 10 ms
 	if r, ok := x.FirstReplyAfter(x.at(10)); ok {
 		t.Errorf("%v answers a question from before", r)
 	}
@@ -145,7 +145,7 @@ func TestLateReplyToAnEarlierQuestionIsNoTakeover(t *testing.T) {
 
 func TestQuestionThatCouldNotBeSentDoesNotCount(t *testing.T) {
 	x := newTape()
-	x.ask(0, 0)
+	x.probe(0, 0)
 	x.unasked(x.senders[0])
 	if n := len(x.Questions(time.Time{}, time.Time{})); n != 0 {
 		t.Errorf("%d questions", n)
@@ -154,7 +154,7 @@ func TestQuestionThatCouldNotBeSentDoesNotCount(t *testing.T) {
 
 func TestWaitErrorIncludesTheTimeline(t *testing.T) {
 	x := newTape()
-	x.ask(0, 0)
+	x.probe(0, 0)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	_, err := x.WaitReply(ctx, x.at(0))

@@ -59,7 +59,7 @@ func Watch(c Config) (*Watcher, error) {
 	if w.ndp, err = openSocket(link, etherIPv6); err != nil {
 		return nil, errors.Join(err, w.arp.close())
 	}
-	w.tasks.Go(w.ask)
+	w.tasks.Go(w.sendProbes)
 	w.tasks.Go(func() { w.listen(w.arp, parseARP) })
 	w.tasks.Go(func() { w.listen(w.ndp, parseNDP) })
 	return w, nil
@@ -102,12 +102,12 @@ func (w *Watcher) Addresses() []netip.Addr {
 	return slices.SortedFunc(maps.Keys(w.observations), netip.Addr.Compare)
 }
 
-func (w *Watcher) ask() {
+func (w *Watcher) sendProbes() {
 	tick := time.NewTicker(w.config.Interval)
 	defer tick.Stop()
 	for turn := 0; ; turn++ {
 		for _, a := range w.config.Addresses {
-			w.askFor(a, turn)
+			w.sendProbe(a, turn)
 		}
 		select {
 		case <-w.quit:
@@ -117,16 +117,16 @@ func (w *Watcher) ask() {
 	}
 }
 
-// askFor sends one request. It records the request first, because the reply can arrive before the
+// sendProbe sends one request. It records the request first, because the reply can arrive before the
 // system call returns.
-func (w *Watcher) askFor(addr netip.Addr, turn int) {
+func (w *Watcher) sendProbe(addr netip.Addr, turn int) {
 	senders, sock, question := w.config.SendersV4, w.arp, arpQuestion
 	if addr.Is6() {
 		senders, sock, question = w.config.SendersV6, w.ndp, ndpQuestion
 	}
 	sender := senders[turn%len(senders)]
 	o := w.observations[addr]
-	o.asked(sender, time.Now())
+	o.recordProbe(sender, time.Now())
 	if err := sock.send(question(w.mac, sender, addr)); err != nil {
 		o.unasked(sender)
 	}
@@ -150,6 +150,6 @@ func (w *Watcher) listen(s *socket, parse func([]byte) (answer, bool)) {
 
 func (w *Watcher) record(a answer, at time.Time) {
 	if o, ok := w.observations[a.addr]; ok {
-		o.heard(a, at)
+		o.recordAnswer(a, at)
 	}
 }

@@ -226,8 +226,8 @@ func (d *Deployment) LeaderNode(ctx context.Context) (string, error) {
 	return node, nil
 }
 
-// Ask runs a command of a program in its pod, as `kubectl exec` does.
-func (d *Deployment) Ask(ctx context.Context, pod *corev1.Pod, args ...string) (string, error) {
+// Query runs a command of a program in its pod, as `kubectl exec` does.
+func (d *Deployment) Query(ctx context.Context, pod *corev1.Pod, args ...string) (string, error) {
 	return d.kubectl(ctx, append([]string{"exec", pod.Name, "--", pod.Spec.Containers[0].Name}, args...)...)
 }
 

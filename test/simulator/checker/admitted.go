@@ -9,55 +9,55 @@ import (
 
 // Durations from the manual that several exemptions use.
 const (
-	linkReturns  = 5 * time.Second  // until an interface with a carrier counts as up
-	othersReturn = 10 * time.Second // how long a node waits for the others after its carrier returns
-	handOver     = 2 * time.Second  // how long an owner keeps responding while it waits for its successor
-	reprobe      = 5 * time.Second  // between the ARP probes of a minority
-	defend       = 10 * time.Second // between an owner's responses to another member's gratuitous ARP
-	refresh      = time.Minute      // gratuitousRefresh
-	unheardAfter = 6 * time.Second  // until an interface that no other node can reach ranks last
-	heardAfter   = 30 * time.Second // until that interface recovers its rank
-	staleAfter   = 30 * time.Second // until a node without an API server ranks lower
+	linkReturns      = 5 * time.Second  // until an interface with a carrier counts as up
+	othersReturn     = 10 * time.Second // how long a node waits for the others after its carrier returns
+	handOver         = 2 * time.Second  // how long an owner keeps responding while it waits for its successor
+	reprobe          = 5 * time.Second  // between the ARP probes of a minority
+	defend           = 10 * time.Second // between an owner's responses to another member's gratuitous ARP
+	refresh          = time.Minute      // gratuitousRefresh
+	unreachableAfter = 6 * time.Second  // until an interface that no other node can reach ranks last
+	reachableAfter   = 30 * time.Second // until that interface recovers its rank
+	staleAfter       = 30 * time.Second // until a node without an API server ranks lower
 
 	// refreshWhileSplit replaces refresh while an announcer is missing.
 	refreshWhileSplit = 10 * time.Second
-	// searchEvery is how often announcers try to contact missing members.
-	searchEvery = time.Second
+	// searchInterval is how often announcers try to contact missing members.
+	searchInterval = time.Second
 	// atOnce is the longest gap between two faults that still count as simultaneous.
 	atOnce = 10 * time.Second
 	// lookout is the time from the first probe of a minority to the announcement that follows.
 	lookout = 10 * time.Millisecond
 	// probesTake is how long a node sends ARP probes before it considers an address free.
 	probesTake = 300 * time.Millisecond
-	// correctedWithin is how soon an owner overrides the gratuitous ARP of a node that was cut off.
-	correctedWithin = 10 * time.Millisecond
-	// passedOverWithin is the time for a node to detect and gossip that its watch is dead, plus the
+	// correctionTimeout is how soon an owner overrides the gratuitous ARP of a node that was cut off.
+	correctionTimeout = 10 * time.Millisecond
+	// passOverTimeout is the time for a node to detect and gossip that its watch is dead, plus the
 	// time for the next candidate to probe.
-	passedOverWithin = 15500 * time.Millisecond
+	passOverTimeout = 15500 * time.Millisecond
 	// watchReturns is how long an announcer may wait before it tries the API server again.
 	watchReturns = 20 * time.Second
-	// auditWithin is how long a third node takes to cancel a stand-in (proxy ARP by another node)
+	// auditTimeout is how long a third node takes to cancel a stand-in (proxy ARP by another node)
 	// whose replies do not arrive.
-	auditWithin = 5 * time.Second
+	auditTimeout = 5 * time.Second
 
 	// strandedAfter is how long nodes take to find that they reach neither their gateway nor the API server.
 	strandedAfter = 12 * time.Second
 
 	// notForwardingPenalty is the longest time that a node ranks lower after it forwards again.
-	notForwardingPenalty = 10*time.Minute + regroupWithin
+	notForwardingPenalty = 10*time.Minute + regroupTimeout
 
 	// proxyClears is how long a node ranks lower after kube-proxy recovers: a healthy minute, plus
 	// one polling interval before and after it.
 	proxyClears = 70 * time.Second
 
-	// regroupWithin is how long announcers take to agree on the membership after a fault begins or
+	// regroupTimeout is how long announcers take to agree on the membership after a fault begins or
 	// ends.
-	regroupWithin = 4 * time.Second
+	regroupTimeout = 4 * time.Second
 
-	// rootWithin is how long an owner takes to become the address's home (assigned node). The
+	// rootTimeout is how long an owner takes to become the address's home (assigned node). The
 	// announcer writes nothing in its first 5 s. The controller then needs up to 3 s, plus a second
 	// between reconcile passes.
-	rootWithin = 9 * time.Second
+	rootTimeout = 9 * time.Second
 )
 
 // exemptions are tried in this order, so a symptom is attributed to a known fault only if the
@@ -68,7 +68,7 @@ var exemptions = slices.Concat(admitted, knownFaults)
 var admitted = []exemption{
 	{ // With quorum: majority, a minority withdraws.
 		name: "no-quorum", page: "pkg/announcer/plan/README.md#partitions",
-		allows: allowances{Unreachable: whileItLasts, Moved: whileItLasts}, after: regroupWithin,
+		allows: allowances{Unreachable: whileItLasts, Moved: whileItLasts}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool {
 			if o.symptom == Moved {
 				return o.Quorum && f.disturbs() && o.within(o.regrouped(), func(p place) bool { return p.feelsMinority(o.move.From|o.move.To) != 0 })
@@ -101,7 +101,7 @@ var admitted = []exemption{
 	},
 	{ // A new announcer waits 2 s for contact with another. Then it probes, as a minority does.
 		name: "announcer-starts-alone", page: "pkg/announcer/health/detector/README.md#stand-ins",
-		allows: allowances{Unreachable: 3 * time.Second}, after: regroupWithin,
+		allows: allowances{Unreachable: 3 * time.Second}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool {
 			return f.endsProcess() && o.over(f) && f.Hits.Meets(o.candidates()) && (o.candidates() == f.Hits || o.at()-o.lasted() < f.Until-o.detected() ||
 				o.within(o.regrouped(), func(p place) bool { return !o.candidates().Meets(p.now().Running) }))
@@ -143,24 +143,24 @@ var admitted = []exemption{
 	},
 	{ // An interface that two nodes can no longer reach ranks last after 6 s.
 		name: "link-unheard", page: "pkg/announcer/health/healthcheck/README.md#checks-between-nodes", slower: (*Cluster).slowerGossip,
-		allows: allowances{Unreachable: unheardAfter, Moved: times(1)}, after: unheardAfter,
+		allows: allowances{Unreachable: unreachableAfter, Moved: times(1)}, after: unreachableAfter,
 		covers: func(o outage, f Fault) bool {
 			return f.is(ServiceLinkDeaf) && (o.touches(f) || o.symptom == Unreachable && o.hitsCandidate(f))
 		},
 	},
 	{ // A node reads its own sysctls.
 		name: "forwarding-off", page: "docs/reference/failover.md#a-node-that-does-not-forward",
-		allows: allowances{Unreachable: promises.SysctlStopsForwarding.Figure, Moved: times(1)}, after: regroupWithin,
+		allows: allowances{Unreachable: promises.SysctlStopsForwarding.Figure, Moved: times(1)}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool { return f.is(ForwardingOff) && o.touches(f) },
 	},
 	{ // The TCP probes of two other nodes fail through the owner.
 		name: "not-forwarding", page: "docs/reference/failover.md#a-node-that-does-not-forward",
-		allows: allowances{Unreachable: promises.OwnerStopsForwarding.Figure, Moved: times(1)}, after: regroupWithin, long: true,
+		allows: allowances{Unreachable: promises.OwnerStopsForwarding.Figure, Moved: times(1)}, after: regroupTimeout, long: true,
 		covers: func(o outage, f Fault) bool { return f.is(DropForwarded) && o.touches(f) && o.ownedBefore(f) },
 	},
 	{ // Detection takes longer if no probe has ever succeeded through the owner.
 		name: "never-forwarded", page: "docs/reference/failover.md#a-node-that-does-not-forward",
-		allows: allowances{Unreachable: promises.NewOwnerDoesNotForward.Figure, Moved: times(1)}, after: regroupWithin, long: true,
+		allows: allowances{Unreachable: promises.NewOwnerDoesNotForward.Figure, Moved: times(1)}, after: regroupTimeout, long: true,
 		covers: func(o outage, f Fault) bool { return f.is(DropForwarded) && o.touches(f) && !o.ownedBefore(f) },
 	},
 	{ // With the policy Local the address follows the pods, at the start and at the end of the fault.
@@ -170,21 +170,21 @@ var admitted = []exemption{
 	},
 	{ // An announcer is down, and no node can stand in or the stand-in has expired.
 		name: "no-stand-in", page: "pkg/announcer/health/detector/README.md#stand-ins",
-		allows: allowances{Moved: times(1)}, after: regroupWithin,
+		allows: allowances{Moved: times(1)}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool {
 			return f.endsAnnouncer() && o.touches(f) && (!o.held(f) || o.BareLinks || o.Inspection)
 		},
 	},
 	{ // A switch drops a stand-in's replies. A third node has to detect that.
 		name: "arp-inspection", page: "pkg/announcer/health/detector/README.md#stand-ins", slower: (*Cluster).slowerGossip,
-		allows: allowances{Unreachable: auditWithin}, after: byGossip,
+		allows: allowances{Unreachable: auditTimeout}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			return o.Inspection && o.StandIn > 0 && f.endsAnnouncer() && o.hitsCandidate(f)
 		},
 	},
 	{ // A drained node hands its addresses over, and loses no request.
 		name: "planned-move", page: "docs/reference/failover.md#when-an-address-moves",
-		allows: allowances{Moved: times(1)}, after: regroupWithin,
+		allows: allowances{Moved: times(1)}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool {
 			return f.is(Drain, Taint) && (o.touches(f) || f.is(Drain) && f.Hits == o.before(f).state().Home)
 		},
@@ -207,7 +207,7 @@ var admitted = []exemption{
 	},
 	{ // The oldest live release's rules apply, and they may choose another owner for any address.
 		name: "other-release", page: "pkg/announcer/plan/README.md#during-an-upgrade",
-		allows: allowances{Moved: times(2)}, after: regroupWithin,
+		allows: allowances{Moved: times(2)}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool {
 			return f.is(ChangeRules) || f.disturbs() && o.within(o.StandIn+o.regrouped(), func(p place) bool { return f.affects.Meets(p.now().Older) })
 		},
@@ -239,12 +239,12 @@ var admitted = []exemption{
 	},
 	{ // Of two owners, one in a minority yields within 2 s.
 		name: "two-owners-meet", page: "pkg/announcer/plan/README.md#partitions", slower: (*Cluster).slowerGossip,
-		allows: allowances{TwoMACs: 2 * time.Second, StaleCache: 2 * time.Second}, after: linkReturns + regroupWithin,
+		allows: allowances{TwoMACs: 2 * time.Second, StaleCache: 2 * time.Second}, after: linkReturns + regroupTimeout,
 		covers: func(o outage, f Fault) bool { return f.disturbs() && o.touches(f) },
 	},
 	{ // No majority has served the address during a partition, so its end decides who keeps it.
 		name: "split-heals", page: "pkg/announcer/plan/README.md#partitions",
-		allows: allowances{Moved: times(1)}, after: regroupWithin,
+		allows: allowances{Moved: times(1)}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool { return o.healDecides(f) && !o.shortDeadUplink(f) },
 	},
 	{ // If neither of two owners is in a minority, both announce for up to 20 s.
@@ -278,7 +278,7 @@ var admitted = []exemption{
 	},
 	{ // An interface stays Unheard until it has replied for 30 s.
 		name: "unheard-clears", page: "pkg/announcer/health/healthcheck/README.md#checks-between-nodes",
-		allows: allowances{WrongCondition: heardAfter + unheardAfter}, after: heardAfter + unheardAfter,
+		allows: allowances{WrongCondition: reachableAfter + unreachableAfter}, after: reachableAfter + unreachableAfter,
 		covers: func(o outage, f Fault) bool { return f.is(ServiceLinkDeaf) && o.touches(f) && o.state().Unheard },
 	},
 	{ // The report of a conflict clears after two minutes.

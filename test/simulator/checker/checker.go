@@ -40,7 +40,7 @@ func Check(r *Run) Verdict {
 	for address := range r.Addresses {
 		for client := range 2 {
 			for _, s := range lastingSymptoms {
-				l.follow(place{r, int(startWithin / SampleInterval), address, client}, s)
+				l.follow(place{r, int(startupPeriod / SampleInterval), address, client}, s)
 			}
 		}
 	}
@@ -147,7 +147,7 @@ func (l *ledger) addToTotalOutage(o outage, e exemption) {
 }
 
 func (l *ledger) checkMove(m Move) {
-	if m.At < startWithin || m.From == 0 {
+	if m.At < startupPeriod || m.From == 0 {
 		return
 	}
 	o := outage{place: place{l.Run, min(int((m.At+SampleInterval-1)/SampleInterval), len(l.Samples)-1), m.Address, 0}, symptom: Moved, move: m, holders: m.From}

@@ -46,4 +46,4 @@ func (c *Cluster) slowerPreset() time.Duration {
 func (c *Cluster) detected() time.Duration { return byGossip + c.slowerGossip() }
 
 // regrouped returns how long this cluster's announcers may take to agree on the membership.
-func (c *Cluster) regrouped() time.Duration { return regroupWithin + c.slowerGossip() }
+func (c *Cluster) regrouped() time.Duration { return regroupTimeout + c.slowerGossip() }

@@ -31,7 +31,7 @@ func (p place) apart(nodes Set) bool {
 func (p place) feelsMinority(nodes Set) (minority Set) {
 	for i := range nodes.all {
 		met := p.Announcers
-		for back := time.Duration(0); back <= searchEvery+SampleInterval; back += SampleInterval {
+		for back := time.Duration(0); back <= searchInterval+SampleInterval; back += SampleInterval {
 			met &= p.ago(back).now().Gossip[i] & p.ago(back).now().Running
 		}
 		if p.isMinority(met | Node(i)) {
@@ -55,7 +55,7 @@ func (p place) moves(d time.Duration) (count int) {
 // contact with each other.
 func (p place) hasRivalWriters() bool {
 	writers := p.now().Running & p.now().API
-	return p.apart(writers) || p.ago(searchEvery).apart(writers)
+	return p.apart(writers) || p.ago(searchInterval).apart(writers)
 }
 
 // overwritten reports whether the condition has changed under the current owner, and a fault
@@ -142,12 +142,12 @@ func (o outage) rooted() bool {
 			!slices.ContainsFunc(o.Faults, func(f Fault) bool { return p.at() < f.Until && uproots(f) })
 	}
 	streak := time.Duration(0)
-	for p := o.ago(SampleInterval); p.tick > 0 && p.view().Cached == o.move.From && streak < rootWithin; p = p.ago(SampleInterval) {
+	for p := o.ago(SampleInterval); p.tick > 0 && p.view().Cached == o.move.From && streak < rootTimeout; p = p.ago(SampleInterval) {
 		if streak += SampleInterval; !reports(p) {
 			streak = 0
 		}
 	}
-	return streak >= rootWithin
+	return streak >= rootTimeout
 }
 
 // rivalAnnounced reports whether the client's cache became stale through another node's gratuitous

@@ -12,7 +12,7 @@ var knownFaults = []exemption{
 		name: "link-unheard-without-witnesses", known: true,
 		allows: allowances{Unreachable: whileItLasts, WrongCondition: whileItLasts},
 		covers: func(o outage, f Fault) bool {
-			return f.is(ServiceLinkDeaf) && o.hitsCandidate(f) && o.within(unheardAfter+o.slowerGossip(), func(p place) bool { return !p.hasProbingPeers(f.Hits) })
+			return f.is(ServiceLinkDeaf) && o.hitsCandidate(f) && o.within(unreachableAfter+o.slowerGossip(), func(p place) bool { return !p.hasProbingPeers(f.Hits) })
 		},
 	},
 	{ // An owner drops what it should forward, and the evidence for a move is incomplete.
@@ -44,7 +44,7 @@ var knownFaults = []exemption{
 	},
 	{ // A Node without an announcer looks the same as a Node across a partition.
 		name: "tie-without-announcers", known: true,
-		allows: allowances{Moved: times(1), Unreachable: whileItLasts, WrongCondition: whileItLasts}, after: regroupWithin,
+		allows: allowances{Moved: times(1), Unreachable: whileItLasts, WrongCondition: whileItLasts}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool {
 			if o.symptom == Moved {
 				return f.disturbs() && o.over(f) && o.within(o.regrouped(), place.losesTie)
@@ -63,7 +63,7 @@ var knownFaults = []exemption{
 		name: "nobody-has-read-it", known: true,
 		allows: allowances{Unreachable: whileItLasts}, after: watchReturns,
 		covers: func(o outage, f Fault) bool {
-			return f.cutsAPI() && o.within(regroupWithin, func(p place) bool {
+			return f.cutsAPI() && o.within(regroupTimeout, func(p place) bool {
 				informed := p.candidates() &^ p.uninformed(o.holders) & p.now().API
 				return p.uninformed(o.holders) != 0 && (informed == 0 || p.now().Older != 0)
 			})
@@ -71,12 +71,12 @@ var knownFaults = []exemption{
 	},
 	{ // Once another candidate has read the change, the others skip the outdated node, or it yields.
 		name: "missed-change", known: true,
-		allows: allowances{Unreachable: passedOverWithin, TwoMACs: handOver, StaleCache: handOver, Moved: times(2)}, after: watchReturns,
+		allows: allowances{Unreachable: passOverTimeout, TwoMACs: handOver, StaleCache: handOver, Moved: times(2)}, after: watchReturns,
 		covers: outage.missedChange,
 	},
 	{ // Gossip alone finds several lost announcers one after the other.
 		name: "gossip-without-echo", known: true, slower: (*Cluster).slowerGossip,
-		allows: allowances{Unreachable: 3 * time.Second, BothSides: 3 * time.Second, TwoMACs: 2 * time.Second}, after: regroupWithin,
+		allows: allowances{Unreachable: 3 * time.Second, BothSides: 3 * time.Second, TwoMACs: 2 * time.Second}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool {
 			noEcho := o.now().Echoless != 0 || o.lately(o.regrouped(), func(other Fault) bool { return other.is(BlockEcho) })
 			return noEcho && f.cutsOff() && o.touches(f) && o.undetected(f)
@@ -89,7 +89,7 @@ var knownFaults = []exemption{
 	},
 	{ // A node has declared another dead, and is paused while that one returns. It sends the death notice when it wakes.
 		name: "late-death-notice", known: true,
-		allows: allowances{Moved: times(1)}, after: regroupWithin,
+		allows: allowances{Moved: times(1)}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool {
 			healedMeanwhile := func(cut Fault) bool {
 				separated := cut.is(Partition) && cut.Hits.Meets(o.move.From) && !cut.Hits.Meets(f.Hits)
@@ -111,7 +111,7 @@ var knownFaults = []exemption{
 	},
 	{ // A majority behind a dead uplink has not detected that yet, and considers the other nodes dead.
 		name: "short-dead-uplink", known: true,
-		allows: allowances{Moved: times(1)}, after: regroupWithin,
+		allows: allowances{Moved: times(1)}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool { return o.healDecides(f) && o.shortDeadUplink(f) },
 	},
 	{ // A partition heals between the last probe of a minority and its announcement. The owner corrects that at once.
@@ -120,7 +120,7 @@ var knownFaults = []exemption{
 		covers: func(o outage, f Fault) bool {
 			return f.is(Partition) && slices.ContainsFunc(o.Moves, func(away Move) bool {
 				back := func(m Move) bool {
-					return m.Address == o.address && m.To == away.From && m.At >= away.At && m.At <= away.At+correctedWithin
+					return m.Address == o.address && m.To == away.From && m.At >= away.At && m.At <= away.At+correctionTimeout
 				}
 				return away.Address == o.address && away.At >= f.Until && away.At <= f.Until+lookout &&
 					(o.move == away || back(o.move)) && slices.ContainsFunc(o.Moves, back)
@@ -129,7 +129,7 @@ var knownFaults = []exemption{
 	},
 	{ // Clients or their owner were cut off, and have missed a move that a second fault caused. Owners announce every 10 s then.
 		name: "clients-were-cut-off", known: true,
-		allows: allowances{StaleCache: refreshWhileSplit, Moved: times(1)}, after: refreshWhileSplit + regroupWithin,
+		allows: allowances{StaleCache: refreshWhileSplit, Moved: times(1)}, after: refreshWhileSplit + regroupTimeout,
 		covers: func(o outage, f Fault) bool {
 			if o.symptom == Moved {
 				return f.is(ServiceLinkDeaf) && f.Hits == o.move.To && o.over(f) && o.meetsAnother(f)
@@ -139,7 +139,7 @@ var knownFaults = []exemption{
 	},
 	{ // A node that lost its management interface considers another node dead. It returns while that node has a stand-in, and cancels the stand-in for all members.
 		name: "stand-in-ends-early", known: true,
-		allows: allowances{Moved: times(1)}, after: regroupWithin,
+		allows: allowances{Moved: times(1)}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool {
 			returnedMeanwhile := func(cut Fault) bool {
 				return cut.is(ManagementLinkDown) && !cut.Hits.Meets(f.Hits) && cut.Until > f.From && o.over(cut)

@@ -23,8 +23,8 @@ var (
 	allSymptoms     = []Symptom{Unreachable, TwoMACs, StaleCache, BothSides, WrongCondition, Moved}
 )
 
-// startWithin is the startup period of a new cluster, which is not checked.
-const startWithin = 10 * time.Second
+// startupPeriod is the startup period of a new cluster, which is not checked.
+const startupPeriod = 10 * time.Second
 
 // place is an address as one client sees it at one sample.
 type place struct {

@@ -88,8 +88,8 @@ func (n NodeProblems) Remedy() (do string) {
 // InternalIP, but another IP in that subnet. The evidence is the node's last gossip. Reachable
 // nodes are skipped, because they may have the IP on an interface that is not gossiped, such as lo.
 func lostAddresses(c *model.Cluster) (out []reports.Problem) {
-	world := c.Reports.Plan.World
-	for _, m := range slices.Concat(world.Members, world.Departed) {
+	snapshot := c.Reports.Plan.World
+	for _, m := range slices.Concat(snapshot.Members, snapshot.Departed) {
 		if c.Reports.Unread[m.Name] == "" || slices.ContainsFunc(m.Links, func(l plan.Link) bool { return l.NodeIP }) {
 			continue
 		}

@@ -65,7 +65,7 @@ const (
 func (a *restorableAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 	query := r.URL.Query()
 	streams := query.Has("sendInitialEvents")
-	asked, _ := strconv.Atoi(query.Get("resourceVersion"))
+	requested, _ := strconv.Atoi(query.Get("resourceVersion"))
 	a.mu.Lock()
 	down, busy, node, version := a.down, a.busy, a.node, a.version
 	a.mu.Unlock()
@@ -79,7 +79,7 @@ func (a *restorableAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 		w.WriteHeader(http.StatusUnprocessableEntity)
 	case streams && a.streaming == oldEtcd:
 		fmt.Fprintf(w, errorEvent, `"code": 500, "reason": "InternalError"`)
-	case streams && asked > version:
+	case streams && requested > version:
 		time.Sleep(3 * time.Second)
 		fmt.Fprintf(w, errorEvent, `"code": 504, "reason": "Timeout", "details": {"causes": [{"reason": "ResourceVersionTooLarge"}]}`)
 	case query.Has("watch"):
@@ -98,7 +98,7 @@ func (a *restorableAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 	case time.Now().Before(busy):
 		w.Header().Set("Retry-After", "1")
 		w.WriteHeader(http.StatusTooManyRequests)
-	case asked > version:
+	case requested > version:
 		time.Sleep(3 * time.Second)
 		w.Header().Set("Retry-After", "1")
 		w.WriteHeader(http.StatusGatewayTimeout)

@@ -208,9 +208,9 @@ func (l *bfdLAN) routes() int {
 	return n
 }
 
-func (l *bfdLAN) waitRoutes(within time.Duration, want int) {
+func (l *bfdLAN) waitRoutes(timeout time.Duration, want int) {
 	l.t.Helper()
-	wire.Eventually(l.t, within, 5*time.Millisecond, func() error {
+	wire.Eventually(l.t, timeout, 5*time.Millisecond, func() error {
 		if got := l.routes(); got != want {
 			return fmt.Errorf("the router has %d routes, want %d", got, want)
 		}

@@ -128,13 +128,13 @@ func (w *kernelWalk) finish() {
 		}
 	}
 	answering := func() map[string]string {
-		said := map[string]string{}
+		announced := map[string]string{}
 		for _, a := range w.speaker.Answering() {
 			for _, l := range a.Links {
-				said[fmt.Sprint(a.Address, " ", l.Name)] = l.MAC
+				announced[fmt.Sprint(a.Address, " ", l.Name)] = l.MAC
 			}
 		}
-		return said
+		return announced
 	}
 	for end := time.Now().Add(waitTimeout); !cmp.Equal(want, answering()) && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 	}

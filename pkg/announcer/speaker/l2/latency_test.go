@@ -71,7 +71,7 @@ type comparison struct{ kernel, ours, bare latency }
 
 // compare measures the reply latencies of the kernel, the speaker and a minimal loop. It
 // interleaves their requests, so that other load on the host affects all equally.
-func compare(p pair, f family, n int, every time.Duration) comparison {
+func compare(p pair, f family, n int, interval time.Duration) comparison {
 	p.client.T.Helper()
 	set(p.client.T, p.speaker, p.own(f.vip))
 	client := newPinger(p, f)
@@ -86,7 +86,7 @@ func compare(p pair, f family, n int, every time.Duration) comparison {
 		next := time.Now()
 		for _, a := range order {
 			*of[a] = append(*of[a], client.ping(a, waitTimeout))
-			next = next.Add(every)
+			next = next.Add(interval)
 			time.Sleep(time.Until(next))
 		}
 		order = append(order[1:], order[0]) // rotate, because the first request finds all threads asleep

@@ -176,7 +176,7 @@ func (s *scenario) explain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	out, err := s.product.Ask(ctx, pod, "explain", s.address.String())
+	out, err := s.product.Query(ctx, pod, "explain", s.address.String())
 	fmt.Printf("$ kubectl exec -n %s %s -- announcer explain %s\n%s", pod.Namespace, pod.Name, s.address, out)
 	return err
 }

@@ -68,7 +68,7 @@ func TestRoutesOfARealFRRReachGoBGP(t *testing.T) {
 	if lines, err := far.Paths("203.0.113.1/32"); err != nil || strings.Contains(strings.Join(lines, ""), "LocalPref") {
 		t.Errorf("an external router has been told a local preference: %q, %v", lines, err)
 	}
-	if out, err := far.Ask("neighbor", "192.0.2.11"); err != nil || !strings.Contains(out, "restart time 180 sec") {
+	if out, err := far.Query("neighbor", "192.0.2.11"); err != nil || !strings.Contains(out, "restart time 180 sec") {
 		t.Errorf("no restart time of 180 s is agreed on: %v in\n%s", err, out)
 	}
 

@@ -18,28 +18,28 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 )
 
-// fleetSize is how many addresses are watched at once.
-const fleetSize = 50
+// addressSetSize is how many addresses are watched at once.
+const addressSetSize = 50
 
-// fleetEvery is the interval of the questions for each address of a fleet, and
+// addressSetInterval is the interval of the questions for each address of a fleet, and
 // so how exactly its times are known. More often would keep the machine, which
 // runs all nodes, from running them.
-const fleetEvery = 50 * time.Millisecond
+const addressSetInterval = 50 * time.Millisecond
 
-// fleet is many addresses of one Service each, all of which are asked for all
+// addressSet is many addresses of one Service each, all of which are asked for all
 // the time.
-type fleet struct {
+type addressSet struct {
 	addresses []netip.Addr
 	watcher   *observe.Watcher
 }
 
 // launch makes a fleet with pods on all nodes, and returns when all of its
 // addresses are answered. edits change each Service before it is made.
-func launch(t *testing.T, namespace string, edits ...func(int, *corev1.Service)) *fleet {
+func launch(t *testing.T, namespace string, edits ...func(int, *corev1.Service)) *addressSet {
 	t.Helper()
 	serve(t, namespace, "web")
-	f := &fleet{}
-	for i := range fleetSize {
+	f := &addressSet{}
+	for i := range addressSetSize {
 		s := lab.LoadBalancer(namespace, fmt.Sprintf("s%02d", i), "web")
 		for _, edit := range edits {
 			edit(i, s)
@@ -47,22 +47,22 @@ func launch(t *testing.T, namespace string, edits ...func(int, *corev1.Service))
 		f.addresses = append(f.addresses, address(t, create(t, s)))
 	}
 	var err error
-	f.watcher, err = cluster.Watch(lab.Client, fleetEvery, f.addresses...)
+	f.watcher, err = cluster.Watch(lab.Client, addressSetInterval, f.addresses...)
 	must(t, err)
 	t.Cleanup(func() {
 		if err := f.watcher.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	t.Cleanup(func() { tellLogs(t) })
+	t.Cleanup(func() { printLogsOnFailure(t) })
 	f.settled(t, time.Now(), patience)
 	reachable(t, f.addresses[0])
 	return f
 }
 
-// tellLogs shows the end of what the announcers have logged if the test has
+// printLogsOnFailure shows the end of what the announcers have logged if the test has
 // failed.
-func tellLogs(t *testing.T) {
+func printLogsOnFailure(t *testing.T) {
 	if !t.Failed() {
 		return
 	}
@@ -74,7 +74,7 @@ func tellLogs(t *testing.T) {
 
 // settled waits until each address has one owner alone for a second after a
 // time, and returns them. One that took longer than bound fails the test.
-func (f *fleet) settled(t testing.TB, from time.Time, bound time.Duration) map[netip.Addr]string {
+func (f *addressSet) settled(t testing.TB, from time.Time, bound time.Duration) map[netip.Addr]string {
 	t.Helper()
 	owners := map[netip.Addr]string{}
 	for _, a := range f.addresses {
@@ -123,7 +123,7 @@ type loss struct {
 
 // lose takes away the nodes with the most addresses by a fault, and waits until
 // each of their addresses has another MAC.
-func (f *fleet) lose(t testing.TB, n int, fault func(hosts ...string)) loss {
+func (f *addressSet) lose(t testing.TB, n int, fault func(hosts ...string)) loss {
 	t.Helper()
 	l := loss{owners: f.settled(t, time.Now(), healBound)}
 	l.victims = busiest(l.owners, n)
@@ -139,7 +139,7 @@ func (f *fleet) lose(t testing.TB, n int, fault func(hosts ...string)) loss {
 
 // undisturbed fails the test if an address of another node than the victims
 // changed hands, or went unanswered.
-func (f *fleet) undisturbed(t testing.TB, l loss) {
+func (f *addressSet) undisturbed(t testing.TB, l loss) {
 	t.Helper()
 	for a, who := range l.owners {
 		if slices.Contains(l.victims, who) {
@@ -153,7 +153,7 @@ func (f *fleet) undisturbed(t testing.TB, l loss) {
 }
 
 // repair brings the victims back and waits until all is whole.
-func (f *fleet) repair(t testing.TB, l loss, repair func(hosts ...string)) {
+func (f *addressSet) repair(t testing.TB, l loss, repair func(hosts ...string)) {
 	t.Helper()
 	repair(l.victims...)
 	repaired := time.Now()
@@ -163,7 +163,7 @@ func (f *fleet) repair(t testing.TB, l loss, repair func(hosts ...string)) {
 
 // unmoved fails the test unless the victims, which are back, have their addresses
 // again, and all others were undisturbed.
-func (f *fleet) unmoved(t testing.TB, l loss) {
+func (f *addressSet) unmoved(t testing.TB, l loss) {
 	t.Helper()
 	f.undisturbed(t, l)
 	if owners := f.settled(t, time.Now(), healBound); !maps.Equal(owners, l.owners) {
@@ -172,7 +172,7 @@ func (f *fleet) unmoved(t testing.TB, l loss) {
 }
 
 // answered fails the test if questions for an address had no answer.
-func (f *fleet) answered(t testing.TB, a netip.Addr, since time.Time) {
+func (f *addressSet) answered(t testing.TB, a netip.Addr, since time.Time) {
 	t.Helper()
 	o := f.watcher.Of(a)
 	if lost := unanswered(o, since); len(lost) > 0 {
@@ -183,20 +183,20 @@ func (f *fleet) answered(t testing.TB, a netip.Addr, since time.Time) {
 // planned performs a planned move off node and checks it. Every ARP request for every address must
 // get replies from one or two hosts, and from only one after two seconds. No datagram to a moving
 // address may be lost.
-func (f *fleet) planned(t testing.TB, node string, move func()) {
+func (f *addressSet) planned(t testing.TB, node string, move func()) {
 	t.Helper()
 	f.plannedBy(t, 2, node, move)
 }
 
 // plannedBy is like planned, but allows up to most nodes to respond for one address.
-func (f *fleet) plannedBy(t testing.TB, most int, node string, move func()) {
+func (f *addressSet) plannedBy(t testing.TB, most int, node string, move func()) {
 	t.Helper()
 	owners := f.settled(t, time.Now(), healBound)
 	probe := f.addresses[0]
 	if mine := owned(owners, node); len(mine) > 0 {
 		probe = mine[0]
 	}
-	closely, err := cluster.Watch(lab.Router, askEvery, probe)
+	closely, err := cluster.Watch(lab.Router, probeInterval, probe)
 	must(t, err)
 	echo, err := cluster.Echo(t.Context(), lab.Client, netip.AddrPortFrom(probe, lab.PodUDPPort), 1000)
 	must(t, err)
@@ -217,7 +217,7 @@ func (f *fleet) plannedBy(t testing.TB, most int, node string, move func()) {
 // handOverBound is how long two may answer in a planned move.
 const handOverBound = 2 * time.Second
 
-func (f *fleet) checkMove(t testing.TB, mark time.Time, most int, of func(netip.Addr) *observe.Observation) {
+func (f *addressSet) checkMove(t testing.TB, mark time.Time, most int, of func(netip.Addr) *observe.Observation) {
 	t.Helper()
 	end := time.Now().Add(-200 * time.Millisecond)
 	for _, a := range f.addresses {
@@ -235,7 +235,7 @@ func (f *fleet) checkMove(t testing.TB, mark time.Time, most int, of func(netip.
 }
 
 // moves returns how often the addresses changed hands since a time.
-func (f *fleet) moves(since time.Time) int {
+func (f *addressSet) moves(since time.Time) int {
 	n := 0
 	for _, a := range f.addresses {
 		n += f.watcher.Of(a).Moves(since, 300*time.Millisecond)
