@@ -282,7 +282,7 @@ func TestEditThatCannotBeCheckedLeavesTheAcceptedConfigActive(t *testing.T) {
 		r := start(t, c, &target{waits: true})
 		time.Sleep(time.Minute)
 		if got := r.target.last(); got != "" {
-			t.Errorf("%q is in force before the edited one could be judged", got)
+			t.Errorf("%q is in force before the edited one could be validated", got)
 		}
 		time.Sleep(2 * time.Minute)
 		r.stop()
@@ -336,7 +336,7 @@ func TestMassChangeStaysRefusedWhoeverLeads(t *testing.T) {
 		t.Errorf("told again: %q, written: %d", emitted, storedWrites(c)-writes)
 	}
 	write(t, c, configMap(config.UserConfigMap, doc("a")+"# once more\n"))
-	eventually(t, "it is judged anew when edited", func() bool { return r.target.last() == "a" && !r.isStale() })
+	eventually(t, "it is validated again when edited", func() bool { return r.target.last() == "a" && !r.isStale() })
 	if got := refusedHash(c); got != "" || stored(c) != doc("a")+"# once more\n" {
 		t.Errorf("refused %q, stored:\n%s", got, stored(c))
 	}

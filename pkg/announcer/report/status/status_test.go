@@ -257,7 +257,7 @@ func TestReady(t *testing.T) {
 		{"before the first pass", nil, "NotSynced: the first pass has not finished"},
 		{"nothing known yet", &Pass{Err: errors.New("waiting for Nodes"), Started: time.Now()}, "NotSynced: waiting for Nodes"},
 		{"all well", ptr(pass(testSnapshot(t), nil)), ""},
-		{"a speaker fails, which no restart would mend", &failing, ""},
+		{"a speaker fails, which no restart would fix", &failing, ""},
 		{"has met nobody", ptr(pass(alone, nil)), "MembershipIncomplete: has met no other announcer, but expects one on n2 and n3"},
 		{"has met nobody of many", ptr(pass(many, nil)), "MembershipIncomplete: has met no other announcer, but expects one on n2, n3, n4 and n5"},
 		{"has met too few for the quorum", ptr(pass(outvoted, nil)), "MembershipIncomplete: has no quorum without the announcers on n3, n4 and n5; " +

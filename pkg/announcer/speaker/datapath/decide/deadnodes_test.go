@@ -71,7 +71,7 @@ func (s *deadScene) happen(t *testing.T, event string) {
 		"n2 is back":                       func() { delete(s.Gone, "n2") },
 		"n2 has forwarding off":            func() { s.Snapshot.Members[1].Unfit = plan.ForwardingOff },
 		"n1 has forwarding off":            func() { s.Snapshot.Members[0].Unfit = plan.ForwardingOff },
-		"n2 is accused":                    func() { s.Snapshot.Members[1].Unfit = plan.NotForwarding },
+		"n2 is reported as failing":        func() { s.Snapshot.Members[1].Unfit = plan.NotForwarding },
 		"n2 forwards again":                func() { s.Snapshot.Members[1].Unfit = "" },
 		"its pod is ready":                 func() { service.Endpoints[1].Ready = true },
 		"n3 is held":                       func() { s.Snapshot.Members[2].Away = true },
