@@ -178,7 +178,7 @@ func TestOwnerWhoseKubeProxyEnds(t *testing.T) {
 		_, err := cluster.Restart(proxy)
 		must(t, err)
 	})
-	p.shows([]string{"status"}, -1, `kube-proxy\s+has\s+ended\s+on\s+`+node)
+	p.shows([]string{"status"}, -1, `kube-proxy\s+has\s+exited\s+on\s+`+node)
 	t.Logf("status tells of it after %s", time.Since(mark).Round(100*time.Millisecond))
 
 	ctx, cancel := context.WithDeadline(t.Context(), mark.Add(promises.KubeProxyEnds.Figure))
