@@ -233,7 +233,7 @@ type Probe struct {
 	Entries  []Entry
 	Compared map[string]debugapi.Check
 
-	// Speakers are some of the nodes that should advertise the IP by BGP. Unasked counts the
+	// Speakers are some of the nodes that should advertise the IP by BGP. NotQueried counts the
 	// remaining nodes, except those that report no session.
 	Speakers   []Speaker
 	NotQueried int
