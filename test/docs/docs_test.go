@@ -88,10 +88,13 @@ var (
 	heading = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	link    = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s]+)\)`)
 	code    = regexp.MustCompile("`[^`\n]+`")
+
+	// htmlAnchor keeps links to a heading's former name working.
+	htmlAnchor = regexp.MustCompile(`(?m)^<a id="([^"]+)"></a>$`)
 )
 
 // anchors returns the link anchors of a page's headings: in lower case, without punctuation, with
-// dashes for spaces, and numbered if a heading repeats.
+// dashes for spaces, and numbered if a heading repeats. It also returns the page's HTML anchors.
 func anchors(page string) []string {
 	prose, _ := split(page)
 	var all []string
@@ -111,6 +114,9 @@ func anchors(page string) []string {
 			name += "-" + strconv.Itoa(n-1)
 		}
 		all = append(all, name)
+	}
+	for _, m := range htmlAnchor.FindAllStringSubmatch(prose, -1) {
+		all = append(all, m[1])
 	}
 	return all
 }
@@ -153,10 +159,12 @@ func TestLinksLeadSomewhere(t *testing.T) {
 
 func TestDeadLinksAreFound(t *testing.T) {
 	page := filepath.Join(root, "README.md")
-	all := map[string]string{page: "# One\n## Two `words`, [linked](x)\n## Two words linked\n```\n# none\n```\n"}
+	all := map[string]string{page: "# One\n## Two `words`, [linked](x)\n## Two words linked\n```\n# none\n```\n" +
+		"<a id=\"former\"></a>\n```\n<a id=\"quoted\"></a>\n```\n"}
 	for target, alive := range map[string]bool{
 		"README.md": true, "docs/none.md": false, "https://example.com/none": true,
 		"#one": true, "#two-words-linked": true, "#two-words-linked-1": true, "README.md#none": false,
+		"#former": true, "#quoted": false,
 	} {
 		if wrong := dead(all, page, target); (wrong == "") != alive {
 			t.Errorf("%s: %q", target, wrong)

@@ -8,9 +8,11 @@ import "testing"
 var printedLinks = []string{
 	"docs/allocation.md#pools-that-others-announce",
 	"docs/bgp.md",
+	"docs/bgp.md#a-peer-on-a-second-interface",
 	"docs/bgp.md#bfd",
 	"docs/bgp.md#if-requests-fail",
 	"docs/bgp.md#looking-at-sessions",
+	"docs/bgp.md#routers-that-pause-after-a-close",
 	"docs/control-plane.md",
 	"docs/datapath.md",
 	"docs/datapath.md#connections-linger",
