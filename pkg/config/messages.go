@@ -32,7 +32,7 @@ func Verdict(confirmed []Confirmation, remarks ...string) string {
 // VerdictParts splits a condition message into its entries, such as addresses and notes.
 func VerdictParts(message string) []string { return condition.Parts(message) }
 
-// WithNote appends text as a note to the message of an Allocated condition. The note is never
+// WithRemark appends text as a note to the message of an Allocated condition. The note is never
 // parsed as an allocated address.
 func WithRemark(message, text string) string { return condition.WithNote(message, text) }
 

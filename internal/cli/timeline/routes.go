@@ -16,7 +16,7 @@ import (
 
 const (
 	// lossWindow is how long the loss of a session is certain to be missing from the gossip, and so
-	// from Held.Advertisers.
+	// from ServiceAddress.Advertisers.
 	lossWindow = 8 * time.Second
 
 	// gossipLag is how long the gossip may contradict a node's own entry about its session.

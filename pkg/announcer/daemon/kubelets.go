@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// kubeletProbes provides selfstate.Facts.Kubelets. It sends TCP probes to the kubelets of the nodes
+// kubeletProbes provides selfstate.Inputs.Kubelets. It sends TCP probes to the kubelets of the nodes
 // whose announcer is still awaited at startup. If a kubelet responds, it looks up the node's MAC,
 // which the kernel has learned from the connection.
 type kubeletProbes struct {
