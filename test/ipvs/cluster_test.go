@@ -27,11 +27,11 @@ const (
 
 	pools = "pools: [{name: lan, addresses: [" + serviceAddress + "]}]\n"
 
-	// Without stand-ins, every wrong verdict on a node moves its address.
+	// Without stand-ins, an address moves whenever its node is wrongly declared dead.
 	withoutStandIns = fakeapi.Head + "membership: {settle: 0s, standIn: 0s}\n" + pools
 )
 
-// cluster is nodes and a client on one switch.
+// A cluster consists of nodes and a client on one switch.
 type cluster struct {
 	t          *testing.T
 	sw, client *wire.Host
@@ -41,8 +41,8 @@ type cluster struct {
 type node struct {
 	*wire.Host
 	announcer *os.Process
-	log       *wire.Log // of its announcer
-	started   int       // the length of log when the cluster was whole
+	log       *wire.Log // the announcer's output
+	started   int       // the length of log when the cluster had finished starting
 }
 
 // newSwitch returns a cluster without nodes, whose client has no address.
@@ -54,7 +54,7 @@ func newSwitch(t *testing.T) *cluster {
 	return c
 }
 
-// newCluster returns one with a backend, whose nodes have a bond and kube-proxy each.
+// newCluster returns a cluster with one backend. Each node has a bond and runs kube-proxy.
 func newCluster(t *testing.T) *cluster {
 	c := newSwitch(t)
 	ip(c.client, "address add 192.0.2.200/24 dev eth0")
@@ -76,7 +76,8 @@ func newCluster(t *testing.T) *cluster {
 	return c
 }
 
-// startAnnouncers returns when they have met, and the address has an owner.
+// startAnnouncers starts an announcer on each node, and waits until all have joined the gossip and
+// the Service IP has an owner.
 func (c *cluster) startAnnouncers(api *fakeapi.Server) {
 	for _, n := range c.nodes {
 		n.announcer, n.log = n.start(announcerEnv, api, "--node-name", n.Name)
@@ -102,7 +103,8 @@ func (c *cluster) plug(name string, links ...string) *wire.Host {
 	return h
 }
 
-// bond makes bond0 of the node's two links, with an address. More options may follow the mode.
+// bond combines the node's two interfaces into bond0, and assigns address to it. mode may be
+// followed by more bonding options.
 func (n *node) bond(mode, address string) {
 	ip(n.Host, "link add bond0 type bond miimon 100 mode "+mode, "link set eth0 master bond0", "link set eth1 master bond0",
 		"link set bond0 up", "address add "+address+" dev bond0")
@@ -115,7 +117,8 @@ func (n *node) activePort() string {
 	return n.Name + "-" + active.Attrs().Name
 }
 
-// start runs the program that a variable names until the test ends, with an API server of its own.
+// start runs a program on the node until the test ends, with api as its API server. The environment
+// variable env contains the program's path.
 func (n *node) start(env string, api *fakeapi.Server, args ...string) (*os.Process, *wire.Log) {
 	api.StartOn(n.T, listen(n.Host, "127.0.0.1:0"))
 	kubeconfig := fakeapi.Kubeconfig(n.T, api.URL)
@@ -177,7 +180,7 @@ func listen(h *wire.Host, address string) (l net.Listener) {
 	return l
 }
 
-// echo sends back what each connection brings, until the listener is closed.
+// echo runs an echo server on l until l is closed.
 func echo(l net.Listener) {
 	for {
 		conn, err := l.Accept()

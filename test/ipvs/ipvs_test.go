@@ -87,7 +87,7 @@ func buildAnnouncer(t *testing.T) {
 	t.Setenv(announcerEnv, announcer)
 }
 
-// findProxy takes kube-proxy from the lab.
+// findProxy sets proxyEnv to the path of the lab's kube-proxy.
 func findProxy(t *testing.T) {
 	for _, path := range runGo(t, "-C", "../lab", "run", "./cmd/lab", "build") {
 		if filepath.Base(path) == "kube-proxy" {

@@ -108,8 +108,8 @@ func sameAddressInAVLAN(t *testing.T) {
 	s.noConflict()
 }
 
-// balancingBond tests a bond that balances load. Such a bond sends with the MACs of its ports, and
-// hears itself through the switch.
+// balancingBond tests a load-balancing bond, which sends with the MACs of its ports and receives
+// its own frames back from the switch.
 func balancingBond(t *testing.T) {
 	s := newSite(t, corev1.ProtocolTCP, "", func(n *node, address string) { n.bond("balance-alb", address) })
 	ip(s.client, "address add 192.0.2.200/24 dev eth0")
@@ -137,8 +137,8 @@ type site struct {
 	network string // of the Service
 }
 
-// newSite starts announcers with more keys in their configuration. connect sets up the two
-// links of a node, and gives it an address with its prefix length. The client has none yet.
+// newSite starts announcers whose configuration also contains keys. connect must set up a node's
+// two interfaces and assign address, which is in CIDR notation. The client has no address yet.
 func newSite(t *testing.T, protocol corev1.Protocol, keys string, connect func(n *node, address string)) site {
 	s := site{newSwitch(t), strings.ToLower(string(protocol))}
 	for i := range nodes {
@@ -162,7 +162,7 @@ func newSite(t *testing.T, protocol corev1.Protocol, keys string, connect func(n
 	return s
 }
 
-// trunk makes the switch learn for each VLAN apart, with VLAN 20 on all ports.
+// trunk enables VLAN filtering on the switch, and adds VLAN 20 to all ports.
 func (s site) trunk() {
 	s.sw.Sh(`ip link set dev br type bridge vlan_filtering 1
 		for port in $(ip -brief link show master br | cut -d @ -f 1); do bridge vlan add vid 20 dev $port; done`)
@@ -224,7 +224,7 @@ func answerWithName(h *wire.Host, network string) {
 		l := listen(h, ":80")
 		go func() {
 			for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-				_, _ = io.WriteString(conn, h.Name) // the client will tell
+				_, _ = io.WriteString(conn, h.Name) // the client detects a failure
 				_ = conn.Close()
 			}
 		}()
@@ -238,7 +238,7 @@ func answerWithName(h *wire.Host, network string) {
 	go func() {
 		b := make([]byte, 1)
 		for _, from, err := conn.ReadFrom(b); err == nil; _, from, err = conn.ReadFrom(b) {
-			_, _ = conn.WriteTo([]byte(h.Name), from) // the client will tell
+			_, _ = conn.WriteTo([]byte(h.Name), from) // the client detects a failure
 		}
 	}()
 }

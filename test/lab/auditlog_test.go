@@ -12,9 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/audit"
 )
 
-// Whatever has been read before, and wherever that ended: all requests at or
-// after a time are found, and what lies before a time that was asked for once
-// is not even looked at.
+// A read returns all requests at or after the given time, wherever earlier reads ended. Entries
+// before a previously requested time are skipped without being parsed.
 func TestAuditLogIsReadFromWhereItMatters(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_RDWR, 0o600)

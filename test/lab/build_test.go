@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// TestDependenciesAreThoseOfTheProduct keeps what both modules need from being
-// compiled twice, which is most of the time that the first demo takes.
+// TestDependenciesAreThoseOfTheProduct checks that both modules require the same versions.
+// Otherwise shared dependencies would be compiled twice, and compiling takes most of the first
+// demo's time.
 func TestDependenciesAreThoseOfTheProduct(t *testing.T) {
 	products := requirements(t, "../../go.mod")
 	for module, version := range requirements(t, "go.mod") {
@@ -40,7 +41,7 @@ func requirements(t *testing.T, file string) map[string]string {
 	return versions
 }
 
-// TestEnsureBuildsOnce lets several programs want the same binary at once.
+// TestEnsureBuildsOnce requests the same binary concurrently.
 func TestEnsureBuildsOnce(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	t.Setenv("GOCACHE", goCache(t))
@@ -103,7 +104,7 @@ func TestPruneRemovesWhatNobodyUses(t *testing.T) {
 	}
 }
 
-// goCache is asked for before XDG_CACHE_HOME points elsewhere.
+// goCache returns the directory of Go's build cache, ignoring XDG_CACHE_HOME.
 func goCache(t *testing.T) string {
 	t.Helper()
 	if dir := os.Getenv("GOCACHE"); dir != "" {

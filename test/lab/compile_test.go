@@ -11,9 +11,9 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// TestKubernetesCanBeCompiled checks the types of the program that is compiled
-// where no ready-made Kubernetes is to be had. To compile it would take a quarter of
-// an hour; of all that it imports, only declarations are looked at.
+// TestKubernetesCanBeCompiled type-checks the program that the lab builds if no prebuilt Kubernetes
+// is available. Compiling it would take 15 minutes, so the test loads only the declarations of its
+// imports.
 func TestKubernetesCanBeCompiled(t *testing.T) {
 	own := filepath.Join("controlplane", "main.go")
 	loaded, err := packages.Load(&packages.Config{

@@ -13,7 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// crashEnv tells a second run of this test program which lab to make.
+// crashEnv passes the name of a lab to a child process of the test, which then starts that lab.
 const crashEnv = "CCM_LAB_TEST_CRASH"
 
 func TestMain(m *testing.M) {
@@ -34,8 +34,8 @@ func holdLab(name string) {
 	select {}
 }
 
-// testSecondLab has another program make a second lab, with the options that
-// the first does without, and kills that program.
+// testSecondLab starts a second lab in a child process, with the options that the first lab does
+// not use, and then kills the process.
 func testSecondLab(t *testing.T, first *Lab) {
 	name := first.Name() + "b"
 	owner := startOwner(t, name)
@@ -67,7 +67,7 @@ func testSecondLab(t *testing.T, first *Lab) {
 	}
 }
 
-// sweepFor does what Up does before it makes a lab.
+// sweepFor removes the leftovers of dead labs, as Up does before it creates the named lab.
 func sweepFor(t *testing.T, name string) {
 	t.Helper()
 	unlock, err := lockLabs()

@@ -44,7 +44,7 @@ func testWatch(t *testing.T, l *Lab) {
 		if r := o.Replies(cut, healed); len(r) > 0 {
 			t.Errorf("%s: %d replies while cut", addr, len(r))
 		}
-		gaps := slices.DeleteFunc(o.Gaps(900*time.Millisecond), func(g observe.Gap) bool { return g.Questions == 0 }) // nobody has asked
+		gaps := slices.DeleteFunc(o.Gaps(900*time.Millisecond), func(g observe.Gap) bool { return g.Questions == 0 }) // no probe was sent
 		if len(gaps) != 1 || gaps[0].Questions < 10 {
 			t.Errorf("%s: gaps %v, want one of a second with its questions", addr, gaps)
 		}
@@ -172,9 +172,8 @@ func testCutPeers(t *testing.T, l *Lab) {
 	assertReach(t, l, "n1", "n2", true)
 }
 
-// assertReach sends TCP from one host to another: to the API server's port of
-// the control plane, else to a port where nobody listens, whose refusal is as
-// good a sign of life.
+// assertReach checks whether one host can reach another by TCP. It connects to the API server's
+// port on the control plane, and to a closed port elsewhere, where a refusal counts as success.
 func assertReach(t *testing.T, l *Lab, from, to string, want bool) {
 	t.Helper()
 	h, err := l.Host(to)
@@ -275,7 +274,8 @@ func testSwitch(t *testing.T, l *Lab) {
 	all("eth0=1 eth1=1")
 }
 
-// assertCarriers compares which links of a host have a carrier, as "eth0=1 eth1=0".
+// assertCarriers checks the carrier state of a host's interfaces. want has the form "eth0=1
+// eth1=0".
 func assertCarriers(t *testing.T, l *Lab, host, want string) {
 	t.Helper()
 	got, err := l.Output(t.Context(), host, "sh", "-c", "cd /sys/class/net; for link in eth*; do echo $link=$(cat $link/carrier); done")

@@ -105,7 +105,7 @@ func startWithStaticPod(t *testing.T, l *Lab, pod string) {
 	expect.Must(t, writeFile(podFile, []byte(pod)))
 }
 
-// hostGroupsAndMounts describes what a lab must leave as it was.
+// hostGroupsAndMounts returns the host's cgroups and mounts, which a lab must leave unchanged.
 func hostGroupsAndMounts(t *testing.T) string {
 	t.Helper()
 	return shell(t, "cat "+subtreeControl+" /proc/self/cgroup /proc/self/mounts; find "+groupsDir+" -type d")

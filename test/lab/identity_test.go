@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Numbers wrap around within minutes while several labs run, and most go to threads.
+// PIDs wrap around within minutes while several labs run, and most are reused for threads.
 func TestEndedProcessIsDoneWhoeverHasItsNumber(t *testing.T) {
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil || len(threads) < 2 {

@@ -65,7 +65,7 @@ func TestNoNewerKubernetesPassesForTheOldest(t *testing.T) {
 	}
 }
 
-// saying is what the programs of a release say of themselves.
+// saying returns the version output of each program of a Kubernetes release.
 func saying(release string) map[string]string {
 	said := map[string]string{"etcd": "etcd Version: 3.4.16\n", "kubectl": "Client Version: v" + release + "\nKustomize Version: v5.0.4\n"}
 	for _, name := range kubernetesPrograms {
@@ -103,7 +103,8 @@ func TestReleaseOfPrograms(t *testing.T) {
 	}
 }
 
-// fakeRelease makes a directory of programs that only say their version.
+// fakeRelease fills dir with fake Kubernetes programs that only print their version, and returns
+// dir.
 func fakeRelease(t *testing.T, dir, release string) string {
 	t.Helper()
 	for name, text := range saying(release) {
@@ -139,7 +140,7 @@ func TestProgramsOfTheUserAreFound(t *testing.T) {
 	}
 }
 
-// TestAnInterruptedInstallationIsNone has a client that installs a part at first.
+// TestAnInterruptedInstallationIsNone uses a package manager whose first run fails halfway.
 func TestAnInterruptedInstallationIsNone(t *testing.T) {
 	cache, bin, release := t.TempDir(), t.TempDir(), fakeRelease(t, t.TempDir(), "1.34.3")
 	t.Setenv("XDG_CACHE_HOME", cache)
@@ -175,7 +176,7 @@ func TestCompiledVersionIsThatOfTheModule(t *testing.T) {
 	}
 }
 
-// TestAFailedInstallationIsTold asks for a release that only packages have.
+// TestAFailedInstallationIsTold requests a release that is available only as a package.
 func TestAFailedInstallationIsTold(t *testing.T) {
 	bin := t.TempDir()
 	fake(t, bin, "micromamba", "echo no network >&2; exit 1")

@@ -16,11 +16,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// patience is for what takes seconds on a machine that does nothing else.
+// patience is the timeout for steps that take seconds on an idle machine.
 const patience = 90 * time.Second
 
-// TestLab runs one lab through its life. Each part leaves it as it was. Slow, because
-// it restarts the control plane and two nodes, and starts a second lab.
+// TestLab tests the whole life cycle of one lab. Each subtest restores the lab's state. The test is
+// slow, because it restarts the control plane and two nodes, and starts a second lab.
 func TestLab(t *testing.T) {
 	Require(t)
 	var l *Lab
@@ -52,8 +52,7 @@ func TestLab(t *testing.T) {
 	t.Run("attach", func(t *testing.T) { testAttach(t, l) })
 }
 
-// assertGone looks for what a lab may not leave. Other labs may come and go at
-// the same time.
+// assertGone checks that l has left nothing behind. Other labs may start and stop concurrently.
 func assertGone(t *testing.T, l *Lab) {
 	t.Helper()
 	if l == nil {
@@ -76,14 +75,14 @@ func assertGone(t *testing.T, l *Lab) {
 	}
 }
 
-// controlGroups returns those of a lab's nodes, of version 1 or 2.
+// controlGroups returns the cgroup directories (v1 or v2) of the lab's nodes.
 func controlGroups(l *Lab) []string {
 	v1, _ := filepath.Glob("/sys/fs/cgroup/*/" + l.group("*"))
 	v2, _ := filepath.Glob("/sys/fs/cgroup/" + l.group("*"))
 	return append(v1, v2...)
 }
 
-// testMachine looks at the machine itself while the lab is up.
+// testMachine checks that a running lab adds no addresses or nftables rules to the host.
 func testMachine(t *testing.T) {
 	addresses, err := exec.Command("ip", "-o", "address", "show").Output()
 	if err != nil || strings.Contains(string(addresses), " 198.51.100.") {
@@ -209,7 +208,7 @@ func testProcesses(t *testing.T, l *Lab) {
 	}
 }
 
-// testAttach takes the lab in hand as another program would.
+// testAttach attaches to the running lab, as another process would.
 func testAttach(t *testing.T, l *Lab) {
 	if _, err := Up(t.Context(), Options{Name: l.Name()}); err == nil || !strings.Contains(err.Error(), "up already") {
 		t.Errorf("a second Up of a living lab: %v", err)

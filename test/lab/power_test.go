@@ -18,14 +18,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 )
 
-// litter leaves something called litter in each part of a kernel's network.
+// litter creates an interface, a route, a routing rule and firewall objects that all contain the
+// word "litter".
 const litter = `ip link add litter up type veth peer name litter-peer
 ip route add 203.0.113.0/24 dev litter
 ip rule add iif litter table 7
 nft add table ip litter
 iptables -N litter`
 
-// kernelState lists those parts.
+// kernelState lists the kinds of objects that litter creates.
 const kernelState = "ip -o link; ip route; ip rule; nft list tables; iptables -S"
 
 func testKillNode(t *testing.T, l *Lab) {

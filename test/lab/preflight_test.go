@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Each case spoils the machine in a mount namespace of its own.
+// Each case breaks a prerequisite in its own mount namespace.
 func TestNeedSaysWhyNoLabCanRun(t *testing.T) {
 	Require(t)
 	const (

@@ -54,7 +54,7 @@ func testLoadBalancer(t *testing.T, l *Lab, pods []Pod) {
 	}
 }
 
-// requestUntilAll asks until every pod has answered once.
+// requestUntilAll sends requests from host to addr until every pod has responded.
 func requestUntilAll(t *testing.T, l *Lab, host string, addr netip.AddrPort, pods []Pod) {
 	t.Helper()
 	missing := map[string]bool{}
@@ -91,8 +91,7 @@ func testReadiness(t *testing.T, l *Lab) {
 	waitEndpoints(t, l, "brief")
 }
 
-// waitEndpoints waits until the IPv4 endpoints of a Service are, with their
-// readiness, those wanted.
+// waitEndpoints waits until the IPv4 endpoints of a Service and their readiness match want.
 func waitEndpoints(t *testing.T, l *Lab, service string, want ...string) {
 	t.Helper()
 	var got []string

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// unanswered asks for all addresses, and returns those that do not get exactly one answer.
+// unanswered probes all addresses, and returns the addresses that do not get exactly one reply.
 func (s *scenario) unanswered() (addresses []netip.Addr) {
 	s.change(func() { s.clients[0].ask(s.network, s.addresses) })
 	time.Sleep(10 * ms)
@@ -22,7 +22,7 @@ func (s *scenario) unanswered() (addresses []netip.Addr) {
 	return addresses
 }
 
-// staysAnswered fails the test unless every address gets one answer throughout a time.
+// staysAnswered checks that every address gets exactly one reply, for the duration d.
 func (s *scenario) staysAnswered(d time.Duration) {
 	s.t.Helper()
 	for began := time.Now(); time.Since(began) < d; time.Sleep(90 * ms) {
@@ -134,7 +134,7 @@ func TestFlappingLinkMovesAddressesOnce(t *testing.T) {
 	}
 }
 
-// The nodes that are back take the outage for everybody's, and wait in vain.
+// The nodes that are back assume a switch outage, and wait in vain for the dead node.
 func TestNodeThatDiesWithTheSwitchLosesItsAddressesAfterTenSeconds(t *testing.T) {
 	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		dead, owners := s.nodes[2], s.owners()

@@ -2,9 +2,9 @@ package simulator
 
 import "time"
 
-// What the work of an announcer costs on a core of 2 GHz. The costs are constants, so the load of
-// the machine that runs a test changes nothing. The bytes that an announcer reads stand for
-// decoding them and for the passes that they cause. At rest that adds up to 1.4 % of a core.
+// The CPU costs of an announcer's work on a 2 GHz core. They are constants, so the test machine's
+// load has no effect. The cost per byte read covers decoding and the resulting reconcile passes. An
+// idle announcer uses 1.4 % of a core.
 const (
 	packetCost     = 90 * time.Microsecond // to send or to receive one
 	connectionCost = time.Millisecond      // at each end
@@ -57,7 +57,7 @@ func (c *cluster) liftCPULimits() (backlog time.Duration) {
 	return backlog
 }
 
-// traffic counts what a machine has sent to other announcers.
+// traffic counts a machine's packets and connections to other announcers.
 type traffic struct {
 	packets      int // of the gossip
 	connections  int

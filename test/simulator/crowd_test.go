@@ -22,9 +22,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A crowd is members without a daemon. They tell their state and links, answer pings and echo
-// requests, and accept lifelines. That fills the tables of a few whole daemons as a large cluster
-// would. They gossip in clear text, and refuse full exchanges of state.
+// A crowd consists of members without a daemon. They publish their state and interfaces, reply to
+// gossip and ICMP pings, and accept lifelines. That fills the member tables of a few real daemons
+// as a large cluster would. They gossip in clear text, and refuse full state exchanges.
 
 // The types of memberlist's messages.
 const (
@@ -38,7 +38,7 @@ const (
 
 var crowdSubnet = netip.MustParsePrefix("198.18.0.0/16")
 
-// crowdMember is one of a crowd. Its table only encodes what it says.
+// A crowdMember is a member of a crowd. It uses its detector only to encode messages.
 type crowdMember struct {
 	detector.Contact
 	table       *detector.Detector

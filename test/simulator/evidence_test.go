@@ -119,7 +119,7 @@ func TestLocalServiceWithAffinityStaysOnAHealthyOwner(t *testing.T) {
 	}
 }
 
-// Such a policy drops what a node masquerades, so the Service answers only through its pod's node.
+// Such a policy drops masqueraded traffic, so the Service responds only through its pod's node.
 func TestNetworkPolicyThatAdmitsOnlyTheLANMovesNothing(t *testing.T) {
 	atRest(t, "", layout{workers: 3}, func(t *testing.T, s *scene) {
 		s.editServices(func(svc *service) { svc.endpoints = s.nodes[:1] })

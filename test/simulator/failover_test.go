@@ -66,7 +66,7 @@ func (c *cluster) failOver(draw func(*cluster, *node, *rand.Rand) fault) time.Du
 	return took
 }
 
-// answers asks for the first address.
+// answers probes the first address, and returns the machines that reply.
 func (c *cluster) answers() []*machine {
 	c.change(func() { c.clients[0].ask(c.network, c.addresses[:1]) })
 	time.Sleep(time.Millisecond)
@@ -75,7 +75,7 @@ func (c *cluster) answers() []*machine {
 	return c.clients[0].answers[c.addresses[0]]
 }
 
-// until returns how long it took for something to become true.
+// until polls done until it returns true, and returns the time that took.
 func until(t *testing.T, done func() bool) time.Duration {
 	t.Helper()
 	began := time.Now()

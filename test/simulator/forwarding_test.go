@@ -29,7 +29,7 @@ func dropForwarded(_ *cluster, n *node, _ *rand.Rand) fault {
 	return n.fault("drops what it should forward", checker.DropForwarded, begin, end)
 }
 
-// shutOut is a NetworkPolicy, or a firewall on the asking node.
+// shutOut simulates a NetworkPolicy, or a firewall on the probing node.
 func shutOut(_ *cluster, n *node, _ *rand.Rand) fault {
 	begin, end := toggle(&n.shutOut, func() {})
 	return n.fault("gets no answer from any Service", checker.Decoy, begin, end)
@@ -59,7 +59,7 @@ func (s *scene) owns(n *node) bool {
 	return slices.Contains(slices.Collect(maps.Values(s.clients[0].cache)), n.machine)
 }
 
-// logged wants some words in the timeline.
+// logged checks that the timeline contains words.
 func (s *scene) logged(t *testing.T, words string) {
 	t.Helper()
 	if !strings.Contains(s.timeline.whole(), words) {

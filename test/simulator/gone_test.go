@@ -22,7 +22,8 @@ import (
 // These scenarios test when a node counts as dead. Announcers report a dead node, and controllers
 // mark its pods not ready.
 
-// describePods adds to a Service's slice what Kubernetes says of the pods behind a selector.
+// describePods adds the label, ports and pod references that Kubernetes sets in the EndpointSlice
+// of a Service with a selector.
 func (c *cluster) describePods(o *discoveryv1.EndpointSlice, s *service) {
 	o.Labels[discoveryv1.LabelManagedBy] = "endpointslice-controller.k8s.io"
 	o.Ports = []discoveryv1.EndpointPort{{Port: new(int32(podPort)), Protocol: new(corev1.ProtocolTCP)}}
@@ -52,7 +53,7 @@ func (p *process) knockAtPod(ctx context.Context, pod netip.Addr) (net.Conn, err
 	return answerKnock(ctx, open, reached)
 }
 
-// report asks a node's announcer which nodes are gone, as a controller on that node would.
+// report fetches the dead nodes from n's announcer, as a controller on that node would.
 func (s *scene) report(t *testing.T, n *node) map[string]nodereport.Finding {
 	t.Helper()
 	s.mu.Lock()
@@ -66,7 +67,7 @@ func (s *scene) report(t *testing.T, n *node) map[string]nodereport.Finding {
 	return report.Dead
 }
 
-// reportsNobody fails if a node reports another one at any moment of a time.
+// reportsNobody checks that n reports no node as dead, for the duration long.
 func (s *scene) reportsNobody(t *testing.T, n *node, long time.Duration) {
 	t.Helper()
 	for began := time.Now(); time.Since(began) < long; time.Sleep(250 * ms) {
@@ -177,7 +178,7 @@ func TestNodeIsNotGoneWhileSomethingOfKubernetesAnswers(t *testing.T) {
 	}
 }
 
-// w3 has no pods that could answer, but it forwards to those of other nodes.
+// w3 has no pods that could respond, but it forwards to the pods of other nodes.
 func TestRestartOfK3sOnANodeWithoutPodsMovesNothing(t *testing.T) {
 	atRest(t, "", layout{workers: 3}, func(t *testing.T, s *scene) {
 		n := s.nodes[2]

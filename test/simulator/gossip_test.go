@@ -19,7 +19,7 @@ import (
 
 const ms = time.Millisecond
 
-// group is members on a simulated network.
+// A group is a set of members on a simulated network.
 type group struct {
 	*network
 	t         *testing.T
@@ -72,7 +72,7 @@ func (g *group) start(m *machine) {
 	go members.Run(g.t.Context())
 	g.t.Cleanup(func() {
 		g.change(p.exit)
-		_ = members.Leave(context.Background()) // nobody hears it
+		_ = members.Leave(context.Background()) // no member receives the message
 	})
 }
 
@@ -81,7 +81,8 @@ func (g *group) kill(m *machine) {
 	delete(g.members, m)
 }
 
-// converge returns how long it takes until each member sees exactly those on its side.
+// converge returns how long it takes until each member sees exactly the members on its side of the
+// partition.
 func (g *group) converge() time.Duration {
 	return until(g.t, func() bool {
 		for m, members := range g.members {
@@ -94,7 +95,8 @@ func (g *group) converge() time.Duration {
 	})
 }
 
-// allKnow returns how long it takes until every member knows something of some machines.
+// allKnow returns how long it takes until every member's view of the given machines satisfies
+// matches.
 func (g *group) allKnow(matches func(plan.Member) bool, of ...*machine) time.Duration {
 	return until(g.t, func() bool {
 		for _, members := range g.members {
@@ -119,7 +121,8 @@ func (g *group) split(count, side int) time.Duration {
 	return g.converge()
 }
 
-// publishLinks publishes links of the first machine, and returns how long it takes until all know them.
+// publishLinks publishes the given number of interfaces for the first machine, and returns how long
+// they take to reach all members.
 func (g *group) publishLinks(links int, up bool) time.Duration {
 	var all []plan.Link
 	for i := range links {

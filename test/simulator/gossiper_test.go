@@ -10,13 +10,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// roster is what a gossiper would read from the Nodes. Nobody changes its maps.
+// A roster contains the data that a gossiper would read from the Nodes. Its maps are read-only.
 type roster struct {
 	contacts map[string]netip.Addr
 	limits   map[string]detector.HoldLimit
 }
 
-// roster returns that of the present nodes.
+// roster returns the roster of the current nodes.
 func (c *cluster) roster() roster {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -30,8 +30,8 @@ func (c *cluster) roster() roster {
 	return c.lastRoster
 }
 
-// runGossiper runs the gossip and the echo requests of an announcer until ctx ends, and nothing
-// else of it. It is a member of every table, and never an owner.
+// runGossiper runs only the gossip and pings of an announcer, until ctx is cancelled. The gossiper
+// is a full member, but never an owner.
 func (c *cluster) runGossiper(ctx context.Context, n *node, a *announcer) {
 	members, err := gossip.New(gossip.Options{
 		Name: n.name, Address: n.address, Port: c.config.Membership.Port, Label: "simulated", Keys: [][]byte{[]byte("simulated")},
@@ -52,5 +52,5 @@ func (c *cluster) runGossiper(ctx context.Context, n *node, a *announcer) {
 	c.must(members.Run(ctx))
 	state.Restarting = true
 	members.Publish(state)
-	_ = members.Leave(context.Background()) // if it was killed, nobody hears that
+	_ = members.Leave(context.Background()) // no member receives this after a kill
 }

@@ -40,7 +40,8 @@ func TestPassGrowsLinearly(t *testing.T) {
 	}
 }
 
-// partsOfAPass each prepare a part for a pass, and return what runs it.
+// partsOfAPass contains a setup function for each part of a reconcile pass. Each returns a function
+// that runs the part.
 var partsOfAPass = map[string]func(loop.Pass) func(){
 	"standing": func(p loop.Pass) func() {
 		state, now := selfstate.New(p.Started, nil), p.Started

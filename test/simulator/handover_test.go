@@ -13,8 +13,8 @@ func (s *scenario) drainedWhileBlind(blind *node) {
 	s.change(drain(s.cluster, s.nodes[0], nil).begin)
 }
 
-// The node never reads the new homes. It leaves an address that it should take, or the hash
-// gives it one that has gone to a third node.
+// The node without an API server never receives the new homes. It may ignore an address that it
+// should take, or claim by hash an address that went to a third node.
 func TestDrainLosesNothingWhileANodeHasNoAPIServer(t *testing.T) {
 	for _, workers := range []int{3, 4} {
 		for blind := 1; blind < workers; blind++ {

@@ -190,7 +190,8 @@ var faultScenarios = map[string]faultScenario{
 		},
 	},
 
-	// w4 and w5 miss three of five nodes, so they blame none. w1 has missed only two.
+	// w4 and w5 lose contact with three of five nodes, so they declare none dead. w1 has lost only
+	// two.
 	"late-death-notice": {
 		layout: layout{workers: 5},
 		plot: func(c *cluster) episode {
@@ -216,7 +217,8 @@ var faultScenarios = map[string]faultScenario{
 		},
 	},
 
-	// The first client has learnt w2's MAC for all addresses, and no announcer is left that knows.
+	// The first client has cached w2's MAC for all addresses, and no running announcer has a record
+	// of that.
 	"clients-were-cut-off": {
 		layout: layout{workers: 2},
 		plot: func(c *cluster) episode {
@@ -279,7 +281,7 @@ var faultScenarios = map[string]faultScenario{
 		},
 	},
 
-	// Each side still goes by the good-bye of a node that has returned on the other.
+	// Each side still counts the graceful leave of a node that has returned on the other side.
 	"two-majorities": {
 		layout: layout{workers: 6, majority: true, noStandIns: true},
 		plot: func(c *cluster) episode {

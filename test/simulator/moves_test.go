@@ -38,7 +38,7 @@ func runScenario(t *testing.T, l layout, test func(*scenario)) {
 	})
 }
 
-// owners asks for all addresses, and returns the machine in the client's cache for each.
+// owners probes all addresses, and returns the machine in the client's cache for each.
 func (s *scenario) owners() map[netip.Addr]*machine {
 	s.change(func() { s.clients[0].ask(s.network, s.addresses) })
 	time.Sleep(10 * time.Millisecond)
@@ -53,8 +53,8 @@ func (s *scenario) owners() map[netip.Addr]*machine {
 	return owners
 }
 
-// movesOnce fails the test unless, during something, the addresses of some nodes move
-// once and no others move.
+// movesOnce calls do, and checks that the addresses of the nodes in from move exactly once, and
+// that no other address moves.
 func (s *scenario) movesOnce(do func(), from ...*node) {
 	s.t.Helper()
 	before := s.owners()
@@ -74,7 +74,8 @@ func (s *scenario) movesOnce(do func(), from ...*node) {
 	})
 }
 
-// during returns a function that lets a fault last, and waits out the settling after it.
+// during returns a function that injects faults for the duration d, and then waits until the nodes
+// have settled.
 func (s *scenario) during(d time.Duration, faults ...fault) func() {
 	return func() {
 		for _, f := range faults {
@@ -195,7 +196,8 @@ func TestStaleNodeStaysBehindWhenAnotherDies(t *testing.T) {
 	})
 }
 
-// The survivor took the addresses where the client could not hear it, and meets only new processes.
+// The survivor took the addresses while cut off from the client, and afterwards meets only
+// restarted announcers.
 func TestClientLearnsTheOwnerWhenItsSideOfAPartitionReboots(t *testing.T) {
 	runScenario(t, layout{workers: 2}, func(s *scenario) {
 		cut, off := s.partition(s.nodes[1:], false), powerOff(s.cluster, s.nodes[0], nil)
@@ -251,7 +253,7 @@ func TestWatchesRecoverTogether(t *testing.T) {
 	})
 }
 
-// Its wait ends while it still has the former homes.
+// The node's settling time expires while it still has the outdated homes.
 func TestNodeWithoutAPIServerGoesOnSettling(t *testing.T) {
 	runScenario(t, layout{workers: 3, noStandIns: true}, func(s *scenario) {
 		blind, restarts := s.nodes[2], s.nodes[1]
@@ -277,12 +279,13 @@ func TestFoundersKeepTheirAddressesWhenTheyMeetAnEstablishedNodeLate(t *testing.
 	})
 }
 
-// The other node has rebooted and taken everything. Its new process cannot tell the owner that it was gone.
+// The other node has rebooted and taken all addresses. Its new process cannot notify the owner that
+// it was declared dead.
 func TestClientLearnsTheOwnerWhenItsStallEnds(t *testing.T) {
 	runScenario(t, layout{workers: 2}, func(s *scenario) {
 		stalled, off := stall(s.cluster, s.nodes[0], nil), powerOff(s.cluster, s.nodes[1], nil)
 		for _, step := range []func(){stalled.begin, off.begin, off.end, stalled.end} {
-			for range 10 * time.Second / checker.SampleInterval { // the questions fill the stalled socket
+			for range 10 * time.Second / checker.SampleInterval { // the requests fill the stalled socket
 				s.change(func() { s.clients[0].ask(s.network, s.addresses) })
 				time.Sleep(checker.SampleInterval)
 			}

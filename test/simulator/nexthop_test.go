@@ -84,7 +84,7 @@ func TestRouteViaAServedAddressOnAnotherNodeMovesNothing(t *testing.T) {
 	})
 }
 
-// That is what a playbook for all nodes does.
+// A playbook that runs on all nodes would add such routes.
 func TestRouteViaAServedAddressOnAllNodesLeavesItServed(t *testing.T) {
 	runScenario(t, layout{workers: 3}, func(s *scenario) {
 		time.Sleep(time.Minute)
@@ -117,7 +117,7 @@ func TestRouteViaAServedAddressLeavesOneOwnerBesideEarlierRules(t *testing.T) {
 	}
 }
 
-// That is how a router looks which only one node uses.
+// A router that only one node uses looks like this.
 func TestRouteViaANewAddressIsReported(t *testing.T) {
 	for name, offset := range map[string]int{"on its owner": 0, "on another node": 1} {
 		t.Run(name, func(t *testing.T) {

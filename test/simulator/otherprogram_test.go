@@ -137,7 +137,8 @@ func TestOwnerTakesItsIPBackFromAnotherProgram(t *testing.T) {
 	})
 }
 
-// These situations look like another program: a node announces the IP, and the gossip does not say so.
+// These situations look like another program: a node announces the IP, but the gossip does not show
+// that.
 func TestSplitBrainOfAnnouncersIsResolved(t *testing.T) {
 	type split func(s *scene, svc *service, owner, other *node)
 	disagree := func(s *scene, svc *service, owner, other *node) {

@@ -10,7 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
-// Episodes in which a fault meets another one, or what is left of it.
+// In these episodes, a fault coincides with another fault or with its aftermath.
 
 // The partition heals just as the minority sends an announcement, after its probes.
 func TestHealMeetsAnAnnouncement(t *testing.T) {
@@ -58,7 +58,7 @@ func TestLinkReturnsWhileTheOtherIsInTheWrongVLAN(t *testing.T) {
 	})
 }
 
-// w1 is heard again, but not for 30 s yet. Only w1 and w2 have pods of the last Service.
+// w1 is reachable again, but for less than 30 s. Only w1 and w2 have pods of the last Service.
 func TestWrongVLANMovesToTheNextPort(t *testing.T) {
 	keepsPromises(t, layout{workers: 3, secondLink: true, gateway: true}, func(c *cluster) episode {
 		return episode{spans: []span{{serviceLinkDeaf(c, c.nodes[0], nil), 0, 10 * sec}, {serviceLinkDeaf(c, c.nodes[1], nil), 21 * sec, 50 * sec}}}
@@ -79,7 +79,7 @@ func TestLinkIsLostWhileTheOtherIsInTheWrongVLAN(t *testing.T) {
 	})
 }
 
-// w1 alone could not tell whose link is at fault.
+// w1 alone could not determine whose interface is faulty.
 func TestProbingPeerBootsWhileOnePortIsInTheWrongVLAN(t *testing.T) {
 	keepsPromises(t, layout{workers: 3, bystanders: 2, secondLink: true, hash: true}, func(c *cluster) episode {
 		return episode{spans: append(c.reboot(c.nodes[2], drain, 770*ms, 59910*ms), span{serviceLinkDeaf(c, c.nodes[1], nil), 26750 * ms, 80 * sec})}
@@ -109,7 +109,8 @@ func TestNodeDiesSoonAfterItsEchoHasFlapped(t *testing.T) {
 	})
 }
 
-// w1 hears nobody, and withdraws. w2 has the only other pod of the last Service, and ranks low.
+// w1 receives no packets, and withdraws. w2 has the only other pod of the last Service, and ranks
+// low.
 func TestOwnerLosesItsQuorumBesideAnUnfitNode(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 6, majority: true}, func(c *cluster) episode {
 		w1 := c.nodes[0]
@@ -121,7 +122,7 @@ func TestOwnerLosesItsQuorumBesideAnUnfitNode(t *testing.T) {
 	}
 }
 
-// Homes count only while w3 is away, so w1 and w2 say different things of the same move.
+// Homes apply only while w3 is down, so w1 and w2 report the same move differently.
 func TestOlderAnnouncerCrashesWhileAMoveWaitsToBeWritten(t *testing.T) {
 	keepsPromises(t, layout{workers: 3, noStandIns: true}, func(c *cluster) episode {
 		w3 := c.nodes[2]
@@ -129,7 +130,7 @@ func TestOlderAnnouncerCrashesWhileAMoveWaitsToBeWritten(t *testing.T) {
 	})
 }
 
-// w1 would be the stand-in, and clients do not hear it.
+// w1 would be the stand-in, but its replies do not reach clients.
 func TestAnnouncerStallsWhileItsStandInIsInTheWrongVLAN(t *testing.T) {
 	keepsPromises(t, layout{workers: 3, secondLink: true, gateway: true}, func(c *cluster) episode {
 		return episode{spans: []span{{serviceLinkDeaf(c, c.nodes[0], nil), 0, 32 * sec}, {stall(c, c.nodes[1], nil), 2300 * ms, 13300 * ms}}}
@@ -163,7 +164,7 @@ func TestPartitionHealsDuringAHandOver(t *testing.T) {
 	})
 }
 
-// w1 takes w2's addresses while no client can hear it, and has no neighbour left to miss.
+// w1 takes w2's addresses while its frames reach no client, and has no peer left to reveal that.
 func TestLastNodeReturnsFromTheWrongVLAN(t *testing.T) {
 	keepsPromises(t, layout{workers: 2, secondLink: true}, func(c *cluster) episode {
 		return episode{spans: append(c.reboot(c.nodes[1], nil, 0, 90*sec), span{serviceLinkDeaf(c, c.nodes[0], nil), sec, 45 * sec})}
@@ -178,7 +179,8 @@ func TestNodeGoesDeafDuringAHold(t *testing.T) {
 	})
 }
 
-// w1's link works again. The announcers that have shown that to it are gone before its 30 s are over.
+// w1's interface works again. The announcers that confirmed this go down before its 30 s of
+// recovery are over.
 func TestLinkRecoversWhileAllOtherAnnouncersAreAway(t *testing.T) {
 	keepsPromises(t, layout{workers: 3, secondLink: true}, func(c *cluster) episode {
 		return episode{spans: []span{
@@ -209,7 +211,8 @@ func movesOnceAtMost(t *testing.T, run *checker.Run, until time.Duration) {
 	}
 }
 
-// The stand-ins for w1 leave its addresses to w2, which wakes and does not know that w1 is away.
+// The stand-ins for w1 leave its addresses to w2, which resumes without having detected that w1's
+// announcer is down.
 func TestStandInWakesFromAStall(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 5}, func(c *cluster) episode {
 		return episode{spans: []span{{stall(c, c.nodes[1], nil), 0, 7 * sec}, {stall(c, c.nodes[0], nil), 3 * sec, 20 * sec}}}
@@ -231,7 +234,7 @@ func TestTaintDuringAnEvenSplitTakesNoHome(t *testing.T) {
 	}
 }
 
-// All nodes have read what they missed. None is behind the others when the API server fails.
+// All nodes have caught up on missed changes, so none is behind when the API server fails.
 func TestAPIServerFailsJustAfterTheSwitch(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 4, noStandIns: true, gateway: true}, func(c *cluster) episode {
 		return episode{spans: []span{{switchOff(c, nil), 0, 68 * sec}, {apiOutage(c, nil), 69500 * ms, 118 * sec}}}
@@ -246,7 +249,8 @@ func TestOwnerStallsWhileTwoOthersAreCutOff(t *testing.T) {
 	})
 }
 
-// w3 misses w1, so it cannot be sure of its own side. But w2 tells it whose link is down.
+// w3 has lost w1, so it cannot rule out a fault on its own side. But w2 reports that its own
+// interface is down.
 func TestManagementLinkDiesDuringAPartition(t *testing.T) {
 	keepsPromises(t, layout{workers: 3, hash: true, secondLink: true}, func(c *cluster) episode {
 		return episode{spans: []span{{c.partition(c.nodes[:1], false), 0, 40 * sec}, {managementLinkDown(c, c.nodes[1], nil), 12 * sec, 43 * sec}}}
@@ -261,7 +265,7 @@ func TestStandInWithoutAPodAnswersUntilTheOwnerDoes(t *testing.T) {
 	})
 }
 
-// w1 has started during the partition, so it takes the MAC of w2 for that of a foreign station.
+// w1 started during the partition, so it mistakes w2's MAC for a foreign host's.
 func TestManagementLinkDiesBeforeTheNodeHasMetItsSuccessor(t *testing.T) {
 	keepsPromises(t, layout{workers: 3, controlPlanes: 3, gateway: true, secondLink: true}, func(c *cluster) episode {
 		return episode{spans: []span{
@@ -310,7 +314,8 @@ func TestConditionIsRepairedAfterEachOfManySplits(t *testing.T) {
 	}
 }
 
-// No machine replies to w2 and w5, though they hear each other. So a firewall would explain it.
+// w2 and w5 get no ping replies, although they still gossip with each other. A firewall could
+// explain that.
 func TestMinorityWithoutEchoRepliesCondemnsNobody(t *testing.T) {
 	for _, cut := range []time.Duration{9 * sec, 10 * sec} {
 		run := keepsPromises(t, layout{workers: 5, noStandIns: true, detection: config.LAN}, func(c *cluster) episode {
@@ -325,7 +330,8 @@ func TestMinorityWithoutEchoRepliesCondemnsNobody(t *testing.T) {
 	}
 }
 
-// w1 has served the clients for a moment. Its release sends no hellos, so w2 cannot tell that its link is back.
+// w1 has served the clients briefly. Its release sends no hellos, so w2 cannot detect that its own
+// interface works again.
 func TestLinkReturnsToItsVLANBesideAnOlderRelease(t *testing.T) {
 	keepsPromises(t, layout{workers: 2, noStandIns: true, secondLink: true}, func(c *cluster) episode {
 		w1, w2 := c.nodes[0], c.nodes[1]
@@ -351,7 +357,7 @@ func TestOnlyNodeMissesAChangeTwice(t *testing.T) {
 	})
 }
 
-// The loss of w4 leaves the others a minority, so they do not tell it of its death. It is back at once.
+// The loss of w4 leaves the others a minority, so they send it no death notice. It is back at once.
 func TestQuorumReturnsWithANodeThatWasUnpluggedForAMoment(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 4, majority: true}, func(c *cluster) episode {
 		return episode{spans: []span{{powerOff(c, c.nodes[1], nil), 0, 20 * sec}, {unplug(c, c.nodes[3], nil), 5 * sec, 5400 * ms}}}
@@ -359,7 +365,8 @@ func TestQuorumReturnsWithANodeThatWasUnpluggedForAMoment(t *testing.T) {
 	answeredAfter(t, run, run.Faults[1].Until+2*sec)
 }
 
-// A new announcer takes the node that it cannot hear for a foreign station. That node then wins the address.
+// A new announcer mistakes a node whose gossip is blocked for a foreign host. That node then wins
+// the address.
 func TestConflictEndsWhenTheOtherNodeBecomesTheOwner(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 4, noStandIns: true, bareLinks: true}, func(c *cluster) episode {
 		owner, other := c.nodesOfLocal()
@@ -391,8 +398,9 @@ func TestNodeRejoinsShortlyBeforeTheAPIServerIsBack(t *testing.T) {
 	staysPut(t, run)
 }
 
-// w1 hears w2 wake up, and has a quorum until it finds that nobody hears it. w3 may have given way to
-// it by then, and notices its silence with the next probe. pkg/announcer/plan/README.md allows 5 s for that.
+// w1 receives gossip from the resumed w2, and has a quorum until it detects that its own packets
+// are lost. w3 may have yielded to it by then, and notices the withdrawal with its next probe.
+// pkg/announcer/plan/README.md allows 5 s for that.
 func TestNodeThatNobodyHearsRegainsItsQuorumForAMoment(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 3, majority: true, gateway: true}, func(c *cluster) episode {
 		return episode{[]span{{pause(c, c.nodes[1], nil), 0, 52 * sec}, {c.sendsNoIP(c.nodes[0]), 40 * sec, 75 * sec}}, 5 * sec}

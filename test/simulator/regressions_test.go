@@ -39,7 +39,8 @@ func (c *cluster) ownerOfLocal() *node {
 	return c.nodeOf(c.clients[0].cache[c.addresses[len(c.addresses)-1]])
 }
 
-// nodesOfLocal returns that owner, and the other node with a pod of the Service.
+// nodesOfLocal returns the owner of the Service with policy Local, and the other node with a pod of
+// that Service.
 func (c *cluster) nodesOfLocal() (owner, other *node) {
 	if c.ownerOfLocal() == c.nodes[0] {
 		return c.nodes[0], c.nodes[1]
@@ -96,7 +97,8 @@ func TestManagementLinkDies(t *testing.T) {
 	})
 }
 
-// Neither node is a majority, and w1 goes on answering. It has to tell w2 that it is the one cut off.
+// Neither node is a majority, and w1 keeps announcing. It must notify w2 that its own management
+// interface is down.
 func TestOneOfTwoLosesItsManagementLink(t *testing.T) {
 	keepsPromises(t, layout{workers: 2, secondLink: true}, func(c *cluster) episode {
 		return episode{spans: []span{{managementLinkDown(c, c.nodes[0], nil), 0, 70 * sec}}}
@@ -111,7 +113,8 @@ func TestOwnerOfALocalAddressShutsDown(t *testing.T) {
 	})
 }
 
-// The first client has learnt w2's MAC for all addresses, and no announcer is left that knows.
+// The first client has cached w2's MAC for all addresses, and no running announcer has a record of
+// that.
 func TestPartitionHealsWhileOneSideHasNoAnnouncer(t *testing.T) {
 	keepsPromises(t, layout{workers: 2}, func(c *cluster) episode {
 		return episode{spans: []span{{c.partition(c.nodes[:1], false), 0, 15 * sec}, {crash(c, c.nodes[1], nil), 10 * sec, 40 * sec}}}
@@ -149,7 +152,8 @@ func staysPut(t *testing.T, run *checker.Run) {
 	}
 }
 
-// Both nodes say that they are unplugged, so neither may conclude anything. Their ports return 4 s apart.
+// Both nodes report that they are unplugged, so neither may conclude anything. Their ports return 4
+// s apart.
 func TestManagementSwitchOfTwoNodesReboots(t *testing.T) {
 	staysPut(t, keepsPromises(t, layout{workers: 2, secondLink: true}, func(c *cluster) episode {
 		return episode{[]span{{managementLinkDown(c, c.nodes[0], nil), 0, 20 * sec}, {managementLinkDown(c, c.nodes[1], nil), 0, 24 * sec}}, 10 * sec}
@@ -176,8 +180,8 @@ func TestPartitionHealsWhileTheMinorityAnnounces(t *testing.T) {
 	}
 }
 
-// The announcement that is due 35 s after its link came up is overdue when it wakes, and no API
-// server tells it of new homes.
+// The gratuitous ARP scheduled 35 s after the interface came up is overdue when the node resumes.
+// Without an API server, the node does not receive the new homes.
 func TestMachineWakesAfterItsAddressesHaveMoved(t *testing.T) {
 	for _, long := range []time.Duration{2470 * time.Millisecond, 2520 * time.Millisecond, 2560 * time.Millisecond} {
 		keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
@@ -229,7 +233,7 @@ func TestAnnouncerRestartsBesideNodesThatHaveNone(t *testing.T) {
 	}
 }
 
-// w2 has heard both others say good-bye, and does not hear that they are back.
+// w2 has received the leave messages of both others, but not the news of their return.
 func TestLastAnnouncerIsCutOffWhileTheOthersRestart(t *testing.T) {
 	keepsPromises(t, layout{workers: 3, noStandIns: true}, func(c *cluster) episode {
 		return episode{spans: []span{
@@ -248,7 +252,8 @@ func TestAnnouncerWithoutAStandInRestarts(t *testing.T) {
 	}
 }
 
-// w2 still believes that it has a pod when the owner that it knows of dies. w3 has the only one.
+// In w2's outdated view, it still has a pod when the former owner dies. In fact w3 has the only
+// pod.
 func TestNodeWithoutAPIServerAnnouncesByItsOldView(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 4, hash: true}, func(c *cluster) episode {
 		owner, blind := c.nodesOfLocal()

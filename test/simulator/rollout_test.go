@@ -23,7 +23,7 @@ func (s *scenario) rollOut(away time.Duration) {
 	}
 }
 
-// warnings returns those that the announcers log during something.
+// warnings calls do, and returns the warnings that the announcers log meanwhile.
 func (s *scenario) warnings(do func()) (lines []string) {
 	before := len(s.timeline.whole())
 	do()
@@ -72,7 +72,8 @@ func TestNodeThatHasRejoinedIsNotReportedSilent(t *testing.T) {
 	}
 }
 
-// replaceGossipSecret deletes the Secret, and lets the controller make another after something.
+// replaceGossipSecret deletes the Secret, calls meanwhile, and creates a new Secret as the
+// controller would.
 func (s *scenario) replaceGossipSecret(meanwhile func()) {
 	s.change(func() { delete(s.api.objects["secrets"], config.GossipSecret) })
 	meanwhile()

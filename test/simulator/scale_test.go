@@ -34,7 +34,7 @@ func (c cost) String() string {
 	return fmt.Sprintf("%d packets, %d connections, %d echo requests and %d passes", c.packets, c.connections, c.echoRequests, c.passes)
 }
 
-// costOf returns what something costs the announcers that run before and after it.
+// costOf calls do, and returns its mean cost for the announcers that run both before and after it.
 func (s *scenario) costOf(do func()) cost {
 	before := s.counters()
 	do()
@@ -52,7 +52,7 @@ func (s *scenario) costOf(do func()) cost {
 	return cost{traffic{sum.packets / nodes, sum.connections / nodes, sum.echoRequests / nodes}, sum.passes / nodes}
 }
 
-// counters reads those of all whole announcers that run.
+// counters returns the cost counters of all complete announcers that are running.
 func (s *scenario) counters() map[*announcer]cost {
 	all := map[*announcer]cost{}
 	s.mu.Lock()
@@ -106,7 +106,7 @@ func (s *scenario) costsAtMost(what string, got, limit cost) {
 	}
 }
 
-// gossipRate lets some time pass, and returns how many packets a node sent a second, at the mean.
+// gossipRate sleeps for during, and returns the mean number of packets per second and node.
 func (s *scenario) gossipRate(during time.Duration) float64 {
 	sent := func() (sum int) {
 		s.mu.Lock()
@@ -121,8 +121,8 @@ func (s *scenario) gossipRate(during time.Duration) float64 {
 	return float64(sent()-before) / during.Seconds() / float64(len(s.nodes))
 }
 
-// calmsDown waits until the gossip has told all its news. Each second, a node then probes once,
-// answers once, and pings up to three of the dead.
+// calmsDown waits until the gossip has spread all updates. Each second, a node then sends one probe
+// and one reply, and pings up to three dead members.
 func (s *scenario) calmsDown() {
 	s.t.Helper()
 	began := time.Now()
@@ -136,7 +136,7 @@ func (s *scenario) calmsDown() {
 
 func sleeps(d time.Duration) func() { return func() { time.Sleep(d) } }
 
-// strike lets a fault hit some nodes at once, and returns what ends it.
+// strike injects a fault on all the given nodes at once, and returns a function that ends it.
 func (s *scenario) strike(draw nodeFault, nodes ...*node) (end func()) {
 	var faults []fault
 	for _, n := range nodes {
@@ -156,7 +156,8 @@ func (s *scenario) strike(draw nodeFault, nodes ...*node) (end func()) {
 	}
 }
 
-// strikeFor lets a fault last, and some time pass after it.
+// strikeFor returns a function that injects a fault for the duration long, and then sleeps for
+// after.
 func (s *scenario) strikeFor(draw nodeFault, long, after time.Duration, nodes ...*node) func() {
 	return func() {
 		end := s.strike(draw, nodes...)
@@ -174,7 +175,7 @@ func (s *scenario) every(n int) (nodes []*node) {
 	return nodes
 }
 
-// anOwner returns the owner of an address that has none of the pods.
+// anOwner returns a node from among that owns an address and has no pod.
 func (s *scenario) anOwner(among []*node) *node {
 	s.t.Helper()
 	owners := slices.Collect(maps.Values(s.owners()))
@@ -191,7 +192,8 @@ func (s *scenario) failsOver(nodes ...*node) time.Duration {
 	return s.untilNoAddressIsOn(nodes...)
 }
 
-// untilNoAddressIsOn returns how long the client keeps the MAC of one of some nodes.
+// untilNoAddressIsOn returns how long it takes until the client's cache maps no address to any of
+// the nodes.
 func (s *scenario) untilNoAddressIsOn(nodes ...*node) time.Duration {
 	return until(s.t, func() bool {
 		s.mu.Lock()
@@ -202,8 +204,8 @@ func (s *scenario) untilNoAddressIsOn(nodes ...*node) time.Duration {
 	})
 }
 
-// reportDead fails the test unless all gossipers that run report exactly the machines that are
-// off, and are sure of that, and all whole announcers count the others as members.
+// reportDead checks that all running gossipers report, with certainty, exactly the nodes that are
+// off, and that all complete announcers count the remaining nodes as members.
 func (s *scenario) reportDead() {
 	s.t.Helper()
 	var off []string
@@ -275,8 +277,8 @@ func TestFiveHundredMembers(t *testing.T) {
 	goesThroughFaults(t, layout{workers: whole, gossipers: members - whole})
 }
 
-// goesThroughFaults takes a cluster through a stall, a rollout, a partition, one death and that
-// of a rack. The limits of the costs are those of one node, and grow with the members at most.
+// goesThroughFaults takes a cluster through a stall, a rollout, a partition, a node failure and a
+// rack failure. The cost limits are per node, and grow at most linearly with the number of members.
 func goesThroughFaults(t *testing.T, l layout) {
 	l.noSettling = true // that saves a minute
 	runScenario(t, l, func(s *scenario) {
@@ -325,7 +327,8 @@ func goesThroughFaults(t *testing.T, l layout) {
 	})
 }
 
-// dies cuts the power of some nodes for good. Only their addresses move, and all know of it in a second.
+// dies powers nodes off permanently. Only their addresses may move, and all members must detect the
+// failure within a second.
 func (s *scenario) dies(what string, limit cost, nodes ...*node) {
 	s.t.Helper()
 	s.movesOnce(func() {
@@ -421,8 +424,8 @@ func TestStalledAnnouncerOfALargeClusterKeepsItsAddresses(t *testing.T) {
 // TestFailoverTimeByClusterSize checks the times for large clusters in docs/reference/timings.md.
 func TestFailoverTimeByClusterSize(t *testing.T) {
 	const small = config.SmallCluster
-	// memberlist probes in a random order, so up to one failover in ten takes 2 s longer than the
-	// median. The median of fewer would often be one of those.
+	// memberlist probes in random order, so up to one failover in ten takes 2 s longer than the
+	// median. With fewer samples, the median would often be such an outlier.
 	const failovers = 9
 	for _, test := range []struct {
 		name          string

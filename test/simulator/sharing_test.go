@@ -15,7 +15,7 @@ import (
 func TestEditOfAServiceLeavesTheSharedAddressToTheOther(t *testing.T) {
 	for name, c := range map[string]struct {
 		layout layout
-		noted  bool // the controller says that the edited Service no longer matches
+		noted  bool // the controller notes that the edited Service no longer matches
 	}{
 		"with homes":           {layout{workers: 3}, true},
 		"without homes":        {layout{workers: 3, hash: true}, true},
@@ -46,7 +46,8 @@ func TestEditOfAServiceLeavesTheSharedAddressToTheOther(t *testing.T) {
 	}
 }
 
-// noteParting does what the controller does when a Service no longer matches those on its address.
+// noteParting adds the note that the controller writes when s no longer matches the other Services
+// on its address.
 func (c *cluster) noteParting(s *service) {
 	o, allocated := c.api.services[s.name], c.condition(s, config.ConditionAllocated)
 	allocated.Message = config.WithRemark(allocated.Message, config.SharingEnds(time.Now().Add(30*time.Second), "another selector"))

@@ -180,8 +180,8 @@ func (p *process) connect(to *machine, port uint16) (net.Conn, error) {
 	return ours, nil
 }
 
-// stream is one end of a TCP connection. A write never waits for the reader.
-// What was written arrives as soon as the network lets it.
+// A stream is one end of a TCP connection. A write never blocks, and its data arrives as soon as
+// the network allows.
 type stream struct {
 	*process
 	peer     *stream

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// answerForKernel replies to an ARP request for a machine's own address that is sent to one of
-// its MACs. It tells whether the frame was such a request. The network's mutex is held.
+// answerForKernel replies to a unicast ARP request for a machine's own address, and reports whether
+// frame was such a request. The caller holds the network's mutex.
 func (n *network) answerForKernel(from *machine, lan int, frame []byte) bool {
 	to := n.at(netip.AddrFrom4([4]byte(frame[38:])))
 	if to == nil || frame[21] != 1 || !unicast(frame) {

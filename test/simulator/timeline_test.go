@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// timeline is what has happened in a run: faults, writes to the API server, moves
-// that a client saw, and the announcers' logs.
+// A timeline records the events of a run: faults, writes to the API server, moves that a client
+// saw, and the announcers' logs.
 type timeline struct {
 	began time.Time
 

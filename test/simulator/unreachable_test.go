@@ -19,7 +19,7 @@ import (
 // maxOutage is how long an address may be unreachable while its owner's kernel is running.
 const maxOutage = 5 * time.Second
 
-// scene is a cluster at rest, and what a test has seen of it.
+// A scene is an idle cluster, with the moves observed during a test.
 type scene struct {
 	*cluster
 	moves []string // that the client's cache has seen
@@ -60,7 +60,7 @@ func (s *scene) served() map[netip.Addr]*machine {
 	return out
 }
 
-// recovers wants every address served within a time, and for ten seconds after that.
+// recovers checks that every address is served within bound, and again ten seconds later.
 func (s *scene) recovers(t *testing.T, bound time.Duration) {
 	t.Helper()
 	whole := func() bool { return len(s.served()) == len(s.addresses) }
@@ -74,7 +74,7 @@ func (s *scene) recovers(t *testing.T, bound time.Duration) {
 	}
 }
 
-// movesOnlyFrom fails for each move of an address of another node.
+// movesOnlyFrom fails the test if an address has moved away from a node that is not in nodes.
 func (s *scene) movesOnlyFrom(t *testing.T, nodes ...*node) {
 	t.Helper()
 	s.mu.Lock()
@@ -86,7 +86,7 @@ func (s *scene) movesOnlyFrom(t *testing.T, nodes ...*node) {
 	}
 }
 
-// cutOff returns wiring in which some nodes hear only each other on the clients' LAN.
+// cutOff returns a frame filter that lets nodes reach only each other on the clients' LAN.
 func cutOff(nodes ...*node) func(from, to *machine, _ []byte) bool {
 	inside := func(m *machine) bool { return slices.ContainsFunc(nodes, func(n *node) bool { return n.machine == m }) }
 	return func(from, to *machine, _ []byte) bool { return inside(from) != inside(to) }
@@ -250,7 +250,7 @@ func TestChecksMoveNothingWithoutACause(t *testing.T) {
 		workers int
 		gateway bool
 		drops   func(*scene) func(from, to *machine, _ []byte) bool
-		cutOff  int // so many of the first nodes are cut off, and may lose their addresses
+		cutOff  int // the first n nodes are cut off, and may lose their addresses
 	}{
 		{"all ports isolated", 4, false, isolated(4), 0},
 		{"all ports isolated, with gateway", 4, true, isolated(4), 0},
@@ -277,7 +277,7 @@ func TestChecksMoveNothingWithoutACause(t *testing.T) {
 	}
 }
 
-// Its neighbours miss the node for good, and only its gateway says that the link works.
+// The node's peers never reach it, so only the gateway's replies show that its interface works.
 func TestRestartBehindAnIsolatedPortMovesNothing(t *testing.T) {
 	atRest(t, "one port", layout{workers: 4, gateway: true, hash: true}, func(t *testing.T, s *scene) {
 		var n *node

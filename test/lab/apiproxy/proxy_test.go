@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// server is an API server that answers every request with its path, and a
-// watch with an event that never gets a second one.
+// server is a fake API server that responds to each request with its path. It keeps a watch open
+// after this one event.
 type server struct {
 	requests atomic.Int64
 }
@@ -130,8 +130,7 @@ func TestFaults(t *testing.T) {
 			if code != test.want || (err == nil) != (test.want != 0) {
 				t.Errorf("status %d, %v; want %d", code, err, test.want)
 			}
-			// A client asks again on its own when a connection breaks under
-			// a request that changes nothing.
+			// The HTTP client retries an idempotent request if its connection breaks.
 			if n := s.requests.Load(); n < test.reached || (test.reached == 0) != (n == 0) {
 				t.Errorf("%d requests reached the server, want %d", n, test.reached)
 			}

@@ -54,7 +54,7 @@ func TestRightCovers(t *testing.T) {
 	}
 }
 
-// but is an event that differs from another one.
+// but returns a copy of e, modified by how.
 func but(e Event, how func(*Event)) Event {
 	how(&e)
 	return e

@@ -20,7 +20,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// soak returns the first value on a shared machine, and the second in a soak.
+// soak returns soaking in a soak run, and usual otherwise.
 func soak[T any](usual, soaking T) T {
 	if promises.Soak() {
 		return soaking
@@ -150,7 +150,7 @@ func (c *cluster) cutPower(t *testing.T) {
 	}
 }
 
-// exposed has the address of the control plane first in its pool.
+// exposed is a configuration whose pool begins with the control plane's address.
 const exposed = `apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
 pools: [{addresses: [198.51.100.100-198.51.100.110]}]
@@ -195,8 +195,8 @@ func without(node string) []string {
 	return slices.DeleteFunc(slices.Clone(machines), func(n string) bool { return n == node })
 }
 
-// readyz returns the request of kubectl get --raw /readyz, each over a new
-// connection. Unlike kubectl, it does not try again after a reset.
+// readyz returns a function that requests /readyz from server, over a new connection each time.
+// Unlike kubectl, it does not retry after a reset.
 func (c *cluster) readyz(t *testing.T, server string) func(context.Context) error {
 	config := c.RESTConfig()
 	tls, err := rest.TLSConfigFor(config)
@@ -253,7 +253,8 @@ func (c *cluster) outage(t *testing.T, limit time.Duration, fault func() error) 
 	}
 }
 
-// successes returns when attempts succeeded, in order. There is at least one.
+// successes returns the sorted completion times of the successful attempts. It fails the test if
+// there are none.
 func successes(t *testing.T, attempts observe.Attempts) (times []time.Time) {
 	t.Helper()
 	for _, a := range attempts {

@@ -109,7 +109,7 @@ func writeFile(t *testing.T, text string) string {
 	return path
 }
 
-// writeManifest runs the command of the manual.
+// writeManifest writes the static pod manifest on node, using the command from the manual.
 func (c *cluster) writeManifest(t *testing.T, node, flags string) {
 	c.exec(t, node, "mkdir -p /etc/kubernetes/manifests; "+c.programs+"/announcer control-plane manifest --address "+
 		address4+","+address6+" "+flags+" | tee /etc/kubernetes/manifests/control-plane-address.yaml")
@@ -120,7 +120,8 @@ func (c *cluster) kubeadm(t *testing.T, node, command, configuration string) {
 	c.exec(t, node, "kubeadm "+command+" --config "+writeFile(t, fmt.Sprintf(registration, c.RuntimeSocket(node))+configuration))
 }
 
-// owner waits until the nodes see exactly each other, all ready, and one holder.
+// owner waits until each of the nodes lists exactly these nodes as ready, and all agree on one
+// owner, which it returns.
 func (c *cluster) owner(t *testing.T, nodes ...string) (owner string) {
 	t.Helper()
 	expect.Within(t, recovery, "agreement on an owner", func(ctx context.Context) error {

@@ -27,9 +27,9 @@ membership: {settle: 0s}
 pools: [{addresses: [198.51.100.110-198.51.100.119]}]
 `
 
-// Each of three machines that are control plane and workers at once loses power in turn.
-// A mark helps only when etcd, kube-controller-manager and kube-proxy have found the
-// survivors. Until then the nftables table has to save the requests of a patient client.
+// Three nodes are both control plane and workers, and each loses power in turn. Marking pods not
+// ready helps only after etcd, kube-controller-manager and kube-proxy have failed over. Until then
+// the nftables rules must save the requests of a client that keeps retrying.
 func TestDeadMachineOfTheControlPlane(t *testing.T) {
 	if os.Getenv("CCM_SOAK") == "" {
 		t.Skip("makes three control planes and takes ten minutes: set CCM_SOAK=1")

@@ -168,7 +168,8 @@ func (c *cluster) servedBy(t *testing.T, node string) {
 }
 
 // missImage tests a missing image. A machine that cannot pull the announcer must not join, or it
-// would replace the only one that has the address. The test then follows the README's way out.
+// would replace the only machine that has the address. The test then follows the README's recovery
+// steps.
 func (c *cluster) missImage(t *testing.T) {
 	old := c.onlyNode(t, controlPlaneLabel, "")
 	c.management.applyTemplates(t, append(slices.Clone(c.variables), "IMAGE_REGISTRY=registry.invalid"), template)

@@ -18,7 +18,8 @@ import (
 // unusedAddress is in the lab's network, and nobody answers there.
 const unusedAddress = "198.51.100.99"
 
-// otherVariables are those that only other flavours than the booted one require.
+// otherVariables are the variables that are required only by the flavours that the test does not
+// boot.
 var otherVariables = []string{
 	"CONTROL_PLANE_ENDPOINT=" + unusedAddress, "BGP_LOCAL_ASN=4200000000", "BGP_PEER_ASN=64501", "BGP_PEER_ADDRESS=198.51.100.1",
 	"NODE_INTERFACE=eth0", "IMAGE_URL=http://images.invalid/node.raw",
@@ -26,7 +27,8 @@ var otherVariables = []string{
 	"PROVIDER_ID=lab://{{ ds.meta_data.instance_id }}", "CLUSTER_KIND=LabCluster", "MACHINE_TEMPLATE_KIND=LabMachineTemplate", "INFRASTRUCTURE_VERSION=v1beta2",
 }
 
-// labObjects are the objects that the heads of the files in generic/ ask for.
+// labObjects returns the provider objects that the header comments of the files in generic/
+// require.
 func labObjects(namespace string, class bool) (text string) {
 	name, clusterKind := clusterName, "LabCluster"
 	if class {
@@ -61,7 +63,7 @@ func (c *cluster) everyFlavour(t *testing.T) {
 	}
 }
 
-// filesFor returns what the README applies for a cluster template.
+// filesFor returns the files that the README applies for a cluster template.
 func filesFor(file string, bgp, class bool) []string {
 	files, addon := []string{"management/rbac.yaml"}, "addons/crs"
 	if filepath.Dir(file) != "metal3" {

@@ -29,14 +29,14 @@ import (
 
 const clusterAPI = "sigs.k8s.io/cluster-api"
 
-// webhookPorts has the controllers of Cluster API, by their folders in its module.
+// webhookPorts maps the directory of each Cluster API controller to its webhook port.
 var webhookPorts = map[string]int{"core": 9441, "bootstrap/kubeadm": 9442, "controlplane/kubeadm": 9443}
 
 // A management cluster runs on the loopback of the lab's host cp: an API server, the
 // garbage collector and Cluster API. It has no nodes.
 type management struct {
 	lab        *lab.Lab
-	root, dir  string // of the repository, and of its own files
+	root, dir  string // the repository, and the cluster's temporary directory
 	ca         []byte
 	client     dynamic.Interface
 	clusterctl string
@@ -184,7 +184,7 @@ func (m *management) redirect(value any, port int) {
 	}
 }
 
-// kubectl returns what kubectl prints to standard output.
+// kubectl runs kubectl against the management cluster, and returns its standard output.
 func (m *management) kubectl(ctx context.Context, stdin string, args ...string) (string, error) {
 	return m.run(ctx, stdin, nil, append([]string{"kubectl", "--kubeconfig", m.file("kubeconfig"), "--cache-dir", m.file("cache")}, args...)...)
 }
@@ -212,8 +212,8 @@ func (m *management) mustApply(t *testing.T, objects string) {
 	})
 }
 
-// applyTemplates does what the README's apply does, for files below manifests/capi.
-// Of two values for one variable, the later counts.
+// applyTemplates renders and applies files from manifests/capi, like the README's apply function.
+// If a variable is set twice, the last value wins.
 func (m *management) applyTemplates(t *testing.T, variables []string, files ...string) {
 	t.Helper()
 	env := append([]string{"CLUSTERCTL_DISABLE_VERSIONCHECK=true", "XDG_CONFIG_HOME=" + m.dir}, variables...)

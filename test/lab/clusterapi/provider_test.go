@@ -24,7 +24,7 @@ import (
 
 const infrastructure = "infrastructure.cluster.x-k8s.io"
 
-// providerNames begin the kinds that the stand-in serves. Lab is for generic/.
+// providerNames are the prefixes of the kinds that the fake provider serves. Lab is for generic/.
 var providerNames = []string{"Metal3", "Tinkerbell", "Proxmox", "Lab"}
 
 var (
@@ -62,8 +62,8 @@ func providerCRDs() string {
 	return text
 }
 
-// A provider stands in for the infrastructure providers. It reports every cluster as
-// provisioned, and boots a machine of the lab for each ProxmoxMachine in one namespace.
+// A provider fakes the infrastructure providers. It reports every cluster as provisioned, and boots
+// a lab machine for each ProxmoxMachine in one namespace.
 type provider struct {
 	*management
 	t     *testing.T
@@ -71,7 +71,7 @@ type provider struct {
 
 	mu     sync.Mutex
 	free   []string          // machines of the lab
-	hosts  map[string]string // those in use, by ProxmoxMachine
+	hosts  map[string]string // machines in use, by ProxmoxMachine
 	failed map[string]string // the output of user data that failed, by ProxmoxMachine
 }
 
@@ -240,8 +240,8 @@ var (
 		"kubeadm join ", "kubeadm join --ignore-preflight-errors SystemVerification ")
 )
 
-// boot does what cloud-init does: it writes the files, and runs the commands as one
-// script that goes on after an error.
+// boot imitates cloud-init: it writes the files in data, and runs the commands as one script that
+// continues after errors.
 func (p *provider) boot(ctx context.Context, node, instance, data string) error {
 	host, err := p.lab.Host(node)
 	if err != nil {

@@ -65,7 +65,8 @@ func TestBGPBesideMetalLB(t *testing.T) {
 		}
 	})
 	t.Run("EqualHoldTimes", func(t *testing.T) {
-		// The router then drops both routes alike. Our lead is that the dead node's pod is marked.
+		// The router then drops both routes at the same time. Our only advantage is that the dead
+		// node's pod is marked not ready.
 		if failed := compareBGP(t, "holdTime: 9s")["Cluster"]; failed.ours >= failed.theirs {
 			t.Error("docs/performance.md says that we lose fewer requests with the policy Cluster")
 		}
@@ -74,8 +75,9 @@ func TestBGPBesideMetalLB(t *testing.T) {
 
 type failedRequests struct{ ours, theirs int }
 
-// compareBGP restarts each product on one node, and then cuts the power of another. peerSetting is
-// a line for MetalLB's BGPPeer. It returns what the power cut cost, by policy.
+// compareBGP restarts each product on one node, and then powers off another node. peerSetting is an
+// extra line for MetalLB's BGPPeer. It returns the requests lost to the power cut, by traffic
+// policy.
 func compareBGP(t *testing.T, peerSetting string) map[string]failedRequests {
 	l := lab.New(t, lab.Options{Nodes: nodes, NodeLifecycle: true, DefaultTimers: true})
 	const moreNeighbours = " bgp listen range 198.51.100.0/24 peer-group nodes\n" // n4, and MetalLB's source addresses
@@ -146,8 +148,8 @@ func onePerPolicy(app string) []*corev1.Service {
 	return []*corev1.Service{all[0], all[len(all)-1]}
 }
 
-// routeByMetalLB is serveByMetalLB by BGP. Its sessions come from a second address of each node,
-// because a router has one session per address.
+// routeByMetalLB is like serveByMetalLB, but uses BGP. MetalLB connects from a second address on
+// each node, because a router accepts only one session per address.
 func routeByMetalLB(t *testing.T, l *lab.Lab, peerSetting string, all []*corev1.Service) []netip.Addr {
 	t.Helper()
 	serveByMetalLB(t, l, nil)

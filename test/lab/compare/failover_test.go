@@ -27,8 +27,8 @@ const (
 	pulls    = 20
 )
 
-// configuration turns settling off. With settling, a node that was cut off would own nothing at
-// its next turn. Nor would it with homes.
+// configuration turns settling off. With settling, or with homes, a node that was cut off would own
+// no address at its next turn.
 const configuration = `apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
 membership: {settle: 0s}
@@ -96,8 +96,8 @@ func createAll(t *testing.T, l *lab.Lab, all []*corev1.Service) (addresses []net
 	return addresses
 }
 
-// soleOwners waits until exactly one node answers for each address, and accept has no error for
-// these owners.
+// soleOwners waits until exactly one node announces each address, and accept returns nil for these
+// owners.
 func soleOwners(t *testing.T, l *lab.Lab, addresses []netip.Addr, accept func(owners map[netip.Addr]string) error) {
 	t.Helper()
 	w, err := l.Watch(lab.Client, 250*time.Millisecond, addresses...)
@@ -163,7 +163,7 @@ func pull(t *testing.T, l *lab.Lab, node string, addresses ...netip.Addr) (gaps 
 	return gaps
 }
 
-// median logs a distribution and returns its middle.
+// median sorts gaps, logs their distribution, and returns the median.
 func median(t *testing.T, who string, gaps []time.Duration) time.Duration {
 	t.Helper()
 	slices.Sort(gaps)

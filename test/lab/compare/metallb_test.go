@@ -70,7 +70,8 @@ func waitSpeakersJoined(t *testing.T, l *lab.Lab) {
 	})
 }
 
-// createForMetalLB creates Services of its class, and gives them the addresses from next on.
+// createForMetalLB creates Services with MetalLB's class, and assigns them consecutive addresses,
+// starting at next.
 func createForMetalLB(t *testing.T, l *lab.Lab, all []*corev1.Service, next netip.Addr) (addresses []netip.Addr) {
 	t.Helper()
 	for _, s := range all {
@@ -84,7 +85,7 @@ func createForMetalLB(t *testing.T, l *lab.Lab, all []*corev1.Service, next neti
 	return addresses
 }
 
-// buildMetalLB returns a directory with some of its programs.
+// buildMetalLB builds the named MetalLB programs, and returns their directory.
 func buildMetalLB(t *testing.T, programs ...string) string {
 	t.Helper()
 	root, err := lab.Root(t.Context())
@@ -101,8 +102,8 @@ func buildMetalLB(t *testing.T, programs ...string) string {
 	return dir
 }
 
-// installMetalLB installs it by its own manifest, with the webhooks and a layer 2 pool.
-// Only the images differ: they are built here. It returns the manifest's path.
+// installMetalLB installs MetalLB from its own manifest, with the webhooks and a layer 2 pool, but
+// with locally built images. It returns the manifest's path.
 func installMetalLB(t *testing.T, l *lab.Lab) string {
 	t.Helper()
 	const version = "lab"
@@ -132,14 +133,14 @@ func installMetalLB(t *testing.T, l *lab.Lab) string {
 	return manifest
 }
 
-// waitMetalLB waits until its pods are ready.
+// waitMetalLB waits until MetalLB's pods are ready.
 func waitMetalLB(t *testing.T, l *lab.Lab) {
 	t.Helper()
 	kubectl(t, l, "rollout", "status", "deployment/controller")
 	kubectl(t, l, "rollout", "status", "daemonset/speaker")
 }
 
-// kubectl runs in MetalLB's namespace, and returns what it prints.
+// kubectl runs kubectl in MetalLB's namespace, and returns its output.
 func kubectl(t *testing.T, l *lab.Lab, args ...string) string {
 	t.Helper()
 	said, err := l.Kubectl(expect.Bounded(t), append(args, "--namespace", metalLBNamespace)...)
@@ -147,8 +148,8 @@ func kubectl(t *testing.T, l *lab.Lab, args ...string) string {
 	return said
 }
 
-// configureMetalLB creates its types, a layer 2 pool, and the Pod objects by which
-// speakers find each other.
+// configureMetalLB creates MetalLB's CRDs, a layer 2 pool, and the Pod objects through which
+// speakers discover each other.
 func configureMetalLB(t *testing.T, l *lab.Lab) {
 	t.Helper()
 	source, err := lab.ModuleDir(t.Context(), "metallb", metalLBModule)

@@ -37,7 +37,7 @@ const (
 type migration struct {
 	*lab.Lab
 	term     manual.Terminal
-	dir      string // of the terminal: a clone
+	dir      string // the terminal's working directory, a clone of the repository
 	manifest string // MetalLB's
 
 	services map[string][]netip.Addr // by name
@@ -64,7 +64,7 @@ func TestMigrationFromMetalLB(t *testing.T) {
 	step("Removal", m.unnoticed(m.remove))
 }
 
-// rehearse is steps 1 and 2.
+// rehearse runs steps 1 and 2 of the migration guide.
 func (m *migration) rehearse(t *testing.T) {
 	steps := manual.Blocks(t, migrationPage, "The steps")
 	m.enter(t, steps[0])
@@ -77,7 +77,7 @@ func (m *migration) rehearse(t *testing.T) {
 	}
 }
 
-// move is steps 3 to 6.
+// move runs steps 3 to 6 of the migration guide.
 func (m *migration) move(t *testing.T) {
 	steps := manual.Blocks(t, migrationPage, "The steps")
 	m.enter(t, forMetalLB(t, "Step 3"))
@@ -90,7 +90,8 @@ func (m *migration) move(t *testing.T) {
 	m.enter(t, "kubectl baremetal services")
 }
 
-// rollBack may reset connections, because the speakers start one after the other.
+// rollBack returns to MetalLB. It may reset connections, because the speakers start one after the
+// other.
 func (m *migration) rollBack(t *testing.T) {
 	repeated := regexp.MustCompile(`(?m)^(.+?) +# repeat.*$`).ReplaceAllString(forMetalLB(t, "Roll back, step 1"), "until $1; do sleep 1; done")
 	m.enter(t, "kubectl -n kube-system delete deployment/ccm-baremetal\n"+repeated)
@@ -103,7 +104,7 @@ func (m *migration) rollBack(t *testing.T) {
 	m.checkAddresses(t)
 }
 
-// remove is step 7, and the upgrade that it recommends.
+// remove runs step 7 of the migration guide, and the upgrade that the step recommends.
 func (m *migration) remove(t *testing.T) {
 	m.enter(t, "kubectl delete -f "+m.manifest)
 	m.enter(t, "kubectl -n shop annotate services --all metallb.io/ip-allocated-from-pool-")
@@ -190,8 +191,8 @@ func (m *migration) use(t *testing.T, address netip.Addr) {
 	}
 }
 
-// checkOwner checks that the owner answers for an address, and that clients have heard
-// of no other MAC since begin.
+// checkOwner checks that the owner still announces address, and that the client has seen no other
+// MAC for it since begin.
 func (m *migration) checkOwner(t *testing.T, address netip.Addr, begin time.Time) {
 	t.Helper()
 	seen, owner := m.watcher.Of(address), m.owners[address]
@@ -272,8 +273,8 @@ func (m *migration) addresses() []netip.Addr {
 	return slices.Concat(slices.Collect(maps.Values(m.services))...)
 }
 
-// watch has the client ask for all addresses until the lab is down. A speaker answers NDP
-// through its kernel, which has to be told where the Watcher's senders are.
+// watch makes the client probe all addresses until the lab is down. A speaker sends NDP replies
+// through its kernel, which needs static neighbour entries for the Watcher's source addresses.
 func (m *migration) watch(t *testing.T) {
 	t.Helper()
 	client, err := m.Host(lab.Client)

@@ -18,7 +18,8 @@ const (
 	warmUpTime = 30 * time.Second
 	idleTime   = time.Minute
 
-	// tolerance is by how much a figure may exceed that of the previous release, for noise.
+	// tolerance is the factor by which a measurement may exceed the previous release's, to allow
+	// for noise.
 	tolerance = 1.2
 )
 
@@ -80,7 +81,7 @@ func (f *figures) replaceAnnouncers(t *testing.T, p *product.Product) {
 	}
 }
 
-// measureRest adds what programs use at rest on each node to their figures.
+// measureRest adds the idle CPU and memory use of each program, on all nodes, to its figures.
 func measureRest(t *testing.T, l *lab.Lab, programs map[string]*figures) {
 	each := func(add func(*figures, lab.Usage)) {
 		for _, n := range l.Nodes() {

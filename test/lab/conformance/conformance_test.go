@@ -81,7 +81,8 @@ func TestChangesOfUpstreamAreNamed(t *testing.T) {
 	}
 }
 
-// passingBut returns a runner by which every spec passes but control.
+// passingBut returns a runner that reports state and err for the control spec, and passes all other
+// specs.
 func passingBut(state string, err error) runner {
 	return func(_ context.Context, s spec) ([]outcome, string, error) {
 		if s == control {

@@ -23,8 +23,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// command runs a command of ccm-baremetal as the administrator, and returns
-// what it printed and its exit code.
+// command runs a ccm-baremetal subcommand as the administrator, and returns its output and exit
+// code.
 func command(t *testing.T, args ...string) (string, int) {
 	t.Helper()
 	out, err := installed.Command(bounded(t), args...)
@@ -39,7 +39,7 @@ func command(t *testing.T, args ...string) (string, int) {
 	return "", 0
 }
 
-// listing is what `ccm-baremetal allocations -o json` prints.
+// listing is the output of `ccm-baremetal allocations -o json`.
 type listing struct {
 	Pools []struct {
 		Name, Family  string
@@ -63,8 +63,8 @@ func allocations(t *testing.T) listing {
 	return l
 }
 
-// guarded is a document with a pool for n Services of a namespace, and those
-// Services, served and answered.
+// guarded adds a pool, creates n Services in it, and waits until they are announced. It returns the
+// configuration and the Services.
 func guarded(t *testing.T, namespace string, n int) (text string, services []*corev1.Service) {
 	t.Helper()
 	text = document + "- name: guard\n  autoAssign: false\n  addresses: [198.51.100.170-198.51.100.189]\n"
@@ -79,8 +79,8 @@ func guarded(t *testing.T, namespace string, n int) (text string, services []*co
 	return text, services
 }
 
-// A document that would silence everything is refused, and the accepted one
-// stays in force, whoever leads and however often.
+// A configuration that would withdraw all addresses is refused. The accepted configuration stays
+// active across restarts and leader changes.
 func TestRefusedMassChangeStaysRefusedOverRestartsAndLeaders(t *testing.T) {
 	atRest(t)
 	good, services := guarded(t, "guard", 8)
@@ -108,10 +108,10 @@ func TestRefusedMassChangeStaysRefusedOverRestartsAndLeaders(t *testing.T) {
 		return err
 	})
 
-	// The leader changes, and then both start anew.
+	// The leader changes, and then both controllers restart.
 	must(t, leading(t).Kill())
 	probe := lab.LoadBalancer("guard", "probe", "web")
-	address(t, create(t, probe)) // by the other
+	address(t, create(t, probe)) // allocated by the new leader
 	for i := range 2 {
 		must(t, installed.CCM(i).Kill())
 	}
@@ -140,7 +140,8 @@ func TestRefusedMassChangeStaysRefusedOverRestartsAndLeaders(t *testing.T) {
 	silent(t, o, quiet)
 }
 
-// check runs check-config --cluster on a document.
+// check runs check-config --cluster on the configuration text, and returns the output and exit
+// code.
 func check(t *testing.T, text string) (string, int) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "config.yaml")
@@ -148,7 +149,7 @@ func check(t *testing.T, text string) (string, int) {
 	return command(t, "check-config", "--cluster", path)
 }
 
-// The commands tell the same without a CCM as with one.
+// The commands print the same results whether or not a CCM is running.
 func TestAllocationsAndCheckConfigWorkWithoutACCM(t *testing.T) {
 	atRest(t)
 	good, services := guarded(t, "listing", 3)
@@ -189,8 +190,8 @@ func TestAllocationsAndCheckConfigWorkWithoutACCM(t *testing.T) {
 	}
 }
 
-// Nothing of ours blocks anything after an uninstall,
-// and the way back gives everybody the same address.
+// Nothing that we leave behind blocks a deletion after an uninstall, and each Service keeps its
+// address after a reinstall.
 func TestCleanupAfterAnUninstall(t *testing.T) {
 	atRest(t)
 	text, services := guarded(t, "cleanup", 5)
@@ -225,7 +226,7 @@ func TestCleanupAfterAnUninstall(t *testing.T) {
 		t.Errorf("a dry run has written:\n%s", w)
 	}
 
-	// The Lease of a CCM that has ended runs out.
+	// Wait for the stopped CCM's Lease to expire.
 	eventually(t, "cleanup to be done", func(context.Context) error {
 		if out, code = command(t, "cleanup", "--yes"); code != 0 {
 			return errors.New(out)
@@ -268,8 +269,8 @@ func TestCleanupAfterAnUninstall(t *testing.T) {
 	})
 }
 
-// clean fails the test if anything of ours is on a Service, or not as many
-// addresses as there should be.
+// clean checks that each Service has no conditions, no finalizers, and the given number of
+// addresses.
 func clean(t *testing.T, services []*corev1.Service, addresses int) {
 	t.Helper()
 	for _, s := range services {
@@ -280,8 +281,8 @@ func clean(t *testing.T, services []*corev1.Service, addresses int) {
 	}
 }
 
-// uninstall ends all processes and deletes the announcers' DaemonSet, which
-// takes its pods with it, until the test is over.
+// uninstall stops all our processes, and deletes the announcers' DaemonSet and its pods, until the
+// test ends.
 func uninstall(t *testing.T) {
 	t.Helper()
 	must(t, installed.Stop(t.Context()))
@@ -297,7 +298,7 @@ func uninstall(t *testing.T) {
 	})
 }
 
-// startAll starts what does not run.
+// startAll starts the CCMs and announcers that are not running.
 func startAll(t *testing.T) {
 	t.Helper()
 	keepCCMs(t)

@@ -16,9 +16,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// The API server is slow for the leader until it gives its Lease up, and then
-// away from it, while Services are created: the other leads, nobody gets what
-// somebody else has, and whoever answers does not notice.
+// While Services are created, the leader's API requests are delayed until it loses its Lease, and
+// then refused. The other CCM takes over, no address is allocated twice, and announcements
+// continue.
 func TestLeaderThatLosesItsLeaseGivesNothingTwice(t *testing.T) {
 	atRest(t)
 	_, a, o := serving(t, "lost-lease")
@@ -27,7 +27,7 @@ func TestLeaderThatLosesItsLeaseGivesNothingTwice(t *testing.T) {
 	slow, err := installed.StartCCMBy(kubeconfig, 0)
 	must(t, err)
 	first := create(t, lab.LoadBalancer("lost-lease", "first", "web"))
-	address(t, first) // so the one behind the proxy leads
+	address(t, first) // so the CCM behind the proxy is the leader
 	_, err = installed.StartCCM(1)
 	must(t, err)
 
@@ -57,8 +57,8 @@ func TestLeaderThatLosesItsLeaseGivesNothingTwice(t *testing.T) {
 	}
 }
 
-// A cluster of which one node is left is switched off and on, the API server
-// last: what had an address answers again without anybody's help.
+// The whole cluster is powered off. One node comes back, and the API server starts last. The
+// address must be announced again without intervention.
 func TestAddressAnswersAfterEverythingWasOff(t *testing.T) {
 	atRest(t)
 	s, a, o := serving(t, "power-cut")
@@ -78,7 +78,7 @@ func TestAddressAnswersAfterEverythingWasOff(t *testing.T) {
 	must(t, cluster.StartEtcd(bounded(t)))
 	must(t, cluster.StartAPI(bounded(t)))
 	up := time.Now()
-	keepCCMs(t) // those that found no API server have ended
+	keepCCMs(t) // a CCM exits if it finds no API server
 	r, err := o.WaitReply(bounded(t), outageBegan.Add(time.Second))
 	must(t, err)
 	t.Logf("%s answers from %s %s after the API server was up", a, cluster.HostOf(r.MAC), r.Time.Sub(up).Round(time.Millisecond))
@@ -105,9 +105,8 @@ func TestAddressAnswersAfterEverythingWasOff(t *testing.T) {
 	whole(t)
 }
 
-// Two Services share an address, and their pods are replaced again and again:
-// somebody announces it throughout, one node says so in its metrics, and with
-// the Services that is over.
+// Two Services share an address while their pods are replaced repeatedly. The address must stay
+// announced, and appear in exactly one node's metrics, until the Services are deleted.
 func TestSharedAddressIsAnnouncedWhilePodsComeAndGo(t *testing.T) {
 	atRest(t)
 	web, api := sharedService("web", 80), sharedService("api", 443)
@@ -145,7 +144,7 @@ func TestSharedAddressIsAnnouncedWhilePodsComeAndGo(t *testing.T) {
 	})
 }
 
-// gaps counts the times of at least length without a reply that ended after a time.
+// gaps counts the periods without a reply that lasted at least length and ended after since.
 func gaps(o *observe.Observation, since time.Time, length time.Duration) int {
 	n := 0
 	for _, g := range o.Gaps(length) {
@@ -163,7 +162,7 @@ func sharedService(name string, port int32) *corev1.Service {
 	return s
 }
 
-// announcedBy compares how many nodes have a series of an address with want.
+// announcedBy returns an error unless exactly want nodes export announcer_announced for a.
 func announcedBy(ctx context.Context, a netip.Addr, want int) error {
 	var by []string
 	for _, n := range names() {

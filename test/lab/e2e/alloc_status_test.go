@@ -22,7 +22,7 @@ func TestStaleIsToldAndEnds(t *testing.T) {
 	s, a, o := serving(t, "stale-config")
 	unmarked(t, s)
 	mark := time.Now()
-	temporarily(t, document) // again, when all is over
+	temporarily(t, document) // restores the configuration after the test
 	must(t, installed.Configure(bounded(t), document+"bogus: 1\n"))
 	waitEvent(t, product.Namespace, product.ConfigMap, "Warning", "bogus")
 	stale(t, "1")
@@ -41,7 +41,7 @@ func TestStaleIsToldAndEnds(t *testing.T) {
 	}
 }
 
-// stale waits for a value of the leader's metric.
+// stale waits until the leader's ccm_baremetal_config_stale metric has the given value.
 func stale(t *testing.T, value string) {
 	t.Helper()
 	eventually(t, "ccm_baremetal_config_stale to be "+value, func(ctx context.Context) error {
@@ -51,7 +51,7 @@ func stale(t *testing.T, value string) {
 			if err != nil {
 				return err
 			}
-			if strings.Contains(page, "\nccm_baremetal_config_info{") { // only a leader has a document
+			if strings.Contains(page, "\nccm_baremetal_config_info{") { // only the leader loads the configuration
 				pages = append(pages, page)
 			}
 		}
@@ -62,7 +62,7 @@ func stale(t *testing.T, value string) {
 	})
 }
 
-// Noise that changes nothing: no event, no write.
+// Irrelevant updates cause neither events nor writes.
 func TestNoiseCausesNeitherEventsNorWrites(t *testing.T) {
 	atRest(t)
 	s, a, _ := serving(t, "noise")
@@ -85,8 +85,8 @@ func TestNoiseCausesNeitherEventsNorWrites(t *testing.T) {
 	must(t, written(mark))
 }
 
-// Two controllers that both want the status: ours puts it right, more and more
-// slowly, and says so.
+// Another controller keeps overwriting the status. Ours restores it with increasing backoff, and
+// reports the conflict.
 func TestFightOverAStatusIsPacedAndTold(t *testing.T) {
 	atRest(t)
 	s := create(t, lab.LoadBalancer("fight", "s", "web"))

@@ -18,8 +18,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// stormPool has room for every storm. Nothing serves its Services, so that
-// nothing is announced and the machine has its time for the API.
+// stormPool is a configuration with a pool that is large enough for every storm. The Services have
+// no pods, so nothing is announced and the CPU is left to the API server.
 var stormPool = document + "- name: storm\n  autoAssign: false\n  addresses: [10.99.0.0/20]\n"
 
 // crashBound is how long a storm may take to end after its leader was killed.
@@ -55,8 +55,8 @@ func newStorm(t *testing.T, namespace string) *storm {
 	return s
 }
 
-// empty deletes the Services of a namespace. The API server takes a minute for a
-// request at most, and on a busy machine that is too short for all of them.
+// empty deletes all Services in namespace. It retries, because the API server's one-minute request
+// timeout is too short on a busy machine.
 func empty(t *testing.T, namespace string) {
 	t.Helper()
 	services := cluster.Client().CoreV1().Services(namespace)
@@ -70,9 +70,8 @@ func empty(t *testing.T, namespace string) {
 	})
 }
 
-// watch sees all that happens in the namespace until ctx ends. Each watch begins with
-// what the API server has in its cache: one of the newest version may be refused after
-// three seconds.
+// watch records the namespace's Service events until ctx is cancelled. Each watch starts from the
+// API server's cache, because a watch from the latest version may be refused after three seconds.
 func (s *storm) watch(ctx context.Context) {
 	for ctx.Err() == nil {
 		w, err := cluster.Client().CoreV1().Services(s.namespace).Watch(ctx, metav1.ListOptions{ResourceVersion: "0"})
@@ -99,7 +98,7 @@ func (s *storm) see(e apiwatch.Event) {
 	}
 }
 
-// rage creates the Services from first to last by eight clients.
+// rage creates the Services numbered first to last-1, using eight concurrent clients.
 func (s *storm) rage(t *testing.T, first, last int) {
 	t.Helper()
 	const clients = 8
@@ -124,8 +123,8 @@ func (s *storm) rage(t *testing.T, first, last int) {
 	workers.Wait()
 }
 
-// calm waits until n Services have been seen with an address, and returns when
-// the last of them was.
+// calm waits until n Services have an address, and returns the time at which the last address was
+// seen.
 func (s *storm) calm(t *testing.T, n int) time.Time {
 	t.Helper()
 	if t.Failed() {
@@ -190,19 +189,18 @@ func TestStormOfServices(t *testing.T) {
 	t.Run("NothingIsWrittenAtRest", nothingIsWrittenAtRest)
 }
 
-// slowly is longer than whoever could not write something waits before the next
-// try.
+// slowly is longer than the retry delay after a failed write.
 const slowly = 12 * time.Second
 
-// leaderKilledInTheMiddle kills the leader while Services are created, and
-// leaves it to the other to serve them.
+// leaderKilledInTheMiddle kills the leader while Services are being created. The other CCM must
+// allocate their addresses.
 func leaderKilledInTheMiddle(t *testing.T) {
 	n := times(150, 400)
 	t.Cleanup(func() { keepCCMs(t) })
 	s := newStorm(t, "crash")
 	leader := leading(t)
 	var other *lab.Process
-	var said int // by the other until now, and by those in its place before
+	var said int // the length of the other CCM's log, including earlier runs
 	for i := range 2 {
 		if p := installed.CCM(i); p != leader {
 			other, said = p, len(p.Log())
@@ -243,7 +241,7 @@ func leaderKilledInTheMiddle(t *testing.T) {
 	sameAllocations(t, after, allocatedIPs(t, "crash"))
 }
 
-// everythingIsListed asks the command allocations about the storm.
+// everythingIsListed checks that the allocations command lists the storm's n Services.
 func everythingIsListed(t *testing.T, n int) {
 	begin := time.Now()
 	a := allocations(t)
@@ -264,7 +262,7 @@ func everythingIsListed(t *testing.T, n int) {
 	}
 }
 
-// temporarily puts a document in force until the test is over.
+// temporarily activates the configuration text until the test ends.
 func temporarily(t *testing.T, text string) {
 	t.Helper()
 	restore(t)

@@ -20,7 +20,7 @@ import (
 
 const upstreamFinalizer = "service.kubernetes.io/load-balancer-cleanup"
 
-// asking is a Service with one of our annotations.
+// asking returns a Service with the annotation ccm-baremetal.io/ANNOTATION set to value.
 func asking(namespace, name, annotation, value string) *corev1.Service {
 	s := lab.LoadBalancer(namespace, name, "web")
 	s.Annotations = map[string]string{"ccm-baremetal.io/" + annotation: value}
@@ -55,8 +55,8 @@ func annotate(t *testing.T, s *corev1.Service, annotation, value string) {
 	patch(t, s, `{"metadata":{"annotations":{"ccm-baremetal.io/`+annotation+`":`+text+`}}}`)
 }
 
-// answered fails the test if an address that somebody observes has gone without
-// an answer for more than two seconds since a time.
+// answered fails the test if the observed address has had no reply for more than two seconds at any
+// point after since.
 func answered(t *testing.T, o *observe.Observation, since time.Time) {
 	t.Helper()
 	last := since
@@ -123,7 +123,7 @@ func TestPoolAnnotationOfARunningServiceIsHonoured(t *testing.T) {
 	}
 }
 
-// The first two parts; the third is the command cleanup.
+// TestCleanupAfterAnUninstall covers the remaining case, in which no CCM ever returns.
 func TestNamespaceIsDeletedWhetherACCMRunsOrNot(t *testing.T) {
 	atRest(t)
 	temporarily(t, document+"- {name: five, autoAssign: false, addresses: [198.51.100.170-198.51.100.174]}\n")
@@ -260,7 +260,7 @@ func TestAddressOfAnotherControllerIsLeftAlone(t *testing.T) {
 		t.Errorf("%d writes", n)
 	}
 
-	// Without a class it is looked at, and still left alone.
+	// A Service without a class is examined, but also left alone.
 	temporarily(t, strings.Replace(document, "pools:\n", "services: {handleUnclassed: false}\npools:\n", 1))
 	unclassed := create(t, lab.LoadBalancer("other-controller", "unclassed", "web"))
 	must(t, cluster.SetIngress(bounded(t), unclassed, stranger))
@@ -293,7 +293,7 @@ func TestAPIServersServiceAsALoadBalancer(t *testing.T) {
 	annotate(t, s, "addresses", wish)
 	has(t, s, wish)
 	versionBy(t, wish)
-	address(t, create(t, lab.LoadBalancer("api-service", "after", "web"))) // the CCM's own way to the API server is as it was
+	address(t, create(t, lab.LoadBalancer("api-service", "after", "web"))) // the CCM still reaches the API server
 }
 
 // versionBy waits until a client outside the cluster reaches the API server
@@ -309,7 +309,7 @@ func versionBy(t *testing.T, address string) {
 	})
 }
 
-// Its addresses are no other test's, because one that was just freed is given out last.
+// This test has its own addresses, because a recently released address is allocated last.
 func TestFamiliesFollowTheSpec(t *testing.T) {
 	atRest(t)
 	const four, six = "198.51.100.210", "2001:db8:51::1:70"

@@ -36,7 +36,7 @@ func behindProxy(t *testing.T, account string) (*apiproxy.Proxy, string) {
 	return proxy.Proxy, kubeconfig
 }
 
-// withoutCCMs ends both CCMs until the test is over.
+// withoutCCMs stops both CCMs until the test ends.
 func withoutCCMs(t *testing.T) {
 	t.Helper()
 	for i := range 2 {
@@ -69,7 +69,8 @@ func TestSlowListAtStartGivesNoAddressInUse(t *testing.T) {
 	proxy, kubeconfig := behindProxy(t, product.CCM)
 	withoutCCMs(t)
 	const slow = 10 * time.Second
-	// Clients of today read their first list by a watch, older ones by a list.
+	// Current clients get their initial list through a watch, and older clients through a list
+	// request.
 	proxy.Set(apiproxy.Delay(apiproxy.Match{Verb: "list", Resource: "services"}, slow),
 		apiproxy.Delay(apiproxy.Match{Verb: "watch", Resource: "services"}, slow))
 	begin := time.Now()
@@ -86,8 +87,8 @@ func TestSlowListAtStartGivesNoAddressInUse(t *testing.T) {
 	sameAllocations(t, before, after)
 }
 
-// A fresh installation without a gossip key, and without an API server for the
-// first time of its life: it converges by itself, and the key is made once.
+// A fresh installation starts without a gossip key while the API server is down. It must converge
+// by itself, and generate the key only once.
 func TestGossipKeyIsMadeOnceWhenTheAPIServerComes(t *testing.T) {
 	atRest(t)
 	must(t, installed.Stop(t.Context()))
@@ -107,7 +108,7 @@ func TestGossipKeyIsMadeOnceWhenTheAPIServerComes(t *testing.T) {
 	}
 	must(t, cluster.StartAPI(bounded(t)))
 	eventuallyWithin(t, 2*patience, "every announcer to be ready", func(ctx context.Context) error {
-		keepCCMs(t) // those that found no API server have ended
+		keepCCMs(t) // a CCM exits if it finds no API server
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		return installed.Ready(ctx)
@@ -132,8 +133,8 @@ func keepCCMs(t *testing.T) {
 	}
 }
 
-// Watches break every few seconds, and once the history they ask for is gone:
-// no deletion is missed.
+// Watches break every few seconds, and once their resource version has expired. No deletion may be
+// missed.
 func TestBrokenWatchesMissNoDeletion(t *testing.T) {
 	atRest(t)
 	serve(t, "broken-watch", "web")
@@ -181,7 +182,7 @@ func TestBrokenWatchesMissNoDeletion(t *testing.T) {
 	}
 }
 
-// answeredBySome waits until so many hosts answer for an address within a second.
+// answeredBySome waits until exactly want hosts reply for address a within one second.
 func answeredBySome(t *testing.T, a string, want int) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%d hosts to answer for %s", want, a), func(context.Context) error {
@@ -192,7 +193,7 @@ func answeredBySome(t *testing.T, a string, want int) {
 	})
 }
 
-// replaceAnnouncers ends every announcer and starts it anew, by a function.
+// replaceAnnouncers kills each announcer, and restarts it by calling start.
 func replaceAnnouncers(t *testing.T, start func(node string) error) {
 	t.Helper()
 	for _, n := range names() {

@@ -12,8 +12,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// waitCeases waits until a node has ended so many sessions with the word that the
-// peer is not configured any more (RFC 4486).
+// waitCeases waits until the router has received want Cease notifications with the subcode Peer
+// De-configured (RFC 4486) from node.
 func (f *frr) waitCeases(node string, want int) {
 	f.t.Helper()
 	host, err := cluster.Host(node)
@@ -27,8 +27,8 @@ func (f *frr) waitCeases(node string, want int) {
 	})
 }
 
-// dualStack is a Service with an address of each family that the router is told
-// of, and these.
+// dualStack creates a dual-stack Service that is advertised by BGP, and returns it with its
+// addresses.
 func dualStack(t *testing.T) (*corev1.Service, []netip.Addr) {
 	t.Helper()
 	s := routedService("both")
@@ -46,9 +46,9 @@ func dualStack(t *testing.T) (*corev1.Service, []netip.Addr) {
 	return s, addrs
 }
 
-// routesFollowALabel tests a peer's node selector. A node gets a session with the router by a
-// label, and everything is advertised there; without the label it takes leave; with it everything
-// comes again. Both families are told on that one session, and clients reach both.
+// routesFollowALabel tests a peer's node selector. Labelling a node opens a session and advertises
+// all routes, removing the label closes the session, and adding it again restores the routes. The
+// one session carries both IP families, and clients reach both.
 func routesFollowALabel(t *testing.T, router *frr, vip netip.Addr) {
 	const node = "n4"
 	label := func(value string) {
@@ -86,8 +86,8 @@ func routesFollowALabel(t *testing.T, router *frr, vip netip.Addr) {
 	sameSessions(t, before, router.waitNeighbours(routed...))
 }
 
-// layer2ComesAndGoes runs a scenario in which an advertisement by layer 2 comes to one by BGP and
-// goes again, and the router hears nothing of it.
+// layer2ComesAndGoes adds and removes a layer 2 advertisement for an address that is advertised by
+// BGP. The router must receive no update.
 func layer2ComesAndGoes(t *testing.T, router *frr, vip netip.Addr) {
 	sessions := router.waitNeighbours(routed...)
 	before := router.updates()

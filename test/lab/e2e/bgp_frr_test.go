@@ -45,7 +45,7 @@ func TestServiceByFRR(t *testing.T) {
 	startSidecars(t)
 	givePassword(t)
 	t.Cleanup(func() { forgetPassword(t) })
-	defer restoreDocument(t, router) // before what the test has made goes
+	defer restoreDocument(t, router) // before the test's objects are deleted
 	defer startMissing(t)
 	must(t, installed.Configure(bounded(t), frrBackendDocument))
 	inForce(t, frrBackendDocument)
@@ -69,16 +69,15 @@ func TestServiceByFRR(t *testing.T) {
 	t.Run("EndLosesNothing", func(t *testing.T) { routedEndLosesNothing(t, router, vip) })
 }
 
-// wideService is a Service for pods of an app, from the pool that the router is
-// told of.
+// wideService returns a Service for the pods of app, in the pool that is advertised by BGP.
 func wideService(name, app string) *corev1.Service {
 	s := lab.LoadBalancer("by-frr", name, app)
 	s.Annotations = map[string]string{"ccm-baremetal.io/pool": "wide"}
 	return s
 }
 
-// startSidecars runs on each node with a session what the overlay puts beside
-// its announcer, until the test ends.
+// startSidecars runs the FRR sidecar of manifests/bgp-frr on each node with a session, until the
+// test ends.
 func startSidecars(t *testing.T) {
 	t.Helper()
 	root, err := lab.Root(bounded(t))
@@ -92,10 +91,9 @@ func startSidecars(t *testing.T) {
 	}
 }
 
-// startSidecar runs a container of the overlay: as root with its capabilities
-// and no others, its command, and its environment. Whatever runs in it ends with
-// it. Its volumes are directories of the host, because the nodes of a lab share
-// one file system.
+// startSidecar runs container c on node as root, with exactly its capabilities, command and
+// environment. Its child processes exit with it. Its volumes are host directories, because a lab's
+// nodes share one file system.
 func startSidecar(t *testing.T, node, scripts string, c corev1.Container) {
 	t.Helper()
 	own, err := os.MkdirTemp("", "frr") // a short name: it has sockets
@@ -136,7 +134,7 @@ func startSidecar(t *testing.T, node, scripts string, c corev1.Container) {
 	})
 }
 
-// prefixes returns what the router has been told, sorted.
+// prefixes returns the sorted IPv4 prefixes that the router has received.
 func (f *frr) prefixes(ctx context.Context) ([]string, error) {
 	out, err := f.show(ctx, "show bgp ipv4 unicast json")
 	if err != nil {
@@ -154,7 +152,7 @@ func (f *frr) prefixes(ctx context.Context) ([]string, error) {
 	return found, nil
 }
 
-// waitPrefixes waits until the router has been told of exactly some addresses.
+// waitPrefixes waits until the router has routes for exactly the addresses in want.
 func (f *frr) waitPrefixes(want ...netip.Addr) {
 	f.t.Helper()
 	var prefixes []string
@@ -173,8 +171,7 @@ func (f *frr) waitPrefixes(want ...netip.Addr) {
 
 var reloadsLine = regexp.MustCompile(`(?m)^announcer_bgp_reloads_total (\d+)$`)
 
-// reloads returns how often the FRR of each node has been given another
-// configuration since the start of its announcer.
+// reloads returns, by node, the number of FRR reloads since the announcer started.
 func reloads(t *testing.T) map[string]int {
 	t.Helper()
 	found := map[string]int{}
@@ -203,9 +200,8 @@ func nothingHappensAtRest(t *testing.T, router *frr) {
 	sameSessions(t, sessions, router.waitNeighbours(routed...))
 }
 
-// servicesComeAndGoByFRR tests changes of Services with FRR. Twenty Services come, Nodes are
-// written about two hundred times with nothing new, and the Services go. The router is told of
-// their addresses, of which nothing but their status speaks, and of no others.
+// servicesComeAndGoByFRR creates twenty Services, sends about 200 Node heartbeats, and deletes the
+// Services. The router must receive exactly the addresses in the Services' status.
 func servicesComeAndGoByFRR(t *testing.T, router *frr, vip netip.Addr) {
 	const services, heartbeats = 20, 200
 	sessions, before := router.waitNeighbours(routed...), reloads(t)
@@ -236,7 +232,7 @@ func servicesComeAndGoByFRR(t *testing.T, router *frr, vip netip.Addr) {
 	sameSessions(t, sessions, router.waitNeighbours(routed...))
 }
 
-// heartbeat writes what a kubelet writes of a Node that is as it was.
+// heartbeat updates only a heartbeat time in the Node's status, as a kubelet does.
 func heartbeat(t *testing.T, node string) {
 	t.Helper()
 	beat := fmt.Sprintf(`{"status": {"conditions": [{"type": "MemoryPressure", "status": "False", "lastHeartbeatTime": %q}]}}`, time.Now().UTC().Format(time.RFC3339))
@@ -244,7 +240,7 @@ func heartbeat(t *testing.T, node string) {
 	must(t, err)
 }
 
-// podsByNode are those of an app, one on a node.
+// podsByNode contains an app's pods, at most one per node.
 type podsByNode map[string]lab.Pod
 
 func (p podsByNode) run(t *testing.T, node string) {
@@ -260,9 +256,9 @@ func (p podsByNode) end(t *testing.T, node string) {
 	delete(p, node)
 }
 
-// routesFollowARollout tests a rollout by BGP. The pods of two Services with policy Local move from
-// node to node, one after the other, and at the end they are all replaced. The router uses the
-// nodes with a pod for both, and the one whose pod stays throughout.
+// routesFollowARollout tests a rollout with BGP. The pods of two Services with policy Local move
+// between nodes one at a time, and are finally all replaced. The router must use the nodes that
+// have a pod, and never drop the node whose pod stays.
 func routesFollowARollout(t *testing.T, router *frr) {
 	pods := podsByNode{}
 	t.Cleanup(func() {
@@ -304,8 +300,8 @@ func routesFollowARollout(t *testing.T, router *frr) {
 	}
 }
 
-// watchForward looks again and again at which nodes the router sends packets to.
-// What it returns ends that, and fails the test if a node was not always one.
+// watchForward polls the router's next hops for vips. The returned function stops polling, and
+// fails the test if node was ever missing.
 func watchForward(t *testing.T, router *frr, vips []netip.Addr, node string) func() {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan string, 1)

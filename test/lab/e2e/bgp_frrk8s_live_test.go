@@ -99,8 +99,8 @@ func nothingHappensToFRRK8sAtRest(t *testing.T, router *frr) {
 	sameSessions(t, sessions, router.waitNeighbours(byFRRK8s...))
 }
 
-// servicesComeAndGoByFRRK8s checks that while Services come and go the router always has the paths
-// of one that stays.
+// servicesComeAndGoByFRRK8s checks that the router keeps its paths to vip while other Services are
+// created and deleted.
 func servicesComeAndGoByFRRK8s(t *testing.T, router *frr, vip netip.Addr) {
 	const services = 10
 	sessions := router.waitNeighbours(byFRRK8s...)
@@ -122,10 +122,11 @@ func servicesComeAndGoByFRRK8s(t *testing.T, router *frr, vip netip.Addr) {
 	sameSessions(t, sessions, router.waitNeighbours(byFRRK8s...))
 }
 
-// avoided is since when a router is to avoid a node's path, and when it lost it.
+// avoided records when a node's path was marked for graceful shutdown, and when it was withdrawn.
 type avoided struct{ since, gone time.Time }
 
-// watchAvoided looks at the path of a node until the router has lost it.
+// watchAvoided polls the router's path to vip through node until the path is withdrawn, and then
+// sends the times on the returned channel.
 func watchAvoided(t *testing.T, router *frr, vip netip.Addr, node string) <-chan avoided {
 	out := make(chan avoided, 1)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), patience)
@@ -176,13 +177,13 @@ func (f *frr) path(ctx context.Context, a netip.Addr, node string) (there, avoid
 	return false, false, nil
 }
 
-// fastReload is how long a reload of FRR may take for its router to be sure of
-// the pause. On a machine that is so busy that it takes longer, frr-k8s may put
-// the withdrawal in the place of a configuration that FRR has not read yet.
+// fastReload is the longest FRR reload that still guarantees the router its pause before a
+// withdrawal. With slower reloads, frr-k8s may overwrite a configuration with the withdrawal before
+// FRR has read it.
 const fastReload = 5 * time.Second
 
-// checkAvoided fails the test unless a router was asked to avoid a path, and had
-// the pause to do so before it lost it.
+// checkAvoided checks that the path was marked for graceful shutdown, and withdrawn only after a
+// pause. It skips the check if a reload took longer than fastReload.
 func checkAvoided(t *testing.T, began time.Time, seen avoided, reloads []time.Duration) {
 	t.Helper()
 	if slices.ContainsFunc(reloads, func(took time.Duration) bool { return took > fastReload }) {
@@ -216,7 +217,7 @@ func drainByFRRK8sLosesNothing(t *testing.T, release *frrK8sRelease, router *frr
 	f.lostNothing(t)
 }
 
-// exitTimeout is what an announcer has that ends, and the end of its process.
+// exitTimeout is an announcer's shutdown deadline, plus time for the process to exit.
 const exitTimeout = 19*time.Second + 3*time.Second
 
 func endByFRRK8sLosesNothing(t *testing.T, release *frrK8sRelease, router *frr, vip netip.Addr) {

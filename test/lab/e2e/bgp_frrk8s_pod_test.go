@@ -23,17 +23,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/ecmp"
 )
 
-// frrK8sRelease is an frr-k8s as its Go module has it: programs, scripts and
-// manifests.
+// frrK8sRelease contains the programs, scripts and manifests of the frr-k8s Go module.
 type frrK8sRelease struct {
 	module   string // the directory of its source
 	programs string // the directory of its programs
 	daemon   appsv1.DaemonSet
 	startup  corev1.ConfigMap  // FRR's first configuration
-	reloader map[string]string // what the reloader says, by node: a file
+	reloader map[string]string // the reloader's log file, by node
 }
 
-// buildFRRK8s builds the programs of its DaemonSet.
+// buildFRRK8s builds the programs of frr-k8s's DaemonSet.
 func buildFRRK8s(t *testing.T) *frrK8sRelease {
 	t.Helper()
 	if _, err := os.Stat(ecmp.Library + "root/usr/lib/frr/frr-reload.py"); err != nil {
@@ -52,11 +51,11 @@ func buildFRRK8s(t *testing.T) *frrK8sRelease {
 	return r
 }
 
-// leftOut are the kinds of its manifests that have no part in this: its webhook,
-// which sees no object before the API server's own checks do, and metrics.
+// leftOut lists the kinds in frr-k8s's manifests that the test does not install. They include the
+// webhook, which runs only after the API server's own validation, and the metrics.
 var leftOut = []string{"ValidatingWebhookConfiguration", "Deployment", "Service", "Namespace"}
 
-// install gives the API server what its manifests have, until the test ends.
+// install applies frr-k8s's manifests until the test ends.
 func (r *frrK8sRelease) install(t *testing.T) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(r.module, "config/all-in-one/frr-k8s.yaml"))
@@ -106,11 +105,10 @@ func (r *frrK8sRelease) pod(t *testing.T, node string) *corev1.Pod {
 	return found
 }
 
-// frrK8sPod runs what the pod of a node would: all of its containers see the
-// node's network and one another's processes, and the files that they share are
-// where they expect them, whatever the other nodes of the lab have there.
-// frr-k8s's own images are not had, but the same programs. The reloader needs SIGHUP,
-// which a soak under nohup would pass on as ignored.
+// frrK8sPod is a script that imitates the frr-k8s pod, with the same programs but without the
+// images. The containers share the node's network and a PID namespace, and have private mounts at
+// their usual paths. The reloader needs SIGHUP, which would be inherited as ignored in a soak under
+// nohup.
 const frrK8sPod = `set -e
 mount --make-rprivate /
 cp -a /etc/. "$OWN/etc"
@@ -177,7 +175,7 @@ func (r *frrK8sRelease) run(t *testing.T, node string) {
 					env = append(env, e.Name+"="+e.Value)
 				}
 			}
-		case "frr-status": // it looks seldom by itself
+		case "frr-status": // its default poll interval is long
 			env = append(env, "STATUS_ARGS="+field.Replace(strings.Join(append(c.Args, "--poll-interval=5s"), " ")))
 		}
 	}
@@ -210,7 +208,7 @@ func (r *frrK8sRelease) reloads(t *testing.T, node string) []time.Duration {
 	return took
 }
 
-// logTails shows what the containers of a pod have said last.
+// logTails logs the end of each container log in the directory own.
 func logTails(t *testing.T, own string) {
 	t.Helper()
 	logs, err := filepath.Glob(filepath.Join(own, "*.log"))
@@ -230,13 +228,13 @@ func frrK8sModule(t *testing.T) string {
 	return dir
 }
 
-// fitting changes manifests of frr-k8s so that API servers since 1.37 take its
-// objects: they mind the format of numbers, and AS numbers do not fit int32.
+// fitting changes int32 to int64 in frr-k8s's manifests. API servers since 1.37 enforce number
+// formats, and AS numbers do not fit int32.
 func fitting(text []byte) []byte {
 	return bytes.ReplaceAll(text, []byte("format: int32"), []byte("format: int64"))
 }
 
-// routedByFRRK8s is a Service of which the router is told.
+// routedByFRRK8s returns a Service in the pool that is advertised by BGP.
 func routedByFRRK8s(name string) *corev1.Service {
 	s := lab.LoadBalancer("by-frr-k8s", name, "web")
 	s.Annotations = map[string]string{"ccm-baremetal.io/pool": "wide"}

@@ -46,7 +46,7 @@ func TestServiceByFRRK8s(t *testing.T) {
 	atRest(t)
 	makeFRRK8sNamespace(t)
 	overlay(t, "bgp-frr-k8s")
-	defer func() { // before what the test has made goes
+	defer func() { // before the test's objects are deleted
 		must(t, installed.Configure(context.Background(), document))
 		inForce(t, document)
 		startMissing(t)
@@ -68,8 +68,8 @@ func TestServiceByFRRK8s(t *testing.T) {
 	t.Run("LeftoversAreDeleted", leftoversOfFRRK8sAreDeleted)
 }
 
-// restartAnnouncers ends the announcers of the nodes with sessions, and starts
-// them again in some way.
+// restartAnnouncers stops the announcers on the nodes with sessions, and restarts them by calling
+// start.
 func restartAnnouncers(t *testing.T, start func(node string) error) {
 	t.Helper()
 	for _, n := range byFRRK8s {
@@ -82,15 +82,13 @@ func restartAnnouncers(t *testing.T, start func(node string) error) {
 	whole(t)
 }
 
-// startAsEver starts an announcer as the other tests do, with a token that does
-// not end with a Node.
+// startAsEver starts an announcer as the other tests do, with a token that is not bound to a Node.
 func startAsEver(node string) error {
 	_, err := installed.StartAnnouncer(node)
 	return err
 }
 
-// startOnItsNode starts an announcer with a token that tells its node, as those
-// of pods do.
+// startOnItsNode starts an announcer with a token that names its node, as a pod's token does.
 func startOnItsNode(node string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -112,8 +110,7 @@ func makeFRRK8sNamespace(t *testing.T) {
 	}
 }
 
-// frrK8sTypes is a file with frr-k8s's CRDs, as its module has them but for the
-// format of numbers: they do not fit int32, which API servers since 1.37 mind.
+// frrK8sTypes writes frr-k8s's CRDs, adjusted by fitting, to a file and returns its path.
 func frrK8sTypes(t *testing.T) string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(frrK8sModule(t), "config/crd/bases/*.yaml"))
@@ -156,7 +153,7 @@ func givePasswordToFRRK8s(t *testing.T) {
 	must(t, err)
 }
 
-// forgetPasswordOfFRRK8s deletes it, if it is there.
+// forgetPasswordOfFRRK8s deletes the Secret with the router's password, if it exists.
 func forgetPasswordOfFRRK8s(t *testing.T) {
 	err := cluster.Client().CoreV1().Secrets(frrK8s).Delete(bounded(t), bgpSecret, metav1.DeleteOptions{})
 	if !apierrors.IsNotFound(err) {
@@ -173,7 +170,7 @@ func withoutFRRK8s(t *testing.T) {
 	remove(t, s)
 }
 
-// asked waits until `announcer bgp` says some things on a node.
+// asked waits until the output of `announcer bgp` on node contains all words.
 func asked(t *testing.T, node string, words ...string) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%s to say %q", node, words), func(ctx context.Context) error {
@@ -187,8 +184,8 @@ func asked(t *testing.T, node string, words ...string) {
 	})
 }
 
-// frrConfiguration is of an FRRConfiguration what is looked at here. What there
-// is besides is in the golden files.
+// frrConfiguration contains the FRRConfiguration fields that these tests check. Golden files cover
+// the other fields.
 type frrConfiguration struct {
 	Metadata struct {
 		Name            string
@@ -219,7 +216,7 @@ type frrConfiguration struct {
 	}
 }
 
-// frrConfigurations returns what there is, by node.
+// frrConfigurations returns all FRRConfigurations, by node.
 func frrConfigurations(ctx context.Context) (map[string]frrConfiguration, error) {
 	out, err := cluster.Kubectl(ctx, "get", "-n", frrK8s, "frrconfigurations.frrk8s.metallb.io", "-o", "json")
 	if err != nil {
@@ -236,13 +233,13 @@ func frrConfigurations(ctx context.Context) (map[string]frrConfiguration, error)
 	return found, nil
 }
 
-// waitFRRConfigurations waits until exactly some nodes have an object.
+// waitFRRConfigurations waits until exactly the nodes in want have an FRRConfiguration.
 func waitFRRConfigurations(t *testing.T, want ...string) {
 	t.Helper()
 	told(t, func(map[string]frrConfiguration) error { return nil }, want...)
 }
 
-// told waits until exactly some nodes have an object, and a check is content.
+// told waits until exactly the nodes in want have an FRRConfiguration, and check returns nil.
 func told(t *testing.T, check func(map[string]frrConfiguration) error, want ...string) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("FRRConfigurations of %v", want), func(ctx context.Context) error {
@@ -262,7 +259,7 @@ func told(t *testing.T, check func(map[string]frrConfiguration) error, want ...s
 	})
 }
 
-// addresses checks which neighbours each object has.
+// addresses returns a check that each FRRConfiguration has exactly the neighbours in want.
 func addresses(want ...string) func(map[string]frrConfiguration) error {
 	return func(found map[string]frrConfiguration) error {
 		for n, o := range found {
@@ -280,7 +277,8 @@ func addresses(want ...string) func(map[string]frrConfiguration) error {
 	}
 }
 
-// advertises checks which prefixes each object has for all of its neighbours.
+// advertises returns a check that each FRRConfiguration advertises exactly the prefixes in want to
+// all its neighbours.
 func advertises(want ...string) func(map[string]frrConfiguration) error {
 	return func(found map[string]frrConfiguration) error {
 		for n, o := range found {
@@ -329,7 +327,7 @@ func peerWithoutItsSecretIsLeftOut(t *testing.T) {
 	}
 }
 
-// objectWrites counts the writes of FRRConfigurations by announcers.
+// objectWrites returns the announcers' writes to FRRConfigurations after since.
 func objectWrites(t *testing.T, since time.Time) audit.Log {
 	t.Helper()
 	log, err := cluster.Audit(since)
@@ -386,9 +384,8 @@ func driftOfFRRConfigurationIsRepaired(t *testing.T) {
 	}
 }
 
-// announcersWriteTheirOwnAlone tests who may write the objects of frr-k8s. The account of all
-// announcers may write all of these objects. What an announcer's token says of its node limits it
-// to its own.
+// announcersWriteTheirOwnAlone checks that an announcer can write only the FRRConfiguration of the
+// node named in its token, although RBAC lets the shared service account write all of them.
 func announcersWriteTheirOwnAlone(t *testing.T) {
 	first, err := cluster.KubeconfigOn(bounded(t), "n1", product.Namespace, product.Announcer)
 	must(t, err)
@@ -399,7 +396,7 @@ func announcersWriteTheirOwnAlone(t *testing.T) {
 	const harmless = `{"metadata": {"annotations": {"a": "b"}}}`
 	for name, c := range map[string]struct {
 		kubeconfig, object, patch string // no patch: delete
-		refused                   string // empty: done
+		refused                   string // empty if the write is allowed
 	}{
 		"its own":                    {first, "n1", harmless, ""},
 		"delete its own":             {first, "n1", "", ""},
@@ -428,7 +425,7 @@ func announcersWriteTheirOwnAlone(t *testing.T) {
 	told(t, addresses("198.51.100.1", "2001:db8:51::1"), byFRRK8s...)
 }
 
-// report writes what frr-k8s would tell.
+// report creates an object and sets its status, as frr-k8s would.
 func report(t *testing.T, resource, object, status string, flags ...string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "object.json")
@@ -460,8 +457,8 @@ func sessionsOfFRRK8sAreReadBack(t *testing.T) {
 	})
 }
 
-// leftoversOfFRRK8sAreDeleted checks that a node whose announcer dies keeps its object, and an
-// announcer with another document deletes it.
+// leftoversOfFRRK8sAreDeleted checks that a node's FRRConfiguration survives the death of its
+// announcer, and is deleted when the announcer restarts with a configuration without BGP.
 func leftoversOfFRRK8sAreDeleted(t *testing.T) {
 	must(t, installed.Announcer("n2").Kill())
 	must(t, installed.Configure(bounded(t), document))

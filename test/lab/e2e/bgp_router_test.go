@@ -61,8 +61,8 @@ func newFRR(t *testing.T) *frr {
 	return f
 }
 
-// show gives bgpd a command as vtysh does, which takes too much CPU to be polled. A NUL
-// ends the command; three and a status end the answer.
+// show sends a command to bgpd's vty socket, and returns the response. vtysh uses too much CPU for
+// polling. A command ends with a NUL, and a response with three NULs and a status.
 func (f *frr) show(ctx context.Context, command string) (string, error) {
 	conn, err := net.Dial("unix", filepath.Join(f.Dir, "bgpd.vty"))
 	if err != nil {
@@ -86,8 +86,8 @@ func (f *frr) show(ctx context.Context, command string) (string, error) {
 	return text, err
 }
 
-// neighbour is a session as FRR has it. It forgets those that have ended, so
-// only the node's port tells one connection from the next.
+// neighbour is FRR's view of a session. FRR forgets closed sessions, so only the node's port
+// distinguishes one connection from the next.
 type neighbour struct {
 	State        string `json:"bgpState"`
 	Port         int    `json:"portForeign"`
@@ -121,7 +121,8 @@ func (f *frr) neighbours(ctx context.Context) (map[string]neighbour, error) {
 	return found, nil
 }
 
-// waitNeighbours waits for established sessions with exactly some nodes.
+// waitNeighbours waits until exactly the nodes in want have an established session, and returns the
+// sessions.
 func (f *frr) waitNeighbours(want ...string) map[string]neighbour {
 	f.t.Helper()
 	var found map[string]neighbour
@@ -169,8 +170,8 @@ func (f *frr) updates() map[string]int {
 	return last
 }
 
-// paths returns what the router has been told about an address: by node, whether
-// it is a stale path.
+// paths returns the nodes from which the router has a path to a. The value is true if the path is
+// stale.
 func (f *frr) paths(ctx context.Context, a netip.Addr) (map[string]bool, error) {
 	out, err := f.show(ctx, "show bgp ipv4 unicast json")
 	if err != nil {
@@ -205,8 +206,8 @@ func (f *frr) forwards(ctx context.Context, a netip.Addr) ([]string, error) {
 	return nodes, err
 }
 
-// waitForwards waits until the kernel of the router sends packets for an address
-// to exactly some nodes.
+// waitForwards waits until the next hops for a in the router's kernel are exactly the nodes in
+// want.
 func (f *frr) waitForwards(a netip.Addr, want ...string) {
 	f.t.Helper()
 	eventually(f.t, fmt.Sprintf("the router to send packets for %s to %v", a, want), func(ctx context.Context) error {
@@ -228,8 +229,8 @@ func nodeAt(a netip.Addr) string {
 	return a.String()
 }
 
-// flows are 1,000 datagrams a second from the client to the echo of a Service,
-// from so many ports that every next hop has some.
+// flows send 1,000 datagrams a second from the client to a Service's echo port, from enough source
+// ports to use every next hop.
 type flows []*observe.Echo
 
 func newFlows(t *testing.T, a netip.Addr) flows {
@@ -244,7 +245,7 @@ func newFlows(t *testing.T, a netip.Addr) flows {
 	return out
 }
 
-// lostNothing ends them, and fails the test if one datagram was not answered.
+// lostNothing stops the flows, and fails the test if any datagram got no reply.
 func (f flows) lostNothing(t *testing.T) {
 	t.Helper()
 	losses, sent := make([]observe.Loss, len(f)), 0

@@ -21,8 +21,8 @@ import (
 // bgpSecret is the Secret that manifests/bgp lets announcers read.
 const bgpSecret = "bgp-tor"
 
-// routedDocument is document with a router for three of the four nodes, and for
-// those with a label, to which the pools that lie in no subnet are advertised.
+// routedDocument returns the shared configuration plus a BGP peer for three of the four nodes and
+// for nodes with routedLabel. The pools outside the nodes' subnets are advertised to the peer.
 func routedDocument(settings string) string {
 	return document + `- name: wide6
   addresses: ["2001:db8:77::/120"]
@@ -55,7 +55,7 @@ var routed = []string{"n1", "n2", "n3"}
 func TestRoutedService(t *testing.T) {
 	atRest(t)
 	router := newFRR(t)
-	defer restoreDocument(t, router) // before what the test has made goes
+	defer restoreDocument(t, router) // before the test's objects are deleted
 	defer startMissing(t)
 	t.Cleanup(func() { forgetPassword(t) })
 	configureRoutes(t, "")
@@ -78,8 +78,8 @@ func TestRoutedService(t *testing.T) {
 	t.Run("RestartLosesNothing", func(t *testing.T) { routedRestartLosesNothing(t, router, vip) })
 }
 
-// restoreDocument returns to the document of all other tests, and waits until the
-// announcers have taken leave of the router.
+// restoreDocument restores the shared configuration, and waits until the announcers have closed
+// their BGP sessions.
 func restoreDocument(t *testing.T, router *frr) {
 	must(t, installed.Configure(context.Background(), document))
 	inForce(t, document)
@@ -149,7 +149,7 @@ func advertisedWithCommunity(t *testing.T, router *frr, vip netip.Addr) {
 // localPolicyFollowsEndpoints checks that with policy Local the routers use the nodes with
 // endpoints, and every request is answered by a pod of the node that it came through.
 func localPolicyFollowsEndpoints(t *testing.T, router *frr, s *corev1.Service, vip netip.Addr, pods []lab.Pod) {
-	defer func() { // the next part begins with this one undone
+	defer func() { // restore the state for the next subtest
 		must(t, cluster.SetPodReady(bounded(t), pods[2], true))
 		patch(t, s, `{"spec":{"externalTrafficPolicy":"Cluster"}}`)
 		router.waitForwards(vip, routed...)

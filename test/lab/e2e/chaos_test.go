@@ -26,14 +26,14 @@ type fault struct {
 	effect        effect
 }
 
-// An effect is what a fault does to the answers for its node's addresses.
+// An effect describes how a fault affects the announcement of its node's addresses.
 type effect int
 
 const (
 	harmless effect = iota
-	silences        // they may stop before anybody can know, and wait for a takeover
-	ends            // its announcer ends, and the next candidate stands in at once
-	deafens         // the node hears no gossip, so it may not know that it is that candidate
+	silences        // replies may stop without warning, until a failover
+	ends            // the announcer exits, and the next candidate stands in at once
+	deafens         // the node receives no gossip, and may miss that it is the next candidate
 	blinds          // the node does not learn of new homes
 )
 
@@ -55,7 +55,8 @@ func bounds(pair []fault) (unreachable, twice time.Duration) {
 // lost the API server. See pkg/announcer/plan/README.md.
 const passOverTimeout = 20 * time.Second
 
-// broken fails the test, unless one of the faults has kept news of the other from a node. That is a known fault.
+// broken fails the test with how, unless the violation matches a known fault: one of the two faults
+// hid the other from a node, for at most passOverTimeout.
 func broken(t *testing.T, pair []fault, long time.Duration, how error) {
 	t.Helper()
 	if silences.in(pair) && blinds.in(pair) && long <= passOverTimeout {
@@ -65,8 +66,8 @@ func broken(t *testing.T, pair []fault, long time.Duration, how error) {
 	t.Error(how)
 }
 
-// dropGossip drops what goes to a host's gossip port (daddr), or from the host to that
-// of others (saddr).
+// dropGossip returns a function that drops the gossip to a host (direction "daddr") or from it
+// ("saddr").
 func dropGossip(t *testing.T, direction string) func(...string) {
 	return func(hosts ...string) {
 		h, err := cluster.Host(hosts[0])
@@ -76,7 +77,8 @@ func dropGossip(t *testing.T, direction string) func(...string) {
 	}
 }
 
-// faults returns all kinds. Only the first makes a machine unreachable, and cuts notes when.
+// faults returns all kinds of fault. Only the first makes a node unreachable, and records the
+// period in cuts.
 func faults(t *testing.T, cuts cutLog) []fault {
 	return []fault{
 		{"plug", func(h ...string) { cuts.begin(h[0]); cut(t)(h...) }, func(h ...string) { plug(t)(h...); cuts.end(h[0]) }, silences},
@@ -105,8 +107,8 @@ func seeded(t *testing.T) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 0))
 }
 
-// TestRandomFaults has two faults at a time befall 50 addresses, while Services come
-// and go and the API server fails. It plays two rounds, and in a soak goes on for an hour.
+// TestRandomFaults watches 50 addresses and injects two faults at a time, while Services are
+// created and deleted and the API server fails. It runs two rounds, or an hour in a soak.
 func TestRandomFaults(t *testing.T) {
 	const settleTimeout = 2 * time.Minute
 	r := seeded(t)
@@ -128,7 +130,7 @@ func TestRandomFaults(t *testing.T) {
 		distinct(t, allocatedIPs(t, "chaos"), addressSetSize+1)
 		allKnow(t, passing, true)
 		remove(t, passing)
-		allKnow(t, passing, false) // a watch that is still away would be a third fault in the next round
+		allKnow(t, passing, false) // a disconnected watch would be a third fault in the next round
 		f.settled(t, time.Now(), patience)
 	}
 	if !t.Failed() {
@@ -136,7 +138,7 @@ func TestRandomFaults(t *testing.T) {
 	}
 }
 
-// allKnow waits until each announcer knows a Service, or none does.
+// allKnow waits until every announcer has s in its snapshot or, if want is false, until none has.
 func allKnow(t *testing.T, s *corev1.Service, want bool) {
 	t.Helper()
 	eventually(t, "the announcers to catch up with "+s.Name, func(ctx context.Context) error {
@@ -153,8 +155,8 @@ func allKnow(t *testing.T, s *corev1.Service, want bool) {
 	})
 }
 
-// endsAtHome waits until no node settles any more. Each address must then be where the
-// controller has it, so that none is still to move.
+// endsAtHome waits until no node is settling. Each address must then be on its home node, so that
+// no move is pending.
 func (f *addressSet) endsAtHome(t *testing.T, within time.Duration) {
 	eventuallyWithin(t, within, "no node to settle", func(ctx context.Context) error {
 		page, err := debug(ctx, names()[0])
@@ -243,9 +245,9 @@ func twoMACs(replies []observe.Reply) (from time.Time, long time.Duration) {
 	return from, long
 }
 
-// A busy machine, 5 % loss between the nodes and faults of up to 10 s that spare the owner's
-// machine are no reason for any move. A soak takes an hour, with twenty busy loops in the
-// place of the other labs. CCM_BUSY sets another duration.
+// CPU load, 5 % packet loss between nodes, and faults of up to 10 s that leave the owner's node
+// running must move no address. A soak runs for an hour, with twenty busy loops in place of the
+// other labs. CCM_BUSY overrides the duration.
 func TestBusyMachineMovesNoAddress(t *testing.T) {
 	r := seeded(t)
 	atRest(t)

@@ -67,8 +67,8 @@ func outage(requests *observe.Series) time.Duration {
 	return failed[len(failed)-1].Begin.Sub(failed[0].Begin)
 }
 
-// movesOn disturbs the owner of an address while a client sends requests. It wants another
-// owner, and an outage within maxOutage, or twice that beside other tests.
+// movesOn calls disturb while a client sends requests to a. The address must move, and the outage
+// must not exceed maxOutage, or twice that outside a soak.
 func movesOn(t *testing.T, o *observe.Observation, a netip.Addr, disturb func()) {
 	t.Helper()
 	before, err := o.WaitReply(bounded(t), time.Now())
@@ -104,7 +104,8 @@ func testNewAddress(t *testing.T) {
 	}
 }
 
-// shows waits until the output of a command has an exit code, and matches patterns.
+// shows waits until a plugin command exits with code and its output matches all patterns. A
+// negative code accepts any exit code.
 func (p *plugin) shows(args []string, code int, patterns ...string) {
 	p.t.Helper()
 	eventually(p.t, fmt.Sprintf("%v to show %q", args, patterns), func(context.Context) error {
@@ -127,8 +128,8 @@ func (p *plugin) testCheck() {
 	p.shows([]string{"check", a.String()}, 1, `ok +arp`, `fail +tcp/80 +checks/closed is refused`, "targetPort")
 }
 
-// killKubernetes does to the owner of an address what the kill-all scripts of k3s and RKE2 do
-// to its data path. The kubelet stays, and must not count as a sign.
+// killKubernetes destroys the data path on the owner of a, like the kill-all scripts of k3s and
+// RKE2. The kubelet keeps running, and must not count as evidence of health.
 func killKubernetes(t *testing.T, a netip.Addr, before func()) {
 	o := watch(t, a)
 	node := owner(t, o)
@@ -155,7 +156,7 @@ func killKubernetes(t *testing.T, a netip.Addr, before func()) {
 	movesOn(t, o, a, func() {
 		must(t, proxy.Kill())
 		kill(t)(node)
-		// With a neighbour entry of a former owner, the machine would pass requests on to that one.
+		// A stale neighbour entry would make the node forward requests to a former owner.
 		_, err := cluster.Run(bounded(t), node, "sh", "-c", "nft 'delete table ip kube-proxy; delete table ip6 kube-proxy' && ip neighbour flush all")
 		must(t, err)
 	})

@@ -22,7 +22,8 @@ import (
 // announcedCondition is the type of the announcers' condition.
 const announcedCondition = "ccm-baremetal.io/Announced"
 
-// saysAnnounced waits until the condition of a Service says what is wanted.
+// saysAnnounced waits until the Announced condition of s has the given status and reason, and
+// contains message.
 func saysAnnounced(t *testing.T, s *corev1.Service, status metav1.ConditionStatus, reason, message string) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("condition Announced of %s is %s/%s", s.Name, status, reason), func(ctx context.Context) error {
@@ -43,8 +44,8 @@ func saysAnnounced(t *testing.T, s *corev1.Service, status metav1.ConditionStatu
 	})
 }
 
-// The condition follows the announcing node, says why there is none, and the
-// CCM's own condition stays beside it. At rest nothing is written.
+// The Announced condition names the announcing node, or explains why there is none, and leaves the
+// CCM's condition intact. An idle cluster causes no writes.
 func TestAnnouncedConditionTellsTheTruth(t *testing.T) {
 	atRest(t)
 	pods := serve(t, "condition", "web")
@@ -84,8 +85,8 @@ func TestAnnouncedConditionTellsTheTruth(t *testing.T) {
 	}
 }
 
-// With the announcers' account nothing of a Service can be changed but that
-// one condition, whatever RBAC allows.
+// The announcers' service account can change only the Announced condition of a Service, whatever
+// RBAC allows.
 func TestAnnouncersAccountCanChangeOneConditionOnly(t *testing.T) {
 	atRest(t)
 	svc := create(t, lab.LoadBalancer("condition", "narrow", "web"))

@@ -45,8 +45,8 @@ func (c cutLog) begin(node string) {
 }
 func (c cutLog) end(node string) { c[node][len(c[node])-1].to = time.Now() }
 
-// markLag is a second until the next ARP request, one for which a missed probe counts,
-// and beside other labs three for the write.
+// markLag is how long after a node's return its pods may still be marked: 1 s until the next ARP
+// request, 1 s while a missed probe counts and, outside a soak, 3 s for the write.
 var markLag = time.Duration(times(5, 2)) * time.Second
 
 // checkMarks fails the test for each mark of a pod whose machine was reachable. A mark
@@ -119,7 +119,8 @@ func asController(t *testing.T, pod string) kubernetes.Interface {
 
 var dryRun = []string{metav1.DryRunAll}
 
-// wantDenied takes only the policy's own message for a denial, not an error in an expression.
+// wantDenied checks that err is a denial with the admission policy's own message, rather than an
+// error in one of its expressions.
 func wantDenied(t *testing.T, what string, err error, message string) {
 	t.Helper()
 	if !strings.Contains(fmt.Sprint(err), "denied request: ") || !strings.Contains(err.Error(), message) {

@@ -25,7 +25,7 @@ func drainNode(t *testing.T, node string, drain bool) {
 	}))
 }
 
-// What simulate says beforehand is what the network does afterwards.
+// A real drain moves the addresses as the simulate command predicted.
 func TestSimulatedDrainIsWhatThenHappens(t *testing.T) {
 	atRest(t)
 	temporarily(t, withHomes(document))

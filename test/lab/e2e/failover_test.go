@@ -18,14 +18,14 @@ import (
 // healBound is how long an address may need to have one MAC again after a fault has ended.
 const healBound = 6 * time.Second
 
-// A dead machine is found by echo requests. Gossip finds a dead announcer, and a
-// machine that too few others can watch.
+// Pings detect a dead node. Gossip detects a dead announcer, and a dead node that too few peers can
+// ping.
 var (
 	byEcho   = takeover{promises.Failover.Bound(), promises.SlowestFailover.Bound()}
 	byGossip = takeover{promises.FailoverByGossip.Figure, promises.FailoverByGossip.Bound()}
 )
 
-// heal plugs hosts in again and waits until the installation is whole.
+// heal reconnects hosts, and waits until all announcers are ready and see each other.
 func heal(t *testing.T, hosts ...string) {
 	t.Helper()
 	must(t, cluster.Heal(context.Background(), hosts...))
@@ -40,7 +40,7 @@ func whole(t testing.TB) {
 	allSeeAll(t)
 }
 
-// allSeeAll is whole for announcers that need not be Ready yet.
+// allSeeAll is like whole, but does not wait for the announcers to be Ready.
 func allSeeAll(t testing.TB) {
 	t.Helper()
 	eventually(t, "every announcer to see all others", func(ctx context.Context) error {
@@ -72,9 +72,8 @@ func startMissing(t testing.TB) {
 	}
 }
 
-// single waits until exactly one MAC has answered for a whole second after a
-// time, and returns its host. It fails the test if that began later than bound
-// after it.
+// single waits until a single MAC has replied for a full second after from, and returns its host.
+// It fails the test if that second began later than bound after from.
 func single(t testing.TB, o *observe.Observation, from time.Time, bound time.Duration) string {
 	t.Helper()
 	mac, since, err := o.WaitAlone(bounded(t), from, time.Second)
@@ -85,8 +84,8 @@ func single(t testing.TB, o *observe.Observation, from time.Time, bound time.Dur
 	return cluster.HostOf(mac)
 }
 
-// Five times, for a median, a node is cut off and plugged in again, which
-// counts after five seconds. A soak has fifty with an API server, and fifty without.
+// The owner is unplugged five times, to get a median. A restored carrier counts only after five
+// seconds. A soak does this fifty times with an API server, and fifty times without.
 func TestOwnerCutFromTheSwitchIsReplaced(t *testing.T) {
 	atRest(t)
 	_, _, o := serving(t, "cut")
@@ -159,7 +158,7 @@ func rounded(all []time.Duration) []time.Duration {
 	return short
 }
 
-// The owner dies by a pulled plug, or everything on it by a kill.
+// The owner is unplugged, or its processes are killed.
 func TestHardFailureOfTheOwner(t *testing.T) {
 	atRest(t)
 	_, _, o := serving(t, "hard-failure")
@@ -184,8 +183,8 @@ func TestHardFailureOfTheOwner(t *testing.T) {
 	})
 }
 
-// takenOver waits until another node than the lost one answers, alone, and has
-// announced the address. It returns how long the first answer took.
+// takenOver waits until a node other than lost is the only one to reply, and checks that it sent a
+// gratuitous ARP. It returns the time from since to the first reply.
 func takenOver(t *testing.T, o *observe.Observation, lost string, since time.Time) time.Duration {
 	t.Helper()
 	reply, err := o.WaitOther(bounded(t), since, macOf(lost))
@@ -200,8 +199,8 @@ func takenOver(t *testing.T, o *observe.Observation, lost string, since time.Tim
 	return reply.Time.Sub(since)
 }
 
-// A planned stop without stand-ins: every question is answered, and the old owner's last answer
-// comes after the new owner's first.
+// During a planned stop without stand-ins, every ARP request gets a reply, and the old owner's last
+// reply follows the new owner's first.
 func TestSIGTERMOfTheOwnerLosesNoRequest(t *testing.T) {
 	atRest(t)
 	_, _, o := serving(t, "sigterm")
@@ -226,8 +225,8 @@ func TestSIGTERMOfTheOwnerLosesNoRequest(t *testing.T) {
 	}
 }
 
-// For a minute there is no API server, in a soak for five, and the owner dies
-// meanwhile. Slow, because that minute is what is promised.
+// The API server is down for a minute, or five in a soak, and the owner dies during the outage. The
+// test is slow, because the promise covers a full minute.
 func TestAPIServerDownChangesNothing(t *testing.T) {
 	atRest(t)
 	_, _, o := serving(t, "api-down")
@@ -276,8 +275,8 @@ func TestAPIServerDownChangesNothing(t *testing.T) {
 	whole(t)
 }
 
-// A short partition of the announcing node from its peers and the API server,
-// with its link up: on return one node owns, and says so again.
+// The owner is briefly cut off from its peers and the API server, with its interface up. Afterwards
+// one node owns the address, and sends a new gratuitous ARP.
 func TestOwnerAnnouncesAgainAfterAPartition(t *testing.T) {
 	atRest(t)
 	_, a, o := serving(t, "partitioned")
@@ -364,7 +363,7 @@ func TestNodeAddressIsNeverAnnounced(t *testing.T) {
 	}
 }
 
-// Requests are answered as well after minutes as during the first announcements.
+// ARP requests still get replies long after the initial gratuitous ARPs.
 func TestRequestsAreAnsweredForEver(t *testing.T) {
 	atRest(t)
 	_, a, o := serving(t, "repeated")
@@ -382,8 +381,8 @@ func TestRequestsAreAnsweredForEver(t *testing.T) {
 	}
 }
 
-// The announcer's account has no right to Services but to patch their status,
-// of which TestAnnouncersAccountCanChangeOneConditionOnly says more.
+// The announcer's service account may patch only the status of Services. See also
+// TestAnnouncersAccountCanChangeOneConditionOnly.
 func TestAnnouncerCannotWriteServices(t *testing.T) {
 	out, err := cluster.Kubectl(bounded(t), "auth", "can-i", "patch", "services", "--as", "system:serviceaccount:kube-system:announcer")
 	if err == nil || !strings.Contains(out, "no") {

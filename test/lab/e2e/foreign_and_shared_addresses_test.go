@@ -111,7 +111,7 @@ func TestEditedServicePartsUnderANewLeader(t *testing.T) {
 	}
 }
 
-// A static route on the router stands for what Calico or kube-router would advertise.
+// A static route on the router replaces the route that Calico or kube-router would advertise.
 func TestPoolThatOthersAnnounce(t *testing.T) {
 	atRest(t)
 	p := newPlugin(t)
@@ -128,7 +128,7 @@ func TestPoolThatOthersAnnounce(t *testing.T) {
 	t.Cleanup(func() { ipOn(t, lab.Router, "route delete 192.0.2.64") })
 	reachable(t, a)
 	mark := time.Now()
-	time.Sleep(5 * time.Second) // an announcer would have reported trouble by now
+	time.Sleep(5 * time.Second) // an announcer would have reported a problem by now
 	silent(t, neighbour, mark)
 	saysAnnounced(t, s, metav1.ConditionUnknown, "AnnouncedByOthers", "not checked")
 	for _, e := range events(t, "others", "web") {

@@ -74,7 +74,8 @@ func TestOwnerThatDoesNotForward(t *testing.T) {
 	})
 }
 
-// Earlier releases have to elect the same owners. v0.4.0 knows neither the reports nor the rank.
+// Earlier releases must elect the same owners. v0.4.0 supports neither forwarding reports nor the
+// lowered rank.
 func TestOwnerThatDoesNotForwardBesideEarlierReleases(t *testing.T) {
 	for version, commit := range map[string]string{"v0.4.0": lab.WithoutForwardingCheck, "v0.5.0": lab.WithoutTrafficCounters, "v0.6.0": lab.PreviousRelease} {
 		t.Run(version, func(t *testing.T) { breakOwnerBeside(t, commit) })
@@ -121,8 +122,9 @@ func TestNewOwnerThatDoesNotForward(t *testing.T) {
 	t.Fatalf("%s has got no address", broken)
 }
 
-// The lab has no NetworkPolicy. A rule on the owner does what one does on an overlay network if it
-// admits clients and pods: it drops the SYNs of other nodes, unless a further node has masqueraded them.
+// The lab does not enforce NetworkPolicies. A rule on the owner imitates a policy that admits
+// clients and pods on an overlay network: it drops SYNs from other nodes, unless a third node has
+// masqueraded them.
 func TestHealthyOwnerKeepsItsConnections(t *testing.T) {
 	var sources []string
 	for _, n := range cluster.Nodes() {
@@ -191,7 +193,7 @@ func TestOwnerWhoseKubeProxyEnds(t *testing.T) {
 	}
 	t.Logf("requests: %v", requests.Stop())
 
-	// The rules of the former owner know nothing of the new pod.
+	// The former owner's kube-proxy rules lack the new pod.
 	old, err := cluster.Client().CoreV1().Pods("proxy-ends").List(bounded(t), metav1.ListOptions{})
 	must(t, err)
 	fresh := serve(t, "proxy-ends", "web", node)[0]
@@ -221,7 +223,7 @@ func downgrade(t *testing.T, node, commit string) {
 	whole(t)
 }
 
-// runUntilTheEnd runs a command on a node, and another one when the test ends.
+// runUntilTheEnd runs command on node, and runs undo when the test ends.
 func runUntilTheEnd(t *testing.T, node, command, undo string) {
 	t.Helper()
 	run := func(command string) {
@@ -235,8 +237,8 @@ func runUntilTheEnd(t *testing.T, node, command, undo string) {
 // settleBaseline lets a repaired node get its rank back, and other nodes send a SYN through the owner.
 const settleBaseline = 4 * time.Second
 
-// breakOwner runs a command on the owner of an address, and another one when the test ends. It
-// wants requests to fail, and to work again within the promise. It returns the former owner.
+// breakOwner runs command on the owner of a, and repair when the test ends. Requests must fail, and
+// then recover within the promised time. It returns the former owner.
 func breakOwner(t *testing.T, a netip.Addr, within promises.Promise[time.Duration], command, repair string) string {
 	t.Helper()
 	o := watch(t, a)
@@ -257,7 +259,7 @@ func breakOwner(t *testing.T, a netip.Addr, within promises.Promise[time.Duratio
 	return node
 }
 
-// suspicions counts how often announcers have asked others to examine an owner.
+// suspicions counts the peer checks of an owner that announcers have requested.
 func suspicions() (n int) {
 	for _, node := range names() {
 		n += strings.Count(installed.Announcer(node).Log(), "report=Suspected")

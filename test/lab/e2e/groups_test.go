@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// A group is tests that share one lab.
+// A group is a set of tests that share one lab.
 type group struct {
 	ci   []string // make check runs these
 	soak []string // make soak adds these, which are slow or repeat a quicker test
@@ -45,7 +45,7 @@ var groups = map[string]group{
 			"TestThreeAddressesFailSeparately",
 		},
 	},
-	"machines": { // addresses stay with machines that live, and leave those that do not
+	"machines": { // addresses stay on live nodes, and leave dead nodes
 		ci: []string{
 			"TestAddressAnswersAfterEverythingWasOff",
 			"TestAddressesDoNotStayUnreachable",
@@ -126,7 +126,7 @@ var groups = map[string]group{
 			"TestTypeChangedAwayAndBack",
 		},
 	},
-	"routes": { // BGP, and what the product says of itself
+	"routes": { // BGP, and the product's status reports
 		ci: []string{
 			"TestAnnouncedConditionTellsTheTruth",
 			"TestAnnouncerCannotWriteServices",
@@ -169,7 +169,7 @@ var groups = map[string]group{
 // other tests.
 const inEachGroup = "TestRightsAreExactlyThoseThatAreUsed"
 
-// chosenGroup is the one to run, empty for all tests.
+// chosenGroup is the name of the group to run, or empty for all tests.
 var chosenGroup = os.Getenv("CCM_E2E_GROUP")
 
 // choose makes the testing package run the chosen group only.
@@ -192,8 +192,8 @@ func choose() error {
 	return flag.Set("test.run", "^("+strings.Join(tests, "|")+")$")
 }
 
-// checkGroups wants every test to be listed once, so that one that is new or renamed
-// cannot be left out in silence.
+// checkGroups checks that every test is listed exactly once, so that a new or renamed test is not
+// silently skipped.
 func checkGroups() error {
 	listed := map[string]int{"TestMain": 1, inEachGroup: 1}
 	for _, g := range groups {

@@ -24,13 +24,13 @@ import (
 // allocated is the type of the CCM's condition.
 const allocated = "ccm-baremetal.io/Allocated"
 
-// patience bounds every wait for what should take a second or two.
+// patience is the timeout for steps that should take a second or two.
 const patience = expect.Patience
 
-// probeInterval is the interval at which observers ask for an address.
+// probeInterval is the interval between an observer's ARP or NDP requests.
 const probeInterval = 20 * time.Millisecond
 
-// The words of package expect, which every line of these tests is full of.
+// Shorthands for the most frequently used functions of package expect.
 
 func must(t testing.TB, err error) {
 	t.Helper()
@@ -87,8 +87,7 @@ func create(t *testing.T, s *corev1.Service) *corev1.Service {
 	return made
 }
 
-// remove deletes a Service, which may be gone already, and waits until the CCM
-// has had a moment to see it.
+// remove deletes a Service, if it still exists.
 func remove(t *testing.T, s *corev1.Service) {
 	t.Helper()
 	err := cluster.Client().CoreV1().Services(s.Namespace).Delete(context.Background(), s.Name, metav1.DeleteOptions{})
@@ -123,8 +122,8 @@ func address(t *testing.T, s *corev1.Service) netip.Addr {
 	return addrs[0]
 }
 
-// serving is a Service with pods on all nodes, an address, and an observer that
-// has heard its first answer.
+// serving creates a Service with pods on all nodes, and waits until it is reachable. It returns the
+// Service, its address, and an observation of the address.
 func serving(t *testing.T, namespace string) (*corev1.Service, netip.Addr, *observe.Observation) {
 	t.Helper()
 	serve(t, namespace, "web")
@@ -135,8 +134,8 @@ func serving(t *testing.T, namespace string) (*corev1.Service, netip.Addr, *obse
 	return s, a, o
 }
 
-// reachable waits until a request through the address reaches a pod: the
-// kube-proxies learn of it when the announcers do, and take longer.
+// reachable waits until a request to a reaches a pod. kube-proxy takes longer than the announcers
+// to apply a new address.
 func reachable(t *testing.T, a netip.Addr) {
 	t.Helper()
 	eventually(t, "a request through "+a.String()+" to be answered", func(ctx context.Context) error {
@@ -264,15 +263,14 @@ func distinct(t *testing.T, found map[string]string, n int) {
 	}
 }
 
-// serviceWrites returns how many writes to Services the CCM has made since a
-// time. What was refused is none: an announcer may write the other condition at
-// the same moment, and then the CCM looks again.
+// serviceWrites counts the CCM's successful writes to Services after since. Rejected writes do not
+// count, because an announcer's concurrent write can cause a conflict, and the CCM then retries.
 func serviceWrites(t *testing.T, since time.Time) int {
 	t.Helper()
 	return len(serviceAttempts(t, since).Succeeded())
 }
 
-// serviceAttempts returns these writes, and those that were refused.
+// serviceAttempts returns the CCM's writes to Services after since, including rejected writes.
 func serviceAttempts(t *testing.T, since time.Time) audit.Log {
 	t.Helper()
 	log, err := cluster.Audit(since)
@@ -280,9 +278,8 @@ func serviceAttempts(t *testing.T, since time.Time) audit.Log {
 	return log.User("kube-system/ccm-baremetal").Writes().Where(func(e audit.Event) bool { return e.Resource == "services" })
 }
 
-// unanswered returns the questions for an address since a time that had no
-// answer. A machine that is busy takes its time to answer, and the observer to
-// hear it: only what stays so counts.
+// unanswered returns the ARP or NDP requests after since that got no reply. It waits up to three
+// seconds for late replies, which are common on a busy machine.
 func unanswered(o *observe.Observation, since time.Time) []observe.Question {
 	end := time.Now().Add(-200 * time.Millisecond)
 	lost := o.Unanswered(since, end)
@@ -293,7 +290,8 @@ func unanswered(o *observe.Observation, since time.Time) []observe.Question {
 	return lost
 }
 
-// written says what both programs have written since, Leases aside.
+// written returns an error that lists the writes of the CCM and the announcers after since, or nil
+// if there were none. It ignores Leases.
 func written(since time.Time) error {
 	log, err := cluster.Audit(since)
 	if err != nil {
@@ -309,9 +307,8 @@ func written(since time.Time) error {
 	return nil
 }
 
-// calm waits until neither program has written anything for a time, Leases
-// aside, and returns when that had passed: what is counted from then on is none
-// of what was on its way before.
+// calm waits for a period of the given length in which neither program writes anything but Leases,
+// and returns its end. Writes after that time were not already in flight.
 func calm(t *testing.T, length time.Duration) (end time.Time) {
 	t.Helper()
 	eventuallyWithin(t, 6*time.Minute, "nothing to be written for "+length.String(), func(context.Context) error {

@@ -18,8 +18,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// announceFrom tells everybody on the LAN that a host has an address, as a
-// machine does that was given it by mistake.
+// announceFrom sends a gratuitous ARP for a from host, like a misconfigured host would, and returns
+// the host's MAC.
 func announceFrom(t *testing.T, host string, a netip.Addr) (mac string) {
 	t.Helper()
 	h, err := cluster.Host(host)
@@ -49,8 +49,8 @@ func layer2Metrics(ctx context.Context, node string) (string, error) {
 	return cluster.Get(ctx, node, fmt.Sprintf("http://127.0.0.1:%d/metrics", product.HTTPPort))
 }
 
-// A station that is none of ours claims an address: the owner goes on, insists
-// once, and says who it is.
+// A foreign host claims an address. The owner keeps the address, defends it once, and reports the
+// host.
 func TestForeignStationIsNamed(t *testing.T) {
 	atRest(t)
 	_, a, o := serving(t, "foreign")
@@ -90,8 +90,8 @@ func TestForeignStationIsNamed(t *testing.T) {
 	}
 }
 
-// While an announcer runs, and after it was killed, its node's link is what it
-// was: no address, no promiscuity, no group that nobody else has joined.
+// Neither a running nor a killed announcer leaves changes on its node's interface: no address, no
+// promiscuous mode, and no extra multicast group.
 func TestKilledAnnouncerLeavesNothingOnTheNode(t *testing.T) {
 	atRest(t)
 	_, a, o := serving(t, "kill")
@@ -123,7 +123,7 @@ func TestKilledAnnouncerLeavesNothingOnTheNode(t *testing.T) {
 	whole(t)
 }
 
-// state is what a node's links are like: addresses, flags and promiscuity.
+// state returns the addresses, flags and promiscuity of the node's eth0.
 func state(t *testing.T, node string) string {
 	t.Helper()
 	out := ""
@@ -135,7 +135,7 @@ func state(t *testing.T, node string) string {
 	return out
 }
 
-// packetSockets counts those of a node's network namespace.
+// packetSockets counts the packet sockets in the node's network namespace.
 func packetSockets(t *testing.T, node string) int {
 	t.Helper()
 	text, err := cluster.Run(bounded(t), node, "cat", "/proc/net/packet")

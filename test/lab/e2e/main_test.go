@@ -23,10 +23,9 @@ import (
 // nodes is the size of the shared lab.
 const nodes = 4
 
-// document is the configuration of the shared installation. Addresses of wide
-// lie in no subnet of the lab: they are announced on the default route's link.
-// Nodes come and go here all the time, so they do not settle: the tests about
-// that configure it.
+// document is the configuration of the shared installation. The pool wide is outside the lab's
+// subnets, so it is announced on the default route's interface. Settling is off, because nodes
+// restart all the time. Tests that need it turn it on.
 var document = `apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
 membership: {settle: 0s}
@@ -38,7 +37,7 @@ membership: {settle: 0s}
   autoAssign: false
 `
 
-// cluster and installed are what TestMain has made.
+// cluster and installed are set by TestMain.
 var (
 	cluster   *lab.Lab
 	installed *product.Product
@@ -81,8 +80,7 @@ func run(m *testing.M) (code int, err error) {
 	return code, nil
 }
 
-// printLastLogs prints the end of what the programs of the installation have said,
-// for the lab and its logs are gone when the tests are.
+// printLastLogs prints the end of the CCMs' and announcers' logs, which are deleted with the lab.
 func printLastLogs(w io.Writer) {
 	for _, p := range cluster.Processes() {
 		if !strings.HasPrefix(p.Name, product.CCM) && p.Name != product.Announcer {

@@ -19,7 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// logMark is how far the logs of the announcers had come.
+// A logMark records the length of each announcer's log, by node.
 type logMark map[string]int
 
 func markLogs() logMark {
@@ -30,14 +30,14 @@ func markLogs() logMark {
 	return m
 }
 
-// since returns what an announcer has logged since then. One that was started
-// anew has a log of its own.
+// since returns the log of the node's announcer after the mark. A restarted announcer has a new
+// log.
 func (m logMark) since(node string) string {
 	text := installed.Announcer(node).Log()
 	return text[min(m[node], len(text)):]
 }
 
-// several is Services with an address each, observed from the client.
+// several creates n Services, and returns the client's observation of each address.
 func several(t *testing.T, namespace string, n int) map[netip.Addr]*observe.Observation {
 	t.Helper()
 	serve(t, namespace, "web")
@@ -61,8 +61,8 @@ func several(t *testing.T, namespace string, n int) map[netip.Addr]*observe.Obse
 	return all
 }
 
-// Two nodes are cut from the other two, and from nothing else. When that is
-// over there is one owner again in time, without help.
+// Two nodes are cut off from the other two, but from nothing else. After the partition heals, each
+// address must soon have one owner, without intervention.
 func TestPartitionHealsToOneOwner(t *testing.T) {
 	atRest(t)
 	all := several(t, "partition", 4)
@@ -78,9 +78,8 @@ func TestPartitionHealsToOneOwner(t *testing.T) {
 	}
 }
 
-// The gossip port alone is dropped between all nodes at once. Each announcer
-// then hears nobody, but the owners still answer: no address changes hands,
-// neither while it lasts nor when it is over.
+// Only the gossip port is blocked, between all nodes at once. Each announcer is isolated, but the
+// owners still reply. No address may move, during the fault or after it.
 func TestGossipAloneMakesNoTwoOwners(t *testing.T) {
 	atRest(t)
 	all := several(t, "gossip", 12)
@@ -117,7 +116,7 @@ func TestGossipAloneMakesNoTwoOwners(t *testing.T) {
 	}
 }
 
-// aloneEach reports an announcer that sees others.
+// aloneEach returns an error if any announcer sees another member.
 func aloneEach(ctx context.Context) error {
 	for _, n := range names() {
 		page, err := debug(ctx, n)
@@ -180,8 +179,8 @@ func TestKeyIsReplacedWithoutRestart(t *testing.T) {
 	}
 }
 
-// An announcer that starts while the API server is away says so and answers
-// nothing; the others go on.
+// An announcer that starts while the API server is down reports that, and announces nothing. The
+// other announcers continue.
 func TestRestartWithoutAPIServerStaysPassive(t *testing.T) {
 	atRest(t)
 	_, _, o := serving(t, "passive")

@@ -22,8 +22,7 @@ func TestMetricsAreServed(t *testing.T) {
 		}
 		documented(t, page, "announcer_")
 	})
-	// The CCM shows its metrics to those only whom the API server knows, and
-	// who may see them.
+	// The CCM serves metrics only to authenticated and authorized clients.
 	t.Run("CCM", func(t *testing.T) {
 		eventually(t, "the leader to show its metrics", func(ctx context.Context) error {
 			for i := range 2 {
@@ -48,8 +47,8 @@ func TestMetricsAreServed(t *testing.T) {
 	})
 }
 
-// documented looks up every metric of ours on a page in the reference, which is
-// made from texts of tests and not from running programs.
+// documented checks that the reference lists every metric on page that starts with prefix. The
+// reference is generated from test data, not from running programs.
 func documented(t *testing.T, page, prefix string) {
 	t.Helper()
 	root, err := lab.Root(bounded(t))

@@ -24,7 +24,7 @@ import (
 // store is the namespace in which mistakes are made.
 const store = "store"
 
-// outcome is what becomes of a client's requests.
+// An outcome summarizes the results of a client's requests.
 type outcome string
 
 const (
@@ -35,10 +35,11 @@ const (
 	byChance  outcome = "two machines answer ARP"
 )
 
-// A mistake is a row of the table. Patterns are matched with single spaces for all white space.
+// A mistake is a test case. White space in the output is collapsed to single spaces before patterns
+// are matched.
 type mistake struct {
 	name  string
-	quick bool // it is made without CCM_SOAK too
+	quick bool // also runs without CCM_SOAK
 	make  func(*scene)
 
 	requests  outcome
@@ -51,7 +52,7 @@ type mistake struct {
 	everywhere     string // in status, check and explain
 }
 
-// scene is a Service in the making, with one TCP port and a pod on each node.
+// A scene builds a Service, which by default has one TCP port and a pod on each node.
 type scene struct {
 	*testing.T
 	plugin  *plugin
@@ -85,7 +86,8 @@ func (s *scene) pods(on ...string) []lab.Pod {
 	return serve(s.T, store, s.service.Name, on...)
 }
 
-// deployment gives the Service one whose pods cannot be created: their account does not exist.
+// deployment backs the Service with a Deployment whose pods cannot be created, because their
+// service account does not exist.
 func (s *scene) deployment(replicas int) {
 	name := s.service.Name
 	s.service.Spec.Selector[lab.AppLabel] = name
@@ -126,7 +128,7 @@ func (s *scene) served() netip.Addr {
 	return a
 }
 
-// routed is served for an address that n1, n2 and n3 advertise by BGP alone.
+// routed is like served, but n1, n2 and n3 advertise the address by BGP only.
 func (s *scene) routed() netip.Addr {
 	s.byBGP = true
 	router := &frr{ecmp.Start(s.T, cluster, ecmp.RouterConfig(s.T)), s.T}
@@ -138,7 +140,7 @@ func (s *scene) routed() netip.Addr {
 	return a
 }
 
-// firewall gives a pod a rule for what it receives.
+// firewall adds an nftables input rule to pod.
 func (s *scene) firewall(pod lab.Pod, rule string) {
 	p, err := cluster.StartInPod(pod, "firewall", []string{"nft", "table inet f { chain c { type filter hook input priority 0; " + rule + "; }; }"}, nil)
 	must(s.T, err)
@@ -220,8 +222,8 @@ func (s *scene) answerers(a netip.Addr) (hosts []string) {
 	return hosts
 }
 
-// visit sends requests from the client. With one working pod of four, all of them fail once
-// in a million times.
+// visit sends 48 requests from the client. If one pod of four works, the chance that all fail is
+// one in a million.
 func (s *scene) visit(a netip.Addr) outcome {
 	const requests = 48
 	ipOn(s.T, lab.Client, "neighbour flush all")
@@ -264,8 +266,8 @@ func firstFinding(status string) (row string) {
 	return row
 }
 
-// settle waits for what lags by design: the condition, and the announcers' notice of a fault.
-// It returns the condition, which is empty for a Service without an address.
+// settle waits until the Announced condition and the status command reflect m, because both lag by
+// design. It returns the condition, which is empty for a Service without an address.
 func (s *scene) settle(m mistake) (c metav1.Condition) {
 	eventuallyWithin(s.T, time.Minute, "the condition Announced to be "+m.announced, func(context.Context) error {
 		now := get(s.T, s.service)
@@ -284,7 +286,7 @@ func (s *scene) settle(m mistake) (c metav1.Condition) {
 	return c
 }
 
-// ask runs a command once, and logs what a user would see.
+// ask runs a plugin command once, logs its output, and checks that the output matches all patterns.
 func (s *scene) ask(line string, patterns ...string) (out string, code int) {
 	out, code = s.plugin.run(strings.Fields(line)...)
 	s.Logf("$ kubectl baremetal %s\n%s[exit code %d]", line, out, code)
@@ -296,7 +298,8 @@ func (s *scene) ask(line string, patterns ...string) (out string, code int) {
 	return out, code
 }
 
-// checkReports compares the reports with the table, and with what the client meets.
+// checkReports compares the condition and the plugin's output with m, and with the results of the
+// client's requests.
 func (s *scene) checkReports(m mistake) {
 	condition, key := s.settle(m), store+"/"+s.service.Name
 	requests, answerers := noAddress, []string(nil)
@@ -338,7 +341,8 @@ func (s *scene) checkReports(m mistake) {
 	}
 }
 
-// checkOwner wants all reports to name the node that the client hears. The condition may lag.
+// checkOwner checks that check, explain and the condition all name node as the owner. The condition
+// may lag.
 func (s *scene) checkOwner(node, check, explain string) {
 	if !matches(`owner `+node+` announces it`, check) || !matches(`announced by `+node+`,`, explain) {
 		s.Errorf("%s answers, and check or explain name another node", node)
@@ -346,7 +350,8 @@ func (s *scene) checkOwner(node, check, explain string) {
 	saysAnnounced(s.T, s.service, metav1.ConditionTrue, "Layer2", " from "+node)
 }
 
-// checkHistory wants no move since the network was broken, also when it is whole again.
+// checkHistory checks that the history shows no move since the network was broken, both before and
+// after the repair.
 func (s *scene) checkHistory(key string) {
 	for _, heals := range []bool{false, true} {
 		if heals {

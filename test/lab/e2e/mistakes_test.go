@@ -33,7 +33,7 @@ bgp:
   peers: [{name: tor, address: 198.51.100.1, asn: 64501, connectTime: 1s, nodeSelector: kubernetes.io/hostname!=n4}]
 `
 
-// mistakes are ordinary mistakes and faults, with what a client meets and what the reports say.
+// mistakes lists common mistakes and faults, with the expected request results and reports.
 var mistakes = []mistake{
 	{
 		name: "NothingIsWrong", quick: true, make: func(s *scene) { s.expose() },

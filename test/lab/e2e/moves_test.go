@@ -102,8 +102,8 @@ func restartCalico(t *testing.T, _ string) {
 	}
 }
 
-// startOneByOne is the step from another product: its announcers are gone, clients still
-// send to its owners, and ours start on one node after the other for the first time.
+// startOneByOne imitates a migration from another product. Its announcers are gone, clients still
+// send to its owners, and our announcers start for the first time, one node after another.
 func startOneByOne(t *testing.T, _ string) {
 	kill(t)(names()...)
 	forgetThePast(t)
@@ -119,8 +119,8 @@ func startOneByOne(t *testing.T, _ string) {
 	}
 }
 
-// testCordons runs a scenario in which two nodes are cordoned in turn, as kured does. The second
-// fills the first one up again.
+// testCordons cordons two nodes in turn, as kured does. The second node's addresses refill the
+// first node.
 func (f *addressSet) testCordons(t *testing.T) {
 	nobodySettles(t)
 	for _, node := range names()[:2] {
@@ -139,7 +139,7 @@ func (f *addressSet) testCordons(t *testing.T) {
 	}
 }
 
-// testBriefOutage runs a scenario in which a machine is back long before Kubernetes would miss it.
+// testBriefOutage disconnects a node, and reconnects it long before Kubernetes would notice.
 func (f *addressSet) testBriefOutage(t *testing.T) {
 	l := f.lose(t, 1, cut(t))
 	after := f.settled(t, time.Now(), healBound)

@@ -227,7 +227,7 @@ func (s *scene) probes() (c labComparison) {
 	return c
 }
 
-// compareProbes wants each attempt to end in a way that the model allows for its path.
+// compareProbes checks that each probe has a result that the model allows for its path.
 func (s *scene) compareProbes(m builtModel) {
 	c := s.probes()
 	if len(c.Through) == 0 || len(c.Pods) == 0 || !slices.Equal(c.Serving, m.Serving()) {

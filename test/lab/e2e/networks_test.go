@@ -18,7 +18,7 @@ import (
 // secondPool is in the LAN of addSecondLAN.
 const secondPool = "- {name: second, autoAssign: false, addresses: [192.0.2.100-192.0.2.109, \"2001:db8:2::100/124\"]}\n"
 
-// namedLinks announces secondPool on the links of a name.
+// namedLinks returns advertisements that announce secondPool on the named interface.
 func namedLinks(link string) string {
 	return "advertisements: [{name: lan, pools: [lan], layer2: {}}, {name: second, pools: [second], layer2: {interfaces: [" + link + "]}}]\n"
 }
@@ -54,7 +54,7 @@ func addSecondLAN(t *testing.T) {
 	}
 }
 
-// reversePath sets the rp_filter that counts for a link of a host.
+// reversePath sets the effective rp_filter mode of an interface on host.
 func reversePath(t *testing.T, host, link string, mode int) {
 	_, err := cluster.Run(bounded(t), host, "sh", "-c", fmt.Sprintf("cd /proc/sys/net/ipv4/conf; echo 0 >all/rp_filter; echo %d >%s/rp_filter", mode, link))
 	must(t, err)
@@ -127,9 +127,9 @@ func testOnLinkRoute(t *testing.T) {
 	}
 }
 
-// testAllStartWithASecondLink starts all announcers with a second link. The kernels' neighbour
-// tables do not know the MACs of the second links, so an announcer may hear another before it knows
-// that one for a member.
+// testAllStartWithASecondLink starts all announcers with a second interface. Its MACs are not in
+// the kernels' neighbour tables, so an announcer may receive another's frames before it can
+// recognize the sender as a member.
 func testAllStartWithASecondLink(t *testing.T) {
 	addSecondLAN(t)
 	enforce(t, withPlainHash(withHomes(document)+secondPool+namedLinks("eth1")))
@@ -167,7 +167,7 @@ func testBridgeLosesItsUplink(t *testing.T) {
 	}
 	enforce(t, withHomes(document)+secondPool+namedLinks("br-ex"))
 	services := oneForEachNode(t, "uplink", "second", corev1.IPv4Protocol)
-	time.Sleep(healBound) // the nodes have heard each other there
+	time.Sleep(healBound) // the nodes have exchanged hellos on br-ex
 	var longest time.Duration
 	var stops []func()
 	for a := range services {
@@ -183,9 +183,9 @@ func testBridgeLosesItsUplink(t *testing.T) {
 	}
 }
 
-// testAnycastGateway runs a scenario in which the router imitates a leaf of EVPN with an anycast
-// gateway: its ARP requests do not reach the stand-in. No node can tell, so doctor has to name the
-// cause, and its remedy has to work.
+// testAnycastGateway makes the router imitate an EVPN leaf with an anycast gateway, whose ARP
+// requests do not reach the stand-in. No node can detect this, so doctor must name the cause, and
+// its remedy must work.
 func testAnycastGateway(t *testing.T) {
 	p := newPlugin(t)
 	addRack(t)

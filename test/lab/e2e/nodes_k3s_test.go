@@ -19,8 +19,8 @@ import (
 // default that is five minutes.
 const refreshInterval = time.Second
 
-// k3sCloud answers as the cloud provider of k3s does: it knows a Node once the agent has
-// reported its addresses, and names it k3s://NODE.
+// k3sCloud imitates the cloud provider of k3s. It recognizes a Node once the agent has reported its
+// addresses, and gives it the ID k3s://NODE.
 type k3sCloud struct {
 	cloudprovider.Interface // the controller calls only the methods below
 	addresses               sync.Map
@@ -44,7 +44,7 @@ func (c *k3sCloud) InstanceMetadata(_ context.Context, n *corev1.Node) (*cloudpr
 	return &cloudprovider.InstanceMetadata{ProviderID: n.Spec.ProviderID}, nil // leaves the Node as it is
 }
 
-// report does what an agent with --node-ip and --node-external-ip does.
+// report records a Node's addresses, like a k3s agent with --node-ip and --node-external-ip.
 func (c *k3sCloud) report(name, internal, external string) {
 	c.addresses.Store(name, []corev1.NodeAddress{
 		{Type: corev1.NodeInternalIP, Address: internal},
@@ -65,8 +65,8 @@ func startK3sController(t *testing.T) *k3sCloud {
 	return cloud
 }
 
-// k3s keeps its own cloud controller, so two of them see each new Node. Whichever comes
-// first initializes it, the Node gets the addresses that k3s knows, and then both rest.
+// k3s runs its own cloud controller, so two controllers see each new Node. The first one
+// initializes it, the Node gets the addresses from k3s, and then both stop writing.
 func TestSecondCloudControllerDoesNotFightWithOurs(t *testing.T) {
 	atRest(t)
 	k3s := startK3sController(t)

@@ -56,8 +56,8 @@ func managed(t *testing.T) (*lab.Management, dynamic.Interface) {
 	return m, hostsOf(t, m.RESTConfig())
 }
 
-// serveHosts makes a cluster serve BareMetalHosts, and the CCM may read them:
-// by the file of manifests/capi/management.
+// serveHosts installs the BareMetalHost CRD, and grants the CCM read access with the RBAC from
+// manifests/capi/management.
 func serveHosts(t *testing.T, kubectl func(context.Context, ...string) (string, error)) {
 	t.Helper()
 	root, err := lab.Root(bounded(t))
@@ -94,8 +94,8 @@ func hostsOf(t *testing.T, config *rest.Config) dynamic.Interface {
 	return client
 }
 
-// A host is a BareMetalHost to be made. Its zero values are those of one that
-// runs: powered on, provisioned, operational status OK.
+// A host describes a BareMetalHost. Zero values mean powered on, provisioned, and operational
+// status OK.
 type host struct {
 	name        string
 	state       string
@@ -106,7 +106,7 @@ type host struct {
 	address     string    // that inspection found; empty: none
 }
 
-// put creates a BareMetalHost as Metal3 has it, or brings it to another state.
+// put creates or updates a BareMetalHost, as Metal3 would.
 func put(t *testing.T, client dynamic.Interface, h host) *unstructured.Unstructured {
 	t.Helper()
 	hosts := client.Resource(hostResource).Namespace(hostNamespace)
@@ -141,7 +141,7 @@ func put(t *testing.T, client dynamic.Interface, h host) *unstructured.Unstructu
 	return now
 }
 
-// inspected creates what inspection has found out about a host.
+// inspected creates the HardwareData that Metal3's inspection would produce for h.
 func inspected(t *testing.T, client dynamic.Interface, h host) {
 	t.Helper()
 	data := object("HardwareData", h.name)
@@ -169,8 +169,8 @@ func orElse(text, otherwise string) string {
 	return text
 }
 
-// joinAs creates a Node whose kubelet has set a providerID, as join does one
-// without. It may be gone when the test ends.
+// joinAs is like join, but the Node's kubelet has set a providerID. The Node may be deleted before
+// the test ends.
 func joinAs(t *testing.T, name, providerID, ip string) {
 	t.Helper()
 	nodes := cluster.Client().CoreV1().Nodes()
@@ -201,7 +201,7 @@ func initialized(t *testing.T, names ...string) {
 	})
 }
 
-// restore configures the shared installation as it was, after the test.
+// restore restores the shared configuration when the test ends.
 func restore(t *testing.T) {
 	t.Cleanup(func() {
 		if err := installed.Configure(context.Background(), document); err != nil {

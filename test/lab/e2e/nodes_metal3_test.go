@@ -15,7 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// shutdownTaint is that of a Node whose machine is off.
+// shutdownTaint marks a Node whose machine is powered off.
 const shutdownTaint = "node.cloudprovider.kubernetes.io/shutdown"
 
 // metal3 is the configuration of the shared installation with hosts.
@@ -27,13 +27,13 @@ var metal3 = document + `nodes:
   metal3: {namespace: hosts, kubeconfigSecret: %s, hostAddresses: true, labels: [rack]}
 `
 
-// goneAfter is that of the configuration.
+// goneAfter must match nodes.goneAfter in metal3.
 const goneAfter = 10 * time.Second
 
 const managementSecret = "ccm-baremetal-management"
 
-// A row is one of the decision table: a host, and what becomes of the NotReady
-// Node of the same name.
+// A row of the decision table contains a host, and the expected result for the NotReady Node of the
+// same name.
 type row struct {
 	host
 	providerID string // default: the form of CAPM3, for the Metal3Machine of the Node's name
@@ -82,20 +82,20 @@ var table = []row{
 	{host: host{name: "row-off-paused", off: true, annotation: paused, consumer: [2]string{"Metal3Machine", "row-off-paused"}}, unknown: "HostFrozen"},
 }
 
-// used is a host in use by the Metal3Machine of its Node.
+// used returns a host that is consumed by its Node's Metal3Machine.
 func used(name, state string) host {
 	return host{name: name, state: state, consumer: [2]string{"Metal3Machine", name}}
 }
 
-// frozen is a host that would be evidence, if it were to be believed.
+// frozen returns a deprovisioning host with an annotation that makes its status untrustworthy.
 func frozen(name, annotation string) host {
 	return host{name: name, state: "deprovisioning", annotation: annotation}
 }
 
-// Every row of the decision table, with the real API servers: what is said of
-// the Nodes, which are tainted, and which are deleted, once that is allowed. The
-// management cluster dies at each stage; Services notice nothing of all that. Slow,
-// because each stage waits for deletions that must not come.
+// This test runs every row of the decision table against real API servers. It checks the reports
+// and taints of the Nodes and, once deletion is enabled, which Nodes are deleted. The management
+// cluster fails at each stage, and Services must be unaffected. The test is slow, because each
+// stage waits to rule out wrong deletions.
 func TestMachinesOfMetal3(t *testing.T) {
 	atRest(t)
 	s, a, o := serving(t, "metal3")
@@ -177,8 +177,8 @@ func labels(t *testing.T, name string, want map[string]string) {
 	})
 }
 
-// waitForVerdicts waits until every row has got its verdict, and then some time for
-// others that it must not have.
+// waitForVerdicts waits until every row has its expected verdict, and then waits longer to rule out
+// wrong verdicts.
 func waitForVerdicts(t *testing.T, rows []row) {
 	t.Helper()
 	eventually(t, "the verdicts", func(ctx context.Context) error {
@@ -203,7 +203,8 @@ func waitForVerdicts(t *testing.T, rows []row) {
 	}
 }
 
-// missingVerdict says what of its verdict a row does not have yet.
+// missingVerdict returns an error if the expected event, log message or taint of r is still
+// missing.
 func missingVerdict(t *testing.T, r row) error {
 	switch {
 	case r.gone != "" && !strings.Contains(suspected(t, r.name), r.gone):
@@ -216,7 +217,7 @@ func missingVerdict(t *testing.T, r row) error {
 	return nil
 }
 
-// suspected returns the event that says that a Node may be deleted.
+// suspected returns the node's PossibleNodeDeletion event, or "" if there is none.
 func suspected(t *testing.T, node string) string {
 	t.Helper()
 	for _, e := range events(t, "", node) {
@@ -234,9 +235,9 @@ func logged(text string) bool {
 	})
 }
 
-// deletionsSurviveOutages lets Nodes be deleted, of which some are due at once,
-// while the management cluster is away and after it is back: none in the outage
-// and for goneAfter after it, and then no more than a tenth, all of them gone.
+// deletionsSurviveOutages enables Node deletion while the management cluster is down and some Nodes
+// are already due. No Node may be deleted until goneAfter has passed since the outage ended. Then
+// at most a tenth may be deleted, and only Nodes whose machines are gone.
 func deletionsSurviveOutages(t *testing.T, management *lab.Management, rows int) {
 	t.Helper()
 	overlay(t, "delete-nodes")
@@ -274,8 +275,8 @@ func deletionsSurviveOutages(t *testing.T, management *lab.Management, rows int)
 	}
 }
 
-// deletedAfter fails the test if the CCM has deleted a Node before a time: what
-// was seen before an outage does not count after it.
+// deletedAfter fails the test if the CCM deleted a Node before earliest. Observations from before
+// an outage must not count after it.
 func deletedAfter(t *testing.T, earliest time.Time) {
 	t.Helper()
 	log, err := cluster.Audit(time.Time{})

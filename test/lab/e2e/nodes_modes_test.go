@@ -15,15 +15,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 )
 
-// balancersOnly is the flag of docs/nodes.md for clusters whose Nodes are
-// another program's business.
+// balancersOnly is the flag from docs/nodes.md for clusters in which another program manages the
+// Nodes.
 const balancersOnly = "--controllers=configuration-controller,gossip-key-controller,service-lb-controller"
 
-// nodesOnly is that for clusters whose Services are.
+// nodesOnly is the flag for clusters in which another program manages the Services.
 const nodesOnly = "--controllers=*,-service-lb-controller,-gossip-key-controller"
 
-// restartCCMs ends the CCMs and starts n others with more flags. It may be
-// called when the test is over.
+// restartCCMs stops the CCMs, and starts n new ones with additional flags. It may be called from a
+// cleanup function.
 func restartCCMs(t *testing.T, n int, flags ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -39,8 +39,8 @@ func restartCCMs(t *testing.T, n int, flags ...string) {
 	}
 }
 
-// alone has one CCM run, with more flags, until the test is over. It returns a
-// function that fails the test if that one has complained.
+// alone runs a single CCM with additional flags until the test ends. The returned function fails
+// the test if that CCM has logged a warning or an error.
 func alone(t *testing.T, flags ...string) (complaints func()) {
 	t.Helper()
 	t.Cleanup(func() { restartCCMs(t, 2) })
@@ -59,8 +59,7 @@ func alone(t *testing.T, flags ...string) (complaints func()) {
 	}
 }
 
-// Without its controllers of Nodes the CCM gives addresses to Services, touches
-// no Node, and finds nothing to complain about.
+// Without its node controllers, the CCM allocates addresses, modifies no Node, and logs no warning.
 func TestBalancersOnly(t *testing.T) {
 	atRest(t)
 	complaints := alone(t, balancersOnly)
@@ -80,8 +79,8 @@ func TestBalancersOnly(t *testing.T) {
 	complaints()
 }
 
-// Without its controller of Services the CCM takes a document with pools,
-// initializes Nodes by it, touches no Service, and comes to rest.
+// Without its service controller, the CCM accepts a configuration with pools, initializes Nodes,
+// modifies no Service, and then stops writing.
 func TestNodesOnly(t *testing.T) {
 	atRest(t)
 	complaints := alone(t, nodesOnly)
@@ -113,7 +112,7 @@ func complaint(line string) bool {
 		strings.Contains(line, "level=WARN") || strings.Contains(line, "level=ERROR")
 }
 
-// The value that belongs to the kubelet is refused, and what to do is said.
+// The kubelet's value of --cloud-provider is refused, with advice on how to fix it.
 func TestExternalIsForTheKubelet(t *testing.T) {
 	out, err := installed.Command(bounded(t), "--cloud-provider=external", "--kubeconfig", cluster.AdminKubeconfig())
 	if err == nil || !strings.Contains(out, "is for the kubelet") || !strings.Contains(out, "leave the flag out") {

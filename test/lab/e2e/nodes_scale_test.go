@@ -22,7 +22,7 @@ func TestStormOfNodes(t *testing.T) {
 	client := cluster.Client().CoreV1().Nodes()
 	many := metav1.ListOptions{LabelSelector: label}
 	t.Cleanup(func() {
-		// A minute, which a request may take, may be too short for all of them.
+		// The API server's one-minute request timeout may be too short to delete all Nodes.
 		eventuallyWithin(t, 10*time.Minute, "no Node to be left", func(ctx context.Context) error {
 			err := client.DeleteCollection(ctx, metav1.DeleteOptions{}, many)
 			list, listErr := client.List(ctx, many)
@@ -69,7 +69,7 @@ func TestStormOfNodes(t *testing.T) {
 	if took := done.Sub(began); took > bound {
 		t.Errorf("took %.1f s, want less than 60 (three times that on a shared machine)", took.Seconds())
 	}
-	mark := calm(t, 5*time.Second) // events of what was done are on their way
+	mark := calm(t, 5*time.Second) // events may still be in flight
 	time.Sleep(10 * time.Second)
 	log, err := cluster.Audit(mark)
 	must(t, err)
@@ -78,7 +78,7 @@ func TestStormOfNodes(t *testing.T) {
 	}
 }
 
-// registered is a Node as its kubelet registers it.
+// registered returns a Node as its kubelet would register it.
 func registered(name string, ips ...string) *corev1.Node {
 	node := &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{

@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// cloudTaint is what a kubelet with --cloud-provider=external registers with.
+// cloudTaint is set at registration by a kubelet with --cloud-provider=external.
 const cloudTaint = "node.cloudprovider.kubernetes.io/uninitialized"
 
 // machines is the configuration of the shared installation with an inventory.
@@ -51,7 +51,7 @@ func TestNodeIsInitialized(t *testing.T) {
 	}
 }
 
-// addressed waits until a Node has these addresses, each after its type.
+// addressed waits until a Node has exactly the addresses in want, each written as "TYPE ADDRESS".
 func addressed(t *testing.T, name string, want ...string) {
 	t.Helper()
 	eventually(t, "the addresses of "+name, func(context.Context) error {
@@ -66,7 +66,7 @@ func addressed(t *testing.T, name string, want ...string) {
 	})
 }
 
-// join creates a Node as its kubelet does, and returns when it had done so.
+// join creates a Node as its kubelet would, and returns the time of creation.
 func join(t *testing.T, name string, ips ...string) time.Time {
 	t.Helper()
 	nodes := cluster.Client().CoreV1().Nodes()

@@ -9,8 +9,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 )
 
-// Whoever has lost an address without noticing, or loses and gets it again all
-// the time, stops as soon as it sees that.
+// A node that lost an address without noticing, or that keeps losing and regaining it, stops
+// announcing as soon as it detects the loss.
 func TestOldOwnerStops(t *testing.T) {
 	atRest(t)
 	pods := serve(t, "old-owner", "web")
@@ -62,8 +62,8 @@ func TestOldOwnerStops(t *testing.T) {
 	t.Run("LinkDownAndUp", func(t *testing.T) {
 		who := owner(t, o)
 		before := network(t, who)
-		// A link that goes down loses its routes, and its addresses of IPv6, which
-		// whoever runs the network of a real node brings back.
+		// An interface that goes down loses its routes and IPv6 addresses. On a real node, the
+		// network manager restores them.
 		_, err := cluster.Run(bounded(t), who, "sh", "-ec", `
 			saved=$(mktemp -d)
 			trap 'rm -r $saved' EXIT

@@ -179,8 +179,8 @@ func (p *plugin) testExcludeLabel(s *corev1.Service) {
 	}
 }
 
-// testConflict runs a scenario in which the router gets a Service's address by mistake. It speaks
-// up once. After the move it only answers when it is asked.
+// testConflict gives the router a Service's address, as if by mistake. The router sends one
+// gratuitous ARP. After the move it only replies to requests.
 func (p *plugin) testConflict() {
 	t := p.t
 	s, a, o := serving(t, "plugin-conflict")

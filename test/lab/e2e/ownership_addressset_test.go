@@ -21,20 +21,18 @@ import (
 // addressSetSize is how many addresses are watched at once.
 const addressSetSize = 50
 
-// addressSetInterval is the interval of the questions for each address of a fleet, and
-// so how exactly its times are known. More often would keep the machine, which
-// runs all nodes, from running them.
+// addressSetInterval is the probe interval for each address of an addressSet, and so the resolution
+// of its measurements. Probing faster would starve the nodes, which share one machine.
 const addressSetInterval = 50 * time.Millisecond
 
-// addressSet is many addresses of one Service each, all of which are asked for all
-// the time.
+// An addressSet contains the addresses of many Services, which the client probes continuously.
 type addressSet struct {
 	addresses []netip.Addr
 	watcher   *observe.Watcher
 }
 
-// launch makes a fleet with pods on all nodes, and returns when all of its
-// addresses are answered. edits change each Service before it is made.
+// launch creates an addressSet with pods on all nodes, and waits until all its addresses are
+// announced. edits modify each Service before it is created.
 func launch(t *testing.T, namespace string, edits ...func(int, *corev1.Service)) *addressSet {
 	t.Helper()
 	serve(t, namespace, "web")
@@ -60,8 +58,7 @@ func launch(t *testing.T, namespace string, edits ...func(int, *corev1.Service))
 	return f
 }
 
-// printLogsOnFailure shows the end of what the announcers have logged if the test has
-// failed.
+// printLogsOnFailure prints the end of each announcer's log if the test has failed.
 func printLogsOnFailure(t *testing.T) {
 	if !t.Failed() {
 		return
@@ -72,8 +69,8 @@ func printLogsOnFailure(t *testing.T) {
 	}
 }
 
-// settled waits until each address has one owner alone for a second after a
-// time, and returns them. One that took longer than bound fails the test.
+// settled waits until each address has had a single owner for one second after from, and returns
+// the owners. It fails the test if an address takes longer than bound.
 func (f *addressSet) settled(t testing.TB, from time.Time, bound time.Duration) map[netip.Addr]string {
 	t.Helper()
 	owners := map[netip.Addr]string{}
@@ -113,7 +110,7 @@ func busiest(owners map[netip.Addr]string, n int) []string {
 	return hosts[:min(n, len(hosts))]
 }
 
-// A loss is what happened when nodes were lost.
+// A loss records a failure of nodes, and the resulting failover times.
 type loss struct {
 	at      time.Time
 	victims []string
@@ -121,8 +118,8 @@ type loss struct {
 	gaps    []time.Duration       // from the loss to the next answer, for each of the victims' addresses
 }
 
-// lose takes away the nodes with the most addresses by a fault, and waits until
-// each of their addresses has another MAC.
+// lose applies fault to the n nodes with the most addresses, and waits until each of their
+// addresses has another MAC.
 func (f *addressSet) lose(t testing.TB, n int, fault func(hosts ...string)) loss {
 	t.Helper()
 	l := loss{owners: f.settled(t, time.Now(), healBound)}
@@ -152,7 +149,8 @@ func (f *addressSet) undisturbed(t testing.TB, l loss) {
 	}
 }
 
-// repair brings the victims back and waits until all is whole.
+// repair restores the victims of l, and waits until all announcers see each other and each address
+// has one owner.
 func (f *addressSet) repair(t testing.TB, l loss, repair func(hosts ...string)) {
 	t.Helper()
 	repair(l.victims...)
@@ -171,7 +169,7 @@ func (f *addressSet) unmoved(t testing.TB, l loss) {
 	}
 }
 
-// answered fails the test if questions for an address had no answer.
+// answered fails the test if any request for a after since got no reply.
 func (f *addressSet) answered(t testing.TB, a netip.Addr, since time.Time) {
 	t.Helper()
 	o := f.watcher.Of(a)
@@ -214,7 +212,7 @@ func (f *addressSet) plannedBy(t testing.TB, most int, node string, move func())
 	must(t, closely.Close())
 }
 
-// handOverBound is how long two may answer in a planned move.
+// handOverBound is how long two nodes may reply for one address during a handover.
 const handOverBound = 2 * time.Second
 
 func (f *addressSet) checkMove(t testing.TB, mark time.Time, most int, of func(netip.Addr) *observe.Observation) {
@@ -243,7 +241,7 @@ func (f *addressSet) moves(since time.Time) int {
 	return n
 }
 
-// kill ends announcers at once; revive starts them again.
+// kill returns a function that kills the announcers on the given hosts. revive restarts them.
 func kill(t testing.TB) func(hosts ...string) {
 	return func(hosts ...string) {
 		for _, h := range hosts {
@@ -269,28 +267,28 @@ func plug(t testing.TB) func(hosts ...string) {
 	return func(hosts ...string) { must(t, cluster.Heal(context.Background(), hosts...)) }
 }
 
-// withMembership is the shared document with other settings of the membership.
+// withMembership returns the shared configuration with different membership settings.
 func withMembership(settings string) string {
 	return strings.Replace(document, "{settle: 0s}", "{"+settings+"}", 1)
 }
 
-// withoutStandIns has addresses move with their announcers until the test ends.
+// withoutStandIns disables stand-ins until the test ends, so that addresses move when their
+// announcer stops.
 func withoutStandIns(t *testing.T) {
 	t.Helper()
 	t.Cleanup(func() { startMissing(t); enforce(t, document) })
 	enforce(t, withMembership("settle: 0s, standIn: 0s"))
 }
 
-// enforce puts a document in force.
+// enforce applies the configuration doc, and waits until it is active.
 func enforce(t *testing.T, doc string) {
 	t.Helper()
 	must(t, installed.Configure(bounded(t), doc))
 	inForce(t, doc)
 }
 
-// restarted ends all announcers and starts them with another document. They
-// read some settings only when they start, and none remembers what it has been
-// through.
+// restarted restarts all announcers with the configuration doc, and without their state files. Some
+// settings take effect only at startup.
 func restarted(t *testing.T, doc string) {
 	t.Helper()
 	enforce(t, doc)
@@ -300,8 +298,7 @@ func restarted(t *testing.T, doc string) {
 	whole(t)
 }
 
-// forgetThePast removes what the nodes remember of themselves. No announcer
-// runs then.
+// forgetThePast deletes the announcers' state files. No announcer may be running.
 func forgetThePast(t *testing.T) {
 	t.Helper()
 	for _, n := range names() {
@@ -311,14 +308,13 @@ func forgetThePast(t *testing.T) {
 	}
 }
 
-// terminate ends an announcer in order and waits for its end.
+// terminate stops the node's announcer gracefully, and waits for it to exit.
 func terminate(t testing.TB, node string) {
 	t.Helper()
 	must(t, installed.Announcer(node).Stop(bounded(t)))
 }
 
-// podOf returns the app of the pod that answers through an address, nothing
-// if there is no answer.
+// podOf returns the app of the pod that responds at a, or "" if the request fails.
 func podOf(ctx context.Context, a netip.Addr) string {
 	body, err := cluster.Get(ctx, lab.Client, "http://"+a.String()+"/")
 	if err != nil {

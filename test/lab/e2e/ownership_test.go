@@ -19,9 +19,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// TestOwnership looks at 50 addresses over four nodes from a client: who
-// answers, and when nobody does, while nodes die, stall, leave and come back. Slow,
-// because all announcers are restarted for other settings, and settle by them.
+// TestOwnership watches the owners and outages of 50 addresses from a client, while four nodes die,
+// stall, leave and return. It is slow, because all announcers must restart and settle for each new
+// setting.
 func TestOwnership(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { startMissing(t) })
@@ -76,8 +76,7 @@ func (f *addressSet) testFailures(t *testing.T, few int, bound takeover, checkOt
 	}
 }
 
-// testHalfOfTheNodes runs a scenario in which two of four go at once, and take half of the
-// membership with them.
+// testHalfOfTheNodes unplugs two of the four nodes at once.
 func (f *addressSet) testHalfOfTheNodes(t *testing.T) {
 	const bound = 2 * 2 * time.Second
 	var gaps []time.Duration
@@ -90,8 +89,7 @@ func (f *addressSet) testHalfOfTheNodes(t *testing.T) {
 	checkTimes(t, "half of the nodes cut at once, to the next answer", gaps, takeover{bound, bound})
 }
 
-// settling is what a cluster has by default; the shared installation has nobody
-// settle.
+// settling is the default hold-down, which the shared installation turns off.
 const settling = "settle: 30s"
 
 // testColdStart runs a scenario in which the announcers of a new cluster start one after the other:
@@ -155,7 +153,7 @@ func (f *addressSet) testReleasesSideBySide(t *testing.T) {
 		must(t, err)
 	}
 	whole(t)
-	time.Sleep(settle + 2*time.Second) // until then whoever comes is a founder
+	time.Sleep(settle + 2*time.Second) // members that join earlier count as founders
 
 	owners := f.settled(t, time.Now(), healBound)
 	replace := func(node string, away, back func()) {
@@ -244,9 +242,9 @@ func (f *addressSet) owns(t *testing.T, node string, addresses []netip.Addr) {
 	}
 }
 
-// testTwoLeaveAtOnce runs a scenario in which the label by which the DaemonSet selects its nodes is
-// removed from two of them: their pods are deleted at once. An address may go from the one that
-// hears of it first to the other, and from there to one that stays.
+// testTwoLeaveAtOnce stops two announcers at once, as when their nodes lose the label that the
+// DaemonSet selects. An address may move from the first leaving node to the second, and then to a
+// node that stays.
 func (f *addressSet) testTwoLeaveAtOnce(t *testing.T) {
 	withoutStandIns(t)
 	leaving := busiest(f.settled(t, time.Now(), healBound), 2)
@@ -276,7 +274,7 @@ func (f *addressSet) testDrains(t *testing.T) {
 	}
 }
 
-// drain sets the annotation; false is as good as none.
+// drain sets the node's drain annotation to value. "false" is equivalent to no annotation.
 func drain(t *testing.T, node, value string) {
 	t.Helper()
 	must(t, cluster.EditNode(bounded(t), node, func(n *corev1.Node) {
@@ -298,8 +296,8 @@ func (f *addressSet) silentNode(t *testing.T, node string) {
 	})
 }
 
-// testStalls runs a scenario in which a node stalls again and again, for some time that is or is
-// not taken for its death. Without stand-ins its addresses move away once, and come back once.
+// testStalls stalls an announcer repeatedly, for periods both shorter and longer than the detection
+// time. Without stand-ins, its addresses move away once and come back once.
 func (f *addressSet) testStalls(t *testing.T) {
 	defer restarted(t, document)
 	restarted(t, withMembership(settling+", standIn: 0s"))
@@ -319,8 +317,8 @@ func (f *addressSet) testStalls(t *testing.T) {
 	f.damped(t, fmt.Sprintf("%d stalls", n), share, mark)
 }
 
-// damped fails the test unless the addresses of a node that was away again and
-// again have moved away, and back once at most.
+// damped checks that the addresses of a flapping node moved away once, and back at most once. share
+// is the number of those addresses.
 func (f *addressSet) damped(t *testing.T, what string, share int, since time.Time) {
 	t.Helper()
 	moves := f.moves(since)
@@ -337,7 +335,7 @@ func (f *addressSet) testCrashes(t *testing.T) {
 	const settle = 5 * time.Second
 	defer restarted(t, document)
 	restarted(t, withMembership(fmt.Sprintf("standIn: 0s, settle: %s", settle)))
-	time.Sleep(settle + 2*time.Second) // until then whoever comes is a founder
+	time.Sleep(settle + 2*time.Second) // members that join earlier count as founders
 	owners := f.settled(t, time.Now(), healBound)
 	node := busiest(owners, 1)[0]
 	share := len(owned(owners, node))
@@ -358,9 +356,9 @@ func (f *addressSet) testCrashes(t *testing.T) {
 // traffic for an address to the Service that has lost it.
 const wrongTenantBound = 35 * time.Second
 
-// testStaleNode runs a scenario in which a node is cut from the API server alone, and meanwhile an
-// address of its gets a new owner: the traffic does not go to the old one's pods for longer than
-// promised, the address is always answered, and so are all others.
+// testStaleNode cuts a node off from the API server only, and then allocates one of its addresses
+// to another Service. Traffic must stop reaching the old Service's pods within the promised time,
+// and all addresses must stay announced.
 func (f *addressSet) testStaleNode(t *testing.T) {
 	const namespace = "stale"
 	serve(t, namespace, "before")

@@ -7,8 +7,7 @@ import (
 	"slices"
 )
 
-// A debugPage is what an announcer says of itself and of its world, as far as
-// tests ask for it.
+// A debugPage contains the fields of an announcer's /debug/plan page that the tests use.
 type debugPage struct {
 	Error, Document string
 	ObserveOnly     bool
@@ -24,7 +23,7 @@ type debugPage struct {
 	}
 }
 
-// A debugMember is what an announcer says of one, itself included.
+// A debugMember is an announcer's view of a member, which may be the announcer itself.
 type debugMember struct {
 	Name, Config, Unfit                       string
 	Passive, Draining, Settling, Stale, NoAPI bool
@@ -66,8 +65,8 @@ func (m debugMember) linkDown() bool {
 	return slices.ContainsFunc(m.Links, func(l struct{ Up bool }) bool { return !l.Up })
 }
 
-// idle says what is not as it should be at rest, and adds to configs which
-// member acts on which.
+// idle returns an error if the page differs from the expected idle state. It also adds each member
+// to configs, under the configuration that the member uses.
 func (p debugPage) idle(configs map[string][]string) error {
 	w := p.World
 	switch {

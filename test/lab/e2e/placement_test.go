@@ -24,9 +24,9 @@ import (
 
 const plainHash = "placement: hash\n"
 
-// sharedPlacement is the line of the shared configuration that chooses it. The
-// tests of the group ownership wait for addresses to return to their nodes.
-// Labs without them run with the default.
+// sharedPlacement returns the placement line of the shared configuration. The tests of the group
+// ownership need hash placement, because they wait for addresses to return to their nodes. Other
+// groups use the default.
 func sharedPlacement() string {
 	if chosenGroup == "" || chosenGroup == "ownership" {
 		return plainHash
@@ -50,7 +50,7 @@ func placed(t *testing.T, s *corev1.Service) string {
 	return ""
 }
 
-// threeAddresses is a Service with as many, and its only pod on n1.
+// threeAddresses is a Service with three addresses, and a single pod on n1.
 type threeAddresses struct {
 	service   *corev1.Service
 	addresses []netip.Addr
@@ -100,7 +100,8 @@ func TestThreeAddressesFailSeparately(t *testing.T) {
 	web.rebalance(t, p, fourth)
 }
 
-// newThreeAddresses wants one write to give them, and only their homes to answer.
+// newThreeAddresses creates the Service. It checks that one write allocates all addresses, and that
+// only their home nodes announce them.
 func newThreeAddresses(t *testing.T) threeAddresses {
 	t.Helper()
 	serve(t, "spread", "web", "n1")
@@ -127,7 +128,7 @@ func newThreeAddresses(t *testing.T) threeAddresses {
 	return web
 }
 
-// owners returns who answers, and wants that to be three nodes.
+// owners returns the owner of each address, and fails the test unless the three owners differ.
 func (ta threeAddresses) owners(t *testing.T) map[netip.Addr]string {
 	t.Helper()
 	out, now := map[netip.Addr]string{}, time.Now()
@@ -140,7 +141,7 @@ func (ta threeAddresses) owners(t *testing.T) map[netip.Addr]string {
 	return out
 }
 
-// unplugUnderLoad pulls a plug while a client takes the addresses in turn.
+// unplugUnderLoad unplugs victim while a client uses the addresses in turn.
 func (ta threeAddresses) unplugUnderLoad(t *testing.T, victim string, moving netip.Addr) {
 	t.Helper()
 	var turn atomic.Int64
@@ -200,7 +201,8 @@ func dialEcho(t *testing.T, a netip.Addr) func() error {
 	}
 }
 
-// rebalance wants four addresses to end on four nodes, without a lost ARP request.
+// rebalance checks that the rebalance command spreads four addresses over four nodes, without
+// losing an ARP request.
 func (ta threeAddresses) rebalance(t *testing.T, p *plugin, fourth *observe.Observation) {
 	t.Helper()
 	began := time.Now()

@@ -26,8 +26,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// plugin is kubectl-baremetal as it is built, run on the control plane host
-// with the administrator's rights.
+// plugin runs the kubectl-baremetal binary on the control plane host, as the administrator.
 type plugin struct {
 	t    *testing.T
 	path string
@@ -68,8 +67,8 @@ func newPlugin(t *testing.T) *plugin {
 	return p
 }
 
-// run returns what a command prints, on both outputs, and its exit code. The
-// machine may be busy, so the command is patient.
+// run runs a plugin command, and returns its combined output and exit code. It sets a long request
+// timeout, because the machine may be busy.
 func (p *plugin) run(args ...string) (string, int) {
 	p.t.Helper()
 	out, err := cluster.Run(bounded(p.t), lab.ControlPlane, append([]string{p.path, "--announcer-url", p.url, "--request-timeout", patience.String()}, args...)...)
@@ -108,7 +107,7 @@ func (p *plugin) decode(into any, args ...string) {
 	}
 }
 
-// explained is what `explain -o json` says of the first address.
+// explained contains part of the output of `explain -o json`.
 type explained struct {
 	Addresses []struct {
 		Owner       string
@@ -116,7 +115,7 @@ type explained struct {
 	}
 }
 
-// checks is what `doctor -o json` says.
+// checks is the output of `doctor -o json`.
 type checks struct {
 	Checks []struct{ Name, Verdict, Seen string }
 }
@@ -127,7 +126,7 @@ func TestPlugin(t *testing.T) {
 	atRest(t)
 	began := time.Now()
 	p := newPlugin(t)
-	eventually(t, "all announcers to be active", p.active) // one that was stale would take the address in the middle
+	eventually(t, "all announcers to be active", p.active) // a stale announcer would take the address during the test
 	s, a, o := serving(t, "plugin")
 	holder := owner(t, o)
 	eventually(t, "the Service to say that it is announced", func(context.Context) error {
@@ -189,7 +188,7 @@ func (p *plugin) active(context.Context) error {
 
 func (p *plugin) testDoctor() {
 	var got checks
-	out, _ := p.run("doctor", "-o", "json") // whether all is well with a lab is not what is asked
+	out, _ := p.run("doctor", "-o", "json") // some checks may fail in a lab
 	if err := json.NewDecoder(strings.NewReader(out)).Decode(&got); err != nil {
 		p.t.Fatalf("%v:\n%s", err, out)
 	}

@@ -215,8 +215,8 @@ func (s *site) start(host string, command ...string) *lab.Process {
 	return process
 }
 
-// servedAt waits until a Service has just these addresses, and the client reaches each. It
-// returns when the status showed them.
+// servedAt waits until a Service has exactly these addresses, and the client reaches each. It
+// returns the time at which the status showed them.
 func (s *site) servedAt(limit time.Duration, service *corev1.Service, addresses ...string) time.Time {
 	s.t.Helper()
 	eventuallyWithin(s.t, limit, fmt.Sprintf("%s to have %v", service.Name, addresses), func(context.Context) error {

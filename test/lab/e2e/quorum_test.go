@@ -13,8 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 )
 
-// n1 and n2 are labelled as kubeadm labels control planes, so only n3 and n4 announce.
-// The client hears all of them, so two majorities would show as two MACs.
+// n1 and n2 have kubeadm's control-plane labels, so only n3 and n4 announce. The client reaches all
+// nodes, so two majorities would show as two MACs.
 func TestQuorumOnKubeadmNodes(t *testing.T) {
 	atRest(t)
 	enforce(t, withMembership("settle: 0s, quorum: majority"))
@@ -68,7 +68,7 @@ func nodeSees(ctx context.Context, node string, members ...string) error {
 	return page.sees(members...)
 }
 
-// staysSilent waits until both workers lack the quorum, and wants no answer after that.
+// staysSilent waits until both workers lack a quorum, and checks that no node replies afterwards.
 func staysSilent(t *testing.T, o *observe.Observation) {
 	t.Helper()
 	eventually(t, "both workers to lack the quorum", func(ctx context.Context) error {

@@ -82,7 +82,7 @@ func staticRoutes(t *testing.T, node lab.Host) map[netip.Prefix]netip.Addr {
 	return routes
 }
 
-// ownAddresses returns those of a node's eth0, with the lengths of their subnets.
+// ownAddresses returns the addresses of a node's eth0, with their prefix lengths.
 func ownAddresses(node lab.Host) (v4, v6 netip.Prefix) {
 	return netip.PrefixFrom(node.IPv4, lab.LANv4.Bits()), netip.PrefixFrom(node.IPv6, lab.LANv6.Bits())
 }
@@ -127,8 +127,8 @@ install -D -m 644 "$1/eth0.network" /run/systemd/network/eth0.network
 shift
 exec "$@"`
 
-// startNetworkd hands eth0 of a node to systemd-networkd until the test ends. It returns what
-// `netplan apply` does with that.
+// startNetworkd lets systemd-networkd manage a node's eth0 until the test ends. The returned
+// function reconfigures the interface, as `netplan apply` would.
 func startNetworkd(t *testing.T, node lab.Host) (apply func()) {
 	if _, err := os.Stat(systemd + "/bin/networkctl"); err != nil {
 		t.Fatalf("%v; scripts/need unpacks systemd there", err)

@@ -20,14 +20,13 @@ import (
 )
 
 const (
-	// restTimeout bounds the wait for what the test before has caused. What has not
-	// come to rest by then most likely never will, and the next test waits for it
-	// restBriefly.
+	// restTimeout limits the wait for the previous test's effects to end. After a timeout the
+	// cluster will probably never become idle, so the next test waits only for restBriefly.
 	restTimeout = 3 * time.Minute
 	restBriefly = 5 * time.Second
 
-	// still is how long neither program must have written anything, and aLeader
-	// how long ago one must have renewed its Lease at most.
+	// still is how long both programs must have made no writes. aLeader is the maximum age of the
+	// leader's last Lease renewal.
 	still   = time.Second
 	aLeader = 6 * time.Second
 )
@@ -36,7 +35,7 @@ const (
 var former struct {
 	name     string
 	failed   bool
-	restless bool // not even its beginning was at rest
+	restless bool // the cluster was not idle when it began
 }
 
 // atRest must be called first by every test that uses the shared installation. It repairs leftover
@@ -66,16 +65,16 @@ func atRest(t *testing.T) {
 	}
 }
 
-// resting is the wait for that.
+// resting contains the state of one call to atRest.
 type resting struct {
 	t      *testing.T
 	after  string // the test before
-	failed bool   // that has failed
+	failed bool   // the previous test failed
 	began  time.Time
 }
 
-// wait waits until everything is at rest. It returns what was not at first, and
-// what is not when ctx ends.
+// wait waits until the cluster is idle. first is the initial reason why it was not. last is the
+// remaining reason when ctx ends, or nil on success.
 func (r resting) wait(ctx context.Context) (first, last error) {
 	r.t.Helper()
 	for {
@@ -84,7 +83,7 @@ func (r resting) wait(ctx context.Context) (first, last error) {
 			return first, nil
 		}
 		if ctx.Err() == nil || last == nil {
-			last = err // not that ctx has ended
+			last = err // keep the real reason, not the context's error
 		}
 		if first == nil {
 			first = err
@@ -97,7 +96,7 @@ func (r resting) wait(ctx context.Context) (first, last error) {
 	}
 }
 
-// look says what is not at rest, nil if everything is.
+// look returns nil if the cluster is idle, and otherwise the reason why it is not.
 func (r resting) look(ctx context.Context) error {
 	r.t.Helper()
 	r.startEnded()
@@ -112,9 +111,8 @@ func (r resting) look(ctx context.Context) error {
 	return nil
 }
 
-// startEnded starts the programs that do not run, as kubelets would. A CCM ends
-// when it has lost its Lease. What ends for no such reason fails the test, unless
-// a test that has failed may be to blame.
+// startEnded restarts programs that have exited, as a kubelet would. A CCM exits when it loses its
+// Lease. An unexplained exit fails the test, unless an earlier failed test may have caused it.
 func (r resting) startEnded() {
 	r.t.Helper()
 	for i := range 2 {
@@ -143,14 +141,14 @@ func crashed(p *lab.Process) bool {
 	return strings.Contains(words, "\npanic: ") || strings.Contains(words, "\nfatal error: ")
 }
 
-// lastWords are the last lines that a program has printed.
+// lastWords returns the last n lines of p's log.
 func lastWords(p *lab.Process, n int) string {
 	lines := strings.Split(strings.TrimSpace(p.Log()), "\n")
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
 
-// nothingLeft finds Services and Nodes that a test has left, and what it has
-// done to the Nodes of the lab.
+// nothingLeft returns an error if a test has left Services, extra Nodes, or changes to the lab's
+// Nodes behind.
 func nothingLeft(ctx context.Context) error {
 	services, err := cluster.Client().CoreV1().Services("").List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -234,7 +232,7 @@ func podsAreReady(ctx context.Context) error { return countReady(ctx, nodes) }
 // announcersAgree returns an error if any announcer's view of the cluster is not the expected idle
 // state.
 func announcersAgree(ctx context.Context) error {
-	configs := map[string][]string{} // who acts on which
+	configs := map[string][]string{} // members by configuration
 	for _, n := range names() {
 		page, err := debug(ctx, n)
 		if err != nil {
@@ -250,8 +248,8 @@ func announcersAgree(ctx context.Context) error {
 	return nil
 }
 
-// repair undoes what a test that has failed may have left: cut hosts, paused or
-// ended programs, drained nodes and Services. What it cannot do it logs.
+// repair cleans up after a failed test: disconnected hosts, paused or stopped programs, drained
+// nodes, and Services. It only logs errors.
 func repair(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -282,7 +280,7 @@ func repair(t *testing.T) {
 	}
 }
 
-// startControlPlane starts what does not run of etcd and the API server.
+// startControlPlane starts etcd and the API server, unless they are running.
 func startControlPlane(ctx context.Context) error {
 	for _, part := range []struct {
 		name  string

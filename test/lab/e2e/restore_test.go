@@ -55,7 +55,7 @@ func TestProgramsRecoverFromARestoreOfEtcd(t *testing.T) {
 	})
 }
 
-// withoutEtcd does something while etcd and the API server are stopped.
+// withoutEtcd calls do while etcd and the API server are stopped.
 func withoutEtcd(t *testing.T, do func()) {
 	t.Helper()
 	must(t, cluster.StopAPI())

@@ -50,7 +50,7 @@ func TestServiceGetsAnAddressAndIsReachedThroughIt(t *testing.T) {
 	noAddressOnAnyLink(t, a)
 }
 
-// noAddressOnAnyLink: an address that is announced is never configured.
+// noAddressOnAnyLink checks that the announced address a is not configured on any host's interface.
 func noAddressOnAnyLink(t *testing.T, a netip.Addr) {
 	t.Helper()
 	for _, h := range cluster.Hosts() {
@@ -167,16 +167,16 @@ func sameAllocations(t *testing.T, before, after map[string]string) {
 	}
 }
 
-// nothingIsWrittenAtRest looks at a world that does not change: neither
-// program may write anything but the leader's Lease.
+// nothingIsWrittenAtRest checks that neither program writes anything but the leader's Lease while
+// the cluster is idle.
 func nothingIsWrittenAtRest(t *testing.T) {
 	mark := calm(t, slowly)
 	time.Sleep(time.Duration(times(60, 300)) * time.Second)
 	must(t, written(mark))
 }
 
-// A document that refuses: the doubled pool is named, the last good one stays
-// in force, and new Services are still served.
+// A configuration with a duplicate pool name is refused with an event that names the pool. The last
+// good configuration stays active, and new Services are still served.
 func TestDoubledPoolNameKeepsTheLastGoodDocument(t *testing.T) {
 	atRest(t)
 	restore := document
@@ -192,8 +192,8 @@ func TestDoubledPoolNameKeepsTheLastGoodDocument(t *testing.T) {
 	}
 }
 
-// Its addresses are no other test's: one that was just freed is given out last, and
-// then the Services would have others than the first.
+// This test has its own addresses. A recently released address is allocated last, so the Services
+// would otherwise not get the pool's first addresses.
 func TestPoolGrownAtTheLowEndMovesNobody(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { must(t, installed.Configure(context.Background(), document)) })
@@ -218,8 +218,7 @@ func TestPoolGrownAtTheLowEndMovesNobody(t *testing.T) {
 	}
 }
 
-// inForce waits until a document is the accepted one, and what the announcers
-// that run go by.
+// inForce waits until want is the accepted configuration, and all running announcers use it.
 func inForce(t *testing.T, want string) {
 	t.Helper()
 	eventually(t, "the document to be in force", func(ctx context.Context) error {
@@ -239,8 +238,7 @@ func inForce(t *testing.T, want string) {
 	})
 }
 
-// goesBy returns an error if the announcer of a node runs and goes by another
-// document.
+// goesBy returns an error if the node's announcer is running with a configuration other than want.
 func goesBy(ctx context.Context, node, want string) error {
 	if !installed.Announcer(node).Running() {
 		return nil
@@ -346,7 +344,7 @@ func TestRestartGivesTheWaitingServiceNobodysAddress(t *testing.T) {
 	must(t, err)
 }
 
-// bare says what is left of either program on a Service that is not ours.
+// bare returns an error if s has any address, condition or finalizer.
 func bare(s *corev1.Service) error {
 	if len(s.Status.LoadBalancer.Ingress) != 0 || len(s.Status.Conditions) != 0 || len(s.Finalizers) != 0 {
 		return fmt.Errorf("it has %+v, finalizers %v", s.Status, s.Finalizers)
@@ -456,7 +454,7 @@ func TestOtherKindsOfServicesAreLeftAlone(t *testing.T) {
 	}
 }
 
-// The leader is stopped for so long that the other takes over, and goes on.
+// The leader is frozen until the other CCM takes over, and then resumes.
 func TestFrozenLeaderCannotGiveAnAddressTwice(t *testing.T) {
 	atRest(t)
 	leader := leading(t)

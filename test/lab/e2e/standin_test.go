@@ -16,12 +16,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// TestAddressesStayWithTheirMachines takes announcers away in every way while their
-// machines live. Only a soak has an absence that outlasts the clients' neighbour caches.
+// TestAddressesStayWithTheirMachines stops announcers in every possible way while their nodes keep
+// running. Only in a soak does the downtime outlast the clients' neighbour caches.
 func TestAddressesStayWithTheirMachines(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { startMissing(t); enforce(t, document) })
-	// A node that lost its addresses would not have them back before anybody looks.
+	// With settling, a node that wrongly lost its addresses cannot regain them before the test
+	// notices.
 	enforce(t, strings.Replace(withMembership("standIn: 10m, settle: 2s"), "198.51.100.159]", `198.51.100.159, "2001:db8:51::100/124"]`, 1))
 	f := launch(t, "machines", someIPv6)
 	t.Run("Restarts", func(t *testing.T) {
@@ -57,8 +58,8 @@ func someIPv6(i int, s *corev1.Service) {
 	}
 }
 
-// unnoticed does something to the busiest node, or to all, and fails the test if a
-// connection breaks, a datagram is lost or an address has another MAC.
+// unnoticed calls disturb with the busiest node, and fails the test if a connection breaks, a
+// datagram is lost, or an address changes its MAC.
 func (f *addressSet) unnoticed(t *testing.T, disturb func(t *testing.T, node string)) {
 	owners := f.settled(t, time.Now(), healBound)
 	node := busiest(owners, 1)[0]
@@ -138,8 +139,8 @@ func (f *addressSet) answeredSoon(t *testing.T, since time.Time) {
 	}
 }
 
-// stayAway ends an announcer for as long as a slow pull of its image takes. All others
-// restart meanwhile, so those that stand in have never met it.
+// stayAway stops an announcer for as long as a slow image pull takes. All other announcers restart
+// meanwhile, so the stand-ins have never been in contact with it.
 func stayAway(t *testing.T, node string) {
 	back := time.After(time.Minute)
 	terminate(t, node)
@@ -169,13 +170,14 @@ func stall(t *testing.T, node string, long time.Duration) {
 	must(t, installed.Announcer(node).Resume())
 }
 
-// stoodInFor waits until all other announcers have a node, and only that, as away.
+// stoodInFor waits until all other announcers list node, and no other member, as away.
 func stoodInFor(t *testing.T, node string) {
 	t.Helper()
 	othersSee(t, node, "away", func(m debugMember) bool { return m.Away })
 }
 
-// othersSee waits until, for all other announcers, a node is the one member that is so.
+// othersSee waits until node is the only member that satisfies is, in the view of every other
+// announcer.
 func othersSee(t *testing.T, node, what string, is func(debugMember) bool) {
 	t.Helper()
 	eventually(t, node+" to be "+what, func(ctx context.Context) error {

@@ -53,8 +53,8 @@ func addRack(t *testing.T) {
 	must(t, err)
 }
 
-// Each address is announced in its own subnet without a node selector, even though
-// a node outside is preferred. Whatever is in no subnet is named.
+// Each address is announced in its own subnet without a node selector, even if a node outside it is
+// preferred. Pools outside all subnets are reported.
 func TestTwoSubnetsWithARouterBetween(t *testing.T) {
 	atRest(t)
 	p := newPlugin(t)
@@ -95,7 +95,8 @@ func TestTwoSubnetsWithARouterBetween(t *testing.T) {
 	saysAnnounced(t, rack, metav1.ConditionFalse, "NotInSubnet", "no node is left to announce in 192.0.2.0/24")
 }
 
-// announcedFromPool creates a Service, and waits for its condition to say from where.
+// announcedFromPool creates a Service in pool, and waits until its Announced message contains
+// "announcing ADDRESS", followed by from.
 func announcedFromPool(t *testing.T, pool, from string) (*corev1.Service, netip.Addr) {
 	t.Helper()
 	s := lab.LoadBalancer("subnets", pool, "web")

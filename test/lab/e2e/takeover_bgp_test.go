@@ -23,24 +23,23 @@ import (
 // speakers are the nodes that MetalLB's BGPPeer selects.
 var speakers = []string{"n1", "n2"}
 
-// copyPassword is what docs/migrate.md says about the Secret of a session.
+// copyPassword is the command from docs/migrate.md that copies a BGP session's Secret.
 const copyPassword = `kubectl -n metallb-system get secret bgp-tor -o go-template='{{.data.password | base64decode}}' |
   kubectl -n kube-system create secret generic bgp-tor --from-file=password=/dev/stdin`
 
-// An advertised is a cluster in which MetalLB advertises a Service to a router:
-// its resources, an address in a status, and a bgpd on each node as its speaker.
+// advertised imitates a cluster in which MetalLB advertises a Service by BGP. It has MetalLB's
+// resources, an address in the Service's status, and bgpd in place of each speaker.
 type advertised struct {
 	t       *testing.T
 	router  *frr
 	service *corev1.Service
 	vip     netip.Addr
 	old     map[string]*lab.Process // by node
-	routes  *lab.Process            // tells what becomes of the routes of the router's kernel
+	routes  *lab.Process            // logs route changes in the router's kernel
 }
 
-// TestTakeOverRoutesFromMetalLB does what docs/migrate.md says about pools that
-// are advertised to routers, node by node; in a soak the way back too. The router
-// never is without a route, and no datagram is lost.
+// TestTakeOverRoutesFromMetalLB follows the steps in docs/migrate.md for BGP pools, node by node. A
+// soak also rolls back. The router must always have a route, and no datagram may be lost.
 func TestTakeOverRoutesFromMetalLB(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { reinstall(t) })
@@ -75,14 +74,14 @@ func TestTakeOverRoutesFromMetalLB(t *testing.T) {
 	}
 	for _, step := range steps {
 		if !t.Run(step.name, func(t *testing.T) { a.t = t; step.do() }) {
-			break // the next would only say the same
+			break // later steps would fail for the same reason
 		}
 	}
 	a.t = t
 	f.lostNothing(t)
 }
 
-// speak runs a stand-in for MetalLB's speaker on a node.
+// speak runs bgpd on node, in place of MetalLB's speaker.
 func (a *advertised) speak(node string) {
 	a.t.Helper()
 	dir, err := os.MkdirTemp("", "frr") // not t.TempDir, whose name is too long for a socket
@@ -120,7 +119,7 @@ router bgp 64500
 	})
 }
 
-// end ends a program, whatever its exit code then.
+// end stops p, and ignores its exit code.
 func (a *advertised) end(p *lab.Process) {
 	a.t.Helper()
 	var exit *exec.ExitError
@@ -138,8 +137,8 @@ func (a *advertised) neverGone() {
 	}
 }
 
-// importIt writes the document, and copies the password as the report says. The only
-// loss is the selector that keeps pods from taking the place of the stand-ins.
+// importIt imports the configuration, and copies the password as the report advises. The only
+// setting lost is the node selector that keeps pods from replacing the fake speakers.
 func (a *advertised) importIt() {
 	out, code := command(a.t, "import", "--cluster", "--allow-loss", "-o", "json")
 	var got struct {
@@ -219,7 +218,7 @@ func (a *advertised) goBack() {
 		a.end(p)
 	}
 	a.unchanged()
-	time.Sleep(time.Second) // for what would still come to the router
+	time.Sleep(time.Second) // for updates that are still in flight
 	forwards, err := a.router.forwards(context.WithoutCancel(a.t.Context()), a.vip)
 	if err != nil || !slices.Equal(forwards, speakers) {
 		a.t.Errorf("the router sends to %v (%v)", forwards, err)

@@ -24,20 +24,20 @@ import (
 // speakerOn is the node whose kernel stands in for MetalLB's speaker.
 const speakerOn = "n2"
 
-// A foreigner is a cluster in which MetalLB serves Services: its resources, the
-// addresses in their status, and a node that answers for them.
+// A foreigner imitates a cluster that MetalLB serves. It has MetalLB's resources, addresses in the
+// Services' status, and a node that announces them.
 type foreigner struct {
 	t        *testing.T
 	services []*corev1.Service
 	has      [][]netip.Addr                      // of the Services, in their order
 	seen     map[netip.Addr]*observe.Observation // by address
-	owners   map[netip.Addr]string               // by address, as a rehearsal has said
-	config   string                              // the document, as a file
+	owners   map[netip.Addr]string               // as predicted by the rehearsal
+	config   string                              // the path of the configuration
 	speaking bool
 }
 
-// TestTakeOverFromMetalLB does what docs/migrate.md says, step by step: import,
-// rehearsal, controller, announcers, and the way back.
+// TestTakeOverFromMetalLB follows the steps in docs/migrate.md: import, rehearsal, controller,
+// announcers, and rollback.
 func TestTakeOverFromMetalLB(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { reinstall(t) })
@@ -51,7 +51,7 @@ func TestTakeOverFromMetalLB(t *testing.T) {
 		{"Announcers", f.switchOver}, {"WayBack", f.goBack},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { f.t = t; step.do() }) {
-			return // the next would only say the same
+			return // later steps would fail for the same reason
 		}
 	}
 }
@@ -73,7 +73,8 @@ func reinstall(t *testing.T) {
 	inForce(t, document)
 }
 
-// forgetUs makes the cluster one that has never seen us. Nothing of us runs then.
+// forgetUs deletes our stored state, as if we had never been installed. None of our programs may be
+// running.
 func forgetUs(t *testing.T) {
 	t.Helper()
 	forgetThePast(t)
@@ -90,8 +91,8 @@ func forgetUs(t *testing.T) {
 	gone(cluster.Client().CoordinationV1().Leases(product.Namespace).Delete(bounded(t), product.CCM, metav1.DeleteOptions{}))
 }
 
-// metalLBResources makes the kinds of MetalLB known until the test ends. It waits
-// until those of the test before are gone.
+// metalLBResources installs MetalLB's CRDs until the test ends. It first waits until the previous
+// test's CRDs are deleted.
 func metalLBResources(t *testing.T) {
 	t.Helper()
 	kubectl(t, "delete", "--ignore-not-found", "--timeout=110s", "-f", "testdata/metallb.yaml")
@@ -152,7 +153,7 @@ func (f *foreigner) serves(name string, texts ...string) {
 	f.services, f.has = append(f.services, s), append(f.has, has)
 }
 
-// addresses returns those of all Services.
+// addresses returns the addresses of all Services.
 func (f *foreigner) addresses() []netip.Addr { return slices.Concat(f.has...) }
 
 func kubectl(t *testing.T, args ...string) {
@@ -161,9 +162,8 @@ func kubectl(t *testing.T, args ...string) {
 	must(t, err)
 }
 
-// speak makes the kernel of a node answer ARP and NDP for the addresses, or end
-// that. As with a speaker they are on no link: the node forwards what comes for
-// them.
+// speak turns proxy ARP and NDP for the addresses on or off in the kernel of speakerOn. As with a
+// real speaker, the addresses are on no interface, and the node forwards their traffic.
 func (f *foreigner) speak(on bool) {
 	f.t.Helper()
 	verb, script := "del", "sysctl -qw net.ipv6.conf.eth0.proxy_ndp=0\n"
@@ -194,7 +194,7 @@ func (f *foreigner) speak(on bool) {
 	f.speaking = on
 }
 
-// importIt is the first step: the document, from the cluster.
+// importIt runs step 1, which imports the configuration from the cluster.
 func (f *foreigner) importIt() {
 	out, code := command(f.t, "import", "--cluster", "-o", "json")
 	var got struct {
@@ -210,7 +210,7 @@ func (f *foreigner) importIt() {
 	must(f.t, installed.Configure(bounded(f.t), got.Document))
 }
 
-// rehearse is the second: both programs observe, and nothing changes.
+// rehearse runs step 2, in which both programs only observe. Nothing may change.
 func (f *foreigner) rehearse() {
 	root, err := lab.Root(bounded(f.t))
 	must(f.t, err)
@@ -234,7 +234,7 @@ func (f *foreigner) rehearse() {
 	for address := range f.seen {
 		f.owners[address] = f.agreed(address)
 	}
-	time.Sleep(3 * time.Second) // for whoever would still write or answer
+	time.Sleep(3 * time.Second) // to catch late writes or replies
 	must(f.t, installed.Stop(bounded(f.t)))
 	f.answeredBy(began, time.Now(), speakerOn)
 	log, err := cluster.Audit(began)
@@ -280,7 +280,8 @@ func (f *foreigner) agreed(address netip.Addr) (owner string) {
 	return owner
 }
 
-// startController is the third: addresses are adopted, and answered as before.
+// startController runs step 3, in which the controller adopts the addresses. The old speaker still
+// announces them.
 func (f *foreigner) startController() {
 	began := time.Now()
 	for i := range 2 {
@@ -307,7 +308,7 @@ func (f *foreigner) startController() {
 	f.answeredBy(began, time.Now(), speakerOn)
 }
 
-// switchOver is the fourth: the old speaker ends and the announcers begin.
+// switchOver runs step 4, which stops the old speaker and starts the announcers.
 func (f *foreigner) switchOver() {
 	echoes := map[netip.Addr]*observe.Echo{}
 	for address := range f.seen {
@@ -341,15 +342,15 @@ func (f *foreigner) switchOver() {
 		if len(loss.Lost) > 0 {
 			f.t.Logf("lost from %s to %s after the old speaker ended", loss.Lost[0].Sub(began), loss.Lost[len(loss.Lost)-1].Sub(began))
 		}
-		if loss.Longest > gap+3*time.Second { // a client's kernel asks again once a second, and the machine may be busy
+		if loss.Longest > gap+3*time.Second { // ARP is retried once a second, and the machine may be busy
 			f.t.Errorf("datagrams to %s were lost for %s, and nobody answered for %s only", address, loss.Longest, gap)
 		}
 	}
 	f.unchanged()
 }
 
-// goBack is the way back: all of ours ends, the old speaker answers, and
-// the Services have their addresses. What cleanup does then has its own test.
+// goBack rolls back: our programs stop, the old speaker resumes, and the Services keep their
+// addresses. The cleanup command has its own test.
 func (f *foreigner) goBack() {
 	ctx := bounded(f.t)
 	must(f.t, installed.Stop(ctx))

@@ -41,8 +41,8 @@ func TestDetectionForVirtualMachines(t *testing.T) {
 	})
 }
 
-// testLiveMigrations imitates live migrations. The owner pauses for QEMU's default downtime, and
-// for what it takes to stop and resume it.
+// testLiveMigrations imitates live migrations. The owner pauses for QEMU's default downtime, plus
+// the time needed to stop and resume it.
 func testLiveMigrations(t *testing.T, a netip.Addr, o *observe.Observation) {
 	node, echo, mark := owner(t, o), dialEcho(t, a), time.Now()
 	must(t, echo())
@@ -70,8 +70,8 @@ func testLiveMigrations(t *testing.T, a netip.Addr, o *observe.Observation) {
 	}
 }
 
-// cutOwners takes the owner off the network again and again, and returns for how long requests
-// failed each time. The others cannot tell that from a power cut.
+// cutOwners repeatedly disconnects the owner, which looks like a power cut to the other nodes. It
+// returns the length of each outage.
 func cutOwners(t *testing.T, a netip.Addr, o *observe.Observation, prepare func()) (outages []time.Duration) {
 	for range 7 {
 		prepare()

@@ -12,9 +12,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// No announcer is left to say that none is left: after a minute the CCM does,
-// once for each Service, also for one that gets its address only then. The
-// first announcer that is back has the last word. Slow by that minute.
+// If no announcer is running, the CCM reports that after a minute, once on each Service, including
+// a Service that gets its address later. The first announcer to return overwrites the condition.
+// That minute makes the test slow.
 func TestServicesSayThatNoAnnouncerIsLeft(t *testing.T) {
 	atRest(t)
 	serve(t, "watchdog", "web")
@@ -46,7 +46,7 @@ func TestServicesSayThatNoAnnouncerIsLeft(t *testing.T) {
 	saysAnnounced(t, late, metav1.ConditionTrue, "Layer2", "from "+back)
 	log, err := cluster.Audit(began)
 	must(t, err)
-	// Of the CCM: the address of the late one, and both conditions.
+	// The CCM writes the late Service's address, and both conditions.
 	writes := log.User(product.Namespace + "/" + product.CCM).Writes().On("services/status").Succeeded()
 	if len(writes) != 3 {
 		t.Errorf("the CCM wrote\n%s", writes)
@@ -67,14 +67,13 @@ func keepAnnouncers(t *testing.T) {
 	}
 }
 
-// readyAnnouncers waits until so many pods of the announcers count as ready.
+// readyAnnouncers waits until exactly want announcer pods are ready.
 func readyAnnouncers(t *testing.T, want int32) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%d announcers are ready", want), func(ctx context.Context) error { return countReady(ctx, want) })
 }
 
-// countReady returns an error unless so many pods of the announcers count as
-// ready.
+// countReady returns an error unless exactly want announcer pods are ready.
 func countReady(ctx context.Context, want int32) error {
 	set, err := cluster.Client().AppsV1().DaemonSets(product.Namespace).Get(ctx, product.Announcer, metav1.GetOptions{})
 	if err == nil && (set.Status.NumberReady != want || set.Status.DesiredNumberScheduled != nodes) {

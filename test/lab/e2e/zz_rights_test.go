@@ -79,17 +79,17 @@ func allWereGranted(t *testing.T, grants []audit.Grant) {
 	}
 }
 
-// beyond picks the requests for resources that no right covers, down to namespace
-// and name. The others were refused by an API server that had just started: for a
-// moment it refuses what it grants, and its health, which everybody may ask for.
+// beyond returns a filter for resource requests that no granted permission covers, considering
+// namespace and name. Other denials come from an API server that has just started, and briefly
+// refuses even permitted requests and health checks.
 func beyond(granted []audit.Right) func(audit.Event) bool {
 	return func(e audit.Event) bool {
 		return e.Resource != "" && !slices.ContainsFunc(granted, func(r audit.Right) bool { return r.Covers(e) })
 	}
 }
 
-// rights returns what the manifests grant to an account: those that every
-// installation has, and those that tests have applied for what they are about.
+// rights returns the permissions of account, from the base manifests and from the overlays that
+// tests have applied.
 func rights(t *testing.T, account string) []audit.Right {
 	t.Helper()
 	client := cluster.Client().RbacV1()

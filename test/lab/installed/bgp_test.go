@@ -51,8 +51,8 @@ protocol bgp {
 	expect.Must(t, err)
 }
 
-// frrImage returns an archive, in the format of `docker save`, of the image
-// frr:RELEASE. Its one layer is what scripts/frr has unpacked of that Debian release.
+// frrImage returns the path of a `docker save` archive of the image frr:RELEASE. Its only layer
+// contains the files that scripts/frr unpacked for that Debian release.
 func frrImage(t *testing.T, release string) string {
 	t.Helper()
 	dir := t.TempDir()

@@ -34,13 +34,13 @@ pools:
 - addresses: [198.51.100.100-198.51.100.159]
 `
 
-// quickConfiguration spares rollouts the time that each announcer settles.
+// quickConfiguration turns settling off, to speed up rollouts.
 const quickConfiguration = configuration + "membership: {settle: 0s}\n"
 
-// recovery bounds a rollout, and every wait for Kubernetes to repair what a test broke.
+// recovery is the timeout for a rollout, and for Kubernetes to recover from an injected fault.
 const recovery = 8 * time.Minute
 
-// A cluster is a lab, and what was installed on it last.
+// A cluster is a lab with its most recent installation.
 type cluster struct {
 	*lab.Lab
 	installed *product.Deployment
@@ -150,14 +150,13 @@ func (c *cluster) waitControllers(t *testing.T, but ...string) {
 	t.Logf("without %v two controllers are ready after %.0f s", but, time.Since(begin).Seconds())
 }
 
-// drain evicts the pods of a node, but those of the test's application, and leaves
-// it cordoned.
+// drain evicts all pods of a node except the test application's, and leaves the node cordoned.
 func (c *cluster) drain(t *testing.T, node string) {
 	t.Helper()
 	c.kubectl(t, "drain", node, "--ignore-daemonsets", "--pod-selector", "app!=web")
 }
 
-// kubectl returns what kubectl prints, and ends the test when it fails.
+// kubectl runs kubectl and returns its output. An error stops the test.
 func (c *cluster) kubectl(t *testing.T, args ...string) string {
 	t.Helper()
 	said, err := c.Kubectl(expect.Bounded(t), args...)
@@ -185,7 +184,7 @@ func writeFile(t *testing.T, text string) string {
 func (c *cluster) waitPrinted(t *testing.T, text string, args ...string) {
 	t.Helper()
 	expect.Eventually(t, fmt.Sprintf("kubectl %v to print %q", args, text), func(ctx context.Context) error {
-		time.Sleep(time.Second) // each look starts a program
+		time.Sleep(time.Second) // each attempt starts a program
 		said, err := c.Kubectl(ctx, args...)
 		if err == nil && !strings.Contains(said, text) {
 			err = fmt.Errorf("it prints:\n%s", said)

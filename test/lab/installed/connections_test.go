@@ -81,7 +81,7 @@ func keepBusy(conn net.Conn, stop <-chan struct{}) error {
 	}
 }
 
-// endAll fails the test for each connection that has not lived.
+// endAll closes the connections, and fails the test for each one that had broken.
 func endAll(t *testing.T, all []connection) {
 	t.Helper()
 	results := make(chan error)
@@ -105,8 +105,8 @@ func endAll(t *testing.T, all []connection) {
 	t.Logf("%d of %d connections have lived", lived, len(all))
 }
 
-// requesting sends requests to the addresses until what it returns is called. That fails
-// the test if any has failed.
+// requesting sends requests to the addresses until end is called. end fails the test if any request
+// failed.
 func (c *cluster) requesting(t *testing.T, addresses ...netip.Addr) (end func()) {
 	var ends []func()
 	for _, address := range addresses {

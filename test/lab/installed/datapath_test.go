@@ -109,7 +109,7 @@ func TestDatapath(t *testing.T) {
 	})
 }
 
-// Each release replaces the table of the other with its own, while a drained node finishes its connections.
+// Each release replaces the other's nftables rules, while a drained node finishes its connections.
 func TestUpgradeAndRollbackKeepLingeringConnections(t *testing.T) {
 	c := &tableCluster{cluster: newCluster(t, lab.Options{Nodes: 2}), plugin: filepath.Join(t.TempDir(), "kubectl-baremetal")}
 	expect.Must(t, product.BuildPlugin(t.Context(), c.plugin))
@@ -163,7 +163,8 @@ func (c *tableCluster) configureNode(t *testing.T, n lab.Host) {
 		ip6tables -t nat -A POSTROUTING -s fd00:244::/56 ! -d fd00:244::/56 -j MASQUERADE`)
 }
 
-// reviveConfigured turns a node on. Its new kernel has nothing of configureNode, so that is repeated.
+// reviveConfigured powers a node on, and repeats configureNode, whose settings do not survive a
+// reboot.
 func (c *tableCluster) reviveConfigured(t *testing.T, node string) {
 	c.run(t, lab.Router, "ip link delete to-"+node) // the kernel may keep the node's former namespace for minutes
 	c.revive(t, node)
@@ -181,12 +182,13 @@ func (c *tableCluster) exposeBoth(t *testing.T, name, app string, policy corev1.
 	return addresses
 }
 
-// runPlugin is patient, because the machine may be busy.
+// runPlugin runs the plugin with a long request timeout, because the machine may be busy.
 func (c *tableCluster) runPlugin(ctx context.Context, args ...string) (string, error) {
 	return c.Run(ctx, lab.ControlPlane, append([]string{c.plugin, "--kubeconfig", c.AdminKubeconfig(), "--request-timeout", "30s"}, args...)...)
 }
 
-// baremetal runs the plugin, which has to print a text.
+// baremetal runs the plugin, and checks that it succeeds and that its output matches the pattern
+// want.
 func (c *tableCluster) baremetal(t *testing.T, want string, args ...string) {
 	t.Helper()
 	said, err := c.runPlugin(t.Context(), args...)
@@ -195,7 +197,8 @@ func (c *tableCluster) baremetal(t *testing.T, want string, args ...string) {
 	}
 }
 
-// owner asks in a subtest, at whose end the client stops its ARP requests.
+// owner returns the node that announces address. It uses a subtest, so that the client's ARP
+// requests stop afterwards.
 func (c *tableCluster) owner(t *testing.T, address netip.Addr) string {
 	t.Helper()
 	var owner string
@@ -215,7 +218,8 @@ func (c *tableCluster) pingAndClosedPorts(t *testing.T) {
 	}
 }
 
-// doctor ignores the verdicts of other checks.
+// doctor waits until the doctor command finds the nftables rules. It ignores the verdicts of other
+// checks.
 func (c *tableCluster) doctor(t *testing.T) {
 	expect.Eventually(t, "doctor to find the table", func(ctx context.Context) error {
 		said, err := c.runPlugin(ctx, "doctor")
@@ -259,7 +263,7 @@ func (c *tableCluster) drainsRestartsAndRebalance(t *testing.T) {
 	c.baremetal(t, "is gone", "undrain", first)
 }
 
-// fromPod returns what curl prints in the network of a pod.
+// fromPod fetches url from the network namespace of pod, and returns curl's output.
 func (c *tableCluster) fromPod(t *testing.T, pod lab.Pod, url string) string {
 	t.Helper()
 	curl, err := c.StartInPod(pod, fmt.Sprint("curl-", time.Now().UnixNano()), []string{"curl", "--silent", "--insecure", "--noproxy", "*", "--max-time", "10", url}, nil)

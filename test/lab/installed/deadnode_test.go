@@ -17,7 +17,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// What clients see when each kind of node among four dies, with Kubernetes' own timers.
+// This test measures failed requests when each kind of node among four dies, with Kubernetes'
+// default timers.
 func TestDeadNodeCostsFewRequests(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 4, DefaultTimers: true})
 	c.kubectl(t, "cordon", "n2", "n3", "n4")
@@ -63,8 +64,8 @@ func (c *cluster) waitSpread(t *testing.T) {
 	expect.Must(t, c.installed.WaitSpread(ctx))
 }
 
-// waitMarked fails the test if Kubernetes marks the node's pod before we do. It returns
-// how long after the fault the API server logged the mark.
+// waitMarked waits until the node's pod is not ready, and fails the test if Kubernetes marked it
+// before we did. It returns the time from fault to the mark in the audit log.
 func (c *cluster) waitMarked(t *testing.T, node string, fault time.Time) time.Duration {
 	t.Helper()
 	reason, err := c.WaitPodReady(expect.Bounded(t), "shop", "web", node, false)

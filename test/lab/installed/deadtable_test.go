@@ -53,7 +53,8 @@ func TestTableAvoidsADeadNode(t *testing.T) {
 	}
 }
 
-// With two Nodes the marks wait for the Leases. Meanwhile the plugin says what the table does.
+// With two Nodes, marking pods has to wait for the Leases. Meanwhile the plugin reports that the
+// nftables rules skip the pods.
 func TestOneOfTwoNodesIsAvoidedAndMarked(t *testing.T) {
 	if !promises.Soak() {
 		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
@@ -141,8 +142,9 @@ func (c *tableCluster) exposeElsewhere(t *testing.T, node string) netip.Addr {
 	return netip.Addr{}
 }
 
-// awaitResponses opens connections that only wait. What it returns checks that those to the
-// dead pod were reset, not within 10 s of its death, and that the others still work.
+// awaitResponses opens connections that only wait for data. The returned function checks that
+// connections to the dead pod were reset, but no sooner than 10 s after the fault, and that the
+// others still work.
 func (c *tableCluster) awaitResponses(t *testing.T, address netip.Addr) func(fault time.Time) {
 	const connections = 40 // one in ten million runs gives the dead pod none
 	resets, others := make(chan time.Time, connections), make(chan error, connections)

@@ -23,7 +23,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// What a switch's reboot and a node's reboot cost clients, with default settings.
+// This test measures how a switch reboot and a node reboot affect clients, with default settings.
 func TestEverydayEvents(t *testing.T) {
 	s := newShop(t, lab.Options{}, product.Options{Config: configuration})
 	step(t, "SwitchReboots", func(t *testing.T) {
@@ -98,8 +98,8 @@ func TestRebootsInTurn(t *testing.T) {
 	}
 }
 
-// A shop is nodes with a DaemonSet behind nine Services. Of three nodes, each announces two of
-// policy Cluster and one of policy Local.
+// A shop is a cluster with a DaemonSet behind nine Services. With three nodes, each announces two
+// Services with policy Cluster and one with policy Local.
 type shop struct {
 	terminal
 	ofCluster, ofLocal []netip.Addr
@@ -229,8 +229,8 @@ func (s *shop) nodeReboots(t *testing.T) error {
 	)
 }
 
-// managementLinkDies cuts the link of n1 that carries gossip, the API and the traffic between
-// pods. Its addresses move, which resets the connections to its one of policy Local.
+// managementLinkDies disconnects the interface of n1 that carries gossip, API and pod traffic. Its
+// addresses move, which resets the connections to its Service with policy Local.
 func (s *shop) managementLinkDies(t *testing.T) error {
 	due := promises.DeadManagementLink.Bound()
 	s.waitWhole(t)

@@ -23,7 +23,7 @@ func (c *tableCluster) forwardingOff(t *testing.T) {
 	set := func(value int) {
 		c.run(t, victim, fmt.Sprintf("sysctl net.ipv4.ip_forward=%d net.ipv6.conf.all.forwarding=%[1]d", value))
 	}
-	// Those to the node's pod have to wait until it forwards again.
+	// Connections to the node's pod must wait until the node forwards again.
 	var waiting []connection
 	for range 12 {
 		conn := c.dialEcho(t, address)

@@ -15,7 +15,7 @@ type terminal struct {
 	manual.Terminal
 }
 
-// newTerminal needs the product to be deployed.
+// newTerminal returns a terminal for c. The product must already be deployed.
 func (c *cluster) newTerminal(t *testing.T) terminal {
 	t.Helper()
 	return terminal{c, manual.NewTerminal(t, c.Lab)}
@@ -24,7 +24,8 @@ func (c *cluster) newTerminal(t *testing.T) terminal {
 // checkout returns the root of the repository.
 func checkout(t *testing.T) string { return filepath.Dir(manifests(t, "")) }
 
-// byKustomize returns a block of the manual's second way, for manifests/base: 0 applies, 1 removes.
+// byKustomize returns a shell block of the kustomize reference, adapted to manifests/base. Block 0
+// installs, and block 1 uninstalls.
 func byKustomize(t *testing.T, block int) string {
 	return strings.ReplaceAll(manual.Blocks(t, "reference/kustomize.md", "With kustomize")[block], "my-cluster", "manifests/base")
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// onlyByService stands for a NetworkPolicy that admits only connections which this node's
-// kube-proxy has translated. So no other node can ask the pods whether they live.
+// onlyByService imitates a NetworkPolicy that admits only connections DNATed by this node's
+// kube-proxy. Other nodes then cannot probe the pods.
 const onlyByService = `nft 'table inet netpol { chain pods { type filter hook forward priority 0
 	ct status dnat accept; ct state new ip daddr %s drop; ct state new ip6 daddr %s drop; }; }'`
 
@@ -19,7 +19,7 @@ const onlyByService = `nft 'table inet netpol { chain pods { type filter hook fo
 // Kubernetes on the node, and take its addresses. But it forwards throughout, so no connection may
 // break: neither one through it, nor one that another owner has passed to its pod.
 func (c *tableCluster) ownerIsTakenForDead(t *testing.T) {
-	const resetsAfter = 10 * time.Second // those to the pods of a node that is really dead
+	const resetsAfter = 10 * time.Second // when connections to a really dead node's pods are reset
 	local := c.web[2]
 	seen, owner := service{cluster: c.cluster, address: local}.watch(t)
 	all := c.connect(t, slices.Repeat(c.web, 2)...)

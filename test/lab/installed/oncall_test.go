@@ -25,8 +25,8 @@ import (
 // onCallConfiguration lets a node that returns settle, but not for long.
 const onCallConfiguration = configuration + "membership: {settle: 2s}\n"
 
-// A night of faults and maintenance by the manual's own blocks, and what the history says
-// in the morning. A soak adds a frozen machine, a partition, an upgrade and a rollback.
+// This test injects faults and runs the manual's maintenance commands, and then checks the history.
+// A soak adds a frozen node, a partition, an upgrade and a rollback.
 func TestOnCall(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
 	c.deploy(t, product.Options{Config: onCallConfiguration})
@@ -81,7 +81,7 @@ func TestOnCall(t *testing.T) {
 			expect.Must(t, resume())
 			term.waitMembers(t, `(?m)^n3 \*? +active`)
 		})
-		step(t, "Partition", func(t *testing.T) { // n1 is asked first, and takes the others for dead
+		step(t, "Partition", func(t *testing.T) { // n1 is queried first, and considers the others dead
 			expect.Must(t, c.CutPeers(expect.Bounded(t), "n1"))
 			term.everyCommandNames(t, `n1: cut off from n2 and n3; the announcers run`)
 			expect.Must(t, c.Heal(expect.Bounded(t), "n1"))
@@ -151,7 +151,8 @@ func withoutReboot(t *testing.T, recipe string) string {
 	return commands
 }
 
-// shutDown turns a node off as systemd does, and returns when its containers got SIGTERM.
+// shutDown shuts a node down as systemd does, and returns the time at which its containers got
+// SIGTERM.
 func (c *cluster) shutDown(t *testing.T, node string) time.Time {
 	t.Helper()
 	terminated, err := c.ShutDownNode(expect.Bounded(t), node, lab.ShutdownTime)
@@ -186,7 +187,7 @@ func (c *cluster) revive(t *testing.T, node string) {
 func (term terminal) waitMembers(t *testing.T, pattern string) {
 	t.Helper()
 	expect.Within(t, 2*time.Minute, "members to match "+pattern, func(ctx context.Context) error {
-		time.Sleep(500 * time.Millisecond) // each look starts a program
+		time.Sleep(500 * time.Millisecond) // each attempt starts a program
 		said, err := term.Run(ctx, lab.ControlPlane, term.Plugin, "members")
 		if err == nil && !regexp.MustCompile(pattern).MatchString(said) {
 			err = errors.New(said)
@@ -195,7 +196,8 @@ func (term terminal) waitMembers(t *testing.T, pattern string) {
 	})
 }
 
-// everyCommandNames runs the commands during a fault, before Kubernetes knows of it.
+// everyCommandNames checks that the plugin's commands report problem, before Kubernetes has
+// detected the fault.
 func (term terminal) everyCommandNames(t *testing.T, problem string) {
 	commands := map[string]string{
 		"status": `nodes +\w+ +` + problem, "doctor": `.*\n\n\w+ +nodes +` + problem, "explain web0 -n shop": problem, "members": problem,
@@ -219,7 +221,8 @@ func (term terminal) everyCommandNames(t *testing.T, problem string) {
 	}
 }
 
-// answers checks that a command of the plugin ends in time, begins with a pattern and says nothing false.
+// answers runs a plugin command. It returns an error if the command is too slow, or if its output
+// does not begin with the pattern first or contains a known false claim.
 func (term terminal) answers(t *testing.T, line, first string) error {
 	began := time.Now()
 	said, _ := term.Run(t.Context(), lab.ControlPlane, append([]string{term.Plugin}, strings.Fields(line)...)...) // doctor may fail
@@ -237,7 +240,8 @@ func (term terminal) answers(t *testing.T, line, first string) error {
 	return nil
 }
 
-// checkMovesChain checks that no move is told twice, and that the last of each address names its owner.
+// checkMovesChain checks that the history lists no move twice, and that each address's last move
+// names its owner.
 func (term terminal) checkMovesChain(t *testing.T) {
 	var h struct {
 		Entries []struct {
@@ -279,7 +283,7 @@ func (term terminal) rollBack(t *testing.T) {
 	patch, err := json.Marshal(map[string]any{"data": map[string]string{"config.yaml": onCallConfiguration + "magic: true\n"}})
 	expect.Must(t, err)
 	kube := func(args ...string) { term.kubectl(t, append([]string{"-n", product.Namespace}, args...)...) }
-	kube("scale", "deployment", product.CCM, "--replicas=0") // it would put its own back
+	kube("scale", "deployment", product.CCM, "--replicas=0") // it would restore its accepted configuration
 	kube("wait", "--for=delete", "pods", "-l", "app.kubernetes.io/name="+product.CCM)
 	if holder := term.kubectl(t, "-n", product.Namespace, "get", "lease", product.Lease, "-o", "jsonpath={.spec.holderIdentity}"); holder != "" {
 		t.Errorf("%s has ended, and still holds the Lease", holder)

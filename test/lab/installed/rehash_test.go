@@ -78,11 +78,11 @@ func (c *cluster) startMultipathRouter(t *testing.T) {
 	expect.Must(t, err)
 }
 
-// waitNextHops waits until the router has so many next hops for each address.
+// waitNextHops waits until the router has want next hops for each address.
 func (s *shop) waitNextHops(t *testing.T, want int) {
 	t.Helper()
 	expect.Within(t, 3*time.Minute, fmt.Sprint(want, " next hops"), func(context.Context) error {
-		time.Sleep(500 * time.Millisecond) // each look starts a program
+		time.Sleep(500 * time.Millisecond) // each attempt starts a program
 		if routes := s.run(t, lab.Router, "ip route show proto bird"); strings.Count(routes, "via ") != want*len(s.addresses()) {
 			return fmt.Errorf("the routes are:\n%s", routes)
 		}

@@ -17,7 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
 )
 
-// scraperPrograms has those of Debian 13. scripts/need unpacks them.
+// scraperPrograms is the directory in which scripts/need unpacks Debian 13's scrapers.
 const scraperPrograms = "/opt/scrapers/usr/bin"
 
 // A scraper is Prometheus or VictoriaMetrics, on the control plane's host.
@@ -67,7 +67,8 @@ func (c *cluster) startScrapers(t *testing.T) scrapers {
 	}
 }
 
-// startScraper gives a program what a pod has: the API server's address, and its account's files.
+// startScraper starts a scraper with a pod's environment: the API server's address, and the service
+// account's files.
 func (c *cluster) startScraper(t *testing.T, dir, name, listenFlag, address string, flags ...string) scraper {
 	t.Helper()
 	const asInPod = `cd "$0"; account=/var/run/secrets/kubernetes.io/serviceaccount

@@ -71,8 +71,8 @@ func (s service) waitServed(t *testing.T) {
 	})
 }
 
-// watch has the client ask for the address by ARP until the test ends. It returns
-// the node that answers.
+// watch makes the client send ARP requests for the address until the test ends. It returns the
+// observation and the current owner.
 func (s service) watch(t *testing.T) (*observe.Observation, lab.Host) {
 	t.Helper()
 	w, err := s.cluster.Watch(lab.Client, 20*time.Millisecond, s.address)
@@ -110,8 +110,8 @@ func (s service) inUse(t *testing.T, do func(*testing.T)) {
 	s.waitServed(t)
 }
 
-// unnoticed is inUse for what must move no address: one MAC answers throughout, and a
-// download goes on.
+// unnoticed is like inUse, but also checks that the address keeps its MAC and that a download
+// survives.
 func (s service) unnoticed(t *testing.T, do func(*testing.T)) {
 	t.Helper()
 	s.inUse(t, func(t *testing.T) {

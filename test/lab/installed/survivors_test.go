@@ -48,7 +48,7 @@ func TestTableSparesLivingNodes(t *testing.T) {
 					t.Errorf("a second after the fault, %s still avoids %s", node, avoided)
 				}
 			}
-			time.Sleep(15 * time.Second) // by then the table would have reset what it took for dead
+			time.Sleep(15 * time.Second) // by then connections to pods considered dead would be reset
 			if err := endConnections().beyond(0); err != nil {
 				t.Error(err)
 			}
@@ -56,7 +56,7 @@ func TestTableSparesLivingNodes(t *testing.T) {
 	}
 }
 
-// avoidedBy returns the pods' addresses that the table of a node takes for dead.
+// avoidedBy returns the pod IPs that the node's nftables rules skip as dead.
 func (s *shop) avoidedBy(t *testing.T, node string) string {
 	t.Helper()
 	set, err := s.Run(expect.Bounded(t), node, "nft", "list", "set", "ip", "ccm-baremetal", "dead-endpoints")

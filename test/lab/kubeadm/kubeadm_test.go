@@ -11,7 +11,7 @@ import (
 
 const examples = "../../../manifests/kubeadm"
 
-// kubeadm config validate has nothing to say about the examples.
+// The examples pass kubeadm config validate.
 func TestKubeadmAcceptsTheExamples(t *testing.T) {
 	files, err := filepath.Glob(examples + "/*.yaml")
 	if err != nil || len(files) == 0 {

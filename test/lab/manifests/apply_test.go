@@ -23,10 +23,10 @@ import (
 // An overlay is a directory for kustomize.
 type overlay struct {
 	programs  bool   // it contains the workloads, and not only RBAC
-	namespace string // which has to be there before
+	namespace string // must exist beforehand
 }
 
-// overlays are all that there are.
+// overlays lists all kustomize directories.
 var overlays = map[string]overlay{
 	"base": {programs: true}, "bgp": {programs: true}, "bgp-frr": {programs: true}, "example": {programs: true}, "lb-only": {programs: true},
 	"bgp-frr-k8s":  {programs: true, namespace: frrNamespace},
@@ -35,7 +35,7 @@ var overlays = map[string]overlay{
 	"metal3":       {},
 }
 
-// frrNamespace is where frr-k8s is, and what our accounts may do there.
+// frrNamespace is frr-k8s's namespace, in which our service accounts get permissions.
 const frrNamespace = "frr-k8s-system"
 
 // elsewhere lists the manifests that cannot be applied to a plain workload cluster, and where each
@@ -78,8 +78,8 @@ func TestOverlaysAreApplied(t *testing.T) {
 	}
 }
 
-// The chart with values that change what objects there are, and with all others.
-// Without any it makes what is applied above (tools/install compares them).
+// This test applies the chart with the values that add or remove objects, and with all other
+// values. With default values it renders the objects applied above, as tools/install verifies.
 func TestChartIsApplied(t *testing.T) {
 	for name, c := range map[string]struct{ namespace, frrK8s, values string }{
 		"more rights": {product.Namespace, "", "nodes: {delete: true, metal3: {enabled: true}}\nbgp: {passwordSecrets: [bgp-tor]}"},
@@ -140,14 +140,14 @@ func apply(t *testing.T, objects ...string) {
 	})
 }
 
-// makeNamespace makes one as docs/security.md says.
+// makeNamespace creates a namespace with the labels from docs/security.md.
 func makeNamespace(t *testing.T, name string) {
 	t.Helper()
 	namespaces := cluster.Client().CoreV1().Namespaces()
 	object := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{
 		"pod-security.kubernetes.io/enforce": "privileged", "pod-security.kubernetes.io/warn": "privileged",
 	}}}
-	expect.Eventually(t, "the namespace "+name, func(ctx context.Context) error { // one of an earlier test may be on its way out
+	expect.Eventually(t, "the namespace "+name, func(ctx context.Context) error { // an earlier test's namespace may be terminating
 		_, err := namespaces.Create(ctx, object, metav1.CreateOptions{})
 		return err
 	})
@@ -158,8 +158,8 @@ func makeNamespace(t *testing.T, name string) {
 	})
 }
 
-// A program that is given a flag which it does not have says so and ends, or what
-// running has looked for would mean nothing.
+// Both programs must reject an unknown flag. Otherwise the flag check in running would prove
+// nothing.
 func TestUnknownFlagsAreRefused(t *testing.T) {
 	for _, program := range []string{product.CCM, product.Announcer} {
 		if out, err := helped(t, program, "--no-such-flag"); err == nil || !strings.Contains(fmt.Sprint(out, err), "unknown flag: --no-such-flag") {
@@ -168,17 +168,15 @@ func TestUnknownFlagsAreRefused(t *testing.T) {
 	}
 }
 
-// helped runs a program by the arguments of its pods and --help: it reads all of
-// them, and does nothing.
+// helped runs program with args and --help, so that it parses the arguments and exits.
 func helped(t *testing.T, program string, args ...string) (string, error) {
 	t.Helper()
 	return cluster.Run(expect.Bounded(t), lab.ControlPlane, slices.Concat([]string{filepath.Join(programs, program)}, args, []string{"--help"})...)
 }
 
-// running waits until the controllers of Kubernetes have made all pods of both
-// programs, so that neither quota, priority class nor Pod Security refuses one, and
-// checks that the programs know the flags in them, and that the API server finds no
-// fault in the expressions of the policy.
+// running waits until Kubernetes has created all pods of both programs, which shows that no quota,
+// priority class or Pod Security level rejects them. It also checks that the programs accept the
+// pods' flags, and that the admission policies pass type checking.
 func running(t *testing.T, namespace string) {
 	t.Helper()
 	client := cluster.Client()

@@ -18,10 +18,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// In kube-system the chart makes, object by object, what the directories for
-// kustomize make (tools/install), and these are what test/lab/e2e runs with. So
-// what is left to run is the chart where it differs: in another namespace, with the
-// configuration in its values, and with arguments of one's own.
+// In kube-system the chart renders the same objects as kustomize (see tools/install), and
+// test/lab/e2e covers those objects. This test covers the differences: another namespace, the
+// configuration in Helm values, and extra arguments.
 func TestChartServesFromANamespaceOfItsOwn(t *testing.T) {
 	const namespace = "lb"
 	makeNamespace(t, namespace)
@@ -98,8 +97,8 @@ func announced(ctx context.Context, s *corev1.Service) (metav1.ConditionStatus, 
 	return now.Status.Conditions[i].Status, nil
 }
 
-// guarded checks that the policy is about the account in a namespace: it may write
-// the status, and yet not choose an address.
+// guarded checks that the admission policy applies to the announcer's service account in namespace,
+// which may write a Service's status but not set an address.
 func guarded(t *testing.T, namespace string, s *corev1.Service) {
 	t.Helper()
 	config := cluster.RESTConfig()

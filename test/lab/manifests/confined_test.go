@@ -20,8 +20,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// A right is one of a program's manifest. To list and to watch is one: who may watch
-// gets the list by it, and to list alone is of no use.
+// A right is a permission in a program's manifest. List and watch count as one right, because a
+// watch also returns the list, and list alone is useless.
 type right struct {
 	audit.Right
 	taken       bool
@@ -37,23 +37,23 @@ func (r *right) rule() rbacv1.PolicyRule {
 	return rule
 }
 
-// confined is a program whose account has no rights but those that are left to it.
+// confined is a program whose permissions the test can revoke and restore.
 type confined struct {
 	name       string
 	proxy      *lab.APIProxy
 	kubeconfig string
-	rights     []*right // all of its manifest
+	rights     []*right // all permissions in its manifest
 	runs       []*process
 }
 
-// process is one of it.
+// A process is one instance of a confined program.
 type process struct {
 	*lab.Process
-	begin int // where its log begins in the file, which may have that of an earlier process
-	mark  int // how long that was when rights were taken
+	begin int // the offset of its log, after the logs of earlier processes
+	mark  int // the log's length when rights were revoked
 }
 
-// confine puts a proxy before a program, and leaves it all its rights.
+// confine puts an API proxy in front of the named program. It revokes no permission yet.
 func confine(t *testing.T, name string) *confined {
 	t.Helper()
 	proxy, err := cluster.APIProxy()
@@ -81,7 +81,7 @@ func rightsOf(namespace string, rules []rbacv1.PolicyRule) []*right {
 	return out
 }
 
-// take takes rights away from the program, and leaves it all others.
+// take revokes the rights selected by which, and grants all others.
 func (c *confined) take(t *testing.T, which func(*right) bool) {
 	t.Helper()
 	for _, r := range c.rights {
@@ -93,7 +93,7 @@ func (c *confined) take(t *testing.T, which func(*right) bool) {
 	c.grant(t)
 }
 
-// start starts a process of the program, whose former one may have run.
+// start starts a process of the program. former is the process that it replaces, or nil.
 func (c *confined) start(t *testing.T, former *lab.Process, start func() (*lab.Process, error)) {
 	t.Helper()
 	begin := 0
@@ -126,8 +126,8 @@ func (c *confined) grant(t *testing.T) {
 	expect.Must(t, err)
 }
 
-// learn gives the program the rights that its log names, and notes which it uses
-// after that. The error says of which it has done either not yet.
+// learn restores the rights that the program's log reports as missing, and records their later use.
+// It returns an error that lists the rights not yet reported or used.
 func (c *confined) learn(t *testing.T) error {
 	t.Helper()
 	for _, r := range c.runs {
@@ -160,7 +160,7 @@ func (c *confined) learn(t *testing.T) error {
 // refusal is how the API server names a right that is missing.
 var refusal = regexp.MustCompile(`cannot ([a-z]+) resource \\*"([a-z/]+)\\*" in API group \\*"([a-z0-9.]*)\\*"`)
 
-// named returns the rights that the program has named since some were taken.
+// named returns the rights that the program has logged as missing since the last call to take.
 func (c *confined) named() map[string]bool {
 	out := map[string]bool{}
 	for _, run := range c.runs {
@@ -231,7 +231,7 @@ func (c *confined) report(t *testing.T, begin time.Time) {
 	}
 }
 
-// show logs what the program's processes have logged.
+// show prints the logs of the program's processes.
 func (c *confined) show(t *testing.T) {
 	t.Helper()
 	for _, r := range c.runs {

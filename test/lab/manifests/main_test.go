@@ -19,11 +19,11 @@ import (
 
 const nodes = 3
 
-// cluster, root and programs are what TestMain has made.
+// cluster, root and programs are set by TestMain.
 var (
 	cluster  *lab.Lab
 	root     string // of the repository
-	programs string // the directory of ours; product.Install builds into it too, which is then done
+	programs string // our binaries' directory, which product.Install reuses
 )
 
 func TestMain(m *testing.M) {
@@ -57,8 +57,7 @@ func run(m *testing.M) (code int, err error) {
 	return m.Run(), nil
 }
 
-// rendered writes what the chart makes of values in a namespace into a file, and
-// returns its path.
+// rendered renders the chart for namespace with values, and returns the path of the resulting file.
 func rendered(t *testing.T, namespace, values string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -71,7 +70,7 @@ func rendered(t *testing.T, namespace, values string) string {
 	return path
 }
 
-// token returns one of a service account.
+// token returns a token for a service account.
 func token(t *testing.T, namespace, account string) string {
 	t.Helper()
 	request, err := cluster.Client().CoreV1().ServiceAccounts(namespace).CreateToken(expect.Bounded(t), account, &authenticationv1.TokenRequest{}, metav1.CreateOptions{})

@@ -67,7 +67,7 @@ func recipeForTheLab(t *testing.T, name string) string {
 	return path
 }
 
-// runWebOfTheReadme has the README's Deployment and its Service until the test ends.
+// runWebOfTheReadme creates the README's Deployment and Service, until the test ends.
 func runWebOfTheReadme(t *testing.T) {
 	t.Helper()
 	expect.Must(t, cluster.LoadWebImage(t.Context()))
@@ -140,8 +140,8 @@ func applyRecipe(t *testing.T, file string) {
 	})
 }
 
-// allocatedAsShown returns the Service of that name once it has addresses, which
-// must be those of the comma-separated list.
+// allocatedAsShown waits until the named Service has addresses, checks them against the
+// comma-separated list want, and returns the Service.
 func allocatedAsShown(t *testing.T, name, want string) *corev1.Service {
 	t.Helper()
 	list, err := cluster.Client().CoreV1().Services("").List(expect.Bounded(t), metav1.ListOptions{FieldSelector: "metadata.name=" + name})

@@ -20,9 +20,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// Both programs start without any right of their manifests, and are given each as
-// soon as their log names it: so none is missed silently, none takes a restart, and
-// none is named that is not missing.
+// Both programs start without any permission, and are granted each one as soon as they log it as
+// missing. So every missing permission must be logged, none may need a restart, and none may be
+// reported falsely.
 func TestRightsThatAreMissingAtTheStartAreNamedAndUsedOnceTheyAreGiven(t *testing.T) {
 	s := newStage(t)
 	s.ccm.take(t, all)
@@ -31,10 +31,10 @@ func TestRightsThatAreMissingAtTheStartAreNamedAndUsedOnceTheyAreGiven(t *testin
 	s.recovers(t, "from the start without rights")
 }
 
-// All rights are taken from programs that work, and their watches broken. What is
-// announced stays announced; each right is named, and used once it is back. The one
-// that the controller cannot be without is that to renew its Lease: it ends, as with
-// every lost leadership, and says why.
+// All permissions are revoked from running programs, and their watches are broken. Addresses stay
+// announced, and each permission is logged as missing and used once restored. The exception is
+// renewing the Lease: without that permission the controller logs the reason and exits, as after
+// any loss of leadership.
 func TestRightsThatAreTakenAwayAreNamedAndUsedOnceTheyAreBack(t *testing.T) {
 	s := newStage(t)
 	s.start(t)
@@ -65,9 +65,9 @@ func TestRightsThatAreTakenAwayAreNamedAndUsedOnceTheyAreBack(t *testing.T) {
 
 func all(*right) bool { return true }
 
-// whileRunning picks the rights that a program uses again once it has started: not
-// those to make what is there by now, to learn which cluster this is, and, with an
-// end of its own, to lead.
+// whileRunning reports whether a program keeps using r after startup. That excludes creating its
+// ConfigMap and Secret, reading the cluster's identity, and leader election, which is tested
+// separately.
 func whileRunning(r *right) bool {
 	made := r.Verb == "create" && (r.Resource == "configmaps" || r.Resource == "secrets")
 	return !made && r.Resource != "leases" && !(r.Verb == "get" && r.Resource == "namespaces")
@@ -104,7 +104,7 @@ func newStage(t *testing.T) *stage {
 	return s
 }
 
-// start starts both programs, and makes what they have work with.
+// start starts both programs, and creates a workload for them.
 func (s *stage) start(t *testing.T) {
 	t.Helper()
 	s.ccm.start(t, s.installed.CCM(0), func() (*lab.Process, error) {
@@ -119,9 +119,8 @@ func (s *stage) start(t *testing.T) {
 	s.swings = newWorkload(t, "rights-swings")
 }
 
-// recovers has both programs do all that they have rights for until each right that
-// was taken from them has been named, given and used. None is named that was not
-// missing.
+// recovers exercises both programs until each revoked right has been logged as missing, restored
+// and used. No other right may be logged as missing.
 func (s *stage) recovers(t *testing.T, what string) {
 	t.Helper()
 	begin := time.Now()
@@ -144,10 +143,9 @@ func (s *stage) recovers(t *testing.T, what string) {
 	}
 }
 
-// stir causes what takes rights: a document to accept and a label to write, a taint
-// that is left over from a shutdown, somebody to ask the API server about, a Service to
-// give an address to, for every other one a write that conflicts with another, and an
-// endpoint that comes and goes.
+// stir triggers work that needs permissions: a new configuration and Node label, a leftover
+// shutdown taint, a metrics client to authenticate, a new Service (with a write conflict on every
+// second call), and an endpoint that changes readiness.
 func (s *stage) stir(t *testing.T) {
 	t.Helper()
 	s.stirred++
@@ -161,7 +159,7 @@ func (s *stage) stir(t *testing.T) {
 	}))
 	bearer := token(t, "default", "default")
 	url := fmt.Sprintf("https://127.0.0.1:%d/metrics", product.CCMPort)
-	// It may not listen yet, and is asked again.
+	// The CCM may not be listening yet. The next call tries again.
 	_, _ = cluster.Run(expect.Bounded(t), lab.ControlPlane, "curl", "--silent", "--max-time", "1", "--insecure", "--header", "Authorization: Bearer "+bearer, url)
 	var faults []apiproxy.Fault
 	if n%2 == 0 {
@@ -172,8 +170,7 @@ func (s *stage) stir(t *testing.T) {
 	s.swing(t)
 }
 
-// swing takes the endpoint away once the announcer says that it announces, and puts
-// it back once it says that it does not.
+// swing makes the pod unready if the Announced condition is True, and ready if it is False.
 func (s *stage) swing(t *testing.T) {
 	t.Helper()
 	status, err := announced(expect.Bounded(t), s.swings.service)
@@ -226,8 +223,7 @@ func uninitialized(t *testing.T) {
 	expect.Must(t, cluster.SetNodeReady(expect.Bounded(t), name, true))
 }
 
-// numberedConfig is the configuration, in an edition of it, which a label of a Node
-// is to tell.
+// numberedConfig returns a configuration that labels the spare Node with edition.
 func numberedConfig(edition int) string {
 	return fmt.Sprintf(`apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
@@ -237,7 +233,7 @@ nodes: {inventory: [{name: spare, labels: {edition: "%d"}}]}
 `, edition)
 }
 
-// forget deletes what the programs have made, and the configuration.
+// forget deletes the configuration, and the objects that the programs have created.
 func forget(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), expect.Patience)

@@ -58,7 +58,7 @@ func TestLossOfEverything(t *testing.T) {
 func TestSeries(t *testing.T) {
 	failure := errors.New("no")
 	s := Repeat(5*time.Millisecond, 20*time.Millisecond, func(ctx context.Context) error {
-		<-ctx.Done() // attempts overlap, and each ends by its own patience
+		<-ctx.Done() // attempts overlap, and each has its own timeout
 		return failure
 	})
 	time.Sleep(500 * time.Millisecond)

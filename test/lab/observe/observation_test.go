@@ -77,7 +77,7 @@ func TestObservation(t *testing.T) {
 	}
 }
 
-// Two answer side by side after a heal; then the first alone.
+// Two hosts reply after a partition heals, and then only the first.
 func TestAlone(t *testing.T) {
 	x := newTape()
 	x.zero = time.Now().Add(-10 * time.Second)
@@ -112,9 +112,8 @@ func TestAlone(t *testing.T) {
 	}
 }
 
-// One answers for a second, both do for a while, the other alone does, and the
-// first one again. A move is counted by when it is over, also if nobody has
-// answered between from and then.
+// The first host replies for a second, then both, then only the second, and then the first again. A
+// move counts at the time it ends, even if no host replied between from and that time.
 func TestMoves(t *testing.T) {
 	x := newTape()
 	for ms := 0; ms < 4000; ms += 20 {

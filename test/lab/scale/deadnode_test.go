@@ -111,7 +111,7 @@ func createReadyPod(ctx context.Context, client corev1client.PodsGetter, app str
 	return err
 }
 
-// writes returns those of both programs since a time, without renewals of the Lease.
+// writes returns both programs' API writes after since, except for Lease renewals.
 func writes(t *testing.T, l *lab.Lab, since time.Time) audit.Log {
 	log, err := l.Audit(since)
 	expect.Must(t, err)

@@ -17,7 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// members is the most for which the time of a failover is promised.
+// members is the largest cluster size for which the failover time is promised.
 const members = 50
 
 // Fifty announcers on one switch stay idle, and replace a machine whose plug is pulled
@@ -33,7 +33,7 @@ func TestFiftyMembers(t *testing.T) {
 		gaps = append(gaps, pullOwner(t, lan, netip.MustParseAddr(addressOf(i))).Round(time.Millisecond))
 		t.Logf("pull %d: %s", i+1, gaps[i])
 		haveMet(t, all)
-		time.Sleep(6 * time.Second) // a link counts after five
+		time.Sleep(6 * time.Second) // a restored carrier counts after five seconds
 	}
 	slices.Sort(gaps)
 	t.Logf("from the pull to another machine's answer: median %s, worst %s", gaps[pulls/2], gaps[pulls-1])
@@ -105,7 +105,8 @@ func TestHalfOfFiftyMembersPause(t *testing.T) {
 
 const rateInterval = 5 * time.Second
 
-// gossipRate returns how many UDP packets an announcer sends a second, at the mean of the next rateInterval.
+// gossipRate returns the mean number of UDP packets per second and announcer, measured over
+// rateInterval.
 func gossipRate(t *testing.T, all []announcer) float64 {
 	sent := func() (sum int) {
 		for _, a := range all {
@@ -118,7 +119,7 @@ func gossipRate(t *testing.T, all []announcer) float64 {
 	return float64(sent()-before) / time.Since(began).Seconds() / members
 }
 
-// udpPackets returns how many the announcer's machine has sent.
+// udpPackets returns the number of UDP packets that the announcer's node has sent.
 func (a announcer) udpPackets(t *testing.T) int {
 	t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/snmp", a.process.Pid))
@@ -134,7 +135,7 @@ func (a announcer) udpPackets(t *testing.T) int {
 	return packets
 }
 
-// senders are the addresses from which the client asks.
+// senders returns the source addresses of the client's ARP requests.
 func senders() (all []netip.Addr) {
 	for i := range byte(50) {
 		all = append(all, netip.AddrFrom4([4]byte{192, 0, 2, 200 + i}))
@@ -175,8 +176,9 @@ func pullOwner(t *testing.T, lan string, address netip.Addr) time.Duration {
 func macOf(i int) string       { return fmt.Sprintf("02:00:00:00:00:%02d", i) }
 func portOf(mac string) string { return "to-" + mac[len(mac)-2:] }
 
-// switched returns the namespaces of a switch and of the machines on it. They know each
-// other's MACs for good: the kernel learns only 1,024 for all namespaces together.
+// switched creates a switch and its nodes, and returns their network namespaces. The nodes get
+// permanent neighbour entries, because the kernel's limit of 1,024 dynamic entries covers all
+// namespaces together.
 func switched(t *testing.T) (lan string, machines []string) {
 	lan = namespace(t, "lan")
 	ip(t, lan, "link add lan type bridge", "link set lan up")

@@ -15,20 +15,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// The cluster is as big as the announcer is promised to be small in. Its
-// objects are as long as those of real clusters: annotations of kubectl,
-// managed fields, images of Nodes.
+// This is the cluster size for which the announcer's memory use is promised. The objects have
+// realistic sizes, with kubectl's annotations, managed fields, and Node image lists.
 const (
 	services      = 5000
 	endpointsEach = 4
 	nodes         = 500
 )
 
-// share is how many of the addresses an announcer has among 500.
+// share is the number of addresses that one of 500 announcers owns.
 const share = services / nodes
 
-// With the first document the announcer, the only one alive, announces all
-// addresses; with the second its share.
+// The only running announcer announces all addresses with allHere, and only its share with fewHere.
 const (
 	allHere = `apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
@@ -72,7 +70,7 @@ func kubernetes() *corev1.Service {
 	}
 }
 
-// meta is what objects of kubectl and of controllers carry.
+// meta returns realistic object metadata, with managed bytes of managed fields.
 func meta(namespace, name string, managed int) metav1.ObjectMeta {
 	return metav1.ObjectMeta{
 		Namespace: namespace, Name: name, UID: types.UID(fmt.Sprintf("5b1f2c1a-%s", name)),

@@ -31,8 +31,7 @@ import (
 
 // Memory has no promise in these cases. The bounds are a little above what was measured.
 const (
-	// allBound is for who announces all addresses of such a cluster alone,
-	// which nothing is promised of.
+	// allBound applies to an announcer that announces all addresses of the cluster.
 	allBound = 90 << 20
 
 	// plainBound applies just after startup, if the API server does not support streaming lists and
@@ -68,10 +67,9 @@ func build(m *testing.M) (code int, err error) {
 	return m.Run(), nil
 }
 
-// An announcer of 5,000 Services with 20,000 endpoints and of 500 Nodes, from
-// its first list on: what it takes while it announces its share, how busy it is
-// when nothing happens but heartbeats, and what it does, and takes, when all
-// addresses are suddenly its own.
+// This test starts an announcer with 5,000 Services, 20,000 endpoints and 500 Nodes. It measures
+// memory while the announcer owns its share, CPU while only heartbeats arrive, and pacing and
+// memory when it suddenly owns all addresses.
 func TestAnnouncerOfABigCluster(t *testing.T) {
 	api, namespace := bigCluster(), network(t)
 	heard := listen(t, namespace)
@@ -87,11 +85,11 @@ func TestAnnouncerOfABigCluster(t *testing.T) {
 	})
 }
 
-// listen hears the announcements of all addresses at the other end of the link.
+// listen records the gratuitous ARPs for all addresses, at the other end of the node's veth pair.
 func listen(t *testing.T, namespace string) *observe.Watcher {
 	t.Helper()
 	c := observe.Config{
-		Link: "wire", Interval: time.Hour, // it asks for each once, before anybody could answer
+		Link: "wire", Interval: time.Hour, // probes each address once, before the announcer starts
 		SendersV4: []netip.Addr{netip.MustParseAddr("192.0.2.250")},
 	}
 	for i := range services {
@@ -111,8 +109,7 @@ func watch(t *testing.T, namespace string, c observe.Config) (w *observe.Watcher
 	return w
 }
 
-// What is promised: every address is announced soon, and not faster
-// than the network is meant to bear.
+// Every address must be announced soon, without exceeding the frame rate limit.
 const (
 	soon      = 2 * 30 * time.Second
 	perSecond = 1000 // frames on a link
@@ -156,7 +153,8 @@ func TestListsOfOlderServersFitToo(t *testing.T) {
 	start(t, network(t), api, 0).fits(t, share, plainBound)
 }
 
-// fits waits until so many addresses are announced, and looks at the memory.
+// fits waits until the given number of addresses is announced, and checks that peak memory is at
+// most bound bytes.
 func (a announcer) fits(t *testing.T, addresses, bound int) {
 	t.Helper()
 	a.reports(t, fmt.Sprint(`announcer_addresses{reason="Owner"} `, addresses))
@@ -168,7 +166,7 @@ func (a announcer) fits(t *testing.T, addresses, bound int) {
 	}
 }
 
-// announcer is one at work, in a network of its own.
+// An announcer is a running announcer process in its own network namespace.
 type announcer struct {
 	namespace string
 	process   *os.Process
@@ -261,8 +259,7 @@ func (a announcer) metrics() (string, error) {
 	return string(page), err
 }
 
-// idles measures how busy the announcer is while the Nodes of the cluster do
-// nothing but report, each once in five minutes, that they are well.
+// idles measures the announcer's CPU use while each Node only sends a heartbeat every five minutes.
 func (a announcer) idles(t *testing.T, api *fakeapi.Server) {
 	t.Helper()
 	const length = 20 * time.Second
@@ -304,7 +301,7 @@ func checkIdleCPU(t *testing.T, share float64) {
 	}
 }
 
-// memory is what a process takes, in bytes.
+// memory is the memory use of a process, in bytes.
 type memory struct{ peak, now, own int }
 
 func (m memory) String() string {
@@ -330,7 +327,7 @@ func (a announcer) memory(t *testing.T) memory {
 	return m
 }
 
-// cpu is the time that the process has had on a CPU.
+// cpu returns the CPU time that the process has used.
 func (a announcer) cpu(t *testing.T) time.Duration {
 	t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", a.process.Pid))

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// stock is where scripts/need has scripts/stock put the system.
+	// stock is the directory in which scripts/stock, run by scripts/need, installs the VM's system.
 	stock = "/opt/ccm-stock"
 
-	// lastLine is what testdata/run prints if all has passed.
+	// lastLine is printed by testdata/run on success.
 	lastLine = "==> the machine is as it was"
 
 	// slowDetection keeps an emulated processor that three nodes share from looking like dead nodes.
@@ -61,7 +61,7 @@ func TestStockSystem(t *testing.T) {
 	}
 }
 
-// failover is the demo's dead machine without its figures.
+// failover returns the demo's power-off step, without the measurements.
 func failover(s *scenario) []step {
 	return []step{{"failover: powering off the node that announces the IP", func(ctx context.Context) error {
 		owner, err := s.owner(ctx)
@@ -77,7 +77,8 @@ func failover(s *scenario) []step {
 	}}}
 }
 
-// writeJob fills the directory that the machine has as /job: the source, and all that Go would build.
+// writeJob fills the directory that the VM mounts at /job with the source and all prebuilt
+// programs.
 func writeJob(t *testing.T, job string) {
 	t.Helper()
 	root, err := lab.Root(t.Context())
@@ -108,7 +109,7 @@ func writeJob(t *testing.T, job string) {
 	command(t, job, "chmod", "-R", "a+rX", ".")
 }
 
-// command runs a program in a directory, and returns what it printed.
+// command runs a program in dir, and returns its combined output.
 func command(t *testing.T, dir string, argv ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestHelpTeaches wants a sentence for every command and flag, and examples
-// where a command takes arguments of its own.
+// TestHelpTeaches checks that every command and flag has a description, and that commands with
+// arguments have examples.
 func TestHelpTeaches(t *testing.T) {
 	root := newCommand()
 	for _, cmd := range append(root.Commands(), root) {
