@@ -13,7 +13,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 )
 
-// onTerminal returns what a command prints on a pseudo-terminal.
+// onTerminal runs a command on a pseudo-terminal, and returns its output.
 func onTerminal(t *testing.T, args ...string) string {
 	t.Helper()
 	must := func(err error) {

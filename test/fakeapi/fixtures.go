@@ -31,7 +31,8 @@ func Accepted(text string) *v1.ConfigMap {
 	return &v1.ConfigMap{ObjectMeta: Ours(config.AcceptedConfigMap), Data: map[string]string{config.ConfigMapKey: text}}
 }
 
-// AllocatedService returns a Service in the namespace shop to which the controller has allocated address.
+// AllocatedService returns a Service in the namespace shop to which the controller has allocated
+// address.
 func AllocatedService(name, address string) *v1.Service {
 	svc := &v1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: name}}
 	svc.Spec.Type = v1.ServiceTypeLoadBalancer

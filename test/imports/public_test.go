@@ -35,7 +35,8 @@ func TestPublicPackagesMentionOnlyPublicTypes(t *testing.T) {
 	}
 }
 
-// exportedMentions returns where a file's exported types, signatures and values name one of the packages.
+// exportedMentions returns where a file's exported types, signatures and values name one of the
+// packages.
 func exportedMentions(t *testing.T, path string, packages []string) []string {
 	t.Helper()
 	files := token.NewFileSet()

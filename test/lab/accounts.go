@@ -143,7 +143,7 @@ func (l *Lab) kubeconfig(server, user, token string) *api.Config {
 	return config
 }
 
-// Kubectl runs kubectl as administrator and returns what it printed.
+// Kubectl runs kubectl as the administrator, and returns its combined output.
 func (l *Lab) Kubectl(ctx context.Context, args ...string) (string, error) {
 	return l.Run(ctx, ControlPlane, append([]string{l.state.Binaries["kubectl"]}, args...)...)
 }

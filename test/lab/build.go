@@ -29,7 +29,7 @@ const nodeProgram = "lab-node"
 //go:embed go.mod go.sum controlplane/main.go node/*.go
 var sources embed.FS
 
-// Programs are what a lab runs.
+// Programs describes the binaries that a lab runs.
 type Programs struct {
 	Kubernetes string   `json:"kubernetes"` // its release, such as "1.34.3"
 	Binaries   Binaries `json:"binaries"`

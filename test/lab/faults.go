@@ -120,9 +120,8 @@ func (l *Lab) CutAPI(ctx context.Context, hosts ...string) error {
 	return nil
 }
 
-// CutPeers drops every IP packet between the nodes named and each other node,
-// those of their pods included. ARP, the API server, the client and the router
-// are untouched.
+// CutPeers drops all IP packets, including pod traffic, between the given nodes and every other
+// node. ARP, the API server, the client and the router are unaffected.
 func (l *Lab) CutPeers(ctx context.Context, nodes ...string) error {
 	for _, node := range nodes {
 		others := slices.DeleteFunc(l.Nodes(), func(h Host) bool { return h.Name == node })

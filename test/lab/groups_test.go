@@ -15,7 +15,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 )
 
-// limitedPod needs the controllers cpu and memory. It is the first pod of n1, and so has limitedPodURL.
+// limitedPod needs the controllers cpu and memory. It is the first pod of n1, and so has
+// limitedPodURL.
 const (
 	limitedPod = `apiVersion: v1
 kind: Pod

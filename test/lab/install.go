@@ -13,7 +13,7 @@ import (
 // A program that the lab calls, and the Debian package that brings it.
 type program struct{ name, pkg string }
 
-// neededPrograms are what the lab and its nodes call.
+// neededPrograms returns the external programs that the lab and its nodes run.
 func neededPrograms() []program {
 	needed := []program{
 		{"ip", "iproute2"}, {"nft", "nftables"}, {"iptables", "iptables"},

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// kubeletUnit does what kubeadm's kubelet.service does. $0 is the kubelet. It
-// always succeeds, so the machine starts it again.
+// kubeletUnit is a script that imitates kubeadm's kubelet.service. $0 is the kubelet. The script
+// always succeeds, so that the machine restarts it.
 const kubeletUnit = `until [ -e /var/lib/kubelet.enabled ]; do sleep 0.3; done
 . /var/lib/kubelet/kubeadm-flags.env
 "$0" --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf --kubeconfig=/etc/kubernetes/kubelet.conf \
@@ -63,8 +63,8 @@ func (l *Lab) KubeletConfiguration(node string) string {
 	return fmt.Sprintf(kubeletConfig, l.RuntimeSocket(node))
 }
 
-// Exec runs a shell script on a machine made for kubeadm, and returns what it
-// printed. The script sees the machine's files and processes.
+// Exec runs a shell script on a machine made for kubeadm, and returns its output. The script sees
+// the machine's files and processes.
 func (l *Lab) Exec(ctx context.Context, node, script string) (string, error) {
 	first, err := l.find(node, l.state.Binaries[nodeProgram], "boot")
 	if err != nil {

@@ -133,8 +133,8 @@ func (o offer) get(ctx context.Context, out io.Writer) (string, error) {
 	return ensure(ctx, kubernetesTarget(o.version), out)
 }
 
-// queryVersions returns the version output of each Kubernetes program in dir, omitting programs that fail to
-// run.
+// queryVersions returns the version output of each Kubernetes program in dir, omitting programs
+// that fail to run.
 func queryVersions(ctx context.Context, dir string) map[string]string {
 	said := map[string]string{}
 	for _, name := range kubernetesPrograms {

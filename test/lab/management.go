@@ -61,7 +61,8 @@ func (m *Management) Process() *Process {
 // any kind. Their connections begin on the control plane host.
 func (m *Management) RESTConfig() *rest.Config { return rest.CopyConfig(m.rest) }
 
-// Kubectl runs kubectl as administrator and returns what it printed.
+// Kubectl runs kubectl against the management cluster as the administrator, and returns its
+// combined output.
 func (m *Management) Kubectl(ctx context.Context, args ...string) (string, error) {
 	return m.lab.Kubectl(ctx, append([]string{"--server", m.rest.Host}, args...)...)
 }

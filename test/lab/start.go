@@ -142,8 +142,7 @@ func (l *Lab) command(ctx context.Context, host string, argv []string) *exec.Cmd
 	return cmd
 }
 
-// Run runs a program on a host to its end and returns what it printed, its
-// standard error included.
+// Run runs a program on host until it exits, and returns its combined output.
 func (l *Lab) Run(ctx context.Context, host string, argv ...string) (string, error) {
 	out, err := l.command(ctx, host, argv).CombinedOutput()
 	if err != nil {

@@ -15,7 +15,8 @@ import (
 )
 
 // The tests here time the gossip alone: members without an announcer, and without echo requests.
-// Direct messages have exact bounds. Where memberlist picks contacts at random, the worst time has a tail.
+// Direct messages have exact bounds. Where memberlist picks contacts at random, the worst time has
+// a tail.
 
 const ms = time.Millisecond
 

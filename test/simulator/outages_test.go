@@ -176,7 +176,8 @@ func TestOutagesPerServiceKind(t *testing.T) {
 	golden.Check(t, outagesFile, outagesLegend+table.Format(rows, columns))
 }
 
-// checkCell measures one cell. It stores a new or better result in the table, and fails for a worse one.
+// checkCell measures one cell. It stores a new or better result in the table, and fails for a worse
+// one.
 func checkCell(t *testing.T, table ratchet.Table, f singleFault, kind serviceKind) {
 	measure := func() ratchet.Cell {
 		cell := measureOutage(t, f, kind)

@@ -39,7 +39,7 @@ func TestHealMeetsAnAnnouncement(t *testing.T) {
 	}
 }
 
-// w2 cannot tell w1 that it has lost it, and the others have never given w1 up.
+// w2's death notice cannot reach w3 until the cut ends, and the others have never given w3 up.
 func TestDeathNoticeOfOneMemberArrivesLate(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 4, secondLink: true}, func(c *cluster) episode {
 		w2, w3 := c.nodes[1], c.nodes[2]
@@ -93,7 +93,8 @@ func TestNodeIsDrainedJustAfterItFailed(t *testing.T) {
 	})
 }
 
-// The taint ends after w2 has reported the home as unsuitable, and before the controller has read that.
+// The taint ends after w2 has reported the home as unsuitable, and before the controller has read
+// that.
 func TestHomeRecoversJustBeforeItIsReplaced(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
 		return episode{[]span{{taint(c, c.nodes[0], nil), 900 * ms, 1470 * ms}}, 5 * sec}
@@ -342,7 +343,8 @@ func TestLinkReturnsToItsVLANBesideAnOlderRelease(t *testing.T) {
 	})
 }
 
-// The pods come back while w1 has no API server and w2 is off. Nobody can pass w1 over until w2 has read that.
+// The pods come back while w1 has no API server and w2 is off. Nobody can pass w1 over until w2 has
+// read that.
 func TestChangeIsReadOnlyWhenAnotherNodeHasBooted(t *testing.T) {
 	keepsPromises(t, layout{workers: 2, hash: true}, func(c *cluster) episode {
 		owner, other := c.nodesOfLocal()
@@ -380,7 +382,8 @@ func TestConflictEndsWhenTheOtherNodeBecomesTheOwner(t *testing.T) {
 	}
 }
 
-// The first node has seen the second one serve, long after its own cable failed. So it was not the switch.
+// The first node has seen the second one serve, long after its own cable failed. So it was not the
+// switch.
 func TestCableIsBackJustAfterTheNextOneFails(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 3, hash: true, secondLink: true}, func(c *cluster) episode {
 		owner, other := c.nodesOfLocal()
@@ -389,7 +392,8 @@ func TestCableIsBackJustAfterTheNextOneFails(t *testing.T) {
 	answeredAfter(t, run, run.Faults[0].Until+sec)
 }
 
-// The outage ends for w3 a little later than for the others. They had no API server either when it rejoined.
+// The outage ends for w3 a little later than for the others. They had no API server either when it
+// rejoined.
 func TestNodeRejoinsShortlyBeforeTheAPIServerIsBack(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
 		w3 := c.nodes[2]

@@ -216,7 +216,8 @@ func TestNodesFinishSettlingTogether(t *testing.T) {
 	}
 }
 
-// The Service gets its pods back, and its home does not read that. One of two nodes never becomes Stale.
+// The Service gets its pods back, and its home does not read that. One of two nodes never becomes
+// Stale.
 func TestHomeWithoutAPIServerIsPassedOver(t *testing.T) {
 	keepsPromises(t, layout{workers: 2}, func(c *cluster) episode {
 		scaled := c.endpointsOn(nil)

@@ -251,7 +251,8 @@ func TestOverloadEndsByItself(t *testing.T) {
 			if last := rates[len(rates)-1]; last > atRest*1.1 {
 				t.Errorf("%.1f packets per node and second a minute after the stall, and %.1f at rest", last, atRest)
 			}
-			// The client of movesOnce waits 10 ms for an answer. With 3 % of a core, one connection takes 33 ms.
+			// The client of movesOnce waits 10 ms for an answer. With 3 % of a core, one connection
+			// takes 33 ms.
 			if backlog := s.liftCPULimits(); backlog > sec {
 				t.Errorf("a node is %s behind with its work a minute after the stall", backlog)
 			}

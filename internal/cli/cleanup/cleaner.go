@@ -113,8 +113,8 @@ func (c *cleaner) lease(ctx context.Context) (*coordination.Lease, error) {
 	return ignoreNotFound(l, err, "lease "+c.namespace+"/"+config.LeaseName)
 }
 
-// ignoreNotFound converts the results of a Get call: a NotFound error becomes (nil, nil), and any other
-// error is wrapped with the object's description, what.
+// ignoreNotFound converts the results of a Get call: a NotFound error becomes (nil, nil), and any
+// other error is wrapped with the object's description, what.
 func ignoreNotFound[T any](object *T, err error, what string) (*T, error) {
 	switch {
 	case apierrors.IsNotFound(err):
@@ -282,8 +282,8 @@ func (c *cleaner) describe(t balancer.Traces) cleanedService {
 	return d
 }
 
-// removedItems returns a comma-separated list of the conditions, finalizer and IPs that are removed from
-// the Service.
+// removedItems returns a comma-separated list of the conditions, finalizer and IPs that are removed
+// from the Service.
 func (s cleanedService) removedItems() string {
 	parts := append([]string{}, s.Conditions...)
 	if s.Finalizer {

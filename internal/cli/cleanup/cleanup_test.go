@@ -282,7 +282,7 @@ func TestCleanupDoesNotWaitForAnUnreachableNode(t *testing.T) {
 	}
 }
 
-// failedCleanup runs cleanup, which must fail, and returns what it prints.
+// failedCleanup runs cleanup, which must fail, and returns its output.
 func failedCleanup(t *testing.T, client *fake.Clientset, o options) string {
 	t.Helper()
 	result, err := clean(client, o)

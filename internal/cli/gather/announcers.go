@@ -48,8 +48,8 @@ func (rd reading) announcers(ctx context.Context) {
 // comparedNodes is how many additional nodes are queried, to compare a node's settings with theirs.
 const comparedNodes = 3
 
-// addSummaries adds the announcer summaries of nodes to the model, and those of a few other nodes
-// for comparison.
+// addSummaries adds announcer summaries to the model, for the given nodes and, for comparison, a
+// few other nodes.
 func (rd reading) addSummaries(ctx context.Context, a *cluster.Announcers, nodes []string) {
 	wanted := map[string]bool{}
 	for _, node := range nodes {

@@ -63,9 +63,9 @@ func electionInput(ctx context.Context, client kubeclient.Client, survey balance
 	return s
 }
 
-// electionService converts svc to election input. announced is the message of its Announced condition, and
-// pods lists the nodes with ready endpoints. Each IP's current owner is taken to be its home
-// (assigned node), and to have a ready endpoint.
+// electionService converts svc to election input. announced is the message of its Announced
+// condition, and pods lists the nodes with ready endpoints. Each IP's current owner is taken to be
+// its home (assigned node), and to have a ready endpoint.
 func electionService(svc *v1.Service, announced string, pods []string) plan.Service {
 	out := plan.Service{
 		Namespace: svc.Namespace, Name: svc.Name, Created: svc.CreationTimestamp.Time, Labels: svc.Labels, Allocated: true,

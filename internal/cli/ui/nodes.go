@@ -150,8 +150,9 @@ func leftOutByNode(p debugapi.Plan) map[string][]string {
 	return byNode
 }
 
-// excludeLabelValue returns the value of the node's exclude-from-external-load-balancers label in parentheses
-// if r is ExcludeLabel, and "" otherwise. It spells out an empty value, which is easy to miss.
+// excludeLabelValue returns the value of the node's exclude-from-external-load-balancers label in
+// parentheses if r is ExcludeLabel, and "" otherwise. It spells out an empty value, which is easy
+// to miss.
 func excludeLabelValue(r plan.Reason, node string, p debugapi.Plan) string {
 	if r != plan.ExcludeLabel {
 		return ""

@@ -140,7 +140,7 @@ func (c *cluster) removeAnnouncers(ctx context.Context) error {
 	return err
 }
 
-// runSpec runs one spec, and returns what Ginkgo reports and the name of its log.
+// runSpec runs one spec, and returns Ginkgo's outcomes and the name of its log.
 func (c *cluster) runSpec(ctx context.Context, s spec) ([]outcome, string, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.limit()+patience)
 	defer cancel()
@@ -184,7 +184,7 @@ func (c *cluster) keepLogs(dir string) error {
 	said, err := c.Lab.Kubectl(ctx, "--namespace", product.Namespace, "logs", "--all-containers", "--prefix", "--tail=-1",
 		"--selector", "app.kubernetes.io/name in ("+product.CCM+","+product.Announcer+")")
 	if err != nil {
-		said += err.Error() // the other logs tell why
+		said += err.Error() // the other logs show the cause
 	}
 	return errors.Join(os.WriteFile(filepath.Join(dir, "product.log"), []byte(said), 0o600), os.CopyFS(dir, os.DirFS(c.Lab.LogDir())))
 }

@@ -19,7 +19,7 @@ const (
 	busyFor = 30 * time.Second
 )
 
-// A runner runs one spec, and returns what Ginkgo reports and the name of its log.
+// A runner runs one spec, and returns Ginkgo's outcomes and the name of its log.
 type runner func(context.Context, spec) (outcomes []outcome, log string, err error)
 
 // A tally prints verdicts as they come, and counts them.

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// An outcome is what Ginkgo reports of a spec that it ran.
+// An outcome is Ginkgo's result for one spec.
 type outcome struct {
 	text    string
 	state   string // passed, failed, skipped, timedout and so on
@@ -52,7 +52,7 @@ func parseReport(report []byte) ([]outcome, error) {
 	return outcomes, nil
 }
 
-// A verdict is what an outcome means for the product.
+// A verdict classifies an outcome from the product's point of view.
 type verdict string
 
 const (

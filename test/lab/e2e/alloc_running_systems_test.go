@@ -61,7 +61,8 @@ func TestRestoredServiceTakesNoIPOfALiveOne(t *testing.T) {
 	answeredBy(t, address(t, taken), restoredPods)
 }
 
-// restoreLikeVelero creates a Service without its status and cluster IP, and then writes the saved status.
+// restoreLikeVelero creates a Service without its status and cluster IP, and then writes the saved
+// status.
 func restoreLikeVelero(t *testing.T, saved *corev1.Service) {
 	t.Helper()
 	s := lab.LoadBalancer(saved.Namespace, saved.Name, "web")

@@ -193,7 +193,8 @@ func (s *site) startDnsmasq(leaseTimes map[string]string) {
 	s.router = s.start(lab.Router, command...)
 }
 
-// startDHClient has a node lease an address. Debian's script would also write this machine's resolv.conf.
+// startDHClient has a node lease an address. Debian's script would also write this machine's
+// resolv.conf.
 func (s *site) startDHClient(node string) {
 	dir := s.t.TempDir()
 	script := filepath.Join(dir, "script")

@@ -513,9 +513,8 @@ func leading(t *testing.T) (leads *lab.Process) {
 // leader returns the CCM that holds the Lease, nil if none does.
 func leader() *lab.Process {
 	for i := range 2 {
-		// Both run on one host, so the holder's name does not tell them apart,
-		// and the log is also that of the processes before this one. But each
-		// line has the process' number.
+		// Both CCMs run on one host, so the Lease holder's name does not distinguish them. The log
+		// also contains the lines of earlier processes, but each line has a PID.
 		p := installed.CCM(i)
 		if p == nil || !p.Running() {
 			continue

@@ -158,7 +158,7 @@ func (r *Router) NextHops(ctx context.Context, a netip.Addr) ([]netip.Addr, erro
 	return slices.Compact(hops), nil
 }
 
-// WaitNextHops waits until each address has so many next hops.
+// WaitNextHops waits until each address has want next hops.
 func (r *Router) WaitNextHops(t *testing.T, want int, addresses ...netip.Addr) {
 	t.Helper()
 	for _, a := range addresses {

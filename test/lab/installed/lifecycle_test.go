@@ -10,9 +10,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// An upgrade, drains and two deaths with default settings, on Nodes that wait for their cloud provider.
-// Slow, because each announcer settles for 30 s after the upgrade, and pods tolerate
-// a dead node for as long.
+// An upgrade, drains and two deaths with default settings, on Nodes that wait for their cloud
+// provider. Slow, because each announcer settles for 30 s after the upgrade, and pods tolerate a
+// dead node for as long.
 func TestThreeNodes(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 3, Uninitialized: true})
 	c.deploy(t, product.Options{Config: configuration})

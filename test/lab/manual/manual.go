@@ -46,8 +46,8 @@ func NewTerminal(t *testing.T, l *lab.Lab) Terminal {
 	return term
 }
 
-// Enter runs commands in a directory and returns what they print. The first that fails
-// ends the test.
+// Enter runs shell commands in dir, and returns their output. The first failing command stops the
+// test.
 func (term Terminal) Enter(t *testing.T, dir, commands string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

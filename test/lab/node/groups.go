@@ -20,9 +20,8 @@ type hierarchy struct {
 
 type hierarchies []hierarchy
 
-// mountGroups mounts the hierarchies that this process is in, in the place where
-// programs look for them. Their roots are those of the process' namespace.
-// The options are for version 2.
+// mountGroups mounts this process's cgroup hierarchies at their usual paths, rooted at its cgroup
+// namespace. options are the mount options for cgroup v2.
 func mountGroups(options string) (hierarchies, error) {
 	text, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {

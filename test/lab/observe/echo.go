@@ -22,7 +22,7 @@ type Echo struct {
 	duplicates int
 }
 
-// Loss is what an Echo has counted.
+// Loss contains the datagram counts of an Echo.
 type Loss struct {
 	Sent       int
 	Lost       []time.Time // the send times of the lost datagrams

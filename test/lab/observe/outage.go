@@ -8,7 +8,7 @@ import (
 // Prompt is the time after a fault by which nearly all failures should be over.
 const Prompt = 2500 * time.Millisecond
 
-// An Outage is what a fault has cost a client.
+// An Outage summarizes a client's failed requests after a fault.
 type Outage struct {
 	Requests, Failed int
 	Slow             int           // failed or took over a second, so they fail an impatient client

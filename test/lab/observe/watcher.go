@@ -93,8 +93,7 @@ func (w *Watcher) close(s *socket) {
 	w.lastErr = errors.Join(w.lastErr, err, closed)
 }
 
-// Of returns what was observed of one of the watched addresses. It goes on
-// growing until the Watcher is closed.
+// Of returns the observation of a watched address, which keeps growing until the Watcher is closed.
 func (w *Watcher) Of(addr netip.Addr) *Observation { return w.observations[addr] }
 
 // Addresses returns the watched addresses, sorted.

@@ -62,7 +62,7 @@ type Product struct {
 	namespace   string
 	out         io.Writer
 	kubeconfigs map[string]string   // by program
-	arguments   map[string][]string // by program: those of the manifests
+	arguments   map[string][]string // from the manifests, by program
 }
 
 // Install builds the product, applies its manifests, and starts its programs as plain processes, so

@@ -40,7 +40,8 @@ const (
 	// whose replies do not arrive.
 	auditTimeout = 5 * time.Second
 
-	// strandedAfter is how long nodes take to find that they reach neither their gateway nor the API server.
+	// strandedAfter is how long nodes take to find that they reach neither their gateway nor the
+	// API server.
 	strandedAfter = 12 * time.Second
 
 	// notForwardingPenalty is the longest time that a node ranks lower after it forwards again.

@@ -144,7 +144,7 @@ type Address struct {
 	Views [2]View
 }
 
-// View is what one client sees of an address.
+// A View is one client's observation of an address.
 type View struct {
 	Answers  Set // the nodes whose MACs were in the ARP replies
 	Speakers Set // the nodes that sent the replies: owners or stand-ins

@@ -64,8 +64,8 @@ func RunsServiceLB(c *model.Cluster) bool {
 	return slices.ContainsFunc(c.AllPods.Value, ServiceLB.Owns)
 }
 
-// k3sArguments returns the arguments that k3s has written onto its Node. They include those of the
-// configuration file, with each flag and each value as an element of its own.
+// k3sArguments returns the arguments that k3s has recorded on its Node, including the settings from
+// its configuration file. Each flag and each value is a separate element.
 func k3sArguments(n v1.Node) (args []string) {
 	if json.Unmarshal([]byte(n.Annotations["k3s.io/node-args"]), &args) != nil {
 		return nil

@@ -36,7 +36,7 @@ The first "up" may have to get Kubernetes, as "lab build --help" tells; every la
 one takes seconds. A lab needs root and touches nothing of the machine but its own
 namespaces and control groups, and its files in ` + lab.StateDir + `/NAME.`
 
-// command is what all subcommands share.
+// command contains the state that all subcommands share.
 type command struct {
 	name string // of the lab
 }
@@ -121,7 +121,7 @@ func (c *command) kubectl() *cobra.Command {
 		Use: "kubectl ARGUMENTS...", Short: "Run kubectl as administrator of the lab",
 		Long:               "Kubectl runs kubectl, of the lab's own version, on the control plane host.\nThe name of the lab goes before it: lab --name NAME kubectl ...",
 		Example:            "  lab kubectl get services -A -o wide\n  lab --name second kubectl apply -f service.yaml",
-		DisableFlagParsing: true, // the flags are those of kubectl
+		DisableFlagParsing: true, // the flags belong to kubectl
 		RunE: func(_ *cobra.Command, args []string) error {
 			return c.become(lab.ControlPlane, append([]string{"kubectl"}, args...))
 		},
