@@ -199,8 +199,9 @@ func (c *cluster) at(when time.Duration, do func()) {
 	c.due = slices.Insert(c.due, i, timer{when, do})
 }
 
-// startFailure starts the failure e. If it lasts long enough for the node to lose its IPs, depart
-// schedules that loss and the node's return. It does nothing if the node is already down.
+// startFailure takes a simulated node down for event e. If e lasts long enough for the node to lose
+// its IPs, it schedules that loss and the node's return. It does nothing if the node is already
+// down.
 func (c *cluster) startFailure(e Event) {
 	n := c.nodes[e.Node]
 	if e.At < n.downUntil {

@@ -122,7 +122,7 @@ type cachedObject struct {
 	hardware *hardware   // set for a HardwareData
 }
 
-// same reports whether o and other have equal host and hardware data.
+// same reports whether o and other contain equal BareMetalHost and HardwareData fields.
 func (o *cachedObject) same(other *cachedObject) bool {
 	return reflect.DeepEqual(o.host, other.host) && reflect.DeepEqual(o.hardware, other.hardware)
 }

@@ -50,7 +50,7 @@ func homesService(svc *v1.Service) placement.Service {
 	return s
 }
 
-// homesNodes converts all cached Nodes for package placement.
+// homesNodes returns all cached Nodes as input for choosing each IP's home (assigned node).
 func (c *Controller) homesNodes(cfg config.Config) []placement.Node {
 	nodes, _ := c.nodes.List(labels.Everything()) // reads from memory
 	out := make([]placement.Node, len(nodes))

@@ -145,8 +145,8 @@ func (md metadata) significant() metadata {
 	return md
 }
 
-// supersededBy reports whether next comes from a different process than md, or from a later
-// incarnation of the same process.
+// supersededBy reports whether next comes from a different process than md, or from the same
+// process after it has learned that it was declared dead (a later incarnation).
 func (md metadata) supersededBy(next metadata) bool {
 	return next.instanceID != md.instanceID || next.incarnation > md.incarnation
 }

@@ -62,8 +62,8 @@ func (s *step) updateRejoin() {
 	}
 }
 
-// recordReturns reports whether a member has rejoined in this step after a separation, during which
-// clients may have cached other owners. It adds such returns to rejoin.returns.
+// recordReturns reports whether a member has just rejoined after a partition, during which clients
+// may have cached another node's MAC for an IP. It counts such returns in rejoin.returns.
 func (s *step) recordReturns() bool {
 	m := &s.rejoin
 	w := &s.Cluster

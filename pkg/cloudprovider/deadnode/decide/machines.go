@@ -226,8 +226,9 @@ func (s Snapshot) Controls() []Node {
 	return controls[:min(len(controls), maxControls)]
 }
 
-// reachesMost reports whether more than half of controls, and at least two, currently respond to
-// probes. One is not enough, because it may be the controller's own node.
+// reachesMost reports whether the controller's own network works: more than half of the healthy
+// reference nodes in controls, and at least two, currently respond to probes. One is not enough,
+// because it may be the controller's own node.
 func (s Snapshot) reachesMost(controls []Node) bool {
 	answering := 0
 	for _, n := range controls {

@@ -32,8 +32,9 @@ type address struct {
 	Gateways []int         // numbers of the gateways that apply to the IP on this node
 }
 
-// NewPlan collects the serving nodes, ports, draining time and gateways of each Service IP in
-// verdicts, which must have been computed from s.
+// NewPlan collects the input of the nftables rules for each Service IP in verdicts: its serving
+// nodes, its ports, its connection draining timeout, and the gateways for its replies. verdicts
+// must have been computed from s.
 func NewPlan(s plan.Snapshot, verdicts []plan.Verdict) Plan {
 	out := make([]address, len(verdicts))
 	for i, nodes := range plan.Serving(s, verdicts) {
