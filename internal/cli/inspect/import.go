@@ -162,8 +162,8 @@ func importAll(cmd *cobra.Command, files []string, cluster bool, connection Clus
 	result, err := migrate.Import(sources)
 	found := imported{
 		Document: string(result.Document), Services: []effect{}, surveyed: cluster,
-		Losses: slices.Concat([]migrate.Remark{}, live.unread, read.unread, result.Losses),
-		Notes:  slices.Concat([]migrate.Remark{}, live.absent, read.notes(), result.Notes),
+		Losses: append([]migrate.Remark{}, slices.Concat(live.unread, read.unread, result.Losses)...),
+		Notes:  append([]migrate.Remark{}, slices.Concat(live.absent, read.notes(), result.Notes)...),
 		Errors: []migrate.Remark{},
 	}
 	var faults migrate.Faults

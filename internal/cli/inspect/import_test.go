@@ -34,6 +34,15 @@ func importRun(t *testing.T, stdin string, args ...string) (stdout, stderr strin
 
 const kubeVIP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: kubevip}\ndata: {range-global: 192.0.2.1-192.0.2.9}\n"
 
+func TestImportPrintsEmptyListsInsteadOfNull(t *testing.T) {
+	for _, source := range []string{kubeVIP, "not: [yaml"} {
+		stdout, _, _ := importRun(t, source, "-o", "json", "-")
+		if !strings.Contains(stdout, `"losses": []`) || strings.Contains(stdout, "null") {
+			t.Errorf("import of %q printed %s", source, stdout)
+		}
+	}
+}
+
 func TestImportExitCodes(t *testing.T) {
 	lossy := strings.Replace(kubeVIP, "range-global", "allow-share-x: \"true\", range-global", 1)
 	for name, c := range map[string]struct {
