@@ -20,7 +20,8 @@ func TestDeployBuildsOnlyWhenNeeded(t *testing.T) {
 	r := c.newReader(t, helm3)
 	r.Env = append(r.Env, "VERSION=mine") // so the tag does not reveal changes to the source
 	r.Enter(t, r.home, "git clone "+r.origin)
-	r.Enter(t, r.clone(), "make deploy YES=true CONFIG="+writeFile(t, quickConfiguration))
+	c.kubectl(t, "label", "nodes", "--all", "rack=a")
+	r.Enter(t, r.clone(), "make deploy YES=true SET=announcer.nodeSelector.rack=a CONFIG="+writeFile(t, quickConfiguration))
 	step(t, "LoopbackRegistry", r.changeOnlyTheConfiguration)
 
 	const kubectl = "kubectl -n kube-system "
@@ -29,8 +30,10 @@ func TestDeployBuildsOnlyWhenNeeded(t *testing.T) {
 	patchPods := func(workload, spec string) string {
 		return kubectl + "patch " + workload + " -p 'spec: {template: {spec: {" + spec + "}}}'\n"
 	}
-	newNode := writeFile(t, "{apiVersion: v1, kind: Node, metadata: {name: new, labels: {kubernetes.io/os: linux}}, "+
-		"status: {nodeInfo: {containerRuntimeVersion: 'containerd://2'}}}")
+	newNode := func(rack string) string { // it has no kubelet, so its pods never start
+		return writeFile(t, "{apiVersion: v1, kind: Node, metadata: {name: new, labels: {kubernetes.io/os: linux, rack: "+rack+"}}, "+
+			"status: {nodeInfo: {containerRuntimeVersion: 'containerd://2'}}}")
+	}
 	for _, s := range []struct{ name, change, arguments, undo, reason string }{
 		{name: "OtherVersion", arguments: "VERSION=next", reason: `\S+ runs \S+:mine@`},
 		{name: "OtherRegistry", arguments: "REGISTRY=" + r.registry, reason: `\S+ runs 127.0.0.1:7955/`},
@@ -46,7 +49,7 @@ func TestDeployBuildsOnlyWhenNeeded(t *testing.T) {
 		},
 		{
 			name:   "PodNotReady",
-			change: "kubectl create -f " + newNode,
+			change: "kubectl create -f " + newNode("a"),
 			undo:   "kubectl delete node new",
 			reason: "daemonset/announcer is not ready",
 		},
@@ -64,9 +67,9 @@ func TestDeployBuildsOnlyWhenNeeded(t *testing.T) {
 		},
 		{
 			name:   "NodeWithoutAnnouncer",
-			change: patchPods("daemonset/announcer", "nodeSelector: {kubernetes.io/hostname: n1}") + waitReady,
-			undo:   undoAnnouncers,
-			reason: "the registry on n2 may lack them",
+			change: "kubectl create -f " + newNode("b"),
+			undo:   "kubectl delete node new",
+			reason: "the registry on new may lack them",
 		},
 		// The last three are not undone. Each reason takes precedence over the previous one.
 		{name: "RegistryDeleted", change: kubectl + "delete daemonset " + loopbackRegistry, reason: "the loopback registry is missing"},
