@@ -32,11 +32,12 @@ jobs:
         with:
           fetch-depth: 0 # the upgrade tests build earlier releases
           persist-credentials: false
-      # See test.yaml for micromamba, the sysctls and the container's options.
+      # See test.yaml for micromamba, the disk space, the sysctls and the container's options.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /home/runner/micromamba
           init-shell: none
+      - run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - run: sudo sysctl -w fs.inotify.max_user_instances=1024 net.ipv4.neigh.default.gc_thresh3=4096 net.ipv6.neigh.default.gc_thresh3=4096
       - env:
           TARGET: ${{ matrix.target }}

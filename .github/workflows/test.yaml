@@ -24,6 +24,8 @@ jobs:
         with:
           micromamba-binary-path: /home/runner/micromamba
           init-shell: none
+      # A runner may have only 14 GB free. The labs need 10 GB, in addition to Go's caches.
+      - run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       # Several labs at once need more than the default limits, which all namespaces share.
       - run: sudo sysctl -w fs.inotify.max_user_instances=1024 net.ipv4.neigh.default.gc_thresh3=4096 net.ipv6.neigh.default.gc_thresh3=4096
       # The tests need Debian's packages, and root to create namespaces. /var/lib and /tmp are
