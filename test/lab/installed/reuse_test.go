@@ -30,10 +30,8 @@ func TestDeployBuildsOnlyWhenNeeded(t *testing.T) {
 	patchPods := func(workload, spec string) string {
 		return kubectl + "patch " + workload + " -p 'spec: {template: {spec: {" + spec + "}}}'\n"
 	}
-	newNode := func(rack string) string { // it has no kubelet, so its pods never start
-		return writeFile(t, "{apiVersion: v1, kind: Node, metadata: {name: new, labels: {kubernetes.io/os: linux, rack: "+rack+"}}, "+
-			"status: {nodeInfo: {containerRuntimeVersion: 'containerd://2'}}}")
-	}
+	newNode := writeFile(t, "{apiVersion: v1, kind: Node, metadata: {name: new, labels: {kubernetes.io/os: linux, rack: b}}, "+
+		"status: {nodeInfo: {containerRuntimeVersion: 'containerd://2'}}}")
 	for _, s := range []struct{ name, change, arguments, undo, reason string }{
 		{name: "OtherVersion", arguments: "VERSION=next", reason: `\S+ runs \S+:mine@`},
 		{name: "OtherRegistry", arguments: "REGISTRY=" + r.registry, reason: `\S+ runs 127.0.0.1:7955/`},
@@ -49,8 +47,8 @@ func TestDeployBuildsOnlyWhenNeeded(t *testing.T) {
 		},
 		{
 			name:   "PodNotReady",
-			change: "kubectl create -f " + newNode("a"),
-			undo:   "kubectl delete node new",
+			change: patchPods("daemonset/announcer", "readinessGates: [{conditionType: never}]"),
+			undo:   undoAnnouncers,
 			reason: "daemonset/announcer is not ready",
 		},
 		{
@@ -67,7 +65,7 @@ func TestDeployBuildsOnlyWhenNeeded(t *testing.T) {
 		},
 		{
 			name:   "NodeWithoutAnnouncer",
-			change: "kubectl create -f " + newNode("b"),
+			change: "kubectl create -f " + newNode,
 			undo:   "kubectl delete node new",
 			reason: "the registry on new may lack them",
 		},
