@@ -18,7 +18,7 @@ func TestExplainSaysWhetherTheTableAvoidsADeadNode(t *testing.T) {
 	}}
 	out, err := runAgainst(t, p, "explain", service)
 	for want, wanted := range map[string]bool{
-		"n7 is dead: the nftables rules make kube-proxy choose another pod":                      true,
+		"n7 is dead: the nftables rules make kube-proxy choose another pod":                       true,
 		"n8 seems dead, but its pods still get requests, because the Service has sessionAffinity": true,
 		"n9": false,
 	} {
