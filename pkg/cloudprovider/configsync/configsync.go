@@ -255,8 +255,10 @@ func (rec *Reconciler) markCurrent() {
 }
 
 // markRefused logs why the user's configuration was refused, and marks the active configuration as
-// stale.
+// stale. A new leader first activates the last good configuration, because the log and the metrics
+// report it as active.
 func (rec *Reconciler) markRefused(err error) {
+	rec.applyResumed()
 	rec.mu.Lock()
 	rec.stale = true
 	hash := rec.current.Config.Hash

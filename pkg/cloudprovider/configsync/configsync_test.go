@@ -254,6 +254,50 @@ func TestRestartBeginsWithTheAcceptedConfig(t *testing.T) {
 	}
 }
 
+// A pausedTarget blocks in Apply until proceed is closed.
+type pausedTarget struct {
+	target
+	proceed chan struct{}
+}
+
+func (tgt *pausedTarget) Apply(c config.Config) {
+	<-tgt.proceed
+	tgt.target.Apply(c)
+}
+
+func TestRefusalIsReportedOnlyOnceTheAcceptedConfigIsActive(t *testing.T) {
+	for name, test := range map[string]struct {
+		document, refusedBefore string
+		wantEvents              int
+	}{
+		"invalid":                        {document: doc("bad", "bad"), wantEvents: 1},
+		"a mass change":                  {document: doc("other"), wantEvents: 1},
+		"refused by the previous leader": {document: doc("other"), refusedBefore: hash(doc("other"))},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				accepted := configMap(config.AcceptedConfigMap, doc("good"))
+				accepted.Annotations = map[string]string{config.AnnotationRefused: test.refusedBefore}
+				c := newClient(configMap(config.UserConfigMap, test.document), accepted)
+				paused := &pausedTarget{target: target{inUse: map[string]int{"good": 6}}, proceed: make(chan struct{})}
+				r := &run{events: &events.Recorder{}}
+				r.Reconciler = NewReconciler(&ConfigMap{Client: c, Namespace: "kube-system", Events: r.events}, paused, slog.New(slog.DiscardHandler))
+				follow(t, r.Reconciler)
+
+				time.Sleep(time.Second)
+				if got := r.events.With(""); r.isStale() || len(got) > 0 {
+					t.Errorf("without an active configuration: stale %v, events %q", r.isStale(), got)
+				}
+				close(paused.proceed)
+				synctest.Wait()
+				if got := r.events.With(""); !slices.Equal(paused.applied, []string{"good"}) || !r.isStale() || len(got) != test.wantEvents {
+					t.Errorf("applied %q, stale %v, events %q", paused.applied, r.isStale(), got)
+				}
+			})
+		})
+	}
+}
+
 func TestConfigEditedWithoutALeaderIsTheOnlyOneApplied(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("new")), configMap(config.AcceptedConfigMap, doc("old")))
 	r := start(t, c, &target{})
