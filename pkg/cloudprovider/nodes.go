@@ -34,7 +34,8 @@ func nodeController(_ app.ControllerInitContext, c *appconfig.CompletedConfig, c
 		}
 		nodes := &resyncInformer{NodeInformer: c.SharedInformers.Core().V1().Nodes()}
 		p.instances.OnChange(nodes.resync)
-		n, err := node.NewCloudNodeController(nodes, c.ClientBuilder.ClientOrDie(component), cloud,
+		client := p.instances.NodeControllerClient(c.ClientBuilder.ClientOrDie(component))
+		n, err := node.NewCloudNodeController(nodes, client, cloud,
 			c.ComponentConfig.NodeStatusUpdateFrequency.Duration,
 			c.ComponentConfig.NodeController.ConcurrentNodeSyncs,
 			c.ComponentConfig.NodeController.ConcurrentNodeStatusUpdates)

@@ -74,7 +74,7 @@ func (c *nodeCluster) start(shared informers.SharedInformerFactory) {
 	}
 	nodes := &resyncInformer{NodeInformer: shared.Core().V1().Nodes()}
 	c.instances.OnChange(nodes.resync)
-	initializer, err := node.NewCloudNodeController(nodes, c.client, c, 5*time.Minute, 1, 1)
+	initializer, err := node.NewCloudNodeController(nodes, c.instances.NodeControllerClient(c.client), c, 5*time.Minute, 1, 1)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -10,6 +10,6 @@
 // for a Node whose addresses are correct; otherwise the framework would patch some Nodes every five
 // minutes.
 //
-// Read instances.go first. metadata.go initializes a Node, existence.go decides whether to delete
-// it, and metal3.go watches the management cluster.
+// Read instances.go first. metadata.go initializes a Node, addresspatch.go writes its addresses,
+// existence.go decides whether to delete it, and metal3.go watches the management cluster.
 package instances

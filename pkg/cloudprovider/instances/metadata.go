@@ -96,10 +96,10 @@ func (i *Instances) addressesOf(c config.Config, node *v1.Node, m machine) ([]v1
 		return nil, errNoAddress
 	}
 	want = append(want, namesOf(node)...)
-	if final, err := merged(node, want); err == nil && !i.shouldSetAddresses(node, final, len(inputs.ServiceIPs) > 0) {
+	if final, err := preferNodeIP(node, want); err == nil && !i.shouldSetAddresses(node, ipsOf(final), len(inputs.ServiceIPs) > 0) {
 		return nil, nil
 	}
-	return want, nil // if merged failed, the framework reports the same error
+	return want, nil // if preferNodeIP failed, the framework reports the same error
 }
 
 // serviceIPsIn returns the IPs in addresses that are allocated to Services. It returns nil while
@@ -156,16 +156,14 @@ func isName(a v1.NodeAddress) bool {
 	return a.Type != v1.NodeInternalIP && a.Type != v1.NodeExternalIP
 }
 
-// merged returns the IPs that the framework would set on node if we returned want. The framework
-// puts the kubelet's --node-ip first, and drops other addresses of the same type.
-func merged(node *v1.Node, want []v1.NodeAddress) ([]decide.Address, error) {
-	if text, ok := node.Annotations[cloudapi.AnnotationAlphaProvidedIPAddr]; ok {
-		var err error
-		if want, err = helpers.GetNodeAddressesFromNodeIP(text, want); err != nil {
-			return nil, err
-		}
+// preferNodeIP applies the framework's rule for the kubelet's --node-ip to addresses: that IP comes
+// first, and other addresses of the same type are dropped.
+func preferNodeIP(node *v1.Node, addresses []v1.NodeAddress) ([]v1.NodeAddress, error) {
+	text, ok := node.Annotations[cloudapi.AnnotationAlphaProvidedIPAddr]
+	if !ok {
+		return addresses, nil
 	}
-	return ipsOf(want), nil
+	return helpers.GetNodeAddressesFromNodeIP(text, addresses)
 }
 
 // shouldSetAddresses reports whether the framework should set node's addresses to want, and if so
