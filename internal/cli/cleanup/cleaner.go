@@ -188,7 +188,7 @@ func (c *cleaner) objects(ctx context.Context) ([]object, error) {
 // failure in result. If a Service fails, no object is deleted, because the next run needs the
 // accepted configuration to find our load balancer class.
 func (c *cleaner) remove(ctx context.Context, result *report, traces []balancer.Traces, objects []object) error {
-	tick := time.NewTicker(time.Second / time.Duration(c.pace))
+	tick := time.NewTicker(max(time.Second/time.Duration(c.pace), time.Nanosecond))
 	defer tick.Stop()
 	failed := 0
 	for i, t := range traces {

@@ -165,6 +165,13 @@ func TestCleanupTriesAgainAfterAConflict(t *testing.T) {
 	}
 }
 
+func TestCleanupAcceptsAVeryHighPace(t *testing.T) {
+	client := leftovers(leaseOf(time.Hour))
+	if _, err := clean(client, options{yes: true, pace: 2_000_000_000}); err != nil || len(writesTo(client)) == 0 {
+		t.Errorf("%v, wrote %v", err, writesTo(client))
+	}
+}
+
 func TestCleanupKeepsItsPaceAndStopsWhenTold(t *testing.T) {
 	client := leftovers(leaseOf(time.Hour))
 	begin := time.Now()
