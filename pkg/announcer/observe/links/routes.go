@@ -95,7 +95,7 @@ func parseHops(b []byte) []*netlink.NexthopInfo {
 }
 
 // isRelevant reports whether a netlink notification could affect the Table, so that the interfaces
-// must be reread.
+// must be reread. It sees only the notifications that pass notificationFilter.
 func isRelevant(m syscall.NetlinkMessage) bool {
 	switch m.Header.Type {
 	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:

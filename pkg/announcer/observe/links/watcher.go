@@ -249,6 +249,8 @@ func subscribeLinks() (receiver, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Without the filter the watch still works, and recovers from an overflow with a full dump.
+	_ = attachFilter(socket.GetFd())
 	if err := socket.SetReceiveBufferSize(receiveBufferSize, false); err != nil {
 		socket.Close()
 		return nil, err
