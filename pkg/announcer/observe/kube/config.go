@@ -100,19 +100,18 @@ func (a *activeConfig) accept(c config.Config, text []byte, sum [sha256.Size]byt
 // refuse records why the configuration with the hash sum could not be loaded, and logs err unless
 // it repeats the previous error. The active configuration is unchanged.
 func (a *activeConfig) refuse(err error, sum [sha256.Size]byte) {
-	a.mu.Lock()
-	again := a.err != nil && a.err.Error() == err.Error()
-	a.lastSum = sum
-	a.err = err
-	known, hash := a.known, a.config.Hash
-	a.mu.Unlock()
+	active, known, previous := a.current()
 	switch {
-	case again:
+	case previous != nil && previous.Error() == err.Error():
 	case known:
-		a.log.Warn("configuration refused, keeping the last good one", "hash", hash, "err", err)
+		a.log.Warn("configuration refused, keeping the last good one", "hash", active.Hash, "err", err)
 	default:
 		a.log.Warn("configuration refused, waiting for a good one", "err", err)
 	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.lastSum = sum
+	a.err = err
 }
 
 // offerConfigMap activates the configuration in o if it is valid, and records an error otherwise.

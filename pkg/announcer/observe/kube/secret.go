@@ -25,7 +25,7 @@ type Secret struct {
 }
 
 // NewSecret returns a watcher for the named Secret in w's namespace; call its Run method to start
-// it. changed is called whenever the Secret's data changes, and must not block.
+// it. changed is called whenever the Secret's data changes, and must not block or call Data.
 func (w *Watcher) NewSecret(name string, changed func()) *Secret {
 	return &Secret{watcher: w, name: name, changed: changed}
 }
@@ -59,10 +59,10 @@ func (s *Secret) Data() (map[string][]byte, error) {
 // update caches o's data, and calls s.changed if the data is new or different.
 func (s *Secret) update(o *corev1.Secret) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	changed := s.data == nil || !maps.EqualFunc(s.data, o.Data, bytes.Equal)
 	s.data = map[string][]byte{}
 	maps.Copy(s.data, o.Data)
-	s.mu.Unlock()
 	if changed {
 		s.changed()
 	}
