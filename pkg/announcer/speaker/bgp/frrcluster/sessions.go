@@ -199,7 +199,7 @@ func (s *Speaker) session(m peerset.Entry, reported reportedState) bgp.Session {
 	status, ok := reported.sessions[sessionKey(p.VRF, frrk8s.PeerName(p))]
 	switch {
 	case ok:
-		x.State = cmp.Or(reconciler.States[status.BGP], bgp.Idle)
+		x.State = reconciler.StateOf(status.BGP)
 		x.BFD = status.BFD
 	case reported.errorText == "":
 		x.Why = "frr-k8s has not reported this session yet"

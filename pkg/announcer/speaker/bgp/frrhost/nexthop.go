@@ -31,5 +31,5 @@ func (s *Speaker) dropIPv6(peerings []frr.Peering, now time.Time) (err error) {
 
 func (s *Speaker) sendsIPv6(p config.Peer, now time.Time) bool {
 	n, _ := s.neighbour(p, now)
-	return reconciler.States[n.State] == bgp.Established && n.Families[familyNames[config.IPv6]].Sent != nil
+	return reconciler.StateOf(n.State) == bgp.Established && n.Families[familyNames[config.IPv6]].Sent != nil
 }

@@ -78,7 +78,7 @@ func (s *Speaker) session(m peerset.Entry, now time.Time) bgp.Session {
 		return x
 	}
 	x.ASN = n.RemoteAS
-	x.State = reconciler.States[n.State]
+	x.State = reconciler.StateOf(n.State)
 	x.TimesEstablished = n.Connections
 	x.UpdatesSent = n.Messages.Sent
 	x.UpdatesReceived = n.Messages.Received

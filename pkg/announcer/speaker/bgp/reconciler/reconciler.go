@@ -166,10 +166,19 @@ func (r *Reconciler) Publish(now time.Time, all []bgp.Session) {
 	r.sessions = slices.CompactFunc(all, func(a, b bgp.Session) bool { return a.Peer == b.Peer })
 }
 
-// States maps FRR's session states to ours.
-var States = map[string]bgp.State{
-	"Idle": bgp.Idle, "Connect": bgp.Connecting, "Active": bgp.Connecting,
-	"OpenSent": bgp.Opening, "OpenConfirm": bgp.Opening, "Established": bgp.Established,
+// StateOf converts an FRR session state to ours. States outside RFC 4271, such as Clearing, count
+// as Idle.
+func StateOf(frrState string) bgp.State {
+	switch frrState {
+	case "Connect", "Active":
+		return bgp.Connecting
+	case "OpenSent", "OpenConfirm":
+		return bgp.Opening
+	case "Established":
+		return bgp.Established
+	default:
+		return bgp.Idle
+	}
 }
 
 // NewSession returns the part of a session's status that follows from m alone. configured reports

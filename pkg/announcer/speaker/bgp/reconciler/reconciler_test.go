@@ -120,3 +120,16 @@ func TestCloseSkipsTheGracefulLeave(t *testing.T) {
 	}
 	k.Leave(t.Context()) // returns immediately, because the goroutine has exited
 }
+
+func TestEveryFRRStateIsConverted(t *testing.T) {
+	for frrState, want := range map[string]bgp.State{
+		"Idle": bgp.Idle, "Clearing": bgp.Idle, "Deleted": bgp.Idle, "": bgp.Idle,
+		"Connect": bgp.Connecting, "Active": bgp.Connecting,
+		"OpenSent": bgp.Opening, "OpenConfirm": bgp.Opening,
+		"Established": bgp.Established,
+	} {
+		if got := reconciler.StateOf(frrState); got != want {
+			t.Errorf("StateOf(%q) = %q, want %q", frrState, got, want)
+		}
+	}
+}
