@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 )
 
 // poolOfFirst returns a simulated cluster with the pool 192.0.2.1 to 192.0.2.last.
@@ -115,5 +116,24 @@ func TestDeclinedAddressIsReplacedFromAnyPool(t *testing.T) {
 	o.spec.Declined = o.status[0]
 	if got := w.reportInUse("shop/web"); got != "192.0.2.10" {
 		t.Errorf("it has %s, want the IP of the other pool", got)
+	}
+}
+
+func TestLossesPredictsThatAnAddressInUseIsSkipped(t *testing.T) {
+	w := poolOfFirst(t, 3)
+	w.create(newRequest(t, "shop/web"))
+	w.reportInUse("shop/web") // moves the Service from 192.0.2.1 to 192.0.2.2
+	w.later(24 * time.Hour)   // ends the cooldown of 192.0.2.1
+	w.pass("shop/web")        // advances the allocator's clock
+
+	pools := document(t, "- {name: lan, onMismatch: reassign, addresses: [192.0.2.1, 192.0.2.3]}")
+	predicted := w.a.Losses(pools)
+	w.configure(pools)
+	const want = "192.0.2.3"
+	if got := join(w.objects["shop/web"].status); got != want {
+		t.Fatalf("the Service moved to %s, want %s", got, want)
+	}
+	if len(predicted) != 1 || predicted[0].To.String() != want {
+		t.Errorf("predicted %v, want a move to %s", predicted, want)
 	}
 }

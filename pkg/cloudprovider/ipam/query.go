@@ -247,5 +247,6 @@ func (a *Allocator) copy() *Allocator {
 	}
 	out.cooling, out.cooldownQueue = maps.Clone(a.cooling), slices.Clone(a.cooldownQueue)
 	out.released = maps.Clone(a.released)
+	out.declined = maps.Clone(a.declined)
 	return out
 }
