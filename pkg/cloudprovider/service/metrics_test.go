@@ -97,9 +97,11 @@ func TestMetrics(t *testing.T) {
 	api.create(lb("restored", given(time.Hour, "192.0.2.10")))
 	api.create(lb("late", given(time.Minute, "192.0.2.10")))
 	l := lead(t, api, "pools:\n- name: public\n  addresses: [192.0.2.10-192.0.2.11]\n- name: six\n  addresses: [\"2001:db8::/64\"]\n")
-	api.awaitAddress(t, "web/late")
+	eventually(t, "web/late has moved", func() bool { return api.address(t, "web/late") == "192.0.2.11" })
 	api.create(lb("waiting"))
 	api.awaitReason(t, "web/waiting", "PoolExhausted")
+	// Until web/late has released its old IP, the next refusal would name it and be rewritten later.
+	eventually(t, "all work is done", func() bool { return l.unfinished.Load() == 0 })
 	api.create(lb("picky", func(svc *v1.Service) { svc.Spec.LoadBalancerIP = "192.0.2.10" }))
 	api.awaitReason(t, "web/picky", "AddressInUse")
 	api.create(lb("astray", func(svc *v1.Service) { svc.Annotations = map[string]string{lbrequest.AnnotationPool: "six"} }))
