@@ -69,11 +69,17 @@ func (s *Speaker) handleSighting(now time.Time, seen sighting) {
 		}
 		c.announceAfterMember(now, by.node)
 	}
-	if expected {
-		return
+	if !expected {
+		s.handleUnexpectedHost(now, by, seen)
 	}
+}
 
-	// So may a reply to a periodic probe.
+// handleUnexpectedHost reacts to a sighting that no handover explains. It notes a rival member,
+// leaves the IP to a host that the claim's probes have found, and records an address conflict.
+func (s *Speaker) handleUnexpectedHost(now time.Time, by remoteHost, seen sighting) {
+	c := seen.claim
+
+	// A member's reply to a periodic probe may indicate a split brain.
 	if !seen.announced && c.isRival(by) {
 		c.noteRivalAnswer(now, s.precedence(c, by.node))
 		return
@@ -91,6 +97,7 @@ func (s *Speaker) handleSighting(now time.Time, seen sighting) {
 	}
 
 	// A member is not a conflict while this node leaves the address to it.
+	isMember := by.node != ""
 	mayBeConflict := !isMember || c.in(announcing)
 	if c.detectsConflicts() && mayBeConflict {
 		s.recordConflict(now, by, seen)
