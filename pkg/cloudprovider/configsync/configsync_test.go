@@ -43,7 +43,8 @@ type target struct {
 	resumed []string // each configuration's pool names
 	applied []string // likewise
 	inUse   map[string]int
-	waits   bool // Impact blocks until it is cancelled
+	waits   bool          // Impact blocks until it is cancelled
+	proceed chan struct{} // if not nil, Apply blocks until it is closed
 }
 
 func (tgt *target) Resume(c config.Config) {
@@ -53,6 +54,9 @@ func (tgt *target) Resume(c config.Config) {
 }
 
 func (tgt *target) Apply(c config.Config) {
+	if tgt.proceed != nil {
+		<-tgt.proceed
+	}
 	tgt.mu.Lock()
 	defer tgt.mu.Unlock()
 	tgt.applied = append(tgt.applied, pools(c))
@@ -254,17 +258,6 @@ func TestRestartBeginsWithTheAcceptedConfig(t *testing.T) {
 	}
 }
 
-// A pausedTarget blocks in Apply until proceed is closed.
-type pausedTarget struct {
-	target
-	proceed chan struct{}
-}
-
-func (tgt *pausedTarget) Apply(c config.Config) {
-	<-tgt.proceed
-	tgt.target.Apply(c)
-}
-
 func TestRefusalIsReportedOnlyOnceTheAcceptedConfigIsActive(t *testing.T) {
 	for name, test := range map[string]struct {
 		document, refusedBefore string
@@ -279,19 +272,16 @@ func TestRefusalIsReportedOnlyOnceTheAcceptedConfigIsActive(t *testing.T) {
 				accepted := configMap(config.AcceptedConfigMap, doc("good"))
 				accepted.Annotations = map[string]string{config.AnnotationRefused: test.refusedBefore}
 				c := newClient(configMap(config.UserConfigMap, test.document), accepted)
-				paused := &pausedTarget{target: target{inUse: map[string]int{"good": 6}}, proceed: make(chan struct{})}
-				r := &run{events: &events.Recorder{}}
-				r.Reconciler = NewReconciler(&ConfigMap{Client: c, Namespace: "kube-system", Events: r.events}, paused, slog.New(slog.DiscardHandler))
-				follow(t, r.Reconciler)
+				r := start(t, c, &target{inUse: map[string]int{"good": 6}, proceed: make(chan struct{})})
 
 				time.Sleep(time.Second)
 				if got := r.events.With(""); r.isStale() || len(got) > 0 {
 					t.Errorf("without an active configuration: stale %v, events %q", r.isStale(), got)
 				}
-				close(paused.proceed)
+				close(r.target.proceed)
 				synctest.Wait()
-				if got := r.events.With(""); !slices.Equal(paused.applied, []string{"good"}) || !r.isStale() || len(got) != test.wantEvents {
-					t.Errorf("applied %q, stale %v, events %q", paused.applied, r.isStale(), got)
+				if got := r.events.With(""); !slices.Equal(r.target.applied, []string{"good"}) || !r.isStale() || len(got) != test.wantEvents {
+					t.Errorf("applied %q, stale %v, events %q", r.target.applied, r.isStale(), got)
 				}
 			})
 		})
