@@ -26,7 +26,7 @@ func TestRolloutStopsAtAControllerWithoutAPIServer(t *testing.T) {
 	c.kubectl(t, "-n", product.Namespace, "set", "env", deployment, fmt.Sprintf("HTTPS_PROXY=http://%s:3128", router.IPv4))
 	expect.Eventually(t, "the new replica to say why it is not ready", func(ctx context.Context) error {
 		log, err := c.Kubectl(ctx, "-n", product.Namespace, "logs", "--tail=-1", "-l", "app.kubernetes.io/name="+product.CCM)
-		if err == nil && !strings.Contains(log, "not ready: cannot reach the API server") {
+		if err == nil && !strings.Contains(log, "not ready: cannot use the API server") {
 			return fmt.Errorf("the replicas say:\n%s", log)
 		}
 		return err
