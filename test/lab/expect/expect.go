@@ -4,6 +4,7 @@ package expect
 
 import (
 	"context"
+	"errors"
 	"os"
 	"strconv"
 	"testing"
@@ -60,11 +61,17 @@ func Within(t testing.TB, limit time.Duration, what string, ok func(ctx context.
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), limit)
 	defer cancel()
+	var previous error
 	for begin := time.Now(); ; {
 		err := ok(ctx)
 		if err == nil {
 			return
 		}
+		// If the timeout interrupted this attempt, its error may only be "signal: killed".
+		if ctx.Err() != nil {
+			err = errors.Join(previous, err)
+		}
+		previous = err
 		select {
 		case <-ctx.Done():
 			t.Fatalf("%s: not within %s: %v", what, limit, err)
