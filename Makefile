@@ -130,7 +130,7 @@ ROUTER_TABLE = TestWhatEachEventCostsBehindEachRouter
 MANUAL_ROUTERS = TestRecipe|TestRoutesOutliveARestart|TestSilentNodeLeaves
 
 .PHONY: soak
-soak: soak-packages soak-routers soak-simulator ## Run the tests longer and more often, and check the exact figures (several hours)
+soak: soak-packages soak-routers soak-simulator ## Run the tests longer and more often, and check the exact figures (root, half a day)
 	@CCM_LOAD=20 $(SOAK) go test -count=1 -timeout 90m -run TestBFD ./pkg/announcer/speaker/bgp
 	@$(MAKE) --no-print-directory conformance ARGS=-all
 	@$(MAKE) --no-print-directory conformance ARGS='-manifests datapath -proxy-mode iptables'
