@@ -21,7 +21,7 @@ type Planner struct {
 
 	nodes        []string // the names to which node indices in addressIndex and favourites refer
 	addressIndex *addressIndex
-	favourites   []*election.Favourites // parallel to addressIndex.addresses; nil for an address without an election
+	favourites   []*election.Favourites // parallel to addressIndex.addresses; nil for an address that needs no cache
 }
 
 // Decide returns the same election results as the package-level Decide, and also computes the
@@ -83,8 +83,8 @@ func (f pendingFavourites) update(address netip.Addr) {
 }
 
 // followNodes returns, for each verdict that needs an election, the cache of best nodes and the
-// node list change that must still be applied to it. It creates missing caches, and discards the
-// caches of all other addresses.
+// node list change that must still be applied to it. It creates a cache once an address has too
+// many candidates to hash in each pass, and discards the caches of addresses without an election.
 func (p *Planner) followNodes(v *view, verdicts []Verdict) []pendingFavourites {
 	var changed *election.Renumbering
 	if !slices.Equal(p.nodes, v.names) {
@@ -98,11 +98,11 @@ func (p *Planner) followNodes(v *view, verdicts []Verdict) []pendingFavourites {
 		switch {
 		case verdicts[i].Reason != "":
 			known[i] = nil
-		case known[i] == nil:
+		case known[i] != nil:
+			out[i] = pendingFavourites{known[i], changed}
+		case verdicts[i].Eligible > maxNodesToHash:
 			known[i] = &election.Favourites{}
 			out[i] = pendingFavourites{known[i], &fresh}
-		default:
-			out[i] = pendingFavourites{known[i], changed}
 		}
 	}
 	p.favourites = known

@@ -78,6 +78,27 @@ func TestPlannerForgetsWhatIsGone(t *testing.T) {
 	}
 }
 
+func TestPlannerCachesHashesOnlyForManyCandidates(t *testing.T) {
+	var p Planner
+	all := largeCluster(t, 1, 40, false)
+	all.Nodes[7].NetworkUnavailable = false // every member is a candidate
+	for _, step := range []struct {
+		members int
+		cached  bool
+	}{
+		{maxNodesToHash, false},
+		{maxNodesToHash + 1, true},
+		{maxNodesToHash, true}, // the member may return
+	} {
+		s := all
+		s.Members = all.Members[:step.members]
+		p.Decide(s)
+		if cached := p.favourites[0] != nil; cached != step.cached {
+			t.Errorf("%d members: cached is %t, want %t", step.members, cached, step.cached)
+		}
+	}
+}
+
 func TestPlannerNoticesEveryPartOfASnapshot(t *testing.T) {
 	base := largeCluster(t, 2, 3, false)
 	if !sameInputs(base, base) {
