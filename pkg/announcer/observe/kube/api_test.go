@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func clientOf(t *testing.T, server *fakeapi.Server) *API {
+func clientOf(t testing.TB, server *fakeapi.Server) *API {
 	t.Helper()
 	c, err := NewAPI(&rest.Config{Host: server.URL, QPS: -1})
 	must(t, err)

@@ -46,18 +46,8 @@ func bigNode(i int) *corev1.Node {
 
 func TestBigClusterFitsIntoLittleMemory(t *testing.T) {
 	const services, endpointsEach, nodes = 5000, 4, 500
-	api := fakeapi.New().Start(t) // gets no requests: the stores are filled directly
-	w := New(Options{
-		Node: "node-0", API: clientOf(t, api), Namespace: "kube-system", Notify: func() {},
-		Links: fixedLinks{&links.Table{}}, Log: (&logBuffer{}).logger(),
-	})
+	w := syncedWatcher(t)
 	before := heap()
-	for _, store := range []interface{ Replace([]any, string) error }{&w.services, &w.slices, &w.nodes, &w.api} {
-		if err := store.Replace(nil, ""); err != nil {
-			t.Fatal(err)
-		}
-	}
-	w.activeConfig.offer([]byte(configFor("10.0.0.0/8")), nil)
 	for i := range services {
 		must(t, w.services.Add(bigService(i)))
 		must(t, w.slices.Add(bigSlice(i, endpointsEach, nodes)))
@@ -80,6 +70,40 @@ func TestBigClusterFitsIntoLittleMemory(t *testing.T) {
 	runtime.KeepAlive(w)
 }
 
+func TestSnapshotHasEveryChangeSinceTheLast(t *testing.T) {
+	for _, changes := range []int{1, maxIncrementalChanges, maxIncrementalChanges + 1, 3 * maxIncrementalChanges} {
+		w := syncedWatcher(t)
+		_, err := snapshotOf(w.With(members{}))
+		must(t, err)
+		for i := range changes {
+			must(t, w.services.Add(bigService(i)))
+		}
+		if remembered := len(w.views.outdated); remembered > maxIncrementalChanges {
+			t.Errorf("%d changes: %d are remembered, want at most %d", changes, remembered, maxIncrementalChanges)
+		}
+		s, err := snapshotOf(w.With(members{}))
+		must(t, err)
+		if len(s.Services) != changes {
+			t.Errorf("the snapshot has %d Services, want %d", len(s.Services), changes)
+		}
+	}
+}
+
+// syncedWatcher returns a Watcher without objects that does not run, so that a test can fill its
+// stores directly.
+func syncedWatcher(t testing.TB) *Watcher {
+	t.Helper()
+	w := New(Options{
+		Node: "node-0", API: clientOf(t, fakeapi.New().Start(t)), Namespace: "kube-system", Notify: func() {},
+		Links: fixedLinks{&links.Table{}}, Log: (&logBuffer{}).logger(),
+	})
+	for _, store := range []interface{ Replace([]any, string) error }{&w.services, &w.slices, &w.nodes, &w.api} {
+		must(t, store.Replace(nil, ""))
+	}
+	w.activeConfig.offer([]byte(configFor("10.0.0.0/8")), nil)
+	return w
+}
+
 func heap() int64 {
 	runtime.GC()
 	runtime.GC()
@@ -88,7 +112,7 @@ func heap() int64 {
 	return int64(m.HeapAlloc)
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -97,13 +121,7 @@ func must(t *testing.T, err error) {
 
 // BenchmarkOneChange measures the cost of a snapshot after one of many Services has changed.
 func BenchmarkOneChange(b *testing.B) {
-	w := New(Options{Node: "node-0", Namespace: "kube-system", Notify: func() {}, Links: fixedLinks{&links.Table{}}, Log: (&logBuffer{}).logger()})
-	for _, store := range []interface{ Replace([]any, string) error }{&w.services, &w.slices, &w.nodes, &w.api} {
-		if err := store.Replace(nil, ""); err != nil {
-			b.Fatal(err)
-		}
-	}
-	w.activeConfig.offer([]byte(configFor("10.0.0.0/8")), nil)
+	w := syncedWatcher(b)
 	for i := range 10000 {
 		w.services.Add(bigService(i))
 		w.slices.Add(bigSlice(i, 4, 1000))

@@ -142,13 +142,23 @@ type views struct {
 	linksHash string
 }
 
+// invalidateService records that the Service with the given namespace/name has changed. It bounds
+// v.outdated, because a map keeps its memory when it is cleared.
+func (v *views) invalidateService(key string) {
+	if len(v.outdated) == maxIncrementalChanges {
+		v.services = nil
+		return
+	}
+	v.outdated[key] = true
+}
+
 // servicesView returns the Services that this load balancer handles, sorted by namespace and name.
 // It returns the same slice until a Service or the configuration changes, and plan.Planner relies
 // on that.
 func (w *Watcher) servicesView(c config.Config) []plan.Service {
 	v := &w.views
 	switch {
-	case v.services == nil || v.hash != c.Hash || len(v.outdated) > maxIncrementalChanges:
+	case v.services == nil || v.hash != c.Hash:
 		v.services, v.hash = w.allServices(c), c.Hash
 	case len(v.outdated) > 0:
 		v.services = slices.Clone(v.services)
@@ -294,7 +304,7 @@ func (w *Watcher) serviceChanged(key string, before, after *service) bool {
 	if before != nil && after != nil && equalExceptAnnounced(*before, *after) {
 		return false // usually this node's own write; another node's can wait for the next pass
 	}
-	w.views.outdated[key] = true
+	w.views.invalidateService(key)
 	return w.mayBeOurs(before) || w.mayBeOurs(after)
 }
 
@@ -360,7 +370,7 @@ func (w *Watcher) endpointsChanged(service string) bool {
 	if !ok {
 		return false
 	}
-	w.views.outdated[service] = true
+	w.views.invalidateService(service)
 	return w.mayBeOurs(&s)
 }
 
