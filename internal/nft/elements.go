@@ -31,7 +31,7 @@ func (e Elements) Add(set string, key, value []byte, timeout time.Duration) {
 
 // without returns the elements of c that are missing from other or have a different value there.
 func (c Contents) without(other Contents) []nftables.SetElement {
-	var out []nftables.SetElement
+	out := make([]nftables.SetElement, 0, max(len(c)-len(other), 0))
 	for key, e := range c {
 		if o, ok := other[key]; !ok || o.Value != e.Value {
 			out = append(out, nftables.SetElement{Key: []byte(key), Val: []byte(e.Value), Timeout: e.Timeout})

@@ -71,6 +71,18 @@ type Output struct {
 	Lost []plan.Change
 }
 
+// newOutput returns an empty Output with room for the results of verdicts. Most addresses have an
+// announcement, if only to yield, and growing that list would allocate five times its final size.
+func newOutput(verdicts []plan.Verdict) Output {
+	servable := 0
+	for i := range verdicts {
+		if len(verdicts[i].Links) > 0 {
+			servable++
+		}
+	}
+	return Output{Orders: make([]Order, 0, len(verdicts)), Announcements: slices.Grow([]plan.Announcement(nil), servable)}
+}
+
 // State is the history from which a node computes its orders. The zero value is ready to use. A
 // State is not safe for concurrent use.
 type State struct {
@@ -110,7 +122,7 @@ func (s *State) RankLinks(now time.Time, links []plan.Link) ([]plan.Link, selfst
 // for each address, such as to announce it, wait or probe first.
 func (s *State) Step(now time.Time, in Input) Output {
 	st := &step{State: s, Input: in, now: now, briefing: plan.Brief(in.Verdicts, in.Snapshot)}
-	out := Output{Orders: make([]Order, 0, len(in.Verdicts))}
+	out := newOutput(in.Verdicts)
 	s.next = time.Time{}
 
 	// Update the history first, so that no order depends on the order for another address.

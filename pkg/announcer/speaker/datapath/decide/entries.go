@@ -82,6 +82,7 @@ func Want(p Plan, h History) Table {
 	}
 	near := newSegment(s)
 	t.Own = near.of[s.Node]
+	t.Entries = slices.Grow(t.Entries, len(h))
 	for _, a := range p.addresses {
 		if holders, ok := h[a.Address]; ok && !holders.allSuspended() {
 			t.Entries = append(t.Entries, near.entry(a, holders))

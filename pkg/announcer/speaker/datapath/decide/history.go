@@ -57,7 +57,7 @@ func (h Holders) allSuspended() bool {
 func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
 	members, active, died := memberNames(p.snapshot), activeNames(p.snapshot), unreachableNodes(p.snapshot)
 	restarts := restartTimes(p.snapshot)
-	next := make(History, len(p.addresses))
+	next := make(History, len(h))
 	for _, a := range p.addresses {
 		end := now.Add(a.Linger)
 		before := h[a.Address]
