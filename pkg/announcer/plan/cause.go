@@ -88,10 +88,11 @@ func Changes(before, after Outcome) []Change {
 	for _, a := range after.Snapshot.Absent {
 		m.absent[a.Name] = a.Cause
 	}
+	none := &Verdict{} // shared, because every address is new in the first pass
 	for i := range changes {
 		c := &changes[i]
-		m.was = before.Verdict(c.Address)
-		m.is = after.Verdict(c.Address)
+		m.was = cmp.Or(before.find(c.Address), none)
+		m.is = cmp.Or(after.find(c.Address), none)
 		c.Why = m.cause(*c)
 		c.Services = m.is.Services
 		if c.Services == nil {
@@ -104,9 +105,17 @@ func Changes(before, after Outcome) []Change {
 // Verdict returns the election result for address, or an empty Verdict if there is none. It never
 // returns nil.
 func (o Outcome) Verdict(address netip.Addr) *Verdict {
+	if v := o.find(address); v != nil {
+		return v
+	}
+	return &Verdict{}
+}
+
+// find returns the election result for address, or nil if there is none.
+func (o Outcome) find(address netip.Addr) *Verdict {
 	i, found := FindVerdict(o.Verdicts, address)
 	if !found {
-		return &Verdict{}
+		return nil
 	}
 	return &o.Verdicts[i]
 }
