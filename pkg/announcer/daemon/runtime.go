@@ -22,7 +22,7 @@ const (
 
 	// heapBudget is the heap size beyond which minGCPercent applies. The program's text and the
 	// runtime take most of the rest of the documented memory use.
-	heapBudget = 23 << 20
+	heapBudget = 21 << 20
 
 	// maxGCPercent caps GOGC for a heap that is tiny or not yet measured, because Go lets any heap
 	// grow to this percentage of 4 MiB.
