@@ -34,6 +34,13 @@ var known = []Fault{
 			"has in TIME_WAIT. They can fail behind a firewall that drops a bare ACK during the handshake.",
 	},
 	{
+		Name: "reboot-within-a-second",
+		When: "With the nftables rules, a node reboots while it counts as draining connections, and misses pings for less " +
+			"than 0.6 s, as a container or a micro VM can.",
+		What: "The other nodes cannot tell the reboot from a pause, and keep relaying packets through the node. Until its " +
+			"announcer is back, other nodes' connections that have moved stall or are reset. Leave the node off for 2 s.",
+	},
+	{
 		Name: "slow-network-manager",
 		When: "A network manager removes all of a node's own addresses for longer than the failure detection timeout.",
 		What: "The node appears dead, so its Service IPs move. `netplan apply` usually takes less than 0.1 s, which is within" +

@@ -64,6 +64,7 @@ func (c busyCluster) startLoad(t *testing.T, transferTime time.Duration) *load {
 		t.Cleanup(transport.CloseIdleConnections)
 		request := func(ctx context.Context) error { return fetchWith(ctx, transport, urlOf(c.local), 1) }
 		l.keepAlive = append(l.keepAlive, observe.Repeat(time.Second, clientTimeout, request))
+		time.Sleep(time.Second / keepAliveClients) // so that a short fault cannot fall between all requests
 	}
 	for _, address := range slices.Repeat([]netip.Addr{c.single, c.local}, transfersPerService) {
 		download, err := c.Download(t.Context(), lab.Client, address)

@@ -48,6 +48,10 @@ const (
 	// rebootTransferTime outlasts an immediate eviction, but not the recipe's first wait.
 	rebootTransferTime = 35 * time.Second
 
+	// bootTime is how long a rebooting node is off the network: less than any firmware needs. The lab
+	// alone needs only 0.2 s, which is the known fault reboot-within-a-second.
+	bootTime = 2 * time.Second
+
 	// maxRepeatedAfterFlush bounds the known fault syn-repeated-after-two-moves, in 1,000 connections.
 	// It is the share of the SNAT ports that the pod has in TIME_WAIT, which lasts a minute.
 	maxRepeatedAfterFlush = 1000.0 * newConnectionRate * 60 / (65536 - 1024)
@@ -160,6 +164,7 @@ func (c busyCluster) rebootByRecipe(t *testing.T) {
 	output := c.Enter(t, checkout(t), withoutReboot(t, manual.Blocks(t, "operations.md", "Reboot a node")[0]))
 	wantInOrder(t, output, `\d+ connections are left`, "node/n1 drained", "no connection is left")
 	c.shutDown(t, "n1")
+	time.Sleep(bootTime)
 	c.revive(t, "n1")
 	c.waitReady(t)
 	c.Enter(t, checkout(t), manual.Blocks(t, "operations.md", "Reboot a node")[1])
