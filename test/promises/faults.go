@@ -17,6 +17,12 @@ var known = []Fault{
 		When: "A node dies while 50 announcers share two 2 GHz cores.",
 		What: "The median failover takes 0.42 s, which is longer than promised.",
 	},
+	{
+		Name: "memory-among-other-announcers", Test: "test/lab/scale TestAnnouncerOfABigClusterAmongOthers",
+		When: "An announcer starts among 5,000 Services and 500 Nodes, and other announcers own most of the IPs.",
+		What: "It needs [more memory](../performance.md#addresses-and-resources) than promised, above all with the nftables " +
+			"rules. The manifests set no limit.",
+	},
 
 	// One failure is enough.
 	{

@@ -333,8 +333,8 @@ var (
 		Claim: Claim{
 			Says: "An announcer needs 64 MiB of memory at most.",
 			Page: "docs/promises.md", Words: "64 MiB",
-			Conditions: "5,000 Services, 500 Nodes, an API server that streams lists. It owns ten addresses.",
-			Tests:      []string{"test/lab/scale TestAnnouncerOfABigCluster"},
+			Conditions: "5,000 Services, 500 Nodes, an API server that streams lists. It owns ten addresses, and is the only announcer.",
+			Tests:      []string{"test/lab/scale TestAnnouncerOfABigCluster", "test/lab/scale TestCountingTrafficInABigCluster"},
 		},
 		Figure: 64, Multiple: 1,
 	}

@@ -153,12 +153,15 @@ func TestListsOfOlderServersFitToo(t *testing.T) {
 	start(t, network(t), api, 0).fits(t, share, plainBound)
 }
 
+// firstAnnouncements is how long the first rounds of announcements take.
+const firstAnnouncements = 8 * time.Second
+
 // fits waits until the given number of addresses is announced, and checks that peak memory is at
 // most bound bytes.
 func (a announcer) fits(t *testing.T, addresses, bound int) {
 	t.Helper()
 	a.reports(t, fmt.Sprint(`announcer_addresses{reason="Owner"} `, addresses))
-	time.Sleep(8 * time.Second) // the first rounds of announcements
+	time.Sleep(firstAnnouncements)
 	m := a.memory(t)
 	t.Logf("announcing %d addresses: %s", addresses, m)
 	if m.peak > bound {
