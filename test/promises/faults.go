@@ -14,8 +14,9 @@ var known = []Fault{
 	// Figures that are missed.
 	{
 		Name: "failover-among-fifty", Test: "test/lab/scale TestFiftyMembers",
-		When: "A node dies while 50 announcers share two 2 GHz cores.",
-		What: "The median failover takes 0.42 s, which is longer than promised.",
+		When: "A node dies while 50 announcers share two cores.",
+		What: "All announcers react at once, and the new owner waits for the CPU. One failover in twenty takes more than 0.5 s. " +
+			"On 2 GHz cores, the median is 0.42 s.",
 	},
 	{
 		Name: "memory-among-other-announcers", Test: "test/lab/scale TestAnnouncerOfABigClusterAmongOthers",
