@@ -1,5 +1,5 @@
-// MetalLB, which make soak measures beside the product and migrates from. Libraries have the
-// product's versions, so that they are compiled once. Those for gossip, ARP and NDP keep MetalLB's.
+// MetalLB, which make soak measures beside the product and migrates from. The published
+// comparison was measured with these versions, so they are not updated with the product's.
 module github.com/ccm-baremetal/ccm-baremetal/tools/metallb
 
 go 1.26.0
@@ -130,7 +130,7 @@ require (
 	sigs.k8s.io/yaml v1.6.0 // indirect
 )
 
-// MetalLB asks for these, which are newer than the product's.
+// MetalLB asks for these, which are newer than the measured versions.
 exclude (
 	cel.dev/expr v0.25.2
 	github.com/felixge/httpsnoop v1.1.0
