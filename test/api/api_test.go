@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	previousRelease = "6e713a0c" // v0.7.0
+	previousRelease = "f05ac6a8" // v0.8.0
 	root            = "../.."
 )
 

@@ -17,7 +17,8 @@ const (
 	WithoutForwardingCheck = "21e9b0f3a31a49d70005de8da10cda122f336daf" // v0.4.0
 	WithoutTrafficCounters = "3bac5e75f82f0e17e4531f1467782893d7f03ef9" // v0.5.0
 	WithoutSYNRetries      = "b13b59ff4c3b901b39baf3dbbf5883b37d2afbb0" // v0.6.0
-	PreviousRelease        = "6e713a0cd24a62e2182d9ae5e405bcb799c3693e" // v0.7.0
+	WithoutLoopbackReport  = "6e713a0cd24a62e2182d9ae5e405bcb799c3693e" // v0.7.0
+	PreviousRelease        = "f05ac6a837c8e7a00c400cbd875fb9cb32a25c07" // v0.8.0
 )
 
 // FormerRelease returns a cached directory with the source of an earlier commit, and its compiled

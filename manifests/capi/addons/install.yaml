@@ -390,7 +390,7 @@ data:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.8.0
+            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.9.0
             imagePullPolicy: IfNotPresent
             livenessProbe:
               httpGet:
@@ -431,7 +431,7 @@ data:
           initContainers:
           - args:
             - --version
-            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.8.0
+            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.9.0
             imagePullPolicy: IfNotPresent
             name: port
             ports:
@@ -710,7 +710,7 @@ data:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
-            image: ${IMAGE_REGISTRY}/announcer:v0.8.0
+            image: ${IMAGE_REGISTRY}/announcer:v0.9.0
             imagePullPolicy: IfNotPresent
             livenessProbe:
               httpGet:
