@@ -54,7 +54,6 @@ var printedLinks = []string{
 	"docs/reference/bgp-backends.md",
 	"docs/reference/chart.md",
 	"docs/reference/configuration.md",
-	"docs/reference/conformance.md",
 	"docs/reference/failover.md#dead-nodes",
 	"docs/reference/failover.md#the-table-avoids-dead-nodes",
 	"docs/reference/failover.md#which-pods-are-marked",

@@ -13,12 +13,6 @@ const (
 var known = []Fault{
 	// Figures that are missed.
 	{
-		Name: "failover-among-fifty", Test: "test/lab/scale TestFiftyMembers",
-		When: "A node dies while 50 announcers share two cores.",
-		What: "All announcers react at once, and the new owner waits for the CPU. One failover in twenty takes more than 0.5 s. " +
-			"On 2 GHz cores, the median is 0.42 s.",
-	},
-	{
 		Name: "memory-among-other-announcers", Test: "test/lab/scale TestAnnouncerOfABigClusterAmongOthers",
 		When: "An announcer starts among 5,000 Services and 500 Nodes, and other announcers own most of the IPs.",
 		What: "It needs [more memory](../performance.md#addresses-and-resources) than promised, above all with the nftables " +
@@ -41,11 +35,11 @@ var known = []Fault{
 			"has in TIME_WAIT. They can fail behind a firewall that drops a bare ACK during the handshake.",
 	},
 	{
-		Name: "reboot-within-a-second",
-		When: "With the nftables rules, a node reboots while it counts as draining connections, and misses pings for less " +
-			"than 0.6 s, as a container or a micro VM can.",
-		What: "The other nodes cannot tell the reboot from a pause, and keep relaying packets through the node. Until its " +
-			"announcer is back, other nodes' connections that have moved stall or are reset. Leave the node off for 2 s.",
+		Name: "rules-flushed-while-draining",
+		When: "With BGP and the nftables rules, `nft flush ruleset` runs on a drained node. Debian's nftables.service " +
+			"does that at each reload and stop. A container that reboots within 0.6 s has the same effect.",
+		What: "The other nodes keep relaying packets through the node, which resets some connections to their pods. " +
+			"Flush only the firewall's own table, in `/etc/nftables.conf` and in the unit's `ExecStop`.",
 	},
 	{
 		Name: "slow-network-manager",

@@ -1,6 +1,7 @@
 # manifests/base as a dry run: both programs report what they would do, but announce and write
 # nothing. The announcers read your ConfigMap directly, because the controller stores no accepted
-# configuration. docs/migrate.md has the whole procedure.
+# configuration. docs/migrate.md#the-dry-run says what to check. To end the dry run, apply
+# manifests/base.
 #
 #   kubectl apply -k manifests/example/observe
 apiVersion: kustomize.config.k8s.io/v1beta1
