@@ -288,14 +288,18 @@ type State struct {
 	Usage   []ipam.Usage
 	Waiting map[ipam.Reason]int
 
-	WaitingForRoom map[string]int // see ipam.Allocator.WaitingForRoom
+	WaitingForRoom       map[string]int // see ipam.Allocator.WaitingForRoom
+	SingleStackFallbacks int            // see ipam.Allocator.SingleStackFallbacks
 }
 
 // State returns the usage of each pool and the numbers of Services waiting for an IP.
 func (b *Balancer) State(now time.Time) State {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return State{Usage: b.alloc.Usage(now), Waiting: b.alloc.Waiting(), WaitingForRoom: b.alloc.WaitingForRoom()}
+	return State{
+		Usage: b.alloc.Usage(now), Waiting: b.alloc.Waiting(),
+		WaitingForRoom: b.alloc.WaitingForRoom(), SingleStackFallbacks: b.alloc.SingleStackFallbacks(),
+	}
 }
 
 // Known reports whether the allocator tracks svc with the same UID, as opposed to an earlier

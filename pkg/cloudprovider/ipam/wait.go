@@ -105,3 +105,21 @@ func (a *Allocator) Waiting() map[Reason]int {
 	}
 	return out
 }
+
+// SingleStackFallbacks counts the PreferDualStack Services that have one family because no pool
+// offers them the other. Their policy allows that. Waiting includes them under PartialFamilies.
+func (a *Allocator) SingleStackFallbacks() int {
+	n := 0
+	for s, w := range a.waiting {
+		if w.Decision.Reason != PartialFamilies || s.require || len(w.Pools) > 0 {
+			continue
+		}
+		// NoPool is a mistake if the Service names a pool. Otherwise it has, for example, requested
+		// one address from a pool without autoAssign.
+		noAutomaticPool := w.Decision.Unmet == NoPool && len(s.request().pools) == 0
+		if w.Decision.Unmet == FamilyUnavailable || noAutomaticPool {
+			n++
+		}
+	}
+	return n
+}
