@@ -3,6 +3,7 @@ package balancer
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -70,6 +71,7 @@ func (b *Balancer) Restore(services []*v1.Service) int {
 	defer b.mu.Unlock()
 	var requests []ipam.Request
 	for _, svc := range services {
+		b.observe(svc, time.Time{}) // frees nothing yet, so it needs no time
 		if r, hasAddresses := b.restoreRequest(svc); hasAddresses {
 			requests = append(requests, r)
 			b.uids[KeyOf(svc)] = svc.UID
@@ -90,6 +92,33 @@ func (b *Balancer) Expect(svc *v1.Service) {
 	if wantsAddresses(svc, b.config.Services) {
 		b.alloc.Expect(b.request(svc))
 	}
+}
+
+// Observe records which IPs another load balancer has given to svc, so that automatic allocation
+// skips them. It reports whether one of them is new, and is also allocated to one of our Services.
+// If svc has become ours, its IPs are skipped until Decide adopts them.
+func (b *Balancer) Observe(svc *v1.Service, now time.Time) (collides bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.allocatesFor(svc) {
+		return false
+	}
+	return b.observe(svc, now)
+}
+
+// observe passes the unmanaged IPs of svc, if any, to the allocator. b.mu must be held.
+func (b *Balancer) observe(svc *v1.Service, now time.Time) (collides bool) {
+	var addresses []netip.Addr
+	if svc.Spec.Type == v1.ServiceTypeLoadBalancer && !b.allocatesFor(svc) {
+		given := Given(svc)
+		addresses = slices.DeleteFunc(IngressIPs(svc), func(a netip.Addr) bool { return slices.Contains(given, a) })
+	}
+	return b.alloc.SetUnmanaged(KeyOf(svc), addresses, now)
+}
+
+// allocatesFor reports whether the allocator decides on the IPs of svc. b.mu must be held.
+func (b *Balancer) allocatesFor(svc *v1.Service) bool {
+	return wantsAddresses(svc, b.config.Services) && foreignHostname(svc) == ""
 }
 
 // restoreRequest returns the allocator request for svc, and reports whether its status has IPs to
@@ -139,31 +168,62 @@ func (b *Balancer) Decide(svc *v1.Service, now time.Time) (Answer, error) {
 	return b.decide(svc, now), nil
 }
 
-// Reserve allocates IPs for svc ahead of its next Decide, unless svc is unmanaged or being deleted.
-// Restore must have been called.
-func (b *Balancer) Reserve(svc *v1.Service, now time.Time) {
+// Resync allocates IPs for all Services ahead of their next Decide, under the configuration of the
+// last Configure. It first cancels the decisions that have not been written. sent has the IPs of the
+// writes that may still be applied, which cannot be cancelled. Resync returns the Services that no
+// longer need their turn to be reassigned. Restore must have been called.
+func (b *Balancer) Resync(services []*v1.Service, sent map[ipam.Key][]netip.Addr, now time.Time) []ipam.Key {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if wantsAddresses(svc, b.config.Services) {
-		b.decide(svc, now)
+	requests := make([]ipam.Request, 0, len(services))
+	committed := make(map[ipam.Key][]netip.Addr, len(services))
+	for _, svc := range services {
+		b.observe(svc, now)
+		if !b.allocatesFor(svc) {
+			continue
+		}
+		r := b.track(svc, now)
+		requests = append(requests, r)
+		// An empty status cancels nothing: someone may have cleared it, and it will be repaired.
+		if Allocated(svc) != nil || len(r.Held) > 0 {
+			committed[r.Key] = statusIPs(svc)
+		}
 	}
+	maps.Copy(committed, sent)
+	return b.alloc.Resync(requests, committed, now)
 }
 
-// decide allocates IPs for svc and records the allocation. b.mu must be held.
-func (b *Balancer) decide(svc *v1.Service, now time.Time) Answer {
+// statusIPs returns the IPs that we have allocated to svc according to its status or, without any,
+// its ingress IPs.
+func statusIPs(svc *v1.Service) []netip.Addr {
+	if given := Given(svc); len(given) > 0 {
+		return given
+	}
+	return IngressIPs(svc)
+}
+
+// track records the UID of svc, and returns its request for a decision. b.mu must be held.
+func (b *Balancer) track(svc *v1.Service, now time.Time) ipam.Request {
 	key := KeyOf(svc)
 	if uid, known := b.uids[key]; known && uid != svc.UID {
 		b.alloc.Release(key, now) // the Service was recreated under the same name
 	}
 	b.uids[key] = svc.UID
-	if host := foreignHostname(svc); host != "" {
-		b.alloc.Release(key, now)
-		return Answer{Decision: foreignHostnameDecision(key, host)}
-	}
 	r := b.request(svc)
 	r.InUse = inUse(svc, b.config)
+	return r
+}
+
+// decide allocates IPs for svc and records the allocation. b.mu must be held.
+func (b *Balancer) decide(svc *v1.Service, now time.Time) Answer {
+	r := b.track(svc, now)
+	if host := foreignHostname(svc); host != "" {
+		b.alloc.Release(r.Key, now)
+		return Answer{Decision: foreignHostnameDecision(r.Key, host)}
+	}
 	duplicate := b.duplicate(r)
 	answer := Answer{Decision: b.alloc.Decide(r, now)}
+	b.observe(svc, now) // not earlier, or a waiting Service could take the IPs that svc brings along
 	answer.Declined = describeDeclined(svc, answer.Addresses)
 	if duplicate.remainsAfter(answer.Decision) && answer.Parted == "" {
 		answer.Duplicate = duplicate.String()
@@ -230,7 +290,15 @@ func (d duplicate) String() string {
 	return fmt.Sprintf("%s is allocated to %s", d.address, joinKeys(d.holders))
 }
 
-// Release forgets a Service and frees its IPs.
+// Forget frees all IPs of a deleted Service, whichever controller allocated them.
+func (b *Balancer) Forget(key ipam.Key, now time.Time) {
+	b.Release(key, now)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.alloc.SetUnmanaged(key, nil, now)
+}
+
+// Release frees the IPs that we have allocated to a Service.
 func (b *Balancer) Release(key ipam.Key, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

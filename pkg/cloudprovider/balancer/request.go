@@ -85,7 +85,7 @@ func RequestOf(svc *v1.Service, namespace map[string]string, dialects []config.D
 
 		SharingKeyInvalid: key.Err() != nil,
 	}
-	if c := Allocated(svc); c != nil && (c.Status == metav1.ConditionTrue || c.Reason == string(ipam.NodeAddress)) {
+	if c := Allocated(svc); recordsAllocation(c) {
 		r.Given, r.HeldSince = config.Confirmed(c.Message), c.LastTransitionTime.Time
 		r.PartsAt = condition.SharingEndsIn(c.Message)
 		r.KeptNextHops = condition.KeptNextHopsIn(c.Message)
@@ -143,9 +143,12 @@ func ports(svc *v1.Service) []ipam.Port {
 }
 
 // IngressIPs returns the IPs in status.loadBalancer.ingress, in order.
-func IngressIPs(svc *v1.Service) []netip.Addr {
+func IngressIPs(svc *v1.Service) []netip.Addr { return IPsOf(svc.Status.LoadBalancer.Ingress) }
+
+// IPsOf returns the IPs in ingress, in order.
+func IPsOf(ingress []v1.LoadBalancerIngress) []netip.Addr {
 	var out []netip.Addr
-	for _, entry := range svc.Status.LoadBalancer.Ingress {
+	for _, entry := range ingress {
 		if a, err := netip.ParseAddr(entry.IP); err == nil {
 			out = append(out, a.Unmap())
 		}
@@ -164,8 +167,27 @@ func ConfirmedBy(c *metav1.Condition) []netip.Addr {
 	if c == nil || c.Status != metav1.ConditionTrue {
 		return nil
 	}
+	return addressesIn(c)
+}
+
+// Given returns the IPs that a new leader would restore for svc from its Allocated condition.
+// Unlike ConfirmedBy, it includes an IP that is withdrawn because a Node has it.
+func Given(svc *v1.Service) []netip.Addr {
+	if c := Allocated(svc); recordsAllocation(c) {
+		return addressesIn(c)
+	}
+	return nil
+}
+
+// recordsAllocation reports whether the Allocated condition c, which may be nil, can list IPs that
+// we have allocated.
+func recordsAllocation(c *metav1.Condition) bool {
+	return c != nil && (c.Status == metav1.ConditionTrue || c.Reason == string(ipam.NodeAddress))
+}
+
+func addressesIn(allocated *metav1.Condition) []netip.Addr {
 	var out []netip.Addr
-	for _, confirmed := range config.Confirmed(c.Message) {
+	for _, confirmed := range config.Confirmed(allocated.Message) {
 		out = append(out, confirmed.Address)
 	}
 	return out

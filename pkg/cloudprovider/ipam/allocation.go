@@ -168,8 +168,7 @@ func (a *Allocator) dropAll(s *service) {
 func (a *Allocator) free(addr netip.Addr, h *allocation) {
 	delete(a.allocations, addr)
 	delete(a.origins, addr)
-	a.cooling[addr] = a.now
-	a.cooldownQueue = append(a.cooldownQueue, cooldownEntry{addr: addr, at: a.now})
+	a.startCooldown(addr)
 	if h.segment == nil {
 		return
 	}
@@ -177,9 +176,14 @@ func (a *Allocator) free(addr netip.Addr, h *allocation) {
 	h.segment.pool.used[f.index()]--
 	if !a.assignable(h.segment, addr) {
 		h.segment.pool.unassignable[f.index()]--
-		return
 	}
-	h.segment.free.cooling.add(single(addr))
+}
+
+// startCooldown makes a free address a last resort for cooldownPeriod.
+func (a *Allocator) startCooldown(addr netip.Addr) {
+	a.cooling[addr] = a.now
+	a.cooldownQueue = append(a.cooldownQueue, cooldownEntry{addr: addr, at: a.now})
+	a.markCooling(addr)
 }
 
 // assignable reports whether addr, which lies in seg, may be allocated when it is free: it is
@@ -211,7 +215,7 @@ func (a *Allocator) expireCooldowns(now time.Time) {
 
 // markReady ends the cool-down of a free address by moving it to its segment's ready set.
 func (a *Allocator) markReady(addr netip.Addr) {
-	if seg := a.segmentOf(addr); seg != nil && a.assignable(seg, addr) {
+	if seg := a.segmentOf(addr); seg != nil && a.choosable(seg, addr) {
 		seg.free.cooling.cut(single(addr))
 		seg.free.ready.add(single(addr))
 	}
@@ -220,7 +224,7 @@ func (a *Allocator) markReady(addr netip.Addr) {
 // markCooling moves a free address to its segment's cooling set, from which addresses are allocated
 // last.
 func (a *Allocator) markCooling(addr netip.Addr) {
-	if seg := a.segmentOf(addr); seg != nil && a.assignable(seg, addr) {
+	if seg := a.segmentOf(addr); seg != nil && a.choosable(seg, addr) {
 		seg.free.ready.cut(single(addr))
 		seg.free.cooling.add(single(addr))
 	}

@@ -25,15 +25,21 @@ func (a *Allocator) Decide(r Request, now time.Time) Decision {
 	if a.moreRoom {
 		a.retryWaiting()
 	}
-	s := a.upsert(r)
-	a.updateHistories(s, r.Evidence)
-	a.learnNextHops(s, r.NextHops)
-	a.learnDeclined(s, r)
+	s := a.learn(r)
 	d := a.decide(s)
 	d.Renumbered = a.describeRenumbering(r.Held, d.Addresses)
 	delete(a.woken, s)
 	a.confirmStatus(r)
 	return d
+}
+
+// learn records a Service's request and the announcers' reports on its addresses.
+func (a *Allocator) learn(r Request) *service {
+	s := a.upsert(r)
+	a.updateHistories(s, r.Evidence)
+	a.learnNextHops(s, r.NextHops)
+	a.learnDeclined(s, r)
+	return s
 }
 
 // confirmStatus releases a Service's old addresses once its status lists exactly the current ones.

@@ -107,7 +107,10 @@ func (a *Allocator) isAvailableTo(s *service, addr netip.Addr) bool {
 		return false
 	}
 	h := a.allocations[addr]
-	taken := h != nil && slices.ContainsFunc(h.holders, func(u *service) bool { return u != s && !s.mayStayWith(u) })
+	if h == nil {
+		return a.choosable(seg, addr)
+	}
+	taken := slices.ContainsFunc(h.holders, func(u *service) bool { return u != s && !s.mayStayWith(u) })
 	return a.assignable(seg, addr) && !taken
 }
 

@@ -9,7 +9,7 @@
 // just-deleted Service of the same name had, or the next free address in the pools that select it.
 // Pools are tried by priority, then in configuration order. Both families come from one pool if
 // possible. An address that a waiting Service requests and could get is chosen only if no other is
-// free.
+// free. An address of another load balancer's Service is never chosen (unmanaged.go).
 //
 // Requesting a pool or an address overrides selection by namespace and label, unless the pool
 // enforces its namespaces. A sharing key overrides only autoAssign. A reservation needs no other
@@ -53,7 +53,8 @@
 // counts.
 //
 // All waiting Services are retried after each batch of changes (wait.go). That is cheap, and a new
-// rule need not work out which Services it affects.
+// rule need not work out which Services it affects. After a change of the configuration, all
+// Services are decided together (resync.go).
 package ipam
 
 import (
@@ -230,6 +231,7 @@ type Cluster struct {
 type Allocator struct {
 	layout
 	exclusions exclusions
+	unmanaged  unmanaged
 
 	services      map[Key]*service
 	allocations   map[netip.Addr]*allocation
@@ -244,6 +246,8 @@ type Allocator struct {
 
 	declined map[netip.Addr]bool // these addresses are allocated last
 
+	planned map[*service][]netip.Addr // during a Resync: the new addresses of the cancelled decisions
+
 	requesters requesters
 	waiting    map[*service]Waiter
 	woken      map[*service]struct{} // Services whose decision has changed since the last Wake
@@ -256,6 +260,7 @@ type Allocator struct {
 // New returns an Allocator without pools or allocations.
 func New() *Allocator {
 	return &Allocator{
+		unmanaged:     unmanaged{addresses: map[Key][]netip.Addr{}, services: map[netip.Addr]int{}},
 		services:      map[Key]*service{},
 		allocations:   map[netip.Addr]*allocation{},
 		origins:       map[netip.Addr]string{},
@@ -282,6 +287,9 @@ func (a *Allocator) configure(pools []config.Pool, excluded exclusions) {
 	a.layout, a.exclusions = newLayout(pools, excluded), excluded
 	for addr, h := range a.allocations {
 		a.bindToPool(addr, h)
+	}
+	for addr := range a.unmanaged.services {
+		a.withhold(addr)
 	}
 	for addr := range a.cooling {
 		a.markCooling(addr)

@@ -21,6 +21,7 @@ type pool struct {
 	size         [2]uint64      // by family: allocatable addresses, free or not
 	used         [2]int         // by family: addresses that are not free
 	unassignable [2]int         // by family: how many of these are excluded or avoided
+	unmanaged    [2]int         // by family: unreserved addresses that unmanaged Services list
 	perNamespace map[string]int
 }
 
@@ -212,6 +213,15 @@ func (p *pool) closed() *refusal {
 		return refuse(NoPool, "pool %q is disabled", p.Name)
 	}
 	return nil
+}
+
+// exhausted returns the refusal for a pool without a free address of family f.
+func (p *pool) exhausted(f Family) *refusal {
+	others := ""
+	if n := p.unmanaged[f.index()]; n > 0 {
+		others = fmt.Sprintf(", with %d in use by Services that ccm-baremetal does not manage", n)
+	}
+	return refuse(PoolExhausted, "pool %q has no %s address free (of %d%s)", p.Name, f, p.size[f.index()], others).noRoomIn(p)
 }
 
 // checkSelectors returns nil if the pool's namespace and label selectors admit s, and otherwise a

@@ -33,13 +33,13 @@ type Usage struct {
 }
 
 // Usage returns the address counts for each pool and family, in pool order. An excluded address,
-// such as a Node's, counts towards Size only while it is allocated, so Size minus Held is always
-// the number of allocatable addresses.
+// such as a Node's or an unmanaged Service's, counts towards Size only while it is allocated, so
+// Size minus Held is always the number of allocatable addresses.
 func (a *Allocator) Usage(now time.Time) []Usage {
 	a.expireCooldowns(now)
 	cooling := map[*pool]*[2]int{}
 	for addr := range a.cooling {
-		if seg := a.segmentOf(addr); seg != nil && a.assignable(seg, addr) {
+		if seg := a.segmentOf(addr); seg != nil && a.choosable(seg, addr) {
 			if cooling[seg.pool] == nil {
 				cooling[seg.pool] = new([2]int)
 			}
@@ -53,6 +53,9 @@ func (a *Allocator) Usage(now time.Time) []Usage {
 				continue
 			}
 			u := Usage{Pool: p.Name, Family: f, Size: saturatingAdd(p.size[f.index()], uint64(p.unassignable[f.index()])), Held: p.used[f.index()]}
+			if u.Size < maxCount {
+				u.Size -= a.countWithheld(p, f)
+			}
 			if c := cooling[p]; c != nil {
 				u.Cooling = c[f.index()]
 			}
@@ -220,6 +223,7 @@ func lossOf(key Key, addr, to netip.Addr, why string) Loss {
 func (a *Allocator) copy() *Allocator {
 	out := New()
 	out.now = a.now
+	out.unmanaged = unmanaged{maps.Clone(a.unmanaged.addresses), maps.Clone(a.unmanaged.services)}
 	clones := make(map[*service]*service, len(a.services))
 	for key, s := range a.services {
 		clone := &service{precedence: s.precedence, spec: s.spec, graceEnds: s.graceEnds, assigned: slices.Clone(s.assigned), dropped: slices.Clone(s.dropped)}

@@ -34,7 +34,7 @@ func (s *search) previousAddress(f Family) (netip.Addr, bool) {
 		if familyOf(addr) != f || s.allocations[addr] != nil || seg == nil {
 			continue
 		}
-		fits := seg.owner == "" && s.assignable(seg, addr) && slices.Contains(s.pools[f.index()], seg.pool)
+		fits := seg.owner == "" && s.choosable(seg, addr) && slices.Contains(s.pools[f.index()], seg.pool)
 		if fits && s.checkQuota(seg.pool, f, addr) == nil && !s.skips(addr) {
 			return addr, true
 		}

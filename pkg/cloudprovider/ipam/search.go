@@ -388,9 +388,12 @@ func (s *search) free(p *pool, f Family) (netip.Addr, *refusal) {
 	if no := s.checkQuota(p, f, netip.Addr{}); no != nil {
 		return netip.Addr{}, no
 	}
+	if addr, ok := s.plannedAddress(p, f); ok {
+		return addr, nil
+	}
 	addr, ok := p.pick(p.unreserved[f.index()], f, s.s.key, s.skips)
 	if !ok {
-		return addr, refuse(PoolExhausted, "pool %q has no %s address free (of %d)", p.Name, f, p.size[f.index()]).noRoomIn(p)
+		return addr, p.exhausted(f)
 	}
 	return addr, nil
 }

@@ -90,7 +90,7 @@ func TestLateConditionThatStaysClaimsNoAddress(t *testing.T) {
 	l := lead(t, api, pool(1))
 	eventually(t, "the refusal is told", func() bool { return len(l.events.With("Warning StatusNotWritten web/theirs")) == 1 })
 	eventually(t, "it is tried again", func() bool { return api.patched("web/theirs") > 2 })
-	api.create(lb("ours"))
+	api.create(lb("ours", func(svc *v1.Service) { svc.Spec.LoadBalancerIP = "192.0.2.10" }))
 	if got := api.awaitAddress(t, "web/ours"); got != "192.0.2.10" {
 		t.Errorf("got %s", got)
 	}

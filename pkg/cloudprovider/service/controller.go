@@ -32,9 +32,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// resyncKey is the queue key for changes to the configuration or the Nodes. It cannot collide with
-// a Service, whose key is never empty.
-const resyncKey ipam.Key = ""
+// Queue keys that cannot collide with a Service, whose key contains a slash.
+const (
+	resyncKey ipam.Key = "resync" // a change, as of the Nodes, may affect all Services
+	wakeKey   ipam.Key = "wake"   // only makes an idle decideAll check Controller.edited
+)
 
 // Bounds of the exponential backoff after a failed write.
 const (
@@ -84,6 +86,7 @@ type Controller struct {
 	counts          counts
 
 	assumptions map[ipam.Key]assumption // used only by the decideAll goroutine
+	sent        sentWrites              // used only by the decideAll goroutine
 
 	latency *metrics.Histogram // how long Services wait for their first IP
 
@@ -91,6 +94,7 @@ type Controller struct {
 	configured chan struct{} // closed by the first Resume or Apply
 	restored   chan struct{} // closed when the existing allocations are loaded
 	applied    chan struct{} // closed by the first Apply, after which allocation may begin
+	edited     chan struct{} // has a value from an Apply until its resync begins
 
 	markApplied func() // closes applied, once
 
@@ -133,6 +137,8 @@ func New(o Options) *Controller {
 		writeWarnings:   newWarningLimiter(),
 		serviceWarnings: newWarningLimiter(),
 		assumptions:     map[ipam.Key]assumption{},
+		sent:            sentWrites{},
+		edited:          make(chan struct{}, 1),
 		latency:         newLatency(),
 		listed:          make(chan struct{}),
 		configured:      make(chan struct{}),
@@ -205,11 +211,15 @@ func (c *Controller) Watch() error {
 // not block.
 func (c *Controller) Resume(cfg config.Config) { c.setConfig(cfg) }
 
-// Apply activates cfg and queues a resync of all Services. It does not block.
+// Apply activates cfg and triggers a resync of all Services. It does not block.
 func (c *Controller) Apply(cfg config.Config) {
 	c.setConfig(cfg)
+	select {
+	case c.edited <- struct{}{}:
+	default:
+	}
 	c.markApplied()
-	c.queue.Add(resyncKey)
+	c.queue.Add(wakeKey)
 }
 
 // setConfig stores cfg, and closes c.configured on the first call.
@@ -272,7 +282,6 @@ func (c *Controller) Run(ctx context.Context) {
 		return
 	case <-c.applied:
 	}
-	c.configure() // Apply may have replaced the resumed configuration
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	for range max(1, c.workers) {

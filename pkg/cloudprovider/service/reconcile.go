@@ -29,6 +29,8 @@ type write struct {
 //
 // A batch consists of the keys that are queued when the previous batch ends. After each batch,
 // decideAll queues the waiting Services whose decision has changed.
+//
+// A new configuration overtakes the queued keys, because it may undo the edit that queued them.
 func (c *Controller) decideAll(ctx context.Context) {
 	defer close(c.writes)
 	left := 0 // keys left in this batch
@@ -36,6 +38,11 @@ func (c *Controller) decideAll(ctx context.Context) {
 		key, shutdown := c.queue.Get()
 		if shutdown {
 			return
+		}
+		select {
+		case <-c.edited:
+			c.resync(time.Now())
+		default:
 		}
 		if left == 0 {
 			left = 1 + c.queue.Len()
@@ -53,6 +60,11 @@ func (c *Controller) decideAll(ctx context.Context) {
 		}
 		select {
 		case c.writes <- *w: // the writer calls Done
+			c.sent.add(*w)
+		case <-c.edited:
+			c.queue.Add(key)
+			c.queue.Done(key)
+			c.resync(time.Now())
 		case <-ctx.Done():
 			c.queue.Done(key)
 		}
@@ -62,13 +74,16 @@ func (c *Controller) decideAll(ctx context.Context) {
 // processKey handles one queue key: a resync, a deleted Service or a Service to reconcile. It
 // returns the write to send, or nil.
 func (c *Controller) processKey(key ipam.Key, now time.Time) *write {
-	if key == resyncKey {
+	switch key {
+	case wakeKey:
+		return nil
+	case resyncKey:
 		c.resync(now)
 		return nil
 	}
 	svc := c.latest.get(key)
 	if svc == nil {
-		c.balancer.Release(key, now)
+		c.balancer.Forget(key, now)
 		c.homes.Release(string(key))
 		c.repairBackoff.forget(key)
 		c.reassignLimiter.forget(key)
@@ -76,33 +91,22 @@ func (c *Controller) processKey(key ipam.Key, now time.Time) *write {
 		c.writeWarnings.forget(key)
 		c.serviceWarnings.forget(key)
 		delete(c.assumptions, key)
+		delete(c.sent, key)
 		c.takeRefused(key)
 		c.queue.Forget(key)
 		return nil
 	}
 	c.waitingSince.start(svc, now) // a resync can find a Service before its event is handled
+	if c.balancer.Observe(svc, now) {
+		c.queue.Add(resyncKey) // a Service may be waiting for its turn to move to that IP
+	}
 	if c.takeRefused(key) {
+		delete(c.sent, key)
 		c.balancer.Revert(svc, now)
 		c.queue.AddRateLimited(key)
 		return nil
 	}
 	return c.reconcile(svc, now)
-}
-
-// resync applies the current configuration and Nodes, and queues all Services.
-//
-// It first allocates for all Services in one pass, oldest first, because Impact and check-config
-// predict moves in that order. The queue cannot guarantee that order: a Service may be queued
-// already, or be delayed until its last write finishes.
-func (c *Controller) resync(now time.Time) {
-	c.configure()
-	for _, listed := range c.list() {
-		key := balancer.KeyOf(listed)
-		if svc := c.latest.get(key); svc != nil {
-			c.balancer.Reserve(svc, now)
-		}
-		c.queue.Add(key)
-	}
 }
 
 // reconcile computes the desired status of svc and returns the write to send. It returns nil if the
@@ -125,6 +129,7 @@ func (c *Controller) reconcile(svc *v1.Service, now time.Time) *write {
 		c.reassignLimiter.forget(key)
 	}
 	if w.patch == nil {
+		delete(c.sent, key)
 		c.queue.Forget(key)
 		c.writeWarnings.forget(key)
 		c.repairBackoff.accepted(key, w.want.String())

@@ -26,9 +26,9 @@ func (c *Controller) isRestored() bool {
 }
 
 func (c *Controller) onService() cache.ResourceEventHandler {
-	enqueue := func(obj any) {
-		if svc, ok := obj.(*v1.Service); ok && c.isRestored() && c.concerns(svc) {
-			c.queue.Add(balancer.KeyOf(svc))
+	enqueue := func(versions ...*v1.Service) {
+		if c.isRestored() && slices.ContainsFunc(versions, c.concerns) {
+			c.queue.Add(balancer.KeyOf(versions[0]))
 		}
 	}
 	return cache.ResourceEventHandlerFuncs{
@@ -38,14 +38,15 @@ func (c *Controller) onService() cache.ResourceEventHandler {
 				c.balancer.Expect(svc)
 				c.emit(svc, externalIPEvents(c.balancer, nil, svc))
 			}
-			enqueue(obj)
+			enqueue(obj.(*v1.Service))
 		},
 		UpdateFunc: func(was, is any) {
-			if before, after := was.(*v1.Service), is.(*v1.Service); c.isRestored() {
+			before, after := was.(*v1.Service), is.(*v1.Service)
+			if c.isRestored() {
 				c.waitingSince.start(after, time.Now()) // it may have become a LoadBalancer, or lost its IP
 				c.emit(after, externalIPEvents(c.balancer, before, after))
 			}
-			enqueue(is)
+			enqueue(before, after) // an unmanaged Service frees its IPs by changing its type
 		},
 		DeleteFunc: func(obj any) {
 			// obj may be a tombstone.

@@ -1,0 +1,170 @@
+package ipam
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// Resync decides for all Services at once, as is needed after Configure. requests must have an
+// entry for each Service that wants addresses; other Services keep theirs, but stop waiting. All
+// requests are registered before anything is allocated, so a Service that has just become ours
+// keeps the addresses in its status.
+//
+// committed has the addresses that a Service's status lists, or will list once a write that was
+// already sent is applied. Any later decision for a Service in committed is cancelled and made
+// again, with the same result if that still fits. Resync returns the Services whose decision was
+// cancelled and that are not reassigned now.
+func (a *Allocator) Resync(requests []Request, committed map[Key][]netip.Addr, now time.Time) (cancelled []Key) {
+	a.expireCooldowns(now)
+	a.planned = map[*service][]netip.Addr{}
+	entries := a.registerAll(requests)
+	for _, e := range entries {
+		addresses, known := committed[e.key]
+		if known {
+			e.cancelled = a.cancel(e.service, *e.latest, addresses)
+		}
+		if !known || sameAddresses(addresses, e.latest.Held) {
+			a.confirmStatus(*e.latest)
+		}
+	}
+	a.followSubnets()
+	for _, e := range entries {
+		a.requesters.set(e.service)
+		e.group = a.groupOf(e)
+	}
+	slices.SortFunc(entries, func(x, y *resyncEntry) int {
+		return cmp.Or(cmp.Compare(x.group, y.group), byAge(x.service, y.service))
+	})
+	for _, e := range entries {
+		a.decide(a.learn(*e.latest))
+		if e.cancelled && !e.reassigned {
+			cancelled = append(cancelled, e.key)
+		}
+	}
+	a.planned = nil
+	a.retryWaiting()
+	return cancelled
+}
+
+// resyncEntry is a Service during a Resync.
+type resyncEntry struct {
+	*service
+	latest    *Request
+	cancelled bool // its last decision was cancelled
+	group     resyncGroup
+}
+
+// resyncGroup orders the decisions of a Resync. Within a group, the oldest Service is first.
+type resyncGroup int
+
+const (
+	groupCancelled resyncGroup = iota // first, so that no other Service takes its planned addresses
+	groupWaiting                      // its request is not met yet
+	groupServed                       // at most, it exchanges one working address for another
+)
+
+func (a *Allocator) groupOf(e *resyncEntry) resyncGroup {
+	_, waits := a.waiting[e.service]
+	open := func(t slot) bool { return !t.keeps() || t.requestsOther }
+	switch {
+	case e.cancelled:
+		return groupCancelled
+	case waits, !e.ours, slices.ContainsFunc(a.slots(e.service), open):
+		return groupWaiting
+	}
+	return groupServed
+}
+
+// registerAll creates or updates the records of the Services in requests, and returns them in order
+// of seniority. All other Services stop waiting.
+func (a *Allocator) registerAll(requests []Request) []*resyncEntry {
+	entries := make([]*resyncEntry, len(requests))
+	for i := range requests {
+		entries[i] = &resyncEntry{latest: &requests[i]}
+	}
+	slices.SortFunc(entries, func(x, y *resyncEntry) int { return seniority(precedenceOf(*x.latest), precedenceOf(*y.latest)) })
+	listed := make(map[Key]bool, len(entries))
+	for _, e := range entries {
+		r := *e.latest
+		// If ports clash, the Service that is decided next leaves the shared address. That must be
+		// the edited Service, so its new ports count only from its own decision on.
+		if s := a.services[r.Key]; s != nil {
+			r.Ports = s.ports
+		}
+		e.service = a.upsert(r)
+		a.resolveRequest(e.service)
+		listed[r.Key] = true
+	}
+	for key, s := range a.services {
+		if !listed[key] {
+			delete(a.waiting, s)
+			a.requesters.forget(key)
+		}
+	}
+	return entries
+}
+
+// cancel returns s to its committed addresses, and reports whether it had others. It does not take
+// back an address that s has lost to another Service. It does nothing if s has no claim to a
+// committed address, because someone else has then written the status, which will be repaired.
+func (a *Allocator) cancel(s *service, r Request, committed []netip.Addr) bool {
+	unclaimed := func(addr netip.Addr) bool {
+		return !slices.Contains(s.assigned, addr) && !slices.Contains(s.dropped, addr)
+	}
+	if sameAddresses(s.assigned, committed) || slices.ContainsFunc(committed, unclaimed) {
+		return false
+	}
+	for _, addr := range slices.Clone(s.assigned) {
+		if slices.Contains(committed, addr) {
+			continue
+		}
+		a.drop(s, addr)
+		if !slices.Contains(r.Held, addr) {
+			a.releasePlanned(s, addr)
+		}
+	}
+	if len(r.Given) > 0 || sameAddresses(committed, r.Held) {
+		s.precedence = precedenceOf(r)
+	}
+	for _, addr := range committed {
+		if slices.Contains(s.dropped, addr) && len(a.conflictingUsers(s, addr)) == 0 {
+			a.acquire(s, addr)
+		}
+	}
+	slices.SortFunc(s.assigned, func(x, y netip.Addr) int { return slices.Index(committed, x) - slices.Index(committed, y) })
+	for _, c := range r.Given {
+		if slices.Contains(s.assigned, c.Address) {
+			a.setJoinNumber(s, c.Address, c.Joined)
+		}
+	}
+	s.restoreHistories(r)
+	return true
+}
+
+// releasePlanned releases a dropped address that never reached the status of s, and remembers it
+// for the next decision. The address had no traffic, so it needs no cool-down.
+func (a *Allocator) releasePlanned(s *service, addr netip.Addr) {
+	a.planned[s] = append(a.planned[s], addr)
+	a.release(s, addr)
+	if a.allocations[addr] == nil {
+		delete(a.cooling, addr)
+		a.markReady(addr)
+	}
+}
+
+// plannedAddress returns a free address of family f in p that a cancelled decision had chosen for
+// the Service. Users may have prepared DNS records and firewalls for it.
+func (s *search) plannedAddress(p *pool, f Family) (netip.Addr, bool) {
+	for _, addr := range s.planned[s.s] {
+		seg := s.unreservedSegment(addr)
+		if seg == nil || seg.pool != p || familyOf(addr) != f {
+			continue
+		}
+		if s.allocations[addr] == nil && s.choosable(seg, addr) && !s.skips(addr) {
+			return addr, true
+		}
+	}
+	return netip.Addr{}, false
+}
