@@ -120,9 +120,11 @@ func (c *Controller) reconcile(svc *v1.Service, now time.Time) *write {
 		c.log.Error("cannot build the status patch", "service", key, "err", err)
 		return nil
 	}
-	// An address that the patch takes out of the status is released only after the write.
-	removesAddresses := w.patch != nil && balancer.Allocated(svc) != nil && len(balancer.IngressIPs(svc)) > 0
-	if !stays && !removesAddresses {
+	// An IP is released only after the write that takes it out of the status. The condition alone
+	// counts too: if the Service became ours again, it would claim the IP.
+	removesIngress := w.patch != nil && balancer.Allocated(svc) != nil && len(balancer.IngressIPs(svc)) > 0
+	stillListed := removesIngress || len(balancer.Given(svc)) > 0
+	if !stays && !stillListed {
 		c.balancer.Release(key, now)
 	}
 	if !w.reassigned {
@@ -197,7 +199,7 @@ func (c *Controller) decide(svc *v1.Service, now time.Time) (w write, stays bool
 		return write{svc: svc, want: currentStatus(svc)}, true
 	case !ours:
 		c.waitingSince.take(key)
-		want := unmanagedStatus(svc, c.balancer.Assigned(key))
+		want := unmanagedStatus(svc, append(balancer.Given(svc), c.balancer.Assigned(key)...))
 		return write{svc: svc, want: want, events: releasedEvents(svc)}, false
 	}
 	answer, err := c.balancer.Decide(svc, now)
