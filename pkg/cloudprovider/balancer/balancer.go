@@ -185,12 +185,16 @@ func (b *Balancer) Resync(services []*v1.Service, sent map[ipam.Key][]netip.Addr
 		r := b.track(svc, now)
 		requests = append(requests, r)
 		// An empty status cancels nothing: someone may have cleared it, and it will be repaired.
-		if Allocated(svc) != nil || len(r.Held) > 0 {
+		if !hasEmptyStatus(svc) {
 			committed[r.Key] = statusIPs(svc)
 		}
 	}
 	maps.Copy(committed, sent)
 	return b.alloc.Resync(requests, committed, now)
+}
+
+func hasEmptyStatus(svc *v1.Service) bool {
+	return Allocated(svc) == nil && len(svc.Status.LoadBalancer.Ingress) == 0
 }
 
 // statusIPs returns the IPs that we have allocated to svc according to its status or, without any,

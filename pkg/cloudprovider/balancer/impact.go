@@ -3,6 +3,7 @@ package balancer
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -76,30 +77,29 @@ func newImpact(inUse int, effects, notAnnounced []Effect) Impact {
 	return Impact{InUse: inUse, Effects: effects, NotAnnounced: notAnnounced}
 }
 
-// Impact predicts how replacing the active configuration with c would affect the IPs in use.
-// services must include every Service that may have an IP. It changes nothing.
-func (b *Balancer) Impact(c config.Config, services []*v1.Service, nodes []*v1.Node) Impact {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	var effects []Effect
-	for _, svc := range services {
-		if IsManaged(svc, b.config.Services) && !IsManaged(svc, c.Services) {
-			effects = append(effects, unmanagedEffects(KeyOf(svc), b.alloc.Assigned(KeyOf(svc)))...)
-		}
+// Impact predicts how c would affect the IPs in the Services' statuses. before is the active
+// configuration, or nil if there is none. It runs the controller's steps on a new Balancer, and omits
+// the effects that before has too, such as the remaining moves of a renumbering.
+func (s Snapshot) Impact(before *config.Config, c config.Config, now time.Time) Impact {
+	if before == nil {
+		return s.firstImpact(c, now)
 	}
-	for _, l := range b.alloc.LossesUnder(c) {
-		effects = append(effects, effect(l))
-	}
-	type holding struct { // without the message, because the reason may change
-		service ipam.Key
-		address netip.Addr
-	}
-	uncoveredBefore := map[holding]bool{}
-	for _, e := range b.uncovered(b.config, services, nodes) {
-		uncoveredBefore[holding{e.Service, e.Address}] = true
-	}
-	for _, e := range b.uncovered(c, services, nodes) {
-		if uncoveredBefore[holding{e.Service, e.Address}] {
+	unedited := s.resumed(*before, now)
+	served := unedited.served(s.Services)
+	losesAnyway := fates(unedited.settle(s.Services, served, now))
+	uncoveredAnyway := fates(s.uncovered(*before, served))
+
+	edited := s.resumed(*before, now)
+	edited.Configure(c, s.Cluster)
+	edited.Resync(s.Services, nil, now)
+	inUse := edited.served(s.Services) // includes the IPs that c adopts
+	maps.Copy(inUse, served)
+	effects := slices.DeleteFunc(edited.settle(s.Services, inUse, now), func(e Effect) bool {
+		anyway := losesAnyway[holding{e.Service, e.Address}]
+		return anyway == e.Fate || anyway == Lost
+	})
+	for _, e := range s.uncovered(c, served) {
+		if uncoveredAnyway[holding{e.Service, e.Address}] == Unannounced {
 			continue
 		}
 		if c.OthersAnnounce(e.Address) { // counts, because nothing proves that others announce it
@@ -107,7 +107,95 @@ func (b *Balancer) Impact(c config.Config, services []*v1.Service, nodes []*v1.N
 		}
 		effects = append(effects, e)
 	}
-	return newImpact(len(b.alloc.Holdings()), effects, b.notAnnounced(c, services, nodes))
+	return newImpact(inUse.count(), effects, s.notAnnounced(c, served))
+}
+
+// firstImpact predicts the effect of c when no configuration is active. The baseline is the IPs in
+// the Services' Allocated conditions; which of them were announced is unknown.
+func (s Snapshot) firstImpact(c config.Config, now time.Time) Impact {
+	b := s.balancer(c)
+	b.Resync(s.Services, nil, now)
+	inUse := collect(s.Services, confirmedIPs)
+	return newImpact(inUse.count(), b.settle(s.Services, inUse, now), s.notAnnounced(c, inUse))
+}
+
+// resumed returns a Balancer in the state of a controller that runs with c: its Services wait for
+// IPs or for their turn to move. It omits the new Services that no controller has processed yet.
+func (s Snapshot) resumed(c config.Config, now time.Time) *Balancer {
+	b := s.balancer(c)
+	b.Resync(slices.DeleteFunc(slices.Clone(s.Services), hasEmptyStatus), nil, now)
+	return b
+}
+
+// serviceIPs contains IPs by Service.
+type serviceIPs map[ipam.Key][]netip.Addr
+
+// collect returns the result of ips for each Service of type LoadBalancer that is not being deleted.
+func collect(services []*v1.Service, ips func(*v1.Service) []netip.Addr) serviceIPs {
+	out := serviceIPs{}
+	for _, svc := range services {
+		if svc.Spec.Type != v1.ServiceTypeLoadBalancer || svc.DeletionTimestamp != nil {
+			continue
+		}
+		if addresses := ips(svc); len(addresses) > 0 {
+			out[KeyOf(svc)] = addresses
+		}
+	}
+	return out
+}
+
+func confirmedIPs(svc *v1.Service) []netip.Addr { return ConfirmedBy(Allocated(svc)) }
+
+// count returns the number of distinct IPs.
+func (ips serviceIPs) count() int {
+	distinct := map[netip.Addr]bool{}
+	for _, addresses := range ips {
+		for _, a := range addresses {
+			distinct[a] = true
+		}
+	}
+	return len(distinct)
+}
+
+// served returns the IPs in the statuses of the managed Services, unless they are left to another
+// controller.
+func (b *Balancer) served(services []*v1.Service) serviceIPs {
+	return collect(services, func(svc *v1.Service) []netip.Addr {
+		if _, foreign := b.Foreign(svc); foreign || !IsManaged(svc, b.config.Services) {
+			return nil
+		}
+		return statusIPs(svc)
+	})
+}
+
+// settle returns an Effect for each IP in had that its Service would be without, once the
+// controller has finished the work of the last Resync. b must not be used afterwards.
+func (b *Balancer) settle(services []*v1.Service, had serviceIPs, now time.Time) []Effect {
+	var out []Effect
+	for _, svc := range services {
+		if svc.DeletionTimestamp == nil && !IsManaged(svc, b.config.Services) {
+			out = append(out, unmanagedEffects(KeyOf(svc), had[KeyOf(svc)])...)
+			b.Release(KeyOf(svc), now)
+		}
+	}
+	for _, l := range b.alloc.Settle(had) {
+		out = append(out, effect(l))
+	}
+	return out
+}
+
+// A holding is one IP of one Service.
+type holding struct {
+	service ipam.Key
+	address netip.Addr
+}
+
+func fates(effects []Effect) map[holding]Fate {
+	out := map[holding]Fate{}
+	for _, e := range effects {
+		out[holding{e.Service, e.Address}] = e.Fate
+	}
+	return out
 }
 
 func effect(l ipam.Loss) Effect {
@@ -126,38 +214,34 @@ func unmanagedEffects(key ipam.Key, addresses []netip.Addr) []Effect {
 	return out
 }
 
-// notAnnounced returns an Effect for each allocated IP that nothing would announce under c: no Node
-// is selected, and its pool does not set announcedByOthers. b.mu must be held.
-func (b *Balancer) notAnnounced(c config.Config, services []*v1.Service, nodes []*v1.Node) []Effect {
-	return slices.DeleteFunc(b.uncovered(c, services, nodes), func(e Effect) bool { return c.OthersAnnounce(e.Address) })
+// notAnnounced returns an Effect for each IP in ips that nothing would announce under c: no Node is
+// selected, and its pool does not set announcedByOthers.
+func (s Snapshot) notAnnounced(c config.Config, ips serviceIPs) []Effect {
+	return slices.DeleteFunc(s.uncovered(c, ips), func(e Effect) bool { return c.OthersAnnounce(e.Address) })
 }
 
-// uncovered returns an Effect for each Service and allocated IP that no Node is selected to
-// announce under c. b.mu must be held.
-func (b *Balancer) uncovered(c config.Config, services []*v1.Service, nodes []*v1.Node) []Effect {
-	covered := newCoverage(c, nodes)
-	coveredWithoutLabel := covered.withoutLabel(nodes)
-	byKey := make(map[ipam.Key]*v1.Service, len(services))
-	for _, svc := range services {
-		byKey[KeyOf(svc)] = svc
+// uncovered returns an Effect for each Service and IP in ips that no Node is selected to announce
+// under c, in any order.
+func (s Snapshot) uncovered(c config.Config, ips serviceIPs) []Effect {
+	covered := newCoverage(c, s.Nodes)
+	coveredWithoutLabel := covered.withoutLabel(s.Nodes)
+	byAddress := map[netip.Addr][]*v1.Service{}
+	for _, svc := range s.Services {
+		for _, a := range ips[KeyOf(svc)] {
+			byAddress[a] = append(byAddress[a], svc)
+		}
 	}
 	var out []Effect
-	for _, h := range b.alloc.Holdings() {
-		var holders []*v1.Service
-		for _, key := range h.Services {
-			if svc := byKey[key]; svc != nil {
-				holders = append(holders, svc)
-			}
-		}
-		if covered.has(h.Address, holders) {
+	for a, holders := range byAddress {
+		if covered.has(a, holders) {
 			continue
 		}
 		reason := NotSelected
-		if coveredWithoutLabel.has(h.Address, holders) {
+		if coveredWithoutLabel.has(a, holders) {
 			reason = ExcludeLabel
 		}
 		for _, svc := range holders {
-			out = append(out, losesAnnouncement(KeyOf(svc), h.Address, reason))
+			out = append(out, losesAnnouncement(KeyOf(svc), a, reason))
 		}
 	}
 	return out
@@ -168,70 +252,13 @@ func losesAnnouncement(key ipam.Key, a netip.Addr, reason NoNodeReason) Effect {
 		Message: fmt.Sprintf("%s keeps %s, and nobody announces it: %s", key, a, reason.Explain())}
 }
 
-// FirstImpact predicts the effect of c when no configuration is active. The baseline is the IPs in
-// the Services' Allocated conditions; which of them were announced is unknown. b must be new, and
-// must not be used afterwards.
-func (b *Balancer) FirstImpact(c config.Config, snapshot Snapshot, now time.Time) Impact {
-	services := snapshot.Services
-	b.Configure(c, snapshot.Cluster)
-	b.Restore(services)
-	b.mu.Lock()
-	notAnnounced := b.notAnnounced(c, services, snapshot.Nodes)
-	b.mu.Unlock()
-	var effects []Effect
-	inUse := map[netip.Addr]struct{}{}
-	for _, svc := range services {
-		given := allocatedTo(svc)
-		if len(given) == 0 {
-			continue
-		}
-		for _, a := range given {
-			inUse[a] = struct{}{}
-		}
-		effects = append(effects, b.firstEffects(svc, given, now)...)
-	}
-	return newImpact(len(inUse), effects, notAnnounced)
-}
-
-// firstEffects runs the allocator for svc and returns an Effect for each of its current IPs, given,
-// that it would not keep.
-func (b *Balancer) firstEffects(svc *v1.Service, given []netip.Addr, now time.Time) []Effect {
-	key := KeyOf(svc)
-	if ours, _ := b.Ours(svc); !ours { // fails only before Restore
-		return unmanagedEffects(key, given)
-	}
-	answer, _ := b.Decide(svc, now) // fails only before Restore
-	var out []Effect
-	for _, a := range given {
-		if slices.Contains(answer.Addresses, a) {
-			continue
-		}
-		e := Effect{Service: key, Address: a, Fate: Lost, Message: fmt.Sprintf("%s loses %s: %s", key, a, answer.Message)}
-		if to := ipam.Replacement(a, given, answer.Addresses); to.IsValid() {
-			e.Fate, e.To = Moved, to
-			e.Message = fmt.Sprintf("%s moves from %s to %s: %s", key, a, to, answer.Message)
-		}
-		out = append(out, e)
-	}
-	return out
-}
-
-// allocatedTo returns the IPs that the Allocated condition of svc confirms. It returns nil if svc
-// is not of type LoadBalancer or is being deleted.
-func allocatedTo(svc *v1.Service) []netip.Addr {
-	if svc.Spec.Type != v1.ServiceTypeLoadBalancer || svc.DeletionTimestamp != nil {
-		return nil
-	}
-	return ConfirmedBy(Allocated(svc))
-}
-
 // MassChange returns an error if a configuration would remove, change or stop announcing more than
 // five IPs and more than a fifth of the inUse IPs. lost has one sentence for each affected IP.
 // allowed, the value of services.allowMassChange, disables the check.
 //
 // The guard is deterministic: it depends on selectors and labels, never on taints or health (see
 // coverage). Without an accepted configuration, the Services' conditions are the baseline (see
-// FirstImpact).
+// firstImpact).
 func MassChange(lost []string, inUse int, allowed bool) error {
 	if allowed || len(lost) <= 5 || 5*len(lost) <= inUse {
 		return nil

@@ -51,26 +51,6 @@ func (s Snapshot) balancer(c config.Config) *Balancer {
 
 func (s Snapshot) labels(namespace string) map[string]string { return s.Namespaces[namespace] }
 
-// Impact predicts how c would affect the IPs in use. before is the active configuration, or nil if
-// there is none.
-func (s Snapshot) Impact(before *config.Config, c config.Config, now time.Time) Impact {
-	if before == nil {
-		return New(s.labels).FirstImpact(c, s, now)
-	}
-	b := s.balancer(*before)
-	for _, svc := range s.Services { // find out which Services are waiting
-		if !wantsAddresses(svc, before.Services) {
-			continue
-		}
-		answer, _ := b.Decide(svc, now) // fails only before Restore
-		if len(IngressIPs(svc)) == 0 && len(answer.Addresses) > 0 {
-			b.Release(KeyOf(svc), now) // the Service has no IP to lose yet
-			b.Expect(svc)
-		}
-	}
-	return b.Impact(c, s.Services, s.Nodes)
-}
-
 // wantsAddresses reports whether svc is managed by this controller and is not being deleted.
 func wantsAddresses(svc *v1.Service, rules config.Services) bool {
 	return svc.DeletionTimestamp == nil && IsManaged(svc, rules)

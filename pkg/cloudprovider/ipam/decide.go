@@ -26,6 +26,11 @@ func (a *Allocator) Decide(r Request, now time.Time) Decision {
 		a.retryWaiting()
 	}
 	s := a.learn(r)
+	if a.graceIsOver(s) {
+		// Grace periods that end together are handled oldest first, whichever timer fires first.
+		a.changed = true
+		a.retryWaiting()
+	}
 	d := a.decide(s)
 	d.Renumbered = a.describeRenumbering(r.Held, d.Addresses)
 	delete(a.woken, s)

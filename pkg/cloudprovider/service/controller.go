@@ -234,28 +234,31 @@ func (c *Controller) setConfig(cfg config.Config) {
 }
 
 // Impact returns one sentence for each allocated IP that cfg would remove, change or stop
-// announcing, and the total number of IPs in use. It blocks until the allocations are known.
+// announcing, and the total number of IPs in use. It blocks until the Services are listed.
 // Without an active configuration, the baseline is the Services' Allocated conditions.
 func (c *Controller) Impact(ctx context.Context, cfg config.Config) (lost []string, inUse int, err error) {
-	c.mu.Lock()
-	known, first := c.restored, c.config == nil
-	c.mu.Unlock()
-	if first {
-		known = c.listed
-	}
 	select {
 	case <-ctx.Done():
 		return nil, 0, fmt.Errorf("wait for the Services: %w", ctx.Err())
-	case <-known:
+	case <-c.listed:
 	}
-	nodes, _ := c.nodes.List(labels.Everything()) // reads from memory
-	var impact balancer.Impact
-	if first {
-		impact = balancer.New(c.namespaceLabels).FirstImpact(cfg, balancer.Snapshot{Services: c.list(), Nodes: nodes, Cluster: c.cluster()}, time.Now())
-	} else {
-		impact = c.balancer.Impact(cfg, c.list(), nodes)
-	}
+	c.mu.Lock()
+	active := c.config
+	c.mu.Unlock()
+	impact := c.snapshot().Impact(active, cfg, time.Now())
 	return impact.Guarded(), impact.InUse, nil
+}
+
+// snapshot returns the cached objects, as check-config would list them.
+func (c *Controller) snapshot() balancer.Snapshot {
+	// Listers read from memory.
+	nodes, _ := c.nodes.List(labels.Everything())
+	namespaces, _ := c.namespaces.List(labels.Everything())
+	s := balancer.Snapshot{Services: c.listLatest(), Nodes: nodes, Namespaces: map[string]map[string]string{}, Cluster: c.cluster()}
+	for _, ns := range namespaces {
+		s.Namespaces[ns.Name] = ns.Labels
+	}
+	return s
 }
 
 // Run reconciles Services until ctx is cancelled. It allocates nothing until the informers have

@@ -78,6 +78,11 @@ func restored(c config.Config, services []*v1.Service) *balancer.Balancer {
 	return b
 }
 
+// impactOf predicts the effect of replacing the configuration before with after.
+func impactOf(before, after config.Config, services []*v1.Service, nodes []*v1.Node) balancer.Impact {
+	return balancer.Snapshot{Services: services, Nodes: nodes}.Impact(&before, after, time.Now())
+}
+
 func TestImpactCountsAddressesThatNoNodeWouldAnnounceAnyMore(t *testing.T) {
 	const edge = pools2 + "advertisements:\n- {name: a, pools: [public], nodeSelector: edge=true, layer2: {}}\n- {name: b, pools: [inner], layer2: {}}\n"
 	services := []*v1.Service{
@@ -104,7 +109,7 @@ func TestImpactCountsAddressesThatNoNodeWouldAnnounceAnyMore(t *testing.T) {
 		"excluded before, and no longer": {onExcluded, "excludeLabel: ignore\n" + onExcluded, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			impact := restored(load(t, c.before), services).Impact(load(t, c.after), services, nodes)
+			impact := impactOf(load(t, c.before), load(t, c.after), services, nodes)
 			var got []string
 			for _, e := range impact.Effects {
 				if e.Fate != balancer.Unannounced || !strings.Contains(e.Message, string(e.Service)) {
@@ -135,12 +140,12 @@ func TestSharedAddressCountsOnceAndIsAnnouncedIfOneOfItsServicesIs(t *testing.T)
 		})
 	}
 	services := []*v1.Service{shared("a", "x", 80), shared("b", "y", 81)}
-	b := restored(load(t, pools2), services)
+	before := load(t, pools2)
 	nodes := []*v1.Node{machine("n1")}
-	if impact := b.Impact(load(t, pools2+"advertisements: [{name: a, serviceSelector: app=x, layer2: {}}]\n"), services, nodes); len(impact.Effects) != 0 || impact.InUse != 1 {
+	if impact := impactOf(before, load(t, pools2+"advertisements: [{name: a, serviceSelector: app=x, layer2: {}}]\n"), services, nodes); len(impact.Effects) != 0 || impact.InUse != 1 {
 		t.Errorf("%+v", impact)
 	}
-	impact := b.Impact(load(t, pools2+"advertisements: [{name: a, serviceSelector: app=z, layer2: {}}]\n"), services, nodes)
+	impact := impactOf(before, load(t, pools2+"advertisements: [{name: a, serviceSelector: app=z, layer2: {}}]\n"), services, nodes)
 	if len(impact.Effects) != 2 || len(impact.Addresses()) != 1 {
 		t.Errorf("%+v", impact)
 	}
@@ -152,9 +157,9 @@ func TestImpactReportsWhereServicesMove(t *testing.T) {
 		svc.UID = "u" + svc.UID
 		svc.CreationTimestamp = metav1.NewTime(time.Now().Add(time.Duration(i-10) * time.Hour))
 	}
-	b := restored(load(t, "pools:\n- {name: public, addresses: [192.0.2.10-192.0.2.11]}\n"), services)
+	before := load(t, "pools:\n- {name: public, addresses: [192.0.2.10-192.0.2.11]}\n")
 	after := load(t, "pools:\n- {name: public, addresses: [192.0.2.10-192.0.2.11], namespaces: [other], onMismatch: reassign}\n- {name: new, addresses: [198.51.100.1]}\n")
-	got := b.Impact(after, services, nil)
+	got := impactOf(before, after, services, nil)
 	if len(got.Effects) != 1 || got.Effects[0].Fate != balancer.Moved || got.Effects[0].To.String() != "198.51.100.1" || got.InUse != 2 {
 		t.Errorf("%+v", got)
 	}
@@ -172,7 +177,7 @@ func TestFirstImpactUsesTheAllocatedConditions(t *testing.T) {
 		lb("left", given(time.Hour, "192.0.2.13"), func(svc *v1.Service) { svc.Spec.Type = v1.ServiceTypeClusterIP }),
 	}
 	document := "pools:\n- {name: public, addresses: [192.0.2.10-192.0.2.19]}\n- {name: inner, addresses: [198.51.100.1], namespaces: [x], onMismatch: reassign}\n"
-	impact := balancer.New(func(string) map[string]string { return nil }).FirstImpact(load(t, document), balancer.Snapshot{Services: services}, time.Now())
+	impact := balancer.Snapshot{Services: services}.Impact(nil, load(t, document), time.Now())
 	var got []string
 	for _, e := range impact.Effects {
 		got = append(got, fmt.Sprintf("%s %s %s", e.Service, e.Address, e.Fate))

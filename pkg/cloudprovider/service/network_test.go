@@ -75,13 +75,13 @@ func TestConditionAnnouncedFollowsTheSwitchToOthers(t *testing.T) {
 func TestImpactCountsTheSwitchToOthersOnce(t *testing.T) {
 	services, nodes := []*v1.Service{lb("s", given(time.Hour, "192.0.2.10"))}, []*v1.Node{machine("n1")}
 	ours, others := load(t, pool(10)), load(t, leftToOthers)
-	impact := restored(ours, services).Impact(others, services, nodes)
+	impact := impactOf(ours, others, services, nodes)
 	const want = "web/s keeps 192.0.2.10, and we stop announcing it: its pool has announcedByOthers"
 	if got := impact.Addresses(); len(got) != 1 || got[0] != want || len(impact.NotAnnounced) > 0 {
 		t.Errorf("the switch: %+v", impact)
 	}
 	for _, next := range []config.Config{others, ours} {
-		if impact := restored(others, services).Impact(next, services, nodes); len(impact.Effects)+len(impact.NotAnnounced) > 0 {
+		if impact := impactOf(others, next, services, nodes); len(impact.Effects)+len(impact.NotAnnounced) > 0 {
 			t.Errorf("after the switch: %+v", impact)
 		}
 	}

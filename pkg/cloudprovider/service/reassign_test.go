@@ -68,13 +68,13 @@ func TestReassignMovesAsPredictedWhileAWriteIsInFlight(t *testing.T) {
 	l := lead(t, api, pool(4))
 	finish := sync.OnceFunc(func() { close(written) })
 	defer finish()
-	api.create(lb("s0"))
+	api.create(lb("s0", showing("192.0.2.10")))
 	<-writing
 	api.create(lb("s1"))
 	api.awaitAddress(t, "web/s1")
 
 	next := load(t, movers("0s"))
-	foretold := l.balancer.Impact(next, l.list(), nil).Effects
+	foretold := api.preview(t, pool(4), movers("0s")).Effects
 	if len(foretold) != 2 {
 		t.Fatalf("Impact says %v, want two moves", foretold)
 	}
