@@ -28,12 +28,10 @@ import (
 	"k8s.io/controller-manager/controller"
 	"k8s.io/klog/v2"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/dryrun"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/antiaffinity"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/configsync"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/deadnode"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/fence"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/informer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/instances"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inventory"
@@ -64,10 +62,11 @@ type Options struct {
 func New(c *appconfig.CompletedConfig, o Options) *Provider {
 	log := newLogger()
 	unfenced := rest.AddUserAgent(rest.CopyConfig(c.Kubeconfig), component)
-	lead := fenceWrites(c, unfenced)
 	if o.ObserveOnly {
-		enableDryRun(c, log)
+		filter := enableDryRun(c, log)
+		legacyregistry.CustomMustRegister(&dryRunCollector{filter: filter})
 	}
+	lead := fenceWrites(c, unfenced)
 	namespace := o.Namespace
 	client := c.ClientBuilder.ClientOrDie(component)
 	registerInformers(c.SharedInformers, log)
@@ -114,20 +113,6 @@ func New(c *appconfig.CompletedConfig, o Options) *Provider {
 	return p
 }
 
-// fenceWrites makes all clients later created from c fail their writes unless this process is the
-// leader. The result can release the Lease, using the unrestricted config unfenced. It is nil if
-// leader election is off.
-func fenceWrites(c *appconfig.CompletedConfig, unfenced *rest.Config) *leadership {
-	e := c.ComponentConfig.Generic.LeaderElection
-	if !e.LeaderElect {
-		return nil
-	}
-	leases := kubernetes.NewForConfigOrDie(unfenced).CoordinationV1().Leases(e.ResourceNamespace) // the framework has already used this config
-	lead := &leadership{fence.New(e.RenewDeadline.Duration), leases, e.ResourceName}
-	c.Kubeconfig.Wrap(lead.fence.Wrap)
-	return lead
-}
-
 func newLogger() *slog.Logger { return slog.New(logr.ToSlogHandler(klog.Background())) }
 
 // registerInformers makes the factory use package informer for Nodes and Namespaces, so that they
@@ -157,16 +142,6 @@ func allNodes(shared informers.SharedInformerFactory) func(context.Context) ([]*
 // directly from the API server.
 func snapshotReader(client kubernetes.Interface) func(context.Context) (balancer.Snapshot, error) {
 	return func(ctx context.Context) (balancer.Snapshot, error) { return inventory.Read(ctx, client) }
-}
-
-// enableDryRun blocks the writes of all clients created from c. It also replaces c.Client, which
-// the framework has already created and uses for events.
-func enableDryRun(c *appconfig.CompletedConfig, log *slog.Logger) {
-	filter := dryrun.New(log)
-	c.Kubeconfig.Wrap(filter.Wrap)
-	c.Client = kubernetes.NewForConfigOrDie(rest.AddUserAgent(rest.CopyConfig(c.Kubeconfig), component)) // the framework has already used this config
-	legacyregistry.CustomMustRegister(&dryRunCollector{filter: filter})
-	log.Info("only observing: nothing is written, and another controller stays in charge")
 }
 
 // serverAddress returns the IP in the API server URL server, which must never be allocated to a

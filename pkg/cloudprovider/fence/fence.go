@@ -32,6 +32,7 @@ var ErrNotLeading = errors.New("leadership may be lost")
 
 // A Fence allows API writes only while this process holds the Lease. It is safe for concurrent use.
 type Fence struct {
+	lease    string // the name of the Lease
 	deadline time.Duration
 	now      func() time.Time
 
@@ -41,10 +42,10 @@ type Fence struct {
 	inFlight sync.WaitGroup // writes and renewals awaiting a response
 }
 
-// New returns a Fence that blocks writes until the first Lease renewal, and again whenever deadline
-// passes without a renewal. deadline must be shorter than the Lease duration.
-func New(deadline time.Duration) *Fence {
-	return &Fence{deadline: deadline, now: time.Now}
+// New returns a Fence that blocks writes until the named Lease is first renewed, and again whenever
+// deadline passes without a renewal. deadline must be shorter than the Lease duration.
+func New(lease string, deadline time.Duration) *Fence {
+	return &Fence{lease: lease, deadline: deadline, now: time.Now}
 }
 
 // Wrap returns a transport that forwards requests to next, observes Lease renewals, and blocks
@@ -59,7 +60,7 @@ type transport struct {
 }
 
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	kind := kindOf(r)
+	kind := t.fence.kindOf(r)
 	if kind == other {
 		return t.next.RoundTrip(r)
 	}
@@ -155,13 +156,17 @@ const (
 	write
 )
 
-func kindOf(r *http.Request) kind {
+func (f *Fence) kindOf(r *http.Request) kind {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions {
 		return other
 	}
 	switch path := r.URL.Path; {
 	case strings.Contains(path, "/apis/coordination.k8s.io/"):
-		return renewal
+		// --enable-leader-migration adds a second Lease, which a former leader may still hold. A
+		// POST has no name in its path, but the second Lease is only created by a new leader.
+		if r.Method == http.MethodPost || strings.HasSuffix(path, "/leases/"+f.lease) {
+			return renewal
+		}
 	case strings.Contains(path, "/apis/authentication.k8s.io/"), strings.Contains(path, "/apis/authorization.k8s.io/"):
 		return other // reviews of our own clients' tokens and permissions
 	case dryrun.ResourceOf(path) == "events":

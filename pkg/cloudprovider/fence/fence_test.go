@@ -40,7 +40,7 @@ type process struct {
 
 func start(t *testing.T) *process {
 	p := &process{t: t, server: server{code: http.StatusOK}, now: time.Now()}
-	f := New(10 * time.Second)
+	f := New("ccm-baremetal", 10 * time.Second)
 	f.now = func() time.Time { return p.now }
 	p.client = f.Wrap(&p.server)
 	return p
@@ -90,6 +90,11 @@ func TestWritesPassWhileTheLeaseIsRenewed(t *testing.T) {
 		{"at the deadline", func(p *process) { p.renew(); p.now = p.now.Add(10 * time.Second) }, true},
 		{"after the deadline", func(p *process) { p.renew(); p.now = p.now.Add(10*time.Second + 1) }, false},
 		{"frozen, then renewed", func(p *process) { p.renew(); p.now = p.now.Add(time.Hour); p.renew() }, true},
+		{"frozen, then renewed another Lease", func(p *process) {
+			p.renew()
+			p.now = p.now.Add(time.Hour)
+			_ = p.send(http.MethodPut, lease+"-migration")
+		}, false},
 		{"frozen, then refused", func(p *process) {
 			p.renew()
 			p.now = p.now.Add(time.Hour)
@@ -174,7 +179,6 @@ func TestBlockedWriteIsExplainedAndItsBodyClosed(t *testing.T) {
 }
 
 func TestCloseWaitsForWritesAndAdmitsNoMore(t *testing.T) {
-	const lease, service = "/apis/coordination.k8s.io/v1/namespaces/a/leases/b", "/api/v1/namespaces/a/services/b/status"
 	p := start(t)
 	f := p.client.(*transport).fence
 	if err := p.send(http.MethodPut, lease); err != nil || !f.Leads() {
