@@ -134,7 +134,7 @@ func ports(obs observed.State) finding.Finding {
 	}
 	slices.Sort(clashes)
 	if len(clashes) > 0 {
-		return finding.Failure(name, finding.List(clashes), "change that Pod's port, or ours: membership.port, --metrics-port, --debug-address, ccm.port of the chart")
+		return finding.Failure(name, finding.List(clashes), "change that Pod's port: the chart fixes 7956 and 7957, and this plugin needs 7958; the Helm value ccm.port moves 7959")
 	}
 	return finding.Pass(name, "no Pod declares the host port 7956, 7957, 7958 or 7959; programs outside of Pods cannot be seen")
 }
