@@ -87,3 +87,14 @@ func TestRebalanceNamesMembersInTheWay(t *testing.T) {
 		}
 	}
 }
+
+func TestRebalanceDoesNotWaitForADrainedNode(t *testing.T) {
+	a, p := newAPI(t), planWithHomes(t, 0)
+	p.World.Nodes[2].Drain = true // not the node that reports
+	p.World.Members[2].Draining = true
+	url := samples.Announcer(t, func(int) debugapi.Plan { return p })
+	out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", url, "rebalance", "--dry-run")
+	if err != nil || strings.Contains(out, "not eligible yet") {
+		t.Errorf("%v: %s", err, out)
+	}
+}

@@ -37,3 +37,12 @@ func TestInstallationAdvisesPrivilegedOnlyForItsOwnNamespace(t *testing.T) {
 		}
 	}
 }
+
+func TestAnnouncersCheckExplainsUnreadyPodsOnLiveNodes(t *testing.T) {
+	s := healthy(t)
+	s.DaemonSet.Value.Status.NumberReady = 2
+	c := announcers(observed.New(s.read()))
+	if c.Seen != "2 of 3 ready" || !strings.Contains(c.Do, "/readyz") {
+		t.Errorf("got %+v, want no missing node, and the advice to read /readyz", c)
+	}
+}

@@ -21,3 +21,16 @@ func TestBackupForNamesOwnersWhoseDeathMattersHere(t *testing.T) {
 		}
 	}
 }
+
+// Otherwise one address without a stand-in would exclude its owner from later elections.
+func TestWithoutAwayLeavesTheOriginalViewUnchanged(t *testing.T) {
+	restarting := Member{Name: "n1"}
+	restarting.Away = true
+	v := view{nodes: []node{{member: &restarting}}}
+	if got := v.withoutAway().nodes[0].layer2Excluded; got != NoAnnouncer {
+		t.Errorf("the copy excludes n1 with %q, want %q", got, NoAnnouncer)
+	}
+	if got := v.nodes[0].layer2Excluded; got != "" {
+		t.Errorf("the original excludes n1 with %q", got)
+	}
+}

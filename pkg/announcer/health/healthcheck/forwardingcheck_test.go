@@ -85,6 +85,21 @@ func TestHoldNeedsASign(t *testing.T) {
 	}
 }
 
+func TestForwardingCheckForgetsARemovedTarget(t *testing.T) {
+	w := watched{now: time.Unix(0, 0)}
+	w.run(time.Minute, Owner{Targets: someTargets(1, 2)}, fakeOwner{forwards: 1})
+
+	// The removal discards the baseline once. If it did so in each round, no round would wait.
+	remaining := Owner{Away: true, Targets: someTargets(2)}
+	if _, due := w.Next(w.now, remaining); !due {
+		t.Fatal("the remaining target is not probed at once")
+	}
+	w.Record(w.now, remaining, ForwardingResult{Kubernetes: Open})
+	if _, due := w.Next(w.now, remaining); due {
+		t.Error("the next probe round does not wait")
+	}
+}
+
 func TestBaselineIsFreshAndForgetsWhatNoLongerWorks(t *testing.T) {
 	o, w := Owner{Targets: someTargets(1, 2)}, watched{now: time.Unix(0, 0)}
 	if w.run(time.Minute, o, fakeOwner{forwards: 1}); w.syns != 6 {
