@@ -13,27 +13,36 @@ import (
 	v1 "k8s.io/api/core/v1"
 )
 
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// openTerminal returns the user's and the program's end of a pseudo-terminal. The caller closes
+// terminal.
+func openTerminal(t *testing.T) (screen, terminal *os.File) {
+	t.Helper()
+	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	noError(t, err)
+	t.Cleanup(func() { screen.Close() })
+	noError(t, unix.IoctlSetPointerInt(int(screen.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetInt(int(screen.Fd()), unix.TIOCGPTN)
+	noError(t, err)
+	terminal, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	noError(t, err)
+	return screen, terminal
+}
+
 // onTerminal runs a command on a pseudo-terminal, and returns its output.
 func onTerminal(t *testing.T, args ...string) string {
 	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	must(err)
-	defer screen.Close()
-	must(unix.IoctlSetPointerInt(int(screen.Fd()), unix.TIOCSPTLCK, 0))
-	number, err := unix.IoctlGetInt(int(screen.Fd()), unix.TIOCGPTN)
-	must(err)
-	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	must(err)
+	screen, terminal := openTerminal(t)
 	ended := make(chan error, 1)
 	go func() { ended <- errors.Join(run(t.Context(), args, terminal, io.Discard), terminal.Close()) }()
 	out, _ := io.ReadAll(screen) // reading a closed terminal returns EIO
-	must(<-ended)
+	noError(t, <-ended)
 	return string(out)
 }
 

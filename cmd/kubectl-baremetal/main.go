@@ -18,9 +18,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
-	"syscall"
 
+	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
@@ -31,17 +30,21 @@ import (
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal kills the process immediately
-	err := run(ctx, cluster.Arguments(os.Args), os.Stdout, os.Stderr)
+	ctx, stop := catchSignals()
+	cmd, err := execute(ctx, cluster.Arguments(os.Args), os.Stdout, os.Stderr)
+	received := stop()
 	if err != nil {
 		fmt.Fprintln(sanitize.NewWriter(os.Stderr), "kubectl baremetal:", err)
+	}
+	stoppedNormally := err == nil && runsUntilInterrupted(cmd)
+	if received == os.Interrupt && !stoppedNormally {
+		exitByInterrupt()
 	}
 	os.Exit(exit.Code(err))
 }
 
-// run executes the command in args, and returns when it finishes or ctx is cancelled.
-func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+// execute runs the command in args, and returns that command when it finishes or ctx is cancelled.
+func execute(ctx context.Context, args []string, stdout, stderr io.Writer) (*cobra.Command, error) {
 	cmd := newCommand(sanitize.NewWriter(stderr))
 	cmd.SetArgs(args)
 	cmd.SetIn(input.Until(ctx, os.Stdin))
@@ -49,7 +52,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if wantsColour(stdout) {
 		cmd.SetOut(output.ColourWriter{Writer: sanitize.NewWriter(stdout)})
 	}
-	return cmd.ExecuteContext(ctx)
+	return cmd.ExecuteContextC(ctx)
 }
 
 // wantsColour reports whether w is a terminal, and the environment does not turn colour off.
