@@ -11,7 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"slices"
+	"net/url"
 	"strconv"
 	"sync"
 	"time"
@@ -133,7 +133,7 @@ func serve(ctx context.Context, listener net.Listener, read func(context.Context
 }
 
 // handler returns the HTTP handler for the status page. To prevent DNS rebinding, it rejects
-// requests unless their Host header is host, or localhost with the same port.
+// requests unless their Host header names this machine. host is the listener's address.
 func handler(host string, read func(context.Context) (uiPage, error)) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
@@ -147,18 +147,23 @@ func handler(host string, read func(context.Context) (uiPage, error)) http.Handl
 		p.Refresh = refreshSeconds
 		_ = render(w, p) // the client has disconnected
 	})
-	_, port, _ := net.SplitHostPort(host) // a listener's address is always valid
-	names := []string{host, "localhost:" + port}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", Policy())
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cache-Control", "no-store")
-		if !slices.Contains(names, r.Host) {
+		if !isLoopbackHost(r.Host) {
 			http.Error(w, "open this page at "+host, http.StatusMisdirectedRequest)
 			return
 		}
 		mux.ServeHTTP(w, r)
 	})
+}
+
+// isLoopbackHost reports whether a Host header is localhost or a loopback IP. It ignores the port,
+// which a tunnel such as ssh -L may change.
+func isLoopbackHost(header string) bool {
+	name := (&url.URL{Host: header}).Hostname()
+	return name == "localhost" || net.ParseIP(name).IsLoopback()
 }

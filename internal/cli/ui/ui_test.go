@@ -138,6 +138,8 @@ func TestUIIsReadOnlyAndAnswersToItsOwnNameOnly(t *testing.T) {
 		want               int
 	}{
 		{"GET", "127.0.0.1:8958", "/", 200}, {"GET", "localhost:8958", "/", 200}, {"GET", "evil.example", "/", 421},
+		{"GET", "localhost:9000", "/", 200}, {"GET", "[::1]:9000", "/", 200}, {"GET", "127.0.0.1", "/", 200},
+		{"GET", "localhost.evil.example:8958", "/", 421}, {"GET", "192.0.2.1:8958", "/", 421}, {"GET", "", "/", 421},
 		{"POST", "127.0.0.1:8958", "/", 405}, {"GET", "127.0.0.1:8958", "/debug", 404},
 	} {
 		if w := send(c.method, c.host, c.path); w.Code != c.want {
