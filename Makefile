@@ -5,9 +5,8 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 VERSION ?= $(shell scripts/version)
-# Go's VCS stamping does not work in a Git worktree, so the linker sets the commit instead. A
-# tarball has no commit: without its own .git, Git would report an enclosing repository's.
-COMMIT ?= $(if $(wildcard .git),$(shell git rev-parse HEAD 2>/dev/null)$(if $(shell git status --porcelain 2>/dev/null),-dirty))
+# Go's VCS stamping does not work in a Git worktree, so the linker sets the commit instead.
+COMMIT ?= $(shell scripts/version --commit)
 # The Kubernetes libraries derive their feature gates from gitVersion, so it must be their version.
 KUBERNETES = $(patsubst v0.%,v1.%,$(shell go list -m -f '{{.Version}}' k8s.io/component-base))
 LDFLAGS = -s -w -X github.com/ccm-baremetal/ccm-baremetal/internal/version.release=$(VERSION) -X github.com/ccm-baremetal/ccm-baremetal/internal/version.commit=$(COMMIT) -X k8s.io/component-base/version.gitVersion=$(KUBERNETES)

@@ -139,21 +139,14 @@ func source(ctx context.Context, root string) (string, time.Time, error) {
 	return head, created, err
 }
 
-// commit returns the hash of HEAD, followed by "-dirty" if there are uncommitted changes or
-// untracked files.
+// commit returns the hash of HEAD, followed by "-dirty" if a file that goes into the build differs
+// from it.
 func commit(ctx context.Context, root string) (string, error) {
-	head, err := git(ctx, root, "rev-parse", "HEAD")
+	out, err := exec.CommandContext(ctx, "bash", filepath.Join(root, "scripts", "version"), "--commit").Output()
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("scripts/version --commit: %w", err)
 	}
-	changed, err := git(ctx, root, "status", "--porcelain")
-	if err != nil {
-		return "", err
-	}
-	if changed != "" {
-		head += "-dirty"
-	}
-	return head, nil
+	return strings.TrimSpace(string(out)), nil
 }
 
 // commitTime returns the commit time of HEAD. It is the only timestamp in an image, which keeps

@@ -86,7 +86,7 @@ func TestImagesRunInAContainerEngine(t *testing.T) {
 	config := kubeconfig(t)
 	head := must[string](t)(git(t.Context(), "../..", "rev-parse", "HEAD"))
 	says := tested + " (commit " + head + ")"
-	if must[string](t)(git(t.Context(), "../..", "status", "--porcelain")) != "" {
+	if must[string](t)(commit(t.Context(), "../..")) == head+"-dirty" {
 		says = tested + " (commit " + head + ", dirty)"
 	}
 	for _, c := range []struct {
