@@ -2,7 +2,13 @@
 # Build steps shared by prepare, deploy and release. They read VERSION, REGISTRY, PLAIN_HTTP, DIST
 # and ARCHITECTURES.
 
-images_tool() { CGO_ENABLED=0 go -C tools/images run . -version "$VERSION" -out "$DIST/images" "$@"; }
+# images_tool runs tools/images. Go starts it in that directory, so paths must be absolute.
+images_tool() (
+	for name in SSL_CERT_FILE SSL_CERT_DIR DOCKER_CONFIG REGISTRY_AUTH_FILE; do
+		[[ ${!name:-/} == /* ]] || export "$name=$PWD/${!name}"
+	done
+	CGO_ENABLED=0 go -C tools/images run . -version "$VERSION" -out "$DIST/images" "$@"
+)
 
 push() { images_tool -push "$REGISTRY" -plain-http="$PLAIN_HTTP" "$@"; }
 

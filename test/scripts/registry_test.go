@@ -9,13 +9,13 @@ import (
 	"testing"
 )
 
-// runScript runs a script with fake go and make commands, which only print their arguments.
-// Nothing is built or pushed.
+// runScript runs a script with fake go and make commands, which only print their arguments and
+// SSL_CERT_FILE. Nothing is built or pushed.
 func runScript(t *testing.T, name string, env ...string) (string, error) {
 	t.Helper()
 	bin := t.TempDir()
 	for _, program := range []string{"go", "make"} {
-		if err := os.WriteFile(filepath.Join(bin, program), []byte("#!/bin/sh\necho \"$@\"\n"), 0o700); err != nil {
+		if err := os.WriteFile(filepath.Join(bin, program), []byte("#!/bin/sh\necho \"$@\" \"CA=$SSL_CERT_FILE\"\n"), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -44,6 +44,19 @@ func TestRegistryIsQualifiedOnlyIfItIsAnAccount(t *testing.T) {
 		values, err := os.ReadFile(filepath.Join(dist, "chart", "values.yaml"))
 		if err != nil || !strings.Contains(string(values), `registry: "`+want+`"`) {
 			t.Errorf("REGISTRY=%s: want the registry %q in the chart: %v\n%s", registry, want, err, values)
+		}
+	}
+}
+
+func TestPushFindsACertificateByItsRelativePath(t *testing.T) {
+	inClone, err := filepath.Abs("../../ca.pem")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for file, want := range map[string]string{"ca.pem": inClone, "/etc/ca.pem": "/etc/ca.pem", "": ""} {
+		output, err := runScript(t, "prepare", "REGISTRY=registry.test", "DIST="+t.TempDir(), "SSL_CERT_FILE="+file)
+		if err != nil || !strings.Contains(output, "-plain-http=false CA="+want+"\n") {
+			t.Errorf("SSL_CERT_FILE=%s: want a push with %q: %v\n%s", file, want, err, output)
 		}
 	}
 }
