@@ -55,11 +55,11 @@ build_images() {
 	images_tool -arch "$ARCHITECTURES"
 }
 
-# build_chart copies the chart to DIST, with the images of VERSION in REGISTRY as its defaults.
+# build_chart DIRECTORY copies the chart, with the images of VERSION in REGISTRY as its defaults.
 build_chart() {
-	rm -rf "$DIST/chart"
-	mkdir -p "$DIST"
-	cp -RL manifests/chart "$DIST/chart"
-	sed "s|^appVersion: .*|appVersion: \"$VERSION\"|" manifests/chart/Chart.yaml >"$DIST/chart/Chart.yaml"
-	sed "s|^  registry: \"\"|  registry: \"$REGISTRY\"|" manifests/chart/values.yaml >"$DIST/chart/values.yaml"
+	rm -rf "$1"
+	mkdir -p "$(dirname "$1")"
+	cp -RL manifests/chart "$1"
+	sed "s|^appVersion: .*|appVersion: \"$VERSION\"|" manifests/chart/Chart.yaml >"$1/Chart.yaml"
+	sed "s|^  registry: \"\"|  registry: \"$REGISTRY\"|" manifests/chart/values.yaml >"$1/values.yaml"
 }

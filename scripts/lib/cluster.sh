@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Functions shared by deploy and undeploy: cluster access, finding the installation, and prompts.
-# They must also work in macOS's bash 3.2.
+# Functions shared by deploy and undeploy: prompts, finding the installation, and backups.
+# They require connect.sh, and must also work in macOS's bash 3.2.
 
 release=ccm-baremetal # also the name of the chart, the Deployment and the ConfigMap
 
@@ -34,6 +34,7 @@ confirm() {
 	y | Y | yes) ;;
 	*) stop "Nothing was changed. $1=true answers \"$2\" with yes." ;;
 	esac
+	check_kubeconfig
 }
 
 need_tools() {
@@ -45,25 +46,13 @@ need_tools() {
 	[[ $(env helm upgrade --help) == *--reset-then-reuse-values* ]] || stop "This Helm is too old. Install 3.14 or newer."
 }
 
-# connect pins the whole run to CONTEXT or kubectl's current context. The user may switch contexts
-# during the build, and has not agreed to change that other cluster.
-connect() {
-	context=${CONTEXT:-$(env kubectl config current-context)} || stop "kubectl has no cluster. Set KUBECONFIG, or run: kubectl config use-context NAME"
-	env kubectl config get-contexts "$context" >/dev/null || stop "This lists the contexts that kubectl has: kubectl config get-contexts"
-	cluster="$context ($(kubectl config view --minify --output 'jsonpath={.clusters[0].cluster.server}'))"
-	kubectl get --raw /api --request-timeout 15s >/dev/null || stop "Cannot reach the cluster $cluster. Check that this works: kubectl --context $context get nodes"
-	echo "The cluster is $cluster."
-}
-
-kubectl() { env kubectl --context "$context" --namespace "${NAMESPACE:-kube-system}" "$@"; }
-helm() { env helm --kube-context "$context" --namespace "$NAMESPACE" "$@"; }
-plugin() { bin/kubectl-baremetal --context "$context" --install-namespace "$NAMESPACE" "$@"; }
+# query OUTPUT prints the object on its standard input with kubectl's --output.
+query() { kubectl patch --local --filename - --type merge --patch '{}' --output "$1"; }
 
 # read_json FILE OUTPUT queries a JSON file with kubectl's --output, so users need no jq. kubectl
 # reads only Kubernetes objects, so the file is wrapped in one, under .json.
 read_json() {
-	printf '{"apiVersion": "v1", "kind": "File", "metadata": {"name": "file"}, "json": %s}' "$(cat "$1")" |
-		kubectl patch --local --filename - --type merge --patch '{}' --output "$2"
+	printf '{"apiVersion": "v1", "kind": "File", "metadata": {"name": "file"}, "json": %s}' "$(cat "$1")" | query "$2"
 }
 
 build_plugin() {
@@ -101,22 +90,40 @@ find_installation() {
 	[ "$release_status" != uninstalled ] || release_status=
 }
 
+# installed_values FORMAT prints the Helm values that an upgrade reuses. After a failed upgrade,
+# Helm takes them from the last revision that was deployed.
+installed_values() {
+	local revisions
+	helm history "$release" --output json >"${work:?}/history.json"
+	revisions=$(read_json "$work/history.json" 'jsonpath={.json[-1].revision}{range .json[?(@.status=="deployed")]} {.revision}{end}')
+	helm get values "$release" --revision "$(awk '{print $NF}' <<<"$revisions")" --output "$1"
+}
+
+# registry_of reads lines such as "image: nas:5000/ccm-baremetal:v1", and prints nas:5000.
+registry_of() { sed -n 's|^ *image: \(.*\)/ccm-baremetal:.*|\1|p' | sort -u; }
+
 # installed_image WORKLOAD prints the image of its first container, or nothing if it does not exist.
 installed_image() { kubectl get "$1" --ignore-not-found --output 'jsonpath={.spec.template.spec.containers[0].image}'; }
 
 # configuration_in CONFIGMAP prints its config.yaml, or nothing if the ConfigMap does not exist.
 configuration_in() { kubectl get configmap "$1" --ignore-not-found --output 'jsonpath={.data.config\.yaml}'; }
 
-# save_configuration backs up the user's configuration to a new file. If the active configuration
-# differs, as after a rejected edit, it is saved to a second file.
+# save NAME DESCRIPTION TEXT writes a backup to a new file in the clone, and sets saved_file.
+save() {
+	saved_file=$1-$(date +%Y%m%d-%H%M%S).yaml
+	(set -o noclobber && umask 077 && printf '%s\n' "$3" >"$saved_file") || stop "Cannot back up $2, so the installation was left unchanged."
+	echo "Saved $2 as $PWD/$saved_file"
+}
+
+# save_configuration backs up the user's configuration. If the active configuration differs, as
+# after a rejected edit, it is saved to a second file. It sets saved_configuration to the last file.
 save_configuration() {
-	local map text saved='' file
+	local map text saved=''
 	for map in "$release" "$release-accepted"; do
 		text=$(configuration_in "$map")
 		if [ -z "$text" ] || [ "$text" = "$saved" ]; then continue; fi
-		file=$PWD/$map-$(date +%Y%m%d-%H%M%S).yaml
-		(set -o noclobber && umask 077 && printf '%s\n' "$text" >"$file") || stop "Cannot back up the configuration, so it was left unchanged."
-		echo "Saved the configuration in the ConfigMap $map as $file"
+		save "$map" "the configuration in the ConfigMap $map" "$text"
+		saved_configuration=$saved_file
 		saved=$text
 	done
 }

@@ -74,7 +74,7 @@ retry_image_pulls() {
 push_to_pod() (
 	log=${work:?}/$1.log
 	: >"$log"
-	env kubectl --context "${context:?}" --namespace "$NAMESPACE" port-forward --address 127.0.0.1 "pod/$1" ":${loopback_address#*:}" >"$log" 2>&1 &
+	env kubectl --context "${pinned_context:?}" --namespace "$NAMESPACE" port-forward --address 127.0.0.1 "pod/$1" ":${loopback_address#*:}" >"$log" 2>&1 &
 	forward=$!
 	trap 'kill "$forward" 2>/dev/null || true' EXIT
 	trap 'exit 130' INT TERM

@@ -1,21 +1,22 @@
 # shellcheck shell=bash
 # Decides whether deploy can reuse the installed images, so that a configuration change builds and
 # pushes nothing. Any doubt, including a failed query, leads to a build. Requires build.sh,
-# cluster.sh, loopback.sh and wait.sh.
+# cluster.sh, connect.sh, loopback.sh, values.sh and wait.sh.
 
 # reason_to_build WORKLOAD... prints why the images must be built, or nothing if the workloads
 # (such as daemonset/announcer) already run the images of this checkout.
 reason_to_build() {
-	local workload image pods
+	local workload image pods commit
 	if [ "${release_status?}" != deployed ]; then
 		echo "the Helm release is ${release_status:-not installed}"
 		return
 	fi
-	if [ ! -e .git ]; then
+	commit=$(scripts/version --commit)
+	if [ -z "$commit" ]; then
 		echo "this is not a Git checkout"
 		return
 	fi
-	if [ -n "$(git status --porcelain 2>&1)" ]; then
+	if [[ $commit == *-dirty ]]; then
 		echo "the checkout has uncommitted changes"
 		return
 	fi
@@ -36,7 +37,7 @@ reason_to_build() {
 			return
 		fi
 	done
-	if ! runs_this_commit "$pods"; then
+	if [ "$(installed_commit)" != "$commit" ]; then
 		echo "the controller does not report this commit"
 		return
 	fi
@@ -91,10 +92,29 @@ is_rolled_out() {
 	esac
 }
 
-# runs_this_commit PODS succeeds if the controller was built from an unmodified HEAD. The tag does
-# not prove that, because users can choose VERSION. The init container "port" logs --version.
-runs_this_commit() {
+# installed_commit prints a Ready controller's commit like scripts/version --commit, or nothing. The
+# tag does not reveal it, because users can choose VERSION. The init container "port" logs --version.
+installed_commit() {
 	local pod
-	pod=$(awk '$1 == "ccm-baremetal" {print $3; exit}' <<<"$1")
-	[[ $(kubectl logs "$pod" --container port --request-timeout 10s 2>&1) == *"(commit $(git rev-parse HEAD))"* ]]
+	pod=$(ready_pods | awk '$1 == "ccm-baremetal" {print $3; exit}')
+	kubectl logs "$pod" --container port --request-timeout 10s 2>/dev/null | sed -n 's/, dirty)/-dirty)/; s/.*(commit \([0-9a-f][^)]*\)).*/\1/p' || true
+}
+
+# runs_wanted_programs succeeds if our workloads, and their pods on reachable Nodes, have the
+# containers and images of the dry run. The pods need not be Ready.
+runs_wanted_programs() {
+	local selector='app.kubernetes.io/name in (ccm-baremetal,announcer)' without_digests='s/@sha256:[0-9a-f]*//g'
+	local containers='{{range .initContainers}} {{.name}}={{.image}}{{end}}{{range .containers}} {{.name}}={{.image}}{{end}}{{println}}'
+	local of_workload="{{with .spec.template.spec}}$containers{{end}}" planned workloads pods unreachable commit
+	planned=$({ rendered ccm-deployment.yaml && rendered announcer-daemonset.yaml; } | query "go-template=$of_workload") || return
+	workloads=$(kubectl get deployments,daemonsets --selector "$selector" --output "go-template={{range .items}}$of_workload{{end}}") || return
+	# The loopback registry's digests are unknown before a build, so the commit stands for them.
+	[ "$(sed "$without_digests" <<<"$workloads")" = "$(sed "$without_digests" <<<"$planned")" ] || return
+	commit=$(installed_commit)
+	[ -z "$commit" ] || [ "$commit" = "$(scripts/version --commit)" ] || return
+
+	unreachable=$(unreachable_nodes | sed 's/^/,spec.nodeName!=/' | tr -d '\n') || return
+	pods=$(kubectl get pods --selector "$selector" --field-selector "status.phase!=Failed,status.phase!=Succeeded$unreachable" \
+		--output "go-template={{range .items}}{{with .spec}}$containers{{end}}{{end}}") || return
+	[ -z "$pods" ] || ! grep -qvxF "$workloads" <<<"$pods"
 }

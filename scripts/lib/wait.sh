@@ -49,7 +49,7 @@ settled_pods_of() {
 # a Node is unreachable, it succeeds as soon as "CHECK DAEMONSET" does. It runs in a subshell, so
 # that its exit trap stops kubectl.
 wait_unless() (
-	env kubectl --context "${context:?}" --namespace "$NAMESPACE" "${@:3}" &
+	env kubectl --context "${pinned_context:?}" --namespace "$NAMESPACE" "${@:3}" &
 	waiting=$!
 	trap 'kill "$waiting" 2>/dev/null || true' EXIT
 	trap 'exit 130' INT TERM

@@ -36,8 +36,8 @@ func TestDeployBuildsOnlyWhenNeeded(t *testing.T) {
 		{name: "OtherVersion", arguments: "VERSION=next", reason: `\S+ runs \S+:mine@`},
 		{name: "OtherRegistry", arguments: "REGISTRY=" + r.registry, reason: `\S+ runs 127.0.0.1:7955/`},
 		{name: "OtherArchitecture", arguments: "ARCHITECTURES=amd64,arm64", reason: "no pod runs them on a"},
-		{name: "EditedFile", change: "echo >>LICENSE", undo: "git checkout LICENSE", reason: "the checkout has uncommitted changes"},
-		{name: "UntrackedFile", change: "touch pkg/new", undo: "rm pkg/new", reason: "the checkout has uncommitted changes"},
+		{name: "EditedFile", change: "echo >>Makefile", undo: "git checkout Makefile", reason: "the checkout has uncommitted changes"},
+		{name: "UntrackedFile", change: "touch pkg/new.go", undo: "rm pkg/new.go", reason: "the checkout has uncommitted changes"},
 		{name: "Tarball", change: "mv .git ..", undo: "mv ../.git .", reason: "this is not a Git checkout"},
 		{
 			name:   "OtherCommit",
@@ -96,7 +96,7 @@ func TestDeployBuildsOnlyWhenNeeded(t *testing.T) {
 }
 
 // changeOnlyTheConfiguration checks that make deploy previews an edit, asks, and activates it,
-// without building an image or changing a workload.
+// without building an image or changing a workload, even with a stray file in the clone.
 func (r reader) changeOnlyTheConfiguration(t *testing.T) {
 	get := func(args ...string) string {
 		return r.kubectl(t, append([]string{"-n", product.Namespace, "get"}, args...)...)
@@ -107,7 +107,7 @@ func (r reader) changeOnlyTheConfiguration(t *testing.T) {
 	before := get("deployments,daemonsets", generations)
 
 	start := time.Now()
-	output := r.Enter(t, r.clone(), "rm -r dist; cp "+file+" config.yaml\nprintf 'y\\ny\\n' | make deploy CONFIG=config.yaml\ntest ! -e dist/images")
+	output := r.Enter(t, r.clone(), "rm -r dist; touch dump.tar.gz; cp "+file+" config.yaml\nprintf 'y\\ny\\n' | make deploy CONFIG=config.yaml\ntest ! -e dist/images")
 	t.Logf("the configuration change took %.1f s", time.Since(start).Seconds())
 
 	wantInOrder(t, output, `\+`+edit, `Replace the whole configuration\?`, reusesImages, `Continue\?`, "configuration +ok")
