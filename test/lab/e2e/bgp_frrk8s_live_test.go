@@ -12,6 +12,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/frrk8s"
 )
 
 const frrK8sLivePause = 3 * time.Second
@@ -35,13 +37,13 @@ func TestServiceByARunningFRRK8s(t *testing.T) {
 		t.Skip("it takes three minutes, most of which frr-k8s waits: make soak runs it")
 	}
 	atRest(t)
-	release := buildFRRK8s(t)
+	release := frrk8s.Build(t, cluster)
 	router := newFRR(t)
 	makeFRRK8sNamespace(t)
 	overlay(t, "bgp-frr-k8s")
-	release.install(t)
+	release.Install(t)
 	for _, n := range byFRRK8s {
-		release.run(t, n)
+		release.Run(t, n)
 	}
 	defer func() {
 		restoreDocument(t, router)
@@ -201,29 +203,29 @@ func checkAvoided(t *testing.T, began time.Time, seen avoided, reloads []time.Du
 	}
 }
 
-func drainByFRRK8sLosesNothing(t *testing.T, release *frrK8sRelease, router *frr, vip netip.Addr) {
+func drainByFRRK8sLosesNothing(t *testing.T, release *frrk8s.Release, router *frr, vip netip.Addr) {
 	defer func() {
 		drainNode(t, "n1", false)
 		router.waitForwards(vip, byFRRK8s...)
 	}()
 	f := newFlows(t, vip)
 	time.Sleep(time.Second)
-	before := len(release.reloads(t, "n1"))
+	before := len(release.Reloads(t, "n1"))
 	seen, began := watchAvoided(t, router, vip, "n1"), time.Now()
 	drainNode(t, "n1", true)
 	router.waitForwards(vip, "n2")
 	router.waitNeighbours("n2")
-	checkAvoided(t, began, <-seen, release.reloads(t, "n1")[before:])
+	checkAvoided(t, began, <-seen, release.Reloads(t, "n1")[before:])
 	f.lostNothing(t)
 }
 
 // exitTimeout is an announcer's shutdown deadline, plus time for the process to exit.
 const exitTimeout = 19*time.Second + 3*time.Second
 
-func endByFRRK8sLosesNothing(t *testing.T, release *frrK8sRelease, router *frr, vip netip.Addr) {
+func endByFRRK8sLosesNothing(t *testing.T, release *frrk8s.Release, router *frr, vip netip.Addr) {
 	f := newFlows(t, vip)
 	time.Sleep(time.Second)
-	before := len(release.reloads(t, "n2"))
+	before := len(release.Reloads(t, "n2"))
 	seen, began := watchAvoided(t, router, vip, "n2"), time.Now()
 	must(t, installed.Announcer("n2").Signal(syscall.SIGTERM))
 	must(t, installed.Announcer("n2").Wait(bounded(t)))
@@ -234,7 +236,7 @@ func endByFRRK8sLosesNothing(t *testing.T, release *frrK8sRelease, router *frr, 
 	}
 	waitFRRConfigurations(t, slices.DeleteFunc(slices.Clone(byFRRK8s), func(n string) bool { return n == "n2" })...)
 	router.waitNeighbours("n1")
-	checkAvoided(t, began, <-seen, release.reloads(t, "n2")[before:])
+	checkAvoided(t, began, <-seen, release.Reloads(t, "n2")[before:])
 	must(t, startOnItsNode("n2"))
 	router.waitForwards(vip, byFRRK8s...)
 	f.lostNothing(t)

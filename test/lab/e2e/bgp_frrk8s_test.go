@@ -18,11 +18,12 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/audit"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/frrk8s"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
 // frrK8s is where manifests/bgp-frr-k8s expects frr-k8s to be.
-const frrK8s = "frr-k8s-system"
+const frrK8s = frrk8s.Namespace
 
 // byFRRK8s are the nodes with sessions in frrK8sDocument.
 var byFRRK8s = []string{"n1", "n2"}
@@ -110,27 +111,8 @@ func makeFRRK8sNamespace(t *testing.T) {
 	}
 }
 
-// frrK8sTypes writes frr-k8s's CRDs, adjusted by fitting, to a file and returns its path.
-func frrK8sTypes(t *testing.T) string {
-	t.Helper()
-	files, err := filepath.Glob(filepath.Join(frrK8sModule(t), "config/crd/bases/*.yaml"))
-	must(t, err)
-	if len(files) != 3 {
-		t.Fatalf("frr-k8s has the CRDs %v", files)
-	}
-	var all []byte
-	for _, path := range files {
-		text, err := os.ReadFile(path)
-		must(t, err)
-		all = append(append(all, "---\n"...), fitting(text)...)
-	}
-	path := filepath.Join(t.TempDir(), "crds.yaml")
-	must(t, os.WriteFile(path, all, 0o600))
-	return path
-}
-
 func installFRRK8s(t *testing.T) {
-	types := frrK8sTypes(t)
+	types := frrk8s.CRDs(t)
 	_, err := cluster.Kubectl(bounded(t), "apply", "-f", types)
 	must(t, err)
 	_, err = cluster.Kubectl(bounded(t), "wait", "--for=condition=Established", "--timeout=60s", "-f", types)
@@ -138,7 +120,7 @@ func installFRRK8s(t *testing.T) {
 }
 
 func removeFRRK8s(t *testing.T) {
-	_, err := cluster.Kubectl(bounded(t), "delete", "--ignore-not-found", "-f", frrK8sTypes(t))
+	_, err := cluster.Kubectl(bounded(t), "delete", "--ignore-not-found", "-f", frrk8s.CRDs(t))
 	must(t, err)
 	forgetPasswordOfFRRK8s(t)
 }
@@ -466,4 +448,11 @@ func leftoversOfFRRK8sAreDeleted(t *testing.T) {
 	must(t, startOnItsNode("n2"))
 	waitFRRConfigurations(t)
 	must(t, installed.Ready(bounded(t)))
+}
+
+// routedByFRRK8s returns a Service in the pool that is advertised by BGP.
+func routedByFRRK8s(name string) *corev1.Service {
+	s := lab.LoadBalancer("by-frr-k8s", name, "web")
+	s.Annotations = map[string]string{"ccm-baremetal.io/pool": "wide"}
+	return s
 }

@@ -1,4 +1,5 @@
-package e2e
+// Package frrk8s runs the real frr-k8s on the nodes of a lab, without its images.
+package frrk8s
 
 import (
 	"bytes"
@@ -21,10 +22,20 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/ecmp"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 )
 
-// frrK8sRelease contains the programs, scripts and manifests of the frr-k8s Go module.
-type frrK8sRelease struct {
+const (
+	// Namespace is the namespace in frr-k8s's manifests.
+	Namespace = "frr-k8s-system"
+
+	// Process is the name of the lab process that imitates a node's pod.
+	Process = "frr-k8s"
+)
+
+// Release contains the programs, scripts and manifests of the frr-k8s Go module.
+type Release struct {
+	lab      *lab.Lab
 	module   string // the directory of its source
 	programs string // the directory of its programs
 	daemon   appsv1.DaemonSet
@@ -32,16 +43,16 @@ type frrK8sRelease struct {
 	reloader map[string]string // the reloader's log file, by node
 }
 
-// buildFRRK8s builds the programs of frr-k8s's DaemonSet.
-func buildFRRK8s(t *testing.T) *frrK8sRelease {
+// Build builds the programs of frr-k8s's DaemonSet, for the nodes of l.
+func Build(t *testing.T, l *lab.Lab) *Release {
 	t.Helper()
 	if _, err := os.Stat(ecmp.Library + "root/usr/lib/frr/frr-reload.py"); err != nil {
 		t.Fatalf("frr-k8s reloads FRR by that: %v; scripts/need installs it", err)
 	}
 	root, err := lab.Root(t.Context())
-	must(t, err)
-	r := &frrK8sRelease{module: frrK8sModule(t), programs: t.TempDir(), reloader: map[string]string{}}
-	cmd := exec.Command("go", "build", "-ldflags", "-s -w", "-o", r.programs+"/",
+	expect.Must(t, err)
+	r := &Release{lab: l, module: moduleDir(t), programs: t.TempDir(), reloader: map[string]string{}}
+	cmd := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", r.programs+"/",
 		"github.com/metallb/frr-k8s/cmd/frr-k8s-controller", "github.com/metallb/frr-k8s/frr-tools/status")
 	cmd.Dir = filepath.Join(root, "tools", "frrk8s")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
@@ -55,43 +66,43 @@ func buildFRRK8s(t *testing.T) *frrK8sRelease {
 // webhook, which runs only after the API server's own validation, and the metrics.
 var leftOut = []string{"ValidatingWebhookConfiguration", "Deployment", "Service", "Namespace"}
 
-// install applies frr-k8s's manifests until the test ends.
-func (r *frrK8sRelease) install(t *testing.T) {
+// Install applies frr-k8s's manifests until the test ends. Namespace must exist.
+func (r *Release) Install(t *testing.T) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(r.module, "config/all-in-one/frr-k8s.yaml"))
-	must(t, err)
+	expect.Must(t, err)
 	var kept [][]byte
 	for _, object := range bytes.Split(fitting(text), []byte("\n---\n")) {
 		var kind metav1.TypeMeta
-		must(t, yaml.Unmarshal(object, &kind))
+		expect.Must(t, yaml.Unmarshal(object, &kind))
 		switch {
 		case slices.Contains(leftOut, kind.Kind):
 			continue
 		case kind.Kind == "DaemonSet":
-			must(t, yaml.Unmarshal(object, &r.daemon))
+			expect.Must(t, yaml.Unmarshal(object, &r.daemon))
 		case kind.Kind == "ConfigMap":
-			must(t, yaml.Unmarshal(object, &r.startup))
+			expect.Must(t, yaml.Unmarshal(object, &r.startup))
 		}
 		kept = append(kept, object)
 	}
 	path := filepath.Join(t.TempDir(), "frr-k8s.yaml")
-	must(t, os.WriteFile(path, bytes.Join(kept, []byte("\n---\n")), 0o600))
-	_, err = cluster.Kubectl(bounded(t), "apply", "-f", path)
-	must(t, err)
+	expect.Must(t, os.WriteFile(path, bytes.Join(kept, []byte("\n---\n")), 0o600))
+	_, err = r.lab.Kubectl(expect.Bounded(t), "apply", "-f", path)
+	expect.Must(t, err)
 	t.Cleanup(func() {
-		_, err := cluster.Kubectl(bounded(t), "delete", "--ignore-not-found", "-f", path)
-		must(t, err)
+		_, err := r.lab.Kubectl(expect.Bounded(t), "delete", "--ignore-not-found", "-f", path)
+		expect.Must(t, err)
 	})
-	_, err = cluster.Kubectl(bounded(t), "wait", "--for=condition=Established", "--timeout=60s", "crd", "frrconfigurations.frrk8s.metallb.io")
-	must(t, err)
+	_, err = r.lab.Kubectl(expect.Bounded(t), "wait", "--for=condition=Established", "--timeout=60s", "crd", "frrconfigurations.frrk8s.metallb.io")
+	expect.Must(t, err)
 }
 
 // pod waits for the pod that the DaemonSet has for a node.
-func (r *frrK8sRelease) pod(t *testing.T, node string) *corev1.Pod {
+func (r *Release) pod(t *testing.T, node string) *corev1.Pod {
 	t.Helper()
 	var found *corev1.Pod
-	eventually(t, "a pod of frr-k8s for "+node, func(ctx context.Context) error {
-		pods, err := cluster.Client().CoreV1().Pods(frrK8s).List(ctx, metav1.ListOptions{LabelSelector: metav1.FormatLabelSelector(r.daemon.Spec.Selector)})
+	expect.Eventually(t, "a pod of frr-k8s for "+node, func(ctx context.Context) error {
+		pods, err := r.lab.Client().CoreV1().Pods(Namespace).List(ctx, metav1.ListOptions{LabelSelector: metav1.FormatLabelSelector(r.daemon.Spec.Selector)})
 		if err != nil {
 			return err
 		}
@@ -105,11 +116,11 @@ func (r *frrK8sRelease) pod(t *testing.T, node string) *corev1.Pod {
 	return found
 }
 
-// frrK8sPod is a script that imitates the frr-k8s pod, with the same programs but without the
+// podScript imitates the frr-k8s pod, with the same programs but without the
 // images. The containers share the node's network and a PID namespace, and have private mounts at
 // their usual paths. The reloader needs SIGHUP, which would be inherited as ignored in a soak under
 // nohup.
-const frrK8sPod = `set -e
+const podScript = `set -e
 mount --make-rprivate /
 cp -a /etc/. "$OWN/etc"
 mount --bind "$OWN/etc" /etc
@@ -139,25 +150,25 @@ done >"$OWN/frr-status.log" 2>&1 &
 wait
 `
 
-// run runs frr-k8s on a node until the test ends.
-func (r *frrK8sRelease) run(t *testing.T, node string) {
+// Run runs frr-k8s on a node until the test ends.
+func (r *Release) Run(t *testing.T, node string) {
 	t.Helper()
 	pod := r.pod(t, node)
 	own, err := os.MkdirTemp("", "frr-k8s")
-	must(t, err)
+	expect.Must(t, err)
 	t.Cleanup(func() { os.RemoveAll(own) })
-	must(t, os.Chmod(own, 0o755))
+	expect.Must(t, os.Chmod(own, 0o755))
 	r.reloader[node] = filepath.Join(own, "reloader.log")
 	for _, dir := range []string{"etc", "tmp", "startup"} {
-		must(t, os.Mkdir(filepath.Join(own, dir), 0o755))
+		expect.Must(t, os.Mkdir(filepath.Join(own, dir), 0o755))
 	}
 	for name, text := range r.startup.Data {
-		must(t, os.WriteFile(filepath.Join(own, "startup", name), []byte(text), 0o600))
+		expect.Must(t, os.WriteFile(filepath.Join(own, "startup", name), []byte(text), 0o600))
 	}
-	kubeconfig, err := cluster.KubeconfigOn(bounded(t), node, frrK8s, pod.Spec.ServiceAccountName)
-	must(t, err)
-	field := strings.NewReplacer("$(NODE_NAME)", node, "$(NAMESPACE)", frrK8s, "$(POD_NAME)", pod.Name)
-	argv := []string{"unshare", "--mount", "--pid", "--mount-proc", "--fork", "--kill-child", "bash", "-c", frrK8sPod, "pod",
+	kubeconfig, err := r.lab.KubeconfigOn(expect.Bounded(t), node, Namespace, pod.Spec.ServiceAccountName)
+	expect.Must(t, err)
+	field := strings.NewReplacer("$(NODE_NAME)", node, "$(NAMESPACE)", Namespace, "$(POD_NAME)", pod.Name)
+	argv := []string{"unshare", "--mount", "--pid", "--mount-proc", "--fork", "--kill-child", "bash", "-c", podScript, "pod",
 		"setpriv", "--no-new-privs", "--inh-caps=-all", "--bounding-set=-all", "/etc/frr_k8s/frr-k8s"}
 	env := []string{
 		"OWN=" + own, "FRR=" + ecmp.Library, "KUBECONFIG=" + kubeconfig, "PATH=/usr/sbin:/usr/bin:/sbin:/bin",
@@ -179,9 +190,10 @@ func (r *frrK8sRelease) run(t *testing.T, node string) {
 			env = append(env, "STATUS_ARGS="+field.Replace(strings.Join(append(c.Args, "--poll-interval=5s"), " ")))
 		}
 	}
-	p, err := cluster.Start(node, "frr-k8s", argv, env)
-	must(t, err)
+	_, err = r.lab.Start(node, Process, argv, env)
+	expect.Must(t, err)
 	t.Cleanup(func() {
+		p, _ := r.lab.Process(node, Process) // the test may have restarted it
 		if err := p.Kill(); err != nil {
 			t.Error(err)
 		}
@@ -194,15 +206,15 @@ func (r *frrK8sRelease) run(t *testing.T, node string) {
 
 var reloadLine = regexp.MustCompile(`(?m)^FRR reloaded successfully! (\d+) seconds$`)
 
-// reloads returns how long each reload of a node's FRR has taken.
-func (r *frrK8sRelease) reloads(t *testing.T, node string) []time.Duration {
+// Reloads returns how long each reload of a node's FRR has taken.
+func (r *Release) Reloads(t *testing.T, node string) []time.Duration {
 	t.Helper()
 	text, err := os.ReadFile(r.reloader[node])
-	must(t, err)
+	expect.Must(t, err)
 	var took []time.Duration
 	for _, match := range reloadLine.FindAllSubmatch(text, -1) {
 		seconds, err := strconv.Atoi(string(match[1]))
-		must(t, err)
+		expect.Must(t, err)
 		took = append(took, time.Duration(seconds)*time.Second)
 	}
 	return took
@@ -212,19 +224,19 @@ func (r *frrK8sRelease) reloads(t *testing.T, node string) []time.Duration {
 func logTails(t *testing.T, own string) {
 	t.Helper()
 	logs, err := filepath.Glob(filepath.Join(own, "*.log"))
-	must(t, err)
+	expect.Must(t, err)
 	for _, path := range logs {
 		text, err := os.ReadFile(path)
-		must(t, err)
+		expect.Must(t, err)
 		t.Logf("%s: %s", path, text[max(0, len(text)-6000):])
 	}
 }
 
-// frrK8sModule returns the directory of frr-k8s's source.
-func frrK8sModule(t *testing.T) string {
+// moduleDir returns the directory of frr-k8s's source.
+func moduleDir(t *testing.T) string {
 	t.Helper()
 	dir, err := lab.ModuleDir(t.Context(), "frrk8s", "github.com/metallb/frr-k8s")
-	must(t, err)
+	expect.Must(t, err)
 	return dir
 }
 
@@ -234,9 +246,21 @@ func fitting(text []byte) []byte {
 	return bytes.ReplaceAll(text, []byte("format: int32"), []byte("format: int64"))
 }
 
-// routedByFRRK8s returns a Service in the pool that is advertised by BGP.
-func routedByFRRK8s(name string) *corev1.Service {
-	s := lab.LoadBalancer("by-frr-k8s", name, "web")
-	s.Annotations = map[string]string{"ccm-baremetal.io/pool": "wide"}
-	return s
+// CRDs writes frr-k8s's CRDs to a file and returns its path.
+func CRDs(t *testing.T) string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(moduleDir(t), "config/crd/bases/*.yaml"))
+	expect.Must(t, err)
+	if len(files) != 3 {
+		t.Fatalf("frr-k8s has the CRDs %v", files)
+	}
+	var all []byte
+	for _, path := range files {
+		text, err := os.ReadFile(path)
+		expect.Must(t, err)
+		all = append(append(all, "---\n"...), fitting(text)...)
+	}
+	path := filepath.Join(t.TempDir(), "crds.yaml")
+	expect.Must(t, os.WriteFile(path, all, 0o600))
+	return path
 }
