@@ -137,6 +137,17 @@ func scalarUnder(n *yaml.Node, key string) string {
 	return ""
 }
 
+// itemsUnder returns the items of the list under key in the mapping n, with aliases and merge keys
+// resolved. It returns nil if there is no such list.
+func itemsUnder(n *yaml.Node, key string) (items []*yaml.Node) {
+	if list := under(n, key); list != nil && list.Kind == yaml.SequenceNode {
+		for _, item := range list.Content {
+			items = append(items, merged(resolved(item)))
+		}
+	}
+	return items
+}
+
 // detectSchema identifies a mapping that is not a Kubernetes object, such as Helm values or
 // MetalLB's legacy configuration, by its characteristic keys. It returns the name of the matching
 // key table, or "" if n is not recognized.

@@ -56,10 +56,15 @@ func (im *importer) hasOtherFamily(router string) bool {
 	if err != nil {
 		return false
 	}
-	isOther := func(item string) bool { return strings.Contains(item, ":") == address.Is4() }
-	return slices.ContainsFunc(im.pools, func(p pool) bool {
-		return p.product == config.MetalLB && slices.ContainsFunc(p.Addresses, isOther)
-	})
+	other := config.IPv4
+	if address.Is4() {
+		other = config.IPv6
+	}
+	return slices.ContainsFunc(im.pools, func(p pool) bool { return p.product == config.MetalLB && p.hasFamily(other) })
+}
+
+func (p pool) hasFamily(family config.Family) bool {
+	return slices.ContainsFunc(p.Addresses, func(item string) bool { return strings.Contains(item, ":") == (family == config.IPv6) })
 }
 
 // warn records the validation warnings about the generated configuration c as notes, using made to

@@ -2,6 +2,11 @@ package migrate
 
 import "slices"
 
+// selectNodes is the advice for speakers that run only on some nodes.
+const selectNodes = "use advertisements[].nodeSelector, or the chart's announcer.nodeSelector"
+
+const exampleAffinity = "{requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: edge, operator: Exists}]}]}}"
+
 // metallbTables are the keys of MetalLB: its custom resources, its ConfigMap up
 // to 0.12, the values of its chart, and annotations of Services.
 var metallbTables = []table{
@@ -106,7 +111,9 @@ var metallbTables = []table{
 		{"arpAddresses", kept, "pools[].addresses", "192.0.2.128/30", "192.0.2.128/30"},
 		{"loadBalancerClass", kept, "services.loadBalancerClass", "example.com/metal", "loadBalancerClass: example.com/metal"},
 		{"speaker.ignoreExcludeLB", kept, "excludeLabel", "true", "excludeLabel: ignore"},
-		{"speaker.nodeSelector", lost, "use advertisements[].nodeSelector, or the chart's announcer.nodeSelector", "{edge: a}", ""},
+		{"speaker.nodeSelector", lost, selectNodes, "{edge: a}", ""},
+		{"speaker.affinity.nodeAffinity", lost, selectNodes, exampleAffinity, ""},
+		{"speaker.nodeAffinityPreset", lost, selectNodes, "{type: hard, key: edge, values: [a]}", ""},
 		{"speaker.frr.enabled, frrk8s.enabled, frrk8s.external", kept, "bgp.backend; only if `embedded` is not enough", "", ""},
 		{"USER-SUPPLIED VALUES, COMPUTED VALUES", needless, "headings of `helm get values`", "", ""},
 		{"*", needless, "installation settings", "{x: 1}", ""},
@@ -115,7 +122,8 @@ var metallbTables = []table{
 		{"--lb-class", kept, "services.loadBalancerClass", "example.com/metal", "loadBalancerClass: example.com/metal"},
 		{"--ignore-exclude-lb", kept, "excludeLabel", "true", "excludeLabel: ignore"},
 		{"METALLB_BGP_TYPE", kept, "bgp.backend; only if `embedded` is not enough", "", ""},
-		{"nodeSelector", lost, "use advertisements[].nodeSelector, or the chart's announcer.nodeSelector", "{edge: a}", ""},
+		{"nodeSelector", lost, selectNodes, "{edge: a}", ""},
+		{"affinity.nodeAffinity", lost, selectNodes, exampleAffinity, ""},
 	}},
 	{"annotation", "Service annotations", []key{
 		{"metallb.io/loadBalancerIPs, metallb.universe.tf/loadBalancerIPs", kept, "understood", "192.0.2.1", ""},

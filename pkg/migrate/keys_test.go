@@ -157,7 +157,7 @@ func pathTo(root, name string) []string {
 	case "env":
 		return []string{"env", name}
 	case "speaker":
-		return []string{"spec", "template", "spec", name}
+		name = "spec.template.spec." + name
 	}
 	return strings.Split(name, ".")
 }

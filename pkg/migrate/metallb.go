@@ -19,11 +19,15 @@ const ttlAnyHops = 254
 // specifying a time.
 const defaultGracefulRestart = "120s"
 
+// lastMinorWithAddressPool is the last minor version of MetalLB that reads the kind AddressPool.
+const lastMinorWithAddressPool = 13
+
 // metallb imports MetalLB's custom resources, legacy ConfigMap and Helm values.
 func (im *importer) metallb() {
 	im.metallbMode()
 	im.operatorClass()
 	im.metallbRelease()
+	im.dropIgnoredConfigMaps()
 	im.metallbCommunities()
 	im.metallbPools()
 	for _, o := range im.objectsOf("metallb.io", "BFDProfile") {
@@ -48,6 +52,7 @@ func (im *importer) metallb() {
 		}
 	}
 	im.metallbOldFormat = len(im.adverts) > ofResources
+	im.noteNativeDefaults()
 }
 
 func (im *importer) metallbCommunities() {
@@ -132,6 +137,9 @@ func (o *object) restrict(p *pool) {
 // addressPoolAdvertisements imports the advertisements embedded in a MetalLB AddressPool, the
 // predecessor of IPAddressPool.
 func (im *importer) addressPoolAdvertisements(o, spec *object) {
+	if im.metallbMinor > lastMinorWithAddressPool {
+		o.note("", "imported, although MetalLB has ignored this kind since 0.14: remove the pool if it is a leftover")
+	}
 	im.oldProtocol(spec, o.name, "protocol", "bgpAdvertisements")
 }
 
@@ -382,7 +390,7 @@ func (im *importer) route(o *object, r *bgpRule, length, lengthV6, preference st
 	r.LocalPref = o.number(preference, 1<<32-1)
 	r.Communities = im.readCommunities(o, "communities")
 	for _, p := range im.peers {
-		if r.LocalPref != 0 && !p.internal() && (len(r.Peers) == 0 || slices.Contains(r.Peers, p.Name)) {
+		if r.LocalPref != 0 && !p.internal() && r.appliesTo(p) {
 			o.note(preference, "the peer %s is external, so it gets no local preference", p.Name)
 		}
 	}

@@ -3,10 +3,63 @@ package migrate
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
+
+// firstMinorWithoutConfigMap is the first minor version of MetalLB that ignores its legacy ConfigMap.
+const firstMinorWithoutConfigMap = 13
+
+// legacyPattern matches text in MetalLB's legacy format, even if it is not valid YAML.
+var legacyPattern = regexp.MustCompile(`(?:address-pools|peer-address)"?:`)
+
+func (o *object) isLegacyConfigMap() bool {
+	content := scalarUnder(under(o.node, "data"), "config")
+	return o.kind == "ConfigMap" && legacyPattern.MatchString(content)
+}
+
+// addLegacyConfigMap collects the configuration in o. It sets the remarks aside, because MetalLB's
+// version is not known until all sources have been read.
+func (im *importer) addLegacyConfigMap(o *object, at place) {
+	before := len(im.errs)
+	o.containsConfig = im.searchMapping(at, o.node)
+	im.legacyErrors = append(im.legacyErrors, im.errs[before:]...)
+	im.errs = im.errs[:before]
+	im.objects = append(im.objects, o)
+	if o.containsConfig && o.name != "config" {
+		im.legacyNotes = append(im.legacyNotes, o.remark("", importedAsApplied))
+	}
+}
+
+// dropIgnoredConfigMaps removes the legacy ConfigMaps from the input if MetalLB is known to ignore
+// them. An upgrade of MetalLB leaves them behind, with pools that may have been retired since.
+func (im *importer) dropIgnoredConfigMaps() {
+	isLegacy := func(o *object) bool { return o.schema == "config" }
+	places := slices.Clone(im.legacyErrors)
+	for _, o := range im.bare {
+		if isLegacy(o) {
+			places = append(places, o.at(""))
+		}
+	}
+	noteEach := func(message string) {
+		for _, r := range places {
+			r.Message = message
+			im.note(r)
+		}
+	}
+	if im.metallbMinor >= firstMinorWithoutConfigMap {
+		noteEach(fmt.Sprintf("not imported, because MetalLB 0.%d ignores this ConfigMap", im.metallbMinor))
+		im.bare = slices.DeleteFunc(im.bare, isLegacy)
+		return
+	}
+	if im.metallbMinor == 0 && len(im.objectsOf("metallb.io", "IPAddressPool")) > 0 {
+		noteEach("MetalLB has ignored this ConfigMap since 0.13, but the input does not show its version (the image tag of its speakers): if the ConfigMap is a leftover, remove it and import again")
+	}
+	im.errs = append(im.errs, im.legacyErrors...)
+	im.notes = append(im.notes, im.legacyNotes...)
+}
 
 // helmValues imports MetalLB's Helm values, which up to 0.12 may contain the whole configuration
 // inline.
@@ -26,7 +79,7 @@ func (im *importer) helmValues(o *object) {
 	im.useClass(o, "loadBalancerClass", o.text("loadBalancerClass"))
 	if speaker := o.object("speaker"); speaker != nil {
 		im.metallbIgnoresLabel = im.metallbIgnoresLabel || speaker.boolean("ignoreExcludeLB", false)
-		im.speakerNodes(speaker, under(speaker.node, "nodeSelector"))
+		im.speakerNodes(speaker, speaker.node)
 	}
 	o.done()
 }

@@ -90,6 +90,7 @@ func Import(sources []Source) (Result, error) {
 	}
 	im.services()
 	im.noteUnrelated()
+	im.losePatches()
 	im.disableUnsupportedEcho()
 	im.chooseBackend()
 	if len(im.errs) == 0 && len(im.pools) == 0 {
@@ -128,6 +129,10 @@ type importer struct {
 	objects []*object // Kubernetes objects
 	bare    []*object // Helm values, and other configuration that is not a Kubernetes object
 	empty   []Remark  // inputs in which no configuration was found
+	patches []patch   // by Flux and Argo CD
+
+	// These remarks about MetalLB's legacy ConfigMap count only if MetalLB may still read it.
+	legacyErrors, legacyNotes []Remark
 
 	sourceValues int // values in the current source, including aliases and embedded YAML
 

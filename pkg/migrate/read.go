@@ -92,10 +92,15 @@ func (im *importer) add(source string, n *yaml.Node, depth int) {
 	im.classify(o, depth)
 }
 
+const importedAsApplied = "it contains load balancer configuration, which is imported as if it were applied"
+
 // classify determines whether o is load balancer configuration, embeds some, or is unrelated, and
 // collects or reports it accordingly. depth is the current nesting level.
 func (im *importer) classify(o *object, depth int) {
 	at := place{source: o.source, path: o.path, separator: o.separator, depth: depth}
+	if slices.Contains(gitOpsGroups, o.group) {
+		im.collectPatches(at.below("spec", 0), under(o.node, "spec"), false)
+	}
 	switch {
 	case isEncrypted(o.node):
 		im.encrypted(o)
@@ -114,12 +119,14 @@ func (im *importer) classify(o *object, depth int) {
 		im.addValues(at, o.node)
 	case o.kind == "Secret" || o.kind == "CustomResourceDefinition":
 		im.objects = append(im.objects, o)
+	case o.isLegacyConfigMap():
+		im.addLegacyConfigMap(o, at)
 	default:
 		o.containsConfig = im.searchMapping(at, o.node)
 		if o.kind != "" {
 			im.objects = append(im.objects, o)
 			if o.containsConfig && (o.kind != "ConfigMap" || o.name != "config") {
-				o.note("", "it contains load balancer configuration, which is imported as if it were applied")
+				o.note("", importedAsApplied)
 			}
 		} else if !o.containsConfig {
 			o.im.noConfiguration(o.remark("", "this is not an object, configuration or Helm values of a known product. Installer variables are not read: import from the installed cluster"))

@@ -27,6 +27,9 @@ func (im *importer) checkRequests() {
 		for _, s := range pools.Sources {
 			im.checkPools(o, s)
 		}
+		if len(pools.Sources) == 0 {
+			im.noteSecondFamily(o, addresses.Value)
+		}
 	}
 }
 

@@ -132,7 +132,10 @@ func (im *importer) noteUnrelated() {
 			}
 			o.lose("", "unknown kind, not carried over%s", hint)
 		case o.kind == "ConfigMap" && o.name == "bgpextras":
-			o.lose("", "raw FRR configuration for MetalLB: see bgp.peers")
+			// A file may be a base that an overlay fills in.
+			if o.source != Cluster || strings.TrimSpace(scalarUnder(under(o.node, "data"), "extras")) != "" {
+				o.lose("", "raw FRR configuration for MetalLB: see bgp.peers")
+			}
 		case !useful[o.source]:
 			im.noConfiguration(Remark{Source: o.source, Message: "it contains no load balancer configuration"})
 		default:

@@ -97,20 +97,17 @@ func unambiguousKinds() (names []string) {
 // specItems returns the items of a list in o's spec. It records no error, because o may turn out to
 // be unrelated.
 func specItems(o *object, key string) []*yaml.Node {
-	if list := under(under(o.node, "spec"), key); list != nil && list.Kind == yaml.SequenceNode {
-		return list.Content
-	}
-	return nil
+	return itemsUnder(under(o.node, "spec"), key)
 }
 
 func isCalicoServicePool(o *object) bool {
-	return slices.ContainsFunc(specItems(o, "allowedUses"), func(use *yaml.Node) bool { return resolved(use).Value == "LoadBalancer" })
+	return slices.ContainsFunc(specItems(o, "allowedUses"), func(use *yaml.Node) bool { return use.Value == "LoadBalancer" })
 }
 
 // calicoPrefixes returns the ranges of Service IPs that o, a BGPConfiguration, advertises.
 func calicoPrefixes(o *object) (cidrs []string) {
 	for _, item := range specItems(o, "serviceLoadBalancerIPs") {
-		cidrs = append(cidrs, scalarUnder(merged(resolved(item)), "cidr"))
+		cidrs = append(cidrs, scalarUnder(item, "cidr"))
 	}
 	return cidrs
 }

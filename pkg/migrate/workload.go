@@ -97,12 +97,12 @@ func (o *object) flag(name string) bool {
 }
 
 // speaker imports --lb-class and --ignore-exclude-lb from the settings of o, MetalLB's speaker
-// workload, and reports its nodeSelector as a loss.
+// workload, and reports a restriction to some nodes as a loss.
 func (im *importer) speaker(o, settings *object) {
 	im.hasSpeakers = true
 	im.useClass(settings, "--lb-class", settings.text("--lb-class"))
 	im.metallbIgnoresLabel = im.metallbIgnoresLabel || settings.flag("--ignore-exclude-lb")
-	im.speakerNodes(o, under(o.podSpec(), "nodeSelector"))
+	im.speakerNodes(o, o.podSpec())
 }
 
 // operatorClass imports the loadBalancerClass that MetalLB's operator gives to its speakers.
@@ -113,13 +113,46 @@ func (im *importer) operatorClass() {
 	}
 }
 
-// speakerNodes reports a loss for each label in the nodeSelector of MetalLB's speakers. It skips
-// kubernetes.io/os, which every installation sets.
-func (im *importer) speakerNodes(o *object, selector *yaml.Node) {
+// speakerNodes reports a loss for each setting that keeps MetalLB's speakers off some nodes. spec is
+// the pod spec of o, or the speakers' Helm values. It skips kubernetes.io/os, which every
+// installation sets.
+func (im *importer) speakerNodes(o *object, spec *yaml.Node) {
+	lose := func(key string, n *yaml.Node) {
+		im.lose(Remark{Source: o.source, Line: n.Line, Path: o.path + o.separator + key, Message: selectNodes})
+	}
+	selector := under(spec, "nodeSelector")
 	for i := 0; selector != nil && i+1 < len(selector.Content); i += 2 {
 		if name := selector.Content[i]; name.Value != "kubernetes.io/os" {
-			k, _ := lookupKey("speaker", "nodeSelector")
-			im.lose(Remark{Source: o.source, Line: name.Line, Path: o.path + o.separator + "nodeSelector." + name.Value, Message: k.detail})
+			lose("nodeSelector."+name.Value, name)
 		}
 	}
+	if o.kind == "Pod" {
+		return // a DaemonSet replaces the affinity of each pod with its node's name
+	}
+	affinity := under(under(spec, "affinity"), "nodeAffinity")
+	terms := itemsUnder(under(affinity, "requiredDuringSchedulingIgnoredDuringExecution"), "nodeSelectorTerms")
+	if len(terms) > 0 && !slices.ContainsFunc(terms, selectsOnlyPlatform) {
+		lose("affinity.nodeAffinity", affinity)
+	}
+	if preset := under(spec, "nodeAffinityPreset"); scalarUnder(preset, "type") == "hard" { // Bitnami's chart
+		lose("nodeAffinityPreset", preset)
+	}
+}
+
+// selectsOnlyPlatform reports whether a node selector term only lists the platforms that an image
+// supports, as the defaults of charts do.
+func selectsOnlyPlatform(term *yaml.Node) bool {
+	expressions := itemsUnder(term, "matchExpressions")
+	for _, e := range expressions {
+		allows := func(value string) bool {
+			listed := slices.ContainsFunc(itemsUnder(e, "values"), func(n *yaml.Node) bool { return n.Value == value })
+			return listed == (scalarUnder(e, "operator") == "In")
+		}
+		label := strings.TrimPrefix(scalarUnder(e, "key"), "beta.")
+		anyCommonCPU := label == "kubernetes.io/arch" && allows("amd64") && allows("arm64")
+		if label != "kubernetes.io/os" && !anyCommonCPU {
+			return false
+		}
+	}
+	return len(expressions) > 0 && len(itemsUnder(term, "matchFields")) == 0
 }
