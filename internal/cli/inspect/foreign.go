@@ -23,8 +23,7 @@ var foreignPaths = [][]string{
 	{"/apis/metallb.io/v1beta2/bgppeers", "/apis/metallb.io/v1beta1/bgppeers"},
 	{"/apis/metallb.io/v1beta1/communities"},
 	{"/apis/metallb.io/v1beta1/bfdprofiles"},
-	{"/api/v1/namespaces/metallb-system/configmaps/config"},
-	{"/apis/apps/v1/namespaces/metallb-system/daemonsets/speaker", "/apis/apps/v1/namespaces/metallb-system/daemonsets/metallb-speaker"}, // as named by its manifests, and by its chart
+	{legacyConfigMapPath},
 	{"/apis/frrk8s.metallb.io/v1beta1/frrconfigurations"},
 	{"/api/v1/namespaces/kube-system/configmaps/kubevip"},
 	{"/api/v1/namespaces/kube-system/configmaps/plndr"},
@@ -72,8 +71,7 @@ func (f *foreignObjects) readUnconverted(ctx context.Context, client rest.Interf
 		switch {
 		case apierrors.IsNotFound(err), apierrors.IsForbidden(err) && lacksAPI(ctx, client, path):
 		case err != nil && optional:
-			f.absent = append(f.absent, migrate.Remark{Source: migrate.Cluster, Path: path,
-				Message: "not checked for load balancer configuration: " + err.Error()})
+			f.notChecked(path, "load balancer configuration", err.Error())
 		default:
 			return f.add(path, text, err)
 		}
@@ -102,17 +100,9 @@ func readForeign(ctx context.Context, client rest.Interface) (foreignObjects, er
 	var out foreignObjects
 	missing, there := map[string][]string{}, map[string]bool{}
 	for _, paths := range foreignPaths {
-		found := false
-		for _, path := range paths {
-			text, err := client.Get().AbsPath(path).DoRaw(ctx)
-			if apierrors.IsNotFound(err) {
-				continue
-			}
-			if err := out.add(path, text, err); err != nil {
-				return foreignObjects{}, err
-			}
-			found = true
-			break
+		found, err := out.readFirst(ctx, client, paths...)
+		if err != nil {
+			return foreignObjects{}, err
 		}
 		if group, kind, ok := groupOf(paths[0]); ok && found {
 			there[group] = true
@@ -126,12 +116,32 @@ func readForeign(ctx context.Context, client rest.Interface) (foreignObjects, er
 				Message: "the API server does not have these kinds, so they were skipped: " + strings.Join(kinds, ", ")})
 		}
 	}
+	if err := out.readSpeakers(ctx, client); err != nil {
+		return foreignObjects{}, err
+	}
 	for _, row := range unconvertedPaths {
 		if err := out.readUnconverted(ctx, client, row.paths, row.optional); err != nil {
 			return foreignObjects{}, err
 		}
 	}
 	return out, nil
+}
+
+// readFirst adds the objects at the first of paths that exists or is denied, and reports whether
+// there is such a path.
+func (f *foreignObjects) readFirst(ctx context.Context, client rest.Interface, paths ...string) (bool, error) {
+	for _, path := range paths {
+		text, err := client.Get().AbsPath(path).DoRaw(ctx)
+		if !apierrors.IsNotFound(err) {
+			return true, f.add(path, text, err)
+		}
+	}
+	return false, nil
+}
+
+// notChecked records a note that an optional path could not be read.
+func (f *foreignObjects) notChecked(path, wanted, why string) {
+	f.absent = append(f.absent, migrate.Remark{Source: migrate.Cluster, Path: path, Message: "not checked for " + wanted + ": " + why})
 }
 
 // add records the result of reading path. It returns any error other than a denied request.
