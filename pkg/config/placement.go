@@ -1,5 +1,7 @@
 package config
 
+import "go.yaml.in/yaml/v3"
+
 // Placement determines how layer 2 addresses are distributed among equally ranked nodes.
 type Placement string
 
@@ -46,6 +48,10 @@ func preferences() shape[[]Preference] {
 	several.schema["type"] = []string{"string", "array"}
 	one := selector()
 	return shape[[]Preference]{spec: several.spec, read: func(d *decoder, n node) ([]Preference, bool) {
+		if n.Kind == yaml.MappingNode {
+			d.selectorMismatch(n, several.spec)
+			return nil, false
+		}
 		if !n.isText() {
 			return several.read(d, n)
 		}

@@ -209,7 +209,7 @@ func selector() shape[Selector] {
 		case n.Kind == yaml.SequenceNode:
 			return several.from(d, n)
 		default:
-			d.mismatch(n, s)
+			d.selectorMismatch(n, s)
 			return nil, false
 		}
 	}}
@@ -220,7 +220,7 @@ func singleSelector() shape[labels.Selector] {
 	s := spec{what: "a label selector", example: `"tier in (web, edge)"`}
 	return shape[labels.Selector]{spec: s, read: func(d *decoder, n node) (labels.Selector, bool) {
 		if !n.isText() {
-			d.mismatch(n, s)
+			d.selectorMismatch(n, s)
 			return nil, false
 		}
 		if strings.TrimSpace(n.Value) == "" {
