@@ -14,6 +14,7 @@ var public = []string{
 var pure = []string{
 	"internal/cli/reports",
 	"internal/cli/locate",
+	"internal/cli/preview",
 	"internal/cli/replay",
 	"internal/cli/timeline",
 	"internal/condition",
@@ -303,7 +304,8 @@ var ours = map[string][]string{
 		"internal/output", "internal/sanitize", "pkg/announcer/report/debugapi",
 	},
 	"internal/cli/inspect": {
-		"internal/cli/exit", "internal/cli/kubeclient", "internal/cli/poolcheck", "internal/cli/reports", "internal/condition",
+		"internal/cli/exit", "internal/cli/kubeclient", "internal/cli/poolcheck", "internal/cli/preview",
+		"internal/cli/reports", "internal/condition",
 		"internal/controlplane/report", "internal/input", "internal/kubenode", "internal/output", "internal/sanitize",
 		"internal/subnet", "pkg/announcer/election", "pkg/announcer/plan", "pkg/cloudprovider/balancer",
 		"pkg/cloudprovider/inventory", "pkg/config", "pkg/migrate",
@@ -315,10 +317,14 @@ var ours = map[string][]string{
 		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"internal/cli/poolcheck": {
-		"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/cloudprovider/balancer", "pkg/config",
+		"internal/cli/preview", "internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
+		"pkg/cloudprovider/balancer", "pkg/config",
+	},
+	"internal/cli/preview": {
+		"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/speaker/bgp/peerset", "pkg/config",
 	},
 	"internal/cli/query": {
-		"internal/cli/replay", "internal/cli/reports", "internal/cli/timeline", "internal/condition", "internal/input",
+		"internal/cli/preview", "internal/cli/replay", "internal/cli/reports", "internal/cli/timeline", "internal/condition", "internal/input",
 		"internal/output", "internal/placement", "internal/sanitize", "internal/subnet", "pkg/announcer/plan",
 		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide", "pkg/config",
 	},

@@ -37,10 +37,12 @@ configuration with the active one, and shows:
 
   - which Services would lose their address, get another one, or keep one that no
     Node is selected to announce
-  - which addresses in the nodes' subnets would no longer get ARP or NDP replies
+  - which addresses would move to another node, lose layer 2 or BGP, or no longer get
+    ARP or NDP replies in their subnet
+  - which addresses outside the pools would get other interfaces, peers or communities
+  - which addresses would keep no working BGP session as it is
+  - new prerequisites, such as an interface, a Secret or FRR. It reads no Secret
   - whether any Node would announce anything
-  - which addresses would move to another node. It assumes an announcer and a
-    suitable interface on each Ready Node; simulate --config uses their real state
   - whether the controller would refuse the configuration: it does if more than
     20 %, and more than 5, of the addresses in use change, unless
     services.allowMassChange is true
@@ -51,6 +53,9 @@ configuration with the active one, and shows:
   - pools with the address by which the API server is reached
   - if announcers respond: pools with an address that a node has on an interface, and
     pools that lie in one interface's subnet and are announced only on others
+
+kubectl baremetal uses the state that the announcers report. Without it, the preview
+assumes an announcer, a suitable interface and working sessions on each Ready Node.
 
 Exit code: 0 if all configurations are valid, 1 if one has errors, 2 if a file or
 the cluster cannot be read or the command line is wrong, 3 if the controller would
@@ -67,7 +72,9 @@ With -o json or yaml the result is one object:
     "advertisements": [{"name": "default", "pools": [], "layer2": true, "bgp": false}],
     "peers": [{"name": "tor-a", "address": "192.0.2.1", "port": 179, "asn": 65001}],
     "impact": {"inForce": "9c1f...", "inUse": 26, "affected": 1, "refused": "",
-      "nobodyAnnounces": "",
+      "nobodyAnnounces": "", "notChecked": "",
+      "findings": [{"kind": "LosesBGP", "addresses": ["192.0.2.8"],
+                    "path": "advertisements", "message": "..."}],
       "effects": [{"service": "shop/web", "address": "192.0.2.100", "fate": "Moved",
                    "to": "192.0.2.7", "message": "..."}],
       "silent":  [{"service": "shop/db", "address": "192.0.2.9", "fate": "Unannounced",
@@ -87,7 +94,10 @@ A pool with host parts also has "hostParts": [{"family": "IPv6", "ranges":
 Unannounced. "inUse" and "affected" count addresses. "refused" is why the controller
 would refuse the configuration. "inForce" is the hash of the active configuration;
 if there is none, it is "" and the Services' current addresses are the baseline.
-"nobodyAnnounces" is ExcludeLabel or NotSelected if no Node would announce any pool.`
+"nobodyAnnounces" is ExcludeLabel or NotSelected if no Node would announce any pool.
+"notChecked" is what the preview only assumes. "findings" are also in "warnings". Their
+kind is Unannounced, NoInterface, LeavesSubnet, LosesLayer2, LosesBGP, SessionsAtRisk,
+Redirected or Prerequisite.`
 
 const checkConfigExamples = `  # a file in a repository, as a step of a pipeline
   PROGRAM check-config deploy/ccm-baremetal/configmap.yaml

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/poolcheck"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/preview"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/subnet"
@@ -31,7 +32,8 @@ type impact struct {
 
 	NobodyAnnounces balancer.NoNodeReason `json:"nobodyAnnounces"` // why no Node would announce any pool; usually empty
 
-	stopsARP bool // a warning names IPs that the nodes' subnet would no longer reach
+	Findings   []preview.Finding `json:"findings"`   // each is also a warning
+	NotChecked string            `json:"notChecked"` // what the prediction only assumes, and why
 }
 
 type effect struct {
@@ -56,6 +58,7 @@ type impactChecker struct {
 
 	controlPlane ControlPlane
 	election     plan.Snapshot
+	notChecked   string // the parts of election that are only assumed
 }
 
 func newImpactChecker(ctx context.Context, connection Cluster, file string) (impactChecker, error) {
@@ -72,7 +75,6 @@ func newImpactChecker(ctx context.Context, connection Cluster, file string) (imp
 		err = refuseUnreadInstallation(ctx, client, connection.Namespace(), surveyed.Services)
 	}
 	j := impactChecker{survey: surveyed, activeConfig: c, controlPlane: FindControlPlane(ctx, client)}
-	j.election = electionInput(ctx, client, surveyed)
 	if c != nil {
 		j.activeSubnets = subnet.Restore(*c, nil, stored)
 	}
@@ -86,6 +88,7 @@ func newImpactChecker(ctx context.Context, connection Cluster, file string) (imp
 	} else {
 		j.uses.APIServer = ServerAddresses(ctx, ServerOf(client))
 	}
+	j.election, j.notChecked = j.plannerInput(ctx, client)
 	return j, nil
 }
 
@@ -101,11 +104,12 @@ func (ic impactChecker) check(f *checkedFile) {
 	f.Warnings = append(f.Warnings, ic.subnetWarnings(f.config)...)
 	f.Warnings = append(f.Warnings, ic.hostWarnings(f.config)...)
 	f.Warnings = append(f.Warnings, ic.controlPlane.warnings(f.config)...)
-	onLAN := ic.lanWarnings(f.config, found)
-	f.Warnings = append(f.Warnings, onLAN...)
 	affected := found.Addresses()
-	i := &impact{InUse: found.InUse, Affected: len(affected), Effects: effects(found.Effects), Silent: effects(found.NotAnnounced), Moves: ic.ownerMoves(f.config)}
-	i.stopsARP = len(onLAN) > 0
+	i := &impact{InUse: found.InUse, Affected: len(affected), Effects: effects(found.Effects), Silent: effects(found.NotAnnounced), NotChecked: ic.notChecked}
+	i.Findings, i.Moves = ic.predictAnnouncements(f.config, found)
+	for _, finding := range i.Findings {
+		f.Warnings = append(f.Warnings, config.Error{Path: finding.Path, Message: finding.Message})
+	}
 	i.NobodyAnnounces = ic.survey.NobodyAnnounces(f.config)
 	if ic.activeConfig != nil {
 		i.ActiveHash = ic.activeConfig.Hash
@@ -156,11 +160,15 @@ func (i impact) write(w io.Writer, file string) {
 			return fmt.Sprintf("  %s\t%s\t%s\t%s\t%s", strings.Join(m.Services, ", "), m.Address, m.From, m.To, m.Cause)
 		})
 	}
-	unreachable := ""
-	if i.stopsARP {
-		unreachable = ", but some would become unreachable from the nodes' subnet: see the warning"
+	caveat := ""
+	if i.NotChecked != "" && i.InUse > 0 {
+		fmt.Fprintf(w, "%s: not checked: %s\n", file, i.NotChecked)
+		caveat = ", as far as checked"
 	}
-	fmt.Fprintf(w, "%s: %s in use, %d would change%s%s\n", file, output.Addresses(i.InUse), i.Affected, moving, unreachable)
+	if len(i.Findings) > 0 {
+		caveat = ", but " + preview.Summary(i.Findings) + ": see the warnings"
+	}
+	fmt.Fprintf(w, "%s: %s in use, %d would change%s%s\n", file, output.Addresses(i.InUse), i.Affected, moving, caveat)
 	if i.Refused != "" {
 		fmt.Fprintf(w, "%s: the controller would refuse it, because it changes more than 20 %%, and more than 5, of the addresses in use; if that is intended, set services.allowMassChange: true\n", file)
 	}

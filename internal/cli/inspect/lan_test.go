@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	v1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
@@ -44,16 +45,18 @@ func TestPreviewWarnsIfARPStopsForAKeptAddress(t *testing.T) {
 		}
 		ic := impactChecker{activeConfig: &before.config}
 		ic.survey.Services = []*v1.Service{fakeapi.AllocatedService("web", "192.0.2.5")}
-		ic.survey.Nodes = []*v1.Node{{}}
+		ic.survey.Nodes = []*v1.Node{{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}}
+		ic.election = electionInput(ic.survey, nil, before.config)
 		ic.survey.Cluster.NodeAddresses = map[netip.Addr]string{netip.MustParseAddr("192.0.2.11"): "n1"}
 		if c.subnet != "" {
-			links := []plan.Link{{Name: "eth0", Prefixes: []netip.Prefix{netip.MustParsePrefix(c.subnet)}}, {Name: "vlan7"}}
-			ic.hosts.Plan.World.Members = []plan.Member{{Name: "n1", Links: links}}
+			links := []plan.Link{{Name: "eth0", Up: true, Default: true, Prefixes: []netip.Prefix{netip.MustParsePrefix(c.subnet)}}, {Name: "vlan7", Up: true}}
+			ic.election.Members[0].Links = links
+			ic.hosts.Plan.World = ic.election
 		}
 		ic.check(&after)
 		var out strings.Builder
 		after.write(&out)
-		for _, text := range []string{"would no longer reach 192.0.2.5 (shop/web)", "0 would change, but some"} {
+		for _, text := range []string{"would no longer reach 192.0.2.5 (shop/web)", "0 would change, but 1 would become unreachable"} {
 			if strings.Contains(out.String(), text) != c.warns {
 				t.Errorf("%s: want %q: %t, got\n%s", name, text, c.warns, &out)
 			}

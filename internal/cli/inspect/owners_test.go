@@ -7,7 +7,6 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -35,12 +34,13 @@ func TestCheckConfigNamesTheAddressesThatAPreferenceMoves(t *testing.T) {
 		}
 		return c
 	}
-	j := impactChecker{activeConfig: new(load("")), election: electionInput(t.Context(), fake.NewClientset(), survey)}
-	if moves := j.ownerMoves(load("# a comment\n")); len(moves) > 0 {
+	j := impactChecker{election: electionInput(survey, nil, load(""))}
+	if _, moves := j.predictAnnouncements(load("# a comment\n"), balancer.Impact{}); len(moves) > 0 {
 		t.Errorf("a comment moves %v", moves)
 	}
 	var out strings.Builder
-	impact{InUse: 4, Moves: j.ownerMoves(load("advertisements: [{layer2: {prefer: [{nodeSelector: name=n1, weight: 1}]}}]\n"))}.write(&out, "f")
+	_, moves := j.predictAnnouncements(load("advertisements: [{layer2: {prefer: [{nodeSelector: name=n1, weight: 1}]}}]\n"), balancer.Impact{})
+	impact{InUse: 4, Moves: moves}.write(&out, "f")
 	for _, want := range []string{"shop/s2  192.0.2.2  n2    n1  preferred", "shop/s3  192.0.2.3  n3    n1  preferred", "and 2 would move to another node"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("does not say %q:\n%s", want, &out)

@@ -7,6 +7,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/preview"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -15,7 +16,10 @@ import (
 // OnOtherInterfaces warns about each pool that lies in the subnet of one interface, but that layer
 // 2 announces only on other interfaces. ARP and NDP requests from that subnet then get no reply.
 func OnOtherInterfaces(c config.Config, members []plan.Member) (warnings []Warning) {
-	links := Links(members)
+	var links []plan.Link
+	for i := range members {
+		links = append(links, members[i].Links...)
+	}
 	for i, pool := range c.Pools {
 		ads := slices.DeleteFunc(slices.Clone(c.Advertisements), func(ad config.Advertisement) bool {
 			return ad.Layer2 == nil || !ad.CoversPool(pool.Name)
@@ -27,7 +31,7 @@ func OnOtherInterfaces(c config.Config, members []plan.Member) (warnings []Warni
 			subnetLink, subnet, found := linkOf(r, links)
 			reached := slices.ContainsFunc(ads, func(ad config.Advertisement) bool {
 				meantForPool := len(ad.Pools) > 0 || len(c.Pools) == 1
-				return MayReach(*ad.Layer2, r, links, meantForPool)
+				return mayReach(*ad.Layer2, r, links, meantForPool)
 			})
 			if found && !reached {
 				warnings = append(warnings, newWarning(i, pool,
@@ -40,18 +44,10 @@ func OnOtherInterfaces(c config.Config, members []plan.Member) (warnings []Warni
 	return warnings
 }
 
-// Links returns the interfaces of all members.
-func Links(members []plan.Member) (links []plan.Link) {
-	for i := range members {
-		links = append(links, members[i].Links...)
-	}
-	return links
-}
-
-// MayReach reports whether ad may announce the range r on the LAN whose subnet contains r.
+// mayReach reports whether ad may announce the range r on the LAN whose subnet contains r.
 // Interfaces without a subnet may be on any LAN, so for them it returns meantForPool: whether ad
 // was written for this particular pool.
-func MayReach(ad config.Layer2, r netipx.IPRange, links []plan.Link, meantForPool bool) bool {
+func mayReach(ad config.Layer2, r netipx.IPRange, links []plan.Link, meantForPool bool) bool {
 	if len(ad.Interfaces) == 0 {
 		return true
 	}
@@ -63,7 +59,7 @@ func MayReach(ad config.Layer2, r netipx.IPRange, links []plan.Link, meantForPoo
 	for _, g := range ad.Gateways {
 		subnets = append(subnets, g.Subnet)
 	}
-	subnets = slices.DeleteFunc(subnets, func(p netip.Prefix) bool { return !isLAN(p) || p.Addr().Is4() != r.From().Is4() })
+	subnets = slices.DeleteFunc(subnets, func(p netip.Prefix) bool { return !preview.IsLAN(p) || p.Addr().Is4() != r.From().Is4() })
 	if len(subnets) == 0 {
 		return meantForPool
 	}
@@ -74,18 +70,12 @@ func MayReach(ad config.Layer2, r netipx.IPRange, links []plan.Link, meantForPoo
 func linkOf(r netipx.IPRange, links []plan.Link) (name string, subnet netip.Prefix, found bool) {
 	for _, l := range links {
 		for _, p := range l.Prefixes {
-			if isLAN(p) && r.Overlaps(netipx.RangeOfPrefix(p)) {
+			if preview.IsLAN(p) && r.Overlaps(netipx.RangeOfPrefix(p)) {
 				return l.Name, p.Masked(), true
 			}
 		}
 	}
 	return "", netip.Prefix{}, false
-}
-
-// isLAN reports whether a prefix identifies the LAN of an interface. A /0, a single IP and a
-// link-local prefix do not.
-func isLAN(p netip.Prefix) bool {
-	return p.Bits() > 0 && !p.IsSingleIP() && !p.Addr().IsLinkLocalUnicast()
 }
 
 func namedInterfaces(ads []config.Advertisement) string {

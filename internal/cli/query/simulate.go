@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/preview"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/placement"
@@ -103,21 +104,16 @@ func Simulate(p debugapi.Plan, c Change) (Simulation, error) {
 	if err != nil {
 		return Simulation{}, err
 	}
-	was, is := plan.Decide(before), plan.Decide(after)
-	out := Simulation{Addresses: len(was), Moves: []Move{}}
-	for _, d := range plan.Changes(plan.Outcome{Snapshot: before, Verdicts: was}, plan.Outcome{Snapshot: after, Verdicts: is}) {
-		if d.From == d.To {
-			continue
-		}
-		// The set of allocated IPs does not change, so the search succeeds.
-		i, _ := slices.BinarySearchFunc(is, d.Address, func(v plan.Verdict, a netip.Addr) int { return v.Address.Compare(a) })
-		m := Move{Address: d.Address, Services: is[i].Services, From: d.From, To: d.To, Cause: d.Cause, Why: d.Why}
+	compared := preview.Compare(before, after)
+	out := Simulation{Addresses: len(compared.Before.Verdicts), Moves: []Move{}}
+	for _, d := range compared.Moves() {
+		m := Move{Address: d.Address, Services: d.Services, From: d.From, To: d.To, Cause: d.Cause, Why: d.Why}
 		if d.To != "" {
-			m.Tier = cmp.Or(is[i].Behind[d.To], normal)
+			m.Tier = cmp.Or(compared.After.Verdict(d.Address).Behind[d.To], normal)
 		}
 		out.Moves = append(out.Moves, m)
 	}
-	out.Routes = reroutings(is, plan.Routed(before), plan.Routed(after))
+	out.Routes = reroutings(compared.After.Verdicts, plan.Routed(before), plan.Routed(after))
 	return out, nil
 }
 
@@ -151,6 +147,17 @@ func (c Change) apply(s plan.Snapshot) (plan.Snapshot, error) {
 			return s, fmt.Errorf("there is no live announcer on %s", node)
 		}
 	}
+	if c.Config != "" {
+		text, err := input.Read(c.Config, nil, 2*config.MostBytes)
+		if err != nil {
+			return s, fmt.Errorf("--config: %w", err)
+		}
+		next, err := loadAfter(s.Config, text)
+		if err != nil {
+			return s, fmt.Errorf("--config: %s: %w", c.Config, err)
+		}
+		s = preview.Reconfigure(s, next)
+	}
 	if len(c.Drain) > 0 {
 		s.Services = placement.AfterDrain(s, c.Drain)
 	}
@@ -159,16 +166,6 @@ func (c Change) apply(s plan.Snapshot) (plan.Snapshot, error) {
 	}
 	for _, node := range c.Lose {
 		s = plan.Lose(s, node)
-	}
-	if c.Config == "" {
-		return s, nil
-	}
-	text, err := input.Read(c.Config, nil, 2*config.MostBytes)
-	if err != nil {
-		return s, fmt.Errorf("--config: %w", err)
-	}
-	if s.Config, err = loadAfter(s.Config, text); err != nil {
-		return s, fmt.Errorf("--config: %s: %w", c.Config, err)
 	}
 	return s, nil
 }

@@ -1,0 +1,147 @@
+package preview
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// An Edit is a new configuration, and the state of the cluster to which it would be applied.
+type Edit struct {
+	Cluster plan.Snapshot // with the active configuration, or a zero Config if there is none
+	Config  config.Config
+
+	// Reallocated contains the allocations that the controller would replace, each with its new IP.
+	// The new IP is invalid if the allocation would end.
+	Reallocated map[Allocation]netip.Addr
+
+	Summaries map[string]debugapi.Summary // by node; only the announcers that have responded
+	Subnets   []netip.Prefix              // the nodes' subnets
+}
+
+// An Allocation is one IP of one Service.
+type Allocation struct {
+	Service string // namespace/name
+	Address netip.Addr
+}
+
+// Predict returns what the edit would make worse, and the IPs that would move from one node to
+// another.
+func (e Edit) Predict() (findings []Finding, moves []plan.Change) {
+	if !e.replacesConfig() {
+		return e.prerequisites(), nil
+	}
+	before, idle := withAssumedPods(e.Cluster)
+	after := Reconfigure(before, e.Config)
+	after.Services = e.reallocate(before.Services)
+	c := Compare(before, after)
+	routes := e.compareRoutes(c)
+
+	harmed := map[harm][]netip.Addr{}
+	for _, v := range c.After.Verdicts {
+		for _, h := range e.harms(c, v.Address, routes[v.Address]) {
+			// An IP without pods has no announcement or route to lose. But it would stay unreachable in
+			// its subnet when the pods return, although its Announced condition would be True.
+			if !idle[v.Address] || h.kind == LeavesSubnet {
+				harmed[h] = append(harmed[h], v.Address)
+			}
+		}
+	}
+	for h, addresses := range harmed {
+		findings = append(findings, h.finding(addresses, c.After))
+	}
+	slices.SortFunc(findings, func(a, b Finding) int { return strings.Compare(a.Message, b.Message) })
+	moves = slices.DeleteFunc(c.Moves(), func(m plan.Change) bool { return m.From == "" || m.To == "" || idle[m.Address] })
+	return append(findings, e.prerequisites()...), moves
+}
+
+// replacesConfig reports whether the cluster has an active configuration.
+func (e Edit) replacesConfig() bool { return e.Cluster.Config.Hash != "" }
+
+// withAssumedPods returns the IPs in s that have no ready pod, and a copy of s in which every node
+// can serve their Services.
+func withAssumedPods(s plan.Snapshot) (_ plan.Snapshot, idle map[netip.Addr]bool) {
+	idle = map[netip.Addr]bool{}
+	for _, v := range plan.Decide(s) {
+		idle[v.Address] = v.Reason == plan.NoEndpoints
+	}
+	s.Services = slices.Clone(s.Services)
+	for i, svc := range s.Services {
+		if !slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return !idle[a] }) {
+			s.Services[i].Local = false
+			s.Services[i].Endpoints.Nodeless = true
+		}
+	}
+	return s, idle
+}
+
+// reallocate returns a copy of services with the IPs that they would have after the edit.
+func (e Edit) reallocate(services []plan.Service) []plan.Service {
+	out := slices.Clone(services)
+	for i, svc := range services {
+		out[i].Addresses = nil
+		for _, address := range svc.Addresses {
+			if to, replaced := e.Reallocated[Allocation{svc.Namespace + "/" + svc.Name, address}]; replaced {
+				address = to
+			}
+			if address.IsValid() {
+				out[i].Addresses = append(out[i].Addresses, address)
+			}
+		}
+	}
+	return out
+}
+
+// harms returns what the edit makes worse for address, which is in use after the edit.
+func (e Edit) harms(c Comparison, address netip.Addr, route *routeChange) (out []harm) {
+	was, is := layer2Of(c.Before, address), layer2Of(c.After, address)
+	before, after := c.Before.Verdict(address), c.After.Verdict(address)
+	routed := after.Routed != nil
+	if !is.announced && !routed {
+		replacesAnother := !before.Address.IsValid() && after.Reason != plan.AnnouncedByOthers
+		if was.announced || route.worked || replacesAnother {
+			return []harm{whyNoLayer2(after)}
+		}
+		return nil
+	}
+
+	inSubnet := slices.ContainsFunc(e.Subnets, func(p netip.Prefix) bool { return p.Contains(address) && !p.IsSingleIP() })
+	switch {
+	case inSubnet && was.reachesSubnet && !is.reachesSubnet:
+		out = append(out, harm{LeavesSubnet, "keep these addresses in a pool, and give it an advertisement with layer2: {}"})
+	case was.announced && !is.announced:
+		out = append(out, harm{LosesLayer2, whyNoLayer2(after).detail})
+	}
+	switch {
+	case route.worked && !routed:
+		out = append(out, harm{LosesBGP, whyNoRoute})
+	case route.worked && !route.survives:
+		out = append(out, harm{SessionsAtRisk, strings.Join(slices.Sorted(maps.Keys(route.risks)), "; ")})
+	}
+
+	_, pooled := e.Config.PoolOf(address)
+	wasServed := was.announced || route.worked || before.Reason == plan.AnnouncedByOthers
+	differs := !was.sameLANs(is) || !maps.Equal(route.before, route.after)
+	if !pooled && wasServed && differs {
+		out = append(out, harm{Redirected, destinations(is, route.after) + ", instead of " + destinations(was, route.before)})
+	}
+	return out
+}
+
+// destinations describes where an IP is announced, as in "on eth0 and to 192.0.2.1".
+func destinations(l layer2, routers map[string]bool) string {
+	all := slices.Sorted(maps.Keys(routers))
+	if l.announced {
+		all = slices.Insert(all, 0, "on "+output.ListOr(l.interfaces, "layer 2"))
+	}
+	if len(all) == 0 {
+		return "by another program"
+	}
+	return output.ShortList(all)
+}
