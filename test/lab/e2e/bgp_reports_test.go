@@ -2,6 +2,8 @@ package e2e
 
 import (
 	"net/netip"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -47,6 +49,7 @@ func TestReportsFollowTheBGPSessions(t *testing.T) {
 	saysAnnounced(t, s, metav1.ConditionTrue, "BGP", "1 node advertises "+vip.String())
 	p.shows([]string{"status"}, -1, `bgp +warn +no BGP session on n2 and n3\n`)
 	p.shows([]string{"check", "routed/web"}, 0, `warn +bgp +the route is sent by n1 to good`)
+	previewsEdits(t, p, vip)
 
 	defer drainNode(t, "n1", false)
 	if out, code := p.run("drain", "n1"); code != 1 || !strings.Contains(out, "has the last BGP session for "+vip.String()) {
@@ -56,6 +59,20 @@ func TestReportsFollowTheBGPSessions(t *testing.T) {
 	p.says([]string{"drain", "n1", "--force"})
 	saysAnnounced(t, s, metav1.ConditionFalse, "NoBGPSession", "")
 	unrouted(t, router, vip)
+}
+
+// previewsEdits checks the preview of edits of oneGoodPeer, while only n1 has a session for vip.
+func previewsEdits(t *testing.T, p *plugin, vip netip.Addr) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "config.yaml")
+	preview := func(from, to string, want ...string) {
+		t.Helper()
+		must(t, os.WriteFile(file, []byte(strings.Replace(oneGoodPeer, from, to, 1)), 0o600))
+		t.Log(p.says([]string{"check-config", "--cluster", file}, want...))
+	}
+	preview("port: 197", "port: 179", "0 would change\n")
+	preview("asn: 64501", "asn: 64510", vip.String()+" (routed/web)", "peer good changes its asn", "peer typo has a session that is down", "may lose every BGP route: see")
+	preview("bgp: {}", "layer2: {interfaces: [eno1]}", "no node would announce", vip.String()+" (routed/web)", "eno1, which no node reports; the nodes report eth0")
 }
 
 // unrouted fails the test unless the router has no route, and a client's request fails.
