@@ -54,8 +54,8 @@ func New(labels func(namespace string) map[string]string) *Balancer {
 	return &Balancer{labels: labels, alloc: ipam.New(), uids: map[ipam.Key]types.UID{}}
 }
 
-// Configure activates c, which takes effect for each Service at its next Decide. It overrides
-// cluster.Excluded and cluster.Routers with the values from c.
+// Configure activates c, which takes effect for each Service at the next Resync or Decide. It
+// overrides cluster.Excluded and cluster.Routers with the values from c.
 func (b *Balancer) Configure(c config.Config, cluster ipam.Cluster) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

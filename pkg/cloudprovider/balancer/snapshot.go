@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A Snapshot contains a cluster's objects from a one-off list. It is enough to reconstruct the
+// A Snapshot contains a cluster's objects at one moment. It is enough to reconstruct the
 // allocations of a running controller.
 type Snapshot struct {
 	Services   []*v1.Service // oldest first

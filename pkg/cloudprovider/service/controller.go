@@ -34,7 +34,7 @@ import (
 
 // Queue keys that cannot collide with a Service, whose key contains a slash.
 const (
-	resyncKey ipam.Key = "resync" // a change, as of the Nodes, may affect all Services
+	resyncKey ipam.Key = "resync" // for a change that may affect all Services, such as a new Node
 	wakeKey   ipam.Key = "wake"   // only makes an idle decideAll check Controller.edited
 )
 

@@ -7,7 +7,7 @@
 // this controller and for the upstream service controller.
 //
 // The inputs are Services, Nodes, Namespaces and the configuration. The outputs are status patches
-// and events. Read reconcile.go first, then write.go.
+// and events. Read reconcile.go first, then write.go and resync.go.
 //
 // The controller runs as service-lb-controller, replacing the upstream controller, which ignores
 // loadBalancerClass, cannot wake waiting Services and never repairs a status. The upstream

@@ -64,6 +64,27 @@ func TestGuardCountsSharingThatEndsAfterTheGracePeriod(t *testing.T) {
 	})
 }
 
+func TestPreviewNamesTheNewIPsOfServicesThatStopSharing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := newAPIServer()
+		for i := range 20 {
+			api.create(lb(fmt.Sprint("s", i), sharingBy(metalLBSharingKey, "k", 80+i)))
+		}
+		l := lead(t, api, pool(20))
+		time.Sleep(time.Minute)
+		edit := "services: {compatibility: []}\n" + pool(20)
+		effects := api.preview(t, pool(20), edit).Effects
+		if len(effects) != 19 {
+			t.Fatalf("%d effects, want 19", len(effects))
+		}
+		l.edit(t, edit)
+		time.Sleep(time.Minute)
+		for _, e := range effects {
+			api.wantAddress(t, string(e.Service), e.To.String())
+		}
+	})
+}
+
 func TestGuardCountsOnlyTheMovesThatAnEditCauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, l := fullPool(t)
@@ -100,8 +121,7 @@ func TestUndoAtARandomMomentMovesNoFurtherService(t *testing.T) {
 	forRandomEdits(t, func(t *testing.T, e randomEdit) {
 		unmoved := e.api.ingresses()
 		for _, svc := range e.api.list().Items {
-			// These Services move under the first configuration too, as soon as there is room.
-			if c := balancer.Allocated(&svc); c == nil || strings.Contains(c.Message, "cannot be met") || strings.Contains(c.Message, "no other address") || balancer.IsForeign(c) {
+			if !isSatisfied(&svc) {
 				delete(unmoved, string(balancer.KeyOf(&svc)))
 			}
 		}
@@ -118,6 +138,16 @@ func TestUndoAtARandomMomentMovesNoFurtherService(t *testing.T) {
 			t.Errorf("lost after the undo: %q", lost)
 		}
 	})
+}
+
+// isSatisfied reports whether we have allocated the IPs of svc, and it waits for no replacement. A
+// waiting Service moves as soon as there is room, also without an edit.
+func isSatisfied(svc *v1.Service) bool {
+	c := balancer.Allocated(svc)
+	if len(balancer.ConfirmedBy(c)) == 0 {
+		return false
+	}
+	return !strings.Contains(c.Message, "cannot be met") && !strings.Contains(c.Message, "no other address")
 }
 
 // A randomEdit is a settled cluster with the configuration before, and an edit of it.
@@ -154,8 +184,8 @@ func forRandomEdits(t *testing.T, test func(*testing.T, randomEdit)) {
 
 func oneOf[T any](r *rand.Rand, values ...T) T { return values[r.IntN(len(values))] }
 
-// randomService returns Service number i. The IPs that other controllers have written are in pool
-// p0, and requested IPs are in p1.
+// randomService returns Service number i. Another controller may have given it an odd IP in or near
+// pool p0. No such IP is requested or reserved, because that would list it twice on purpose.
 func randomService(r *rand.Rand, i int) *v1.Service {
 	nothing := func(*v1.Service) {}
 	byMetalLB := func(name, value string) func(*v1.Service) {
@@ -170,8 +200,8 @@ func randomService(r *rand.Rand, i int) *v1.Service {
 		sharingBy(metalLBSharingKey, "m", 80+i), sharingBy(metalLBSharingKey, "m", 80+r.IntN(3)),
 		sharingBy(lbrequest.AnnotationSharingKey, "k", 80+r.IntN(3)))
 	class := oneOf(r, nothing, nothing, nothing, ofOurClass, ofOurClass, ofOtherClass)
-	status := oneOf(r, nothing, nothing, nothing, showing(fmt.Sprint("10.0.0.", i)))
-	svc := lb(fmt.Sprint("s", i), request, class, status, labelled("app", oneOf(r, "x", "y")))
+	status := oneOf(r, nothing, nothing, nothing, showing(fmt.Sprint("10.0.0.", 2*i+1)))
+	svc := lb(fmt.Sprint("s", i), aged(100-i), request, class, status, labelled("app", oneOf(r, "x", "y")))
 	svc.Namespace = oneOf(r, "web", "shop")
 	return svc
 }
