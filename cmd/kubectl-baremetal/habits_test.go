@@ -38,7 +38,7 @@ func TestExplainTakesServicesAsKubectlDoes(t *testing.T) {
 		}
 	}
 	_, err := command(t, append([]string{"explain", "db", "-n", "shop"}, flags...)...)
-	if err == nil || err.Error() != "the Service shop/db has no address: PoolExhausted: no free address\n-> add unused addresses to the pool, or delete a Service that has one" {
+	if err == nil || err.Error() != "the Service shop/db has no address: PoolExhausted: no free address\n-> add unused addresses to the pool, delete a Service that has one, or let Services with different ports share one: give them the same annotation ccm-baremetal.io/sharing-key" {
 		t.Error(err)
 	}
 	if _, err := command(t, append([]string{"explain", "192.0.2.300"}, flags...)...); err == nil || !strings.Contains(err.Error(), "neither an address nor") {

@@ -13,7 +13,7 @@ import (
 // check.
 var remedies = map[string]string{
 	"NoPool":              "compare the Service's annotation ccm-baremetal.io/pool, namespace and labels with the pools in CONFIGMAP",
-	"PoolExhausted":       "add unused addresses to the pool, or delete a Service that has one",
+	"PoolExhausted":       "add unused addresses to the pool, delete a Service that has one, or let Services with different ports share one: give them the same annotation ccm-baremetal.io/sharing-key",
 	"AddressNotInPool":    "request an address from a pool, or add this one to a pool if no host and no API server uses it",
 	"AddressInUse":        "request another address, or give both Services the same annotation ccm-baremetal.io/sharing-key",
 	"NamespaceNotAllowed": "add the namespace to the pool, or use another pool",
