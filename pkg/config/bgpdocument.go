@@ -118,7 +118,7 @@ var peerShape = anyOf(object(
 	field("keepaliveTime", withPlace(wholeSeconds(time.Second, math.MaxUint16/2*time.Second, "30s")), func(p *peerDoc) *placed[time.Duration] { return &p.keep },
 		"The interval between keepalives. The default, and the maximum, is a third of the hold time."),
 	field("connectTime", withPlace(wholeSeconds(time.Second, math.MaxUint16*time.Second, "30s")), func(p *peerDoc) *placed[time.Duration] { return &p.connect },
-		"The maximum delay between connection attempts. The delay starts at 1s and doubles, and jitter shortens it by up to 25 %. Default: 2s, but 30s with BFD, an FRR backend, or after the router rejects the session."),
+		"The maximum delay between connection attempts. The delay starts at 1s and doubles, and jitter shortens it by up to 25 %. Default: 2s, but 30s with an FRR backend, or after the router rejects the session."),
 	field("multihop", withPlace(integer(1, 254, "2")), func(p *peerDoc) *placed[int] { return &p.multihop },
 		"The TTL of packets to an eBGP router. Default: 1."),
 	field("ttlSecurity", withPlace(integer(1, 254, "1")), func(p *peerDoc) *placed[int] { return &p.security },

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// ImpliedTimes are the default timers that the embedded backend uses for Services, on a peer
-// without BFD. They are separate from the Peer's own timers, which FRR and the control plane's
-// address use. A field is 0 if it does not apply or the user has configured that timer.
+// ImpliedTimes are the default timers that the embedded backend uses for Services. They are
+// separate from the Peer's own timers, which FRR and the control plane's address use. A field is 0
+// if it does not apply or the user has configured that timer.
 type ImpliedTimes struct {
 	// HoldTime is offered first, with Peer.HoldTime as the fallback if the router rejects it.
 	// Peer.HoldTime always determines how long we wait for the router's messages.
@@ -53,9 +53,12 @@ func (p Peer) UnplannedRestartTime() time.Duration {
 }
 
 // impliedTimes returns the embedded backend's default timers for p, leaving out the timers that the
-// user has set. A peer with BFD gets none.
+// user has set. A peer with BFD gets only the redial time.
 func impliedTimes(doc peerDoc, p Peer, detection Detection) ImpliedTimes {
 	var t ImpliedTimes
+	if doc.connect.path == "" {
+		t.RedialTime = impliedRedialTime
+	}
 	if p.BFD != nil {
 		return t
 	}
@@ -67,9 +70,6 @@ func impliedTimes(doc peerDoc, p Peer, detection Detection) ImpliedTimes {
 	}
 	if p.GracefulRestart == 0 && !p.DisableGracefulRestart {
 		t.GracefulRestart = impliedRestartTime
-	}
-	if doc.connect.path == "" {
-		t.RedialTime = impliedRedialTime
 	}
 	return t
 }

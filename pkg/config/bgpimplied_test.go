@@ -34,7 +34,8 @@ func TestExplicitTimersOverrideImpliedTimes(t *testing.T) {
 		{Embedded, Fast, "gracefulRestart: 30s", ImpliedTimes{hold, 0, redial}},
 		{Embedded, Fast, "disableGracefulRestart: true", ImpliedTimes{hold, 0, redial}},
 		{Embedded, Fast, "connectTime: 30s", ImpliedTimes{hold, restart, 0}},
-		{Embedded, Fast, "bfdProfile: fast", ImpliedTimes{}},
+		{Embedded, Fast, "bfdProfile: fast", ImpliedTimes{0, 0, redial}},
+		{Embedded, Fast, "bfdProfile: fast, connectTime: 30s", ImpliedTimes{}},
 		{FRR, Fast, "", ImpliedTimes{}},
 		{FRRK8s, Fast, "", ImpliedTimes{}},
 	} {

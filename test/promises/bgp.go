@@ -51,8 +51,11 @@ var (
 		Claim: Claim{
 			Says: "Routes are back within 6 s when a router can be reached again.",
 			Page: "docs/promises.md", Words: "back within 6 s",
-			Conditions: HoldTime.Conditions + " The peer has no BFD.",
-			Tests:      []string{"pkg/announcer/speaker/bgp TestSilentNodeLeavesTheRouterAndReturns", eventTable},
+			Conditions: HoldTime.Conditions + " BFD can replace that hold time.",
+			Tests: []string{
+				"pkg/announcer/speaker/bgp TestSilentNodeLeavesTheRouterAndReturns", eventTable,
+				"pkg/announcer/speaker/bgp TestBFDDoesNotDelayRoutesToARouterThatStartsLate",
+			},
 		},
 		Figure: 6 * time.Second, Multiple: 2,
 		Without: 14 * time.Second, Evidence: "Measured: 14 to 23 s after an outage of 36 s, with pauses that double up to 30 s.",

@@ -63,7 +63,7 @@ func newNodeBehind(t *testing.T, router func(*host), keys string) *routedNode {
 
 func (n *routedNode) start() {
 	n.speaker = bgp.New(bgp.Options{
-		Node: "n1", Dial: n.dial, NodeStays: func(context.Context) bool { return n.stays },
+		Node: "n1", Dial: n.dial, DialBFD: n.nodes[0].dialBFD, NodeStays: func(context.Context) bool { return n.stays },
 		Refusals: &n.refusals, Log: slog.New(slog.NewTextHandler(n.t.Output(), nil)),
 	})
 	n.t.Cleanup(n.speaker.Close)
@@ -243,6 +243,26 @@ func TestSilentNodeLeavesTheRouterAndReturns(t *testing.T) {
 		}
 		t.Logf("the route was gone after %s, and back after %s", gone, back)
 	})
+}
+
+// A standby firewall refuses connections until it becomes active and starts its BGP daemon.
+func TestBFDDoesNotDelayRoutesToARouterThatStartsLate(t *testing.T) {
+	t.Parallel()
+	for name, startRouter := range bfdRouters {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := newNodeBehind(t, func(*host) {}, "bfdProfile: slow")
+			n.start()
+			time.Sleep(31 * time.Second) // a pause that doubles would just have reached its limit
+			startRouter(n.router)
+			back := n.waitRouted(true)
+			if err := promises.RoutesReturn.Check(back); err != nil {
+				t.Error(err)
+			}
+			t.Logf("the router had the route after %s", back)
+			waitBFD(t, n.speaker, "up", "")
+		})
+	}
 }
 
 func TestRouterWithAMinimumHoldTime(t *testing.T) {

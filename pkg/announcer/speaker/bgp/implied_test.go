@@ -29,7 +29,10 @@ func configWithPeer(t *testing.T, keys string) config.Config {
 kind: CloudConfig
 pools: [{addresses: [198.51.100.0/24]}]
 advertisements: [{bgp: {}}]
-bgp: {localASN: 64500, peers: [{address: 192.0.2.1, asn: 64501, ` + keys + `}]}`))
+bgp:
+  localASN: 64500
+  bfdProfiles: [{name: slow, receiveInterval: 1s, transmitInterval: 1s}]
+  peers: [{address: 192.0.2.1, asn: 64501, ` + keys + `}]`))
 	if err != nil {
 		t.Fatal(err)
 	}
