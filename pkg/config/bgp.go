@@ -27,7 +27,7 @@ const (
 // Peer describes a BGP router and the session that the selected nodes have with it.
 type Peer struct {
 	Name            string
-	Address         netip.Addr // has a zone if and only if link-local; invalid for an unnumbered session
+	Address         netip.Addr // has a zone if and only if in fe80::/10; invalid for an unnumbered session
 	Interface       string     // set only for an unnumbered session
 	VRF             string     // empty for the default VRF
 	Port            int

@@ -83,6 +83,19 @@ func TestLinkLocalPeerNeedsItsInterface(t *testing.T) {
 	refused(t, withPeers(`{address: "fe80::1", asn: 64501}`), "needs its interface: write fe80::1%eth0")
 }
 
+func TestIPv4LinkLocalPeerIsAnOrdinaryPeer(t *testing.T) {
+	for backend, settings := range map[string][]string{
+		"embedded": {"multihop: 2", "sourceAddress: 169.254.255.2", "ttlSecurity: 2"},
+		"frr":      {"multihop: 2", "sourceAddress: 169.254.255.2", "ttlSecurity: 2"},
+		"frr-k8s":  {"multihop: 2", "sourceAddress: 169.254.255.2"},
+	} {
+		for _, keys := range settings {
+			text := withPeers("{address: 169.254.255.1, asn: 64501, " + keys + "}")
+			load(t, strings.Replace(text, "localASN", "backend: "+backend+", localASN", 1))
+		}
+	}
+}
+
 func TestInvalidCommunitiesAreRefused(t *testing.T) {
 	for text, want := range map[string]config.Community{
 		"64500:100":       {Global: 64500, Local1: 100},

@@ -123,7 +123,7 @@ func (d *decoder) setTimers(doc placed[peerDoc], p *Peer) {
 // checkHops validates a peer's multihop and ttlSecurity settings.
 func (d *decoder) checkHops(doc placed[peerDoc], p Peer) {
 	v := doc.value
-	onLink := p.Address.IsLinkLocalUnicast() || p.Interface != ""
+	onLink := isIPv6LinkLocal(p.Address) || p.Interface != ""
 	if onLink && p.TTLSecurity > 1 {
 		d.fail(v.security.place, "%d is not valid for a router on the link, which is one hop away", p.TTLSecurity)
 	}

@@ -98,7 +98,7 @@ var peerShape = anyOf(object(
 	field("name", withPlace(name("tor-a")), func(p *peerDoc) *placed[string] { return &p.name },
 		"A unique name. Default: `default`."),
 	field("address", withPlace(peerAddress()), func(p *peerDoc) *placed[netip.Addr] { return &p.address },
-		"The router's address. A link-local address needs its interface, as in `fe80::1%eth0`. Peers may share an address if their `nodeSelector`s are mutually exclusive."),
+		"The router's address. An IPv6 link-local address needs its interface, as in `fe80::1%eth0`. Peers may share an address if their `nodeSelector`s are mutually exclusive."),
 	field("interface", withPlace(interfaceName("eth0")), func(p *peerDoc) *placed[string] { return &p.link },
 		"The interface of an unnumbered session. Replaces `address`."),
 	field("vrf", withPlace(interfaceName("red")), func(p *peerDoc) *placed[string] { return &p.vrf },
@@ -216,11 +216,15 @@ func localPreference() shape[uint32] {
 	return mapped(integer(0, math.MaxUint32, "200"), func(i int) uint32 { return uint32(i) }, nil)
 }
 
-// address returns the shape of a BGP source address: a unicast address that is not link-local and
+// isIPv6LinkLocal reports whether a is in fe80::/10. IPv4's link-local range has no special rules in
+// BGP settings: it needs no zone, and some hosting providers route it to their BGP routers.
+func isIPv6LinkLocal(a netip.Addr) bool { return a.Is6() && a.IsLinkLocalUnicast() }
+
+// address returns the shape of a BGP source address: a unicast address that is not in fe80::/10 and
 // has no zone.
 func address(example string) shape[netip.Addr] {
 	return addr("an address", example, func(a netip.Addr) string {
-		if a.Zone() != "" || a.IsLinkLocalUnicast() {
+		if a.Zone() != "" || isIPv6LinkLocal(a) {
 			return "is link-local: leave it out, the kernel chooses it"
 		}
 		return ""
@@ -239,9 +243,9 @@ func ipv4(example string) shape[netip.Addr] {
 func peerAddress() shape[netip.Addr] {
 	return addr("an address", "192.0.2.1", func(a netip.Addr) string {
 		switch {
-		case a.Is6() && a.IsLinkLocalUnicast() && a.Zone() == "":
+		case isIPv6LinkLocal(a) && a.Zone() == "":
 			return fmt.Sprintf("is link-local and needs its interface: write %s%%eth0", a)
-		case a.Zone() != "" && !a.IsLinkLocalUnicast():
+		case a.Zone() != "" && !isIPv6LinkLocal(a):
 			return "is not link-local: leave the interface out"
 		case a.Zone() != "" && checkInterfaceName(a.Zone()) != "":
 			return "has an invalid interface: " + quote(a.Zone()) + " " + checkInterfaceName(a.Zone())

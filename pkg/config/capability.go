@@ -119,7 +119,7 @@ var capabilities = []capability{
 		note:  map[Backend]string{FRR: "FRR 8.4 waits for the router to open the session"},
 		lacks: map[Backend]string{FRRK8s: noLink},
 		usedByPeer: func(q peerInContext) (place, bool) {
-			return q.doc().address.place, q.peer().Address.IsLinkLocalUnicast()
+			return q.doc().address.place, isIPv6LinkLocal(q.peer().Address)
 		},
 	},
 	{

@@ -152,7 +152,7 @@ func (p *peer) dialError(err error, t Target) error {
 		why = fmt.Errorf("connect: no answer within %s: %s", connectTimeout, timeoutHint(t))
 	}
 	switch far := late || errors.Is(err, syscall.EHOSTUNREACH); {
-	case far && t.TTL == 1 && !t.Address.IsLinkLocalUnicast(): // an intermediate router sends Time Exceeded, or nothing
+	case far && t.TTL == 1 && t.Address.Zone() == "": // an intermediate router sends Time Exceeded, or nothing
 		return fmt.Errorf("%w; a router that is not on this link needs multihop", why)
 	case late && t.MinimumTTL > 0:
 		return fmt.Errorf("%w; or it is more hops away than ttlSecurity allows", why)
