@@ -197,7 +197,9 @@ func (s *session) open() error {
 	if err != nil {
 		return err
 	}
-	if s.agreed, err = p.negotiate(ours, body); err != nil {
+	s.agreed, err = p.negotiate(ours, body)
+	p.recordKey(s.agreed) // even a connection that we reject can end another session
+	if err != nil {
 		return err
 	}
 	if err := s.write(bgp.NewBGPKeepAliveMessage()); err != nil {

@@ -3,6 +3,7 @@ package bgp
 import (
 	"fmt"
 	"math"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -20,6 +21,7 @@ var families = map[config.Family]bgp.Family{config.IPv4: bgp.RF_IPv4_UC, config.
 // negotiated contains the session parameters that result from the OPEN exchange.
 type negotiated struct {
 	asn             uint32        // the router's AS number
+	routerID        netip.Addr    // the router's BGP Identifier
 	hold            time.Duration // 0 disables KEEPALIVEs and the hold timer
 	keepalive       time.Duration
 	fourByteASN     bool // AS numbers have four bytes
@@ -127,7 +129,7 @@ func (p *peer) negotiate(ours offer, body []byte) (negotiated, error) {
 	if err != nil {
 		return negotiated{}, err
 	}
-	t := negotiated{asn: uint32(o.asn), hold: min(ours.hold, o.hold), readTimeout: min(p.config.HoldTime, o.hold)}
+	t := negotiated{asn: uint32(o.asn), routerID: o.id, hold: min(ours.hold, o.hold), readTimeout: min(p.config.HoldTime, o.hold)}
 	supported := map[bgp.Family]bool{}
 	multiprotocol := false
 	for _, c := range o.capabilities {

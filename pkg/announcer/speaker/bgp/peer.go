@@ -29,13 +29,14 @@ const (
 // peer maintains the session with one router, and reconnects when it fails. All blocking work
 // happens on the peer's goroutine, so mu is held only briefly.
 type peer struct {
-	o      Options
-	config config.Peer // initial settings; want has the settings that can change during a session
-	ctx    context.Context
-	cancel context.CancelFunc
-	done   chan struct{}
-	wakeup chan struct{} // signals a change of want or stopReason; capacity 1
-	bfd    *peerBFD
+	o       Options
+	config  config.Peer // initial settings; want has the settings that can change during a session
+	ctx     context.Context
+	cancel  context.CancelFunc
+	done    chan struct{}
+	wakeup  chan struct{} // signals a change of want or stopReason; capacity 1
+	bfd     *peerBFD
+	created time.Time
 
 	mu         sync.Mutex
 	want       plan.Peering
@@ -52,6 +53,9 @@ type peer struct {
 
 	// secondSpeakerUntil is the time until which the status reports another BGP program.
 	secondSpeakerUntil time.Time
+
+	// key identifies the router by its latest OPEN, and is zero before the first.
+	key sessionKey
 
 	// cancelAttempt aborts the latest attempt to connect. It is nil before the first.
 	cancelAttempt context.CancelFunc
@@ -73,7 +77,7 @@ type peer struct {
 func newPeer(o Options, w plan.Peering, atStart bool) *peer {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &peer{
-		o: o, config: w.Peer, ctx: ctx, cancel: cancel, want: w, neverEstablished: true,
+		o: o, config: w.Peer, ctx: ctx, cancel: cancel, want: w, neverEstablished: true, created: time.Now(),
 		done: make(chan struct{}), wakeup: make(chan struct{}, 1),
 		routesKeptUntil: earlierRoutesKeptUntil(time.Now(), w, atStart),
 	}
@@ -234,7 +238,7 @@ const (
 
 // run is the peer's goroutine. It connects to the router, and reconnects with backoff, until the
 // peer is stopped and needs no further session.
-func (p *peer) run() {
+func (p *peer) run(currentPeers func() []*peer) {
 	defer p.cancel()
 	defer p.bfd.stop()
 	p.loadRefusals()
@@ -250,6 +254,9 @@ func (p *peer) run() {
 			p.enter(Left, string(w.Leaving))
 			p.bfd.stop()
 			p.wait(nil)
+			continue
+		}
+		if p.yieldToSuccessor(currentPeers()) {
 			continue
 		}
 		p.bfd.start()

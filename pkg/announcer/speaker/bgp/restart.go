@@ -78,12 +78,14 @@ func (p *peer) sessionEnded(agreed negotiated, err error) {
 
 // inherit takes over the graceful restart deadlines of old, a finished peer with the same router:
 // how long the router retains routes, and by when to reconnect. In each case the later time wins.
+// It also takes over the key, which identifies the router that retains the routes.
 func (p *peer) inherit(old *peer) {
 	old.mu.Lock()
-	kept, resumeBy := old.routesKeptUntil, old.resumeBy
+	kept, resumeBy, key := old.routesKeptUntil, old.resumeBy, old.key
 	old.mu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.key = cmp.Or(p.key, key)
 	if kept.After(p.routesKeptUntil) {
 		p.routesKeptUntil = kept
 	}

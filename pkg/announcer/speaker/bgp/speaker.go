@@ -144,7 +144,7 @@ func (s *Speaker) start(w plan.Peering) *peer {
 			<-old.done
 			p.inherit(old)
 		}
-		p.run()
+		p.run(s.currentPeers)
 	}()
 	return p
 }
@@ -173,6 +173,13 @@ func (s *Speaker) Yield(others []plan.Peering) {
 	for _, w := range others {
 		s.replaceRetiring(w)
 	}
+}
+
+// currentPeers returns the peers that are not retiring.
+func (s *Speaker) currentPeers() []*peer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.peers))
 }
 
 // retire stops a peer, and keeps it in s.retiring until its goroutine has exited.
