@@ -47,7 +47,7 @@ func unresponsiveRouter(t *testing.T, far func(net.Conn)) {
 		Dial: func(context.Context, bgp.Target) (bgp.Transport, error) {
 			a, b := net.Pipe()
 			go far(b)
-			return bgp.Transport{Conn: pipeWithAddr{a}, IPv4: netip.MustParseAddr("192.0.2.1")}, nil
+			return bgp.Transport{Conn: pipeWithAddr{a}, NextHops: bgp.NextHops{IPv4: netip.MustParseAddr("192.0.2.1")}}, nil
 		},
 	})
 	defer speaker.Close()

@@ -104,7 +104,7 @@ func inBFDBubble(t *testing.T, refuse bool, test func(*testing.T, *bfdBubble)) {
 				}
 				a, z := net.Pipe()
 				ends <- &routerConn{z, t}
-				return bgp.Transport{Conn: speakerConn{a}, IPv4: netip.MustParseAddr("192.0.2.11")}, nil
+				return bgp.Transport{Conn: speakerConn{a}, NextHops: bgp.NextHops{IPv4: netip.MustParseAddr("192.0.2.11")}}, nil
 			},
 			DialBFD: func(local, _ netip.Addr) (bfd.Conn, error) {
 				if !local.IsValid() {

@@ -46,7 +46,7 @@ func (p *peer) connect() error {
 		return transportError{p.dialError(err, target)}
 	}
 	defer via.disconnect()
-	local := via.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+	local := via.local()
 	p.updateState(func(s *Session) { s.State, s.Local = Opening, local })
 	if via.SecondSpeaker {
 		p.recordSecondSpeaker()

@@ -1,7 +1,6 @@
 package bgp
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,18 +24,28 @@ type Target struct {
 	Password   string     // TCP MD5 key of at most 80 bytes; may be empty
 }
 
-// Transport is a TCP connection to a router, with the addresses of the connection's interface that
-// this node advertises as next hops.
+// Transport is a TCP connection to a router, with the next hops at the time of connecting.
 type Transport struct {
 	net.Conn
-	IPv4      netip.Addr // invalid if the interface has none
-	IPv6      netip.Addr // a global address
-	LinkLocal netip.Addr // without its zone; invalid unless the router is directly connected
+	NextHops
 
 	// SecondSpeaker means that another program on this node already had a BGP connection between
 	// the same two addresses.
 	SecondSpeaker bool
+
+	link *sourceLink // if nil, the next hops never change
 }
+
+// Close closes the connection, and the socket that reads its interface's addresses.
+func (t Transport) Close() error {
+	if t.link != nil {
+		defer t.link.socket.close()
+	}
+	return t.Conn.Close()
+}
+
+// local returns the connection's source address.
+func (t Transport) local() netip.Addr { return t.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap() }
 
 // disconnect closes the connection. It ignores errors, because the connection is no longer needed.
 func (t Transport) disconnect() { _ = t.Close() }
@@ -76,13 +85,18 @@ func Dial(ctx context.Context, t Target) (Transport, error) {
 	if err != nil {
 		return Transport{}, err
 	}
-	local := conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
-	links, err := net.Interfaces()
-	if err != nil {
-		return Transport{}, errors.Join(fmt.Errorf("list interfaces: %w", err), conn.Close())
+	via := Transport{Conn: conn}
+	local := via.local()
+	via.SecondSpeaker = slices.Contains(inUse, local.WithZone(""))
+	if via.link, err = openSourceLink(local); err != nil {
+		return Transport{}, errors.Join(err, via.Close())
 	}
-	via := Transport{Conn: conn, SecondSpeaker: slices.Contains(inUse, local.WithZone(""))}
-	return nextHops(via, local, t.Address, linkAddresses(links)), nil
+	addresses, err := via.link.addresses()
+	if err != nil {
+		return Transport{}, errors.Join(err, via.Close())
+	}
+	via.NextHops = NextHops{}.updated(local, t.Address, addresses)
+	return via, nil
 }
 
 // networkControl is DSCP CS6 (RFC 4271, appendix E), so that a flood of other packets does not end
@@ -128,77 +142,4 @@ func signature(a netip.Addr, password string) *unix.TCPMD5Sig {
 		copy(s.Addr.Data[6:], a.AsSlice()) // after port and flow label
 	}
 	return s
-}
-
-// link is a network interface of this node, with its addresses.
-type link struct {
-	name      string
-	addresses []netip.Prefix
-}
-
-// linkAddresses returns the name and addresses of each interface. It skips interfaces whose
-// addresses cannot be read.
-func linkAddresses(links []net.Interface) []link {
-	var out []link
-	for _, l := range links {
-		addresses, err := l.Addrs()
-		if err != nil {
-			continue
-		}
-		of := link{name: l.Name}
-		for _, a := range addresses {
-			if p, err := netip.ParsePrefix(a.String()); err == nil {
-				of.addresses = append(of.addresses, p)
-			}
-		}
-		out = append(out, of)
-	}
-	return out
-}
-
-// hasAddress reports whether a is assigned to the interface. Several interfaces may have the same
-// link-local address, so the zone of a, if any, must match too.
-func (l link) hasAddress(a netip.Addr) bool {
-	return (a.Zone() == "" || a.Zone() == l.name) &&
-		slices.ContainsFunc(l.addresses, func(p netip.Prefix) bool { return p.Addr() == a.WithZone("") })
-}
-
-// nextHops returns t with its next hops filled in. It uses local, the session's source address, for
-// its own kind (IPv4, global IPv6 or link-local). For each other kind it uses the first such
-// address of the same interface.
-func nextHops(t Transport, local, router netip.Addr, links []link) Transport {
-	t.add(local.WithZone(""))
-	i := slices.IndexFunc(links, func(l link) bool { return l.hasAddress(local) })
-	if i < 0 {
-		return t
-	}
-	neighbour := slices.ContainsFunc(links[i].addresses, func(p netip.Prefix) bool { return p.Contains(router.WithZone("")) })
-	for _, p := range links[i].addresses {
-		if !p.Addr().IsLinkLocalUnicast() || neighbour {
-			t.add(p.Addr())
-		}
-	}
-	if router.IsLoopback() {
-		// The node's own routing daemon replaces the next hop when it re-advertises a route.
-		t.IPv4 = cmp.Or(t.IPv4, netip.AddrFrom4([4]byte{127, 0, 0, 1}))
-		t.IPv6 = cmp.Or(t.IPv6, netip.IPv6Loopback())
-	}
-	return t
-}
-
-// add stores a as the IPv4, global IPv6 or link-local next hop, unless that next hop is already
-// set. It ignores loopback addresses.
-func (t *Transport) add(a netip.Addr) {
-	slot := &t.IPv6
-	switch {
-	case a.IsLoopback():
-		return
-	case a.Is4():
-		slot = &t.IPv4
-	case a.IsLinkLocalUnicast():
-		slot = &t.LinkLocal
-	}
-	if !slot.IsValid() {
-		*slot = a
-	}
 }

@@ -1,11 +1,12 @@
 package bgp
 
 import (
-	"fmt"
-	"net"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -56,17 +57,22 @@ func (l *Links) refresh(now time.Time) error {
 	return err
 }
 
-// ownAddresses returns the addresses of this node, grouped by interface.
+// ownAddresses returns the addresses of this node, grouped by interface, in no particular order.
 func ownAddresses() ([][]netip.Prefix, error) {
-	links, err := net.Interfaces()
+	socket, err := openNetlink(unix.NETLINK_ROUTE)
 	if err != nil {
-		return nil, fmt.Errorf("list interfaces: %w", err)
+		return nil, err
 	}
-	var out [][]netip.Prefix
-	for _, l := range linkAddresses(links) {
-		out = append(out, l.addresses)
+	defer socket.close()
+	addresses, err := listAddresses(socket, allLinks)
+	if err != nil {
+		return nil, err
 	}
-	return out, nil
+	byLink := map[int][]netip.Prefix{}
+	for _, a := range addresses {
+		byLink[a.link] = append(byLink[a.link], a.Prefix)
+	}
+	return slices.Collect(maps.Values(byLink)), nil
 }
 
 // lacksIPv6 reports whether the interface of the session with p is known to have no IPv6 address.

@@ -44,7 +44,7 @@ func dialPipes(t *testing.T) (func(context.Context, bgp.Target) (bgp.Transport, 
 	return func(context.Context, bgp.Target) (bgp.Transport, error) {
 		a, b := net.Pipe()
 		ends <- &routerConn{b, t}
-		return bgp.Transport{Conn: speakerConn{a}, IPv4: netip.MustParseAddr("192.0.2.11"), IPv6: netip.MustParseAddr("2001:db8::11")}, nil
+		return bgp.Transport{Conn: speakerConn{a}, NextHops: bgp.NextHops{IPv4: netip.MustParseAddr("192.0.2.11"), IPv6: netip.MustParseAddr("2001:db8::11")}}, nil
 	}, ends
 }
 

@@ -34,11 +34,12 @@ type session struct {
 	skippedFamilies map[config.Family]string
 
 	sent          []plan.Route     // the routes that the router has (Adj-RIB-Out), sorted by prefix
-	resendAll     bool             // a ROUTE-REFRESH has not been answered yet
+	resendAll     bool             // all routes are due, after a ROUTE-REFRESH or a change of next hops
 	partialWrite  bool             // a write failed midway, so no further message may be sent
 	withdrawTimer <-chan time.Time // ends the pause of a graceful shutdown; nil otherwise
 	minAgeTimer   <-chan time.Time // fires at minSessionAge; nil after that
 	refresh       chan struct{}    // signals a received ROUTE-REFRESH; capacity 1
+	nextHops      chan NextHops    // delivers changed next hops
 	reading       bool             // the reader's goroutine was started
 	readErr       error            // why the reader stopped; valid once ended is closed
 	ended         chan struct{}    // closed when the reader stops reading
@@ -50,7 +51,7 @@ type session struct {
 func newSession(p *peer, via Transport) *session {
 	return &session{
 		p: p, via: via, in: bufio.NewReaderSize(via, maxMessageSize),
-		refresh: make(chan struct{}, 1), ended: make(chan struct{}), done: make(chan struct{}),
+		refresh: make(chan struct{}, 1), nextHops: make(chan NextHops), ended: make(chan struct{}), done: make(chan struct{}),
 	}
 }
 
@@ -130,6 +131,10 @@ func (s *session) serve() error {
 	s.limitRetransmission()
 	s.reading = true
 	go s.read()
+	usesOnlySource := s.p.router().Is4() && !slices.Contains(s.agreed.families, config.IPv6)
+	if s.via.link != nil && !usesOnlySource {
+		go s.watchNextHops(s.via.link.addresses)
+	}
 	var keepalive <-chan time.Time
 	if s.agreed.hold > 0 {
 		keepalive = time.After(Jitter(s.agreed.keepalive))
@@ -150,6 +155,8 @@ func (s *session) serve() error {
 			keepalive = time.After(Jitter(s.agreed.keepalive))
 		case <-s.refresh:
 			s.resendAll = true
+		case hops := <-s.nextHops:
+			s.changeNextHops(hops)
 		case <-s.minAgeTimer:
 			s.minAgeTimer = nil
 		case <-s.withdrawTimer:
@@ -196,7 +203,7 @@ func (s *session) cause(err error) error {
 // Established with the negotiated parameters, and logs it.
 func (s *session) markEstablished() {
 	p := s.p
-	s.send, s.skippedFamilies = newSender(p.config, s.agreed, s.via)
+	s.send, s.skippedFamilies = newSender(p.config, s.agreed, s.via.NextHops)
 	p.neverEstablished = false
 	p.lastFailure = ""
 	p.establishedAt = time.Now()
@@ -211,18 +218,23 @@ func (s *session) markEstablished() {
 			HoldRefused:      p.refused[HoldTimeRefused],
 			ReconnectRefused: p.refused[ReconnectRefused] && s.agreed.restart > p.want.Peer.UnplannedRestartTime(),
 		}
-		x.Families = nil
-		x.OmittedFamilies = s.skippedFamilies
-		for _, f := range p.config.Families {
-			if s.send.sends(f) {
-				x.Families = append(x.Families, f)
-			}
-		}
+		s.showFamilies(x)
 		x.TimesEstablished++
 	})
 	p.o.Log.Info("BGP session established", "peer", p.name(), "address", p.config.Address, "asn", s.agreed.asn, "holdTime", s.agreed.hold, "gracefulRestart", s.agreed.restart)
 	for f, why := range s.skippedFamilies {
 		p.o.Log.Warn("BGP session omits an address family", "peer", p.name(), "family", string(f), "reason", why)
+	}
+}
+
+// showFamilies records in x which address families the session carries, and which it omits.
+func (s *session) showFamilies(x *Session) {
+	x.Families = nil
+	x.OmittedFamilies = s.skippedFamilies
+	for _, f := range s.p.config.Families {
+		if s.send.sends(f) {
+			x.Families = append(x.Families, f)
+		}
 	}
 }
 

@@ -16,9 +16,8 @@ type socketID struct {
 	_                     [3]uint32
 }
 
-// socketRequest is a netlink message with an inet_diag_req_v2.
+// socketRequest is the kernel's inet_diag_req_v2.
 type socketRequest struct {
-	Header           unix.NlMsghdr
 	Family, Protocol uint8
 	_                [2]uint8
 	States           uint32
@@ -59,31 +58,17 @@ func connectedSources(t Target) []netip.Addr {
 // privileges. The kernel filters them, so this is much faster on a busy node than /proc/net/tcp. An
 // error ends the list early, because the result only serves a diagnosis.
 func establishedSockets(family uint8, ports socketID) (sockets []socketInfo) {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_SOCK_DIAG)
+	socket, err := openNetlink(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return nil
 	}
-	defer func() { _ = unix.Close(fd) }()
+	defer socket.close()
 	request := socketRequest{Family: family, Protocol: unix.IPPROTO_TCP, States: 1 << unix.BPF_TCP_ESTABLISHED, ID: ports}
-	request.Header = unix.NlMsghdr{Len: uint32(binary.Size(request)), Type: unix.SOCK_DIAG_BY_FAMILY, Flags: unix.NLM_F_REQUEST | unix.NLM_F_DUMP}
-	encoded, _ := binary.Append(nil, binary.NativeEndian, request) // the size is fixed
-	if _, err := unix.Write(fd, encoded); err != nil {
-		return nil
-	}
-	buffer := make([]byte, 32<<10)
-	for {
-		// The kernel queues each part of a dump during the previous call, so EAGAIN is the end.
-		n, err := unix.Read(fd, buffer)
-		if err != nil {
-			return sockets
+	_ = socket.dump(unix.SOCK_DIAG_BY_FAMILY, request, func(m syscall.NetlinkMessage) {
+		var s socketInfo
+		if _, err := binary.Decode(m.Data, binary.NativeEndian, &s); err == nil {
+			sockets = append(sockets, s)
 		}
-		messages, _ := syscall.ParseNetlinkMessage(buffer[:n])
-		for _, m := range messages {
-			var s socketInfo
-			_, err := binary.Decode(m.Data, binary.NativeEndian, &s)
-			if err == nil && m.Header.Type == unix.SOCK_DIAG_BY_FAMILY {
-				sockets = append(sockets, s)
-			}
-		}
-	}
+	})
+	return sockets
 }

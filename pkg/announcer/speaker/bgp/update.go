@@ -25,7 +25,7 @@ type sender struct {
 
 // newSender returns the UPDATE builder for a session, with the next hops for each address family.
 // omitted maps each configured family that cannot be sent to the reason.
-func newSender(c config.Peer, t negotiated, via Transport) (s sender, omitted map[config.Family]string) {
+func newSender(c config.Peer, t negotiated, via NextHops) (s sender, omitted map[config.Family]string) {
 	s = sender{localASN: c.LocalASN, internal: t.asn == c.LocalASN, fourByteASN: t.fourByteASN, hops: map[config.Family][]netip.Addr{}}
 	omitted = map[config.Family]string{}
 	for _, f := range c.Families {
@@ -49,14 +49,14 @@ func newSender(c config.Peer, t negotiated, via Transport) (s sender, omitted ma
 // ipv6 returns the IPv6 next hops, or nil if there are none: the global address, followed by the
 // link-local address if the router is directly connected (RFC 2545, section 3). Without a global
 // address, the link-local address fills both places, as is usual on unnumbered interfaces.
-func (t Transport) ipv6() []netip.Addr {
+func (h NextHops) ipv6() []netip.Addr {
 	switch {
-	case t.IPv6.IsValid() && t.LinkLocal.IsValid():
-		return []netip.Addr{t.IPv6, t.LinkLocal}
-	case t.IPv6.IsValid():
-		return []netip.Addr{t.IPv6}
-	case t.LinkLocal.IsValid():
-		return []netip.Addr{t.LinkLocal, t.LinkLocal}
+	case h.IPv6.IsValid() && h.LinkLocal.IsValid():
+		return []netip.Addr{h.IPv6, h.LinkLocal}
+	case h.IPv6.IsValid():
+		return []netip.Addr{h.IPv6}
+	case h.LinkLocal.IsValid():
+		return []netip.Addr{h.LinkLocal, h.LinkLocal}
 	}
 	return nil
 }
