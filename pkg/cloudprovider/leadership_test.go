@@ -41,7 +41,7 @@ func TestOnlyTheLeaderReleasesTheLease(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			client := fake.NewClientset(&coordination.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "b"}, Spec: coordination.LeaseSpec{HolderIdentity: &c.holder}})
-			l := &leadership{fence.New("b", 10 * time.Second), client.CoordinationV1().Leases("a"), "b"}
+			l := &leadership{fence.New("b", 10*time.Second), client.CoordinationV1().Leases("a"), "b"}
 			if c.renewed > 0 {
 				renewal := httptest.NewRequest(http.MethodPut, "/apis/coordination.k8s.io/v1/namespaces/a/leases/b", nil)
 				if _, err := l.fence.Wrap(acceptingServer{}).RoundTrip(renewal); err != nil {

@@ -40,7 +40,7 @@ type process struct {
 
 func start(t *testing.T) *process {
 	p := &process{t: t, server: server{code: http.StatusOK}, now: time.Now()}
-	f := New("ccm-baremetal", 10 * time.Second)
+	f := New("ccm-baremetal", 10*time.Second)
 	f.now = func() time.Time { return p.now }
 	p.client = f.Wrap(&p.server)
 	return p
