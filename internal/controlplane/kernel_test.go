@@ -2,9 +2,11 @@ package controlplane
 
 import (
 	"errors"
+	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/ccm-baremetal/ccm-baremetal/test/kernel"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -38,4 +40,19 @@ func TestAnotherPortIsServedInAUserNamespace(t *testing.T) {
 	} else {
 		l.reportsNoProblem(a)
 	}
+}
+
+func TestRealKernelWithoutNFTablesTakesNoAddress(t *testing.T) {
+	if kernel.EmulateWithout(t, "nf_tables") {
+		return
+	}
+	l, a, _, _ := buildLAN(t)
+	l.only(a)
+	a.startAPI()
+	a.start()
+	const cause = "the kernel cannot load the module nf_tables"
+	if err := a.process.Wait(); err == nil || !strings.Contains(a.log.String(), cause) {
+		t.Errorf("exited with %v, want a failure and the cause %q", err, cause)
+	}
+	l.hasNoAddress(a)
 }

@@ -63,7 +63,7 @@ func (t *Table) try(layout Layout) error {
 		return t.closeOnError(err)
 	}
 	t.conn.DelTable(&t.table)
-	return t.closeOnError(firstErrno(t.conn.Flush()))
+	return t.closeOnError(bareErrno(t.conn.Flush()))
 }
 
 // isRefusal reports whether err is a permanent rejection by the kernel, as opposed to a transient

@@ -1,6 +1,7 @@
 // Package nft reconciles nftables tables. Given a Layout and its Elements, it writes the
 // differences in one netlink transaction. Start with table.go. expression.go has the building
-// blocks for rules, and refusal.go diagnoses why a kernel rejects a layout.
+// blocks for rules, socket.go exchanges the messages, and refusal.go diagnoses why a kernel rejects
+// a layout.
 //
 // Tables outlive the process. They do not use the kernel's owner flag, partly because the nft
 // command cannot load a saved ruleset that contains an owned table.
@@ -9,7 +10,6 @@ package nft
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"reflect"
 	"slices"
 	"time"
@@ -20,22 +20,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const (
-	// socketBuffer limits the size of a transaction, which is sent in one write. The kernel does
-	// not reserve this memory.
-	socketBuffer = 64 << 20
-
-	// maxElementsPerMessage keeps a batch of elements within the 64 KiB limit of a netlink
-	// attribute.
-	maxElementsPerMessage = 500
-)
+// maxElementsPerMessage keeps a batch of elements within the 64 KiB limit of a netlink attribute.
+const maxElementsPerMessage = 500
 
 // Table manages one nftables table. It is not safe for concurrent use. Without NET_ADMIN, its
 // methods return errors that match os.ErrPermission.
 type Table struct {
 	table  nftables.Table
 	conn   *nftables.Conn // nil before the first use, and after an error
-	socket *netlink.Conn  // conn's underlying socket
+	socket socket         // carries the messages that conn encodes
 
 	known    bool // false until a write has succeeded: an earlier process may have left a table
 	layout   Layout
@@ -114,7 +107,7 @@ func (t *Table) replace(layout Layout, elements Elements) error {
 			return err
 		}
 	}
-	if err := firstErrno(t.conn.Flush()); err != nil {
+	if err := bareErrno(t.conn.Flush()); err != nil {
 		if wanted || !lacksFamily(err) {
 			return err
 		}
@@ -184,10 +177,10 @@ func (t *Table) rules() ([]byte, error) {
 		return nil, err
 	}
 	header := []byte{byte(t.table.Family), unix.NFNETLINK_V0, 0, 0}
-	replies, err := t.socket.Execute(netlink.Message{
+	replies, err := t.socket.exchange([]netlink.Message{{
 		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETRULE, Flags: netlink.Request | netlink.Dump},
 		Data:   slices.Concat(header, name),
-	})
+	}})
 	var dump []byte
 	for _, m := range replies {
 		dump = append(dump, m.Data[min(len(header), len(m.Data)):]...) // skip the generation ID, which changes with any table
@@ -199,13 +192,12 @@ func (t *Table) open() (err error) {
 	if t.conn != nil {
 		return nil
 	}
-	t.conn, err = nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(socket *netlink.Conn) error {
-		t.socket = socket
-		return errors.Join(socket.SetWriteBuffer(socketBuffer), socket.SetReadBuffer(socketBuffer))
-	}))
+	t.socket, err = openSocket()
 	if err != nil {
-		return fmt.Errorf("open a netfilter socket: %w", err)
+		return err
 	}
+	// Despite its name, TestDial is the library's only way to replace its transport.
+	t.conn = &nftables.Conn{TestDial: t.socket.exchange}
 	return nil
 }
 
@@ -221,16 +213,7 @@ func (t *Table) closeOnError(err error) error {
 // Close closes the netlink socket. The table stays in the kernel.
 func (t *Table) Close() {
 	if t.conn != nil {
-		_ = t.conn.CloseLasting() // nothing is pending
+		_ = t.socket.Close() // nothing is pending
 		t.conn = nil
 	}
-}
-
-// firstErrno returns the first errno wrapped in err, or err itself if there is none. The later
-// errors of a transaction are consequences of the first.
-func firstErrno(err error) error {
-	if errno, ok := errors.AsType[unix.Errno](err); ok {
-		return errno
-	}
-	return err
 }

@@ -90,6 +90,8 @@ func EmulateWithout(t *testing.T, modules ...string) bool {
 	}
 	for _, name := range modules {
 		files, _ := filepath.Glob("/lib/modules/*/kernel/net/*/netfilter/" + name + ".ko") // the pattern is valid
+		common, _ := filepath.Glob("/lib/modules/*/kernel/net/netfilter/" + name + ".ko")  // likewise
+		files = append(files, common...)
 		if len(files) != 1 {
 			t.Fatalf("%d files for the module %s, want one", len(files), name)
 		}

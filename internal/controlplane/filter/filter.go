@@ -16,6 +16,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 
 	"github.com/google/nftables"
 
@@ -64,8 +65,11 @@ type Filter struct {
 // rewrite packets, but installs no rules yet. The caller must close the Filter.
 func Open(address netip.Addr) (*Filter, error) {
 	f := &Filter{address: address, ip: nft.NewTable(nft.FamilyOf(address).Table, Name), arp: nft.NewTable(nftables.TableFamilyARP, Name)}
-	if _, err := f.ip.Exists(); err != nil {
+	switch _, err := f.ip.Exists(); {
+	case errors.Is(err, os.ErrPermission):
 		return nil, fmt.Errorf("read nftables: %w; this needs NET_ADMIN", err)
+	case err != nil:
+		return nil, fmt.Errorf("read nftables: %w", err)
 	}
 	rewriteTest := nft.Layout{Chains: []nft.Chain{{Name: "trial", Rules: []nft.Expr{setTCPPort(tcpSource, 1)}}}}
 	if refusal, refused := errors.AsType[*nft.Refusal](f.ip.Try(rewriteTest)); refused {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"golang.org/x/sys/unix"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/nft"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -144,6 +145,8 @@ func explain(err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, nft.ErrUnavailable), errors.Is(err, unix.ENOMEM): // the kernel's version is not the cause
+		return fmt.Errorf("set the nftables table %s: %w", TableName, err)
 	case errors.Is(err, os.ErrPermission):
 		return fmt.Errorf("set the nftables table %s: %w; add the capability NET_ADMIN with the Helm value datapath=true or manifests/datapath", TableName, err)
 	}

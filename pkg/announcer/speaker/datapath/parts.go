@@ -53,6 +53,9 @@ func (t *table) set(parts []part, elements nft.Elements, renew bool) error {
 		return i < 0 || !reflect.DeepEqual(layoutOf(parts[i]), r.layout) || renew && t.Try(r.layout) == nil
 	})
 	err := t.write(parts, elements, renew)
+	if errors.Is(err, nft.ErrUnavailable) {
+		return err // testing each part would only make the kernel run modprobe again
+	}
 	if err != nil && t.findRefused(parts) {
 		return t.write(parts, elements, renew)
 	}
