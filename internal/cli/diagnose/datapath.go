@@ -35,7 +35,7 @@ func featuresNeedingRules(obs observed.State) (parts []string) {
 // nil if they are neither enabled nor needed.
 func datapath(obs observed.State) []finding.Finding {
 	const name = "datapath"
-	var on, off, errs, filtered []string
+	var on, off, starting, errs, filtered []string
 	var broken string // a node that reports an nftables error
 	for _, s := range obs.Summaries {
 		switch d := s.Datapath; {
@@ -45,6 +45,11 @@ func datapath(obs observed.State) []finding.Finding {
 		case d.Error != "":
 			broken = s.Node
 			errs = append(errs, s.Node+": "+d.Error)
+		case d.Starting && s.Member.Settling: // the announcer itself has only just started
+			starting = append(starting, s.Node)
+		case d.Starting:
+			broken = s.Node
+			errs = append(errs, s.Node+": the first write of the nftables table has not finished; is the module nf_tables missing?")
 		default:
 			on = append(on, s.Node)
 			for _, g := range d.Gateways {
@@ -60,7 +65,7 @@ func datapath(obs observed.State) []finding.Finding {
 		return []finding.Finding{finding.Failure(name, finding.Lines(errs), advice.AnnouncerLog(obs, broken)+" has details")}
 	case len(off) > 0 && len(needed) > 0:
 		return []finding.Finding{finding.Failure(name, "no nftables table for "+strings.Join(needed, " and ")+" on "+finding.List(off), installRules)}
-	case len(on) == 0:
+	case len(on) == 0 && len(starting) == 0:
 		return nil
 	case len(filtered) > 0:
 		return []finding.Finding{finding.Failure(name, "rp_filter drops all requests on a gateway's interface without an address: "+finding.List(filtered),
@@ -74,6 +79,9 @@ func datapath(obs observed.State) []finding.Finding {
 	}
 	if len(off) > 0 {
 		checks = append(checks, finding.Warning(name, "no nftables table on "+finding.List(off)+", so a move there resets connections", "finish the rollout"))
+	}
+	if len(starting) > 0 {
+		checks = append(checks, finding.Warning(name, "the nftables table is not written yet on "+finding.List(starting), "check again in a minute"))
 	}
 	if len(checks) > 0 {
 		return []finding.Finding{finding.Merge(checks)}

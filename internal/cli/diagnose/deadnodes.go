@@ -146,7 +146,7 @@ func withoutAvoidance(obs observed.State, summaries []debugapi.Summary) (why, do
 		switch d := s.Datapath; {
 		case d == nil:
 			off = append(off, s.Node)
-		case d.Error != "" || d.Lacks(debugapi.PartDeadNodes) != "":
+		case d.Starting, d.Error != "", d.Lacks(debugapi.PartDeadNodes) != "":
 			lacking = append(lacking, s.Node)
 		case !d.AvoidsDeadNodes:
 			turnedOff = true

@@ -411,6 +411,15 @@ func TestChecks(t *testing.T) {
 			s.pages[1].Datapath = nil
 		}, finding.Warn, "no nftables table on n2"},
 		{"datapath", "needed", func(s *scenario) { egress(s) }, finding.Fail, "no nftables table for egress on n1, n2, n3 -> install with manifests/datapath, or with Helm's"},
+		{"datapath", "never started", func(s *scenario) {
+			s.enableNFTables()
+			s.pages[1].Datapath.Starting = true
+		}, finding.Fail, "n2: the first write of the nftables table has not finished"},
+		{"datapath", "the announcer has just started", func(s *scenario) {
+			s.enableNFTables()
+			s.pages[1].Datapath.Starting = true
+			s.pages[1].World.Members[1].Settling = true
+		}, finding.Warn, "not written yet on n2"},
 		{"datapath", "not written", func(s *scenario) {
 			s.enableNFTables()
 			s.pages[1].Datapath.Error = "not permitted"
