@@ -42,6 +42,7 @@ func newStatus(p statusSources) (*status.Status, func(announcer.Pass)) {
 		Unreachable:  p.cluster.UnreadableResources,
 		LeftOut:      func() map[string]string { return leftOut(p.cluster) },
 		Answering:    p.speaker.Answering,
+		Unannounced:  p.conditions.Unannounced,
 		Gossip:       p.gossip.stats,
 		NeedsRestart: p.gossip.NeedsRestart,
 		Layer2:       func() status.Layer2 { return layer2(p.speaker) },

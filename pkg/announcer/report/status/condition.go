@@ -230,8 +230,8 @@ func (in conditionInputs) addressState(v *plan.Verdict, svc *plan.Service, confl
 	switch {
 	case v.Routed[key] == 0 || !known || local.reason == AddressConflict:
 		return local.awaitingRestart(in.pass.Snapshot, svc, v.Address), known
-	case local.reason == NotAnswered || in.pass.Waiting[v.Address]: // it is about to be announced
-		return addressState{}, false
+	case in.pass.Waiting[v.Address], local.reason == NotAnswered && v.Advertising(key) > 0:
+		return addressState{}, false // it is about to be announced
 	case v.Advertising(key) == 0:
 		return local.withoutSession(v.Address).awaitingRestart(in.pass.Snapshot, svc, v.Address), true
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -99,6 +100,7 @@ type Conditions struct {
 	written   map[string]writtenChange // the last write, by Service
 	refused   map[string]refusal       // by Service; only for pending changes
 	warned    map[string]time.Time     // time of the last Warning for each ongoing problem
+	outages   map[netip.Addr]outage    // see Unannounced
 }
 
 // writtenChange is the last write of a Service's condition.
@@ -123,8 +125,8 @@ func NewConditions(o ConditionOptions) *Conditions {
 }
 
 // Observe computes the desired conditions from reconcile pass p and from the speakers' current
-// announcements and conflicts. It queues the changes for Run, and repeats Warnings that are due. It
-// ignores a failed pass, and does not block.
+// announcements and conflicts. It queues the changes for Run, updates the result of Unannounced,
+// and repeats Warnings that are due. It ignores a failed pass, and does not block.
 func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []Conflict) {
 	if !p.known() || p.Err != nil {
 		return
@@ -138,8 +140,10 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 	// Rebuilding these maps drops the Services that were deleted or have another writer.
 	before := c.pending
 	warned := c.warned
+	outages := c.outages
 	c.pending = map[string]pendingChange{}
 	c.warned = map[string]time.Time{}
+	c.outages = map[netip.Addr]outage{}
 	ours := map[string]writtenChange{}
 	in := newConditionInputs(p, answering, conflicts)
 	in.egress = egressNotes(p, c.o.Datapath)
@@ -149,6 +153,9 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		key := svc.Namespace + "/" + svc.Name
 		observed := c.o.Observed(key)
 		want, known := in.condition(svc, observed)
+		if want.Status != metav1.ConditionTrue { // also if another node writes the condition
+			c.noteOutages(now, in, svc, outages)
+		}
 		if !known {
 			continue
 		}

@@ -93,6 +93,7 @@ func (col collector) Collect(ch chan<- prometheus.Metric) {
 	col.collectConfig(ch, p)
 	col.collectPlan(ch, p)
 	col.collectAnswering(ch)
+	col.collectUnannounced(ch)
 	col.collectGossip(ch, p)
 	col.collectForwarding(ch, p)
 	col.collectLayer2(ch)

@@ -180,6 +180,7 @@ func TestMetrics(t *testing.T) {
 	second.Verdicts[1].Owner, second.Verdicts[1].StandIn = "n2", "n1"
 	second.SysctlsOff = []string{"net.ipv4.ip_forward"}
 	r.Observe(second)
+	r.unannounced = map[netip.Addr]string{netip.MustParseAddr("192.0.2.103"): NotAnswered}
 	r.down = []string{"Nodes"}
 	r.gossip = Gossip{Joins: 3, JoinFailures: 1, Rejected: 4, Garbled: 5, Updates: 6, HealthScore: 2}
 	r.layer2 = Layer2{

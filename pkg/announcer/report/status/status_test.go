@@ -72,13 +72,14 @@ func pass(s plan.Snapshot, before []plan.Verdict) Pass {
 // rig is a Status with fake data sources.
 type rig struct {
 	*Status
-	answering []plan.Announcement
-	moved     []string
-	refused   error
-	down      []string
-	gossip    Gossip
-	layer2    Layer2
-	bgp       []BGPSession
+	answering   []plan.Announcement
+	unannounced map[netip.Addr]string
+	moved       []string
+	refused     error
+	down        []string
+	gossip      Gossip
+	layer2      Layer2
+	bgp         []BGPSession
 }
 
 func newRig() *rig {
@@ -92,6 +93,7 @@ func newRig() *rig {
 		Unreachable:  func() []string { return r.down },
 		LeftOut:      func() map[string]string { return map[string]string{"lo": "Loopback"} },
 		Answering:    func() []plan.Announcement { return r.answering },
+		Unannounced:  func() map[netip.Addr]string { return r.unannounced },
 		Gossip:       func() Gossip { return r.gossip },
 		Layer2:       func() Layer2 { return r.layer2 },
 		BGP:          func() []BGPSession { return r.bgp },
