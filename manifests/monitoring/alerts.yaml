@@ -20,7 +20,11 @@ groups:
     annotations:
       summary: "pool {{ $labels.pool }} has no {{ $labels.family }} address left, and a Service waits for one"
   - alert: CCMBaremetalServicesWaiting
-    expr: max by (reason) (ccm_baremetal_services_waiting) > 0
+    # A Service that only prefers a second family, which its pools do not have, is not counted.
+    expr: >-
+      max by (reason) (ccm_baremetal_services_waiting{reason="PartialFamilies"}
+      - ignoring (reason) group_left () ccm_baremetal_services_single_stack_fallback
+      or ccm_baremetal_services_waiting) > 0
     for: 10m
     labels: {severity: warning}
     annotations:
@@ -65,7 +69,11 @@ groups:
     annotations:
       summary: "no announcer reports to the controller, so the pods of a dead node would keep getting requests"
   - alert: AnnouncerNobodyAnnounces
-    expr: max by (reason) (announcer_addresses{reason=~"NoEligibleNode|NoAdvertisement"}) > 0
+    # The part after "or" is for announcers before v0.9.0, which export only the election's reasons.
+    expr: >-
+      count by (reason) (max by (address, reason) (announcer_unannounced))
+      or max by (reason) (announcer_addresses{reason=~"NoEligibleNode|NoAdvertisement"}
+      unless ignoring (reason) (announcer_unannounced_addresses or announcer_observe_only == 1)) > 0
     for: 2m
     labels: {severity: critical}
     annotations:
@@ -95,11 +103,13 @@ groups:
     annotations:
       summary: "{{ $labels.instance }} does not forward traffic to Services: {{ $labels.cause }}"
   - alert: AnnouncerAddressesWander
-    expr: max(sum by (instance) (increase(announcer_move_causes_total[1h]))) > 3 * max(announcer_services)
+    expr: >-
+      max(sum by (instance) (increase(announcer_move_causes_total{cause!~"released|no endpoints"}[1h])))
+      > 3 * max(sum by (instance) (announcer_addresses))
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "{{ $value | humanize }} address moves in an hour: more than three per Service"
+      summary: "{{ $value | humanize }} address moves in an hour: more than three per address"
   - alert: AnnouncerAddressesUneven
     expr: max(announcer_surplus_addresses > 1 and 3 * announcer_surplus_addresses >= ignoring (reason) announcer_addresses{reason="Owner"})
     for: 30m

@@ -49,6 +49,8 @@ var scenarios = []scenario{
 		ccm_baremetal_pool_services_waiting{pool="a"} _x30 1x59`, []string{"pool a has no IPv4 address left, and a Service waits for one"}},
 	{"Services wait", "CCMBaremetalServicesWaiting", `
 		ccm_baremetal_services_waiting{reason="PoolExhausted"} 2x90`, []string{"2 Services are waiting for an address: PoolExhausted"}},
+	{"an older controller lacks a family", "CCMBaremetalServicesWaiting", `
+		ccm_baremetal_services_waiting{reason="PartialFamilies"} 2x90`, []string{"2 Services are waiting for an address: PartialFamilies"}},
 	{"Services waited for a moment", "CCMBaremetalServicesWaiting", `
 		ccm_baremetal_services_waiting{reason="PoolExhausted"} 0x82 2x5`, nil},
 	{"a configuration was refused", "CCMBaremetalConfigurationStale", `
@@ -72,7 +74,19 @@ var scenarios = []scenario{
 	{"the management cluster restarts", "CCMBaremetalMetal3Unavailable", `
 		ccm_baremetal_metal3_up{instance="a"} 1x84 0x5
 		ccm_baremetal_metal3_hosts{instance="a"} 5x90`, nil},
-	{"no node fits", "AnnouncerNobodyAnnounces", `
+	{"two nodes report one of two addresses", "AnnouncerNobodyAnnounces", `
+		announcer_unannounced{address="192.0.2.1",reason="NextHop",instance="a"} 1x90
+		announcer_unannounced{address="192.0.2.1",reason="NextHop",instance="b"} 1x90
+		announcer_unannounced{address="192.0.2.2",reason="NextHop",instance="b"} 1x90`, []string{"2 addresses are not announced by any node: NextHop"}},
+	{"an older announcer writes the condition during an upgrade", "AnnouncerNobodyAnnounces", `
+		announcer_addresses{reason="NoEligibleNode",instance="old"} 1x90
+		announcer_observe_only{instance="old"} 0x90
+		announcer_addresses{reason="NoEligibleNode",instance="new"} 1x90
+		announcer_unannounced_addresses{instance="new"} 0x90`, []string{"1 addresses are not announced by any node: NoEligibleNode"}},
+	{"an older announcer in a dry run", "AnnouncerNobodyAnnounces", `
+		announcer_addresses{reason="NoEligibleNode",instance="old"} 1x90
+		announcer_observe_only{instance="old"} 1x90`, nil},
+	{"older announcers find no node", "AnnouncerNobodyAnnounces", `
 		announcer_addresses{reason="NoEligibleNode",instance="a"} 3x90
 		announcer_addresses{reason="NoEligibleNode",instance="b"} 3x90`, []string{"3 addresses are not announced by any node: NoEligibleNode"}},
 	{"another node is the owner", "AnnouncerNobodyAnnounces", `
@@ -102,12 +116,12 @@ var scenarios = []scenario{
 		announcer_forwarding_fault{cause="unanswered",instance="n1"} 0x90`, []string{"n1 does not forward traffic to Services: net.ipv4.ip_forward"}},
 	{"a firewall was repaired", "AnnouncerNodeNotForwarding", `
 		announcer_forwarding_fault{cause="unanswered",instance="n1"} 1x80 0x9`, nil},
-	{"a move each minute for ten Services", "AnnouncerAddressesWander", `
+	{"a move each minute for ten addresses", "AnnouncerAddressesWander", `
 		announcer_move_causes_total{cause="machine silent",instance="a"} 0+1x90
-		announcer_services{instance="a"} 10x90`, []string{"60 address moves in an hour: more than three per Service"}},
+		announcer_addresses{reason="Owner",instance="a"} 10x90`, []string{"60 address moves in an hour: more than three per address"}},
 	{"a drain of a node with everything", "AnnouncerAddressesWander", `
 		announcer_move_causes_total{cause="drained",instance="a"} 0x60 10x29
-		announcer_services{instance="a"} 10x90`, nil},
+		announcer_addresses{reason="Owner",instance="a"} 10x90`, nil},
 	{"nodes have rebooted in turn", "AnnouncerAddressesUneven", `
 		announcer_addresses{reason="Owner",instance="n1"} 22x90
 		announcer_addresses{reason="NotOwner",instance="n1"} 8x90
@@ -256,11 +270,22 @@ func groups(t *testing.T, loader *promqltest.LazyLoader) []*rules.Group {
 	return sorted
 }
 
-// play evaluates the rules each minute and returns the summaries of the scenario's
-// alert that fire at the end.
-func play(t *testing.T, s scenario) []string {
+// play returns the sorted summaries of the scenario's alert that fire at the end.
+func play(t *testing.T, s scenario) (summaries []string) {
 	t.Helper()
-	loader := load(t, s.series)
+	for _, a := range firing(t, s.series) {
+		if a.Labels.Get("alertname") == s.alert {
+			summaries = append(summaries, a.Annotations.Get("summary"))
+		}
+	}
+	slices.Sort(summaries)
+	return summaries
+}
+
+// firing evaluates the rules on series each minute, and returns the alerts that fire at the end.
+func firing(t *testing.T, series string) []*rules.Alert {
+	t.Helper()
+	loader := load(t, series)
 	all := groups(t, loader)
 	for _, g := range all {
 		for _, r := range g.Rules() {
@@ -277,23 +302,18 @@ func play(t *testing.T, s scenario) []string {
 			}
 		})
 	}
-	var fire []string
+	var fire []*rules.Alert
 	for _, g := range all {
 		for _, r := range g.Rules() {
 			if r.LastError() != nil {
 				t.Error(fmt.Errorf("%s: %w", r.Name(), r.LastError()))
 			}
-			alerting := r.(*rules.AlertingRule)
-			if r.Name() != s.alert {
-				continue
-			}
-			for _, a := range alerting.ActiveAlerts() {
+			for _, a := range r.(*rules.AlertingRule).ActiveAlerts() {
 				if a.State == rules.StateFiring {
-					fire = append(fire, a.Annotations.Get("summary"))
+					fire = append(fire, a)
 				}
 			}
 		}
 	}
-	slices.Sort(fire)
 	return fire
 }

@@ -141,7 +141,7 @@ func exists(t *testing.T, all map[string]metric, where, expression string) {
 // labelsUsed returns the labels by which an expression selects or groups a metric. It ignores that an
 // inner aggregation may drop a label, which affects none of our expressions.
 func labelsUsed(selector *parser.VectorSelector, path []parser.Node) []string {
-	var out []string
+	var out, grouping []string
 	for _, m := range selector.LabelMatchers {
 		if m.Name != "__name__" {
 			out = append(out, m.Name)
@@ -149,10 +149,16 @@ func labelsUsed(selector *parser.VectorSelector, path []parser.Node) []string {
 	}
 	for _, above := range path {
 		if a, ok := above.(*parser.AggregateExpr); ok && !a.Without {
-			out = append(out, a.Grouping...)
+			grouping = append(grouping, a.Grouping...)
+		}
+		// The right side of a match need not have the labels that the match ignores.
+		b, ok := above.(*parser.BinaryExpr)
+		onRight := ok && selector.PosRange.Start >= b.RHS.PositionRange().Start
+		if onRight && b.VectorMatching != nil && !b.VectorMatching.On {
+			grouping = slices.DeleteFunc(grouping, func(l string) bool { return slices.Contains(b.VectorMatching.MatchingLabels, l) })
 		}
 	}
-	return out
+	return append(out, grouping...)
 }
 
 func TestAlertsUseMetricsThatExist(t *testing.T) {

@@ -62,7 +62,7 @@ type collector struct {
 
 	controller *Controller
 
-	size, used, cooling, refused, waiting, moving, decisions, patches, duplicates, repairs, restored *metrics.Desc
+	size, used, cooling, refused, waiting, fallback, moving, decisions, patches, duplicates, repairs, restored *metrics.Desc
 }
 
 // newLatency returns the allocation latency histogram. Its buckets distinguish immediate
@@ -89,6 +89,7 @@ func (c *Controller) Collector() metrics.StableCollector {
 		cooling:    metric("pool_addresses_cooling", "Recently freed addresses, which are allocated last.", "pool", "family"),
 		refused:    metric("pool_services_waiting", "Services that have no address because this pool is full.", "pool"),
 		waiting:    metric("services_waiting", "Services with unmet requests, by reason.", "reason"),
+		fallback:   metric("services_single_stack_fallback", "PreferDualStack Services whose pools offer one family."),
 		moving:     metric("services_moving", "Services queued for onMismatch: reassign."),
 		decisions:  metric("decisions_total", "Allocation decisions, by reason.", "reason"),
 		patches:    metric("service_patches_total", "Status patches, by result.", "result"),
@@ -100,7 +101,7 @@ func (c *Controller) Collector() metrics.StableCollector {
 
 // DescribeWithStability implements metrics.StableCollector.
 func (c *collector) DescribeWithStability(ch chan<- *metrics.Desc) {
-	for _, d := range []*metrics.Desc{c.size, c.used, c.cooling, c.refused, c.waiting, c.moving, c.decisions, c.patches, c.duplicates, c.repairs, c.restored} {
+	for _, d := range []*metrics.Desc{c.size, c.used, c.cooling, c.refused, c.waiting, c.fallback, c.moving, c.decisions, c.patches, c.duplicates, c.repairs, c.restored} {
 		ch <- d
 	}
 }
@@ -125,6 +126,7 @@ func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
 	for _, reason := range sortedReasons(state.Waiting) {
 		gauge(c.waiting, float64(state.Waiting[reason]), string(reason))
 	}
+	gauge(c.fallback, float64(state.SingleStackFallbacks))
 	gauge(c.moving, float64(c.controller.reassignLimiter.waiting(time.Now())))
 	counts := &c.controller.counts
 	decisions := counts.decisionsByReason()

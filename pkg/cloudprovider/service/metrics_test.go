@@ -19,7 +19,8 @@ import (
 
 var stable = []string{"ccm_baremetal_pool_addresses", "ccm_baremetal_pool_addresses_used", "ccm_baremetal_pool_addresses_cooling",
 	"ccm_baremetal_pool_services_waiting", "ccm_baremetal_services_waiting", "ccm_baremetal_services_moving", "ccm_baremetal_service_patches_total",
-	"ccm_baremetal_duplicate_addresses_total", "ccm_baremetal_status_repairs_total", "ccm_baremetal_restored_services"}
+	"ccm_baremetal_duplicate_addresses_total", "ccm_baremetal_status_repairs_total", "ccm_baremetal_restored_services",
+	"ccm_baremetal_services_single_stack_fallback"}
 
 // The two metrics whose values depend on timing.
 const (
