@@ -38,6 +38,7 @@ func (a *Allocator) Resync(requests []Request, committed map[Key][]netip.Addr, n
 		return cmp.Or(cmp.Compare(x.group, y.group), byAge(x.service, y.service))
 	})
 	for _, e := range entries {
+		a.freePlanned(e.service)
 		a.decide(a.learn(*e.latest))
 		if e.cancelled && !e.reassigned {
 			cancelled = append(cancelled, e.key)
@@ -60,7 +61,7 @@ type resyncEntry struct {
 type resyncGroup int
 
 const (
-	groupCancelled resyncGroup = iota // first, so that no other Service takes its planned addresses
+	groupCancelled resyncGroup = iota // first, so that others can have the planned addresses it leaves
 	groupWaiting                      // its request is not met yet
 	groupServed                       // at most, it exchanges one working address for another
 )
@@ -143,14 +144,25 @@ func (a *Allocator) cancel(s *service, r Request, committed []netip.Addr) bool {
 	return true
 }
 
-// releasePlanned releases a dropped address that never reached the status of s, and remembers it
-// for the next decision. The address had no traffic, so it needs no cool-down.
+// releasePlanned releases a dropped address that never reached the status of s, but keeps it out of
+// the free ranges until s is decided again. Otherwise a Service that has lost its own planned address
+// would take the next Service's, and so on.
 func (a *Allocator) releasePlanned(s *service, addr netip.Addr) {
 	a.planned[s] = append(a.planned[s], addr)
 	a.release(s, addr)
-	if a.allocations[addr] == nil {
-		delete(a.cooling, addr)
-		a.markReady(addr)
+	if seg := a.segmentOf(addr); seg != nil {
+		seg.free.cooling.cut(single(addr))
+	}
+}
+
+// freePlanned returns the planned addresses of s to the free ranges. They had no traffic, so they
+// need no cool-down.
+func (a *Allocator) freePlanned(s *service) {
+	for _, addr := range a.planned[s] {
+		if a.allocations[addr] == nil {
+			delete(a.cooling, addr)
+			a.markReady(addr)
+		}
 	}
 }
 

@@ -142,3 +142,25 @@ func TestResyncMovesTheServiceWhosePortWasEdited(t *testing.T) {
 		api.wantAddress(t, "web/edited", "192.0.2.11")
 	})
 }
+
+func TestLostTargetChangesNoOtherMove(t *testing.T) {
+	for name, rival := range map[string]*v1.Service{
+		"unmanaged": lb("rival", ofOtherClass, showing("198.51.100.1")),
+		"requested": lb("rival", requesting("198.51.100.1")),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				api, l := fullPool(t)
+				l.edit(t, movers("60s"))
+				api.create(rival)
+				synctest.Wait()
+				l.enqueueResync()
+				time.Sleep(time.Hour)
+				api.wantAddress(t, "web/s11", "198.51.100.10")
+				for i := 12; i < 20; i++ {
+					api.wantAddress(t, fmt.Sprint("web/s", i), fmt.Sprint("198.51.100.", i-10))
+				}
+			})
+		})
+	}
+}
