@@ -20,7 +20,7 @@ func (a *Allocator) Resync(requests []Request, committed map[Key][]netip.Addr, n
 	a.expireCooldowns(now)
 	a.planned = map[*service][]netip.Addr{}
 	entries := a.registerAll(requests)
-	for _, e := range entries {
+	for _, e := range formerSharersLast(entries) {
 		addresses, known := committed[e.key]
 		if known {
 			e.cancelled = a.cancel(e.service, *e.latest, addresses)
@@ -107,6 +107,20 @@ func (a *Allocator) registerAll(requests []Request) []*resyncEntry {
 	return entries
 }
 
+// formerSharersLast returns entries with the Services that had to stop sharing at the end, so that
+// the other Services take their shared addresses back first.
+func formerSharersLast(entries []*resyncEntry) []*resyncEntry {
+	var stayed, left []*resyncEntry
+	for _, e := range entries {
+		if e.leftSharing {
+			left = append(left, e)
+		} else {
+			stayed = append(stayed, e)
+		}
+	}
+	return append(stayed, left...)
+}
+
 // cancel returns s to its committed addresses, and reports whether it had others. It does not take
 // back an address that s has lost to another Service. It does nothing if s has no claim to a
 // committed address, because someone else has then written the status, which will be repaired.
@@ -130,7 +144,7 @@ func (a *Allocator) cancel(s *service, r Request, committed []netip.Addr) bool {
 		s.precedence = precedenceOf(r)
 	}
 	for _, addr := range committed {
-		if slices.Contains(s.dropped, addr) && len(a.conflictingUsers(s, addr)) == 0 {
+		if slices.Contains(s.dropped, addr) && a.mayTakeBack(s, addr) {
 			a.acquire(s, addr)
 		}
 	}
@@ -141,6 +155,18 @@ func (a *Allocator) cancel(s *service, r Request, committed []netip.Addr) bool {
 		}
 	}
 	s.restoreHistories(r)
+	return true
+}
+
+// mayTakeBack reports whether s may return to addr, which it has dropped: each Service on addr
+// matches s, or may share with it during a grace period.
+func (a *Allocator) mayTakeBack(s *service, addr netip.Addr) bool {
+	for _, u := range a.conflictingUsers(s, addr) {
+		inGrace := !s.leftSharing && (s.graceEnds != 0 || u.graceEnds != 0)
+		if !inGrace || !s.mayShareDuringGrace(u) {
+			return false
+		}
+	}
 	return true
 }
 

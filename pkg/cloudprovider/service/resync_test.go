@@ -164,3 +164,32 @@ func TestLostTargetChangesNoOtherMove(t *testing.T) {
 		})
 	}
 }
+
+func TestUndoReturnsASharedIPToTheUneditedService(t *testing.T) {
+	for name, edit := range map[string]func(*v1.Service){
+		"port": sharingBy(lbrequest.AnnotationSharingKey, "k", 81),
+		"key":  sharingBy(lbrequest.AnnotationSharingKey, "other", 80),
+	} {
+		for _, undoAfter := range []time.Duration{time.Second, 40 * time.Second} { // the grace period is 30 s
+			t.Run(fmt.Sprint(name, "/", undoAfter), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					api := newAPIServer()
+					api.create(lb("first"))
+					api.create(lb("edited", sharingBy(lbrequest.AnnotationSharingKey, "k", 80)))
+					api.create(lb("unedited", sharingBy(lbrequest.AnnotationSharingKey, "k", 81)))
+					l := lead(t, api, pool(10))
+					time.Sleep(time.Minute)
+					l.edit(t, toNewPool)
+					api.edit(t, "web/edited", edit)
+					time.Sleep(undoAfter)
+					l.edit(t, pool(10))
+					time.Sleep(time.Hour)
+					api.wantAddress(t, "web/unedited", "192.0.2.11")
+					if api.address(t, "web/edited") == "192.0.2.11" {
+						t.Error("the edited Service still shares the IP")
+					}
+				})
+			})
+		}
+	}
+}
