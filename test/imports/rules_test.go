@@ -350,7 +350,7 @@ var ours = map[string][]string{
 // foreign lists the third-party import prefixes that each package must not import directly.
 var foreign = map[string][]string{
 	"pkg/announcer/speaker/l2":    {"k8s.io/", "github.com/vishvananda/", "github.com/hashicorp/"},
-	"pkg/announcer/speaker/bgp":   {"k8s.io/", "github.com/vishvananda/", "github.com/hashicorp/", "github.com/mdlayher/"},
+	"pkg/announcer/speaker/bgp":   {"k8s.io/", "github.com/vishvananda/", "github.com/hashicorp/", "github.com/mdlayher/arp", "github.com/mdlayher/ndp", "github.com/mdlayher/packet"},
 	"pkg/announcer/speaker/bfd":   {"k8s.io/", "github.com/vishvananda/", "github.com/hashicorp/", "github.com/mdlayher/"},
 	"pkg/announcer/health/gossip": {"k8s.io/", "github.com/mdlayher/"},
 	"pkg/announcer/observe/links": {"k8s.io/"},

@@ -7,8 +7,8 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"syscall"
 
+	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -25,34 +25,35 @@ const allLinks = 0
 // listAddresses returns the addresses of an interface in the kernel's order. Package net reports no
 // flags, and dumps the whole node's addresses for each interface. That takes seconds with a veth
 // for each pod and an address for each Service.
-func listAddresses(s *netlinkSocket, link int) ([]address, error) {
+func listAddresses(socket *netlink.Conn, link int) ([]address, error) {
+	messages, err := dump(socket, unix.RTM_GETADDR, unix.IfAddrmsg{Index: uint32(link)})
+	if err != nil {
+		return nil, fmt.Errorf("list the node's addresses: %w", err)
+	}
 	var out []address
-	err := s.dump(unix.RTM_GETADDR, unix.IfAddrmsg{Index: uint32(link)}, func(m syscall.NetlinkMessage) {
+	for _, m := range messages {
 		if a := parseAddress(m); a.IsValid() && (link == allLinks || a.link == link) {
 			out = append(out, a)
 		}
-	})
-	if err != nil {
-		return nil, fmt.Errorf("list the node's addresses: %w", err)
 	}
 	return out, nil
 }
 
 // parseAddress decodes an RTM_NEWADDR message. The result is invalid if m has no IP address.
-func parseAddress(m syscall.NetlinkMessage) address {
+func parseAddress(m netlink.Message) address {
 	var header unix.IfAddrmsg
 	if _, err := binary.Decode(m.Data, binary.NativeEndian, &header); err != nil {
 		return address{}
 	}
-	attributes, err := syscall.ParseNetlinkRouteAttr(&m)
+	attributes, err := netlink.NewAttributeDecoder(m.Data[unix.SizeofIfAddrmsg:])
 	if err != nil {
 		return address{}
 	}
 	var ip netip.Addr
-	for _, a := range attributes {
+	for attributes.Next() {
 		// If both are present, IFA_ADDRESS may be the other end of a point-to-point link.
-		if a.Attr.Type == unix.IFA_LOCAL || (a.Attr.Type == unix.IFA_ADDRESS && !ip.IsValid()) {
-			ip, _ = netip.AddrFromSlice(a.Value)
+		if kind := attributes.Type(); kind == unix.IFA_LOCAL || (kind == unix.IFA_ADDRESS && !ip.IsValid()) {
+			ip, _ = netip.AddrFromSlice(attributes.Bytes())
 		}
 	}
 	return address{netip.PrefixFrom(ip, int(header.Prefixlen)), int(header.Index), header.Flags}
@@ -60,7 +61,7 @@ func parseAddress(m syscall.NetlinkMessage) address {
 
 // sourceLink is the interface that has a session's source address.
 type sourceLink struct {
-	socket *netlinkSocket
+	socket *netlink.Conn
 	source netip.Addr
 	index  int // where source was found first; allLinks until then
 }

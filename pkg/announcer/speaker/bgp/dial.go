@@ -38,10 +38,10 @@ type Transport struct {
 
 // Close closes the connection, and the socket that reads its interface's addresses.
 func (t Transport) Close() error {
-	if t.link != nil {
-		defer t.link.socket.close()
+	if t.link == nil {
+		return t.Conn.Close()
 	}
-	return t.Conn.Close()
+	return errors.Join(t.Conn.Close(), t.link.socket.Close())
 }
 
 // local returns the connection's source address.

@@ -63,7 +63,7 @@ func ownAddresses() ([][]netip.Prefix, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer socket.close()
+	defer func() { _ = socket.Close() }()
 	addresses, err := listAddresses(socket, allLinks)
 	if err != nil {
 		return nil, err

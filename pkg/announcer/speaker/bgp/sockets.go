@@ -3,7 +3,6 @@ package bgp
 import (
 	"encoding/binary"
 	"net/netip"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -56,19 +55,20 @@ func connectedSources(t Target) []netip.Addr {
 
 // establishedSockets lists the established TCP sockets with the given ports, which needs no
 // privileges. The kernel filters them, so this is much faster on a busy node than /proc/net/tcp. An
-// error ends the list early, because the result only serves a diagnosis.
+// error gives an empty list, because the result only serves a diagnosis.
 func establishedSockets(family uint8, ports socketID) (sockets []socketInfo) {
 	socket, err := openNetlink(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return nil
 	}
-	defer socket.close()
+	defer func() { _ = socket.Close() }()
 	request := socketRequest{Family: family, Protocol: unix.IPPROTO_TCP, States: 1 << unix.BPF_TCP_ESTABLISHED, ID: ports}
-	_ = socket.dump(unix.SOCK_DIAG_BY_FAMILY, request, func(m syscall.NetlinkMessage) {
+	messages, _ := dump(socket, unix.SOCK_DIAG_BY_FAMILY, request)
+	for _, m := range messages {
 		var s socketInfo
 		if _, err := binary.Decode(m.Data, binary.NativeEndian, &s); err == nil {
 			sockets = append(sockets, s)
 		}
-	})
+	}
 	return sockets
 }
