@@ -36,7 +36,7 @@ func TestRealKernelOutOfMemoryFailsOneWrite(t *testing.T) {
 	if kernel.EmulateAlways(t) {
 		return
 	}
-	table := newTestTable(t, "test")
+	table := NewTable(nftables.TableFamilyIPv4, "test")
 	if err := table.open(); err != nil {
 		t.Fatal(err)
 	}
@@ -53,9 +53,10 @@ func TestRealKernelOutOfMemoryFailsOneWrite(t *testing.T) {
 				t.Fatalf("Set: %v, want %v", err, want)
 			}
 		case <-time.After(10 * time.Second):
-			panic("Set hangs") // t.Fatal would hang too, in Close
+			t.Fatal("Set hangs")
 		}
 	}
+	table.Close() // not deferred, because it could wait for a Set that hangs
 }
 
 // The kernel runs one transaction at a time, and needs quadratic time for one with many sets.
