@@ -2,7 +2,6 @@ package decide
 
 import (
 	"net/netip"
-	"slices"
 	"time"
 )
 
@@ -16,8 +15,7 @@ const timeWait = 2 * time.Minute
 // another node. The next move can bring its packets to this node. conntrack mistakes them for
 // invalid packets of the closed connection, so they are not relayed, and the new connection hangs.
 //
-// A flush has a cost on a node that still gets new connections. It frees SNAT ports that the pod
-// still has in TIME_WAIT, and a connection that is given such a port may have to repeat its SYN.
+// A flush reads the whole conntrack table, so it is skipped where no connection can hang.
 func (h History) ClosedToFlush(node string, before History) map[netip.Addr]bool {
 	addresses := map[netip.Addr]bool{}
 	for address, was := range before {
@@ -29,9 +27,7 @@ func (h History) ClosedToFlush(node string, before History) map[netip.Addr]bool 
 }
 
 func flushes(node string, was, is Holders) bool {
-	before, after := was.receivers(), is.receivers()
-	isOther := func(name string) bool { return name != node }
-	elsewhere := slices.ContainsFunc(before, isOther) || slices.ContainsFunc(after, isOther)
+	elsewhere := was.hasReceiverBesides(node) || is.hasReceiverBesides(node)
 	switch {
 	case was.includes(node) && !elsewhere:
 		// No client can have reused a port through another node. The flush can wait for a move, as
@@ -41,10 +37,10 @@ func flushes(node string, was, is Holders) bool {
 		// This is the first step of a new announcer. The previous one may have exited during a
 		// flush, or the address may have moved since, unless the routers have kept its route.
 		_, routeKept := was.Restarting[node]
-		return !routeKept || !slices.Contains(after, node)
-	case !was.includes(node), slices.Equal(before, after):
+		return !routeKept || !is.receives(node)
+	case !was.includes(node), was.sameReceivers(is):
 		return false
-	case slices.Contains(before, node) && slices.Contains(after, node):
+	case was.receives(node) && is.receives(node):
 		// With BGP, the router may rehash its ECMP flows. A single move does no harm, and a flush
 		// on a node that gets new connections could race with a client that is reusing a port.
 		return is.Moved.Sub(was.Moved) < timeWait

@@ -26,7 +26,7 @@ func nodeAddress(i int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, b
 
 // cluster returns n1's snapshot of a cluster with the nodes n1, n2 and so on, and a Service with
 // policy Local.
-func cluster(t *testing.T, nodes int, configYAML string) plan.Snapshot {
+func cluster(t testing.TB, nodes int, configYAML string) plan.Snapshot {
 	t.Helper()
 	c, err := config.Load([]byte("apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\n" +
 		"pools: [{name: open, addresses: [192.0.2.100-192.0.2.109], egress: true}, {name: closed, addresses: [192.0.2.110]}]\n" + configYAML))

@@ -102,13 +102,16 @@ func Want(p Plan, h History) Table {
 type segment struct {
 	self string
 	of   map[string][]netip.Addr // by node, at most one IP per family
+
+	// cachedReachable calls reachable for one family. Its results must not be modified.
+	cachedReachable map[config.Family]func(nodes []string) []string
 }
 
 func newSegment(s plan.Snapshot) segment {
 	onLink := func(a netip.Addr) bool {
 		return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.Up && inSubnet(l, a) })
 	}
-	near := segment{s.Node, map[string][]netip.Addr{}}
+	near := segment{s.Node, map[string][]netip.Addr{}, map[config.Family]func([]string) []string{}}
 	for _, n := range s.Nodes {
 		usable := slices.DeleteFunc(slices.Clone(n.Addresses), func(a netip.Addr) bool { return !onLink(a) })
 		if n.Name == s.Node { // this node's IP may be on a loopback
@@ -119,6 +122,9 @@ func newSegment(s plan.Snapshot) segment {
 				near.of[n.Name] = append(near.of[n.Name], a)
 			}
 		}
+	}
+	for _, family := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
+		near.cachedReachable[config.FamilyOf(family)] = cacheLast(func(nodes []string) []string { return near.reachable(nodes, family) })
 	}
 	return near
 }
@@ -134,24 +140,28 @@ func (s segment) address(node string, family netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
+// reachable returns the nodes that have a directly reachable IP of the same address family as family.
+func (s segment) reachable(nodes []string, family netip.Addr) []string {
+	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !s.address(node, family).IsValid() })
+}
+
 // entry returns the table entry for a Service IP. If connection draining is on, it includes the
 // draining nodes in h, and the nodes to which this node relays packets of unknown connections.
 func (s segment) entry(a address, h Holders) Entry {
-	e := Entry{Address: a.Address, Ports: a.Ports, Gateways: a.Gateways, Served: slices.Contains(h.Serving, s.self)}
+	e := Entry{Address: a.Address, Ports: a.Ports, Gateways: a.Gateways, Served: containsSorted(h.Serving, s.self)}
 	e.Owned = a.Owner == s.self
 	if a.Linger == 0 {
 		return e
 	}
-	far := func(node string) bool { return !s.address(node, a.Address).IsValid() }
-	former := slices.DeleteFunc(slices.Sorted(maps.Keys(h.Former)), far)
+	former := s.reachable(slices.Sorted(maps.Keys(h.Former)), a.Address)
 	for _, node := range former {
 		e.Former = append(e.Former, Former{node, s.address(node, a.Address), h.Former[node]})
 	}
 	// The serving nodes are in the chain too, because a router that loses one ECMP next hop may
 	// rehash the connections of the remaining next hops.
-	chain := append(slices.DeleteFunc(slices.Clone(h.Serving), far), former...)
-	if len(chain) > MaxChain {
-		chain = former[:min(len(former), MaxChain)]
+	chain := former[:min(len(former), MaxChain)]
+	if serving := s.cachedReachable[config.FamilyOf(a.Address)](h.Serving); len(serving)+len(former) <= MaxChain {
+		chain = append(chain, serving...)
 	}
 	slices.Sort(chain)
 	for _, node := range slices.Backward(chain) {

@@ -31,7 +31,7 @@ type Holders struct {
 func (h Holders) includes(node string) bool {
 	_, former := h.Former[node]
 	_, suspended := h.Suspended[node]
-	return former || suspended || slices.Contains(h.receivers(), node)
+	return former || suspended || h.receives(node)
 }
 
 // allSuspended reports whether no node serves or drains the IP, and only unreachable nodes, which
@@ -62,20 +62,20 @@ func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
 		end := now.Add(a.Linger)
 		before := h[a.Address]
 		holders := Holders{Serving: a.Serving, Owner: a.Owner, Moved: before.Moved, Restarting: before.nextRestarting(now, a, restarts)}
-		if before.Moved.IsZero() || !slices.Equal(before.receivers(), holders.receivers()) {
+		if before.Moved.IsZero() || !before.sameReceivers(holders) {
 			holders.Moved = now
 		}
 		keep := func(node string, until time.Time, suspend bool) {
 			until = earlier(until, end) // linger may have been shortened
 			switch {
-			case slices.Contains(a.Serving, node), !until.After(now), a.Behind[node] == plan.LinkDown:
+			case containsSorted(a.Serving, node), !until.After(now), a.Behind[node] == plan.LinkDown:
 			case suspend, !members[node] && silent[node]:
 				holders.Suspended = withNode(holders.Suspended, node, until)
 			default:
 				holders.Former = withNode(holders.Former, node, until)
 			}
 		}
-		for _, node := range before.Serving {
+		for node := range difference(before.Serving, a.Serving) {
 			keep(node, end, died[node])
 		}
 		for node, until := range before.Former {

@@ -16,12 +16,14 @@ func unrelayable(p Plan, h History) (families []config.Family) {
 		distant := distantMembers(p.snapshot, family)
 		cannotRelay := func(node string) bool { return distant[node] }
 		canRelay := func(node string) bool { return node != self && !distant[node] }
+		noneCanRelay := cacheLast(func(nodes []string) bool {
+			return slices.ContainsFunc(nodes, cannotRelay) && !slices.ContainsFunc(nodes, canRelay)
+		})
 		isAffected := func(a address) bool {
 			if a.Linger == 0 || config.FamilyOf(a.Address) != family {
 				return false
 			}
-			nodes := a.successors(self, h[a.Address])
-			return slices.ContainsFunc(nodes, cannotRelay) && !slices.ContainsFunc(nodes, canRelay)
+			return noneCanRelay(a.successors(self, h[a.Address]))
 		}
 		if len(distant) > 0 && slices.ContainsFunc(p.addresses, isAffected) {
 			families = append(families, family)

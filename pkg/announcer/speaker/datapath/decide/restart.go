@@ -100,22 +100,12 @@ func (h Holders) nextRestarting(now time.Time, a address, times map[string]time.
 	}
 	for node, keptFor := range times {
 		until := h.Restarting[node]
-		if slices.Contains(h.Serving, node) {
+		if containsSorted(h.Serving, node) {
 			until = now.Add(keptFor)
 		}
-		if until.After(now) && !slices.Contains(a.Serving, node) {
+		if until.After(now) && !containsSorted(a.Serving, node) {
 			next = withNode(next, node, until)
 		}
 	}
 	return next
-}
-
-// receivers returns the nodes to which the network sends the address's packets, sorted.
-func (h Holders) receivers() []string {
-	if len(h.Restarting) == 0 {
-		return h.Serving
-	}
-	nodes := slices.AppendSeq(slices.Clone(h.Serving), maps.Keys(h.Restarting))
-	slices.Sort(nodes)
-	return nodes
 }
