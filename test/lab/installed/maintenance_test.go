@@ -49,12 +49,8 @@ const (
 	rebootTransferTime = 35 * time.Second
 
 	// bootTime is how long a rebooting node is off the network: less than any firmware needs. The lab
-	// alone needs only 0.2 s, which is the known fault reboot-within-a-second.
+	// alone needs only 0.2 s, which the other nodes cannot tell from a pause.
 	bootTime = 2 * time.Second
-
-	// maxRepeatedAfterFlush bounds the known fault syn-repeated-after-two-moves, in 1,000 connections.
-	// It is the share of the SNAT ports that the pod has in TIME_WAIT, which lasts a minute.
-	maxRepeatedAfterFlush = 1000.0 * newConnectionRate * 60 / (65536 - 1024)
 )
 
 // A busyCluster has the nftables rules, and two Services under load.
@@ -73,12 +69,12 @@ func TestMaintenanceUnderTraffic(t *testing.T) {
 		c := newBusyCluster(t, configuration+"advertisements: [{layer2: {}, nodeSelector: kubernetes.io/hostname!=n3}]\n")
 		// Both IPs start on n2. Its drain moves them to n1, and the reboot moves them back.
 		c.Enter(t, checkout(t), "kubectl baremetal drain n1\nkubectl baremetal undrain n1")
-		c.maintain(t, false)
+		c.maintain(t)
 	})
 	t.Run("BGP", func(t *testing.T) {
 		c := newBusyCluster(t, ecmp.ProductConfig)
 		ecmp.Start(t, c.Lab, ecmp.RouterConfig(t)).WaitNextHops(t, 3, c.single, c.local)
-		c.maintain(t, true)
+		c.maintain(t)
 	})
 }
 
@@ -100,8 +96,8 @@ func newBusyCluster(t *testing.T, config string) busyCluster {
 }
 
 // maintain runs the operations one after the other, so each finds the closed connections of the
-// previous ones. The operations that may hit the known fault come last.
-func (c busyCluster) maintain(t *testing.T, byBGP bool) {
+// previous ones.
+func (c busyCluster) maintain(t *testing.T) {
 	for _, address := range []netip.Addr{c.single, c.local} {
 		expect.Must(t, c.WaitSteady(expect.Bounded(t), urlOf(address)))
 	}
@@ -109,25 +105,18 @@ func (c busyCluster) maintain(t *testing.T, byBGP bool) {
 		name         string
 		do           func(*testing.T)
 		transferTime time.Duration // zero: as long as the other clients
-		movesTwice   bool          // a node gets new connections soon after a conntrack flush
 	}{
 		{name: "Undisturbed", do: func(*testing.T) {}},
 		{name: "ConfigurationEdit", do: c.shortenLinger},
 		{name: "Rollout", do: c.restartAnnouncers},
-		{name: "Drain", do: c.drainAndUndrain, movesTwice: byBGP},
-		{name: "Reboot", do: c.rebootByRecipe, transferTime: rebootTransferTime, movesTwice: true},
+		{name: "Drain", do: c.drainAndUndrain},
+		{name: "Reboot", do: c.rebootByRecipe, transferTime: rebootTransferTime},
 	} {
 		t.Run(operation.name, func(t *testing.T) {
 			clients := c.startLoad(t, operation.transferTime)
 			operation.do(t)
 			time.Sleep(aftermath)
-			repeated := clients.stop(t)
-			err := promises.RepeatedSYNs.Check(repeated)
-			if err != nil && operation.movesTwice && repeated <= maxRepeatedAfterFlush {
-				promises.Known("syn-repeated-after-two-moves").Seen(t, err)
-				return
-			}
-			expect.Must(t, err)
+			expect.Must(t, promises.RepeatedSYNs.Check(clients.stop(t)))
 		})
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/netip"
 	"time"
+
+	"github.com/vishvananda/netlink/nl"
 )
 
 // maxFlushPause caps the pause between two flushes, which grows with the duration of the last flush
@@ -65,9 +67,23 @@ func (rec *Reconciler) flushClosedSoon(addresses map[netip.Addr]bool) {
 
 // FlushClosed deletes the conntrack entries of closed TCP connections that use one of the
 // addresses, either as the client's destination or as a pod's egress IP.
+//
+// The SNAT port of a masqueraded connection stays reserved. The pod may still have that port in
+// TIME_WAIT, and would reject the first SYN of another client that is given the port.
 func (*Kernel) FlushClosed(ctx context.Context, addresses map[netip.Addr]bool) error {
 	matches := func(f flow) bool { return f.closed() && f.belongsTo(addresses) }
-	if err := changeFlows(ctx, matches, conntrack.delete); err != nil {
+	flush := func(c conntrack, f flow) error {
+		if err := c.delete(f); err != nil {
+			return err
+		}
+		// A reserved port of an egress IP would match the packets that must be relayed.
+		_, snatAddress := f.ends(nl.CTA_TUPLE_REPLY)
+		if f.number(nl.CTA_STATUS)&statusSNAT != 0 && !addresses[snatAddress] {
+			_ = c.reserveSNATPort(f) // a failure costs at most one repeated SYN
+		}
+		return nil
+	}
+	if err := changeFlows(ctx, matches, flush); err != nil {
 		return fmt.Errorf("delete closed connections from conntrack: %w", err)
 	}
 	return nil

@@ -20,14 +20,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// openFromOnePort connects to each address, always from the same port.
+const reusedPort = 20000
+
+// openFromOnePort connects to each address from reusedPort.
 func openFromOnePort(from *wire.Host, addresses []netip.Addr, port uint16) (talks []*talk) {
 	from.T.Helper()
 	reuse := func(_, _ string, c syscall.RawConn) (err error) {
 		failed := c.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) })
 		return errors.Join(failed, err)
 	}
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{Port: 20000}, Control: reuse, Timeout: waitTimeout}
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{Port: reusedPort}, Control: reuse, Timeout: waitTimeout}
 	for _, address := range addresses {
 		t := &talk{}
 		var err error
@@ -113,7 +115,6 @@ func TestConnectionThatReusesAPortSurvivesTheReturnOfACrashedAnnouncer(t *testin
 	l.alive("after the return", talks)
 }
 
-// The entries keep SNAT from reusing ports that the pod has in TIME_WAIT.
 func TestOwnerKeepsClosedConnectionsThroughARestart(t *testing.T) {
 	l := newLAN(t, 2, "")
 	n1 := l.nodes[0]

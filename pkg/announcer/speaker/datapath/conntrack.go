@@ -42,13 +42,18 @@ func (f flow) at(path ...uint16) []byte {
 	return b
 }
 
+// addressTypes returns the attribute types of a tuple's source and destination IPs.
+func (f flow) addressTypes() (source, destination uint16) {
+	if f.family == unix.AF_INET6 {
+		return nl.CTA_IP_V6_SRC, nl.CTA_IP_V6_DST
+	}
+	return nl.CTA_IP_V4_SRC, nl.CTA_IP_V4_DST
+}
+
 // ends returns the source and destination IPs of one direction of the flow. tuple is CTA_TUPLE_ORIG
 // or CTA_TUPLE_REPLY.
 func (f flow) ends(tuple uint16) (source, destination netip.Addr) {
-	from, to := uint16(nl.CTA_IP_V4_SRC), uint16(nl.CTA_IP_V4_DST)
-	if f.family == unix.AF_INET6 {
-		from, to = nl.CTA_IP_V6_SRC, nl.CTA_IP_V6_DST
-	}
+	from, to := f.addressTypes()
 	source, _ = netip.AddrFromSlice(f.at(tuple, nl.CTA_TUPLE_IP, from))
 	destination, _ = netip.AddrFromSlice(f.at(tuple, nl.CTA_TUPLE_IP, to))
 	return source, destination
@@ -122,6 +127,22 @@ func (f flow) request(kind int) *nl.NetlinkRequest {
 	return request
 }
 
+// translatedTuple encodes the flow's original direction as it is after NAT, which is the inverse of
+// its reply tuple.
+func (f flow) translatedTuple() *nl.RtAttr {
+	const reply = nl.CTA_TUPLE_REPLY
+	from, to := f.addressTypes()
+	tuple := nl.NewRtAttr(nl.CTA_TUPLE_ORIG|unix.NLA_F_NESTED, nil)
+	ips := tuple.AddRtAttr(nl.CTA_TUPLE_IP|unix.NLA_F_NESTED, nil)
+	ips.AddRtAttr(int(from), f.at(reply, nl.CTA_TUPLE_IP, to))
+	ips.AddRtAttr(int(to), f.at(reply, nl.CTA_TUPLE_IP, from))
+	ports := tuple.AddRtAttr(nl.CTA_TUPLE_PROTO|unix.NLA_F_NESTED, nil)
+	ports.AddRtAttr(nl.CTA_PROTO_NUM, []byte{f.protocol()})
+	ports.AddRtAttr(nl.CTA_PROTO_SRC_PORT, f.at(reply, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_DST_PORT))
+	ports.AddRtAttr(nl.CTA_PROTO_DST_PORT, f.at(reply, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_SRC_PORT))
+	return tuple
+}
+
 func conntrackRequest(kind, flags int, family byte) *nl.NetlinkRequest {
 	request := nl.NewNetlinkRequest(unix.NFNL_SUBSYS_CTNETLINK<<8|kind, flags)
 	request.AddData(&nl.Nfgenmsg{NfgenFamily: family, Version: unix.NFNETLINK_V0})
@@ -158,6 +179,25 @@ func (c conntrack) reread(f flow) (current flow, err error) {
 
 func (c conntrack) delete(f flow) error {
 	return c.execute(f.request(nl.IPCTNL_MSG_CT_DELETE), func(flow) {})
+}
+
+// reserveSNATPort keeps SNAT from reusing the port of the deleted TCP flow f until f would have
+// expired. It adds a closed connection without NAT from that port to f's endpoint, which no packet
+// of a client matches. It fails if a new connection has taken the port, or if conntrack is full.
+func (c conntrack) reserveSNATPort(f flow) error {
+	// With IP_CT_TCP_FLAG_CLOSE_INIT, a connection of the node itself can replace the entry.
+	const closeInit = 0x04
+	info := nl.NewRtAttr(nl.CTA_PROTOINFO|unix.NLA_F_NESTED, nil)
+	tcp := info.AddRtAttr(nl.CTA_PROTOINFO_TCP|unix.NLA_F_NESTED, nil)
+	tcp.AddRtAttr(nl.CTA_PROTOINFO_TCP_STATE, []byte{nl.TCP_CONNTRACK_TIME_WAIT})
+	tcp.AddRtAttr(nl.CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, []byte{closeInit, closeInit}) // flags and mask
+
+	request := f.request(nl.IPCTNL_MSG_CT_NEW)
+	request.Flags |= unix.NLM_F_CREATE | unix.NLM_F_EXCL
+	request.AddData(f.translatedTuple())
+	request.AddData(info)
+	request.AddData(nl.NewRtAttr(nl.CTA_TIMEOUT, f.at(nl.CTA_TIMEOUT)))
+	return c.execute(request, func(flow) {})
 }
 
 func (c conntrack) setMark(f flow, mark uint32) error {
