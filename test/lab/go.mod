@@ -5,6 +5,7 @@ go 1.26.0
 require (
 	github.com/ccm-baremetal/ccm-baremetal v0.0.0-00010101000000-000000000000
 	github.com/gorilla/websocket v1.5.4-0.20250319132907-e064f32e3674
+	github.com/hashicorp/go-msgpack/v2 v2.1.5
 	github.com/onsi/ginkgo/v2 v2.32.0
 	github.com/onsi/gomega v1.40.0
 	github.com/spf13/cobra v1.10.2

@@ -11,14 +11,6 @@ const (
 
 // known is the list of known faults. ReferencePage and CombinedPage are generated from it.
 var known = []Fault{
-	// Figures that are missed.
-	{
-		Name: "memory-among-other-announcers", Test: "test/lab/scale TestAnnouncerOfABigClusterAmongOthers",
-		When: "An announcer starts among 5,000 Services and 500 Nodes, and other announcers own most of the IPs.",
-		What: "It needs [more memory](../performance.md#addresses-and-resources) than promised, above all with the nftables " +
-			"rules. The manifests set no limit.",
-	},
-
 	// One failure is enough.
 	{
 		Name: "route-before-kube-proxy",

@@ -13,7 +13,7 @@ var figures = []row{
 	ControlPlaneFailover, ControlPlaneHandOver,
 	BondedFailover, BondedControlPlaneFailover,
 	PluginAnswers,
-	Allocation, AnnouncerMemory,
+	Allocation, Memory, MemoryWithManyServices,
 }
 
 // Failover.
@@ -328,14 +328,5 @@ var (
 			Tests:      []string{"test/lab/e2e TestStormOfServices"},
 		},
 		Figure: 300 * time.Millisecond, Multiple: 1,
-	}
-	AnnouncerMemory = Promise[int]{ // in MiB
-		Claim: Claim{
-			Says: "An announcer needs 64 MiB of memory at most.",
-			Page: "docs/promises.md", Words: "64 MiB",
-			Conditions: "5,000 Services, 500 Nodes, an API server that streams lists. It owns ten addresses, and is the only announcer.",
-			Tests:      []string{"test/lab/scale TestAnnouncerOfABigCluster", "test/lab/scale TestCountingTrafficInABigCluster"},
-		},
-		Figure: 64, Multiple: 1,
 	}
 )

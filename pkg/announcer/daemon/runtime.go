@@ -13,16 +13,13 @@ import (
 )
 
 const (
-	// minGCPercent is the GOGC value for a large heap. Go's default is 100.
-	minGCPercent = 10
+	// minGCPercent is the GOGC value for a large heap. Go's default is 100. A lower value would
+	// save memory, but make several collections run during a failover.
+	minGCPercent = 50
 
 	// usualGarbage is how many bytes of garbage a smaller heap may accumulate. With a fixed
 	// percentage, a collection would run in the middle of every failover.
 	usualGarbage = 5 << 20
-
-	// heapBudget is the heap size beyond which minGCPercent applies. The program's text and the
-	// runtime take most of the rest of the documented memory use.
-	heapBudget = 21 << 20
 
 	// maxGCPercent caps GOGC for a heap that is tiny or not yet measured, because Go lets any heap
 	// grow to this percentage of 4 MiB.
@@ -55,8 +52,7 @@ func tuneCollector(ctx context.Context) {
 
 // gcPercent returns the GOGC value to use for a live heap of the given size in bytes.
 func gcPercent(live uint64) int {
-	garbage := min(usualGarbage, heapBudget-int64(live))
-	return min(max(int(100*garbage/max(int64(live), 1)), minGCPercent), maxGCPercent)
+	return min(max(int(100*usualGarbage/max(live, 1)), minGCPercent), maxGCPercent)
 }
 
 func runtimeMetric(name string) uint64 {

@@ -10,7 +10,7 @@ import (
 const gcPercentMetric = "/gc/gogc:percent"
 
 func TestSmallHeapsMayHaveMoreGarbage(t *testing.T) {
-	for live, want := range map[uint64]int{0: 200, 1 << 20: 200, 4 << 20: 125, 10 << 20: 50, 15 << 20: 33, 18 << 20: 16, 20 << 20: 10, 1 << 40: 10} {
+	for live, want := range map[uint64]int{0: 200, 1 << 20: 200, 4 << 20: 125, 10 << 20: 50, 20 << 20: 50, 1 << 40: 50} {
 		if got := gcPercent(live); got != want {
 			t.Errorf("GOGC is %d with %d MiB in use, want %d", got, live>>20, want)
 		}

@@ -15,13 +15,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// This is the cluster size for which the announcer's memory use is promised. The objects have
+// This is the largest cluster for which the announcer's memory use is promised. The objects have
 // realistic sizes, with kubectl's annotations, managed fields, and Node image lists.
 const (
 	services      = 5000
 	endpointsEach = 4
 	nodes         = 500
 )
+
+// endpointStride is the distance between the nodes of a Service's endpoints.
+const endpointStride = 13
 
 // share is the number of addresses that one of 500 announcers owns.
 const share = services / nodes
@@ -40,13 +43,16 @@ pools:
 `
 )
 
+// clusterID is the UID of kube-system, with which announcers label their gossip.
+const clusterID = "big-cluster"
+
 func bigCluster() *fakeapi.Server { return cluster(fewHere, services, nodes) }
 
 // cluster returns a fake API server with the given numbers of Services and Nodes.
 func cluster(configuration string, services, nodes int) *fakeapi.Server {
 	s := fakeapi.New()
 	s.StreamLists = true
-	s.Put(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "kube-system", UID: "big-cluster"}})
+	s.Put(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "kube-system", UID: clusterID}})
 	s.Put(fakeapi.Accepted(configuration))
 	s.Put(&corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: product.Namespace, Name: product.Secret},
@@ -109,12 +115,22 @@ func service(i int) *corev1.Service {
 	return s
 }
 
+// endpointNode returns the node that runs one of a Service's endpoints. The last endpoint is
+// shifted, because Services with the same set of nodes would share memory in the announcer.
+func endpointNode(service, endpoint int) int {
+	node := service*7 + endpoint*endpointStride
+	if endpoint == endpointsEach-1 {
+		node += service / nodes
+	}
+	return node % nodes
+}
+
 func slice(i int) *discoveryv1.EndpointSlice {
 	namespace, name := names(i)
 	o := &discoveryv1.EndpointSlice{ObjectMeta: meta(namespace, name+"-abcde", 1500), AddressType: discoveryv1.AddressTypeIPv4}
 	o.Labels[discoveryv1.LabelServiceName], o.Labels[discoveryv1.LabelManagedBy] = name, "endpointslice-controller.k8s.io"
 	for e := range endpointsEach {
-		on, yes := nodeName((i*7+e*13)%nodes), true
+		on, yes := nodeName(endpointNode(i, e)), true
 		o.Endpoints = append(o.Endpoints, discoveryv1.Endpoint{
 			Addresses: []string{fmt.Sprintf("172.16.%d.%d", i>>6, (i*endpointsEach+e)&255)}, NodeName: &on,
 			Conditions: discoveryv1.EndpointConditions{Ready: &yes, Serving: &yes},

@@ -29,15 +29,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// Memory has no promise in these cases. The bounds are a little above what was measured.
-const (
-	// allBound applies to an announcer that announces all addresses of the cluster.
-	allBound = 90 << 20
-
-	// plainBound applies just after startup, if the API server does not support streaming lists and
-	// sends each list as one message.
-	plainBound = 160 << 20
-)
+// plainBound is the memory in MiB just after startup, if the API server does not support streaming
+// lists and sends each list as one message. It is not promised, and a quarter above what was measured.
+const plainBound = 190
 
 // programs is the directory with the built product.
 var programs string
@@ -68,19 +62,19 @@ func build(m *testing.M) (code int, err error) {
 }
 
 // This test starts an announcer with 5,000 Services, 20,000 endpoints and 500 Nodes. It measures
-// memory while the announcer owns its share, CPU while only heartbeats arrive, and pacing and
-// memory when it suddenly owns all addresses.
+// CPU while only heartbeats arrive, and pacing and memory when it suddenly owns all addresses.
 func TestAnnouncerOfABigCluster(t *testing.T) {
 	api, namespace := bigCluster(), network(t)
 	heard := listen(t, namespace)
 	a := start(t, namespace, api, 0)
-	t.Run("IsSmall", func(t *testing.T) { a.fits(t, share, promises.AnnouncerMemory.Bound()<<20) })
+	a.owns(t, share)
+	time.Sleep(firstAnnouncements)
 	t.Run("IsIdle", func(t *testing.T) { a.idles(t, api) })
 	t.Run("LetsItsSleepsEndLate", a.hasTimerSlack)
 	t.Run("AnnouncesAllSoonButPaced", func(t *testing.T) {
 		began := time.Now()
 		api.Put(fakeapi.Accepted(allHere))
-		a.fits(t, services, allBound)
+		a.fits(t, services, promises.MemoryWithManyServices.Bound())
 		checkPace(t, heard, began)
 	})
 }
@@ -157,16 +151,22 @@ func TestListsOfOlderServersFitToo(t *testing.T) {
 const firstAnnouncements = 8 * time.Second
 
 // fits waits until the given number of addresses is announced, and checks that peak memory is at
-// most bound bytes.
+// most bound MiB.
 func (a announcer) fits(t *testing.T, addresses, bound int) {
 	t.Helper()
-	a.reports(t, fmt.Sprint(`announcer_addresses{reason="Owner"} `, addresses))
+	a.owns(t, addresses)
 	time.Sleep(firstAnnouncements)
 	m := a.memory(t)
 	t.Logf("announcing %d addresses: %s", addresses, m)
-	if m.peak > bound {
-		t.Errorf("want at most %d MiB", bound>>20)
+	if m.peak > bound<<20 {
+		t.Errorf("want at most %d MiB", bound)
 	}
+}
+
+// owns waits until the announcer owns the given number of addresses.
+func (a announcer) owns(t *testing.T, addresses int) {
+	t.Helper()
+	a.reports(t, fmt.Sprint(`announcer_addresses{reason="Owner"} `, addresses))
 }
 
 // An announcer is a running announcer process in its own network namespace.
@@ -183,10 +183,17 @@ func start(t *testing.T, namespace string, api *fakeapi.Server, node int, flags 
 	api.StartOn(t, listener)
 	kubeconfig := fakeapi.Kubeconfig(t, api.URL)
 
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	must(t, err)
 	cmd := exec.Command("ip", "netns", "exec", namespace, filepath.Join(programs, product.Announcer), "--kubeconfig", kubeconfig, "--node-name", nodeName(node))
 	cmd.Args = append(cmd.Args, flags...)
+	spawn(t, cmd)
+	return announcer{namespace, cmd.Process, &http.Client{Transport: &http.Transport{DialContext: netns.Dialer(namespace)}}}
+}
+
+// spawn runs cmd until the test ends, and logs the start of its output if the test has failed.
+func spawn(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	must(t, err)
 	cmd.Stdout, cmd.Stderr = log, log
 	must(t, cmd.Start())
 	t.Cleanup(func() {
@@ -196,7 +203,6 @@ func start(t *testing.T, namespace string, api *fakeapi.Server, node int, flags 
 			t.Logf("%.3000s", b)
 		}
 	})
-	return announcer{namespace, cmd.Process, &http.Client{Transport: &http.Transport{DialContext: netns.Dialer(namespace)}}}
 }
 
 // network makes a network namespace with one link that leads nowhere.

@@ -8,39 +8,28 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
-
-// allCountedBound is allBound with the nftables table, and traffic for every address.
-const allCountedBound = 100 << 20
 
 // An announcer with the nftables table is scraped while each of its addresses has traffic.
 func TestCountingTrafficInABigCluster(t *testing.T) {
 	if !promises.Soak() {
 		t.Skip("needs a big cluster of its own: set CCM_SOAK=1")
 	}
-	api, node, client := bigCluster(), network(t), namespace(t, "client")
+	node, client := network(t), namespace(t, "client")
 	ip(t, node, "link set wire netns "+client)
 	ip(t, client, "link set wire up", "address add 192.0.2.254/24 dev wire", "route add default via 192.0.2.1")
-	a := start(t, node, api, 0, "--datapath")
-	t.Run("ItsShare", func(t *testing.T) {
-		a.counts(t, client, share)
-		a.fits(t, share, promises.AnnouncerMemory.Bound()<<20)
-	})
-	t.Run("AllAddresses", func(t *testing.T) {
-		api.Put(fakeapi.Accepted(allHere))
-		a.counts(t, client, services)
-		a.fits(t, services, allCountedBound)
-	})
+	a := start(t, node, cluster(allHere, services, nodes), 0, "--datapath")
+	a.counts(t, client, services)
+	a.fits(t, services, promises.MemoryWithManyServices.Bound())
 }
 
 // counts sends datagrams to the first addresses until the metrics have a series for each.
 func (a announcer) counts(t *testing.T, client string, addresses int) {
 	t.Helper()
-	a.reports(t, fmt.Sprint(`announcer_addresses{reason="Owner"} `, addresses))
+	a.owns(t, addresses)
 	var conn *net.UDPConn
 	must(t, netns.Do(client, func() (err error) {
 		conn, err = net.ListenUDP("udp4", nil)

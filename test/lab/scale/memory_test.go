@@ -1,0 +1,172 @@
+package scale
+
+import (
+	"fmt"
+	"net/netip"
+	"os/exec"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+)
+
+// One real announcer with the nftables rules joins 499 imitated members, and sees two of them die.
+func TestMemoryAmongFiveHundredMembers(t *testing.T) {
+	if !promises.Soak() {
+		t.Skip("needs several big clusters: set CCM_SOAK=1")
+	}
+	for _, policy := range []corev1.ServiceExternalTrafficPolicy{"Cluster", "Local"} {
+		for _, c := range []struct {
+			name string
+			workload
+			promise promises.Promise[int]
+		}{
+			{"500", workload{services: 500, policy: policy}, promises.Memory},
+			{"5000", workload{services: services, policy: policy}, promises.MemoryWithManyServices},
+			// BGP has no promise of its own, and must not need more than layer 2 may.
+			{"BGP", workload{services: services, policy: policy, bgp: true}, promises.MemoryWithManyServices},
+		} {
+			t.Run(fmt.Sprint(policy, "-", c.name), func(t *testing.T) {
+				m := c.measure(t)
+				t.Log(m)
+				if bound := c.promise.Bound(); m.peak > bound<<20 {
+					t.Errorf("want at most %d MiB", bound)
+				}
+			})
+		}
+	}
+}
+
+// A workload describes the Services of a cluster with 500 members. In layer 2 mode, each IP starts
+// on the node of its first endpoint.
+type workload struct {
+	services int
+	policy   corev1.ServiceExternalTrafficPolicy
+	bgp      bool
+}
+
+// measure runs the announcer through its start and the deaths, and returns its memory use.
+func (w workload) measure(t *testing.T) memory {
+	here, there := crowdedNetwork(t)
+	document := allHere + "membership: {settle: 0s}\n"
+	if w.bgp {
+		document += startRouter(t, there)
+	}
+	loaded, err := config.Load([]byte(document))
+	must(t, err)
+	api, others := w.cluster(document), startPeers(t, there, loaded.Hash, w.digest)
+	a := start(t, here, api, 0, "--datapath", "--insecure-membership")
+	w.waitServed(t, a, 0)
+	time.Sleep(firstAnnouncements)
+
+	var costs []time.Duration
+	for deaths := 1; deaths <= 2; deaths++ {
+		victim := nodes - deaths*endpointStride // its IPs also have an endpoint on node 0
+		before := a.cpu(t)
+		others.kill(t, victim)
+		time.Sleep(2 * time.Second)
+		costs = append(costs, a.cpu(t)-before)
+		for _, i := range w.ownedBy(victim) {
+			api.Put(w.service(i, 0))
+		}
+		w.waitServed(t, a, deaths)
+		time.Sleep(3 * time.Second)
+	}
+	t.Logf("CPU time within 3 s of each death: %v", costs)
+	return a.memory(t)
+}
+
+// waitServed waits until the announcer has noticed the deaths, and announces all its IPs.
+func (w workload) waitServed(t *testing.T, a announcer, deaths int) {
+	t.Helper()
+	a.reports(t, fmt.Sprint("announcer_members ", nodes-deaths))
+	a.reports(t, "announcer_datapath_ok 1")
+	if !w.bgp {
+		a.owns(t, (1+deaths)*w.services/nodes)
+		return
+	}
+	routes := w.services
+	if w.policy == corev1.ServiceExternalTrafficPolicyLocal {
+		routes = w.services * endpointsEach / nodes
+	}
+	a.reports(t, fmt.Sprint(`announcer_bgp_advertised_prefixes{family="IPv4",peer="tor"} `, routes))
+}
+
+// ownedBy returns the Services whose IP starts on the given node.
+func (w workload) ownedBy(node int) (owned []int) {
+	for i := range w.services {
+		if !w.bgp && endpointNode(i, 0) == node {
+			owned = append(owned, i)
+		}
+	}
+	return owned
+}
+
+func (w workload) digest(node int) plan.Digest {
+	digest := plan.DigestOf(nil)
+	for _, i := range w.ownedBy(node) {
+		digest = digest.With(netip.MustParseAddr(addressOf(i)))
+	}
+	return digest
+}
+
+func (w workload) cluster(document string) *fakeapi.Server {
+	api := cluster(document, 0, 0)
+	for i := range w.services {
+		api.Put(w.service(i, endpointNode(i, 0)), slice(i))
+	}
+	for i := range nodes {
+		n := node(i)
+		n.Status.Addresses[0].Address = memberAddress(i).Addr().String()
+		api.Put(n)
+	}
+	return api
+}
+
+// service returns a Service with the conditions that it has once it is announced.
+func (w workload) service(i, home int) *corev1.Service {
+	s, address := service(i), netip.MustParseAddr(addressOf(i))
+	s.Spec.ExternalTrafficPolicy = w.policy
+	add := func(kind, reason, message string) {
+		s.Status.Conditions = append(s.Status.Conditions, metav1.Condition{
+			Type: kind, Status: metav1.ConditionTrue, Reason: reason, Message: message, LastTransitionTime: s.CreationTimestamp,
+		})
+	}
+	if w.bgp {
+		add(config.ConditionAnnounced, "Announced", condition.Advertised(address, nodes))
+		return s
+	}
+	add(config.ConditionPlaced, config.HasHome, config.Homes{{Address: address, Node: nodeName(home)}}.String())
+	add(config.ConditionAnnounced, "Announced", condition.Ownership{Address: address, Owner: nodeName(home), Links: []string{"eth0"}}.String())
+	return s
+}
+
+// crowdedNetwork returns the network namespaces of the real announcer and of its peers. All share a
+// subnet with the Service IPs, but packets take one next hop, because the kernel's limit on neighbour
+// entries covers all namespaces together.
+func crowdedNetwork(t *testing.T) (here, there string) {
+	here, there = namespace(t, nodeName(0)), namespace(t, "peers")
+	ip(t, there, "link add wire type veth peer name eth0 netns "+here, "link set lo up", "link set wire up",
+		"address add 10.1.255.254/15 dev wire", "route add local 10.1.0.0/23 dev lo")
+	ip(t, here, "link set lo up", "link set eth0 up", "address add 10.1.255.1/15 dev eth0",
+		"route add default via 10.1.255.254", "route add 10.1.0.0/23 via 10.1.255.254", "route add 10.0.0.0/16 via 10.1.255.254")
+	run(t, exec.Command("ip", "netns", "exec", here, "sysctl", "net.ipv4.ip_forward=1"))
+	return here, there
+}
+
+// startRouter starts BIRD in the peers' namespace, and returns the configuration that peers with it.
+func startRouter(t *testing.T, namespace string) string {
+	file := fakeapi.File(t, "bird.conf", `router id 10.1.255.254;
+protocol device {}
+protocol bgp { local as 64501; neighbor 10.1.255.1 as 64500; passive; ipv4 { import all; export none; }; }
+`)
+	spawn(t, exec.Command("ip", "netns", "exec", namespace, "bird", "-f", "-c", file, "-s", file+".ctl"))
+	return "advertisements: [{bgp: {}}]\nbgp: {localASN: 64500, peers: [{name: tor, address: 10.1.255.254, asn: 64501}]}\n"
+}
