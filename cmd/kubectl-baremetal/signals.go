@@ -20,6 +20,11 @@ func catchSignals() (ctx context.Context, stop func() os.Signal) {
 	go func() {
 		received = <-signals
 		signal.Stop(signals)
+		if received != nil {
+			// Ctrl-C also kills a program that reads the output, such as tee. The next message must not
+			// kill this process, because a shell continues after SIGPIPE.
+			signal.Ignore(syscall.SIGPIPE)
+		}
 		cancel()
 	}()
 	return ctx, func() os.Signal {

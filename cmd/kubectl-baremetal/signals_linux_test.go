@@ -116,6 +116,16 @@ func TestCtrlCStopsTheRebootRecipe(t *testing.T) {
 	}
 }
 
+// In "script 2>&1 | tee log", Ctrl-C also kills tee, so the plugin's last message goes to a closed pipe.
+func TestCtrlCStopsAScriptWhoseOutputIsPiped(t *testing.T) {
+	s := startSession(t, nil, "-c", "exec 2> >(true); wait $!; kubectl-baremetal drain n2 "+stuckAnnouncer(t)+" || true; echo STEP")
+	s.readUntil(t, "To undo")
+	fmt.Fprint(s.screen, ctrlC)
+	if out := s.wait(); strings.Contains(out, "STEP") || s.ProcessState.String() != "signal: interrupt" {
+		t.Errorf("%s, after Ctrl-C and:\n%s", s.ProcessState, out)
+	}
+}
+
 func TestExitStatusAfterASignal(t *testing.T) {
 	for _, c := range []struct {
 		name, setup, command, started string
