@@ -22,7 +22,8 @@ type patch struct {
 
 	// These regular expressions select the patched objects. An empty one matches every object.
 	group, kind, namespace, name string
-	labelSelector                string
+
+	labelSelector, annotationSelector string
 }
 
 // collectPatches adds the patches at any depth below n, which may be nil, to im.patches.
@@ -55,7 +56,7 @@ func (im *importer) addPatch(at place, n *yaml.Node) {
 	if target := under(n, "target"); target != nil {
 		p.group, p.kind = scalarUnder(target, "group"), scalarUnder(target, "kind")
 		p.namespace, p.name = scalarUnder(target, "namespace"), scalarUnder(target, "name")
-		p.labelSelector = scalarUnder(target, "labelSelector")
+		p.labelSelector, p.annotationSelector = scalarUnder(target, "labelSelector"), scalarUnder(target, "annotationSelector")
 		p.text = strings.Join(appendScalars(nil, n), "\n")
 		im.patches = append(im.patches, p)
 		return
@@ -135,7 +136,12 @@ func (p patch) selectsAny(objects []*object) bool {
 			return false
 		}
 		inNamespace := o.namespace == "" || isNamespace(o.namespace)
-		return inNamespace && isName(o.name) && matches([]string{p.labelSelector}, o.labels)
+		var annotations map[string]string
+		if n := under(under(o.node, "metadata"), "annotations"); n != nil && p.annotationSelector != "" {
+			_ = n.Decode(&annotations) // the API server would reject annotations that are not strings
+		}
+		selected := matches([]string{p.labelSelector}, o.labels) && matches([]string{p.annotationSelector}, annotations)
+		return inNamespace && isName(o.name) && selected
 	})
 }
 
