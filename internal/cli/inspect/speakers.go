@@ -25,17 +25,21 @@ const (
 // the names in MetalLB's manifests and chart first, which needs no cluster-wide permission.
 func (f *foreignObjects) readSpeakers(ctx context.Context, client rest.Interface) error {
 	const usual = "/apis/apps/v1/namespaces/" + metalLBNamespace + "/daemonsets/"
+	first := len(f.sources)
 	found, err := f.readFirst(ctx, client, usual+"speaker", usual+"metallb-speaker")
+	if !found {
+		err = f.searchSpeakers(ctx, client)
+	}
 	if err != nil {
 		return err
 	}
 	configMaps := []string{configMapPath(metalLBNamespace, "bgpextras")}
-	if !found {
-		more, err := f.searchSpeakers(ctx, client)
-		if err != nil {
-			return err
+	for _, source := range f.sources[first:] {
+		var ds appsv1.DaemonSet
+		if err := json.Unmarshal(source.Text, &ds); err != nil {
+			return fmt.Errorf("read the DaemonSet of MetalLB's speakers: %w", err)
 		}
-		configMaps = append(configMaps, more...)
+		configMaps = append(configMaps, configMapsOf(ds)...)
 	}
 	slices.Sort(configMaps)
 	for _, path := range slices.Compact(configMaps) {
@@ -53,36 +57,41 @@ func (f *foreignObjects) readSpeakers(ctx context.Context, client rest.Interface
 	return nil
 }
 
-// searchSpeakers adds the speakers' DaemonSets of any name and namespace, and returns the API paths
-// of their ConfigMaps.
-func (f *foreignObjects) searchSpeakers(ctx context.Context, client rest.Interface) (configMaps []string, err error) {
+// searchSpeakers adds the speakers' DaemonSets of any name and namespace.
+func (f *foreignObjects) searchSpeakers(ctx context.Context, client rest.Interface) error {
 	text, err := f.getIfAllowed(ctx, client, daemonSetsPath, "MetalLB's speakers")
 	if text == nil {
-		return nil, err
+		return err
 	}
 	var list appsv1.DaemonSetList
 	if err := json.Unmarshal(text, &list); err != nil {
-		return nil, fmt.Errorf("read %s: %w", daemonSetsPath, err)
+		return fmt.Errorf("read %s: %w", daemonSetsPath, err)
 	}
 	for _, ds := range list.Items {
-		containers := ds.Spec.Template.Spec.Containers
-		i := slices.IndexFunc(containers, isSpeaker)
-		if i < 0 {
+		if !slices.ContainsFunc(ds.Spec.Template.Spec.Containers, isSpeaker) {
 			continue
 		}
 		ds.APIVersion, ds.Kind = "apps/v1", "DaemonSet"
 		text, err := json.Marshal(ds)
 		if err := f.add(daemonSetsPath, text, err); err != nil {
-			return nil, err
+			return err
 		}
-		configMaps = append(configMaps, configMapPath(ds.Namespace, "bgpextras"))
-		for _, arg := range containers[i].Args {
-			if name, ok := strings.CutPrefix(arg, "--config="); ok && isObjectName(name) { // up to MetalLB 0.12
-				configMaps = append(configMaps, configMapPath(ds.Namespace, name))
+	}
+	return nil
+}
+
+// configMapsOf returns the API paths of the ConfigMaps that the speakers of ds read.
+func configMapsOf(ds appsv1.DaemonSet) []string {
+	paths := []string{configMapPath(ds.Namespace, "bgpextras")}
+	for _, c := range ds.Spec.Template.Spec.Containers {
+		for _, arg := range c.Args {
+			name, isConfig := strings.CutPrefix(arg, "--config=") // up to MetalLB 0.12
+			if isConfig && isSpeaker(c) && isObjectName(name) {
+				paths = append(paths, configMapPath(ds.Namespace, name))
 			}
 		}
 	}
-	return configMaps, nil
+	return paths
 }
 
 func isSpeaker(c v1.Container) bool {

@@ -55,6 +55,15 @@ func TestImportFromAClusterReadsSpeakersAndTheirConfigMaps(t *testing.T) {
 			objects: map[string]any{daemonSets: speakers("v0.12.1", "--config=lb"), elsewhere + "lb": configMap("lb", "config", oldPool)},
 			want:    "name: retired",
 		},
+		"ConfigMap of the chart": {
+			objects: map[string]any{
+				"/apis/apps/v1/namespaces/metallb-system/daemonsets/metallb-speaker": json.RawMessage(`{"apiVersion": "apps/v1", "kind": "DaemonSet",
+					"metadata": {"name": "metallb-speaker", "namespace": "metallb-system"}, "spec": {"template": {"spec": {"containers": [
+					{"image": "speaker:v0.12.1", "args": ["--config=metallb"], "env": [{"name": "METALLB_NODE_NAME"}]}]}}}}`),
+				usual + "metallb": configMap("metallb", "config", oldPool),
+			},
+			want: "name: retired",
+		},
 		"flag names no ConfigMap": {
 			objects:  map[string]any{daemonSets: speakers("v0.12.1", "--config=../configmaps/lb"), elsewhere + "lb": configMap("lb", "config", oldPool)},
 			unwanted: "retired",
