@@ -2,6 +2,7 @@ package preview
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -20,13 +21,29 @@ const whyNoRoute = "no node that can serve it has both a BGP advertisement for i
 
 // A routeChange describes how an edit affects the BGP routes to one IP.
 type routeChange struct {
+	wasRouted, isRouted bool // a node should advertise the IP before the edit, and after it
+
 	worked   bool            // a working session has a route before the edit
 	survives bool            // a session that keeps working has a route after the edit
-	risks    map[string]bool // why each of the other sessions with a route may not work
+	risks    map[string]bool // why other sessions with a route may not work, on some of the nodes
 
 	// before and after contain the routers with their communities, if the IP ends up in no pool.
 	before, after map[string]bool
 	unpooled      bool
+}
+
+// undecided reports whether the routes of one more node could change the findings for the IP.
+// keepsSession is true if that node has a session that keeps working.
+func (r *routeChange) undecided(keepsSession bool) bool {
+	switch {
+	case r.unpooled:
+		return r.wasRouted || r.isRouted
+	case r.survives, !r.wasRouted:
+		return false
+	case !r.worked:
+		return true
+	}
+	return r.isRouted && (keepsSession || len(r.risks) == 0)
 }
 
 // compareRoutes plans each node's routes before and after the edit. The result has an entry for
@@ -35,68 +52,104 @@ func (e Edit) compareRoutes(c Comparison) map[netip.Addr]*routeChange {
 	changes := map[netip.Addr]*routeChange{}
 	for _, v := range slices.Concat(c.Before.Verdicts, c.After.Verdicts) {
 		_, pooled := e.Config.PoolOf(v.Address)
-		changes[v.Address] = &routeChange{unpooled: !pooled, risks: map[string]bool{}, before: map[string]bool{}, after: map[string]bool{}}
+		changes[v.Address] = &routeChange{
+			wasRouted: c.Before.Verdict(v.Address).Routed != nil, isRouted: c.After.Verdict(v.Address).Routed != nil,
+			unpooled: !pooled, risks: map[string]bool{}, before: map[string]bool{}, after: map[string]bool{},
+		}
 	}
-	// One surviving route usually decides the result, so later nodes skip most Services.
-	decided := func(svc plan.Service) bool {
-		return !slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return !changes[a].survives || changes[a].unpooled })
-	}
-	before, after := c.Before.Snapshot, c.After.Snapshot
-	for _, m := range before.Members {
-		if m.Away || m.Passive {
-			continue
+	for _, m := range c.Before.Snapshot.Members {
+		if !m.Away && !m.Passive {
+			e.addRoutesOf(m, c, changes)
 		}
-		current := plan.Peerings(seenFrom(before, m))
-		for _, p := range current {
-			session := e.session(m, p.Peer)
-			forEachRoute(before, p, func(address netip.Addr, r plan.Route) {
-				change := changes[address]
-				change.worked = change.worked || carries(session, config.FamilyOf(address))
-				if change.unpooled {
-					change.before[destination(p.Peer, r)] = true
-				}
-			})
-		}
-		for _, p := range plan.Peerings(seenFrom(after, m)) {
-			risks := map[config.Family]string{}
-			for _, family := range p.Peer.Families {
-				risks[family] = e.risk(m, current, p, family)
-			}
-			forEachRoute(after, p, func(address netip.Addr, r plan.Route) {
-				change := changes[address]
-				if risk := risks[config.FamilyOf(address)]; risk == "" {
-					change.survives = true
-				} else {
-					change.risks[risk] = true
-				}
-				if change.unpooled {
-					change.after[destination(p.Peer, r)] = true
-				}
-			})
-		}
-		before.Services = slices.DeleteFunc(slices.Clone(before.Services), decided)
-		after.Services = slices.DeleteFunc(slices.Clone(after.Services), decided)
 	}
 	return changes
 }
 
-// forEachRoute calls visit for each Service IP in s that p advertises, with the route to it.
-func forEachRoute(s plan.Snapshot, p plan.Peering, visit func(netip.Addr, plan.Route)) {
-	if p.Leaving != "" {
+// addRoutesOf records the routes of m in changes. Planning a route is expensive, so it skips the IPs
+// that earlier nodes have decided.
+func (e Edit) addRoutesOf(m plan.Member, c Comparison, changes map[netip.Addr]*routeChange) {
+	before, after := seenFrom(c.Before.Snapshot, m), seenFrom(c.After.Snapshot, m)
+	type sessionKey struct {
+		peer   string
+		family config.Family
+	}
+	works, risks := map[sessionKey]bool{}, map[sessionKey]string{}
+	current := sessionsOf(before)
+	for _, p := range current {
+		for _, family := range p.Peer.Families {
+			works[sessionKey{p.Peer.Name, family}] = carries(e.session(m, p.Peer), family)
+		}
+	}
+	for _, p := range sessionsOf(after) {
+		for _, family := range p.Peer.Families {
+			risks[sessionKey{p.Peer.Name, family}] = e.risk(m, current, p, family)
+		}
+	}
+	keepsSession := slices.Contains(slices.Collect(maps.Values(risks)), "")
+	undecided := func(address netip.Addr) bool { return changes[address].undecided(keepsSession) }
+	wantedBefore, wantedAfter := servable(before, undecided), servable(after, undecided)
+
+	forEachRoute(before, wantedBefore, func(address netip.Addr, p config.Peer, r plan.Route) {
+		change := changes[address]
+		change.worked = change.worked || works[sessionKey{p.Name, config.FamilyOf(address)}]
+		if change.unpooled {
+			change.before[destination(p, r)] = true
+		}
+	})
+	forEachRoute(after, wantedAfter, func(address netip.Addr, p config.Peer, r plan.Route) {
+		change := changes[address]
+		if risk := risks[sessionKey{p.Name, config.FamilyOf(address)}]; risk == "" {
+			change.survives = true
+		} else {
+			change.risks[risk] = true
+		}
+		if change.unpooled {
+			change.after[destination(p, r)] = true
+		}
+	})
+}
+
+// sessionsOf returns the peerings of s.Node without their routes.
+func sessionsOf(s plan.Snapshot) []plan.Peering {
+	s.Services = nil
+	return plan.Peerings(s)
+}
+
+// servable returns the IPs that satisfy keep, except for IPs that need a local pod which s.Node lacks.
+func servable(s plan.Snapshot, keep func(netip.Addr) bool) map[netip.Addr]bool {
+	out := map[netip.Addr]bool{}
+	for _, svc := range s.Services {
+		canServe := !svc.Local || slices.Contains(svc.Endpoints.Ready, s.Node) || slices.Contains(svc.Endpoints.Terminating, s.Node)
+		for _, address := range svc.Addresses {
+			if canServe && keep(address) {
+				out[address] = true
+			}
+		}
+	}
+	return out
+}
+
+// forEachRoute calls visit for each wanted IP, with each route by which s.Node advertises it.
+func forEachRoute(s plan.Snapshot, wanted map[netip.Addr]bool, visit func(netip.Addr, config.Peer, plan.Route)) {
+	if len(wanted) == 0 {
 		return
 	}
-	for _, r := range p.Routes {
-		if r.Prefix.IsSingleIP() {
-			visit(r.Prefix.Addr(), r)
-			continue
+	all := s.Services
+	s.Services = nil
+	addresses := map[string][]netip.Addr{} // by Service
+	for _, svc := range all {
+		if slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return wanted[a] }) {
+			s.Services = append(s.Services, svc)
+			addresses[svc.Namespace+"/"+svc.Name] = svc.Addresses
 		}
-		for _, svc := range s.Services {
-			for _, address := range svc.Addresses {
-				if !r.Prefix.Contains(address) {
-					continue
-				}
-				if _, found := slices.BinarySearch(r.Services, svc.Namespace+"/"+svc.Name); found {
-					visit(address, r)
+	}
+	for _, p := range slices.DeleteFunc(plan.Peerings(s), func(p plan.Peering) bool { return p.Leaving != "" }) {
+		for _, r := range p.Routes {
+			for _, service := range r.Services {
+				for _, address := range addresses[service] {
+					if wanted[address] && r.Prefix.Contains(address) {
+						visit(address, p.Peer, r)
+					}
 				}
 			}
 		}

@@ -102,8 +102,7 @@ func (e Edit) reallocate(services []plan.Service) []plan.Service {
 func (e Edit) harms(c Comparison, address netip.Addr, route *routeChange) (out []harm) {
 	was, is := layer2Of(c.Before, address), layer2Of(c.After, address)
 	before, after := c.Before.Verdict(address), c.After.Verdict(address)
-	routed := after.Routed != nil
-	if !is.announced && !routed {
+	if !is.announced && !route.isRouted {
 		replacesAnother := !before.Address.IsValid() && after.Reason != plan.AnnouncedByOthers
 		if was.announced || route.worked || replacesAnother {
 			return []harm{whyNoLayer2(after)}
@@ -119,16 +118,15 @@ func (e Edit) harms(c Comparison, address netip.Addr, route *routeChange) (out [
 		out = append(out, harm{LosesLayer2, whyNoLayer2(after).detail})
 	}
 	switch {
-	case route.worked && !routed:
+	case route.worked && !route.isRouted:
 		out = append(out, harm{LosesBGP, whyNoRoute})
 	case route.worked && !route.survives:
 		out = append(out, harm{SessionsAtRisk, strings.Join(slices.Sorted(maps.Keys(route.risks)), "; ")})
 	}
 
-	_, pooled := e.Config.PoolOf(address)
 	wasServed := was.announced || route.worked || before.Reason == plan.AnnouncedByOthers
 	differs := !was.sameLANs(is) || !maps.Equal(route.before, route.after)
-	if !pooled && wasServed && differs {
+	if route.unpooled && wasServed && differs {
 		out = append(out, harm{Redirected, destinations(is, route.after) + ", instead of " + destinations(was, route.before)})
 	}
 	return out
