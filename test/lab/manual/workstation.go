@@ -14,8 +14,9 @@ import (
 
 // The versions of Helm that tests run.
 const (
-	Helm3 = "3.19"
-	Helm4 = "4.2"
+	OldestHelm = "3.14"
+	Helm3      = "3.19"
+	Helm4      = "4.2"
 )
 
 // NewWorkstation returns a terminal that also has a version of Helm, and no login to any registry.
