@@ -30,17 +30,23 @@ const (
 // test assigns the addresses.
 func serveByMetalLB(t *testing.T, l *lab.Lab, all []*corev1.Service) []netip.Addr {
 	t.Helper()
+	startSpeakers(t, l)
+	return createForMetalLB(t, l, all, netip.MustParseAddr("198.51.100.120"))
+}
+
+// startSpeakers runs a speaker on each node, with additional environment variables.
+func startSpeakers(t *testing.T, l *lab.Lab, env ...string) {
+	t.Helper()
 	speaker := filepath.Join(buildMetalLB(t, "speaker"), "speaker")
 	configureMetalLB(t, l)
 	for _, n := range l.Nodes() {
 		_, err := l.Start(n.Name, "speaker", []string{
 			speaker, "--namespace", metalLBNamespace, "--node-name", n.Name, "--pod-name", n.Name, "--lb-class", metalLBClass,
 			"--ml-bindaddr", n.IPv4.String(), "--ml-labels", "component=speaker", "--port", "0",
-		}, []string{"KUBECONFIG=" + l.AdminKubeconfig()})
+		}, append([]string{"KUBECONFIG=" + l.AdminKubeconfig()}, env...))
 		expect.Must(t, err)
 	}
 	waitSpeakersJoined(t, l)
-	return createForMetalLB(t, l, all, netip.MustParseAddr("198.51.100.120"))
 }
 
 // waitSpeakersJoined waits until each speaker has all nodes in its memberlist. A speaker that has
