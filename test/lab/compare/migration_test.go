@@ -51,17 +51,20 @@ func TestMigrationFromMetalLB(t *testing.T) {
 		t.Skip("builds MetalLB and takes eight minutes: set CCM_SOAK=1")
 	}
 	m := newMigration(t)
-	step := func(name string, do func(*testing.T)) {
-		if !t.Run(name, do) {
-			t.FailNow()
-		}
+	step(t, "Rehearsal", m.unnoticed(m.rehearse))
+	step(t, "Move", m.unnoticed(m.move))
+	step(t, "RollBack", m.rollBack)
+	step(t, "RehearsalAgain", m.unnoticed(m.rehearse))
+	step(t, "MoveAgain", m.unnoticed(m.move))
+	step(t, "Removal", m.unnoticed(m.remove))
+}
+
+// step runs a subtest that the later ones depend on.
+func step(t *testing.T, name string, do func(*testing.T)) {
+	t.Helper()
+	if !t.Run(name, do) {
+		t.FailNow()
 	}
-	step("Rehearsal", m.unnoticed(m.rehearse))
-	step("Move", m.unnoticed(m.move))
-	step("RollBack", m.rollBack)
-	step("RehearsalAgain", m.unnoticed(m.rehearse))
-	step("MoveAgain", m.unnoticed(m.move))
-	step("Removal", m.unnoticed(m.remove))
 }
 
 // rehearse runs steps 1 and 2 of the migration guide.
@@ -82,8 +85,13 @@ func (m *migration) move(t *testing.T) {
 	steps := manual.Blocks(t, migrationPage, "The steps")
 	m.enter(t, forMetalLB(t, "Step 3"))
 	m.enter(t, steps[2])
+	m.replaceSpeakers(t)
+}
+
+// replaceSpeakers runs steps 5 and 6 of the migration guide, once we have adopted every Service.
+func (m *migration) replaceSpeakers(t *testing.T) {
 	m.waitCondition(t, "Allocated")
-	m.enter(t, forMetalLB(t, "Step 5")+steps[3])
+	m.enter(t, forMetalLB(t, "Step 5")+manual.Blocks(t, migrationPage, "The steps")[3])
 	time.Sleep(calm)
 	m.waitProduct(t)
 	m.waitCondition(t, "Announced")
