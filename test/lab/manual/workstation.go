@@ -29,6 +29,7 @@ func NewWorkstation(t *testing.T, l *lab.Lab, helmVersion string) Terminal {
 	expect.Must(t, err)
 	term := NewTerminal(t, l)
 	term.Env = append(term.Env, "DOCKER_CONFIG="+t.TempDir())
+	term.Env = append(term.Env, "MAKELEVEL=", "MAKEFLAGS=") // a user's make is not a sub-make of the tests
 	for _, kind := range []string{"CACHE", "CONFIG", "DATA"} {
 		term.Env = append(term.Env, "HELM_"+kind+"_HOME="+t.TempDir())
 	}
