@@ -2,7 +2,6 @@ package preview
 
 import (
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 
@@ -25,7 +24,7 @@ type routeChange struct {
 
 	worked   bool            // a working session has a route before the edit
 	survives bool            // a session that keeps working has a route after the edit
-	risks    map[string]bool // why other sessions with a route may not work, on some of the nodes
+	risks    map[string]bool // why other sessions with a route may not work
 
 	// before and after contain the routers with their communities, if the IP ends up in no pool.
 	before, after map[string]bool
@@ -33,8 +32,8 @@ type routeChange struct {
 }
 
 // undecided reports whether the routes of one more node could change the findings for the IP.
-// keepsSession is true if that node has a session that keeps working.
-func (r *routeChange) undecided(keepsSession bool) bool {
+// risks has the result of Edit.risk for each session of that node in the IP's family.
+func (r *routeChange) undecided(risks []string) bool {
 	switch {
 	case r.unpooled:
 		return r.wasRouted || r.isRouted
@@ -43,7 +42,8 @@ func (r *routeChange) undecided(keepsSession bool) bool {
 	case !r.worked:
 		return true
 	}
-	return r.isRouted && (keepsSession || len(r.risks) == 0)
+	safeOrNew := func(risk string) bool { return !r.risks[risk] }
+	return r.isRouted && slices.ContainsFunc(risks, safeOrNew)
 }
 
 // compareRoutes plans each node's routes before and after the edit. The result has an entry for
@@ -85,8 +85,11 @@ func (e Edit) addRoutesOf(m plan.Member, c Comparison, changes map[netip.Addr]*r
 			risks[sessionKey{p.Peer.Name, family}] = e.risk(m, current, p, family)
 		}
 	}
-	keepsSession := slices.Contains(slices.Collect(maps.Values(risks)), "")
-	undecided := func(address netip.Addr) bool { return changes[address].undecided(keepsSession) }
+	byFamily := map[config.Family][]string{}
+	for key, risk := range risks {
+		byFamily[key.family] = append(byFamily[key.family], risk)
+	}
+	undecided := func(address netip.Addr) bool { return changes[address].undecided(byFamily[config.FamilyOf(address)]) }
 	wantedBefore, wantedAfter := servable(before, undecided), servable(after, undecided)
 
 	forEachRoute(before, wantedBefore, func(address netip.Addr, p config.Peer, r plan.Route) {

@@ -60,6 +60,15 @@ func TestPredictFindsASurvivingSessionOnAnyNode(t *testing.T) {
 	}
 }
 
+func TestPredictNamesThePeersOfAllNodes(t *testing.T) {
+	findings, _ := editOfTwoRacks(t, "64500", 4, 1).Predict()
+	for _, want := range []string{"peer a changes its localASN", "peer b changes its localASN"} {
+		if len(findings) != 1 || !strings.Contains(findings[0].Message, want) {
+			t.Errorf("got %v, want one finding with %q", findings, want)
+		}
+	}
+}
+
 func TestPredictDoesNotPlanEveryRouteOnEveryNode(t *testing.T) {
 	const nodes, services = 200, 2000
 	edit := editOfTwoRacks(t, "64500", nodes, services)
