@@ -270,7 +270,6 @@ data:
       labels:
         app.kubernetes.io/part-of: ccm-baremetal
       name: ccm-baremetal-dead-nodes
-      namespace: kube-system
     spec:
       failurePolicy: Fail
       matchConditions:
@@ -330,7 +329,6 @@ data:
       labels:
         app.kubernetes.io/part-of: ccm-baremetal
       name: ccm-baremetal-dead-nodes
-      namespace: kube-system
     spec:
       policyName: ccm-baremetal-dead-nodes
       validationActions:
@@ -634,7 +632,6 @@ data:
       labels:
         app.kubernetes.io/part-of: ccm-baremetal
       name: ccm-baremetal-announcer
-      namespace: kube-system
     spec:
       failurePolicy: Fail
       matchConditions:
@@ -679,7 +676,6 @@ data:
       labels:
         app.kubernetes.io/part-of: ccm-baremetal
       name: ccm-baremetal-announcer
-      namespace: kube-system
     spec:
       policyName: ccm-baremetal-announcer
       validationActions:
