@@ -36,7 +36,9 @@ var bfdRouters = map[string]func(*host) bfdRouter{
 func frrWithBFD(h *host) bfdRouter {
 	f := newFRR(h, frrBFDConfiguration, "bfdd")
 	eventually(h.T, func() error {
-		if out := f.vtysh("show bgp neighbors"); strings.Count(out, "BGP state = Active") != 2 {
+		// A speaker that is already running may have connected by now.
+		out := f.vtysh("show bgp neighbors")
+		if strings.Count(out, "BGP state = Active")+strings.Count(out, "BGP state = Established") != 2 {
 			return fmt.Errorf("FRR is not ready:\n%s", out)
 		}
 		return nil
