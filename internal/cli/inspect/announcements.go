@@ -29,7 +29,7 @@ type ownerMove struct {
 	Cause    plan.Cause `json:"cause"`
 }
 
-// predictAnnouncements returns what c would make worse for the announcements, and the IPs that
+// predictAnnouncements returns the findings about the announcements under c, and the IPs that
 // another node would announce. found is the impact of c on the allocations, which is not repeated.
 // The results are never nil.
 func (ic impactChecker) predictAnnouncements(c config.Config, found balancer.Impact) ([]preview.Finding, []ownerMove) {

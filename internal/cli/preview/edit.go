@@ -31,7 +31,7 @@ type Allocation struct {
 	Address netip.Addr
 }
 
-// Predict returns what the edit would make worse, and the IPs that would move from one node to
+// Predict returns the findings about the edit, and the IPs that would move from one node to
 // another.
 func (e Edit) Predict() (findings []Finding, moves []plan.Change) {
 	if !e.replacesConfig() {
@@ -98,7 +98,7 @@ func (e Edit) reallocate(services []plan.Service) []plan.Service {
 	return out
 }
 
-// harms returns what the edit makes worse for address, which is in use after the edit.
+// harms returns the harmful effects on address, which is in use after the edit.
 func (e Edit) harms(c Comparison, address netip.Addr, route *routeChange) (out []harm) {
 	was, is := layer2Of(c.Before, address), layer2Of(c.After, address)
 	before, after := c.Before.Verdict(address), c.After.Verdict(address)

@@ -13,7 +13,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// prerequisites returns what the new configuration needs and the active one does not. A message
+// prerequisites returns a finding for each requirement that the edit introduces. A message
 // never calls a part of the installation missing, because the same deployment may add it.
 func (e Edit) prerequisites() []Finding {
 	return slices.Concat(e.needsInterfaces(), e.needsRules(), e.needsForBGP(), e.needsGossipAddress())
