@@ -30,7 +30,8 @@ var known = []Fault{
 		When: "With BGP and the nftables rules, `nft flush ruleset` runs on a drained node. Debian's nftables.service " +
 			"does that at each reload and stop. A container that reboots within 0.6 s has the same effect.",
 		What: "The other nodes keep relaying packets through the node, which resets some connections to their pods. " +
-			"Flush only the firewall's own table, in `/etc/nftables.conf` and in the unit's `ExecStop`.",
+			"Flush only the firewall's own table, in `/etc/nftables.conf` and in the unit's `ExecStop`. " +
+			"Leave a container off for 2 s.",
 	},
 	{
 		Name: "slow-network-manager",
