@@ -62,8 +62,8 @@ func (s socket) prepare() error {
 // and discards other replies. It stops at the first error, because the later errors of a
 // transaction are its consequences. The caller must then close the socket.
 //
-// The library calls exchange without requests when it expects another acknowledgement, and accepts
-// the empty result in its place.
+// The nftables library calls exchange without requests when it expects another acknowledgement, and
+// accepts the empty result in its place.
 func (s socket) exchange(requests []netlink.Message) (dump []netlink.Message, err error) {
 	if len(requests) == 0 {
 		return nil, nil

@@ -60,7 +60,7 @@ func TestRealKernelOutOfMemoryFailsOneWrite(t *testing.T) {
 }
 
 // The kernel runs one transaction at a time, and needs quadratic time for one with many sets.
-func TestWriteSucceedsBehindASlowTransaction(t *testing.T) {
+func TestWritesSucceedDuringALargeTransaction(t *testing.T) {
 	h := wire.NewHost(t, "node")
 	ours, other := newTestTable(t, "ours"), newTestTable(t, "other")
 	slow, finish := context.WithCancel(t.Context())
