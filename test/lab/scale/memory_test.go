@@ -30,7 +30,7 @@ func TestMemoryAmongFiveHundredMembers(t *testing.T) {
 		}{
 			{"500", workload{services: 500, policy: policy}, promises.Memory},
 			{"5000", workload{services: services, policy: policy}, promises.MemoryWithManyServices},
-			// BGP has no promise of its own, and must not need more than layer 2 may.
+			// BGP has no promise of its own, and must stay within the layer 2 bound.
 			{"BGP", workload{services: services, policy: policy, bgp: true}, promises.MemoryWithManyServices},
 		} {
 			t.Run(fmt.Sprint(policy, "-", c.name), func(t *testing.T) {

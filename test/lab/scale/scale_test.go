@@ -26,12 +26,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// plainBound is the memory in MiB just after startup, if the API server does not support streaming
-// lists and sends each list as one message. It is not promised, and a quarter above what was measured.
-const plainBound = 190
+// These bounds on a sole announcer's memory, in MiB, are not promised. They are about a quarter above
+// what was measured.
+const (
+	shareBound = 85  // it owns only its share of the addresses
+	allBound   = 125 // it owns all addresses
+
+	// plainBound applies just after startup, if the API server does not support streaming lists and
+	// sends each list as one message.
+	plainBound = 190
+)
 
 // programs is the directory with the built product.
 var programs string
@@ -62,19 +68,19 @@ func build(m *testing.M) (code int, err error) {
 }
 
 // This test starts an announcer with 5,000 Services, 20,000 endpoints and 500 Nodes. It measures
-// CPU while only heartbeats arrive, and pacing and memory when it suddenly owns all addresses.
+// memory while the announcer owns its share, CPU while only heartbeats arrive, and pacing and
+// memory when it suddenly owns all addresses.
 func TestAnnouncerOfABigCluster(t *testing.T) {
 	api, namespace := bigCluster(), network(t)
 	heard := listen(t, namespace)
 	a := start(t, namespace, api, 0)
-	a.owns(t, share)
-	time.Sleep(firstAnnouncements)
+	t.Run("IsSmall", func(t *testing.T) { a.fits(t, share, shareBound) })
 	t.Run("IsIdle", func(t *testing.T) { a.idles(t, api) })
 	t.Run("LetsItsSleepsEndLate", a.hasTimerSlack)
 	t.Run("AnnouncesAllSoonButPaced", func(t *testing.T) {
 		began := time.Now()
 		api.Put(fakeapi.Accepted(allHere))
-		a.fits(t, services, promises.MemoryWithManyServices.Bound())
+		a.fits(t, services, allBound)
 		checkPace(t, heard, began)
 	})
 }
