@@ -20,6 +20,14 @@ var known = []Fault{
 			"rollout may withdraw all other routes in the meantime.",
 	},
 	{
+		Name: "syn-repeated-after-two-moves",
+		When: "With the nftables rules and `externalTrafficPolicy: Cluster`, a node sends one pod more than 250 new connections " +
+			"a second. The IP leaves that node and returns within a minute. With BGP, the advertising nodes change within two " +
+			"minutes of another change or a rollout, or an announcer crashes.",
+		What: "For up to a minute, some new connections repeat their SYN, because SNAT reuses ports that the pod has in " +
+			"TIME_WAIT. They can fail behind a firewall that drops a bare ACK during the handshake. Add pods, or use `Local`.",
+	},
+	{
 		Name: "ipvs-port-reused-between-moves", Test: "pkg/announcer/speaker/datapath TestRealKernelFlushReservesSNATPortsWithIPVS",
 		When: "With kube-proxy in IPVS mode, an IP returns to a node within two minutes. Meanwhile, a client has reused the " +
 			"port of a connection that it had closed on that node.",

@@ -68,9 +68,10 @@ func (rec *Reconciler) flushClosedSoon(addresses map[netip.Addr]bool) {
 // FlushClosed deletes the conntrack entries of closed TCP connections that use one of the
 // addresses, either as the client's destination or as a pod's egress IP.
 //
-// The SNAT port of a masqueraded connection stays reserved. The pod may still have that port in
-// TIME_WAIT, and would reject the first SYN of another client that is given the port.
-func (*Kernel) FlushClosed(ctx context.Context, addresses map[netip.Addr]bool) error {
+// The SNAT port of a masqueraded connection stays reserved, up to maxReservedPorts. The pod may
+// still have that port in TIME_WAIT, and would reject the first SYN of another client that gets it.
+func (k *Kernel) FlushClosed(ctx context.Context, addresses map[netip.Addr]bool) error {
+	ports := newPortReserver(ctx, k.maxReservedPorts)
 	matches := func(f flow) bool { return f.closed() && f.belongsTo(addresses) }
 	flush := func(c conntrack, f flow) error {
 		if err := c.delete(f); err != nil {
@@ -79,7 +80,7 @@ func (*Kernel) FlushClosed(ctx context.Context, addresses map[netip.Addr]bool) e
 		// A reserved port of an egress IP would match the packets that must be relayed.
 		_, snatAddress := f.ends(nl.CTA_TUPLE_REPLY)
 		if f.number(nl.CTA_STATUS)&statusSNAT != 0 && !addresses[snatAddress] {
-			_ = c.reserveSNATPort(f) // a failure costs at most one repeated SYN
+			_ = ports.reserve(c, f) // a failure costs at most one repeated SYN
 		}
 		return nil
 	}

@@ -114,6 +114,12 @@ func (f flow) closed() bool {
 	return state == nl.TCP_CONNTRACK_TIME_WAIT || state == nl.TCP_CONNTRACK_CLOSE
 }
 
+// reservation reports whether reserveSNATPort has added the flow. A real connection cannot reach
+// TIME_WAIT without a reply.
+func (f flow) reservation() bool {
+	return f.tcpState() == nl.TCP_CONNTRACK_TIME_WAIT && f.number(nl.CTA_STATUS)&statusSeenReply == 0
+}
+
 // request builds a conntrack netlink request of type kind that addresses this flow. It identifies
 // the flow by its reply tuple, which differs if the client has since reused its port and got
 // another endpoint or SNAT port. The entry's ID would stay the same: it is a hash of the original
@@ -181,10 +187,10 @@ func (c conntrack) delete(f flow) error {
 	return c.execute(f.request(nl.IPCTNL_MSG_CT_DELETE), func(flow) {})
 }
 
-// reserveSNATPort keeps SNAT from reusing the port of the deleted TCP flow f until f would have
-// expired. It adds a closed connection without NAT from that port to f's endpoint, which no packet
-// of a client matches. It fails if a new connection has taken the port, or if conntrack is full.
-func (c conntrack) reserveSNATPort(f flow) error {
+// reserveSNATPort keeps SNAT from reusing the port of the deleted TCP flow f for the given time.
+// It adds a closed connection without NAT from that port to f's endpoint, which no packet of a
+// client matches. It fails if a new connection has taken the port, or if conntrack is full.
+func (c conntrack) reserveSNATPort(f flow, seconds int) error {
 	// With IP_CT_TCP_FLAG_CLOSE_INIT, a connection of the node itself can replace the entry.
 	const closeInit = 0x04
 	info := nl.NewRtAttr(nl.CTA_PROTOINFO|unix.NLA_F_NESTED, nil)
@@ -196,7 +202,7 @@ func (c conntrack) reserveSNATPort(f flow) error {
 	request.Flags |= unix.NLM_F_CREATE | unix.NLM_F_EXCL
 	request.AddData(f.translatedTuple())
 	request.AddData(info)
-	request.AddData(nl.NewRtAttr(nl.CTA_TIMEOUT, f.at(nl.CTA_TIMEOUT)))
+	request.AddData(nl.NewRtAttr(nl.CTA_TIMEOUT, binary.BigEndian.AppendUint32(nil, uint32(seconds))))
 	return c.execute(request, func(flow) {})
 }
 

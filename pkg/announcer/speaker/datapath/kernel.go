@@ -45,12 +45,19 @@ type Kernel struct {
 
 	oldMarks bool // an earlier release may have marked connections without ownBit
 
+	maxReservedPorts int // per portSpace
+
 	counting atomic.Pointer[map[nft.Family]time.Time] // see noteCounters; nil before the first Set
 }
 
 // NewKernel returns a Kernel without changing anything on the host. The caller must close it.
 func NewKernel() *Kernel {
-	k := &Kernel{ip: map[nft.Family]*table{}, arp: newTable(nftables.TableFamilyARP), egress: map[netip.Addr]netip.Addr{}}
+	k := &Kernel{
+		ip:               map[nft.Family]*table{},
+		arp:              newTable(nftables.TableFamilyARP),
+		egress:           map[netip.Addr]netip.Addr{},
+		maxReservedPorts: maxReservedPorts,
+	}
 	for _, f := range families() {
 		k.ip[f] = newTable(f.Table)
 	}

@@ -2,9 +2,11 @@ package datapath
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink/nl"
 
@@ -45,24 +47,24 @@ func flushMasqueraded(t *testing.T, setUp func(*node)) (l *lan, n1 *node) {
 	return l, n1
 }
 
-// numbers returns the attribute at path of each conntrack entry that matches.
-func (n *node) numbers(matches func(flow) bool, path ...uint16) (numbers []uint32) {
+// flowAttributes returns the attribute at path of each conntrack entry that matches.
+func (n *node) flowAttributes(matches func(flow) bool, path ...uint16) (values []uint32) {
 	var err error
 	n.Do(func() {
 		err = eachFlow(n.T.Context(), func(f flow) {
 			if matches(f) {
-				numbers = append(numbers, f.number(path...))
+				values = append(values, f.number(path...))
 			}
 		})
 	})
 	n.Must(err)
-	return numbers
+	return values
 }
 
 // checkSNATPortIsReserved connects through n1 from reusedPort of another client.
 func (l *lan) checkSNATPortIsReserved(n1 *node) {
 	l.alive("from another client", openFromOnePort(l.router, service, 80))
-	ports := n1.numbers(flow.established, nl.CTA_TUPLE_REPLY, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_DST_PORT)
+	ports := n1.flowAttributes(flow.established, nl.CTA_TUPLE_REPLY, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_DST_PORT)
 	if len(ports) != 2 || slices.Contains(ports, reusedPort) {
 		l.t.Errorf("the new connections have the SNAT ports %v, want two ports other than %d", ports, reusedPort)
 	}
@@ -114,14 +116,87 @@ func TestNodeConnectsFromAReservedSNATPort(t *testing.T) {
 	n1.waitStates(map[uint32]int{nl.TCP_CONNTRACK_ESTABLISHED: 2})
 }
 
-func TestReservedSNATPortExpiresWithItsConnection(t *testing.T) {
-	const seconds = 60
-	_, n1 := flushMasqueraded(t, func(n *node) {
-		n.masquerade()
-		n.Sysctl("net/netfilter/nf_conntrack_tcp_timeout_time_wait", fmt.Sprint(seconds))
+func TestReservedSNATPortExpires(t *testing.T) {
+	for conntrackTimeWait, want := range map[string]uint32{"120": podTimeWait, "40": 40} {
+		t.Run(conntrackTimeWait, func(t *testing.T) {
+			_, n1 := flushMasqueraded(t, func(n *node) {
+				n.masquerade()
+				n.Sysctl("net/netfilter/nf_conntrack_tcp_timeout_time_wait", conntrackTimeWait)
+			})
+			left := n1.flowAttributes(flow.reservation, nl.CTA_TIMEOUT)
+			if len(left) != 2 || slices.Min(left) < want/2 || slices.Max(left) > want {
+				t.Errorf("the reservations expire in %v s, want two that expire in nearly %d s", left, want)
+			}
+		})
+	}
+}
+
+func TestReservationSeconds(t *testing.T) {
+	for name, c := range map[string]struct{ remaining, conntrackTimeWait, want int }{
+		"just closed":                 {120, 120, 65},
+		"closed a minute ago":         {60, 120, 5},
+		"the pod has left TIME_WAIT":  {50, 120, 0},
+		"a short timeout":             {20, 30, 20},
+		"the sysctl is unreadable":    {100, -1, 65},
+		"the sysctl has been lowered": {100, 30, 65},
+	} {
+		if got := reservationSeconds(c.remaining, c.conntrackTimeWait); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func (n *node) flushService() {
+	var err error
+	n.Do(func() {
+		err = n.kernel.FlushClosed(n.T.Context(), map[netip.Addr]bool{service[0]: true, service[1]: true})
 	})
-	left := n1.numbers(flow.closed, nl.CTA_TIMEOUT)
-	if len(left) != 2 || slices.Min(left) < seconds/2 || slices.Max(left) > seconds {
-		t.Errorf("the reservations expire in %v s, want two that expire in nearly %d s", left, seconds)
+	n.Must(err)
+}
+
+func TestReservedSNATPortsAreLimitedPerEndpointAcrossFlushes(t *testing.T) {
+	const endpoints, perFlush = 2, 2 // the pod has an endpoint in each family
+	l := newLAN(t, 1, "")
+	n := l.nodes[0]
+	n.masquerade()
+	n.kernel.maxReservedPorts = 3
+	l.moveTo(n)
+	reserved := 0
+	for _, want := range []int{2, 3, 3} {
+		l.closeBothEnds(l.open(perFlush))
+		n.waitStates(map[uint32]int{nl.TCP_CONNTRACK_TIME_WAIT: endpoints * (reserved + perFlush)})
+		n.flushService()
+		n.waitStates(map[uint32]int{nl.TCP_CONNTRACK_TIME_WAIT: endpoints * want})
+		reserved = want
+	}
+}
+
+// A proxy cycles through its ports. Without a flush, each connection replaces an earlier one in
+// conntrack, so the proxy never occupies more SNAT ports than it has ports of its own.
+func TestFlushesLeaveSNATPortsForABusyClient(t *testing.T) {
+	if !promises.Soak() {
+		t.Skip("opens more than 100,000 connections: set CCM_SOAK=1")
+	}
+	const firstPort, lastPort = 32768, 60999 // Linux's ephemeral ports
+	l := newLAN(t, 1, "")
+	n := l.nodes[0]
+	load(n.Host, "table inet proxy { chain cni { oifname veth tcp dport 8080 masquerade fully-random; }; }")
+	l.client.Sysctl("net/ipv4/tcp_max_tw_buckets", "0")
+	l.moveTo(n)
+	for flushes := range 5 {
+		for port := firstPort; port <= lastPort; port++ {
+			// The timeout leaves no time to repeat a SYN.
+			dialer := net.Dialer{LocalAddr: &net.TCPAddr{Port: port}, Timeout: 900 * time.Millisecond}
+			var conn net.Conn
+			var err error
+			l.client.Do(func() { conn, err = dialer.Dial("tcp", netip.AddrPortFrom(service[0], 80).String()) })
+			if err != nil {
+				t.Fatalf("after %d flushes: %v", flushes, err)
+			}
+			l.closeBothEnds([]*talk{{Conn: conn}})
+		}
+		began := time.Now()
+		n.flushService()
+		t.Logf("flush %d took %s", flushes+1, time.Since(began).Round(time.Millisecond))
 	}
 }
