@@ -66,6 +66,17 @@ func (n *node) waitStates(want map[uint32]int) {
 	})
 }
 
+func (n *node) flushClosed(addresses ...netip.Addr) {
+	n.T.Helper()
+	set := map[netip.Addr]bool{}
+	for _, a := range addresses {
+		set[a] = true
+	}
+	var err error
+	n.Do(func() { err = n.kernel.FlushClosed(n.T.Context(), set) })
+	n.Must(err)
+}
+
 var bothInTimeWait = map[uint32]int{nl.TCP_CONNTRACK_TIME_WAIT: 2}
 
 func TestConnectionThatReusesAPortSurvivesTheNextMove(t *testing.T) {
@@ -149,9 +160,7 @@ func TestOnlyClosedConnectionsOfTheAddressAreFlushed(t *testing.T) {
 		l.client.Must(errors.Join(reset.Conn.(*net.TCPConn).SetLinger(0), reset.Close()))
 	}
 	n.waitStates(map[uint32]int{nl.TCP_CONNTRACK_ESTABLISHED: 2, nl.TCP_CONNTRACK_TIME_WAIT: 2, nl.TCP_CONNTRACK_CLOSE: 2})
-	var err error
-	n.Do(func() { err = n.kernel.FlushClosed(t.Context(), map[netip.Addr]bool{service[0]: true}) })
-	n.Must(err)
+	n.flushClosed(service[0])
 	n.waitStates(map[uint32]int{nl.TCP_CONNTRACK_ESTABLISHED: 2, nl.TCP_CONNTRACK_TIME_WAIT: 1, nl.TCP_CONNTRACK_CLOSE: 1})
 	l.alive("after the flush", open)
 }

@@ -146,14 +146,6 @@ func TestReservationSeconds(t *testing.T) {
 	}
 }
 
-func (n *node) flushService() {
-	var err error
-	n.Do(func() {
-		err = n.kernel.FlushClosed(n.T.Context(), map[netip.Addr]bool{service[0]: true, service[1]: true})
-	})
-	n.Must(err)
-}
-
 func TestReservedSNATPortsAreLimitedPerEndpointAcrossFlushes(t *testing.T) {
 	const endpoints, perFlush = 2, 2 // the pod has an endpoint in each family
 	l := newLAN(t, 1, "")
@@ -165,7 +157,7 @@ func TestReservedSNATPortsAreLimitedPerEndpointAcrossFlushes(t *testing.T) {
 	for _, want := range []int{2, 3, 3} {
 		l.closeBothEnds(l.open(perFlush))
 		n.waitStates(map[uint32]int{nl.TCP_CONNTRACK_TIME_WAIT: endpoints * (reserved + perFlush)})
-		n.flushService()
+		n.flushClosed(service...)
 		n.waitStates(map[uint32]int{nl.TCP_CONNTRACK_TIME_WAIT: endpoints * want})
 		reserved = want
 	}
@@ -196,7 +188,7 @@ func TestFlushesLeaveSNATPortsForABusyClient(t *testing.T) {
 			l.closeBothEnds([]*talk{{Conn: conn}})
 		}
 		began := time.Now()
-		n.flushService()
+		n.flushClosed(service...)
 		t.Logf("flush %d took %s", flushes+1, time.Since(began).Round(time.Millisecond))
 	}
 }
