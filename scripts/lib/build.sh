@@ -59,7 +59,7 @@ build_images() {
 build_chart() {
 	rm -rf "$1"
 	mkdir -p "$(dirname "$1")"
-	cp -RL manifests/chart "$1"
+	cp -R manifests/chart "$1"
 	sed "s|^appVersion: .*|appVersion: \"$VERSION\"|" manifests/chart/Chart.yaml >"$1/Chart.yaml"
 	sed "s|^  registry: \"\"|  registry: \"$REGISTRY\"|" manifests/chart/values.yaml >"$1/values.yaml"
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -52,8 +54,42 @@ func TestConfigurationCheckHasADeadline(t *testing.T) {
 	}
 }
 
-// Flux drops the symbolic links of a chart in a GitRepository. Without an error, that chart would
-// install no alerts, and an empty script for FRR.
+// chartCopies maps each file in the chart that make update copies to its source. Both paths are
+// relative to manifests.
+var chartCopies = map[string]string{
+	"chart/files/alerts.yaml": "monitoring/alerts.yaml",
+	"chart/files/reload.py":   "bgp-frr/reload.py",
+}
+
+func TestChartFilesAreCopiesOfTheirSources(t *testing.T) {
+	for name, source := range chartCopies {
+		path, want := filepath.Join(manifests, name), must[[]byte](t)(os.ReadFile(filepath.Join(manifests, source)))
+		if updating {
+			if err := os.WriteFile(path, want, 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := must[[]byte](t)(os.ReadFile(path)); !bytes.Equal(got, want) {
+			t.Errorf("manifests/%s is out of date: edit manifests/%s, and run make update", name, source)
+		}
+	}
+}
+
+// Flux drops the symbolic links of a chart in a GitRepository.
+func TestChartHasNoSymbolicLinks(t *testing.T) {
+	err := filepath.WalkDir(filepath.Join(manifests, "chart"), func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type() == fs.ModeSymlink {
+			t.Errorf("%s is a symbolic link: add it to chartCopies instead", path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Without an error, an incomplete copy of the chart would install no alerts, and an empty script
+// for FRR.
 func TestChartFailsWithoutAFileThatItNeeds(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(filepath.Join(manifests, "chart"))); err != nil {
@@ -67,7 +103,7 @@ func TestChartFailsWithoutAFileThatItNeeds(t *testing.T) {
 		"bgp: {backend: frr}":             "files/reload.py",
 	} {
 		_, err := render(dir, "lb", valuesOf(t, values))
-		if err == nil || !strings.Contains(err.Error(), "lacks "+file) || !strings.Contains(err.Error(), "make release") {
+		if err == nil || !strings.Contains(err.Error(), "lacks "+file) || !strings.Contains(err.Error(), "Copy the whole directory") {
 			t.Errorf("%s: want an error that names %s and the remedy, got %v", values, file, err)
 		}
 	}

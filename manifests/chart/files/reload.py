@@ -1,1 +1,427 @@
-../../bgp-frr/reload.py
+#!/usr/bin/env python3
+"""Applies the configuration that the announcer writes to a running FRR.
+
+  reload.py DIRECTORY            configures an FRR that is started separately
+  reload.py --daemons DIRECTORY  also runs FRR's daemons, and exits if one of them exits
+
+It runs as root, and runs vtysh as FRR's user. DIRECTORY is shared with the announcer:
+
+  frr.conf     the desired configuration, which the announcer replaces atomically
+  result.json  the outcome: {"hash": SHA-256 of frr.conf, "error": "" or the reason}
+  state.json   the state of FRR's sessions, refreshed every few seconds
+
+FRR is reconfigured only if frr.conf has changed, a daemon has restarted, or the last
+attempt failed. Only the differences are applied, and only to BGP, BFD, and route maps
+whose names begin with ccm-. An attempt succeeds once the running configuration matches.
+Passwords are never printed or written.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import pwd
+import re
+import signal
+import subprocess
+import sys
+import time
+from typing import Any, Optional, Tuple
+
+Path = Tuple[str, ...]  # a configuration line, preceded by its enclosing contexts
+Step = Tuple[Path, Optional[str]]  # a context to enter, and the command to run there
+Stamp = Optional[Tuple[int, int, int]]
+
+FILE_INTERVAL = 0.1  # seconds between checks of frr.conf
+BUSY_INTERVAL = 1.0  # seconds between session polls, shortly after a change
+IDLE_INTERVAL = 5.0  # seconds between session polls otherwise
+BUSY_PERIOD = 15.0  # seconds of faster polling after a change
+RETRY_INTERVAL = 2.0  # seconds before a failed attempt is repeated
+VTYSH_TIMEOUT = 60.0  # seconds until vtysh times out
+ROUNDS = 2  # passes per attempt: the second fixes any difference left by the first
+
+DAEMONS = os.environ.get("FRR_DAEMONS", "/usr/lib/frr")
+RUN = os.environ.get("FRR_RUN", "/var/run/frr")
+CONFIG = RUN if sys.argv[1:2] == ["--daemons"] else os.environ.get("FRR_CONFIG", "/etc/frr")
+USER = os.environ.get("FRR_USER", "frr")
+
+# FRR's daemons in start order, each with the socket that signals its readiness.
+SOCKETS = {"mgmtd": "mgmtd.vty", "zebra": "zserv.api", "bgpd": "bgpd.vty", "bfdd": "bfdd.vty"}
+
+OURS = re.compile(r"bgp route-map delay-timer |bfd$|route-map ccm-|router bgp ")
+OPENS = re.compile(r"bfd$|route-map ccm-|router bgp | profile | address-family ")
+NEIGHBOUR = re.compile(r"neighbor (\S+) ")
+DEFINES_NEIGHBOUR = re.compile(r"neighbor (\S+) (?:remote-as|(interface) v6only remote-as) ")
+# Settings with a single value, which a new line replaces.
+SINGLE = re.compile(
+    r"bgp (?:route-map delay-timer|router-id|graceful-restart restart-time) |set \S+ |network \S+ "
+    r"|(?:detect-multiplier|(?:echo )?(?:transmit|receive)-interval|minimum-ttl) "
+    r"|neighbor \S+ (?:remote-as|interface|local-as|description|password|port|ebgp-multihop|ttl-security|update-source"
+    r"|bfd profile|timers connect|timers) "
+)
+OUT = re.compile(r"(neighbor \S+ route-map )\S+( (?:in|out))$")
+SECRET = re.compile(r"(password )\S+")
+INTERNET = re.compile(r"^(set community .*)\binternet\b")  # FRR 8 prints 0:0 as internet
+
+
+def parse(text: str) -> list[Path]:
+    """Returns the lines of a configuration that this script manages, each with its enclosing contexts."""
+    out: list[Path] = []
+    path: Path = ()
+    skip = False
+    for raw in text.splitlines():
+        line = INTERNET.sub(r"\g<1>0:0", raw.strip())
+        deep = len(raw) - len(raw.lstrip(" "))
+        if not line or line[0] == "!" or line.startswith(("exit", "end")):
+            continue
+        if deep == 0:
+            skip, path = not OURS.match(line), ()
+        if skip:
+            continue
+        here = path[:deep] + (line,)
+        if OPENS.match(raw):
+            path = here
+        if line != "bfd" and not line.startswith("address-family "):  # these contexts exist implicitly
+            out.append(here)
+    return out
+
+
+def key(path: Path) -> Path:
+    """Returns the setting that a line configures. A new line replaces an old line with the same key."""
+    line = path[-1]
+    if OUT.match(line):
+        return path[:-1] + (OUT.sub(r"\1\2", line),)
+    one = SINGLE.match(line)
+    return path[:-1] + (one.group(0) if one else line,)
+
+
+def changes(have: list[Path], want: list[Path]) -> list[Step]:
+    """Returns the steps that turn the configuration have into want."""
+    had, wanted, keys = set(have), set(want), {key(p) for p in want}
+    gone = [p for p in have if p not in wanted and key(p) not in keys]
+    new = [p for p in want if p not in had]
+    # In this order, either the old or the new route maps apply at every moment.
+    return (
+        [add(p) for p in new if not routing(p)]
+        + removals([p for p in gone if routing(p)])
+        + additions([p for p in new if routing(p)], have)
+        + removals([p for p in gone if not routing(p)])
+    )
+
+
+def routing(path: Path) -> bool:
+    return path[0].startswith("router bgp ")
+
+
+def add(path: Path) -> Step:
+    if OPENS.match(" " * (len(path) - 1) + path[-1]):
+        return path, None
+    return path[:-1], path[-1]
+
+
+def additions(new: list[Path], have: list[Path]) -> list[Step]:
+    """Returns the steps that add the new lines. A new neighbour stays shut down until it is fully configured. Otherwise
+    FRR may open the session early and reset it for a later line, and the router would drop the routes that it kept for
+    graceful restart."""
+    known = {key(p) for p in have}
+    out: list[Step] = []
+    last: list[Step] = []
+    for p in new:
+        out.append(add(p))
+        definition = DEFINES_NEIGHBOUR.match(p[-1])
+        if not definition or key(p) in known:
+            continue
+        shutdown = "neighbor %s shutdown" % definition.group(1)
+        out.append((p[:-1], shutdown))
+        if p[:-1] + (shutdown,) not in new:
+            last.append((p[:-1], "no " + shutdown))
+    return out + last
+
+
+def removals(gone: list[Path]) -> list[Step]:
+    """Returns the steps that remove the lines in gone. Removing a neighbour or a context also removes its settings."""
+    out: list[Step] = []
+    whole: set[Path] = set()
+    dead: set[tuple[str, str]] = set()
+    for p in gone:
+        definition = DEFINES_NEIGHBOUR.match(p[-1])
+        if definition:
+            dead.add((p[0], definition.group(1)))
+    for p in gone:
+        context, line = p[:-1], p[-1]
+        of = NEIGHBOUR.match(line)
+        if any(p[:n] in whole for n in range(1, len(p))):
+            continue
+        if of and (p[0], of.group(1)) in dead:
+            definition = DEFINES_NEIGHBOUR.match(line)
+            if definition:
+                out.append((context, "no neighbor " + " ".join(w for w in definition.groups() if w)))
+            continue
+        if OPENS.match(" " * len(context) + line):
+            whole.add(p)
+        out.append((context, line[3:] if line.startswith("no ") else "no " + line))
+    return out
+
+
+def script(steps: list[Step]) -> str:
+    """Returns the steps as a file for vtysh."""
+    out: list[str] = []
+    at: Path = ()
+    for context, line in steps:
+        if context != at:
+            out += ["exit"] * len(at) + list(context)
+            at = context
+        if line:
+            out.append(line)
+    return "\n".join(out + ["exit"] * len(at)) + "\n"
+
+
+def vtysh(*args: str, fds: tuple[int, ...] = ()) -> tuple[bool, str, str]:
+    """Runs vtysh, and returns whether it succeeded, its stdout and its stderr. It runs as FRR's user, so it can open
+    the sockets without extra capabilities."""
+    groups = os.getgrouplist(USER, pwd.getpwnam(USER).pw_gid)
+    command = ("vtysh", "--vty_socket", RUN, "--config_dir", CONFIG, *args)
+    try:
+        done = subprocess.run(
+            command, user=USER, group=groups[0], extra_groups=groups, pass_fds=fds,
+            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=VTYSH_TIMEOUT, check=False,
+        )
+    except (OSError, subprocess.TimeoutExpired) as err:
+        return False, "", str(err)
+    return not done.returncode, done.stdout.decode(errors="replace"), done.stderr.decode(errors="replace")
+
+
+def configure(text: str) -> str:
+    """Applies configuration commands, and returns vtysh's output. A memfd keeps their passwords off the disk."""
+    fd = os.memfd_create("frr.conf")
+    with os.fdopen(fd, "w", encoding="utf-8") as f:
+        f.write(text)
+        f.flush()
+        _, output, stderr_text = vtysh("-f", "/proc/self/fd/%d" % fd, fds=(fd,))
+        return output + stderr_text
+
+
+def redact(value: Any) -> Any:
+    """Returns a JSON value with its passwords masked."""
+    if isinstance(value, str):
+        return SECRET.sub(r"\1***", value)
+    if isinstance(value, dict):
+        return {k: redact(v) for k, v in value.items()}
+    return [redact(v) for v in value] if isinstance(value, list) else value
+
+
+def write(path: str, value: dict[str, Any]) -> None:
+    """Atomically replaces a world-readable JSON file, with passwords masked. It never writes through an existing file
+    or symbolic link."""
+    new = path + ".new"
+    try:
+        os.unlink(new)
+    except FileNotFoundError:
+        pass
+    fd = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW, 0o644)
+    with os.fdopen(fd, "w", encoding="utf-8") as f:
+        json.dump(redact(value), f)
+        os.fchmod(f.fileno(), 0o644)
+    os.replace(new, path)
+
+
+def daemon_stamps() -> list[Stamp]:
+    """Returns a value that changes whenever one of FRR's daemons restarts."""
+    return [stamp(os.path.join(RUN, name + ".vty")) for name in ("zebra", "bgpd", "bfdd")]
+
+
+def unready() -> str:
+    """Returns why FRR cannot be configured yet, or "". If bgpd is configured before it has connected to zebra, it never
+    registers its BFD peers."""
+    done, clients, stderr_text = vtysh("-c", "show zebra client summary")
+    if not done:
+        return short(clients + stderr_text)
+    known = [line.split()[0] for line in clients.splitlines() if line]
+    wanted = [name for name in ("bgp", "bfd") if stamp(os.path.join(RUN, name + "d.vty"))]
+    return ", ".join("%sd is not connected to zebra yet" % name for name in wanted if name not in known)
+
+
+def running() -> tuple[list[Path] | None, str]:
+    """Returns the managed lines of the running configuration, or None and an error. It queries each daemon separately,
+    because vtysh's merged view shows lines that one daemon has lost and another still has."""
+    out: list[Path] = []
+    for name in ("bgpd", "bfdd"):
+        if not stamp(os.path.join(RUN, name + ".vty")):
+            continue
+        done, output, stderr_text = vtysh("-d", name, "-c", "show running-config")
+        if not done:
+            return None, stderr_text  # omit stdout, which contains passwords
+        out += [p for p in parse(output) if (p[0] == "bfd") == (name == "bfdd")]
+    return out, ""
+
+
+def apply(text: str) -> str:
+    """Applies a configuration to FRR. Returns an error message, or "" on success."""
+    waits = unready()
+    if waits:
+        return "FRR is not ready: " + waits
+    want, output = parse(text), ""
+    for attempt in range(ROUNDS + 1):
+        have, stderr_text = running()
+        if have is None:
+            return "FRR does not say what it has: " + short(stderr_text)
+        left = [" / ".join(p) for p in set(want) ^ set(have)]
+        if not left:
+            return ""
+        if attempt < ROUNDS:
+            output = configure(script(changes(have, want)))
+    return short("FRR differs from what it should have in %d lines: %s\n%s" % (len(left), "; ".join(sorted(left)[:10]), output), 2000)
+
+
+def short(text: str, most: int = 500) -> str:
+    """Masks passwords, and then truncates the text."""
+    return SECRET.sub(r"\1***", text.strip())[:most]
+
+
+def state() -> dict[str, Any]:
+    """Returns the state of FRR's BGP sessions, as the content of state.json."""
+    done, out, stderr_text = vtysh("-c", "show bgp vrf all neighbors json")
+    if not done:
+        return {"at": time.time(), "error": short(out + stderr_text), "bgp": {}}
+    try:
+        return {"at": time.time(), "error": "", "bgp": json.loads(out or "{}")}
+    except ValueError as err:
+        return {"at": time.time(), "error": "FRR says what is no JSON: %s" % err, "bgp": {}}
+
+
+def read(path: str) -> bytes | None:
+    """Returns a file's content, or None if it cannot be read."""
+    try:
+        with open(path, "rb") as f:
+            return f.read()
+    except OSError:
+        return None
+
+
+def stamp(path: str) -> Stamp:
+    """Returns a value that changes when the file is replaced, or None if the file is missing."""
+    try:
+        info = os.stat(path)
+        return info.st_ino, info.st_mtime_ns, info.st_size
+    except OSError:
+        return None
+
+
+class Follower:
+    """Applies frr.conf when needed, and keeps result.json and state.json up to date."""
+
+    def __init__(self, directory: str) -> None:
+        self.directory, self.conf = directory, os.path.join(directory, "frr.conf")
+        self.applied: str | None = None
+        self.seen: Stamp = None
+        self.daemon_stamps: list[Stamp] = []
+        self.tried = self.polled = self.changed = -VTYSH_TIMEOUT
+        self.problem: dict[str, str] = {}  # the last logged error, by file
+
+    def put(self, name: str, value: dict[str, Any]) -> bool:
+        """Replaces a file, and returns whether that succeeded. A failure is only logged, so the sessions stay up."""
+        problem = ""
+        try:
+            write(os.path.join(self.directory, name), value)
+        except OSError as err:
+            problem = "cannot write %s, will retry: %s" % (name, err)
+        if problem and problem != self.problem.get(name):
+            print(problem, file=sys.stderr, flush=True)
+        self.problem[name] = problem
+        return not problem
+
+    def step(self, now: float) -> None:
+        failed = self.applied is None and now - self.tried >= RETRY_INTERVAL
+        at, alive = stamp(self.conf), daemon_stamps()
+        if alive != self.daemon_stamps:
+            self.applied, self.daemon_stamps, failed = None, alive, True
+        if at is not None and (at != self.seen or failed):
+            self.seen, self.tried = at, now
+            self.follow(read(self.conf), now)
+        if now - self.polled >= (BUSY_INTERVAL if now - self.changed < BUSY_PERIOD else IDLE_INTERVAL):
+            self.put("state.json", state())
+            self.polled = now
+
+    def follow(self, text: bytes | None, now: float) -> None:
+        if text is None:
+            return
+        wanted = hashlib.sha256(text).hexdigest()
+        if wanted == self.applied:
+            return
+        error = apply(text.decode(errors="replace"))
+        written = self.put("result.json", {"hash": wanted, "error": error})
+        self.applied = wanted if written and not error else None
+        self.polled, self.changed = -VTYSH_TIMEOUT, now
+
+
+def options(program: str, empty: str) -> list[str]:
+    """Returns a daemon's command-line options, omitting any that this FRR version lacks."""
+    name = os.path.basename(program)
+    known = subprocess.run([program, "--help"], stdout=subprocess.PIPE, text=True, check=True).stdout.split()
+    wanted = {
+        "--config_file": empty,
+        "--pid_file": os.path.join(RUN, name + ".pid"),
+        "--socket": os.path.join(RUN, SOCKETS["zebra"]),
+        "--vty_socket": RUN,
+        "--bfdctl": os.path.join(RUN, "bfdd.sock"),
+        "--user": USER,
+        "--group": USER,
+        "--log": "stdout",
+        "--log-level": "warnings",
+    }
+    return [word for option, value in wanted.items() if option in known for word in (option, value)]
+
+
+class Daemons:
+    """Runs FRR's daemons. They start unconfigured, and are killed without a BGP NOTIFICATION: by then the announcer has
+    closed the sessions that should close, and the other routers keep the routes."""
+
+    def __init__(self) -> None:
+        self.all: dict[str, subprocess.Popen[bytes]] = {}
+        empty = os.path.join(RUN, "vtysh.conf")  # vtysh requires this file; it is also the daemons' empty configuration
+        with open(empty, "w", encoding="utf-8"):
+            pass
+        for name, socket in SOCKETS.items():
+            program, socket = os.path.join(DAEMONS, name), os.path.join(RUN, socket)
+            if name == "mgmtd" and not os.path.exists(program):
+                continue  # FRR 8 has no mgmtd
+            if os.path.exists(socket):
+                os.remove(socket)
+            self.all[program] = subprocess.Popen([program, *options(program, empty)])
+            while not os.path.exists(socket):  # a daemon that starts too early waits seconds before it reconnects
+                self.check()
+                time.sleep(FILE_INTERVAL)
+
+    def check(self) -> None:
+        for program, d in self.all.items():
+            if d.poll() is not None:
+                sys.exit("%s has ended: %d" % (program, d.returncode))
+
+    def kill(self) -> None:
+        for d in self.all.values():
+            try:
+                d.kill()
+            except PermissionError:
+                pass  # they die with the container anyway
+
+
+def main(args: list[str]) -> None:
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    daemons = Daemons() if args[:1] == ["--daemons"] else None
+    follower = Follower(args[-1])
+    try:
+        while True:
+            if daemons:
+                daemons.check()
+            follower.step(time.monotonic())
+            time.sleep(FILE_INTERVAL)
+    finally:
+        if daemons:
+            daemons.kill()
+
+
+if __name__ == "__main__":
+    if len(sys.argv) not in (2, 3) or len(sys.argv) == 3 and sys.argv[1] != "--daemons":
+        sys.exit(__doc__)
+    main(sys.argv[1:])

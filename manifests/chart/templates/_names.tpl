@@ -46,9 +46,8 @@ configuration-controller,gossip-key-controller,service-lb-controller
 
 {{- /* The text of a file of the chart. Helm itself treats a missing file as empty. */ -}}
 {{- define "ccm-baremetal.file" -}}
-{{- $cause := "In Git it is a symbolic link, which Flux's GitRepository drops." -}}
-{{- $remedy := "Install the chart that make release pushes (docs/gitops.md), or a copy made with cp -RL." -}}
-{{ .root.Files.Get .path | required (printf "The chart lacks %s. %s %s" .path $cause $remedy) }}
+{{- $remedy := "Copy the whole directory manifests/chart, and check that no ignore rule excludes the file." -}}
+{{ .root.Files.Get .path | required (printf "The chart lacks %s. %s" .path $remedy) }}
 {{- end -}}
 
 {{- /* Both programs default to kube-system. */ -}}
