@@ -20,6 +20,14 @@ var known = []Fault{
 			"rollout may withdraw all other routes in the meantime.",
 	},
 	{
+		Name: "drained-node-does-not-cover", Test: "pkg/announcer/plan TestDrainKeepsTheOnlyRouteOfALocalService",
+		When: "With BGP, a Service with `externalTrafficPolicy: Local` has ready pods only on drained nodes and on nodes that " +
+			"are dead or run no announcer.",
+		What: "A drained node cannot tell whether the other node's route is gone, so it does not advertise the IP. The Service " +
+			"is unreachable until that announcer is back or its node's pod is marked not ready. Undrain the node, or start a pod " +
+			"on another node.",
+	},
+	{
 		Name: "syn-repeated-after-two-moves",
 		When: "With the nftables rules and `externalTrafficPolicy: Cluster`, a node sends one pod more than 250 new connections " +
 			"a second. The IP leaves that node and returns within a minute. With BGP, the advertising nodes change within two " +

@@ -13,9 +13,9 @@ import (
 // under one BGP advertisement.
 type bgpNodes map[config.Family][]int
 
-// newBGPNodes returns, for each configured advertisement, the nodes that could advertise its
-// routes. The entry is nil for an advertisement without BGP.
-func (v *view) newBGPNodes() []bgpNodes {
+// newBGPNodes returns, for each configured advertisement, the nodes that could advertise its routes,
+// among the nodes for which include is true. The entry is nil for an advertisement without BGP.
+func (v *view) newBGPNodes(include func(*node) bool) []bgpNodes {
 	out := make([]bgpNodes, len(v.config.Advertisements))
 	if len(v.config.BGP.Peers) == 0 {
 		return out
@@ -27,7 +27,7 @@ func (v *view) newBGPNodes() []bgpNodes {
 		out[i] = bgpNodes{}
 		for index := range v.nodes {
 			n := &v.nodes[index]
-			if _, ok := n.bgpTier(v.rules); !ok || !a.NodeSelector.Matches(n.labels()) {
+			if !include(n) || !a.NodeSelector.Matches(n.labels()) {
 				continue
 			}
 			for _, f := range v.sessionFamilies(n, a) {
@@ -36,6 +36,12 @@ func (v *view) newBGPNodes() []bgpNodes {
 		}
 	}
 	return out
+}
+
+// isBGPCandidate reports whether node n is in one of the BGP health tiers.
+func (v *view) isBGPCandidate(n *node) bool {
+	_, ok := n.bgpTier(v.rules)
+	return ok
 }
 
 // sessionFamilies returns the distinct address families of the BGP peers that select node n and
@@ -73,8 +79,9 @@ type bgpCandidates struct {
 	withoutSession int // number of nodes in best without a BGP session
 }
 
-// newBGPCandidates groups the nodes at indices by tier. local is true for a Service with policy Local.
-func (v *view) newBGPCandidates(indices []int, local bool) *bgpCandidates {
+// newBGPCandidates groups the nodes at indices by tier. drainedKeep is true if drained nodes are a
+// last resort.
+func (v *view) newBGPCandidates(indices []int, drainedKeep bool) *bgpCandidates {
 	c := &bgpCandidates{all: indices}
 	for _, index := range indices {
 		t, _ := v.nodes[index].bgpTier(v.rules)
@@ -82,7 +89,7 @@ func (v *view) newBGPCandidates(indices []int, local bool) *bgpCandidates {
 	}
 	taken := false
 	for _, t := range v.bgpTiers() {
-		if !t.mayAdvertise(local, taken) {
+		if !t.mayAdvertise(drainedKeep, taken) {
 			continue
 		}
 		taken = taken || (len(c.tiers[t]) > 0 && !t.isDrained())
@@ -130,7 +137,7 @@ func (v *view) possibleAdvertisers(h holder, pool string, family config.Family) 
 		v.bgpCandidates[string(key)] = c
 	}
 	if h.Local {
-		c = v.newBGPCandidates(intersect(h.endpointNodes, c.all), true)
+		c = v.newBGPCandidates(intersect(h.endpointNodes, c.all), !v.mayHaveUnknownRoute(h, pool, family))
 	}
 	return c, len(selecting) > 0
 }

@@ -9,6 +9,10 @@ import (
 
 // A drained node withdraws its BGP routes, except the only route of a Service with policy Local. That
 // route cannot move before the Service's pods do.
+//
+// A missing announcer does not prove that its node's routes are gone: only the gossip may be cut, or
+// the router may retain them through a restart. If the drained node advertised again, the router
+// would send it connections that belong to the other node. So a drained node defers to such a node.
 
 // drainsRoutes reports whether the node has the drain annotation, or its announcer is stopping. The
 // gossip alone is enough, because watch events do not reach all nodes at the same time.
@@ -20,23 +24,67 @@ func (n *node) drainsRoutes() bool {
 // keepsLocalRoutes reports whether a node that drains its routes remains a last resort for Services
 // with policy Local, under the given version of the rules. A stopping announcer does not.
 func (n *node) keepsLocalRoutes(rules int) bool {
-	m := n.member
-	stopping := m != nil && m.Draining && (m.Ending || m.Stopped)
-	return rules >= KeptRouteRules && !stopping
+	return rules >= KeptRouteRules && !n.isStopping()
 }
 
-// mayAdvertise reports whether the nodes in tier t may advertise an address that no better node with a
-// session does. local is true for policy Local, and taken if a better, undrained node without a session
-// tries.
-func (t tier) mayAdvertise(local, taken bool) bool {
+// isStopping reports whether the node's announcer gives up its addresses because it is exiting.
+func (n *node) isStopping() bool {
+	m := n.member
+	return m != nil && m.Draining && (m.Ending || m.Stopped)
+}
+
+// hasUnknownRoutes reports whether the node is undrained and allowed to advertise, but its announcer
+// is unreachable, stopping, down or starting. Its routers may or may not have its routes.
+func (v *view) hasUnknownRoutes(n *node) bool {
+	active := n.member != nil && !n.member.Passive && !n.away() && !n.isStopping()
+	if active || n.object == nil || n.object.Drain {
+		return false
+	}
+	return n.filterByObject(v.config.ExcludeLabel, v.rules) == ""
+}
+
+// anyCouldServe reports whether one of the nodes at indices has a ready pod of Service h or, for policy
+// Cluster, is Ready. Kubernetes clears both once a node is dead.
+func (v *view) anyCouldServe(indices []int, h holder) bool {
+	if h.Local {
+		return len(h.Endpoints.Ready) > 0 && len(intersect(h.endpointNodes, indices)) > 0
+	}
+	return slices.ContainsFunc(indices, func(index int) bool { return v.nodes[index].object.Ready })
+}
+
+// mayHaveUnknownRoute reports whether a node with unknown routes could be advertising an address of
+// the given pool and family for Service h.
+func (v *view) mayHaveUnknownRoute(h holder, pool string, family config.Family) bool {
+	for i, nodes := range v.unknownBGPNodes {
+		if v.anyCouldServe(nodes[family], h) && v.config.Advertisements[i].Selects(pool, h.Labels) {
+			return true
+		}
+	}
+	return false
+}
+
+// anyUnknownRoute reports whether a node with unknown routes could be advertising address for one of
+// the groups of services. Only groups of one Service need a check, because a node that serves a larger
+// group also serves its first Service.
+func (v *view) anyUnknownRoute(address netip.Addr, services []routedService, groups []group) bool {
+	pool, _ := v.config.PoolOf(address)
+	return slices.ContainsFunc(groups, func(g group) bool {
+		return g.to == g.from+1 && v.mayHaveUnknownRoute(services[g.from].holder, pool.Name, config.FamilyOf(address))
+	})
+}
+
+// mayAdvertise reports whether the nodes in tier t may advertise an address, given that no node in a
+// better tier has a BGP session for it. Drained nodes may if drainedKeep is true. Undrained nodes may
+// unless taken is true, which means that a better, undrained node is still trying to connect.
+func (t tier) mayAdvertise(drainedKeep, taken bool) bool {
 	if t.isDrained() {
-		return local
+		return drainedKeep
 	}
 	return !taken
 }
 
-// isRedundantAggregate reports whether r is an aggregate that an undrained node advertises. A drained
-// node must withdraw it, or it would keep attracting traffic for the aggregate's other addresses.
+// isRedundantAggregate reports whether r is an aggregate that an undrained node may be advertising. A
+// drained node must withdraw it, or it would attract traffic for the aggregate's other addresses.
 func (v *view) isRedundantAggregate(r Route) bool {
 	if r.Prefix.IsSingleIP() {
 		return false
@@ -57,19 +105,20 @@ func (v *view) isRedundantAggregate(r Route) bool {
 	return false
 }
 
-// undrainedNodeAggregates reports whether an undrained node with a BGP session advertises an aggregate
-// for address, under an advertisement whose index is true in aggregating.
+// undrainedNodeAggregates reports whether an undrained node with a BGP session, or with unknown routes,
+// advertises an aggregate for address, under an advertisement whose index is true in aggregating.
 func (v *view) undrainedNodeAggregates(address netip.Addr, aggregating []bool) bool {
 	services := v.routedServices(address, aggregating)
 	if _, pooled := v.config.PoolOf(address); !pooled || len(services) == 0 {
 		return false
 	}
+	family := config.FamilyOf(address)
 	advertisers := v.routedTogether(address, v.byAddress[address].holders)
 	counts := func(index int) bool { return !v.nodes[index].drainsRoutes() && !v.nodes[index].member.NoSession }
 	for _, c := range services {
 		for _, i := range c.advertisements {
-			selected := v.bgpNodes[i][config.FamilyOf(address)]
-			if slices.ContainsFunc(intersect(advertisers[c.key], selected), counts) {
+			known := intersect(advertisers[c.key], v.bgpNodes[i][family])
+			if slices.ContainsFunc(known, counts) || v.anyCouldServe(v.unknownBGPNodes[i][family], c.holder) {
 				return true
 			}
 		}

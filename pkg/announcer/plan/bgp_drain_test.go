@@ -84,6 +84,25 @@ func TestDrainKeepsTheOnlyRouteOfALocalService(t *testing.T) {
 		"another node's aggregate":    {advertisements: aggregate, services: solo + web, want: "n1:.1/32 n2:.0/25"},
 		"aggregate without a session": {advertisements: aggregate, n2: "standing: noSession", services: solo + web, want: "n1:.0/25 n1:.1/32 n2:.0/25"},
 		"aggregate of drained nodes":  {advertisements: aggregate, n2: drained, services: solo + second, want: "n1:.0/25 n1:.1/32 n2:.0/25 n2:.3/32"},
+
+		"the other is unreachable":     {n2: "announcer: none", services: both + web},
+		"the other stops":              {n2: "announcer: stopping", services: both + web},
+		"the other is away":            {n2: "announcer: away", services: both, want: "n2:.1/32"},
+		"the other starts":             {n2: "announcer: passive", services: both, want: "n2:.1/32"},
+		"unreachable and cordoned":     {n2: "announcer: none, cordoned: true", services: both},
+		"unreachable and drained":      {n2: "announcer: none, drain: true", services: both, want: "n1:.1/32"},
+		"unreachable without a pod":    {n2: "announcer: none", services: solo + second, want: "n1:.1/32"},
+		"unreachable, pods terminate":  {n2: "announcer: none", services: "a/a: {addresses: [198.51.100.1], local: true, terminating: [n1, n2]}", want: "n1:.1/32"},
+		"unreachable and excluded":     {n2: "announcer: none, labels: {node.kubernetes.io/exclude-from-external-load-balancers: ''}", services: both, want: "n1:.1/32"},
+		"unreachable, out of service":  {n2: "announcer: none, taints: [node.kubernetes.io/out-of-service]", services: both, want: "n1:.1/32"},
+		"unreachable with Windows":     {n2: "announcer: none, labels: {kubernetes.io/os: windows}", services: both, want: "n1:.1/32"},
+		"unreachable without a peer":   {n2: "announcer: none, labels: {peer: none}", services: both, want: "n1:.1/32"},
+		"unreachable and not selected": {advertisements: "{nodeSelector: '!far', bgp: {}}", n2: "announcer: none, labels: {far: ''}", services: both, want: "n1:.1/32"},
+		"unreachable, other Services":  {advertisements: "{name: a, nodeSelector: '!far', bgp: {}}, {name: b, serviceSelector: far, bgp: {}}", n2: "announcer: none, labels: {far: ''}", services: both, want: "n1:.1/32"},
+		"unreachable with a sharer":    {n2: "announcer: none, ready: true", services: solo + sharer},
+		"dead with a sharer":           {n2: "announcer: none, ready: false", services: solo + sharer, want: "n1:.1/32"},
+		"unreachable with aggregate":   {advertisements: aggregate, n2: "announcer: none, ready: true", services: solo + web, want: "n1:.1/32"},
+		"dead with aggregate":          {advertisements: aggregate, n2: "announcer: none, ready: false", services: solo + web, want: "n1:.0/25 n1:.1/32"},
 		"only one node aggregates": {
 			advertisements: "{name: all, bgp: {}}, {name: edge, nodeSelector: rack=a, bgp: {aggregationLength: 25}}",
 			n1:             drained + ", labels: {rack: a}", services: solo + web, want: "n1:.0/25 n1:.1/32 n2:.2/32",
@@ -93,7 +112,7 @@ func TestDrainKeepsTheOnlyRouteOfALocalService(t *testing.T) {
 			s := parseScenario(t, txtar.Parse(fmt.Appendf(nil, `-- config.yaml --
 pools: [{addresses: [198.51.100.0/24]}]
 drainOnCordon: true
-bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}]}
+bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501, nodeSelector: peer!=none}]}
 advertisements: [%s]
 -- cluster.yaml --
 nodes: {n1: {%s}, n2: {%s}}
@@ -112,31 +131,9 @@ services: {%s}
 func TestRandomDrainsLeaveEachLocalIPARoute(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 13))
-		s := routedCluster(t, 8, 4, false)
-		for i := range s.Services {
-			svc := &s.Services[i]
-			svc.Local = r.IntN(3) > 0
-			svc.Endpoints.Ready = sortedUnique([]string{nodeName(r.IntN(4)), nodeName(r.IntN(4)), nodeName(r.IntN(4))}[r.IntN(2):])
-			svc.Addresses = s.Services[max(0, i-r.IntN(2))].Addresses
-		}
-		for i := range s.Members {
-			s.Members[i].Rules = election.Rules
-			s.Nodes[i].Drain = r.IntN(2) == 0
-			s.Members[i].Unfit = [...]Reason{"", "", NodeNotReady, DataPathDown}[r.IntN(4)]
-			s.Members[i].NoSession = r.IntN(3) == 0
-		}
-
-		sent, counted := map[string]int{}, map[string]int{}
-		for _, m := range s.Members {
-			for _, route := range lastingRoutes(s, m) {
-				for _, service := range route.Services {
-					sent[service]++
-				}
-			}
-		}
+		s := randomDrains(t, r)
 		verdicts := Decide(s)
 		for _, v := range verdicts {
-			maps.Copy(counted, v.Routed)
 			hasLocal := slices.ContainsFunc(s.Services, func(svc Service) bool { return svc.Local && svc.Addresses[0] == v.Address })
 			if hasLocal && v.Routed == nil {
 				t.Fatalf("seed %d: %s has no route", seed, v.Address)
@@ -145,7 +142,7 @@ func TestRandomDrainsLeaveEachLocalIPARoute(t *testing.T) {
 				t.Fatalf("seed %d: %s is left to nodes without a session", seed, v.Address)
 			}
 		}
-		if !maps.Equal(counted, sent) {
+		if sent, counted := countRoutes(s); !maps.Equal(counted, sent) {
 			t.Fatalf("seed %d: counted %v, but sent %v", seed, counted, sent)
 		}
 
@@ -163,6 +160,70 @@ func TestRandomDrainsLeaveEachLocalIPARoute(t *testing.T) {
 			t.Fatalf("seed %d, with an older member: got %v, want %v", seed, got, want)
 		}
 	}
+}
+
+// When the announcers of undrained nodes disappear, no drained node gains a route, and the verdicts
+// still count the routes correctly.
+func TestMissingAnnouncersGiveDrainedNodesNoRoute(t *testing.T) {
+	for seed := range uint64(300) {
+		r := rand.New(rand.NewPCG(seed, 14))
+		s := randomDrains(t, r)
+		for i := range s.Members {
+			s.Nodes[i].Ready = true
+		}
+		before := Routed(s)
+		for _, n := range s.Nodes {
+			if !n.Drain && r.IntN(2) == 0 {
+				s = Lose(s, n.Name)
+			}
+		}
+		for address, nodes := range Routed(s) {
+			for _, node := range nodes {
+				s.Node = node
+				if s.Own().Drain && !slices.Contains(before[address], node) {
+					t.Fatalf("seed %d: the drained node %s gains a route to %s", seed, node, address)
+				}
+			}
+		}
+		if sent, counted := countRoutes(s); !maps.Equal(counted, sent) {
+			t.Fatalf("seed %d: counted %v, but sent %v", seed, counted, sent)
+		}
+	}
+}
+
+// randomDrains returns a cluster of four nodes that are drained, unfit or without a session at random.
+// Some of its Services share an address.
+func randomDrains(t *testing.T, r *rand.Rand) Snapshot {
+	s := routedCluster(t, 8, 4, false)
+	for i := range s.Services {
+		svc := &s.Services[i]
+		svc.Local = r.IntN(3) > 0
+		svc.Endpoints.Ready = sortedUnique([]string{nodeName(r.IntN(4)), nodeName(r.IntN(4)), nodeName(r.IntN(4))}[r.IntN(2):])
+		svc.Addresses = s.Services[max(0, i-r.IntN(2))].Addresses
+	}
+	for i := range s.Members {
+		s.Members[i].Rules = election.Rules
+		s.Nodes[i].Drain = r.IntN(2) == 0
+		s.Members[i].Unfit = [...]Reason{"", "", NodeNotReady, DataPathDown}[r.IntN(4)]
+		s.Members[i].NoSession = r.IntN(3) == 0
+	}
+	return s
+}
+
+// countRoutes returns, by Service, how many members advertise it and how many the verdicts count.
+func countRoutes(s Snapshot) (sent, counted map[string]int) {
+	sent, counted = map[string]int{}, map[string]int{}
+	for _, m := range s.Members {
+		for _, route := range lastingRoutes(s, m) {
+			for _, service := range route.Services {
+				sent[service]++
+			}
+		}
+	}
+	for _, v := range Decide(s) {
+		maps.Copy(counted, v.Routed)
+	}
+	return sent, counted
 }
 
 // drainedNodeCouldAdvertise reports whether a drained node with a session has a pod of a Local Service

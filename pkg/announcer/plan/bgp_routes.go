@@ -161,8 +161,7 @@ func (v *view) advertisingState(unfit Reason) (reason Reason, leaving bool, last
 	self := &v.nodes[v.self]
 
 	// Filter by the Node object alone, so that a passive announcer keeps its routes.
-	active := node{object: self.object, member: &Member{}}
-	reason = active.filter(v.config.ExcludeLabel, v.rules)
+	reason = self.filterByObject(v.config.ExcludeLabel, v.rules)
 	switch {
 	case reason == ExcludeLabel, reason == Tainted:
 		return reason, true, normal
@@ -249,12 +248,14 @@ func (v *view) servedServices(address netip.Addr, services []routedService, own 
 	if own == normal && v.serves(services) {
 		return services // the common case
 	}
-	taken := false // by undrained nodes without a session, to which the remaining undrained nodes defer
+	taken := false   // by undrained nodes without a session, to which the remaining undrained nodes defer
+	unknown := false // a node with unknown routes may be advertising, and drained nodes defer to it
 	for _, groups := range decidingGroups(services, func(c routedService) bool { return v.mismatched(c.holder) }) {
+		unknown = unknown || v.anyUnknownRoute(address, services, groups)
 		for _, t := range v.bgpTiers() {
 			for _, g := range groups {
 				deciding := services[g.from:g.to]
-				if !t.mayAdvertise(anyLocal(deciding), taken) {
+				if !t.mayAdvertise(anyLocal(deciding) && !unknown, taken) {
 					continue
 				}
 				if own == t && v.serves(deciding) {

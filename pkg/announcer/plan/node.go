@@ -177,6 +177,13 @@ func (n *node) filter(label config.ExcludeLabel, rules int) Reason {
 		return Passive
 	case n.object == nil:
 		return NodeMissing
+	}
+	return n.filterByObject(label, rules)
+}
+
+// filterByObject is like filter, but considers only the Node object, which must exist.
+func (n *node) filterByObject(label config.ExcludeLabel, rules int) Reason {
+	switch {
 	case n.object.NetworkUnavailable && rules < podNetworkRules:
 		return NetworkUnavailable
 	case label.Excludes(n.object.Labels):

@@ -12,24 +12,25 @@ import (
 // view is a Snapshot indexed for one round of elections. It precomputes the address-independent
 // state, and caches the results that addresses share. Node indices refer to the field nodes.
 type view struct {
-	config         config.Config
-	nodes          []node   // Node objects and members together, sorted by name
-	names          []string // parallel to nodes
-	selfName       string   // the name of this announcer's Node
-	self           int      // the index of that Node, -1 if it is unknown
-	rules          int      // the version of the election rules that all members support
-	lacksQuorum    bool     // see Snapshot.LacksQuorum
-	confidence     Confidence
-	keeping        map[string]bool       // the members that are Keeping, by name
-	unaware        map[netip.Addr]string // see Snapshot.Unaware
-	awaited        map[string]bool       // the names in Snapshot.Awaited
-	maxListed      int                   // maximum length of Verdict.Candidates and Verdict.Excluded
-	advertisements []advertisement       // layer 2 only
-	bgpNodes       []bgpNodes            // parallel to config.Advertisements
-	subnets        subnets
-	departed       []netip.Prefix        // the subnets of departed members, sorted
-	reserved       map[netip.Addr]Reason // see reservedAddresses
-	nextHopOf      map[netip.Addr][]int  // see nodesByNextHop
+	config          config.Config
+	nodes           []node   // Node objects and members together, sorted by name
+	names           []string // parallel to nodes
+	selfName        string   // the name of this announcer's Node
+	self            int      // the index of that Node, -1 if it is unknown
+	rules           int      // the version of the election rules that all members support
+	lacksQuorum     bool     // see Snapshot.LacksQuorum
+	confidence      Confidence
+	keeping         map[string]bool       // the members that are Keeping, by name
+	unaware         map[netip.Addr]string // see Snapshot.Unaware
+	awaited         map[string]bool       // the names in Snapshot.Awaited
+	maxListed       int                   // maximum length of Verdict.Candidates and Verdict.Excluded
+	advertisements  []advertisement       // layer 2 only
+	bgpNodes        []bgpNodes            // parallel to config.Advertisements
+	unknownBGPNodes []bgpNodes            // likewise, for the nodes with unknown routes: see hasUnknownRoutes
+	subnets         subnets
+	departed        []netip.Prefix        // the subnets of departed members, sorted
+	reserved        map[netip.Addr]Reason // see reservedAddresses
+	nextHopOf       map[netip.Addr][]int  // see nodesByNextHop
 
 	*addressIndex
 
@@ -78,7 +79,8 @@ func newEmptyView(s Snapshot, maxListed int) *view {
 	v.subnets = newSubnets(v.nodes)
 	v.departed = Subnets(s.Departed)
 	v.advertisements = newAdvertisements(s.Config, v.nodes)
-	v.bgpNodes = v.newBGPNodes()
+	v.bgpNodes = v.newBGPNodes(v.isBGPCandidate)
+	v.unknownBGPNodes = v.newBGPNodes(v.hasUnknownRoutes)
 	v.nextHopOf = v.nodesByNextHop()
 	return v
 }
