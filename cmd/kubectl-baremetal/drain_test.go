@@ -130,6 +130,39 @@ func TestDrainNamesTheServicesThatLoseTheirRoute(t *testing.T) {
 	}
 }
 
+func TestDrainWarnsIfTheOtherPodsNodeHasNoAnnouncer(t *testing.T) {
+	const warning = "node n2: shop/s1 may have no BGP route"
+	for name, c := range map[string]struct {
+		change func(*plan.Snapshot)
+		warns  bool
+	}{
+		"it is running":     {func(*plan.Snapshot) {}, false},
+		"it is unreachable": {func(s *plan.Snapshot) { s.Members = s.Members[:2] }, true},
+		"it is down":        {func(s *plan.Snapshot) { s.Members[2].Away = true }, true},
+		"it is starting":    {func(s *plan.Snapshot) { s.Members[2].Passive = true }, true},
+		"n2 is drained":     {func(s *plan.Snapshot) { drainN2(s); s.Members[2].Away = true }, true},
+		"n2 has no pod": {func(s *plan.Snapshot) {
+			s.Services[1].Endpoints = plan.Endpoints{Ready: []string{"n3"}, Terminating: []string{"n2"}}
+			s.Members[2].Away = true
+		}, false},
+		"n3 is drained": {func(s *plan.Snapshot) { s.Nodes[2].Drain, s.Members[2].Away = true, true }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := routedSolo(t, false, func(s *plan.Snapshot) {
+				s.Services[1].Endpoints.Ready = []string{"n2", "n3"}
+				c.change(s)
+			})
+			want := []string{"!" + warning}
+			if c.warns {
+				want = []string{warning, "no announcer is running on n3", "!the drain withdraws the last BGP route"}
+			}
+			for _, flags := range []string{"--dry-run", "--force --wait=false"} {
+				says(t, flagsFor(t, p), "drain n2 "+flags, append(want, "error: <nil>")...)
+			}
+		})
+	}
+}
+
 func TestDrainOfANodeWithoutAnAnnouncer(t *testing.T) {
 	const podsPath = "/api/v1/namespaces/kube-system/pods"
 	withPod := func(edit func(*v1.Pod)) func(*api, *plan.Snapshot) {

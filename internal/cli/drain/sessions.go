@@ -63,9 +63,14 @@ func afterEviction(s plan.Snapshot, node string) plan.Snapshot {
 }
 
 // warnOfLostRoutes prints the Local Services that a drain of node leaves without a BGP route. That
-// happens beside an older announcer, or if a shared IP follows another Service.
+// happens beside an older or a missing announcer, or if a shared IP follows another Service.
 func warnOfLostRoutes(s plan.Snapshot, node string, w io.Writer) {
-	lost := losingRoutes(s, node)
+	if len(s.Config.BGP.Peers) == 0 {
+		return
+	}
+	after := reports.AfterDrain(s, node)
+	deferred := warnOfMissingAnnouncers(after, node, w)
+	lost := slices.DeleteFunc(losingRoutes(s, after), func(service string) bool { return slices.Contains(deferred, service) })
 	if len(lost) == 0 {
 		return
 	}
@@ -82,14 +87,42 @@ func warnOfLostRoutes(s plan.Snapshot, node string, w io.Writer) {
 	fmt.Fprintf(w, "node %s: %s\n", node, sanitize.Line(text))
 }
 
-// losingRoutes returns the Local Services with an IP that is advertised for them in s, but not after
-// a drain of node.
-func losingRoutes(s plan.Snapshot, node string) (services []string) {
-	if len(s.Config.BGP.Peers) == 0 {
+// warnOfMissingAnnouncers prints and returns the Local Services whose route the drained node leaves to
+// a node that has a ready pod, but no running announcer. s must show the node as drained.
+func warnOfMissingAnnouncers(s plan.Snapshot, node string, w io.Writer) (services []string) {
+	running := plan.MemberNames(s.Members, func(m *plan.Member) bool { return !m.Away && !m.Passive && !m.Ending && !m.Stopped })
+	isMissing := func(node string) bool { return !running[node] }
+	withoutTheirPods := s
+	withoutTheirPods.Services = slices.Clone(s.Services)
+	for i := range withoutTheirPods.Services {
+		endpoints := &withoutTheirPods.Services[i].Endpoints
+		if slices.Contains(endpoints.Ready, node) {
+			endpoints.Ready = slices.DeleteFunc(slices.Clone(endpoints.Ready), isMissing)
+		}
+	}
+	services = losingRoutes(withoutTheirPods, s)
+	if len(services) == 0 {
 		return nil
 	}
+	var pods []string
+	for _, svc := range s.Services {
+		if slices.Contains(services, svc.Namespace+"/"+svc.Name) {
+			pods = append(pods, svc.Endpoints.Ready...)
+		}
+	}
+	slices.Sort(pods)
+	missing := slices.DeleteFunc(slices.Compact(pods), func(node string) bool { return running[node] })
+	text := fmt.Sprintf("%s may have no BGP route: a drained node leaves the route to another node with a ready pod, "+
+		"but no announcer is running on %s. Start that announcer, or undrain this node", output.List(services), output.ShortList(missing))
+	fmt.Fprintf(w, "node %s: %s\n", node, sanitize.Line(text))
+	return services
+}
+
+// losingRoutes returns the Local Services with an IP that is advertised for them in s, but not in
+// changed.
+func losingRoutes(s, changed plan.Snapshot) (services []string) {
 	before := plan.Outcome{Verdicts: plan.Decide(s)}
-	after := plan.Outcome{Verdicts: plan.Decide(reports.AfterDrain(s, node))}
+	after := plan.Outcome{Verdicts: plan.Decide(changed)}
 	for _, svc := range s.Services {
 		key := svc.Namespace + "/" + svc.Name
 		losesRoute := func(a netip.Addr) bool {
