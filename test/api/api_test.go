@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	previousRelease = "57e3a6da" // v0.9.0
+	previousRelease = "9fa8afce" // v0.10.0
 	root            = "../.."
 )
 
