@@ -1,8 +1,10 @@
 package templates
 
 import (
+	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -61,4 +63,21 @@ func templateSpecs(t *testing.T, objects []string) map[string]any {
 		}
 	}
 	return specs
+}
+
+// A reader who pastes the README's upgrade must not apply a template that the cluster does not use.
+func TestReadmeUpgradeHasNoDefaultFile(t *testing.T) {
+	readme, err := os.ReadFile(filepath.Join(manifests, "capi", "README.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	choices := regexp.MustCompile(`(?m)^file=(\S+)`).FindAllStringSubmatch(string(readme), -1)
+	if len(choices) == 0 {
+		t.Fatal("the README chooses no file")
+	}
+	for _, choice := range choices {
+		if _, err := os.Stat(filepath.Join(manifests, "capi", choice[1])); err == nil {
+			t.Errorf("%s names a file, want a placeholder", choice[0])
+		}
+	}
 }

@@ -43,5 +43,5 @@ stringData:
         advertisements:
         - {name: router, bgp: {}}
         nodes:
-          initializeForeign: true # set it to false if the provider's own cloud controller runs
+          initializeForeign: true # if the provider runs its own cloud controller, see manifests/capi/README.md
           excludeAddresses: ["${CONTROL_PLANE_ENDPOINT}"]

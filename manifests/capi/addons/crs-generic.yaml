@@ -33,5 +33,5 @@ stringData:
         pools:
         - addresses: ["${SERVICE_ADDRESSES}"]
         nodes:
-          initializeForeign: true # set it to false if the provider's own cloud controller runs
+          initializeForeign: true # if the provider runs its own cloud controller, see manifests/capi/README.md
           excludeAddresses: ["${CONTROL_PLANE_ENDPOINT}"]

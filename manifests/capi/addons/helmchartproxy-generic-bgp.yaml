@@ -37,5 +37,5 @@ spec:
       advertisements:
       - {name: router, bgp: {}}
       nodes:
-        initializeForeign: true # set it to false if the provider's own cloud controller runs
+        initializeForeign: true # if the provider runs its own cloud controller, see manifests/capi/README.md
         excludeAddresses: ["{{ .Cluster.spec.controlPlaneEndpoint.host }}"]

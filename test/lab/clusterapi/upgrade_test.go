@@ -15,41 +15,71 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 )
 
-// Runs the README's upgrade on Metal3 clusters of the previous release. Their Machines never boot:
-// TestClusterAPI covers the rollout that follows.
+const (
+	layer2Template = "metal3/cluster-template.yaml"
+	bgpTemplate    = "metal3/cluster-template-bgp.yaml"
+	classFile      = "metal3/clusterclass.yaml"
+	classTemplate  = "metal3/cluster-template-topology.yaml"
+)
+
+// Runs the README's upgrade on Metal3 clusters of the previous release, and of v0.9.0, the last
+// release with health checks. Their Machines never boot: TestClusterAPI covers the rollout that
+// follows.
 func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	if os.Getenv("CCM_SOAK") == "" {
 		t.Skip("compiles Cluster API: set CCM_SOAK=1")
 	}
-	previous := history.Extract(t, lab.PreviousRelease)
+	previous, withHealthChecks := history.Extract(t, lab.PreviousRelease), history.Extract(t, lab.WithoutChurnLimit)
 	m := startManagement(t, lab.New(t, lab.Options{Kubeadm: true, Nodes: 1}))
 	startProvider(t, m)
 
-	t.Run("plain cluster", func(t *testing.T) {
-		o := newOwner(t, m, "plain")
-		o.create(t, previous, "metal3/cluster-template.yaml")
+	for name, files := range map[string][]string{
+		"layer2":  {layer2Template},
+		"bgp":     {bgpTemplate},
+		"v1beta1": {"metal3/cluster-template-v1beta1.yaml"},
+		"class":   {classFile, classTemplate},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o, file := newOwner(t, m, name), files[0]
+			o.create(t, previous, files...)
+			before := o.describeMachines(t)
+
+			if file == bgpTemplate {
+				o.wantReasonToStop(t, o.choose(t, layer2Template), "--bgp=")
+				o.wantReasonToStop(t, o.choose(t, file)+"export NODE_NETWORK_PREFIX=23\n", "prefix: 23")
+			}
+			if reasons := o.reasonsToStop(t, o.choose(t, file)); len(reasons) > 0 {
+				t.Errorf("the README forbids these changes of a correct upgrade:\n%s", strings.Join(reasons, ""))
+			}
+			o.upgrade(t, file)
+			o.wantMachines(t, before)
+		})
+	}
+
+	t.Run("layer2 with health checks", func(t *testing.T) {
+		o := newOwner(t, m, "checked-layer2")
+		o.create(t, withHealthChecks, layer2Template)
 		before := o.describeMachines(t)
 
-		o.upgrade(t, "file=metal3/cluster-template.yaml")
+		o.upgrade(t, layer2Template)
 		o.enter(t, "kubectl delete machinehealthcheck -n $NAMESPACE $CLUSTER_NAME-control-plane $CLUSTER_NAME-worker")
 		o.optInToHealthCheck(t)
 		o.wantMachines(t, before)
 	})
 
-	t.Run("class", func(t *testing.T) {
-		const class = "metal3/clusterclass.yaml"
-		o := newOwner(t, m, "class")
-		o.create(t, previous, class, "metal3/cluster-template-topology.yaml")
+	t.Run("class with health checks", func(t *testing.T) {
+		o := newOwner(t, m, "checked-class")
+		o.create(t, withHealthChecks, classFile, classTemplate)
 		before, oldImage := o.describeMachines(t), o.enter(t, printImage)
 
-		o.enabledHealthCheckBlocks(t, class)
-		o.upgrade(t, "file="+class)
+		o.enabledHealthCheckBlocks(t)
+		o.upgrade(t, classFile)
 		o.optInToHealthCheck(t)
 
-		o.enter(t, "export IMAGE_REGISTRY=mirror.invalid; apply "+class)
+		o.enter(t, "export IMAGE_REGISTRY=mirror.invalid; apply "+classFile)
 		o.waitFor(t, printImage, "mirror.invalid/announcer:"+version)
 
-		m.applyTemplatesOf(t, previous, o.variables, class) // a rollback
+		m.applyTemplatesOf(t, withHealthChecks, o.variables, classFile) // a rollback
 		o.waitFor(t, printImage, oldImage)
 		o.wantMachines(t, before)
 	})
@@ -93,24 +123,64 @@ func (o owner) create(t *testing.T, source string, files ...string) {
 
 // enabledHealthCheckBlocks checks the changelog's upgrade step for a Cluster that explicitly
 // enables the health check of its class.
-func (o owner) enabledHealthCheckBlocks(t *testing.T, class string) {
+func (o owner) enabledHealthCheckBlocks(t *testing.T) {
 	const patch = `kubectl patch cluster $CLUSTER_NAME -n $NAMESPACE --type merge -p '{"spec": {"topology": {"controlPlane": {"healthCheck": %s}}}}'`
 	o.enter(t, fmt.Sprintf(patch, `{"enabled": true}`))
-	if _, err := o.shell(t.Context(), "apply "+class); err == nil || !strings.Contains(err.Error(), "healthCheck cannot be deleted") {
+	if _, err := o.shell(t.Context(), "apply "+classFile); err == nil || !strings.Contains(err.Error(), "healthCheck cannot be deleted") {
 		t.Fatalf("want the class refused for its missing health check, got %v", err)
 	}
 	o.enter(t, fmt.Sprintf(patch, "null"))
 }
 
-// upgrade follows the README from the block that contains choice.
-func (o owner) upgrade(t *testing.T, choice string) {
-	prepare := o.block(t, choice) + "\n"
-	diff := o.enter(t, prepare+o.block(t, "kubectl diff")+" || [ $? = 1 ]") // 1 means that something differs
-	reasonToStop := regexp.MustCompile(`(?m)^[-+] +(replicas|version):|^diff .*-worker$`)
-	if !strings.Contains(diff, "announcer:"+version) || reasonToStop.MatchString(diff) {
-		t.Errorf("the preview lacks the new image, or changes the machines' number, version or templates:\n%s", diff)
+// choose returns the README's commands that prepare an upgrade, with file as the reader's choice.
+func (o owner) choose(t *testing.T, file string) string {
+	placeholder := "YOUR_TEMPLATE"
+	if file == classFile {
+		placeholder = "YOUR_CLASS"
 	}
-	o.enter(t, prepare+o.block(t, "apply $file"))
+	return strings.Replace(o.block(t, "file="+placeholder), placeholder, file, 1) + "\n"
+}
+
+var (
+	topLevelKey   = regexp.MustCompile(`^[-+ ](\w+):`)
+	changedLine   = regexp.MustCompile(`^[-+] `)
+	allowedChange = regexp.MustCompile(`image: "\S+/announcer:|name: ccm-baremetal-metal3-v\d`)
+)
+
+// reasonsToStop runs the commands in prepare and then the README's preview. It returns the changed
+// lines that the README does not allow.
+func (o owner) reasonsToStop(t *testing.T, prepare string) (reasons []string) {
+	const wholeObjects = "export KUBECTL_EXTERNAL_DIFF='diff -N -U9999'\n"
+	diff := o.enter(t, prepare+wholeObjects+o.block(t, "kubectl diff")+" || [ $? = 1 ]") // 1 means that something differs
+	if !strings.Contains(diff, "announcer:"+version) {
+		t.Errorf("the preview lacks the new image:\n%s", diff)
+	}
+	var object, section string
+	for line := range strings.Lines(diff) {
+		if strings.HasPrefix(line, "diff ") {
+			object = line
+		}
+		if key := topLevelKey.FindStringSubmatch(line); key != nil {
+			section = key[1]
+		}
+		allowed := strings.Contains(object, ".KubeadmControlPlaneTemplate.") || allowedChange.MatchString(line)
+		if section == "spec" && changedLine.MatchString(line) && !allowed {
+			reasons = append(reasons, line)
+		}
+	}
+	return reasons
+}
+
+func (o owner) wantReasonToStop(t *testing.T, prepare, want string) {
+	t.Helper()
+	if reasons := strings.Join(o.reasonsToStop(t, prepare), ""); !strings.Contains(reasons, want) {
+		t.Errorf("want %q among the reasons to stop, got:\n%s", want, reasons)
+	}
+}
+
+// upgrade applies file as the README says.
+func (o owner) upgrade(t *testing.T, file string) {
+	o.enter(t, o.choose(t, file)+o.block(t, "apply $file"))
 	o.waitFor(t, printImage, "registry.invalid/announcer:"+version)
 }
 
