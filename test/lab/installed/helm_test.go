@@ -104,6 +104,7 @@ func (r reader) block(t *testing.T, page, heading string, n int) string {
 		"https://github.com/ccm-baremetal/ccm-baremetal", r.origin,
 		"registry.example/platform", r.registry,
 		"192.0.2.100-192.0.2.150", labPool,
+		"REVISION", "1",
 	).Replace(manual.Blocks(t, page, heading)[n])
 }
 

@@ -74,7 +74,7 @@ func TestLifeOfASmallCluster(t *testing.T) {
 		s.wantServed(t, "configuration +ok")
 	})
 	step(t, "Uninstall", func(t *testing.T) {
-		wantInOrder(t, s.Enter(t, s.clone(), "make undeploy YES=true"), "n2 is unreachable.*until you delete the Node")
+		wantInOrder(t, s.Enter(t, s.clone(), "make undeploy YES=true"), "n2 is unreachable.*until you retire it")
 		wantInOrder(t, s.Enter(t, s.home, "kubectl baremetal status"), "warn +not installed")
 		if s.request(t) == nil {
 			t.Error("the Service is still served")
