@@ -74,17 +74,21 @@ func TestIndexLinksToEveryPage(t *testing.T) {
 	}
 }
 
-// The README's table repeats five measurements.
+// Each of MetalLB's figures in the README's table must follow our figure on a line of
+// performance.md. Our cell is a range if the runs beside the default and the tuned MetalLB differ.
 func TestReadmeQuotesMeasuredFigures(t *testing.T) {
 	all := pages(t)
-	rows := regexp.MustCompile(`(?m)^\|[^|]+\| ([\d.,]+(?: s| of \d+)?) \| ([\d.,]+(?: s| of \d+)?) \|$`).FindAllStringSubmatch(all[root+"/README.md"], -1)
-	if len(rows) != 5 {
+	rows := regexp.MustCompile(`(?m)^\|[^|]+\| (\d[^|]*) \| ([^|]+) \| ([^|]+) \|$`).FindAllStringSubmatch(all[root+"/README.md"], -1)
+	if len(rows) != 8 {
 		t.Fatalf("the README has %d rows of figures", len(rows))
 	}
 	for _, row := range rows {
-		sideBySide := regexp.MustCompile(` ` + regexp.QuoteMeta(row[1]) + `\b.* ` + regexp.QuoteMeta(row[2]) + `\b`)
-		if !sideBySide.MatchString(all[root+"/docs/performance.md"]) {
-			t.Errorf("no line of docs/performance.md has the figures of %s", row[0])
+		ours := strings.ReplaceAll(regexp.QuoteMeta(row[1]), " to ", "|")
+		for _, theirs := range row[2:] {
+			sideBySide := regexp.MustCompile(` (` + ours + `) .*` + `\b` + regexp.QuoteMeta(theirs) + `[ )]`)
+			if theirs != "not measured" && !sideBySide.MatchString(all[root+"/docs/performance.md"]) {
+				t.Errorf("no line of docs/performance.md has %s beside our figure in %s", theirs, row[0])
+			}
 		}
 	}
 }
