@@ -19,9 +19,14 @@ import (
 // members is the largest number of real announcers that two cores can run.
 const members = 50
 
+// slowestFailover bounds each failover among fifty announcers. All of them react to a pulled cable
+// on this machine's cores, so it is higher than the promised time. It is still far below the 8 s
+// that gossip would need at this size, if ping failed to detect the dead node.
+const slowestFailover = 3 * time.Second
+
 // Fifty announcers share a switch, and every second one runs the previous release. The current
-// release must need no more CPU time, at rest and when a node's cable is pulled. The failover time
-// is only reported: all fifty react to each pull, so it measures the queue for this machine's cores.
+// release must need no more CPU time, at rest and when a node's cable is pulled, and each failover
+// must end within slowestFailover.
 func TestFiftyMembers(t *testing.T) {
 	lan, all := fifty(t, lab.PreviousRelease)
 	time.Sleep(firstAnnouncements)
@@ -37,6 +42,9 @@ func TestFiftyMembers(t *testing.T) {
 		time.Sleep(6 * time.Second) // a restored carrier counts after five seconds
 	}
 	t.Logf("from the pull to another machine's answer: median %s, worst %s", median(gaps), slices.Max(gaps))
+	if slices.Max(gaps) > slowestFailover {
+		t.Errorf("the failovers took %v, want at most %s each", gaps, slowestFailover)
+	}
 	compareReleases(t, "CPU time for a pull", costs)
 }
 
