@@ -3,16 +3,21 @@ package scale
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/metadata"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -67,6 +72,9 @@ func TestDeadNodeAmongManyServices(t *testing.T) {
 	}
 	first, last := marks[0].Time.Sub(fault), marks[len(marks)-1].Time.Sub(fault)
 	t.Logf("marked from %.2f s to %.2f s after the fault", first.Seconds(), last.Seconds())
+
+	// Other work would slow these updates down, and so excuse slow marks.
+	waitQuiet(t, l)
 	updates := timeToUpdate(t, client, marks)
 	t.Logf("the API server needs %.2f s to update these pods for the test itself", updates.Seconds())
 
@@ -183,15 +191,48 @@ func writes(t *testing.T, l *lab.Lab, since time.Time) audit.Log {
 	})
 }
 
+// waitQuiet waits for ten seconds in which our programs write nothing, and no pod or endpoint
+// changes. The audit log omits kube-controller-manager, which updates the endpoints after the pods.
 func waitQuiet(t *testing.T, l *lab.Lab) {
-	expect.Within(t, 5*time.Minute, "ten seconds without a write", func(context.Context) error {
+	client, err := metadata.NewForConfig(l.RESTConfig())
+	expect.Must(t, err)
+	expect.Within(t, 5*time.Minute, "ten seconds without a write", func(ctx context.Context) error {
 		begin := time.Now()
+		before, err := endpointVersions(ctx, client)
+		if err != nil {
+			return err
+		}
 		time.Sleep(10 * time.Second)
+		after, err := endpointVersions(ctx, client)
+		if err != nil {
+			return err
+		}
+		if !slices.Equal(before, after) {
+			return errors.New("pods or endpoints are still changing")
+		}
 		if w := writes(t, l, begin); len(w) > 0 {
 			return fmt.Errorf("written:\n%s", w)
 		}
 		return nil
 	})
+}
+
+// endpointVersions returns the resource version of each pod, Endpoints object and EndpointSlice.
+func endpointVersions(ctx context.Context, client metadata.Interface) (versions []string, err error) {
+	for _, resource := range []schema.GroupVersionResource{
+		corev1.SchemeGroupVersion.WithResource("pods"),
+		corev1.SchemeGroupVersion.WithResource("endpoints"),
+		discoveryv1.SchemeGroupVersion.WithResource("endpointslices"),
+	} {
+		list, err := client.Resource(resource).Namespace(metav1.NamespaceDefault).List(ctx, metav1.ListOptions{})
+		if err != nil {
+			return nil, fmt.Errorf("list %s: %w", resource.Resource, err)
+		}
+		for _, item := range list.Items {
+			versions = append(versions, item.ResourceVersion)
+		}
+	}
+	return versions, nil
 }
 
 // memoryAtRest starts a new controller, and returns its resident bytes after half a minute.
