@@ -31,7 +31,7 @@ var kubevipTables = []table{
 		{"lb_class_name", kept, "services.loadBalancerClass; with `lb_class_only`", "", ""},
 		{"lb_class_only", kept, "services.handleUnclassed", "", ""},
 		{"svc_enable", kept, "advertisements[]; on by default only in the chart, as is `vip_arp`", "", ""},
-		{"cp_enable, address, vip_address", kept, "nodes.excludeAddresses; if a pool has the address", "", ""},
+		{"cp_enable, address, vip_address", kept, "nodes.excludeAddresses; if a pool has the address. If a Service has it too, also `pools[].exclude`", "", ""},
 		{"svc_namespace", lost, "all namespaces are served: pools[].namespaces limits who gets addresses", "web", ""},
 		{"enable_service_security", lost, "packets to other ports reach the node: filter them there", `"true"`, ""},
 		{"enableUPNP, enable_upnp", lost, "configure port forwarding on the router manually", `"true"`, ""},

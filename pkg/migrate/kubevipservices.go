@@ -32,6 +32,7 @@ func (im *importer) checkKubeVIPAddresses(c config.Config) {
 	for _, s := range im.kubeVIPServices(c.Services) {
 		outside := slices.IndexFunc(s.request.Held, func(a netip.Addr) bool { return !pooled.Contains(a) })
 		switch {
+		case s.from.hasAnyAddress(im.controlPlane): // already reported
 		case outside < 0:
 			requests = append(requests, s.request)
 			objects[s.request.Key], had[s.request.Key] = s.from, s.request.Held

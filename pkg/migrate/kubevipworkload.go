@@ -1,9 +1,7 @@
 package migrate
 
 import (
-	"cmp"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -104,36 +102,4 @@ func (w kubeVIPWorkload) nodes() []string {
 		terms[i] = strings.Join(append(slices.Clone(labels), term), ",")
 	}
 	return terms
-}
-
-// kubeVIPControlPlane records the control plane's virtual IPs, if w serves them, so that they are
-// not allocated to Services. It adds a note on how to migrate them.
-func (im *importer) kubeVIPControlPlane(w kubeVIPWorkload) {
-	if !w.servesControlPlane() {
-		return
-	}
-	text := cmp.Or(scalarUnder(w.env.node, "address"), scalarUnder(w.env.node, "vip_address"), scalarUnder(w.env.node, "--address"))
-	if w.values != nil {
-		text = cmp.Or(text, scalarUnder(under(w.values.node, "config"), "address"))
-	}
-	var addresses []string
-	for item := range strings.SplitSeq(text, ",") {
-		if a, err := netip.ParseAddr(strings.TrimSpace(item)); err == nil {
-			addresses = append(addresses, a.String())
-		}
-	}
-	im.controlPlane = append(im.controlPlane, addresses...)
-	im.noConfiguration(w.env.remark("cp_enable",
-		"the control plane's address is not part of the configuration. Keep kube-vip for it, or run: announcer control-plane manifest --address %s (see docs/control-plane.md)",
-		cmp.Or(strings.Join(addresses, ","), "ADDRESS")))
-}
-
-// reserved returns the control plane's addresses that lie in an imported pool, and so must be
-// excluded from allocation.
-func (im *importer) reserved() []string {
-	out := slices.DeleteFunc(slices.Clone(im.controlPlane), func(address string) bool {
-		return !slices.ContainsFunc(im.pools, func(p pool) bool { return overlap(setOf(p.Addresses), address) })
-	})
-	slices.Sort(out)
-	return slices.Compact(out)
 }

@@ -11,11 +11,8 @@ import (
 // checkRequests reports as losses the Services' address, pool and sharing requests that are invalid
 // or name a missing or renamed pool. The pools must already have their final names.
 func (im *importer) checkRequests() {
-	for _, o := range im.objectsOf("v1", "Service") {
+	for _, o := range im.loadBalancers() {
 		spec := o.part("spec")
-		if spec.text("type") != "LoadBalancer" {
-			continue
-		}
 		annotations := o.requestAnnotations()
 		addresses := lbrequest.Addresses(annotations, spec.text("loadBalancerIP"), config.Dialects())
 		pools, key := lbrequest.Pools(annotations, config.Dialects()), lbrequest.SharingKey(annotations, config.Dialects())

@@ -42,26 +42,27 @@ func (o *object) loseAnnotations(annotations *object) {
 // addresses outside the new pools as losses. It also enables egress and adopts a loadBalancerClass
 // where the Services need that.
 func (im *importer) services() {
+	balancers := im.loadBalancers()
+	im.excludeSharedControlPlane(balancers)
 	pooled := im.pooledAddresses()
-	var balancers []*object
-	for _, o := range im.objectsOf("v1", "Service") {
-		o.skip("spec", "status", "metadata")
-		if o.part("spec").text("type") != "LoadBalancer" {
-			continue
-		}
+	for _, o := range balancers {
 		o.loseAnnotations(o.object("metadata").object("annotations"))
 		for _, s := range lbrequest.SharingKey(o.labels, config.Dialects()).Sources {
 			o.note("label "+s.Where, "has no effect as a label in either product: it must be an annotation")
 		}
 		for _, address := range o.ingressAddresses() {
-			if !pooled.Contains(address) {
+			if !pooled.Contains(address) && !im.isControlPlane(address) {
 				o.lose("status", "has the address %s, which is in no pool of the configuration: it will be left alone and not announced", address)
 			}
 		}
 		im.allowEgress(o)
-		balancers = append(balancers, o)
 	}
 	im.serveClasses(balancers, pooled)
+}
+
+// loadBalancers returns the Services of type LoadBalancer in the sources.
+func (im *importer) loadBalancers() []*object {
+	return slices.DeleteFunc(im.objectsOf("v1", "Service"), func(o *object) bool { return o.part("spec").text("type") != "LoadBalancer" })
 }
 
 // pooledAddresses returns the addresses of all imported pools, minus their exclusions.
@@ -82,6 +83,18 @@ func (o *object) ingressAddresses() []netip.Addr {
 		}
 	}
 	return out
+}
+
+// serviceAddresses returns the IPs in the status of the Service o or, if it has none, the IPs that
+// it requests. As in kube-vip, an annotation takes precedence over spec.loadBalancerIP.
+func (o *object) serviceAddresses() []netip.Addr {
+	if addresses := o.ingressAddresses(); len(addresses) > 0 {
+		return addresses
+	}
+	if addresses := lbrequest.Addresses(o.requestAnnotations(), "", config.Dialects()).Value; len(addresses) > 0 {
+		return addresses
+	}
+	return lbrequest.Addresses(nil, o.part("spec").text("loadBalancerIP"), nil).Value
 }
 
 // allowEgress enables egress SNAT on the pools of the Service o, if o has kube-vip's egress
