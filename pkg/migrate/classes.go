@@ -33,10 +33,7 @@ func (im *importer) serveClasses(services []*object, pooled *netipx.IPSet) {
 			"this field cannot be edited, so the configuration serves the class %s instead of %s, and Services without a class", im.class, ownClass)
 	}
 	served := cmp.Or(im.class, ownClass)
-	delete(byClass, served)
-	if im.class == "" || im.handleUnclassed {
-		delete(byClass, "")
-	}
+	maps.DeleteFunc(byClass, func(class string, _ []*object) bool { return im.serves(class) })
 	for class, unserved := range byClass {
 		remedy := "recreate it with that class and request its address, because the field cannot be edited"
 		switch {
@@ -56,6 +53,26 @@ func (im *importer) serveClasses(services []*object, pooled *netipx.IPSet) {
 			}
 		}
 	}
+}
+
+// serves reports whether the new configuration serves a loadBalancerClass, which may be empty.
+func (im *importer) serves(class string) bool {
+	if class == "" {
+		return im.class == "" || im.handleUnclassed
+	}
+	return class == cmp.Or(im.class, ownClass)
+}
+
+// staysWithOtherBalancer reports whether the migration does not affect the Service o: neither we nor
+// an imported product serve its class, and its IPs are outside pooled. A Service without IPs may
+// belong to an imported product, under a class that the sources do not show.
+func (o *object) staysWithOtherBalancer(pooled *netipx.IPSet) bool {
+	class := o.part("spec").text("loadBalancerClass")
+	if o.im.serves(class) || o.im.isKnownClass(class) {
+		return false
+	}
+	addresses := o.serviceAddresses()
+	return len(addresses) > 0 && !slices.ContainsFunc(addresses, pooled.Contains)
 }
 
 // isKnownClass reports whether a loadBalancerClass is ours, or belongs to a product whose pools

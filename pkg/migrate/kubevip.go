@@ -38,10 +38,23 @@ func (im *importer) kubevip() {
 			all = append(all, o.object("cm").object("data"))
 		}
 	}
-	how := im.kubeVIPPods()
+	how := im.kubeVIPPods(slices.ContainsFunc(all, (*object).hasKubeVIPPool))
 	for _, data := range all {
 		im.kubeVIPMap(data.as("kubevip"), how)
 	}
+}
+
+// kubeVIPDHCP is the address with which a kube-vip pool selects DHCP.
+const kubeVIPDHCP = "0.0.0.0/32"
+
+// hasKubeVIPPool reports whether o, the data of a kube-vip ConfigMap, has a pool that can be
+// imported. o may be nil.
+func (o *object) hasKubeVIPPool() bool {
+	return slices.ContainsFunc(o.keys(), func(key string) bool {
+		isPool := slices.ContainsFunc(kubeVIPPoolPrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+		text := scalarUnder(o.node, key)
+		return isPool && text != "" && !strings.Contains(text, kubeVIPDHCP)
+	})
 }
 
 // kubeVIPMap converts the data of a kube-vip ConfigMap to pools, and adds advertisements according
@@ -101,7 +114,7 @@ func (im *importer) kubeVIPMap(data *object, how kubeVIPMode) {
 // .255.
 func (im *importer) kubeVIPPool(data *object, key string, p pool) bool {
 	text := data.text(key)
-	if strings.Contains(text, "0.0.0.0/32") {
+	if strings.Contains(text, kubeVIPDHCP) {
 		data.lose(key, "0.0.0.0/32 selects DHCP, which is not supported: specify addresses outside the DHCP server's range")
 		return false
 	}

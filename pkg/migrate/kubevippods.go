@@ -23,14 +23,17 @@ type kubeVIPMode struct {
 
 // kubeVIPPods imports the environment of kube-vip's pods, and returns how they announce Services.
 // Static pods are normally identical on all nodes, so it uses the first workload that serves
-// Services, and reports differing workloads as losses.
-func (im *importer) kubeVIPPods() kubeVIPMode {
+// Services, and reports differing workloads as losses. hasPools is false if the sources have no pool
+// of kube-vip.
+func (im *importer) kubeVIPPods(hasPools bool) kubeVIPMode {
 	var alike []kubeVIPWorkload
 	for _, w := range im.kubeVIPWorkloads() {
 		im.kubeVIPControlPlane(w)
 		switch {
 		case !w.servesServices():
 			w.env.note("svc_enable", "is not true, so this kube-vip serves no Services and its settings are not imported")
+		case w.on("lb_class_only") && !hasPools:
+			w.env.note("lb_class_only", "this kube-vip serves only its own class and has no pools, so its settings are not imported: keep it running for the Services of that class")
 		case len(alike) == 0 || w.sameSettings(alike[0]):
 			alike = append(alike, w)
 		default:

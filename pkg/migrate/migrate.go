@@ -153,7 +153,8 @@ type importer struct {
 	kubeVIPTaken spans             // the addresses of the kube-vip pools imported so far
 	kubeVIPLinks map[string]string // the interface of each kube-vip pool, by its original name
 
-	controlPlane []string // the control plane's virtual IPs
+	controlPlane []string  // the control plane's virtual IPs
+	migrated     []*object // the LoadBalancer Services, except those that stay with another load balancer
 
 	metallbMinor        int  // 14 for MetalLB 0.14; 0 if unknown
 	metallbOldFormat    bool // some advertisements come from the legacy format (up to 0.12)

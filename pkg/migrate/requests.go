@@ -11,7 +11,7 @@ import (
 // checkRequests reports as losses the Services' address, pool and sharing requests that are invalid
 // or name a missing or renamed pool. The pools must already have their final names.
 func (im *importer) checkRequests() {
-	for _, o := range im.loadBalancers() {
+	for _, o := range im.migrated {
 		spec := o.part("spec")
 		annotations := o.requestAnnotations()
 		addresses := lbrequest.Addresses(annotations, spec.text("loadBalancerIP"), config.Dialects())

@@ -40,12 +40,14 @@ func (o *object) loseAnnotations(annotations *object) {
 
 // services checks the LoadBalancer Services in the sources, and reports unsupported annotations and
 // addresses outside the new pools as losses. It also enables egress and adopts a loadBalancerClass
-// where the Services need that.
+// where the Services need that. It sets im.migrated.
 func (im *importer) services() {
 	balancers := im.loadBalancers()
 	im.excludeSharedControlPlane(balancers)
 	pooled := im.pooledAddresses()
-	for _, o := range balancers {
+	im.serveClasses(balancers, pooled)
+	im.migrated = slices.DeleteFunc(balancers, func(o *object) bool { return o.staysWithOtherBalancer(pooled) })
+	for _, o := range im.migrated {
 		o.loseAnnotations(o.object("metadata").object("annotations"))
 		for _, s := range lbrequest.SharingKey(o.labels, config.Dialects()).Sources {
 			o.note("label "+s.Where, "has no effect as a label in either product: it must be an annotation")
@@ -57,7 +59,6 @@ func (im *importer) services() {
 		}
 		im.allowEgress(o)
 	}
-	im.serveClasses(balancers, pooled)
 }
 
 // loadBalancers returns the Services of type LoadBalancer in the sources.

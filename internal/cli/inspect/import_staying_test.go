@@ -28,3 +28,32 @@ func TestImportLeavesTheAPIServersAddressToKubeVIP(t *testing.T) {
 	checkClusterImport(t, cluster, exit.LossyImport, "Service shop/ingress: shares 192.0.2.10 with the API server", "shop/web")
 	checkClusterImport(t, cluster, exit.LossyImport, "service: shop/ingress keeps 192.0.2.10 in its status, but ccm-baremetal does not announce it", "control-plane manifest")
 }
+
+func TestImportReportsAnotherClassOnlyIfItsAddressIsAffected(t *testing.T) {
+	metalLB := fakeapi.Responses{
+		"/apis/metallb.io/v1beta1/ipaddresspools":   `{"apiVersion": "metallb.io/v1beta1", "kind": "IPAddressPool", "metadata": {"name": "lan"}, "spec": {"addresses": ["192.0.2.0/29"]}}`,
+		"/apis/metallb.io/v1beta1/l2advertisements": `{"apiVersion": "metallb.io/v1beta1", "kind": "L2Advertisement", "metadata": {"name": "lan"}}`,
+	}
+	besideKubeVIP := maps.Clone(metalLB)
+	besideKubeVIP["/apis/apps/v1/namespaces/kube-system/daemonsets/kube-vip-ds"] = daemonSetWithEnv("kube-vip-ds", "vip_arp=true svc_enable=true lb_class_only=true")
+	outside := unadoptedService("other", "203.0.113.1", 80, nil)
+
+	for name, c := range map[string]struct {
+		objects        fakeapi.Responses
+		service        v1.Service
+		class          string
+		code           int
+		want, unwanted string
+	}{
+		"outside the pools": {metalLB, outside, "tailscale", 0, "2 addresses in use, 0 would be lost", "shop/other"},
+		"in a pool":         {metalLB, unadoptedService("other", "192.0.2.2", 80, nil), "tailscale", exit.LossyImport, "shop/other loses 192.0.2.2", ""},
+		"allocated by us":   {metalLB, *fakeapi.AllocatedService("other", "203.0.113.1"), "tailscale", exit.LossyImport, "shop/other loses 203.0.113.1", ""},
+		"our class":         {metalLB, outside, "ccm-baremetal.io/announcer", exit.LossyImport, "shop/other keeps 203.0.113.1", ""},
+		"kube-vip's class":  {besideKubeVIP, outside, "kube-vip.io/kube-vip-class", 0, "2 addresses in use, 0 would be lost", "loadBalancerClass"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c.service.Spec.LoadBalancerClass = &c.class
+			checkClusterImport(t, clusterWith(c.objects, c.service, unadoptedService("web", "192.0.2.1", 80, nil)), c.code, c.want, c.unwanted)
+		})
+	}
+}

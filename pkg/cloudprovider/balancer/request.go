@@ -37,6 +37,10 @@ func IsManaged(svc *v1.Service, rules config.Services) bool {
 	if ignore, err := ignored(svc); err == nil && ignore {
 		return false
 	}
+	return servesClass(svc, rules)
+}
+
+func servesClass(svc *v1.Service, rules config.Services) bool {
 	if svc.Spec.LoadBalancerClass == nil {
 		return rules.HandleUnclassed
 	}
