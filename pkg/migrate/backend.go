@@ -30,13 +30,16 @@ func (im *importer) metallbMode() {
 	var written, valued, running mode
 	for _, o := range im.objectsOf(groupFRRK8s, "FRRConfiguration", "FRRK8sConfiguration") {
 		im.frrK8s = true
-		if strings.HasPrefix(o.name, "metallb-") {
+		switch {
+		case o.isGeneratedByMetalLB():
 			written = modeFRRK8s
 			im.note(Remark{Source: o.source, Path: "FRRConfiguration " + o.namespace + "/metallb-*",
 				Message: "MetalLB leaves these behind: delete them after its speakers have stopped, or frr-k8s keeps their sessions and routes"})
-			continue
+		case strings.HasPrefix(o.name, metallbPrefix):
+			o.note("", "despite its name, MetalLB did not generate it, so do not delete it. It stays active in frr-k8s, and is not imported")
+		default:
+			o.note("", "belongs to frr-k8s and stays active there; it is not imported")
 		}
-		o.note("", "belongs to frr-k8s and stays active there; it is not imported")
 	}
 	for _, o := range im.bare {
 		if o.schema == "values" {

@@ -19,7 +19,8 @@ spec: {template: {spec: {containers: [{name: speaker, env: [{name: METALLB_NODE_
 }
 
 func frrConfiguration(name string) string {
-	return fmt.Sprintf("\n---\napiVersion: frrk8s.metallb.io/v1beta1\nkind: FRRConfiguration\nmetadata: {name: %s, namespace: x}\n", name)
+	return fmt.Sprintf("\n---\napiVersion: frrk8s.metallb.io/v1beta1\nkind: FRRConfiguration\nmetadata: {name: %s, namespace: x}\n"+
+		"spec: {nodeSelector: {matchLabels: {kubernetes.io/hostname: node-a}}}\n", name)
 }
 
 // MetalLB's BGP mode is taken from its speakers, then from its FRRConfigurations, then from its

@@ -20,12 +20,22 @@ type frrNeighbor struct {
 	nodes labels.Set // the matchLabels of the node selector
 }
 
+// metallbPrefix is followed by a Node's name in the names of MetalLB's FRRConfigurations.
+const metallbPrefix = "metallb-"
+
+// isGeneratedByMetalLB reports whether the FRRConfiguration o is named after the Node that it
+// selects, as a speaker writes it. Users may give their own objects the same prefix.
+func (o *object) isGeneratedByMetalLB() bool {
+	node := labelsUnder(under(under(o.node, "spec"), "nodeSelector"), "matchLabels").Get("kubernetes.io/hostname")
+	return o.name == metallbPrefix+node
+}
+
 // frrNeighbors returns the sessions of the FRRConfigurations that neither MetalLB nor an announcer
 // has generated.
 func (im *importer) frrNeighbors() []frrNeighbor {
 	var out []frrNeighbor
 	for _, o := range im.objectsOf(groupFRRK8s, "FRRConfiguration") {
-		if strings.HasPrefix(o.name, "metallb-") || strings.HasPrefix(o.name, "ccm-baremetal-") {
+		if o.isGeneratedByMetalLB() || strings.HasPrefix(o.name, "ccm-baremetal-") {
 			continue
 		}
 		spec := under(o.node, "spec")
