@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -148,8 +149,14 @@ func (o *object) ciliumFamilies() []string {
 
 // ciliumSession is a peer's name with the label selectors for its CiliumBGPAdvertisements.
 type ciliumSession struct {
-	peer      string // empty if the peer was not imported
-	selectors []string
+	peer      string              // empty if the peer was not imported
+	selectors map[string][]string // by Cilium's name of the address family, such as "ipv4"
+	carried   []string            // the session's families, as in peer.Families
+}
+
+// selects reports whether any family of s selects a CiliumBGPAdvertisement with the given labels.
+func (s ciliumSession) selects(labels map[string]string) bool {
+	return matches(slices.Concat(slices.Collect(maps.Values(s.selectors))...), labels)
 }
 
 // ciliumBGP imports Cilium's BGP v2 resources, resolving the references between cluster configs,
@@ -175,9 +182,14 @@ func (im *importer) ciliumBGP() {
 	for _, o := range im.objectsOf("cilium.io", "CiliumBGPPeerConfig") {
 		finish(o, configs[o.name])
 	}
+	var imported []labelledAdvertisement
 	for _, o := range im.objectsOf("cilium.io", "CiliumBGPAdvertisement") {
-		im.ciliumAdvertisement(o, sessions)
+		for _, a := range im.ciliumAdvertisement(o, sessions) {
+			im.adverts = append(im.adverts, a)
+			imported = append(imported, labelledAdvertisement{a, o.labels})
+		}
 	}
+	im.loseExtraFamilies(imported, sessions)
 	for _, o := range im.objectsOf("cilium.io", "CiliumBGPNodeConfigOverride") {
 		o.lose("", "for per-Node settings, add peers with a nodeSelector")
 	}
@@ -195,7 +207,7 @@ func (im *importer) ciliumPeer(o *object, local uint64, nodes []string, configs 
 	if settings == nil && name != "" {
 		o.lose("peerConfigRef", "there is no CiliumBGPPeerConfig %q in the input: the session uses the defaults, and advertises nothing", name)
 	}
-	var selectors []string
+	var selectors map[string][]string
 	if settings != nil {
 		selectors = settings.ciliumSettings(&p)
 	}
@@ -204,7 +216,7 @@ func (im *importer) ciliumPeer(o *object, local uint64, nodes []string, configs 
 	if len(im.peers) == before {
 		return ciliumSession{selectors: selectors}
 	}
-	return ciliumSession{im.peers[before].Name, selectors}
+	return ciliumSession{peer: im.peers[before].Name, selectors: selectors, carried: p.Families}
 }
 
 // ciliumRouter completes p from a Cilium peer that is not fully identified by address and ASN. It
@@ -239,8 +251,8 @@ func (o *object) ciliumBFD(p *peer) {
 }
 
 // ciliumSettings applies o, a CiliumBGPPeerConfig spec, to p. It returns the label selectors for
-// the peer's CiliumBGPAdvertisements.
-func (o *object) ciliumSettings(p *peer) []string {
+// the peer's CiliumBGPAdvertisements, as in ciliumSession.
+func (o *object) ciliumSettings(p *peer) map[string][]string {
 	timers := o.object("timers")
 	timers.ciliumTimers(p)
 	timers.done()
@@ -252,22 +264,24 @@ func (o *object) ciliumSettings(p *peer) []string {
 	transport := o.object("transport")
 	p.Port = transport.number("peerPort", 65535)
 	transport.done()
-	var selectors []string
+	selectors := map[string][]string{}
 	for _, f := range o.items("families") {
 		if s := f.object("advertisements"); s != nil {
-			selectors = append(selectors, s.selector())
+			afi := f.text("afi")
+			selectors[afi] = append(selectors[afi], s.selector())
 		}
 	}
 	p.Families = o.ciliumFamilies()
 	return selectors
 }
 
-func (im *importer) ciliumAdvertisement(o *object, sessions []ciliumSession) {
+// ciliumAdvertisement converts the CiliumBGPAdvertisement o, for the sessions that select it.
+func (im *importer) ciliumAdvertisement(o *object, sessions []ciliumSession) []advertisement {
 	var peers []string
 	whyNone := "no session selects it by its labels, so it advertises nothing"
 	for _, s := range sessions {
 		switch {
-		case !matches(s.selectors, o.labels):
+		case !s.selects(o.labels):
 		case s.peer == "":
 			whyNone = routersAreLost
 		default:
@@ -275,6 +289,7 @@ func (im *importer) ciliumAdvertisement(o *object, sessions []ciliumSession) {
 		}
 	}
 	spec := o.part("spec")
+	var out []advertisement
 	for _, item := range spec.items("advertisements") {
 		if kind := item.text("advertisementType"); kind != "Service" {
 			item.lose("advertisementType", "%s: only Service IPs are advertised", kind)
@@ -292,10 +307,11 @@ func (im *importer) ciliumAdvertisement(o *object, sessions []ciliumSession) {
 			item.note("", "%s", whyNone)
 		}
 		if advertised && len(peers) > 0 {
-			im.adverts = append(im.adverts, a)
+			out = append(out, a)
 		}
 	}
 	finish(o, spec)
+	return out
 }
 
 func (o *object) advertisesLoadBalancerIP() bool {

@@ -64,7 +64,7 @@ var ciliumTables = []table{
 		{"spec.transport.peerPort", kept, "bgp.peers[].port", "1179", "port: 1179"},
 		{"spec.transport.localPort", lost, "the kernel chooses the source port", "1179", ""},
 		{"spec.transport.sourceInterface", lost, "use bgp.peers[].sourceAddress", "lo", ""},
-		{"spec.families", kept, "bgp.peers[].families", "[{afi: ipv6, safi: unicast, advertisements: {matchLabels: {advertise: bgp}}}]", "families: [IPv6]"},
+		{"spec.families", kept, "bgp.peers[].families; different advertisements for each family are lost", "[{afi: ipv6, safi: unicast, advertisements: {matchLabels: {advertise: bgp}}}]", "families: [IPv6]"},
 	}},
 	{"CiliumBGPAdvertisement", "CiliumBGPAdvertisement", []key{
 		{"spec.advertisements[].advertisementType", kept, "advertisements[].bgp; only Service", "", ""},
@@ -84,5 +84,6 @@ var ciliumTables = []table{
 		{"lbipam.cilium.io/ips, io.cilium/lb-ipam-ips", kept, "understood", "192.0.2.1", ""},
 		{"lbipam.cilium.io/sharing-key, io.cilium/lb-ipam-sharing-key", kept, "understood", "k", ""},
 		{"lbipam.cilium.io/sharing-cross-namespace, io.cilium/lb-ipam-sharing-cross-namespace", lost, "Services with the same sharing key can share an address across all namespaces", "web", ""},
+		{ciliumNode + ", " + ciliumNodeSelector, lost, "a node on which Cilium does not serve the Service may announce its IP, unless every advertisement for the Service has a matching nodeSelector", "edge", ""},
 	}},
 }

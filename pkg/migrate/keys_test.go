@@ -23,11 +23,11 @@ var fixtures = map[string]struct{ object, others string }{
 	"config":                      {"peers: [{my-asn: 64500, peer-asn: 64501, peer-address: 198.51.100.1}]\naddress-pools: [{name: lan, protocol: layer2, addresses: [192.0.2.0/29, '2001:db8::/125']}]\nbfd-profiles: [{name: fast}]\n", ""},
 	"values":                      {"speaker: {enabled: true}\n", ipAddressPool},
 	"speaker":                     {"apiVersion: apps/v1\nkind: DaemonSet\nmetadata: {name: speaker}\nspec: {template: {spec: {containers: [{env: [{name: METALLB_NODE_NAME}], args: []}]}}}\n", ipAddressPool},
-	"annotation":                  {"apiVersion: v1\nkind: Service\nmetadata: {name: web, annotations: {}}\nspec: {type: LoadBalancer}\n", ipAddressPool},
+	"annotation":                  {"apiVersion: v1\nkind: Service\nmetadata: {name: web, annotations: {}}\nspec: {type: LoadBalancer}\n", ciliumPool + "---\n" + ciliumL2Policy},
 	"kubevip":                     {"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: kubevip}\ndata: {range-global: 192.0.2.1-192.0.2.6}\n", ""},
 	"env":                         {"env: {vip_arp: 'true'}\n", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: kubevip}\ndata: {range-global: 192.0.2.1-192.0.2.6}\n"},
 	"CiliumLoadBalancerIPPool":    {ciliumPool, ""},
-	"CiliumL2AnnouncementPolicy":  {"apiVersion: cilium.io/v2\nkind: CiliumL2AnnouncementPolicy\nmetadata: {name: l2}\nspec: {loadBalancerIPs: true}\n", ciliumPool},
+	"CiliumL2AnnouncementPolicy":  {ciliumL2Policy, ciliumPool},
 	"CiliumBGPPeeringPolicy":      {"apiVersion: cilium.io/v2\nkind: CiliumBGPPeeringPolicy\nmetadata: {name: p}\nspec: {virtualRouters: [{localASN: 64500, serviceSelector: {}, neighbors: [{peerAddress: 198.51.100.1/32, peerASN: 64501}]}]}\n", ciliumPool},
 	"CiliumBGPClusterConfig":      {ciliumCluster, ciliumPool + "---\n" + ciliumPeerConfig + "---\n" + ciliumRoutes},
 	"CiliumBGPPeerConfig":         {ciliumPeerConfig, ciliumPool + "---\n" + ciliumCluster + "---\n" + ciliumRoutes},
@@ -46,6 +46,7 @@ const (
 	bgpPeer          = "apiVersion: metallb.io/v1beta2\nkind: BGPPeer\nmetadata: {name: tor}\nspec: {myASN: 64500, peerASN: 64501, peerAddress: 198.51.100.1}\n"
 	bfdProfileFast   = "apiVersion: metallb.io/v1beta1\nkind: BFDProfile\nmetadata: {name: fast}\nspec: {}\n"
 	ciliumPool       = "apiVersion: cilium.io/v2\nkind: CiliumLoadBalancerIPPool\nmetadata: {name: lan}\nspec: {allowFirstLastIPs: 'Yes', blocks: [{cidr: 192.0.2.0/29}, {cidr: '2001:db8::/125'}]}\n"
+	ciliumL2Policy   = "apiVersion: cilium.io/v2\nkind: CiliumL2AnnouncementPolicy\nmetadata: {name: l2}\nspec: {loadBalancerIPs: true}\n"
 	ciliumCluster    = "apiVersion: cilium.io/v2\nkind: CiliumBGPClusterConfig\nmetadata: {name: c}\nspec: {bgpInstances: [{localASN: 64500, peers: [{name: tor, peerAddress: 198.51.100.1, peerASN: 64501, peerConfigRef: {name: pc}}]}]}\n"
 	ciliumPeerConfig = "apiVersion: cilium.io/v2\nkind: CiliumBGPPeerConfig\nmetadata: {name: pc}\nspec: {families: [{afi: ipv4, safi: unicast, advertisements: {matchLabels: {advertise: bgp}}}]}\n"
 	ciliumRoutes     = "apiVersion: cilium.io/v2\nkind: CiliumBGPAdvertisement\nmetadata: {name: adv, labels: {advertise: bgp}}\nspec: {advertisements: [{advertisementType: Service, service: {addresses: [LoadBalancerIP]}, selector: {}}]}\n"

@@ -27,6 +27,10 @@ func (o *object) loseAnnotations(annotations *object) {
 			continue
 		case name == "kube-vip.io/serviceInterface" && o.usesPoolInterface(value.Value):
 			continue
+		case name == ciliumNode && !o.announcedOutside(ciliumNode+"="+value.Value):
+			continue
+		case name == ciliumNodeSelector && !o.announcedOutside(value.Value):
+			continue
 		case is && k.fate == lost:
 			place.Message = "this annotation has no effect here: " + k.detail
 		case !is && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p) }):
@@ -57,6 +61,7 @@ func (im *importer) services() {
 				o.lose("status", "has the address %s, which is in no pool of the configuration: it will be left alone and not announced", address)
 			}
 		}
+		o.loseCiliumProtocol()
 		im.allowEgress(o)
 	}
 }
