@@ -3,8 +3,8 @@ package ipam
 import (
 	"net/netip"
 
-	"github.com/google/btree"
 	"go4.org/netipx"
+	"k8s.io/utils/third_party/forked/golang/btree"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -16,7 +16,7 @@ const degree = 32
 // use depends on the number of gaps, not on the number of addresses. The zero value is the empty
 // set.
 type intervals struct {
-	tree *btree.BTreeG[packedRange] // by first address
+	tree *btree.BTree[packedRange] // by first address
 	is4  bool
 }
 
@@ -45,7 +45,7 @@ func single(addr netip.Addr) netipx.IPRange {
 // add inserts r, merging it with adjacent ranges. Its addresses may be present already.
 func (i *intervals) add(r netipx.IPRange) {
 	if i.tree == nil {
-		i.tree = btree.NewG(degree, packedRange.startsBefore)
+		i.tree = btree.New(degree, packedRange.startsBefore)
 		i.is4 = r.From().Is4()
 	}
 	i.cut(r)
