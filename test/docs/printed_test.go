@@ -39,6 +39,7 @@ var printedLinks = []string{
 	"docs/membership.md#failure-detection",
 	"docs/membership.md#settling",
 	"docs/migrate.md",
+	"docs/migrate.md#a-service-on-the-control-planes-ip",
 	"docs/migrate.md#from-kube-vip",
 	"docs/migrate.md#with-frr-k8s",
 	"docs/migrate.md#the-rehearsal",

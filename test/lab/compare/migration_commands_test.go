@@ -17,8 +17,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// TestMigrationCommands runs the guide's commands for kube-vip and frr-k8s, and checks their effect
-// on the API objects. Neither program runs.
+// TestMigrationCommands runs the guide's commands for kube-vip, PureLB and frr-k8s, and checks their
+// effect on the API objects. None of these programs runs.
 func TestMigrationCommands(t *testing.T) {
 	if os.Getenv("CCM_SOAK") == "" {
 		t.Skip("starts a cluster: set CCM_SOAK=1")
@@ -26,7 +26,7 @@ func TestMigrationCommands(t *testing.T) {
 	l := lab.New(t, lab.Options{Nodes: 1})
 	m := &migration{Lab: l, dir: t.TempDir(), term: manual.NewWorkstation(t, l, manual.Helm4)}
 	t.Run("StopKubeVIP", m.stopKubeVIP)
-	t.Run("RollBackToKubeVIP", m.annotateForKubeVIP)
+	t.Run("AnnotateForRollback", m.annotateForRollback)
 	t.Run("KeepFRRK8s", m.keepFRRK8s)
 }
 
@@ -73,7 +73,7 @@ func (m *migration) stopKubeVIP(t *testing.T) {
 	m.enter(t, createKubeVIP)
 	m.waitOutput(t, svcEnable, "true")
 
-	stop := blockWith(t, "From kube-vip", "nodeSelector")
+	stop := strings.ReplaceAll(blockWith(t, "From kube-vip", "nodeSelector"), "SERVICES_ONLY_DAEMONSET", "kube-vip-ds")
 	m.enter(t, stop)
 	m.waitOutput(t, svcEnable, "")
 	m.enter(t, strings.ReplaceAll(stop, `"nobody"`, "null"))
@@ -83,9 +83,13 @@ func (m *migration) stopKubeVIP(t *testing.T) {
 	m.waitOutput(t, svcEnable, "false")
 }
 
-// annotateForKubeVIP checks that the rollback pins the IPs that we manage, and no others.
-func (m *migration) annotateForKubeVIP(t *testing.T) {
-	m.enter(t, "kubectl create namespace shop")
+// annotateForRollback checks that the rollbacks to kube-vip and PureLB annotate the Services that we
+// manage, and no others.
+func (m *migration) annotateForRollback(t *testing.T) {
+	m.enter(t, `kubectl create namespace shop
+kubectl create namespace purelb-system
+kubectl -n purelb-system create deployment allocator --replicas=0 --image=`+lab.PodImage+`
+kubectl -n kube-system create deployment kube-vip-cloud-provider --replicas=0 --image=`+lab.PodImage)
 	create := func(name, ingress string, change func(*corev1.Service)) {
 		s := lab.LoadBalancer("shop", name, "web")
 		change(s)
@@ -110,9 +114,13 @@ pools: [{addresses: [198.51.100.100-198.51.100.101, "2001:db8:51::1:1/128"]}]`})
 	const column = "-n shop services --no-headers -o custom-columns=:.metadata.name,:"
 	m.waitOutput(t, column+`.status.conditions[?(@.type=="ccm-baremetal.io/Allocated")].status`,
 		"dual True edited True outside False pending False theirs <none>")
-	m.enter(t, blockWith(t, "From kube-vip", "annotate"))
+	const function = "annotate_services"
+	definition := blockWith(t, "The steps", function)
+	m.enter(t, definition+blockWith(t, "From kube-vip", function))
 	m.waitOutput(t, column+`.metadata.annotations.kube-vip\.io/loadbalancerIPs`,
 		"dual 198.51.100.100,2001:db8:51::1:1 edited 198.51.100.101 outside <none> pending <none> theirs <none>")
+	m.enter(t, definition+blockWith(t, "From PureLB", function))
+	m.waitOutput(t, column+`.metadata.annotations.purelb\.io/allocated-by`, "dual PureLB edited PureLB outside <none> pending <none> theirs <none>")
 }
 
 // keepFRRK8s runs steps 3, 5 and 7 on a release of MetalLB's own chart, which refuses
@@ -125,7 +133,7 @@ func (m *migration) keepFRRK8s(t *testing.T) {
 	m.enter(t, "helm -n metallb-system install metallb "+chart)
 
 	names := strings.NewReplacer("deployment controller", "deployment metallb-controller", "daemonset speaker", "daemonset metallb-speaker", "metallb/metallb --version INSTALLED", chart)
-	m.enter(t, names.Replace(forMetalLB(t, "Step 3")+forMetalLB(t, "Step 5")+blockWith(t, "From MetalLB", "controller.enabled=false")))
+	m.enter(t, names.Replace(forMetalLB(t, stopController)+forMetalLB(t, stopSpeakers)+forMetalLB(t, "controller.enabled=false")))
 	m.waitOutput(t, "-n metallb-system deployments,daemonsets --no-headers -o custom-columns=:.metadata.name,:.spec.template.spec.nodeSelector.announcer",
 		"metallb-frr-k8s-statuscleaner <none> metallb-frr-k8s <none> metallb-speaker nobody")
 	m.enter(t, "kubectl get crd frrconfigurations.frrk8s.metallb.io")

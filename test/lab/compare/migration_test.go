@@ -83,7 +83,7 @@ func (m *migration) rehearse(t *testing.T) {
 // move runs steps 3 to 6 of the migration guide.
 func (m *migration) move(t *testing.T) {
 	steps := manual.Blocks(t, migrationPage, "The steps")
-	m.enter(t, forMetalLB(t, "Step 3"))
+	m.enter(t, forMetalLB(t, stopController))
 	m.enter(t, steps[2])
 	m.replaceSpeakers(t)
 }
@@ -91,7 +91,7 @@ func (m *migration) move(t *testing.T) {
 // replaceSpeakers runs steps 5 and 6 of the migration guide, once we have adopted every Service.
 func (m *migration) replaceSpeakers(t *testing.T) {
 	m.waitCondition(t, "Allocated")
-	m.enter(t, forMetalLB(t, "Step 5")+manual.Blocks(t, migrationPage, "The steps")[3])
+	m.enter(t, forMetalLB(t, stopSpeakers)+manual.Blocks(t, migrationPage, "The steps")[3])
 	time.Sleep(calm)
 	m.waitProduct(t)
 	m.waitCondition(t, "Announced")
@@ -101,9 +101,9 @@ func (m *migration) replaceSpeakers(t *testing.T) {
 // rollBack returns to MetalLB. It may reset connections, because the speakers start one after the
 // other.
 func (m *migration) rollBack(t *testing.T) {
-	repeated := regexp.MustCompile(`(?m)^(.+?) +# repeat.*$`).ReplaceAllString(forMetalLB(t, "Roll back, step 1"), "until $1; do sleep 1; done")
+	repeated := regexp.MustCompile(`(?m)^(.+?) +# repeat.*$`).ReplaceAllString(forMetalLB(t, startController), "until $1; do sleep 1; done")
 	m.enter(t, "kubectl -n kube-system delete deployment/ccm-baremetal\n"+repeated)
-	m.enter(t, "kubectl -n kube-system delete daemonset/announcer\n"+forMetalLB(t, "Roll back, step 2"))
+	m.enter(t, "kubectl -n kube-system delete daemonset/announcer\n"+forMetalLB(t, startSpeakers))
 	m.enter(t, "make undeploy\nkubectl -n kube-system delete secret ccm-baremetal-gossip")
 	waitMetalLB(t, m.Lab)
 	if owners := m.findOwners(t); !maps.Equal(owners, m.owners) {
@@ -128,14 +128,18 @@ func (m *migration) enter(t *testing.T, commands string) string {
 	return m.term.Enter(t, m.dir, commands)
 }
 
-// forMetalLB returns the manual's commands for MetalLB that follow a comment.
-func forMetalLB(t *testing.T, comment string) string {
+// The guide's commands for MetalLB are identified by these texts.
+const (
+	stopController  = "--replicas=0"
+	stopSpeakers    = "delete l2advertisements"
+	startController = "--replicas=1"
+	startSpeakers   = `"op":"remove"`
+)
+
+// forMetalLB returns the manual's block of commands for MetalLB that contains text.
+func forMetalLB(t *testing.T, text string) string {
 	t.Helper()
-	match := regexp.MustCompile(`(?m)^# ` + comment + `.*\n(?:[^#].*\n)+`).FindString(manual.Blocks(t, migrationPage, "From MetalLB")[0])
-	if match == "" {
-		t.Fatalf("%s has no commands for MetalLB after %q", migrationPage, comment)
-	}
-	return match
+	return blockWith(t, "From MetalLB", text)
 }
 
 func (m *migration) waitProduct(t *testing.T) {

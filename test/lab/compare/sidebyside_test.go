@@ -53,7 +53,7 @@ func (m *migration) exposeByBoth(t *testing.T) {
 func (m *migration) adopt(t *testing.T) {
 	m.use(t, m.services["ours"][0])
 	m.use(t, m.services["theirs"][0])
-	m.enter(t, forMetalLB(t, "Step 3"))
+	m.enter(t, forMetalLB(t, stopController))
 	kubectl(t, m.Lab, "wait", "--for=delete", "--timeout=1m", "pods", "--selector=component=controller")
 	pending := lab.LoadBalancer("shop", "pending", "web")
 	pending.Annotations = map[string]string{"metallb.io/address-pool": "lan"}
