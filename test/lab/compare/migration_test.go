@@ -101,9 +101,9 @@ func (m *migration) replaceSpeakers(t *testing.T) {
 // rollBack returns to MetalLB. It may reset connections, because the speakers start one after the
 // other.
 func (m *migration) rollBack(t *testing.T) {
-	repeated := regexp.MustCompile(`(?m)^(.+?) +# repeat.*$`).ReplaceAllString(forMetalLB(t, startController), "until $1; do sleep 1; done")
+	repeated := regexp.MustCompile(`(?m)^(.+?) +# repeat.*$`).ReplaceAllString(forMetalLB(t, resumeController), "until $1; do sleep 1; done")
 	m.enter(t, "kubectl -n kube-system delete deployment/ccm-baremetal\n"+repeated)
-	m.enter(t, "kubectl -n kube-system delete daemonset/announcer\n"+forMetalLB(t, startSpeakers))
+	m.enter(t, "kubectl -n kube-system delete daemonset/announcer\n"+forMetalLB(t, resumeSpeakers))
 	m.enter(t, "make undeploy\nkubectl -n kube-system delete secret ccm-baremetal-gossip")
 	waitMetalLB(t, m.Lab)
 	if owners := m.findOwners(t); !maps.Equal(owners, m.owners) {
@@ -130,10 +130,10 @@ func (m *migration) enter(t *testing.T, commands string) string {
 
 // The guide's commands for MetalLB are identified by these texts.
 const (
-	stopController  = "--replicas=0"
-	stopSpeakers    = "delete l2advertisements"
-	startController = "--replicas=1"
-	startSpeakers   = `"op":"remove"`
+	stopController   = "--replicas=0"
+	stopSpeakers     = "delete l2advertisements"
+	resumeController = "--replicas=1"
+	resumeSpeakers   = `"op":"remove"`
 )
 
 // forMetalLB returns the manual's block of commands for MetalLB that contains text.
