@@ -69,8 +69,12 @@ func (ic impactChecker) predictAnnouncements(i *impact, c config.Config, found b
 	if len(unreadHosts) > 0 {
 		i.assumed = append(i.assumed, "the BareMetalHosts of "+output.ShortList(unreadHosts)+", which nodes.inventory no longer overrides")
 	}
-	i.uncheckedKeys = edit.UncheckedKeys()
-	i.NotChecked = strings.Join(slices.Concat(i.assumed, i.uncheckedKeys), "; ")
+	keys, paths := edit.UncheckedKeys(), edit.UncheckedPaths(predicted)
+	i.NotChecked = strings.Join(slices.Concat(i.assumed, keys, paths), "; ")
+	if len(keys) > 0 {
+		i.unchecked = append(i.unchecked, strings.Join(keys, ", "))
+	}
+	i.unchecked = append(i.unchecked, paths...)
 }
 
 func requestsEgress(svc *v1.Service, c config.Config) bool {

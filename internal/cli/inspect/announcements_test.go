@@ -239,12 +239,15 @@ func TestPreviewWarnsOfHarmfulEdits(t *testing.T) {
 }
 
 func TestPreviewIsSilentAboutHarmlessEdits(t *testing.T) {
+	const behindTor = "whether clients behind the router 192.0.2.1 (peer tor) have another path to 198.51.100.1 (shop/api)"
 	suffixes := map[string]string{ // whether these edits are harmless depends on the network
-		"a community":               "; not checked: advertisements[].bgp.communities",
-		"an aggregate":              "; not checked: advertisements[].bgp.aggregationLength",
-		"timers, hops and families": "; not checked: bgp.peers[].holdTime",
-		"the password stays":        "; not checked: bgp.peers[].holdTime",
-		"a gossip network":          "; not checked: membership.advertise",
+		"a community":                "; not checked: advertisements[].bgp.communities",
+		"an aggregate":               "; not checked: advertisements[].bgp.aggregationLength",
+		"timers, hops and families":  "; not checked: bgp.peers[].holdTime",
+		"the password stays":         "; not checked: bgp.peers[].holdTime",
+		"a gossip network":           "; not checked: membership.advertise",
+		"the old peer is removed":    "; not checked: " + behindTor,
+		"one of two peers is edited": "; not checked: " + behindTor,
 	}
 	for _, e := range []editCase{
 		{name: "one of the interfaces matches", edit: onInterfaces("[eno1, 'eth*']")},

@@ -33,11 +33,14 @@ type impact struct {
 	NobodyAnnounces balancer.NoNodeReason `json:"nobodyAnnounces"` // why no Node would announce any pool; usually empty
 
 	Findings   []preview.Finding `json:"findings"`   // each is also a warning
-	NotChecked string            `json:"notChecked"` // assumed and uncheckedKeys, joined
+	NotChecked string            `json:"notChecked"` // assumed and unchecked, joined
 
-	assumed       []string // what the prediction only assumes, and why
-	uncheckedKeys []string // the edited keys whose effect is unknown
+	assumed   []string // what the prediction only assumes, and why
+	unchecked []string // the edited keys whose effect is unknown, and the lost routers and interfaces
 }
+
+// reliesOnAssumptions reports whether the prediction for an IP in use is based on assumed state.
+func (i impact) reliesOnAssumptions() bool { return len(i.assumed) > 0 && i.InUse > 0 }
 
 type effect struct {
 	Service string `json:"service"`
@@ -164,15 +167,15 @@ func (i impact) write(w io.Writer, file string) {
 		})
 	}
 	caveat := ""
-	if len(i.assumed) > 0 && i.InUse > 0 {
+	if i.reliesOnAssumptions() {
 		fmt.Fprintf(w, "%s: not checked: %s\n", file, strings.Join(i.assumed, "; "))
 		caveat = ", as far as checked"
 	}
 	if len(i.Findings) > 0 {
 		caveat = ", but " + preview.Summary(i.Findings) + ": see the warnings"
 	}
-	if len(i.uncheckedKeys) > 0 {
-		caveat += "; not checked: " + strings.Join(i.uncheckedKeys, ", ")
+	if len(i.unchecked) > 0 {
+		caveat += "; not checked: " + strings.Join(i.unchecked, "; ")
 	}
 	fmt.Fprintf(w, "%s: %s in use, %d would change%s%s\n", file, output.Addresses(i.InUse), i.Affected, moving, caveat)
 	if i.Refused != "" {

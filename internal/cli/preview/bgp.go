@@ -69,22 +69,7 @@ func (e Edit) compareRoutes(c Comparison) map[netip.Addr]*routeChange {
 // that earlier nodes have decided.
 func (e Edit) addRoutesOf(m plan.Member, c Comparison, changes map[netip.Addr]*routeChange) {
 	before, after := seenFrom(c.Before.Snapshot, m), seenFrom(c.After.Snapshot, m)
-	type sessionKey struct {
-		peer   string
-		family config.Family
-	}
-	works, risks := map[sessionKey]bool{}, map[sessionKey]string{}
-	current := sessionsOf(before)
-	for _, p := range current {
-		for _, family := range p.Peer.Families {
-			works[sessionKey{p.Peer.Name, family}] = carries(e.session(m, p.Peer), family)
-		}
-	}
-	for _, p := range sessionsOf(after) {
-		for _, family := range p.Peer.Families {
-			risks[sessionKey{p.Peer.Name, family}] = e.risk(m, current, p, family)
-		}
-	}
+	works, risks := e.compareSessions(m, c)
 	byFamily := map[config.Family][]string{}
 	for key, risk := range risks {
 		byFamily[key.family] = append(byFamily[key.family], risk)
@@ -110,6 +95,30 @@ func (e Edit) addRoutesOf(m plan.Member, c Comparison, changes map[netip.Addr]*r
 			change.after[destination(p, r)] = true
 		}
 	})
+}
+
+// A sessionKey identifies one IP family of a node's BGP session.
+type sessionKey struct {
+	peer   string
+	family config.Family
+}
+
+// compareSessions returns whether each session of m works before the edit, and the result of
+// Edit.risk for each session after it.
+func (e Edit) compareSessions(m plan.Member, c Comparison) (works map[sessionKey]bool, risks map[sessionKey]string) {
+	works, risks = map[sessionKey]bool{}, map[sessionKey]string{}
+	current := sessionsOf(seenFrom(c.Before.Snapshot, m))
+	for _, p := range current {
+		for _, family := range p.Peer.Families {
+			works[sessionKey{p.Peer.Name, family}] = carries(e.session(m, p.Peer), family)
+		}
+	}
+	for _, p := range sessionsOf(seenFrom(c.After.Snapshot, m)) {
+		for _, family := range p.Peer.Families {
+			risks[sessionKey{p.Peer.Name, family}] = e.risk(m, current, p, family)
+		}
+	}
+	return works, risks
 }
 
 // sessionsOf returns the peerings of s.Node without their routes.

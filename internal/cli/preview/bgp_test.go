@@ -81,3 +81,18 @@ func TestPredictDoesNotPlanEveryRouteOnEveryNode(t *testing.T) {
 		t.Errorf("%.0f allocations, want less than one for each pair of node and IP", allocations)
 	}
 }
+
+func TestUncheckedPathsDoesNotPlanEveryAddressOnEveryNode(t *testing.T) {
+	const nodes, services = 200, 2000
+	edit := editOfTwoRacks(t, "64502", nodes, services)
+	findings, _ := edit.Predict()
+	var notes []string
+	allocations := testing.AllocsPerRun(1, func() { notes = edit.UncheckedPaths(findings) })
+	const want = "[whether clients behind the router 192.0.2.2 (peer b) have another path to 10.1.0.1 (shop/s0), 10.1.0.3 (shop/s2), 10.1.0.5 (shop/s4) and 997 more]"
+	if got := fmt.Sprint(notes); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if allocations > nodes*services {
+		t.Errorf("%.0f allocations, want less than one for each pair of node and IP", allocations)
+	}
+}

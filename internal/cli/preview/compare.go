@@ -2,7 +2,8 @@
 // and without the change. It is pure.
 //
 // compare.go has the comparison that simulate and check-config share. edit.go derives the warnings
-// of check-config from it. keys.go lists which keys of the configuration they cover.
+// of check-config from it. keys.go lists which keys of the configuration they cover, and paths.go
+// names the routers and interfaces whose clients they do not cover.
 package preview
 
 import (

@@ -40,11 +40,7 @@ func (e Edit) Predict() (findings []Finding, moves []plan.Change) {
 	if !e.replacesConfig() {
 		return e.prerequisites(), nil
 	}
-	before, idle := withAssumedPods(e.Cluster)
-	after := Reconfigure(before, e.Config)
-	after.Services = e.editServices(before.Services)
-	after.Nodes = e.relabel()
-	c := Compare(before, after)
+	c, idle := e.compare()
 	routes, datapath := e.compareRoutes(c), e.datapathHarms(c, idle)
 
 	harmed := map[harm][]netip.Addr{}
@@ -69,6 +65,16 @@ func (e Edit) Predict() (findings []Finding, moves []plan.Change) {
 	slices.SortFunc(findings, func(a, b Finding) int { return strings.Compare(a.Message, b.Message) })
 	moves = slices.DeleteFunc(c.Moves(), func(m plan.Change) bool { return m.From == "" || m.To == "" || idle[m.Address] })
 	return append(findings, e.prerequisites()...), moves
+}
+
+// compare runs the election before and after the edit. It also returns the IPs that have no ready
+// pod, for which it assumes one.
+func (e Edit) compare() (c Comparison, idle map[netip.Addr]bool) {
+	before, idle := withAssumedPods(e.Cluster)
+	after := Reconfigure(before, e.Config)
+	after.Services = e.editServices(before.Services)
+	after.Nodes = e.relabel()
+	return Compare(before, after), idle
 }
 
 // replacesConfig reports whether the cluster has an active configuration.

@@ -59,12 +59,17 @@ var wordings = map[Kind]struct{ path, message, summary string }{
 
 // finding returns the Finding for the addresses with harm h. after supplies their Services.
 func (h harm) finding(addresses []netip.Addr, after plan.Outcome) Finding {
+	w := wordings[h.kind]
+	return Finding{h.kind, addresses, w.path, fmt.Sprintf(w.message, withServices(addresses, after, 10), h.detail)}
+}
+
+// withServices lists up to most of addresses, each with its Services in o, and counts the rest.
+func withServices(addresses []netip.Addr, o plan.Outcome, most int) string {
 	var names []string
 	for _, address := range addresses {
-		names = append(names, fmt.Sprintf("%s (%s)", address, output.ShortList(after.Verdict(address).Services)))
+		names = append(names, fmt.Sprintf("%s (%s)", address, output.ShortList(o.Verdict(address).Services)))
 	}
-	w := wordings[h.kind]
-	return Finding{h.kind, addresses, w.path, fmt.Sprintf(w.message, output.FirstN(names, 10), h.detail)}
+	return output.FirstN(names, most)
 }
 
 // Summary returns a clause that sums up findings, or "" if there are none.

@@ -46,10 +46,7 @@ func (l layer2) sameLANs(other layer2) bool {
 // ownerSubnets returns the subnets of the interfaces on which v's IP is announced, and of their
 // gateways. It returns only subnets of the IP's family that identify a LAN.
 func ownerSubnets(s plan.Snapshot, v *plan.Verdict) (subnets []netip.Prefix) {
-	for _, link := range linksOf(s, v.Owner) {
-		if !slices.Contains(v.OwnerLinks, link.Name) {
-			continue
-		}
+	for _, link := range ownerLinks(s, v) {
 		subnets = append(subnets, link.Prefixes...)
 		for _, ad := range s.Config.Advertisements {
 			if ad.Layer2 != nil && link.Matches(ad.Layer2.Interfaces) {
@@ -60,6 +57,11 @@ func ownerSubnets(s plan.Snapshot, v *plan.Verdict) (subnets []netip.Prefix) {
 		}
 	}
 	return slices.DeleteFunc(subnets, func(p netip.Prefix) bool { return !IsLAN(p) || p.Addr().Is4() != v.Address.Is4() })
+}
+
+// ownerLinks returns the interfaces on which v's IP is announced.
+func ownerLinks(s plan.Snapshot, v *plan.Verdict) []plan.Link {
+	return slices.DeleteFunc(slices.Clone(linksOf(s, v.Owner)), func(l plan.Link) bool { return !slices.Contains(v.OwnerLinks, l.Name) })
 }
 
 // IsLAN reports whether a prefix identifies the LAN of an interface. A /0, a single IP and a
