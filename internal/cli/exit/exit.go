@@ -12,6 +12,8 @@ const (
 	IOError       = 2 // a file or the cluster cannot be read, or the result cannot be written
 	ConfigRefused = 3 // a configuration is valid, but the controller would refuse it
 	LossyImport   = 3 // import lost a setting, or a Service would not keep its IP
+	HarmfulEdit   = 4 // check-config --exit-code: an edit affects an IP in use, or adds a warning
+	UncheckedEdit = 5 // check-config --exit-code: the effect of an edit is not fully checked
 )
 
 type codedError struct {

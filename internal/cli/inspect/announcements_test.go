@@ -159,16 +159,22 @@ func forbidAnnouncers(c *runningCluster) {
 	c.hosts = reports.Set{Err: errors.New("pods is forbidden"), Forbidden: true}
 }
 
-// run returns the warnings and the summary of the preview. The exit code must be 0.
-func (e editCase) run(t *testing.T) string {
+// cluster returns the cluster before the edit, and the edited configuration.
+func (e editCase) cluster(t *testing.T) (c *runningCluster, edited string) {
 	t.Helper()
-	c := newRunningCluster(t, strings.NewReplacer(e.setup...).Replace(twoProtocols))
+	c = newRunningCluster(t, strings.NewReplacer(e.setup...).Replace(twoProtocols))
 	c.addService("web", "192.0.2.100")
 	c.addService("api", "198.51.100.1")
 	if e.state != nil {
 		e.state(c)
 	}
-	edited := strings.NewReplacer(e.edit...).Replace(c.document)
+	return c, strings.NewReplacer(e.edit...).Replace(c.document)
+}
+
+// run returns the warnings and the summary of the preview. The exit code must be 0.
+func (e editCase) run(t *testing.T) string {
+	t.Helper()
+	c, edited := e.cluster(t)
 	out, code := c.preview(t, edited)
 	if code != 0 || edited == c.document {
 		t.Errorf("%s: exit code %d, or the edit changes nothing:\n%s", e.name, code, out)

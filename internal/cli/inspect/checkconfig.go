@@ -43,7 +43,8 @@ configuration with the active one, and shows:
   - which addresses would keep no working BGP session as it is
   - which addresses would lose egress, or reply via another gateway
   - new prerequisites, such as an interface, a port, a Secret or FRR. It reads no Secret
-  - edited keys that could cut clients off, and whose effect is not checked
+  - after "not checked": edited keys that could cut clients off, and routers or
+    interfaces that would lose an address which is still announced elsewhere
   - whether any Node would announce anything
   - whether the controller would refuse the configuration: it does if more than
     20 %, and more than 5, of the addresses in use change, unless
@@ -61,7 +62,15 @@ assumes an announcer, a suitable interface and working sessions on each Ready No
 
 Exit code: 0 if all configurations are valid, 1 if one has errors, 2 if a file or
 the cluster cannot be read or the command line is wrong, 3 if the controller would
-refuse one. If several apply, 2 comes first, then 1, then 3.
+refuse one. With --cluster, --exit-code adds two codes for scripts:
+
+  4  a Service would lose its address or its announcement, or get another address,
+     or the edit adds a warning. A warning counts as added if the active
+     configuration does not get it with the same text.
+  5  the only objection is "not checked"
+
+The active configuration gets neither code, and moving an address to another node is
+no objection. If several codes apply, 2 comes first, then 1, 3, 4 and 5.
 
 With -o json or yaml the result is one object:
 
@@ -97,16 +106,19 @@ Unannounced. "inUse" and "affected" count addresses. "refused" is why the contro
 would refuse the configuration. "inForce" is the hash of the active configuration;
 if there is none, it is "" and the Services' current addresses are the baseline.
 "nobodyAnnounces" is ExcludeLabel or NotSelected if no Node would announce any pool.
-"notChecked" is what the preview only assumes, and the edited keys that it does not
-check. "findings" are also in "warnings". Their kind is Unannounced, NoInterface,
-LeavesSubnet, LosesLayer2, LosesBGP, SessionsAtRisk, Redirected, LosesEgress,
-ChangesGateway or Prerequisite.`
+"notChecked" is what the preview only assumes, the edited keys that it does not check,
+and the routers and interfaces that would lose an address. "findings" are also in
+"warnings". Their kind is Unannounced, NoInterface, LeavesSubnet, LosesLayer2,
+LosesBGP, SessionsAtRisk, Redirected, LosesEgress, ChangesGateway or Prerequisite.`
 
 const checkConfigExamples = `  # a file in a repository, as a step of a pipeline
   PROGRAM check-config deploy/ccm-baremetal/configmap.yaml
 
   # what an edit would do to the cluster, before it is applied
   PROGRAM check-config --cluster deploy/ccm-baremetal/configmap.yaml
+
+  # apply an edit only if the preview has no objection
+  PROGRAM check-config --cluster --exit-code configmap.yaml && kubectl apply -f configmap.yaml
 
   # what is in the cluster now
   kubectl -n kube-system get configmap ccm-baremetal -o yaml | PROGRAM check-config -
@@ -123,7 +135,7 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 	connection := o.Cluster()
 	format := output.NewFlag(output.Text, output.JSON, output.YAML)
 	var activeFile string
-	var schema, cluster bool
+	var schema, cluster, exitCode bool
 	cmd := &cobra.Command{
 		Use:     "check-config FILE...",
 		Short:   "Validate configurations, and preview their effect on a cluster",
@@ -132,6 +144,9 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 && !schema {
 				return exit.With(exit.Usage, errors.New("name a file, or - for the standard input; see --help"))
+			}
+			if exitCode && !cluster {
+				return exit.With(exit.Usage, errors.New("--exit-code needs --cluster; see --help"))
 			}
 			return nil
 		},
@@ -151,12 +166,17 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 				}
 				checkImpact = j.check
 			}
-			return checkConfig(cmd, args, checkImpact, format.Format)
+			files, err := checkConfig(cmd, args, checkImpact, format.Format)
+			if err == nil && exitCode {
+				return objection(files)
+			}
+			return err
 		},
 	}
 	cmd.Flags().VarP(format, "output", "o", format.Usage())
 	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of the configuration and check nothing")
 	cmd.Flags().BoolVar(&cluster, "cluster", false, "preview each configuration's effect on the cluster's Services")
+	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "with --cluster: exit with 4 if an edit may do harm, and with 5 if it is not fully checked")
 	cmd.Flags().StringVar(&activeFile, "cloud-config", "", "with --cluster: the `file` from which the controller reads its configuration, if it has that flag")
 	connection.AddFlags(cmd.Flags())
 	return Quiet(cmd)
@@ -228,16 +248,16 @@ func (p checkedPeer) row() string {
 	return fmt.Sprintf("  %s\t%s\t%d\t%s", p.Name, p.Address, p.Port, asn)
 }
 
-// checkConfig validates the named files, calls checkImpact for each valid one, and prints the
-// results. If a file is unreadable or invalid, or the controller would refuse it, checkConfig
-// returns a summary as an error with the matching exit code.
-func checkConfig(cmd *cobra.Command, names []string, checkImpact func(*checkedFile), format output.Format) error {
+// checkConfig validates the named files, calls checkImpact for each valid one, and prints and
+// returns the results. If a file is unreadable or invalid, or the controller would refuse it,
+// checkConfig returns a summary as an error with the matching exit code.
+func checkConfig(cmd *cobra.Command, names []string, checkImpact func(*checkedFile), format output.Format) ([]checkedFile, error) {
 	var files []checkedFile
 	errorCount, invalid, unreadable, refused := 0, 0, 0, 0
 	for _, name := range names {
 		f, err := input.Await(cmd.Context(), func() (checkedFile, error) { return checkFile(name, cmd.InOrStdin()), nil })
 		if err != nil {
-			return exit.With(exit.IOError, err)
+			return nil, exit.With(exit.IOError, err)
 		}
 		if f.OK {
 			checkImpact(&f)
@@ -254,17 +274,17 @@ func checkConfig(cmd *cobra.Command, names []string, checkImpact func(*checkedFi
 		files = append(files, f)
 	}
 	if err := output.Write(cmd.OutOrStdout(), format, checkedFiles{files}); err != nil {
-		return exit.With(exit.IOError, fmt.Errorf("print the result: %w", err))
+		return nil, exit.With(exit.IOError, fmt.Errorf("print the result: %w", err))
 	}
 	switch {
 	case unreadable > 0:
-		return exit.With(exit.IOError, fmt.Errorf("cannot read %s", someOf(unreadable, names)))
+		return nil, exit.With(exit.IOError, fmt.Errorf("cannot read %s", someOf(unreadable, names)))
 	case invalid > 0:
-		return exit.With(exit.InvalidConfig, fmt.Errorf("%s in %s", output.Count(errorCount, "error", "errors"), someOf(invalid, names)))
+		return nil, exit.With(exit.InvalidConfig, fmt.Errorf("%s in %s", output.Count(errorCount, "error", "errors"), someOf(invalid, names)))
 	case refused > 0:
-		return exit.With(exit.ConfigRefused, fmt.Errorf("the controller would refuse %s", someOf(refused, names)))
+		return nil, exit.With(exit.ConfigRefused, fmt.Errorf("the controller would refuse %s", someOf(refused, names)))
 	}
-	return nil
+	return files, nil
 }
 
 // someOf describes count of the named files for an error message: "2 of 3 files", or the file's

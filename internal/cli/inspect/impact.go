@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -37,6 +38,9 @@ type impact struct {
 
 	assumed   []string // what the prediction only assumes, and why
 	unchecked []string // the edited keys whose effect is unknown, and the lost routers and interfaces
+
+	isActive    bool           // the configuration equals the active one
+	newWarnings []config.Error // the warnings that the active configuration does not get
 }
 
 // reliesOnAssumptions reports whether the prediction for an IP in use is based on assumed state.
@@ -106,10 +110,7 @@ func (ic impactChecker) check(f *checkedFile) {
 	}
 	now := time.Now()
 	found := ic.survey.Impact(ic.activeConfig, f.config, now)
-	f.Warnings = append(f.Warnings, clusterWarnings(ic.survey, f.config, found, now)...)
-	f.Warnings = append(f.Warnings, ic.subnetWarnings(f.config)...)
-	f.Warnings = append(f.Warnings, ic.hostWarnings(f.config)...)
-	f.Warnings = append(f.Warnings, ic.controlPlane.warnings(f.config)...)
+	f.Warnings = append(f.Warnings, ic.warnings(f.config, found, now)...)
 	affected := found.Addresses()
 	i := &impact{InUse: found.InUse, Affected: len(affected), Effects: effects(found.Effects), Silent: effects(found.NotAnnounced)}
 	ic.predictAnnouncements(i, f.config, found)
@@ -117,13 +118,31 @@ func (ic impactChecker) check(f *checkedFile) {
 		f.Warnings = append(f.Warnings, config.Error{Path: finding.Path, Message: finding.Message})
 	}
 	i.NobodyAnnounces = ic.survey.NobodyAnnounces(f.config)
-	if ic.activeConfig != nil {
-		i.ActiveHash = ic.activeConfig.Hash
+	i.newWarnings = slices.Concat(f.Warnings, nobodyWarning(i.NobodyAnnounces))
+	if active := ic.activeConfig; active != nil {
+		i.ActiveHash = active.Hash
+		i.isActive = sameSettings(*active, f.config)
+		before := slices.Concat(config.Warnings(*active), ic.warnings(*active, balancer.Impact{}, now), nobodyWarning(ic.survey.NobodyAnnounces(*active)))
+		i.newWarnings = addedWarnings(*active, f.config, before, i.newWarnings)
 	}
 	if err := balancer.MassChange(found.Guarded(), found.InUse, f.config.Services.AllowMassChange); err != nil {
 		i.Refused = err.Error()
 	}
 	f.Impact = i
+}
+
+// warnings returns the warnings about c that depend on the cluster, except for the findings of the
+// preview. found is the impact of c on the allocations.
+func (ic impactChecker) warnings(c config.Config, found balancer.Impact, now time.Time) []config.Error {
+	return slices.Concat(clusterWarnings(ic.survey, c, found, now), ic.subnetWarnings(c), ic.hostWarnings(c), ic.controlPlane.warnings(c))
+}
+
+// nobodyWarning returns the warning that no node would announce any IP, or nil if why is empty.
+func nobodyWarning(why balancer.NoNodeReason) []config.Error {
+	if why == "" {
+		return nil
+	}
+	return []config.Error{{Message: "no node would announce any address: " + why.Explain()}}
 }
 
 func effects(from []balancer.Effect) []effect {
@@ -153,8 +172,8 @@ func (i impact) write(w io.Writer, file string) {
 			fmt.Fprintf(w, "%s: warning: %s; this is already the case\n", file, e.Message)
 		}
 	}
-	if i.NobodyAnnounces != "" {
-		fmt.Fprintf(w, "%s: warning: no node would announce any address: %s\n", file, i.NobodyAnnounces.Explain())
+	for _, warning := range nobodyWarning(i.NobodyAnnounces) {
+		fmt.Fprintf(w, "%s: warning: %v\n", file, warning)
 	}
 	if i.ActiveHash == "" {
 		fmt.Fprintf(w, "%s: the cluster has no active configuration to compare with\n", file)
