@@ -8,7 +8,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
 // virtualAPIAddress puts the API server's virtual IP, 192.0.2.50, on an interface of n2, as
@@ -62,5 +65,59 @@ var adviceScreens = map[string]screen{
 func TestAdviceScreens(t *testing.T) {
 	for name, screen := range adviceScreens {
 		t.Run(name, func(t *testing.T) { screen.check(t, name) })
+	}
+}
+
+// kube-vip lets a Service use the control plane's IP. The controller adopts that IP if a pool has it.
+func TestPreviewWarnsBeforeTheAPIAddressIsAdopted(t *testing.T) {
+	const (
+		pool    = "pools: [{name: lan, addresses: [192.0.2.50-192.0.2.103]}]\n"
+		warning = "the Service shop/web has it too: add 192.0.2.50 to pools[].exclude, or an announcer takes it and cuts off the API server"
+	)
+	leftAlone := func(s *stage) {
+		s.service.Status.Conditions = []metav1.Condition{{Type: config.ConditionAllocated, Status: metav1.ConditionFalse, Reason: "ForeignAddress"}}
+	}
+	for name, c := range map[string]struct {
+		change         func(*stage)
+		document, want string
+	}{
+		"before the installation":     {(*stage).nothingRuns, pool, warning},
+		"with nodes.excludeAddresses": {(*stage).nothingRuns, pool + "nodes: {excludeAddresses: [192.0.2.50]}\n", warning},
+		"after the installation":      {leftAlone, pool, warning},
+		"after following the advice":  {leftAlone, "pools: [{name: lan, addresses: [192.0.2.50-192.0.2.103], exclude: [192.0.2.50]}]\n", "!API server"},
+		"a Service for the API server": {func(s *stage) {
+			leftAlone(s)
+			s.service.Spec.Ports = []v1.ServicePort{{Port: 6443}}
+		}, pool, "!API server"},
+		"a Service of another class": {func(s *stage) {
+			s.service.Status.Conditions, s.service.Spec.LoadBalancerClass = nil, new("kube-vip.io/kube-vip-class")
+		}, pool, "!API server"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStage(t)
+			virtualAPIAddress(s)
+			c.change(s)
+			s.plan.World.Services = nil
+			s.service.Status.LoadBalancer.Ingress = []v1.LoadBalancerIngress{{IP: "192.0.2.50"}}
+			says(t, s.serve(), "check-config --cluster "+fakeapi.File(t, "config.yaml", documentHead+c.document), c.want, "error: <nil>")
+		})
+	}
+}
+
+func TestHintForAForeignAddressExemptsTheControlPlane(t *testing.T) {
+	s := newStage(t)
+	s.allocate("192.0.2.50")
+	s.plan.World.Services, s.service.Status.Conditions = nil, nil
+	c, err := config.Load([]byte(s.plan.Document))
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := balancer.New(func(string) map[string]string { return nil })
+	b.Configure(c, ipam.Cluster{})
+	decision, _ := b.Foreign(s.service)
+	s.service.Status.Conditions = []metav1.Condition{{Type: config.ConditionAllocated, Status: metav1.ConditionFalse, Reason: string(decision.Reason), Message: decision.Message}}
+	flags := s.serve()
+	for _, line := range []string{"status", "services", "doctor"} {
+		says(t, flags, line, "if it does not share the control plane's IP", `clear its status: kubectl -n shop patch service web --subresource=status --type=merge -p '{"status":{"loadBalancer":null}}'`)
 	}
 }

@@ -75,7 +75,7 @@ const kubeVIPRemedy = "if kube-vip also holds the control plane's IP, it must ke
 // otherProgramRemedy returns the advice for an IP that another program on a node announces. It
 // names the program if a pod or a setting shows which one it may be.
 func otherProgramRemedy(obs observed.State, address netip.Addr, node string) string {
-	if slices.ContainsFunc(obs.Uses.APIServer, func(a netip.AddrPort) bool { return a.Addr() == address }) {
+	if obs.Uses.IsAPIServer(address) {
 		return address.String() + " is the API server's address: give the Service another address"
 	}
 

@@ -51,7 +51,7 @@ func (p ControlPlane) Exposed(c config.Config) []netip.Addr {
 func (p ControlPlane) warnings(c config.Config) (out []config.Error) {
 	for _, a := range p.Exposed(c) {
 		out = append(out, config.Error{Path: "pools", Message: fmt.Sprintf(
-			"contain %s, the address of the control plane: add it to nodes.excludeAddresses", a)})
+			"contain %s, the address of the control plane: add it to nodes.excludeAddresses or, if a Service has it, to pools[].exclude", a)})
 	}
 	return out
 }

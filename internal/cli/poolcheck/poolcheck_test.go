@@ -45,8 +45,11 @@ func TestInPools(t *testing.T) {
 		svc.Spec.Ports = []v1.ServicePort{{Port: port}}
 		return svc
 	}
-	foreign := holder("192.0.2.50", 80)
-	foreign.Status.Conditions = nil
+	foreign := func(address string, port int32) *v1.Service {
+		svc := holder(address, port)
+		svc.Status.Conditions = nil
+		return svc
+	}
 	const excluded = "nodes: {excludeAddresses: [192.0.2.50]}\n"
 	for name, tt := range map[string]struct {
 		pool, more string
@@ -61,7 +64,11 @@ func TestInPools(t *testing.T) {
 		"excluded too late":            {pool: "[192.0.2.48/30]", more: excluded, holder: holder("192.0.2.50", 80), want: "the Service shop/web has it too"},
 		"a draining pool":              {pool: "[192.0.2.48/30], state: draining"},
 		"announced by others":          {pool: "[192.0.2.48/30], announcedByOthers: true", more: "advertisements: [{nodeSelector: \"a,!a\", layer2: {}}]\n"},
-		"served by another product":    {pool: "[192.0.2.48/30]", holder: foreign},
+		"served by another product":    {pool: "[192.0.2.48/30]", holder: foreign("192.0.2.50", 80)},
+		"adopted from the API server":  {pool: "[192.0.2.60/32]", holder: foreign("192.0.2.60", 80), want: "is the API server's address, and the Service shop/web has it too"},
+		"adopted for the API server":   {pool: "[192.0.2.60/32]", holder: foreign("192.0.2.60", 6443)},
+		"adopted although excluded":    {pool: "[192.0.2.70/32]", more: "nodes: {excludeAddresses: [192.0.2.70]}", holder: foreign("192.0.2.70", 80), want: "192.0.2.70 is in nodes.excludeAddresses, and the Service"},
+		"allocated and later excluded": {pool: "[192.0.2.70/32]", more: "nodes: {excludeAddresses: [192.0.2.70]}", holder: holder("192.0.2.70", 80)},
 		"a Service for the API server": {pool: "[192.0.2.60/32]", holder: holder("192.0.2.60", 6443)},
 		"a Service with other ports":   {pool: "[192.0.2.60/32]", holder: holder("192.0.2.60", 80), want: "has it too"},
 		"a whole /64 with SLAAC":       {pool: "['2001:db8:1::/64']"},

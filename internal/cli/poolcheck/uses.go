@@ -52,11 +52,16 @@ func InterfacesOf(summaries map[string]debugapi.Summary) map[netip.Addr][]string
 	return out
 }
 
+// IsAPIServer reports whether clients reach the API server at address.
+func (u Uses) IsAPIServer(address netip.Addr) bool {
+	return slices.ContainsFunc(u.APIServer, func(a netip.AddrPort) bool { return a.Addr() == address })
+}
+
 // Describe returns how address is used, as a phrase such as "is the API server's address". It
 // returns "" if no use is known.
 func (u Uses) Describe(address netip.Addr) string {
 	var uses []string
-	if slices.ContainsFunc(u.APIServer, func(a netip.AddrPort) bool { return a.Addr() == address }) {
+	if u.IsAPIServer(address) {
 		uses = append(uses, "is the API server's address")
 	}
 	if where := u.Interfaces[address]; len(where) > 0 {
@@ -68,65 +73,89 @@ func (u Uses) Describe(address netip.Addr) string {
 	return output.List(uses)
 }
 
-// InPools warns about each IP in u that a pool has allocated to a Service, or could allocate. It
-// skips the IPs in reserved, which the controller never allocates.
+// InPools warns about each IP in u that a pool has allocated to a Service, could allocate, or would
+// adopt from another controller. It skips the IPs in reserved, which the controller never allocates.
 func (u Uses) InPools(c config.Config, services []*v1.Service, reserved []netip.Addr) (warnings []Warning) {
 	holders := map[netip.Addr][]*v1.Service{}
+	addresses := u.addresses()
 	for _, svc := range services {
 		for _, address := range balancer.IngressIPs(svc) {
 			holders[address] = append(holders[address], svc)
+			if isExcluded(c, address) && !allocatedTo(svc, address) {
+				addresses = append(addresses, address) // probably the control plane's IP, even if u lacks it
+			}
 		}
 	}
-	for _, address := range u.addresses() {
+	slices.SortFunc(addresses, netip.Addr.Compare)
+	for _, address := range slices.Compact(addresses) {
 		pool, pooled := c.PoolOf(address)
-		if !pooled || pool.AnnouncedByOthers || slices.Contains(reserved, address) || u.intended(address, holders[address]) {
+		if !pooled || pool.AnnouncedByOthers || slices.Contains(reserved, address) {
 			continue
 		}
 		index := slices.IndexFunc(c.Pools, func(p config.Pool) bool { return p.Name == pool.Name })
-		seen := address.String() + " " + u.Describe(address)
-		exclude := "add " + address.String() + " to nodes.excludeAddresses"
-		switch {
-		case len(holders[address]) > 0:
+		seen := address.String() + " " + cmp.Or(u.Describe(address), "is in nodes.excludeAddresses")
+		switch do := u.sharingRemedy(c, address, holders[address]); {
+		case do != "":
 			holder := string(balancer.KeyOf(holders[address][0]))
-			warnings = append(warnings, newWarning(index, pool, seen+", and the Service "+holder+" has it too",
-				exclude+" and give the Service another address; if it is meant for the Service, remove its other use"))
-		case mayBeAllocated(c, pool, address):
-			warnings = append(warnings, newWarning(index, pool, seen+", and a Service that gets it would take its traffic", exclude))
+			warnings = append(warnings, newWarning(index, pool, seen+", and the Service "+holder+" has it too", "add "+address.String()+" to "+do))
+		case len(holders[address]) == 0 && mayBeAllocated(c, pool, address):
+			warnings = append(warnings, newWarning(index, pool, seen+", and a Service that gets it would take its traffic", "add "+address.String()+" to nodes.excludeAddresses"))
 		}
 	}
 	return warnings
 }
 
-// addresses returns all IPs in u, sorted.
+// sharingRemedy returns the advice for an address that has another use besides holders, the Services
+// with that IP. The advice continues "add ADDRESS to". It is empty if the other use is deliberate:
+// a Service fronts the API server, or another product serves it.
+func (u Uses) sharingRemedy(c config.Config, address netip.Addr, holders []*v1.Service) string {
+	anyHolder := func(is func(*v1.Service) bool) bool { return slices.ContainsFunc(holders, is) }
+	managed := anyHolder(func(svc *v1.Service) bool { return balancer.IsManaged(svc, c.Services) })
+	adopts := !anyHolder(func(svc *v1.Service) bool { return allocatedTo(svc, address) })
+	frontsAPIServer := anyHolder(func(svc *v1.Service) bool {
+		return slices.ContainsFunc(svc.Spec.Ports, func(p v1.ServicePort) bool {
+			return slices.Contains(u.APIServer, netip.AddrPortFrom(address, uint16(p.Port)))
+		})
+	})
+	// Until the migration, the other product may have the address on an interface, as kube-vip does.
+	clashesOnInterface := !adopts && len(u.Interfaces[address]) > 0
+	switch {
+	case !managed, frontsAPIServer && !clashesOnInterface:
+		return ""
+	case adopts && u.IsAPIServer(address):
+		return "pools[].exclude, or an announcer takes it and cuts off the API server; nodes.excludeAddresses does not prevent that"
+	case adopts && isExcluded(c, address):
+		return "pools[].exclude if it is the control plane's IP; nodes.excludeAddresses does not keep an announcer from taking it"
+	case anyHolder(func(svc *v1.Service) bool { return balancer.Allocated(svc) == nil }): // as before a migration
+		return ""
+	case u.IsAPIServer(address) && !frontsAPIServer:
+		return "pools[].exclude, and give the Service another address"
+	}
+	return "nodes.excludeAddresses and give the Service another address; if it is meant for the Service, remove its other use"
+}
+
+// allocatedTo reports whether our controller has allocated address to svc.
+func allocatedTo(svc *v1.Service, address netip.Addr) bool {
+	return slices.Contains(balancer.ConfirmedBy(balancer.Allocated(svc)), address)
+}
+
+func isExcluded(c config.Config, address netip.Addr) bool {
+	return slices.ContainsFunc(c.Nodes.Exclude, func(r netipx.IPRange) bool { return r.Contains(address) })
+}
+
+// addresses returns all IPs in u, in any order and with duplicates.
 func (u Uses) addresses() []netip.Addr {
 	all := slices.Collect(maps.Keys(u.Interfaces))
 	for _, a := range u.APIServer {
 		all = append(all, a.Addr())
 	}
-	slices.SortFunc(all, netip.Addr.Compare)
-	return slices.Compact(all)
-}
-
-// intended reports whether the other use of address is deliberate, given holders, the Services with
-// that IP: another product serves one of them, or one of them fronts the API server.
-func (u Uses) intended(address netip.Addr, holders []*v1.Service) bool {
-	return slices.ContainsFunc(holders, func(svc *v1.Service) bool {
-		// Another product serves it, as before a migration. kube-vip puts its addresses on an interface.
-		if balancer.Allocated(svc) == nil {
-			return true
-		}
-		leadsToAPIServer := slices.ContainsFunc(svc.Spec.Ports, func(p v1.ServicePort) bool {
-			return slices.Contains(u.APIServer, netip.AddrPortFrom(address, uint16(p.Port)))
-		})
-		return leadsToAPIServer && len(u.Interfaces[address]) == 0
-	})
+	return all
 }
 
 // mayBeAllocated reports whether pool could realistically allocate address: the pool is active, and
 // the IP is neither excluded nor a SLAAC address in a whole /64.
 func mayBeAllocated(c config.Config, pool config.Pool, address netip.Addr) bool {
-	excluded := slices.ContainsFunc(c.Nodes.Exclude, func(r netipx.IPRange) bool { return r.Contains(address) })
-	return pool.State == config.Active && !excluded && !isAutoconfigured(pool, address)
+	return pool.State == config.Active && !isExcluded(c, address) && !isAutoconfigured(pool, address)
 }
 
 // isAutoconfigured reports whether address looks like an IPv6 SLAAC address, and pool covers its

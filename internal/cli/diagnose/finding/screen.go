@@ -6,7 +6,7 @@ import "strings"
 const (
 	maxLine   = 96  // a longer line is broken between its clauses
 	maxQuote  = 160 // another program's message on its own line
-	maxClause = 300 // only a clause that contains another program's message is longer
+	maxClause = 340 // only a clause that contains another program's message is longer
 )
 
 // quoteIndent begins each line that contains only another program's message.
