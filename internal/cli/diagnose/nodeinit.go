@@ -54,21 +54,41 @@ func providerIDs(obs observed.State) []finding.Finding {
 	if obs.Accepted.Why != "" || obs.Accepted.Value.ConfigMap == nil {
 		return nil // the inventory is unknown
 	}
-	var ids, unclaimed []string
+	var ids, controlPlane, workers []string
 	for _, n := range obs.Nodes.Value {
 		ids = append(ids, n.Spec.ProviderID)
-		if n.Spec.ProviderID == decide.OwnProviderID(n.Name) && !decide.Claimed(obs.Accepted.Value.Config.Nodes, n.Name, n.Labels) {
-			unclaimed = append(unclaimed, n.Name)
+		switch {
+		case n.Spec.ProviderID != decide.OwnProviderID(n.Name), decide.Claimed(obs.Accepted.Value.Config.Nodes, n.Name, n.Labels):
+		case inControlPlane(n):
+			controlPlane = append(controlPlane, n.Name)
+		default:
+			workers = append(workers, n.Name)
 		}
 	}
-	scheme := decide.OtherCloud(ids)
+	scheme, unclaimed := decide.OtherCloud(ids), slices.Concat(controlPlane, workers)
 	if scheme == "" || len(unclaimed) == 0 {
 		return nil
 	}
+	do := "if that is intended, list each Node in nodes.inventory\n" +
+		"otherwise set the Helm value nodes.initialize=false; a providerID cannot be changed, so each Node must then register again"
+	if len(controlPlane) > 0 {
+		do += "\ncontrol plane (" + finding.List(controlPlane) + "): do not just delete the Node, which would lose its role, or its etcd member; " +
+			"one machine at a time must leave the cluster and join it again, as your distribution describes; if there is only one, add another first"
+	}
+	if len(workers) > 0 {
+		do += "\nworkers (" + finding.List(workers) + "): one at a time, save its labels and taints, drain and delete the Node, restart its kubelet, and restore the labels and taints"
+	}
 	return []finding.Finding{finding.Warning("provider-ids",
-		finding.List(unclaimed)+": the providerID is baremetal://NODE among "+scheme+" Nodes, whose cloud controller may ignore or delete such a Node",
-		"if that is intended, list each Node in nodes.inventory; otherwise set the Helm value nodes.initialize=false, "+
-			"then drain and delete each Node and restart its kubelet, because a providerID cannot be changed")}
+		finding.List(unclaimed)+": the providerID is baremetal://NODE among "+scheme+" Nodes, whose cloud controller may ignore or delete such a Node", do)}
+}
+
+// inControlPlane reports whether n has a role of the control plane. k3s and RKE2 can run etcd on
+// Nodes of its own, and older clusters have the role master.
+func inControlPlane(n v1.Node) bool {
+	return slices.ContainsFunc([]string{"control-plane", "master", "etcd"}, func(role string) bool {
+		_, found := n.Labels["node-role.kubernetes.io/"+role]
+		return found
+	})
 }
 
 // metal3 shows what the controller has reported about its source of BareMetalHosts. It returns

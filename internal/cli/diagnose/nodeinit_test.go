@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -52,6 +53,26 @@ func TestDefaultIDAmongForeignNodesIsAWarning(t *testing.T) {
 		wantInHelp(t, findings)
 		if got := find(findings, "provider-ids"); got.Verdict != tt.want {
 			t.Errorf("%+v: got %+v", tt, got)
+		}
+	}
+}
+
+func TestAdviceForADefaultIDDeletesOnlyWorkers(t *testing.T) {
+	for _, role := range []string{"control-plane", "master", "etcd"} {
+		s := healthy(t)
+		nodes := s.Nodes.Value
+		nodes[0].Labels["node-role.kubernetes.io/"+role] = ""
+		nodes[0].Spec.ProviderID = "baremetal://n1"
+		nodes[1].Spec.ProviderID = "proxmox://lab/101"
+		do := find(Doctor(s.read()), "provider-ids").Do
+		if strings.Contains(do, "drain and delete") || !strings.Contains(do, "control plane (n1): do not just delete the Node") {
+			t.Errorf("with the role %s: %s", role, do)
+		}
+
+		nodes[2].Spec.ProviderID = "baremetal://n3"
+		do = find(Doctor(s.read()), "provider-ids").Do
+		if !strings.Contains(do, "workers (n3): one at a time, save its labels and taints, drain and delete") {
+			t.Errorf("with the role %s and a worker: %s", role, do)
 		}
 	}
 }
