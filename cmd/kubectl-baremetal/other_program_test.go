@@ -7,6 +7,7 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
@@ -38,4 +39,47 @@ func TestConflictWithAnotherProgramNamesIt(t *testing.T) {
 			}
 		}
 	}
+}
+
+// runsKubeVIP adds a kube-vip pod whose container has the given fields, in YAML.
+func runsKubeVIP(s *stage, fields string) {
+	c := v1.Container{Image: "ghcr.io/kube-vip/kube-vip:v1.2.3"}
+	if err := yaml.UnmarshalStrict([]byte(fields), &c); err != nil {
+		s.t.Fatal(err)
+	}
+	s.objects["/api/v1/pods"] = v1.PodList{Items: []v1.Pod{{ObjectMeta: meta("kube-system", "kube-vip-n1"), Spec: v1.PodSpec{Containers: []v1.Container{c}}}}}
+}
+
+func TestDoctorKeepsKubeVIPForTheControlPlane(t *testing.T) {
+	const (
+		controlPlane = "{name: cp_enable, value: 'true'}"
+		fine         = "ok other-products kube-vip serves only the control plane"
+		warning      = "or migrate if kube-vip also holds the control plane's IP, it must keep running"
+	)
+	for fields, want := range map[string]string{
+		"env: [" + controlPlane + "]":                                                       fine,
+		"env: [" + controlPlane + ", {name: svc_enable, value: 'false'}]":                   fine,
+		"{envFrom: [{}], env: [" + controlPlane + ", {name: svc_enable, value: 'false'}]}":  fine,
+		"args: [manager, --controlplane, --services=false, --servicesElection]":             fine,
+		"env: [" + controlPlane + ", {name: svc_enable, value: 'true'}]":                    warning,
+		"env: [" + controlPlane + ", {name: svc_enable, valueFrom: {configMapKeyRef: {}}}]": warning,
+		"{envFrom: [{}], env: [" + controlPlane + "]}":                                      warning,
+		"args: [manager, --controlplane, --services]":                                       warning,
+		"args: [manager, --controlplane, --config-file, /etc/kube-vip.yaml]":                warning,
+		"env: [" + controlPlane + ", {name: config_file, value: /etc/kube-vip.yaml}]":       warning,
+		"image: ghcr.io/kube-vip/kube-vip-cloud-provider:v0.0.12":                           warning,
+	} {
+		t.Run(fields, func(t *testing.T) {
+			s := newStage(t)
+			runsKubeVIP(s, fields)
+			says(t, s.serve(), "doctor", want, "!remove one")
+		})
+	}
+}
+
+func TestAdviceForAnOverwrittenStatusDoesNotStopKubeVIP(t *testing.T) {
+	s := newStage(t)
+	runsKubeVIP(s, "args: [manager, --controlplane, --services]")
+	s.service.Status.LoadBalancer.Ingress[0].IP = "192.0.2.240"
+	says(t, s.serve(), "status", "has replaced its address", "it must keep running", "!stop the other controller")
 }

@@ -67,11 +67,6 @@ func kernelRemedy(obs observed.State, c debugapi.Conflict) string {
 	return "look for the address on " + c.Node + "; kube-proxy in IPVS mode puts it on kube-ipvs0, and then needs strictARP: true"
 }
 
-// kubeVIPRemedy has no command, because we cannot see whether kube-vip serves the control plane. If
-// it does, stopping it makes the API server unreachable. If not, svc_enable=false stalls its rollout.
-const kubeVIPRemedy = "if kube-vip also holds the control plane's IP, it must keep running, with Services turned off; " +
-	"if it serves only Services, it must stop. Find out which in step 5 of docs/migrate.md#from-kube-vip"
-
 // otherProgramRemedy returns the advice for an IP that another program on a node announces. It
 // names the program if a pod or a setting shows which one it may be.
 func otherProgramRemedy(obs observed.State, address netip.Addr, node string) string {
@@ -86,8 +81,8 @@ func otherProgramRemedy(obs observed.State, address netip.Addr, node string) str
 			continue
 		}
 		do := "stop it, or limit it to its own loadBalancerClass"
-		if p.Name == "kube-vip" {
-			do = kubeVIPRemedy
+		if p == observed.KubeVIP {
+			do = advice.KubeVIP
 		}
 		hints = append(hints, fmt.Sprintf("%s runs on %s (Pod %s): %s", p.Name, node, obs.AllPods.Value[i].Key(), do))
 	}
@@ -95,7 +90,8 @@ func otherProgramRemedy(obs observed.State, address netip.Addr, node string) str
 		hints = append(hints, "Cilium has enable-l2-announcements: remove the Service from its CiliumL2AnnouncementPolicy")
 	}
 	if len(hints) == 0 {
-		return fmt.Sprintf("stop the program on %s that announces %s, such as keepalived. But %s", node, address, kubeVIPRemedy)
+		return fmt.Sprintf("stop the program on %s that announces %s, such as keepalived, unless it also holds the control plane's IP: "+
+			"then remove only %[2]s from its configuration. For kube-vip, follow step 5 of docs/migrate.md#from-kube-vip", node, address)
 	}
 	return strings.Join(hints, "; ")
 }

@@ -27,16 +27,21 @@ func otherProducts(obs observed.State) finding.Finding {
 			found = append(found, "Cilium ("+setting+")")
 		}
 	}
-	const separate = "two products must not serve one Service: separate them by loadBalancerClass, or remove one"
+	const separate = "two products must not serve one Service: separate them by loadBalancerClass"
 	switch {
 	case observed.RunsServiceLB(obs.Cluster):
 		return finding.Warning(name, strings.Join(found, ", "), advice.DisableServiceLB)
+	case slices.ContainsFunc(obs.AllPods.Value, observed.KubeVIP.Owns):
+		return finding.Warning(name, strings.Join(found, ", "), separate+", or migrate\n"+advice.KubeVIP)
 	case len(found) > 0:
-		return finding.Warning(name, strings.Join(found, ", "), separate)
+		return finding.Warning(name, strings.Join(found, ", "), separate+", or remove one")
 	case obs.AllPods.Why != "":
 		return finding.Inconclusive(name, obs.AllPods.Why, "")
 	case obs.Cilium.Why != "":
 		return finding.Inconclusive(name, "no Pod of another product; "+obs.Cilium.Why, "")
+	}
+	if slices.ContainsFunc(obs.AllPods.Value, func(p model.Pod) bool { return p.OnlyControlPlane }) {
+		return finding.Pass(name, "kube-vip serves only the control plane, and no Pod of another load balancer was found")
 	}
 	return finding.Pass(name, "no Pod of another load balancer was found")
 }

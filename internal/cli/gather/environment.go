@@ -50,6 +50,7 @@ func reduce(p *v1.Pod) model.Pod {
 	}
 	for _, c := range p.Spec.Containers {
 		out.Images = append(out.Images, c.Image)
+		out.OnlyControlPlane = out.OnlyControlPlane || servesOnlyControlPlane(c)
 		for _, port := range c.Ports {
 			switch {
 			case p.Spec.HostNetwork:

@@ -164,6 +164,8 @@ type Pod struct {
 	DaemonSet       string // the owning DaemonSet, if any
 	HostPorts       []int
 	Images          []string
+
+	OnlyControlPlane bool // it is a kube-vip that holds the control plane's IP, and serves no Services
 }
 
 // Key returns NAMESPACE/NAME.

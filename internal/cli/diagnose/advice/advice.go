@@ -41,6 +41,12 @@ func ForReason(obs observed.State, reason string) string {
 // CiliumIPAM is the advice for keeping Cilium's LB-IPAM away from our Services.
 const CiliumIPAM = "set defaultLBServiceIPAM: none in Cilium's Helm values, or give the Services our loadBalancerClass"
 
+// KubeVIP is the advice for keeping kube-vip away from our Services. It has no command, because a
+// file or a ConfigMap may decide whether kube-vip serves the control plane. If it does, stopping it
+// makes the API server unreachable. If not, svc_enable=false stalls its rollout.
+const KubeVIP = "if kube-vip also holds the control plane's IP, it must keep running, with Services turned off; " +
+	"if it serves only Services, it must stop. Find out which in step 5 of docs/migrate.md#from-kube-vip"
+
 // DisableServiceLB is the only remedy against serviceLB, which clears the status of a Service at
 // each change of its endpoints, whatever its class.
-const DisableServiceLB = "restart every k3s server with --disable=servicelb; a loadBalancerClass does not help"
+const DisableServiceLB = "restart every k3s server with --disable=servicelb, one at a time; a loadBalancerClass does not help"

@@ -15,7 +15,7 @@ import (
 const SameMAC = "give each interface its own MAC; clones derive that of a bond or bridge from /etc/machine-id"
 
 // ForeignHost is the advice for a Service IP that a host outside the cluster also uses.
-const ForeignHost = "remove the address from the host with that MAC, or give the Service another address; no pool may overlap a DHCP range"
+const ForeignHost = "remove the address from the host with that MAC unless it is the control plane's IP, or give the Service another address; no pool may overlap a DHCP range"
 
 // OutsideSubnets is the advice for layer 2 IPs that lie in no node's subnet.
 const OutsideSubnets = "if that is a mistake, give the pool addresses of the nodes' subnet; " +

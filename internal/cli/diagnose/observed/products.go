@@ -21,23 +21,27 @@ type Product struct{ Name, image, pod string }
 // Products lists the other load balancers that the checks recognize.
 var Products = []Product{
 	{"MetalLB", "metallb", ""},
-	{"kube-vip", "kube-vip", ""},
+	KubeVIP,
 	{"PureLB", "purelb", ""},
 	{"OpenELB", "openelb", ""},
 	ServiceLB,
 }
 
+// KubeVIP may hold the control plane's IP besides serving Services, so no advice may stop it blindly.
+var KubeVIP = Product{"kube-vip", "kube-vip", ""}
+
 // ServiceLB is the load balancer that is built into k3s.
 var ServiceLB = Product{"k3s servicelb", "klipper-lb", "svclb-"}
 
 // Owns reports whether pod belongs to the product. MetalLB also publishes frr-k8s, which serves no
-// Services by itself and may be our BGP backend, so its pods belong to no product.
+// Services by itself and may be our BGP backend, so its pods belong to no product. Neither does a
+// kube-vip that only holds the control plane's IP.
 func (p Product) Owns(pod model.Pod) bool {
 	runs := func(name string) bool {
 		return slices.ContainsFunc(pod.Images, func(image string) bool { return strings.Contains(image, name) })
 	}
 	byName := p.pod != "" && strings.HasPrefix(pod.Name, p.pod)
-	return byName || (runs(p.image) && !runs("frr-k8s"))
+	return byName || (runs(p.image) && !runs("frr-k8s") && !pod.OnlyControlPlane)
 }
 
 // OtherLoadBalancers lists the other load balancers that run in the cluster, each with the Pod or

@@ -184,5 +184,6 @@ func conflictRemedy(answers []debugapi.Responder) string {
 	if slices.ContainsFunc(answers, func(s debugapi.Responder) bool { return s.Node == "" }) {
 		return advice.ForeignHost
 	}
-	return "remove the address from that node's interfaces; kube-proxy in IPVS mode puts it there, and needs strictARP"
+	return "if it is the control plane's IP, give the Service another address; " +
+		"otherwise remove the address from that node's interfaces; kube-proxy in IPVS mode puts it there, and needs strictARP"
 }

@@ -2,6 +2,7 @@ package servicecheck
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -85,6 +86,8 @@ func overwritten(obs observed.State, svc *v1.Service) []finding.Finding {
 		c.Do = advice.CiliumIPAM
 	case writer == "k3s" || writer == "" && observed.RunsServiceLB(obs.Cluster):
 		c.Do = advice.DisableServiceLB
+	case strings.Contains(writer, "kube-vip") || slices.ContainsFunc(obs.AllPods.Value, observed.KubeVIP.Owns):
+		c.Do = "have the other controller serve only Services of its own loadBalancerClass, or migrate\n" + advice.KubeVIP
 	default:
 		c.Do = "stop the other controller, or have it serve only Services of its own loadBalancerClass"
 	}

@@ -109,7 +109,7 @@ func open(local, remote netip.Addr) (*sockets, error) {
 	in, err := listen(local, remote)
 	switch {
 	case errors.Is(err, unix.EADDRINUSE):
-		return nil, fmt.Errorf("UDP port %d on %s is %w: stop the other BFD daemon, or use it as the backend", controlPort, local, ErrPortInUse)
+		return nil, fmt.Errorf("UDP port %d on %s is %w: stop the other BFD daemon if none of this host's routes depend on it, or use it as the backend", controlPort, local, ErrPortInUse)
 	case err != nil:
 		return nil, fmt.Errorf("open UDP port %d: %w", controlPort, err)
 	}
