@@ -3,9 +3,11 @@
 package advice
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // remedies maps a reason to its advice. The reason comes from a condition that is not True, or is
@@ -36,6 +38,16 @@ var remedies = map[string]string{
 // none.
 func ForReason(obs observed.State, reason string) string {
 	return strings.ReplaceAll(remedies[reason], "CONFIGMAP", ConfigSource(obs))
+}
+
+// ForLeftOut returns the advice for an IP for which no node is eligible. explain is the command that
+// shows each node's reason.
+func ForLeftOut(obs observed.State, l observed.LeftOut, explain string) string {
+	do := cmp.Or(ForReason(obs, string(l.Reason)), explain)
+	if len(l.PodNodes) > 0 {
+		return "run a pod on another node, or make " + output.ShortList(l.PodNodes) + " eligible: " + do
+	}
+	return do
 }
 
 // CiliumIPAM is the advice for keeping Cilium's LB-IPAM away from our Services.

@@ -3,7 +3,6 @@ package observed
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -153,15 +152,6 @@ func (obs State) LinuxNodes() (nodes []*v1.Node) {
 		}
 	}
 	return nodes
-}
-
-// MostLeftOut returns the most common reason why nodes are not eligible to announce the IP of v. It
-// returns "" if a node is eligible.
-func MostLeftOut(v *plan.Verdict) plan.Reason {
-	if v.Reason != plan.NoEligibleNode || len(v.LeftOut) == 0 {
-		return ""
-	}
-	return slices.MaxFunc(slices.Sorted(maps.Keys(v.LeftOut)), func(a, b plan.Reason) int { return v.LeftOut[a] - v.LeftOut[b] })
 }
 
 // ForwardsAgain reports whether m is NotForwarding only because of the hold-down: the latest probe

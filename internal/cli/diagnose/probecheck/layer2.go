@@ -72,10 +72,11 @@ func partitionedOwnerStep(set reports.Set, address netip.Addr) finding.Finding {
 func ownerStep(obs observed.State, v *plan.Verdict) finding.Finding {
 	const name = ownerCheck
 	explain := shell.Command("kubectl baremetal explain %s", v.Address)
-	switch {
-	case observed.MostLeftOut(v) != "":
-		most := observed.MostLeftOut(v)
-		return finding.Failure(name, fmt.Sprintf("no node announces it: all nodes are ineligible, %d for this reason: %s", v.LeftOut[most], most.Meaning()), cmp.Or(advice.ForReason(obs, string(most)), explain))
+	switch l := obs.WhyLeftOut(v); {
+	case len(l.PodNodes) > 0:
+		return finding.Failure(name, "no node announces it: "+l.AboutPods(), advice.ForLeftOut(obs, l, explain))
+	case l.Reason != "":
+		return finding.Failure(name, fmt.Sprintf("no node announces it: all nodes are ineligible, %d for this reason: %s", v.LeftOut[l.Reason], l.Reason.Meaning()), advice.ForLeftOut(obs, l, explain))
 	case v.Reason == plan.AnnouncedByOthers:
 		return finding.Inconclusive(name, v.Reason.Meaning(), "try it from a client")
 	case v.Owner == "":

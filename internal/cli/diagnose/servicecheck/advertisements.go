@@ -44,7 +44,7 @@ func whyUnadvertised(s plan.Snapshot, v *plan.Verdict, labels map[string]string)
 		return ad.Layer2 == nil || !ad.Selects(pool.Name, labels)
 	})
 	ofAllNodes := func(why plan.Reason) bool {
-		return observed.MostLeftOut(v) == why && len(v.LeftOut) == 1 && len(byLayer2) > 0
+		return v.Reason == plan.NoEligibleNode && v.LeftOut[why] > 0 && len(v.LeftOut) == 1 && len(byLayer2) > 0
 	}
 	family := config.FamilyOf(v.Address)
 	unrouted := slices.ContainsFunc(config.UnroutedFamilies(s.Config), func(u config.UnroutedFamily) bool {

@@ -7,7 +7,6 @@
 package servicecheck
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -186,13 +185,19 @@ func Evaluate(obs observed.State, svc *v1.Service, owners plan.Outcome) Service 
 // advice. It appends why nodes are ineligible, recent moves in owners that the condition does not
 // show yet, and the notes of the Allocated condition.
 func describeAnnouncement(obs observed.State, svc *v1.Service, announced Condition, owners plan.Outcome) (text, remedy string) {
-	var leftOut plan.Reason
+	var leftOut observed.LeftOut
 	for _, address := range balancer.IngressIPs(svc) {
-		leftOut = cmp.Or(leftOut, observed.MostLeftOut(owners.Verdict(address)))
+		if leftOut.Reason == "" {
+			leftOut = obs.WhyLeftOut(owners.Verdict(address))
+		}
 	}
 	text = condition.ForDisplay(announced.Message)
-	if announced.Reason == string(plan.NoEligibleNode) && leftOut != "" && leftOut != plan.ExcludeLabel { // the message names that label
-		text += " (" + leftOut.Meaning() + ")"
+	switch {
+	case announced.Reason != string(plan.NoEligibleNode):
+	case len(leftOut.PodNodes) > 0:
+		text += "; " + leftOut.AboutPods()
+	case leftOut.Reason != "" && leftOut.Reason != plan.ExcludeLabel: // the message names that label
+		text += " (" + leftOut.Reason.Meaning() + ")"
 	}
 	var news []string
 	for address, report := range condition.OwnersIn(announced.Message) {
@@ -202,8 +207,8 @@ func describeAnnouncement(obs observed.State, svc *v1.Service, announced Conditi
 	}
 	slices.Sort(news)
 	text = strings.Join(slices.Concat([]string{text}, news, allocationNotes(svc)), "; ")
-	if leftOut != "" || announced.Reason == "PartlyAnnounced" {
-		return text, cmp.Or(advice.ForReason(obs, string(leftOut)), "kubectl baremetal explain "+shell.Quote(model.Key(svc))+" shows why each node is ineligible")
+	if leftOut.Reason != "" || announced.Reason == "PartlyAnnounced" {
+		return text, advice.ForLeftOut(obs, leftOut, "kubectl baremetal explain "+shell.Quote(model.Key(svc))+" shows why each node is ineligible")
 	}
 	return text, advice.ForReason(obs, announced.Reason)
 }

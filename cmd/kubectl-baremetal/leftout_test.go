@@ -1,0 +1,49 @@
+package main
+
+import (
+	"fmt"
+	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+func TestLocalServiceIsExplainedByTheNodeOfItsPod(t *testing.T) {
+	const (
+		noAnnouncer = "its pods on n3 cannot be used: no live announcer"
+		label       = "its pods on n3 cannot be used: label " + config.LabelExclude
+	)
+	stopAnnouncer := func(s *stage) { s.plan.World.Members = s.plan.World.Members[:2] }
+	exclude := func(s *stage) { s.plan.World.Nodes[2].Labels = map[string]string{config.LabelExclude: ""} }
+	for name, c := range map[string]struct {
+		change func(*stage)
+		want   string
+	}{
+		"no announcer":      {stopAnnouncer, noAnnouncer},
+		"the exclude label": {exclude, label},
+		"more nodes than a plan lists": {func(s *stage) {
+			exclude(s)
+			for i := range plan.Ranked {
+				s.plan.World.Nodes = append(s.plan.World.Nodes, plan.Node{Name: fmt.Sprint("a", i), Ready: true})
+			}
+		}, label},
+		"only BGP": {func(s *stage) {
+			exclude(s)
+			s.configure("pools: [{name: lan, addresses: [192.0.2.100-192.0.2.103]}]\n" + onePeer)
+		}, label},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStage(t)
+			s.plan.World.Services[0].Local = true
+			s.plan.World.Services[0].Endpoints.Ready = []string{"n3"}
+			s.announced(metav1.ConditionFalse, string(plan.NoEligibleNode), "not announcing 192.0.2.101: "+plan.NoEligibleNode.Meaning())
+			c.change(s)
+			flags := s.serve()
+			for _, line := range []string{"status", "check shop/web"} {
+				says(t, flags, line, c.want, "run a pod on another node, or make n3 eligible", "!it has no ready endpoint")
+			}
+		})
+	}
+}
