@@ -48,6 +48,7 @@ var adviceScreens = map[string]screen{
 		s.plan.World.Services[0].Local = true
 		s.plan.World.Services[0].Endpoints.Ready = []string{"n1", "n2"}
 	}, "status; doctor; explain shop/web"},
+	"gateway-address-is-edited": {func(s *stage) { s.service.Spec.ExternalIPs = []string{"192.0.2.103"} }, "status --exit-code; services; doctor; explain shop/web; check"},
 	"webhook-is-down": {func(s *stage) {
 		s.allocate()
 		s.service.Status.Conditions = nil

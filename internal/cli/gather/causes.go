@@ -63,7 +63,7 @@ func (rd reading) causes(ctx context.Context) {
 			rd.m.NotWritten = rd.events(limited, rd.commonNamespace(rd.m.IsUnprocessed), "Service", config.ReasonNotWritten)
 		})
 	}
-	if rd.anyService(model.RequestsOutsidePools) && !rd.scope.Installation {
+	if rd.anyService(rd.mayWantUsedAddress) && !rd.scope.Installation {
 		tasks = append(tasks, func() { rd.uses(limited) })
 	}
 	cluster.Parallel(tasks...)

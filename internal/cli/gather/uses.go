@@ -2,7 +2,12 @@ package gather
 
 import (
 	"context"
+	"net/netip"
+	"slices"
 
+	v1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/poolcheck"
 )
 
@@ -22,4 +27,13 @@ func (rd reading) uses(ctx context.Context) {
 	if a, err := rd.cluster.AnnouncersIn(rd.lists); err == nil {
 		rd.m.Uses.Interfaces = poolcheck.InterfacesOf(a.ReadHosts(ctx).Summaries)
 	}
+}
+
+// mayWantUsedAddress reports whether the advice for svc depends on the result of uses: it requests
+// an IP outside the pools, or lists a pool's IP that it does not have in spec.externalIPs.
+func (rd reading) mayWantUsedAddress(svc *v1.Service) bool {
+	return model.RequestsOutsidePools(svc) || slices.ContainsFunc(model.UnallocatedExternalIPs(svc), func(a netip.Addr) bool {
+		_, pooled := rd.m.Config().PoolOf(a)
+		return pooled
+	})
 }

@@ -76,6 +76,19 @@ func RequestsOutsidePools(svc *v1.Service) bool {
 	return allocated != nil && allocated.Reason == "AddressNotInPool"
 }
 
+// UnallocatedExternalIPs returns the IPs in spec.externalIPs that ccm-baremetal has not allocated to
+// the Service. It returns nil for a Service without any allocated IP.
+func UnallocatedExternalIPs(svc *v1.Service) []netip.Addr {
+	if len(svc.Spec.ExternalIPs) == 0 {
+		return nil
+	}
+	allocated := balancer.ConfirmedBy(balancer.Allocated(svc))
+	if len(allocated) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(balancer.ExternalIPs(svc), func(a netip.Addr) bool { return slices.Contains(allocated, a) })
+}
+
 // NamesTargetPort reports whether a Service has a targetPort that is a name.
 func NamesTargetPort(svc *v1.Service) bool {
 	return slices.ContainsFunc(svc.Spec.Ports, func(p v1.ServicePort) bool { return p.TargetPort.Type == intstr.String })

@@ -37,6 +37,7 @@ const (
 	AnnotationsFinding = "annotations"
 	RequestsFinding    = "requests"
 	AddressFinding     = "address"
+	ExternalIPsFinding = "external-ip"
 	StatusFinding      = "status"
 	FinalizerFinding   = "finalizer"
 	ForwardingFinding  = "forwarding" // also the name of a cluster-wide check
@@ -54,6 +55,7 @@ var (
 		podsOnUnreachableNodes,
 		overwritten,
 		notWritten,
+		unannouncedExternalIPs,
 		misspelt,
 	}
 	addressChecks = []func(observed.State, *v1.Service, netip.Addr) []finding.Finding{
@@ -177,6 +179,11 @@ func Evaluate(obs observed.State, svc *v1.Service, owners plan.Outcome) Service 
 		s.conditionText = "no announcer has reported on it yet"
 	default:
 		s.conditionText, s.remedy = describeAnnouncement(obs, svc, s.Announced, owners)
+	}
+	for _, c := range s.Findings {
+		if c.Name == ExternalIPsFinding { // no condition names these IPs
+			s.conditionText += "; " + c.Seen
+		}
 	}
 	return s
 }

@@ -87,7 +87,7 @@ func (s Service) LeftToOthers() bool { return s.Announced.Reason == config.Annou
 // reach it.
 func (s Service) InDoubt() bool {
 	return s.Healthy() && slices.ContainsFunc(s.Findings, func(c finding.Finding) bool {
-		return c.Name == RequestsFinding || c.Name == PortsFinding || c.Name == AddressFinding || c.Name == StatusFinding
+		return slices.Contains([]string{RequestsFinding, PortsFinding, AddressFinding, ExternalIPsFinding, StatusFinding}, c.Name)
 	})
 }
 
