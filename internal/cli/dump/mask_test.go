@@ -72,3 +72,11 @@ func TestSecretsInObjectsAreMasked(t *testing.T) {
 		t.Errorf("%v: %s", err, text)
 	}
 }
+
+func TestSwitchesWithSecretNamesStayReadable(t *testing.T) {
+	text, err := masked([]byte(`{"useToken": false, "password": null, "pin-token": 5}`))
+	const want = `{"password":null,"pin-token":"MASKED","useToken":false}`
+	if got := strings.Join(strings.Fields(string(text)), ""); err != nil || got != want {
+		t.Errorf("got %s, want %s: %v", got, want, err)
+	}
+}
