@@ -72,6 +72,10 @@ func TestPreviewOfLabelsEgressGatewaysAndPorts(t *testing.T) {
 		"- {name: b, pools: [lan], nodeSelector: name=n2, layer2: {gateways: [192.0.2.253]}}")
 	const public = "- {name: public, pools: [public], bgp: {}}\n"
 	const unusedGateway = "- {name: dmz, pools: [lan], serviceSelector: a=b, layer2: {gateways: [203.0.113.1]}}\n"
+	listedAddress := func(hostAddresses string) []string {
+		return topLevel("nodes: {source: metal3, metal3: {namespace: hosts, hostAddresses: " + hostAddresses + "}, inventory: [{name: n1, addresses: [192.0.2.11]}]}")
+	}
+	dropAddress := replace(", addresses: [192.0.2.11]", "")
 	const dark = ", but 1 would be announced by no node: see the warnings"
 	for want, cases := range map[string][]editCase{
 		dark: {
@@ -111,6 +115,7 @@ func TestPreviewOfLabelsEgressGatewaysAndPorts(t *testing.T) {
 		},
 		", as far as checked": {
 			{"the zone of a BareMetalHost", topLevel("nodes: {" + useMetal3 + ", inventory: [{name: n1, zone: a}]}"), replace(", zone: a", ""), nil},
+			{"the addresses of a BareMetalHost", listedAddress("true"), dropAddress, nil},
 		},
 		"": {
 			{"renamed advertisements", slices.Concat(gateway, adKey("linger: 5s"), routeKey("communities: [no-export]")), replace(", pools:", "2, pools:"), nil},
@@ -123,6 +128,8 @@ func TestPreviewOfLabelsEgressGatewaysAndPorts(t *testing.T) {
 			{"reordered advertisements", gateway, replace(public, "", "advertisements:\n", "advertisements:\n"+public), nil},
 			{"an added pool", gateway, replace("pools:\n", "pools:\n- {name: more, addresses: [192.0.2.200/30]}\n", "[lan]", "[lan, more]"), nil},
 			{"an added node in a rack", twoRacks, replace("name=n2", "name!=n1"), nil},
+			{"addresses that no BareMetalHost replaces", listedAddress("false"), dropAddress, nil},
+			{"addresses that stay", listedAddress("true"), replace("name: n1,", "name: n1, zone: a,"), nil},
 			{"a first inventory", nil, withInventory(rackEntry), nil},
 			{"an added label", inRack(rackEntry), replace("{rack: a", "{row: b, rack: a"), rack},
 			{"a redundant entry", inRack("{name: n1, addresses: [192.0.2.11], labels: {rack: a}}, {selector: name=n1, labels: {rack: a}}"),
