@@ -18,7 +18,8 @@ settling (in hold-down), stale or draining, or if its interface is down. Every o
 node is listed with the first reason that rules it out. With BGP it also shows the
 peers to which each node advertises the IP, or why it does not. The plugin adds each
 Service's ports and source ranges and, with the nftables rules, the traffic received
-from clients. The last line is the latest move and its cause.
+from clients. Traffic from the cluster's own nodes and pods is not counted. The last
+line is the latest move and its cause.
 
 Announcers with the same view of the cluster give the same result, except for the
 details about their own node.
