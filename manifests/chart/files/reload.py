@@ -53,6 +53,7 @@ OURS = re.compile(r"bgp route-map delay-timer |bfd$|route-map ccm-|router bgp ")
 OPENS = re.compile(r"bfd$|route-map ccm-|router bgp | profile | address-family ")
 NEIGHBOUR = re.compile(r"neighbor (\S+) ")
 DEFINES_NEIGHBOUR = re.compile(r"neighbor (\S+) (?:remote-as|(interface) v6only remote-as) ")
+OPENS_SESSION = re.compile(r"no neighbor \S+ shutdown$")
 # Settings with a single value, which a new line replaces.
 SINGLE = re.compile(
     r"bgp (?:route-map delay-timer|router-id|graceful-restart restart-time) |set \S+ |network \S+ "
@@ -102,12 +103,18 @@ def changes(have: list[Path], want: list[Path]) -> list[Step]:
     gone = [p for p in have if p not in wanted and key(p) not in keys]
     new = [p for p in want if p not in had]
     # In this order, either the old or the new route maps apply at every moment.
-    return (
+    steps = (
         [add(p) for p in new if not routing(p)]
         + removals([p for p in gone if routing(p)])
         + additions([p for p in new if routing(p)], have)
         + removals([p for p in gone if not routing(p)])
     )
+    # A session opens last, because FRR does not renegotiate every setting that arrives later.
+    return sorted(steps, key=opens_session)
+
+
+def opens_session(step: Step) -> bool:
+    return bool(OPENS_SESSION.match(step[1] or ""))
 
 
 def routing(path: Path) -> bool:
@@ -126,7 +133,6 @@ def additions(new: list[Path], have: list[Path]) -> list[Step]:
     graceful restart."""
     known = {key(p) for p in have}
     out: list[Step] = []
-    last: list[Step] = []
     for p in new:
         out.append(add(p))
         definition = DEFINES_NEIGHBOUR.match(p[-1])
@@ -135,8 +141,8 @@ def additions(new: list[Path], have: list[Path]) -> list[Step]:
         shutdown = "neighbor %s shutdown" % definition.group(1)
         out.append((p[:-1], shutdown))
         if p[:-1] + (shutdown,) not in new:
-            last.append((p[:-1], "no " + shutdown))
-    return out + last
+            out.append((p[:-1], "no " + shutdown))
+    return out
 
 
 def removals(gone: list[Path]) -> list[Step]:
