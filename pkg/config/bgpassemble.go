@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/selection"
@@ -74,7 +75,7 @@ func (d *decoder) peer(doc placed[peerDoc], b BGP, profiles profileSet) Peer {
 		p.Families = []Family{FamilyOf(p.Address)}
 	}
 	d.checkPeerAddress(doc, p)
-	d.setTimers(doc, &p)
+	d.setTimers(doc, &p, b.Backend)
 	if p.LocalASN == 0 && d.readOK(doc.path, "localASN") && d.readOK("bgp", "localASN") {
 		d.fail(doc.place, "the local AS number is missing: set bgp.localASN, or localASN here")
 	}
@@ -102,13 +103,20 @@ func (d *decoder) checkPeerAddress(doc placed[peerDoc], p Peer) {
 	}
 }
 
+// frrConnectTime is the default connectTime of the frr backend. Its sidecar does not listen, so a
+// router that returns must wait for the node's next attempt.
+const frrConnectTime = 5 * time.Second
+
 // setTimers sets the hold, keepalive and connect times of p from doc, and records errors for
 // conflicting timer settings. The keepalive time defaults to a third of the hold time.
-func (d *decoder) setTimers(doc placed[peerDoc], p *Peer) {
+func (d *decoder) setTimers(doc placed[peerDoc], p *Peer, backend Backend) {
 	v := doc.value
 	p.HoldTime, p.KeepaliveTime = v.hold.value, v.keep.value
 	p.HoldTimeWritten = v.hold.path != "" || v.keep.path != ""
 	p.ConnectTime = v.connect.value
+	if backend == FRR && v.connect.path == "" {
+		p.ConnectTime = frrConnectTime
+	}
 	if p.DisableGracefulRestart && p.GracefulRestart > 0 {
 		d.fail(v.restart.place, "cannot be combined with disableGracefulRestart: remove one")
 	}

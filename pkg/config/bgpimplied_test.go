@@ -36,7 +36,7 @@ func TestExplicitTimersOverrideImpliedTimes(t *testing.T) {
 		{Embedded, Fast, "connectTime: 30s", ImpliedTimes{hold, restart, 0}},
 		{Embedded, Fast, "bfdProfile: fast", ImpliedTimes{0, 0, redial}},
 		{Embedded, Fast, "bfdProfile: fast, connectTime: 30s", ImpliedTimes{}},
-		{FRR, Fast, "", ImpliedTimes{}},
+		{FRR, Fast, "connectTime: 30s", ImpliedTimes{}},
 		{FRRK8s, Fast, "", ImpliedTimes{}},
 	} {
 		c, err := loadOnePeer(tt.backend, tt.detection, tt.keys)
@@ -45,6 +45,18 @@ func TestExplicitTimersOverrideImpliedTimes(t *testing.T) {
 		}
 		if p := c.BGP.Peers[0]; p.Implied != tt.want || p.HoldTime != 90*time.Second || p.ConnectTime != 30*time.Second {
 			t.Errorf("%+v: got %+v", tt, p)
+		}
+	}
+}
+
+func TestConnectTimeDefaultsTo5sOnlyWithFRR(t *testing.T) {
+	for backend, want := range map[Backend]time.Duration{Embedded: 30 * time.Second, FRR: 5 * time.Second, FRRK8s: 30 * time.Second} {
+		c, err := loadOnePeer(backend, Fast, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.BGP.Peers[0].ConnectTime; got != want {
+			t.Errorf("%s: got %s, want %s", backend, got, want)
 		}
 	}
 }
