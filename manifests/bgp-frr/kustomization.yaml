@@ -1,13 +1,15 @@
 # manifests/base with an FRR sidecar in each announcer pod, for bgp.backend: frr.
 #
-# The sidecar uses the host network, and listens on TCP 179 and, for BFD, UDP 3784, 3785 and 4784.
+# The sidecar uses the host network, and listens on BFD's UDP ports. It listens on TCP 179 only for a
+# passive, unnumbered or link-local peer, which conflicts with Calico's BGP and with kube-router.
 # Do not use it on nodes where the host, MetalLB or frr-k8s already runs FRR. Let that FRR run the
 # sessions instead ("On the host" in docs/reference/frr.md).
 #
 #   kubectl apply -k manifests/bgp-frr
 #
 # Set your FRR image under images below. It needs FRR 8.4 or newer, vtysh, and Python 3.9 or newer,
-# which FRR's official images have. For BGP passwords, replace ../base with ../bgp.
+# which FRR's official images have. Prefer FRR 10.3 or newer ("The FRR sidecar" in docs/bgp.md).
+# For BGP passwords, replace ../base with ../bgp.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kube-system

@@ -8,12 +8,16 @@ It runs as root, and runs vtysh as FRR's user. DIRECTORY is shared with the anno
 
   frr.conf     the desired configuration, which the announcer replaces atomically
   result.json  the outcome: {"hash": SHA-256 of frr.conf, "error": "" or the reason}
-  state.json   the state of FRR's sessions, refreshed every few seconds
+  state.json   the state of FRR's sessions and of the sidecar, refreshed every few seconds
 
 FRR is reconfigured only if frr.conf has changed, a daemon has restarted, or the last
 attempt failed. Only the differences are applied, and only to BGP, BFD, and route maps
 whose names begin with ccm-. An attempt succeeds once the running configuration matches.
 Passwords are never printed or written.
+
+With --daemons, FRR opens no terminal port, and reaches routers by the default route too.
+bgpd listens on port 179 only if a peer needs that. FRR restarts to open or close the
+port, but never while a session is established.
 """
 
 from __future__ import annotations
@@ -39,6 +43,7 @@ IDLE_INTERVAL = 5.0  # seconds between session polls otherwise
 BUSY_PERIOD = 15.0  # seconds of faster polling after a change
 RETRY_INTERVAL = 2.0  # seconds before a failed attempt is repeated
 VTYSH_TIMEOUT = 60.0  # seconds until vtysh times out
+KILL_TIMEOUT = 10.0  # seconds until a killed daemon must have exited
 ROUNDS = 2  # passes per attempt: the second fixes any difference left by the first
 
 DAEMONS = os.environ.get("FRR_DAEMONS", "/usr/lib/frr")
@@ -49,6 +54,15 @@ USER = os.environ.get("FRR_USER", "frr")
 # FRR's daemons in start order, each with the socket that signals its readiness.
 SOCKETS = {"mgmtd": "mgmtd.vty", "zebra": "zserv.api", "bgpd": "bgpd.vty", "bfdd": "bfdd.vty"}
 
+# Comments by which frr.conf declares what none of its peers needs. Package frr writes them.
+NO_PORT = "! no peer needs port 179"
+NO_ADVERTISEMENTS = "! no peer needs router advertisements"
+
+# FRR sends IPv6 router advertisements towards each neighbour with an extended next hop, which makes the node a default
+# router of that LAN. This setting prevents that. Some releases lack it, such as 8.4.4.
+NO_AUTO_RA = "no bgp ipv6-auto-ra"
+
+ROUTER = re.compile(r"^router bgp \d+(?: vrf (\S+))?$", re.MULTILINE)
 OURS = re.compile(r"bgp route-map delay-timer |bfd$|route-map ccm-|router bgp ")
 OPENS = re.compile(r"bfd$|route-map ccm-|router bgp | profile | address-family ")
 NEIGHBOUR = re.compile(r"neighbor (\S+) ")
@@ -262,11 +276,20 @@ def running() -> tuple[list[Path] | None, str]:
     return out, ""
 
 
+def can_stop_advertisements() -> bool:
+    """Returns whether this FRR has the setting NO_AUTO_RA."""
+    _, commands, _ = vtysh("-c", "find ipv6-auto-ra")
+    return "bgp ipv6-auto-ra" in commands
+
+
+def without_advertisements(text: str) -> str:
+    """Returns the configuration with NO_AUTO_RA ahead of all neighbours. The setting does not stop advertisements that
+    have begun."""
+    return ROUTER.sub(r"\g<0>\n " + NO_AUTO_RA, text)
+
+
 def apply(text: str) -> str:
     """Applies a configuration to FRR. Returns an error message, or "" on success."""
-    waits = unready()
-    if waits:
-        return "FRR is not ready: " + waits
     want, output = parse(text), ""
     for attempt in range(ROUNDS + 1):
         have, stderr_text = running()
@@ -296,6 +319,17 @@ def state() -> dict[str, Any]:
         return {"at": time.time(), "error": "FRR says what is no JSON: %s" % err, "bgp": {}}
 
 
+def may_have_session(report: dict[str, Any]) -> bool:
+    """Returns whether a result of state has an established session, or cannot rule one out."""
+    entries = [entry for vrf in report["bgp"].values() for entry in vrf.values()]  # neighbours, and the VRF's name and ID
+    return bool(report["error"]) or any(isinstance(e, dict) and e.get("bgpState") == "Established" for e in entries)
+
+
+def needs_port(text: str) -> bool:
+    """Returns whether bgpd must listen on port 179 for a configuration."""
+    return bool(ROUTER.search(text)) and NO_PORT not in text.splitlines()
+
+
 def read(path: str) -> bytes | None:
     """Returns a file's content, or None if it cannot be read."""
     try:
@@ -317,8 +351,9 @@ def stamp(path: str) -> Stamp:
 class Follower:
     """Applies frr.conf when needed, and keeps result.json and state.json up to date."""
 
-    def __init__(self, directory: str) -> None:
+    def __init__(self, directory: str, sidecar: Sidecar | None) -> None:
         self.directory, self.conf = directory, os.path.join(directory, "frr.conf")
+        self.sidecar = sidecar  # None if FRR is started separately
         self.applied: str | None = None
         self.seen: Stamp = None
         self.daemon_stamps: list[Stamp] = []
@@ -346,8 +381,16 @@ class Follower:
             self.seen, self.tried = at, now
             self.follow(read(self.conf), now)
         if now - self.polled >= (BUSY_INTERVAL if now - self.changed < BUSY_PERIOD else IDLE_INTERVAL):
-            self.put("state.json", state())
+            self.poll()
             self.polled = now
+
+    def poll(self) -> None:
+        report = state()
+        if self.sidecar:
+            report["sidecar"] = self.sidecar.state()
+        self.put("state.json", report)
+        if self.sidecar:
+            self.sidecar.adjust_port()
 
     def follow(self, text: bytes | None, now: float) -> None:
         if text is None:
@@ -355,14 +398,27 @@ class Follower:
         wanted = hashlib.sha256(text).hexdigest()
         if wanted == self.applied:
             return
-        error = apply(text.decode(errors="replace"))
+        error = self.apply(text.decode(errors="replace"))
         written = self.put("result.json", {"hash": wanted, "error": error})
         self.applied = wanted if written and not error else None
         self.polled, self.changed = -VTYSH_TIMEOUT, now
 
+    def apply(self, text: str) -> str:
+        """Applies the text of frr.conf. Returns an error message, or "" on success."""
+        if self.sidecar:
+            self.sidecar.needs_port = needs_port(text)
+            self.sidecar.adjust_port()
+        waits = unready()
+        if waits:
+            return "FRR is not ready: " + waits
+        if NO_ADVERTISEMENTS in text.splitlines() and can_stop_advertisements():
+            text = without_advertisements(text)
+        error = self.sidecar.prepare(text) if self.sidecar else ""
+        return apply(text) or error
 
-def options(program: str, empty: str) -> list[str]:
-    """Returns a daemon's command-line options, omitting any that this FRR version lacks."""
+
+def options(program: str, empty: str, listens: bool) -> list[str]:
+    """Returns a daemon's command-line options, omitting any that this daemon or FRR version lacks."""
     name = os.path.basename(program)
     known = subprocess.run([program, "--help"], stdout=subprocess.PIPE, text=True, check=True).stdout.split()
     wanted = {
@@ -370,6 +426,8 @@ def options(program: str, empty: str) -> list[str]:
         "--pid_file": os.path.join(RUN, name + ".pid"),
         "--socket": os.path.join(RUN, SOCKETS["zebra"]),
         "--vty_socket": RUN,
+        "--vty_port": "0",  # no terminal on the node's addresses
+        "--bgp_port": "179" if listens else "0",
         "--bfdctl": os.path.join(RUN, "bfdd.sock"),
         "--user": USER,
         "--group": USER,
@@ -379,12 +437,43 @@ def options(program: str, empty: str) -> list[str]:
     return [word for option, value in wanted.items() if option in known for word in (option, value)]
 
 
-class Daemons:
+def kill(daemon: subprocess.Popen[bytes]) -> None:
+    """Kills a daemon, and waits for it to exit. The sidecar lacks the capability KILL, so only FRR's user may signal a
+    daemon that has switched to that user."""
+    try:
+        daemon.kill()
+    except PermissionError:
+        child = os.fork()
+        if not child:
+            try:
+                os.setuid(pwd.getpwnam(USER).pw_uid)
+                os.kill(daemon.pid, signal.SIGKILL)
+            finally:
+                os._exit(0)
+        os.waitpid(child, 0)
+    daemon.wait(KILL_TIMEOUT)
+
+
+class Sidecar:
     """Runs FRR's daemons. They start unconfigured, and are killed without a BGP NOTIFICATION: by then the announcer has
     closed the sessions that should close, and the other routers keep the routes."""
 
     def __init__(self) -> None:
-        self.all: dict[str, subprocess.Popen[bytes]] = {}
+        self.needs_port = False  # according to the latest frr.conf
+
+        # These describe the running daemons.
+        self.daemons: dict[str, subprocess.Popen[bytes]] = {}
+        self.listens = False
+        self.configured = False
+        self.resolving: set[str] = set()  # the VRFs that resolve via the default route; "" is the default VRF
+        self.advertisements = "off"  # "on" once a numbered neighbour has started them; "forced" if FRR lacks NO_AUTO_RA
+
+    def start(self) -> None:
+        self.daemons = {}
+        self.listens = self.needs_port
+        self.configured = False
+        self.resolving = set()
+        self.advertisements = "off"
         empty = os.path.join(RUN, "vtysh.conf")  # vtysh requires this file; it is also the daemons' empty configuration
         with open(empty, "w", encoding="utf-8"):
             pass
@@ -394,37 +483,67 @@ class Daemons:
                 continue  # FRR 8 has no mgmtd
             if os.path.exists(socket):
                 os.remove(socket)
-            self.all[program] = subprocess.Popen([program, *options(program, empty)])
+            self.daemons[program] = subprocess.Popen([program, *options(program, empty, self.listens)])
             while not os.path.exists(socket):  # a daemon that starts too early waits seconds before it reconnects
                 self.check()
                 time.sleep(FILE_INTERVAL)
 
     def check(self) -> None:
-        for program, d in self.all.items():
+        for program, d in self.daemons.items():
             if d.poll() is not None:
                 sys.exit("%s has ended: %d" % (program, d.returncode))
 
-    def kill(self) -> None:
-        for d in self.all.values():
-            try:
-                d.kill()
-            except PermissionError:
-                pass  # they die with the container anyway
+    def stop(self) -> None:
+        """Kills the daemons. bgpd is first, so that it cannot react to the loss of another daemon."""
+        for program in sorted(self.daemons, key=lambda p: os.path.basename(p) != "bgpd"):
+            kill(self.daemons[program])
+
+    def adjust_port(self) -> None:
+        """Restarts FRR if it must open or close port 179, and no session is established. Only a command-line option
+        controls that port."""
+        if self.listens == self.needs_port:
+            return
+        if self.configured and may_have_session(state()):
+            return
+        print("restarting FRR to %s port 179" % ("open" if self.needs_port else "close"), file=sys.stderr, flush=True)
+        self.stop()
+        self.start()
+
+    def prepare(self, text: str) -> str:
+        """Prepares zebra for a configuration that is about to be applied. Returns an error message, or "" on success."""
+        self.configured = True
+        starts_advertisements = "capability extended-nexthop" in text and NO_AUTO_RA not in text
+        if starts_advertisements and self.advertisements == "off":
+            self.advertisements = "on" if can_stop_advertisements() else "forced"
+        # Before FRR 9.1, a router behind the default route is unreachable unless these settings are on.
+        for vrf in sorted(set(ROUTER.findall(text)) - self.resolving):
+            commands = ["configure"] + (["vrf " + vrf] if vrf else []) + ["ip nht resolve-via-default", "ipv6 nht resolve-via-default"]
+            done, output, stderr_text = vtysh(*[word for command in commands for word in ("-c", command)])
+            if not done:
+                return "FRR does not resolve via the default route: " + short(output + stderr_text)
+            self.resolving.add(vrf)
+        return ""
+
+    def state(self) -> dict[str, Any]:
+        """Returns the sidecar's part of state.json."""
+        return {"listens": self.listens, "routerAdvertisements": self.advertisements}
 
 
 def main(args: list[str]) -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-    daemons = Daemons() if args[:1] == ["--daemons"] else None
-    follower = Follower(args[-1])
+    sidecar = Sidecar() if args[:1] == ["--daemons"] else None
+    follower = Follower(args[-1], sidecar)
     try:
+        if sidecar:
+            sidecar.start()
         while True:
-            if daemons:
-                daemons.check()
+            if sidecar:
+                sidecar.check()
             follower.step(time.monotonic())
             time.sleep(FILE_INTERVAL)
     finally:
-        if daemons:
-            daemons.kill()
+        if sidecar:
+            sidecar.stop()
 
 
 if __name__ == "__main__":

@@ -23,6 +23,10 @@ type Input struct {
 	// Peerings are the sessions, in the order of the configuration.
 	Peerings []Peering
 
+	// Planned lists peers that may be missing from Peerings for now, for example until their
+	// password has been read. They count for what FRR must offer on the node: see NeedsPort.
+	Planned []config.Peer
+
 	// RouterID is used in a VRF whose peers have none of their own.
 	RouterID netip.Addr
 
@@ -57,7 +61,9 @@ func Render(in Input) string {
 	if len(in.Peerings) == 0 {
 		return Empty
 	}
-	b.WriteString(fileHeader + "frr defaults traditional\n")
+	b.WriteString(fileHeader)
+	b.needs(in)
+	b.line(0, "frr defaults traditional")
 	b.line(0, "bgp route-map delay-timer 1") // still batches changes, but is faster than the default of 5 s
 	b.profiles(in.Peerings)
 	b.line(0, "route-map %s deny 1", denyAll)

@@ -72,8 +72,8 @@ func (w *writer) transport(n string, p config.Peer) {
 	if p.SourceAddress.IsValid() {
 		w.line(1, "neighbor %s update-source %s", n, p.SourceAddress)
 	}
-	if p.Address.Is6() && slices.Contains(p.Families, config.IPv4) {
-		w.line(1, "neighbor %s capability extended-nexthop", n) // RFC 8950
+	if ExtendedNextHop(p) {
+		w.line(1, "neighbor %s capability extended-nexthop", n)
 	}
 }
 

@@ -129,11 +129,12 @@ func (h *host) waitPaths(prefix string, want map[string][2]string) {
 
 // side is FRR's state of one BGP session.
 type side struct {
-	State    string `json:"bgpState"`
-	Port     int    `json:"portForeign"`
-	RouterID string `json:"remoteRouterId"`
-	Hold     int    `json:"bgpTimerHoldTimeMsecs"`
-	Messages struct {
+	State       string `json:"bgpState"`
+	Port        int    `json:"portForeign"`
+	RouterID    string `json:"remoteRouterId"`
+	Connections int    `json:"connectionsEstablished"`
+	Hold        int    `json:"bgpTimerHoldTimeMsecs"`
+	Messages    struct {
 		Keepalives int `json:"keepalivesRecv"`
 	} `json:"messageStats"`
 	Restart struct {
@@ -146,7 +147,15 @@ func (h *host) side(neighbour string) side {
 	return vtyshJSON[map[string]side](h, "show bgp neighbors "+neighbour+" json")[neighbour]
 }
 
-// attempts returns the number of connection attempts to the closed port.
+// countAttempts begins to count the attempts to connect to a TCP port of the host.
+func (h *host) countAttempts(port int) {
+	h.t.Helper()
+	wire.Need(h.t, "nft")
+	h.inside("nft", fmt.Sprintf(
+		"add table inet attempts; add chain inet attempts in { type filter hook input priority 0; }; add rule inet attempts in tcp dport %d tcp flags syn counter", port))
+}
+
+// attempts returns the number of connection attempts since countAttempts.
 func (h *host) attempts() int {
 	h.t.Helper()
 	out := h.inside("nft", "list", "table", "inet", "attempts")
@@ -162,7 +171,7 @@ func (h *host) attempts() int {
 func TestRealFRRSupportsEveryKindOfSession(t *testing.T) {
 	t.Parallel()
 	node, router, neighbour := newHost(t, "n"), newHost(t, "r"), newHost(t, "l")
-	wire.Need(t, "nft")
+	wire.Need(t, "setpriv")
 	cable(node, router, "eth0", "192.0.2.", "2001:db8::")
 	cable(node, neighbour, "eth2", "198.18.2.", "2001:db8:2::")
 	node.must("ip", "-n", node.ns, "link", "add", "eth1", "type", "veth", "peer", "name", "eth1", "netns", router.ns)
@@ -177,18 +186,18 @@ func TestRealFRRSupportsEveryKindOfSession(t *testing.T) {
 	}
 	node.must("ip", "-n", node.ns, "link", "set", "eth1", "up")
 	router.must("ip", "-n", router.ns, "link", "set", "eth1", "up")
-	node.must("ip", "-n", node.ns, "route", "add", "198.51.100.1", "via", "192.0.2.1")
-	router.inside("nft",
-		"add table inet attempts; add chain inet attempts in { type filter hook input priority 0; }; add rule inet attempts in ip daddr 192.0.2.3 tcp dport 1179 tcp flags syn counter")
+	node.must("ip", "-n", node.ns, "route", "add", "default", "via", "192.0.2.1")
+	router.countAttempts(1179)
 	router.frr(multiSessionRouter)
 	birdc := neighbour.bird(linkLocalRouter)
-	node.frr("")
-	node.reloader()
+	dirs := node.volumes("run", "share")
+	node.sidecar(dirs...)
+	node.dir = dirs[0] // where vtysh finds the sidecar's daemons
 
 	var secret atomic.Value
 	secret.Store(password)
 	s := frrhost.New(frrhost.Options{
-		Node: "n1", Dir: node.dir, LinkAddresses: node.linkAddresses, Log: slog.New(slog.DiscardHandler),
+		Node: "n1", Dir: dirs[1], LinkAddresses: node.linkAddresses, Log: slog.New(slog.DiscardHandler),
 		Password: func(context.Context, string) (string, error) { return secret.Load().(string), nil },
 	})
 	t.Cleanup(s.Close)

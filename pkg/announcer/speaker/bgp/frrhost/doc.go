@@ -7,6 +7,9 @@
 // Files are replaced atomically, so a slow, broken or missing FRR blocks nothing. The sessions'
 // state shows the problem.
 //
+// A sidecar leaves port 179 to the node's other programs unless a peer needs it. frr.conf declares
+// that in a comment, because the announcer and the script may be of different releases.
+//
 // The script applies only the difference, and adds policy before the routes that use it. FRR's own
 // reload tool takes seconds, flaps changed routes and removes the host's other settings.
 package frrhost

@@ -33,6 +33,9 @@ type frrState struct {
 	At    float64                               `json:"at"`    // seconds since 1970
 	Error string                                `json:"error"` // why FRR could not be queried
 	BGP   map[string]map[string]json.RawMessage `json:"bgp"`   // by VRF, then by neighbour
+
+	// Sidecar is nil for FRR on the host, and with the reload.py of v0.10.0 or earlier.
+	Sidecar *sidecarState `json:"sidecar"`
 }
 
 func (s frrState) age(now time.Time) time.Duration {
@@ -85,7 +88,7 @@ const maxFileSize = 16 << 20
 
 // read decodes one of the JSON files that reload.py writes. A missing file is not an error, and
 // leaves into unchanged.
-func read(dir, name string, into any) error {
+func read[T any](dir, name string, into *T) error {
 	text, err := input.Read(filepath.Join(dir, name), nil, maxFileSize)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -93,8 +96,10 @@ func read(dir, name string, into any) error {
 	case err != nil:
 		return fmt.Errorf("read FRR's state: %w", err)
 	}
-	if err := json.Unmarshal(text, into); err != nil {
+	var fresh T // decoding over the previous value would keep the keys that the file no longer has
+	if err := json.Unmarshal(text, &fresh); err != nil {
 		return fmt.Errorf("read %s: %w", name, err)
 	}
+	*into = fresh
 	return nil
 }

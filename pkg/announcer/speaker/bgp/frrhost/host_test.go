@@ -25,6 +25,8 @@ const waitTimeout = 4 * time.Minute
 // library is the directory with FRR's daemons and vtysh. CCM_FRR selects another release.
 var library = cmp.Or(os.Getenv("CCM_FRR"), wire.FRRDir)
 
+const reloadScript = "../../../../../manifests/bgp-frr/reload.py"
+
 // later is where scripts/need puts a later FRR than Debian 12 has.
 const later = "/opt/frr-trixie"
 
@@ -48,6 +50,7 @@ type host struct {
 	library string // where the programs of FRR are
 
 	daemons map[string]*exec.Cmd
+	pods    int // how many pods have been started
 }
 
 // hosts counts the hosts created so far.
@@ -217,11 +220,7 @@ func (h *host) vtysh(commands ...string) string {
 // reloader starts reload.py for the host's FRR.
 func (h *host) reloader() *exec.Cmd {
 	h.t.Helper()
-	script, err := filepath.Abs("../../../../../manifests/bgp-frr/reload.py")
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	return h.start([]string{"FRR_RUN=" + h.dir, "FRR_CONFIG=" + h.dir}, "python3", script, h.dir)
+	return h.start([]string{"FRR_RUN=" + h.dir, "FRR_CONFIG=" + h.dir}, "python3", reloadScript, h.dir)
 }
 
 // table returns the prefixes in FRR's BGP table, each mapped to its address family.

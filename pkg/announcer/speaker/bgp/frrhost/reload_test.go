@@ -38,7 +38,7 @@ func startReloader(t *testing.T, vtysh string) (h *host, run string, log *wire.L
 		}
 	}
 	log = &wire.Log{}
-	cmd := exec.Command("python3", "../../../../../manifests/bgp-frr/reload.py", dir)
+	cmd := exec.Command("python3", reloadScript, dir)
 	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "FRR_RUN="+run, "FRR_CONFIG="+run, "FRR_USER=root")
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {

@@ -40,12 +40,11 @@ func capabilities(t *testing.T) string {
 
 // sidecar runs FRR and reload.py as the container in manifests/bgp-frr does: as root, with only
 // that container's capabilities and no way to gain others.
-func (h *host) sidecar(dirs ...string) *exec.Cmd {
+func (h *host) sidecar(dirs ...string) *exec.Cmd { return h.sidecarOf(reloadScript, dirs...) }
+
+// sidecarOf is like sidecar, with the given reload.py.
+func (h *host) sidecarOf(script string, dirs ...string) *exec.Cmd {
 	h.t.Helper()
-	script, err := filepath.Abs("../../../../../manifests/bgp-frr/reload.py")
-	if err != nil {
-		h.t.Fatal(err)
-	}
 	return h.start([]string{"FRR_RUN=/run/frr"}, append(seeing(dirs[0]), "setpriv", "--bounding-set="+capabilities(h.t), "--inh-caps=-all", "--no-new-privs",
 		"python3", script, "--daemons", dirs[1])...)
 }

@@ -42,6 +42,7 @@ type Speaker struct {
 
 	// Only run's goroutine uses these.
 	peers              peerset.Set
+	planned            []config.Peer     // the desired peers, whether or not they are configured yet
 	loaded             bool              // the file that an earlier announcer left has been read
 	inheritedPasswords map[router]string // the passwords in that file
 	written            string            // the text of the file
@@ -149,10 +150,14 @@ func (s *Speaker) pass(ctx context.Context, desired reconciler.Desired) error {
 		s.peers.Applied(now)
 	}
 	s.peers.Update(frr.WithRouterASN(desired.Peerings), desired.Stopping, now)
+	s.planned = nil
+	for _, p := range desired.Peerings {
+		s.planned = append(s.planned, p.Peer)
+	}
 	peerings, secrets, passwordErrs := s.withUsablePasswords(ctx, desired.Stopping)
 	err = errors.Join(err, s.dropIPv6(peerings, now))
 	err = errors.Join(err, s.write(now, frr.Render(frr.Input{
-		Peerings: peerings, RouterID: bgp.RouterID(s.o.Node, config.Peer{}), Passwords: secrets,
+		Peerings: peerings, Planned: s.planned, RouterID: bgp.RouterID(s.o.Node, config.Peer{}), Passwords: secrets,
 	})))
 	switch {
 	case s.acknowledged() && s.result.Error != "":

@@ -312,3 +312,23 @@ func TestSessionIsUnknownOnlyOnceFRRHasStoppedReporting(t *testing.T) {
 		wantUnknown("long after it", time.Minute, true)
 	})
 }
+
+// A restarted FRR reports no VRF until it has been configured.
+func TestSessionIsDownOnceFRRReportsNoVRF(t *testing.T) {
+	bubble(t, func(t *testing.T, d *shared) {
+		s := d.speaker(given)
+		s.Set(bothFamilies())
+		for _, step := range []struct {
+			vrfs string
+			want bgp.State
+		}{{`{"default": {"192.0.2.1": {"bgpState": "Established"}}}`, bgp.Established}, {"{}", bgp.Idle}} {
+			if err := os.WriteFile(d.path("state.json"), fmt.Appendf(nil, `{"at": %d, "bgp": %s}`, time.Now().Unix(), step.vrfs), 0o644); err != nil {
+				t.Fatal(err)
+			}
+			pass(2 * time.Second)
+			if got := session(s, "tor").State; got != step.want {
+				t.Errorf("with %s the session is %s, want %s", step.vrfs, got, step.want)
+			}
+		}
+	})
+}

@@ -46,7 +46,8 @@ const agreed = "advertisedAndReceived"
 var familyNames = map[config.Family]string{config.IPv4: "ipv4Unicast", config.IPv6: "ipv6Unicast"}
 
 // publish updates the session states that Sessions returns, from FRR's state. A peer's password
-// error, or else the error of the whole reconcile pass, is shown in Session.Why.
+// error, or else the error of the whole reconcile pass, is shown in Session.Why, together
+// with the problems that do not keep a session down.
 func (s *Speaker) publish(now time.Time, passwordErrs map[string]error, passErr error) {
 	var out []bgp.Session
 	for _, m := range s.peers.Entries() {
@@ -58,9 +59,17 @@ func (s *Speaker) publish(now time.Time, passwordErrs map[string]error, passErr 
 		case passErr != nil:
 			x.Why = passErr.Error()
 		}
+		if m.Phase == peerset.Active && passwordErrs[m.Peer.Name] == nil {
+			x.Why = joinReasons(x.Why, s.state.Sidecar.advertisementProblem(m.Peer, s.planned))
+		}
 		out = append(out, x)
 	}
 	s.reconciler.Publish(now, out)
+}
+
+// joinReasons joins the reasons that are not empty.
+func joinReasons(reasons ...string) string {
+	return strings.Join(slices.DeleteFunc(reasons, func(r string) bool { return r == "" }), "; ")
 }
 
 // session returns the status of m's session, as last reported by FRR.
@@ -90,6 +99,9 @@ func (s *Speaker) session(m peerset.Entry, now time.Time) bgp.Session {
 	}
 	if x.State != bgp.Established {
 		x.Why = n.downReason(p)
+		if m.Phase == peerset.Active && !n.rejected() {
+			x.Why = joinReasons(x.Why, s.state.Sidecar.portHint(p))
+		}
 		return x
 	}
 	s.established(&x, m, n)
@@ -111,10 +123,16 @@ func (n neighbour) downReason(p config.Peer) string {
 	}
 }
 
+// rejected reports whether the last connection was opened, and then failed because of a setting.
+func (n neighbour) rejected() bool {
+	return strings.HasPrefix(n.Notified, openError) || n.Notified == prefixLimit
+}
+
 // FRR's texts for NOTIFICATIONs (RFC 4271, section 6.2, and RFC 4486).
 const (
 	weNotified  = "BGP Notification send"
-	badPeerAS   = "OPEN Message Error/Bad Peer AS"
+	openError   = "OPEN Message Error"
+	badPeerAS   = openError + "/Bad Peer AS"
 	prefixLimit = "Cease/Maximum Number of Prefixes Reached"
 )
 
