@@ -530,13 +530,15 @@ class Sidecar:
 
 
 def main(args: list[str]) -> None:
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    # The handler raises no exception: subprocess would react by killing vtysh, and fail for lack of the capability KILL.
+    signals: list[int] = []
+    signal.signal(signal.SIGTERM, lambda number, _: signals.append(number))
     sidecar = Sidecar() if args[:1] == ["--daemons"] else None
     follower = Follower(args[-1], sidecar)
     try:
         if sidecar:
             sidecar.start()
-        while True:
+        while not signals:
             if sidecar:
                 sidecar.check()
             follower.step(time.monotonic())

@@ -138,6 +138,26 @@ func TestTheReloaderWritesNoFileOfOthers(t *testing.T) {
 	}
 }
 
+// The sidecar may not kill a vtysh, which runs as another user.
+func TestReloaderExitsOnASignalWhileVtyshRuns(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, "s")
+	wire.Need(t, "setpriv")
+	h.library = h.volumes("bin")[0]
+	if err := os.WriteFile(filepath.Join(h.library, "vtysh"), []byte("#!/bin/sh\necho running >\"$FRR_RUN/log\"; sleep 2\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	reloader := h.start([]string{"FRR_RUN=" + h.library}, "setpriv", "--bounding-set="+capabilities(t), "--inh-caps=-all", "python3", reloadScript, h.dir)
+	h.waitFileContains("bin/log", "running")
+	syscall.Kill(reloader.Process.Pid, syscall.SIGTERM)
+	h.eventually(func() error {
+		if syscall.Kill(reloader.Process.Pid, 0) == nil {
+			return errors.New("reload.py is still running")
+		}
+		return nil
+	})
+}
+
 // recorder is a fake vtysh with an empty configuration that records the commands that it is given.
 const recorder = `#!/bin/sh
 case "$*" in
