@@ -3,6 +3,7 @@ package frrhost
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -34,6 +35,7 @@ type secret struct {
 	value     string    // the password; empty if unknown
 	inherited bool      // value comes from a previous announcer's frr.conf
 	err       error     // error of the last read
+	unusable  error     // why the Secret had no usable password when it was last read, or nil
 	tried     time.Time // when the last read finished
 	busy      bool      // a read is in progress
 }
@@ -101,9 +103,13 @@ func (s *secret) record(value string, err error) {
 	case err == nil:
 		s.value = value
 		s.inherited = false
-	case s.inherited && errors.As(err, &none):
-		s.value = ""
-		s.inherited = false
+		s.unusable = nil
+	case errors.As(err, &none):
+		s.unusable = err
+		if s.inherited {
+			s.value = ""
+			s.inherited = false
+		}
 	}
 }
 
@@ -116,6 +122,18 @@ func (p *passwords) get(name string) (string, error) {
 		return "", s.err
 	}
 	return s.value, nil
+}
+
+// outdated returns an error if the named Secret no longer has a usable password, so that get
+// returns an earlier password. A Secret that merely cannot be read is no such error.
+func (p *passwords) outdated(name string) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := p.known[name]
+	if s == nil || s.value == "" || s.unusable == nil {
+		return nil
+	}
+	return fmt.Errorf("the old password of Secret %s stays in use until the announcer restarts: %w", name, s.unusable)
 }
 
 // router identifies a neighbour in FRR: by VRF, and by interface or address.

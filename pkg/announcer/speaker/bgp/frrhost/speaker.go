@@ -166,6 +166,9 @@ func (s *Speaker) pass(ctx context.Context, desired reconciler.Desired) error {
 		err = errors.Join(err, errors.New("FRR's configuration was not applied: does reload.py run beside FRR, with this directory?"))
 	}
 	s.publish(now, passwordErrs, err)
+	for _, name := range slices.Sorted(maps.Keys(secrets)) {
+		err = errors.Join(err, s.passwords.outdated(name)) // for the log: the status of other peers omits it
+	}
 	return err
 }
 

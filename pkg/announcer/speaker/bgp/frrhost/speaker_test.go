@@ -313,6 +313,50 @@ func TestSessionIsUnknownOnlyOnceFRRHasStoppedReporting(t *testing.T) {
 	})
 }
 
+func TestUnusableNewPasswordIsReportedAndKeepsTheOld(t *testing.T) {
+	bubble(t, func(t *testing.T, d *shared) {
+		d.follow()
+		type read struct {
+			value string
+			err   error
+		}
+		var secret atomic.Value
+		secret.Store(read{value: password})
+		s := d.speaker(func(context.Context, string) (string, error) {
+			r := secret.Load().(read)
+			return r.value, r.err
+		})
+		s.Set(peerings(routes("203.0.113.1/32")))
+		pass(time.Second)
+		for _, step := range []struct {
+			read
+			inUse, problem string
+		}{
+			{read{err: errors.New("connection refused")}, password, ""},
+			{read{value: "n3w!"}, password, "a character that FRR cannot read"},
+			{read{err: errors.New("connection refused")}, password, "a character that FRR cannot read"},
+			{read{err: bgp.NoPasswordError{Why: "there is no Secret"}}, password, "there is no Secret"},
+			{read{value: "n3w"}, "n3w", ""},
+		} {
+			secret.Store(step.read)
+			pass(time.Minute)
+			why := session(s, "tor").Why
+			if reported := strings.Contains(why, "the old password of Secret tor"); reported != (step.problem != "") || !strings.Contains(why, step.problem) {
+				t.Errorf("%+v: the status is %q", step, why)
+			}
+			if other := session(s, "bird").Why; strings.Contains(other, "password") {
+				t.Errorf("%+v: the status of another peer is %q", step, other)
+			}
+			if !strings.Contains(d.conf(), " password "+step.inUse+"\n") || !strings.Contains(d.log.String(), step.problem) {
+				t.Errorf("%+v: the file is\n%s\nand the log\n%s", step, d.conf(), d.log.String())
+			}
+		}
+		if log := d.log.String(); d.warnings() != 2 || strings.Contains(log, "n3w") || strings.Contains(log, password) {
+			t.Errorf("want one warning for each problem, and no password:\n%s", log)
+		}
+	})
+}
+
 // A restarted FRR reports no VRF until it has been configured.
 func TestSessionIsDownOnceFRRReportsNoVRF(t *testing.T) {
 	bubble(t, func(t *testing.T, d *shared) {

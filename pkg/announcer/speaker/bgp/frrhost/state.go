@@ -60,6 +60,9 @@ func (s *Speaker) publish(now time.Time, passwordErrs map[string]error, passErr 
 			x.Why = passErr.Error()
 		}
 		if m.Phase == peerset.Active && passwordErrs[m.Peer.Name] == nil {
+			if err := s.passwords.outdated(m.Peer.PasswordSecret); err != nil {
+				x.Why = joinReasons(err.Error(), x.Why)
+			}
 			x.Why = joinReasons(x.Why, s.state.Sidecar.advertisementProblem(m.Peer, s.planned))
 		}
 		out = append(out, x)
