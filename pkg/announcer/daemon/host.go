@@ -14,11 +14,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/kube"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/l2"
 )
 
-// Host contains the announcer's dependencies outside its process, except for files and BGP routers.
+// Host contains the announcer's dependencies outside its process, except for files, BFD and FRR.
 type Host struct {
 	API           *kube.API
 	Public, Debug net.Listener // for health and metrics, and for the debug pages; Run closes them
@@ -35,6 +36,8 @@ type Host struct {
 	// Dial connects to this node's kube-proxy, and to kubelets, pods, Services and next hops. If it
 	// is nil, the real network is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+
+	DialBGP func(context.Context, bgp.Target) (bgp.Transport, error) // connects the embedded BGP speaker
 
 	WatchLinks func(changed func()) LinkWatcher
 	Addresses  func() ([]net.Addr, error)              // the IPs of all interfaces
@@ -62,7 +65,7 @@ type Endpoints struct {
 func Serve(ctx context.Context, o Options, e Endpoints) error {
 	tuneCollector(ctx)
 	relaxTimers()
-	h := Host{Addresses: net.InterfaceAddrs, Neighbours: kernelNeighbours, ForwardingOff: kube.ForwardingOff}
+	h := Host{DialBGP: bgp.Dial, Addresses: net.InterfaceAddrs, Neighbours: kernelNeighbours, ForwardingOff: kube.ForwardingOff}
 	h.VirtualMachine = virtualMachine(os.DirFS("/"))
 	var watcher *links.Watcher // Run creates it before starting any task
 	h.WatchLinks = func(changed func()) LinkWatcher {

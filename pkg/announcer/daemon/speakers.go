@@ -39,7 +39,7 @@ func newSpeakers(o Options, h Host, cluster *kube.Watcher, notify func()) (layer
 	})
 	return speaker, routers{
 		config.Embedded: bgp.New(bgp.Options{
-			Node: o.Node, Password: secrets{api, o.Namespace}.password, Dial: bgp.Dial, NodeStays: shutdown.nodeStays, Log: log,
+			Node: o.Node, Password: secrets{api, o.Namespace}.password, Dial: h.DialBGP, NodeStays: shutdown.nodeStays, Log: log,
 			Refusals: refusalFiles{o.stateFilePath(), log},
 		}),
 		config.FRR: frrhost.New(frrhost.Options{Node: o.Node, Dir: o.FRRDir, Password: secrets{api, o.Namespace}.password, Log: log}),

@@ -50,8 +50,12 @@ func (t Transport) local() netip.Addr { return t.LocalAddr().(*net.TCPAddr).Addr
 // disconnect closes the connection. It ignores errors, because the connection is no longer needed.
 func (t Transport) disconnect() { _ = t.Close() }
 
-// setAckTimeout makes the kernel end the connection when data stays unacknowledged for d.
+// setAckTimeout makes the kernel end the connection when data stays unacknowledged for d. A simulated
+// connection can implement that as SetUserTimeout.
 func (t Transport) setAckTimeout(d time.Duration) error {
+	if simulated, ok := t.Conn.(interface{ SetUserTimeout(time.Duration) error }); ok {
+		return simulated.SetUserTimeout(d)
+	}
 	socket, ok := t.Conn.(syscall.Conn)
 	if !ok {
 		return nil
