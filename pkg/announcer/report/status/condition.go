@@ -144,8 +144,20 @@ func (in conditionInputs) condition(svc *plan.Service, observed Condition) (prop
 	if len(condition.ConflictsIn(c.Message)) < in.conflictsWithOthers(reported) {
 		c.delay = max(c.delay, conflictClearDelay)
 	}
-	trustworthy := c.Status == metav1.ConditionTrue || !in.confidence.InMinority() || needsNoMembers(c.Reason)
-	return c, trustworthy
+	return c, in.isTrustworthy(c.Condition)
+}
+
+// isTrustworthy reports whether this node may write c, although it may be partitioned from the others.
+func (in conditionInputs) isTrustworthy(c Condition) bool {
+	switch {
+	case c.Status == metav1.ConditionTrue, needsNoMembers(c.Reason):
+		return true
+	case in.confidence.HearsNobody() && lacksAdvertisers(c.Reason):
+		// Members that still respond to pings keep this node out of a minority. But they count only
+		// for layer 2, so every route of theirs would seem to be missing.
+		return false
+	}
+	return !in.confidence.InMinority()
 }
 
 // needsNoMembers reports whether a condition reason is independent of the gossip membership, so

@@ -40,10 +40,15 @@ func (s addressState) withoutSession(address netip.Addr) addressState {
 // an announcer that would advertise it is restarting. The plan does not count such a node, but its
 // routers retain the route during a graceful restart.
 func (s addressState) awaitingRestart(snapshot plan.Snapshot, svc *plan.Service, address netip.Addr) addressState {
-	if s.reason == string(plan.NoEligibleNode) || s.reason == string(plan.NoBGPSession) {
+	if lacksAdvertisers(s.reason) {
 		s.delay += routeKeptFor(snapshot, svc, address)
 	}
 	return s
+}
+
+// lacksAdvertisers reports whether a condition's reason can mean that no member advertises an address.
+func lacksAdvertisers(reason string) bool {
+	return reason == string(plan.NoEligibleNode) || reason == string(plan.NoBGPSession)
 }
 
 // routeKeptFor returns how long routers may retain the route to an address of svc while announcers

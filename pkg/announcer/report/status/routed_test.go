@@ -58,6 +58,22 @@ func TestAnnouncedFollowsTheBGPSessions(t *testing.T) {
 	})
 }
 
+// A node that reaches no other announcer cannot see their routes. It may be the only one that is cut off.
+func TestIsolatedNodeReportsNoMissingRoute(t *testing.T) {
+	for isolated, wantWrites := range map[bool]int{true: 0, false: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			withConditions(t, newFakeStore(), func(w *writer) {
+				s := routedSnapshot(t, "{bgp: {}}", "daa")
+				s.Isolated = isolated
+				w.reports(s, 2*time.Minute)
+				if got := w.lines(); len(got) != wantWrites {
+					t.Errorf("isolated: %t, wrote %q", isolated, got)
+				}
+			})
+		})
+	}
+}
+
 func TestLayer2KeepsAnnouncedTrueWithoutBGPSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withConditions(t, newFakeStore(), func(w *writer) {
