@@ -20,12 +20,49 @@ var known = []Fault{
 			"rollout may withdraw all other routes in the meantime.",
 	},
 	{
-		Name: "drained-node-does-not-cover", Test: "pkg/announcer/plan TestDrainKeepsTheOnlyRouteOfALocalService",
+		Name: "drained-node-does-not-cover", Test: ScenarioTest,
 		When: "With BGP, a Service with `externalTrafficPolicy: Local` has ready pods only on drained nodes and on nodes that " +
 			"are dead or run no announcer.",
 		What: "A drained node cannot tell whether the other node's route is gone, so it does not advertise the IP. The Service " +
 			"is unreachable until that announcer is back or its node's pod is marked not ready. Undrain the node, or start a pod " +
 			"on another node.",
+	},
+	{
+		Name: "cordoned-node-advertises-again", Test: ScenarioTest,
+		When: "With BGP, a node is drained by `drainOnCordon`, or is about to be removed. It loses the gossip, or the announcer " +
+			"restarts on the only other node that advertises an IP.",
+		What: "The node advertises the IP again until it reaches that announcer, which can reset connections. " +
+			"`kubectl baremetal drain` prevents that.",
+	},
+	{
+		Name: "drained-node-connects-first", Test: ScenarioTest,
+		When: "With BGP, a drained node has a pod of a Service with `externalTrafficPolicy: Local`. The Service's other nodes " +
+			"have had no session for more than 10 s, as during a reboot of the router, and the router returns.",
+		What: "The drained node can advertise the IP for a second or two beside the other nodes. Connections that reach it " +
+			"meanwhile can be reset. Evict the pods of a drained node.",
+	},
+	{
+		Name: "routes-miss-a-change", Test: ScenarioTest,
+		When: "With BGP, a pod of a Local Service moves, or a node is drained or undrained, while that node cannot reach the API server.",
+		What: "The node keeps its routes as they are until it has read the change, up to 20 s after the API server is reachable " +
+			"again. If its pod is gone, its share of the requests fails.",
+	},
+	{
+		Name: "route-behind-blocked-gossip", Test: ScenarioTest,
+		When: "With BGP, a firewall blocks the gossip of the only node that advertises an IP, such as the node with a Local " +
+			"Service's only pod.",
+		What: "The IP stays reachable, but `Announced` turns False until the gossip works again.",
+	},
+	{
+		Name: "route-without-management-link", Test: ScenarioTest,
+		When: "With BGP, a node loses its management interface, but keeps its session on another interface.",
+		What: "The node keeps advertising Services with `externalTrafficPolicy: Cluster`, although it cannot reach the pods on " +
+			"other nodes. Its share of the requests fails. Shut its session down on the router, or peer over the management interface.",
+	},
+	{
+		Name: "change-meets-condition-write", Test: ScenarioTest,
+		When: "A node's routes return at the very moment when `Announced` is written to report their loss.",
+		What: "`Announced` is out of date for up to 40 s. Clients are not affected.",
 	},
 	{
 		Name: "syn-repeated-after-two-moves",

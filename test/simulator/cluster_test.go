@@ -61,6 +61,7 @@ type node struct {
 	drained, cordoned, tainted, unreachable, noNetwork bool // the state of the Node object
 	version                                            int  // of that object
 	heartbeat                                          time.Time
+	podsSeen                                           time.Time // when the other nodes last reached its pods
 
 	wanted    bool       // the kubelet should run an announcer
 	rules     int        // the next announcer's election rules; zero: the newest
@@ -93,6 +94,7 @@ func newCluster(t *testing.T, l layout, services int) *cluster {
 		t.Fatal(err)
 	}
 	c.api = newAPIServer(c.timeline.notes("api"))
+	c.router = newRouter(c.network, c.timeline.notes("router"), c.must)
 	c.addNodes("w", worker, l.workers)
 	c.addNodes("cp", controlPlane, l.controlPlanes)
 	c.addNodes("other", bystander, l.bystanders)
@@ -132,6 +134,7 @@ func (c *cluster) control(ctx context.Context) {
 		c.change(func() {
 			c.monitorNodes()
 			if !c.api.down {
+				c.markPods()
 				c.placeHomes()
 			}
 			for _, n := range c.nodes {
@@ -213,7 +216,7 @@ func (c *cluster) host(a *announcer) daemon.Host {
 	c.must(err)
 	h := daemon.Host{
 		API: api, Public: a.listen(7957), Debug: a.listen(7958),
-		Gossip: a.process, Sockets: a.process, Dial: a.DialContext,
+		Gossip: a.process, Sockets: a.process, Dial: a.DialContext, DialBGP: a.dialRouter,
 		WatchLinks: func(changed func()) daemon.LinkWatcher {
 			return &linkWatcher{process: a.process, changed: changed, started: time.Now()}
 		},

@@ -100,9 +100,24 @@ func drawDuration(r *rand.Rand) time.Duration {
 	return time.Duration(ms[0]+r.IntN(ms[1]-ms[0])) * time.Millisecond
 }
 
+// A faultSet lists the faults from which a seed chooses.
+type faultSet struct {
+	ofNodes   []choice[nodeFault]
+	ofCluster []choice[clusterFault]
+}
+
+// layer2Faults returns the faults that can hit a cluster without BGP.
+func (l layout) layer2Faults() faultSet {
+	set := faultSet{slices.Clone(nodeFaults), slices.Clone(clusterFaults)}
+	if l.separateLink() {
+		set.ofNodes = append(set.ofNodes, separateLinkFaults...)
+	}
+	return set
+}
+
 // drawEpisode returns a random episode of up to three events. At most one affects the whole
 // cluster, and the others hit different nodes.
-func (c *cluster) drawEpisode(r *rand.Rand) episode {
+func (c *cluster) drawEpisode(r *rand.Rand, faults faultSet) episode {
 	if r.IntN(8) == 0 && c.workers > 1 {
 		return c.restartDuringPartition(r)
 	}
@@ -115,26 +130,22 @@ func (c *cluster) drawEpisode(r *rand.Rand) episode {
 		return from, from + drawDuration(r)
 	}
 	if r.IntN(2) == 0 {
-		e.spans, events = []span{{choose(r, clusterFaults)(c, r), 0, first}}, events-1
+		e.spans, events = []span{{choose(r, faults.ofCluster)(c, r), 0, first}}, events-1
 	}
 	victims := r.Perm(c.workers + c.controlPlanes)
 	for _, i := range victims[:min(len(victims), events)] {
 		from, until := drawTimes()
-		e.spans = append(e.spans, c.drawEvent(r, c.nodes[i], from, until)...)
+		e.spans = append(e.spans, c.drawEvent(r, faults, c.nodes[i], from, until)...)
 	}
 	return e
 }
 
 // drawEvent returns a random fault of node n, or the steps of a reboot.
-func (c *cluster) drawEvent(r *rand.Rand, n *node, from, until time.Duration) []span {
+func (c *cluster) drawEvent(r *rand.Rand, faults faultSet, n *node, from, until time.Duration) []span {
 	if r.IntN(10) == 0 {
 		return c.reboot(n, []nodeFault{nil, cordon, drain}[r.IntN(3)], from, until-from)
 	}
-	faults := nodeFaults
-	if c.separateLink() {
-		faults = slices.Concat(faults, separateLinkFaults)
-	}
-	return []span{{choose(r, faults)(c, n, r), from, until}}
+	return []span{{choose(r, faults.ofNodes)(c, n, r), from, until}}
 }
 
 // reboot returns the steps of a clean reboot that keeps n powered off for the duration off. prepare

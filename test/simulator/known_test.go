@@ -81,6 +81,56 @@ func TestKnownFaultsHaveScenarios(t *testing.T) {
 
 // faultScenarios are by the name of their fault.
 var faultScenarios = map[string]faultScenario{
+	"drained-node-does-not-cover": {
+		layout: routedLayout,
+		plot: func(c *cluster) episode {
+			return episode{spans: []span{{drain(c, c.nodes[0], nil), 0, 50 * sec}, {crash(c, c.nodes[1], nil), 15 * sec, 40 * sec}}}
+		},
+	},
+
+	"cordoned-node-advertises-again": {
+		layout: layout{protocols: onlyBGP, workers: 3, gateway: true, drainOnCordon: true},
+		plot: func(c *cluster) episode {
+			return episode{spans: []span{{cordon(c, c.nodes[0], nil), 0, 50 * sec}, {restart(c, c.nodes[1], nil), 15 * sec, 25 * sec}}}
+		},
+	},
+
+	// The condition is written 10 s after the drain has begun.
+	"change-meets-condition-write": {
+		layout: routedLayout,
+		plot: func(c *cluster) episode {
+			return episode{spans: []span{{drain(c, c.nodes[0], nil), 0, 10*sec + ms}}}
+		},
+	},
+
+	"drained-node-connects-first": {
+		layout: routedLayout,
+		plot: func(c *cluster) episode {
+			return episode{spans: []span{{drain(c, c.nodes[0], nil), 0, 70 * sec}, {routerRestart(c, nil), 15 * sec, 55 * sec}}}
+		},
+	},
+
+	"routes-miss-a-change": {
+		layout: routedLayout,
+		plot: func(c *cluster) episode {
+			return episode{spans: []span{{cutAPI(c, c.nodes[0], nil), 0, 25 * sec}, {c.endpointsOn(c.nodes[1:]), 2 * sec, 50 * sec}}}
+		},
+	},
+
+	"route-behind-blocked-gossip": {
+		layout: routedLayout,
+		plot: func(c *cluster) episode {
+			return episode{spans: []span{{c.endpointsOn(c.nodes[:1]), 0, 80 * sec}, {blockGossip(c, c.nodes[0], nil), 15 * sec, 70 * sec}}}
+		},
+	},
+
+	"route-without-management-link": {
+		layout: layout{protocols: onlyBGP, workers: 3, secondLink: true, gateway: true},
+		plot: func(c *cluster) episode {
+			return episode{spans: []span{{managementLinkDown(c, c.nodes[0], nil), 0, 30 * sec}}}
+		},
+	},
+
 	"link-unheard-without-witnesses": {
 		layout: layout{workers: 2, secondLink: true},
 		plot: func(c *cluster) episode {

@@ -32,6 +32,7 @@ type service struct {
 	hinted    bool // each endpoint has a topology hint for its node
 	udp       bool // it has no TCP port
 	endpoints []*node
+	notReady  []*node // the endpoints that are marked not ready
 
 	homeVersion, endpointsVersion int // the resourceVersions of their last changes
 }
@@ -44,6 +45,11 @@ func (s *service) clusterIP() netip.Addr {
 // policy.
 func (s *service) accepts(n *node) bool {
 	return len(s.endpoints) > 0 && (!s.local || slices.Contains(s.endpoints, n))
+}
+
+// readyOn reports whether the API server lists a ready pod of the Service on n.
+func (s *service) readyOn(n *node) bool {
+	return slices.Contains(s.endpoints, n) && !slices.Contains(s.notReady, n)
 }
 
 // install creates all objects. The last Service has the policy Local.
@@ -154,7 +160,7 @@ func (c *cluster) putEndpoints(s *service) {
 	}
 	for _, n := range s.endpoints {
 		e := discoveryv1.Endpoint{
-			Addresses: []string{fmt.Sprint(pods, n.address.As4()[3])}, NodeName: &n.name, Conditions: discoveryv1.EndpointConditions{Ready: new(true)},
+			Addresses: []string{fmt.Sprint(pods, n.address.As4()[3])}, NodeName: &n.name, Conditions: discoveryv1.EndpointConditions{Ready: new(s.readyOn(n))},
 		}
 		if s.hinted {
 			e.Hints = &discoveryv1.EndpointHints{ForNodes: []discoveryv1.ForNode{{Name: n.name}}}
@@ -183,6 +189,40 @@ func (c *cluster) monitorNodes() {
 			n.unreachable = silent
 			c.api.log("Node %s is Ready: %t", n.name, !silent)
 			c.putNode(n)
+		}
+	}
+}
+
+// markDelay is how long a node must be dead before markPods may mark its pods. The controllers run
+// once a second, so the pods are marked within the promised three seconds.
+const markDelay = 2 * time.Second
+
+// markPods marks the pods of Services with policy Local as not ready: on a dead node as the controller
+// does, and on a Node that is not Ready as Kubernetes does. Only BGP depends on that, because a drained
+// node defers to any other node with a ready pod. Layer 2 must fail over without it.
+func (c *cluster) markPods() {
+	if c.protocols != onlyBGP {
+		return
+	}
+	var dead []*node
+	for _, n := range c.nodes {
+		if n.hasPods() && n.on(0) {
+			n.podsSeen = time.Now()
+		}
+		if time.Since(n.podsSeen) > markDelay {
+			dead = append(dead, n)
+		}
+	}
+	if 2*len(dead) >= len(c.nodes) {
+		dead = nil // too few nodes are left to confirm it
+	}
+	for _, s := range c.services {
+		hasLivePod := slices.ContainsFunc(s.endpoints, func(n *node) bool { return !slices.Contains(dead, n) && !n.unreachable })
+		staysReady := func(n *node) bool { return !n.unreachable && !(hasLivePod && slices.Contains(dead, n)) }
+		if notReady := slices.DeleteFunc(slices.Clone(s.endpoints), staysReady); s.local && !slices.Equal(notReady, s.notReady) {
+			s.notReady = notReady
+			c.api.log("the pods of %s are not ready on %v", s.name, notReady)
+			c.putEndpoints(s)
 		}
 	}
 }

@@ -29,6 +29,9 @@ type layout struct {
 	ipv6       bool // the Services have IPv6 addresses; gossip and the Nodes stay on IPv4
 	gateway    bool // the clients' LAN has a gateway
 
+	protocols protocols
+	aggregate bool // BGP advertises an aggregate for all Services
+
 	bonded       int    // the interfaces of the first n machines are bonds with copper ports
 	withoutProxy int    // the first n machines have never run kube-proxy
 	sourceRanges bool   // all Services have loadBalancerSourceRanges
@@ -46,6 +49,15 @@ type layout struct {
 	// secondLink: addresses are announced on a link with an address. Gossip has another.
 	secondLink bool
 }
+
+// protocols says how a cluster announces its addresses.
+type protocols int
+
+const (
+	onlyLayer2 protocols = iota
+	onlyBGP
+	layer2AndBGP
+)
 
 // separateLink reports whether gossip uses a different interface than the clients.
 func (l layout) separateLink() bool { return l.bareLinks || l.secondLink }
@@ -101,7 +113,7 @@ const (
 // document returns the configuration.
 func (l layout) document() string {
 	var membership, layer2 []string
-	text := "apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\npools: [{name: lan, addresses: [192.0.2.100-192.0.2.199, '2001:db8::64-2001:db8::c7']}]\n"
+	text := "apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\npools: [{name: lan, addresses: [" + l.pool() + "]}]\n"
 	if l.majority {
 		membership = append(membership, "quorum: majority")
 	}
@@ -126,11 +138,35 @@ func (l layout) document() string {
 	if l.preferred > 0 {
 		layer2 = append(layer2, "prefer: "+preferredLabel)
 	}
-	advertisement := "name: lan, layer2: {" + strings.Join(layer2, ", ") + "}"
+	advertisement := "name: lan"
+	if l.protocols != onlyBGP {
+		advertisement += ", layer2: {" + strings.Join(layer2, ", ") + "}"
+	}
+	if l.protocols != onlyLayer2 {
+		text += fmt.Sprintf("bgp: {localASN: 64500, peers: [{name: tor, address: %s, asn: %d, families: [%s]}]}\n",
+			gatewayAddress, routerASN, config.FamilyOf(l.lanAddress(0)))
+		advertisement += ", bgp: " + l.routeSettings()
+	}
 	if l.bystanders+l.gossipers > 0 {
 		advertisement += ", nodeSelector: " + edgeLabel
 	}
 	return text + l.settings + fmt.Sprintf("membership: {%s}\nadvertisements: [{%s}]\n", strings.Join(membership, ", "), advertisement)
+}
+
+// pool returns the addresses of the only pool.
+func (l layout) pool() string {
+	if l.aggregate {
+		return "192.0.2.96/28"
+	}
+	return "192.0.2.100-192.0.2.199, '2001:db8::64-2001:db8::c7'"
+}
+
+// routeSettings returns the BGP settings of the advertisement.
+func (l layout) routeSettings() string {
+	if l.aggregate {
+		return "{aggregationLength: 28}"
+	}
+	return "{}"
 }
 
 // lanAddress returns an address of the clients' LAN, in the family of the Services.

@@ -23,6 +23,7 @@ type network struct {
 	filters  filters
 	wiring   wiring
 	clients  [2]*client // one on each side of a partition
+	router   *router
 	chance   *rand.Rand // for latency and loss
 	loss     float64    // the share of packets between machines that is lost
 }
@@ -112,6 +113,7 @@ type process struct {
 	udp       *udpSocket
 	listeners map[uint16]*listener
 	streams   map[*stream]bool
+	sessions  []*tcpEnd // with the router
 	packets   []*packetSocket
 	replies   []datagram // to echo requests
 }
@@ -248,6 +250,21 @@ func (p *process) exit() {
 	for s := range p.streams {
 		s.closed, s.peer.eof = true, s.peer.eof || !p.machine.off
 	}
+	for _, end := range p.sessions {
+		if p.machine.off {
+			end.abort(net.ErrClosed)
+		}
+		end.close()
+	}
+}
+
+// after calls do with the mutex held, once d has passed.
+func (n *network) after(d time.Duration, do func()) {
+	time.AfterFunc(d, func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		do()
+	})
 }
 
 // lock takes the network's mutex as soon as the process is not stalled.

@@ -2,14 +2,12 @@ package simulator
 
 import (
 	"math/rand/v2"
-	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
-	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/ratchet"
 )
 
@@ -19,6 +17,10 @@ const (
 	// faultDuration is longer than the slowest promised failover from an owner that has answered.
 	faultDuration = 25 * sec
 )
+
+// outagesNoise allows for probes that start in rounds of 0.25 s, and for a client that samples every
+// 0.1 s.
+var outagesNoise = ratchet.Noise{Tolerance: 300 * time.Millisecond, BetterRuns: 8}
 
 const outagesLegend = `# What a client sees when one fault hits the owner of an IP: SECONDS OF OUTAGE/MOVES.
 # A fault lasts 25 s, so about 25.0/0 means that the IP is unreachable until the repair.
@@ -157,50 +159,11 @@ func measureOutage(t *testing.T, f singleFault, kind serviceKind) (cell ratchet.
 // TestOutagesPerServiceKind compares the cost of each fault for each kind of Service with outagesFile.
 func TestOutagesPerServiceKind(t *testing.T) {
 	needLongTimeout(t)
-	text, err := os.ReadFile(outagesFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	table, err := ratchet.Parse(string(text))
-	if err != nil {
-		t.Fatalf("%s: %v", outagesFile, err)
-	}
-	var rows, columns []string
-	for _, kind := range serviceKinds {
-		columns = append(columns, kind.name)
-	}
+	table := openOutageTable(t, outagesFile, outagesNoise)
 	for _, f := range singleFaults() {
-		rows = append(rows, f.name)
 		for _, kind := range serviceKinds {
-			t.Run(f.name+"/"+kind.name, func(t *testing.T) { checkCell(t, table, f, kind) })
+			table.check(t, f.name, kind.name, func(t *testing.T) ratchet.Cell { return measureOutage(t, f, kind) })
 		}
 	}
-	golden.Check(t, outagesFile, outagesLegend+table.Format(rows, columns))
-}
-
-// checkCell measures one cell. It stores a new or better result in the table, and fails for a worse
-// one.
-func checkCell(t *testing.T, table ratchet.Table, f singleFault, kind serviceKind) {
-	measure := func() ratchet.Cell {
-		cell := measureOutage(t, f, kind)
-		t.Log("measured", cell)
-		return cell
-	}
-	key := ratchet.Key{Row: f.name, Column: kind.name}
-	stored, found := table[key]
-	if !found {
-		table[key] = ratchet.Initial(measure)
-		return
-	}
-	check := ratchet.QuickCheck
-	if promises.Soak() {
-		check = ratchet.Check
-	}
-	got, change := check(stored, measure)
-	if change == ratchet.Worse {
-		t.Errorf("seconds of outage/moves have worsened from %v to %v. If that is intended, edit %s by hand, and name the case in CHANGELOG.md",
-			stored, got, outagesFile)
-		return
-	}
-	table[key] = got
+	table.compareWithFile(t, outagesLegend)
 }

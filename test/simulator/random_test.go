@@ -20,37 +20,49 @@ const (
 	services = 4
 )
 
-// fixedSeeds always run, with one attempt each. The last seed uses slow gossip.
-var fixedSeeds = []uint64{49, 103, 127}
-
-// TestRandomFaults runs the fixed seeds, and in a soak also random seeds for an hour. CCM_SEED runs
-// a single seed instead. CCM_SIMULATE runs consecutive seeds for the given duration, starting at
-// CCM_SEED or at a random seed.
 func TestRandomFaults(t *testing.T) {
+	generator{
+		fixedSeeds: []uint64{49, 103, 127}, // the last one uses slow gossip
+		soak:       time.Hour, layout: drawLayout, faults: layout.layer2Faults,
+	}.run(t)
+}
+
+// A generator turns a seed into a cluster and its faults.
+type generator struct {
+	fixedSeeds []uint64      // always run, with one attempt each
+	soak       time.Duration // for how long a soak runs random seeds
+
+	layout func(*rand.Rand) layout
+	faults func(layout) faultSet
+}
+
+// run runs the fixed seeds, and in a soak also random seeds. CCM_SEED runs a single seed instead.
+// CCM_SIMULATE runs consecutive seeds for the given duration, starting at CCM_SEED or at a random seed.
+func (g generator) run(t *testing.T) {
 	first, budget := os.Getenv("CCM_SEED"), os.Getenv("CCM_SIMULATE")
 	seed, seedErr := strconv.ParseUint(cmp.Or(first, fmt.Sprint(rand.Uint32())), 10, 64)
-	long, longErr := time.ParseDuration(cmp.Or(budget, "1h"))
+	long, longErr := time.ParseDuration(cmp.Or(budget, g.soak.String()))
 	if err := errors.Join(seedErr, longErr); err != nil {
 		t.Fatalf("CCM_SEED or CCM_SIMULATE: %v", err)
 	}
 	switch {
 	case budget != "":
-		explore(t, seed, long)
+		g.explore(t, seed, long)
 	case first != "":
-		mustPass(t, seed)
+		g.mustPass(t, seed)
 	case promises.Soak():
-		mustPass(t, fixedSeeds...)
-		explore(t, seed, long)
+		g.mustPass(t, g.fixedSeeds...)
+		g.explore(t, seed, long)
 	default:
-		mustPass(t, fixedSeeds...)
+		g.mustPass(t, g.fixedSeeds...)
 	}
 }
 
 // mustPass runs the seeds, and fails the test on any finding that is not a known fault.
-func mustPass(t *testing.T, seeds ...uint64) {
+func (g generator) mustPass(t *testing.T, seeds ...uint64) {
 	var all checker.Tally
 	for _, seed := range seeds {
-		simulate(t, seed, false, func(r *recorder) {
+		g.simulate(t, seed, false, func(r *recorder) {
 			all.Add(r.verdict().Tally)
 			if testing.Verbose() && os.Getenv("CCM_SEED") != "" && !r.t.Failed() {
 				r.t.Logf("%+v\n%s", r.layout, r.timeline.whole())
@@ -63,13 +75,13 @@ func mustPass(t *testing.T, seeds ...uint64) {
 // explore runs consecutive seeds, starting at first, for the duration long. A seed that reveals a
 // bug fails the test. Other failing seeds are rare combinations, which fail it only if there are
 // too many.
-func explore(t *testing.T, first uint64, long time.Duration) {
+func (g generator) explore(t *testing.T, first uint64, long time.Duration) {
 	var all checker.Tally
 	var rare []uint64
 	began := time.Now()
 	for seed := first; seed == first || time.Since(began) < long; seed++ {
 		var findings []checker.Finding
-		noBug := simulate(t, seed, false, func(r *recorder) {
+		noBug := g.simulate(t, seed, false, func(r *recorder) {
 			v := r.check()
 			all.Add(v.Tally)
 			findings = v.Unknown()
@@ -78,7 +90,7 @@ func explore(t *testing.T, first uint64, long time.Duration) {
 		if !noBug || len(findings) == 0 {
 			continue
 		}
-		if simulate(t, seed, true, func(r *recorder) { r.verdict() }) {
+		if g.simulate(t, seed, true, func(r *recorder) { r.verdict() }) {
 			rare = append(rare, seed)
 		}
 	}
@@ -112,33 +124,37 @@ func (r *recorder) failForBugs(findings []checker.Finding) {
 
 // simulate runs a seed's faults in a subtest, calls atEnd, and reports whether the subtest passed.
 // With oneAtATime, faults do not overlap and no packet is lost.
-func simulate(t *testing.T, seed uint64, oneAtATime bool, atEnd func(*recorder)) bool {
+func (g generator) simulate(t *testing.T, seed uint64, oneAtATime bool, atEnd func(*recorder)) bool {
 	name, again := fmt.Sprint("seed=", seed), fmt.Sprint("CCM_SEED=", seed)
 	if oneAtATime {
 		name += ",one fault at a time"
 		again += " CCM_SIMULATE=0s"
 	}
+	test := t.Name()
 	return t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			chance := rand.New(rand.NewPCG(seed, 0))
-			l := drawLayout(chance)
+			l := g.layout(chance)
 			if oneAtATime {
 				l.losing = 0
 			}
 			r := newRecorder(newCluster(t, l, services))
 			for range episodes {
-				parts := []episode{r.drawEpisode(chance)}
+				parts := []episode{r.drawEpisode(chance, g.faults(l))}
+				drained := r.drawDrain(chance, parts[0])
 				if oneAtATime {
 					parts = parts[0].oneAtATime()
 				}
-				for _, e := range parts {
-					r.play(e)
-				}
+				r.whileDrained(drained, func() {
+					for _, e := range parts {
+						r.play(e)
+					}
+				})
 			}
 			r.finish()
 			atEnd(r)
 			if t.Failed() {
-				t.Logf("to repeat it until it fails again:\n%s go test ./test/simulator -run RandomFaults -count 200 -failfast", again)
+				t.Logf("to repeat it until it fails again:\n%s go test ./test/simulator -run %s -count 200 -failfast", again, test)
 			}
 		})
 	})

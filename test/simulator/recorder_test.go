@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -25,6 +27,8 @@ import (
 type recorder struct {
 	*cluster
 	run checker.Run
+
+	routes [checker.MaxAddresses]checker.Route // with the changes since the last sample
 }
 
 // newRecorder starts recording a new cluster, and returns once its announcers have settled.
@@ -35,7 +39,8 @@ func newRecorder(c *cluster) *recorder {
 		Workers:    r.where(func(n *node) bool { return n.role == worker }),
 		Preferred:  r.where(func(n *node) bool { return n.preferred }),
 		Bystanders: c.bystanders,
-		Lossy:      c.losing > 0, Inspection: c.inspection, Detection: string(c.detection),
+		BGP:        c.protocols != onlyLayer2, NoLayer2: c.protocols == onlyBGP,
+		Lossy: c.losing > 0, Inspection: c.inspection, Detection: string(c.detection),
 		Quorum: c.majority, Hash: c.hash, BareLinks: c.bareLinks, Gateway: c.gateway, OnlyUDP: c.onlyUDP,
 		Settle: c.config.Membership.Settle, StandIn: c.config.Membership.StandIn,
 	}
@@ -46,7 +51,7 @@ func newRecorder(c *cluster) *recorder {
 	for _, a := range c.addresses {
 		r.run.Addresses = append(r.run.Addresses, a.String())
 	}
-	c.change(func() { c.clients[0].moved = r.moved })
+	c.change(func() { c.clients[0].moved, c.router.changed = r.moved, r.rerouted })
 	r.watch(c.config.Membership.Settle + 3*time.Second)
 	return r
 }
@@ -58,32 +63,47 @@ func (r *recorder) now() time.Duration { return time.Since(r.timeline.began) }
 
 // play runs an episode.
 func (r *recorder) play(e episode) {
-	began, from := r.now(), map[*span]int{}
+	began, ends := r.now(), map[*span]func(){}
 	for _, s := range e.steps() {
 		r.watch(began + s.at - r.now())
-		r.change(func() {
-			if f := s.span; s.begins {
-				from[f] = len(r.run.Faults)
-				r.run.Faults = append(r.run.Faults, checker.Fault{Kind: f.kind, From: r.now(), Hits: r.where(func(n *node) bool { return slices.Contains(f.hits, n) })})
-				r.timeline.notes(faultMark)("%s", f.name)
-				f.begin()
-			} else {
-				r.run.Faults[from[f]].Until = r.now()
-				r.timeline.notes(faultMark)("over: %s", f.name)
-				f.end()
-			}
-		})
+		if s.begins {
+			ends[s.span] = r.begin(s.span.fault)
+		} else {
+			ends[s.span]()
+		}
 	}
 	r.watch(e.rest)
 }
 
-// finish keeps recording until there has been no symptom for five seconds, so that no outage is cut
-// short. It gives up after checker.LongestAllowance.
+// begin injects and records a fault, and returns the function that ends it.
+func (r *recorder) begin(f fault) (end func()) {
+	i := len(r.run.Faults)
+	r.change(func() {
+		r.run.Faults = append(r.run.Faults, checker.Fault{Kind: f.kind, From: r.now(), Hits: r.where(func(n *node) bool { return slices.Contains(f.hits, n) })})
+		r.timeline.notes(faultMark)("%s", f.name)
+		f.begin()
+	})
+	return func() {
+		r.change(func() {
+			r.run.Faults[i].Until = r.now()
+			r.timeline.notes(faultMark)("over: %s", f.name)
+			f.end()
+		})
+	}
+}
+
+// finish ends the recording, without cutting an outage short.
 func (r *recorder) finish() {
+	r.watchUntilWell()
+	r.change(func() { r.clients[0].moved = nil })
+}
+
+// watchUntilWell keeps recording until there has been no symptom for five seconds. It gives up after
+// checker.LongestAllowance.
+func (r *recorder) watchUntilWell() {
 	for end := r.now() + checker.LongestAllowance; r.now() < end && !r.run.WellFor(5*time.Second); {
 		r.watch(time.Second)
 	}
-	r.change(func() { r.clients[0].moved = nil })
 }
 
 // watch takes samples for the duration d. It may return up to replyTimeout late.
@@ -94,7 +114,9 @@ func (r *recorder) watch(d time.Duration) {
 		time.Sleep(due - r.now())
 		r.mu.Lock()
 		for _, c := range r.clients[:1+r.clients[1].side] {
-			c.ask(r.network, r.addresses)
+			if r.protocols != onlyBGP {
+				c.ask(r.network, r.addresses)
+			}
 		}
 		r.mu.Unlock()
 		time.Sleep(replyTimeout)
@@ -162,6 +184,19 @@ func (r *recorder) moved(address netip.Addr, from, to *machine) {
 	r.run.Moves = append(r.run.Moves, checker.Move{At: r.now(), Address: slices.Index(r.addresses, address), From: r.set(from), To: r.set(to)})
 }
 
+// rerouted records the changes of the router's next hops.
+func (r *recorder) rerouted() {
+	for i, address := range r.addresses {
+		route, hops := &r.routes[i], r.router.nextHops(address)
+		if changed := route.NextHops ^ r.set(hops...); changed != 0 {
+			r.router.note("%s goes to %v", address, hops)
+			route.NextHops ^= changed
+			route.Changed |= changed
+			route.Changes++
+		}
+	}
+}
+
 func (r *recorder) sample() checker.Sample {
 	older := func(than int) checker.Set {
 		return r.where(func(n *node) bool { return n.announcer != nil && n.announcer.rules != 0 && n.announcer.rules < than })
@@ -177,6 +212,9 @@ func (r *recorder) sample() checker.Sample {
 		API:         r.where(func(n *node) bool { return r.api.reaches(n.machine) }),
 		Behind:      r.where(func(n *node) bool { return n.announcer != nil && n.announcer.behind() }),
 		NotReady:    r.where(func(n *node) bool { return n.unreachable }),
+		RouterOff:   r.router.off,
+		Drained:     r.where(func(n *node) bool { return n.drained }),
+		Leaving:     r.where(func(n *node) bool { return n.tainted || n.cordoned && r.drainOnCordon }),
 	}
 	for i, n := range r.recorded() {
 		s.Gossip[i] = r.where(func(o *node) bool { return r.connects(n.machine, o.machine, gossipPackets) })
@@ -184,8 +222,27 @@ func (r *recorder) sample() checker.Sample {
 	}
 	for i, service := range r.services {
 		s.Addresses[i] = r.sampleAddress(service)
+		if r.protocols != onlyLayer2 {
+			s.Addresses[i].Route = r.sampleRoute(service, &r.routes[i])
+		}
 	}
 	return s
+}
+
+// advertisingNodes finds the number of advertising nodes in an Announced condition.
+var advertisingNodes = regexp.MustCompile(`(more than )?(\d+) nodes? advertises? `)
+
+// sampleRoute completes route, and resets its record of changes.
+func (r *recorder) sampleRoute(s *service, route *checker.Route) checker.Route {
+	sample := *route
+	*route = checker.Route{NextHops: route.NextHops}
+	sample.Avoided = r.where(func(n *node) bool { return r.router.neighbours[n.machine].rank(s.address)%2 == 1 })
+	sample.ReadyPods = r.where(s.readyOn)
+	if match := advertisingNodes.FindStringSubmatch(r.condition(s, config.ConditionAnnounced).Message); match != nil {
+		sample.Reported.MoreThan = match[1] != ""
+		sample.Reported.Nodes, _ = strconv.Atoi(match[2]) // it consists of digits
+	}
+	return sample
 }
 
 func (r *recorder) sampleAddress(s *service) checker.Address {

@@ -63,7 +63,7 @@ const (
 
 // exemptions are tried in this order, so a symptom is attributed to a known fault only if the
 // manual does not allow it.
-var exemptions = slices.Concat(admitted, knownFaults)
+var exemptions = slices.Concat(admitted, admittedRoutes, knownFaults, knownRouteFaults)
 
 // admitted lists the outages and moves that the manual allows.
 var admitted = []exemption{

@@ -21,7 +21,7 @@ func (r *Run) Bug(f Finding) string {
 }
 
 // faultsBefore counts the faults that are active at the given time, or ended at most Recovery
-// earlier.
+// earlier. With only BGP, a drain is no fault.
 func (r *Run) faultsBefore(at time.Duration) int {
-	return r.countEvents(func(f Fault) bool { return f.From <= at && at <= f.Until+Recovery })
+	return r.countEvents(func(f Fault) bool { return f.From <= at && at <= f.Until+Recovery && !(r.NoLayer2 && f.is(Drain)) })
 }

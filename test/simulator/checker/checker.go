@@ -37,12 +37,8 @@ func Check(r *Run) Verdict {
 	r = r.withEffects()
 	l := ledger{Run: r, spent: map[account]time.Duration{}}
 	l.verdict.Tally = newTally(r)
-	for address := range r.Addresses {
-		for client := range 2 {
-			for _, s := range lastingSymptoms {
-				l.follow(place{r, int(startupPeriod / SampleInterval), address, client}, s)
-			}
-		}
+	for _, c := range r.checks(int(startupPeriod / SampleInterval)) {
+		l.follow(c.place, c.symptom)
 	}
 	for _, m := range r.Moves {
 		l.checkMove(m)
@@ -84,6 +80,7 @@ type account struct {
 	exemption       string
 	symptom         Symptom
 	address, client int
+	node            Set
 	cause           int // the index of a fault, or the first sample of an outage
 }
 
@@ -150,7 +147,8 @@ func (l *ledger) checkMove(m Move) {
 	if m.At < startupPeriod || m.From == 0 {
 		return
 	}
-	o := outage{place: place{l.Run, min(int((m.At+SampleInterval-1)/SampleInterval), len(l.Samples)-1), m.Address, 0}, symptom: Moved, move: m, holders: m.From}
+	tick := min(int((m.At+SampleInterval-1)/SampleInterval), len(l.Samples)-1)
+	o := outage{place: place{Run: l.Run, tick: tick, address: m.Address}, symptom: Moved, move: m, holders: m.From}
 	o.since = o.tick
 	if o.ago(SampleInterval).has(StaleCache) && o.ago(SampleInterval).view().Answers == m.To {
 		return // the client only caught up, and its stale cache is checked separately
@@ -183,7 +181,7 @@ func (l *ledger) charge(o outage, b bill) (exemption, bool) {
 			if allowance == whileItLasts {
 				return e, true
 			}
-			a := account{e.name, o.symptom, o.address, o.client, i}
+			a := account{e.name, o.symptom, o.address, o.client, o.node, i}
 			if e.eachOutage {
 				a.cause = o.since
 			}

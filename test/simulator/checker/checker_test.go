@@ -349,7 +349,7 @@ func TestTallyCountsEachExemption(t *testing.T) {
 }
 
 func TestEachExemptionIsInTheManual(t *testing.T) {
-	for _, e := range admitted {
+	for _, e := range slices.Concat(admitted, admittedRoutes) {
 		page, anchor, _ := strings.Cut(e.page, "#")
 		text, err := os.ReadFile("../../../" + page)
 		if err != nil || !strings.Contains(strings.ReplaceAll(strings.ToLower(string(text)), " ", "-"), "#-"+anchor+"\n") {
@@ -359,7 +359,7 @@ func TestEachExemptionIsInTheManual(t *testing.T) {
 }
 
 func TestEachKnownFaultIsOnTheList(t *testing.T) {
-	for _, e := range knownFaults {
+	for _, e := range slices.Concat(knownFaults, knownRouteFaults) {
 		if !e.known || !slices.ContainsFunc(promises.Faults(), func(f promises.Fault) bool { return f.Name == e.name }) {
 			t.Errorf("%s must be marked as known, and be on the list in test/promises", e.name)
 		}

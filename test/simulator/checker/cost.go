@@ -21,3 +21,16 @@ func (r *Run) Cost(address int) (outage time.Duration, moves int) {
 	}
 	return outage, moves
 }
+
+// RouteCost returns how long some clients' requests to one address failed from the given time on, and
+// how often its next hops changed. Unlike Check, it applies no exemptions.
+func (r *Run) RouteCost(address int, from time.Duration) (outage time.Duration, changes int) {
+	for tick := int(from/SampleInterval) + 1; tick < len(r.Samples); tick++ {
+		p := place{Run: r, tick: tick, address: address}
+		if hops := p.route().NextHops; hops == 0 || hops&^p.serving() != 0 {
+			outage += SampleInterval
+		}
+		changes += p.route().Changes
+	}
+	return outage, changes
+}

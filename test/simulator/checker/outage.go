@@ -2,6 +2,7 @@ package checker
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -20,7 +21,7 @@ const (
 
 var (
 	lastingSymptoms = []Symptom{Unreachable, TwoMACs, StaleCache, BothSides, WrongCondition}
-	allSymptoms     = []Symptom{Unreachable, TwoMACs, StaleCache, BothSides, WrongCondition, Moved}
+	allSymptoms     = slices.Concat(lastingSymptoms, []Symptom{Moved}, nextHopSymptoms, routeReportSymptoms)
 )
 
 // startupPeriod is the startup period of a new cluster, which is not checked.
@@ -30,6 +31,37 @@ const startupPeriod = 10 * time.Second
 type place struct {
 	*Run
 	tick, address, client int
+
+	node Set // the node that one of the nextHopSymptoms is about
+}
+
+// A check is a symptom to look for, and where.
+type check struct {
+	place   place
+	symptom Symptom
+}
+
+// checks returns each lasting symptom that the cluster can show, with each place of the given sample
+// that can show it.
+func (r *Run) checks(tick int) (all []check) {
+	for address := range r.Addresses {
+		p := place{Run: r, tick: tick, address: address}
+		all = slices.Concat(all, p.layer2Checks(), p.routeChecks())
+	}
+	return all
+}
+
+// layer2Checks returns the checks of p's address for both clients.
+func (p place) layer2Checks() (all []check) {
+	if p.NoLayer2 {
+		return nil
+	}
+	for p.client = range 2 {
+		for _, s := range lastingSymptoms {
+			all = append(all, check{p, s})
+		}
+	}
+	return all
 }
 
 func (p place) at() time.Duration { return time.Duration(p.tick) * SampleInterval }
@@ -74,18 +106,19 @@ func (p place) has(s Symptom) bool {
 	case WrongCondition:
 		return p.client == 0 && p.conditionIsWrong()
 	}
-	return false
+	return p.hasRouteSymptom(s)
 }
 
 // conditionIsWrong reports whether Announced contradicts the ARP replies although the responsible
 // announcer could write it. If no node replies, writing requires a majority. The absence of all
-// announcers is reported by the controller, which is not simulated.
+// announcers is reported by the controller, which is not simulated. With BGP, a route is reason enough
+// for True: see WrongRouteStatus.
 func (p place) conditionIsWrong() bool {
 	s, a := p.now(), p.state()
 	writers := s.Running & s.API &^ s.Behind
 	answers, speakers := a.Views[0].Answers|a.Views[1].Answers, a.Views[0].Speakers|a.Views[1].Speakers
 	if answers == 0 {
-		return a.Announced && s.Running&^writers == 0 && p.inMajority(writers)
+		return !p.BGP && a.Announced && s.Running&^writers == 0 && p.inMajority(writers)
 	}
 	return answers.Len() == 1 && speakers&^writers == 0 && (!a.Announced || a.Named != answers)
 }
@@ -137,16 +170,23 @@ func (o outage) lasted() time.Duration { return time.Duration(o.tick-o.since) * 
 func (o outage) first() place { return o.ago(o.lasted()) }
 
 // goesOn reports whether the outage continues at the current sample. For a wrong condition, a new
-// owner or stand-in begins a new outage, because each new writer starts its own delay.
+// owner or stand-in begins a new outage, because each new writer starts its own delay. So does a
+// change of the next hops.
 func (o outage) goesOn() bool {
 	if o.tick == len(o.Samples) || !o.has(o.symptom) {
 		return false
+	}
+	if slices.Contains(routeReportSymptoms, o.symptom) {
+		return o.route().NextHops == o.first().route().NextHops
 	}
 	now, first := o.view(), o.first().view()
 	return o.symptom != WrongCondition || now.Answers == first.Answers && now.Speakers == first.Speakers
 }
 
 func (o outage) describe() string {
+	if !slices.Contains(lastingSymptoms, o.symptom) {
+		return o.describeRoute()
+	}
 	a, v := o.state(), o.view()
 	text := fmt.Sprintf("%s, %s for client %d: the answers are %s", o.Addresses[o.address], o.symptom, o.client+1, o.names(v.Answers))
 	switch o.symptom {
@@ -163,12 +203,8 @@ func (o outage) describe() string {
 // WellFor reports whether all addresses were free of symptoms during the last d of the run.
 func (r *Run) WellFor(d time.Duration) bool {
 	for tick := max(0, len(r.Samples)-int(d/SampleInterval)); tick < len(r.Samples); tick++ {
-		for address := range r.Addresses {
-			for _, s := range lastingSymptoms {
-				if (place{r, tick, address, 0}).has(s) || (place{r, tick, address, 1}).has(s) {
-					return false
-				}
-			}
+		if slices.ContainsFunc(r.checks(tick), func(c check) bool { return c.place.has(c.symptom) }) {
+			return false
 		}
 	}
 	return true

@@ -39,6 +39,9 @@ type Cluster struct {
 	Preferred  Set // the workers that the advertisement prefers
 	Bystanders int // how many Nodes run no announcer
 
+	BGP      bool // the workers advertise the addresses to a router, on side 0 of a partition
+	NoLayer2 bool // no node responds to ARP or NDP for them
+
 	Quorum    bool // membership.quorum is majority
 	Hash      bool // there are no homes
 	Gateway   bool // the clients' LAN has a gateway, on side 0 of a partition
@@ -74,6 +77,7 @@ const (
 	ManagementLinkDown Kind = "management link down"
 	SwitchOff          Kind = "switch off"
 	Partition          Kind = "partition"
+	RouterRestart      Kind = "router restarts"
 
 	BlockGossip Kind = "gossip blocked"
 	BlockEcho   Kind = "echo blocked"
@@ -119,6 +123,10 @@ type Sample struct {
 	Behind   Set // the announcer has missed a change in the API server
 	NotReady Set
 
+	RouterOff bool
+	Drained   Set // have the drain annotation
+	Leaving   Set // are drained by a cordon, or have the autoscaler's taint
+
 	// By node:
 	Gossip     [MaxNodes]Set // with which nodes gossip passes in both directions
 	MissedNode [MaxNodes]Set // the announcers that have missed the last change of its Node
@@ -142,6 +150,32 @@ type Address struct {
 
 	// What each client sees. The second is on side 1 during a partition, and else beside the first.
 	Views [2]View
+
+	Route Route
+}
+
+// A Route is the router's view of an address. The clients are spread over its next hops.
+type Route struct {
+	NextHops Set
+	Avoided  Set // the next hops whose route has the graceful shutdown community
+	Changes  int // how often the next hops have changed since the previous sample
+	Changed  Set // the nodes that those changes added or removed
+
+	ReadyPods Set // the nodes with a pod that the API server lists as ready
+	Reported  NodeCount
+}
+
+// NodeCount is the number of advertising nodes in the Announced condition.
+type NodeCount struct {
+	Nodes    int
+	MoreThan bool // the condition gives only a lower bound
+}
+
+func (c NodeCount) matches(nodes int) bool {
+	if c.MoreThan {
+		return nodes > c.Nodes
+	}
+	return nodes == c.Nodes
 }
 
 // A View is one client's observation of an address.

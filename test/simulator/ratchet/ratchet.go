@@ -14,14 +14,18 @@ import (
 	"time"
 )
 
-const (
-	// tolerance is the usual spread of an outage. Probes start in rounds of 0.25 s, and the client
-	// samples every 0.1 s.
-	tolerance = 300 * time.Millisecond
+// Noise describes how much the measurements of a table vary.
+type Noise struct {
+	// Tolerance is the usual spread of an outage. A smaller difference does not count.
+	Tolerance time.Duration
 
-	// A cell is worse if worseRuns of maxRuns are worse, and better if all of them are better. The
-	// noisiest cells exceed the tolerance in one run of 40, so each fails by chance once in 40,000
-	// times.
+	// BetterRuns is how many runs in a row must be better for a cell to improve.
+	BetterRuns int
+}
+
+// A cell is worse if worseRuns of maxRuns are worse. The noisiest cells exceed the tolerance in one
+// run of 40, so each fails by chance once in 40,000 times.
+const (
 	maxRuns   = 8
 	worseRuns = 4
 )
@@ -29,7 +33,7 @@ const (
 // Cell is the cost of one fault for one kind of Service.
 type Cell struct {
 	Outage time.Duration
-	Moves  int
+	Moves  int // with BGP, the changes of the next hops
 }
 
 // String returns the cell as it is stored, such as "0.2/1".
@@ -48,33 +52,33 @@ const (
 // Check compares a stored cell with new measurements. It calls measure until the result is certain,
 // which takes five calls for an unchanged cell. The returned cell is the stored one for Same, the
 // cell to store for Better, and the worst result for Worse.
-func Check(stored Cell, measure func() Cell) (Cell, Change) {
-	return confirm(stored, measure(), measure)
+func (n Noise) Check(stored Cell, measure func() Cell) (Cell, Change) {
+	return n.confirm(stored, measure(), measure)
 }
 
 // QuickCheck is like Check, but stops if the first measurement matches the stored cell. It can
 // therefore miss a regression that appears only in some runs.
-func QuickCheck(stored Cell, measure func() Cell) (Cell, Change) {
+func (n Noise) QuickCheck(stored Cell, measure func() Cell) (Cell, Change) {
 	first := measure()
-	if compare(stored, first) == Same {
+	if n.compare(stored, first) == Same {
 		return stored, Same
 	}
-	return confirm(stored, first, measure)
+	return n.confirm(stored, first, measure)
 }
 
 // confirm continues a check whose first measurement has been taken.
-func confirm(stored, first Cell, measure func() Cell) (Cell, Change) {
+func (n Noise) confirm(stored, first Cell, measure func() Cell) (Cell, Change) {
 	var worst Cell
 	runs := map[Change]int{}
 	for next := first; ; next = measure() {
-		runs[compare(stored, next)]++
+		runs[n.compare(stored, next)]++
 		worst = Cell{max(worst.Outage, next.Outage), max(worst.Moves, next.Moves)}
 		mayBeWorse := runs[Same]+runs[Better] <= maxRuns-worseRuns
 		mayBeBetter := runs[Same]+runs[Worse] == 0
 		switch {
 		case runs[Worse] == worseRuns:
 			return worst, Worse
-		case runs[Better] == maxRuns:
+		case runs[Better] == n.BetterRuns:
 			// With fewer moves, the outage may still be a little longer. It must not creep up.
 			worst.Outage = min(worst.Outage, stored.Outage)
 			return worst, Better
@@ -84,11 +88,11 @@ func confirm(stored, first Cell, measure func() Cell) (Cell, Change) {
 	}
 }
 
-func compare(stored, measured Cell) Change {
+func (n Noise) compare(stored, measured Cell) Change {
 	outage := cmp.Compare(measured.Outage, stored.Outage)
 	// An outage that appears or disappears matters however short it is.
 	bothHaveOutage := stored.Outage > 0 && measured.Outage > 0
-	if bothHaveOutage && (measured.Outage-stored.Outage).Abs() <= tolerance {
+	if bothHaveOutage && (measured.Outage-stored.Outage).Abs() <= n.Tolerance {
 		outage = 0
 	}
 	switch {

@@ -8,6 +8,8 @@ import (
 	"time"
 )
 
+var noise = Noise{Tolerance: 300 * time.Millisecond, BetterRuns: 8}
+
 func cell(tenths, moves int) Cell { return Cell{time.Duration(tenths) * time.Second / 10, moves} }
 
 // sequence returns a function that measures the given cells in turn, and then repeats the last one.
@@ -45,7 +47,7 @@ func TestCheck(t *testing.T) {
 		"fewer moves, a bit longer": {cell(10, 2), []Cell{cell(12, 1)}, cell(10, 1), Better, 8},
 	} {
 		calls := 0
-		got, change := Check(test.stored, sequence(test.measured, &calls))
+		got, change := noise.Check(test.stored, sequence(test.measured, &calls))
 		if got != test.want || change != test.change || calls != test.calls {
 			t.Errorf("%s: got %v and change %d after %d runs, want %v and %d after %d", name, got, change, calls, test.want, test.change, test.calls)
 		}
@@ -55,12 +57,20 @@ func TestCheck(t *testing.T) {
 func TestQuickCheckRepeatsOnlyAfterADifference(t *testing.T) {
 	short, long := cell(2, 1), cell(24, 1)
 	calls := 0
-	if _, change := QuickCheck(short, sequence([]Cell{short, long}, &calls)); change != Same || calls != 1 {
+	if _, change := noise.QuickCheck(short, sequence([]Cell{short, long}, &calls)); change != Same || calls != 1 {
 		t.Errorf("the first run matches: got change %d after %d runs", change, calls)
 	}
 	calls = 0
-	if _, change := QuickCheck(short, sequence(slices.Repeat([]Cell{long, short}, 4), &calls)); change != Worse || calls != 7 {
+	if _, change := noise.QuickCheck(short, sequence(slices.Repeat([]Cell{long, short}, 4), &calls)); change != Worse || calls != 7 {
 		t.Errorf("every other run is worse: got change %d after %d runs", change, calls)
+	}
+}
+
+func TestCellThatIsOftenBetterStays(t *testing.T) {
+	lucky, unlucky := cell(2, 3), cell(2, 5)
+	measured := append(slices.Repeat([]Cell{lucky}, 20), unlucky)
+	if got, change := (Noise{BetterRuns: 24}).Check(unlucky, sequence(measured, new(0))); got != unlucky || change != Same {
+		t.Errorf("got %v and change %d", got, change)
 	}
 }
 

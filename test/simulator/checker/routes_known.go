@@ -1,0 +1,55 @@
+package checker
+
+import "github.com/ccm-baremetal/ccm-baremetal/test/promises"
+
+// knownRouteFaults is knownFaults for BGP.
+var knownRouteFaults = []exemption{
+	{
+		name: "drained-node-does-not-cover", known: true,
+		allows: allowances{MissingNextHop: whileItLasts}, after: promises.RoutesReturn.Figure,
+		covers: func(o outage, f Fault) bool {
+			hasReadyPod := o.within(reactionTime, func(p place) bool { return (p.route().ReadyPods &^ p.now().Drained).Meets(f.Hits) })
+			return o.now().Drained.Meets(o.node) && f.disturbs() && hasReadyPod
+		},
+	},
+	{
+		name: "cordoned-node-advertises-again", known: true,
+		allows: allowances{ExtraNextHop: whileItLasts}, after: regroupTimeout,
+		covers: func(o outage, f Fault) bool {
+			return (o.now().Leaving &^ o.now().Drained).Meets(o.node) && f.disturbs() && (o.hits(f) || o.outrankedBy(f))
+		},
+	},
+	{ // The other nodes have not gossiped yet that their sessions are back.
+		name: "drained-node-connects-first", known: true,
+		allows: allowances{ExtraNextHop: regroupTimeout}, after: promises.RoutesReturn.Figure + regroupTimeout,
+		covers: func(o outage, f Fault) bool {
+			return o.state().Local && f.cutsRouter() && o.outrankedBy(f) && o.over(f) && o.began(f, noSessionAfter)
+		},
+	},
+	{
+		name: "routes-miss-a-change", known: true,
+		allows: allowances{DeadNextHop: whileItLasts, MissingNextHop: whileItLasts, ExtraNextHop: whileItLasts}, after: watchReturns + reactionTime,
+		covers: func(o outage, f Fault) bool {
+			concerned := o.hits(f) || o.outrankedBy(f) || f.is(APIOutage)
+			return f.cutsAPI() && concerned && o.within(reactionTime, func(p place) bool { return p.uninformed(p.Workers).Meets(f.Hits | o.node) })
+		},
+	},
+	{
+		name: "route-behind-blocked-gossip", known: true,
+		allows: allowances{WrongRouteStatus: whileItLasts}, after: restartTime,
+		covers: func(o outage, f Fault) bool {
+			return f.cutsGossip() && !o.state().Announced && (o.route().NextHops&^f.Hits == 0 || o.Announcers.Len() == 2)
+		},
+	},
+	{
+		name: "change-meets-condition-write", known: true,
+		allows: allowances{WrongRouteStatus: resyncInterval + countDelay, WrongRouteCount: resyncInterval + countDelay},
+		after:  proxyClears, eachOutage: true,
+		covers: func(o outage, _ Fault) bool { return o.beganWithWrite() },
+	},
+	{
+		name: "route-without-management-link", known: true,
+		allows: allowances{DeadNextHop: whileItLasts},
+		covers: func(o outage, f Fault) bool { return f.is(ManagementLinkDown) && !o.state().Local && o.hits(f) },
+	},
+}

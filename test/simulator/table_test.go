@@ -1,0 +1,69 @@
+package simulator
+
+import (
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/ratchet"
+)
+
+// outageTable is a table of outages in testdata, with the results of this run.
+type outageTable struct {
+	file          string
+	noise         ratchet.Noise
+	cells         ratchet.Table
+	rows, columns []string // in the order of their checks
+}
+
+func openOutageTable(t *testing.T, file string, noise ratchet.Noise) *outageTable {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cells, err := ratchet.Parse(string(text))
+	if err != nil {
+		t.Fatalf("%s: %v", file, err)
+	}
+	return &outageTable{file: file, noise: noise, cells: cells}
+}
+
+// check measures one cell in a subtest. It keeps a new or better result, and fails for a worse one.
+func (table *outageTable) check(t *testing.T, row, column string, run func(*testing.T) ratchet.Cell) {
+	if !slices.Contains(table.rows, row) {
+		table.rows = append(table.rows, row)
+	}
+	if !slices.Contains(table.columns, column) {
+		table.columns = append(table.columns, column)
+	}
+	t.Run(row+"/"+column, func(t *testing.T) {
+		measure := func() ratchet.Cell {
+			cell := run(t)
+			t.Log("measured", cell)
+			return cell
+		}
+		key := ratchet.Key{Row: row, Column: column}
+		stored, found := table.cells[key]
+		if !found {
+			table.cells[key] = ratchet.Initial(measure)
+			return
+		}
+		check := table.noise.QuickCheck
+		if promises.Soak() {
+			check = table.noise.Check
+		}
+		got, change := check(stored, measure)
+		if change == ratchet.Worse {
+			t.Errorf("the cell has worsened from %v to %v. If that is intended, edit %s by hand, and name the case in CHANGELOG.md", stored, got, table.file)
+			return
+		}
+		table.cells[key] = got
+	})
+}
+
+// compareWithFile fails if the file is out of date, or rewrites it for make update.
+func (table *outageTable) compareWithFile(t *testing.T, legend string) {
+	golden.Check(t, table.file, legend+table.cells.Format(table.rows, table.columns))
+}
