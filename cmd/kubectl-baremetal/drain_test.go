@@ -130,6 +130,12 @@ func TestDrainNamesTheServicesThatLoseTheirRoute(t *testing.T) {
 	}
 }
 
+// The Services with policy Cluster lose their route too, but a pod elsewhere would not help them.
+func TestForcedDrainAdvisesNoPodForClusterServices(t *testing.T) {
+	p := routedSolo(t, false, func(s *plan.Snapshot) { s.Members[2].NoSession = true })
+	says(t, flagsFor(t, p), "drain n2 --force --wait=false", "!last BGP route", "error: <nil>")
+}
+
 func TestDrainWarnsIfTheOtherPodsNodeHasNoAnnouncer(t *testing.T) {
 	const warning = "node n2: shop/s1 may have no BGP route"
 	for name, c := range map[string]struct {
