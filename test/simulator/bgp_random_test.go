@@ -13,8 +13,8 @@ import (
 // TestRandomBGPFaults is like TestRandomFaults, for clusters with BGP.
 func TestRandomBGPFaults(t *testing.T) {
 	generator{
-		fixedSeeds: []uint64{1, 10, 12}, soak: 20 * time.Minute,
-		layout: drawRoutedLayout, faults: layout.routedFaults,
+		fixedSeeds: []uint64{1, 10, 127}, // the second one also uses layer 2
+		soak:       20 * time.Minute, layout: drawRoutedLayout, faults: layout.routedFaults,
 	}.run(t)
 }
 

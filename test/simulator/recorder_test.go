@@ -236,7 +236,7 @@ var advertisingNodes = regexp.MustCompile(`(more than )?(\d+) nodes? advertises?
 func (r *recorder) sampleRoute(s *service, route *checker.Route) checker.Route {
 	sample := *route
 	*route = checker.Route{NextHops: route.NextHops}
-	sample.Avoided = r.where(func(n *node) bool { return r.router.neighbours[n.machine].rank(s.address)%2 == 1 })
+	sample.Avoided = r.where(func(n *node) bool { return r.router.neighbours[n.machine].avoids(s.address) })
 	sample.ReadyPods = r.where(s.readyOn)
 	if match := advertisingNodes.FindStringSubmatch(r.condition(s, config.ConditionAnnounced).Message); match != nil {
 		sample.Reported.MoreThan = match[1] != ""

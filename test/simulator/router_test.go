@@ -84,22 +84,37 @@ func (r *router) nextHops(address netip.Addr) (hops []*machine) {
 	return hops
 }
 
-// rank returns a number that is higher the better the neighbour's best route to address is, and 0 if
-// there is no route. n may be nil.
-func (n *neighbour) rank(address netip.Addr) (best int) {
-	if n == nil {
+// rank returns a number that is higher the better the neighbour's route to address is, and 0 if there
+// is no route. n may be nil.
+func (n *neighbour) rank(address netip.Addr) int {
+	prefix := n.longestMatch(address)
+	switch {
+	case !prefix.IsValid():
 		return 0
+	case n.avoids(address):
+		return 2*prefix.Bits() + 1
 	}
-	for prefix, r := range n.routes {
-		rank := 2*prefix.Bits() + 2
-		if r.avoided {
-			rank--
-		}
-		if prefix.Contains(address) {
-			best = max(best, rank)
+	return 2*prefix.Bits() + 2
+}
+
+// avoids reports whether the neighbour's route to address has the graceful shutdown community. n may be
+// nil.
+func (n *neighbour) avoids(address netip.Addr) bool {
+	return n != nil && n.routes[n.longestMatch(address)].avoided
+}
+
+// longestMatch returns the neighbour's longest prefix that contains address, or the zero Prefix. n may
+// be nil.
+func (n *neighbour) longestMatch(address netip.Addr) (longest netip.Prefix) {
+	if n == nil {
+		return longest
+	}
+	for prefix := range n.routes {
+		if prefix.Contains(address) && prefix.Bits() > longest.Bits() {
+			longest = prefix
 		}
 	}
-	return best
+	return longest
 }
 
 // routerRestart turns the router off without warning. It returns without sessions and routes.

@@ -9,6 +9,7 @@
 package checker
 
 import (
+	"fmt"
 	"math/bits"
 	"time"
 )
@@ -157,7 +158,7 @@ type Address struct {
 // A Route is the router's view of an address. The clients are spread over its next hops.
 type Route struct {
 	NextHops Set
-	Avoided  Set // the next hops whose route has the graceful shutdown community
+	Avoided  Set // the nodes whose route has the graceful shutdown community
 	Changes  int // how often the next hops have changed since the previous sample
 	Changed  Set // the nodes that those changes added or removed
 
@@ -169,6 +170,13 @@ type Route struct {
 type NodeCount struct {
 	Nodes    int
 	MoreThan bool // the condition gives only a lower bound
+}
+
+func (c NodeCount) String() string {
+	if c.MoreThan {
+		return fmt.Sprint("more than ", c.Nodes)
+	}
+	return fmt.Sprint(c.Nodes)
 }
 
 func (c NodeCount) matches(nodes int) bool {

@@ -147,7 +147,7 @@ func (o outage) describeRoute() string {
 	if slices.Contains(nextHopSymptoms, o.symptom) {
 		text += " " + o.names(o.node)
 	} else {
-		text += fmt.Sprintf(" (Announced is %t, and counts %+v)", o.state().Announced, o.route().Reported)
+		text += fmt.Sprintf(" (Announced is %t, and counts %s)", o.state().Announced, o.route().Reported)
 	}
 	return text + fmt.Sprintf(": the next hops are %s, and should be %s", o.names(o.route().NextHops), o.names(o.wantedNextHops()))
 }

@@ -1,0 +1,99 @@
+package checker
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// routedAtRest returns ten minutes in which nodes a and b advertise a Service with policy Local.
+func routedAtRest() *record {
+	r := atRest()
+	r.BGP, r.NoLayer2, r.Addresses, r.Moves = true, true, r.Addresses[:1], nil
+	r.during(0, time.Hour, func(s *Sample) {
+		s.Addresses[0] = Address{Local: true, Forwarders: a | b, Announced: true, Route: Route{ReadyPods: a | b}}
+	})
+	r.nextHops(a|b, 0, time.Hour)
+	return r
+}
+
+// nextHops replaces the next hops for a time. The condition follows at once.
+func (r *record) nextHops(hops Set, from, lasts time.Duration) {
+	r.during(from, from+lasts, func(s *Sample) {
+		address := &s.Addresses[0]
+		address.Route.NextHops, address.Route.Reported.Nodes, address.Announced = hops, hops.Len(), hops != 0
+	})
+}
+
+// drain drains node a from the first to the fifth minute.
+func (r *record) drain() {
+	r.fault(Drain, a, time.Minute, 4*time.Minute)
+	r.during(time.Minute, 5*time.Minute, func(s *Sample) { s.Drained = a })
+	r.nextHops(b, time.Minute, 4*time.Minute)
+}
+
+// powerOff turns node b off at 100 s, for a minute. It stays a next hop for the duration stale, and
+// is missing for the duration late after its return.
+func (r *record) powerOff(stale, late time.Duration) {
+	r.fault(PowerOff, b, 100*sec, time.Minute)
+	r.during(100*sec, 160*sec, func(s *Sample) { s.OnLAN, s.Running = a|c, a|c })
+	r.nextHops(a, 100*sec+stale, time.Minute-stale+late)
+}
+
+func TestCheckRoutes(t *testing.T) {
+	for name, test := range map[string]struct {
+		edit func(*record)
+		want []Symptom
+	}{
+		"at rest":                 {func(*record) {}, nil},
+		"a drain":                 {(*record).drain, nil},
+		"a dead node":             {func(r *record) { r.powerOff(10*sec, 5*sec) }, nil},
+		"its route stays":         {func(r *record) { r.powerOff(11*sec, 0) }, []Symptom{DeadNextHop}},
+		"its route returns late":  {func(r *record) { r.powerOff(9*sec, 7*sec) }, []Symptom{MissingNextHop}},
+		"a loss without a reason": {func(r *record) { r.nextHops(a, 100*sec, SampleInterval) }, []Symptom{MissingNextHop}},
+		"a flap between two samples": {func(r *record) {
+			r.Samples[1000].Addresses[0].Route.Changed = b
+		}, []Symptom{MissingNextHop}},
+		"a restart loses the route": {func(r *record) {
+			r.fault(Restart, b, 100*sec, 20*sec)
+			r.nextHops(a, 101*sec, 19*sec)
+		}, []Symptom{MissingNextHop}},
+		"a drained node advertises again": {func(r *record) {
+			r.drain()
+			r.fault(Restart, b, 100*sec, 20*sec)
+			r.nextHops(a|b, 101*sec, 19*sec)
+		}, []Symptom{ExtraNextHop}},
+		"a drain withdraws the only route": {func(r *record) {
+			r.drain()
+			r.during(0, time.Hour, func(s *Sample) { s.Addresses[0].Forwarders, s.Addresses[0].Route.ReadyPods = a, a })
+			r.nextHops(a, 0, time.Hour)
+			r.nextHops(0, time.Minute, 4*time.Minute)
+		}, []Symptom{MissingNextHop}},
+		"Announced is False": {func(r *record) {
+			r.during(100*sec, 101*sec, func(s *Sample) { s.Addresses[0].Announced = false })
+		}, []Symptom{WrongRouteStatus}},
+		"Announced counts too many": {func(r *record) {
+			r.during(100*sec, 101*sec, func(s *Sample) { s.Addresses[0].Route.Reported = NodeCount{2, true} })
+		}, []Symptom{WrongRouteCount}},
+	} {
+		r := routedAtRest()
+		test.edit(r)
+		var got []Symptom
+		findings := Check(&r.Run).Findings
+		for _, f := range findings {
+			got = append(got, f.Symptom)
+		}
+		if !slices.Equal(got, test.want) {
+			t.Errorf("%s: got %v, want %v", name, findings, test.want)
+		}
+	}
+}
+
+func TestOneFaultDuringADrainIsABugWithBGP(t *testing.T) {
+	r := routedAtRest()
+	r.drain()
+	r.fault(Restart, b, 100*sec, 20*sec)
+	if r.Bug(Finding{At: 110 * sec, Until: 110 * sec}) == "" {
+		t.Error("it counts as a rare combination")
+	}
+}
