@@ -155,7 +155,7 @@ soak-routers: ## Measure the table of routers and events in docs/bgp.md (root, s
 	@scripts/need soak
 	@$(SOAK) go test -v -count=1 -timeout 30m -run $(ROUTER_TABLE) ./pkg/announcer/speaker/bgp
 
-# The known-fault scenarios, an hour of fresh seeds, and a cluster of 500 members.
+# The known-fault scenarios, 80 minutes of fresh seeds, and a cluster of 500 members.
 .PHONY: soak-simulator
 soak-simulator:
 	@scripts/need soak
