@@ -19,6 +19,7 @@ type kubeVIPMode struct {
 	layer2, bgp bool
 	link        string   // kube-vip's interface setting, which may be "auto"
 	nodes       []string // node selectors; nil means all nodes
+	stays       bool     // kube-vip keeps serving its own class, so nothing is imported from it
 }
 
 // kubeVIPPods imports the environment of kube-vip's pods, and returns how they announce Services.
@@ -27,12 +28,14 @@ type kubeVIPMode struct {
 // of kube-vip.
 func (im *importer) kubeVIPPods(hasPools bool) kubeVIPMode {
 	var alike []kubeVIPWorkload
+	stays := false
 	for _, w := range im.kubeVIPWorkloads() {
 		im.kubeVIPControlPlane(w)
 		switch {
 		case !w.servesServices():
 			w.env.note("svc_enable", "is not true, so this kube-vip serves no Services and its settings are not imported")
 		case w.on("lb_class_only") && !hasPools:
+			stays = true
 			w.env.note("lb_class_only", "this kube-vip serves only its own class and has no pools, so its settings are not imported: keep it running for the Services of that class")
 		case len(alike) == 0 || w.sameSettings(alike[0]):
 			alike = append(alike, w)
@@ -41,7 +44,7 @@ func (im *importer) kubeVIPPods(hasPools bool) kubeVIPMode {
 		}
 	}
 	if len(alike) == 0 {
-		return kubeVIPMode{}
+		return kubeVIPMode{stays: stays}
 	}
 	if !slices.ContainsFunc(alike, func(w kubeVIPWorkload) bool { return w.spec != nil }) {
 		alike[0].env.note("", "a static pod has no node selector, so the configuration selects all nodes: add a nodeSelector if only some have its interface or BGP sessions")
@@ -113,6 +116,9 @@ func (im *importer) kubeVIPEnv(w kubeVIPWorkload, nodes []string) kubeVIPMode {
 // ConfigMap. links maps interface names to pool names. If no kube-vip pod was found, it assumes
 // layer 2 from all nodes.
 func (im *importer) kubeVIPAdvertisements(data *object, how kubeVIPMode, links map[string][]string) {
+	if how.stays {
+		return
+	}
 	if how.env == nil {
 		how.layer2 = true
 		report := data.note
