@@ -33,6 +33,9 @@ func TestPreviewNamesTheRouterOrInterfaceThatLosesAnAddress(t *testing.T) {
 	)
 	twoRouters := addPeer(otherPeer)
 	racks := replace(torPeer, strings.NewReplacer("name: tor", "name: tor, nodeSelector: name!=n3", "name: other", "name: other, nodeSelector: name=n3").Replace(torPeer+", "+otherPeer))
+	racksWithOneAddress := []string{racks[0], strings.Replace(racks[1], "192.0.2.2", "192.0.2.1", 1)}
+	peersOfOneRouter := []string{racks[0], strings.Replace(racksWithOneAddress[1], "64502", "64501", 1)}
+	withoutN3 := replace("pools: [public]", "pools: [public], nodeSelector: name!=n3")
 	publicOn := func(interfaces string) []string {
 		return replace("bgp: {}", "layer2: {interfaces: "+interfaces+"}", "layer2: {}", "layer2: {}, bgp: {}")
 	}
@@ -55,7 +58,10 @@ func TestPreviewNamesTheRouterOrInterfaceThatLosesAnAddress(t *testing.T) {
 			{"a deleted peer, without pods", twoRouters, replace(", "+otherPeer, ""), apiWithoutPods},
 			{"a peer that selects no node", twoRouters, replace("name: other", "name: other, nodeSelector: a=b"), nil},
 			{"the peer of the last node", racks, replace("64502", "64520"), nil},
-			{"an advertisement without the last node", racks, replace("pools: [public]", "pools: [public], nodeSelector: name!=n3"), nil},
+			{"an advertisement without the last node", racks, withoutN3, nil},
+		},
+		"; not checked: whether clients behind the router 192.0.2.1 (peer other)" + api: {
+			{"one of two routers with the same address", racksWithOneAddress, replace("64502", "64520"), nil},
 		},
 		onVLAN40: {
 			{"another VLAN", publicOn("[vlan40]"), replace("vlan40", "vlan41"), vlans},
@@ -79,6 +85,9 @@ func TestPreviewNamesTheRouterOrInterfaceThatLosesAnAddress(t *testing.T) {
 			{"a peer without a route", slices.Concat(twoRouters, routeKey("peers: [tor]")), replace("64502", "64520"), nil},
 			{"the peer of a node without a pod", racks, replace("64502", "64520"), apiIsLocal},
 			{"fewer nodes for a peer", twoRouters, replace("name: other", "name: other, nodeSelector: name=n3"), nil},
+			{"one of two peers for the same router", peersOfOneRouter, withoutN3, nil},
+			{"any external AS", twoRouters, replace("64502", "external"), nil},
+			{"the AS of an external router", addPeer("{name: other, address: 192.0.2.2, asn: external}"), replace("external", "64501"), nil},
 			{"a wider pattern", publicOn("[vlan40]"), replace("vlan40", "'vlan4*'"), vlans},
 			{"another interface in the same subnet", publicOn("[vlan20]"), replace("vlan20", "br0"), bridgeInVLAN20},
 		},

@@ -137,9 +137,9 @@ func (r routerComparison) lost(address netip.Addr) []string {
 		return lost
 	}
 	remaining := r.after.routers(address)
-	for id, peer := range r.before.routers(address) {
-		if remaining[id] == "" {
-			lost = append(lost, fmt.Sprintf("%s (peer %s)", id.router, peer))
+	for _, p := range r.before.routers(address) {
+		if !includesRouter(remaining, p) {
+			lost = append(lost, fmt.Sprintf("%s (peer %s)", p.Router(), p.Name))
 		}
 	}
 	r.known[class] = lost
@@ -162,12 +162,8 @@ func (v routerView) class(address netip.Addr) string {
 	return key
 }
 
-// A routerID identifies a router, whatever the names of its peers are.
-type routerID struct{ router, vrf string }
-
-// routers returns the routers that get a route to address by a working session, each with the name
-// of its peer.
-func (v routerView) routers(address netip.Addr) map[routerID]string {
+// routers returns one peer for each router that gets a route to address by a working session.
+func (v routerView) routers(address netip.Addr) (peers []config.Peer) {
 	s := v.snapshot
 	s.Services = v.holders[address]
 	reached := map[string]bool{}
@@ -176,11 +172,19 @@ func (v routerView) routers(address netip.Addr) map[routerID]string {
 			reached[peer] = reached[peer] || v.working[a.Node][sessionKey{peer, config.FamilyOf(address)}]
 		}
 	}
-	out := map[routerID]string{}
 	for _, p := range s.Config.BGP.Peers {
-		if reached[p.Name] {
-			out[routerID{p.Router(), p.VRF}] = p.Name
+		if reached[p.Name] && !includesRouter(peers, p) {
+			peers = append(peers, p)
 		}
 	}
-	return out
+	return peers
+}
+
+// includesRouter reports whether one of peers has the same router as p, whatever its name is. The
+// routers of several racks may have the same address or interface, and differ only in their AS.
+func includesRouter(peers []config.Peer, p config.Peer) bool {
+	return slices.ContainsFunc(peers, func(other config.Peer) bool {
+		mayBeSameAS := other.ASN == p.ASN || other.ASN == 0 || p.ASN == 0
+		return other.Router() == p.Router() && other.VRF == p.VRF && mayBeSameAS
+	})
 }
