@@ -36,7 +36,7 @@ func (s *sidecarState) portHint(p config.Peer) string {
 	case frr.NeedsPort(p):
 		return "this peer needs port 179, which FRR opens only when it starts: " + restartPod
 	}
-	return "if only the router may open the session, set passive: true"
+	return "if only the router may open the session, set passive: true, unless Calico's BGP or kube-router needs port 179 on this node"
 }
 
 // advertisementProblem describes the router advertisements that the sidecar sends because of p,
