@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/preview"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/placement"
@@ -167,7 +168,7 @@ func (c Change) apply(s plan.Snapshot) (plan.Snapshot, error) {
 	for _, node := range c.Lose {
 		s = plan.Lose(s, node)
 	}
-	return s, nil
+	return reports.WithoutPodsOn(s, c.Lose...), nil
 }
 
 // loadAfter parses document as the successor of the active configuration. Pools with hostParts keep

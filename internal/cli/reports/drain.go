@@ -32,6 +32,20 @@ func AfterDrain(s plan.Snapshot, nodes ...string) plan.Snapshot {
 	return s
 }
 
+// WithoutPodsOn returns a copy of s in which the pods on nodes are not ready, as the controller marks
+// the pods of dead nodes. Like the controller, it spares the last ready pods of a Service.
+func WithoutPodsOn(s plan.Snapshot, nodes ...string) plan.Snapshot {
+	s.Services = slices.Clone(s.Services)
+	for i := range s.Services {
+		endpoints := &s.Services[i].Endpoints
+		others := slices.DeleteFunc(slices.Clone(endpoints.Ready), func(node string) bool { return slices.Contains(nodes, node) })
+		if len(others) > 0 {
+			endpoints.Ready = others
+		}
+	}
+	return s
+}
+
 // Prefixes is a set of BGP routes.
 type Prefixes map[netip.Prefix]bool
 
