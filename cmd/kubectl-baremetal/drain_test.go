@@ -160,13 +160,23 @@ func TestDrainWarnsIfTheOtherPodsNodeHasNoAnnouncer(t *testing.T) {
 			})
 			want := []string{"!" + warning}
 			if c.warns {
-				want = []string{warning, "no announcer is running on n3", "!the drain withdraws the last BGP route"}
+				want = []string{warning, "the announcer on n3 is not running or is unreachable", "!the drain withdraws the last BGP route"}
 			}
 			for _, flags := range []string{"--dry-run", "--force --wait=false"} {
 				says(t, flagsFor(t, p), "drain n2 "+flags, append(want, "error: <nil>")...)
 			}
+			says(t, flagsFor(t, p), "drain n2 --wait=false", want...) // also if it refuses
 		})
 	}
+}
+
+// The dead node's pod is marked not ready within seconds, and the drained node then takes the route.
+func TestSimulatedFailureLeavesTheRouteToADrainedNode(t *testing.T) {
+	p := routedSolo(t, false, func(s *plan.Snapshot) {
+		drainN2(s)
+		s.Services[1].Endpoints.Ready = []string{"n2", "n3"}
+	})
+	says(t, flagsFor(t, p), "simulate --lose n3", "192.0.2.101 n3 n2 1 shop/s1")
 }
 
 func TestDrainOfANodeWithoutAnAnnouncer(t *testing.T) {

@@ -182,6 +182,7 @@ func dryRunDrain(ctx context.Context, c *cluster.Cluster, node string, w io.Writ
 func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kubeclient.Client, node string, w io.Writer) error {
 	announcers := c.ReadReports(ctx)
 	if err := refuseLastSession(announcers.Plan, node); err != nil && !o.force {
+		warnOfMissingAnnouncers(reports.AfterDrain(announcers.Snapshot, node), node, w)
 		return err
 	}
 	if err := annotate(ctx, client, node, "true"); err != nil {

@@ -88,32 +88,18 @@ func warnOfLostRoutes(s plan.Snapshot, node string, w io.Writer) {
 }
 
 // warnOfMissingAnnouncers prints and returns the Local Services whose route the drained node leaves to
-// a node that has a ready pod, but no running announcer. s must show the node as drained.
+// a node that has a ready pod, but no active announcer. s must show the node as drained.
 func warnOfMissingAnnouncers(s plan.Snapshot, node string, w io.Writer) (services []string) {
-	running := plan.MemberNames(s.Members, func(m *plan.Member) bool { return !m.Away && !m.Passive && !m.Ending && !m.Stopped })
-	isMissing := func(node string) bool { return !running[node] }
-	withoutTheirPods := s
-	withoutTheirPods.Services = slices.Clone(s.Services)
-	for i := range withoutTheirPods.Services {
-		endpoints := &withoutTheirPods.Services[i].Endpoints
-		if slices.Contains(endpoints.Ready, node) {
-			endpoints.Ready = slices.DeleteFunc(slices.Clone(endpoints.Ready), isMissing)
-		}
+	unknown := plan.NodesWithUnknownRoutes(s)
+	if len(unknown) == 0 {
+		return nil
 	}
-	services = losingRoutes(withoutTheirPods, s)
+	services = losingRoutes(reports.WithoutPodsOn(s, unknown...), s)
 	if len(services) == 0 {
 		return nil
 	}
-	var pods []string
-	for _, svc := range s.Services {
-		if slices.Contains(services, svc.Namespace+"/"+svc.Name) {
-			pods = append(pods, svc.Endpoints.Ready...)
-		}
-	}
-	slices.Sort(pods)
-	missing := slices.DeleteFunc(slices.Compact(pods), func(node string) bool { return running[node] })
-	text := fmt.Sprintf("%s may have no BGP route: a drained node leaves the route to another node with a ready pod, "+
-		"but no announcer is running on %s. Start that announcer, or undrain this node", output.List(services), output.ShortList(missing))
+	text := fmt.Sprintf("%s may have no BGP route: a drained node leaves the route to another node with a ready pod, but the announcer "+
+		"on %s is not running or is unreachable. Repair that announcer, or keep this node undrained", output.List(services), output.ShortList(unknown))
 	fmt.Fprintf(w, "node %s: %s\n", node, sanitize.Line(text))
 	return services
 }

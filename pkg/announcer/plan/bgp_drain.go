@@ -43,6 +43,21 @@ func (v *view) hasUnknownRoutes(n *node) bool {
 	return n.filterByObject(v.config.ExcludeLabel, v.rules) == ""
 }
 
+// NodesWithUnknownRoutes returns the sorted names of the undrained nodes that should advertise by BGP,
+// but whose announcer is unreachable, stopping, down or starting. Drained nodes do not advertise in
+// their place.
+func NodesWithUnknownRoutes(s Snapshot) (names []string) {
+	v := newEmptyView(s, 0)
+	for _, byFamily := range v.unknownBGPNodes {
+		for _, indices := range byFamily {
+			for _, index := range indices {
+				names = append(names, v.names[index])
+			}
+		}
+	}
+	return sortedUnique(names)
+}
+
 // anyCouldServe reports whether one of the nodes at indices has a ready pod of Service h or, for policy
 // Cluster, is Ready. Kubernetes clears both once a node is dead.
 func (v *view) anyCouldServe(indices []int, h holder) bool {
