@@ -22,10 +22,11 @@ var known = []Fault{
 	{
 		Name: "drained-node-does-not-cover", Test: ScenarioTest,
 		When: "With BGP, a Service with `externalTrafficPolicy: Local` has ready pods only on drained nodes and on nodes that " +
-			"are dead or run no announcer.",
+			"are dead or run no announcer, for example just after a reboot. A shared IP or an aggregate is also affected if " +
+			"such a node could advertise it for another Service.",
 		What: "A drained node cannot tell whether the other node's route is gone, so it does not advertise the IP. The Service " +
-			"is unreachable until that announcer is back or its node's pod is marked not ready. Undrain the node, or start a pod " +
-			"on another node.",
+			"is unreachable until that announcer is back or its node's pod is marked not ready. If the other Service has the " +
+			"policy Cluster, the Node must be NotReady instead. Undrain the node, or start a pod on another node.",
 	},
 	{
 		Name: "cordoned-node-advertises-again", Test: ScenarioTest,
@@ -33,6 +34,13 @@ var known = []Fault{
 			"restarts on the only other node that advertises an IP.",
 		What: "The node advertises the IP again until it reaches that announcer, which can reset connections. " +
 			"`kubectl baremetal drain` prevents that.",
+	},
+	{
+		Name: "cordoned-node-ignores-sessions", Test: ScenarioTest,
+		When: "With BGP, a node is drained by `drainOnCordon`, or is about to be removed. The only other node that could " +
+			"advertise an IP loses its sessions, but not its gossip.",
+		What: "The first node does not take over. The IP is unreachable, or reported as such, until a session is back or the " +
+			"first node is uncordoned.",
 	},
 	{
 		Name: "drained-node-connects-first", Test: ScenarioTest,
@@ -43,15 +51,16 @@ var known = []Fault{
 	},
 	{
 		Name: "routes-miss-a-change", Test: ScenarioTest,
-		When: "With BGP, a pod of a Local Service moves, or a node is drained or undrained, while that node cannot reach the API server.",
+		When: "With BGP, a node cannot reach the API server. Meanwhile it is drained or undrained, or a pod of a Local Service " +
+			"moves or changes its readiness.",
 		What: "The node keeps its routes as they are until it has read the change, up to 20 s after the API server is reachable " +
 			"again. If its pod is gone, its share of the requests fails.",
 	},
 	{
-		Name: "route-behind-blocked-gossip", Test: ScenarioTest,
-		When: "With BGP, a firewall blocks the gossip of the only node that advertises an IP, such as the node with a Local " +
-			"Service's only pod.",
-		What: "The IP stays reachable, but `Announced` turns False until the gossip works again.",
+		Name: "route-of-missing-announcer", Test: ScenarioTest,
+		When: "With BGP, only one node advertises an IP, as for a Local Service with one pod. A firewall blocks that node's " +
+			"gossip, or either node's in a cluster of two. With `membership.standIn: 0s`, a restart of its announcer is enough.",
+		What: "The IP stays reachable, but `Announced` turns False until the announcers are in contact again.",
 	},
 	{
 		Name: "route-without-management-link", Test: ScenarioTest,

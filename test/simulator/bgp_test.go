@@ -34,7 +34,7 @@ func TestEachFaultWithBGPAndDrainOnCordon(t *testing.T) {
 	if !promises.Soak() {
 		t.Skip("repeats TestEachFaultWithBGP: set CCM_SOAK=1")
 	}
-	eachFaultWithBGP(t, layout{protocols: onlyBGP, workers: 3, gateway: true, drainOnCordon: true})
+	eachFaultWithBGP(t, layout{protocols: onlyBGP, workers: 3, secondLink: true, gateway: true, drainOnCordon: true})
 }
 
 func eachFaultWithBGP(t *testing.T, l layout) {

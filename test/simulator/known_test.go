@@ -95,6 +95,13 @@ var faultScenarios = map[string]faultScenario{
 		},
 	},
 
+	"cordoned-node-ignores-sessions": {
+		layout: layout{protocols: onlyBGP, workers: 3, secondLink: true, gateway: true, drainOnCordon: true},
+		plot: func(c *cluster) episode {
+			return episode{spans: []span{{cordon(c, c.nodes[0], nil), 0, 70 * sec}, {serviceLinkDeaf(c, c.nodes[1], nil), 15 * sec, 55 * sec}}}
+		},
+	},
+
 	// The condition is written 10 s after the drain has begun.
 	"change-meets-condition-write": {
 		layout: routedLayout,
@@ -117,7 +124,7 @@ var faultScenarios = map[string]faultScenario{
 		},
 	},
 
-	"route-behind-blocked-gossip": {
+	"route-of-missing-announcer": {
 		layout: routedLayout,
 		plot: func(c *cluster) episode {
 			return episode{spans: []span{{c.endpointsOn(c.nodes[:1]), 0, 80 * sec}, {blockGossip(c, c.nodes[0], nil), 15 * sec, 70 * sec}}}

@@ -157,7 +157,8 @@ func (s *session) later(d time.Duration, do func()) {
 	})
 }
 
-// receive handles the complete messages that have arrived, and then the end of the connection.
+// receive handles the messages that have arrived, and then the end of the connection. The model never
+// splits a message.
 func (s *session) receive() {
 	for s.session == s {
 		unread := s.conn.unread.Bytes()
@@ -199,7 +200,7 @@ func (s *session) open(theirs *wire.BGPOpen) {
 	s.hold = min(routerHoldTime, time.Duration(theirs.HoldTime)*time.Second)
 	for _, parameter := range theirs.OptParams {
 		for _, capability := range parameter.(*wire.OptionParameterCapability).Capability {
-			if restart, ok := capability.(*wire.CapGracefulRestart); ok {
+			if restart, ok := capability.(*wire.CapGracefulRestart); ok && keepsForwarding(restart) {
 				s.restart = time.Duration(restart.Time) * time.Second
 			}
 		}
@@ -213,6 +214,13 @@ func (s *session) open(theirs *wire.BGPOpen) {
 	s.send(ours)
 	s.keepAlive()
 	s.checkHoldTimer()
+}
+
+// keepsForwarding reports whether a capability asks the router to retain routes, with the Forwarding
+// State bit. A simulated session has only one family.
+func keepsForwarding(c *wire.CapGracefulRestart) bool {
+	const forwardingState = 0x80
+	return len(c.Tuples) == 1 && c.Tuples[0].Flags&forwardingState != 0
 }
 
 func (s *session) send(m *wire.BGPMessage) {

@@ -14,6 +14,7 @@ const (
 	restartTime       = 30 * time.Second // the same for an announcer that was stopped
 	leavePause        = 3 * time.Second  // between the graceful shutdown community and the withdrawal
 	proxyFails        = 15 * time.Second // until a node with an unhealthy kube-proxy ranks lower
+	networkFails      = time.Minute      // the same for NetworkUnavailable
 	noSessionAfter    = 10 * time.Second // until a node that has lost its sessions gossips that
 
 	// sessionLossReported is how long a node takes to notice a silent router, and to gossip that it has
@@ -22,6 +23,9 @@ const (
 
 	// reactionTime is how long announcers take to act on a change that they have received.
 	reactionTime = 500 * time.Millisecond
+
+	// startupTime is how long an announcer takes from reading the cluster to its first BGP session.
+	startupTime = time.Second
 
 	// A change must last before Announced shows it.
 	failureDelay = 3 * time.Second
@@ -62,7 +66,7 @@ var admittedRoutes = []exemption{
 	{ // A session that has ended returns soon after the fault.
 		name: "routes-return", page: "docs/promises.md#when-something-is-wrong",
 		allows: allowances{MissingNextHop: whileItLasts}, after: promises.RoutesReturn.Figure,
-		covers: func(o outage, f Fault) bool { return o.hits(f) && o.mayHaveEndedSession(f) },
+		covers: func(o outage, f Fault) bool { return o.hits(f) && o.mayDelayRoute(f) },
 	},
 	{ // An announcer that is stopped withdraws its routes if its node may be shutting down.
 		name: "no-graceful-restart", page: "docs/promises.md#during-maintenance",
@@ -88,12 +92,22 @@ var admittedRoutes = []exemption{
 	{ // An unhealthy node leaves its routes to any healthy node, even to a drained one.
 		name: "unhealthy-node", page: "docs/reference/failover.md#unhealthy-nodes",
 		allows: allowances{MissingNextHop: whileItLasts}, after: proxyClears,
-		covers: func(o outage, f Fault) bool { return o.hits(f) && o.makesUnhealthy(f) },
+		covers: func(o outage, f Fault) bool {
+			othersAdvertise := o.within(regroupTimeout, func(p place) bool { return p.route().NextHops&^o.node != 0 })
+			return o.hits(f) && o.makesUnhealthy(f) && othersAdvertise
+		},
 	},
 	{ // A leaving node takes over once it has detected that no better node is left.
 		name: "last-resort-takes-over", page: "docs/bgp.md#when-a-node-leaves",
 		allows: allowances{MissingNextHop: byGossip},
-		covers: func(o outage, f Fault) bool { return o.now().Leaving.Meets(o.node) && f.disturbs() && o.outrankedBy(f) },
+		covers: func(o outage, f Fault) bool { return o.isOnlyLeaving() && f.hidesAnnouncer() && o.outrankedBy(f) },
+	},
+	{ // A drained node takes over once the better nodes have reported that they have no session.
+		name: "drained-node-takes-over", page: "docs/bgp.md#when-a-node-leaves",
+		allows: allowances{MissingNextHop: sessionLossReported + reactionTime}, after: promises.RoutesReturn.Figure,
+		covers: func(o outage, f Fault) bool {
+			return o.now().Drained.Meets(o.node) && f.cutsOnlyRouter() && o.outrankedBy(f)
+		},
 	},
 	{ // A last resort withdraws once it has learnt that a better node is back.
 		name: "better-node-returns", page: "docs/bgp.md#when-a-node-leaves",
@@ -104,7 +118,7 @@ var admittedRoutes = []exemption{
 		name: "route-condition-delay", page: "docs/bgp.md#service-status",
 		allows: allowances{WrongRouteStatus: failureDelay + regroupTimeout, WrongRouteCount: countDelay + regroupTimeout},
 		after:  proxyClears + countDelay, eachOutage: true,
-		covers: func(outage, Fault) bool { return true },
+		covers: func(o outage, _ Fault) bool { return o.followsChange() },
 	},
 	{ // A node needs time to notice that its session has ended.
 		name: "session-loss", page: "docs/bgp.md#service-status",
@@ -127,6 +141,8 @@ var admittedRoutes = []exemption{
 	{ // The condition counts only the announcers that its writer can reach.
 		name: "count-by-gossip", page: "docs/bgp.md#service-status",
 		allows: allowances{WrongRouteCount: whileItLasts}, after: restartTime,
-		covers: func(_ outage, f Fault) bool { return f.disturbs() },
+		covers: func(o outage, f Fault) bool {
+			return f.hidesAnnouncer() && !o.route().Reported.MoreThan && o.route().Reported.Nodes < o.route().NextHops.Len()
+		},
 	},
 }

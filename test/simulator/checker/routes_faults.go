@@ -8,9 +8,17 @@ import (
 // This file relates faults to the symptoms of BGP.
 
 // cutsRouter reports whether no packet passes between the router and the nodes that the fault hits.
-func (f Fault) cutsRouter() bool {
-	return f.silences() || f.is(ServiceLinkDown, ServiceLinkDeaf, RouterRestart)
-}
+func (f Fault) cutsRouter() bool { return f.silences() || f.cutsOnlyRouter() }
+
+// cutsOnlyRouter is like cutsRouter, but requires that the gossip still works.
+func (f Fault) cutsOnlyRouter() bool { return f.is(ServiceLinkDown, ServiceLinkDeaf, RouterRestart) }
+
+// hidesAnnouncer reports whether other announcers lose contact with the announcers that the fault hits.
+func (f Fault) hidesAnnouncer() bool { return f.silences() || f.endsAnnouncer() || f.cutsGossip() }
+
+// isOnlyLeaving reports whether the node that the symptom is about is leaving, but lacks the drain
+// annotation.
+func (o outage) isOnlyLeaving() bool { return (o.now().Leaving &^ o.now().Drained).Meets(o.node) }
 
 // hits reports whether f hits the node that the symptom is about.
 func (o outage) hits(f Fault) bool { return f.Hits.Meets(o.node) }
@@ -31,11 +39,13 @@ func (o outage) followsShutdown(f Fault) bool {
 	return f.is(PowerOff) && slices.ContainsFunc(o.Faults, func(first Fault) bool { return first.is(Shutdown) && first.sameEvent(f) })
 }
 
-// mayHaveEndedSession reports whether f has lasted long enough for the router to drop the routes of the
-// nodes that it hits.
-func (o outage) mayHaveEndedSession(f Fault) bool {
+// mayDelayRoute reports whether f can keep the route of a node that it hits from the router: either the
+// node had no route yet, or f has lasted long enough for the router to drop it.
+func (o outage) mayDelayRoute(f Fault) bool {
 	lasted := min(o.at(), f.Until) - f.From
 	switch {
+	case !o.ago(o.at() - f.From).route().NextHops.Meets(o.node):
+		return f.cutsRouter() || f.endsProcess() || f.is(Stall)
 	case f.is(PowerOff, Shutdown, KubernetesDies, RouterRestart):
 		return true
 	case f.cutsRouter():
@@ -44,7 +54,7 @@ func (o outage) mayHaveEndedSession(f Fault) bool {
 	case f.is(Stall):
 		return lasted >= holdTime-keepaliveInterval
 	case f.is(Crash):
-		return lasted >= crashRestartTime
+		return lasted >= crashRestartTime-startupTime
 	case f.is(Restart):
 		return lasted >= restartTime
 	}
@@ -64,7 +74,11 @@ func (o outage) mayBeShuttingDown(f Fault) bool {
 // makesUnhealthy reports whether f may have lowered the rank of the nodes that it hits by now.
 func (o outage) makesUnhealthy(f Fault) bool {
 	lasted := min(o.at(), f.Until) - f.From
-	return f.is(ProxyUnhealthy) && lasted >= proxyFails-5*time.Second || f.is(NoNetwork) && o.at() <= f.Until+reactionTime
+	if f.is(NoNetwork) {
+		hadNoRoute := o.ago(o.at()-f.From).route().NextHops&o.node == 0
+		return (lasted >= networkFails || hadNoRoute) && o.at() <= f.Until+reactionTime
+	}
+	return f.is(ProxyUnhealthy) && lasted >= proxyFails
 }
 
 // coveredForOthers reports whether the extra next hop was needed just before the symptom began: it had
@@ -80,4 +94,25 @@ func (o outage) beganWithWrite() bool {
 	before := first.ago(SampleInterval)
 	written := first.state().Announced != before.state().Announced || first.route().Reported != before.route().Reported
 	return written && first.route().Changed|before.route().Changed != 0
+}
+
+// followsChange reports whether anything that the condition depends on changed just before the symptom
+// began: the next hops, the ready pods, or which announcers can reach each other and the API server.
+func (o outage) followsChange() bool {
+	now, route := o.first().now(), o.first().route()
+	return o.first().within(countDelay+regroupTimeout, func(p place) bool {
+		s := p.now()
+		announcersDiffer := s.Running != now.Running || s.Gossip != now.Gossip || s.API&^s.Behind != now.API&^now.Behind
+		return p.route().Changes > 0 || p.route().ReadyPods != route.ReadyPods || announcersDiffer
+	})
+}
+
+// seesBetterNode reports whether the node that the symptom is about can gossip with a node that has a
+// better rank and could serve the address.
+func (p place) seesBetterNode() bool {
+	better, _ := p.outranking()
+	for i := range p.node.all {
+		better &= p.now().Gossip[i]
+	}
+	return better.Meets(p.routable() & p.now().Running)
 }

@@ -9,14 +9,25 @@ var knownRouteFaults = []exemption{
 		allows: allowances{MissingNextHop: whileItLasts}, after: promises.RoutesReturn.Figure,
 		covers: func(o outage, f Fault) bool {
 			hasReadyPod := o.within(reactionTime, func(p place) bool { return (p.route().ReadyPods &^ p.now().Drained).Meets(f.Hits) })
-			return o.now().Drained.Meets(o.node) && f.disturbs() && hasReadyPod
+			return o.now().Drained.Meets(o.node) && f.hidesAnnouncer() && hasReadyPod
 		},
 	},
 	{
 		name: "cordoned-node-advertises-again", known: true,
 		allows: allowances{ExtraNextHop: whileItLasts}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool {
-			return (o.now().Leaving &^ o.now().Drained).Meets(o.node) && f.disturbs() && (o.hits(f) || o.outrankedBy(f))
+			isAlone := o.within(regroupTimeout, func(p place) bool { return !p.seesBetterNode() })
+			return o.isOnlyLeaving() && f.hidesAnnouncer() && isAlone
+		},
+	},
+	{
+		name: "cordoned-node-ignores-sessions", known: true,
+		allows: allowances{MissingNextHop: whileItLasts, WrongRouteStatus: whileItLasts}, after: promises.RoutesReturn.Figure,
+		covers: func(o outage, f Fault) bool {
+			if o.symptom == WrongRouteStatus {
+				return f.cutsOnlyRouter() && !o.state().Announced && o.route().NextHops&^(o.now().Leaving&o.route().Avoided) == 0
+			}
+			return o.isOnlyLeaving() && f.cutsOnlyRouter() && o.outrankedBy(f)
 		},
 	},
 	{ // The other nodes have not gossiped yet that their sessions are back.
@@ -35,10 +46,11 @@ var knownRouteFaults = []exemption{
 		},
 	},
 	{
-		name: "route-behind-blocked-gossip", known: true,
+		name: "route-of-missing-announcer", known: true,
 		allows: allowances{WrongRouteStatus: whileItLasts}, after: restartTime,
 		covers: func(o outage, f Fault) bool {
-			return f.cutsGossip() && !o.state().Announced && (o.route().NextHops&^f.Hits == 0 || o.Announcers.Len() == 2)
+			unseen := f.cutsGossip() || f.endsProcess() && o.StandIn == 0
+			return unseen && !o.state().Announced && (o.route().NextHops&^f.Hits == 0 || o.Announcers.Len() == 2)
 		},
 	},
 	{
