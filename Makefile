@@ -89,7 +89,7 @@ test: ## Run the unit tests, the simulator's single faults and one real cluster 
 	@scripts/test basic
 
 .PHONY: check
-check: ## Run the rest of CI, in stages (root, half an hour once compiled)
+check: ## Run the rest of CI, in stages (root, under an hour once compiled)
 	@scripts/need check
 	@scripts/test check
 
