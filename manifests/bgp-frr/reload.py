@@ -61,6 +61,7 @@ NO_ADVERTISEMENTS = "! no peer needs router advertisements"
 # FRR sends IPv6 router advertisements towards each neighbour with an extended next hop, which makes the node a default
 # router of that LAN. This setting prevents that. Some releases lack it, such as 8.4.4.
 NO_AUTO_RA = "no bgp ipv6-auto-ra"
+EXTENDED_NEXT_HOP = "capability extended-nexthop"
 
 ROUTER = re.compile(r"^router bgp \d+(?: vrf (\S+))?$", re.MULTILINE)
 OURS = re.compile(r"bgp route-map delay-timer |bfd$|route-map ccm-|router bgp ")
@@ -283,8 +284,13 @@ def can_stop_advertisements() -> bool:
 
 
 def without_advertisements(text: str) -> str:
-    """Returns the configuration with NO_AUTO_RA ahead of all neighbours. The setting does not stop advertisements that
-    have begun."""
+    """Returns the configuration with NO_AUTO_RA ahead of all neighbours, if FRR would otherwise send advertisements that
+    no peer needs. The setting does not stop advertisements that have begun."""
+    if EXTENDED_NEXT_HOP not in text or NO_ADVERTISEMENTS not in text.splitlines() or not can_stop_advertisements():
+        return text
+    _, current, _ = vtysh("-d", "bgpd", "-c", "show running-config")
+    if NO_AUTO_RA in current.splitlines():  # FRR on the host has it globally, and then never shows it for a VRF
+        return text
     return ROUTER.sub(r"\g<0>\n " + NO_AUTO_RA, text)
 
 
@@ -411,8 +417,7 @@ class Follower:
         waits = unready()
         if waits:
             return "FRR is not ready: " + waits
-        if NO_ADVERTISEMENTS in text.splitlines() and can_stop_advertisements():
-            text = without_advertisements(text)
+        text = without_advertisements(text)
         error = self.sidecar.prepare(text) if self.sidecar else ""
         return apply(text) or error
 
@@ -512,7 +517,7 @@ class Sidecar:
     def prepare(self, text: str) -> str:
         """Prepares zebra for a configuration that is about to be applied. Returns an error message, or "" on success."""
         self.configured = True
-        starts_advertisements = "capability extended-nexthop" in text and NO_AUTO_RA not in text
+        starts_advertisements = EXTENDED_NEXT_HOP in text and NO_AUTO_RA not in text
         if starts_advertisements and self.advertisements == "off":
             self.advertisements = "on" if can_stop_advertisements() else "forced"
         # Before FRR 9.1, a router behind the default route is unreachable unless these settings are on.

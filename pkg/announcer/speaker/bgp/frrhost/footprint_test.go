@@ -253,3 +253,17 @@ func TestAdvertisementsThatOutlastAnUnnumberedPeerAreReported(t *testing.T) {
 		return nil
 	})
 }
+
+// FRR omits a setting from a VRF's configuration if the same setting is global.
+func TestFRROnTheHostMayTurnAdvertisementsOffGlobally(t *testing.T) {
+	t.Parallel()
+	wire.Need(t, filepath.Join(later, "bgpd"))
+	l := newLAN(t, later)
+	l.router.frr(routerWith(acceptsIPv4OverIPv6...))
+	l.node.frr("")
+	l.node.vtysh("configure", "no bgp ipv6-auto-ra")
+	l.node.reloader()
+	s, _ := l.node.speaker()
+	s.Set(loadPeerings(t, ipv4OverIPv6))
+	l.node.waitPeer(s, "tor", 1)
+}
