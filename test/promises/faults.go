@@ -233,6 +233,12 @@ var known = []Fault{
 		What: "Only gossip detects the second partition, so both sides announce the IPs for about 3 s.",
 	},
 	{
+		Name: "two-faults-with-bgp", Test: "test/simulator TestRandomBGPFaults", Combined: true,
+		When: "With BGP, two failures occur within 30 s of each other.",
+		What: "The timers can add up, so the routes and `Announced` can be wrong for an extra 10 s per failure. For example, a " +
+			"node waits longer before it reconnects if its last session was short.",
+	},
+	{
 		Name: "late-write-of-a-sharer", Combined: true,
 		When: "The controller's leader freezes, and its status update arrives after the new leader has allocated the same IP " +
 			"to another Service. One of the two Services has a sharing key, and their ports differ.",

@@ -154,6 +154,14 @@ var admitted = []exemption{
 		allows: allowances{Unreachable: promises.SysctlStopsForwarding.Figure, Moved: times(1)}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool { return f.is(ForwardingOff) && o.touches(f) },
 	},
+	{ // The only other candidate may still be NotForwarding, and so is no healthier.
+		name: "no-healthier-node", page: "docs/failover.md#when-a-node-is-up-but-does-not-forward",
+		allows: allowances{Unreachable: whileItLasts},
+		covers: func(o outage, f Fault) bool {
+			reported := func(other Fault) bool { return other.is(DropForwarded) && other.Hits == o.candidates() }
+			return f.is(ForwardingOff) && o.touches(f) && o.lately(notForwardingPenalty, reported)
+		},
+	},
 	{ // The TCP probes of two other nodes fail through the owner.
 		name: "not-forwarding", page: "docs/reference/failover.md#a-node-that-does-not-forward",
 		allows: allowances{Unreachable: promises.OwnerStopsForwarding.Figure, Moved: times(1)}, after: regroupTimeout, long: true,

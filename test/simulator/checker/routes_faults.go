@@ -116,3 +116,9 @@ func (p place) seesBetterNode() bool {
 	}
 	return better.Meets(p.routable() & p.now().Running)
 }
+
+// recentFaults counts the faults that are active, or ended at most restartTime ago. Drains and cordons
+// are no faults.
+func (o outage) recentFaults() int {
+	return o.countEvents(func(f Fault) bool { return f.From <= o.at() && o.at() <= f.Until+restartTime && !f.is(Drain, Cordon) })
+}

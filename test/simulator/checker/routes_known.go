@@ -64,4 +64,10 @@ var knownRouteFaults = []exemption{
 		allows: allowances{DeadNextHop: whileItLasts},
 		covers: func(o outage, f Fault) bool { return f.is(ManagementLinkDown) && !o.state().Local && o.hits(f) },
 	},
+	{
+		name: "two-faults-with-bgp", known: true,
+		allows: allowances{DeadNextHop: atOnce, MissingNextHop: atOnce, ExtraNextHop: atOnce, WrongRouteStatus: atOnce, WrongRouteCount: atOnce},
+		after:  restartTime,
+		covers: func(o outage, f Fault) bool { return !f.is(Drain, Cordon) && o.recentFaults() >= 2 },
+	},
 }
