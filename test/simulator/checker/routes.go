@@ -50,7 +50,8 @@ func (p place) hasRouteSymptom(s Symptom) bool {
 	case MissingNextHop:
 		return !(r.NextHops &^ r.Changed).Meets(p.node) && p.wantedNextHops().Meets(p.node)
 	case ExtraNextHop:
-		return (r.NextHops | r.Changed).Meets(p.node) && p.isRedundant()
+		// An avoided route comes and goes only because a better next hop does, which is checked separately.
+		return (r.NextHops | r.Changed&^r.Avoided).Meets(p.node) && p.isRedundant()
 	case WrongRouteStatus:
 		return p.routeStatusIsWrong()
 	case WrongRouteCount:
@@ -133,10 +134,10 @@ func (p place) routeStatusIsWrong() bool {
 }
 
 // routeCountIsWrong reports whether Announced is True, but counts another number of nodes than the
-// router has next hops.
+// router has next hops. A minority may write its own count, or none.
 func (p place) routeCountIsWrong() bool {
 	r := p.route()
-	if p.at() < startupPeriod+countDelay || !p.allCanWrite() {
+	if p.at() < startupPeriod+countDelay || !p.allCanWrite() || !p.inMajority(p.now().Running) {
 		return false
 	}
 	return p.state().Announced && r.NextHops != 0 && !r.Reported.matches(r.NextHops.Len())

@@ -51,6 +51,15 @@ var admittedRoutes = []exemption{
 			return o.hits(f) && f.is(Shutdown, Drain) && (!o.began(f, reactionTime) || o.route().NextHops&^o.route().Avoided == 0)
 		},
 	},
+	{ // A node that is drained while it has no working session cannot withdraw its routes.
+		name: "drain-without-session", page: "docs/bgp.md#timers",
+		allows: allowances{ExtraNextHop: restartTime + leavePause}, after: promises.RoutesReturn.Figure,
+		covers: func(o outage, f Fault) bool {
+			atStart := o.ago(o.at() - f.From)
+			wasNeeded := atStart.route().NextHops.Meets(o.node) && !atStart.isRedundant()
+			return o.hits(f) && f.stopsSession() && wasNeeded
+		},
+	},
 	{ // Announcers react to a change of a Node or of the endpoints a moment later.
 		name: "api-change", page: "docs/bgp.md#when-a-node-leaves",
 		allows: allowances{DeadNextHop: 2 * reactionTime, MissingNextHop: 2 * reactionTime, ExtraNextHop: 2 * reactionTime}, after: reactionTime,
@@ -93,8 +102,8 @@ var admittedRoutes = []exemption{
 		name: "unhealthy-node", page: "docs/reference/failover.md#unhealthy-nodes",
 		allows: allowances{MissingNextHop: whileItLasts}, after: proxyClears,
 		covers: func(o outage, f Fault) bool {
-			othersAdvertise := o.within(regroupTimeout, func(p place) bool { return p.route().NextHops&^o.node != 0 })
-			return o.hits(f) && o.makesUnhealthy(f) && othersAdvertise
+			othersCan := o.within(regroupTimeout, func(p place) bool { return (p.route().NextHops|p.routable())&^o.node != 0 })
+			return o.hits(f) && o.makesUnhealthy(f) && othersCan
 		},
 	},
 	{ // A leaving node takes over once it has detected that no better node is left.

@@ -13,6 +13,9 @@ func (f Fault) cutsRouter() bool { return f.silences() || f.cutsOnlyRouter() }
 // cutsOnlyRouter is like cutsRouter, but requires that the gossip still works.
 func (f Fault) cutsOnlyRouter() bool { return f.is(ServiceLinkDown, ServiceLinkDeaf, RouterRestart) }
 
+// stopsSession reports whether the nodes that the fault hits can send no BGP message.
+func (f Fault) stopsSession() bool { return f.cutsRouter() || f.endsProcess() || f.is(Stall) }
+
 // hidesAnnouncer reports whether other announcers lose contact with the announcers that the fault hits.
 func (f Fault) hidesAnnouncer() bool { return f.silences() || f.endsAnnouncer() || f.cutsGossip() }
 
@@ -45,7 +48,7 @@ func (o outage) mayDelayRoute(f Fault) bool {
 	lasted := min(o.at(), f.Until) - f.From
 	switch {
 	case !o.ago(o.at() - f.From).route().NextHops.Meets(o.node):
-		return f.cutsRouter() || f.endsProcess() || f.is(Stall)
+		return f.stopsSession()
 	case f.is(PowerOff, Shutdown, KubernetesDies, RouterRestart):
 		return true
 	case f.cutsRouter():
