@@ -55,7 +55,7 @@ var admittedRoutes = []exemption{
 		name: "drain-without-session", page: "docs/bgp.md#timers",
 		allows: allowances{ExtraNextHop: restartTime + leavePause}, after: promises.RoutesReturn.Figure,
 		covers: func(o outage, f Fault) bool {
-			atStart := o.ago(o.at() - f.From)
+			atStart := o.before(f)
 			wasNeeded := atStart.route().NextHops.Meets(o.node) && !atStart.isRedundant()
 			return o.hits(f) && f.stopsSession() && wasNeeded
 		},

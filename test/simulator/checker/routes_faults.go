@@ -47,7 +47,7 @@ func (o outage) followsShutdown(f Fault) bool {
 func (o outage) mayDelayRoute(f Fault) bool {
 	lasted := min(o.at(), f.Until) - f.From
 	switch {
-	case !o.ago(o.at() - f.From).route().NextHops.Meets(o.node):
+	case !o.before(f).route().NextHops.Meets(o.node):
 		return f.stopsSession()
 	case f.is(PowerOff, Shutdown, KubernetesDies, RouterRestart):
 		return true
@@ -78,7 +78,7 @@ func (o outage) mayBeShuttingDown(f Fault) bool {
 func (o outage) makesUnhealthy(f Fault) bool {
 	lasted := min(o.at(), f.Until) - f.From
 	if f.is(NoNetwork) {
-		hadNoRoute := o.ago(o.at()-f.From).route().NextHops&o.node == 0
+		hadNoRoute := o.before(f).route().NextHops&o.node == 0
 		return (lasted >= networkFails || hadNoRoute) && o.at() <= f.Until+reactionTime
 	}
 	return f.is(ProxyUnhealthy) && lasted >= proxyFails
@@ -121,7 +121,10 @@ func (p place) seesBetterNode() bool {
 }
 
 // recentFaults counts the faults that are active, or ended at most restartTime ago. Drains and cordons
-// are no faults.
+// are no faults, and the restarts of a rollout count as one.
 func (o outage) recentFaults() int {
-	return o.countEvents(func(f Fault) bool { return f.From <= o.at() && o.at() <= f.Until+restartTime && !f.is(Drain, Cordon) })
+	isRecent := func(f Fault) bool { return f.From <= o.at() && o.at() <= f.Until+restartTime }
+	restarts := o.countEvents(func(f Fault) bool { return isRecent(f) && f.is(Restart) })
+	others := o.countEvents(func(f Fault) bool { return isRecent(f) && !f.is(Restart, Drain, Cordon) })
+	return min(restarts, 1) + others
 }

@@ -54,9 +54,14 @@ func TestCheckRoutes(t *testing.T) {
 		"a flap between two samples": {func(r *record) {
 			r.Samples[1000].Addresses[0].Route.Changed = b
 		}, []Symptom{MissingNextHop}},
-		"a restart loses the route": {func(r *record) {
+		"a restart loses the route at once": {func(r *record) {
 			r.fault(Restart, b, 100*sec, 20*sec)
-			r.nextHops(a, 101*sec, 19*sec)
+			r.nextHops(a, 100*sec, 20*sec)
+		}, []Symptom{MissingNextHop}},
+		"the second restart of a rollout loses the route": {func(r *record) {
+			r.fault(Restart, a, 90*sec, 5*sec)
+			r.fault(Restart, b, 100*sec, 5*sec)
+			r.nextHops(a, 101*sec, 4*sec)
 		}, []Symptom{MissingNextHop}},
 		"a drained node advertises again": {func(r *record) {
 			r.drain()
