@@ -171,13 +171,14 @@ func (o outage) first() place { return o.ago(o.lasted()) }
 
 // goesOn reports whether the outage continues at the current sample. For a wrong condition, a new
 // owner or stand-in begins a new outage, because each new writer starts its own delay. So does a
-// change of the next hops.
+// change of the next hops, or a drain, which can choose another writer.
 func (o outage) goesOn() bool {
 	if o.tick == len(o.Samples) || !o.has(o.symptom) {
 		return false
 	}
 	if slices.Contains(routeReportSymptoms, o.symptom) {
-		return o.route().NextHops == o.first().route().NextHops
+		now, first := o.now(), o.first().now()
+		return o.route().NextHops == o.first().route().NextHops && now.Drained|now.Leaving == first.Drained|first.Leaving
 	}
 	now, first := o.view(), o.first().view()
 	return o.symptom != WrongCondition || now.Answers == first.Answers && now.Speakers == first.Speakers

@@ -74,14 +74,16 @@ func (o outage) mayBeShuttingDown(f Fault) bool {
 	})
 }
 
-// makesUnhealthy reports whether f may have lowered the rank of the nodes that it hits by now.
+// makesUnhealthy reports whether f may have lowered the rank of the nodes that it hits by now. For a
+// node that is still unhealthy, a short failure of kube-proxy restarts the healthy minute.
 func (o outage) makesUnhealthy(f Fault) bool {
 	lasted := min(o.at(), f.Until) - f.From
+	hadNoRoute := o.before(f).route().NextHops&o.node == 0
 	if f.is(NoNetwork) {
-		hadNoRoute := o.before(f).route().NextHops&o.node == 0
 		return (lasted >= networkFails || hadNoRoute) && o.at() <= f.Until+reactionTime
 	}
-	return f.is(ProxyUnhealthy) && lasted >= proxyFails
+	wasUnhealthy := o.lately(o.at()-f.From+proxyClears, func(other Fault) bool { return other != f && other.is(ProxyUnhealthy) && o.hits(other) })
+	return f.is(ProxyUnhealthy) && (lasted >= proxyFails || hadNoRoute && wasUnhealthy)
 }
 
 // coveredForOthers reports whether the extra next hop was needed just before the symptom began: it had
@@ -100,12 +102,13 @@ func (o outage) beganWithWrite() bool {
 }
 
 // followsChange reports whether anything that the condition depends on changed just before the symptom
-// began: the next hops, the ready pods, or which announcers can reach each other and the API server.
+// began: the next hops, the ready pods, the drains, or which announcers can reach each other and the API
+// server.
 func (o outage) followsChange() bool {
 	now, route := o.first().now(), o.first().route()
 	return o.first().within(countDelay+regroupTimeout, func(p place) bool {
 		s := p.now()
-		announcersDiffer := s.Running != now.Running || s.Gossip != now.Gossip || s.API&^s.Behind != now.API&^now.Behind
+		announcersDiffer := s.Running != now.Running || s.Drained|s.Leaving != now.Drained|now.Leaving || s.Gossip != now.Gossip || s.API&^s.Behind != now.API&^now.Behind
 		return p.route().Changes > 0 || p.route().ReadyPods != route.ReadyPods || announcersDiffer
 	})
 }
