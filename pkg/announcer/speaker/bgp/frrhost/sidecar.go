@@ -27,7 +27,7 @@ const (
 	advertisementsHarm = "FRR sends IPv6 router advertisements for this peer, so other hosts may use this node as their default router"
 )
 
-// portHint returns what may help a session with p that does not come up while the sidecar does not
+// portHint returns advice for a session with p that does not come up while the sidecar does not
 // listen, or else "".
 func (s *sidecarState) portHint(p config.Peer) string {
 	switch {
