@@ -17,13 +17,15 @@ Passwords are never printed or written.
 
 With --daemons, FRR opens no terminal port, and reaches routers by the default route too.
 bgpd listens on port 179 only if a peer needs that. FRR restarts to open or close the
-port, but never while a session is established.
+port, but never while a session is established. While the port is closed, the script
+makes FRR reconnect to a router that is in a graceful restart.
 """
 
 from __future__ import annotations
 
 import hashlib
 import json
+import math
 import os
 import pwd
 import re
@@ -36,6 +38,7 @@ from typing import Any, Optional, Tuple
 Path = Tuple[str, ...]  # a configuration line, preceded by its enclosing contexts
 Step = Tuple[Path, Optional[str]]  # a context to enter, and the command to run there
 Stamp = Optional[Tuple[int, int, int]]
+Neighbour = Tuple[str, str]  # a VRF and an address, as in FRR's JSON
 
 FILE_INTERVAL = 0.1  # seconds between checks of frr.conf
 BUSY_INTERVAL = 1.0  # seconds between session polls, shortly after a change
@@ -68,6 +71,7 @@ OURS = re.compile(r"bgp route-map delay-timer |bfd$|route-map ccm-|router bgp ")
 OPENS = re.compile(r"bfd$|route-map ccm-|router bgp | profile | address-family ")
 NEIGHBOUR = re.compile(r"neighbor (\S+) ")
 DEFINES_NEIGHBOUR = re.compile(r"neighbor (\S+) (?:remote-as|(interface) v6only remote-as) ")
+CONNECT_TIME = re.compile(r"neighbor (\S+) timers connect (\d+)$")
 OPENS_SESSION = re.compile(r"no neighbor \S+ shutdown$")
 # Settings with a single value, which a new line replaces.
 SINGLE = re.compile(
@@ -325,6 +329,13 @@ def state() -> dict[str, Any]:
         return {"at": time.time(), "error": "FRR says what is no JSON: %s" % err, "bgp": {}}
 
 
+def clear(vrf: str, address: str) -> None:
+    """Resets one neighbour. A failure is only logged."""
+    done, output, stderr_text = vtysh("-d", "bgpd", "-c", "clear bgp vrf %s %s" % (vrf, address))
+    if not done:
+        print("cannot clear neighbour %s, will retry: %s" % (address, short(output + stderr_text)), file=sys.stderr, flush=True)
+
+
 def may_have_session(report: dict[str, Any]) -> bool:
     """Returns whether a result of state has an established session, or cannot rule one out."""
     entries = [entry for vrf in report["bgp"].values() for entry in vrf.values()]  # neighbours, and the VRF's name and ID
@@ -334,6 +345,32 @@ def may_have_session(report: dict[str, Any]) -> bool:
 def needs_port(text: str) -> bool:
     """Returns whether bgpd must listen on port 179 for a configuration."""
     return bool(ROUTER.search(text)) and NO_PORT not in text.splitlines()
+
+
+def graceful_neighbours(text: str) -> dict[Neighbour, int]:
+    """Returns the connectTime, in seconds, of each neighbour in a configuration that has graceful restart and is not passive."""
+    paths = set(parse(text))
+    out: dict[Neighbour, int] = {}
+    for path in paths:
+        router, timer = ROUTER.match(path[0]), CONNECT_TIME.match(path[-1])
+        if not router or not timer:
+            continue
+        address = timer.group(1)
+        graceful = (path[0], "neighbor %s graceful-restart" % address) in paths
+        passive = (path[0], "neighbor %s passive" % address) in paths
+        if graceful and not passive:
+            out[router.group(1) or "default", address] = int(timer.group(2))
+    return out
+
+
+def session_lost(entry: dict[str, Any]) -> bool:
+    """Returns whether this FRR has had a session with a neighbour, and has none now. entry is the neighbour's JSON."""
+    return bool(entry.get("connectionsEstablished")) and entry.get("bgpState") != "Established"
+
+
+def waits_for_router(entry: dict[str, Any]) -> bool:
+    """Returns whether FRR has stopped connecting to a neighbour. entry is the neighbour's JSON."""
+    return entry.get("bgpState") == "Active" and "nextConnectTimerDueInMsecs" not in entry
 
 
 def read(path: str) -> bytes | None:
@@ -364,6 +401,7 @@ class Follower:
         self.seen: Stamp = None
         self.daemon_stamps: list[Stamp] = []
         self.tried = self.polled = self.changed = -VTYSH_TIMEOUT
+        self.reconnect_due = math.inf  # when the sidecar needs an early poll
         self.problem: dict[str, str] = {}  # the last logged error, by file
 
     def put(self, name: str, value: dict[str, Any]) -> bool:
@@ -386,7 +424,8 @@ class Follower:
         if at is not None and (at != self.seen or failed):
             self.seen, self.tried = at, now
             self.follow(read(self.conf), now)
-        if now - self.polled >= (BUSY_INTERVAL if now - self.changed < BUSY_PERIOD else IDLE_INTERVAL):
+        interval = BUSY_INTERVAL if now - self.changed < BUSY_PERIOD else IDLE_INTERVAL
+        if now >= min(self.polled + interval, self.reconnect_due):
             self.poll()
             self.polled = now
 
@@ -396,6 +435,7 @@ class Follower:
             report["sidecar"] = self.sidecar.state()
         self.put("state.json", report)
         if self.sidecar:
+            self.reconnect_due = self.sidecar.reconnect(report, time.monotonic())
             self.sidecar.adjust_port()
 
     def follow(self, text: bytes | None, now: float) -> None:
@@ -471,6 +511,8 @@ class Sidecar:
         self.listens = False
         self.configured = False
         self.resolving: set[str] = set()  # the VRFs that resolve via the default route; "" is the default VRF
+        self.graceful: dict[Neighbour, int] = {}  # see graceful_neighbours
+        self.next_clear: dict[Neighbour, float] = {}  # the earliest time for a neighbour's next clear
         self.advertisements = "off"  # "on" once a numbered neighbour has started them; "forced" if FRR lacks NO_AUTO_RA
 
     def start(self) -> None:
@@ -478,6 +520,8 @@ class Sidecar:
         self.listens = self.needs_port
         self.configured = False
         self.resolving = set()
+        self.graceful = {}
+        self.next_clear = {}
         self.advertisements = "off"
         empty = os.path.join(RUN, "vtysh.conf")  # vtysh requires this file; it is also the daemons' empty configuration
         with open(empty, "w", encoding="utf-8"):
@@ -514,9 +558,33 @@ class Sidecar:
         self.stop()
         self.start()
 
+    def reconnect(self, report: dict[str, Any], now: float) -> float:
+        """Makes FRR connect to restarting routers, given a result of state. Returns when it must be called again.
+
+        During a router's graceful restart, FRR connects once, and then waits for the router to connect, which the closed
+        port prevents. Each clear causes one more attempt. A neighbour that this FRR has never had a session with is left
+        alone: its router may be keeping the previous pod's routes, and would drop them if a clear hit the opening session."""
+        due = math.inf
+        if self.listens:
+            return due
+        for neighbour, connect_time in self.graceful.items():
+            vrf, address = neighbour
+            entry = report["bgp"].get(vrf, {}).get(address, {})
+            if not session_lost(entry):
+                continue
+            if now < self.next_clear.get(neighbour, now):
+                due = min(due, self.next_clear[neighbour])
+                continue
+            due = min(due, now + connect_time)
+            if waits_for_router(entry):
+                self.next_clear[neighbour] = now + connect_time
+                clear(vrf, address)
+        return due
+
     def prepare(self, text: str) -> str:
-        """Prepares zebra for a configuration that is about to be applied. Returns an error message, or "" on success."""
+        """Prepares for a configuration that is about to be applied. Returns an error message, or "" on success."""
         self.configured = True
+        self.graceful = graceful_neighbours(text)
         starts_advertisements = EXTENDED_NEXT_HOP in text and NO_AUTO_RA not in text
         if starts_advertisements and self.advertisements == "off":
             self.advertisements = "on" if can_stop_advertisements() else "forced"

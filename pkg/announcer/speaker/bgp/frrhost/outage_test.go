@@ -72,7 +72,7 @@ func TestRouteReturnsAfterASilentRebootOfTheRouter(t *testing.T) {
 	}
 	t.Parallel()
 	former := formerReloadScript(t)
-	const restart, routerRestarts = ", gracefulRestart: 120s", "bgp graceful-restart"
+	const restart = gracefulKeys
 	for name, test := range map[string]struct {
 		script, keys, router string
 		limit                time.Duration
