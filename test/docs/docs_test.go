@@ -89,8 +89,8 @@ var (
 	link    = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s]+)\)`)
 	code    = regexp.MustCompile("`[^`\n]+`")
 
-	// htmlAnchor keeps links to a heading's former name working.
-	htmlAnchor = regexp.MustCompile(`(?m)^<a id="([^"]+)"></a>$`)
+	// htmlAnchor keeps links to a heading's former name working, or names a row of a table.
+	htmlAnchor = regexp.MustCompile(`(?m)^(?:\| )?<a id="([^"]+)"></a>`)
 )
 
 // anchors returns the link anchors of a page's headings: in lower case, without punctuation, with
@@ -160,11 +160,11 @@ func TestLinksLeadSomewhere(t *testing.T) {
 func TestDeadLinksAreFound(t *testing.T) {
 	page := filepath.Join(root, "README.md")
 	all := map[string]string{page: "# One\n## Two `words`, [linked](x)\n## Two words linked\n```\n# none\n```\n" +
-		"<a id=\"former\"></a>\n```\n<a id=\"quoted\"></a>\n```\n"}
+		"<a id=\"former\"></a>\n```\n<a id=\"quoted\"></a>\n```\n| <a id=\"row\"></a>`row` | text |\n"}
 	for target, alive := range map[string]bool{
 		"README.md": true, "docs/none.md": false, "https://example.com/none": true,
 		"#one": true, "#two-words-linked": true, "#two-words-linked-1": true, "README.md#none": false,
-		"#former": true, "#quoted": false,
+		"#former": true, "#quoted": false, "#row": true,
 	} {
 		if wrong := dead(all, page, target); (wrong == "") != alive {
 			t.Errorf("%s: %q", target, wrong)

@@ -1,12 +1,10 @@
 package docs
 
 import (
-	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
@@ -44,44 +42,4 @@ func TestPromisesHaveTheirTests(t *testing.T) {
 			check(f.Name, f.Test)
 		}
 	}
-}
-
-func TestReferenceListsTheKnownFaults(t *testing.T) {
-	checkFaultPage(t, promises.ReferencePage, `# Known faults
-
-In these cases, a single failure or change is enough for ccm-baremetal to do worse than this manual
-promises. Cases that need [several failures at once](../../test/simulator/known-faults.md) are
-listed separately. [IP placement](../../pkg/announcer/plan/README.md#limits-of-placement) and the
-handling of [dead nodes](failover.md#dead-nodes) also have limits by design.
-`)
-}
-
-func TestSimulatorPageListsTheCombinedFaults(t *testing.T) {
-	checkFaultPage(t, promises.CombinedPage, `# Known faults that need several failures
-
-In these cases, two or three simultaneous failures make ccm-baremetal do worse than the manual
-promises. [Rarer combinations](../../docs/development/testing.md#the-simulator) can cause longer
-outages, from which the cluster recovers on its own. The manual lists the cases in which
-[a single failure is enough](../../docs/reference/known-faults.md).
-`)
-}
-
-// checkFaultPage checks that the page at path consists of intro and a table of the known faults
-// that belong on that page.
-func checkFaultPage(t *testing.T, path, intro string) {
-	t.Helper()
-	var page strings.Builder
-	page.WriteString(intro + "\n`make update` generates this page from `test/promises/faults.go`.\n\n" +
-		"| Name | When | What happens | Test |\n|---|---|---|---|\n")
-	for _, f := range promises.Faults() {
-		if f.Page() != path {
-			continue
-		}
-		test := "none"
-		if dir, name, found := strings.Cut(f.Test, " "); found {
-			test = fmt.Sprintf("`%s`, `%s`", dir, name)
-		}
-		fmt.Fprintf(&page, "| `%s` | %s | %s | %s |\n", f.Name, f.When, f.What, test)
-	}
-	golden.Check(t, filepath.Join(root, path), page.String())
 }

@@ -9,14 +9,29 @@ import (
 // A Fault is a known way in which the product fails its users. It stays on the list until it is
 // fixed. Tests never relax a bound for it: they report it by name when it occurs.
 type Fault struct {
-	Name string // in lower case with dashes, as runs print it
+	Name string // in lower case with dashes, as runs print it; also its anchor on its page
 	When string // the cause
 	What string // what a user sees, in a sentence or two
 	Test string // the test that reproduces it, as "directory TestName"; may be empty
 
 	// Combined is true if the fault occurs only when several failures coincide.
 	Combined bool
+
+	// Mode and Lasting select the fault's table on ReferencePage. A Combined fault sets neither.
+	Mode Mode
+	// Lasting is true if clients are affected until the failure ends or an operator acts.
+	Lasting bool
 }
+
+// A Mode is the way of announcing IPs that a fault affects. Its value is a heading of ReferencePage.
+type Mode string
+
+// The modes that a fault can affect.
+const (
+	Layer2    Mode = "Layer 2"
+	BGP       Mode = "BGP"
+	BothModes Mode = "Layer 2 and BGP"
+)
 
 // The generated pages that list the known faults, relative to the repository's root.
 const (

@@ -11,117 +11,15 @@ const (
 
 // known is the list of known faults. ReferencePage and CombinedPage are generated from it.
 var known = []Fault{
-	// One failure is enough.
+	// One failure is enough, in layer 2 mode.
 	{
-		Name: "route-before-kube-proxy",
-		When: "With BGP and `externalTrafficPolicy: Local`, a node gets its first pod of a Service, and advertises the route " +
-			"before kube-proxy has rules for the pod.",
-		What: "The node drops SYNs for up to a second, and clients retransmit them. The route is not delayed, because a " +
-			"rollout may withdraw all other routes in the meantime.",
-	},
-	{
-		Name: "drained-node-does-not-cover", Test: ScenarioTest,
-		When: "With BGP, a Service with `externalTrafficPolicy: Local` has ready pods only on drained nodes and on nodes that " +
-			"are dead or run no announcer, for example just after a reboot. A shared IP or an aggregate is also affected if " +
-			"such a node could advertise it for another Service.",
-		What: "A drained node cannot tell whether the other node's route is gone, so it does not advertise the IP. The Service " +
-			"is unreachable until that announcer is back or its node's pod is marked not ready. If the other Service has the " +
-			"policy Cluster, the Node must be NotReady instead. Undrain the node, or start a pod on another node.",
-	},
-	{
-		Name: "cordoned-node-advertises-again", Test: ScenarioTest,
-		When: "With BGP, a node is drained by `drainOnCordon`, or is about to be removed. It loses the gossip, or the announcer " +
-			"restarts on the only other node that advertises an IP.",
-		What: "The node advertises the IP again until it reaches that announcer, which can reset connections. " +
-			"`kubectl baremetal drain` prevents that.",
-	},
-	{
-		Name: "cordoned-node-ignores-sessions", Test: ScenarioTest,
-		When: "With BGP, a node is drained by `drainOnCordon`, or is about to be removed. The only other node that could " +
-			"advertise an IP loses its sessions, but not its gossip.",
-		What: "The first node does not take over. The IP is unreachable, or reported as such, until a session is back or the " +
-			"first node is uncordoned.",
-	},
-	{
-		Name: "drained-node-connects-first", Test: ScenarioTest,
-		When: "With BGP, a drained node has a pod of a Service with `externalTrafficPolicy: Local`. The Service's other nodes " +
-			"have had no session for more than 10 s, as during a reboot of the router, and the router returns.",
-		What: "The drained node can advertise the IP for a second or two beside the other nodes. Connections that reach it " +
-			"meanwhile can be reset. Evict the pods of a drained node.",
-	},
-	{
-		Name: "routes-miss-a-change", Test: ScenarioTest,
-		When: "With BGP, a node cannot reach the API server. Meanwhile it is drained or undrained, or a pod of a Local Service " +
-			"moves or changes its readiness.",
-		What: "The node keeps its routes as they are until it has read the change, up to 20 s after the API server is reachable " +
-			"again. If its pod is gone, its share of the requests fails.",
-	},
-	{
-		Name: "route-of-missing-announcer", Test: ScenarioTest,
-		When: "With BGP, only one node advertises an IP, as for a Local Service with one pod. A firewall blocks that node's " +
-			"gossip, or either node's in a cluster of two. With `membership.standIn: 0s`, a restart of its announcer is enough.",
-		What: "The IP stays reachable, but `Announced` turns False until the announcers are in contact again.",
-	},
-	{
-		Name: "route-without-management-link", Test: ScenarioTest,
-		When: "With BGP, a node loses its management interface, but keeps its session on another interface.",
-		What: "The node keeps advertising Services with `externalTrafficPolicy: Cluster`, although it cannot reach the pods on " +
-			"other nodes. Its share of the requests fails. Shut its session down on the router, or peer over the management interface.",
-	},
-	{
-		Name: "change-meets-condition-write", Test: ScenarioTest,
-		When: "A node's routes return at the very moment when `Announced` is written to report their loss.",
-		What: "`Announced` is out of date for up to 40 s. Clients are not affected.",
-	},
-	{
-		Name: "syn-repeated-after-two-moves",
-		When: "With the nftables rules and `externalTrafficPolicy: Cluster`, a node sends one pod more than 250 new connections " +
-			"a second. The IP leaves that node and returns within a minute. With BGP, the advertising nodes change within two " +
-			"minutes of another change or a rollout, or an announcer crashes.",
-		What: "For up to a minute, some new connections repeat their SYN, because SNAT reuses ports that the pod has in " +
-			"TIME_WAIT. They can fail behind a firewall that drops a bare ACK during the handshake. Add pods, or use `Local`.",
-	},
-	{
-		Name: "ipvs-port-reused-between-moves", Test: "pkg/announcer/speaker/datapath TestRealKernelFlushReservesSNATPortsWithIPVS",
-		When: "With kube-proxy in IPVS mode, an IP returns to a node within two minutes. Meanwhile, a client has reused the " +
-			"port of a connection that it had closed on that node.",
-		What: "The new connection is reset instead of drained, because IPVS still lists the closed one.",
-	},
-	{
-		Name: "rules-flushed-while-draining",
-		When: "With BGP and the nftables rules, `nft flush ruleset` runs on a drained node. Debian's nftables.service " +
-			"does that at each reload and stop. A container that reboots within 0.6 s has the same effect.",
-		What: "The other nodes keep relaying packets through the node, which resets some connections to their pods. " +
-			"Flush only the firewall's own table, in `/etc/nftables.conf` and in the unit's `ExecStop`. " +
-			"Leave a container off for 2 s.",
-	},
-	{
-		Name: "slow-network-manager",
-		When: "A network manager removes all of a node's own addresses for longer than the failure detection timeout.",
-		What: "The node appears dead, so its Service IPs move. `netplan apply` usually takes less than 0.1 s, which is within" +
-			" the default timeout.",
-	},
-	{
-		Name: "other-program-resets-connections",
-		When: "Another program on a node, such as kube-vip with `svc_enable`, keeps announcing a Service's IP, and the nftables " +
-			"rules are off.",
-		What: "Clients alternate between two nodes, so a busy connection to a Service with the policy Cluster is reset 11 to 15 " +
-			"times a minute. The Service reports the cause `OtherProgram`. Stop that program from announcing Services.",
-	},
-	{
-		Name: "ignored-webhook-hangs",
-		When: "An admission webhook for `services/status` hangs for 10 s, its default timeout, even with `failurePolicy: Ignore`.",
-		What: "New Services stay pending, because the controller cancels each write after 10 s. Repair the webhook, or lower its " +
-			"`timeoutSeconds`.",
-	},
-	{
-		Name: "link-unheard-without-witnesses", Test: ScenarioTest,
+		Name: "link-unheard-without-witnesses", Test: ScenarioTest, Mode: Layer2, Lasting: true,
 		When: "A node's switch port is moved to the wrong VLAN, and at most half of the announcers can detect it, for example" +
 			" with two nodes and no gateway on that interface. The same applies while an announcer runs an older release.",
 		What: "The node's Service IPs are unreachable until the port is fixed, and `Announced` stays True.",
 	},
 	{
-		Name: "not-forwarding-without-witnesses", Test: ScenarioTest,
+		Name: "not-forwarding-without-witnesses", Test: ScenarioTest, Mode: Layer2, Lasting: true,
 		When: "A firewall blocks forwarding on a node, and other nodes cannot prove it. This happens with only two " +
 			"announcers, if another node recently became `NotForwarding`, or if the probing nodes fail too. It also happens" +
 			" if each TCP Service on the node either has all its pods there, or combines the policy Cluster with session " +
@@ -130,14 +28,13 @@ var known = []Fault{
 			"baremetal check` detects this for TCP Services.",
 	},
 	{
-		Name: "arp-inspection-without-witness", Test: ScenarioTest,
-		When: "An announcer is down, and ARP inspection on the switch drops the replies of its stand-in (proxy ARP by another" +
-			" node). There is no third announcer to detect the dropped replies.",
-		What: "The node's Service IPs are unreachable until its announcer is back or `membership.standIn` expires. With two " +
-			"nodes, set `standIn: 15s` to limit the outage.",
+		Name: "nobody-has-read-it", Test: ScenarioTest, Mode: Layer2, Lasting: true,
+		When: "As in [`missed-change`](#missed-change), but none of the nodes that could announce the IP has received " +
+			"the update, or an announcer runs an older release.",
+		What: "The IP is unreachable until one of those nodes can reach the API server again.",
 	},
 	{
-		Name: "tie-without-announcers", Test: ScenarioTest,
+		Name: "tie-without-announcers", Test: ScenarioTest, Mode: Layer2, Lasting: true,
 		When: "Exactly half of the nodes that advertisements select fail or are cut off, and many other Nodes run no announcer.",
 		What: "The tie is broken by counting all Nodes, and Nodes without an announcer count as unreachable. Both sides are " +
 			"therefore minorities, and either may keep an IP when a partition heals. With `quorum: majority`, no node " +
@@ -145,37 +42,145 @@ var known = []Fault{
 			"number of nodes, or run announcers on all Nodes.",
 	},
 	{
-		Name: "smaller-side-counts-anew", Test: ScenarioTest,
+		Name: "smaller-side-counts-anew", Test: ScenarioTest, Mode: Layer2, Lasting: true,
 		When: "With `quorum: majority`, the network is partitioned, and only the smaller side can reach the API server.",
 		What: "Once the Nodes on the larger side are NotReady, the smaller side stops counting them, and both sides announce the IPs.",
 	},
 	{
-		Name: "short-dead-uplink", Test: ScenarioTest,
+		Name: "other-program-resets-connections", Mode: Layer2, Lasting: true,
+		When: "Another program on a node, such as kube-vip with `svc_enable`, keeps announcing a Service's IP, and the nftables " +
+			"rules are off.",
+		What: "Clients alternate between two nodes, so a busy connection to a Service with the policy Cluster is reset 11 to 15 " +
+			"times a minute. The Service reports the cause `OtherProgram`. Stop that program from announcing Services.",
+	},
+	{
+		Name: "arp-inspection-without-witness", Test: ScenarioTest, Mode: Layer2,
+		When: "An announcer is down, and ARP inspection on the switch drops the replies of its stand-in (proxy ARP by another" +
+			" node). There is no third announcer to detect the dropped replies.",
+		What: "The node's Service IPs are unreachable until its announcer is back or `membership.standIn` expires. With two " +
+			"nodes, set `standIn: 15s` to limit the outage.",
+	},
+	{
+		Name: "missed-change", Test: ScenarioTest, Mode: Layer2,
+		When: "A pod moves or another node fails while one node cannot reach the API server.",
+		What: "An IP can be unreachable for 15 s, or be announced by two nodes for 2 s, and can move twice.",
+	},
+	{
+		Name: "gossip-without-echo", Test: ScenarioTest, Mode: Layer2,
+		When: "A node dies or is cut off in a cluster where a firewall drops some nodes' pings.",
+		What: "Detection falls back to gossip, which finds lost nodes one at a time. Failover takes up to 5 s, and longer " +
+			"with more than 32 Nodes.",
+	},
+	{
+		Name: "short-dead-uplink", Test: ScenarioTest, Mode: Layer2,
 		When: "Most nodes lose their uplink for less than 12 s, and their packets to the API server are silently dropped.",
 		What: "The disconnected majority declares the other nodes dead, although clients can still reach them. When the " +
 			"uplink returns, those healthy nodes enter hold-down (settling), and their IPs can move.",
 	},
 	{
-		Name: "heal-meets-announcement", Test: "test/simulator TestHealMeetsAnAnnouncement",
+		Name: "slow-network-manager", Mode: Layer2,
+		When: "A network manager removes all of a node's own addresses for longer than the failure detection timeout.",
+		What: "The node appears dead, so its Service IPs move. `netplan apply` usually takes less than 0.1 s, which is within" +
+			" the default timeout.",
+	},
+	{
+		Name: "heal-meets-announcement", Test: "test/simulator TestHealMeetsAnAnnouncement", Mode: Layer2,
 		When: "A partition heals after a node on the smaller side has probed for an IP, but before it announces the IP.",
 		What: "Clients send traffic to the wrong node for 10 ms.",
 	},
+
+	// One failure is enough, with BGP.
 	{
-		Name: "missed-change", Test: ScenarioTest,
-		When: "A pod moves or another node fails while one node cannot reach the API server.",
-		What: "An IP can be unreachable for 15 s, or be announced by two nodes for 2 s, and can move twice.",
+		Name: "drained-node-does-not-cover", Test: ScenarioTest, Mode: BGP, Lasting: true,
+		When: "With BGP, a Service with `externalTrafficPolicy: Local` has ready pods only on drained nodes and on nodes that " +
+			"are dead or run no announcer, for example just after a reboot. A shared IP or an aggregate is also affected if " +
+			"such a node could advertise it for another Service.",
+		What: "A drained node cannot tell whether the other node's route is gone, so it does not advertise the IP. The Service " +
+			"is unreachable until that announcer is back or its node's pod is marked not ready. If the other Service has the " +
+			"policy Cluster, the Node must be NotReady instead. Undrain the node, or start a pod on another node.",
 	},
 	{
-		Name: "nobody-has-read-it", Test: ScenarioTest,
-		When: "As in `missed-change`, but none of the nodes that could announce the IP has received the update, or an " +
-			"announcer runs an older release.",
-		What: "The IP is unreachable until one of those nodes can reach the API server again.",
+		Name: "cordoned-node-ignores-sessions", Test: ScenarioTest, Mode: BGP, Lasting: true,
+		When: "With BGP, a node is drained by `drainOnCordon`, or is about to be removed. The only other node that could " +
+			"advertise an IP loses its sessions, but not its gossip.",
+		What: "The first node does not take over. The IP is unreachable, or reported as such, until a session is back or the " +
+			"first node is uncordoned.",
 	},
 	{
-		Name: "gossip-without-echo", Test: ScenarioTest,
-		When: "A node dies or is cut off in a cluster where a firewall drops some nodes' pings.",
-		What: "Detection falls back to gossip, which finds lost nodes one at a time. Failover takes up to 5 s, and longer " +
-			"with more than 32 Nodes.",
+		Name: "route-without-management-link", Test: ScenarioTest, Mode: BGP, Lasting: true,
+		When: "With BGP, a node loses its management interface, but keeps its session on another interface.",
+		What: "The node keeps advertising Services with `externalTrafficPolicy: Cluster`, although it cannot reach the pods on " +
+			"other nodes. Its share of the requests fails. Shut its session down on the router, or peer over the management interface.",
+	},
+	{
+		Name: "routes-miss-a-change", Test: ScenarioTest, Mode: BGP, Lasting: true,
+		When: "With BGP, a node cannot reach the API server. Meanwhile it is drained or undrained, or a pod of a Local Service " +
+			"moves or changes its readiness.",
+		What: "The node keeps its routes as they are until it has read the change, up to 20 s after the API server is reachable " +
+			"again. If its pod is gone, its share of the requests fails.",
+	},
+	{
+		Name: "route-before-kube-proxy", Mode: BGP,
+		When: "With BGP and `externalTrafficPolicy: Local`, a node gets its first pod of a Service, and advertises the route " +
+			"before kube-proxy has rules for the pod.",
+		What: "The node drops SYNs until kube-proxy has the rules, and clients retransmit them. That usually takes up to a " +
+			"second, but can take about 40 s after an outage of the API server. The route is not delayed, because a " +
+			"rollout may withdraw all other routes in the meantime.",
+	},
+	{
+		Name: "cordoned-node-advertises-again", Test: ScenarioTest, Mode: BGP,
+		When: "With BGP, a node is drained by `drainOnCordon`, or is about to be removed. It loses the gossip, or the announcer " +
+			"restarts on the only other node that advertises an IP.",
+		What: "The node advertises the IP again until it reaches that announcer, which can reset connections. " +
+			"`kubectl baremetal drain` prevents that.",
+	},
+	{
+		Name: "drained-node-connects-first", Test: ScenarioTest, Mode: BGP,
+		When: "With BGP, a drained node has a pod of a Service with `externalTrafficPolicy: Local`. The Service's other nodes " +
+			"have had no session for more than 10 s, as during a reboot of the router, and the router returns.",
+		What: "The drained node can advertise the IP for a second or two beside the other nodes. Connections that reach it " +
+			"meanwhile can be reset. Evict the pods of a drained node.",
+	},
+	{
+		Name: "rules-flushed-while-draining", Mode: BGP,
+		When: "With BGP and the nftables rules, `nft flush ruleset` runs on a drained node. Debian's nftables.service " +
+			"does that at each reload and stop. A container that reboots within 0.6 s has the same effect.",
+		What: "The other nodes keep relaying packets through the node, which resets some connections to their pods. " +
+			"Flush only the firewall's own table, in `/etc/nftables.conf` and in the unit's `ExecStop`. " +
+			"Leave a container off for 2 s.",
+	},
+	{
+		Name: "route-of-missing-announcer", Test: ScenarioTest, Mode: BGP,
+		When: "With BGP, only one node advertises an IP, as for a Local Service with one pod. A firewall blocks that node's " +
+			"gossip, or either node's in a cluster of two. With `membership.standIn: 0s`, a restart of its announcer is enough.",
+		What: "The IP stays reachable, but `Announced` turns False until the announcers are in contact again.",
+	},
+	{
+		Name: "change-meets-condition-write", Test: ScenarioTest, Mode: BGP,
+		When: "A node's routes return at the very moment when `Announced` is written to report their loss.",
+		What: "`Announced` is out of date for up to 40 s. Clients are not affected.",
+	},
+
+	// One failure is enough, in both modes.
+	{
+		Name: "ignored-webhook-hangs", Mode: BothModes, Lasting: true,
+		When: "An admission webhook for `services/status` hangs for 10 s, its default timeout, even with `failurePolicy: Ignore`.",
+		What: "New Services stay pending, because the controller cancels each write after 10 s. Repair the webhook, or lower its " +
+			"`timeoutSeconds`.",
+	},
+	{
+		Name: "syn-repeated-after-two-moves", Mode: BothModes,
+		When: "With the nftables rules and `externalTrafficPolicy: Cluster`, a node sends one pod more than 250 new connections " +
+			"a second. The IP leaves that node and returns within a minute. With BGP, the advertising nodes change within two " +
+			"minutes of another change or a rollout, or an announcer crashes.",
+		What: "For up to a minute, some new connections repeat their SYN, because SNAT reuses ports that the pod has in " +
+			"TIME_WAIT. They can fail behind a firewall that drops a bare ACK during the handshake. Add pods, or use `Local`.",
+	},
+	{
+		Name: "ipvs-port-reused-between-moves", Test: "pkg/announcer/speaker/datapath TestRealKernelFlushReservesSNATPortsWithIPVS", Mode: BothModes,
+		When: "With kube-proxy in IPVS mode, an IP returns to a node within two minutes. Meanwhile, a client has reused the " +
+			"port of a connection that it had closed on that node.",
+		What: "The new connection is reset instead of drained, because IPVS still lists the closed one.",
 	},
 
 	// Two failures.

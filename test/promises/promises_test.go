@@ -95,3 +95,11 @@ func TestKnownFaultsAreNamedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestEachSingleFaultHasAMode(t *testing.T) {
+	for _, f := range Faults() {
+		if !f.Combined && !slices.Contains([]Mode{Layer2, BGP, BothModes}, f.Mode) {
+			t.Errorf("%s needs a Mode, or %s omits it", f.Name, ReferencePage)
+		}
+	}
+}
