@@ -21,7 +21,7 @@ func TestGitOpsPreviewsWarnOfAWrongInterface(t *testing.T) {
 	for _, tool := range []string{"Argo CD", "Flux"} {
 		t.Run(tool, func(t *testing.T) {
 			example := regexp.MustCompile("(?s)## " + tool + "\n\n```yaml\n(.*?)```").FindStringSubmatch(page)
-			preview := regexp.MustCompile("```sh\n(yq .* (\\S+) \\|\n.*# " + tool + "\n)```").FindStringSubmatch(page)
+			preview := regexp.MustCompile("With " + tool + ", run:\n\n```sh\n(yq .* (\\S+) \\|\n.*\n)```").FindStringSubmatch(page)
 			if example == nil || preview == nil {
 				t.Fatalf("the page has the example %q and the preview %q", example, preview)
 			}

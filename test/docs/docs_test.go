@@ -68,7 +68,7 @@ func split(page string) (string, []block) {
 	var blocks []block
 	inside := false
 	for line := range strings.Lines(page) {
-		language, fence := strings.CutPrefix(line, "```")
+		language, fence := strings.CutPrefix(strings.TrimLeft(line, " "), "```")
 		switch {
 		case fence && !inside:
 			blocks = append(blocks, block{language: strings.TrimSpace(language)})

@@ -101,7 +101,7 @@ func (m *migration) replaceSpeakers(t *testing.T) {
 // rollBack returns to MetalLB. It may reset connections, because the speakers start one after the
 // other.
 func (m *migration) rollBack(t *testing.T) {
-	repeated := regexp.MustCompile(`(?m)^(.+?) +# repeat.*$`).ReplaceAllString(forMetalLB(t, resumeController), "until $1; do sleep 1; done")
+	repeated := regexp.MustCompile(`(?m)^kubectl apply .*$`).ReplaceAllString(forMetalLB(t, resumeController), "until $0; do sleep 1; done")
 	m.enter(t, "kubectl -n kube-system delete deployment/ccm-baremetal\n"+repeated)
 	m.enter(t, "kubectl -n kube-system delete daemonset/announcer\n"+forMetalLB(t, resumeSpeakers))
 	m.enter(t, "make undeploy\nkubectl -n kube-system delete secret ccm-baremetal-gossip")

@@ -25,7 +25,7 @@ func (c *command) cut() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "cut HOST...", Short: "Pull hosts' plugs out of the switch", Args: cobra.MinimumNArgs(1),
 		Long:    "Cut takes hosts off the LAN; they see that their link has no carrier.",
-		Example: "  lab cut n1 n2\n  lab cut n1 --link eth0    # after lab up --second-link",
+		Example: "  lab cut n1 n2\n  # after lab up --second-link\n  lab cut n1 --link eth0",
 		RunE: c.inLab(func(ctx context.Context, l *lab.Lab, hosts []string) error {
 			if link != "" {
 				return l.CutLink(ctx, link, hosts...)
@@ -50,7 +50,7 @@ func (c *command) reboot() *cobra.Command {
 		Use: "reboot NODE", Short: "Reboot a node as systemd does", Args: cobra.ExactArgs(1),
 		Long: `Reboot ends the kubelet and containerd, and sends SIGTERM to all containers. The
 kernel goes on answering until the power goes. The node then starts as by "lab power-on".`,
-		Example: "  lab reboot n1\n  lab reboot n1 --shutdown 1m --off 3m    # a slow server",
+		Example: "  lab reboot n1\n  # a slow server\n  lab reboot n1 --shutdown 1m --off 3m",
 		RunE: c.inLab(func(ctx context.Context, l *lab.Lab, args []string) error {
 			return l.RebootNode(ctx, args[0], powerFor, offFor)
 		}),
