@@ -78,7 +78,7 @@ outages, from which the cluster recovers on its own. The manual lists the cases 
 }
 
 // These pages mean the whole list when they link to it.
-var linksToAllFaults = []string{"docs/README.md", "docs/promises.md", promises.CombinedPage}
+var linksToAllFaults = []string{"docs/README.md", "docs/promises.md", "docs/troubleshooting.md", promises.CombinedPage}
 
 func TestLinksToKnownFaultsNameTheFault(t *testing.T) {
 	for page, text := range pages(t) {
