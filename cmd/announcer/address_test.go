@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -24,16 +23,7 @@ func TestAnAnnouncerWhoseNodeGetsAnotherAddressStartsAgain(t *testing.T) {
 		api.Put(nodeAt("192.0.2.1"))
 		r = start(t, api.URL, "--insecure-membership")
 	})
-	waitForLog := func(text string) {
-		t.Helper()
-		wire.Eventually(t, time.Minute, 20*time.Millisecond, func() error {
-			if !strings.Contains(r.log.String(), text) {
-				return fmt.Errorf("the log does not say %q", text)
-			}
-			return nil
-		})
-	}
-	waitForLog(`msg="gossip started" address=192.0.2.1 `)
+	r.waitForLog(t, `msg="gossip started" address=192.0.2.1 `)
 
 	// The gossip continues as long as the host still has the old IP.
 	h.Address("lo", "192.0.2.2/32")
@@ -48,6 +38,6 @@ func TestAnAnnouncerWhoseNodeGetsAnotherAddressStartsAgain(t *testing.T) {
 	if err := r.waitForExit(t); err != nil {
 		t.Errorf("ended with %v", err)
 	}
-	waitForLog("exiting to restart with the new one\" was=192.0.2.1 is=192.0.2.2")
-	waitForLog("msg=left")
+	r.waitForLog(t, "exiting to restart with the new one\" was=192.0.2.1 is=192.0.2.2")
+	r.waitForLog(t, "msg=left")
 }

@@ -41,7 +41,7 @@ func (o *options) add(fs *pflag.FlagSet) {
 	fs.BoolVar(&o.ObserveOnly, "observe-only", false, "dry run: announce and write nothing; elect owners among the dry-run announcers, and show the result in the log, on /debug/plan and in explain")
 	fs.BoolVar(&o.Datapath, "datapath", false, "maintain nftables rules for connection draining, ping, gateways and egress; needs the capability NET_ADMIN")
 	fs.StringVar(&o.FRRDir, "frr-dir", "/run/ccm-baremetal/frr", "`directory` shared with FRR; only for bgp.backend: frr")
-	fs.StringVar(&o.bindAddress, "bind-address", "", "`address` for health and metrics; default: all")
+	fs.StringVar(&o.bindAddress, "bind-address", "", "`address` for health and metrics; /healthz is also served on 127.0.0.1, for the liveness probe; default: all")
 	fs.Uint16Var(&o.metricsPort, "metrics-port", 7957, "port for /healthz, /readyz and /metrics")
 	fs.StringVar(&o.debugAddress, "debug-address", "127.0.0.1:7958", "`address` and port for /debug/plan and /debug/pprof, which reveal details of the cluster")
 	fs.TextVar(&o.logLevel, "log-level", slog.LevelInfo, "debug, info, warn or error")

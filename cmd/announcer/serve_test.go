@@ -116,6 +116,17 @@ func (r *running) waitForExit(t *testing.T) error {
 	}
 }
 
+// waitForLog waits up to a minute for text to appear in the log.
+func (r *running) waitForLog(t *testing.T, text string) {
+	t.Helper()
+	wire.Eventually(t, time.Minute, 20*time.Millisecond, func() error {
+		if !strings.Contains(r.log.String(), text) {
+			return fmt.Errorf("the log does not contain %q", text)
+		}
+		return nil
+	})
+}
+
 func (r *running) signal(t *testing.T, s os.Signal) {
 	t.Helper()
 	if err := r.process.Signal(s); err != nil {

@@ -59,11 +59,12 @@ func TestPodsAreAsRestrictedAsTheirWorkAllows(t *testing.T) {
 	}{
 		{"base", "ccm-baremetal", []string{"hostNamespaces", "hostPorts"}, nil},
 		{"lb-only", "ccm-baremetal", nil, nil},
-		// Raw sockets need NET_RAW, which Kubernetes gives to root only.
-		{"base", "announcer", []string{"capabilities_baseline", "hostNamespaces", "hostPathVolumes", "hostPorts"},
+		// Raw sockets need NET_RAW, which Kubernetes gives to root only. The liveness probe names
+		// the host 127.0.0.1.
+		{"base", "announcer", []string{"capabilities_baseline", "hostNamespaces", "hostPathVolumes", "hostPorts", "hostProbesAndHostLifecycle"},
 			[]string{"capabilities_restricted", "restrictedVolumes", "runAsNonRoot", "runAsUser"}},
 		// The FRR sidecar adds no violation.
-		{"bgp-frr", "announcer", []string{"capabilities_baseline", "hostNamespaces", "hostPathVolumes", "hostPorts"},
+		{"bgp-frr", "announcer", []string{"capabilities_baseline", "hostNamespaces", "hostPathVolumes", "hostPorts", "hostProbesAndHostLifecycle"},
 			[]string{"capabilities_restricted", "restrictedVolumes", "runAsNonRoot", "runAsUser"}},
 	} {
 		pod := pods(t, c.overlay)[c.program]
@@ -156,6 +157,20 @@ func TestStartupProbeOfTheCCMAsksItsOwnProcess(t *testing.T) {
 		probe := pods(t, overlay)["ccm-baremetal"].Spec.Containers[0].StartupProbe
 		if probe == nil || probe.Exec == nil || !slices.Equal(probe.Exec.Command, []string{"/ccm-baremetal", "probe"}) {
 			t.Errorf("%s: %v", overlay, probe)
+		}
+	}
+}
+
+// A network manager may remove the Node's IP, which is a probe's default host, while its interface
+// has no carrier. The announcer may still be serving Services on another interface.
+func TestLivenessProbeOfTheAnnouncerUsesLoopback(t *testing.T) {
+	for _, overlay := range []string{"base", "lb-only", "datapath", "bgp-frr"} {
+		c := pods(t, overlay)["announcer"].Spec.Containers[0]
+		if host := c.LivenessProbe.HTTPGet.Host; host != "127.0.0.1" {
+			t.Errorf("%s: the liveness probe has the host %q", overlay, host)
+		}
+		if host := c.ReadinessProbe.HTTPGet.Host; host != "" {
+			t.Errorf("%s: the readiness probe has the host %q, and so does not test the Node's IP", overlay, host)
 		}
 	}
 }

@@ -711,6 +711,7 @@ data:
             imagePullPolicy: IfNotPresent
             livenessProbe:
               httpGet:
+                host: 127.0.0.1
                 path: /healthz
                 port: http
               initialDelaySeconds: 10

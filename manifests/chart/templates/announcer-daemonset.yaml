@@ -79,8 +79,8 @@ spec:
         - {name: gossip-tcp, containerPort: 7956, protocol: TCP}
         - {name: gossip-udp, containerPort: 7956, protocol: UDP}
         - {name: http, containerPort: 7957}
-        livenessProbe:
-          httpGet: {path: /healthz, port: http}
+        livenessProbe: # on loopback, because a host may remove the Node's IP while its interface has no carrier
+          httpGet: {host: 127.0.0.1, path: /healthz, port: http}
           initialDelaySeconds: 10
           periodSeconds: 10
           timeoutSeconds: 5

@@ -154,6 +154,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		linkWatcher.Run, cluster.Run, followKeys, gossip.Run, events.Run, conditions.Run, stateFile.Run, eventJournal.Run,
 		probes.run, table.run, watchedRouter.Run,
 		func(ctx context.Context) error { return page.Serve(ctx, h.Public, h.Debug) },
+		func(ctx context.Context) error { return serveLiveness(ctx, page, h.Liveness) },
 		func(ctx context.Context) error { return page.ProbeMissing(ctx, others.mayRun) },
 	)
 }

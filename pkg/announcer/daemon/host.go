@@ -24,6 +24,9 @@ type Host struct {
 	API           *kube.API
 	Public, Debug net.Listener // for health and metrics, and for the debug pages; Run closes them
 
+	// Liveness serves /healthz on loopback if Public does not. It may be nil. Run closes it.
+	Liveness net.Listener
+
 	Gossip  gossip.Network // nil for the real network
 	Sockets l2.Sockets     // nil for real sockets
 	Echo    gossip.Echo    // nil disables pings to other nodes
@@ -79,6 +82,7 @@ func Serve(ctx context.Context, o Options, e Endpoints) error {
 	if h.Public, h.Debug, err = listen(e); err != nil {
 		return err
 	}
+	h.Liveness = listenForLiveness(h.Public.Addr().(*net.TCPAddr).AddrPort(), o.Log)
 	link := func(to netip.Addr) int {
 		if table, err := watcher.Table(); err == nil {
 			return table.VRFLink(to)

@@ -23,11 +23,17 @@ const (
 	idleTimeout     = 2 * time.Minute  // longer than the usual time between scrapes
 )
 
+// livenessMux returns a new mux that serves only /healthz.
+func (s *Status) livenessMux() *http.ServeMux {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, s.Healthy(time.Now())) })
+	return mux
+}
+
 // Handler returns the handler for the public port, which serves /healthz, /readyz, /metrics and
 // Options.Routes.
 func (s *Status) Handler() http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, s.Healthy(time.Now())) })
+	mux := s.livenessMux()
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, s.Ready()) })
 	// The page is small, and a compressor takes over a MiB of memory.
 	mux.Handle("GET /metrics", promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{DisableCompression: true}))
@@ -60,18 +66,32 @@ func (s *Status) DebugHandler() http.Handler {
 // both listeners.
 func (s *Status) Serve(ctx context.Context, public, debug net.Listener) error {
 	var g errgroup.Group
-	for listener, server := range map[net.Listener]*http.Server{
-		limit(public): {Handler: s.Handler(), ReadTimeout: readTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes},
-		debug:         {Handler: s.DebugHandler(), ReadHeaderTimeout: readTimeout, IdleTimeout: idleTimeout}, // a profile may take long
-	} {
-		stop := context.AfterFunc(ctx, func() { _ = server.Close() }) // only closing the listener can fail
-		g.Go(func() error {
-			defer stop()
-			if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-				return fmt.Errorf("serve on %s: %w", listener.Addr(), err)
-			}
-			return nil
-		})
-	}
+	g.Go(func() error { return serveLimited(ctx, public, s.Handler()) })
+	g.Go(func() error {
+		// There is no write timeout, because a profile may take long.
+		return runServer(ctx, debug, &http.Server{Handler: s.DebugHandler(), ReadHeaderTimeout: readTimeout, IdleTimeout: idleTimeout})
+	})
 	return g.Wait()
+}
+
+// ServeLiveness serves only /healthz on listener until ctx is cancelled, and then closes listener.
+func (s *Status) ServeLiveness(ctx context.Context, listener net.Listener) error {
+	return serveLimited(ctx, listener, s.livenessMux())
+}
+
+// serveLimited serves handler with the public port's limits on connections and requests.
+func serveLimited(ctx context.Context, listener net.Listener, handler http.Handler) error {
+	return runServer(ctx, limit(listener), &http.Server{
+		Handler: handler, ReadTimeout: readTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
+	})
+}
+
+// runServer runs server on listener until ctx is cancelled.
+func runServer(ctx context.Context, listener net.Listener, server *http.Server) error {
+	stop := context.AfterFunc(ctx, func() { _ = server.Close() }) // only closing the listener can fail
+	defer stop()
+	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("serve on %s: %w", listener.Addr(), err)
+	}
+	return nil
 }
