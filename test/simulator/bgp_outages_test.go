@@ -20,12 +20,16 @@ var bgpOutagesNoise = ratchet.Noise{Tolerance: time.Second, BetterRuns: 24}
 
 const bgpOutagesLegend = `# What clients see with BGP when one fault hits w1, one of three nodes: SECONDS IN WHICH SOME CLIENT
 # FAILS/CHANGES OF THE NEXT HOPS. Each change can reset connections. A fault lasts 25 s, and begins just
-# after w1's keepalive. In a row with +w1 or +w2, that node is drained throughout.
+# after w1's keepalive. In a row with +w1, +w2 or +w3, that node is drained throughout. w1 and w2 each
+# have a Service's only pod, so only w3 makes a graceful leave.
+#
+# noPods removes the pods of all Services, and movePods moves w1's pods to w3. They also move 2 s into a
+# restart of 10 s or a crash of 5 s, and then return 15 s after the announcer.
 #
 # make update improves a cell. To accept a worse result, edit the cell by hand and name the case in
 # CHANGELOG.md. See docs/development/testing.md.
 #
-# C        externalTrafficPolicy Cluster. Its pods never fail.
+# C        externalTrafficPolicy Cluster. Its pods never fail, except in noPods.
 # L        Local, with a pod on each node
 # L-w1w2   Local, with pods on these nodes; likewise L-w1 and L-w2
 
@@ -81,14 +85,28 @@ func bgpFaults() []singleFault {
 	} {
 		all = append(all, singleFault{f.name, func(c *cluster, n *node) []span { return []span{{f.draw(c, n, nil), 0, faultDuration}} }})
 	}
-	return append(all, singleFault{"reboot", func(c *cluster, n *node) []span { return c.reboot(n, nil, 0, faultDuration-4*sec) }})
+	return append(all,
+		singleFault{"reboot", func(c *cluster, n *node) []span { return c.reboot(n, nil, 0, faultDuration-4*sec) }},
+		singleFault{"noPods", func(c *cluster, _ *node) []span { return []span{{noPods(c, nil), 0, faultDuration}} }},
+		singleFault{"movePods", func(c *cluster, n *node) []span { return []span{{movePods(c, n, nil), 0, faultDuration}} }},
+		singleFault{"restart,movePods", movePodsDuring(restart, 10*sec)},
+		singleFault{"crash,movePods", movePodsDuring(crash, 5*sec)},
+	)
+}
+
+// movePodsDuring returns the spans of a row in which a node's pods move while its announcer is down. The
+// announcer is back before the router's timer expires, so only its End-of-RIB removes the old routes.
+func movePodsDuring(stop nodeFault, lasts time.Duration) func(*cluster, *node) []span {
+	return func(c *cluster, n *node) []span {
+		return []span{{stop(c, n, nil), 0, lasts}, {movePods(c, n, nil), 2 * sec, lasts + 15*sec}}
+	}
 }
 
 // drainVariants are the suffixes of a fault's rows, with the indices of the drained nodes.
 var drainVariants = []struct {
 	suffix  string
 	drained []int
-}{{"", nil}, {"+w1", []int{0}}, {"+w2", []int{1}}}
+}{{"", nil}, {"+w1", []int{0}}, {"+w2", []int{1}}, {"+w3", []int{2}}}
 
 // whileDrained calls do while the nodes at the given indices are drained, by a cordon if that drains
 // a node. The drains are complete by then.

@@ -39,6 +39,10 @@ func TestEachFaultWithBGPAndDrainOnCordon(t *testing.T) {
 
 func eachFaultWithBGP(t *testing.T, l layout) {
 	faults := l.routedFaults()
+	// The fixed generator would only ever remove the pods of one Service.
+	faults.ofCluster = slices.DeleteFunc(faults.ofCluster, func(f choice[clusterFault]) bool { return f.name == "moveEndpoints" })
+	faults.ofCluster = append(faults.ofCluster, choice[clusterFault]{name: "noPods", draw: noPods})
+	faults.ofNodes = append(faults.ofNodes, choice[nodeFault]{name: "movePods", draw: movePods})
 	for _, variant := range drainVariants {
 		alone := func(name string, draw clusterFault) {
 			t.Run(name+variant.suffix, func(t *testing.T) {

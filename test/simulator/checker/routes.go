@@ -8,18 +8,20 @@ import (
 // This file defines the symptoms of BGP. The next hops that an address should have follow from the
 // state of the cluster alone. So any change of the next hops without a cause shows as a symptom.
 
-// The symptoms of BGP. The first three are about one node.
+// The symptoms of BGP. The first four are about one node.
 const (
 	DeadNextHop    Symptom = "dead next hop"    // the node is a next hop and does not serve, but another node could
 	MissingNextHop Symptom = "missing next hop" // the node should be a next hop, and is not
 	ExtraNextHop   Symptom = "extra next hop"   // the node is drained or leaving, and attracts traffic without need
+
+	RouteWithoutPods Symptom = "route without pods" // the node is a next hop, and the Service has no ready pod
 
 	WrongRouteStatus Symptom = "wrong status for the route" // Announced is True without a route, or False with a working one
 	WrongRouteCount  Symptom = "wrong number of nodes"      // Announced does not count the next hops
 )
 
 var (
-	nextHopSymptoms     = []Symptom{DeadNextHop, MissingNextHop, ExtraNextHop}
+	nextHopSymptoms     = []Symptom{DeadNextHop, MissingNextHop, ExtraNextHop, RouteWithoutPods}
 	routeReportSymptoms = []Symptom{WrongRouteStatus, WrongRouteCount}
 )
 
@@ -52,6 +54,8 @@ func (p place) hasRouteSymptom(s Symptom) bool {
 	case ExtraNextHop:
 		// An avoided route comes and goes only because a better next hop does, which is checked separately.
 		return (r.NextHops | r.Changed&^r.Avoided).Meets(p.node) && p.isRedundant()
+	case RouteWithoutPods:
+		return r.NextHops.Meets(p.node) && r.ReadyPods == 0
 	case WrongRouteStatus:
 		return p.routeStatusIsWrong()
 	case WrongRouteCount:

@@ -39,7 +39,7 @@ const (
 var admittedRoutes = []exemption{
 	{ // The router keeps the routes of a dead node until a timer expires.
 		name: "hold-time", page: "docs/promises.md#when-a-node-dies",
-		allows: allowances{DeadNextHop: promises.HoldTime.Figure},
+		allows: allowances{DeadNextHop: promises.HoldTime.Figure, RouteWithoutPods: promises.HoldTime.Figure},
 		covers: func(o outage, f Fault) bool {
 			return o.hits(f) && (f.cutsRouter() || f.is(KubernetesDies)) && !o.followsShutdown(f)
 		},
@@ -60,14 +60,20 @@ var admittedRoutes = []exemption{
 			return o.hits(f) && f.stopsSession() && wasNeeded
 		},
 	},
+	{ // The router keeps the routes of a restarting announcer, even if their pods are gone.
+		name: "retained-route", page: "docs/bgp.md#timers",
+		allows: allowances{DeadNextHop: whileItLasts, RouteWithoutPods: whileItLasts}, after: startupTime + reactionTime,
+		covers: func(o outage, f Fault) bool { return o.hits(f) && o.lacksPod() && o.mayRetainRoutes(f) },
+	},
 	{ // Announcers react to a change of a Node or of the endpoints a moment later.
 		name: "api-change", page: "docs/bgp.md#when-a-node-leaves",
-		allows: allowances{DeadNextHop: 2 * reactionTime, MissingNextHop: 2 * reactionTime, ExtraNextHop: 2 * reactionTime}, after: reactionTime,
+		allows: allowances{DeadNextHop: 2 * reactionTime, MissingNextHop: 2 * reactionTime, ExtraNextHop: 2 * reactionTime, RouteWithoutPods: 2 * reactionTime},
+		after:  reactionTime,
 		covers: func(o outage, f Fault) bool { return f.is(Drain, Taint, MoveEndpoints) && o.justChanged(f) },
 	},
 	{ // The same applies when pods are marked not ready, or ready again.
 		name: "pods-marked", page: "docs/reference/failover.md#dead-nodes",
-		allows: allowances{MissingNextHop: reactionTime, ExtraNextHop: reactionTime}, after: regroupTimeout, eachOutage: true,
+		allows: allowances{MissingNextHop: reactionTime, ExtraNextHop: reactionTime, RouteWithoutPods: reactionTime}, after: regroupTimeout, eachOutage: true,
 		covers: func(o outage, _ Fault) bool {
 			return o.within(reactionTime, func(p place) bool { return p.route().ReadyPods != o.route().ReadyPods })
 		},

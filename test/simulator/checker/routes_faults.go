@@ -3,6 +3,8 @@ package checker
 import (
 	"slices"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 // This file relates faults to the symptoms of BGP.
@@ -60,6 +62,37 @@ func (o outage) mayDelayRoute(f Fault) bool {
 		return lasted >= crashRestartTime-startupTime
 	case f.is(Restart):
 		return lasted >= restartTime
+	}
+	return false
+}
+
+// lacksPod reports whether the node that the symptom is about has no ready pod to send the traffic to.
+func (o outage) lacksPod() bool {
+	pods := o.route().ReadyPods
+	return pods == 0 || o.state().Local && !pods.Meets(o.node)
+}
+
+// outdated returns the running workers that have missed a change to the address's endpoints, or to a
+// worker's Node.
+func (p place) outdated() Set {
+	missed := p.state().MissedEndpoints
+	for i := range p.Workers.all {
+		missed |= p.now().MissedNode[i]
+	}
+	return missed & p.now().Running & p.Workers
+}
+
+// mayRetainRoutes reports whether f has interrupted an announcer, and the router's timer for its routes
+// may still be running.
+func (o outage) mayRetainRoutes(f Fault) bool {
+	const handOverTakes = 3 * time.Second // from SIGTERM to the end of the last session
+	switch {
+	case f.is(Stall):
+		return !o.began(f, promises.HoldTime.Figure)
+	case f.is(Crash):
+		return !o.began(f, crashRestartTime+reactionTime)
+	case f.is(Restart):
+		return !o.began(f, handOverTakes+restartTime)
 	}
 	return false
 }

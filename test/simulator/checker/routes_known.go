@@ -39,10 +39,11 @@ var knownRouteFaults = []exemption{
 	},
 	{
 		name: "routes-miss-a-change", known: true,
-		allows: allowances{DeadNextHop: whileItLasts, MissingNextHop: whileItLasts, ExtraNextHop: whileItLasts}, after: watchReturns + reactionTime,
+		allows: allowances{DeadNextHop: whileItLasts, MissingNextHop: whileItLasts, ExtraNextHop: whileItLasts, RouteWithoutPods: whileItLasts},
+		after:  watchReturns + reactionTime,
 		covers: func(o outage, f Fault) bool {
 			concerned := o.hits(f) || o.outrankedBy(f) || f.is(APIOutage)
-			return f.cutsAPI() && concerned && o.within(reactionTime, func(p place) bool { return p.uninformed(p.Workers).Meets(f.Hits | o.node) })
+			return f.cutsAPI() && concerned && o.within(reactionTime, func(p place) bool { return p.outdated().Meets(f.Hits | o.node) })
 		},
 	},
 	{
@@ -66,7 +67,10 @@ var knownRouteFaults = []exemption{
 	},
 	{
 		name: "two-faults-with-bgp", known: true,
-		allows: allowances{DeadNextHop: atOnce, MissingNextHop: atOnce, ExtraNextHop: atOnce, WrongRouteStatus: atOnce, WrongRouteCount: atOnce},
+		allows: allowances{
+			DeadNextHop: atOnce, MissingNextHop: atOnce, ExtraNextHop: atOnce, RouteWithoutPods: atOnce,
+			WrongRouteStatus: atOnce, WrongRouteCount: atOnce,
+		},
 		after:  restartTime,
 		covers: func(o outage, f Fault) bool { return !f.is(Drain, Cordon) && o.recentFaults() >= 2 },
 	},

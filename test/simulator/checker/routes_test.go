@@ -40,6 +40,20 @@ func (r *record) powerOff(stale, late time.Duration) {
 	r.nextHops(a, 100*sec+stale, time.Minute-stale+late)
 }
 
+// noPods takes all pods away at 100 s, for a minute. The routes stay for the duration stale.
+func (r *record) noPods(stale time.Duration) {
+	r.fault(MoveEndpoints, a|b, 100*sec, time.Minute)
+	r.during(100*sec, 160*sec, func(s *Sample) { s.Addresses[0].Forwarders, s.Addresses[0].Route.ReadyPods = 0, 0 })
+	r.nextHops(0, 100*sec+stale, time.Minute-stale)
+}
+
+// movePod takes node b's pod away at 100 s, for good. It stays a next hop for the duration stale.
+func (r *record) movePod(stale time.Duration) {
+	r.fault(MoveEndpoints, b, 100*sec, time.Hour)
+	r.during(100*sec, time.Hour, func(s *Sample) { s.Addresses[0].Forwarders, s.Addresses[0].Route.ReadyPods = a, a })
+	r.nextHops(a, 100*sec+stale, time.Hour)
+}
+
 func TestCheckRoutes(t *testing.T) {
 	for name, test := range map[string]struct {
 		edit func(*record)
@@ -74,6 +88,16 @@ func TestCheckRoutes(t *testing.T) {
 			r.nextHops(a, 0, time.Hour)
 			r.nextHops(0, time.Minute, 4*time.Minute)
 		}, []Symptom{MissingNextHop}},
+		"a Service loses its pods": {func(r *record) { r.noPods(SampleInterval) }, nil},
+		"its routes stay":          {func(r *record) { r.noPods(2 * sec) }, []Symptom{RouteWithoutPods, RouteWithoutPods}},
+		"a pod moves during a restart": {func(r *record) {
+			r.fault(Restart, b, 95*sec, 15*sec)
+			r.movePod(11 * sec)
+		}, nil},
+		"its route outlasts the restart": {func(r *record) {
+			r.fault(Restart, b, 95*sec, 15*sec)
+			r.movePod(13 * sec)
+		}, []Symptom{DeadNextHop}},
 		"Announced is False": {func(r *record) {
 			r.during(100*sec, 101*sec, func(s *Sample) { s.Addresses[0].Announced = false })
 		}, []Symptom{WrongRouteStatus}},
