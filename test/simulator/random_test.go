@@ -74,23 +74,24 @@ func (g generator) mustPass(t *testing.T, seeds ...uint64) {
 
 // explore runs consecutive seeds, starting at first, for the duration long. A seed that reveals a
 // bug fails the test. Other failing seeds are rare combinations, which fail it only if there are
-// too many.
+// too many. A seed whose known faults may hide a bug is repeated too, but does not count as rare.
 func (g generator) explore(t *testing.T, first uint64, long time.Duration) {
 	var all checker.Tally
 	var rare []uint64
 	began := time.Now()
 	for seed := first; seed == first || time.Since(began) < long; seed++ {
-		var findings []checker.Finding
+		var v checker.Verdict
 		noBug := g.simulate(t, seed, false, func(r *recorder) {
-			v := r.check()
+			v = r.check()
 			all.Add(v.Tally)
-			findings = v.Unknown()
-			r.failForBugs(findings)
+			r.failForBugs(v.Unknown())
 		})
-		if !noBug || len(findings) == 0 {
+		failed := len(v.Unknown()) > 0
+		if !noBug || !failed && !v.MayHideBug() {
 			continue
 		}
-		if g.simulate(t, seed, true, func(r *recorder) { r.verdict() }) {
+		passesAlone := g.simulate(t, seed, true, func(r *recorder) { r.verdict() })
+		if failed && passesAlone {
 			rare = append(rare, seed)
 		}
 	}

@@ -1,6 +1,9 @@
 package checker
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // A run with random faults may fail because of a rare combination that heals by itself. This file
 // distinguishes bugs from such combinations.
@@ -18,6 +21,12 @@ func (r *Run) Bug(f Finding) string {
 	default:
 		return ""
 	}
+}
+
+// MayHideBug reports whether a finding has only the known fault twoFaultsWithBGP as its explanation.
+// That fault allows any symptom, so the same faults must also pass one at a time.
+func (v Verdict) MayHideBug() bool {
+	return slices.ContainsFunc(v.Findings, func(f Finding) bool { return f.Known == twoFaultsWithBGP })
 }
 
 // faultsBefore counts the faults that are active at the given time, or ended at most Recovery

@@ -2,6 +2,8 @@ package checker
 
 import "github.com/ccm-baremetal/ccm-baremetal/test/promises"
 
+const twoFaultsWithBGP = "two-faults-with-bgp"
+
 // knownRouteFaults is knownFaults for BGP.
 var knownRouteFaults = []exemption{
 	{
@@ -66,12 +68,12 @@ var knownRouteFaults = []exemption{
 		covers: func(o outage, f Fault) bool { return f.is(ManagementLinkDown) && !o.state().Local && o.hits(f) },
 	},
 	{
-		name: "two-faults-with-bgp", known: true,
+		name: twoFaultsWithBGP, known: true,
 		allows: allowances{
 			DeadNextHop: atOnce, MissingNextHop: atOnce, ExtraNextHop: atOnce, RouteWithoutPods: atOnce,
 			WrongRouteStatus: atOnce, WrongRouteCount: atOnce,
 		},
 		after:  restartTime,
-		covers: func(o outage, f Fault) bool { return !f.is(Drain, Cordon) && o.recentFaults() >= 2 },
+		covers: func(o outage, f Fault) bool { return !f.is(Drain, Cordon, BlockEcho) && o.recentFaults() >= 2 },
 	},
 }

@@ -126,3 +126,18 @@ func TestOneFaultDuringADrainIsABugWithBGP(t *testing.T) {
 		t.Error("it counts as a rare combination")
 	}
 }
+
+func TestTwoFaultsWithBGPMayHideABug(t *testing.T) {
+	for kind, excuses := range map[Kind]bool{BlockGossip: true, BlockEcho: false} {
+		r := routedAtRest()
+		r.fault(kind, c, 90*sec, sec)
+		r.fault(kind, c, 95*sec, sec)
+		if Check(&r.Run).MayHideBug() {
+			t.Errorf("%s: a run without findings may hide a bug", kind)
+		}
+		r.nextHops(0, 100*sec, 5*sec)
+		if v := Check(&r.Run); v.MayHideBug() != excuses || (len(v.Unknown()) == 0) != excuses {
+			t.Errorf("%s: MayHideBug is %t, and the unknown findings are %v", kind, v.MayHideBug(), v.Unknown())
+		}
+	}
+}
