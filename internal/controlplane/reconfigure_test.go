@@ -49,3 +49,38 @@ func TestAddressStaysWhileARouteOrARuleIsReplaced(t *testing.T) {
 	l.reportsProblem(a, "cannot be served here")
 	l.reaches(l.client, b)
 }
+
+// loseCarrier takes the carrier from m's eth1, and then removes its addresses as systemd-networkd does.
+func (l *lan) loseCarrier(m *machine) {
+	l.hub.Down(m.Name + "-eth1")
+	sh(m.Host, "ip address flush dev eth1 scope global")
+}
+
+// regainCarrier undoes loseCarrier.
+func (l *lan) regainCarrier(m *machine) {
+	l.hub.Up(m.Name + "-eth1")
+	sh(m.Host, fmt.Sprintf("ip address add 198.51.100.%[1]d/24 dev eth1; ip address add 2001:db8:1::%[1]d/64 dev eth1 nodad", m.number))
+}
+
+// The gossip and the default route use another interface, which keeps working.
+func TestAddressLeavesAnUnpluggedHostThatRemovesItsAddresses(t *testing.T) {
+	l, a, b, _ := newLAN(t)
+	l.only(a, b)
+	l.secondLAN()
+	l.boot()
+
+	began := time.Now()
+	l.loseCarrier(a)
+	l.reaches(l.client, b)
+	t.Logf("served %s after the carrier loss", time.Since(began))
+	l.reportsProblem(a, "no interface for "+other4+" is up")
+
+	conns := l.connect(l.client, b)
+	l.regainCarrier(a)
+	l.reportsNoProblem(a)
+	l.agree(b, a, b)
+	l.alive(conns)
+
+	l.loseCarrier(b)
+	l.reaches(l.client, a)
+}

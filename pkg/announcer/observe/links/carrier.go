@@ -14,7 +14,7 @@ import (
 // again. This keeps IPs off a flapping interface.
 const carrierHoldDown = 5 * time.Second
 
-// carriers maps interface indices to their hold-down state. Only Watcher.Run's goroutine uses it.
+// carriers maps interface indices to their hold-down state.
 type carriers map[int]carrier
 
 // carrier is the hold-down state of one interface.

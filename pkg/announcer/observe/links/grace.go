@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
 // Grace is how long a removed address or route is still treated as present. Network managers remove
@@ -14,97 +17,130 @@ import (
 // than a second; the rest is a margin for busy hosts.
 const Grace = 2 * time.Second
 
-// gracePeriods retains removed addresses, routes and next hops until Grace has passed. Only
-// Watcher.Run's goroutine uses it.
+// graceAfterCarrier is how long an interface keeps its addresses and routes after its carrier has
+// returned. Network managers remove them when the carrier goes: systemd-networkd at once, and
+// NetworkManager after about 7 s. DHCP behind a port that is silent at first needs about 5 s to
+// restore them.
+const graceAfterCarrier = 10 * time.Second
+
+// gracePeriods retains the removed addresses, routes and next hops of enabled interfaces. So an
+// unplugged interface looks the same, whether or not the host has removed them.
 type gracePeriods struct {
 	addresses recent[netlink.Addr]
 	routes    recent[netlink.Route]
-	nextHops  recent[netip.Addr]
+	nextHops  recent[NextHop]
 }
 
-// extend returns r plus the addresses, routes and next hops that were removed less than Grace ago.
-// It also returns when the first of them expires, or zero if there are none. The addresses and
-// routes of an interface without a carrier get no grace period.
-func (g *gracePeriods) extend(r reading, now time.Time) (reading, time.Time) {
-	upByIndex := map[int]bool{}
-	for _, l := range r.links {
-		upByIndex[l.Attrs().Index] = isUp(l.Attrs())
+// extend returns r plus the removed addresses, routes and next hops that are in their grace period.
+// It also returns when the first of them expires, or zero if none has an expiry yet. dropped
+// contains the indices of the interfaces that went down since the last call.
+func (g *gracePeriods) extend(r Dump, dropped map[int]bool, now time.Time) (Dump, time.Time) {
+	links := map[int]*linkState{}
+	for _, l := range r.Links {
+		if a := l.Attrs(); a.RawFlags&unix.IFF_UP != 0 {
+			links[a.Index] = &linkState{hasCarrier: isUp(a), dropped: dropped[a.Index]}
+		}
 	}
-	g.addresses.forget(func(a netlink.Addr) bool { return !upByIndex[a.LinkIndex] })
-	g.routes.forget(func(route netlink.Route) bool { return len(route.MultiPath) == 0 && !upByIndex[route.LinkIndex] })
+	g.noteNewSubnets(links, r)
+	g.noteMovedAddresses(links, r)
 
-	r.addresses = g.addresses.update(r.addresses, addressKey, now)
-	r.routes = g.routes.update(r.routes, routeKey, now)
-	r.nextHops = g.nextHops.update(r.nextHops, netip.Addr.String, now)
+	r.Addresses = g.addresses.update(r.Addresses, addressID, links, now)
+	r.Routes = g.routes.update(splitByInterface(r.Routes), routeID, links, now)
+	r.NextHops = g.nextHops.update(r.NextHops, nextHopID, links, now)
 	return r, earliest(g.addresses.expiry(), g.routes.expiry(), g.nextHops.expiry())
 }
 
-func addressKey(a netlink.Addr) string { return fmt.Sprint(a.LinkIndex, a.IPNet) }
-
-func routeKey(r netlink.Route) string {
-	return fmt.Sprint(r.Family, r.LinkIndex, r.Dst, r.Gw, r.Priority, r.MultiPath)
+// linkState contains the facts about an enabled interface that decide its grace periods.
+type linkState struct {
+	hasCarrier bool
+	dropped    bool  // it has lost the carrier since the previous dump, perhaps only briefly
+	renumbered []int // the IP families in which it has just got an address in a new subnet
+	replaced   bool  // another interface has an address that this one has lost
 }
 
-// recent contains the items of the latest dump, plus the items removed less than Grace ago.
-type recent[T any] []recentItem[T]
-
-type recentItem[T any] struct {
-	key     string
-	value   T
-	expires time.Time // zero while the item exists in the kernel
-}
-
-// update records the items now present in the kernel, and returns them plus the items removed less
-// than Grace ago. key identifies an item across calls. A removed item keeps its position, because
-// an interface's first address and first gateway are significant.
-func (r *recent[T]) update(present []T, key func(T) string, now time.Time) []T {
-	next := make(recent[T], len(present))
-	isPresent := make(map[string]bool, len(present))
-	for i, value := range present {
-		next[i] = recentItem[T]{key: key(value), value: value}
-		isPresent[next[i].key] = true
-	}
-	for place, item := range *r {
-		if isPresent[item.key] {
-			continue
-		}
-		if item.expires.IsZero() {
-			item.expires = now.Add(Grace)
-		}
-		if now.Before(item.expires) {
-			next = slices.Insert(next, min(place, len(next)), item)
+// noteNewSubnets records in links which interfaces have an address in r outside the subnets that
+// they had so far. The cable is then probably in another VLAN, and the old addresses will not return.
+func (g *gracePeriods) noteNewSubnets(links map[int]*linkState, r Dump) {
+	subnets := map[int][]netip.Prefix{}
+	for _, item := range g.addresses {
+		if prefix, ok := toPrefix(item.value.IPNet); ok {
+			subnets[item.link] = append(subnets[item.link], prefix)
 		}
 	}
-	*r = next
-	values := make([]T, len(next))
-	for i, item := range next {
-		values[i] = item.value
-	}
-	return values
-}
-
-// forget drops the matching items immediately, so that they get no grace period.
-func (r *recent[T]) forget(matches func(T) bool) {
-	*r = slices.DeleteFunc(*r, func(item recentItem[T]) bool { return matches(item.value) })
-}
-
-// expiry returns when the next removed item's grace period expires, or zero if there is no such
-// item.
-func (r *recent[T]) expiry() time.Time {
-	var first time.Time
-	for _, item := range *r {
-		first = earliest(first, item.expires)
-	}
-	return first
-}
-
-// earliest returns the earliest non-zero time, or zero if there is none.
-func earliest(times ...time.Time) time.Time {
-	var first time.Time
-	for _, t := range times {
-		if !t.IsZero() && (first.IsZero() || t.Before(first)) {
-			first = t
+	for _, item := range g.routes { // an address from DHCPv6 is a /128, and only a route has its subnet
+		prefix, ok := toPrefix(item.value.Dst)
+		if ok && prefix.Bits() > 0 && isOnLink(item.value, item.link) {
+			subnets[item.link] = append(subnets[item.link], prefix)
 		}
 	}
-	return first
+	for _, a := range r.Addresses {
+		address, usable := usableAddress(a)
+		contains := func(p netip.Prefix) bool { return p.Contains(address.Addr()) }
+		l := links[a.LinkIndex]
+		if l != nil && usable && !slices.ContainsFunc(subnets[a.LinkIndex], contains) {
+			l.renumbered = append(l.renumbered, familyOf(address.Addr()))
+		}
+	}
+}
+
+// noteMovedAddresses records in links which interfaces have lost an address that another interface
+// has in r. A copy on a virtual interface does not count, because kube-proxy and CNI plugins may put
+// the Node's IP there.
+func (g *gracePeriods) noteMovedAddresses(links map[int]*linkState, r Dump) {
+	virtual := map[int]bool{}
+	for _, l := range r.Links {
+		virtual[l.Attrs().Index] = plan.IsVirtual(l.Attrs().Name)
+	}
+	holders := map[netip.Addr][]int{}
+	for _, a := range r.Addresses {
+		if address, usable := usableAddress(a); usable && !virtual[a.LinkIndex] {
+			holders[address.Addr()] = append(holders[address.Addr()], a.LinkIndex)
+		}
+	}
+	for _, item := range g.addresses {
+		address, _ := toPrefix(item.value.IPNet) // an invalid address has no holders
+		current := holders[address.Addr()]
+		moved := len(current) > 0 && !slices.Contains(current, item.link)
+		if l := links[item.link]; l != nil && moved {
+			l.replaced = true
+		}
+	}
+}
+
+// splitByInterface replaces each multipath route with one route for each of its next hops, because
+// each interface has its own grace periods.
+func splitByInterface(routes []netlink.Route) []netlink.Route {
+	out := make([]netlink.Route, 0, len(routes))
+	for _, route := range routes {
+		if len(route.MultiPath) == 0 {
+			out = append(out, route)
+		}
+		for i, hop := range route.MultiPath {
+			part := route
+			part.LinkIndex = hop.LinkIndex
+			part.MultiPath = route.MultiPath[i : i+1]
+			out = append(out, part)
+		}
+	}
+	return out
+}
+
+func addressID(a netlink.Addr) itemID {
+	prefix, _ := toPrefix(a.IPNet) // the Table ignores an invalid address
+	return itemID{a.LinkIndex, familyOf(prefix.Addr()), prefix.String()}
+}
+
+func routeID(r netlink.Route) itemID {
+	return itemID{r.LinkIndex, r.Family, fmt.Sprint(r.Dst, r.Gw, r.Priority, len(r.MultiPath))}
+}
+
+func nextHopID(h NextHop) itemID {
+	return itemID{h.LinkIndex, familyOf(h.Gateway), h.Gateway.String()}
+}
+
+func familyOf(a netip.Addr) int {
+	if a.Is4() {
+		return netlink.FAMILY_V4
+	}
+	return netlink.FAMILY_V6
 }

@@ -152,7 +152,7 @@ func connectorsOfBondPorts(t *testing.T) {
 	index := func(name string) int { return m.Link(name).Attrs().Index }
 	tap := index("tap0")
 	for _, c := range []connector{fibre, directAttach} {
-		var r reading
+		var r Dump
 		var err error
 		m.Do(func() { err = setConnector(tap, c) })
 		m.Must(err)

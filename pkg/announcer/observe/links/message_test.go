@@ -89,7 +89,7 @@ func TestMessagesOfBondsVLANsAndDummies(t *testing.T) {
 	} {
 		links = append(links, m.parse(t))
 	}
-	table := newTable(reading{links: links})
+	table := newTable(Dump{Links: links})
 	wantOut := map[string]Cause{
 		"eth0": Enslaved, "eth1": Enslaved, "eth4": Enslaved, "dummy0": NoARP, "kube-ipvs0": NoARP, "ib0": NotEthernet,
 	}

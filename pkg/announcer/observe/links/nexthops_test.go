@@ -59,8 +59,8 @@ func FuzzNextHops(f *testing.F) {
 	f.Add(append(route, 5, 0, unix.RTA_VIA, 0, 10))
 	f.Fuzz(func(t *testing.T, message []byte) {
 		for _, hop := range nextHopsOf(message) {
-			if !hop.IsGlobalUnicast() || hop.Is4In6() {
-				t.Errorf("%s is no next hop that a pool could contain", hop)
+			if !hop.Gateway.IsGlobalUnicast() || hop.Gateway.Is4In6() {
+				t.Errorf("%s is no next hop that a pool could contain", hop.Gateway)
 			}
 		}
 	})

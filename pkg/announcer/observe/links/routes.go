@@ -3,7 +3,6 @@ package links
 import (
 	"encoding/binary"
 	"net"
-	"net/netip"
 	"syscall"
 
 	"github.com/vishvananda/netlink"
@@ -14,7 +13,7 @@ import (
 // readRoutes dumps the kernel's routes of one IP family, and returns the main table's default and
 // directly connected routes. nextHops contains the gateways that nextHopsOf finds in all tables. A
 // node may have hundreds of thousands of other routes, so only their headers are parsed.
-func readRoutes(family int) (out []netlink.Route, nextHops []netip.Addr, err error) {
+func readRoutes(family int) (out []netlink.Route, nextHops []NextHop, err error) {
 	request := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
 	request.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(family)}})
 	var broken error
@@ -89,10 +88,13 @@ func parseRoute(message []byte) (netlink.Route, error) {
 func parseHops(b []byte) []*netlink.NexthopInfo {
 	var out []*netlink.NexthopInfo
 	for _, hop := range records(b, unix.SizeofRtNexthop) {
-		out = append(out, &netlink.NexthopInfo{LinkIndex: int(int32(binary.NativeEndian.Uint32(hop[4:])))})
+		out = append(out, &netlink.NexthopInfo{LinkIndex: interfaceOfHop(hop)})
 	}
 	return out
 }
+
+// interfaceOfHop returns the interface index in a struct rtnexthop.
+func interfaceOfHop(hop []byte) int { return int(int32(binary.NativeEndian.Uint32(hop[4:]))) }
 
 // isRelevant reports whether a netlink notification could affect the Table, so that the interfaces
 // must be reread. It sees only the notifications that pass notificationFilter.

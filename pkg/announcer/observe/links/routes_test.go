@@ -38,7 +38,7 @@ func TestForeignRoutesCostNothing(t *testing.T) {
 	var readings atomic.Int64
 	read := k.links.read
 	silent := NewWatcher(func() {}, (&logBuffer{}).logger())
-	silent.read = func() (reading, error) {
+	silent.read = func() (Dump, error) {
 		readings.Add(1)
 		return read()
 	}

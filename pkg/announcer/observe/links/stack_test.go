@@ -45,7 +45,7 @@ func TestBridgeWithoutAnUplinkIsVirtual(t *testing.T) {
 		"the eth0 of a guest": {links: []netlink.Link{&netlink.Veth{LinkAttrs: attrs(3, "eth0", port, peerElsewhere)}}},
 		"a default route":     {routes: []netlink.Route{{LinkIndex: 10}, {LinkIndex: 11}}},
 	} {
-		table := newTable(reading{routes: c.routes, links: append(c.links,
+		table := newTable(Dump{Routes: c.routes, Links: append(c.links,
 			&netlink.Bridge{LinkAttrs: attrs(10, "br-1a2b3c4d5e6f")}, &netlink.Vlan{LinkAttrs: attrs(11, "above", onParent(10))})})
 		for _, link := range []string{"br-1a2b3c4d5e6f", "above"} {
 			if got := find(table, link).Virtual; got != c.virtual {
@@ -75,12 +75,12 @@ func TestLinkInheritsTheTimersAndPortsOfItsBond(t *testing.T) {
 		{netlink.Bond{Miimon: 100, DownDelay: 200}, "device", copper[:1], 0},
 	} {
 		c.bond.LinkAttrs = attrs(2, "bond0")
-		r := reading{connectors: map[int]connector{}, links: []netlink.Link{
+		r := Dump{connectors: map[int]connector{}, Links: []netlink.Link{
 			&c.bond, &netlink.Vlan{LinkAttrs: attrs(3, "bond0.20", onParent(2), enslavedTo(4))}, &netlink.Bridge{LinkAttrs: attrs(4, "br0")},
 			&netlink.Device{LinkAttrs: attrs(5, "eno9")},
 		}}
 		for i, port := range c.ports {
-			r.links = append(r.links, &netlink.GenericLink{LinkType: c.kind, LinkAttrs: attrs(6+i, fmt.Sprint("eno", i), enslavedTo(2))})
+			r.Links = append(r.Links, &netlink.GenericLink{LinkType: c.kind, LinkAttrs: attrs(6+i, fmt.Sprint("eno", i), enslavedTo(2))})
 			r.connectors[6+i] = port
 		}
 		table := newTable(r)
@@ -100,7 +100,7 @@ func TestRoutesWithoutAGatewayAreSubnets(t *testing.T) {
 		_, dst, _ := net.ParseCIDR(to)
 		return netlink.Route{LinkIndex: 2, Dst: dst, Gw: net.ParseIP(by)}
 	}
-	table := newTable(reading{links: []netlink.Link{&netlink.Device{LinkAttrs: attrs(2, "eno1")}}, routes: []netlink.Route{
+	table := newTable(Dump{Links: []netlink.Link{&netlink.Device{LinkAttrs: attrs(2, "eno1")}}, Routes: []netlink.Route{
 		route("2001:db8::/64", ""), route("192.0.2.0/24", ""), route("192.0.2.0/24", ""),
 		route("198.51.100.0/24", "192.0.2.1"), route("224.0.0.0/4", ""), route("169.254.0.0/16", ""),
 	}})

@@ -9,17 +9,17 @@ import (
 
 // subnets returns an interface's subnets, derived from its IPs and on-link routes. They are used by
 // pools that specify only the host part of their addresses.
-func (r reading) subnets(l Link) []subnet.Subnet {
+func (r Dump) subnets(l Link) []subnet.Subnet {
 	if len(l.Addresses) == 0 {
 		return nil
 	}
 	i := subnet.Interface{Name: l.Name, Virtual: l.Virtual}
-	for _, a := range r.addresses {
+	for _, a := range r.Addresses {
 		if prefix, ok := l.ownAddress(a); ok {
 			i.Addresses = append(i.Addresses, subnet.Address{Prefix: prefix, Deprecated: a.Flags&unix.IFA_F_DEPRECATED != 0})
 		}
 	}
-	for _, route := range r.routes {
+	for _, route := range r.Routes {
 		prefix, ok := toPrefix(route.Dst)
 		if ok && prefix.Bits() > 0 && isOnLink(route, l.Index) {
 			i.OnLink = append(i.OnLink, prefix)

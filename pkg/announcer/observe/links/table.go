@@ -83,44 +83,48 @@ func (t *Table) VRFLink(neighbour netip.Addr) int {
 	return index
 }
 
-// reading is one netlink dump of the interfaces, addresses and routes.
-type reading struct {
-	links     []netlink.Link
-	addresses []netlink.Addr
-	routes    []netlink.Route // see readRoutes
-	nextHops  []netip.Addr    // without duplicates
+// Dump is one netlink dump of the interfaces, addresses and routes.
+type Dump struct {
+	Links     []netlink.Link
+	Addresses []netlink.Addr
+	Routes    []netlink.Route // see readRoutes
+	NextHops  []NextHop       // without duplicates
 
 	connectors map[int]connector // see readConnectors
 }
 
 // readLinks dumps all interfaces, their addresses and the relevant routes from the kernel.
-func readLinks() (r reading, err error) {
-	r.links, err = netlink.LinkList()
+func readLinks() (r Dump, err error) {
+	r.Links, err = netlink.LinkList()
 	if err != nil {
-		return reading{}, fmt.Errorf("list interfaces: %w", err)
+		return Dump{}, fmt.Errorf("list interfaces: %w", err)
 	}
-	r.connectors = readConnectors(r.links)
-	r.addresses, err = netlink.AddrList(nil, netlink.FAMILY_ALL)
+	r.connectors = readConnectors(r.Links)
+	r.Addresses, err = netlink.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
-		return reading{}, fmt.Errorf("list addresses: %w", err)
+		return Dump{}, fmt.Errorf("list addresses: %w", err)
 	}
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		routes, hops, err := readRoutes(family)
 		if err != nil {
-			return reading{}, fmt.Errorf("list routes: %w", err)
+			return Dump{}, fmt.Errorf("list routes: %w", err)
 		}
-		r.routes = append(r.routes, routes...)
-		r.nextHops = append(r.nextHops, hops...)
+		r.Routes = append(r.Routes, routes...)
+		r.NextHops = append(r.NextHops, hops...)
 	}
-	slices.SortFunc(r.nextHops, netip.Addr.Compare)
-	r.nextHops = slices.Compact(r.nextHops)
+	slices.SortFunc(r.NextHops, NextHop.compare)
+	r.NextHops = slices.Compact(r.NextHops)
 	return r, nil
 }
 
 // table converts the netlink dump into a Table, including its next hops and subnets.
-func (r reading) table() *Table {
+func (r Dump) table() *Table {
 	t := newTable(r)
-	t.NextHops = slices.SortedFunc(slices.Values(r.nextHops), netip.Addr.Compare)
+	for _, hop := range r.NextHops {
+		t.NextHops = append(t.NextHops, hop.Gateway)
+	}
+	slices.SortFunc(t.NextHops, netip.Addr.Compare)
+	t.NextHops = slices.Compact(t.NextHops)
 	for _, l := range t.Links {
 		t.Subnets = append(t.Subnets, r.subnets(l)...)
 	}
@@ -129,16 +133,16 @@ func (r reading) table() *Table {
 	return t
 }
 
-func (r reading) hasDefaultRoute(family int) bool {
-	return slices.ContainsFunc(r.routes, func(route netlink.Route) bool { return route.Family == family && route.Dst == nil })
+func (r Dump) hasDefaultRoute(family int) bool {
+	return slices.ContainsFunc(r.Routes, func(route netlink.Route) bool { return route.Family == family && route.Dst == nil })
 }
 
 // newTable builds a Table of the interfaces that can carry announcements, with their addresses and
 // routes. All other interfaces are listed in LeftOut, with the reason.
-func newTable(r reading) *Table {
+func newTable(r Dump) *Table {
 	t := &Table{LeftOut: map[string]Cause{}}
-	stack := newStack(r.links, r.connectors)
-	for _, l := range r.links {
+	stack := newStack(r.Links, r.connectors)
+	for _, l := range r.Links {
 		attrs := l.Attrs()
 		if cause := causeToLeaveOut(attrs, stack.kind(attrs.MasterIndex)); cause != "" {
 			t.LeftOut[attrs.Name] = cause
@@ -152,8 +156,8 @@ func newTable(r reading) *Table {
 		}})
 	}
 	for i := range t.Links {
-		t.Links[i].addAddresses(r.addresses)
-		t.Links[i].addRoutes(r.routes)
+		t.Links[i].addAddresses(r.Addresses)
+		t.Links[i].addRoutes(r.Routes)
 		stack.describe(&t.Links[i])
 	}
 	slices.SortFunc(t.Links, func(a, b Link) int { return cmp.Compare(a.Name, b.Name) })
@@ -194,12 +198,17 @@ func isUp(attrs *netlink.LinkAttrs) bool {
 	}
 }
 
-// ownAddress returns a's IP with its prefix length, and reports whether it is a usable address of
-// l. Addresses that failed duplicate address detection are not usable. Neither are link-local
-// addresses, which identify no subnet.
-func (l *Link) ownAddress(a netlink.Addr) (netip.Prefix, bool) {
+// usableAddress returns a's IP with its prefix length, and reports whether it is usable. Addresses
+// that failed duplicate address detection are not usable. Neither are link-local addresses, which
+// identify no subnet.
+func usableAddress(a netlink.Addr) (netip.Prefix, bool) {
 	prefix, ok := toPrefix(a.IPNet)
-	usable := ok && !prefix.Addr().IsLinkLocalUnicast() && a.Flags&unix.IFA_F_DADFAILED == 0
+	return prefix, ok && !prefix.Addr().IsLinkLocalUnicast() && a.Flags&unix.IFA_F_DADFAILED == 0
+}
+
+// ownAddress returns a's IP with its prefix length, and reports whether it is a usable address of l.
+func (l *Link) ownAddress(a netlink.Addr) (netip.Prefix, bool) {
+	prefix, usable := usableAddress(a)
 	return prefix, usable && a.LinkIndex == l.Index
 }
 

@@ -35,7 +35,7 @@ func flag(set uint32) func(*netlink.LinkAttrs) {
 // Not every kernel supports these interface types, so the test builds the netlink library's values
 // directly.
 func TestLinksThatAreLeftOut(t *testing.T) {
-	table := newTable(reading{links: []netlink.Link{
+	table := newTable(Dump{Links: []netlink.Link{
 		&netlink.Device{LinkAttrs: attrs(1, "lo", flag(unix.IFF_LOOPBACK), func(a *netlink.LinkAttrs) { a.EncapType = "loopback" })},
 		&netlink.Device{LinkAttrs: attrs(2, "eth0", enslavedTo(4))},
 		&netlink.Device{LinkAttrs: attrs(3, "eth1", enslavedTo(4))},
@@ -117,14 +117,14 @@ func TestLinkAddressesAndRoutes(t *testing.T) {
 	}
 	blackhole := route(2, 0, "198.18.0.0/15")
 	blackhole.Type = unix.RTN_BLACKHOLE
-	table := newTable(reading{
-		links: []netlink.Link{
+	table := newTable(Dump{
+		Links: []netlink.Link{
 			&netlink.Device{LinkAttrs: attrs(2, "eth0")},
 			&netlink.Device{LinkAttrs: attrs(3, "eth1")},
 			&netlink.Device{LinkAttrs: attrs(4, "eth2")},
 			&netlink.Device{LinkAttrs: attrs(5, "eth3")},
 		},
-		addresses: []netlink.Addr{
+		Addresses: []netlink.Addr{
 			{IPNet: ipNet("192.0.2.11/24"), LinkIndex: 2, Flags: unix.IFA_F_SECONDARY},
 			{IPNet: ipNet("192.0.2.12/24"), LinkIndex: 2},
 			{IPNet: ipNet("2001:db8::11/64"), LinkIndex: 2},
@@ -132,7 +132,7 @@ func TestLinkAddressesAndRoutes(t *testing.T) {
 			{IPNet: ipNet("2001:db8:bad::1/64"), LinkIndex: 2, Flags: unix.IFA_F_DADFAILED},
 			{IPNet: ipNet("198.51.100.11/25"), LinkIndex: 3},
 		},
-		routes: []netlink.Route{
+		Routes: []netlink.Route{
 			route(2, 100, "0.0.0.0/0"), route(2, 90, "192.0.2.0/24"), blackhole,
 			route(3, 0, "fe80::/64"), route(3, 200, "198.51.100.0/25"), route(3, 1024, "::/0"),
 			{Priority: 300, Type: unix.RTN_UNICAST, MultiPath: []*netlink.NexthopInfo{{LinkIndex: 3}, {LinkIndex: 4}}},

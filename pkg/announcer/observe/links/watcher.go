@@ -7,7 +7,8 @@
 //
 // The Table hides two kinds of transient change, so that neither the announcer nor package
 // controlplane has to handle them. A flapping interface gets a hold-down (carrier.go). An address
-// or route that a network manager removes and re-adds stays in the Table (grace.go).
+// or route that a network manager removes and re-adds stays in the Table, also while the interface
+// is unplugged (grace.go).
 package links
 
 import (
@@ -51,14 +52,14 @@ const (
 // Watcher tracks this node's interfaces, addresses and routes. It does not poll. After a netlink
 // notification it rereads the full state, so that a lost or misinterpreted message cannot corrupt
 // the result. An interface that loses its carrier is down immediately, and is Recovering for the
-// first 5 s after the carrier returns. A removed address or route stays in the Table for Grace.
+// first 5 s after the carrier returns. A removed address or route stays in the Table for Grace, or
+// until 10 s after the carrier returns if the interface is unplugged.
 type Watcher struct {
 	notify    func()
 	log       *slog.Logger
 	subscribe func() (receiver, error)
-	read      func() (reading, error)
-	carriers  carriers     // only Run's goroutine uses it
-	grace     gracePeriods // likewise
+	read      func() (Dump, error)
+	history   History // only Run's goroutine uses it
 	downs     linkDowns
 	failovers failovers
 
@@ -76,7 +77,7 @@ type receiver interface {
 // NewWatcher returns a Watcher for the network namespace in which Run is called. The callback is
 // invoked after each change to the Table, and must not block.
 func NewWatcher(notify func(), log *slog.Logger) *Watcher {
-	return &Watcher{notify: notify, log: log, subscribe: subscribeLinks, read: readLinks, carriers: carriers{}}
+	return &Watcher{notify: notify, log: log, subscribe: subscribeLinks, read: readLinks}
 }
 
 // Table returns the latest snapshot of the interfaces, or an error if they have not been read yet.
@@ -175,13 +176,9 @@ func (w *Watcher) refresh() (<-chan time.Time, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read interfaces: %w", err)
 	}
-	now := time.Now()
-	extended, graceEnds := w.grace.extend(current, now)
-	table := extended.table()
-	holdDownEnds := w.carriers.applyHoldDown(table, w.downs.take(), now)
+	table, due := w.history.Update(current, w.downs.take(), time.Now())
 	w.failovers.fill(table)
 	w.set(table)
-	due := earliest(graceEnds, holdDownEnds)
 	if due.IsZero() {
 		return nil, nil
 	}

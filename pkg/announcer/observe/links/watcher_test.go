@@ -30,7 +30,7 @@ type fakeKernel struct {
 	mu         sync.Mutex
 	name       string // name of the only interface
 	down       bool
-	configured reading // its addresses and routes
+	configured Dump // its addresses and routes
 	readErr    error
 	unsteady   int // number of upcoming dumps to interrupt
 	readings   int
@@ -58,16 +58,16 @@ func (k *fakeKernel) subscribe() (receiver, error) {
 	return k.socket, nil
 }
 
-func (k *fakeKernel) read() (reading, error) {
+func (k *fakeKernel) read() (Dump, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.readings++
 	if k.readErr != nil {
-		return reading{}, k.readErr
+		return Dump{}, k.readErr
 	}
 	if k.unsteady > 0 {
 		k.unsteady--
-		return reading{}, fmt.Errorf("list links: %w", netlink.ErrDumpInterrupted)
+		return Dump{}, fmt.Errorf("list links: %w", netlink.ErrDumpInterrupted)
 	}
 	link := &netlink.Device{LinkAttrs: netlink.LinkAttrs{
 		Name: k.name, Index: 1, EncapType: "ether", HardwareAddr: []byte{2, 0, 0, 0, 0, 1}, RawFlags: unix.IFF_UP, OperState: netlink.OperUp,
@@ -76,7 +76,7 @@ func (k *fakeKernel) read() (reading, error) {
 		link.OperState = netlink.OperDown
 	}
 	r := k.configured
-	r.links = []netlink.Link{link}
+	r.Links = []netlink.Link{link}
 	return r, nil
 }
 
