@@ -103,7 +103,7 @@ func (o *object) selector() string {
 	o.done()
 	slices.Sort(parts)
 	text := strings.Join(slices.Compact(parts), ",")
-	if _, err := labels.Parse(text); err != nil {
+	if _, err := o.im.selectors.parse(text); err != nil {
 		o.errorf("", "invalid label selector: %v", err)
 	}
 	return text
@@ -136,14 +136,6 @@ func labelsUnder(n *yaml.Node, key string) labels.Set {
 		out[m.Content[i].Value] = resolved(m.Content[i+1]).Value
 	}
 	return out
-}
-
-// matches reports whether any of selectors, in kubectl syntax, matches the label set.
-func matches(selectors []string, set map[string]string) bool {
-	return slices.ContainsFunc(selectors, func(text string) bool {
-		s, err := labels.Parse(text)
-		return err == nil && s.Matches(labels.Set(set))
-	})
 }
 
 // duration reads key as a Go duration, or as seconds if it has no unit, and formats it in whole

@@ -3,7 +3,6 @@ package migrate
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -154,9 +153,14 @@ type ciliumSession struct {
 	carried   []string            // the session's families, as in peer.Families
 }
 
-// selects reports whether any family of s selects a CiliumBGPAdvertisement with the given labels.
-func (s ciliumSession) selects(labels map[string]string) bool {
-	return matches(slices.Concat(slices.Collect(maps.Values(s.selectors))...), labels)
+// sessionSelects reports whether any family of s selects a CiliumBGPAdvertisement with the labels.
+func (im *importer) sessionSelects(s ciliumSession, labels map[string]string) bool {
+	for _, selectors := range s.selectors {
+		if im.selectors.matches(selectors, labels) {
+			return true
+		}
+	}
+	return false
 }
 
 // ciliumBGP imports Cilium's BGP v2 resources, resolving the references between cluster configs,
@@ -281,7 +285,7 @@ func (im *importer) ciliumAdvertisement(o *object, sessions []ciliumSession) []a
 	whyNone := "no session selects it by its labels, so it advertises nothing"
 	for _, s := range sessions {
 		switch {
-		case !s.selects(o.labels):
+		case !im.sessionSelects(s, o.labels):
 		case s.peer == "":
 			whyNone = routersAreLost
 		default:

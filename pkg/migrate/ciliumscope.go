@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/labels"
-
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -39,12 +37,13 @@ func (im *importer) loseExtraFamilies(adverts []labelledAdvertisement, sessions 
 	for _, s := range sessions {
 		for _, name := range s.carried {
 			family := config.Family(name)
+			selectors := s.selectors[strings.ToLower(name)]
 			var sent, extra []advertisement
 			for _, a := range adverts {
 				switch {
-				case matches(s.selectors[strings.ToLower(name)], a.labels):
+				case im.selectors.matches(selectors, a.labels):
 					sent = append(sent, a.advertisement)
-				case s.selects(a.labels):
+				case im.sessionSelects(s, a.labels):
 					extra = append(extra, a.advertisement)
 				}
 			}
@@ -93,7 +92,7 @@ func (o *object) ciliumAdvertisements() []advertisement {
 	}
 	var out []advertisement
 	for _, a := range o.im.adverts {
-		if a.product != config.Cilium || len(a.ServiceSelector) > 0 && !matches(a.ServiceSelector, o.labels) {
+		if a.product != config.Cilium || len(a.ServiceSelector) > 0 && !o.im.selectors.matches(a.ServiceSelector, o.labels) {
 			continue
 		}
 		if slices.ContainsFunc(o.im.pools, func(p pool) bool { return a.selectsPool(p) && mayServe(p) }) {
@@ -126,27 +125,24 @@ func (o *object) loseCiliumProtocol() {
 // node that selector does not match.
 func (o *object) announcedOutside(selector string) bool {
 	return slices.ContainsFunc(o.ciliumAdvertisements(), func(a advertisement) bool {
-		if requiresAll(a.NodeSelector, selector) {
+		if o.im.requiresAll(a.NodeSelector, selector) {
 			return false
 		}
 		return a.BGP == nil || slices.ContainsFunc(o.im.peers, func(p peer) bool {
-			return slices.Contains(a.BGP.Peers, p.Name) && !requiresAll(p.NodeSelector, selector)
+			return slices.Contains(a.BGP.Peers, p.Name) && !o.im.requiresAll(p.NodeSelector, selector)
 		})
 	})
 }
 
 // requiresAll reports whether each of the ORed selectors in nodes contains every requirement of
 // selector. It returns false if nodes is empty, or if a selector is invalid.
-func requiresAll(nodes []string, selector string) bool {
-	parse := func(text string) ([]labels.Requirement, error) {
-		return labels.ParseToRequirements(strings.ReplaceAll(text, "==", "="))
-	}
-	wanted, err := parse(selector)
-	if err != nil || len(nodes) == 0 {
+func (im *importer) requiresAll(nodes []string, selector string) bool {
+	wanted, valid := im.selectors.requirements(strings.ReplaceAll(selector, "==", "="))
+	if !valid || len(nodes) == 0 {
 		return false
 	}
 	for _, text := range nodes {
-		present, _ := parse(text)
+		present, _ := im.selectors.requirements(text)
 		for _, r := range wanted {
 			if !slices.ContainsFunc(present, r.Equal) {
 				return false

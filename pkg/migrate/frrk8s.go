@@ -57,7 +57,7 @@ func (n frrNeighbor) overlaps(p peer) bool {
 	}
 	contradicts := func(r labels.Requirement) bool { return n.nodes.Has(r.Key()) && !r.Matches(n.nodes) }
 	return len(p.NodeSelector) == 0 || slices.ContainsFunc(p.NodeSelector, func(selector string) bool {
-		requirements, _ := labels.ParseToRequirements(selector) // an invalid selector fails the import later
+		requirements, _ := n.from.im.selectors.requirements(selector) // an invalid selector fails the import later
 		return !slices.ContainsFunc(requirements, contradicts)
 	})
 }

@@ -137,9 +137,10 @@ func (p patch) selectsAny(objects []*object) bool {
 		}
 		inNamespace := o.namespace == "" || isNamespace(o.namespace)
 		var annotations map[string]string
-		if n := under(under(o.node, "metadata"), "annotations"); n != nil && p.annotationSelector != "" {
-			_ = n.Decode(&annotations) // the API server would reject annotations that are not strings
+		if p.annotationSelector != "" {
+			annotations = labelsUnder(under(o.node, "metadata"), "annotations")
 		}
+		matches := o.im.selectors.matches
 		selected := matches([]string{p.labelSelector}, o.labels) && matches([]string{p.annotationSelector}, annotations)
 		return inNamespace && isName(o.name) && selected
 	})

@@ -327,7 +327,7 @@ func (im *importer) selectPools(spec *object, a *advertisement) {
 	slices.Sort(names)
 	for _, p := range im.pools {
 		_, named := slices.BinarySearch(names, p.sourceName)
-		if p.product == config.MetalLB && (named || matches(selectors, p.labels)) {
+		if p.product == config.MetalLB && (named || im.selectors.matches(selectors, p.labels)) {
 			a.Pools = append(a.Pools, p.sourceName)
 		}
 	}

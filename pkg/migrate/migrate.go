@@ -74,7 +74,13 @@ type Result struct {
 // configuration. The result is deterministic, and does not depend on the order of the sources or
 // their objects. The error is a Faults.
 func Import(sources []Source) (Result, error) {
-	im := &importer{poolOrigins: map[poolKey]*object{}, peerNames: map[string]bool{}, lostPeers: map[string]bool{}, kubeVIPLinks: map[string]string{}}
+	im := &importer{
+		selectors:    selectorCache{},
+		poolOrigins:  map[poolKey]*object{},
+		peerNames:    map[string]bool{},
+		lostPeers:    map[string]bool{},
+		kubeVIPLinks: map[string]string{},
+	}
 	if err := im.read(sources); err != nil {
 		return Result{}, err
 	}
@@ -136,6 +142,8 @@ type importer struct {
 	legacyErrors, legacyNotes []Remark
 
 	sourceValues int // values in the current source, including aliases and embedded YAML
+
+	selectors selectorCache
 
 	pools           []pool
 	adverts         []advertisement
