@@ -105,8 +105,7 @@ func (o *object) ciliumAdvertisements() []advertisement {
 // loseCiliumProtocol reports a loss if the class of the Service o restricts Cilium to layer 2 or
 // BGP, and we would announce o by the other protocol.
 func (o *object) loseCiliumProtocol() {
-	spec := o.part("spec")
-	class := spec.text("loadBalancerClass")
+	class, spec := o.class(), o.part("spec")
 	if class != ciliumLayer2Class && class != ciliumBGPClass || !o.im.serves(class) {
 		return
 	}

@@ -156,18 +156,6 @@ func (im *importer) document() ([]byte, sourceMap, error) {
 	return b.Bytes(), w, out.Close()
 }
 
-// useClass adopts class, if not empty, as the configuration's loadBalancerClass. If a different
-// class is already set, it reports a loss at key in o instead.
-func (im *importer) useClass(o *object, key, class string) {
-	switch {
-	case class == "":
-	case im.class == "":
-		im.class = class
-	case im.class != class:
-		o.lose(key, "the configuration serves one loadBalancerClass, and that is %s: Services of the class %s are not served", im.class, class)
-	}
-}
-
 // bgpSection builds the bgp section. The most common local ASN becomes bgp.localASN, and only peers
 // with a different ASN override it. FRR uses that value for its BGP instance, so it must not depend
 // on which sessions a node has.

@@ -28,23 +28,24 @@ type kubeVIPMode struct {
 // of kube-vip.
 func (im *importer) kubeVIPPods(hasPools bool) kubeVIPMode {
 	var alike []kubeVIPWorkload
-	stays := false
 	for _, w := range im.kubeVIPWorkloads() {
 		im.kubeVIPControlPlane(w)
 		switch {
 		case !w.servesServices():
 			w.env.note("svc_enable", "is not true, so this kube-vip serves no Services and its settings are not imported")
-		case w.on("lb_class_only") && !hasPools:
-			stays = true
+		case w.on("lb_class_only") && !hasPools && !im.serves(w.class()):
+			im.keptClasses[w.class()] = true
 			w.env.note("lb_class_only", "this kube-vip serves only its own class and has no pools, so its settings are not imported: keep it running for the Services of that class")
 		case len(alike) == 0 || w.sameSettings(alike[0]):
+			im.stop(config.KubeVIP, w.classes()...)
 			alike = append(alike, w)
 		default:
+			im.stop(config.KubeVIP, w.classes()...)
 			w.env.lose("", "%s has different settings, which were imported instead: use nodeSelector for per-Node settings", alike[0].env.path)
 		}
 	}
 	if len(alike) == 0 {
-		return kubeVIPMode{stays: stays}
+		return kubeVIPMode{stays: len(im.keptClasses) > 0}
 	}
 	if !slices.ContainsFunc(alike, func(w kubeVIPWorkload) bool { return w.spec != nil }) {
 		alike[0].env.note("", "a static pod has no node selector, so the configuration selects all nodes: add a nodeSelector if only some have its interface or BGP sessions")
@@ -97,8 +98,8 @@ func (im *importer) kubeVIPEnv(w kubeVIPWorkload, nodes []string) kubeVIPMode {
 	how := kubeVIPMode{env: env, layer2: w.on("vip_arp"), bgp: w.on("bgp_enable"), nodes: nodes}
 	how.link = cmp.Or(env.text("vip_servicesinterface"), env.text("vip_interface"))
 	if name := env.text("lb_class_name"); env.flag("lb_class_only") {
-		im.useClass(env, "lb_class_only", cmp.Or(name, "kube-vip.io/kube-vip-class"))
-	} else if name != "" && name != "kube-vip.io/kube-vip-class" {
+		im.useClass(config.KubeVIP, env, "lb_class_only", cmp.Or(name, kubeVIPClass))
+	} else if name != "" && name != kubeVIPClass {
 		env.lose("lb_class_name", "write services.loadBalancerClass; Services without a class are served too")
 	}
 	if how.bgp {

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -60,6 +61,23 @@ func (w kubeVIPWorkload) servesServices() bool { return w.on("svc_enable") || w.
 
 func (w kubeVIPWorkload) servesControlPlane() bool {
 	return w.on("cp_enable") || w.on("--controlplane")
+}
+
+// kubeVIPClass is the default of kube-vip's lb_class_name.
+const kubeVIPClass = "kube-vip.io/kube-vip-class"
+
+// class returns the loadBalancerClass that w serves.
+func (w kubeVIPWorkload) class() string {
+	return cmp.Or(scalarUnder(w.env.node, "lb_class_name"), scalarUnder(w.env.node, "--lbClassName"), kubeVIPClass)
+}
+
+// classes returns the loadBalancerClass that w serves, and "" if it also serves the Services without
+// a class.
+func (w kubeVIPWorkload) classes() []string {
+	if w.on("lb_class_only") {
+		return []string{w.class()}
+	}
+	return []string{w.class(), ""}
 }
 
 // sameSettings reports whether w and other differ only in variables that the import ignores, such

@@ -76,7 +76,7 @@ func (im *importer) helmValues(o *object) {
 		im.addPool(pool{sourceName: "default", product: config.MetalLB, from: o, Addresses: o.address("arpAddresses", text)})
 		im.adverts = append(im.adverts, advertisement{Name: "layer2", Pools: []string{"default"}, product: config.MetalLB, Layer2: &layer2{}, from: o})
 	}
-	im.useClass(o, "loadBalancerClass", o.text("loadBalancerClass"))
+	im.useClass(config.MetalLB, o, "loadBalancerClass", o.text("loadBalancerClass"))
 	if speaker := o.object("speaker"); speaker != nil {
 		im.metallbIgnoresLabel = im.metallbIgnoresLabel || speaker.boolean("ignoreExcludeLB", false)
 		im.speakerNodes(speaker, speaker.node)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -68,6 +69,10 @@ type Result struct {
 	Config   config.Config // Document as loaded by config.Load
 	Losses   []Remark      // settings that could not be converted, sorted
 	Notes    []Remark      // other information for the user, sorted
+
+	// Staying lists the Services from Cluster that stay with another load balancer, sorted. The
+	// migration does not affect them, although Config does not serve them.
+	Staying []ipam.Key
 }
 
 // Import converts the load balancer configuration in sources to an equivalent ccm-baremetal
@@ -75,11 +80,13 @@ type Result struct {
 // their objects. The error is a Faults.
 func Import(sources []Source) (Result, error) {
 	im := &importer{
-		selectors:    selectorCache{},
-		poolOrigins:  map[poolKey]*object{},
-		peerNames:    map[string]bool{},
-		lostPeers:    map[string]bool{},
-		kubeVIPLinks: map[string]string{},
+		selectors:      selectorCache{},
+		poolOrigins:    map[poolKey]*object{},
+		peerNames:      map[string]bool{},
+		lostPeers:      map[string]bool{},
+		kubeVIPLinks:   map[string]string{},
+		stoppedClasses: map[config.Dialect][]string{},
+		keptClasses:    map[string]bool{},
 	}
 	if err := im.read(sources); err != nil {
 		return Result{}, err
@@ -122,7 +129,7 @@ func Import(sources []Source) (Result, error) {
 	}
 	im.checkKubeVIPAddresses(c)
 	im.warn(c, made)
-	return Result{Document: text, Config: c, Losses: sortedUnique(im.losses), Notes: sortedUnique(im.notes)}, nil
+	return Result{Document: text, Config: c, Losses: sortedUnique(im.losses), Notes: sortedUnique(im.notes), Staying: im.staying}, nil
 }
 
 // refused returns the result of a failed import: the losses and notes so far, no configuration, and
@@ -161,8 +168,12 @@ type importer struct {
 	kubeVIPTaken spans             // the addresses of the kube-vip pools imported so far
 	kubeVIPLinks map[string]string // the interface of each kube-vip pool, by its original name
 
-	controlPlane []string  // the control plane's virtual IPs
-	migrated     []*object // the LoadBalancer Services, except those that stay with another load balancer
+	controlPlane []string   // the control plane's virtual IPs
+	migrated     []*object  // the LoadBalancer Services, except those that another load balancer keeps serving
+	staying      []ipam.Key // as in Result
+
+	stoppedClasses map[config.Dialect][]string // the configured classes of each product that the migration stops; "" means no class
+	keptClasses    map[string]bool             // the classes of each kube-vip that keeps running
 
 	metallbMinor        int  // 14 for MetalLB 0.14; 0 if unknown
 	metallbOldFormat    bool // some advertisements come from the legacy format (up to 0.12)

@@ -52,7 +52,7 @@ func (im *importer) pureValues() {
 			im.pureObject(a, "LBNodeAgent", "default", mapping("local", local))
 		}
 		if who := o.text("defaultAnnouncer"); who != "" && who != "PureLB" {
-			im.useClass(o, "defaultAnnouncer", "purelb.io/purelb")
+			im.useClass(config.PureLB, o, "defaultAnnouncer", "purelb.io/purelb")
 		}
 		o.done()
 	}

@@ -44,13 +44,14 @@ func (o *object) loseAnnotations(annotations *object) {
 
 // services checks the LoadBalancer Services in the sources, and reports unsupported annotations and
 // addresses outside the new pools as losses. It also enables egress and adopts a loadBalancerClass
-// where the Services need that. It sets im.migrated.
+// where the Services need that.
 func (im *importer) services() {
 	balancers := im.loadBalancers()
 	im.excludeSharedControlPlane(balancers)
 	pooled := im.pooledAddresses()
-	im.serveClasses(balancers, pooled)
-	im.migrated = slices.DeleteFunc(balancers, func(o *object) bool { return o.staysWithOtherBalancer(pooled) })
+	im.adoptClass(balancers)
+	im.divideServices(balancers, pooled)
+	im.loseUnserved(pooled)
 	for _, o := range im.migrated {
 		o.loseAnnotations(o.object("metadata").object("annotations"))
 		for _, s := range lbrequest.SharingKey(o.labels, config.Dialects()).Sources {
@@ -64,6 +65,24 @@ func (im *importer) services() {
 		o.loseCiliumProtocol()
 		im.allowEgress(o)
 	}
+}
+
+// divideServices sets im.migrated and im.staying from services. A Service of a kube-vip that keeps
+// running is never migrated, even if its IPs keep it from staying.
+func (im *importer) divideServices(services []*object, pooled *netipx.IPSet) {
+	for _, o := range services {
+		switch {
+		case o.staysWithOtherBalancer(pooled):
+			if o.source == Cluster {
+				im.staying = append(im.staying, o.serviceKey())
+			}
+		case im.keptClasses[o.class()]:
+			o.losePooledAddresses(pooled)
+		default:
+			im.migrated = append(im.migrated, o)
+		}
+	}
+	slices.Sort(im.staying)
 }
 
 // loadBalancers returns the Services of type LoadBalancer in the sources.

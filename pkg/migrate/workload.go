@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // podSpec returns the pod spec of a Pod, DaemonSet, Deployment or StatefulSet, or nil for any other
@@ -100,7 +102,7 @@ func (o *object) flag(name string) bool {
 // workload, and reports a restriction to some nodes as a loss.
 func (im *importer) speaker(o, settings *object) {
 	im.hasSpeakers = true
-	im.useClass(settings, "--lb-class", settings.text("--lb-class"))
+	im.useClass(config.MetalLB, settings, "--lb-class", settings.text("--lb-class"))
 	im.metallbIgnoresLabel = im.metallbIgnoresLabel || settings.flag("--ignore-exclude-lb")
 	im.speakerNodes(o, o.podSpec())
 }
@@ -109,7 +111,7 @@ func (im *importer) speaker(o, settings *object) {
 func (im *importer) operatorClass() {
 	for _, o := range im.objectsOf("metallb.io", "MetalLB") {
 		spec := o.part("spec")
-		im.useClass(spec, "loadBalancerClass", spec.text("loadBalancerClass"))
+		im.useClass(config.MetalLB, spec, "loadBalancerClass", spec.text("loadBalancerClass"))
 	}
 }
 

@@ -173,7 +173,7 @@ func importAll(cmd *cobra.Command, files []string, cluster bool, connection Clus
 		return found, nil
 	}
 	if cluster {
-		impact := surveyed.AdoptionImpact(result.Config, time.Now())
+		impact := surveyed.AdoptionImpact(result.Config, result.Staying, time.Now())
 		found.Services, found.InUse = effects(append(impact.Effects, impact.NotAnnounced...)), impact.InUse
 	}
 	return found, nil

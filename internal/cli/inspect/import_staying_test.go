@@ -34,8 +34,15 @@ func TestImportReportsAnotherClassOnlyIfItsAddressIsAffected(t *testing.T) {
 		"/apis/metallb.io/v1beta1/ipaddresspools":   `{"apiVersion": "metallb.io/v1beta1", "kind": "IPAddressPool", "metadata": {"name": "lan"}, "spec": {"addresses": ["192.0.2.0/29"]}}`,
 		"/apis/metallb.io/v1beta1/l2advertisements": `{"apiVersion": "metallb.io/v1beta1", "kind": "L2Advertisement", "metadata": {"name": "lan"}}`,
 	}
-	besideKubeVIP := maps.Clone(metalLB)
-	besideKubeVIP["/apis/apps/v1/namespaces/kube-system/daemonsets/kube-vip-ds"] = daemonSetWithEnv("kube-vip-ds", "vip_arp=true svc_enable=true lb_class_only=true")
+	withKubeVIP := func(objects fakeapi.Responses, env string) fakeapi.Responses {
+		all := maps.Clone(objects)
+		all["/apis/apps/v1/namespaces/kube-system/daemonsets/kube-vip-ds"] = daemonSetWithEnv("kube-vip-ds", "vip_arp=true svc_enable=true "+env)
+		return all
+	}
+	besideKubeVIP := withKubeVIP(metalLB, "lb_class_only=true")
+	customClass := withKubeVIP(fakeapi.Responses{
+		"/api/v1/namespaces/kube-system/configmaps/kubevip": `{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "kubevip"}, "data": {"cidr-global": "192.0.2.0/29"}}`,
+	}, "lb_class_name=example.com/edge")
 	outside := unadoptedService("other", "203.0.113.1", 80, nil)
 
 	for name, c := range map[string]struct {
@@ -50,6 +57,14 @@ func TestImportReportsAnotherClassOnlyIfItsAddressIsAffected(t *testing.T) {
 		"allocated by us":   {metalLB, *fakeapi.AllocatedService("other", "203.0.113.1"), "tailscale", exit.LossyImport, "shop/other loses 203.0.113.1", ""},
 		"our class":         {metalLB, outside, "ccm-baremetal.io/announcer", exit.LossyImport, "shop/other keeps 203.0.113.1", ""},
 		"kube-vip's class":  {besideKubeVIP, outside, "kube-vip.io/kube-vip-class", 0, "2 addresses in use, 0 would be lost", "loadBalancerClass"},
+
+		"kube-vip's class in a pool": {
+			besideKubeVIP, unadoptedService("other", "192.0.2.2", 80, nil), "kube-vip.io/kube-vip-class",
+			exit.LossyImport, "192.0.2.2 is in an imported pool", "set services.loadBalancerClass",
+		},
+		"kube-vip without lb_class_only": {withKubeVIP(metalLB, ""), outside, "kube-vip.io/kube-vip-class", exit.LossyImport, "service: shop/other loses 203.0.113.1", ""},
+		"kube-vip's custom class":        {customClass, outside, "example.com/edge", exit.LossyImport, "service: shop/other loses 203.0.113.1", ""},
+		"another class beside kube-vip":  {withKubeVIP(metalLB, ""), outside, "tailscale", 0, "2 addresses in use, 0 would be lost", "shop/other"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.service.Spec.LoadBalancerClass = &c.class

@@ -9,24 +9,25 @@ import (
 	v1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // AdoptionImpact predicts the effect of a first installation with configuration c on the ingress
 // IPs that Services already have, whichever controller allocated them. InUse counts these IPs.
 // Effects lists the IPs that would be lost, moved or not adopted, and NotAnnounced lists the
-// remaining IPs for which c selects no Node. Neither lists the Services that stay with another load
-// balancer. It changes nothing.
-func (s Snapshot) AdoptionImpact(c config.Config, now time.Time) Impact {
+// remaining IPs for which c selects no Node. Neither lists the Services in staying, which stay with
+// another load balancer. It changes nothing.
+func (s Snapshot) AdoptionImpact(c config.Config, staying []ipam.Key, now time.Time) Impact {
 	b := s.balancer(c)
 	b.Resync(s.Services, nil, now)
 	shown := collect(s.Services, IngressIPs)
 	inUse := shown.count()
+	for _, key := range staying {
+		delete(shown, key)
+	}
 	var effects []Effect
 	for _, svc := range s.Services {
-		if staysWithOtherBalancer(svc, c) {
-			delete(shown, KeyOf(svc))
-		}
 		effects = append(effects, b.leftAlone(svc, shown[KeyOf(svc)])...)
 	}
 	effects = append(effects, b.settle(s.Services, shown, now)...)
@@ -35,16 +36,6 @@ func (s Snapshot) AdoptionImpact(c config.Config, now time.Time) Impact {
 		return slices.DeleteFunc(slices.Clone(shown[KeyOf(svc)]), func(a netip.Addr) bool { return affected[holding{KeyOf(svc), a}] != "" })
 	})
 	return newImpact(inUse, effects, s.notAnnounced(c, adopted))
-}
-
-// staysWithOtherBalancer reports whether c does not serve the class of svc, and the IPs of svc come
-// neither from us nor from c's pools. The pools' former controller is about to be stopped.
-func staysWithOtherBalancer(svc *v1.Service, c config.Config) bool {
-	pooled := slices.ContainsFunc(IngressIPs(svc), func(a netip.Addr) bool {
-		_, found := c.PoolOf(a)
-		return found
-	})
-	return !servesClass(svc, c.Services) && !pooled && len(confirmedIPs(svc)) == 0
 }
 
 // leftAlone returns an Unannounced effect for each IP in shown, the ingress of svc, if we would not

@@ -26,7 +26,7 @@ func TestTakeOverReportsWhichForeignAddressesAreKept(t *testing.T) {
 		}
 	}
 	s := NewSnapshot([]v1.Service{show("keeps", "192.0.2.7", nil), show("outside", "198.51.100.1", nil), show("theirs", "192.0.2.9", &class)}, nil, nil, nil)
-	got := s.AdoptionImpact(c, time.Now())
+	got := s.AdoptionImpact(c, nil, time.Now())
 	if got.InUse != 3 || len(got.Effects) != 2 {
 		t.Fatalf("%+v", got)
 	}
