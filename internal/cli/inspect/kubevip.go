@@ -10,13 +10,14 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	v1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 )
 
 // readKubeVIP adds kube-vip's pools and the workloads that announce them. It tries the names in
 // kube-vip's manifests and charts first. It searches all namespaces only if something is still
-// missing, and the pools or the annotations of services show that the cluster uses kube-vip.
+// missing, and the pools or services show that the cluster uses kube-vip.
 func (f *foreignObjects) readKubeVIP(ctx context.Context, client rest.Interface, services []*v1.Service) error {
 	hasPools, err := f.readUsualKubeVIPPools(ctx, client)
 	if err != nil {
@@ -33,14 +34,18 @@ func (f *foreignObjects) readKubeVIP(ctx context.Context, client rest.Interface,
 	}
 	hasMode := slices.ContainsFunc(daemonSets, func(ds appsv1.DaemonSet) bool { return envValue(ds.Spec.Template.Spec, "svc_enable") == "true" })
 	complete := hasPools && hasMode
-	inUse := hasPools || slices.ContainsFunc(services, hasKubeVIPAnnotation)
+	inUse := hasPools || slices.ContainsFunc(services, usesKubeVIP)
+	if inUse || len(daemonSets) > 0 {
+		if err := f.readStaticKubeVIP(ctx, client); err != nil {
+			return err
+		}
+	}
 	if complete || !inUse {
 		return nil
 	}
 
 	pods, err := searchCluster(ctx, f, client, podsPath, "kube-vip", func(p v1.Pod) bool {
-		exited := p.Status.Phase == v1.PodFailed || p.Status.Phase == v1.PodSucceeded
-		return !exited && (runsKubeVIP(p.Spec) || providerConfigMap(p) != "")
+		return !hasExited(p) && (runsKubeVIP(p.Spec) || providerConfigMap(p) != "")
 	})
 	if err != nil {
 		return err
@@ -54,6 +59,26 @@ func (f *foreignObjects) readKubeVIP(ctx context.Context, client rest.Interface,
 		return nil
 	}
 	return f.addKubeVIPWorkloads(ctx, client, daemonSets, pods)
+}
+
+// readStaticKubeVIP adds kube-vip's static pods in kube-system, which may hold the control plane's
+// IP while a DaemonSet serves the Services. The import works without them, so a failed request only
+// gets a note. If a later search finds the same pods, migrate.Import reports them once.
+func (f *foreignObjects) readStaticKubeVIP(ctx context.Context, client rest.Interface) error {
+	const wanted = "kube-vip's static pods"
+	pods, err := listMatching(ctx, client, systemPodsPath, func(p v1.Pod) bool {
+		owner := metav1.GetControllerOf(&p)
+		isStatic := owner == nil || owner.Kind == "Node"
+		return isStatic && !hasExited(p) && runsKubeVIP(p.Spec)
+	})
+	switch {
+	case err == nil, apierrors.IsNotFound(err):
+	case apierrors.IsForbidden(err):
+		f.notChecked(systemPodsPath, wanted, "permission denied")
+	default:
+		f.notChecked(systemPodsPath, wanted, err.Error())
+	}
+	return f.addPods(pods)
 }
 
 // readUsualKubeVIPPools adds the ConfigMaps with the default names of kube-vip's cloud provider
@@ -106,12 +131,16 @@ func (f *foreignObjects) addKubeVIPWorkloads(ctx context.Context, client rest.In
 		return err
 	}
 	known = slices.Concat(known, more)
-	for _, p := range pods {
+	return f.addPods(slices.DeleteFunc(slices.Clone(pods), func(p v1.Pod) bool {
 		owner := metav1.GetControllerOf(&p)
 		covered := owner != nil && owner.Kind == "DaemonSet" && isKnown(p.Namespace, owner.Name)
-		if covered || !runsKubeVIP(p.Spec) {
-			continue
-		}
+		return covered || !runsKubeVIP(p.Spec)
+	}))
+}
+
+// addPods adds pods as sources.
+func (f *foreignObjects) addPods(pods []v1.Pod) error {
+	for _, p := range pods {
 		p.APIVersion, p.Kind = "v1", "Pod"
 		text, err := json.Marshal(p)
 		if err := f.add(podsPath, text, err); err != nil {
@@ -119,6 +148,10 @@ func (f *foreignObjects) addKubeVIPWorkloads(ctx context.Context, client rest.In
 		}
 	}
 	return nil
+}
+
+func hasExited(p v1.Pod) bool {
+	return p.Status.Phase == v1.PodFailed || p.Status.Phase == v1.PodSucceeded
 }
 
 // runsKubeVIP recognizes kube-vip by its environment, because a mirrored image may have any name.
@@ -150,7 +183,12 @@ func envValue(pod v1.PodSpec, name string) string {
 	return ""
 }
 
-func hasKubeVIPAnnotation(svc *v1.Service) bool { return hasKeyPrefix(svc.Annotations, "kube-vip.io/") }
+// usesKubeVIP reports whether svc has an annotation or a loadBalancerClass of kube-vip.
+func usesKubeVIP(svc *v1.Service) bool {
+	const prefix = "kube-vip.io/"
+	class := svc.Spec.LoadBalancerClass
+	return hasKeyPrefix(svc.Annotations, prefix) || class != nil && strings.HasPrefix(*class, prefix)
+}
 
 func hasKeyPrefix(m map[string]string, prefix string) bool {
 	for key := range m {

@@ -17,6 +17,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
+const metalLBPool = `{"apiVersion": "metallb.io/v1beta1", "kind": "IPAddressPool", "metadata": {"name": "lan"}, "spec": {"addresses": ["192.0.2.0/29"]}}`
+
 // podWithEnv returns a pod with the variables in env, which has the form "NAME=VALUE NAME=VALUE".
 func podWithEnv(name, env string) v1.Pod {
 	var c v1.Container
@@ -66,7 +68,6 @@ func TestImportFromAClusterFindsKubeVIP(t *testing.T) {
 	}
 	pools := map[string]string{"range-global": "192.0.2.1-192.0.2.9"}
 	chartPools := configMap("kube-vip-cloud-provider", pools)
-	metalLBPool := `{"apiVersion": "metallb.io/v1beta1", "kind": "IPAddressPool", "metadata": {"name": "lan"}, "spec": {"addresses": ["192.0.2.0/29"]}}`
 	layer2 := daemonSetWithEnv("kube-vip", arp)
 	elsewhere := appsv1.DaemonSetList{Items: []appsv1.DaemonSet{daemonSetWithEnv("lb", bgp), daemonSetWithEnv("unrelated", "bgp_as=1")}}
 	outdated, evicted := podWithEnv("lb-1", arp), podWithEnv("evicted", arp)
@@ -118,4 +119,76 @@ func TestImportFromAClusterFindsKubeVIP(t *testing.T) {
 			checkClusterImport(t, all, c.code, c.want, c.unwanted)
 		})
 	}
+}
+
+func TestImportFromAClusterReadsStaticPodsBesideADaemonSet(t *testing.T) {
+	const (
+		usualSet   = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-vip-ds"
+		usualMap   = "/api/v1/namespaces/kube-system/configmaps/kubevip"
+		metalLB    = "/apis/metallb.io/v1beta1/ipaddresspools"
+		staticPods = "/api/v1/namespaces/kube-system/pods"
+
+		excluded   = "excludeAddresses: [192.0.2.5]"
+		notChecked = "note: cluster: /api/v1/namespaces/kube-system/pods: not checked for kube-vip's static pods: "
+
+		services     = "svc_enable=true vip_arp=true"
+		controlPlane = "cp_enable=true vip_arp=true address=192.0.2.5"
+	)
+	ownedBy := func(kind string, p v1.Pod) v1.Pod {
+		p.OwnerReferences = []metav1.OwnerReference{{Kind: kind, Name: "owner", Controller: new(true)}}
+		return p
+	}
+	mirror := ownedBy("Node", podWithEnv("kube-vip-n1", controlPlane))
+	bgp := podWithEnv("kube-vip-n1", "svc_enable=true bgp_enable=true bgp_peers=198.51.100.1:64501")
+	exited := mirror
+	exited.Status.Phase = v1.PodFailed
+	denied := apierrors.NewForbidden(v1.Resource("pods"), "", nil)
+	broken := apierrors.NewInternalError(errors.New("etcd"))
+
+	type objects = fakeapi.Responses
+	for name, c := range map[string]struct {
+		objects        objects
+		code           int
+		want, unwanted string
+	}{
+		"mirror pod":        {objects: objects{staticPods: onePodPerPage(podWithEnv("etcd", "A=b"), mirror)}, want: excluded, unwanted: "etcd"},
+		"without an owner":  {objects: objects{staticPods: onePodPerPage(podWithEnv("kube-vip-n1", controlPlane))}, want: excluded},
+		"exited":            {objects: objects{staticPods: onePodPerPage(exited)}, unwanted: excluded},
+		"a DaemonSet's pod": {objects: objects{staticPods: onePodPerPage(ownedBy("DaemonSet", podWithEnv("old", services+" vip_interface=eth9")))}},
+		"no pools":          {objects: objects{usualMap: nil, metalLB: metalLBPool, staticPods: onePodPerPage(mirror)}, want: excluded},
+		"no kube-vip":       {objects: objects{usualMap: nil, usualSet: nil, metalLB: metalLBPool, staticPods: denied}, unwanted: notChecked},
+		"denied":            {objects: objects{staticPods: denied}, want: notChecked + "permission denied"},
+		"server error":      {objects: objects{staticPods: broken}, want: notChecked},
+		"invalid response":  {objects: objects{staticPods: "<html>"}, want: notChecked},
+		"other pods denied": {objects: objects{usualSet: nil, podsPath: denied, staticPods: onePodPerPage(podWithEnv("n1", controlPlane+" svc_enable=true"))}, want: excluded},
+		"found twice": {
+			objects: objects{usualSet: nil, podsPath: onePodPerPage(bgp), staticPods: onePodPerPage(bgp)},
+			want:    "address: 198.51.100.1", unwanted: "198.51.100.1-2",
+		},
+		"a Service has its IP": {
+			objects: objects{staticPods: onePodPerPage(mirror), "/api/v1/services": v1.ServiceList{Items: []v1.Service{unadoptedService("web", "192.0.2.5", 80, nil)}}},
+			code:    exit.LossyImport, want: "shares 192.0.2.5 with the API server",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			all := clusterWith(objects{
+				usualMap: `{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "kubevip"}, "data": {"range-global": "192.0.2.1-192.0.2.9"}}`,
+				usualSet: daemonSetWithEnv("kube-vip-ds", services),
+				podsPath: broken, // fails the import if all namespaces are searched
+			})
+			maps.Copy(all, c.objects)
+			checkClusterImport(t, all, c.code, c.want, c.unwanted)
+		})
+	}
+}
+
+// With BGP and without its cloud provider, kube-vip leaves no annotation on a Service.
+func TestImportFromAClusterSearchesForKubeVIPIfAServiceHasItsClass(t *testing.T) {
+	service := unadoptedService("dns", "203.0.113.1", 53, nil)
+	service.Spec.LoadBalancerClass = new("kube-vip.io/kube-vip-class")
+	cluster := clusterWith(fakeapi.Responses{
+		"/apis/metallb.io/v1beta1/ipaddresspools": metalLBPool,
+		daemonSetsPath: appsv1.DaemonSetList{Items: []appsv1.DaemonSet{daemonSetWithEnv("lb", "svc_enable=true")}},
+	}, service)
+	checkClusterImport(t, cluster, exit.LossyImport, "service: shop/dns loses 203.0.113.1", "")
 }

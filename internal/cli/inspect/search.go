@@ -3,7 +3,6 @@ package inspect
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 
 	appsv1 "k8s.io/api/apps/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -13,23 +12,34 @@ import (
 const (
 	daemonSetsPath = "/apis/apps/v1/daemonsets"
 	podsPath       = "/api/v1/pods"
+	systemPodsPath = "/api/v1/namespaces/kube-system/pods"
 )
 
-// searchCluster returns the matching items of the list at path. It reads the list in pages, because
-// all pods of a big cluster may not fit in memory. A denial gets a note in f that names wanted.
+// searchCluster returns the matching items of the list at path. A denial gets a note in f that names
+// wanted.
 func searchCluster[T any](ctx context.Context, f *foreignObjects, client rest.Interface, path, wanted string, matches func(T) bool) ([]T, error) {
+	found, err := listMatching(ctx, client, path, matches)
+	if err != nil {
+		return found, f.tolerate(path, wanted, err)
+	}
+	return found, nil
+}
+
+// listMatching returns the matching items of the list at path or, with an error, the items found so
+// far. It reads the list in pages, because all pods of a big cluster may not fit in memory.
+func listMatching[T any](ctx context.Context, client rest.Interface, path string, matches func(T) bool) ([]T, error) {
 	var found []T
 	for next := ""; ; {
 		text, err := client.Get().AbsPath(path).Param("limit", "500").Param("continue", next).DoRaw(ctx)
 		if err != nil {
-			return found, f.tolerate(path, wanted, err)
+			return found, err
 		}
 		var page struct {
 			Metadata metav1.ListMeta `json:"metadata"`
 			Items    []T             `json:"items"`
 		}
 		if err := json.Unmarshal(text, &page); err != nil {
-			return nil, fmt.Errorf("read %s: %w", path, err)
+			return found, err
 		}
 		for _, item := range page.Items {
 			if matches(item) {
