@@ -168,4 +168,17 @@ func listOf(text string) []string {
 	return []string{text}
 }
 
+// distinct returns list without repeated items, which other products accept and config.Load rejects.
+func distinct(list []string) []string {
+	var out []string
+	seen := map[string]bool{}
+	for _, item := range list {
+		if !seen[item] {
+			out = append(out, item)
+		}
+		seen[item] = true
+	}
+	return out
+}
+
 func newFalse() *bool { return new(bool) }

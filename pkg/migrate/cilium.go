@@ -64,11 +64,15 @@ func (im *importer) ciliumPool(o *object) {
 func (p *pool) ciliumBlocks(spec *object) []string {
 	var cidrs []string
 	for _, b := range slices.Concat(spec.items("cidrs"), spec.items("blocks")) {
-		if text := b.text("cidr"); text != "" {
-			block := b.address("cidr", text)
+		switch cidr, start := b.text("cidr"), b.text("start"); {
+		case cidr != "":
+			block := b.address("cidr", cidr)
 			cidrs, p.Addresses = append(cidrs, block...), append(p.Addresses, block...)
-		}
-		if start := b.text("start"); start != "" {
+			if start != "" || b.has("stop") {
+				b.skip("stop")
+				b.note("", "start and stop are left out, because cidr overrides them in Cilium")
+			}
+		case start != "":
 			text := start
 			if stop := b.text("stop"); stop != "" && stop != start {
 				text += "-" + stop
@@ -87,6 +91,12 @@ func (o *object) ciliumServices(p *pool) {
 		return
 	}
 	own, namespaces, name := splitSelector(o.selector())
+	if own == everyService {
+		own = ""
+		if name == "" && namespaces.isEmpty() {
+			o.note("", readAsAllServices)
+		}
+	}
 	p.Namespaces, p.NamespaceSelector, p.ServiceSelector = namespaces.names, listOf(namespaces.selector), listOf(own)
 	p.EnforceNamespaces = len(p.Namespaces)+len(p.NamespaceSelector) > 0
 	if name != "" {
@@ -103,6 +113,8 @@ type namespaceSelection struct {
 	names    []string
 	selector string
 }
+
+func (s namespaceSelection) isEmpty() bool { return len(s.names) == 0 && s.selector == "" }
 
 // splitSelector splits a Cilium Service selector into its requirements on ordinary labels, on the
 // namespace, and on the Service's name.
@@ -176,7 +188,7 @@ func (im *importer) ciliumSelected(o *object, key, selector string, a *advertise
 	if name != "" {
 		o.lose(key, "%s: advertisements cannot select a Service by name: label the Service, and use serviceSelector", name)
 	}
-	if len(namespaces.names) == 0 && namespaces.selector == "" {
+	if namespaces.isEmpty() {
 		return
 	}
 	inside, divided := im.poolsDedicatedTo(namespaces.names)

@@ -13,6 +13,9 @@ import (
 // everyService is the selector that Cilium's documentation uses to match all Services.
 const everyService = "somekey notin (never-used-value)"
 
+// readAsAllServices is the note on everyService.
+const readAsAllServices = "read as all Services"
+
 // ciliumPeering imports the peers and advertisements of a CiliumBGPPeeringPolicy (BGP v1).
 func (im *importer) ciliumPeering(o *object) {
 	spec := o.part("spec")
@@ -53,7 +56,7 @@ func (im *importer) ciliumSelector(o *object, key string, a *advertisement) bool
 	text := s.selector()
 	switch text {
 	case everyService:
-		o.note(key, "read as all Services")
+		o.note(key, readAsAllServices)
 		text = ""
 	case "":
 		o.note(key, "empty, which is read as all Services. Cilium's versions differ on this: check the routers' tables")
@@ -76,8 +79,11 @@ func (o *object) includesLoadBalancerIP(key string, kinds []string) bool {
 func (o *object) ciliumNeighbor(local uint64) peer {
 	p := peer{LocalASN: local, ASN: o.asn("peerASN"), Port: o.number("peerPort", 65535)}
 	p.Address = o.text("peerAddress")
-	if prefix, err := netip.ParsePrefix(p.Address); err == nil && prefix.IsSingleIP() {
-		p.Address = prefix.Addr().String()
+	if prefix, err := netip.ParsePrefix(p.Address); err == nil {
+		p.Address = prefix.Addr().String() // Cilium requires a prefix length, and ignores it
+	}
+	if o.has("peerASN") {
+		o.ciliumAnyASN(&p)
 	}
 	p.Multihop = o.number("eBGPMultihopTTL", 255)
 	o.ciliumHops(&p)
@@ -234,6 +240,11 @@ func (o *object) ciliumRouter(p *peer) {
 	if discovery != nil && p.Interface == "" {
 		o.lose("autoDiscovery", "router discovery is not supported: specify the default gateway's address")
 	}
+	o.ciliumAnyASN(p)
+}
+
+// ciliumAnyASN replaces the AS number 0, with which Cilium does not check the router's AS.
+func (o *object) ciliumAnyASN(p *peer) {
 	if p.ASN == uint64(0) {
 		p.ASN = string(config.External)
 		o.lose("peerASN", "Cilium accepts any AS number, but the new peer accepts only an external AS: set asn: internal if the router is in the local AS")
@@ -348,6 +359,7 @@ func (o *object) ciliumAttributes(r *bgpRule) {
 	for _, text := range slices.Concat(communities.stringList("standard"), communities.stringList("large"), communities.stringList("wellKnown")) {
 		r.Communities = append(r.Communities, ciliumCommunity(text))
 	}
+	r.Communities = distinct(r.Communities)
 	communities.done()
 	attributes.done()
 }

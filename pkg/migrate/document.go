@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -126,6 +127,12 @@ type peer struct {
 // internal reports whether the peer is in the local AS (iBGP).
 func (p peer) internal() bool {
 	return p.ASN == p.LocalASN || p.ASN == string(config.Internal)
+}
+
+// isOnLink reports whether the session is unnumbered, or the peer has an IPv6 link-local address.
+func (p peer) isOnLink() bool {
+	address, _ := netip.ParseAddr(p.Address) // an invalid address fails the import later
+	return p.Interface != "" || address.Is6() && address.IsLinkLocalUnicast()
 }
 
 // document assembles everything imported into the new configuration. It returns the YAML, and a map

@@ -160,7 +160,7 @@ func (o *object) interfaces(key string) []string {
 	for _, expression := range o.stringList(key) {
 		out = append(out, o.globs(key, expression)...)
 	}
-	return out
+	return distinct(out)
 }
 
 // globs converts a regular expression for interface names to globs. If that is impossible, it

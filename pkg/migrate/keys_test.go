@@ -55,13 +55,14 @@ const (
 // fixtureChanges maps key prefixes to the changes that their examples need in the base object. An
 // empty value removes a conflicting key.
 var fixtureChanges = map[string]map[string]string{
-	"BGPPeer.spec.interface":             {"spec.peerAddress": ""},
-	"BGPPeer.spec.dynamicASN":            {"spec.peerASN": "", "spec.dynamicASN": "external"},
-	"AddressPool.spec.bgpAdvertisements": {"spec.protocol": "bgp"},
-	"config.address-pools[].bgp-":        {"address-pools[].protocol": "bgp"},
-	"kubevip.skip-end":                   {"data.cidr-global": "192.0.2.0/29", "data.range-global": ""},
-	"ServiceGroup.spec.local.":           subnets("spec.local"),
-	"ServiceGroup.spec.remote.":          subnets("spec.remote"),
+	"BGPPeer.spec.interface":                       {"spec.peerAddress": ""},
+	"BGPPeer.spec.dynamicASN":                      {"spec.peerASN": "", "spec.dynamicASN": "external"},
+	"AddressPool.spec.bgpAdvertisements":           {"spec.protocol": "bgp"},
+	"config.address-pools[].bgp-":                  {"address-pools[].protocol": "bgp"},
+	"CiliumLoadBalancerIPPool.spec.blocks[].start": {"spec.blocks[].cidr": ""},
+	"kubevip.skip-end":                             {"data.cidr-global": "192.0.2.0/29", "data.range-global": ""},
+	"ServiceGroup.spec.local.":                     subnets("spec.local"),
+	"ServiceGroup.spec.remote.":                    subnets("spec.remote"),
 }
 
 // subnets returns the changes that give a PureLB ServiceGroup the subnets for the example ranges.

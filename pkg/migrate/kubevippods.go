@@ -175,9 +175,11 @@ func (im *importer) kubeVIPRouters(env *object, nodes []string) {
 }
 
 // kubeVIPRouter imports one BGP peer from an item of kube-vip's bgp_peers, which has the form
-// address:AS:password:multihop:port:options:BFD. nodes are the peer's node selectors.
+// address:AS:password:multihop:port:options:BFD. Older releases have no BFD, and put the options
+// after a slash. nodes are the peer's node selectors.
 func (im *importer) kubeVIPRouter(env *object, item string, nodes []string) {
 	p := peer{password: env.at("bgp_peers"), NodeSelector: nodes}
+	item, _, hasOldOptions := strings.Cut(item, "/mpbgp_")
 	rest, unnumbered := strings.CutPrefix(item, "unnumbered:")
 	if v6, after, bracket := strings.Cut(strings.TrimPrefix(rest, "["), "]"); bracket && strings.HasPrefix(rest, "[") {
 		p.Address, rest = v6, after
@@ -203,18 +205,18 @@ func (im *importer) kubeVIPRouter(env *object, item string, nodes []string) {
 		env.errorf("bgp_peers", "the port of %s is not a number up to 65535: expected address:AS:password:multihop:port", p.Address+p.Interface)
 		return
 	}
-	if parts[5] != "" {
-		env.lose("bgp_peers", "%s: write bgp.peers[].families: [IPv4, IPv6]", parts[5])
+	if parts[5] != "" || hasOldOptions {
+		env.lose("bgp_peers", "%s: write bgp.peers[].families: [IPv4, IPv6]", cmp.Or(parts[5], "the MP-BGP options of "+p.Address+p.Interface))
 	}
 	p.BFDProfile = im.kubeVIPBFD(env, strings.Split(parts[6], ";"))
-	im.kubeVIPSession(env, "bgp_peers", p, parts[3] == "true")
+	im.kubeVIPSession(env, "bgp_peers", p, isTrue(parts[3]))
 }
 
 // kubeVIPBFD adds a BFD profile for the fields of kube-vip's
 // "enabled;receive;transmit;multiplier" setting, and returns its name. It returns "" if BFD is
 // disabled or fields are missing.
 func (im *importer) kubeVIPBFD(env *object, parts []string) string {
-	if len(parts) < 4 || parts[0] != "true" {
+	if len(parts) < 4 || !isTrue(parts[0]) {
 		return ""
 	}
 	multiplier, _ := strconv.ParseUint(parts[3], 10, 8)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -70,6 +71,7 @@ func (im *importer) metallbCommunities() {
 // alias registers name as an alias for the BGP community value. It records an error on o if value
 // is invalid or name already has a different value.
 func (im *importer) alias(o *object, name, value string) {
+	value = withoutLeadingZeros(value)
 	if _, err := config.ParseCommunity(value); err != nil {
 		o.errorf("", "the community %q of %q %v", value, name, err)
 		return
@@ -291,6 +293,10 @@ func (im *importer) addPeer(o *object, p peer) {
 	if len(p.NodeSelector) == 0 && (p.RouterID != "" || p.SourceAddress != "") {
 		o.note("", "the router ID or source address is fixed, but no node selector limits the session to one Node: Nodes with the same router ID conflict")
 	}
+	if p.Multihop > 0 && p.isOnLink() {
+		p.Multihop = 0
+		o.note("", "multihop is left out, because a session between link-local addresses is always one hop")
+	}
 	p.from = o
 	p.Name = uniqueName(cmp.Or(p.sourceName, "peer-"+strings.ReplaceAll(p.Address, ":", "-")), im.peerNames)
 	if p.sourceName != "" && p.Name != p.sourceName {
@@ -353,7 +359,7 @@ func (im *importer) l2Advertisement(o *object) {
 	im.selectPools(spec, &a)
 	a.NodeSelector = spec.selectors("nodeSelectors")
 	a.ServiceSelector = spec.selectors("serviceSelectors")
-	a.Layer2.Interfaces = spec.stringList("interfaces")
+	a.Layer2.Interfaces = distinct(spec.stringList("interfaces"))
 	a.Layer2.Prefer = spec.preferences("preferredNodeSelectors")
 	if len(a.Layer2.Interfaces) == 0 {
 		spec.note("", "MetalLB announces on every interface; ccm-baremetal uses only the interface whose subnet contains the address, so that there is one MAC per address")
@@ -402,12 +408,13 @@ func (im *importer) readCommunities(o *object, key string) []string {
 	var out []string
 	for _, text := range o.stringList(key) {
 		number, alias := im.communities[text]
-		_, err := config.ParseCommunity(text)
+		community := withoutLeadingZeros(text)
+		_, err := config.ParseCommunity(community)
 		switch {
 		case alias:
 			out = append(out, number)
 		case err == nil:
-			out = append(out, text)
+			out = append(out, community)
 		case strings.Contains(text, ":"):
 			o.errorf(key, "%q %v", text, err)
 		default:
@@ -415,5 +422,16 @@ func (im *importer) readCommunities(o *object, key string) []string {
 				text, cmp.Or(quoted(slices.Sorted(maps.Keys(im.communities))), "none"))
 		}
 	}
-	return out
+	return distinct(out)
+}
+
+// withoutLeadingZeros turns the community "64500:007", which MetalLB reads as decimal, into "64500:7".
+func withoutLeadingZeros(community string) string {
+	parts := strings.Split(community, ":")
+	for i, part := range parts {
+		if n, err := strconv.ParseUint(part, 10, 32); err == nil {
+			parts[i] = strconv.FormatUint(n, 10)
+		}
+	}
+	return strings.Join(parts, ":")
 }

@@ -69,6 +69,23 @@ func environment(container *yaml.Node) *yaml.Node {
 			out.Content = append(out.Content, flags(args.Content)...)
 		}
 	}
+	out.Content = withLastValues(out.Content)
+	return out
+}
+
+// withLastValues returns pairs, which are alternating name and value nodes, with only the last pair
+// of each name. That is the value of a repeated environment variable or flag.
+func withLastValues(pairs []*yaml.Node) []*yaml.Node {
+	last := map[string]int{}
+	for i := 0; i < len(pairs); i += 2 {
+		last[pairs[i].Value] = i
+	}
+	var out []*yaml.Node
+	for i := 0; i < len(pairs); i += 2 {
+		if last[pairs[i].Value] == i {
+			out = append(out, pairs[i], pairs[i+1])
+		}
+	}
 	return out
 }
 
@@ -92,10 +109,12 @@ func flags(args []*yaml.Node) []*yaml.Node {
 	return out
 }
 
-// flag reports whether the string under name, such as an environment variable, is "1", "t" or
-// "true", ignoring case.
-func (o *object) flag(name string) bool {
-	return slices.Contains([]string{"1", "t", "true"}, strings.ToLower(o.text(name)))
+// flag reports whether the string under name, such as an environment variable, is true.
+func (o *object) flag(name string) bool { return isTrue(o.text(name)) }
+
+// isTrue reports whether text is "1", "t" or "true", ignoring case.
+func isTrue(text string) bool {
+	return slices.Contains([]string{"1", "t", "true"}, strings.ToLower(text))
 }
 
 // speaker imports --lb-class and --ignore-exclude-lb from the settings of o, MetalLB's speaker
