@@ -36,10 +36,11 @@ func TestPreviewOfTheExamplesHasNoFalseWarning(t *testing.T) {
 			}
 		}
 	}
-	want := map[string][]preview.Kind{ // these change the peer's address or password, or the gateway
+	want := map[string][]preview.Kind{ // these change the peer's address, AS or password, or the gateway
 		"docs/bgp.md: One peer for all racks":    {preview.SessionsAtRisk},
 		"docs/bgp.md: FRR or BIRD on the node":   {preview.SessionsAtRisk},
 		"docs/bgp.md: Passwords":                 {preview.SessionsAtRisk, preview.Prerequisite},
+		"docs/routers.md: An AS for each node":   {preview.SessionsAtRisk},
 		"docs/vlans.md: A second pool on a VLAN": {preview.ChangesGateway},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -65,7 +65,7 @@ func TestRecipeFRROrBIRDOnTheNode(t *testing.T) {
 			}
 
 			second := announce(n2)
-			waitAnswers(client, "n2")
+			waitAnswers(client, "n2", recipeAddresses...)
 			for _, address := range recipeAddresses {
 				waitNextHops(n1, address, 1) // the leaf's route, which the announcer's must beat
 				waitNoRoute(n2, address)
@@ -75,7 +75,7 @@ func TestRecipeFRROrBIRDOnTheNode(t *testing.T) {
 				waitNextHops(leaf, address, 2)
 			}
 			second.Set(nil)
-			waitAnswers(client, "n1")
+			waitAnswers(client, "n1", recipeAddresses...)
 
 			second.Leave(t.Context()) // waits until n2 has withdrawn its routes
 			leaf.keepsRoutes(func() { // a rollout
@@ -83,7 +83,7 @@ func TestRecipeFRROrBIRDOnTheNode(t *testing.T) {
 				time.Sleep(promises.KilledAnnouncer.Figure) // longer than the short restart time
 				waitAllEstablished(t, followRecipe(t, "FRR or BIRD on the node", n1, nil))
 			})
-			waitAnswers(client, "n1")
+			waitAnswers(client, "n1", recipeAddresses...)
 		})
 	}
 }
@@ -151,8 +151,8 @@ func serveName(node *host) {
 	}()
 }
 
-// waitAnswers waits until one node answers twenty requests in a row, in each family.
-func waitAnswers(client *host, node string) {
+// waitAnswers waits until one node answers twenty requests in a row, at each address.
+func waitAnswers(client *host, node string, addresses ...string) {
 	client.T.Helper()
 	request := func(address string) error {
 		conn, err := client.Dial("tcp", net.JoinHostPort(address, "80"))
@@ -168,7 +168,7 @@ func waitAnswers(client *host, node string) {
 	}
 	eventually(client.T, func() error {
 		for range 20 {
-			for _, address := range recipeAddresses {
+			for _, address := range addresses {
 				if err := request(address); err != nil {
 					return err
 				}

@@ -17,15 +17,21 @@ import (
 // recipeAddresses are the IPs of the test's Service. Most recipes announce only the first.
 var recipeAddresses = []string{"198.51.100.1", "2001:db8:1::1"}
 
-// example returns the first code block in the given language after a heading of docs/name.
-func example(t testing.TB, name, heading, language string) string {
+// textAfter returns the rest of docs/name after a heading, or "" if the page has no such heading.
+func textAfter(t testing.TB, name, heading string) string {
 	t.Helper()
 	page, err := os.ReadFile("../../../../docs/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut("\n"+string(page), "\n"+heading+"\n")
-	_, rest, _ := strings.Cut(section, "```"+language+"\n")
+	_, rest, _ := strings.Cut("\n"+string(page), "\n"+heading+"\n")
+	return rest
+}
+
+// example returns the first code block in the given language after a heading of docs/name.
+func example(t testing.TB, name, heading, language string) string {
+	t.Helper()
+	_, rest, _ := strings.Cut(textAfter(t, name, heading), "```"+language+"\n")
 	block, _, found := strings.Cut(rest, "```")
 	if !found {
 		t.Fatalf("the manual has no example after %q", heading)
@@ -44,7 +50,14 @@ func frrOfTheManual(t testing.TB) string {
 func followRecipe(t *testing.T, heading string, node *host, labels map[string]string, edit ...string) *bgp.Speaker {
 	t.Helper()
 	text := strings.NewReplacer(edit...).Replace(example(t, "bgp.md", "## "+heading, "yaml"))
-	c, err := config.Load([]byte("apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\n" + text))
+	return announceWith(t, "apiVersion: "+config.APIVersion+"\nkind: "+config.Kind+"\n"+text, node, labels)
+}
+
+// announceWith runs a speaker on a node, with a whole config.yaml. Both the Node and the Service get
+// labels.
+func announceWith(t *testing.T, configuration string, node *host, labels map[string]string) *bgp.Speaker {
+	t.Helper()
+	c, err := config.Load([]byte(configuration))
 	node.Must(err)
 	var addresses []netip.Addr
 	for _, a := range recipeAddresses {
