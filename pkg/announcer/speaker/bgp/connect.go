@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/osrg/gobgp/v4/pkg/packet/bgp"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 const (
@@ -209,14 +211,26 @@ func (s *session) open() error {
 	return err
 }
 
-const awaitingOpen = "the router accepted the connection but does not answer"
+// awaitingOpen describes a router that has accepted the connection, but whose OPEN has not arrived.
+// A router accepts connections with a high TTL, and only then applies the neighbour's TTL, which is 1
+// by default. So a TTL setting that only this node has causes the same symptom.
+func awaitingOpen(c config.Peer) string {
+	const symptom = "the router accepted the connection but does not answer"
+	switch {
+	case c.TTLSecurity > 0:
+		return symptom + "; with ttlSecurity, the router must enable TTL security too"
+	case c.Multihop > 1 && !c.Internal():
+		return symptom + "; a router behind a gateway needs its own multihop setting"
+	}
+	return symptom
+}
 
 // showAwaitingOpen records in the session's status that the router does not respond, if the session
 // is still Opening.
 func (p *peer) showAwaitingOpen() {
 	p.updateState(func(s *Session) {
 		if s.State == Opening {
-			s.Why = awaitingOpen
+			s.Why = awaitingOpen(p.config)
 		}
 	})
 }
@@ -239,7 +253,7 @@ func (s *session) expect(kind uint8) ([]byte, error) {
 	m, err := readMessage(s.in, make([]byte, maxMessageSize))
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, &protocolError{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0, nil, awaitingOpen}
+		return nil, &protocolError{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0, nil, awaitingOpen(s.p.config)}
 	case hungUp(err) && kind == bgp.BGP_MSG_OPEN && !s.p.refusalIsExplained():
 		return nil, transportError{fmt.Errorf("%w: %s", connectionError(err), unknownNeighbour)}
 	case err != nil:

@@ -162,3 +162,15 @@ func TestRecipeRouterBehindAGateway(t *testing.T) {
 		waitAnswers(client, "n1", recipeAddresses[0])
 	})
 }
+
+// FRR accepts the connection, but sends its OPEN with a TTL of 1, so the node never receives it.
+func TestRecipeWithoutTheRoutersMultihopGetsAHint(t *testing.T) {
+	if !promises.Soak() {
+		t.Skip("waits 10 s for the router's OPEN; runs in the soak")
+	}
+	t.Parallel()
+	router, node := newRouterBehindGateway(t)
+	recipeFRR.start(router, recipeFRR.text(t))
+	s := announceWith(t, originalConfig.changedFor(t, behindGateway), node, nil)
+	waitState(t, s, bgp.Opening, "its own multihop setting")
+}

@@ -8,6 +8,9 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	wire "github.com/osrg/gobgp/v4/pkg/packet/bgp"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
@@ -44,6 +47,36 @@ func TestDistantRouterGetsTheMultihopHint(t *testing.T) {
 				if got := s.Sessions()[0].Why; !strings.HasSuffix(got, test.want) {
 					t.Errorf("it says %q, want %q at the end", got, test.want)
 				}
+			})
+		})
+	}
+}
+
+func TestRouterThatSendsNoOpenGetsTheHintForItsTTL(t *testing.T) {
+	for name, test := range map[string]struct {
+		edit func(*config.Peer)
+		want string // suffix of the reason
+	}{
+		"OnTheLink":   {nil, "does not answer"},
+		"Multihop":    {func(p *config.Peer) { p.Multihop = 2 }, "needs its own multihop setting"},
+		"Internal":    {func(p *config.Peer) { internal(p); p.Multihop = 2 }, "does not answer"},
+		"TTLSecurity": {func(p *config.Peer) { p.TTLSecurity = 1 }, "must enable TTL security too"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+				check := func(when string) {
+					if got := s.Sessions()[0].Why; !strings.HasSuffix(got, test.want) {
+						t.Errorf("%s: got %q, want %q at the end", when, got, test.want)
+					}
+				}
+				s.Set([]plan.Peering{peering("r1", "192.0.2.1", test.edit)})
+				f := <-ends
+				f.expect(wire.BGP_MSG_OPEN)
+				time.Sleep(11 * time.Second)
+				check("while it waits")
+				f.expectNotification(wire.BGP_ERROR_HOLD_TIMER_EXPIRED, 0)
+				synctest.Wait()
+				check("after the timeout")
 			})
 		})
 	}
