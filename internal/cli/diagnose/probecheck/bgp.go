@@ -138,7 +138,8 @@ func routeStep(p model.Probe) finding.Finding {
 	c := finding.Failure(name, "the route is "+strings.Join(seen, "; "), advice.SeeSessions(cmp.Or(found[finding.Fail].First(), found[finding.Unknown].First())))
 	switch {
 	case len(found[finding.OK]) > 0 && len(found[finding.Fail]) == 0:
-		c.Verdict, c.Do = finding.OK, "no node can see whether a router accepts it: if requests fail, check its filters ("+advice.BGPTroubleshooting+")"
+		c.Verdict = finding.OK
+		c.Do = "no node can see whether a router accepts it: if requests fail, check its filters, and that it can resolve the next hop (" + advice.BGPTroubleshooting + ")"
 	case len(found[finding.OK]) > 0:
 		c.Verdict = finding.Warn
 	case len(found[finding.Unknown]) > 0 || p.NotQueried > 0:
