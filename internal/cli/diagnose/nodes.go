@@ -66,12 +66,23 @@ func nodes(obs observed.State) []finding.Finding {
 		c.Do = "that announcer is too old for a key in the configuration: remove the key from " + advice.ConfigSource(obs) + " while a newer controller still runs, " +
 			"or else also from " + config.AcceptedConfigMap + "; or upgrade again"
 	case len(obs.Problems.Unreachable) > 0:
-		c.Do = "check power and cables of " + output.ShortList(obs.Problems.Unreachable) + ", and that the Node's address has not changed; " + c.Do
+		c.Do = unreachableAdvice(obs) + "; " + c.Do
 	case withoutAPI >= 0:
 		c.Do = advice.AnnouncerLog(obs, obs.Problems.All[withoutAPI].Node) + " | grep 'cannot read' has the error; for Unauthorized, delete that pod, so that it gets a new token; " +
 			"for forbidden, see rights in kubectl baremetal doctor"
 	}
 	return []finding.Finding{c}
+}
+
+// unreachableAdvice returns what to do about unreachable nodes. Such a node may have lost only its
+// management interface, and still have a BGP session that no announcer can report.
+func unreachableAdvice(obs observed.State) string {
+	do := "check power and cables of " + output.ShortList(obs.Problems.Unreachable) + ", and that the Node's address has not changed"
+	if len(obs.EffectiveConfig.BGP.Peers) == 0 {
+		return do
+	}
+	return do + "; if such a node still has a BGP session on another interface, the router keeps sending it requests, which can fail: " +
+		"shut that session down on the router (docs/bgp.md#a-peer-on-a-second-interface)"
 }
 
 // whyNoAnnouncer returns the finding for a cluster in which no announcer could be queried. It shows
