@@ -144,7 +144,7 @@ func TestCommandsNameWhatIsWrongWithBGP(t *testing.T) {
 		{routedCase{sessions: "ss"}, "status", "controller ok", "BGP session"},
 		{routedCase{sessions: "s."}, "explain 192.0.2.101", "n3: NoBGPSession", "nobody"},
 		{routedCase{sessions: ".."}, "explain 192.0.2.101", "announced by nobody: no node that should advertise it has a BGP session", "advertised by"},
-		{routedCase{sessions: "sb", peer: ", bfdProfile: fast"}, "doctor", "tor: BFD is not up (n3) -> turn on single-hop BFD at the router: BIRD needs `direct`", "every peer has BFD"},
+		{routedCase{sessions: "sb", peer: ", bfdProfile: fast"}, "doctor", "tor: BFD is not up (n3) -> turn on BFD at the router; for nodes on its own link, BIRD needs `direct`", "every peer has BFD"},
 		{routedCase{sessions: "ss", peer: ", bfdProfile: fast"}, "doctor", "every peer has BFD", "single-hop"},
 		{routedCase{sessions: "ss"}, "doctor", "unknown bgp-paths large replies may hang", "ok bgp-paths"},
 		{routedCase{sessions: "s."}, "doctor", "unknown bgp-paths not checked: a router that keeps state", "large replies"},

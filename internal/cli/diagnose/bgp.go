@@ -61,7 +61,7 @@ func lacksBFD(obs observed.State, peer string) bool {
 }
 
 // bfdRemedy is the advice for BGP sessions that are established while BFD is down.
-const bfdRemedy = "turn on single-hop BFD at the router: BIRD needs `direct` on an internal session, and FRR must not have `ebgp-multihop`; see docs/bgp.md#bfd"
+const bfdRemedy = "turn on BFD at the router; for nodes on its own link, BIRD needs `direct` on an internal session, and FRR must not have `ebgp-multihop`; see docs/bgp.md#bfd"
 
 // bgpSessions reports the sessions that are down or impaired, grouped by peer and problem.
 func bgpSessions(obs observed.State) finding.Finding {
