@@ -120,7 +120,7 @@ var peerShape = anyOf(object(
 	field("connectTime", withPlace(wholeSeconds(time.Second, math.MaxUint16*time.Second, "30s")), func(p *peerDoc) *placed[time.Duration] { return &p.connect },
 		"The maximum delay between connection attempts. The delay starts at 1s and doubles, and jitter shortens it by up to 25 %. Default: 2s, or 30s after the router rejects the session. With the frr backend it is 5s, and with frr-k8s 30s."),
 	field("multihop", withPlace(integer(1, 254, "2")), func(p *peerDoc) *placed[int] { return &p.multihop },
-		"The TTL of packets to an eBGP router. Default: 1."),
+		"The TTL of packets to an eBGP router. A [router behind a gateway](../routers.md#a-router-behind-a-gateway) needs its own multihop setting too, and the gateway needs a route to the pools. Default: 1."),
 	field("ttlSecurity", withPlace(integer(1, 254, "1")), func(p *peerDoc) *placed[int] { return &p.security },
 		"Send with TTL 255, and accept packets from at most this many hops away (RFC 5082). The router must also enable TTL security. Default: off."),
 	field("passwordSecret", secretName(), func(p *peerDoc) *string { return &p.PasswordSecret },
