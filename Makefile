@@ -125,7 +125,8 @@ SOAK = CCM_SOAK=1 CCM_REQUIRE_NETNS=1 CCM_REQUIRE_HISTORY=1
 # The parts of scripts/test that soak-lab runs.
 PARTS ?= lab
 ROUTER_TABLE = TestWhatEachEventCostsBehindEachRouter
-# The tests that configure routers as docs/bgp.md does.
+RETURN_TABLE = TestRouteReturnsAfterEachRouterEvent
+# The tests that configure routers as docs/bgp.md and docs/routers.md do.
 MANUAL_ROUTERS = TestRecipe|TestRoutesOutliveARestart|TestSilentNodeLeaves
 
 .PHONY: soak
@@ -142,8 +143,8 @@ soak-short: soak-packages soak-routers soak-simulator soak-lab ## Run the soak w
 .PHONY: soak-packages
 soak-packages:
 	@scripts/need soak
-	@$(SOAK) go test -count=1 -p 1 -timeout 1h -skip 'InAnHour|$(ROUTER_TABLE)' ./pkg/... ./internal/...
-	@CCM_FRR=/opt/frr-trixie $(SOAK) go test -count=1 -timeout 1h ./pkg/announcer/speaker/bgp/frrhost
+	@$(SOAK) go test -count=1 -p 1 -timeout 1h -skip 'InAnHour|$(ROUTER_TABLE)|$(RETURN_TABLE)' ./pkg/... ./internal/...
+	@CCM_FRR=/opt/frr-trixie $(SOAK) go test -count=1 -timeout 1h -skip $(RETURN_TABLE) ./pkg/announcer/speaker/bgp/frrhost
 	@CCM_FRR=/opt/frr-trixie $(SOAK) go test -count=1 -run 'TestBFD|$(MANUAL_ROUTERS)' -skip InAnHour ./pkg/announcer/speaker/bgp
 	@CCM_FRR=/opt/frr-sid CCM_BIRD=/opt/bird-trixie $(SOAK) go test -count=1 -run '$(MANUAL_ROUTERS)' ./pkg/announcer/speaker/bgp
 	@$(SOAK) go test -count=1 -timeout 1h ./test/ipvs
@@ -151,9 +152,10 @@ soak-packages:
 	@$(SOAK) scripts/test images
 
 .PHONY: soak-routers
-soak-routers: ## Measure the table of routers and events in docs/bgp.md (root, six minutes)
+soak-routers: ## Measure the tables of routers and events in docs/bgp.md (root, about 15 minutes)
 	@scripts/need soak
 	@$(SOAK) go test -v -count=1 -timeout 30m -run $(ROUTER_TABLE) ./pkg/announcer/speaker/bgp
+	@$(SOAK) go test -v -count=1 -timeout 20m -run $(RETURN_TABLE) ./pkg/announcer/speaker/bgp/frrhost
 
 # The known-fault scenarios, 80 minutes of fresh seeds, and a cluster of 500 members.
 .PHONY: soak-simulator

@@ -49,12 +49,13 @@ var (
 	}
 	RoutesReturn = Promise[time.Duration]{
 		Claim: Claim{
-			Says: "Routes are back within 6 s when a router can be reached again.",
+			Says: "With the embedded backend, routes are back within 6 s when a router can be reached again.",
 			Page: "docs/promises.md", Words: "back within 6 s",
 			Conditions: HoldTime.Conditions + " BFD can replace that hold time.",
 			Tests: []string{
 				"pkg/announcer/speaker/bgp TestSilentNodeLeavesTheRouterAndReturns", eventTable,
 				"pkg/announcer/speaker/bgp TestBFDDoesNotDelayRoutesToARouterThatStartsLate",
+				"pkg/announcer/speaker/bgp/frrhost TestRouteReturnsAfterEachRouterEvent",
 			},
 		},
 		Figure: 6 * time.Second, Multiple: 2,

@@ -94,6 +94,7 @@ type path struct {
 	}
 	Peer     struct{ PeerID, Interface string }
 	Nexthops []struct{ IP netip.Addr }
+	Stale    bool
 }
 
 // vtyshJSON runs a vtysh command, and decodes its JSON output.
@@ -131,6 +132,7 @@ func (h *host) waitPaths(prefix string, want map[string][2]string) {
 type side struct {
 	State       string `json:"bgpState"`
 	Port        int    `json:"portForeign"`
+	LocalPort   int    `json:"portLocal"`
 	RouterID    string `json:"remoteRouterId"`
 	Connections int    `json:"connectionsEstablished"`
 	Hold        int    `json:"bgpTimerHoldTimeMsecs"`

@@ -181,11 +181,17 @@ func (h *host) restart(name string) {
 	h.daemon(name)
 }
 
-// kill kills the named FRR daemon, and waits for it to exit.
+// kill kills the named daemon, and waits for it to exit.
 func (h *host) kill(name string) {
 	h.t.Helper()
+	h.stop(name, syscall.SIGKILL)
+}
+
+// stop sends a signal to the named daemon, and waits for it to exit.
+func (h *host) stop(name string, signal syscall.Signal) {
+	h.t.Helper()
 	group := -h.daemons[name].Process.Pid
-	syscall.Kill(group, syscall.SIGKILL)
+	syscall.Kill(group, signal)
 	h.eventually(func() error {
 		if syscall.Kill(group, 0) == nil {
 			return errors.New(name + " is alive")

@@ -64,52 +64,6 @@ func TestRouteReturnsSoonAfterTheRouter(t *testing.T) {
 	checkTime(t, "from the router's return to the route", time.Since(back), 10*time.Second)
 }
 
-// A router that loses power closes no connection. The node notices only when the router resets one
-// of its segments, or when the hold time expires. docs/bgp.md has the figures.
-func TestRouteReturnsAfterASilentRebootOfTheRouter(t *testing.T) {
-	if !soak() {
-		t.Skip("slow: set CCM_SOAK=1")
-	}
-	t.Parallel()
-	former := formerReloadScript(t)
-	const restart = gracefulKeys
-	for name, test := range map[string]struct {
-		script, keys, router string
-		limit                time.Duration
-	}{
-		"Defaults":             {reloadScript, "", "", 35 * time.Second},
-		"GracefulRestart":      {reloadScript, restart, routerRestarts, 35 * time.Second},
-		"ShortHoldTime":        {reloadScript, ", holdTime: 9s", "", 10 * time.Second},
-		"v0.10":                {former, formerConnectTime, "", 35 * time.Second},
-		"v0.10GracefulRestart": {former, formerConnectTime + restart, routerRestarts, 35 * time.Second},
-	} {
-		for _, off := range []time.Duration{10 * time.Second, 60 * time.Second} {
-			t.Run(fmt.Sprint(name, "/", off), func(t *testing.T) {
-				t.Parallel()
-				node, router := nodeAndRouter(t, library)
-				router.frr(routerWith(test.router, acceptsNode))
-				p := node.startPod(test.script, given)
-				p.configure(activePeer + test.keys)
-				node.waitPeer(p, "tor", 1)
-				router.waitTable(map[string][]string{serviceRoute: nil})
-
-				router.mute()
-				router.kill("bgpd")
-				router.sh("ss -K dst 192.0.2.11") // or the kernel would send its FIN later
-				time.Sleep(off)
-				if got := router.sh("ss -Htn dst 192.0.2.11"); got != "" {
-					t.Fatalf("the router still has a connection: %s", got)
-				}
-				router.sh("nft delete table inet mute")
-				router.daemon("bgpd")
-				back := time.Now()
-				router.waitTable(map[string][]string{serviceRoute: nil})
-				checkTime(t, "from the router's return to the route", time.Since(back), test.limit)
-			})
-		}
-	}
-}
-
 // The router accepts one session from the node's address. So the new session and the old session
 // evict each other until the old session has left. docs/bgp.md gives the time without routes.
 func TestPeerMovesToAnotherAddressOfItsRouter(t *testing.T) {

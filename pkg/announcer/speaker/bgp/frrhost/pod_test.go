@@ -51,18 +51,28 @@ func (h *host) sh(script string) string {
 // backend. Each advertises serviceRoute.
 func loadPeerings(t *testing.T, peers ...string) []plan.Peering {
 	t.Helper()
+	return loadPeeringsFor(t, config.FRR, peers...)
+}
+
+// loadPeeringsFor is like loadPeerings, with the defaults of the given backend.
+func loadPeeringsFor(t *testing.T, backend config.Backend, peers ...string) []plan.Peering {
+	t.Helper()
 	loaded, err := config.Load(fmt.Appendf(nil, `apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
 pools: [{addresses: [203.0.113.0/24]}]
 advertisements: [{bgp: {}}]
-bgp: {backend: frr, localASN: 64500, bfdProfiles: [{name: slow, receiveInterval: 2s, transmitInterval: 2s}], peers: [{%s}]}
-`, strings.Join(peers, "}, {")))
+bgp:
+  backend: %s
+  localASN: 64500
+  bfdProfiles: [{name: fast}, {name: slow, receiveInterval: 2s, transmitInterval: 2s}]
+  peers: [{%s}]
+`, backend, strings.Join(peers, "}, {")))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var out []plan.Peering
 	for _, p := range loaded.BGP.Peers {
-		peering := plan.Peering{Backend: config.FRR, ASN: 64500, Peer: p, Pause: loaded.BGP.LeavePause}
+		peering := plan.Peering{Backend: backend, ASN: 64500, Peer: p, Pause: loaded.BGP.LeavePause}
 		if p.Families[0] == config.IPv4 {
 			peering.Routes = routes(serviceRoute)
 		}

@@ -106,7 +106,7 @@ func (h *host) bird(configuration string) func(...string) string {
 	if err := os.WriteFile(conf, []byte(configuration), 0o644); err != nil {
 		h.t.Fatal(err)
 	}
-	h.start(nil, "bird", "-f", "-c", conf, "-s", control)
+	h.daemons["bird"] = h.start(nil, "bird", "-f", "-c", conf, "-s", control)
 	return func(args ...string) string {
 		out, err := h.command(append([]string{"birdc", "-s", control}, args...)...).CombinedOutput()
 		if err != nil {
