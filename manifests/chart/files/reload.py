@@ -8,7 +8,7 @@ It runs as root, and runs vtysh as FRR's user. DIRECTORY is shared with the anno
 
   frr.conf     the desired configuration, which the announcer replaces atomically
   result.json  the outcome: {"hash": SHA-256 of frr.conf, "error": "" or the reason}
-  state.json   the state of FRR's sessions and of the sidecar, refreshed every few seconds
+  state.json   FRR's version, and the state of its sessions and of the sidecar, refreshed every few seconds
 
 FRR is reconfigured only if frr.conf has changed, a daemon has restarted, or the last
 attempt failed. Only the differences are applied, and only to BGP, BFD, and route maps
@@ -81,6 +81,8 @@ SINGLE = re.compile(
     r"|bfd profile|timers connect|timers) "
 )
 OUT = re.compile(r"(neighbor \S+ route-map )\S+( (?:in|out))$")
+VERSION = re.compile(r"FRRouting (\d+(?:\.\d+)+)")
+LISTENER = re.compile(r"^\S+ +\d+ (\S+)$", re.MULTILINE)  # a VRF, a file descriptor and an address
 SECRET = re.compile(r"(password )\S+")
 INTERNET = re.compile(r"^(set community .*)\binternet\b")  # FRR 8 prints 0:0 as internet
 
@@ -329,6 +331,19 @@ def state() -> dict[str, Any]:
         return {"at": time.time(), "error": "FRR says what is no JSON: %s" % err, "bgp": {}}
 
 
+def version() -> str:
+    """Returns FRR's release without any suffix, such as "8.4.4", or "" if it is unknown."""
+    _, output, _ = vtysh("-d", "bgpd", "-c", "show version")
+    found = VERSION.search(output)
+    return found.group(1) if found else ""
+
+
+def listeners() -> list[str]:
+    """Returns the addresses on which bgpd listens. It lacks a family for which another program holds the port."""
+    _, output, _ = vtysh("-d", "bgpd", "-c", "show bgp listeners")
+    return LISTENER.findall(output)
+
+
 def clear(vrf: str, address: str) -> None:
     """Resets one neighbour. A failure is only logged."""
     done, output, stderr_text = vtysh("-d", "bgpd", "-c", "clear bgp vrf %s %s" % (vrf, address))
@@ -400,6 +415,7 @@ class Follower:
         self.applied: str | None = None
         self.seen: Stamp = None
         self.daemon_stamps: list[Stamp] = []
+        self.version = ""  # of the running daemons; "" until it has been read
         self.tried = self.polled = self.changed = -VTYSH_TIMEOUT
         self.reconnect_due = math.inf  # when the sidecar needs an early poll
         self.problem: dict[str, str] = {}  # the last logged error, by file
@@ -421,6 +437,7 @@ class Follower:
         at, alive = stamp(self.conf), daemon_stamps()
         if alive != self.daemon_stamps:
             self.applied, self.daemon_stamps, failed = None, alive, True
+            self.version = ""
         if at is not None and (at != self.seen or failed):
             self.seen, self.tried = at, now
             self.follow(read(self.conf), now)
@@ -431,6 +448,9 @@ class Follower:
 
     def poll(self) -> None:
         report = state()
+        if not self.version and not report["error"]:
+            self.version = version()
+        report["version"] = self.version
         if self.sidecar:
             report["sidecar"] = self.sidecar.state()
         self.put("state.json", report)
@@ -599,7 +619,7 @@ class Sidecar:
 
     def state(self) -> dict[str, Any]:
         """Returns the sidecar's part of state.json."""
-        return {"listens": self.listens, "routerAdvertisements": self.advertisements}
+        return {"listens": self.listens, "listeners": listeners() if self.listens else [], "routerAdvertisements": self.advertisements}
 
 
 def main(args: list[str]) -> None:

@@ -34,6 +34,9 @@ type frrState struct {
 	Error string                                `json:"error"` // why FRR could not be queried
 	BGP   map[string]map[string]json.RawMessage `json:"bgp"`   // by VRF, then by neighbour
 
+	// Version is FRR's release, such as 8.4.4. It is empty with the reload.py of v0.11.0 or earlier.
+	Version string `json:"version"`
+
 	// Sidecar is nil for FRR on the host, and with the reload.py of v0.10.0 or earlier.
 	Sidecar *sidecarState `json:"sidecar"`
 }

@@ -9,8 +9,12 @@ import (
 
 // sidecarState describes the daemons that reload.py runs itself.
 type sidecarState struct {
-	Listens        bool           `json:"listens"` // bgpd accepts connections on port 179
+	Listens        bool           `json:"listens"` // bgpd was started to listen on port 179
 	Advertisements advertisements `json:"routerAdvertisements"`
+
+	// Listeners are the addresses on which bgpd has opened that port, such as 0.0.0.0 and ::. An
+	// empty list means unknown, because bgpd exits if it can open none.
+	Listeners []string `json:"listeners"`
 }
 
 // advertisements is the state of the IPv6 router advertisements that FRR sends towards peers with
@@ -27,18 +31,6 @@ const (
 	advertisementsHarm = "FRR sends IPv6 router advertisements for this peer, so other hosts may use this node as their default router"
 )
 
-// portHint returns advice for a session with p that does not come up while the sidecar does not
-// listen, or else "".
-func (s *sidecarState) portHint(p config.Peer) string {
-	switch {
-	case s == nil || s.Listens:
-		return ""
-	case frr.NeedsPort(p):
-		return "this peer needs port 179, which FRR opens only when it starts: " + restartPod
-	}
-	return "if only the router may open the session, set passive: true, unless Calico's BGP or kube-router needs port 179 on this node"
-}
-
 // advertisementProblem describes the router advertisements that the sidecar sends because of p,
 // although none of the planned peers needs them. It returns "" if there are none.
 func (s *sidecarState) advertisementProblem(p config.Peer, planned []config.Peer) string {
@@ -47,7 +39,7 @@ func (s *sidecarState) advertisementProblem(p config.Peer, planned []config.Peer
 	}
 	switch s.Advertisements {
 	case advertisementsForced:
-		return advertisementsHarm + ": use FRR 10.3 or newer in the sidecar, or one peer for each family"
+		return advertisementsHarm + ": use FRR 10.3.1 or newer in the sidecar, or one peer for each family"
 	case advertisementsOn:
 		return advertisementsHarm + ": " + restartPod
 	}

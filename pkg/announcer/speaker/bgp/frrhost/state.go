@@ -102,8 +102,8 @@ func (s *Speaker) session(m peerset.Entry, now time.Time) bgp.Session {
 	}
 	if x.State != bgp.Established {
 		x.Why = n.downReason(p)
-		if m.Phase == peerset.Active && !n.rejected() {
-			x.Why = joinReasons(x.Why, s.state.Sidecar.portHint(p))
+		if m.Phase == peerset.Active {
+			x.Why = joinReasons(x.Why, s.state.hint(p, n))
 		}
 		return x
 	}
