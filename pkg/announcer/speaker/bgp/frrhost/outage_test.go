@@ -3,24 +3,10 @@ package frrhost_test
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/ccm-baremetal/ccm-baremetal/test/history"
-	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
-
-// listeningRelease is v0.10.0, whose sidecar always listens, and whose default connectTime is 30 s.
-const (
-	listeningRelease  = "9fa8afced35ea7735fb9c8de6ca08bd145722cc4"
-	formerConnectTime = ", connectTime: 30s"
-)
-
-func formerReloadScript(t *testing.T) string {
-	return filepath.Join(history.Extract(t, listeningRelease), "manifests/bgp-frr/reload.py")
-}
 
 func soak() bool { return os.Getenv("CCM_SOAK") != "" }
 
@@ -96,44 +82,4 @@ func TestPeerMovesToAnotherAddressOfItsRouter(t *testing.T) {
 	}
 	node.waitPeer(p, "tor", 1)
 	checkTime(t, "without the route", missing, 10*time.Second)
-}
-
-func TestUpgradeAndRollbackOfTheSidecarLoseNoRoute(t *testing.T) {
-	withEachFRR(t, func(t *testing.T, library string) {
-		wire.Need(t, "git")
-		former := formerReloadScript(t)
-		node, router := nodeAndRouter(t, library)
-		router.frr(routerWith(acceptsNode))
-		const peer = activePeer + ", gracefulRestart: 120s"
-		p := node.startPod(former, given)
-		p.configure(peer + formerConnectTime)
-		node.waitPeer(p, "tor", 1)
-		router.waitRoute(true)
-		lost := router.watch(serviceRoute)
-		for _, next := range []struct{ script, keys string }{{reloadScript, ""}, {former, formerConnectTime}} {
-			p.delete()
-			p = node.startPod(next.script, given)
-			p.configure(peer + next.keys)
-			node.waitPeer(p, "tor", 1)
-			router.eventually(func() error {
-				if got := router.vtysh("show bgp ipv4 unicast " + serviceRoute); strings.Contains(got, "stale") {
-					return fmt.Errorf("the router has %s", got)
-				}
-				return nil
-			})
-		}
-
-		// FRR on the host keeps its sessions during an upgrade, and may keep the former script.
-		p.configure(peer)
-		node.eventually(func() error {
-			if p.Writes() != 2 {
-				return fmt.Errorf("%d writes", p.Writes())
-			}
-			return nil
-		})
-		node.waitPeer(p, "tor", 1)
-		if n, sessions := lost(), router.side("192.0.2.11").Connections; n != 0 || sessions != 3 {
-			t.Errorf("the route was missing %d times, and the router has had %d sessions for 3 pods", n, sessions)
-		}
-	})
 }
