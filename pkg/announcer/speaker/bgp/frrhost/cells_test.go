@@ -149,18 +149,18 @@ func (h *host) side(neighbour string) side {
 	return vtyshJSON[map[string]side](h, "show bgp neighbors "+neighbour+" json")[neighbour]
 }
 
-// countAttempts begins to count the attempts to connect to a TCP port of the host.
+// countAttempts begins to count the IPv4 attempts to connect to a TCP port of the host.
 func (h *host) countAttempts(port int) {
 	h.t.Helper()
 	wire.Need(h.t, "nft")
 	h.inside("nft", fmt.Sprintf(
-		"add table inet attempts; add chain inet attempts in { type filter hook input priority 0; }; add rule inet attempts in tcp dport %d tcp flags syn counter", port))
+		"add table ip attempts; add chain ip attempts in { type filter hook input priority 0; }; add rule ip attempts in tcp dport %d tcp flags syn counter", port))
 }
 
 // attempts returns the number of connection attempts since countAttempts.
 func (h *host) attempts() int {
 	h.t.Helper()
-	out := h.inside("nft", "list", "table", "inet", "attempts")
+	out := h.inside("nft", "list", "table", "ip", "attempts")
 	n, err := strconv.Atoi(regexp.MustCompile(`packets (\d+)`).FindStringSubmatch(out)[1])
 	if err != nil {
 		h.t.Fatal(err)
