@@ -58,6 +58,11 @@ var switches = []struct {
 	{"Quorum", layout{workers: 3, majority: true}, unplug},
 	{"BothLinks", layout{workers: 3, bareLinks: true}, unplug},
 	{"SecondLinkOnly", layout{workers: 3, secondLink: true}, serviceLinkDown},
+	{"SecondLinkWithNetworkd", layout{workers: 3, secondLink: true, hosts: hostModel{manager: networkd}}, serviceLinkDown},
+	{"SecondLinkWithSlowDHCP", layout{workers: 3, secondLink: true, hosts: hostModel{networkd, slowDHCP}}, serviceLinkDown},
+	{"SecondLinkWithNetworkManager", layout{workers: 3, secondLink: true, hosts: hostModel{networkManagerDaemon, slowDHCP}}, serviceLinkDown},
+	{"OneLinkWithNetworkd", layout{workers: 3, hosts: hostModel{manager: networkd}}, unplug},
+	{"OneLinkWithSlowDHCP", layout{workers: 3, hosts: hostModel{networkd, slowDHCP}}, unplug},
 }
 
 func TestSwitchRebootMovesNothing(t *testing.T) {
@@ -78,12 +83,14 @@ func TestSwitchRebootMovesNothing(t *testing.T) {
 	}
 }
 
+// The last of three nodes has its address 8 s after the first port is up.
 func TestPortsThatReturnSecondsApartMoveNothing(t *testing.T) {
 	for _, sw := range switches {
+		apart := (8*sec - sw.hosts.addressDelay) / 2
 		for _, off := range []time.Duration{5 * sec, 30 * sec} {
 			t.Run(fmt.Sprint(sw.name, "/", off), func(t *testing.T) {
 				runScenario(t, sw.layout, func(s *scenario) {
-					s.movesOnce(func() { s.rebootSwitch(sw.port, off, 4*sec); time.Sleep(45 * sec) })
+					s.movesOnce(func() { s.rebootSwitch(sw.port, off, apart); time.Sleep(45 * sec) })
 				})
 			})
 		}

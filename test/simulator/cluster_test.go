@@ -120,6 +120,10 @@ func (c *cluster) addNodes(prefix string, r role, count int) {
 	for i := range count {
 		m := c.add(fmt.Sprint(prefix, i+1))
 		c.connect(m)
+		m.management = cable{net: c.network, host: c.hosts}
+		if !c.bareLinks {
+			m.service = m.management
+		}
 		m.noProxy = m.number <= c.withoutProxy
 		c.nodes = append(c.nodes, &node{machine: m, role: r, wanted: r != bystander, preferred: r == worker && i < c.preferred})
 	}
@@ -218,7 +222,7 @@ func (c *cluster) host(a *announcer) daemon.Host {
 		API: api, Public: a.listen(7957), Debug: a.listen(7958),
 		Gossip: a.process, Sockets: a.process, Dial: a.DialContext, DialBGP: a.dialRouter,
 		WatchLinks: func(changed func()) daemon.LinkWatcher {
-			return &linkWatcher{process: a.process, changed: changed, started: time.Now()}
+			return &linkWatcher{process: a.process, changed: changed}
 		},
 		Addresses:  func() ([]net.Addr, error) { return []net.Addr{&net.IPNet{IP: a.machine.address.AsSlice()}}, nil },
 		Neighbours: c.neighbours,

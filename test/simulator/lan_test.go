@@ -25,15 +25,12 @@ const clientLAN = 2
 const managementLAN = 4
 
 // onLink reports whether the machine is on the given side of a partition, and its interface with
-// index lan works.
+// index lan carries frames.
 func (m *machine) onLink(lan, side int) bool {
-	switch lan {
-	case clientLAN:
+	if lan == clientLAN {
 		return m.onLAN(side)
-	case managementLAN:
-		return m.on(side)
 	}
-	return m.runsOn(side) && m.service.up()
+	return m.runsOn(side) && m.cableOf(lan).up()
 }
 
 // unicast reports whether a frame has a unicast destination.

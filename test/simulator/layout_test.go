@@ -29,6 +29,8 @@ type layout struct {
 	ipv6       bool // the Services have IPv6 addresses; gossip and the Nodes stay on IPv4
 	gateway    bool // the clients' LAN has a gateway
 
+	hosts hostModel // what a lost carrier does to the addresses
+
 	protocols protocols
 	aggregate bool // BGP advertises an aggregate for all Services
 
@@ -103,6 +105,16 @@ func (l *layout) drawOptions(r *rand.Rand) {
 	if r.IntN(8) == 0 {
 		l.bystanders = slowGossipNodes - l.workers - l.controlPlanes
 	}
+}
+
+// drawHosts returns a random kind of host. Like drawOptions, it uses a separate generator.
+func (l layout) drawHosts() hostModel {
+	r := rand.New(rand.NewPCG(l.seed, 3))
+	h := hostModel{manager: [...]networkManager{keepsAddresses, networkd, networkManagerDaemon}[r.IntN(3)]}
+	if h.manager != keepsAddresses && r.IntN(2) == 0 {
+		h.addressDelay = slowDHCP
+	}
+	return h
 }
 
 const (

@@ -64,19 +64,6 @@ type machine struct {
 	sent traffic // by all its processes
 }
 
-// cable is the carrier of a link.
-type cable struct {
-	cuts       int // how many faults take it away
-	lost, back time.Time
-}
-
-func (c *cable) up() bool { return c.cuts == 0 }
-func (c *cable) cut()     { c.cuts++; c.lost = time.Now() }
-func (c *cable) repair()  { c.cuts--; c.back = time.Now() }
-
-func (m *machine) unplug() { m.management.cut(); m.service.cut() }
-func (m *machine) plug()   { m.management.repair(); m.service.repair() }
-
 // protocol is a class of packets that a filter can match. ARP passes every filter.
 type protocol int
 
@@ -177,12 +164,15 @@ func (n *network) numbered(number int) *machine {
 func (m *machine) runsOn(side int) bool { return m != nil && !m.off && !m.paused && m.side == side }
 
 // on reports whether the machine is on the given side of a partition, and its management interface
-// works.
-func (m *machine) on(side int) bool { return m.runsOn(side) && m.management.up() }
+// carries IP packets.
+func (m *machine) on(side int) bool { return m.runsOn(side) && m.management.carriesIP() }
 
 // onLAN reports whether the machine is on the given side of a partition, and its client-facing
-// interface works.
+// interface carries frames.
 func (m *machine) onLAN(side int) bool { return m.runsOn(side) && m.service.up() && !m.deaf }
+
+// routesOnLAN is onLAN for IP packets, which also need the interface's address.
+func (m *machine) routesOnLAN(side int) bool { return m.onLAN(side) && m.service.carriesIP() }
 
 // passes reports whether an IP packet can travel from one machine to another.
 func (n *network) passes(from, to *machine, p protocol) bool {
@@ -208,7 +198,7 @@ func (n *network) echoes(from *machine, address netip.Addr) bool {
 
 // connectsOnLAN is connects for packets that take the clients' LAN.
 func (n *network) connectsOnLAN(a, b *machine, p protocol) bool {
-	return a.onLAN(a.side) && b.onLAN(a.side) && !n.filters.drop(a, b, p) && !n.filters.drop(b, a, p)
+	return a.routesOnLAN(a.side) && b.routesOnLAN(a.side) && !n.filters.drop(a, b, p) && !n.filters.drop(b, a, p)
 }
 
 // arrival returns when a packet that is sent now arrives. The caller holds the mutex.

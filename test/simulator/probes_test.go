@@ -123,16 +123,19 @@ func (c *cluster) forwards(m *machine, address netip.Addr) bool {
 		return false
 	}
 	if i := slices.IndexFunc(c.services, func(s *service) bool { return s.clusterIP() == address }); i >= 0 {
-		return !m.gutted && !m.noRules && m.management.up() && len(c.services[i].endpoints) > 0
+		return !m.gutted && !m.noRules && m.management.carriesIP() && len(c.services[i].endpoints) > 0
 	}
 	i := slices.Index(c.addresses, address)
+	if m.service.awaitsAddress() {
+		return false // the replies have no route
+	}
 	if i < 0 || m.gutted || m.noRules || !c.services[i].accepts(c.nodeOf(m)) {
 		return false
 	}
 	if c.services[i].local {
 		return !m.stopped
 	}
-	return m.management.up()
+	return m.management.carriesIP()
 }
 
 // forwardingOff reads the sysctls of the machine.

@@ -136,6 +136,7 @@ func (g generator) simulate(t *testing.T, seed uint64, oneAtATime bool, atEnd fu
 		synctest.Test(t, func(t *testing.T) {
 			chance := rand.New(rand.NewPCG(seed, 0))
 			l := g.layout(chance)
+			l.hosts = l.drawHosts()
 			if oneAtATime {
 				l.losing = 0
 			}

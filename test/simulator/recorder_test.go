@@ -206,6 +206,7 @@ func (r *recorder) sample() checker.Sample {
 		Far:         r.where(func(n *node) bool { return n.side == 1 }),
 		OnLAN:       r.where(func(n *node) bool { return n.onLAN(n.side) }),
 		FreshLink:   r.where(func(n *node) bool { return time.Since(n.service.back) < carrierDelay }),
+		NoAddress:   r.where(func(n *node) bool { return n.management.awaitsAddress() || n.service.awaitsAddress() }),
 		Running:     r.where((*node).runs),
 		Older:       older(election.Rules),
 		Echoless:    older(firstStandInRules),

@@ -100,9 +100,13 @@ func TestManagementLinkDies(t *testing.T) {
 // Neither node is a majority, and w1 keeps announcing. It must notify w2 that its own management
 // interface is down.
 func TestOneOfTwoLosesItsManagementLink(t *testing.T) {
-	keepsPromises(t, layout{workers: 2, secondLink: true}, func(c *cluster) episode {
-		return episode{spans: []span{{managementLinkDown(c, c.nodes[0], nil), 0, 70 * sec}}}
-	})
+	for name, hosts := range map[string]hostModel{"KeepsAddresses": {}, "Networkd": {networkd, slowDHCP}} {
+		t.Run(name, func(t *testing.T) {
+			keepsPromises(t, layout{workers: 2, secondLink: true, hosts: hosts}, func(c *cluster) episode {
+				return episode{spans: []span{{managementLinkDown(c, c.nodes[0], nil), 0, 70 * sec}}}
+			})
+		})
+	}
 }
 
 // The Services with policy Cluster still respond through the node, but its stand-in must stop

@@ -67,7 +67,7 @@ func newRouter(n *network, note func(string, ...any), must func(error)) *router 
 }
 
 // reaches reports whether packets pass between the router and m.
-func (r *router) reaches(m *machine) bool { return !r.off && m.onLAN(0) }
+func (r *router) reaches(m *machine) bool { return !r.off && m.routesOnLAN(0) }
 
 // nextHops returns the nodes with the best routes to address, in the order of the machines. The longest
 // prefix wins, and then a route without the graceful shutdown community.

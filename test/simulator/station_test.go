@@ -14,7 +14,8 @@ func (n *network) answerForKernel(from *machine, lan int, frame []byte) bool {
 	if to == nil || frame[21] != 1 || !unicast(frame) {
 		return false
 	}
-	if n.withMAC(frame) == to && int(frame[4]) == lan && to.onLink(lan, from.side) && n.carries(lan, from, to, frame) {
+	listens := to.onLink(lan, from.side) && to.cableOf(lan).carriesIP()
+	if n.withMAC(frame) == to && int(frame[4]) == lan && listens && n.carries(lan, from, to, frame) {
 		n.transmit(from.side, lan, slices.Concat(frame[6:12], frame[:6], frame[12:21], []byte{2}, frame[:6], frame[38:42], frame[22:32]), n.arrival())
 	}
 	return true

@@ -49,7 +49,7 @@ func Check(r *Run) Verdict {
 
 // withEffects returns a copy of the run with Fault.affects and Fault.ended filled in. A fault that
 // terminates an announcer is extended until the new process has synced, which requires the API
-// server.
+// server. A lost carrier is extended until the interface has its address again.
 func (r *Run) withEffects() *Run {
 	out := *r
 	out.Faults = slices.Clone(r.Faults)
@@ -57,7 +57,9 @@ func (r *Run) withEffects() *Run {
 		f := &out.Faults[i]
 		f.affects, f.ended = f.Hits, f.Until
 		for p := (place{Run: r, tick: int(f.From/SampleInterval) + 1}); f.disturbs() && p.tick < len(r.Samples); p.tick++ {
-			if p.at() > f.Until && (!f.endsProcess() || p.now().Running.Meets(f.Hits)) {
+			awaitsProcess := f.endsProcess() && !p.now().Running.Meets(f.Hits)
+			awaitsAddress := (f.takesCarrier() || f.is(ManagementLinkDown)) && p.now().NoAddress.Meets(f.Hits)
+			if p.at() > f.Until && !awaitsProcess && !awaitsAddress {
 				break
 			}
 			f.Until = max(f.Until, p.at())

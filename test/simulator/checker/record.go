@@ -106,7 +106,7 @@ type Fault struct {
 	From, Until time.Duration
 
 	affects Set           // Hits, and the announcers that it left in a minority
-	ended   time.Duration // Until, before that was extended to the start of the next announcer
+	ended   time.Duration // Until, before that was extended until the node was back
 }
 
 // Sample is the cluster at one moment.
@@ -116,6 +116,7 @@ type Sample struct {
 
 	OnLAN     Set // exchange frames with the clients of their side
 	FreshLink Set // the client-facing interface regained its carrier under 5 s ago
+	NoAddress Set // an interface has regained its carrier, but not yet its address
 	Running   Set // the announcer is running and has synced
 	Older     Set // the announcer is of an older release
 	Echoless  Set // the announcer's release sends no pings
