@@ -22,7 +22,7 @@ const bgpOutagesLegend = `# What clients see with BGP when one fault hits w1, on
 # FAILS/CHANGES OF THE NEXT HOPS. Each change can reset connections. A fault lasts 25 s, and begins just
 # after w1's keepalive. In a row with +w1, +w2 or +w3, that node is drained throughout. w1 and w2 each
 # have a Service's only pod, so only w3 makes a graceful leave.
-#
+` + dhcpLegend + `#
 # noPods removes the pods of all Services, and movePods moves w1's pods to w3. They also move 2 s into a
 # restart of 10 s or a crash of 5 s, and then return 15 s after the announcer.
 #
@@ -167,19 +167,31 @@ func TestOutagesWithBGP(t *testing.T) {
 	needLongTimeout(t)
 	table := openOutageTable(t, bgpOutagesFile, bgpOutagesNoise)
 	for _, f := range bgpFaults() {
-		for _, variant := range drainVariants {
-			var runs [][]ratchet.Cell // one run measures a whole row
-			for i, column := range bgpColumns {
-				next := 0
-				table.check(t, f.name+variant.suffix, column.name, func(t *testing.T) ratchet.Cell {
-					if next == len(runs) {
-						runs = append(runs, measureRoutes(t, routedLayout, f, variant.drained))
-					}
-					next++
-					return runs[next-1][i]
+		for _, host := range f.hostVariants() {
+			l := routedLayout
+			l.hosts = host.hosts
+			for _, variant := range drainVariants {
+				checkRoutedRow(t, table, f.name+variant.suffix+host.suffix, func(t *testing.T) []ratchet.Cell {
+					return measureRoutes(t, l, f, variant.drained)
 				})
 			}
 		}
 	}
+	table.compareHosts(t, slowDHCP)
 	table.compareWithFile(t, bgpOutagesLegend)
+}
+
+// checkRoutedRow checks the cells of one row. They share their runs, because one run measures them all.
+func checkRoutedRow(t *testing.T, table *outageTable, row string, measure func(*testing.T) []ratchet.Cell) {
+	var runs [][]ratchet.Cell
+	for i, column := range bgpColumns {
+		next := 0
+		table.check(t, row, column.name, func(t *testing.T) ratchet.Cell {
+			if next == len(runs) {
+				runs = append(runs, measure(t))
+			}
+			next++
+			return runs[next-1][i]
+		})
+	}
 }

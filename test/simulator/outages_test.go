@@ -24,7 +24,7 @@ var outagesNoise = ratchet.Noise{Tolerance: 300 * time.Millisecond, BetterRuns: 
 
 const outagesLegend = `# What a client sees when one fault hits the owner of an IP: SECONDS OF OUTAGE/MOVES.
 # A fault lasts 25 s, so about 25.0/0 means that the IP is unreachable until the repair.
-#
+` + dhcpLegend + `#
 # make update improves a cell. To accept a worse result, edit the cell by hand and name the case in
 # CHANGELOG.md. See docs/development/testing.md. The faults are in test/simulator/episodes_test.go.
 #
@@ -139,10 +139,29 @@ func singleFaults() []singleFault {
 	return append(all, singleFault{"reboot", reboot})
 }
 
+// A hostVariant is the kind of host in a row, with the suffix of the row's name.
+type hostVariant struct {
+	suffix string
+	hosts  hostModel
+}
+
+const (
+	dhcpSuffix = "+dhcp"
+	dhcpLegend = "# With +dhcp, systemd-networkd removes a link's addresses with its carrier, and restores them 4 s after it.\n"
+)
+
+// hostVariants returns the kinds of host on which f runs. They differ only if f cuts a link.
+func (f singleFault) hostVariants() []hostVariant {
+	if slices.Contains([]string{"unplug", "serviceLinkDown", "managementLinkDown", "switchOff"}, f.name) {
+		return []hostVariant{{}, {dhcpSuffix, hostModel{networkd, slowDHCP}}}
+	}
+	return []hostVariant{{}}
+}
+
 // measureOutage plays one fault on a cluster that has only one address.
-func measureOutage(t *testing.T, f singleFault, kind serviceKind) (cell ratchet.Cell) {
+func measureOutage(t *testing.T, hosts hostModel, f singleFault, kind serviceKind) (cell ratchet.Cell) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, layout{workers: 3, secondLink: true, gateway: true}, 1)
+		c := newCluster(t, layout{workers: 3, secondLink: true, gateway: true, hosts: hosts}, 1)
 		var owner *node
 		c.change(func() { owner = kind.install(c) })
 		r := newRecorder(c)
@@ -161,9 +180,12 @@ func TestOutagesPerServiceKind(t *testing.T) {
 	needLongTimeout(t)
 	table := openOutageTable(t, outagesFile, outagesNoise)
 	for _, f := range singleFaults() {
-		for _, kind := range serviceKinds {
-			table.check(t, f.name, kind.name, func(t *testing.T) ratchet.Cell { return measureOutage(t, f, kind) })
+		for _, host := range f.hostVariants() {
+			for _, kind := range serviceKinds {
+				table.check(t, f.name+host.suffix, kind.name, func(t *testing.T) ratchet.Cell { return measureOutage(t, host.hosts, f, kind) })
+			}
 		}
 	}
+	table.compareHosts(t, slowDHCP)
 	table.compareWithFile(t, outagesLegend)
 }

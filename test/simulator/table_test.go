@@ -3,7 +3,9 @@ package simulator
 import (
 	"os"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
@@ -61,6 +63,19 @@ func (table *outageTable) check(t *testing.T, row, column string, run func(*test
 		}
 		table.cells[key] = got
 	})
+}
+
+// compareHosts fails if a host that removes its addresses makes a cell worse by more than the given delay,
+// or adds a move.
+func (table *outageTable) compareHosts(t *testing.T, delay time.Duration) {
+	for key, cell := range table.cells {
+		row, removes := strings.CutSuffix(key.Row, dhcpSuffix)
+		kept := table.cells[ratchet.Key{Row: row, Column: key.Column}]
+		isWorse := cell.Moves > kept.Moves || cell.Outage > kept.Outage+delay+table.noise.Tolerance
+		if removes && isWorse {
+			t.Errorf("%s/%s is %v, and %v if the host keeps its addresses", key.Row, key.Column, cell, kept)
+		}
+	}
 }
 
 // compareWithFile fails if the file is out of date, or rewrites it for make update.
