@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	previousRelease = "9fa8afce" // v0.10.0
+	previousRelease = "9ceb2dba" // v0.11.0
 	root            = "../.."
 )
 
