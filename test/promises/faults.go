@@ -114,8 +114,8 @@ var known = []Fault{
 	},
 	{
 		Name: "routes-miss-a-change", Test: ScenarioTest, Mode: BGP, Lasting: true,
-		When: "With BGP, a node cannot reach the API server. Meanwhile it is drained or undrained, or a pod of a Local Service " +
-			"moves or changes its readiness.",
+		When: "With BGP, a node cannot reach the API server. Meanwhile it is drained or undrained, a pod of a Local Service " +
+			"moves or changes its readiness, or any Service loses its last pod or gets its first.",
 		What: "The node keeps its routes as they are until it has read the change, up to 20 s after the API server is reachable " +
 			"again. If its pod is gone, its share of the requests fails.",
 	},

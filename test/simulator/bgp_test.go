@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
 // keepsRoutePromises runs an episode on a cluster from newRoutedCluster, while the nodes at the given
@@ -94,6 +95,24 @@ func TestDrainedNodeWhoseSessionReturnsBeforeItsGossip(t *testing.T) {
 	keepsRoutePromises(t, routedLayout, []int{0}, func(c *cluster) episode {
 		return episode{spans: []span{{unplug(c, c.nodes[0], nil), 0, 12 * sec}, {blockGossip(c, c.nodes[0], nil), 0, 20 * sec}}}
 	})
+}
+
+// TestCordonedNodeWithdrawsWhenItsAnnouncerStops covers a cordon that does not drain the node.
+func TestCordonedNodeWithdrawsWhenItsAnnouncerStops(t *testing.T) {
+	keepsRoutePromises(t, routedLayout, nil, func(c *cluster) episode {
+		return episode{spans: []span{{cordon(c, c.nodes[0], nil), 0, 40 * sec}, {restart(c, c.nodes[0], nil), 5 * sec, 30 * sec}}}
+	})
+}
+
+// One of two nodes is no majority, so it reports the loss only once the other Node is not Ready.
+func TestAnnouncedTurnsFalseWhenOneOfTwoNodesDies(t *testing.T) {
+	run := recorded(t, layout{protocols: onlyBGP, workers: 2, gateway: true}, func(c *cluster) episode {
+		return episode{spans: []span{{c.endpointsOn(c.nodes[:1]), 0, 130 * sec}, {powerOff(c, c.nodes[0], nil), 50 * sec, 120 * sec}}}
+	}, func(r *recorder) { r.verdict() })
+	at := run.Faults[1].From + nodeMonitorGrace + 5*sec
+	if run.Samples[at/checker.SampleInterval].Addresses[len(run.Addresses)-1].Announced {
+		t.Errorf("Announced is still True at %s", at)
+	}
 }
 
 func TestRolloutWithBGP(t *testing.T) {

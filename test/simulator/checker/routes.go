@@ -8,20 +8,21 @@ import (
 // This file defines the symptoms of BGP. The next hops that an address should have follow from the
 // state of the cluster alone. So any change of the next hops without a cause shows as a symptom.
 
-// The symptoms of BGP. The first four are about one node.
+// The symptoms of BGP. The first five are about one node.
 const (
 	DeadNextHop    Symptom = "dead next hop"    // the node is a next hop and does not serve, but another node could
 	MissingNextHop Symptom = "missing next hop" // the node should be a next hop, and is not
 	ExtraNextHop   Symptom = "extra next hop"   // the node is drained or leaving, and attracts traffic without need
 
-	RouteWithoutPods Symptom = "route without pods" // the node is a next hop, and the Service has no ready pod
+	RouteWithoutPods Symptom = "route without pods"  // the node is a next hop, and the Service has no ready pod
+	NotWithdrawn     Symptom = "route not withdrawn" // the node is a next hop, although it is unhealthy or may be shutting down
 
 	WrongRouteStatus Symptom = "wrong status for the route" // Announced is True without a route, or False with a working one
 	WrongRouteCount  Symptom = "wrong number of nodes"      // Announced does not count the next hops
 )
 
 var (
-	nextHopSymptoms     = []Symptom{DeadNextHop, MissingNextHop, ExtraNextHop, RouteWithoutPods}
+	nextHopSymptoms     = []Symptom{DeadNextHop, MissingNextHop, ExtraNextHop, RouteWithoutPods, NotWithdrawn}
 	routeReportSymptoms = []Symptom{WrongRouteStatus, WrongRouteCount}
 )
 
@@ -56,6 +57,8 @@ func (p place) hasRouteSymptom(s Symptom) bool {
 		return (r.NextHops | r.Changed&^r.Avoided).Meets(p.node) && p.isRedundant()
 	case RouteWithoutPods:
 		return r.NextHops.Meets(p.node) && r.ReadyPods == 0
+	case NotWithdrawn:
+		return r.NextHops.Meets(p.node) && p.mustWithdraw()
 	case WrongRouteStatus:
 		return p.routeStatusIsWrong()
 	case WrongRouteCount:
@@ -124,15 +127,23 @@ func (p place) allCanWrite() bool {
 	return s.Running != 0 && s.Running&^(s.API&^s.Behind) == 0
 }
 
-// routeStatusIsWrong reports whether the status of Announced contradicts the router. Only a majority
-// may write False.
+// mayWriteFalse reports whether the running announcers are a majority, or all others are on Nodes that
+// are not Ready. One of two nodes must wait for that.
+func (p place) mayWriteFalse() bool {
+	s := p.now()
+	return p.inMajority(s.Running) || p.Announcers&^s.NotReady == s.Running && !p.apart(s.Running)
+}
+
+// routeStatusIsWrong reports whether the status of Announced contradicts the router. The route of a dead
+// node does not count, although the router keeps it for the hold time.
 func (p place) routeStatusIsWrong() bool {
 	a := p.state()
 	if !p.allCanWrite() {
 		return false
 	}
 	if a.Announced {
-		return a.Route.NextHops|a.Views[0].Answers|a.Views[1].Answers == 0 && p.inMajority(p.now().Running)
+		alive := p.now().OnLAN | p.now().Running
+		return a.Route.NextHops&alive|a.Views[0].Answers|a.Views[1].Answers == 0 && p.mayWriteFalse()
 	}
 	return p.NoLayer2 && a.Route.NextHops.Meets(p.routable())
 }

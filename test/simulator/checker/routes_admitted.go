@@ -15,6 +15,7 @@ const (
 	leavePause        = 3 * time.Second  // between the graceful shutdown community and the withdrawal
 	proxyFails        = 15 * time.Second // until a node with an unhealthy kube-proxy ranks lower
 	networkFails      = time.Minute      // the same for NetworkUnavailable
+	proxyPoll         = 5 * time.Second  // between two checks of kube-proxy
 	noSessionAfter    = 10 * time.Second // until a node that has lost its sessions gossips that
 
 	// sessionLossReported is how long a node takes to notice a silent router, and to gossip that it has
@@ -49,6 +50,24 @@ var admittedRoutes = []exemption{
 		allows: allowances{DeadNextHop: leavePause + reactionTime, ExtraNextHop: leavePause + reactionTime},
 		covers: func(o outage, f Fault) bool {
 			return o.hits(f) && f.is(Shutdown, Drain) && (!o.began(f, reactionTime) || o.route().NextHops&^o.route().Avoided == 0)
+		},
+	},
+	{ // An announcer that is stopped on a cordoned node makes a graceful leave too.
+		name: "leave-at-stop", page: "docs/bgp.md#when-a-node-leaves",
+		allows: allowances{NotWithdrawn: leavePause + reactionTime},
+		covers: func(o outage, f Fault) bool { return o.hits(f) && f.is(Restart) },
+	},
+	{ // An announcer that is stopped while it is cut off from the router cannot withdraw its routes.
+		name: "stop-without-session", page: "docs/bgp.md#timers",
+		allows: allowances{NotWithdrawn: promises.HoldTime.Figure}, after: promises.HoldTime.Figure,
+		covers: func(o outage, f Fault) bool { return o.hits(f) && f.cutsRouter() && o.stopsWhileCordoned() },
+	},
+	{ // A node keeps its routes until kube-proxy has failed its checks for a while. The first check
+		// and the deciding check can each come one interval late.
+		name: "proxy-grace", page: "docs/reference/timings.md#a-node-is-up-but-unhealthy",
+		allows: allowances{NotWithdrawn: whileItLasts},
+		covers: func(o outage, f Fault) bool {
+			return o.hits(f) && f.is(ProxyUnhealthy) && !o.began(f, proxyFails+2*proxyPoll+reactionTime)
 		},
 	},
 	{ // A node that is drained while it has no working session cannot withdraw its routes.
@@ -135,17 +154,17 @@ var admittedRoutes = []exemption{
 		after:  proxyClears + countDelay, eachOutage: true,
 		covers: func(o outage, _ Fault) bool { return o.followsChange() },
 	},
-	{ // A node needs time to notice that its session has ended.
+	{ // A node needs time to notice that its session has ended. The others detect a dead node sooner.
 		name: "session-loss", page: "docs/bgp.md#service-status",
 		allows: allowances{WrongRouteStatus: sessionLossReported + failureDelay + reactionTime, WrongRouteCount: sessionLossReported + countDelay + reactionTime},
 		after:  promises.RoutesReturn.Figure + countDelay,
-		covers: func(o outage, f Fault) bool { return f.cutsRouter() && o.state().Announced },
+		covers: func(o outage, f Fault) bool { return f.cutsOnlyRouter() && o.state().Announced },
 	},
 	{ // A drained node tries to connect only after the others have reported their loss.
 		name: "session-loss-twice", page: "docs/bgp.md#service-status",
 		allows: allowances{WrongRouteStatus: sessionLossReported + noSessionAfter + failureDelay + 2*time.Second},
 		covers: func(o outage, f Fault) bool {
-			return f.cutsRouter() && o.state().Announced && o.route().ReadyPods.Meets(o.now().Drained)
+			return f.cutsOnlyRouter() && o.state().Announced && o.route().ReadyPods.Meets(o.now().Drained)
 		},
 	},
 	{ // The router may be retaining the route of a missing announcer.

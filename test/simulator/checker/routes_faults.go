@@ -82,6 +82,18 @@ func (p place) outdated() Set {
 	return missed & p.now().Running & p.Workers
 }
 
+// keepsRouteAsItWas reports whether the symptom comes from a node that has not changed its route, since
+// f or the symptom began. A node that the router cannot reach keeps no route beyond the hold time.
+func (o outage) keepsRouteAsItWas(f Fault) bool {
+	isNextHop := o.symptom != MissingNextHop
+	same := func(p place) bool { return p.route().NextHops.Meets(o.node) == isNextHop }
+	unchanged := same(o.before(f)) || same(o.first().ago(SampleInterval))
+	if o.symptom == DeadNextHop {
+		return unchanged && o.lacksPod() && (o.side() & o.now().OnLAN).Meets(o.node)
+	}
+	return unchanged
+}
+
 // mayRetainRoutes reports whether f has interrupted an announcer, and the router's timer for its routes
 // may still be running.
 func (o outage) mayRetainRoutes(f Fault) bool {
@@ -135,14 +147,15 @@ func (o outage) beganWithWrite() bool {
 }
 
 // followsChange reports whether anything that the condition depends on changed just before the symptom
-// began: the next hops, the ready pods, the drains, or which announcers can reach each other and the API
-// server.
+// began: the next hops, the ready pods and Nodes, the drains, or which announcers can reach each other
+// and the API server.
 func (o outage) followsChange() bool {
 	now, route := o.first().now(), o.first().route()
 	return o.first().within(countDelay+regroupTimeout, func(p place) bool {
 		s := p.now()
 		announcersDiffer := s.Running != now.Running || s.Drained|s.Leaving != now.Drained|now.Leaving || s.Gossip != now.Gossip || s.API&^s.Behind != now.API&^now.Behind
-		return p.route().Changes > 0 || p.route().ReadyPods != route.ReadyPods || announcersDiffer
+		readinessDiffers := p.route().ReadyPods != route.ReadyPods || s.NotReady != now.NotReady
+		return p.route().Changes > 0 || readinessDiffers || announcersDiffer
 	})
 }
 
@@ -150,10 +163,7 @@ func (o outage) followsChange() bool {
 // better rank and could serve the address.
 func (p place) seesBetterNode() bool {
 	better, _ := p.outranking()
-	for i := range p.node.all {
-		better &= p.now().Gossip[i]
-	}
-	return better.Meets(p.routable() & p.now().Running)
+	return better.Meets(p.routable() & p.now().Running & p.gossipPartners())
 }
 
 // recentFaults counts the faults that are active, or ended at most restartTime ago. Drains and cordons

@@ -45,7 +45,8 @@ var knownRouteFaults = []exemption{
 		after:  watchReturns + reactionTime,
 		covers: func(o outage, f Fault) bool {
 			concerned := o.hits(f) || o.outrankedBy(f) || f.is(APIOutage)
-			return f.cutsAPI() && concerned && o.within(reactionTime, func(p place) bool { return p.outdated().Meets(f.Hits | o.node) })
+			missed := o.within(reactionTime, func(p place) bool { return p.outdated().Meets(f.Hits | o.node) })
+			return f.cutsAPI() && concerned && missed && o.keepsRouteAsItWas(f)
 		},
 	},
 	{
@@ -70,7 +71,7 @@ var knownRouteFaults = []exemption{
 	{
 		name: twoFaultsWithBGP, known: true,
 		allows: allowances{
-			DeadNextHop: atOnce, MissingNextHop: atOnce, ExtraNextHop: atOnce, RouteWithoutPods: atOnce,
+			DeadNextHop: atOnce, MissingNextHop: atOnce, ExtraNextHop: atOnce, RouteWithoutPods: atOnce, NotWithdrawn: atOnce,
 			WrongRouteStatus: atOnce, WrongRouteCount: atOnce,
 		},
 		after:  restartTime,

@@ -54,6 +54,49 @@ func (r *record) movePod(stale time.Duration) {
 	r.nextHops(a, 100*sec+stale, time.Hour)
 }
 
+// missChange cuts node b from the API server at 100 s, for seven minutes. It misses a change of the
+// endpoints.
+func (r *record) missChange() {
+	r.fault(CutAPI, b, 100*sec, 7*time.Minute)
+	r.during(100*sec, 100*sec+7*time.Minute, func(s *Sample) { s.API, s.Addresses[0].MissedEndpoints = a|c, b })
+}
+
+// lastNodeDies turns node b off at 100 s, while it has the only pod. Announced stays True for the
+// duration stale.
+func (r *record) lastNodeDies(stale time.Duration) {
+	r.during(0, time.Hour, func(s *Sample) { s.Addresses[0].Forwarders, s.Addresses[0].Route.ReadyPods = b, b })
+	r.nextHops(b, 0, time.Hour)
+	r.fault(PowerOff, b, 100*sec, time.Hour)
+	r.nextHops(0, 100*sec+holdTime, time.Hour)
+	r.during(100*sec, time.Hour, func(s *Sample) {
+		s.OnLAN, s.Running, s.Addresses[0].Announced = r.Announcers&^b, r.Announcers&^b, false
+	})
+	r.during(100*sec, 100*sec+stale, func(s *Sample) { s.Addresses[0].Announced = true })
+}
+
+// oneOfTwoDies is lastNodeDies without node c. The dead Node is not Ready after 50 s.
+func (r *record) oneOfTwoDies(stale time.Duration) {
+	r.Announcers, r.Workers = a|b, a|b
+	r.during(0, time.Hour, func(s *Sample) { s.Running = a | b })
+	r.lastNodeDies(stale)
+	r.during(150*sec, time.Hour, func(s *Sample) { s.NotReady = b })
+}
+
+// proxyFails makes node b's kube-proxy unhealthy at 100 s, for a minute. It stays a next hop for the
+// duration kept.
+func (r *record) proxyFails(kept time.Duration) {
+	r.fault(ProxyUnhealthy, b, 100*sec, time.Minute)
+	r.nextHops(a, 100*sec+kept, time.Minute-kept)
+}
+
+// stopCordoned stops the announcer of the cordoned node b at 100 s, for 20 s. It stays a next hop for the
+// duration kept.
+func (r *record) stopCordoned(kept time.Duration) {
+	r.fault(Cordon, b, 90*sec, time.Minute)
+	r.fault(Restart, b, 100*sec, 20*sec)
+	r.nextHops(a, 100*sec+kept, 20*sec-kept)
+}
+
 func TestCheckRoutes(t *testing.T) {
 	for name, test := range map[string]struct {
 		edit func(*record)
@@ -98,6 +141,19 @@ func TestCheckRoutes(t *testing.T) {
 			r.fault(Restart, b, 95*sec, 15*sec)
 			r.movePod(13 * sec)
 		}, []Symptom{DeadNextHop}},
+		"a node without an API server keeps its route": {(*record).missChange, nil},
+		"it withdraws its route": {func(r *record) {
+			r.missChange()
+			r.nextHops(a, 110*sec, 6*time.Minute)
+		}, []Symptom{MissingNextHop}},
+		"the last node dies":          {func(r *record) { r.lastNodeDies(4 * sec) }, nil},
+		"its death is reported late":  {func(r *record) { r.lastNodeDies(8 * sec) }, []Symptom{WrongRouteStatus}},
+		"one of two nodes dies":       {func(r *record) { r.oneOfTwoDies(54 * sec) }, nil},
+		"the other reports that late": {func(r *record) { r.oneOfTwoDies(60 * sec) }, []Symptom{WrongRouteStatus}},
+		"kube-proxy is unhealthy":     {func(r *record) { r.proxyFails(20 * sec) }, nil},
+		"the unhealthy node stays":    {func(r *record) { r.proxyFails(30 * sec) }, []Symptom{NotWithdrawn}},
+		"a cordoned node stops":       {func(r *record) { r.stopCordoned(3 * sec) }, nil},
+		"the cordoned node stays":     {func(r *record) { r.stopCordoned(20 * sec) }, []Symptom{NotWithdrawn}},
 		"Announced is False": {func(r *record) {
 			r.during(100*sec, 101*sec, func(s *Sample) { s.Addresses[0].Announced = false })
 		}, []Symptom{WrongRouteStatus}},
