@@ -163,6 +163,13 @@ var known = []Fault{
 
 	// One failure is enough, in both modes.
 	{
+		Name: "forwarding-off-beside-drained-nodes", Test: ScenarioTest, Mode: BothModes, Lasting: true,
+		When: "A sysctl disables forwarding on a node while all other nodes that could take over are drained or about to be " +
+			"removed, as during maintenance in a cluster of two.",
+		What: "The node does not count those nodes as replacements, so it keeps its IPs and routes. They are unreachable until " +
+			"you correct the sysctl or undrain another node.",
+	},
+	{
 		Name: "ignored-webhook-hangs", Mode: BothModes, Lasting: true,
 		When: "An admission webhook for `services/status` hangs for 10 s, its default timeout, even with `failurePolicy: Ignore`.",
 		What: "New Services stay pending, because the controller cancels each write after 10 s. Repair the webhook, or lower its " +

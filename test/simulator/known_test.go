@@ -138,6 +138,13 @@ var faultScenarios = map[string]faultScenario{
 		},
 	},
 
+	"forwarding-off-beside-drained-nodes": {
+		layout: layout{protocols: layer2AndBGP, workers: 2, gateway: true, drainOnCordon: true},
+		plot: func(c *cluster) episode {
+			return episode{spans: []span{{cordon(c, c.nodes[0], nil), 0, 60 * sec}, {forwardingOff(c, c.nodes[1], nil), 15 * sec, 45 * sec}}}
+		},
+	},
+
 	"link-unheard-without-witnesses": {
 		layout: layout{workers: 2, secondLink: true},
 		plot: func(c *cluster) episode {

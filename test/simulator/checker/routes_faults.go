@@ -166,6 +166,14 @@ func (p place) seesBetterNode() bool {
 	return better.Meets(p.routable() & p.now().Running & p.gossipPartners())
 }
 
+// othersAreDrained reports whether workers other than the given nodes run an announcer, and all of them
+// are drained or leaving.
+func (p place) othersAreDrained(nodes Set) bool {
+	s := p.now()
+	others := p.Workers & s.Running &^ nodes
+	return others != 0 && others&^(s.Drained|s.Leaving) == 0
+}
+
 // recentFaults counts the faults that are active, or ended at most restartTime ago. Drains and cordons
 // are no faults, and the restarts of a rollout count as one.
 func (o outage) recentFaults() int {

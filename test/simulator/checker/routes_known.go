@@ -68,6 +68,18 @@ var knownRouteFaults = []exemption{
 		allows: allowances{DeadNextHop: whileItLasts},
 		covers: func(o outage, f Fault) bool { return f.is(ManagementLinkDown) && !o.state().Local && o.hits(f) },
 	},
+	{ // The node ranks lower only if another node of the best rank forwards. Layer 2 has this fault too.
+		name: "forwarding-off-beside-drained-nodes", known: true,
+		allows: allowances{DeadNextHop: whileItLasts, MissingNextHop: whileItLasts, Unreachable: whileItLasts},
+		covers: func(o outage, f Fault) bool {
+			concerned := o.hits(f) || o.outrankedBy(f)
+			if o.symptom == Unreachable {
+				concerned = o.touches(f)
+			}
+			onlyDrained := func(p place) bool { return p.othersAreDrained(f.Hits) }
+			return f.is(ForwardingOff) && concerned && o.within(promises.SysctlStopsForwarding.Figure, onlyDrained)
+		},
+	},
 	{
 		name: twoFaultsWithBGP, known: true,
 		allows: allowances{
