@@ -22,35 +22,27 @@ func (l *Lab) Cut(ctx context.Context, hosts ...string) error {
 
 // CutLink is Cut for one link of the hosts, FirstLink or SecondLink.
 func (l *Lab) CutLink(ctx context.Context, link string, hosts ...string) error {
-	if !slices.ContainsFunc(l.links(l.router()), func(k Link) bool { return k.device == link }) {
-		return fmt.Errorf("the hosts of lab %s have no link %q: they have %s, and %s in a lab with a second link", l.state.Name, link, FirstLink, SecondLink)
-	}
-	return l.onSwitch(ctx, hosts, func(k Link) string {
-		if k.device != link {
-			return ""
-		}
-		return unplug(k)
-	})
+	return l.onLinks(ctx, hosts, []string{link}, unplug)
 }
 
-// SwitchOff simulates a power failure of the switch: every interface of every host loses its
-// carrier.
-func (l *Lab) SwitchOff(ctx context.Context) error {
+// SwitchOff simulates a power failure of the switch: the given links of every host lose their
+// carrier. Without links, all do.
+func (l *Lab) SwitchOff(ctx context.Context, links ...string) error {
 	var all []string
 	for _, h := range l.hosts {
 		all = append(all, h.Name)
 	}
-	return l.Cut(ctx, all...)
+	return l.onLinks(ctx, all, links, unplug)
 }
 
-// SwitchOn brings all ports of the switch back, and returns after the last. The first
-// node comes back with the router, the control plane and the client. Each further node
-// follows the one before it after apart.
-func (l *Lab) SwitchOn(ctx context.Context, apart time.Duration) error {
+// SwitchOn brings back the switch ports of the given links, or of all links, and returns after the
+// last. The first node comes back with the router, the control plane and the client. Each further
+// node follows the one before it after apart.
+func (l *Lab) SwitchOn(ctx context.Context, apart time.Duration, links ...string) error {
 	due := []string{Router, ControlPlane, Client}
 	for i, h := range l.Nodes() {
 		if i > 0 && apart > 0 {
-			if err := l.onSwitch(ctx, due, plugIn); err != nil {
+			if err := l.onLinks(ctx, due, links, plugIn); err != nil {
 				return err
 			}
 			if err := sleep(ctx, apart); err != nil {
@@ -60,7 +52,23 @@ func (l *Lab) SwitchOn(ctx context.Context, apart time.Duration) error {
 		}
 		due = append(due, h.Name)
 	}
-	return l.onSwitch(ctx, due, plugIn)
+	return l.onLinks(ctx, due, links, plugIn)
+}
+
+// onLinks is like onSwitch, but only for the given links of each host. If links is empty, it covers
+// all links.
+func (l *Lab) onLinks(ctx context.Context, hosts, links []string, command func(Link) string) error {
+	for _, link := range links {
+		if !slices.ContainsFunc(l.links(l.router()), func(k Link) bool { return k.device == link }) {
+			return fmt.Errorf("the hosts of lab %s have no link %q: they have %s, and %s in a lab with a second link", l.state.Name, link, FirstLink, SecondLink)
+		}
+	}
+	return l.onSwitch(ctx, hosts, func(k Link) string {
+		if len(links) > 0 && !slices.Contains(links, k.device) {
+			return ""
+		}
+		return command(k)
+	})
 }
 
 func unplug(k Link) string { return "link set " + k.port + " down" }
@@ -243,16 +251,30 @@ func nft(ctx context.Context, namespace, script string) error {
 // KillProgram sends SIGKILL to the process of that name in the network of a node,
 // such as a container of a pod with the host's network.
 func (l *Lab) KillProgram(node, name string) error {
-	inside, err := processesIn(l.namespace(node))
+	p, err := l.program(node, name)
 	if err != nil {
 		return err
 	}
+	return p.signal(syscall.SIGKILL)
+}
+
+// ProgramPID returns the PID of the process that KillProgram would kill.
+func (l *Lab) ProgramPID(node, name string) (int, error) {
+	p, err := l.program(node, name)
+	return p.PID, err
+}
+
+func (l *Lab) program(node, name string) (processID, error) {
+	inside, err := processesIn(l.namespace(node))
+	if err != nil {
+		return processID{}, err
+	}
 	for _, p := range inside {
 		if comm, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID)); string(comm) == name+"\n" {
-			return p.signal(syscall.SIGKILL)
+			return p, nil
 		}
 	}
-	return fmt.Errorf("no %s runs on %s", name, node)
+	return processID{}, fmt.Errorf("no %s runs on %s", name, node)
 }
 
 // killAll kills every process in a network namespace. It repeats until none is left, because a

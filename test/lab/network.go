@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -127,23 +128,36 @@ func (l *Lab) hostCommands(h Host) []string {
 			fmt.Sprintf("address add %s/%d dev %s", k.IPv4, LANv4.Bits(), k.device),
 			fmt.Sprintf("address add %s/%d dev %s nodad", k.IPv6, LANv6.Bits(), k.device))
 	}
-	if h.Name != Router {
-		commands = append(commands,
-			fmt.Sprintf("route add default via %s", l.router().IPv4),
-			fmt.Sprintf("route add default via %s", l.router().IPv6))
-	}
-	if !h.IsNode() && h.Name != ControlPlane { // the API server needs routes to pods
-		return commands
-	}
-	for _, peer := range l.Nodes() {
-		if peer.Name == h.Name {
-			continue
-		}
-		commands = append(commands,
-			fmt.Sprintf("route add %s via %s", peer.PodsV4, peer.IPv4),
-			fmt.Sprintf("route add %s via %s", peer.PodsV6, peer.IPv6))
+	for _, r := range l.StaticRoutes(h) {
+		commands = append(commands, fmt.Sprintf("route add %s via %s", r.Destination, r.Gateway))
 	}
 	return commands
+}
+
+// A Route is a static route through a host's first link.
+type Route struct {
+	Destination netip.Prefix
+	Gateway     netip.Addr
+}
+
+// StaticRoutes returns a host's default routes, and its routes to the pods of other nodes.
+func (l *Lab) StaticRoutes(h Host) []Route {
+	if h.Name == Router {
+		return nil
+	}
+	routes := []Route{
+		{netip.MustParsePrefix("0.0.0.0/0"), l.router().IPv4},
+		{netip.MustParsePrefix("::/0"), l.router().IPv6},
+	}
+	if !h.IsNode() && h.Name != ControlPlane { // the API server needs routes to pods
+		return routes
+	}
+	for _, peer := range l.Nodes() {
+		if peer.Name != h.Name {
+			routes = append(routes, Route{peer.PodsV4, peer.IPv4}, Route{peer.PodsV6, peer.IPv6})
+		}
+	}
+	return routes
 }
 
 // removeNetwork removes the namespaces, and with them all that is in them.

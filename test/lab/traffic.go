@@ -58,8 +58,14 @@ func (l *Lab) HTTPClient(host string) *http.Client {
 // Watch sends ARP or NDP requests for addrs from a host every interval, and records the replies
 // until the Watcher is closed or the lab goes down. Each host can have only one Watcher per address
 // at a time.
-func (l *Lab) Watch(host string, interval time.Duration, addrs ...netip.Addr) (w *observe.Watcher, err error) {
-	c := observe.Config{Link: "eth0", Addresses: addrs, Interval: interval}
+func (l *Lab) Watch(host string, interval time.Duration, addrs ...netip.Addr) (*observe.Watcher, error) {
+	return l.WatchLink(host, FirstLink, interval, addrs...)
+}
+
+// WatchLink is like Watch, but sends the requests on link. They have the same source addresses on
+// either link.
+func (l *Lab) WatchLink(host, link string, interval time.Duration, addrs ...netip.Addr) (w *observe.Watcher, err error) {
+	c := observe.Config{Link: link, Addresses: addrs, Interval: interval}
 	c.SendersV4, c.SendersV6 = probeSources()
 	err = netns.Do(l.namespace(host), func() error {
 		w, err = observe.Watch(c)
