@@ -34,6 +34,9 @@ pools:
 - addresses: [198.51.100.100-198.51.100.159]
 `
 
+// secondLinkConfiguration has its pool in the LAN of the second links.
+var secondLinkConfiguration = strings.ReplaceAll(configuration, "198.51.100.", "192.0.2.")
+
 // quickConfiguration turns settling off, to speed up rollouts.
 const quickConfiguration = configuration + "membership: {settle: 0s}\n"
 

@@ -27,7 +27,7 @@ import (
 func TestEverydayEvents(t *testing.T) {
 	s := newShop(t, lab.Options{}, product.Options{Config: configuration})
 	step(t, "SwitchReboots", func(t *testing.T) {
-		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.switchReboots(t) }))
+		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.switchReboots(t, lab.FirstLink, s.addresses()) }))
 	})
 	step(t, "NodeReboots", func(t *testing.T) {
 		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.nodeReboots(t) }))
@@ -39,7 +39,7 @@ func TestDeadManagementLink(t *testing.T) {
 	if !promises.Soak() {
 		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
 	}
-	s := newShop(t, lab.Options{SecondLink: true}, product.Options{Config: strings.ReplaceAll(configuration, "198.51.100.", "192.0.2.")})
+	s := newShop(t, lab.Options{SecondLink: true}, product.Options{Config: secondLinkConfiguration})
 	expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.managementLinkDies(t) }))
 }
 
@@ -49,7 +49,7 @@ func TestOneOfTwoNodesLosesItsManagementLink(t *testing.T) {
 	if !promises.Soak() {
 		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
 	}
-	s := newShop(t, lab.Options{Nodes: 2, SecondLink: true}, product.Options{Config: strings.ReplaceAll(configuration, "198.51.100.", "192.0.2.")})
+	s := newShop(t, lab.Options{Nodes: 2, SecondLink: true}, product.Options{Config: secondLinkConfiguration})
 	s.waitWhole(t)
 	throughN1 := func(address netip.Addr) bool {
 		answer, err := s.Get(expect.Bounded(t), lab.Client, urlOf(address))
@@ -161,25 +161,26 @@ func (s *shop) waitServed(t *testing.T) {
 	}
 }
 
-// switchReboots turns the switch off for 10 s, and its ports return 4 s apart. No address may
-// move, no pod be marked and no connection break, also when the nodes stop waiting for each other.
-func (s *shop) switchReboots(t *testing.T) error {
+// switchReboots turns off the switch of link, which carries the Services, for 10 s. Its ports return
+// 4 s apart. No address may move, no pod be marked and no connection to surviving break, also when
+// the nodes stop waiting for each other.
+func (s *shop) switchReboots(t *testing.T, link string, surviving []netip.Addr) error {
 	const othersReturnTimeout = 10 * time.Second
 	s.waitWhole(t)
 	s.waitSpread(t) // so that a controller is back before the last node
 	begin := time.Now()
-	w, err := s.Watch(lab.Client, 50*time.Millisecond, s.addresses()...)
+	w, err := s.WatchLink(lab.Client, link, 50*time.Millisecond, s.addresses()...)
 	expect.Must(t, err)
 	defer func() { expect.Must(t, w.Close()) }()
 	for _, address := range s.addresses() {
 		_, err := w.Of(address).WaitReply(expect.Bounded(t), begin)
 		expect.Must(t, err)
 	}
-	endConnections, endRequests := s.keepOpen(t, s.addresses()), s.visit(t, s.addresses())
+	endConnections, endRequests := s.keepOpen(t, surviving), s.visit(t, s.addresses())
 
-	expect.Must(t, s.SwitchOff(expect.Bounded(t)))
+	expect.Must(t, s.SwitchOff(expect.Bounded(t), link))
 	time.Sleep(10 * time.Second)
-	expect.Must(t, s.SwitchOn(expect.Bounded(t), 4*time.Second))
+	expect.Must(t, s.SwitchOn(expect.Bounded(t), 4*time.Second, link))
 	back := time.Now()
 	time.Sleep(othersReturnTimeout + 2*time.Second)
 

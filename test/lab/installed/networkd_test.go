@@ -1,0 +1,146 @@
+package installed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+)
+
+// systemd-networkd removes a link's addresses with its carrier. Kubernetes uses the first link, and
+// the Services are on the second. Each link has its own switch.
+func TestNetworkdWithTwoLinks(t *testing.T) {
+	s := newShop(t, lab.Options{Nodes: 2, SecondLink: true}, product.Options{Config: secondLinkConfiguration})
+	s.startNetworkd(t)
+	t.Run("SwitchOfTheServicesReboots", func(t *testing.T) {
+		removed := s.watchRemovals(t, lab.SecondLink)
+		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.switchReboots(t, lab.SecondLink, s.addresses()) }))
+		if !removed() {
+			t.Error("networkd did not remove the addresses, so nothing was tested")
+		}
+	})
+	t.Run("ManagementSwitchIsOff", func(t *testing.T) {
+		if !promises.Soak() {
+			t.Skip("takes over a minute: set CCM_SOAK=1")
+		}
+		removed := s.watchRemovals(t, lab.FirstLink)
+		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.managementSwitchIsOff(t) }))
+		if !removed() {
+			t.Error("networkd did not remove the addresses, so nothing was tested")
+		}
+	})
+}
+
+// With a node's address, the kernel drops the connections that kube-proxy has masqueraded to it.
+// So by default, only connections with the policy Local are certain to survive.
+func TestNetworkdWithOneLink(t *testing.T) {
+	if !promises.Soak() {
+		t.Skip("needs two clusters of its own: set CCM_SOAK=1")
+	}
+	t.Run("Default", func(t *testing.T) {
+		s := newShop(t, lab.Options{}, product.Options{Config: configuration})
+		s.startNetworkd(t)
+		s.waitWhole(t)
+		endConnections := s.keepOpen(t, s.ofCluster)
+		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.switchReboots(t, lab.FirstLink, s.ofLocal) }))
+		broken := endConnections().beyond(0)
+		if broken == nil {
+			t.Fatal("all connections with the policy Cluster survived, but docs/reference/failover.md warns of resets")
+		}
+		t.Logf("policy Cluster, %d connections: %v", connectionsEach*len(s.ofCluster), broken)
+	})
+	t.Run("IgnoreCarrierLoss", func(t *testing.T) {
+		s := newShop(t, lab.Options{}, product.Options{Config: configuration})
+		s.startNetworkd(t, "IgnoreCarrierLoss=yes")
+		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.switchReboots(t, lab.FirstLink, s.addresses()) }))
+	})
+}
+
+// startNetworkd runs systemd-networkd on all nodes until the lab goes down.
+func (c *cluster) startNetworkd(t *testing.T, settings ...string) {
+	t.Helper()
+	for _, node := range c.Nodes() {
+		_, err := c.StartNetworkd(expect.Bounded(t), node, settings...)
+		expect.Must(t, err)
+	}
+}
+
+// watchRemovals returns a function that reports whether every node has meanwhile lost an IPv4
+// address of link.
+func (c *cluster) watchRemovals(t *testing.T, link string) (removed func() bool) {
+	t.Helper()
+	var monitors []*lab.Process
+	for _, node := range c.Nodes() {
+		monitor, err := c.Start(node.Name, "monitor-"+link, []string{"ip", "-4", "monitor", "address", "dev", link}, nil)
+		expect.Must(t, err)
+		monitors = append(monitors, monitor)
+	}
+	return func() bool {
+		for _, monitor := range monitors {
+			if !strings.Contains(monitor.Log(), "Deleted") {
+				return false
+			}
+		}
+		return true
+	}
+}
+
+// managementSwitchIsOff turns the first link's switch off for a minute, which is twice as long as a
+// failing liveness probe needs. No announcer may restart, and Services with the policy Local must
+// respond throughout. Addresses may move once the switch is back.
+func (s *shop) managementSwitchIsOff(t *testing.T) error {
+	s.waitReady(t)
+	s.waitWhole(t)
+	before := s.announcerPIDs(t)
+	endRequests := s.visit(t, s.ofLocal)
+
+	off := time.Now()
+	expect.Must(t, s.SwitchOff(expect.Bounded(t), lab.FirstLink))
+	time.Sleep(time.Minute)
+	errs := []error{failedAfter(endRequests(), off, 0)}
+	for _, address := range s.ofLocal {
+		errs = append(errs, s.getAsNewClient(t, address))
+	}
+
+	expect.Must(t, s.SwitchOn(expect.Bounded(t), 0, lab.FirstLink))
+	s.waitReady(t)
+	s.waitServed(t)
+	if after := s.announcerPIDs(t); !maps.Equal(before, after) {
+		errs = append(errs, fmt.Errorf("announcers restarted: their PIDs were %v, and are %v", before, after))
+	}
+	return errors.Join(errs...)
+}
+
+// getAsNewClient sends a request to address from a client that must first resolve its MAC.
+func (c *cluster) getAsNewClient(t *testing.T, address netip.Addr) error {
+	t.Helper()
+	_, err := c.Run(expect.Bounded(t), lab.Client, "ip", "neighbour", "flush", "to", address.String())
+	expect.Must(t, err)
+	_, err = c.Get(expect.Bounded(t), lab.Client, urlOf(address))
+	return err
+}
+
+// announcerPIDs returns the PID of each node's announcer. Unlike a pod's restart count, it does not
+// depend on when the kubelet reports to the API server.
+func (c *cluster) announcerPIDs(t *testing.T) map[string]int {
+	t.Helper()
+	pids := map[string]int{}
+	for _, node := range c.Nodes() {
+		expect.Eventually(t, "an announcer on "+node.Name, func(context.Context) error {
+			pid, err := c.ProgramPID(node.Name, product.Announcer)
+			pids[node.Name] = pid
+			return err
+		})
+	}
+	return pids
+}
