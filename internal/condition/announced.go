@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"regexp"
 	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 )
 
 // An Announced message has one part for each IP, and a second part if BGP advertises the IP.
@@ -64,7 +66,11 @@ func (o Ownership) String() string {
 
 // Place formats the IP, its owner and the interfaces, as in "192.0.2.1 from n1, eth0".
 func (o Ownership) Place() string {
-	return fmt.Sprintf("%s from %s", o.Address, strings.Join(append([]string{o.Owner}, o.Links...), ", "))
+	text := fmt.Sprintf("%s from %s", o.Address, o.Owner)
+	for _, link := range o.Links {
+		text += ", " + sanitize.Interface(link)
+	}
+	return text
 }
 
 // UnsuitableHome returns the note for an Announced message that explains why an IP is not announced

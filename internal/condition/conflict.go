@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"regexp"
 	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 )
 
 // An Announced message has one part for each address conflict. Only the node that owns the IP can
@@ -50,7 +52,7 @@ func (c Conflict) String() string {
 	if c.Withheld {
 		whose = withheld + whose
 	}
-	return fmt.Sprintf("%s of %s: %s, %s%s%s", c.Address, c.Owner, whose, c.MAC, claimsItOn, c.Link)
+	return fmt.Sprintf("%s of %s: %s, %s%s%s", c.Address, c.Owner, whose, c.MAC, claimsItOn, sanitize.Interface(c.Link))
 }
 
 // ForDisplay rewords the conflicts in an Announced message for display. The stored wording cannot

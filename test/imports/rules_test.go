@@ -71,7 +71,7 @@ var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "T
 // ours maps each package to the packages of this module that it may import.
 var ours = map[string][]string{
 	// What all programs share.
-	"internal/condition":   {},
+	"internal/condition":   {"internal/sanitize"},
 	"internal/dryrun":      {},
 	"internal/input":       {},
 	"internal/lbrequest":   {"internal/sanitize", "pkg/config"},
@@ -161,8 +161,9 @@ var ours = map[string][]string{
 	},
 	"pkg/announcer/report/journal": {"pkg/announcer", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
 	"pkg/announcer/report/status": {
-		"internal/condition", "internal/output", "internal/quota", "internal/unannounced", "pkg/announcer", "pkg/announcer/plan",
-		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide", "pkg/config",
+		"internal/condition", "internal/output", "internal/quota", "internal/sanitize", "internal/unannounced", "pkg/announcer",
+		"pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide",
+		"pkg/config",
 	},
 
 	// The announcer's loop, and its wiring.

@@ -49,6 +49,12 @@ func TestConditionTexts(t *testing.T) {
 			s.Links = slices.Clone(s.Links)
 			s.Links[0].Up = false
 		}, nil, "False NoInterface: not announcing 192.0.2.101 from n1, eth0: no candidate's link is up"},
+		{"an interface with an odd name", func(s *plan.Snapshot) {
+			s.Members = s.Members[:1]
+			s.Links[0].Name = "a,\x1b\xff;"
+		}, nil, `True Layer2: announcing 192.0.2.101 from n1, a\x2c\x1b\xff\x3b`},
+		{"conflict on an interface with an odd name", func(*plan.Snapshot) {}, []Conflict{{Address: four, Link: "a\xff;", MAC: "02:00:00:00:00:99"}},
+			`False AddressConflict: 192.0.2.101 of n1: a foreign station, 02:00:00:00:00:99, claims it on a\xff\x3b`},
 		{"no link", func(s *plan.Snapshot) {
 			s.Members, s.Nodes = s.Members[:1], s.Nodes[:1]
 			s.Links = nil

@@ -2,10 +2,12 @@ package status
 
 import (
 	"slices"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -106,8 +108,20 @@ func (col collector) Collect(ch chan<- prometheus.Metric) {
 func emit(ch chan<- prometheus.Metric, kind prometheus.ValueType, name, help string, labels []string, samples ...sample) {
 	desc := prometheus.NewDesc("announcer_"+name, help, labels, nil)
 	for _, x := range samples {
-		ch <- prometheus.MustNewConstMetric(desc, kind, x.value, x.labels...)
+		ch <- prometheus.MustNewConstMetric(desc, kind, x.value, validLabels(x.labels)...)
 	}
+}
+
+// validLabels returns a copy of values in which invalid UTF-8 is escaped. An interface's name may
+// contain any bytes, and one invalid label value would fail the whole scrape.
+func validLabels(values []string) []string {
+	valid := slices.Clone(values)
+	for i, v := range values {
+		if !utf8.ValidString(v) {
+			valid[i] = sanitize.Interface(v)
+		}
+	}
+	return valid
 }
 
 type sample struct {

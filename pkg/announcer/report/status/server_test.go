@@ -261,6 +261,17 @@ func TestSessionsThatShouldNotBeUpAreNotDown(t *testing.T) {
 	}
 }
 
+func TestMetricsEscapeInterfaceNamesThatAreNotUTF8(t *testing.T) {
+	r := newRig()
+	r.layer2.Links = []Layer2Link{{Name: "eth\xfe"}, {Name: "eth\xff"}, {Name: "büro,1"}}
+	code, body := serve(t, r.Status)(false, "/metrics")
+	for _, label := range []string{`eth\\xfe`, `eth\\xff`, "büro,1"} {
+		if code != http.StatusOK || !strings.Contains(body, `announcer_layer2_link_open{link="`+label+`"}`) {
+			t.Errorf("status %d, want 200 and a series for %s: %.300s", code, label, body)
+		}
+	}
+}
+
 func TestStaleSeriesAreRemoved(t *testing.T) {
 	r := newRig()
 	p := pass(testSnapshot(t), nil)
