@@ -22,6 +22,9 @@ const SubnetsKey = "subnets.json"
 // lines that precede it: for the usual literal block, line n of document is line before+n of
 // manifest. Input without a ConfigMap is returned unchanged. If the ConfigMaps do not contain
 // exactly one configuration, the error is an Errors.
+//
+// In a manifest with millions of values, only the documents that may contain the configuration are
+// parsed. If these have millions too, it is returned unchanged, and Load refuses its size.
 func Unwrap(manifest []byte) (document []byte, before int, err error) {
 	maps := configMaps(manifest)
 	if len(maps) == 0 {
@@ -78,7 +81,7 @@ func linesBefore(text node) int {
 // configMaps returns the ConfigMaps among the YAML documents in text, or nil if text is not valid
 // YAML.
 func configMaps(text []byte) []node {
-	text = stripPreamble(text)
+	text = []byte(affordablePart(string(stripPreamble(text))))
 	if json.Valid(text) {
 		text = []byte(RewriteJSONEscapes(string(text)))
 	}

@@ -36,6 +36,51 @@ func TestUnwrapFindsTheDocumentAndItsLines(t *testing.T) {
 	}
 }
 
+const configMapHead = "apiVersion: v1\nkind: ConfigMap\ndata:\n"
+
+// tinyValues returns a YAML list of count values, in one line.
+func tinyValues(count int) string { return "[" + strings.Repeat("x,", count) + "]\n" }
+
+func TestUnwrapDoesNotParseMillionsOfValues(t *testing.T) {
+	for name, manifest := range map[string]string{
+		"a list":         tinyValues(2_100_000),
+		"a ConfigMap":    configMapHead + "  config.yaml: " + tinyValues(2_100_000),
+		"many documents": strings.Repeat("---\n"+tinyValues(100_000), 21),
+	} {
+		text := []byte(manifest)
+		var err error
+		allocations := testing.AllocsPerRun(1, func() {
+			var document []byte
+			document, _, err = config.Unwrap(text)
+			if err == nil {
+				_, err = config.Load(document)
+			}
+		})
+		if err == nil || !strings.Contains(err.Error(), "at most 1048576 are read") || allocations > 10_000 {
+			t.Errorf("%s: %.0f allocations, and the error %.200v", name, allocations, err)
+		}
+	}
+}
+
+func TestUnwrapFindsTheConfigurationBesideMillionsOfValues(t *testing.T) {
+	ours := configMapHead + "  config.yaml: |\n" + indented
+	dashboard := configMapHead + "  dashboard.json: |\n    " + tinyValues(1_100_000)
+	for name, test := range map[string]struct {
+		manifest string
+		before   int
+	}{
+		"first":   {ours + "---\n" + dashboard + "--- # another\n" + dashboard, 4},
+		"between": {dashboard + "---\n" + ours + "---\n" + dashboard, 10},
+		"last":    {"%YAML 1.2\n---\n" + dashboard + "---\n" + dashboard + "...\n---\n" + ours, 19},
+		"Windows": {strings.ReplaceAll(dashboard+"---\n"+ours+"---\n"+dashboard, "\n", "\r\n"), 10},
+	} {
+		document, before, err := config.Unwrap([]byte(test.manifest))
+		if err != nil || string(document) != config.Smallest || before != test.before {
+			t.Errorf("%s: got %.200q, %d, %v, want %d", name, document, before, err, test.before)
+		}
+	}
+}
+
 func TestUnwrapLeavesOtherTextsAlone(t *testing.T) {
 	for _, text := range []string{"", config.Smallest, "- a\n", "a: [\n", "apiVersion: v1\nkind: Secret\n", "\tx", "---\n---\n"} {
 		document, before, err := config.Unwrap([]byte(text))

@@ -6,28 +6,20 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/yamlsize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 const (
-	// maxSourceValues limits the work of parsing one source. The values are estimated before
-	// parsing. Even at the file size limit of 16 MiB, kubectl output has far fewer.
-	maxSourceValues = 2_000_000
+	// maxSourceValues limits the work of parsing one source.
+	maxSourceValues = yamlsize.MaxValues
 
 	// maxSettings limits the total number of configuration keys and values in all sources. More
 	// would not fit in config.MostBytes.
 	maxSettings = 300_000
 )
 
-// estimateValues estimates the number of values in YAML text without parsing it, by counting
-// newlines, commas, opening brackets and list dashes.
-func estimateValues(text string) int {
-	count := 0
-	for _, mark := range []string{"\n", ",", "[", "{", "- "} {
-		count += strings.Count(text, mark)
-	}
-	return count
-}
+func estimateValues(text string) int { return yamlsize.EstimateValues(text) }
 
 func (im *importer) sourceIsTooLarge() bool { return im.sourceValues > maxSourceValues }
 

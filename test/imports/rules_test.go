@@ -27,6 +27,7 @@ var pure = []string{
 	"internal/shell",
 	"internal/subnet",
 	"internal/unannounced",
+	"internal/yamlsize",
 	"pkg/announcer/election",
 	"pkg/announcer/health/detector",
 	"pkg/announcer/health/healthcheck",
@@ -84,8 +85,9 @@ var ours = map[string][]string{
 	"internal/subnet":      {"pkg/config"},
 	"internal/unannounced": {"internal/condition", "internal/shell", "pkg/config"},
 	"internal/version":     {},
-	"pkg/config":           {"internal/condition", "internal/sanitize"},
-	"pkg/migrate":          {"internal/lbrequest", "pkg/cloudprovider/ipam", "pkg/config"},
+	"internal/yamlsize":    {},
+	"pkg/config":           {"internal/condition", "internal/sanitize", "internal/yamlsize"},
+	"pkg/migrate":          {"internal/lbrequest", "internal/yamlsize", "pkg/cloudprovider/ipam", "pkg/config"},
 
 	// The plan, whose types all stages of a pass use.
 	"pkg/announcer/serviceproxy": {"pkg/announcer/plan"},
