@@ -2,6 +2,7 @@ package service
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -100,6 +101,17 @@ func releasedEvents(svc *v1.Service) []event {
 		return nil
 	}
 	return []event{{v1.EventTypeNormal, reasonReleased, "ccm-baremetal no longer manages this Service"}}
+}
+
+// joinedMessage returns the text of the event on holder when joiner, a Service of another namespace,
+// starts to share its IP. Local Services may share an IP if their selectors are equal, but in two
+// namespaces these select different pods.
+func joinedMessage(holder *v1.Service, joiner ipam.Key, ip netip.Addr) string {
+	text := fmt.Sprintf("%s now shares %s, because it has the same sharing key: if that is not intended, give it another key", joiner, ip)
+	if holder.Spec.ExternalTrafficPolicy == v1.ServiceExternalTrafficPolicyLocal {
+		text += "; with externalTrafficPolicy Local, its pods can keep the IP on a node where this Service has no pod, which makes this Service unreachable"
+	}
+	return text
 }
 
 // hasMessageParts reports whether c is not nil and its message contains all the given

@@ -115,6 +115,30 @@ func TestRequestedAddressIsKeptAgainstAnotherNamespace(t *testing.T) {
 	})
 }
 
+func TestJoinEventNamesTheRiskOfTheLocalPolicy(t *testing.T) {
+	for _, policy := range []v1.ServiceExternalTrafficPolicy{v1.ServiceExternalTrafficPolicyCluster, v1.ServiceExternalTrafficPolicyLocal} {
+		synctest.Test(t, func(t *testing.T) {
+			api := newAPIServer()
+			l := lead(t, api, pool(3))
+			for i, namespace := range []string{"shop", "blog"} {
+				api.create(lb("game", func(svc *v1.Service) {
+					svc.Namespace = namespace
+					svc.Annotations = map[string]string{lbrequest.AnnotationSharingKey: "game", lbrequest.AnnotationAddresses: "192.0.2.12"}
+					svc.Spec.ExternalTrafficPolicy = policy
+					svc.Spec.Selector = map[string]string{"app": "game"}
+					svc.Spec.Ports = []v1.ServicePort{{Port: int32(80 + i)}}
+				}))
+				time.Sleep(time.Minute)
+				api.wantAddress(t, namespace+"/game", "192.0.2.12")
+			}
+			got := l.events.With("Warning OtherNamespaceJoined shop/game")
+			if len(got) != 1 || strings.Contains(got[0], "unreachable") != (policy == v1.ServiceExternalTrafficPolicyLocal) {
+				t.Errorf("%s: warnings: %q", policy, got)
+			}
+		})
+	}
+}
+
 func TestAnnotationPastItsLimitCostsNoAddress(t *testing.T) {
 	for _, name := range lbrequest.AnnotationNames(nil) {
 		synctest.Test(t, func(t *testing.T) {

@@ -163,8 +163,7 @@ func (c *Controller) warnEarlierHolders(w write) {
 	for _, a := range w.newAddresses() {
 		for _, key := range firstFew(c.balancer.EarlierHolders(joiner, a)) {
 			if holder := c.latest.get(key); holder != nil {
-				c.events.Eventf(holder, v1.EventTypeWarning, reasonJoined,
-					"%s now shares %s, because it has the same sharing key: if that is not intended, give it another key", joiner, a)
+				c.events.Eventf(holder, v1.EventTypeWarning, reasonJoined, "%s", joinedMessage(holder, joiner, a))
 			}
 		}
 	}
