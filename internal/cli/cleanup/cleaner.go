@@ -57,7 +57,7 @@ func (c *cleaner) activity(ctx context.Context, now time.Time) (activity, error)
 	for _, p := range pods.Items {
 		name, terminating := p.Namespace+"/"+p.Name, p.DeletionTimestamp != nil
 		switch {
-		case p.Status.Phase != v1.PodRunning:
+		case p.Status.Phase != v1.PodRunning, c.isOtherProgram(p):
 		case terminating && unreachable[p.Spec.NodeName]:
 			out.stranded = append(out.stranded, strandedPod{Pod: name, Node: p.Spec.NodeName})
 		case terminating:
@@ -77,6 +77,14 @@ func (c *cleaner) activity(ctx context.Context, now time.Time) (activity, error)
 			lease.Namespace, lease.Name, *lease.Spec.HolderIdentity, int(left.Seconds())+1))
 	}
 	return out, nil
+}
+
+// isOtherProgram reports whether p, which matches workloads, is certainly not ours. Any application
+// may be named announcer, and so may its image and its service account. But our announcer uses the
+// host's network, in every release and however it is installed. In doubt, a pod counts as ours.
+func (c *cleaner) isOtherProgram(p v1.Pod) bool {
+	onPodNetwork := len(p.Spec.Containers) > 0 && !p.Spec.HostNetwork
+	return onPodNetwork && p.Labels[config.LabelName] == config.AnnouncerName && p.Namespace != c.namespace
 }
 
 // unreachableNodes reports for each Node whether its kubelet has stopped posting its status. It

@@ -41,6 +41,9 @@ and an announcer withdraws the address of a Service without the condition. So
 on an unreachable Node does not block the cleanup. It is listed, and stays until that
 Node returns or is deleted.
 
+The pods are found in all namespaces, by the label app.kubernetes.io/name. Outside the
+installation's namespace, an announcer counts only if it uses the host's network.
+
 cleanup makes --pace writes per second, one at a time. It reports each failure and
 continues, and you can run it again.
 

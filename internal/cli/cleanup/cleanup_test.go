@@ -140,6 +140,33 @@ func TestCleanupChangesNothingWhileTheProgramsRun(t *testing.T) {
 	}
 }
 
+func TestCleanupIgnoresOnlyPodsThatCannotBeOurs(t *testing.T) {
+	for name, c := range map[string]struct {
+		namespace, label string
+		hostNetwork      bool
+		blocks           bool
+	}{
+		"a tenant's announcer":                          {"shop", "announcer", false, false},
+		"an announcer in another namespace":             {"lb", "announcer", true, true},
+		"any announcer in the installation's namespace": {"kube-system", "announcer", false, true},
+		"a controller on the pod network":               {"lb", "ccm-baremetal", false, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			pod, client := runningAnnouncer(), leftovers(leaseOf(time.Hour))
+			pod.Namespace = c.namespace
+			pod.Labels["app.kubernetes.io/name"] = c.label
+			pod.Spec = v1.PodSpec{HostNetwork: c.hostNetwork, ServiceAccountName: c.label, Containers: []v1.Container{{Name: c.label}}}
+			if err := client.Tracker().Add(pod); err != nil {
+				t.Fatal(err)
+			}
+			result, err := clean(client, options{yes: true})
+			if result.Done == c.blocks || (len(result.Running) > 0) != c.blocks {
+				t.Errorf("got %+v, %v", result, err)
+			}
+		})
+	}
+}
+
 func TestCleanupWaitsUntilTheLastAnnouncerExits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pod, client := runningAnnouncer(), leftovers(leaseOf(time.Hour))
