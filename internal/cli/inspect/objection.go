@@ -41,9 +41,9 @@ func sameSettings(a, b config.Config) bool {
 	return sameText || reflect.DeepEqual(a, b)
 }
 
-// listItem matches an item of a list in the path of a warning, such as "[1] (dmz)". The group is the
-// item's name, which is optional.
-var listItem = regexp.MustCompile(`\[\d+\](?: \(([^)]*)\))?`)
+// listItem matches an item of a list in the path of a warning, such as "pools[1] (dmz)". The groups
+// are the path of the list and the item's name, which is optional.
+var listItem = regexp.MustCompile(`([\w.]*)\[\d+\](?: \(([^)]*)\))?`)
 
 // addedWarnings returns the warnings in after, about the configuration next, that have no match in
 // before, the warnings about active. Reordering or renaming the items of a list adds no warning.
@@ -51,11 +51,12 @@ func addedWarnings(active, next config.Config, before, after []config.Error) (ad
 	activeNames, nextNames := itemNames(active), itemNames(next)
 	identify := func(w config.Error) string {
 		path := listItem.ReplaceAllStringFunc(w.Path, func(item string) string {
-			name := listItem.FindStringSubmatch(item)[1]
-			if slices.Contains(activeNames, name) && slices.Contains(nextNames, name) {
-				return "[" + name + "]"
+			match := listItem.FindStringSubmatch(item)
+			list, name := match[1], match[2]
+			if slices.Contains(activeNames[list], name) && slices.Contains(nextNames[list], name) {
+				return list + "[" + name + "]"
 			}
-			return "[]" // matches a renamed item
+			return list + "[]" // matches a renamed item
 		})
 		return path + ": " + w.Message
 	}
@@ -72,16 +73,18 @@ func addedWarnings(active, next config.Config, before, after []config.Error) (ad
 	return added
 }
 
-// itemNames returns the names of the pools, advertisements and peers of c.
-func itemNames(c config.Config) (names []string) {
+// itemNames returns the names of the pools, advertisements and peers of c, by the path of their list.
+// A name is unique only within its list.
+func itemNames(c config.Config) map[string][]string {
+	names := map[string][]string{}
 	for _, p := range c.Pools {
-		names = append(names, p.Name)
+		names["pools"] = append(names["pools"], p.Name)
 	}
 	for _, ad := range c.Advertisements {
-		names = append(names, ad.Name)
+		names["advertisements"] = append(names["advertisements"], ad.Name)
 	}
 	for _, p := range c.BGP.Peers {
-		names = append(names, p.Name)
+		names["bgp.peers"] = append(names["bgp.peers"], p.Name)
 	}
 	return names
 }
