@@ -117,6 +117,10 @@ func TestChecks(t *testing.T) {
 		{"pool-addresses", "the API server's", func(s *scenario) {
 			s.Uses.APIServer = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.103:6443")}
 		}, finding.Warn, "add 192.0.2.103 to nodes.excludeAddresses"},
+		{"pool-addresses", "a cluster IP", func(s *scenario) {
+			dns := v1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "dns"}, Spec: v1.ServiceSpec{ClusterIP: "192.0.2.103"}}
+			s.Services.Value = append(s.Services.Value, dns)
+		}, finding.Warn, "overlaps the range of cluster IPs"},
 		{"controller", "nobody", func(s *scenario) { s.Lease.Value = nil }, finding.Fail, "no controller leads"},
 		{"controller", "silent", func(s *scenario) { s.Lease.Value.Spec.RenewTime.Time = s.Now.Add(-time.Minute) }, finding.Fail, "has not renewed the Lease for 1m0s"},
 		{"controller", "a replica is not ready", func(s *scenario) {

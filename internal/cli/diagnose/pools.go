@@ -61,8 +61,8 @@ func subnetNames(subnets []netip.Prefix) string {
 	return output.ShortList(finding.Distinct(names))
 }
 
-// poolAddresses warns of addresses in pools that a node or the API server uses. It returns no check
-// if there is none.
+// poolAddresses warns of addresses in pools that are cluster IPs, or that a node or the API server
+// uses. It returns no check if there is none.
 func poolAddresses(obs observed.State) []finding.Finding {
 	// The control plane's address has a check of its own.
 	reserved := slices.Concat(obs.Reports.Plan.World.Reserved, obs.ControlPlane.Exposed)
@@ -73,12 +73,15 @@ func poolAddresses(obs observed.State) []finding.Finding {
 	for i := range obs.Services.Value {
 		services = append(services, &obs.Services.Value[i])
 	}
-	warnings := obs.Uses.InPools(obs.EffectiveConfig, services, reserved)
-	if len(warnings) == 0 || obs.Nodes.Why != "" {
+	warnings := poolcheck.WithClusterIPs(obs.EffectiveConfig, services)
+	if obs.Nodes.Why == "" { // otherwise reserved lacks the Nodes' addresses
+		warnings = append(warnings, obs.Uses.InPools(obs.EffectiveConfig, services, reserved)...)
+	}
+	if len(warnings) == 0 {
 		return nil
 	}
 	seen, do := warningTexts(warnings)
-	return []finding.Finding{finding.Warning("pool-addresses", finding.Lines(seen), finding.Lines(do))}
+	return []finding.Finding{finding.Warning("pool-addresses", finding.Lines(seen), finding.Lines(slices.Compact(do)))}
 }
 
 func warningTexts(warnings []poolcheck.Warning) (seen, do []string) {

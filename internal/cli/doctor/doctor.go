@@ -35,7 +35,7 @@ many checks appear only if they apply.
   configuration       whether the configuration in the ConfigMap is active
   initialization      why a Node is still waiting for a cloud provider
   host-parts          the subnet that each pool with hostParts uses or waits for
-  pool-addresses      pools that contain an IP of an interface or of the API server
+  pool-addresses      pools with a cluster IP, or an IP of an interface or of the API server
   exclude-label       Nodes labelled exclude-from-external-load-balancers, even if empty
   gossip              whether all announcers can reach each other
   conntrack           nodes whose conntrack table is full

@@ -27,12 +27,17 @@ type HostSource interface {
 	APIServerAddresses(ctx context.Context, client kubeclient.Client) []netip.AddrPort
 }
 
-// hostWarnings warns about pools that contain an IP of a node's interface or of the API server, and
-// about pools that are announced on the wrong interface.
+// hostWarnings warns about pools that contain a cluster IP or an IP of a node's interface or of the
+// API server, and about pools that are announced on the wrong interface.
 func (ic impactChecker) hostWarnings(c config.Config) (out []config.Error) {
 	// Other warnings already cover these IPs.
 	known := slices.Concat(slices.Collect(maps.Keys(ic.survey.Cluster.NodeAddresses)), ic.survey.Cluster.Reserved, ic.controlPlane.Exposed(c))
-	for _, w := range slices.Concat(ic.uses.InPools(c, ic.survey.Services, known), poolcheck.OnOtherInterfaces(c, ic.hosts.Plan.World.Members)) {
+	warnings := slices.Concat(
+		poolcheck.WithClusterIPs(c, ic.survey.Services),
+		ic.uses.InPools(c, ic.survey.Services, known),
+		poolcheck.OnOtherInterfaces(c, ic.hosts.Plan.World.Members),
+	)
+	for _, w := range warnings {
 		w.Message += ": " + w.Do
 		out = append(out, w.Error)
 	}

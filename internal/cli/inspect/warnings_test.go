@@ -1,6 +1,9 @@
 package inspect
 
 import (
+	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -45,6 +48,33 @@ pools: 2 addresses in use are in no pool: 192.0.2.1 (shop/web), 192.0.2.2 (shop/
 				t.Errorf("-want +got\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestPreviewWarnsOnceOfEachPoolWithClusterIPs(t *testing.T) {
+	c := newRunningCluster(t, twoProtocols)
+	for _, ips := range [][]string{{"None"}, {"10.96.0.10"}, {"10.96.0.11", "fd00:96::b"}} {
+		c.services = append(c.services, v1.Service{
+			ObjectMeta: metav1.ObjectMeta{Namespace: "tenant", Name: fmt.Sprint("s", len(c.services))},
+			Spec:       v1.ServiceSpec{ClusterIP: ips[0], ClusterIPs: ips},
+		})
+	}
+	warning := regexp.MustCompile(`warning: (.*): overlaps the range of cluster IPs`)
+	for pools, want := range map[string][]string{
+		"[{addresses: [10.96.0.0/16]}]": {"pools[0] (default)"},
+		"[{name: a, addresses: [10.96.0.11]}, {name: b, addresses: ['fd00:96::/112']}]": {"pools[0] (a)", "pools[1] (b)"},
+		"[{name: a, addresses: [10.97.0.0/16]}, {name: b, addresses: [10.96.0.10]}]":    {"pools[1] (b)"},
+		"[{addresses: [10.96.0.2-10.96.0.9, 10.96.0.12-10.96.0.20]}]":                   nil,
+		"[{addresses: [10.96.0.0/15], exclude: [10.96.0.0/16]}]":                        nil,
+	} {
+		out, code := c.preview(t, "pools: "+pools+"\n")
+		var got []string
+		for _, match := range warning.FindAllStringSubmatch(out, -1) {
+			got = append(got, match[1])
+		}
+		if code != 0 || !slices.Equal(got, want) || strings.Contains(out, "tenant") {
+			t.Errorf("%s: exit code %d, want 0 and warnings about %q that name no Service:\n%s", pools, code, want, out)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 // Package poolcheck compares the pools of a configuration with what the controller cannot see: the
 // addresses and subnets of the nodes' interfaces, and the address by which clients reach the API
-// server. check-config and package diagnose show the same warnings. It is pure. Read uses.go first.
+// server. It also looks for cluster IPs in them. check-config and package diagnose show the same
+// warnings. It is pure. Read uses.go first.
 package poolcheck
 
 import (
