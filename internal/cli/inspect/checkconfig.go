@@ -37,6 +37,8 @@ configuration with the active one, and shows:
 
   - which Services would lose their address, get another one, or keep one that no
     Node is selected to announce
+  - which Services would keep their address, but request an address or a pool that they
+    would not get again if they were recreated
   - which addresses would move to another node, lose layer 2 or BGP, or no longer get
     ARP or NDP replies in their subnet
   - which addresses outside the pools would get other interfaces, peers or communities
@@ -53,7 +55,7 @@ configuration with the active one, and shows:
   - layer 2 pools outside the nodes' subnets, and BGP-only pools inside them.
     kubectl baremetal gets the subnets from an announcer. Without one, it guesses
     them from the Nodes' addresses
-  - pools with the address by which the API server is reached
+  - pools with a cluster IP, or with the address by which the API server is reached
   - if announcers respond: pools with an address that a node has on an interface, and
     pools that lie in one interface's subnet and are announced only on others
 

@@ -134,7 +134,10 @@ func (ic impactChecker) check(f *checkedFile) {
 // warnings returns the warnings about c that depend on the cluster, except for the findings of the
 // preview. found is the impact of c on the allocations.
 func (ic impactChecker) warnings(c config.Config, found balancer.Impact, now time.Time) []config.Error {
-	return slices.Concat(clusterWarnings(ic.survey, c, found, now), ic.subnetWarnings(c), ic.hostWarnings(c), ic.controlPlane.warnings(c))
+	return slices.Concat(
+		clusterWarnings(ic.survey, c, found, now), requestWarnings(ic.survey, c, found, now),
+		ic.subnetWarnings(c), ic.hostWarnings(c), ic.controlPlane.warnings(c),
+	)
 }
 
 // nobodyWarning returns the warning that no node would announce any IP, or nil if why is empty.

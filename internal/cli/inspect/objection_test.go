@@ -27,6 +27,13 @@ func TestExitCodeOfThePreview(t *testing.T) {
 			c.addService(fmt.Sprint("s", i), fmt.Sprint("192.0.2.", 104+i))
 		}
 	}
+	bothRequestPools := all(requestsLAN, requestsPublic)
+	withNodeIPs := replace("192.0.2.100/30", "192.0.2.100/30, 192.0.2.8/29") // the pool lan gets a warning
+	withClusterIP := replace("198.51.100.0/30", "198.51.100.0/30, 10.96.0.0/28")
+	clusterIPs := func(c *runningCluster) {
+		c.services[0].Spec.ClusterIP = "10.96.0.10"
+		c.services[1].Spec.ClusterIP = "10.96.0.20"
+	}
 	for want, cases := range map[int][]editCase{
 		0: {
 			{"the active configuration", nil, nil, nil},
@@ -39,6 +46,13 @@ func TestExitCodeOfThePreview(t *testing.T) {
 			{"an old warning about all nodes", nil, wider, labelAll},
 			{"an old warning in another position", unadvertised, append(addPool("{name: more, addresses: [192.0.2.208/30]}"), "[lan]", "[lan, more]"), nil},
 			{"an old warning about a renamed pool", unadvertised, replace("spare", "unused"), nil},
+			{"an old warning about a pool that had an advertisement's name", withNodeIPs, renameLAN, nil},
+			{"an old warning about a pool that gets a peer's name", unadvertised, replace("spare", "tor"), nil},
+			{"an old warning about a cluster IP", withClusterIP, wider, clusterIPs},
+			{"an old warning about a pool that gains a cluster IP", withClusterIP, replace("10.96.0.0/28", "10.96.0.0/24"), clusterIPs},
+			{"an old warning about a cluster IP in a renamed pool", withClusterIP, renamePublic, clusterIPs},
+			{"an old warning about a request", renameLAN, wider, bothRequestPools},
+			{"an old warning about a request for a pool that is renamed again", renameLAN, replace("office", "floor"), bothRequestPools},
 			{"a corrected warning", unadvertised, replace("[lan]", "[lan, spare]"), nil},
 			{"no announcers and no Services", nil, wider, all(withoutServices, forbidAnnouncers)},
 		},
@@ -54,6 +68,10 @@ func TestExitCodeOfThePreview(t *testing.T) {
 			{"a warning about the cluster", nil, replace("192.0.2.100/30", "192.0.2.100/30, 192.0.2.8/29"), nil},
 			{"a warning about all nodes", topLevel("excludeLabel: ignore"), replace("ignore", "honour"), all(withoutServices, labelAll)},
 			{"the same warning about a second pool", unadvertised, addPool("{name: more, addresses: [192.0.2.208/30]}"), nil},
+			{"a pool with a cluster IP", nil, withClusterIP, clusterIPs},
+			{"a second pool with a cluster IP", withClusterIP, replace("[public]", "[public, more]", "advertisements:", "- {name: more, addresses: [10.96.0.16/28]}\nadvertisements:"), clusterIPs},
+			{"a request that could not be granted", nil, renameLAN, bothRequestPools},
+			{"a second request that could not be granted", renameLAN, renamePublic, bothRequestPools},
 			{"a warning that moves to another pool", unadvertised, replace("[lan]", "[spare]"), withoutServices},
 			{"a finding and an unchecked key", nil, slices.Concat(wrongASN, topLevel("synCheck: off")), nil},
 		},

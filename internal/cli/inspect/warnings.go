@@ -32,6 +32,30 @@ func clusterWarnings(survey balancer.Snapshot, c config.Config, found balancer.I
 	return out
 }
 
+// requestWarnings returns a warning for each Service that would keep its IPs, although c could not
+// grant its request again. found is the predicted impact of c.
+//
+// A warning names no cause, because an unrelated edit could reword that, and the warning would then
+// count as added. Its path names no pool, because make deploy refuses POOL after such a warning.
+func requestWarnings(survey balancer.Snapshot, c config.Config, found balancer.Impact, now time.Time) (out []config.Error) {
+	affected := survey.Ungrantable(c, now)
+	for _, e := range found.Effects {
+		if e.Fate != balancer.Unannounced {
+			delete(affected, e.Service) // it does not keep its IPs
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(affected)) {
+		var ips []string
+		for _, ip := range affected[key] {
+			ips = append(ips, ip.String())
+		}
+		out = append(out, config.Error{Path: "pools", Message: fmt.Sprintf(
+			"%s keeps %s, but its request could no longer be granted if the Service were recreated: compare the pool or address that it requests with the pools",
+			key, output.List(ips))})
+	}
+	return out
+}
+
 // clusterAddressWarnings returns a warning for each pool that contains an IP of a Node or of the
 // API server.
 func clusterAddressWarnings(survey balancer.Snapshot, c config.Config) []config.Error {
