@@ -94,7 +94,7 @@ var documentShape = object(
 	field("placement", oneOf(PlaceSpread, PlaceByHash), func(d *documentDoc) *Placement { return &d.placement },
 		"`spread` gives each layer 2 address a home (an assigned node) on the node with the fewest addresses. `hash` chooses by a hash of node and address, so a returning node takes its addresses back."),
 	field("drainOnCordon", boolean(), func(d *documentDoc) *bool { return &d.drainOnCordon },
-		"Move addresses off a cordoned Node, as `kubectl baremetal drain` does. Useful with kured and Cluster API."),
+		"Move addresses off a cordoned Node. Useful with kured and Cluster API. With BGP, the Node remains a last resort: unlike after `kubectl baremetal drain`, it can advertise again, which can reset connections."),
 	field("excludeLabel", excludeLabel(), func(d *documentDoc) *ExcludeLabel { return &d.excludeLabel },
 		"Whether the label `node.kubernetes.io/exclude-from-external-load-balancers` stops a Node from announcing. `honor` is the same as `honour`."),
 	field("dataPathCheck", oneOf(DataPathAuto, DataPathOff), func(d *documentDoc) *DataPathCheck { return &d.dataPathCheck },
