@@ -194,7 +194,7 @@ func TestCiliumServiceOnSomeNodes(t *testing.T) {
 		"layer 2 on all nodes":      {layer2On(""), "role=edge", true},
 		"layer 2 on the same nodes": {layer2On(edge), "role=edge", false},
 		"layer 2 on fewer nodes":    {layer2On(edgeRack), "role=edge", false},
-		"layer 2 on more nodes":     {layer2On(edge), "role=edge,rack=a", true},
+		"layer 2 on more nodes":     {layer2On(edge), "role=edge,zone=a", true},
 		"layer 2 on other nodes":    {layer2On(edge), "role=core", true},
 		"two equals signs":          {layer2On(edge), "role==edge", false},
 		"an invalid selector":       {layer2On(edge), "role in", true},

@@ -47,7 +47,11 @@ func TestWhichServicesStayWithAnotherLoadBalancer(t *testing.T) {
 
 		"Cilium's class beside MetalLB's": {metalLBClass + cilium, ciliumLayer2Class, outside, false},
 		"Cilium's class without pools":    {metalLB, ciliumLayer2Class, outside, true},
-		"Cilium's Node IPAM":              {cilium, ciliumNodeClass, outside, true},
+		"PureLB's class, which a kube-vip has too": {
+			metalLB + "{serviceGroup: {create: false}, defaultAnnouncer: other}\n---\nenv: {vip_arp: 'true', lb_class_only: 'true', lb_class_name: purelb.io/purelb}\n",
+			"purelb.io/purelb", outside, false,
+		},
+		"Cilium's Node IPAM": {cilium, ciliumNodeClass, outside, true},
 
 		"kube-vip without pools":            {metalLB + kubeVIP, kubeVIPClass, outside, false},
 		"kube-vip with lb_class_only":       {metalLB + classOnly, kubeVIPClass, outside, true},
@@ -77,6 +81,14 @@ func TestWhichServicesStayWithAnotherLoadBalancer(t *testing.T) {
 				t.Errorf("the Service stays, but has a loss: %v", r.Losses)
 			}
 		})
+	}
+}
+
+func TestServiceWithoutAStatusStaysIfItRequestsAnIPOutsideThePools(t *testing.T) {
+	const service = "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {type: LoadBalancer, loadBalancerClass: other, loadBalancerIP: 203.0.113.1}}"
+	r, err := Import([]Source{{Name: "pool", Text: []byte(ipAddressPool)}, {Name: Cluster, Text: []byte(service)}})
+	if err != nil || !slices.Contains(r.Staying, "default/web") {
+		t.Errorf("staying: %v, error: %v", r.Staying, err)
 	}
 }
 
