@@ -274,6 +274,7 @@ const keysHead = `<!-- Generated from the source by: make update -->
 
 Values that had no effect are ignored: empty strings, empty lists and ` + "`false`" + `. Input is read as
 YAML 1.1, with ` + "`yes`, `on`" + `, aliases and merge keys. A ` + "`*`" + ` matches keys that no other row lists.
+A repeated environment variable or flag has its last value.
 
 The load balancer resources of OpenELB, Calico and loxilb are not converted. Each is reported, with
 advice on how to replace it. With MetalLB's operator, import the speakers' DaemonSet too.
