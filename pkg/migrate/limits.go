@@ -10,18 +10,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-const (
-	// maxSourceValues limits the work of parsing one source.
-	maxSourceValues = yamlsize.MaxValues
+// maxSettings limits the total number of configuration keys and values in all sources. More would not
+// fit in config.MostBytes.
+const maxSettings = 300_000
 
-	// maxSettings limits the total number of configuration keys and values in all sources. More
-	// would not fit in config.MostBytes.
-	maxSettings = 300_000
-)
-
-func estimateValues(text string) int { return yamlsize.EstimateValues(text) }
-
-func (im *importer) sourceIsTooLarge() bool { return im.sourceValues > maxSourceValues }
+func (im *importer) sourceIsTooLarge() bool { return im.sourceValues > yamlsize.MaxValues }
 
 // checkSettings returns an error if the collected configuration has more than maxSettings keys and
 // values. The error points to the largest object.

@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/yamlsize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -22,7 +23,7 @@ func (im *importer) read(sources []Source) error {
 		im.readSource(s)
 		if im.sourceIsTooLarge() {
 			return Faults{{Source: s.Name, Message: fmt.Sprintf(
-				"too large: it has more than %d lines and values. Import only the load balancer's objects and the Services", maxSourceValues)}}
+				"too large: it has more than %d lines and values. Import only the load balancer's objects and the Services", yamlsize.MaxValues)}}
 		}
 	}
 	return im.checkSettings()

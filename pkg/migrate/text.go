@@ -13,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/yamlsize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -68,9 +69,9 @@ var ignoredLines = regexp.MustCompile("(?m)^(?:%YAML|```)[^\\n]*")
 
 // documents parses t and returns the roots of its non-empty YAML documents, with line numbers
 // relative to the enclosing file. For invalid YAML it returns a Remark instead. Both results are
-// nil once the source exceeds maxSourceValues.
+// nil once the source exceeds yamlsize.MaxValues.
 func (im *importer) documents(t text) ([]*yaml.Node, *Remark) {
-	im.sourceValues += estimateValues(t.yaml)
+	im.sourceValues += yamlsize.EstimateValues(t.yaml)
 	if im.sourceIsTooLarge() {
 		return nil, nil
 	}
