@@ -82,16 +82,17 @@ func (p place) outdated() Set {
 	return missed & p.now().Running & p.Workers
 }
 
-// keepsRouteAsItWas reports whether the symptom comes from a node that has not changed its route, since
-// f or the symptom began. A node that the router cannot reach keeps no route beyond the hold time.
-func (o outage) keepsRouteAsItWas(f Fault) bool {
-	isNextHop := o.symptom != MissingNextHop
-	same := func(p place) bool { return p.route().NextHops.Meets(o.node) == isNextHop }
-	unchanged := same(o.before(f)) || same(o.first().ago(SampleInterval))
-	if o.symptom == DeadNextHop {
-		return unchanged && o.lacksPod() && (o.side() & o.now().OnLAN).Meets(o.node)
+// followsOldState reports whether the state that the node had read before f explains the symptom. Either
+// the node advertises for a pod that is gone, or its route is as it was before f or before the symptom.
+func (o outage) followsOldState(f Fault) bool {
+	if o.symptom == DeadNextHop || o.symptom == RouteWithoutPods {
+		missedPods := o.within(reactionTime, func(p place) bool { return p.state().MissedEndpoints.Meets(o.node) })
+		reachesRouter := (o.side() & o.now().OnLAN).Meets(o.node) // or else the hold time applies
+		return o.lacksPod() && missedPods && reachesRouter
 	}
-	return unchanged
+	isNextHop := o.symptom == ExtraNextHop
+	same := func(p place) bool { return p.route().NextHops.Meets(o.node) == isNextHop }
+	return same(o.before(f)) || same(o.first().ago(SampleInterval))
 }
 
 // mayRetainRoutes reports whether f has interrupted an announcer, and the router's timer for its routes

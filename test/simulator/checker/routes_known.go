@@ -46,7 +46,7 @@ var knownRouteFaults = []exemption{
 		covers: func(o outage, f Fault) bool {
 			concerned := o.hits(f) || o.outrankedBy(f) || f.is(APIOutage)
 			missed := o.within(reactionTime, func(p place) bool { return p.outdated().Meets(f.Hits | o.node) })
-			return f.cutsAPI() && concerned && missed && o.keepsRouteAsItWas(f)
+			return f.cutsAPI() && concerned && missed && o.followsOldState(f)
 		},
 	},
 	{
