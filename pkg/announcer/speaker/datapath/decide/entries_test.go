@@ -28,6 +28,7 @@ func TestFieldsOfTheTable(t *testing.T) {
 	uplink := func(s *plan.Snapshot) { s.Links[1].Default = true }
 	eth1HasIPv6 := func(s *plan.Snapshot) { s.Links[1] = linkIn("eth1", "2001:db8::/64") }
 	eth0Down := func(s *plan.Snapshot) { s.Links[0].Up = false }
+	eth1InSameSubnet := func(s *plan.Snapshot) { s.Links[1].Prefixes = s.Links[0].Prefixes }
 	loopback := func(s *plan.Snapshot) { s.Nodes[0].Addresses[0] = netip.MustParseAddr("10.99.0.1") }
 	secondIP := func(s *plan.Snapshot) { s.Nodes[0].Addresses = append(s.Nodes[0].Addresses, nodeAddress(11)) }
 	numbered := func(s *plan.Snapshot) { s.Links[0].Address = nodeAddress(1) }
@@ -81,6 +82,8 @@ func TestFieldsOfTheTable(t *testing.T) {
 		"an uplink, without draining":         {noLinger, changes{uplink}, relay, "eth0,"},
 		"an uplink without IPv4":              {"", changes{eth1HasIPv6, uplink}, relay, "eth0,"},
 		"a Service without IPv4":              {"", changes{serviceHasIPv6, uplink}, relay, "eth0,"},
+		"an unplugged relay interface":        {"", changes{eth0Down}, relay, "eth0,"},
+		"a replacement in its subnet":         {"", changes{eth0Down, eth1InSameSubnet}, relay, "eth1,"},
 		"no relay interface":                  {"", changes{loopback, uplink}, relay, ","},
 		"an unnumbered peer":                  {byBGP, changes{unnumberedPeer}, relay, "eth0,eth1"},
 		"a link-local peer":                   {byBGP, changes{linkLocalPeer}, relay, "eth0,eth1"},

@@ -26,21 +26,25 @@ func inSubnet(l plan.Link, a netip.Addr) bool {
 
 // relayLinks returns the interface that receives packets relayed by other nodes, which is the one
 // in the subnet of own, this node's IPv4 address. It also returns another interface that leads to
-// IPv4 clients of an IP with connection draining. Either name is empty if there is none.
+// IPv4 clients of an IP with connection draining. Either name is empty if there is none. An unplugged
+// interface keeps its subnets and routes, so it is the last choice as relay, and leads to no clients.
 func relayLinks(p Plan, own netip.Addr) (relay, client string) {
 	s := p.snapshot
-	at := slices.IndexFunc(s.Links, func(l plan.Link) bool { return inSubnet(l, own) })
+	working := slices.DeleteFunc(slices.Clone(s.Links), func(l plan.Link) bool { return !l.HasCarrier() })
+	unplugged := slices.DeleteFunc(slices.Clone(s.Links), plan.Link.HasCarrier)
+	links := slices.Concat(working, unplugged)
+	at := slices.IndexFunc(links, func(l plan.Link) bool { return inSubnet(l, own) })
 	if at < 0 {
 		return "", ""
 	}
-	for i, l := range s.Links {
+	for i, l := range working {
 		hasClients := func(a address) bool { return a.Linger > 0 && a.Address.Is4() && leadsToClients(l, a.Verdict, s.Config) }
 		hasIPv4 := slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Addr().Is4() })
 		if i != at && hasIPv4 && slices.ContainsFunc(p.addresses, hasClients) {
-			return s.Links[at].Name, l.Name
+			return links[at].Name, l.Name
 		}
 	}
-	return s.Links[at].Name, ""
+	return links[at].Name, ""
 }
 
 // nodeMACs returns the MACs of all members' interfaces.
