@@ -129,7 +129,8 @@ func (r *runState) refreshLink(l *link) {
 	next := l.findings
 	next.DropsIPv4 = !takesIPv4(now) && r.o.ReversePath(now.Name) > 0
 	r.setFindings(l, next)
-	same := now.MAC == before.MAC && now.Gateway == before.Gateway && slices.Equal(now.Addresses, before.Addresses)
+	sameAddresses := slices.Equal(now.Addresses, before.Addresses) && slices.Equal(now.Lapsed, before.Lapsed)
+	same := now.MAC == before.MAC && now.Gateway == before.Gateway && sameAddresses
 	if !l.isOpen() || !same {
 		r.openConn(l)
 	}

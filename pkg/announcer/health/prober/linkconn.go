@@ -225,10 +225,12 @@ func (lc *linkConn) sendQuery(to string, address netip.Addr) {
 }
 
 // source returns a source address of the same family as to. It prefers the interface's main
-// address, then its other addresses, then others. It returns the zero Addr if there is none.
+// address, then its other addresses, then others. It returns the zero Addr if there is none. It skips
+// lapsed addresses, because a request from another host's address would divert that host's traffic.
 func (lc *linkConn) source(to netip.Addr, others []netip.Addr) netip.Addr {
 	addresses := slices.Concat([]netip.Addr{lc.link.Address}, lc.link.Addresses, others)
-	if i := slices.IndexFunc(addresses, func(a netip.Addr) bool { return a.BitLen() == to.BitLen() }); i >= 0 {
+	usable := func(a netip.Addr) bool { return a.BitLen() == to.BitLen() && !slices.Contains(lc.link.Lapsed, a) }
+	if i := slices.IndexFunc(addresses, usable); i >= 0 {
 		return addresses[i]
 	}
 	return netip.Addr{}

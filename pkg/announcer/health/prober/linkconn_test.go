@@ -167,3 +167,20 @@ func TestAnswersThatArrivedInTimeCountAfterTheDeadline(t *testing.T) {
 		}
 	}
 }
+
+func TestSourceOfAProbeIsNoLapsedAddress(t *testing.T) {
+	old, leased, gateway := netip.MustParseAddr("192.0.2.11"), netip.MustParseAddr("192.0.2.77"), netip.MustParseAddr("192.0.2.1")
+	for name, c := range map[string]struct {
+		addresses, lapsed []netip.Addr
+		want              netip.Addr
+	}{
+		"the address is back":    {[]netip.Addr{old}, nil, old},
+		"no lease yet":           {[]netip.Addr{old}, []netip.Addr{old}, netip.Addr{}},
+		"a lease for another IP": {[]netip.Addr{old, leased}, []netip.Addr{old}, leased},
+	} {
+		lc := linkConn{link: links.Link{Link: plan.Link{Address: old}, Addresses: c.addresses, Lapsed: c.lapsed}}
+		if got := lc.source(gateway, nil); got != c.want {
+			t.Errorf("%s: the source is %s, want %s", name, got, c.want)
+		}
+	}
+}

@@ -50,12 +50,32 @@ func (g *gracePeriods) extend(r Dump, dropped map[int]bool, now time.Time) (Dump
 	return r, earliest(g.addresses.expiry(), g.routes.expiry(), g.nextHops.expiry())
 }
 
-// linkState contains the facts about an enabled interface that decide its grace periods.
+// markLapsed fills in Link.Lapsed in t, which must be built from the last result of extend.
+func (g *gracePeriods) markLapsed(t *Table, now time.Time) {
+	for _, item := range g.addresses {
+		if item.removed.IsZero() || !item.inOutage(now) {
+			continue
+		}
+		for i := range t.Links {
+			if prefix, ok := t.Links[i].ownAddress(item.value); ok {
+				t.Links[i].Lapsed = append(t.Links[i].Lapsed, prefix.Addr())
+			}
+		}
+	}
+}
+
+// linkState contains the observations of an enabled interface that decide its grace periods.
 type linkState struct {
 	hasCarrier bool
 	dropped    bool  // it has lost the carrier since the previous dump, perhaps only briefly
 	renumbered []int // the IP families in which it has just got an address in a new subnet
-	replaced   bool  // another interface has an address that this one has lost
+
+	// replaced is true if another interface has an address that this one has lost, with a subnet.
+	replaced bool
+
+	// moved lists the lost addresses that another interface has as a single IP, such as a copy on lo.
+	// That is no evidence against this interface's subnets and routes.
+	moved []itemID
 }
 
 // noteNewSubnets records in links which interfaces have an address in r outside the subnets that
@@ -91,20 +111,29 @@ func (g *gracePeriods) noteMovedAddresses(links map[int]*linkState, r Dump) {
 	for _, l := range r.Links {
 		virtual[l.Attrs().Index] = plan.IsVirtual(l.Attrs().Name)
 	}
-	holders := map[netip.Addr][]int{}
+	holders := map[netip.Addr][]netlink.Addr{}
 	for _, a := range r.Addresses {
 		if address, usable := usableAddress(a); usable && !virtual[a.LinkIndex] {
-			holders[address.Addr()] = append(holders[address.Addr()], a.LinkIndex)
+			holders[address.Addr()] = append(holders[address.Addr()], a)
 		}
 	}
 	for _, item := range g.addresses {
 		address, _ := toPrefix(item.value.IPNet) // an invalid address has no holders
 		current := holders[address.Addr()]
-		moved := len(current) > 0 && !slices.Contains(current, item.link)
-		if l := links[item.link]; l != nil && moved {
+		stillHere := slices.ContainsFunc(current, func(a netlink.Addr) bool { return a.LinkIndex == item.link })
+		switch l := links[item.link]; {
+		case l == nil, len(current) == 0, stillHere:
+		case slices.ContainsFunc(current, hasSubnet):
 			l.replaced = true
+		default:
+			l.moved = append(l.moved, item.itemID)
 		}
 	}
+}
+
+func hasSubnet(a netlink.Addr) bool {
+	prefix, ok := toPrefix(a.IPNet)
+	return ok && !prefix.IsSingleIP()
 }
 
 // splitByInterface replaces each multipath route with one route for each of its next hops, because

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/vishvananda/netlink"
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
@@ -142,6 +143,7 @@ const (
 
 func TestHistoryGivesTheSameTablesWhetherOrNotTheHostRemovesAddresses(t *testing.T) {
 	const v4, v6 = " 192.0.2.12/24 198.51.100.11/24 via=192.0.2.1", " 2001:db8::11/128 route=2001:db8::/64"
+	allButLapsed := cmp.Options{cmpopts.IgnoreFields(Link{}, "Lapsed"), cmp.Exporter(func(reflect.Type) bool { return true })}
 	type step struct {
 		words string // the state of eth0 on a host that removes addresses
 		lasts time.Duration
@@ -165,7 +167,7 @@ func TestHistoryGivesTheSameTablesWhetherOrNotTheHostRemovesAddresses(t *testing
 				for _, d := range []time.Duration{0, s.lasts} {
 					removes.wait(d)
 					keeps.wait(d)
-					if diff := cmp.Diff(keeps.table, removes.table, compareNet, cmp.Exporter(func(reflect.Type) bool { return true })); diff != "" {
+					if diff := cmp.Diff(keeps.table, removes.table, compareNet, allButLapsed); diff != "" {
 						t.Fatalf("%s after %q:\n%s", d, s.words, diff)
 					}
 				}
@@ -251,6 +253,34 @@ func TestCopyOfAnAddressIsNoMove(t *testing.T) {
 	h.has("eth0 unplugged; eth1 fe80::1/64; kube-ipvs0 192.0.2.11/32")
 	h.wait(time.Minute)
 	h.shows(remembered + "; eth1; kube-ipvs0 192.0.2.11")
+}
+
+func TestSingleIPOnAnotherInterfaceEndsOnlyThatAddress(t *testing.T) {
+	h := newFakeHost(t, "eth0 10.0.0.1/32"+configured+"; eth1 10.0.0.1/32")
+	h.has("eth0 unplugged; eth1 10.0.0.1/32")
+	h.shows(remembered + "; eth1 10.0.0.1")
+}
+
+func TestAddressOnTwoConnectedInterfacesKeepsItsGrace(t *testing.T) {
+	h := newFakeHost(t, "eth0"+configured+"; eth1 192.0.2.11/24")
+	h.has("eth0; eth1 192.0.2.11/24")
+	h.changesAfter(Grace, remembered+"; eth1 192.0.2.11", "eth0; eth1 192.0.2.11")
+}
+
+func TestAddressIsLapsedOnlyAfterACarrierLoss(t *testing.T) {
+	h := newFakeHost(t, "eth0"+configured)
+	for _, step := range []struct{ kernel, lapsed string }{
+		{"", "[]"}, // netplan apply
+		{"unplugged" + configured, "[]"},
+		{"unplugged", "[192.0.2.11]"},
+		{"192.0.2.77/24", "[192.0.2.11]"},
+		{configured, "[]"},
+	} {
+		h.has("eth0 " + step.kernel)
+		if got := fmt.Sprint(h.table.Links[0].Lapsed); got != step.lapsed {
+			t.Errorf("after %q, the lapsed addresses are %s, want %s", step.kernel, got, step.lapsed)
+		}
+	}
 }
 
 func TestInterfaceThatIsSetDownOrDeletedIsForgotten(t *testing.T) {

@@ -41,7 +41,8 @@ func (r *recent[T]) update(present []T, identify func(T) itemID, links map[int]*
 		}
 		item.lifetime = item.step(l, item.family, isPresent[item.itemID], now)
 		lifetimes[item.itemID] = item.lifetime
-		if !isPresent[item.itemID] && item.isRetained(l, now) {
+		superseded := l.replaced || slices.Contains(l.moved, item.itemID)
+		if !isPresent[item.itemID] && item.isRetained(superseded, now) {
 			next = slices.Insert(next, min(place, len(next)), item)
 		}
 	}
@@ -102,13 +103,17 @@ func (t lifetime) step(l *linkState, family int, present bool, now time.Time) li
 	return t
 }
 
-// isRetained reports whether a removed item of interface l is still treated as present.
-func (t lifetime) isRetained(l *linkState, now time.Time) bool {
-	unplugged := t.afterCarrier > 0
-	if l.replaced && (unplugged || now.Before(t.keptUntil)) {
-		return false
+// inOutage reports whether the item's interface has no carrier, or the period after its return is
+// still running.
+func (t lifetime) inOutage(now time.Time) bool { return t.afterCarrier > 0 || now.Before(t.keptUntil) }
+
+// isRetained reports whether a removed item is still treated as present. superseded is whether another
+// interface has taken the item's place.
+func (t lifetime) isRetained(superseded bool, now time.Time) bool {
+	if t.inOutage(now) {
+		return !superseded
 	}
-	return unplugged || now.Before(t.expiry())
+	return now.Before(t.expiry())
 }
 
 // expiry returns when the item's grace period expires. It returns zero while the item exists, and

@@ -49,6 +49,10 @@ type Link struct {
 	Gateway   netip.Addr     // gateway of the first default route; invalid if there is none
 	OnLink    []netip.Prefix // reached by a route without a gateway, and not among Prefixes
 
+	// Lapsed lists the Addresses that the host has removed after a carrier loss, and not yet restored.
+	// DHCP may have given them to another host, so they must not be the source of a packet.
+	Lapsed []netip.Addr
+
 	// Virtual is true for a bridge, or an interface on top of a bridge, that has neither a default
 	// route nor an uplink to other hosts.
 	Virtual bool
@@ -68,13 +72,13 @@ func (l Link) WithRoutes() plan.Link {
 
 // VRFLink returns the index of an interface that is up, belongs to a VRF and has neighbour in its
 // subnet. The main routing table does not reach such a neighbour. VRFLink returns 0 if there is no
-// such interface, or if an interface outside any VRF is also in that subnet.
+// such interface, or if a connected interface outside any VRF is also in that subnet.
 func (t *Table) VRFLink(neighbour netip.Addr) int {
 	index := 0
 	for _, l := range t.Links {
 		switch {
 		case l.Virtual || !slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(neighbour) }):
-		case !l.VRF:
+		case !l.VRF && l.HasCarrier():
 			return 0
 		case index == 0 && l.Up:
 			index = l.Index

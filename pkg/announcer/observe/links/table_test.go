@@ -2,6 +2,7 @@ package links
 
 import (
 	"net"
+	"net/netip"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -148,5 +149,18 @@ func TestLinkAddressesAndRoutes(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, table.Links, compareNet, cmp.AllowUnexported(Link{})); diff != "" {
 		t.Error(diff)
+	}
+}
+
+func TestVRFLinkIgnoresAnUnpluggedInterface(t *testing.T) {
+	subnet := prefixes("192.0.2.0/24")
+	for outsideIsUp, want := range map[bool]int{true: 0, false: 2} {
+		table := Table{Links: []Link{
+			{Link: plan.Link{Index: 1, Prefixes: subnet, Up: outsideIsUp}},
+			{Link: plan.Link{Index: 2, Prefixes: subnet, Up: true}, VRF: true},
+		}}
+		if got := table.VRFLink(netip.MustParseAddr("192.0.2.1")); got != want {
+			t.Errorf("the interface outside the VRF is up: %t, and the index is %d, want %d", outsideIsUp, got, want)
+		}
 	}
 }

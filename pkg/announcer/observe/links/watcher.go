@@ -25,8 +25,6 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
-
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
 const (
@@ -253,18 +251,4 @@ func subscribeLinks() (receiver, error) {
 		return nil, err
 	}
 	return socket, nil
-}
-
-// List returns the interfaces that can carry announcements, including virtual interfaces, sorted by
-// name. It fails if they have not been read yet.
-func (w *Watcher) List() ([]plan.Link, error) {
-	table, err := w.Table()
-	if err != nil {
-		return nil, err
-	}
-	out := make([]plan.Link, len(table.Links))
-	for i, link := range table.Links {
-		out[i] = link.Link
-	}
-	return out, nil
 }
