@@ -9,10 +9,10 @@ import "strings"
 const MaxValues = 2_000_000
 
 // EstimateValues estimates the number of values in YAML text without parsing it, by counting
-// newlines, commas, opening brackets and list dashes.
+// line breaks, commas, opening brackets and list dashes.
 func EstimateValues(text string) int {
-	count := 0
-	for _, mark := range []string{"\n", ",", "[", "{", "- "} {
+	count := -strings.Count(text, "\r\n") // one line break, which the loop counts twice
+	for _, mark := range []string{"\n", "\r", "\u0085", "\u2028", "\u2029", ",", "[", "{", "- "} {
 		count += strings.Count(text, mark)
 	}
 	return count
