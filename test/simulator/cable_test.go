@@ -2,19 +2,19 @@ package simulator
 
 import "time"
 
-// A networkManager is the program that configures a host's interfaces. It determines what happens to
+// A networkDaemon is the program that configures a host's interfaces. It determines what happens to
 // their addresses and routes when the carrier goes.
-type networkManager int
+type networkDaemon int
 
 const (
-	keepsAddresses networkManager = iota // as with IgnoreCarrierLoss=yes
+	keepsAddresses networkDaemon = iota // as with IgnoreCarrierLoss=yes
 	networkd
-	networkManagerDaemon
+	networkManager
 )
 
 // removalDelays contains the time from the loss of a carrier to the removal of the addresses, with
 // the defaults of systemd-networkd 252 and NetworkManager 1.42.
-var removalDelays = map[networkManager]time.Duration{networkd: 0, networkManagerDaemon: 7 * time.Second}
+var removalDelays = map[networkDaemon]time.Duration{networkd: 0, networkManager: 7 * time.Second}
 
 // slowDHCP is how long after the carrier an address returns by DHCP, behind a port that is silent at
 // first.
@@ -22,7 +22,7 @@ const slowDHCP = 4 * time.Second
 
 // hostModel describes how a host configures its interfaces. The zero value keeps their addresses.
 type hostModel struct {
-	manager      networkManager
+	manager      networkDaemon
 	addressDelay time.Duration // from the return of the carrier to the return of removed addresses
 }
 

@@ -60,7 +60,7 @@ var switches = []struct {
 	{"SecondLinkOnly", layout{workers: 3, secondLink: true}, serviceLinkDown},
 	{"SecondLinkWithNetworkd", layout{workers: 3, secondLink: true, hosts: hostModel{manager: networkd}}, serviceLinkDown},
 	{"SecondLinkWithSlowDHCP", layout{workers: 3, secondLink: true, hosts: hostModel{networkd, slowDHCP}}, serviceLinkDown},
-	{"SecondLinkWithNetworkManager", layout{workers: 3, secondLink: true, hosts: hostModel{networkManagerDaemon, slowDHCP}}, serviceLinkDown},
+	{"SecondLinkWithNetworkManager", layout{workers: 3, secondLink: true, hosts: hostModel{networkManager, slowDHCP}}, serviceLinkDown},
 	{"OneLinkWithNetworkd", layout{workers: 3, hosts: hostModel{manager: networkd}}, unplug},
 	{"OneLinkWithSlowDHCP", layout{workers: 3, hosts: hostModel{networkd, slowDHCP}}, unplug},
 }

@@ -110,7 +110,7 @@ func (l *layout) drawOptions(r *rand.Rand) {
 // drawHosts returns a random kind of host. Like drawOptions, it uses a separate generator.
 func (l layout) drawHosts() hostModel {
 	r := rand.New(rand.NewPCG(l.seed, 3))
-	h := hostModel{manager: [...]networkManager{keepsAddresses, networkd, networkManagerDaemon}[r.IntN(3)]}
+	h := hostModel{manager: [...]networkDaemon{keepsAddresses, networkd, networkManager}[r.IntN(3)]}
 	if h.manager != keepsAddresses && r.IntN(2) == 0 {
 		h.addressDelay = slowDHCP
 	}
