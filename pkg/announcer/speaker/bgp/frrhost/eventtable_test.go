@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -110,13 +111,15 @@ const concurrentCells = 5
 func TestRouteReturnsAfterEachRouterEvent(t *testing.T) {
 	t.Parallel()
 	cells := tableCells()
+	if !soak() {
+		i := slices.IndexFunc(cells, func(c tableCell) bool { return c.name() == cellOfCI })
+		cells[i].measure(t)
+		return
+	}
 	results := make([]string, len(cells))
 	slots := make(chan struct{}, concurrentCells)
 	var running sync.WaitGroup
 	for i, c := range cells {
-		if !soak() && c.name() != cellOfCI {
-			continue
-		}
 		slots <- struct{}{}
 		running.Go(func() {
 			defer func() { <-slots }()
@@ -124,9 +127,7 @@ func TestRouteReturnsAfterEachRouterEvent(t *testing.T) {
 		})
 	}
 	running.Wait()
-	if soak() {
-		t.Log("\n" + formatTable(cells, results))
-	}
+	t.Log("\n" + formatTable(cells, results))
 }
 
 // tableCells returns all cells. The events of each column are adjacent.
