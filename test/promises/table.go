@@ -62,10 +62,12 @@ var (
 		Claim: Claim{
 			Says: "After a switch was off, every address is reachable within a second of its port's return. None moves, and no connection is reset.",
 			Page: "docs/reference/failover.md", Words: "responds within 1 s",
-			Conditions: "Layer 2, default settings. The ports return within 10 s of each other, and forward at once.",
+			Conditions: "Layer 2, default settings. The ports return within 10 s of each other, and forward at once. The nodes have their addresses by then, " +
+				"and no Node has become NotReady. Masqueraded connections survive only if the host keeps its addresses without a carrier.",
 			Tests: []string{
 				"test/lab/installed TestEverydayEvents", "test/simulator TestSwitchRebootMovesNothing",
 				"test/simulator TestPortsThatReturnSecondsApartMoveNothing", "internal/controlplane TestAddressIsServedSoonAfterTheSwitchWasOff",
+				"test/lab/installed TestNetworkdWithTwoLinks", "test/lab/installed TestNetworkdWithOneLink",
 			},
 		},
 		Figure: time.Second, Multiple: 3,
