@@ -57,11 +57,20 @@ func (g *gracePeriods) markLapsed(t *Table, now time.Time) {
 			continue
 		}
 		for i := range t.Links {
-			if prefix, ok := t.Links[i].ownAddress(item.value); ok {
-				t.Links[i].Lapsed = append(t.Links[i].Lapsed, prefix.Addr())
+			l := &t.Links[i]
+			if prefix, ok := l.ownAddress(item.value); ok && !g.isConfigured(l, prefix.Addr()) {
+				l.Lapsed = append(l.Lapsed, prefix.Addr())
 			}
 		}
 	}
+}
+
+// isConfigured reports whether the kernel has ip on l, with any prefix length.
+func (g *gracePeriods) isConfigured(l *Link, ip netip.Addr) bool {
+	return slices.ContainsFunc(g.addresses, func(item recentItem[netlink.Addr]) bool {
+		prefix, ok := l.ownAddress(item.value)
+		return ok && item.removed.IsZero() && prefix.Addr() == ip
+	})
 }
 
 // linkState contains the observations of an enabled interface that decide its grace periods.

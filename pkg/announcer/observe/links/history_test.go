@@ -259,6 +259,12 @@ func TestSingleIPOnAnotherInterfaceEndsOnlyThatAddress(t *testing.T) {
 	h := newFakeHost(t, "eth0 10.0.0.1/32"+configured+"; eth1 10.0.0.1/32")
 	h.has("eth0 unplugged; eth1 10.0.0.1/32")
 	h.shows(remembered + "; eth1 10.0.0.1")
+
+	// The connected route keeps the subnet of a main address.
+	h = newFakeHost(t, "eth0 route=192.0.2.0/24"+configured+"; eth1 192.0.2.11/32 via=203.0.113.1")
+	h.has("eth0 unplugged; eth1 192.0.2.11/32 via=203.0.113.1")
+	h.shows("eth0 via=192.0.2.1; eth1 192.0.2.11 via=203.0.113.1")
+	h.announcesOn("192.0.2.100", "eth0")
 }
 
 func TestAddressOnTwoConnectedInterfacesKeepsItsGrace(t *testing.T) {
@@ -274,6 +280,7 @@ func TestAddressIsLapsedOnlyAfterACarrierLoss(t *testing.T) {
 		{"unplugged" + configured, "[]"},
 		{"unplugged", "[192.0.2.11]"},
 		{"192.0.2.77/24", "[192.0.2.11]"},
+		{"192.0.2.11/25", "[]"},
 		{configured, "[]"},
 	} {
 		h.has("eth0 " + step.kernel)
