@@ -339,7 +339,7 @@ def version() -> str:
 
 
 def listeners() -> list[str]:
-    """Returns the addresses on which bgpd listens. It lacks a family for which another program holds the port."""
+    """Returns the addresses on which bgpd listens. A family is missing if another program holds its port."""
     _, output, _ = vtysh("-d", "bgpd", "-c", "show bgp listeners")
     return LISTENER.findall(output)
 

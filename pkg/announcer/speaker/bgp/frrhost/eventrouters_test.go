@@ -3,6 +3,7 @@ package frrhost_test
 import (
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"syscall"
@@ -54,21 +55,24 @@ func (r frrRouter) routeSession() string {
 	return fmt.Sprint(got.LocalPort, "-", got.Port)
 }
 
-// birdOfTheManual has the settings that docs/routers.md gives for a peer with gracefulRestart.
-const birdOfTheManual = `
-router id 192.0.2.1;
-protocol device { scan time 1; }
-protocol kernel { merge paths on; ipv4 { export all; }; }
-protocol bgp n1 {
-  local as 64501;
-  neighbor 192.0.2.11 as 64500;
-  direct;
-  error wait time 1, 1;
-  ipv4 { import all; export none; };
+// birdOfTheManual returns the example in docs/routers.md, with the line that the page adds for a peer
+// with gracefulRestart.
+func birdOfTheManual(h *host) string {
+	page, err := os.ReadFile("../../../../../docs/routers.md")
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	parts := birdExample.FindStringSubmatch(string(page))
+	if parts == nil {
+		h.t.Fatal("docs/routers.md has no example for BIRD with an error wait time")
+	}
+	return parts[1] + parts[3] + parts[2]
 }
-`
 
-// birdRouter is BIRD with the configuration birdOfTheManual.
+// birdExample matches the example before and after the opening of its template, and the added line.
+var birdExample = regexp.MustCompile("(?s)## BIRD\n.*?```text\n(.*?template bgp nodes \\{)(.*?)```.*?`(error wait time [^`]*)`")
+
+// birdRouter is BIRD with the configuration of birdOfTheManual.
 type birdRouter struct {
 	*host
 	birdc func(...string) string
@@ -81,7 +85,7 @@ func (r *birdRouter) stopBGP(signal syscall.Signal) { r.stop("bird", signal) }
 func (r *birdRouter) resetSession()                 { r.birdc("restart", "n1") }
 
 func (r *birdRouter) startBGP() {
-	r.birdc = r.bird(birdOfTheManual)
+	r.birdc = r.bird(birdOfTheManual(r.host))
 	r.eventually(func() error {
 		if got := r.birdc("show", "status"); !strings.Contains(got, "up and running") {
 			return errors.New(got)

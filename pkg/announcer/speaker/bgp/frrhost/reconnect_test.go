@@ -74,8 +74,8 @@ func TestSidecarReconnectsToARouterInGracefulRestart(t *testing.T) {
 	})
 }
 
-// reconnectDriver calls the sidecar's reconnect for 12 simulated seconds, whenever the sidecar would
-// poll an unchanging FRR. It prints each command for vtysh with its time.
+// reconnectDriver runs the sidecar's loop for 12 simulated seconds, against an FRR whose state does not
+// change. It prints each command for vtysh with its time.
 const reconnectDriver = `
 import json, sys
 import reload
@@ -85,12 +85,19 @@ def vtysh(*args):
     return True, "", ""
 
 reload.vtysh = vtysh
+reload.state = lambda: {"error": "", "bgp": json.loads(sys.argv[3])}
+reload.version = lambda: "8.4.4"
+reload.listeners = lambda: []
+reload.daemon_stamps = lambda: []
+reload.write = lambda path, value: None
+reload.time.monotonic = lambda: now
 sidecar = reload.Sidecar()
+sidecar.adjust_port = lambda: None
 sidecar.listens = sys.argv[1] == "true"
 sidecar.graceful = reload.graceful_neighbours(sys.argv[2])
-now = 0
-while now < 12:
-    now = min(now + reload.IDLE_INTERVAL, sidecar.reconnect({"bgp": json.loads(sys.argv[3])}, now))
+follower = reload.Follower("no-such-directory", sidecar)
+for now in range(12):
+    follower.step(now)
 `
 
 func TestSidecarClearsOnlyNeighboursThatWaitForTheirRouter(t *testing.T) {
