@@ -20,7 +20,7 @@ const (
 	WithoutLoopbackReport  = "6e713a0cd24a62e2182d9ae5e405bcb799c3693e" // v0.7.0
 	WithoutReservedPorts   = "f05ac6a837c8e7a00c400cbd875fb9cb32a25c07" // v0.8.0
 	WithoutChurnLimit      = "57e3a6dac867d1f5c79b4c01c0a720b10e64028c" // v0.9.0
-	WithoutExitCode        = "9fa8afced35ea7735fb9c8de6ca08bd145722cc4" // v0.10.0
+	WithListeningSidecar   = "9fa8afced35ea7735fb9c8de6ca08bd145722cc4" // v0.10.0
 	PreviousRelease        = "9ceb2dbae5d81b7b371028775d64d7b001f4d88d" // v0.11.0
 )
 

@@ -162,8 +162,8 @@ func (s *shop) waitServed(t *testing.T) {
 }
 
 // switchReboots turns off the switch of link, which carries the Services, for 10 s. Its ports return
-// 4 s apart. No address may move, no pod be marked and no connection to surviving break, also when
-// the nodes stop waiting for each other.
+// 4 s apart. No address may move and no pod may be marked, also when the nodes stop waiting for each
+// other. The connections to the addresses in surviving must stay open.
 func (s *shop) switchReboots(t *testing.T, link string, surviving []netip.Addr) error {
 	const othersReturnTimeout = 10 * time.Second
 	s.waitWhole(t)
