@@ -113,7 +113,7 @@ var (
 		Claim: Claim{
 			Says: "A node whose sysctls turn forwarding off gives up its addresses and routes within 10 s.",
 			Page: "docs/promises.md", Words: "routes move within 10 s",
-			Conditions: "Forwarding is off for every family and interface on which it would serve, a Service needs it, and another candidate has it on.",
+			Conditions: "Forwarding is off for every family and interface on which it would serve, a Service needs it, and another candidate, which is not drained, has it on.",
 			Tests:      []string{"test/simulator TestOwnerWithForwardingOffNeedsNoPeerCheck", "test/lab/e2e TestOwnerThatDoesNotForward"},
 		},
 		Figure: 10 * time.Second, Multiple: 1,
