@@ -74,7 +74,7 @@ func nodes(obs observed.State) []finding.Finding {
 	return []finding.Finding{c}
 }
 
-// unreachableAdvice returns what to do about unreachable nodes. Such a node may have lost only its
+// unreachableAdvice returns the advice for unreachable nodes. Such a node may have lost only its
 // management interface, and still have a BGP session that no announcer can report.
 func unreachableAdvice(obs observed.State) string {
 	do := "check power and cables of " + output.ShortList(obs.Problems.Unreachable) + ", and that the Node's address has not changed"
