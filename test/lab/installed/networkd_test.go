@@ -23,21 +23,15 @@ func TestNetworkdWithTwoLinks(t *testing.T) {
 	s := newShop(t, lab.Options{Nodes: 2, SecondLink: true}, product.Options{Config: secondLinkConfiguration})
 	s.startNetworkd(t)
 	t.Run("SwitchOfTheServicesReboots", func(t *testing.T) {
-		removed := s.watchRemovals(t, lab.SecondLink)
+		s.wantRemovals(t, lab.SecondLink)
 		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.switchReboots(t, lab.SecondLink, s.addresses()) }))
-		if !removed() {
-			t.Error("networkd did not remove the addresses, so nothing was tested")
-		}
 	})
 	t.Run("ManagementSwitchIsOff", func(t *testing.T) {
 		if !promises.Soak() {
 			t.Skip("takes over a minute: set CCM_SOAK=1")
 		}
-		removed := s.watchRemovals(t, lab.FirstLink)
+		s.wantRemovals(t, lab.FirstLink)
 		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.managementSwitchIsOff(t) }))
-		if !removed() {
-			t.Error("networkd did not remove the addresses, so nothing was tested")
-		}
 	})
 }
 
@@ -75,23 +69,17 @@ func (c *cluster) startNetworkd(t *testing.T, settings ...string) {
 	}
 }
 
-// watchRemovals returns a function that reports whether every node has meanwhile lost an IPv4
-// address of link.
-func (c *cluster) watchRemovals(t *testing.T, link string) (removed func() bool) {
+// wantRemovals fails the test unless every node loses an IPv4 address of link before the test ends.
+func (c *cluster) wantRemovals(t *testing.T, link string) {
 	t.Helper()
-	var monitors []*lab.Process
 	for _, node := range c.Nodes() {
 		monitor, err := c.Start(node.Name, "monitor-"+link, []string{"ip", "-4", "monitor", "address", "dev", link}, nil)
 		expect.Must(t, err)
-		monitors = append(monitors, monitor)
-	}
-	return func() bool {
-		for _, monitor := range monitors {
+		t.Cleanup(func() {
 			if !strings.Contains(monitor.Log(), "Deleted") {
-				return false
+				t.Errorf("networkd did not remove the address of %s, so nothing was tested", node.Name)
 			}
-		}
-		return true
+		})
 	}
 }
 
