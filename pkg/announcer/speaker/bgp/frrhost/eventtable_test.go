@@ -193,12 +193,9 @@ func (c tableCell) startNode(node *host) config.Peer {
 	}
 	node.waitPeer(speaker, "tor", 1)
 	peer := want[0].Peer
-	node.eventually(func() error {
-		if x := session(speaker, "tor"); peer.BFD != nil && x.BFD != "up" {
-			return fmt.Errorf("BFD is %q", x.BFD)
-		}
-		return nil
-	})
+	if peer.BFD != nil {
+		node.waitBFD(speaker, "tor", "up")
+	}
 	return peer
 }
 

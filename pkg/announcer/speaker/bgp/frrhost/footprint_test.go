@@ -199,12 +199,9 @@ func (c footprintCase) run(t *testing.T, library string) {
 		} else {
 			l.node.waitPeer(p, w.Peer.Name, len(w.Routes))
 		}
-		l.node.eventually(func() error {
-			if x := session(p, w.Peer.Name); w.Peer.BFD != nil && x.BFD != "up" {
-				return fmt.Errorf("BFD is %q", x.BFD)
-			}
-			return nil
-		})
+		if w.Peer.BFD != nil {
+			l.node.waitBFD(p, w.Peer.Name, "up")
+		}
 	}
 	l.node.eventually(l.request)
 

@@ -20,12 +20,13 @@ func TestAdviceFitsTheStateOfASession(t *testing.T) {
 		ipv6IsHeld = `{"listens": true, "listeners": ["0.0.0.0"]}`
 		onTheHost  = `null`
 
-		neverUp     = `{"bgpState": "Active"}`
-		wasUp       = `{"bgpState": "Active", "connectionsEstablished": 1}`
-		idle        = `{"bgpState": "Idle"}`
-		idleBFDDown = `{"bgpState": "Idle", "peerBfdInfo": {"status": "Down"}}`
-		idleBFDUp   = `{"bgpState": "Idle", "connectionsEstablished": 1, "peerBfdInfo": {"status": "Up"}}`
-		badAS       = `{"bgpState": "Idle", "lastResetDueTo": "Reset", "lastNotificationReason": "OPEN Message Error/Bad Peer AS"}`
+		neverUp       = `{"bgpState": "Active"}`
+		wasUp         = `{"bgpState": "Active", "connectionsEstablished": 1}`
+		idle          = `{"bgpState": "Idle"}`
+		idleBFDDown   = `{"bgpState": "Idle", "peerBfdInfo": {"status": "Down"}}`
+		activeBFDDown = `{"bgpState": "Active", "peerBfdInfo": {"status": "Down"}}`
+		idleBFDUp     = `{"bgpState": "Idle", "connectionsEstablished": 1, "peerBfdInfo": {"status": "Up"}}`
+		badAS         = `{"bgpState": "Idle", "lastResetDueTo": "Reset", "lastNotificationReason": "OPEN Message Error/Bad Peer AS"}`
 
 		passive    = activePeer + ", passive: true"
 		withBFD    = activePeer + ", bfdProfile: fast"
@@ -52,6 +53,7 @@ func TestAdviceFitsTheStateOfASession(t *testing.T) {
 		"ActiveWithHeldPort":          {activePeer, "8.4.4", ipv4IsHeld, neverUp, ""},
 		"BFDDownWith10.3":             {withBFD, "10.3", closed, idleBFDDown, upgrade},
 		"BFDDownWith10.3.0OnTheHost":  {withBFD, "10.3.0", onTheHost, idleBFDDown, upgrade},
+		"ConnectingWithBFDDown":       {withBFD, "10.3", closed, activeBFDDown, setPassive},
 		"BFDDownWith10.3.1":           {withBFD, "10.3.1", closed, idleBFDDown, setPassive},
 		"BFDDownWithAnUnknownVersion": {withBFD, "", onTheHost, idleBFDDown, ""},
 		"BFDUpWith10.3":               {withBFD, "10.3", closed, idleBFDUp, ""},
@@ -102,13 +104,19 @@ func TestStatusOfAPassivePeerNamesThePortThatAnotherProgramHolds(t *testing.T) {
 	})
 }
 
-// The router has no BFD, and Debian 13 has FRR 10.3.0.
+// The router has no BFD, and Debian 13 has FRR 10.3.0. That release stays Idle only once bfdd has
+// reported the state Down, and a new neighbour may connect before that. So the test resets a session
+// whose BFD is already down.
 func TestStatusAdvisesAnUpgradeIfFRRWaitsForBFD(t *testing.T) {
 	t.Parallel()
 	node, router := nodeAndRouter(t, later)
 	wire.Need(t, filepath.Join(later, "bgpd"))
 	router.frr(routerWith(acceptsNode))
 	p := node.startPod(reloadScript, given)
+	p.configure(activePeer)
+	node.waitPeer(p, "tor", 1)
 	p.configure(activePeer + ", bfdProfile: fast")
+	node.waitBFD(p, "tor", "down")
+	router.vtysh("clear bgp 192.0.2.11")
 	p.waitStatus("tor", false, "upgrade to FRR 10.3.1")
 }

@@ -80,12 +80,7 @@ func replaceSidecar(t *testing.T, library string) {
 	some := routes("203.0.113.1/32")
 	s.Set([]plan.Peering{{Peer: external, Routes: some, Pause: time.Second}})
 	node.waitPeer(s, "tor", 1)
-	node.eventually(func() error {
-		if x := session(s, "tor"); x.BFD != "up" {
-			return fmt.Errorf("BFD is %q", x.BFD)
-		}
-		return nil
-	})
+	node.waitBFD(s, "tor", "up")
 
 	tor.vtysh("configure", "router bgp 64501", "no neighbor 192.0.2.11 bfd") // FRR 10 would wait for it
 	external.BFD, external.GracefulRestart = nil, 60*time.Second
@@ -134,6 +129,17 @@ func (h *host) waitPeer(s sessions, peer string, advertised int) {
 	h.eventually(func() error {
 		if x := session(s, peer); x.State != bgp.Established || len(x.Advertised) != advertised || x.Why != "" {
 			return fmt.Errorf("%s: %s %q, told %d of %d", peer, x.State, x.Why, len(x.Advertised), x.Wanted)
+		}
+		return nil
+	})
+}
+
+// waitBFD waits until the BFD session with peer has the given state.
+func (h *host) waitBFD(s sessions, peer, state string) {
+	h.t.Helper()
+	h.eventually(func() error {
+		if got := session(s, peer).BFD; got != state {
+			return fmt.Errorf("%s: BFD is %q, want %q", peer, got, state)
 		}
 		return nil
 	})
