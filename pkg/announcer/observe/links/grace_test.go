@@ -128,6 +128,7 @@ func TestUnpluggedInterfaceOfTheKernelIsRememberedUntilItIsSetDown(t *testing.T)
 	eventually(t, "the next hops", nextHops(all))
 
 	k.must(netlink.LinkSetDown(k.link("far0")))
+	k.shows("eth0", "down 192.0.2.0/24 default metric 0") // the Watcher can remember only an address that it has read
 	address, err := netlink.ParseAddr("192.0.2.11/24")
 	k.must(err)
 	k.must(netlink.AddrDel(k.link("eth0"), address))
