@@ -1,0 +1,4 @@
+package installed
+
+// firewallRemedies are the remedies for firewalls and forwarding.
+var firewallRemedies = []remedy{}
