@@ -93,6 +93,7 @@ func newCommand() *cobra.Command {
 			if err := o.check(); err != nil {
 				return err
 			}
+			surviveClosedLog()
 			o.Log = o.logger(cmd.ErrOrStderr())
 			return daemon.Serve(cmd.Context(), o.Options, o.endpoints())
 		},

@@ -143,6 +143,7 @@ func (o *controlPlaneOptions) run(cmd *cobra.Command, s controlplane.Settings) e
 		}
 		o.node = strings.ToLower(host) // as the kubelet does
 	}
+	surviveClosedLog()
 	log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
 	daemon.BridgeKlog(log)
 	log.Info("starting", "node", o.node, "addresses", o.Addresses, "version", version.String())

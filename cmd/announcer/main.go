@@ -34,6 +34,12 @@ func main() {
 	}
 }
 
+// surviveClosedLog keeps a daemon running when nothing reads its output any more. In a reboot,
+// containerd's shim exits together with the container, and the next log line would kill the daemon
+// before it has handed its IPs over. Commands that only print must not call it, because SIGPIPE ends
+// them quietly in a pipeline.
+func surviveClosedLog() { signal.Ignore(syscall.SIGPIPE) }
+
 // run executes the command given by args until it finishes or ctx is cancelled.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	cmd := newCommand()

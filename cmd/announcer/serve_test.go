@@ -71,6 +71,13 @@ type running struct {
 // start runs the announcer of n1, as a process, until the test ends.
 func start(t *testing.T, api string, args ...string) *running {
 	t.Helper()
+	return startWithOutput(t, &wire.Log{}, api, args...)
+}
+
+// startWithOutput is like start, but sends the announcer's log to output. The test can read the log
+// only if output is a *wire.Log.
+func startWithOutput(t *testing.T, output io.Writer, api string, args ...string) *running {
+	t.Helper()
 	file := filepath.Join(t.TempDir(), "config.yaml")
 	text := fmt.Sprintf("apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\npools: [{addresses: [192.0.2.0/24]}]\nmembership: {port: %s}\n", port(t))
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -81,13 +88,14 @@ func start(t *testing.T, api string, args ...string) *running {
 		t.Fatal(err)
 	}
 	metrics := port(t)
-	r := &running{public: "127.0.0.1:" + metrics, debug: "127.0.0.1:" + port(t), ended: make(chan error, 1), log: &wire.Log{}}
+	r := &running{public: "127.0.0.1:" + metrics, debug: "127.0.0.1:" + port(t), ended: make(chan error, 1)}
+	r.log, _ = output.(*wire.Log)
 	cmd := exec.Command(self, append([]string{
 		"--node-name", "n1", "--kubeconfig", fakeapi.Kubeconfig(t, api), "--cloud-config", file,
 		"--bind-address", "127.0.0.1", "--metrics-port", metrics, "--debug-address", r.debug,
 	}, args...)...)
 	cmd.Env = append(os.Environ(), asAnnouncer+"=1")
-	cmd.Stdout, cmd.Stderr = r.log, r.log
+	cmd.Stdout, cmd.Stderr = output, output
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +104,7 @@ func start(t *testing.T, api string, args ...string) *running {
 	t.Cleanup(func() {
 		_ = r.process.Kill() // it may have exited already
 		<-r.ended
-		if t.Failed() {
+		if t.Failed() && r.log != nil {
 			t.Log(r.log)
 		}
 	})

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -82,6 +84,9 @@ func newCommand(ctx context.Context) (*cobra.Command, error) {
 		if err := prepare(cmd, o, f); err != nil {
 			return err
 		}
+		// In a reboot, containerd's shim exits together with the container, so nothing reads the log.
+		// The next line would kill the controller before it has released its Lease.
+		signal.Ignore(syscall.SIGPIPE)
 		if err := runManager(cmd, args); err != nil || p == nil {
 			return err
 		}

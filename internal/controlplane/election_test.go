@@ -304,6 +304,23 @@ func replaceTheOwner(t testing.TB) {
 	l.hasNoAddress(c)
 }
 
+// In a reboot, the static pod gets SIGTERM while nothing reads its log. The owner runs the real
+// program, because the program decides what SIGPIPE does.
+func TestOwnerWithAClosedLogHandsOver(t *testing.T) {
+	wire.Need(t, "ip", "nft")
+	program := buildAnnouncer(t, "../..")
+	canary.Run(t, canary.Detection, func(t testing.TB) {
+		l, a, b, c := buildLAN(t)
+		a.program, a.stderr = program, wire.ClosedPipe(t)
+		l.boot()
+		l.losesNoRequest(a, []*wire.Host{l.client}, func() {
+			a.stop()
+			l.hasNoAddress(a)
+			l.agree(nil, b, c)
+		})
+	})
+}
+
 func TestCordonsWithoutASuccessorMoveNothing(t *testing.T) {
 	slow(t)
 	l, a, _, c := newLAN(t)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"log"
 	"log/slog"
 	"net/http/httptest"
@@ -91,6 +92,7 @@ type machine struct {
 	api     *httptest.Server
 	process *exec.Cmd
 	log     wire.Log
+	stderr  io.Writer // replaces log if it is set
 }
 
 func newLAN(t *testing.T) (l *lan, a, b, c *machine) {
@@ -235,7 +237,7 @@ func (m *machine) start() {
 		m.process = exec.Command(m.program, "control-plane", "run", "--node-name", m.Name, "--address", strings.Join(f.Addresses, ","),
 			"--port", fmt.Sprint(f.Port), "--kubeconfig", f.Kubeconfig, "--key-file", f.KeyFile)
 	}
-	m.process.Env, m.process.Stderr = []string{flagsVariable + "=" + string(flags), "GORACE=atexit_sleep_ms=0"}, &m.log
+	m.process.Env, m.process.Stderr = []string{flagsVariable + "=" + string(flags), "GORACE=atexit_sleep_ms=0"}, cmp.Or(m.stderr, io.Writer(&m.log))
 	spawn(m.Host, m.process)
 }
 

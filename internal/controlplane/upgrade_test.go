@@ -9,14 +9,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// earlierAnnouncer builds the announcer at the given commit, and returns the binary's path.
-func earlierAnnouncer(t *testing.T, commit string) string {
-	dir := history.Extract(t, commit)
-	build := exec.Command("env", "CGO_ENABLED=0", "go", "-C", dir, "build", "-trimpath", "./cmd/announcer")
+// buildAnnouncer builds the announcer in the source tree dir, and returns the binary's path.
+func buildAnnouncer(t *testing.T, dir string) string {
+	program := filepath.Join(t.TempDir(), "announcer")
+	build := exec.Command("env", "CGO_ENABLED=0", "go", "-C", dir, "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", program, "./cmd/announcer")
 	if output, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the announcer of %s: %v: %s", commit, err, output)
+		t.Fatalf("build the announcer in %s: %v: %s", dir, err, output)
 	}
-	return filepath.Join(dir, "announcer")
+	return program
 }
 
 func TestMachinesAreUpgradedAndRolledBackOneAtATime(t *testing.T) {
@@ -27,7 +27,7 @@ func TestMachinesAreUpgradedAndRolledBackOneAtATime(t *testing.T) {
 		"v0.5.0": "3bac5e75", "v0.6.0": "b13b59ff", "v0.7.0": "6e713a0c", "v0.8.0": "f05ac6a8",
 		"v0.9.0": "57e3a6da", "v0.10.0": "9fa8afce", "v0.11.0": "9ceb2dba",
 	} {
-		t.Run(version, func(t *testing.T) { upgradeAndRollBack(t, earlierAnnouncer(t, commit)) })
+		t.Run(version, func(t *testing.T) { upgradeAndRollBack(t, buildAnnouncer(t, history.Extract(t, commit))) })
 	}
 }
 
