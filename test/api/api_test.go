@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	previousRelease = "9ceb2dba" // v0.11.0
+	previousRelease = "d2d99a96" // v0.12.0
 	root            = "../.."
 )
 

@@ -11,17 +11,18 @@ import (
 // Commits of earlier releases that users may still run. During an upgrade their announcers run
 // beside the current release, which also reads their stored data.
 const (
-	WithoutStandIns        = "d19053ba5df78e9bca32c0bfcec58b775d2aaecf" // before v0.1.0
-	WithDatapath           = "0ee86b421af6c63a37184e089c1b990aeeaddd7a" // v0.2.0
-	WithoutSubnets         = "a00524aefff8c4b85ea9544add53a5b3471abe65" // v0.3.0
-	WithoutForwardingCheck = "21e9b0f3a31a49d70005de8da10cda122f336daf" // v0.4.0
-	WithoutTrafficCounters = "3bac5e75f82f0e17e4531f1467782893d7f03ef9" // v0.5.0
-	WithoutSYNRetries      = "b13b59ff4c3b901b39baf3dbbf5883b37d2afbb0" // v0.6.0
-	WithoutLoopbackReport  = "6e713a0cd24a62e2182d9ae5e405bcb799c3693e" // v0.7.0
-	WithoutReservedPorts   = "f05ac6a837c8e7a00c400cbd875fb9cb32a25c07" // v0.8.0
-	WithoutChurnLimit      = "57e3a6dac867d1f5c79b4c01c0a720b10e64028c" // v0.9.0
-	WithListeningSidecar   = "9fa8afced35ea7735fb9c8de6ca08bd145722cc4" // v0.10.0
-	PreviousRelease        = "9ceb2dbae5d81b7b371028775d64d7b001f4d88d" // v0.11.0
+	WithoutStandIns            = "d19053ba5df78e9bca32c0bfcec58b775d2aaecf" // before v0.1.0
+	WithDatapath               = "0ee86b421af6c63a37184e089c1b990aeeaddd7a" // v0.2.0
+	WithoutSubnets             = "a00524aefff8c4b85ea9544add53a5b3471abe65" // v0.3.0
+	WithoutForwardingCheck     = "21e9b0f3a31a49d70005de8da10cda122f336daf" // v0.4.0
+	WithoutTrafficCounters     = "3bac5e75f82f0e17e4531f1467782893d7f03ef9" // v0.5.0
+	WithoutSYNRetries          = "b13b59ff4c3b901b39baf3dbbf5883b37d2afbb0" // v0.6.0
+	WithoutLoopbackReport      = "6e713a0cd24a62e2182d9ae5e405bcb799c3693e" // v0.7.0
+	WithoutReservedPorts       = "f05ac6a837c8e7a00c400cbd875fb9cb32a25c07" // v0.8.0
+	WithoutChurnLimit          = "57e3a6dac867d1f5c79b4c01c0a720b10e64028c" // v0.9.0
+	WithListeningSidecar       = "9fa8afced35ea7735fb9c8de6ca08bd145722cc4" // v0.10.0
+	WithoutRememberedAddresses = "9ceb2dbae5d81b7b371028775d64d7b001f4d88d" // v0.11.0
+	PreviousRelease            = "d2d99a96c57df0a4c86211116982397f9cf4c8a3" // v0.12.0
 )
 
 // FormerRelease returns a cached directory with the source of an earlier commit, and its compiled

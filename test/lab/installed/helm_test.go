@@ -74,7 +74,7 @@ func (c *cluster) wantRemoved(t *testing.T) {
 }
 
 // earlier is the version of lab.PreviousRelease, to which the manual's example goes back.
-const earlier = "v0.11.0"
+const earlier = "v0.12.0"
 
 // newerConfiguration has a key that the earlier version does not know.
 const newerConfiguration = quickConfiguration + "datapath: {keyOfALaterRelease: true}\n"
