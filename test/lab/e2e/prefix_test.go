@@ -44,6 +44,29 @@ func TestPoolFollowsARouterThatDeprecatesItsPrefix(t *testing.T) {
 	s.plugin.says([]string{"explain", secondPrefix + "180"}, "global, with host parts ::100-::1ff in "+secondPrefix+"/64")
 }
 
+// Each node had a second interface in the LAN. It was unplugged, and lost its addresses as it does
+// under systemd-networkd.
+func TestPoolFollowsThePrefixBesideUnpluggedInterfaces(t *testing.T) {
+	if !soak() {
+		t.Skip("repeats a quicker test: make soak runs it")
+	}
+	atRest(t)
+	for i, node := range names() {
+		ipOn(t, node, "link add eth7 up type veth peer name far7", "link set far7 up",
+			fmt.Sprintf("address add 198.51.100.%d/24 dev eth7 noprefixroute", 51+i),
+			fmt.Sprintf("address add %s%d/64 dev eth7 noprefixroute nodad", firstPrefix, 51+i))
+		t.Cleanup(func() { ipOn(t, node, "link del eth7") })
+	}
+	time.Sleep(2 * time.Second) // an announcer can remember only the addresses that it has read
+	for _, node := range names() {
+		ipOn(t, node, "link set far7 down", "address flush dev eth7")
+	}
+	s := newSite(t, "unplugged", func(s *site) { s.advertise(firstPrefix, "DeprecatePrefix on;") })
+	must(t, s.router.Stop(bounded(t)))
+	s.advertise(secondPrefix, "")
+	s.follows(patience)
+}
+
 func TestPoolFollowsARouterThatOnlyAdvertisesANewPrefix(t *testing.T) {
 	if !soak() {
 		t.Skip("waits for a preferred lifetime: make soak runs it")

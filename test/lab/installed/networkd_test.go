@@ -17,10 +17,17 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
+// hostPartConfiguration has the addresses of configuration, in the subnet that the nodes have on link.
+// The Services keep their addresses only if the pool stays in that subnet.
+func hostPartConfiguration(link string) string {
+	return strings.Replace(configuration, "addresses: [198.51.100.100-198.51.100.159]",
+		"{hostParts: [0.0.0.100-0.0.0.159], subnet: {interface: "+link+"}}", 1)
+}
+
 // systemd-networkd removes a link's addresses with its carrier. Kubernetes uses the first link, and
 // the Services are on the second. Each link has its own switch.
 func TestNetworkdWithTwoLinks(t *testing.T) {
-	s := newShop(t, lab.Options{Nodes: 2, SecondLink: true}, product.Options{Config: secondLinkConfiguration})
+	s := newShop(t, lab.Options{Nodes: 2, SecondLink: true}, product.Options{Config: hostPartConfiguration(lab.SecondLink)})
 	s.startNetworkd(t)
 	t.Run("SwitchOfTheServicesReboots", func(t *testing.T) {
 		s.wantRemovals(t, lab.SecondLink)
@@ -42,7 +49,7 @@ func TestNetworkdWithOneLink(t *testing.T) {
 		t.Skip("needs two clusters of its own: set CCM_SOAK=1")
 	}
 	t.Run("Default", func(t *testing.T) {
-		s := newShop(t, lab.Options{}, product.Options{Config: configuration})
+		s := newShop(t, lab.Options{}, product.Options{Config: hostPartConfiguration(lab.FirstLink)})
 		s.startNetworkd(t)
 		s.waitWhole(t)
 		endConnections := s.keepOpen(t, s.ofCluster)

@@ -18,6 +18,7 @@ func (h *History) Update(latest Dump, dropped map[int]bool, now time.Time) (*Tab
 	}
 	extended, graceEnds := h.grace.extend(latest, dropped, now)
 	table := extended.table()
+	table.Subnets = reportedSubnets(table.Links, latest, extended)
 	h.grace.markLapsed(table, now)
 	holdDownEnds := h.carriers.applyHoldDown(table, dropped, now)
 	return table, earliest(graceEnds, holdDownEnds)

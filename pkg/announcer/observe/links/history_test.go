@@ -41,7 +41,8 @@ func newFakeHost(t *testing.T, interfaces string) *fakeHost {
 
 // has replaces the kernel's state. Semicolons separate the interfaces, and each is a name with these
 // words: "unplugged", "disabled", "flapped" for a carrier loss that only a notification shows, an
-// address with its prefix length, "via=IP" for a default route, and "route=PREFIX" for an on-link route.
+// address with its prefix length, "deprecated=" before such an address, "via=IP" for a default route,
+// and "route=PREFIX" for an on-link route.
 func (h *fakeHost) has(interfaces string) {
 	h.dump = Dump{}
 	dropped := map[int]bool{}
@@ -76,6 +77,9 @@ func (h *fakeHost) configure(index int, word string) {
 	case "route":
 		family := familyOf(netip.MustParsePrefix(value).Addr())
 		h.dump.Routes = append(h.dump.Routes, netlink.Route{LinkIndex: index, Family: family, Dst: ipNet(value)})
+	case "deprecated":
+		h.configure(index, value)
+		h.dump.Addresses[len(h.dump.Addresses)-1].Flags = unix.IFA_F_DEPRECATED
 	default:
 		h.dump.Addresses = append(h.dump.Addresses, netlink.Addr{LinkIndex: index, IPNet: netipx.PrefixIPNet(netip.MustParsePrefix(word))})
 	}
@@ -141,9 +145,11 @@ const (
 	remembered = "eth0 192.0.2.11 via=192.0.2.1"
 )
 
-func TestHistoryGivesTheSameTablesWhetherOrNotTheHostRemovesAddresses(t *testing.T) {
+func TestHistoryGivesTheElectionTheSameTablesWhetherOrNotTheHostRemovesAddresses(t *testing.T) {
 	const v4, v6 = " 192.0.2.12/24 198.51.100.11/24 via=192.0.2.1", " 2001:db8::11/128 route=2001:db8::/64"
-	allButLapsed := cmp.Options{cmpopts.IgnoreFields(Link{}, "Lapsed"), cmp.Exporter(func(reflect.Type) bool { return true })}
+	electionInputs := cmp.Options{
+		cmpopts.IgnoreFields(Link{}, "Lapsed"), cmpopts.IgnoreFields(Table{}, "Subnets"), cmp.Exporter(func(reflect.Type) bool { return true }),
+	}
 	type step struct {
 		words string // the state of eth0 on a host that removes addresses
 		lasts time.Duration
@@ -167,7 +173,7 @@ func TestHistoryGivesTheSameTablesWhetherOrNotTheHostRemovesAddresses(t *testing
 				for _, d := range []time.Duration{0, s.lasts} {
 					removes.wait(d)
 					keeps.wait(d)
-					if diff := cmp.Diff(keeps.table, removes.table, compareNet, allButLapsed); diff != "" {
+					if diff := cmp.Diff(keeps.table, removes.table, compareNet, electionInputs); diff != "" {
 						t.Fatalf("%s after %q:\n%s", d, s.words, diff)
 					}
 				}

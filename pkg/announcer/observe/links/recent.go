@@ -67,6 +67,16 @@ func (r *recent[T]) expiry() time.Time {
 
 // lifetime is the state that decides how long an item outlives its removal. It also follows the
 // carrier while the item exists, because the removal may be read after the carrier has returned.
+//
+//	The interface                                 A removed item is remembered
+//	is set down or deleted                        not at all
+//	keeps its carrier                             for Grace
+//	has no carrier                                until the carrier returns (1, 2)
+//	has regained its carrier                      for graceAfterCarrier (1)
+//	  and has a new subnet in the item's family   for at most Grace more (1)
+//
+//	(1) Not at all if another interface has taken over: see replaced and moved in linkState.
+//	(2) Such an address is not reported to the controller: see reportedSubnets.
 type lifetime struct {
 	removed time.Time // zero while the item exists in the kernel
 

@@ -7,19 +7,35 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/subnet"
 )
 
-// subnets returns an interface's subnets, derived from its IPs and on-link routes. They are used by
-// pools that specify only the host part of their addresses.
-func (r Dump) subnets(l Link) []subnet.Subnet {
+// reportedSubnets returns the subnets from which the controller chooses, for pools that specify only
+// the host part of their addresses. extended is the dump latest plus the remembered items.
+//
+// An unplugged interface contributes only the addresses that the kernel still has. No router can
+// deprecate a remembered address, so it would keep a pool in a former IPv6 prefix for ever.
+func reportedSubnets(links []Link, latest, extended Dump) []subnet.Subnet {
+	var out []subnet.Subnet
+	for _, l := range links {
+		addresses := extended.Addresses
+		if !l.HasCarrier() {
+			addresses = latest.Addresses
+		}
+		out = append(out, l.subnets(addresses, extended.Routes)...)
+	}
+	return out
+}
+
+// subnets returns l's subnets, derived from its share of the node's addresses and on-link routes.
+func (l Link) subnets(addresses []netlink.Addr, routes []netlink.Route) []subnet.Subnet {
 	if len(l.Addresses) == 0 {
 		return nil
 	}
 	i := subnet.Interface{Name: l.Name, Virtual: l.Virtual}
-	for _, a := range r.Addresses {
+	for _, a := range addresses {
 		if prefix, ok := l.ownAddress(a); ok {
 			i.Addresses = append(i.Addresses, subnet.Address{Prefix: prefix, Deprecated: a.Flags&unix.IFA_F_DEPRECATED != 0})
 		}
 	}
-	for _, route := range r.Routes {
+	for _, route := range routes {
 		prefix, ok := toPrefix(route.Dst)
 		if ok && prefix.Bits() > 0 && isOnLink(route, l.Index) {
 			i.OnLink = append(i.OnLink, prefix)

@@ -33,7 +33,7 @@ type Table struct {
 	Links    []Link // sorted by name
 	LeftOut  map[string]Cause
 	NextHops []netip.Addr    // gateways of this node's routes, sorted; see nextHopsOf
-	Subnets  []subnet.Subnet // subnets of Links, in the same order
+	Subnets  []subnet.Subnet // subnets of Links, in the same order; see reportedSubnets
 
 	// Default4 and Default6 are true if the main routing table has a default route in that family,
 	// even through an interface in LeftOut.
@@ -121,7 +121,7 @@ func readLinks() (r Dump, err error) {
 	return r, nil
 }
 
-// table converts the netlink dump into a Table, including its next hops and subnets.
+// table converts the netlink dump into a Table, including its next hops but not its subnets.
 func (r Dump) table() *Table {
 	t := newTable(r)
 	for _, hop := range r.NextHops {
@@ -129,9 +129,6 @@ func (r Dump) table() *Table {
 	}
 	slices.SortFunc(t.NextHops, netip.Addr.Compare)
 	t.NextHops = slices.Compact(t.NextHops)
-	for _, l := range t.Links {
-		t.Subnets = append(t.Subnets, r.subnets(l)...)
-	}
 	t.Default4 = r.hasDefaultRoute(netlink.FAMILY_V4)
 	t.Default6 = r.hasDefaultRoute(netlink.FAMILY_V6)
 	return t
