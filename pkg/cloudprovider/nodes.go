@@ -34,8 +34,11 @@ func nodeController(_ app.ControllerInitContext, c *appconfig.CompletedConfig, c
 		}
 		nodes := &resyncInformer{NodeInformer: c.SharedInformers.Core().V1().Nodes()}
 		p.instances.OnChange(nodes.resync)
-		client := p.instances.NodeControllerClient(c.ClientBuilder.ClientOrDie(component))
-		n, err := node.NewCloudNodeController(nodes, client, cloud,
+		client := c.ClientBuilder.ClientOrDie(component)
+		if err := p.instances.FollowNodeIPs(ctx, client); err != nil {
+			return nil, false, err
+		}
+		n, err := node.NewCloudNodeController(nodes, p.instances.NodeControllerClient(client), cloud,
 			c.ComponentConfig.NodeStatusUpdateFrequency.Duration,
 			c.ComponentConfig.NodeController.ConcurrentNodeSyncs,
 			c.ComponentConfig.NodeController.ConcurrentNodeStatusUpdates)

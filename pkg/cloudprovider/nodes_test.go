@@ -74,6 +74,9 @@ func (c *nodeCluster) start(shared informers.SharedInformerFactory) {
 	}
 	nodes := &resyncInformer{NodeInformer: shared.Core().V1().Nodes()}
 	c.instances.OnChange(nodes.resync)
+	if err := c.instances.FollowNodeIPs(c.ctx, c.client); err != nil {
+		c.t.Fatal(err)
+	}
 	initializer, err := node.NewCloudNodeController(nodes, c.instances.NodeControllerClient(c.client), c, 5*time.Minute, 1, 1)
 	if err != nil {
 		c.t.Fatal(err)
@@ -303,25 +306,6 @@ func TestKubeletWithoutCloudProviderKeepsItsAddresses(t *testing.T) {
 			t.Errorf("another address is not tried: %s", got)
 		}
 	}, joined("n1", "198.51.100.11"))
-}
-
-func TestSecondStackIsAddedLater(t *testing.T) {
-	inBubble(t, func(t *testing.T, c *nodeCluster) {
-		c.configure("")
-		n := c.get("n1")
-		n.Annotations["alpha.kubernetes.io/provided-node-ip"] = "198.51.100.11,2001:db8:51::11"
-		if _, err := c.client.CoreV1().Nodes().Update(c.ctx, n, metav1.UpdateOptions{}); err != nil {
-			t.Fatal(err)
-		}
-		c.settle(6 * time.Minute)
-		var got []string
-		for _, a := range c.get("n1").Status.Addresses {
-			got = append(got, a.Address)
-		}
-		if !slices.Equal(got, []string{"198.51.100.11", "2001:db8:51::11", "n1"}) {
-			t.Errorf("addresses are %v", got)
-		}
-	}, registered("n1", "198.51.100.11"))
 }
 
 func TestLabelsFollowTheConfiguration(t *testing.T) {

@@ -50,6 +50,11 @@ func (p addressPatcher) Patch(ctx context.Context, name string, patchType types.
 	if len(subresources) != 1 || subresources[0] != "status" {
 		return p.NodeInterface.Patch(ctx, name, patchType, data, options, subresources...)
 	}
+	return p.refresh(ctx, name, options)
+}
+
+// refresh corrects the named Node's addresses if necessary, and retries after a conflict.
+func (p addressPatcher) refresh(ctx context.Context, name string, options metav1.PatchOptions) (*v1.Node, error) {
 	var node *v1.Node
 	err := retry.RetryOnConflict(cloudnode.UpdateNodeSpecBackoff, func() (err error) {
 		node, err = p.updateAddresses(ctx, name, options)

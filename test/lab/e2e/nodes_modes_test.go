@@ -146,8 +146,7 @@ func TestNodeWithoutTheTaintIsBroughtUnderManagement(t *testing.T) {
 	}
 }
 
-// A kubelet that gets a second --node-ip later has a Node with both addresses:
-// at the latest five minutes later, and at once when a CCM starts.
+// The Node of a kubelet that gets a second --node-ip has both addresses within 15 s.
 func TestSecondStackIsAddedLater(t *testing.T) {
 	atRest(t)
 	join(t, "joined", "198.51.100.77")
@@ -157,9 +156,8 @@ func TestSecondStackIsAddedLater(t *testing.T) {
 	patch := `{"metadata":{"annotations":{"alpha.kubernetes.io/provided-node-ip":"198.51.100.77,2001:db8:51::77"}}}`
 	_, err := nodes.Patch(bounded(t), "joined", types.MergePatchType, []byte(patch), metav1.PatchOptions{})
 	must(t, err)
-	restartCCMs(t, 2)
 	want := []string{"198.51.100.77", "2001:db8:51::77"}
-	eventually(t, "both addresses", func(context.Context) error {
+	eventuallyWithin(t, 15*time.Second, "both addresses", func(context.Context) error {
 		var got []string
 		for _, a := range node(t, "joined").Status.Addresses {
 			if a.Type == corev1.NodeInternalIP {
