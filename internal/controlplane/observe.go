@@ -206,7 +206,7 @@ func (l *loop) reachByLink(f *passState, e *endpoint) owner.Reach {
 	cutOff := e.cutoff.Step(f.now, l.self, l.view, func() bool { return local.HasClients(e.address, activeClientPeriod) })
 	switch {
 	case cutOff:
-		f.problem("%s is cut off from the network of %s: check its switch port and VLAN", links[0].Name, e.address)
+		f.problem("%s is cut off from the network of %s: check its switch port and VLAN, and that all hosts have the same --address", links[0].Name, e.address)
 		return owner.NoReach
 	case inSubnet && (links[0].Up || l.self.Term > 0): // an interface that just came back may flap
 		return owner.Direct

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -16,8 +17,9 @@ import (
 // of its Seen contains the IP and its owner.
 const ControlPlaneCheck = "control-plane"
 
-// controlPlane checks the static pods that announce the API server's virtual IP: they must agree on
-// one owner, and no pool may offer the IP to Services. It returns nil if there are no such pods.
+// controlPlane checks the static pods that announce the API server's virtual IP: they must have the
+// same addresses and agree on one owner, and no pool may offer the IP to Services. It returns nil if
+// there are no such pods.
 func controlPlane(obs observed.State) []finding.Finding {
 	p := obs.ControlPlane
 	if len(p.Addresses) == 0 {
@@ -50,10 +52,25 @@ func controlPlane(obs observed.State) []finding.Finding {
 	case len(owners) == 0 || len(problems) > 0:
 		c.Verdict, c.Do = finding.Warn, "kubectl -n kube-system logs control-plane-address-NODE"
 	}
+	if groups := addressGroups(p.ByNode); len(groups) > 1 {
+		problems = slices.Insert(problems, 0, "the hosts have different addresses: "+strings.Join(groups.Sentences("%[2]s on %[1]s"), "; "))
+		if c.Verdict != finding.Fail {
+			c.Verdict, c.Do = finding.Warn, "give the static pod the same --address on every control-plane host"
+		}
+	}
 	if len(p.Exposed) > 0 {
 		problems = append(problems, "a Service can get "+finding.AddressList(p.Exposed)+" from a pool")
 		c.Verdict, c.Do = finding.Fail, "add "+finding.AddressList(p.Exposed)+" to nodes.excludeAddresses"
 	}
 	c.Seen = strings.Join(append([]string{finding.AddressList(p.Addresses) + ": " + where}, problems...), "\n")
 	return []finding.Finding{c}
+}
+
+// addressGroups groups the nodes in byNode by their addresses.
+func addressGroups(byNode map[string][]netip.Addr) finding.NodesByText {
+	groups := finding.NodesByText{}
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		groups.Add(finding.AddressList(byNode[node]), node)
+	}
+	return groups
 }

@@ -142,7 +142,9 @@ func (rd reading) controlPlane(ctx context.Context) {
 		return
 	}
 	reports := map[string]model.Known[report.Report]{}
-	rd.m.ControlPlane = model.ControlPlane{Addresses: found.Addresses, Exposed: found.Exposed(rd.m.Accepted.Value.Config), Reports: reports}
+	rd.m.ControlPlane = model.ControlPlane{
+		Addresses: found.Addresses, ByNode: found.ByNode, Exposed: found.Exposed(rd.m.Accepted.Value.Config), Reports: reports,
+	}
 	pods, err := rd.cluster.OnPods(found.Pods, report.Namespace, report.Port)
 	if err != nil {
 		return // cannot happen: rd.client was built from the same configuration

@@ -18,7 +18,8 @@ import (
 // ControlPlane describes the static pods that announce the API server's virtual IP.
 type ControlPlane struct {
 	Pods      []v1.Pod
-	Addresses []netip.Addr // sorted
+	Addresses []netip.Addr            // sorted
+	ByNode    map[string][]netip.Addr // the Addresses of each node's pod; sorted
 }
 
 // FindControlPlane returns the static pods that announce the API server's virtual IPs, and those
@@ -29,14 +30,21 @@ func FindControlPlane(ctx context.Context, client kubeclient.Client) ControlPlan
 	if err != nil {
 		return ControlPlane{}
 	}
-	var addresses []netip.Addr
+	found := ControlPlane{Pods: list.Items, ByNode: map[string][]netip.Addr{}}
 	for _, pod := range list.Items {
+		node := pod.Spec.NodeName
 		for _, c := range pod.Spec.Containers {
-			addresses = append(addresses, report.Addresses(c.Args)...)
+			if addresses := report.Addresses(c.Args); len(addresses) > 0 {
+				found.ByNode[node] = sortedUnion(found.ByNode[node], addresses)
+				found.Addresses = sortedUnion(found.Addresses, addresses)
+			}
 		}
 	}
-	slices.SortFunc(addresses, netip.Addr.Compare)
-	return ControlPlane{Pods: list.Items, Addresses: slices.Compact(addresses)}
+	return found
+}
+
+func sortedUnion(a, b []netip.Addr) []netip.Addr {
+	return slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(a, b)), netip.Addr.Compare))
 }
 
 // Exposed returns the control plane's IPs that c could allocate to a Service, because they are in a

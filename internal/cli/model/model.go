@@ -221,6 +221,7 @@ type ControlPlane struct {
 	Addresses []netip.Addr                    // empty if no such pod was found
 	Exposed   []netip.Addr                    // the Addresses that are in a pool, and not excluded
 	Reports   map[string]Known[report.Report] // of the pods, by node
+	ByNode    map[string][]netip.Addr         // the Addresses in the arguments of each node's pod; sorted
 }
 
 // Probe contains the results of probing one Service IP as a client would, and of probing its pods
