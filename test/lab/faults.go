@@ -270,7 +270,7 @@ func (l *Lab) program(node, name string) (processID, error) {
 		return processID{}, err
 	}
 	for _, p := range inside {
-		if comm, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID)); string(comm) == name+"\n" {
+		if p.isNamed(name) {
 			return p, nil
 		}
 	}

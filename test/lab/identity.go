@@ -40,6 +40,13 @@ func (id processID) alive() bool {
 	return fields[statStarted] == strconv.FormatUint(id.Started, 10) && fields[statState] != "Z" && fields[statState] != "X"
 }
 
+// isNamed reports whether the process runs a program with this name. The kernel keeps only the first
+// 15 characters of a name.
+func (id processID) isNamed(name string) bool {
+	comm, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", id.PID)) // it may have exited
+	return string(comm) == name+"\n"
+}
+
 // signal sends sig to exactly this process. It opens a pidfd before checking the start time, so the
 // PID cannot be reused in between.
 func (id processID) signal(sig syscall.Signal) error {

@@ -1,11 +1,13 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -33,32 +35,65 @@ func (l *Lab) KillNode(ctx context.Context, node string) error {
 }
 
 // ShutDownNode shuts a node down as systemd does if the kubelet has no shutdownGracePeriod. The
-// kubelet exits, then containerd, and then all containers get SIGTERM. The API server is not
-// notified. The kernel keeps responding and forwarding for powerFor. ShutDownNode returns after the
-// power-off, with the time of the SIGTERM.
+// kubelet and containerd exit. Then containerd's shims exit, so that nothing reads the containers'
+// logs, and all containers get SIGTERM. The API server is not notified. The kernel keeps responding
+// and forwarding for powerFor. ShutDownNode returns after the power-off, with the time of the
+// SIGTERM.
 func (l *Lab) ShutDownNode(ctx context.Context, node string, powerFor time.Duration) (terminated time.Time, err error) {
-	if _, err := l.node(node); err != nil {
-		return terminated, err
+	return l.shutDown(ctx, node, powerFor, false)
+}
+
+// ShutDownNetworkFirst is like ShutDownNode, but removes the node's addresses and sets its links down
+// before the SIGTERM. ifupdown does that, as does systemd-networkd with DHCP. It returns the time at
+// which the network stopped.
+func (l *Lab) ShutDownNetworkFirst(ctx context.Context, node string, powerFor time.Duration) (disconnected time.Time, err error) {
+	return l.shutDown(ctx, node, powerFor, true)
+}
+
+// shutDown returns after the power-off, with the time of the first step that affects clients.
+func (l *Lab) shutDown(ctx context.Context, node string, powerFor time.Duration, networkFirst bool) (affected time.Time, err error) {
+	h, err := l.node(node)
+	if err != nil {
+		return affected, err
 	}
 	if !l.isOn(node) {
-		return terminated, fmt.Errorf("%s is off already", node)
+		return affected, fmt.Errorf("%s is off already", node)
 	}
-	err = l.stopPrograms(ctx, node)
-	terminated = time.Now()
+	affected, err = l.stopPrograms(ctx, h, networkFirst)
 	if err == nil {
 		err = sleep(ctx, powerFor)
 	}
 	// Whatever went wrong, the node does not stay half off.
 	if err := errors.Join(err, l.KillNode(context.WithoutCancel(ctx), node)); err != nil {
-		return terminated, fmt.Errorf("shut %s down: %w", node, err)
+		return affected, fmt.Errorf("shut %s down: %w", node, err)
 	}
-	return terminated, nil
+	return affected, nil
 }
 
-// stopPrograms stops a node's kubelet and containerd, and sends SIGTERM to its containers.
-func (l *Lab) stopPrograms(ctx context.Context, node string) error {
+// stopPrograms does the steps of a shutdown up to the containers' SIGTERM. It returns the time of the
+// first step that affects clients.
+func (l *Lab) stopPrograms(ctx context.Context, h Host, networkFirst bool) (affected time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, killTimeout)
 	defer cancel()
+	if err := l.stopDaemons(ctx, h.Name); err != nil {
+		return affected, err
+	}
+	if networkFirst {
+		affected = time.Now()
+		if err := l.stopNetwork(ctx, h); err != nil {
+			return affected, err
+		}
+	}
+	if err := l.killShims(h.Name); err != nil {
+		return affected, err
+	}
+	containers, err := l.containers(h.Name)
+	err = errors.Join(err, signalAll(containers, syscall.SIGTERM))
+	return cmp.Or(affected, time.Now()), err
+}
+
+// stopDaemons stops a node's kubelet and containerd. The containers keep running.
+func (l *Lab) stopDaemons(ctx context.Context, node string) error {
 	containerd, err := exec.LookPath("containerd")
 	if err != nil {
 		return err
@@ -79,8 +114,39 @@ func (l *Lab) stopPrograms(ctx context.Context, node string) error {
 			return err
 		}
 	}
-	containers, err := l.containers(node)
-	return errors.Join(err, signalAll(containers, syscall.SIGTERM))
+	return nil
+}
+
+// stopNetwork removes the addresses of a node's links, and sets the links down.
+func (l *Lab) stopNetwork(ctx context.Context, h Host) error {
+	var commands []string
+	for _, k := range l.links(h) {
+		commands = append(commands, "address flush dev "+k.device, "link set "+k.device+" down")
+	}
+	return ip(ctx, h.Namespace, commands)
+}
+
+// killShims kills containerd's shims on a node, and waits until they have exited.
+func (l *Lab) killShims(node string) error {
+	shims, err := l.shims(node)
+	if err != nil {
+		return err
+	}
+	for _, id := range shims {
+		if err := (&Process{Host: node, Name: shimProgram, processID: id}).Kill(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// shimProgram is the name of containerd's shims, as the kernel truncates it.
+const shimProgram = "containerd-shim"
+
+// shims returns the processes that read the logs of a node's containers.
+func (l *Lab) shims(node string) ([]processID, error) {
+	inside, err := processesIn(l.namespace(node))
+	return slices.DeleteFunc(inside, func(p processID) bool { return !p.isNamed(shimProgram) }), err
 }
 
 // containers returns the processes in a node's containers. It includes processes from Start,

@@ -121,6 +121,10 @@ func testShutDown(t *testing.T, l *Lab, pod Pod) {
 	node := pod.Node
 	mine, err := l.Start(node, "mine", []string{"sleep", "1000"}, nil)
 	expect.Must(t, err)
+	shims, err := l.shims(node)
+	if err != nil || len(shims) == 0 {
+		t.Fatalf("the node has no shims: %v", err)
+	}
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	ended := make(chan error, 1)
@@ -128,6 +132,9 @@ func testShutDown(t *testing.T, l *Lab, pod Pod) {
 
 	if err := mine.Wait(expect.Bounded(t)); !strings.Contains(fmt.Sprint(err), "terminated") {
 		t.Fatalf("a program on the node ends with %v, want SIGTERM", err)
+	}
+	if slices.ContainsFunc(shims, processID.alive) {
+		t.Error("a shim has outlived the SIGTERM")
 	}
 	wait(t, "the end of all containers", func() bool {
 		left, err := l.containers(node)

@@ -142,19 +142,22 @@ func (c *cluster) countFailedRequests(t *testing.T, node string, web, local serv
 		broken = append(broken, promises.SlowestFailover.Check(reply.Time.Sub(fault)))
 	}
 
-	over := fault.Add(promises.DeadNodeOutage.Bound())
-	time.Sleep(time.Until(over.Add(10 * time.Second))) // so long that without marks both counts would be too high
+	time.Sleep(time.Until(fault.Add(promises.DeadNodeOutage.Bound() + 10*time.Second))) // so long that without marks both counts would be too high
 	if promises.Soak() {
 		expect.Must(t, c.WaitNode(expect.Bounded(t), node, false))
 	}
 	for policy, requests := range map[string]*observe.Series{"Cluster": toWeb, "Local": toLocal} {
 		attempts := requests.Stop()
-		late := slices.DeleteFunc(attempts.Failed(), func(a observe.Attempt) bool { return a.Begin.Before(over) })
-		outage := attempts.Outage(fault)
-		t.Logf("policy %s: %s", policy, outage)
-		broken = append(broken, promises.DeadNodeRequests.Check(outage.Failed), promises.DeadNodeStragglers.Check(len(late)))
+		t.Logf("policy %s: %s", policy, attempts.Outage(fault))
+		broken = append(broken, checkDeadNodeRequests(attempts, fault))
 	}
 	return errors.Join(broken...)
+}
+
+// checkDeadNodeRequests returns an error if more requests have failed since a node's death than promised.
+func checkDeadNodeRequests(requests observe.Attempts, fault time.Time) error {
+	late := begunAfter(requests.Failed(), fault.Add(promises.DeadNodeOutage.Bound()))
+	return errors.Join(promises.DeadNodeRequests.Check(requests.Outage(fault).Failed), promises.DeadNodeStragglers.Check(len(late)))
 }
 
 func (c *cluster) powerOn(t *testing.T, node string) {

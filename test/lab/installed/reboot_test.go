@@ -1,0 +1,145 @@
+package installed
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/ecmp"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+)
+
+// A shutdown is one of the two orders in which systemd stops a host. It is a method of lab.Lab.
+type shutdown func(ctx context.Context, node string, powerFor time.Duration) (time.Time, error)
+
+// A rebootCluster has a DaemonSet behind a Service of each traffic policy.
+type rebootCluster struct {
+	*cluster
+	web, local service
+}
+
+func newRebootCluster(t *testing.T, c *cluster, configuration string) rebootCluster {
+	c.deploy(t, product.Options{Config: configuration})
+	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
+	c.waitReady(t)
+	c.waitSpread(t)
+	return rebootCluster{c, c.expose(t, "web"), c.exposeLocal(t)}
+}
+
+// The owner of an IP reboots. In both orders, it must cost no more than a dead node.
+func TestRebootWithoutADrainInLayer2Mode(t *testing.T) {
+	c := newRebootCluster(t, newCluster(t, lab.Options{Nodes: 4, DefaultTimers: true}), quickConfiguration)
+	reboot := func(t *testing.T, shutDown shutdown) {
+		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error {
+			node := c.web.owner(t)
+			defer c.boot(t, node, c.exposeOnlyOn(t, node))
+			return c.layer2Outage(t, node, shutDown)
+		}))
+	}
+	step(t, "NetworkLast", func(t *testing.T) { reboot(t, c.ShutDownNode) })
+	step(t, "NetworkFirst", func(t *testing.T) { reboot(t, c.ShutDownNetworkFirst) })
+}
+
+// layer2Outage shuts down node, the owner of c.web, and returns the promises that this has broken.
+func (c rebootCluster) layer2Outage(t *testing.T, node string, shutDown shutdown) error {
+	seen, owner := c.web.watch(t)
+	endRequests := c.visitBoth(t)
+	fault, err := shutDown(expect.Bounded(t), node, lab.ShutdownTime)
+	expect.Must(t, err)
+	reply, err := seen.WaitOther(expect.Bounded(t), fault, owner.MAC)
+	expect.Must(t, err)
+	t.Logf("%s answers after %.2f s", c.HostOf(reply.MAC), reply.Time.Sub(fault).Seconds())
+	broken := []error{promises.SlowestFailover.Check(reply.Time.Sub(fault)), promises.PodsMarked.Check(c.waitMarked(t, node, fault))}
+
+	time.Sleep(time.Until(fault.Add(promises.DeadNodeOutage.Bound() + 10*time.Second)))
+	for _, requests := range endRequests(fault) {
+		broken = append(broken, checkDeadNodeRequests(requests, fault))
+	}
+	return errors.Join(broken...)
+}
+
+func TestRebootWithoutADrainWithBGP(t *testing.T) {
+	empty := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
+	router := ecmp.Start(t, empty.Lab, ecmp.RouterConfig(t))
+	c := newRebootCluster(t, empty, ecmp.ProductConfig+"membership: {settle: 0s}\n")
+	addresses := []netip.Addr{c.web.address, c.local.address}
+
+	// reboot returns the next hops at the time of the power-off.
+	reboot := func(t *testing.T, node string, shutDown shutdown) []netip.Addr {
+		defer c.boot(t, node, c.exposeOnlyOn(t, node))
+		router.WaitNextHops(t, 3, addresses...)
+		endRequests := c.visitBoth(t)
+		fault, err := shutDown(expect.Bounded(t), node, lab.ShutdownTime)
+		expect.Must(t, err)
+		hops, err := router.NextHops(expect.Bounded(t), c.web.address)
+		expect.Must(t, err)
+		router.WaitNextHops(t, 2, addresses...)
+		t.Logf("the router has dropped %s after %.1f s at most", node, time.Since(fault).Seconds())
+		expect.Must(t, promises.HoldTime.Check(time.Since(fault)))
+
+		time.Sleep(time.Until(fault.Add(promises.HoldTime.Bound() + 5*time.Second)))
+		for _, requests := range endRequests(fault) {
+			expect.Must(t, promises.HoldTime.Check(requests.Outage(fault).Last))
+		}
+		return hops
+	}
+	step(t, "NetworkLast", func(t *testing.T) {
+		if hops := reboot(t, "n2", c.ShutDownNode); slices.Contains(hops, c.host(t, "n2").IPv4) {
+			t.Errorf("when the power of n2 goes, the router sends to %v", hops)
+		}
+	})
+	step(t, "NetworkFirst", func(t *testing.T) { reboot(t, "n3", c.ShutDownNetworkFirst) })
+	router.WaitNextHops(t, 3, addresses...)
+}
+
+// visitBoth sends requests to both Services until end is called. end logs their outages since the
+// fault, and returns their requests.
+func (c rebootCluster) visitBoth(t *testing.T) (end func(fault time.Time) []observe.Attempts) {
+	t.Helper()
+	expect.Must(t, c.WaitSteady(expect.Bounded(t), c.web.url()))
+	expect.Must(t, c.WaitSteady(expect.Bounded(t), c.local.url()))
+	toWeb, toLocal := c.Visitors(c.web.url()), c.Visitors(c.local.url())
+	t.Cleanup(func() { observe.StopAll(toWeb, toLocal) })
+	return func(fault time.Time) []observe.Attempts {
+		web, local := toWeb.Stop(), toLocal.Stop()
+		t.Logf("policy Cluster: %s", web.Outage(fault))
+		t.Logf("policy Local: %s", local.Outage(fault))
+		return []observe.Attempts{web, local}
+	}
+}
+
+// exposeOnlyOn creates a Service that only node can announce, and waits until it is served.
+func (c rebootCluster) exposeOnlyOn(t *testing.T, node string) service {
+	t.Helper()
+	name := strings.ToLower("only-" + rand.Text()[:8])
+	_, err := c.RunPods(expect.Bounded(t), "shop", name, node)
+	expect.Must(t, err)
+	object := lab.LoadBalancer("shop", name, name)
+	object.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
+	s := c.exposeAs(t, object)
+	expect.Must(t, c.WaitSteady(expect.Bounded(t), s.url()))
+	return s
+}
+
+// boot turns node on, and waits until it announces the Service from exposeOnlyOn again.
+func (c rebootCluster) boot(t *testing.T, node string, only service) {
+	t.Helper()
+	c.revive(t, node)
+	c.waitReady(t)
+	expect.Must(t, c.WaitSteady(expect.Bounded(t), only.url()))
+	_, err := c.WaitPodReady(expect.Bounded(t), "shop", "web", node, true)
+	expect.Must(t, err)
+	c.waitSpread(t)
+}
