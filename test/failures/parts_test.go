@@ -10,11 +10,16 @@ import (
 )
 
 // fakeGo stands in for the go command. Each call of go test has one test, which is named
-// after the group or the last package. The one that FAILING names fails.
+// after the group or the last package. The one that FAILING names fails, as does a call that may
+// use the test cache.
 const fakeGo = `#!/bin/sh
 case "$*" in
 *"list ./...") printf 'x/own\nx/controlplane\nx/e2e\nx/scale\n'; exit ;;
-build* | run*) exit ;;
+build* | run* | vet*) exit ;;
+esac
+case "$1 $GOFLAGS $*" in
+test*-count=1*) ;;
+test*) echo 'the result may come from the test cache'; exit 1 ;;
 esac
 name=Test_${CCM_E2E_GROUP:-of_$(echo "$*" | sed 's/.* //; s,.*/,,')}
 printf '=== RUN   %s\n    a_test.go:1: got 1\n' "$name"
@@ -58,6 +63,8 @@ func TestScriptReportsOnItsParts(t *testing.T) {
 			name: "all passes", argument: "basic", passed: 1,
 			want: []string{`(?m)^lab-main +ok .*\n\nPassed in .*\nmake check would add`, `1 of 9 seeds from 5 on`},
 		},
+		{name: "a tool's tests do not use the cache", argument: "install", passed: 1},
+		{name: "the monitoring tests do not use the cache", argument: "monitoring", passed: 1},
 		{
 			name: "the former name of a part", argument: "simulator-stories", failing: "Test_of_simulator",
 			want: []string{`(?m)^simulator-scenarios +FAILED `},
@@ -73,7 +80,7 @@ func TestScriptReportsOnItsParts(t *testing.T) {
 				t.Fatal(err)
 			}
 			cmd := exec.Command("../../scripts/test", c.argument)
-			cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+t.TempDir(), "CI=true", "CCM_SOAK=", "FAILING="+c.failing)
+			cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+t.TempDir(), "CI=true", "CCM_SOAK=", "GOFLAGS=", "FAILING="+c.failing)
 			text, err := cmd.CombinedOutput()
 			said := string(text)
 			if green := c.failing == "" && c.passed > 0; green != (err == nil) {
