@@ -34,13 +34,17 @@ if [ "$name" = Test_of_bootstrap ]; then
 	printf '=== RUN   TestJoin\n    b_test.go:2: no kubeadm\n--- SKIP: TestJoin (0.00s)\n'
 	printf '=== RUN   TestSlow\n    b_test.go:3: make soak runs it\n--- SKIP: TestSlow (0.00s)\n'
 fi
+if [ "$name" = Test_of_installed ] && [ -n "$BUSY" ]; then
+	(ulimit -t 2; while :; do :; done) 2>/dev/null
+fi
 printf -- '--- PASS: %s (1.00s)\nPASS\nok  \tx/e2e\t1s\n' "$name"
 `
 
 func TestScriptReportsOnItsParts(t *testing.T) {
 	for _, c := range []struct {
 		name, argument, failing string
-		passed                  int // tests
+		busy                    string // not empty: the part lab-main uses 2 s of CPU time
+		passed                  int    // tests
 		want, wantNot           []string
 	}{
 		{
@@ -60,8 +64,11 @@ func TestScriptReportsOnItsParts(t *testing.T) {
 			wantNot: []string{`make check would add`},
 		},
 		{
-			name: "all passes", argument: "basic", passed: 1,
-			want: []string{`(?m)^lab-main +ok .*\n\nPassed in .*\nmake check would add`, `1 of 9 seeds from 5 on`},
+			name: "all passes", argument: "basic", passed: 1, busy: "yes",
+			want: []string{
+				`(?m)^lab-main +ok .*\n\nPassed in .*\nmake check would add`, `1 of 9 seeds from 5 on`,
+				`(?m)^PART +RESULT +WALL +CPU`, `(?m)^quick +ok +\d+s +0s `, `(?m)^lab-main +ok +\d+s +2s `,
+			},
 		},
 		{name: "a tool's tests do not use the cache", argument: "install", passed: 1},
 		{name: "the monitoring tests do not use the cache", argument: "monitoring", passed: 1},
@@ -80,7 +87,7 @@ func TestScriptReportsOnItsParts(t *testing.T) {
 				t.Fatal(err)
 			}
 			cmd := exec.Command("../../scripts/test", c.argument)
-			cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+t.TempDir(), "CI=true", "CCM_SOAK=", "GOFLAGS=", "FAILING="+c.failing)
+			cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+t.TempDir(), "CI=true", "CCM_SOAK=", "GOFLAGS=", "FAILING="+c.failing, "BUSY="+c.busy)
 			text, err := cmd.CombinedOutput()
 			said := string(text)
 			if green := c.failing == "" && c.passed > 0; green != (err == nil) {
