@@ -28,11 +28,35 @@ const (
 // FormerRelease returns a cached directory with the source of an earlier commit, and its compiled
 // programs in bin.
 func FormerRelease(ctx context.Context, commit string) (string, error) {
+	return buildFormer(ctx, "release-"+commit, commit, "./cmd/...")
+}
+
+// FormerAnnouncer returns the path of an earlier commit's announcer. Releases before v0.9.0 have
+// older dependencies, and their announcer needs only a sixth of the packages of a whole release.
+func FormerAnnouncer(ctx context.Context, commit string) (string, error) {
+	dir, err := buildFormer(ctx, "announcer-"+commit, commit, "./cmd/announcer")
+	return filepath.Join(dir, "bin", "announcer"), err
+}
+
+// BuildFormerReleases fills the cache with the builds of earlier commits that CI runs.
+func BuildFormerReleases(ctx context.Context) error {
+	for _, commit := range []string{WithoutStandIns, WithDatapath, WithoutSubnets, PreviousRelease} {
+		if _, err := FormerAnnouncer(ctx, commit); err != nil {
+			return err
+		}
+	}
+	_, err := FormerRelease(ctx, PreviousRelease)
+	return err
+}
+
+// buildFormer returns the cached directory name, with the source of commit and the programs of
+// packages in bin.
+func buildFormer(ctx context.Context, name, commit, packages string) (string, error) {
 	root, err := Root(ctx)
 	if err != nil {
 		return "", err
 	}
-	dir, err := kept("release-"+commit, func(work string) error {
+	dir, err := kept(name, func(work string) error {
 		if err := os.MkdirAll(filepath.Join(work, "bin"), 0o755); err != nil {
 			return err
 		}
@@ -40,7 +64,7 @@ func FormerRelease(ctx context.Context, commit string) (string, error) {
 		if said, err := unpack.CombinedOutput(); err != nil || len(said) > 0 {
 			return fmt.Errorf("take it from the history, which a shallow clone lacks (git fetch --unshallow): %w: %s", err, said)
 		}
-		build := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", "bin/", "./cmd/...")
+		build := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", "bin/", packages)
 		build.Dir, build.Env = work, append(os.Environ(), "CGO_ENABLED=0")
 		if said, err := build.CombinedOutput(); err != nil {
 			return fmt.Errorf("%w: %s", err, said)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
@@ -218,11 +216,11 @@ func TestOwnerWhoseKubeProxyEnds(t *testing.T) {
 // downgrade runs the announcer of an earlier commit on a node, until the test ends.
 func downgrade(t *testing.T, node, commit string) {
 	t.Helper()
-	release, err := lab.FormerRelease(t.Context(), commit)
+	program, err := lab.FormerAnnouncer(t.Context(), commit)
 	must(t, err)
 	t.Cleanup(func() { restarted(t, document) })
 	kill(t)(node)
-	_, err = installed.StartFormerAnnouncer(filepath.Join(release, "bin", product.Announcer), node)
+	_, err = installed.StartFormerAnnouncer(program, node)
 	must(t, err)
 	whole(t)
 }

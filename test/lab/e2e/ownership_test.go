@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"syscall"
 	"testing"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
 // TestOwnership watches the owners and outages of 50 addresses from a client, while four nodes die,
@@ -142,9 +140,8 @@ func (f *addressSet) testRollingUpdate(t *testing.T) {
 func (f *addressSet) testReleasesSideBySide(t *testing.T) {
 	const settle = 8 * time.Second
 	defer restarted(t, document)
-	release, err := lab.FormerRelease(t.Context(), lab.WithoutStandIns)
+	former, err := lab.FormerAnnouncer(t.Context(), lab.WithoutStandIns)
 	must(t, err)
-	former := filepath.Join(release, "bin", product.Announcer)
 	enforce(t, withHomes(withMembership(fmt.Sprintf("settle: %s", settle))))
 	kill(t)(names()...)
 	forgetThePast(t)
@@ -192,9 +189,9 @@ func (f *addressSet) testReleasesStandInForEachOther(t *testing.T) {
 	defer restarted(t, document)
 	programs := map[string]string{} // by node
 	for node, commit := range map[string]string{"n1": lab.PreviousRelease, "n3": lab.WithDatapath, "n4": lab.WithoutSubnets} {
-		release, err := lab.FormerRelease(t.Context(), commit)
+		program, err := lab.FormerAnnouncer(t.Context(), commit)
 		must(t, err)
-		programs[node] = filepath.Join(release, "bin", product.Announcer)
+		programs[node] = program
 	}
 	startFormer := func(nodes ...string) {
 		for _, n := range nodes {

@@ -214,7 +214,7 @@ func (p *Product) StartAnnouncer(node string, flags ...string) (*lab.Process, er
 	return p.StartAnnouncerBy(p.kubeconfigs[Announcer], node, flags...)
 }
 
-// StartFormerAnnouncer starts an announcer of lab.FormerRelease on a node.
+// StartFormerAnnouncer starts the program from lab.FormerAnnouncer on a node.
 func (p *Product) StartFormerAnnouncer(program, node string) (*lab.Process, error) {
 	return p.startAnnouncer(program, p.kubeconfigs[Announcer], node)
 }

@@ -220,6 +220,7 @@ func kubernetesFlag(cmd *cobra.Command, wanted *string) {
 
 func build() *cobra.Command {
 	var wanted string
+	var former bool
 	cmd := &cobra.Command{
 		Use: "build", Short: "Get what a lab runs, without making one", Args: cobra.NoArgs,
 		Long: `Build gets the programs that a lab runs, and prints their paths. "lab up" does the
@@ -233,6 +234,9 @@ same when needed. Kubernetes comes from the first of these that has it:
 
 What was installed or compiled stays in the user's cache directory.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if former {
+				return lab.BuildFormerReleases(cmd.Context())
+			}
 			programs, err := lab.Build(cmd.Context(), wanted, cmd.ErrOrStderr())
 			if err != nil {
 				return err
@@ -243,6 +247,7 @@ What was installed or compiled stays in the user's cache directory.`,
 			return nil
 		},
 	}
+	cmd.Flags().BoolVar(&former, "former-releases", false, "build the earlier releases of ccm-baremetal that CI runs instead")
 	kubernetesFlag(cmd, &wanted)
 	return cmd
 }
