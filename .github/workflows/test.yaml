@@ -12,7 +12,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
         with:
@@ -28,6 +28,14 @@ jobs:
       - run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       # Several labs at once need more than the default limits, which all namespaces share.
       - run: sudo sysctl -w fs.inotify.max_user_instances=1024 net.ipv4.neigh.default.gc_thresh3=4096 net.ipv6.neigh.default.gc_thresh3=4096
+      # Another Go release cannot use the cached builds, so the image's release is part of the key.
+      - id: go
+        run: echo "version=$(docker run --rm golang:1.26-bookworm go env GOVERSION)" >>"$GITHUB_OUTPUT"
+      - uses: actions/cache@v4
+        with:
+          path: /home/runner/go-cache
+          key: go-${{ steps.go.outputs.version }}-${{ hashFiles('**/go.sum') }}
+          restore-keys: go-${{ steps.go.outputs.version }}-
       # The tests need Debian's packages, and root to create namespaces. /var/lib and /tmp are
       # volumes because container runtimes cannot run on overlayfs. The lab's nodes need cgroups
       # outside the container's own. With CI set, a missing tool fails a test instead of skipping
@@ -36,6 +44,9 @@ jobs:
           docker run --rm --privileged --cgroupns=host --init --env CI=true
           --volume /var/lib --volume /tmp --volume /lib/modules:/lib/modules:ro
           --volume /home/runner/micromamba:/usr/local/bin/micromamba:ro
+          --volume /home/runner/go-cache:/go-cache --env GOMODCACHE=/go-cache/modules --env GOCACHE=/go-cache/builds
           --volume "$PWD:/source" --workdir /source
           --env GIT_CONFIG_COUNT=1 --env GIT_CONFIG_KEY_0=safe.directory --env GIT_CONFIG_VALUE_0='*'
           golang:1.26-bookworm .ci/run
+      # The cache is saved without root.
+      - run: sudo chown -R runner /home/runner/go-cache
