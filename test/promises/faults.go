@@ -20,17 +20,17 @@ var known = []Fault{
 	},
 	{
 		Name: "not-forwarding-without-witnesses", Test: ScenarioTest, Mode: Layer2, Lasting: true,
-		When: "A firewall blocks forwarding on a node, and other nodes cannot prove it. This happens with only two " +
-			"announcers, if another node recently became `NotForwarding`, or if the probing nodes fail too. It also happens" +
-			" if each TCP Service on the node either has all its pods there, or combines the policy Cluster with session " +
-			"affinity or topology hints.",
+		When: "A firewall blocks forwarding on a node, and the other nodes' probes cannot confirm it. That is so with only two " +
+			"announcers, if another node recently became `NotForwarding`, or if the probing nodes fail too. It is also so if " +
+			"the node has no Service that can be probed. Probes need a TCP Service with a pod on another node. With the " +
+			"policy Cluster, that Service must use neither session affinity nor topology hints.",
 		What: "The node's Service IPs are unreachable until it is repaired or drained, and `Announced` stays True. `kubectl " +
 			"baremetal check` detects this for TCP Services.",
 	},
 	{
 		Name: "nobody-has-read-it", Test: ScenarioTest, Mode: Layer2, Lasting: true,
-		When: "As in [`missed-change`](#missed-change), but none of the nodes that could announce the IP has received " +
-			"the update, or an announcer runs an older release.",
+		When: "A pod moves or a node fails while none of the nodes that could announce an IP can reach the API server. If an " +
+			"announcer runs an older release, it is enough that [one node misses the change](#missed-change).",
 		What: "The IP is unreachable until one of those nodes can reach the API server again.",
 	},
 	{
@@ -52,6 +52,13 @@ var known = []Fault{
 			"rules are off.",
 		What: "Clients alternate between two nodes, so a busy connection to a Service with the policy Cluster is reset 11 to 15 " +
 			"times a minute. The Service reports the cause `OtherProgram`. Stop that program from announcing Services.",
+	},
+	{
+		Name: "control-plane-addresses-differ", Mode: Layer2, Lasting: true,
+		When: "The control plane's static pods have different values of `--address`, after a typo or while you change the " +
+			"virtual IP on one host at a time.",
+		What: "The hosts elect one owner, and only that host's addresses work. A short outage of its API server can therefore " +
+			"leave the real IP unreachable. `status` names each host's addresses. Give all hosts the same `--address`.",
 	},
 	{
 		Name: "arp-inspection-without-witness", Test: ScenarioTest, Mode: Layer2,
@@ -92,12 +99,13 @@ var known = []Fault{
 	// One failure is enough, with BGP.
 	{
 		Name: "drained-node-does-not-cover", Test: ScenarioTest, Mode: BGP, Lasting: true,
-		When: "With BGP, a Service with `externalTrafficPolicy: Local` has ready pods only on drained nodes and on nodes that " +
-			"are dead or run no announcer, for example just after a reboot. A shared IP or an aggregate is also affected if " +
-			"such a node could advertise it for another Service.",
-		What: "A drained node cannot tell whether the other node's route is gone, so it does not advertise the IP. The Service " +
-			"is unreachable until that announcer is back or its node's pod is marked not ready. If the other Service has the " +
-			"policy Cluster, the Node must be NotReady instead. Undrain the node, or start a pod on another node.",
+		When: "With BGP, a Service has `externalTrafficPolicy: Local` and a ready pod on a drained node. Its other ready pods " +
+			"are all on nodes that are dead or run no announcer, for example just after a reboot. The same happens if such a " +
+			"node could advertise the route for another Service, which shares the IP or the aggregate.",
+		What: "The drained node does not advertise the IP, because the router may still have the other node's route. The " +
+			"Service is unreachable until the other node's announcer is back or its pod is marked not ready. If the route is " +
+			"shared with a Service that has the policy Cluster, the other Node must become NotReady instead. Undrain the " +
+			"node, or start a pod on another node.",
 	},
 	{
 		Name: "cordoned-node-ignores-sessions", Test: ScenarioTest, Mode: BGP, Lasting: true,
@@ -129,10 +137,10 @@ var known = []Fault{
 	},
 	{
 		Name: "cordoned-node-advertises-again", Test: ScenarioTest, Mode: BGP,
-		When: "With BGP, a node is drained by `drainOnCordon`, or is about to be removed. It loses the gossip, or the announcer " +
-			"restarts on the only other node that advertises an IP.",
-		What: "The node advertises the IP again until it reaches that announcer, which can reset connections. " +
-			"`kubectl baremetal drain` prevents that.",
+		When: "With BGP, a node is drained by `drainOnCordon`, or is about to be removed. It loses contact with all other " +
+			"announcers that advertise an IP, because its gossip is blocked or because the only such announcer restarts.",
+		What: "The drained node advertises the IP again until the contact is back, which can reset connections. `kubectl " +
+			"baremetal drain` prevents that.",
 	},
 	{
 		Name: "drained-node-connects-first", Test: ScenarioTest, Mode: BGP,
