@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -12,9 +13,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
 func TestRepairedStatusIsNoCauseAndIsSoonForgotten(t *testing.T) {
@@ -120,5 +123,27 @@ func TestStrandedPodsFailRequestsUnlessNFTablesAvoidsThem(t *testing.T) {
 		if got := services[0].Findings; len(got) != 1 || got[0].Verdict != c.verdict || !strings.HasSuffix(got[0].Seen, c.end) {
 			t.Errorf("%s: got %+v, want %s and %q", name, got, c.verdict, c.end)
 		}
+	}
+}
+
+func TestAdviceForAnUnpluggedInterfaceNamesIt(t *testing.T) {
+	s := healthy(t)
+	announced := &s.service("").Status.Conditions[1]
+	announced.Status, announced.Reason = metav1.ConditionFalse, string(plan.NoInterface)
+	if do := Status(s.read()).Served.Do; strings.Contains(do, "ip link set") {
+		t.Errorf("no interface is down, but the advice is %q", do)
+	}
+
+	// eth0 is up and in a wider subnet, so the verdict names eth0.
+	unplugged := plan.Link{Name: "eth1", Index: 3, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.96/28")}}
+	s.everywhere(func(p *debugapi.Plan) {
+		p.World.Links = append(p.World.Links, unplugged)
+		for i := range p.World.Members {
+			p.World.Members[i].Links = append(p.World.Members[i].Links, unplugged)
+		}
+		samples.Redecide(t, p)
+	})
+	if do := Status(s.read()).Served.Do; !strings.Contains(do, "ip link set eth1 down") {
+		t.Errorf("the advice is %q", do)
 	}
 }

@@ -4,10 +4,14 @@ package advice
 
 import (
 	"cmp"
+	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
 // remedies maps a reason to its advice. The reason comes from a condition that is not True, or is
@@ -16,11 +20,11 @@ import (
 var remedies = map[string]string{
 	"NoPool":              "compare the Service's annotation ccm-baremetal.io/pool, namespace and labels with the pools in CONFIGMAP",
 	"PoolExhausted":       "add unused addresses to the pool, delete a Service that has one, or let Services with different ports share one: give them the same annotation ccm-baremetal.io/sharing-key",
-	"AddressNotInPool":    "request an address from a pool, or add this one to a pool if no host and no API server uses it",
-	"AddressInUse":        "request another address, or give both Services the same annotation ccm-baremetal.io/sharing-key",
+	"AddressNotInPool":    "request an address from a pool, or add this one to a pool if no host and no API server uses it; if the Service also requests a pool, the address must be in that pool",
+	"AddressInUse":        addressInUse,
 	"NamespaceNotAllowed": "add the namespace to the pool, or use another pool",
-	"SharingRefused":      "Services on one address need the same sharing key and different ports",
-	"FamilyUnavailable":   "add unused addresses of that family to a pool, or change the Service's ipFamilies",
+	"SharingRefused":      "Services on one address need the same sharing key, different ports and the same externalTrafficPolicy; with Local, also the same selector",
+	"FamilyUnavailable":   "add unused addresses of that family to a pool that the Service may use; in a dual-stack cluster, you can instead set its ipFamilyPolicy to PreferDualStack",
 	"SubnetUnknown":       "the message says what the pool waits for; the pool's key subnet chooses between subnets",
 	"InvalidRequest":      "correct the Service's annotations",
 	"QuotaExceeded":       "raise the pool's maxPerNamespace, or delete a Service of the namespace",
@@ -31,8 +35,13 @@ var remedies = map[string]string{
 	"NoAdvertisement":     "add its pool to an advertisement in CONFIGMAP, and check that advertisement's serviceSelector; if another program announces the pool, set announcedByOthers",
 	"NotSelected":         "label a node, or correct the advertisement's nodeSelector in CONFIGMAP",
 	"ExcludeLabel":        "remove that label from a node, or set excludeLabel: ignore in CONFIGMAP",
-	"NoInterface":         "compare layer2.interfaces in CONFIGMAP with the interfaces that kubectl baremetal members shows",
+	"NoInterface":         "set layer2.interfaces in CONFIGMAP to a working interface that kubectl baremetal members shows; without that key, a node needs an interface in the IP's subnet, or a default route",
 }
+
+// addressInUse also covers an IP that no Service has, such as a reserved one.
+const addressInUse = "request another address; if it is in use by a Service, you can instead do one of these:\n" +
+	"if their ports differ, give both Services the same annotation ccm-baremetal.io/sharing-key\n" +
+	"move that Service, which breaks its connections and DNS records: change its request, or if it has none, annotate it with ccm-baremetal.io/addresses=FREE_ADDRESS"
 
 // ForReason returns the advice for a condition's reason, such as PoolExhausted, or "" if there is
 // none.
@@ -48,6 +57,23 @@ func ForLeftOut(obs observed.State, l observed.LeftOut, explain string) string {
 		return "run a pod on another node, or make " + output.ShortList(l.PodNodes) + " eligible: " + do
 	}
 	return do
+}
+
+// LinkDown returns the advice for an IP whose owner's interface is down. No other interface takes the
+// IP while that one has its subnet. Setting it down ends the announcer's memory of removed
+// addresses, and the flush removes the addresses that the kernel keeps.
+func LinkDown(obs observed.State, v *plan.Verdict) string {
+	link := observed.OwnerLink(v)
+	for _, l := range obs.Reports.Summaries[v.Owner].Member.Links {
+		inSubnet := slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(v.Address) })
+		if inSubnet && !l.Up {
+			link = l.Name
+		}
+	}
+	return "check that " + link + " is up on " + v.Owner + ", its cable and its switch port\n" +
+		"only if that network is retired for good, and a router sends the IP to another interface, run on each node: " +
+		shell.Command("ip link set %s down && ip address flush dev %s", link, link) + "\n" +
+		"then remove " + link + " from the nodes' network configuration, and name the other interface in layer2.interfaces in " + ConfigSource(obs)
 }
 
 // CiliumIPAM is the advice for keeping Cilium's LB-IPAM away from our Services.

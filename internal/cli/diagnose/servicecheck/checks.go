@@ -214,10 +214,23 @@ func describeAnnouncement(obs observed.State, svc *v1.Service, announced Conditi
 	}
 	slices.Sort(news)
 	text = strings.Join(slices.Concat([]string{text}, news, allocationNotes(svc)), "; ")
-	if leftOut.Reason != "" || announced.Reason == "PartlyAnnounced" {
-		return text, advice.ForLeftOut(obs, leftOut, "kubectl baremetal explain "+shell.Quote(model.Key(svc))+" shows why each node is ineligible")
+	return text, announcementRemedy(obs, svc, announced.Reason, leftOut, owners)
+}
+
+// announcementRemedy returns the advice for the reason of a Service's Announced condition.
+func announcementRemedy(obs observed.State, svc *v1.Service, reason string, leftOut observed.LeftOut, owners plan.Outcome) string {
+	partly := reason == "PartlyAnnounced"
+	if partly || reason == string(plan.NoInterface) {
+		for _, address := range balancer.IngressIPs(svc) {
+			if v := owners.Verdict(address); v.OwnerLinkDown() {
+				return advice.LinkDown(obs, v)
+			}
+		}
 	}
-	return text, advice.ForReason(obs, announced.Reason)
+	if partly || leftOut.Reason != "" {
+		return advice.ForLeftOut(obs, leftOut, "kubectl baremetal explain "+shell.Quote(model.Key(svc))+" shows why each node is ineligible")
+	}
+	return advice.ForReason(obs, reason)
 }
 
 // allocationNotes returns the notes that follow the IPs in the message of the Allocated condition.
