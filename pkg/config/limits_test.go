@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/cputime"
 )
 
 const start = "apiVersion: " + APIVersion + "\nkind: " + Kind + "\n"
@@ -44,23 +45,21 @@ func TestOversizedInputIsRefusedAtOnce(t *testing.T) {
 		"advertisements": {start + "pools: [{addresses: [192.0.2.1]}]\nadvertisements:\n" + strings.Repeat("- {layer2: {}}\n", 5_001), "has 5001 items, and at most 5000 are read"},
 		"peers":          {start + "pools: [{addresses: [192.0.2.1]}]\nbgp:\n  peers:\n" + strings.Repeat("  - {}\n", 2_001), "has 2001 items, and at most 2000 are read"},
 	} {
-		began := cpuTime(t)
-		_, err := Load([]byte(c.document))
-		if took := cpuTime(t) - began; err == nil || !strings.Contains(err.Error(), c.want) || strings.Count(err.Error(), "\n") > 0 || took > time.Second {
-			t.Errorf("%s: after %s: %.300v", name, took, err)
+		err := loadInTime(t, name, c.document, time.Second)
+		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Count(err.Error(), "\n") > 0 {
+			t.Errorf("%s: %.300v", name, err)
 		}
 	}
 }
 
-// cpuTime returns the CPU time of this process, which unlike wall time does not depend on the
-// host's load.
-func cpuTime(t *testing.T) time.Duration {
+// loadInTime returns the error of Load, and fails the test if Load needs more CPU time than limit.
+func loadInTime(t *testing.T, name, document string, limit time.Duration) (err error) {
 	t.Helper()
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+	cputime.Check(t, func(s *cputime.Sample) {
+		took := cputime.Of(func() { _, err = Load([]byte(document)) })
+		s.AtMost(fmt.Sprintf("%s, %d kB", name, len(document)>>10), took, limit)
+	})
+	return err
 }
 
 // repeated concatenates write(i) for i from 0 to n-1.
@@ -102,12 +101,8 @@ func TestLargestDocumentsAreReadSoon(t *testing.T) {
 			return fmt.Sprintf("  - {name: n%d, addresses: [172.16.%d.%d]}\n", i, i/250, i%250)
 		}),
 	} {
-		began := cpuTime(t)
-		_, err := Load([]byte(document))
-		took := cpuTime(t) - began
-		t.Logf("%s: %d kB in %s", name, len(document)>>10, took)
-		if err != nil || took > 5*time.Second {
-			t.Errorf("%s: after %s: %.300v", name, took, err)
+		if err := loadInTime(t, name, document, 5*time.Second); err != nil {
+			t.Errorf("%s: %.300v", name, err)
 		}
 	}
 }

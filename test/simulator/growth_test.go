@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"runtime"
 	"runtime/debug"
 	"slices"
 	"testing"
@@ -18,19 +17,25 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/takeover"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/cputime"
 )
 
 // TestPassGrowsLinearly compares one run of each part of a pass in a large cluster with 16 runs in
 // one of a sixteenth of the size. Linear work takes the same in both, and quadratic work 16 times
 // as much. Only the ratio of two CPU times counts, so neither a slow nor a busy machine changes it.
 func TestPassGrowsLinearly(t *testing.T) {
-	const small, factor, bound = 500, 16, 5.0
+	const small, factor, tries, bound = 500, 16, 5, 5.0
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	few, many := degradedCluster(t, small), degradedCluster(t, factor*small)
 	for name, prepare := range partsOfAPass {
 		t.Run(name, func(t *testing.T) {
-			base := leastCPUTime(t, factor, prepare(few))
-			grown := leastCPUTime(t, 1, prepare(many))
+			runAmongFew := prepare(few)
+			base := cputime.Least(tries, func() {
+				for range factor {
+					runAmongFew()
+				}
+			})
+			grown := cputime.Least(tries, prepare(many))
 			ratio := float64(grown) / float64(base)
 			t.Logf("%s per run, then %s: %.1f times as much per node", base/factor, grown, ratio)
 			if ratio > bound {
@@ -132,18 +137,4 @@ func degradedCluster(t *testing.T, nodes int) loop.Pass {
 		s.Services = append(s.Services, svc)
 	}
 	return loop.Pass{Snapshot: s, Verdicts: plan.Decide(s), Started: now}
-}
-
-// leastCPUTime returns the CPU time of some runs, from the best of five tries.
-func leastCPUTime(t *testing.T, runs int, run func()) time.Duration {
-	var tries []time.Duration
-	for range 5 {
-		runtime.GC()
-		began := processCPUTime(t)
-		for range runs {
-			run()
-		}
-		tries = append(tries, processCPUTime(t)-began)
-	}
-	return slices.Min(tries)
 }

@@ -5,13 +5,12 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/daemon"
+	"github.com/ccm-baremetal/ccm-baremetal/test/cputime"
 )
 
 // TestPassesPerUpdate counts the passes that the updates of other members cause in three whole
@@ -46,16 +45,16 @@ func passesPerUpdate(c *crowdedCluster) {
 		{"a member becomes established", func(m *crowdMember) { m.state.Established = true }, 0},
 	} {
 		passes := c.total("announcer_passes_total")
-		runtime.GC()
-		began := processCPUTime(c.t)
-		for _, m := range c.crowd[:updates] {
-			if update.edit != nil {
-				update.edit(m)
-				c.send(m, m.alive())
+		used := cputime.Of(func() {
+			for _, m := range c.crowd[:updates] {
+				if update.edit != nil {
+					update.edit(m)
+					c.send(m, m.alive())
+				}
+				time.Sleep(interval)
 			}
-			time.Sleep(interval)
-		}
-		used := (processCPUTime(c.t) - began) / time.Duration(updates*len(c.daemons))
+		})
+		used /= time.Duration(updates * len(c.daemons))
 		c.t.Logf("%s: %s of CPU per daemon in %s", update.name, used.Round(10*time.Microsecond), interval)
 		passes = c.total("announcer_passes_total") - passes
 		if want := update.passes * updates * len(c.daemons); passes != want {
@@ -143,13 +142,4 @@ func (c *crowdedCluster) total(metric string) int {
 		sum += c.metric(a, metric)
 	}
 	return sum
-}
-
-// processCPUTime returns the CPU time that the test has used. Other processes do not add to it.
-func processCPUTime(t *testing.T) time.Duration {
-	var usage syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

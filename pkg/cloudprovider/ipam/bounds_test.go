@@ -4,80 +4,55 @@ import (
 	"net/netip"
 	"runtime"
 	"strconv"
-	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/cputime"
 )
-
-// spent returns the lowest CPU time of several calls to run. Unlike wall time, it does not depend
-// on the machine's load.
-func spent(t *testing.T, run func()) time.Duration {
-	t.Helper()
-	least := time.Duration(1<<63 - 1)
-	runs := 3
-	if slowdown > 1 {
-		runs = 1
-	}
-	for range runs {
-		runtime.GC()
-		before := processorTime(t)
-		run()
-		least = min(least, processorTime(t)-before)
-	}
-	return least
-}
-
-func processorTime(t *testing.T) time.Duration {
-	t.Helper()
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
 
 // TestBounds checks the Allocator's promised performance figures with a margin of a factor of two,
 // and logs them next to the figures for a linear scan.
 func TestBounds(t *testing.T) {
 	requests := newRequests(1<<16 + 1)
-	within := func(what string, bound, got time.Duration, beside string) {
-		t.Helper()
-		t.Logf("%s: %v (promised: %v; %s)", what, got, bound, beside)
-		if got > 2*slowdown*bound {
-			t.Errorf("%s takes %v, promised are %v", what, got, bound)
-		}
-	}
+	const margin = 2 * slowdown
 
-	got := spent(t, func() { filled(t, slash16("lowest"), requests[:10000]) })
+	cputime.Check(t, func(s *cputime.Sample) {
+		took := cputime.Of(func() { filled(t, slash16("lowest"), requests[:10000]) })
+		s.AtMost("10,000 allocations from a /16", took, margin*100*time.Millisecond)
+	})
 	l := &linear{netip.MustParseAddr("10.1.0.0"), netip.MustParseAddr("10.1.255.255"), map[netip.Addr]Key{}}
 	const part = 2000 // the linear scan is quadratic, so run only a part
-	before := processorTime(t)
-	for _, r := range requests[:part] {
-		l.allocate(r.Key)
-	}
-	scan := (processorTime(t) - before) * (10000 / part) * (10000 / part)
-	within("10,000 allocations from a /16", 100*time.Millisecond, got, "by a linear scan: "+scan.String())
-
-	full := filled(t, slash16("lowest"), requests[:1<<16])
-	const tries = 2000
-	got = spent(t, func() {
-		for range tries {
-			full.Decide(requests[1<<16], epoch)
+	scan := cputime.Of(func() {
+		for _, r := range requests[:part] {
+			l.allocate(r.Key)
 		}
-	}) / tries
+	})
+	t.Logf("by a linear scan: %s", scan*(10000/part)*(10000/part))
+
+	cputime.Check(t, func(s *cputime.Sample) {
+		full := filled(t, slash16("lowest"), requests[:1<<16])
+		const tries = 2000
+		took := cputime.Of(func() {
+			for range tries {
+				full.Decide(requests[1<<16], epoch)
+			}
+		})
+		s.AtMost("a failed allocation on a full /16", took/tries, margin*10*time.Microsecond)
+	})
 	for addr := l.first; addr != l.last.Next(); addr = addr.Next() {
 		l.allocated[addr] = "shop/s"
 	}
-	scan = spent(t, func() { l.allocate("shop/one-more") })
-	within("a failed allocation on a full /16", 10*time.Microsecond, got, "by a linear scan: "+scan.String())
+	t.Logf("by a linear scan: %s", cputime.Of(func() { l.allocate("shop/one-more") }))
 
 	existing, pools := restored(t, 20000)
-	got = spent(t, func() {
-		a := New()
-		a.Configure(pools, Cluster{})
-		a.Restore(existing)
+	cputime.Check(t, func(s *cputime.Sample) {
+		took := cputime.Of(func() {
+			a := New()
+			a.Configure(pools, Cluster{})
+			a.Restore(existing)
+		})
+		s.AtMost("restore of 20,000 Services, each at its own address", took, margin*500*time.Millisecond)
 	})
-	within("restore of 20,000 Services", 500*time.Millisecond, got, "each at its own address")
 }
 
 // TestSizeOfAPoolCostsNothing compares the time to allocate and release one address in a small and
@@ -90,7 +65,7 @@ func TestSizeOfAPoolCostsNothing(t *testing.T) {
 		}
 		a := filled(t, "- {addresses: [\""+prefix+"\"]}\n", requests[:10])
 		const rounds = 2000
-		return spent(t, func() {
+		return cputime.Least(3, func() {
 			for range rounds {
 				a.Decide(requests[10], epoch)
 				a.Release(requests[10].Key, epoch)
@@ -132,25 +107,24 @@ func TestBatchCostsOnePassOverTheWaiting(t *testing.T) {
 	for i := range waiting {
 		requests[i].Families, requests[i].Policy = []Family{IPv4, IPv6}, PreferDualStack // no pool has IPv6
 	}
-	a := filled(t, slash16("lowest"), requests[:waiting])
-	got := spent(t, func() {
-		for _, r := range requests[waiting:] {
-			a.Decide(r, epoch)
+	cputime.Check(t, func(s *cputime.Sample) {
+		a := filled(t, slash16("lowest"), requests[:waiting])
+		took := cputime.Of(func() {
+			for _, r := range requests[waiting:] {
+				a.Decide(r, epoch)
+			}
+			for _, r := range requests[waiting:] {
+				a.Release(r.Key, epoch)
+			}
+			if woken := a.Wake(); len(woken) != 0 {
+				t.Errorf("%d Services are woken, though their answer is the same", len(woken))
+			}
+		})
+		if n := a.Waiting()[PartialFamilies]; n != waiting {
+			t.Errorf("%d Services wait, not %d", n, waiting)
 		}
-		for _, r := range requests[waiting:] {
-			a.Release(r.Key, epoch)
-		}
-		if woken := a.Wake(); len(woken) != 0 {
-			t.Errorf("%d Services are woken, though their answer is the same", len(woken))
-		}
+		s.AtMost("the batch", took, slowdown*500*time.Millisecond)
 	})
-	if n := a.Waiting()[PartialFamilies]; n != waiting {
-		t.Errorf("%d Services wait, not %d", n, waiting)
-	}
-	t.Logf("the batch takes %v", got)
-	if bound := slowdown * 500 * time.Millisecond; got > bound {
-		t.Errorf("the batch takes %v, more than %v", got, bound)
-	}
 }
 
 func TestLongListsInARequestCostLinearTime(t *testing.T) {
@@ -168,8 +142,8 @@ func TestLongListsInARequestCostLinearTime(t *testing.T) {
 	for j := range n {
 		ofPools.Pools = append(ofPools.Pools, strconv.Itoa(j))
 	}
-	got := spent(t, func() { filled(t, slash16("lowest"), requests).Decide(ofPools, epoch) })
-	if bound := slowdown * time.Second; got > bound {
-		t.Errorf("%d ports and pools take %v, more than %v", n, got, bound)
-	}
+	cputime.Check(t, func(s *cputime.Sample) {
+		took := cputime.Of(func() { filled(t, slash16("lowest"), requests).Decide(ofPools, epoch) })
+		s.AtMost("50,000 ports and pools", took, slowdown*time.Second)
+	})
 }

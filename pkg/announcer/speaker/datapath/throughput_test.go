@@ -3,11 +3,9 @@ package datapath
 import (
 	"slices"
 	"testing"
-	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/test/cputime"
 )
 
 func BenchmarkTrafficCounters(b *testing.B) { benchmarkPart(b, debugapi.PartTraffic) }
@@ -36,9 +34,7 @@ func benchmarkPart(b *testing.B, measured debugapi.Part) {
 			stream := l.open(1)[0]
 			turn := func(parts []debugapi.Part) float64 {
 				l.nodes[0].keepOnly(parts...)
-				began := cpuTime(b)
-				l.client.Must(stream.echo(16 << 20))
-				return (cpuTime(b) - began).Seconds()
+				return cputime.Of(func() { l.client.Must(stream.echo(16 << 20)) }).Seconds()
 			}
 			var costs []float64
 			for b.Loop() {
@@ -53,12 +49,4 @@ func benchmarkPart(b *testing.B, measured debugapi.Part) {
 			b.ReportMetric(costs[len(costs)*3/4], "%-p75")
 		})
 	}
-}
-
-func cpuTime(b *testing.B) time.Duration {
-	var now unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &now); err != nil {
-		b.Fatal(err)
-	}
-	return time.Duration(now.Nano())
 }

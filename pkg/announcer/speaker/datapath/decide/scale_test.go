@@ -3,15 +3,13 @@ package decide
 import (
 	"fmt"
 	"net/netip"
-	"runtime"
 	"slices"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/test/cputime"
 )
 
 // routedCluster returns a cluster in which every node advertises every Service by BGP. The nodes
@@ -72,7 +70,7 @@ func BenchmarkUpdate(b *testing.B) {
 			b.ReportAllocs()
 			var used time.Duration
 			for b.Loop() {
-				used += threadTime(b, update)
+				used += cputime.OfGoroutine(update)
 			}
 			b.ReportMetric(1000*used.Seconds()/float64(b.N), "cpu-ms/op")
 		})
@@ -84,26 +82,10 @@ func TestUpdateTakesLinearTimeInTheNumberOfNodes(t *testing.T) {
 	for _, c := range updates {
 		cost := func(nodes int) time.Duration {
 			update := updater(t, routedCluster(t, nodes, 100, c.subnetBits), c.change)
-			return min(threadTime(t, update), threadTime(t, update), threadTime(t, update))
+			return min(cputime.OfGoroutine(update), cputime.OfGoroutine(update), cputime.OfGoroutine(update))
 		}
 		if small, large := cost(few), cost(factor*few); large > 4*factor*small {
 			t.Errorf("%s: %s with %d nodes, and %s with %d times as many", c.name, small, few, large, factor)
 		}
 	}
-}
-
-// threadTime returns the CPU time that f takes, which hardly depends on the machine's load.
-func threadTime(t testing.TB, f func()) time.Duration {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	read := func() time.Duration {
-		var now unix.Timespec
-		if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &now); err != nil {
-			t.Fatal(err)
-		}
-		return time.Duration(now.Nano())
-	}
-	before := read()
-	f()
-	return read() - before
 }
