@@ -29,9 +29,9 @@ func (s Snapshot) Ungrantable(c config.Config, now time.Time) map[ipam.Key][]net
 		answer := b.recreate(svc, now)
 		granted := answer.Reason.OK() && answer.Unmet == ""
 		if granted && slices.Equal(answer.Addresses, has) {
-			continue // nothing to revert, which with host parts would visit every Service
+			continue // nothing to undo
 		}
-		b.Revert(svc, now)
+		b.alloc.Undo(b.request(svc), now)
 		// An unmet request alone is no loss: PreferDualStack may never have had a second family.
 		if !granted && isFewer(answer.Addresses, has) {
 			out[KeyOf(svc)] = has

@@ -154,6 +154,16 @@ func (a *Allocator) Restore(requests []Request) {
 	a.followSubnets()
 }
 
+// Undo discards the decisions for one Service, and loads its addresses from r again. It is for
+// predictions that try out each Service in turn: unlike Release followed by Restore, it renumbers no
+// other Service, so its cost does not grow with their number.
+func (a *Allocator) Undo(r Request, now time.Time) {
+	a.Release(r.Key, now)
+	s := a.upsert(r)
+	a.followSubnet(s)
+	a.requesters.set(s)
+}
+
 // Release forgets a Service and frees its addresses. For 30 s they are allocated last, except to a
 // new Service of the same name, which gets them first.
 func (a *Allocator) Release(key Key, now time.Time) {
