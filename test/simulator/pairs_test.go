@@ -483,3 +483,30 @@ func TestNodeReportedAsFailingIsALastResort(t *testing.T) {
 		}, rest: 10 * sec}
 	})
 }
+
+// The stand-in's probes have worked until just now, so their failure ends the stand-in.
+func TestAnnouncerStopsJustAfterAllServicesFail(t *testing.T) {
+	plot := func(c *cluster) episode {
+		return episode{spans: []span{{brokenEverywhere(c, nil), 0, 12 * sec}, {restart(c, c.ownerOfLocal(), nil), sec, 10 * sec}}}
+	}
+	recorded(t, layout{workers: 5}, plot, func(r *recorder) {
+		if r.verdict().Uses[checker.Use{Exemption: "stand-in-reaches-no-service", Symptom: checker.Moved}].Times == 0 {
+			r.t.Error("no stand-in has ended")
+		}
+	})
+}
+
+// The pods drop only the nodes' probes, which the record does not show. To the checker, this is an
+// announcer that ends each stand-in without a reason.
+func TestCheckerFindsAStandInThatAlwaysEnds(t *testing.T) {
+	plot := func(c *cluster) episode {
+		c.change(func() { c.wiring.podsDrop = func(*machine) bool { return true } })
+		return episode{spans: []span{{restart(c, c.ownerOfLocal(), nil), sec, 10 * sec}}}
+	}
+	recorded(t, layout{workers: 5}, plot, func(r *recorder) {
+		findings := r.check().Unknown()
+		if len(findings) == 0 || findings[0].Symptom != checker.Moved || r.run.Bug(findings[0]) == "" {
+			r.t.Errorf("the findings are %v, want a move that counts as a bug", findings)
+		}
+	})
+}

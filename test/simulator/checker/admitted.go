@@ -39,6 +39,12 @@ const (
 	// auditTimeout is how long a third node takes to cancel a stand-in (proxy ARP by another node)
 	// whose replies do not arrive.
 	auditTimeout = 5 * time.Second
+	// failedRoundsSpan is the time from the first to the last of the failed probe rounds that end a
+	// stand-in after 2.5 s.
+	failedRoundsSpan = 2 * time.Second
+	// baselineTimeout is how long a node takes to find that its probes through a running owner fail.
+	// They can then no longer end a stand-in.
+	baselineTimeout = 13500 * time.Millisecond
 
 	// strandedAfter is how long nodes take to find that they reach neither their gateway nor the
 	// API server.
@@ -182,6 +188,13 @@ var admitted = []exemption{
 		allows: allowances{Moved: times(1)}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool {
 			return f.endsAnnouncer() && o.touches(f) && (!o.held(f) || o.BareLinks || o.Inspection)
+		},
+	},
+	{ // A stand-in ends if no Service responds through the owner, even if none responds through other nodes.
+		name: "stand-in-reaches-no-service", page: "pkg/announcer/health/detector/README.md#stand-ins",
+		allows: allowances{Moved: times(1)}, after: regroupTimeout,
+		covers: func(o outage, f Fault) bool {
+			return f.endsAnnouncer() && f.Hits == o.move.From && o.standInProbesFailed(f)
 		},
 	},
 	{ // A switch drops a stand-in's replies. A third node has to detect that.

@@ -84,6 +84,22 @@ func (r *record) leftOut(from time.Duration, older Set) {
 	r.unreachable(0, from, 10*sec)
 }
 
+// standInEnds crashes node a's announcer, and moves the first address to c after a delay.
+func (r *record) standInEnds(crash, delay time.Duration) {
+	r.fault(Crash, a, crash, 20*sec)
+	r.owner(0, c, crash+delay)
+}
+
+// servicesFail makes the given addresses fail through all nodes. Call it after moving addresses.
+func (r *record) servicesFail(from, until time.Duration, addresses ...int) {
+	r.fault(Decoy, 0, from, until-from)
+	r.during(from, until, func(s *Sample) {
+		for _, i := range addresses {
+			s.Addresses[i].Forwarders = 0
+		}
+	})
+}
+
 func TestCheck(t *testing.T) {
 	const at = 40 * sec
 	for _, test := range []struct {
@@ -198,6 +214,35 @@ func TestCheck(t *testing.T) {
 		{"a crash moves an address", func(r *record) {
 			r.fault(Crash, a, at, 20*sec)
 			r.owner(0, c, at+sec)
+		}, "first moves from a to c"},
+		{"a stand-in ends while no Service responds", func(r *record) {
+			r.standInEnds(at, 2500*time.Millisecond)
+			r.servicesFail(at-sec, at+10*sec, 0, 1)
+		}, ""},
+		{"a stand-in ends while one Service responds", func(r *record) {
+			r.standInEnds(at, 2500*time.Millisecond)
+			r.servicesFail(at-sec, at+10*sec, 0)
+		}, "first moves from a to c"},
+		{"a stand-in ends before its probes can have failed", func(r *record) {
+			r.standInEnds(at, sec)
+			r.servicesFail(at-5*sec, at+10*sec, 0, 1)
+		}, "first moves from a to c"},
+		{"a stand-in ends after a brief failure of the Services", func(r *record) {
+			r.standInEnds(at, 2500*time.Millisecond)
+			r.servicesFail(at-5*sec, at+sec, 0, 1)
+		}, "first moves from a to c"},
+		{"a stand-in ends long after the Services have recovered", func(r *record) {
+			r.standInEnds(at, 15*sec)
+			r.servicesFail(at-sec, at+5*sec, 0, 1)
+		}, "first moves from a to c"},
+		{"a stand-in ends although no Service has responded for long", func(r *record) {
+			r.standInEnds(at, 2500*time.Millisecond)
+			r.servicesFail(at-20*sec, at+10*sec, 0, 1)
+		}, "first moves from a to c"},
+		{"a stand-in ends although it has no TCP port to probe", func(r *record) {
+			r.OnlyUDP = true
+			r.standInEnds(at, 2500*time.Millisecond)
+			r.servicesFail(at-sec, at+10*sec, 0, 1)
 		}, "first moves from a to c"},
 		{"a drain moves another node's address", func(r *record) {
 			r.fault(Drain, a, at, 20*sec)

@@ -201,6 +201,17 @@ func (o outage) held(f Fault) bool {
 		!o.within(o.regrouped(), func(p place) bool { return p.now().Echoless != 0 })
 }
 
+// standInProbesFailed reports whether no Service has responded through any node for long enough to
+// end the stand-in for f. Probes that had already failed long before f do not count.
+func (o outage) standInProbesFailed(f Fault) bool {
+	workedBefore := o.before(f).within(baselineTimeout, place.anyServiceResponds)
+	failedThroughout := func(p place) bool {
+		duringFault := p.at()-failedRoundsSpan >= f.From
+		return duringFault && !p.within(failedRoundsSpan-SampleInterval, place.anyServiceResponds)
+	}
+	return !o.OnlyUDP && workedBefore && o.within(o.regrouped(), failedThroughout)
+}
+
 // awaitsGossip reports whether only gossip can detect f. That excludes an announcer that stops
 // cleanly, because it notifies the others. It also excludes dead Kubernetes, whose own allowance
 // includes fast gossip. With slow gossip, that applies only if a stand-in's health checks are

@@ -17,6 +17,11 @@ func (p place) within(d time.Duration, is func(place) bool) bool {
 	return false
 }
 
+// anyServiceResponds reports whether any node would forward traffic to any Service.
+func (p place) anyServiceResponds() bool {
+	return slices.ContainsFunc(p.now().Addresses[:], func(a Address) bool { return a.Forwarders != 0 })
+}
+
 // apart reports whether any two of the given nodes cannot gossip with each other.
 func (p place) apart(nodes Set) bool {
 	for i := range nodes.all {
