@@ -61,7 +61,7 @@ func TestSimulatorPageListsTheCombinedFaults(t *testing.T) {
 
 In these cases, two or three simultaneous failures make ccm-baremetal do worse than the manual
 promises. [Rarer combinations](../../docs/development/testing.md#the-simulator) can cause longer
-outages, from which the cluster recovers on its own. The manual lists the cases in which
+outages, which may last until a failure is repaired. The manual lists the cases in which
 [a single failure is enough](../../docs/reference/known-faults.md).
 ` + generatedFromFaults + "\n| Name | When | What happens | Test |\n|---|---|---|---|\n"
 	for _, f := range promises.Faults() {

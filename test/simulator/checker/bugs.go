@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A run with random faults may fail because of a rare combination that heals by itself. This file
-// distinguishes bugs from such combinations.
+// A run with random faults may fail because of a rare combination, whose symptoms end once the
+// faults are repaired. This file distinguishes bugs from such combinations.
 
 // Recovery is how long a cluster has to recover from any faults.
 const Recovery = time.Minute
