@@ -64,8 +64,8 @@ func eachFaultWithBGP(t *testing.T, l layout) {
 	}
 }
 
-// The times are FRR's row of the table in docs/bgp.md: for how long w1's route is missing, or
-// stale.
+// The times are FRR's row of the table of routers in docs/performance.md: for how long w1's route is
+// missing, or stale.
 func TestRouterBehavesLikeFRR(t *testing.T) {
 	const tolerance = 2 * time.Second
 	for name, test := range map[string]struct {
