@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -89,6 +90,17 @@ func advertiseOnly(_ *scenario, p *model.Probe) {
 	p.Entries = []model.Entry{{Node: "n1"}, {Node: "n2"}, {Node: "n3"}}
 }
 
+// withOnlyIPv6 makes nodes report no subnet of the probed IP's family.
+func withOnlyIPv6(nodes ...string) func(*scenario, *model.Probe) {
+	return func(s *scenario, _ *model.Probe) {
+		for _, m := range s.pages[0].World.Members {
+			if slices.Contains(nodes, m.Name) {
+				m.Links[0].Prefixes = []netip.Prefix{netip.MustParsePrefix("2001:db8::/64")}
+			}
+		}
+	}
+}
+
 func TestProbesBlameOnlyWithEvidence(t *testing.T) {
 	local := func(s *scenario, _ *model.Probe) { s.pages[0].World.Services[0].Local = true }
 	for _, test := range []struct {
@@ -112,6 +124,10 @@ func TestProbesBlameOnlyWithEvidence(t *testing.T) {
 				p.Compared["n3"].Through[i].Heard = false
 			}
 		}, "ok ok probed"},
+		{"the probing node has lost its address", "n2>n?=0", withOnlyIPv6("n2"), "ok unknown probed"},
+		{"the owner fails too", "n2>n?=0 *>n1=0", withOnlyIPv6("n2"), "fail fail probed proven [n1]"},
+		{"the probing node's address is on another interface", "n2>n1=refused", withOnlyIPv6("n2"), "warn fail probed suspected [n1 n2]"},
+		{"all nodes have their addresses on other interfaces", "*>n1=0", withOnlyIPv6("n1", "n2", "n3"), "fail fail probed proven [n1]"},
 		{"the address moves", "*>n1=0", func(_ *scenario, p *model.Probe) { p.Check.Value.Owner = "n3" }, "ok unknown"},
 		{"the owner does not answer yet", "*>n1=0", func(s *scenario, p *model.Probe) {
 			s.pages[0].Answering = nil
