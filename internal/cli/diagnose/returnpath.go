@@ -45,7 +45,7 @@ func linksWithoutDefaultRoute(s debugapi.Summary) []plan.Link {
 // route. On an interface without an IPv4 address, loose mode acts like strict mode.
 func reversePath(obs observed.State) finding.Finding {
 	const name = "rp_filter"
-	const do = "on such a node: sysctl net.ipv4.conf.all.rp_filter net.ipv4.conf.INTERFACE.rp_filter; neither may be 1, nor 2 if the interface has no IPv4 address"
+	const do = "on each node in that network: sysctl net.ipv4.conf.all.rp_filter net.ipv4.conf.INTERFACE.rp_filter; neither may be 1, nor 2 if the interface has no IPv4 address"
 	var closed, strict, unknownLinks, loose, observers []string
 	for _, s := range obs.Summaries {
 		if s.ObserveOnly {

@@ -31,9 +31,10 @@ const PodRange = "set detectLocalMode: NodeCIDR or InterfaceNamePrefix, as fits 
 	"or use externalTrafficPolicy: Cluster; a new cluster needs a pod range outside the LAN"
 
 // RPFilter returns the advice for an interface on which rp_filter drops all IPv4 traffic
-// because it has no IPv4 address.
+// because it has no IPv4 address. Findings name only the current owner, but the other nodes are
+// usually configured alike.
 func RPFilter(link string) string {
-	return "give the interface an IPv4 address, or: sysctl net.ipv4.conf.all.rp_filter=0 net/ipv4/conf/" + shell.Quote(link) + "/rp_filter=0"
+	return "on each node where the interface has no IPv4 address, give it one, or run: sysctl net.ipv4.conf.all.rp_filter=0 net/ipv4/conf/" + shell.Quote(link) + "/rp_filter=0"
 }
 
 // NoDefaultRoute returns a warning, called name, that node has no default route for family, with
