@@ -91,7 +91,7 @@ func ownerStep(obs observed.State, v *plan.Verdict) finding.Finding {
 	}
 	switch why := v.Behind[v.Owner]; why {
 	case plan.LinkDown:
-		return finding.Failure(name, seen+"; "+why.Meaning(), "check that the interface is up, its cable and its switch port")
+		return finding.Failure(name, seen+"; "+why.Meaning(), advice.LinkDown(obs, v))
 	case plan.Unheard:
 		return finding.Failure(name, seen+"; "+why.Meaning(), advice.UnreachableLink(obs, v.Owner, observed.OwnerLink(v)))
 	}
