@@ -18,7 +18,7 @@ func forwardingFaults(obs observed.State) []finding.Finding {
 	faults := finding.NodesByText{}
 	var do, drains []string
 	for _, s := range obs.Summaries {
-		if s.Member.ForwardingFault != "" && !observed.ForwardsAgain(obs.Reports.Plan, s.Member) {
+		if s.Member.ForwardingFault != "" && !observed.Repaired(obs.Reports.Plan, s.Member) {
 			faults.Add(describeForwarding(obs.Reports.Plan, s), s.Node)
 			do = append(do, advice.Forwarding(obs.Reports.Plan, s))
 			drains = append(drains, advice.Drain(obs.Reports.Plan, s.Member, netip.Addr{}))
@@ -35,7 +35,7 @@ func forwardingFaults(obs observed.State) []finding.Finding {
 func pastForwardingFaults(obs observed.State) []finding.Finding {
 	faults := finding.NodesByText{}
 	for _, s := range obs.Summaries {
-		if observed.ForwardsAgain(obs.Reports.Plan, s.Member) {
+		if observed.Repaired(obs.Reports.Plan, s.Member) {
 			faults.Add(describeForwarding(obs.Reports.Plan, s), s.Node)
 		}
 	}
@@ -57,7 +57,7 @@ func describeForwarding(p debugapi.Plan, s debugapi.Summary) string {
 	if s.Conntrack.FullAtFault {
 		text += "; its conntrack table was full at that time"
 	}
-	if observed.ForwardsAgain(p, s.Member) {
+	if observed.Repaired(p, s.Member) {
 		text = "it forwards again; earlier, " + text
 	}
 	return text
@@ -74,7 +74,7 @@ func PassedOver(c *model.Cluster, address netip.Addr) (found []finding.Finding) 
 			continue
 		}
 		subject := node + " does not forward"
-		if observed.ForwardsAgain(p, s.Member) {
+		if observed.Repaired(p, s.Member) {
 			subject = node
 		}
 		found = append(found, finding.Warning(servicecheck.ForwardingFinding, subject+": "+describeForwarding(p, s), advice.Forwarding(p, s)+advice.Drain(p, s.Member, address)))

@@ -156,6 +156,23 @@ func TestForwardingAdviceFollowsTheEvidence(t *testing.T) {
 	}
 }
 
+// The probe that cleared a node can be older than the change of its sysctl.
+func TestSysctlThatIsOffIsReportedDuringTheHoldDown(t *testing.T) {
+	for fault, want := range map[string]string{
+		"net.ipv4.ip_forward is 0; n1 got no answer": advice.ForwardingSysctl,
+		"n1 got no answer":                           advice.Recovered, // no Service needs the sysctl
+	} {
+		s := healthy(t)
+		reportN2AsFailing(s, true)
+		s.pages[1].World.Members[1].ForwardingFault = fault
+		s.pages[1].World.Links[0].ForwardingOff.IPv4 = "net.ipv4.ip_forward"
+		c := Status(s.read()).Check(servicecheck.ForwardingFinding)
+		if !strings.HasPrefix(c.Do, want) || strings.Contains(c.Seen, "forwards again") != (want == advice.Recovered) {
+			t.Errorf("%s: status prints %+v", fault, c)
+		}
+	}
+}
+
 func TestSilentLocalServiceGetsBothPossibleCauses(t *testing.T) {
 	s, _ := probed(t, "*>n1=0")
 	s.pages[0].World.Services[0].Local = true

@@ -40,14 +40,13 @@ const ForwardingProbeFailed = "check the node's firewall (forward chain), kube-p
 // Forwarding returns the advice for a node with a forwarding fault.
 func Forwarding(p debugapi.Plan, s debugapi.Summary) string {
 	m := s.Member
-	sysctlOff := slices.ContainsFunc(m.Links, func(l plan.Link) bool { return l.ForwardingOff != plan.Sysctls{} })
 	servesLocal := slices.ContainsFunc(p.World.Services, func(svc plan.Service) bool {
 		return svc.Local && slices.Contains(svc.Endpoints.Ready, m.Name)
 	})
 	switch {
-	case sysctlOff && m.Unfit != plan.NotForwarding:
+	case observed.BlockedBySysctl(m):
 		return ForwardingSysctl
-	case observed.ForwardsAgain(p, m):
+	case observed.Repaired(p, m):
 		return Recovered
 	case s.Conntrack.FullAtFault:
 		return FullConntrack
@@ -64,7 +63,7 @@ func Drain(p debugapi.Plan, m plan.Member, address netip.Addr) string {
 	othersForward := slices.ContainsFunc(p.World.Members, func(other plan.Member) bool {
 		return other.Name != m.Name && !observed.RanksLowerForForwarding(other.Standing)
 	})
-	if !observed.RanksLowerForForwarding(m.Standing) || !othersForward || observed.ForwardsAgain(p, m) {
+	if !observed.RanksLowerForForwarding(m.Standing) || !othersForward || observed.Repaired(p, m) {
 		return ""
 	}
 	rulesAvoidNode := m.Unfit == plan.ForwardingOff && p.Datapath != nil && p.Datapath.AvoidsDeadNodes
