@@ -21,7 +21,7 @@ func TestControlPlaneHostsWithDifferentAddressesAreNamed(t *testing.T) {
 		}},
 		"a typo": {
 			args: []string{"--address=192.0.2.10", "--address=192.0.2.20", "--address=192.0.2.10"},
-			want: "192.0.2.10 on n1, n3; 192.0.2.20 on n2",
+			want: "192.0.2.10 on n1 and n3; 192.0.2.20 on n2",
 		},
 		"a missing family": {
 			args: []string{"--address=192.0.2.10,2001:db8::a", "--address=192.0.2.10"},
