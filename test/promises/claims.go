@@ -47,8 +47,9 @@ var exact = []Claim{
 	{
 		Says: "A node that leaves by BGP loses no packet.",
 		Page: "docs/bgp.md", Words: "graceful leave",
-		Conditions: "The routers give graceful-shutdown the lowest preference, and another node advertises the address.",
-		Tests:      []string{"pkg/announcer/speaker/bgp TestPlannedLeaveLosesNoDatagram"},
+		Conditions: "The routers give graceful-shutdown the lowest preference, and another node advertises the address. " +
+			"In a shutdown, the network outlives the announcer, and the backend is not the FRR sidecar.",
+		Tests: []string{"pkg/announcer/speaker/bgp TestPlannedLeaveLosesNoDatagram", "test/lab/installed TestRebootWithoutADrainWithBGP"},
 	},
 	{
 		Says: "A Service that is pending or unannounced reports why.",

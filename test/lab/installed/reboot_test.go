@@ -38,36 +38,55 @@ func newRebootCluster(t *testing.T, c *cluster, configuration string) rebootClus
 	return rebootCluster{c, c.expose(t, "web"), c.exposeLocal(t)}
 }
 
-// The owner of an IP reboots. In both orders, it must cost no more than a dead node.
+// The owner of an IP reboots. If its network stops first, it must cost no more than a dead node.
 func TestRebootWithoutADrainInLayer2Mode(t *testing.T) {
 	c := newRebootCluster(t, newCluster(t, lab.Options{Nodes: 4, DefaultTimers: true}), quickConfiguration)
-	reboot := func(t *testing.T, shutDown shutdown) {
+	reboot := func(t *testing.T, shutDown shutdown, check func(layer2Outage) error) {
 		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error {
 			node := c.web.owner(t)
 			defer c.boot(t, node, c.exposeOnlyOn(t, node))
-			return c.layer2Outage(t, node, shutDown)
+			return check(c.measureLayer2(t, node, shutDown))
 		}))
 	}
-	step(t, "NetworkLast", func(t *testing.T) { reboot(t, c.ShutDownNode) })
-	step(t, "NetworkFirst", func(t *testing.T) { reboot(t, c.ShutDownNetworkFirst) })
+	step(t, "NetworkLast", func(t *testing.T) {
+		reboot(t, c.ShutDownNode, func(o layer2Outage) error {
+			// The announcer is the last pod to stop, right after the handover.
+			due := o.moved + promises.CleanReboot.Bound() + time.Second // kube-proxy writes its rules once a second
+			return errors.Join(promises.CleanReboot.Check(o.moved), promises.CleanReboot.Check(o.marked-o.moved),
+				failedAfter(slices.Concat(o.requests...), o.fault, due))
+		})
+	})
+	step(t, "NetworkFirst", func(t *testing.T) {
+		reboot(t, c.ShutDownNetworkFirst, func(o layer2Outage) error {
+			broken := []error{promises.SlowestFailover.Check(o.moved), promises.PodsMarked.Check(o.marked)}
+			for _, requests := range o.requests {
+				broken = append(broken, checkDeadNodeRequests(requests, o.fault))
+			}
+			return errors.Join(broken...)
+		})
+	})
 }
 
-// layer2Outage shuts down node, the owner of c.web, and returns the promises that this has broken.
-func (c rebootCluster) layer2Outage(t *testing.T, node string, shutDown shutdown) error {
+// A layer2Outage is the effect of shutting down the owner of an IP.
+type layer2Outage struct {
+	fault         time.Time
+	moved, marked time.Duration      // from fault until another node has the IP, and until the pod is marked
+	requests      []observe.Attempts // by Service
+}
+
+// measureLayer2 shuts down node, the owner of c.web.
+func (c rebootCluster) measureLayer2(t *testing.T, node string, shutDown shutdown) layer2Outage {
 	seen, owner := c.web.watch(t)
 	endRequests := c.visitBoth(t)
 	fault, err := shutDown(expect.Bounded(t), node, lab.ShutdownTime)
 	expect.Must(t, err)
 	reply, err := seen.WaitOther(expect.Bounded(t), fault, owner.MAC)
 	expect.Must(t, err)
-	t.Logf("%s answers after %.2f s", c.HostOf(reply.MAC), reply.Time.Sub(fault).Seconds())
-	broken := []error{promises.SlowestFailover.Check(reply.Time.Sub(fault)), promises.PodsMarked.Check(c.waitMarked(t, node, fault))}
-
+	o := layer2Outage{fault: fault, moved: reply.Time.Sub(fault), marked: c.waitMarked(t, node, fault)}
+	t.Logf("%s answers after %.2f s", c.HostOf(reply.MAC), o.moved.Seconds())
 	time.Sleep(time.Until(fault.Add(promises.DeadNodeOutage.Bound() + 10*time.Second)))
-	for _, requests := range endRequests(fault) {
-		broken = append(broken, checkDeadNodeRequests(requests, fault))
-	}
-	return errors.Join(broken...)
+	o.requests = endRequests(fault)
+	return o
 }
 
 func TestRebootWithoutADrainWithBGP(t *testing.T) {
@@ -88,6 +107,7 @@ func TestRebootWithoutADrainWithBGP(t *testing.T) {
 		router.WaitNextHops(t, 2, addresses...)
 		t.Logf("the router has dropped %s after %.1f s at most", node, time.Since(fault).Seconds())
 		expect.Must(t, promises.HoldTime.Check(time.Since(fault)))
+		c.waitMarked(t, node, fault)
 
 		time.Sleep(time.Until(fault.Add(promises.HoldTime.Bound() + 5*time.Second)))
 		for _, requests := range endRequests(fault) {
