@@ -38,7 +38,7 @@ func (g *gracePeriods) extend(r Dump, dropped map[int]bool, now time.Time) (Dump
 	links := map[int]*linkState{}
 	for _, l := range r.Links {
 		if a := l.Attrs(); a.RawFlags&unix.IFF_UP != 0 {
-			links[a.Index] = &linkState{hasCarrier: isUp(a), dropped: dropped[a.Index]}
+			links[a.Index] = &linkState{hasCarrier: isUp(a), dropped: dropped[a.Index], renumbered: map[int]bool{}, moved: map[itemID]bool{}}
 		}
 	}
 	g.noteNewSubnets(links, r)
@@ -52,64 +52,90 @@ func (g *gracePeriods) extend(r Dump, dropped map[int]bool, now time.Time) (Dump
 
 // markLapsed fills in Link.Lapsed in t, which must be built from the last result of extend.
 func (g *gracePeriods) markLapsed(t *Table, now time.Time) {
+	type linkIP struct {
+		link int
+		ip   netip.Addr
+	}
+	configured := map[linkIP]bool{} // the IPs that the kernel has, with any prefix length
+	removed := map[int][]netip.Addr{}
 	for _, item := range g.addresses {
-		if item.removed.IsZero() || !item.inOutage(now) {
-			continue
+		switch address, usable := usableAddress(item.value); {
+		case !usable:
+		case item.removed.IsZero():
+			configured[linkIP{item.link, address.Addr()}] = true
+		case item.inOutage(now):
+			removed[item.link] = append(removed[item.link], address.Addr())
 		}
-		for i := range t.Links {
-			l := &t.Links[i]
-			if prefix, ok := l.ownAddress(item.value); ok && !g.isConfigured(l, prefix.Addr()) {
-				l.Lapsed = append(l.Lapsed, prefix.Addr())
+	}
+	for i := range t.Links {
+		l := &t.Links[i]
+		for _, ip := range removed[l.Index] {
+			if !configured[linkIP{l.Index, ip}] {
+				l.Lapsed = append(l.Lapsed, ip)
 			}
 		}
 	}
 }
 
-// isConfigured reports whether the kernel has ip on l, with any prefix length.
-func (g *gracePeriods) isConfigured(l *Link, ip netip.Addr) bool {
-	return slices.ContainsFunc(g.addresses, func(item recentItem[netlink.Addr]) bool {
-		prefix, ok := l.ownAddress(item.value)
-		return ok && item.removed.IsZero() && prefix.Addr() == ip
-	})
-}
-
 // linkState contains the observations of an enabled interface that decide its grace periods.
 type linkState struct {
 	hasCarrier bool
-	dropped    bool  // it has lost the carrier since the previous dump, perhaps only briefly
-	renumbered []int // the IP families in which it has just got an address in a new subnet
+	dropped    bool         // it has lost the carrier since the previous dump, perhaps only briefly
+	renumbered map[int]bool // the IP families in which it has just got an address in a new subnet
 
 	// replaced is true if another interface has an address that this one has lost, with a subnet.
 	replaced bool
 
-	// moved lists the lost addresses that another interface has as a single IP, such as a copy on lo.
+	// moved contains the lost addresses that another interface has as a single IP, such as a copy on lo.
 	// That is no evidence against this interface's subnets and routes.
-	moved []itemID
+	moved map[itemID]bool
 }
 
 // noteNewSubnets records in links which interfaces have an address in r outside the subnets that
 // they had so far. The cable is then probably in another VLAN, and the old addresses will not return.
 func (g *gracePeriods) noteNewSubnets(links map[int]*linkState, r Dump) {
-	subnets := map[int][]netip.Prefix{}
+	known := subnetSet{}
 	for _, item := range g.addresses {
 		if prefix, ok := toPrefix(item.value.IPNet); ok {
-			subnets[item.link] = append(subnets[item.link], prefix)
+			known.add(item.link, prefix)
 		}
 	}
 	for _, item := range g.routes { // an address from DHCPv6 is a /128, and only a route has its subnet
 		prefix, ok := toPrefix(item.value.Dst)
 		if ok && prefix.Bits() > 0 && isOnLink(item.value, item.link) {
-			subnets[item.link] = append(subnets[item.link], prefix)
+			known.add(item.link, prefix)
 		}
 	}
 	for _, a := range r.Addresses {
 		address, usable := usableAddress(a)
-		contains := func(p netip.Prefix) bool { return p.Contains(address.Addr()) }
-		l := links[a.LinkIndex]
-		if l != nil && usable && !slices.ContainsFunc(subnets[a.LinkIndex], contains) {
-			l.renumbered = append(l.renumbered, familyOf(address.Addr()))
+		if l := links[a.LinkIndex]; l != nil && usable && !known.contains(a.LinkIndex, address.Addr()) {
+			l.renumbered[familyOf(address.Addr())] = true
 		}
 	}
+}
+
+// subnetSet contains subnets by the index of their interface, and by their prefix length. A lookup
+// takes the same time with thousands of subnets, because they have only a few different lengths.
+type subnetSet map[int]map[int]map[netip.Prefix]bool
+
+func (s subnetSet) add(link int, prefix netip.Prefix) {
+	if s[link] == nil {
+		s[link] = map[int]map[netip.Prefix]bool{}
+	}
+	if s[link][prefix.Bits()] == nil {
+		s[link][prefix.Bits()] = map[netip.Prefix]bool{}
+	}
+	s[link][prefix.Bits()][prefix.Masked()] = true
+}
+
+// contains reports whether ip is in a subnet of the interface with the index link.
+func (s subnetSet) contains(link int, ip netip.Addr) bool {
+	for bits, subnets := range s[link] {
+		if prefix, err := ip.Prefix(bits); err == nil && subnets[prefix] {
+			return true
+		}
+	}
+	return false
 }
 
 // noteMovedAddresses records in links which interfaces have lost an address that another interface
@@ -135,7 +161,7 @@ func (g *gracePeriods) noteMovedAddresses(links map[int]*linkState, r Dump) {
 		case slices.ContainsFunc(current, hasSubnet):
 			l.replaced = true
 		default:
-			l.moved = append(l.moved, item.itemID)
+			l.moved[item.itemID] = true
 		}
 	}
 }

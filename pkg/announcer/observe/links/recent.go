@@ -27,12 +27,13 @@ type recentItem[T any] struct {
 // are in their grace period. links contains the enabled interfaces. A removed item keeps its
 // position, because an interface's first address and first gateway are significant.
 func (r *recent[T]) update(present []T, identify func(T) itemID, links map[int]*linkState, now time.Time) []T {
-	next := make(recent[T], len(present))
+	pending := make(recent[T], len(present)) // the present items that are not in next yet
 	isPresent := make(map[itemID]bool, len(present))
 	for i, value := range present {
-		next[i] = recentItem[T]{itemID: identify(value), value: value}
-		isPresent[next[i].itemID] = true
+		pending[i] = recentItem[T]{itemID: identify(value), value: value}
+		isPresent[pending[i].itemID] = true
 	}
+	next := make(recent[T], 0, max(len(present), len(*r)))
 	lifetimes := make(map[itemID]lifetime, len(*r))
 	for place, item := range *r {
 		l := links[item.link]
@@ -41,11 +42,15 @@ func (r *recent[T]) update(present []T, identify func(T) itemID, links map[int]*
 		}
 		item.lifetime = item.step(l, item.family, isPresent[item.itemID], now)
 		lifetimes[item.itemID] = item.lifetime
-		superseded := l.replaced || slices.Contains(l.moved, item.itemID)
+		superseded := l.replaced || l.moved[item.itemID]
 		if !isPresent[item.itemID] && item.isRetained(superseded, now) {
-			next = slices.Insert(next, min(place, len(next)), item)
+			before := min(place-len(next), len(pending))
+			next = append(next, pending[:before]...)
+			next = append(next, item)
+			pending = pending[before:]
 		}
 	}
+	next = append(next, pending...)
 	values := make([]T, len(next))
 	for i, item := range next {
 		next[i].lifetime = lifetimes[item.itemID]
@@ -100,7 +105,7 @@ func (t lifetime) step(l *linkState, family int, present bool, now time.Time) li
 	if !l.hasCarrier || l.dropped {
 		t.afterCarrier = cmp.Or(t.afterCarrier, graceAfterCarrier)
 	}
-	if slices.Contains(l.renumbered, family) {
+	if l.renumbered[family] {
 		t.afterCarrier = min(t.afterCarrier, Grace)
 		if t.keptUntil.Sub(now) > Grace {
 			t.keptUntil = now.Add(Grace)
