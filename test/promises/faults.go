@@ -173,9 +173,9 @@ var known = []Fault{
 	{
 		Name: "forwarding-off-beside-drained-nodes", Test: ScenarioTest, Mode: BothModes, Lasting: true,
 		When: "A sysctl disables forwarding on a node while all other nodes that could take over are drained or about to be " +
-			"removed, as during maintenance in a cluster of two.",
+			"removed, as during maintenance in a cluster of two. The same applies if their kube-proxy was unhealthy in the last minute.",
 		What: "The node does not count those nodes as replacements, so it keeps its IPs and routes. They are unreachable until " +
-			"you correct the sysctl or undrain another node.",
+			"you correct the sysctl, or another node is undrained or has recovered.",
 	},
 	{
 		Name: "ignored-webhook-hangs", Mode: BothModes, Lasting: true,
