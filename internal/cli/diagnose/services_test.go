@@ -147,3 +147,19 @@ func TestAdviceForAnUnpluggedInterfaceNamesIt(t *testing.T) {
 		t.Errorf("the advice is %q", do)
 	}
 }
+
+func TestAdviceNeverSetsTheNodesMainInterfaceDown(t *testing.T) {
+	s := healthy(t)
+	announced := &s.service("").Status.Conditions[1]
+	announced.Status, announced.Reason = metav1.ConditionFalse, string(plan.NoInterface)
+	s.everywhere(func(p *debugapi.Plan) {
+		p.World.Links[0].Up = false
+		for i := range p.World.Members {
+			p.World.Members[i].Links[0].Up = false
+		}
+		samples.Redecide(t, p)
+	})
+	if do := Status(s.read()).Served.Do; !strings.Contains(do, "check that eth0 is up") || strings.Contains(do, "ip link set") {
+		t.Errorf("the advice is %q", do)
+	}
+}

@@ -63,14 +63,18 @@ func ForLeftOut(obs observed.State, l observed.LeftOut, explain string) string {
 // IP while that one has its subnet. Setting it down ends the announcer's memory of removed
 // addresses, and the flush removes the addresses that the kernel keeps.
 func LinkDown(obs observed.State, v *plan.Verdict) string {
-	link := observed.OwnerLink(v)
-	for _, l := range obs.Reports.Summaries[v.Owner].Member.Links {
+	owner, link := obs.Reports.Summaries[v.Owner], observed.OwnerLink(v)
+	for _, l := range owner.Member.Links {
 		inSubnet := slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(v.Address) })
 		if inSubnet && !l.Up {
 			link = l.Name
 		}
 	}
-	return "check that " + link + " is up on " + v.Owner + ", its cable and its switch port\n" +
+	check := "check that " + link + " is up on " + v.Owner + ", its cable and its switch port"
+	if link == observed.MainLink(owner).Name { // setting it down would cut the nodes off
+		return check
+	}
+	return check + "\n" +
 		"only if that network is retired for good, and a router sends the IP to another interface, run on each node: " +
 		shell.Command("ip link set %s down && ip address flush dev %s", link, link) + "\n" +
 		"then remove " + link + " from the nodes' network configuration, and name the other interface in layer2.interfaces in " + ConfigSource(obs)
