@@ -255,9 +255,9 @@ func defaultMembership() Membership {
 var membershipShape = object(
 	"a mapping", "{detection: fast}", defaultMembership,
 	field("port", integer(1, 65535, "7956"), func(m *Membership) *int { return &m.Port },
-		"Gossip port, UDP and TCP. Restart announcers after a change."),
+		"Gossip port, UDP and TCP. A change needs [a restart of all announcers at once](../membership.md#change-the-gossip-port-or-network)."),
 	field("advertise", gossipNetwork(), func(m *Membership) *string { return &m.Advertise },
-		"A CIDR that selects which of a Node's addresses is used for gossip. Restart announcers after a change. Default: the first InternalIP."),
+		"A CIDR that selects which of a Node's addresses is used for gossip. A change needs [a restart of all announcers at once](../membership.md#change-the-gossip-port-or-network). Default: the first InternalIP."),
 	field("detection", oneOf(Rapid, Fast, VM, LAN, WAN), func(m *Membership) *Detection { return &m.Detection },
 		"How quickly an unreachable node is [declared dead](../membership.md#failure-detection). Restart announcers after a change."),
 	field("settle", duration(0, 10*time.Minute, "30s"), func(m *Membership) *time.Duration { return &m.Settle },

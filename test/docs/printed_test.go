@@ -36,6 +36,7 @@ var printedLinks = []string{
 	"docs/layer2.md",
 	"docs/layer2.md#checks-between-nodes",
 	"docs/layer2.md#conflict-detection",
+	"docs/membership.md#change-the-gossip-port-or-network",
 	"docs/membership.md#failure-detection",
 	"docs/membership.md#settling",
 	"docs/migrate.md",

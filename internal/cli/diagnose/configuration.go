@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/advice"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
@@ -129,7 +128,7 @@ func sameConfiguration(obs observed.State) finding.Finding {
 	}
 	for _, s := range obs.Summaries {
 		if len(s.NeedsRestart) > 0 {
-			return finding.Warning(name, "the announcer on "+s.Node+" has not applied "+strings.Join(s.NeedsRestart, ", "), advice.Kubectl(obs)+" rollout restart daemonset announcer")
+			return finding.Warning(name, observed.Unapplied(s), observed.RestartAdvice(obs.Cluster))
 		}
 	}
 	return finding.Pass(name, "all announcers use "+wantedHash(obs))

@@ -70,8 +70,8 @@ func gossipGaps(summaries []debugapi.Summary) (gaps []string) {
 }
 
 func gossipRemedy(obs observed.State) string {
-	open := fmt.Sprintf("open port %d between all nodes, TCP and UDP", obs.Reports.Snapshot.Config.Membership.Port)
-	return cmp.Or(obs.Problems.Remedy(), open) + "; the announcers log any packets that they refuse"
+	open := fmt.Sprintf("open port %d between all nodes, TCP and UDP; the announcers log any packets that they refuse", obs.Reports.Snapshot.Config.Membership.Port)
+	return cmp.Or(obs.Problems.Remedy(), open)
 }
 
 func describeGossip(announcers int) string {

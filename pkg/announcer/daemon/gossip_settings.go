@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/gossip"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -54,9 +55,9 @@ func differences(used, wanted gossip.Options) []string {
 			changes = append(changes, fmt.Sprintf("%s %v (runs with %v)", what, is, was))
 		}
 	}
-	differs("membership.port", used.Port, wanted.Port)
+	differs(debugapi.GossipPortChange, used.Port, wanted.Port)
 	differs("membership.detection", used.Detection, wanted.Detection)
-	differs("gossip address", used.Address, wanted.Address)
+	differs(debugapi.GossipAddressChange, used.Address, wanted.Address)
 
 	// The slower probes do no harm after a cluster has shrunk, and it may grow again.
 	if wanted.LargeCluster && !used.LargeCluster {

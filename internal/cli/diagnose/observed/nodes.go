@@ -42,6 +42,7 @@ func problemsOf(c *model.Cluster) NodeProblems {
 		switch {
 		case len(t.Partitioned) > 0:
 			n.Partitioned = t.Partitioned
+			explainMovedGossip(t, c)
 		case t.Waiting != "":
 			n.Waiting = append(n.Waiting, t.Node)
 		case t.Cause != plan.CauseMachineSilent:
