@@ -16,6 +16,12 @@ type Waiting string
 // it on unchanged.
 var denial = regexp.MustCompile(`is forbidden: User "[^"]*" cannot \w+ resource "([^"]+)"`)
 
+// The errors of an announcer that cannot start its gossip.
+var (
+	gossipPortInUse = regexp.MustCompile(`open gossip on .*address already in use`)
+	secretLacksKey  = regexp.MustCompile(`the gossip key: the Secret \S+ has no key`)
+)
+
 // Denied returns the resources that the announcer has no permission to read, sorted.
 func (w Waiting) Denied() (resources []string) {
 	for _, match := range denial.FindAllStringSubmatch(string(w), -1) {
@@ -29,6 +35,13 @@ func (w Waiting) Denied() (resources []string) {
 // from a later release. It matches the error text, because older announcers have no field for this.
 // Current announcers ignore such a key in the accepted configuration.
 func (w Waiting) OldReleaseRefusesKey() bool { return strings.Contains(string(w), "unknown key") }
+
+// GossipPortInUse reports whether another program has the gossip port on the announcer's node.
+func (w Waiting) GossipPortInUse() bool { return gossipPortInUse.MatchString(string(w)) }
+
+// SecretLacksKey reports whether the gossip's Secret exists, but has no entry for the key. The
+// controller does not repair such a Secret.
+func (w Waiting) SecretLacksKey() bool { return secretLacksKey.MatchString(string(w)) }
 
 // String returns the reason, with RBAC errors shortened to a list of the denied resources.
 func (w Waiting) String() string {

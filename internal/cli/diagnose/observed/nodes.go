@@ -11,9 +11,11 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // clockSkewTolerance is how far the clocks of two nodes may differ.
@@ -45,6 +47,7 @@ func problemsOf(c *model.Cluster) NodeProblems {
 			explainMovedGossip(t, c)
 		case t.Waiting != "":
 			n.Waiting = append(n.Waiting, t.Node)
+			t.Do = waitingAdvice(c, *t)
 		case t.Cause != plan.CauseMachineSilent:
 		case model.KubeletRunsSince(c.Heartbeats[t.Node], t.Since.Add(clockSkewTolerance), c.Now):
 			explainUnreachableAddress(t, internalIP(c.Nodes.Value, t.Node))
@@ -53,6 +56,21 @@ func problemsOf(c *model.Cluster) NodeProblems {
 		}
 	}
 	return n
+}
+
+// waitingAdvice returns the advice for t, an announcer that has not synced, if it cannot start its
+// gossip without the user's help. Otherwise it returns "".
+func waitingAdvice(c *model.Cluster, t reports.Problem) string {
+	switch {
+	case t.Waiting.GossipPortInUse():
+		filter := fmt.Sprintf("sport = :%d", c.Reports.Snapshot.Config.Membership.Port)
+		return "stop the program that has the gossip port, and the announcer continues by itself; to find it, run as root on " + t.Node + ": " +
+			shell.Command("ss -tulpn %s", filter)
+	case t.Waiting.SecretLacksKey():
+		return "restore the Secret's entry named " + config.GossipSecretKey + ", or let the controller create a new Secret, which moves no IP: " +
+			shell.Command("kubectl -n %s delete secret %s", c.Namespace, config.GossipSecret)
+	}
+	return ""
 }
 
 // Problems returns the current problems of all nodes.
