@@ -29,6 +29,9 @@ func TestManualFromCloneToUpgradeAndBack(t *testing.T) {
 	r := c.newReader(t, helm4)
 	step(t, "Readme", r.deployAsTheReadmeSays)
 	step(t, "ConfigurationChange", r.changeOnlyTheConfiguration)
+	step(t, "CheckBeforeRollBack", func(t *testing.T) { // the loopback registry has no tags
+		wantInOrder(t, r.follow(t, "install.md", "Roll back", 0), "no errors")
+	})
 	step(t, "Undeploy", r.undeploy)
 
 	r.installEarlier(t)
@@ -44,9 +47,10 @@ func TestManualFromCloneToUpgradeAndBack(t *testing.T) {
 	step(t, "RollBack", func(t *testing.T) {
 		expect.Must(t, product.Configure(expect.Bounded(t), c.Lab, product.Namespace, newerConfiguration))
 		output := r.Enter(t, r.clone(), "! {\n"+r.block(t, "install.md", "Roll back", 0)+"}")
-		wantInOrder(t, output, `(?m)^1\s.*\s`+earlier+`\s`, `unknown key "keyOfALaterRelease"`)
+		wantInOrder(t, output, `unknown key "keyOfALaterRelease"`)
 		expect.Must(t, product.Configure(expect.Bounded(t), c.Lab, product.Namespace, quickConfiguration))
-		wantInOrder(t, r.follow(t, "install.md", "Roll back", 0), "no errors")
+		output = r.Enter(t, r.clone(), r.block(t, "install.md", "Roll back", 0)+`echo "$image"`)
+		wantInOrder(t, output, "no errors", r.registry+"/ccm-baremetal:"+earlier)
 		web.unnoticed(t, func(t *testing.T) { r.follow(t, "install.md", "Roll back", 1) })
 		if images := c.kubectl(t, "-n", product.Namespace, "get", "deployments,daemonsets", "-o", "jsonpath={..containers[0].image}"); strings.Count(images, ":"+earlier) != 2 {
 			t.Errorf("the images are %s", images)
