@@ -50,7 +50,7 @@ var variables = []variable{
 	{"INFRASTRUCTURE_VERSION", "", "generic ClusterClass", "Their API version"},
 	{"NODE_NAME", "", "fragments", "A cloud-init expression for the Node's name"},
 	{"NODE_IP", "", "fragments", "A cloud-init expression for the Node's IP"},
-	{"CHART_REPOSITORY", "", "Helm", "Where you pushed the chart"},
+	{"CHART_REPOSITORY", "", "Helm", "Where you pushed the chart, without its name: `oci://REGISTRY/charts`"},
 }
 
 // withDefaults rewrites each ${NAME} that has a default to ${NAME:=default}. clusterctl needs the
