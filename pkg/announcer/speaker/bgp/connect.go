@@ -57,6 +57,7 @@ func (p *peer) connect() error {
 	s := newSession(p, via)
 	stopWatching := context.AfterFunc(ctx, via.disconnect)
 	err = s.open()
+	p.recordOpen(err)
 	if err == nil {
 		stopWatching() // from here on the session shuts down gracefully by itself
 		err = s.serve()
@@ -67,6 +68,19 @@ func (p *peer) connect() error {
 	}
 	s.notifyError(err)
 	return err
+}
+
+// recordOpen updates p.openFailure with the result of an OPEN exchange. A connection that the router
+// has only closed or rejected leaves it unchanged, because that reveals no wrong setting.
+func (p *peer) recordOpen(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case err == nil:
+		p.openFailure = ""
+	case !errors.As(err, new(transportError)) && !errors.As(err, new(rejectionError)):
+		p.openFailure = err.Error()
+	}
 }
 
 // beginAttempt starts a connection attempt: it enters the state Connecting, and returns the
@@ -241,10 +255,13 @@ const unknownNeighbour = "add this node's address to its neighbours (an unnumber
 	"or wait if it pauses after an error"
 
 // refusalIsExplained reports whether there is a better explanation for a refused connection than
-// unknownNeighbour: a second speaker, or the NOTIFICATION that ended the last session.
+// unknownNeighbour: a second speaker, a failed OPEN exchange, or the NOTIFICATION that ended the last
+// session.
 func (p *peer) refusalIsExplained() bool {
 	s := p.session()
-	return s.SecondSpeaker || strings.HasPrefix(s.endReason(), notified)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return s.SecondSpeaker || p.openFailure != "" || strings.HasPrefix(s.endReason(), notified)
 }
 
 // expect reads the next message of the OPEN exchange and returns its body. It fails unless the

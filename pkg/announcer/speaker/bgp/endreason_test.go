@@ -42,6 +42,53 @@ func TestEndReasonIsKeptUntilTheNextSession(t *testing.T) {
 	})
 }
 
+// BIRD refuses a node for minutes after an error, so the error must stay visible.
+func TestOpenFailureIsKeptUntilTheNextSession(t *testing.T) {
+	for name, tt := range map[string]struct {
+		reply []byte // to the node's OPEN
+		want  string
+	}{
+		"wrong localASN": {
+			framed(wire.BGP_MSG_NOTIFICATION, wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_BAD_PEER_AS),
+			"the router closed the session: Bad Peer AS, it expects a different localASN; last attempt: the router closed the connection",
+		},
+		"wrong asn": {
+			opening(90, 2, 6, 65, 4, 0, 0, 0, 7),
+			"the router has AS 7, not 64501; last attempt: the router closed the connection",
+		},
+		"no wrong setting": {
+			framed(wire.BGP_MSG_NOTIFICATION, wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_CONNECTION_REJECTED),
+			"the router closed the connection: add this node's address",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {
+				s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil)})
+				f := <-ends
+				f.expect(wire.BGP_MSG_OPEN)
+				f.write(tt.reply)
+				_ = f.Close()
+				for range 3 {
+					refuse(ends)
+					if got := s.Sessions()[0].Why; !strings.HasPrefix(got, tt.want) {
+						t.Fatalf("got  %q\nwant %q", got, tt.want)
+					}
+				}
+
+				f = <-ends
+				f.answer(usual(90))
+				f.expect(wire.BGP_MSG_UPDATE)
+				synctest.Wait()
+				_ = f.Close()
+				refuse(ends)
+				if got := s.Sessions()[0].Why; !strings.HasPrefix(got, "the router closed the connection; last attempt: ") {
+					t.Errorf("after a later session, the reason is %q", got)
+				}
+			})
+		})
+	}
+}
+
 // A router that restarts without its configuration sends no NOTIFICATION.
 func TestNeighbourAdviceFollowsAnEndWithoutNotification(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *routerConn) {

@@ -1,6 +1,7 @@
 package bgp
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -53,6 +54,10 @@ type peer struct {
 
 	// secondSpeakerUntil is the time until which the status reports another BGP program.
 	secondSpeakerUntil time.Time
+
+	// openFailure is why the latest OPEN exchange failed, as with a wrong AS number. Routers then
+	// refuse connections for a while, BIRD for minutes. It is empty once a session has come up.
+	openFailure string
 
 	// key identifies the router by its latest OPEN, and is zero before the first.
 	key sessionKey
@@ -208,11 +213,12 @@ func (p *peer) enter(s State, why string) {
 	})
 }
 
-// lastAttempt separates the reason why a session ended from the latest connection error.
+// lastAttempt separates the reason why a session ended or did not open from the latest connection
+// error.
 const lastAttempt = "; last attempt: "
 
 // session returns the published state, including BFD's. While the peer reconnects, Why begins with
-// the reason why the last session ended.
+// the reason why the last session ended or did not open.
 func (p *peer) session() Session {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -220,7 +226,7 @@ func (p *peer) session() Session {
 	s.Peer = p.want.Peer.Name
 	s.Wanted = len(p.want.Routes)
 	retrying := s.State == Idle || s.State == Connecting || s.State == Opening
-	if reason := s.endReason(); retrying && reason != "" && reason != s.Why {
+	if reason := cmp.Or(p.openFailure, s.endReason()); retrying && reason != "" && reason != s.Why {
 		s.Why = strings.TrimSuffix(reason+lastAttempt+s.Why, lastAttempt)
 	}
 	p.bfd.addStatus(&s)
