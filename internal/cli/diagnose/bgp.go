@@ -212,7 +212,7 @@ func affinity(obs observed.State) []finding.Finding {
 	)}
 }
 
-const reconnectRemedy = "on FRR, list each node as a neighbour instead of using `bgp listen range`; on another router, shorten its idle hold time\n" +
+const reconnectRemedy = "on FRR, remove `bgp listen range`, which closes the sessions, and then list each node as a neighbour; on another router, shorten its idle hold time\n" +
 	"then drain each node with --require-empty and undrain it, which resets this finding\n" +
 	"if you cannot change the router, set gracefulRestart: 30s on the peer, and drain each node before a reboot; " +
 	"see docs/bgp.md#routers-that-pause-after-a-close"

@@ -49,7 +49,7 @@ func holdTimes(obs observed.State) finding.Finding {
 	if len(slow) > 0 {
 		c = finding.Warning(
 			name, "without BFD, routers keep sending to a dead node for up to the hold time: "+strings.Join(slow, ", "),
-			strings.Join(remedies, "; ")+", or a bfdProfile that the router answers; see docs/bgp.md",
+			strings.Join(remedies, "; ")+"; or use BFD; see docs/bgp.md#timers",
 		)
 	}
 	if len(withoutRestart) > 0 {
@@ -85,11 +85,11 @@ func describeLongHold(p config.Peer, t debugapi.BGPTimers) (seen, remedy string)
 	seen = fmt.Sprintf("%.0fs", t.HoldSeconds)
 	switch {
 	case t.HoldSeconds == 0:
-		return "no limit, because the router's hold time is 0", "set a hold time on the router"
+		return "no limit, because the router's hold time is 0", "set a hold time on the router, then clear its session with one node at a time"
 	case t.HoldRefused:
 		return seen + ", the router refused the default", "set holdTime to the router's minimum"
 	case p.BFD != nil:
 		seen += ", its BFD is down"
 	}
-	return seen, "set holdTime: 9s on these peers"
+	return seen, "set holdTime: 9s on these peers, but first lower the router's minimum hold time if that is longer"
 }
