@@ -83,6 +83,28 @@ func Start(t *testing.T, l *lab.Lab, configuration string) *Router {
 	return r
 }
 
+// StartBFD adds bfdd to the router until the test ends.
+func (r *Router) StartBFD(t *testing.T) {
+	t.Helper()
+	r.daemon(t, "bfdd", "", "bfdd.vty", "--bfdctl", filepath.Join(r.Dir, "bfdd.sock"))
+}
+
+// Enter enters commands under "router bgp 64501" in vtysh, and returns their output. It accepts
+// clear and show commands too.
+func (r *Router) Enter(t *testing.T, commands ...string) string {
+	t.Helper()
+	args := []string{Library + "vtysh", "--vty_socket", r.Dir, "--config_dir", r.Dir, "-c", "configure", "-c", "router bgp 64501"}
+	for _, command := range commands {
+		if strings.HasPrefix(command, "clear ") || strings.HasPrefix(command, "show ") {
+			command = "do " + command
+		}
+		args = append(args, "-c", command)
+	}
+	output, err := r.lab.Run(expect.Bounded(t), lab.Router, args...)
+	expect.Must(t, err)
+	return output
+}
+
 // Own gives a path to the user that FRR runs as.
 func Own(t *testing.T, path string) {
 	t.Helper()
@@ -110,15 +132,15 @@ func (r *Router) sysctl(t *testing.T, key, value string) {
 }
 
 // daemon runs a part of FRR, and waits for its socket. It takes its routes with it when it ends.
-func (r *Router) daemon(t *testing.T, name, configuration, socket string) *lab.Process {
+func (r *Router) daemon(t *testing.T, name, configuration, socket string, flags ...string) *lab.Process {
 	t.Helper()
 	file := filepath.Join(r.Dir, name+".conf")
 	expect.Must(t, os.WriteFile(file, []byte(configuration), 0o600))
 	Own(t, file)
-	p, err := r.lab.Start(lab.Router, name, []string{
+	p, err := r.lab.Start(lab.Router, name, append([]string{
 		Library + name, "-f", file, "-i", filepath.Join(r.Dir, name+".pid"),
 		"-z", filepath.Join(r.Dir, "zserv.api"), "--vty_socket", r.Dir, "--log", "stdout",
-	}, nil)
+	}, flags...), nil)
 	expect.Must(t, err)
 	t.Cleanup(func() {
 		var exit *exec.ExitError

@@ -80,17 +80,14 @@ func TestBGPProblemsAndTheirRemedies(t *testing.T) {
 		allAreServed(t)
 	})
 	step(t, "PrefixLimit", func(t *testing.T) {
-		onRouter := func(commands string) {
-			c.run(t, lab.Router, ecmp.Library+"vtysh --vty_socket "+router.Dir+" -d bgpd -c configure -c 'router bgp 64501' -c 'address-family ipv4 unicast' "+commands)
-		}
 		term.waitShown(t, "bgp", `(n\d +tor +192\.0\.2\.1 +Established +\w+ +2/2 +-\n){3}`)
-		onRouter("-c 'neighbor nodes maximum-prefix 1'")
+		router.Enter(t, "address-family ipv4 unicast", "neighbor nodes maximum-prefix 1")
 		router.WaitNextHops(t, 0, addresses...)
 		noneIsServed(t)
 		const reason = `the router closed the session: its prefix limit was reached \(raise the limit[^;\n]*`
 		term.waitShown(t, "bgp", `(?s)(n\d +tor +\S+ +\w+ +\w+ +0/2 +-\n){3}.*tor on n1[^:]*: `+reason+`; last attempt: `)
 
-		onRouter("-c 'neighbor nodes maximum-prefix 2' -c 'do clear bgp *'")
+		router.Enter(t, "address-family ipv4 unicast", "neighbor nodes maximum-prefix 2", "clear bgp *")
 		router.WaitNextHops(t, 3, addresses...)
 		allAreServed(t)
 		history := term.waitShown(t, "history", `(?s)(n\d: BGP session with tor up again.*){3}`)
