@@ -8,7 +8,7 @@
 #   kubectl apply -k manifests/bgp-frr
 #
 # Set your FRR image under images below. It needs FRR 8.4 or newer, vtysh, and Python 3.9 or newer,
-# which FRR's official images have. Prefer FRR 10.3.1 or newer ("The FRR sidecar" in docs/bgp.md).
+# which FRR's official images have. Prefer FRR 10.3.1 or newer (docs/reference/frr.md).
 # For BGP passwords, replace ../base with ../bgp.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
