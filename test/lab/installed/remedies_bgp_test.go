@@ -2,6 +2,7 @@ package installed
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -44,14 +45,10 @@ membership:`, 1)
 // routedAddress is the IP of the Service that advertise creates.
 var routedAddress = netip.MustParseAddr("203.0.113.1")
 
-// allRoutesSent matches the output of the command bgp once every node has sent its routes.
-const allRoutesSent = `(n\d +tor +\S+ +Established +\w+ +(1/1|2/2) +-\n){3}`
-
 func (c remedyCluster) defaultPolicyOfFRR(t *testing.T) {
 	router := ecmp.Start(t, c.Lab, strings.Replace(ecmp.RouterConfig(t), " no bgp ebgp-requires-policy\n", "", 1))
 	c.advertise(t, routedRemedyConfiguration)
-	c.waitShown(t, "bgp", allRoutesSent)
-	router.WaitNextHops(t, 0, routedAddress)
+	c.waitRejected(t, router, 1)
 
 	router.Enter(t, quotedInManual(t, "bgp.md", "If requests fail", "no bgp", "clear bgp")...)
 	c.waitRouted(t, router)
@@ -61,8 +58,7 @@ func (c remedyCluster) filteredHostRoute(t *testing.T) {
 	router := ecmp.Start(t, c.Lab, "ip prefix-list pools permit 203.0.113.0/24\n"+
 		strings.Replace(ecmp.RouterConfig(t), " exit-address-family", "  neighbor nodes prefix-list pools in\n exit-address-family", 1))
 	c.advertise(t, strings.Replace(routedRemedyConfiguration, "bgp: {}", "bgp: {aggregationLength: 24}", 1))
-	c.waitShown(t, "bgp", allRoutesSent)
-	router.WaitNextHops(t, 0, routedAddress)
+	c.waitRejected(t, router, 2) // the aggregate and the host route
 
 	router.Enter(t, "ip prefix-list pools permit 203.0.113.0/24 ge 32")
 	router.Enter(t, quotedInManual(t, "bgp.md", "If requests fail", "clear bgp")...)
@@ -188,6 +184,16 @@ func (c remedyCluster) advertise(t *testing.T, configuration string) {
 	object.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
 	t.Cleanup(func() { c.kubectl(t, "-n", "shop", "delete", "service", "routed") })
 	c.exposeAs(t, object)
+}
+
+// waitRejected waits until every node has sent a number of routes, and checks that the router has no
+// host route to routedAddress.
+func (c remedyCluster) waitRejected(t *testing.T, router *ecmp.Router, routes int) {
+	t.Helper()
+	c.waitShown(t, "bgp", fmt.Sprintf(`(n\d +tor +\S+ +Established +\w+ +%[1]d/%[1]d +-\n){3}`, routes))
+	// A route that FRR processes only after the filter has changed would need no remedy.
+	time.Sleep(10 * time.Second)
+	router.WaitNextHops(t, 0, routedAddress)
 }
 
 // waitRouted waits until the router has a route from every node, and clients are served.
