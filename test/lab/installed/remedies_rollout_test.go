@@ -44,7 +44,7 @@ func (c remedyCluster) freeGossipPort(t *testing.T) {
 	c.kubectl(t, announcerOn("n1", "delete", "--wait=false")...)
 	var holder net.Listener
 	expect.Eventually(t, "the announcer to release its port", func(context.Context) (err error) {
-		holder, err = netns.Listen(c.host(t, "n1").Namespace, "tcp", fmt.Sprintf(":%d", product.GossipPort))
+		holder, err = netns.Listen(c.host(t, "n1").Namespace, "tcp", fmt.Sprintf("0.0.0.0:%d", product.GossipPort))
 		return err
 	})
 	defer holder.Close()
