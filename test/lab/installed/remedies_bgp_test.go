@@ -128,7 +128,7 @@ func (c remedyCluster) wrongLocalASNBehindBIRD(t *testing.T) {
 	c.waitShown(t, "bgp", `tor on n1, n2 and n3: .*Bad Peer AS, it expects a different localASN; last attempt: `)
 
 	c.configure(t, routedRemedyConfiguration)
-	c.waitShown(t, "bgp", `tor on n1, n2 and n3: .*wait if it pauses`)
+	c.waitShown(t, "bgp", `tor on n1, n2 and n3: [^;]*wait if it pauses`)
 	for _, command := range quotedInManual(t, "bgp.md", "Looking at sessions", "birdc") {
 		for _, n := range c.Nodes() {
 			c.run(t, lab.Router, strings.NewReplacer("birdc", "birdc -s "+socket, "n1", n.Name).Replace(command))

@@ -255,13 +255,10 @@ const unknownNeighbour = "add this node's address to its neighbours (an unnumber
 	"or wait if it pauses after an error"
 
 // refusalIsExplained reports whether there is a better explanation for a refused connection than
-// unknownNeighbour: a second speaker, a failed OPEN exchange, or the NOTIFICATION that ended the last
-// session.
+// unknownNeighbour: a second speaker, or the NOTIFICATION that ended the last session.
 func (p *peer) refusalIsExplained() bool {
 	s := p.session()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return s.SecondSpeaker || p.openFailure != "" || strings.HasPrefix(s.endReason(), notified)
+	return s.SecondSpeaker || strings.HasPrefix(s.endReason(), notified)
 }
 
 // expect reads the next message of the OPEN exchange and returns its body. It fails unless the

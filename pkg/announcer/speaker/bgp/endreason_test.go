@@ -42,7 +42,8 @@ func TestEndReasonIsKeptUntilTheNextSession(t *testing.T) {
 	})
 }
 
-// BIRD refuses a node for minutes after an error, so the error must stay visible.
+// BIRD refuses a node for minutes after an error, so the error must stay visible. It must not hide the
+// usual advice, because the neighbour may have been removed since.
 func TestOpenFailureIsKeptUntilTheNextSession(t *testing.T) {
 	for name, tt := range map[string]struct {
 		reply []byte // to the node's OPEN
@@ -50,7 +51,7 @@ func TestOpenFailureIsKeptUntilTheNextSession(t *testing.T) {
 	}{
 		"wrong localASN": {
 			framed(wire.BGP_MSG_NOTIFICATION, wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_BAD_PEER_AS),
-			"the router closed the session: Bad Peer AS, it expects a different localASN; last attempt: the router closed the connection",
+			"the router closed the session: Bad Peer AS, it expects a different localASN; last attempt: the router closed the connection: add this node's address",
 		},
 		"wrong asn": {
 			opening(90, 2, 6, 65, 4, 0, 0, 0, 7),
