@@ -159,7 +159,11 @@ func TestAdviceNeverSetsTheNodesMainInterfaceDown(t *testing.T) {
 		}
 		samples.Redecide(t, p)
 	})
-	if do := Status(s.read()).Served.Do; !strings.Contains(do, "check that eth0 is up") || strings.Contains(do, "ip link set") {
-		t.Errorf("the advice is %q", do)
+	withoutReports := s.read()
+	clear(withoutReports.Reports.Summaries)
+	for name, c := range map[string]*model.Cluster{"with": s.read(), "without": withoutReports} {
+		if do := Status(c).Served.Do; !strings.Contains(do, "check that eth0 is up") || strings.Contains(do, "ip link set") {
+			t.Errorf("%s the owner's report, the advice is %q", name, do)
+		}
 	}
 }

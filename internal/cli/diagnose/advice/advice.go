@@ -71,7 +71,9 @@ func LinkDown(obs observed.State, v *plan.Verdict) string {
 		}
 	}
 	check := "check that " + link + " is up on " + v.Owner + ", its cable and its switch port"
-	if link == observed.MainLink(owner).Name { // setting it down would cut the nodes off
+	// Setting the main interface down would cut the nodes off. Without the owner's report, any
+	// interface may be that one.
+	if main := observed.MainLink(owner).Name; main == "" || link == main {
 		return check
 	}
 	return check + "\n" +
