@@ -85,7 +85,7 @@ func describeLongHold(p config.Peer, t debugapi.BGPTimers) (seen, remedy string)
 	seen = fmt.Sprintf("%.0fs", t.HoldSeconds)
 	switch {
 	case t.HoldSeconds == 0:
-		return "no limit, because the router's hold time is 0", "set a hold time on the router, then clear its session with one node at a time"
+		return "no limit, because the router's hold time is 0", "set a hold time on the router, then clear each node's session there, one at a time"
 	case t.HoldRefused:
 		return seen + ", the router refused the default", "set holdTime to the router's minimum"
 	case p.BFD != nil:

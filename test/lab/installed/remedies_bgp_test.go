@@ -148,7 +148,10 @@ func (c remedyCluster) routerWithoutHoldTime(t *testing.T) {
 
 	router.Enter(t, "neighbor nodes timers 3 9")
 	if strings.Contains(advice, "then clear") {
-		router.Enter(t, "clear bgp *")
+		for _, n := range c.Nodes() {
+			router.Enter(t, "clear bgp "+n.IPv4.String())
+			c.waitRouted(t, router)
+		}
 	}
 	c.waitRouted(t, router)
 	c.waitCured(t, "doctor", `^warn hold-time`)
