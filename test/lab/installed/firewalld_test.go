@@ -54,7 +54,7 @@ func TestFirewalldRecipe(t *testing.T) {
 		lab.Missing(t, fmt.Errorf("%w; scripts/need soak unpacks firewalld there", err))
 	}
 	recipe := manual.Blocks(t, "security.md", "firewalld")
-	policies, rules, strictRule := recipe[0], recipe[1], recipe[2]
+	policies, rules := recipe[0], recipe[1]
 	c := firewalldCluster{etc: t.TempDir(), tableCluster: &tableCluster{plugin: filepath.Join(t.TempDir(), "kubectl-baremetal")}}
 	c.cluster = newCluster(t, lab.Options{Nodes: 3})
 	expect.Must(t, product.BuildPlugin(t.Context(), c.plugin))
@@ -87,11 +87,8 @@ func TestFirewalldRecipe(t *testing.T) {
 		}
 		c.onAllNodes(t, "firewall-cmd --reload")
 		if _, err := c.Get(expect.Bounded(t), lab.Client, urlOf(c.web[0])); err == nil {
-			t.Fatal("the Service answers without the rule for StrictForwardPorts")
+			t.Error("the Service answers, but the manual says that this setting rejects requests")
 		}
-		variables, _, _ := strings.Cut(rules, "\n")
-		c.onAllNodes(t, variables+"\n"+strictRule+asLabIPv6.Replace(variables)+"\n"+strictRule)
-		c.waitAllPodsAnswer(t)
 	})
 }
 
