@@ -27,7 +27,7 @@ func TestCommandsThatOnlyPrintEndQuietlyWithoutAReader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range []string{"explain 192.0.2.1 --server http://" + r.debug, "control-plane manifest --address 192.0.2.10"} {
+	for _, args := range []string{"members --server http://" + r.debug, "control-plane manifest --address 192.0.2.10"} {
 		var stderr strings.Builder
 		cmd := exec.Command(self, strings.Fields(args)...)
 		cmd.Env = append(os.Environ(), asAnnouncer+"=1")
