@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -31,11 +32,10 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// controllerCommand returns a command that runs the controller, and whose standard output has no reader.
+// controllerCommand returns a command that runs the controller.
 func controllerCommand(t *testing.T, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), "/proc/self/exe", args...)
 	cmd.Env = []string{asController + "=1"}
-	cmd.Stdout = wire.ClosedPipe(t)
 	return cmd
 }
 
@@ -66,8 +66,16 @@ func TestLeaderReleasesTheLeaseWithAClosedLog(t *testing.T) {
 	server := httptest.NewServer(api)
 	t.Cleanup(server.Close)
 	cmd := controllerCommand(t, "--kubeconfig", fakeapi.Kubeconfig(t, server.URL), "--secure-port=0")
-	cmd.Stderr = cmd.Stdout
+	log, err := cmd.StderrPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
 	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	// With the race detector, Kubernetes' libraries log the first line before the command runs.
+	_, err = bufio.NewReader(log).ReadString('\n')
+	if err := errors.Join(err, log.Close()); err != nil {
 		t.Fatal(err)
 	}
 	wire.Eventually(t, time.Minute, 50*time.Millisecond, func() error {
@@ -88,8 +96,9 @@ func TestLeaderReleasesTheLeaseWithAClosedLog(t *testing.T) {
 func TestVersionEndsQuietlyWithoutAReader(t *testing.T) {
 	var stderr strings.Builder
 	cmd := controllerCommand(t, "--version")
-	cmd.Stderr = &stderr
-	if err := cmd.Run(); fmt.Sprint(err) != "signal: broken pipe" || stderr.Len() > 0 {
+	cmd.Stdout, cmd.Stderr = wire.ClosedPipe(t), &stderr
+	// With the race detector, Kubernetes' libraries log a line at startup.
+	if err := cmd.Run(); fmt.Sprint(err) != "signal: broken pipe" || strings.Contains(stderr.String(), "ccm-baremetal") {
 		t.Errorf("exited with %v, and printed %q", err, &stderr)
 	}
 }
