@@ -95,7 +95,7 @@ func TestPageOfADryRun(t *testing.T) {
 func TestADryRunDoesNotLookBroken(t *testing.T) {
 	a := newAPI(t)
 	delete(a.objects, "/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted")
-	delete(a.objects, "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ccm-baremetal")
+	delete(a.objects, leasePath)
 	a.deploy("--leader-elect", "--observe-only")
 	a.objects["/apis/apps/v1/namespaces/kube-system/daemonsets/announcer"] = appsv1.DaemonSet{Spec: appsv1.DaemonSetSpec{Template: runs("--observe-only")}}
 	p := samples.Plan(t)

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"encoding/json"
 	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
-	coordination "k8s.io/api/coordination/v1"
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
@@ -96,14 +94,6 @@ func (s *stage) externalIP(port int32) {
 	s.objects["/api/v1/services"] = v1.ServiceList{Items: []v1.Service{*s.service, other}}
 }
 
-// renewedLease encodes as a Lease whose renewTime is the function's result.
-type renewedLease func() time.Time
-
-func (l renewedLease) MarshalJSON() ([]byte, error) {
-	spec := coordination.LeaseSpec{HolderIdentity: new("n3_1"), LeaseDurationSeconds: new(int32(15)), RenewTime: &metav1.MicroTime{Time: l()}}
-	return json.Marshal(coordination.Lease{Spec: spec})
-}
-
 const allCommands = "status --exit-code; doctor; explain shop/web; check"
 
 // faultScreens are faults whose cause is easy to guess wrongly. n1 owns the address.
@@ -185,7 +175,7 @@ var faultScreens = map[string]screen{
 		}}
 	}, allCommands},
 	"leader-with-a-slow-clock": {func(s *stage) {
-		s.objects["/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ccm-baremetal"] = renewedLease(func() time.Time { return time.Now().Add(-10 * time.Minute) })
+		s.objects[leasePath] = changingLease(func() (string, time.Time) { return "n3_1", time.Now().Add(-10 * time.Minute) })
 	}, "status --exit-code"},
 	"owner-still-waits": {func(s *stage) {
 		s.answer = func(l *debugapi.CheckedLink) { l.Answers, l.Ports[0].State = nil, debugapi.PortSilent }

@@ -28,7 +28,7 @@ func TestStatusAndDoctorShowTheMetal3Source(t *testing.T) {
 		accepted.Annotations = map[string]string{"ccm-baremetal.io/metal3": c.state}
 		a.objects["/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted"] = accepted
 		if c.leaderless {
-			delete(a.objects, "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ccm-baremetal")
+			delete(a.objects, leasePath)
 		}
 		kubeconfig := a.serve(t)
 		for name, want := range map[string]string{"status": c.status, "doctor": c.doctor} {

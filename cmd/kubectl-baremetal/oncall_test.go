@@ -51,7 +51,7 @@ func TestCommandsNameADeadNode(t *testing.T) {
 	p.World.Members = p.World.Members[:2]
 	p.Outages = []debugapi.Outage{{Node: "n3", Cause: died.Cause, Since: died.Time, Addresses: []netip.Addr{died.Addresses[0].Address}}}
 	samples.Redecide(t, &p)
-	a.objects["/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ccm-baremetal"] = coordination.Lease{Spec: coordination.LeaseSpec{
+	a.objects[leasePath] = coordination.Lease{Spec: coordination.LeaseSpec{
 		HolderIdentity: new("n3_0a"), LeaseDurationSeconds: new(int32(3600)), RenewTime: new(metav1.NowMicro()),
 	}}
 	a.lastHeartbeat(2, died.Time)

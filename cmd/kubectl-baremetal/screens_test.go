@@ -150,7 +150,7 @@ func imagesCannotBePulled(s *stage) {
 func (s *stage) nothingRuns() {
 	s.objects["/apis/apps/v1/namespaces/kube-system/daemonsets/announcer"] = appsv1.DaemonSet{Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 3}}
 	delete(s.objects, acceptedPath)
-	delete(s.objects, "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ccm-baremetal")
+	delete(s.objects, leasePath)
 	s.service.Status = v1.ServiceStatus{}
 	s.direct = false
 }
@@ -158,10 +158,9 @@ func (s *stage) nothingRuns() {
 // unconfigured sets up a cluster with a leading controller, and announcers that are waiting for a
 // configuration.
 func (s *stage) unconfigured() {
-	const lease = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ccm-baremetal"
-	leader := s.objects[lease]
+	leader := s.objects[leasePath]
 	s.nothingRuns()
-	s.objects[lease] = leader
+	s.objects[leasePath] = leader
 	s.direct = true
 	s.pages = samples.Serving(debugapi.Plan{World: plan.Snapshot{Node: "n1"}, Error: "waiting for a configuration"})
 }

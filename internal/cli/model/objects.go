@@ -99,17 +99,19 @@ func IsUninitialized(n v1.Node) bool {
 	return slices.ContainsFunc(n.Spec.Taints, func(t v1.Taint) bool { return t.Key == "node.cloudprovider.kubernetes.io/uninitialized" })
 }
 
-// IsHeld reports whether a Lease has a holder, a renewal time and a duration. It does not check
-// expiry. l may be nil.
+// HasExpiry reports whether a Lease has a renewal time and a duration. A released Lease keeps both.
+// l may be nil.
+func HasExpiry(l *coordination.Lease) bool {
+	return l != nil && l.Spec.RenewTime != nil && l.Spec.LeaseDurationSeconds != nil
+}
+
+// IsHeld reports whether a Lease has a holder and an expiry, which may have passed. l may be nil.
 func IsHeld(l *coordination.Lease) bool {
-	if l == nil || l.Spec.HolderIdentity == nil {
-		return false
-	}
-	return *l.Spec.HolderIdentity != "" && l.Spec.RenewTime != nil && l.Spec.LeaseDurationSeconds != nil
+	return HasExpiry(l) && l.Spec.HolderIdentity != nil && *l.Spec.HolderIdentity != ""
 }
 
 // LeaseAge returns how long ago a Lease was renewed, and whether that is within its duration.
-// IsHeld(l) must be true. The renewal time comes from the holder's clock, so the age may be wrong
+// HasExpiry(l) must be true. The renewal time comes from the holder's clock, so the age may be wrong
 // or negative.
 func LeaseAge(l *coordination.Lease, now time.Time) (age time.Duration, current bool) {
 	age = now.Sub(l.Spec.RenewTime.Time)
