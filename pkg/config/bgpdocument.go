@@ -133,7 +133,7 @@ var peerShape = anyOf(object(
 		func(p *peerDoc) *[]Family { return &p.Families },
 		"The address families to advertise. Default: the family of `address`, or both with `interface`."),
 	field("passive", withPlace(boolean()), func(p *peerDoc) *placed[bool] { return &p.passive },
-		"Wait for the router to open the session. The FRR sidecar then [listens on port 179](../bgp.md#port-179). Default: false."),
+		"Wait for the router to open the session. The FRR sidecar then [listens on port 179](frr.md#port-179). Default: false."),
 	field("bfdProfile", withPlace(reference("fast")), func(p *peerDoc) *placed[string] { return &p.profile },
 		"The name of an entry in `bgp.bfdProfiles`. Default: no BFD."),
 	field("nodeSelector", selector(), func(p *peerDoc) *Selector { return &p.NodeSelector },
