@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/ecmp"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
 )
 
 // bgpRemedies are the remedies for BGP sessions and routes.
@@ -50,7 +50,7 @@ func (c remedyCluster) defaultPolicyOfFRR(t *testing.T) {
 	c.advertise(t, routedRemedyConfiguration)
 	c.waitRejected(t, router, 1)
 
-	router.Enter(t, quotedInManual(t, "bgp.md", "If requests fail", "no bgp", "clear bgp")...)
+	router.Enter(t, manual.InlineCommands(t, "bgp.md", "If requests fail", "no bgp", "clear bgp")...)
 	c.waitRouted(t, router)
 }
 
@@ -61,7 +61,7 @@ func (c remedyCluster) filteredHostRoute(t *testing.T) {
 	c.waitRejected(t, router, 2) // the aggregate and the host route
 
 	router.Enter(t, "ip prefix-list pools permit 203.0.113.0/24 ge 32")
-	router.Enter(t, quotedInManual(t, "bgp.md", "If requests fail", "clear bgp")...)
+	router.Enter(t, manual.InlineCommands(t, "bgp.md", "If requests fail", "clear bgp")...)
 	c.waitRouted(t, router)
 }
 
@@ -71,8 +71,11 @@ func (c remedyCluster) listenRange(t *testing.T) {
 	c.advertise(t, routedRemedyConfiguration)
 	c.waitRouted(t, router)
 
-	commands := quotedInManual(t, "routers.md", "FRR and listen ranges", "no bgp", "neighbor")
-	commands = append(commands, "neighbor 198.51.100.12 peer-group nodes", "neighbor 198.51.100.13 peer-group nodes")
+	commands := manual.InlineCommands(t, "routers.md", "FRR and listen ranges", "no bgp", "neighbor")
+	commands = append(commands, "neighbor 192.0.2.12 peer-group nodes", "neighbor 192.0.2.13 peer-group nodes")
+	for i, command := range commands {
+		commands[i] = asLabIPv4.Replace(command)
+	}
 	router.Enter(t, commands...)
 	c.waitRouted(t, router)
 	if neighbours := router.Enter(t, "show bgp summary"); strings.Contains(neighbours, "dynamic") {
@@ -89,7 +92,7 @@ func (c remedyCluster) secondSourceAddress(t *testing.T) {
 	router.WaitNextHops(t, 2, routedAddress)
 
 	peers := regexp.MustCompile(`(?m)^  peers:.*\n(  .*\n)*`)
-	example := peers.FindString(manualSection(t, "bgp.md", "A second address for the session"))
+	example := peers.FindString(asLabIPv4.Replace(manual.YAMLBlocks(t, "bgp.md", "A second address for the session")[0]))
 	c.configure(t, peers.ReplaceAllLiteralString(routedRemedyConfiguration, example))
 	c.waitRouted(t, router)
 }
@@ -108,9 +111,9 @@ func (c remedyCluster) turningBFDOff(t *testing.T) {
 	}
 	before := sessionCounts()
 
-	router.Enter(t, strings.Split(routerExample(t, "bgp.md", "BFD"), "\n")...)
+	router.Enter(t, strings.Split(strings.TrimSpace(manual.TextBlocks(t, "bgp.md", "BFD")[0]), "\n")...)
 	waitBFD("down")
-	router.Enter(t, quotedInManual(t, "bgp.md", "BFD", "no neighbor")...)
+	router.Enter(t, manual.InlineCommands(t, "bgp.md", "BFD", "no neighbor")...)
 	c.configure(t, routedRemedyConfiguration)
 	waitBFD("-")
 	if after := sessionCounts(); len(after) != len(c.Nodes()) || !slices.Equal(after, before) {
@@ -119,7 +122,7 @@ func (c remedyCluster) turningBFDOff(t *testing.T) {
 }
 
 func (c remedyCluster) wrongLocalASNBehindBIRD(t *testing.T) {
-	example := routerExample(t, "routers.md", "BIRD")
+	example := asLabIPv4.Replace(manual.TextBlocks(t, "routers.md", "BIRD")[0])
 	socket := filepath.Join(c.Dir(), "bird.ctl")
 	bird, err := c.Start(lab.Router, "bird", []string{"bird", "-f", "-c", writeFile(t, example), "-s", socket}, nil)
 	expect.Must(t, err)
@@ -129,7 +132,7 @@ func (c remedyCluster) wrongLocalASNBehindBIRD(t *testing.T) {
 
 	c.configure(t, routedRemedyConfiguration)
 	c.waitShown(t, "bgp", `tor on n1, n2 and n3: [^;]*wait if it pauses`)
-	for _, command := range quotedInManual(t, "bgp.md", "Looking at sessions", "birdc") {
+	for _, command := range manual.InlineCommands(t, "bgp.md", "Looking at sessions", "birdc") {
 		for _, n := range c.Nodes() {
 			c.run(t, lab.Router, strings.NewReplacer("birdc", "birdc -s "+socket, "n1", n.Name).Replace(command))
 		}
@@ -204,39 +207,4 @@ func (c remedyCluster) waitRouted(t *testing.T, router *ecmp.Router) {
 	t.Helper()
 	router.WaitNextHops(t, len(c.Nodes()), routedAddress)
 	expect.Must(t, c.WaitSteady(expect.Bounded(t), urlOf(routedAddress)))
-}
-
-// manualSection returns a section of a page in docs, with the lab's LAN in place of the examples'.
-func manualSection(t *testing.T, page, heading string) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(checkout(t), "docs", page))
-	expect.Must(t, err)
-	_, section, found := strings.Cut(string(text), "\n## "+heading+"\n")
-	if !found {
-		t.Fatalf("%s has no section %q", page, heading)
-	}
-	section, _, _ = strings.Cut(section, "\n## ")
-	return strings.ReplaceAll(section, "192.0.2.", "198.51.100.")
-}
-
-// routerExample returns the first block of router settings in a section of the manual.
-func routerExample(t *testing.T, page, heading string) string {
-	t.Helper()
-	_, rest, found := strings.Cut(manualSection(t, page, heading), "```text\n")
-	if !found {
-		t.Fatalf("%s has no router settings under %q", page, heading)
-	}
-	example, _, _ := strings.Cut(rest, "\n```")
-	return example
-}
-
-// quotedInManual returns the commands that a section quotes and that begin with one of the prefixes,
-// in the section's order.
-func quotedInManual(t *testing.T, page, heading string, prefixes ...string) (commands []string) {
-	t.Helper()
-	quoted := regexp.MustCompile("`((?:" + strings.Join(prefixes, "|") + ") [^`]+)`")
-	for _, match := range quoted.FindAllStringSubmatch(manualSection(t, page, heading), -1) {
-		commands = append(commands, match[1])
-	}
-	return commands
 }

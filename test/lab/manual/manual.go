@@ -71,7 +71,27 @@ func YAMLBlocks(t *testing.T, page, heading string) []string {
 	return codeBlocks(t, page, heading, "yaml")
 }
 
-func codeBlocks(t *testing.T, page, heading, language string) (found []string) {
+// TextBlocks is like Blocks, for the section's plain text, such as a router's settings.
+func TextBlocks(t *testing.T, page, heading string) []string {
+	t.Helper()
+	return codeBlocks(t, page, heading, "text")
+}
+
+// InlineCommands returns the commands in a section's sentences that begin with one of the prefixes,
+// in the section's order. There is at least one.
+func InlineCommands(t *testing.T, page, heading string, prefixes ...string) []string {
+	t.Helper()
+	return extract(t, page, heading, "`((?:"+strings.Join(prefixes, "|")+") [^`]+)`")
+}
+
+func codeBlocks(t *testing.T, page, heading, language string) []string {
+	t.Helper()
+	return extract(t, page, heading, "(?s)```"+language+"\n(.*?)```")
+}
+
+// extract returns the first group of each match of pattern in a section. It fails the test if there
+// is no match.
+func extract(t *testing.T, page, heading, pattern string) (found []string) {
 	t.Helper()
 	root, err := lab.Root(t.Context())
 	expect.Must(t, err)
@@ -79,11 +99,11 @@ func codeBlocks(t *testing.T, page, heading, language string) (found []string) {
 	expect.Must(t, err)
 	_, section, _ := strings.Cut(string(text), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(section, -1) {
+	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(section, -1) {
 		found = append(found, match[1])
 	}
 	if len(found) == 0 {
-		t.Fatalf("%s has no %s block under %q", page, language, heading)
+		t.Fatalf("%s has nothing like %q under %q", page, pattern, heading)
 	}
 	return found
 }
