@@ -153,7 +153,10 @@ func Run(ctx context.Context, o Options, h Host) error {
 	return runUntilLeft(ctx, loop, gossip,
 		linkWatcher.Run, cluster.Run, followKeys, gossip.Run, events.Run, conditions.Run, stateFile.Run, eventJournal.Run,
 		probes.run, table.run, watchedRouter.Run,
-		func(ctx context.Context) error { return page.Serve(ctx, h.Public, h.Debug) },
+		// Controllers mark no pods while the public port accepts connections. In a reboot the pods are
+		// dead already, so the port closes at once, although closing the BGP sessions can take 22 s.
+		endingWith(ctx, func(ctx context.Context) error { return page.ServePublic(ctx, h.Public) }),
+		func(ctx context.Context) error { return page.ServeDebug(ctx, h.Debug) },
 		func(ctx context.Context) error { return serveLiveness(ctx, page, h.Liveness) },
 		func(ctx context.Context) error { return page.ProbeMissing(ctx, others.mayRun) },
 	)
@@ -210,12 +213,19 @@ func runUntilLeft(ctx context.Context, loop *announcer.Announcer, gossip *gossip
 	}
 	g.Go(func() error {
 		defer stop()
-		loopCtx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		defer context.AfterFunc(tasksCtx, cancel)() // stop the loop if a task fails
-		err := loop.Run(loopCtx)
+		err := endingWith(ctx, loop.Run)(tasksCtx)
 		gossip.leave()
 		return err
 	})
 	return g.Wait()
+}
+
+// endingWith returns a task that runs task until its own context or stopping is cancelled.
+func endingWith(stopping context.Context, task func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		taskCtx, cancel := context.WithCancel(stopping)
+		defer cancel()
+		defer context.AfterFunc(ctx, cancel)()
+		return task(taskCtx)
+	}
 }

@@ -15,10 +15,10 @@ import (
 // source IP 127.0.0.n, with header as padding, over a new connection that it leaves open. The
 // status code is 0 if the server closed the connection.
 func publicPort(t *testing.T) func(n byte, header string) (int, net.Conn) {
-	public, debug := listen(t), listen(t)
+	public := listen(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- newRig().Serve(ctx, public, debug) }()
+	go func() { done <- newRig().ServePublic(ctx, public) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-done; err != nil {

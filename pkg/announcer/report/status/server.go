@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
@@ -62,16 +61,15 @@ func (s *Status) DebugHandler() http.Handler {
 	return mux
 }
 
-// Serve serves Handler on public and DebugHandler on debug until ctx is cancelled, and then closes
-// both listeners.
-func (s *Status) Serve(ctx context.Context, public, debug net.Listener) error {
-	var g errgroup.Group
-	g.Go(func() error { return serveLimited(ctx, public, s.Handler()) })
-	g.Go(func() error {
-		// There is no write timeout, because a profile may take long.
-		return runServer(ctx, debug, &http.Server{Handler: s.DebugHandler(), ReadHeaderTimeout: readTimeout, IdleTimeout: idleTimeout})
-	})
-	return g.Wait()
+// ServePublic serves Handler on listener until ctx is cancelled, and then closes listener.
+func (s *Status) ServePublic(ctx context.Context, listener net.Listener) error {
+	return serveLimited(ctx, listener, s.Handler())
+}
+
+// ServeDebug serves DebugHandler on listener until ctx is cancelled, and then closes listener.
+func (s *Status) ServeDebug(ctx context.Context, listener net.Listener) error {
+	// There is no write timeout, because a profile may take long.
+	return runServer(ctx, listener, &http.Server{Handler: s.DebugHandler(), ReadHeaderTimeout: readTimeout, IdleTimeout: idleTimeout})
 }
 
 // ServeLiveness serves only /healthz on listener until ctx is cancelled, and then closes listener.

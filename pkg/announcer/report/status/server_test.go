@@ -3,6 +3,7 @@ package status
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -28,11 +29,12 @@ func serve(t *testing.T, s *Status) func(debug bool, path string) (int, string) 
 	t.Helper()
 	public, debug := listen(t), listen(t)
 	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- s.Serve(ctx, public, debug) }()
+	done := make(chan error, 2)
+	go func() { done <- s.ServePublic(ctx, public) }()
+	go func() { done <- s.ServeDebug(ctx, debug) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-done; err != nil {
+		if err := errors.Join(<-done, <-done); err != nil {
 			t.Errorf("serve: %v", err)
 		}
 	})
