@@ -2,6 +2,7 @@ package simulator
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -134,6 +136,43 @@ func TestNodeIsGoneWhenNothingOfKubernetesAnswers(t *testing.T) {
 			s.change(f.end)
 			time.Sleep(3 * time.Second)
 			s.reportsNobody(t, watcher, time.Second)
+		})
+	}
+}
+
+// In a shutdown, the pods stop at once, but the announcer runs until it has handed over its IPs and
+// withdrawn its routes. Controllers must not wait for that. They need a report that stays unchanged,
+// and reject it while the node's status port accepts connections.
+func TestPodsCanBeMarkedWhileTheAnnouncerIsStillLeaving(t *testing.T) {
+	for name, l := range map[string]layout{
+		"layer 2":               {workers: 3},
+		"BGP":                   {workers: 3, protocols: onlyBGP},
+		"layer 2 and BGP":       {workers: 3, protocols: layer2AndBGP},
+		"BGP without stand-ins": {workers: 3, protocols: onlyBGP, noStandIns: true},
+	} {
+		atRest(t, name, l, func(t *testing.T, s *scene) {
+			n, watcher := s.nodes[0], s.nodes[1]
+			s.change(shutdown(s.cluster, n, nil).begin)
+			time.Sleep(750 * ms)
+			first, reported := s.report(t, watcher)[n.name]
+			if !reported {
+				t.Fatalf("%s does not report %s", watcher, n)
+			}
+
+			var prober *process
+			s.change(func() { prober = watcher.process })
+			_, err := prober.DialContext(t.Context(), "tcp", netip.AddrPortFrom(n.address, 7957).String())
+			if !errors.Is(err, syscall.ECONNREFUSED) {
+				t.Errorf("a connection to the status port of %s gives %v", n, err)
+			}
+
+			for range 20 {
+				time.Sleep(250 * ms)
+				// A report contains an age, so its time varies with the network's latency.
+				if later := s.report(t, watcher)[n.name]; later.Since.Sub(first.Since).Abs() > 10*ms {
+					t.Fatalf("the report was %+v, and is %+v", first, later)
+				}
+			}
 		})
 	}
 }

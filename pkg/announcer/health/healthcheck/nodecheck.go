@@ -9,7 +9,7 @@ import (
 // This file defines when a node counts as gone: no Kubernetes component responds on it, even if its
 // kernel still runs. All of the following must be true:
 //
-//   - Its announcer is down.
+//   - Its announcer is down or exiting.
 //   - Its kubelet recently accepted a connection from this node, and now refuses or times out.
 //   - None of its pods accepts a connection on its pod IP.
 //
@@ -35,7 +35,7 @@ const (
 // nodeState is the observed state of the kubelet and pods on another node.
 type nodeState uint8
 
-// The node's announcer is running in the first two states, and down in the others.
+// The node's announcer is running in the first two states, and down or exiting in the others.
 const (
 	unreached      nodeState = iota // the kubelet has not accepted a connection recently
 	reached                         // the kubelet has accepted a connection recently

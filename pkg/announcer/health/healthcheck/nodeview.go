@@ -12,8 +12,8 @@ import (
 // it.
 type NodeView struct {
 	Member  bool // the other node's announcer runs, or the node is held
-	Away    bool // the other node has no active announcer
-	Stopped bool // its announcer has stopped cleanly
+	Away    bool // its announcer is down or exiting
+	Stopped bool // its announcer is exiting, or has stopped cleanly
 	Silent  bool // its host has stopped answering pings
 
 	// FailureThreshold is how many consecutive probe rounds must fail before the other node counts
@@ -49,9 +49,10 @@ func NodeViews(s plan.Snapshot) map[string]NodeView {
 		}
 		view := common
 		view.Member = isMember
-		view.Away = !isMember || m.Away
+		exiting := m.Stopped || m.Ending // in a shutdown, its pods are dead while it still withdraws its routes
+		view.Away = !isMember || m.Away || exiting
 		view.Sure = common.Sure || slices.Contains(cutOff, name)
-		view.Stopped = m.Stopped || absent && s.Absent[at].Cause == plan.CauseAnnouncerStopped
+		view.Stopped = exiting || absent && s.Absent[at].Cause == plan.CauseAnnouncerStopped
 		view.Silent = absent && s.Absent[at].Cause == plan.CauseMachineSilent
 
 		// An unanswered probe round takes two ticks, so a quarter of the threshold lasts half as
