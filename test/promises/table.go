@@ -187,7 +187,10 @@ var (
 			Says: "The pods of a node that shuts down are marked as not ready within 3 s after they stop.",
 			Page: "docs/reference/timings.md", Words: "within 3 s after Kubernetes and the pods stop",
 			Conditions: "At least three Nodes, a pod on another node, and a working control plane. Nodes reach each other's kubelets.",
-			Tests:      []string{"test/lab/installed TestEverydayEvents", "test/simulator TestNodeIsGoneWhenNothingOfKubernetesAnswers"},
+			Tests: []string{
+				"test/lab/installed TestEverydayEvents", "test/lab/installed TestRebootWithoutADrainWithTheFRRSidecar",
+				"test/simulator TestNodeIsGoneWhenNothingOfKubernetesAnswers", "test/simulator TestPodsCanBeMarkedWhileTheAnnouncerIsStillLeaving",
+			},
 		},
 		Figure: 3 * time.Second, Multiple: 3,
 		Without: 30 * time.Second, Evidence: "Measured seven times while only unreachable hosts were marked: 30 to 47 s.",

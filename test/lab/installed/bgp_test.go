@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"testing"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
@@ -49,6 +50,14 @@ protocol bgp {
 `, c.Nodes()[0].IPv4, routerPassword))
 	_, err := c.Start(lab.Router, "bird", []string{"bird", "-f", "-c", file, "-s", filepath.Join(c.Dir(), "bird.ctl")}, nil)
 	expect.Must(t, err)
+}
+
+// withSidecar loads the FRR of a Debian release on the nodes, and returns the path of the manifests
+// that run it as the sidecar.
+func (c *cluster) withSidecar(t *testing.T, release string) string {
+	t.Helper()
+	expect.Must(t, c.LoadImages(t.Context(), frrImage(t, release)))
+	return writeFile(t, strings.ReplaceAll(c.kubectl(t, "kustomize", manifests(t, "bgp-frr")), "frr:8.4.4", "frr:"+release))
 }
 
 // frrImage returns the path of a `docker save` archive of the image frr:RELEASE. Its only layer

@@ -30,8 +30,8 @@ type rebootCluster struct {
 	web, local service
 }
 
-func newRebootCluster(t *testing.T, c *cluster, configuration string) rebootCluster {
-	c.deploy(t, product.Options{Config: configuration})
+func newRebootCluster(t *testing.T, c *cluster, installation product.Options) rebootCluster {
+	c.deploy(t, installation)
 	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
 	c.waitReady(t)
 	c.waitSpread(t)
@@ -40,7 +40,7 @@ func newRebootCluster(t *testing.T, c *cluster, configuration string) rebootClus
 
 // The owner of an IP reboots. If its network stops first, it must cost no more than a dead node.
 func TestRebootWithoutADrainInLayer2Mode(t *testing.T) {
-	c := newRebootCluster(t, newCluster(t, lab.Options{Nodes: 4, DefaultTimers: true}), quickConfiguration)
+	c := newRebootCluster(t, newCluster(t, lab.Options{Nodes: 4, DefaultTimers: true}), product.Options{Config: quickConfiguration})
 	reboot := func(t *testing.T, shutDown shutdown, check func(layer2Outage) error) {
 		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error {
 			node := c.web.owner(t)
@@ -50,10 +50,7 @@ func TestRebootWithoutADrainInLayer2Mode(t *testing.T) {
 	}
 	step(t, "NetworkLast", func(t *testing.T) {
 		reboot(t, c.ShutDownNode, func(o layer2Outage) error {
-			// The announcer is the last pod to stop, right after the handover.
-			due := o.moved + promises.CleanReboot.Bound() + time.Second // kube-proxy writes its rules once a second
-			return errors.Join(promises.CleanReboot.Check(o.moved), promises.CleanReboot.Check(o.marked-o.moved),
-				failedAfter(slices.Concat(o.requests...), o.fault, due))
+			return errors.Join(promises.CleanReboot.Check(o.moved), checkCleanReboot(o.marked, o.requests, o.fault))
 		})
 	})
 	step(t, "NetworkFirst", func(t *testing.T) {
@@ -65,6 +62,13 @@ func TestRebootWithoutADrainInLayer2Mode(t *testing.T) {
 			return errors.Join(broken...)
 		})
 	})
+}
+
+// checkCleanReboot returns an error if the pods that stopped at fault were marked, or got requests,
+// later than promised.
+func checkCleanReboot(marked time.Duration, requests []observe.Attempts, fault time.Time) error {
+	due := promises.CleanReboot.Bound() + time.Second // kube-proxy writes its rules once a second
+	return errors.Join(promises.CleanReboot.Check(marked), failedAfter(slices.Concat(requests...), fault, due))
 }
 
 // A layer2Outage is the effect of shutting down the owner of an IP.
@@ -89,14 +93,16 @@ func (c rebootCluster) measureLayer2(t *testing.T, node string, shutDown shutdow
 	return o
 }
 
+const routedRebootConfiguration = ecmp.ProductConfig + "membership: {settle: 0s}\n"
+
 func TestRebootWithoutADrainWithBGP(t *testing.T) {
 	empty := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
 	router := ecmp.Start(t, empty.Lab, ecmp.RouterConfig(t))
-	c := newRebootCluster(t, empty, ecmp.ProductConfig+"membership: {settle: 0s}\n")
+	c := newRebootCluster(t, empty, product.Options{Config: routedRebootConfiguration})
 	addresses := []netip.Addr{c.web.address, c.local.address}
 
 	// reboot returns the next hops at the time of the power-off.
-	reboot := func(t *testing.T, node string, shutDown shutdown) []netip.Addr {
+	reboot := func(t *testing.T, node string, shutDown shutdown, marking promises.Promise[time.Duration]) []netip.Addr {
 		defer c.boot(t, node, c.exposeOnlyOn(t, node))
 		router.WaitNextHops(t, 3, addresses...)
 		endRequests := c.visitBoth(t)
@@ -107,7 +113,7 @@ func TestRebootWithoutADrainWithBGP(t *testing.T) {
 		router.WaitNextHops(t, 2, addresses...)
 		t.Logf("the router has dropped %s after %.1f s at most", node, time.Since(fault).Seconds())
 		expect.Must(t, promises.HoldTime.Check(time.Since(fault)))
-		c.waitMarked(t, node, fault)
+		expect.Must(t, marking.Check(c.waitMarked(t, node, fault)))
 
 		time.Sleep(time.Until(fault.Add(promises.HoldTime.Bound() + 5*time.Second)))
 		for _, requests := range endRequests(fault) {
@@ -116,12 +122,31 @@ func TestRebootWithoutADrainWithBGP(t *testing.T) {
 		return hops
 	}
 	step(t, "NetworkLast", func(t *testing.T) {
-		if hops := reboot(t, "n2", c.ShutDownNode); slices.Contains(hops, c.host(t, "n2").IPv4) {
+		if hops := reboot(t, "n2", c.ShutDownNode, promises.CleanReboot); slices.Contains(hops, c.host(t, "n2").IPv4) {
 			t.Errorf("when the power of n2 goes, the router sends to %v", hops)
 		}
 	})
-	step(t, "NetworkFirst", func(t *testing.T) { reboot(t, "n3", c.ShutDownNetworkFirst) })
+	step(t, "NetworkFirst", func(t *testing.T) { reboot(t, "n3", c.ShutDownNetworkFirst, promises.PodsMarked) })
 	router.WaitNextHops(t, 3, addresses...)
+}
+
+// FRR exits with the pods, and the announcer waits for it for 15 s. The pods must be marked meanwhile,
+// so the power stays on for as long as that may take.
+func TestRebootWithoutADrainWithTheFRRSidecar(t *testing.T) {
+	empty := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
+	router := ecmp.Start(t, empty.Lab, ecmp.RouterConfig(t))
+	c := newRebootCluster(t, empty, product.Options{
+		Rendered: empty.withSidecar(t, "trixie"),
+		Config:   strings.Replace(routedRebootConfiguration, "bgp: {localASN", "bgp: {backend: frr, localASN", 1),
+	})
+	router.WaitNextHops(t, 3, c.web.address, c.local.address)
+
+	endRequests := c.visitBoth(t)
+	fault, err := c.ShutDownNode(expect.Bounded(t), "n2", promises.CleanReboot.Bound())
+	expect.Must(t, err)
+	marked := c.waitMarked(t, "n2", fault)
+	time.Sleep(5 * time.Second)
+	expect.Must(t, checkCleanReboot(marked, endRequests(fault), fault))
 }
 
 // visitBoth sends requests to both Services until end is called. end logs their outages since the

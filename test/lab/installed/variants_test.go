@@ -32,10 +32,8 @@ func TestWaysToInstall(t *testing.T) {
 	})
 	for i, release := range []string{"bookworm", "trixie"} { // FRR 8.4 and 10
 		step(t, "FRROf-"+release, func(t *testing.T) {
-			expect.Must(t, c.LoadImages(t.Context(), frrImage(t, release)))
 			c.kubectl(t, "-n", product.Namespace, "apply", "-f", filepath.Join(manifests(t, "bgp"), "secrets.yaml"))
-			objects := strings.ReplaceAll(c.kubectl(t, "kustomize", manifests(t, "bgp-frr")), "frr:8.4.4", "frr:"+release)
-			c.deploy(t, product.Options{Rendered: writeFile(t, objects), Config: routedConfiguration("frr", 2+i)})
+			c.deploy(t, product.Options{Rendered: c.withSidecar(t, release), Config: routedConfiguration("frr", 2+i)})
 			c.serveAndRemove(t)
 		})
 	}
