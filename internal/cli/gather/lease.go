@@ -34,7 +34,7 @@ func (rd reading) lease(ctx context.Context) {
 		rd.m.Lease.Value, rd.m.LeaseRenewed = rd.awaitRenewal(ctx, got, renewalTimeout)
 	case !held && current:
 		// The leader has just released the Lease, as at the end of a rollout.
-		rd.m.Lease.Value, _ = rd.awaitRenewal(ctx, got, successorTimeout)
+		rd.m.Lease.Value, rd.m.LeaseRenewed = rd.awaitRenewal(ctx, got, successorTimeout)
 	}
 }
 

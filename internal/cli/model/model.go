@@ -52,7 +52,8 @@ type Cluster struct {
 	Written    Known[Configuration] // the user's ConfigMap
 	Accepted   Known[Configuration] // the controller's copy of the active configuration
 
-	// LeaseRenewed is true if the Lease looked expired, but its holder then renewed it.
+	// LeaseRenewed is true if the Lease looked expired or was released, but a controller then renewed
+	// or acquired it.
 	LeaseRenewed bool
 
 	InstalledIn  Known[[]string] // the other namespaces with an installation, if this one has no DaemonSet
