@@ -159,8 +159,11 @@ func TestPodsCanBeMarkedWhileTheAnnouncerIsStillLeaving(t *testing.T) {
 				t.Fatalf("%s does not report %s", watcher, n)
 			}
 
-			var prober *process
-			s.change(func() { prober = watcher.process })
+			var leaver, prober *process
+			s.change(func() { leaver, prober = n.process, watcher.process })
+			if leaver == nil {
+				t.Fatalf("the announcer of %s has already exited", n)
+			}
 			_, err := prober.DialContext(t.Context(), "tcp", netip.AddrPortFrom(n.address, 7957).String())
 			if !errors.Is(err, syscall.ECONNREFUSED) {
 				t.Errorf("a connection to the status port of %s gives %v", n, err)
