@@ -201,9 +201,9 @@ func newReporters(node string, api *kube.API, cluster *kube.Watcher, table datap
 	})
 }
 
-// runUntilLeft runs loop and tasks until ctx is cancelled or one of them fails. The tasks outlive
-// ctx, because the loop needs them for its handover. They are stopped after this node has left the
-// gossip.
+// runUntilLeft runs loop and tasks until ctx is cancelled or one of them fails. The tasks' context
+// outlives ctx, because the loop needs them for its handover. It is cancelled after this node has
+// left the gossip.
 func runUntilLeft(ctx context.Context, loop *announcer.Announcer, gossip *gossipRunner, tasks ...func(context.Context) error) error {
 	tasksCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()

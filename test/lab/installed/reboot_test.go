@@ -130,8 +130,8 @@ func TestRebootWithoutADrainWithBGP(t *testing.T) {
 	router.WaitNextHops(t, 3, addresses...)
 }
 
-// FRR exits with the pods, and the announcer waits for it for 15 s. The pods must be marked meanwhile,
-// so the power stays on for as long as that may take.
+// FRR exits with the pods, and the announcer would wait 15 s for FRR. The pods must be marked meanwhile,
+// so the power stays on until the deadline for marking.
 func TestRebootWithoutADrainWithTheFRRSidecar(t *testing.T) {
 	empty := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
 	router := ecmp.Start(t, empty.Lab, ecmp.RouterConfig(t))

@@ -49,7 +49,7 @@ func NodeViews(s plan.Snapshot) map[string]NodeView {
 		}
 		view := common
 		view.Member = isMember
-		exiting := m.Stopped || m.Ending // in a shutdown, its pods are dead while it still withdraws its routes
+		exiting := m.Stopped || m.Ending // in a shutdown, the announcer outlives the node's other pods
 		view.Away = !isMember || m.Away || exiting
 		view.Sure = common.Sure || slices.Contains(cutOff, name)
 		view.Stopped = exiting || absent && s.Absent[at].Cause == plan.CauseAnnouncerStopped

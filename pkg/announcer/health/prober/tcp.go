@@ -18,7 +18,7 @@ type Kind uint8
 // caller chooses for each round. The others repeat for a set of targets: see TCP.Watch.
 const (
 	NodeBaseline     Kind = iota // Is the kubelet reachable on a node whose announcer runs?
-	AwayNode                     // Do the kubelet or pods respond on a node whose announcer is down? This may end a hold.
+	AwayNode                     // Do the kubelet or pods respond on a node whose announcer is down or exiting? This may end a hold.
 	DeadPod                      // Does a pod respond although its node is considered dead?
 	NewAddress                   // Has the local kube-proxy installed rules for a new IP?
 	Forwarding                   // Does this node forward again after a reboot?
