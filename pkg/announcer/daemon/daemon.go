@@ -153,11 +153,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	return runUntilLeft(ctx, loop, gossip,
 		linkWatcher.Run, cluster.Run, followKeys, gossip.Run, events.Run, conditions.Run, stateFile.Run, eventJournal.Run,
 		probes.run, table.run, watchedRouter.Run,
-		// Controllers mark no pods while the public port accepts connections. In a reboot the pods are
-		// dead already, so the port closes at once, although closing the BGP sessions can take 22 s.
-		endingWith(ctx, func(ctx context.Context) error { return page.ServePublic(ctx, h.Public) }),
-		func(ctx context.Context) error { return page.ServeDebug(ctx, h.Debug) },
-		func(ctx context.Context) error { return serveLiveness(ctx, page, h.Liveness) },
+		func(tasksCtx context.Context) error { return serveStatus(tasksCtx, ctx, page, h) },
 		func(ctx context.Context) error { return page.ProbeMissing(ctx, others.mayRun) },
 	)
 }
@@ -199,6 +195,18 @@ func newReporters(node string, api *kube.API, cluster *kube.Watcher, table datap
 	return events, status.NewConditions(status.ConditionOptions{
 		Observed: sink.observed, Write: sink.write, Warn: events.Warn, Datapath: table.works, Log: log,
 	})
+}
+
+// serveStatus serves page on h's listeners until ctx is cancelled or one of them fails. The public
+// port closes sooner, when stopping is cancelled. Controllers mark no pods while that port accepts
+// connections, and in a reboot the pods are dead up to 22 s before the BGP sessions are closed.
+func serveStatus(ctx, stopping context.Context, page *status.Status, h Host) error {
+	servePublic := endingWith(stopping, func(ctx context.Context) error { return page.ServePublic(ctx, h.Public) })
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return servePublic(ctx) })
+	g.Go(func() error { return page.ServeDebug(ctx, h.Debug) })
+	g.Go(func() error { return serveLiveness(ctx, page, h.Liveness) })
+	return g.Wait()
 }
 
 // runUntilLeft runs loop and tasks until ctx is cancelled or one of them fails. The tasks' context
