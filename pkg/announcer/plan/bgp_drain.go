@@ -30,7 +30,7 @@ func (n *node) keepsLocalRoutes(rules int) bool {
 // isStopping reports whether the node's announcer gives up its addresses because it is exiting.
 func (n *node) isStopping() bool {
 	m := n.member
-	return m != nil && m.Draining && (m.Ending || m.Stopped)
+	return m != nil && m.Draining && m.Exiting()
 }
 
 // hasUnknownRoutes reports whether the node is undrained and allowed to advertise, but its announcer

@@ -82,7 +82,7 @@ func Changes(before, after Outcome) []Change {
 		before:     &before.Snapshot,
 		after:      &after.Snapshot,
 		wasPassive: MemberNames(before.Snapshot.Members, func(m *Member) bool { return m.Passive }),
-		stopping:   MemberNames(after.Snapshot.Members, func(m *Member) bool { return m.Ending || m.Stopped }),
+		stopping:   MemberNames(after.Snapshot.Members, (*Member).Exiting),
 		absent:     map[string]Cause{},
 	}
 	for _, a := range after.Snapshot.Absent {

@@ -199,6 +199,10 @@ type Member struct {
 	Claims Digest `json:"-"`
 }
 
+// Exiting reports whether m's announcer has begun to shut down, whether or not its node keeps its
+// addresses.
+func (m Member) Exiting() bool { return m.Stopped || m.Ending }
+
 // NoAPIAfter is how long the API server must be unreachable before a node reports it. The delay
 // keeps a restarted watch from counting as an outage.
 const NoAPIAfter = 5 * time.Second

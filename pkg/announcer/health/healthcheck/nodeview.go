@@ -49,10 +49,9 @@ func NodeViews(s plan.Snapshot) map[string]NodeView {
 		}
 		view := common
 		view.Member = isMember
-		exiting := m.Stopped || m.Ending // in a shutdown, the announcer outlives the node's other pods
-		view.Away = !isMember || m.Away || exiting
+		view.Away = !isMember || m.Away || m.Exiting() // in a shutdown, the announcer outlives the node's other pods
 		view.Sure = common.Sure || slices.Contains(cutOff, name)
-		view.Stopped = exiting || absent && s.Absent[at].Cause == plan.CauseAnnouncerStopped
+		view.Stopped = m.Exiting() || absent && s.Absent[at].Cause == plan.CauseAnnouncerStopped
 		view.Silent = absent && s.Absent[at].Cause == plan.CauseMachineSilent
 
 		// An unanswered probe round takes two ticks, so a quarter of the threshold lasts half as

@@ -102,7 +102,7 @@ func causeOfNoRoute(v *plan.Verdict, restarting bool) plan.Cause {
 // anyAnnouncerRestarts reports whether any announcer may be restarting: it is stopping, has
 // recently stopped cleanly, or is down while its node is up.
 func anyAnnouncerRestarts(p announcer.Pass) bool {
-	stopsOrIsAway := func(m plan.Member) bool { return m.Ending || m.Stopped || m.Away }
+	stopsOrIsAway := func(m plan.Member) bool { return m.Exiting() || m.Away }
 	justStopped := func(a plan.Absence) bool {
 		return a.Cause == plan.CauseAnnouncerStopped && p.Started.Sub(a.Since) < restartTimeout
 	}

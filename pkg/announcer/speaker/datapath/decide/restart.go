@@ -19,7 +19,7 @@ func restartTimes(s plan.Snapshot) map[string]time.Duration {
 	planned := map[string]bool{} // has a key for each restarting node
 	for i := range s.Members {
 		m := &s.Members[i]
-		if m.Ending || m.Stopped {
+		if m.Exiting() {
 			planned[m.Name] = true
 		} else if m.Away || m.Passive {
 			planned[m.Name] = false
