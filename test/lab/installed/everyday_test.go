@@ -210,7 +210,6 @@ func moved(seen *observe.Observation, since time.Time) bool {
 // nodeReboots follows the manual's recipe. The pod of the DaemonSet ends with the node, and
 // gets its share of the requests of policy Cluster until it is marked.
 func (s *shop) nodeReboots(t *testing.T) error {
-	due := promises.CleanReboot.Bound() + time.Second // kube-proxy writes its rules once a second
 	s.waitWhole(t)
 	s.beforeReboot(t)
 	s.waitServed(t)
@@ -220,12 +219,12 @@ func (s *shop) nodeReboots(t *testing.T) error {
 	terminated := s.shutDown(t, "n1")
 	s.rebooting = true
 	marked := s.waitMarked(t, "n1", terminated)
-	time.Sleep(time.Until(terminated.Add(due + 2*time.Second)))
+	time.Sleep(time.Until(terminated.Add(cleanRebootOutage() + 2*time.Second)))
 
 	toCluster := endCluster()
 	t.Logf("policy Cluster: %s", toCluster.Outage(terminated))
 	return errors.Join(
-		promises.CleanReboot.Check(marked), failedAfter(toCluster, terminated, due),
+		checkCleanReboot(marked, []observe.Attempts{toCluster}, terminated),
 		failedAfter(endLocal(), terminated, 0), endConnections().beyond(0),
 	)
 }

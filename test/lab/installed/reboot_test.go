@@ -64,11 +64,15 @@ func TestRebootWithoutADrainInLayer2Mode(t *testing.T) {
 	})
 }
 
+// cleanRebootOutage returns how long requests may go to the pods of a node that has shut down.
+func cleanRebootOutage() time.Duration {
+	return promises.CleanReboot.Bound() + time.Second // kube-proxy writes its rules once a second
+}
+
 // checkCleanReboot returns an error if the pods that stopped at fault were marked, or got requests,
 // later than promised.
 func checkCleanReboot(marked time.Duration, requests []observe.Attempts, fault time.Time) error {
-	due := promises.CleanReboot.Bound() + time.Second // kube-proxy writes its rules once a second
-	return errors.Join(promises.CleanReboot.Check(marked), failedAfter(slices.Concat(requests...), fault, due))
+	return errors.Join(promises.CleanReboot.Check(marked), failedAfter(slices.Concat(requests...), fault, cleanRebootOutage()))
 }
 
 // A layer2Outage is the effect of shutting down the owner of an IP.
