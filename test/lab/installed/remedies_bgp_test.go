@@ -72,10 +72,10 @@ func (c remedyCluster) listenRange(t *testing.T) {
 	c.waitRouted(t, router)
 
 	commands := manual.InlineCommands(t, "routers.md", "FRR and listen ranges", "no bgp", "neighbor")
-	commands = append(commands, "neighbor 192.0.2.12 peer-group nodes", "neighbor 192.0.2.13 peer-group nodes")
 	for i, command := range commands {
 		commands[i] = asLabIPv4.Replace(command)
 	}
+	commands = append(commands, "neighbor 198.51.100.12 peer-group nodes", "neighbor 198.51.100.13 peer-group nodes")
 	router.Enter(t, commands...)
 	c.waitRouted(t, router)
 	if neighbours := router.Enter(t, "show bgp summary"); strings.Contains(neighbours, "dynamic") {
