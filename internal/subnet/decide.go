@@ -148,14 +148,18 @@ func (s State) follow(voters []string, selector config.SubnetSelector, survey Su
 	}
 	majority := len(voters)/2 + 1
 	if len(lost) >= majority {
-		switch successors := seen.preferredBy(lost, majority); len(successors) {
-		case 0:
-			unconfined := sameLAN.candidates(s.Family, config.SubnetSelector{Interface: "*"})
+		// A host may remove only some addresses of an unplugged interface, so a subnet that is left
+		// there is no successor. It still makes the choice ambiguous, or a pulled cable would decide it.
+		plugged := sameLAN.withCarrier()
+		successors := plugged.candidates(s.Family, selector).preferredBy(lost, majority)
+		switch all := seen.preferredBy(lost, majority); {
+		case len(successors) == 0:
+			unconfined := plugged.candidates(s.Family, config.SubnetSelector{Interface: "*"})
 			return s.withoutSuccessor(selector, unconfined.preferredBy(lost, majority))
-		case 1:
+		case len(all) == 1:
 			return s.moveTo(successors[0], selector, survey)
 		default:
-			return s.ambiguous(successors, survey)
+			return s.ambiguous(all, survey)
 		}
 	}
 	if len(kept)+len(lost) < majority {

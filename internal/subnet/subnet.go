@@ -25,6 +25,9 @@ type Subnet struct {
 	Preferred bool         `json:"preferred,omitempty"` // at least one address in it is not deprecated
 	Virtual   bool         `json:"virtual,omitempty"`   // the interface connects to no other host
 
+	// Unplugged is true if the interface has no carrier. Announcers before v0.14.0 never set it.
+	Unplugged bool `json:"unplugged,omitempty"`
+
 	// wider is the prefix that the node reported, if Survey.narrowedTo has replaced Prefix.
 	wider netip.Prefix
 }
@@ -39,6 +42,7 @@ type Report struct {
 type Interface struct {
 	Name      string
 	Virtual   bool
+	Unplugged bool           // it has no carrier
 	Addresses []Address      // excluding link-local addresses
 	OnLink    []netip.Prefix // the destinations of its routes without a gateway
 }
@@ -66,7 +70,7 @@ func (i Interface) Subnets() []Subnet {
 	maps.Copy(preferred, notLeased)
 	var out []Subnet
 	for prefix := range preferred {
-		out = append(out, Subnet{Interface: i.Name, Prefix: prefix, Preferred: preferred[prefix], Virtual: i.Virtual})
+		out = append(out, Subnet{Interface: i.Name, Prefix: prefix, Preferred: preferred[prefix], Virtual: i.Virtual, Unplugged: i.Unplugged})
 	}
 	slices.SortFunc(out, func(a, b Subnet) int { return a.Prefix.Compare(b.Prefix) })
 	return out

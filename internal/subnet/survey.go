@@ -136,11 +136,19 @@ func (s Survey) narrowedTo(prefix netip.Prefix) Survey {
 // onInterfaces returns a copy of the survey that keeps only the subnets on the given interfaces,
 // which are keyed by node name.
 func (s Survey) onInterfaces(interfaces map[string][]string) Survey {
+	return s.without(func(node string, subnet Subnet) bool { return !slices.Contains(interfaces[node], subnet.Interface) })
+}
+
+// withCarrier returns a copy of the survey without the subnets of unplugged interfaces.
+func (s Survey) withCarrier() Survey {
+	return s.without(func(_ string, subnet Subnet) bool { return subnet.Unplugged })
+}
+
+// without returns a copy of the survey that lacks the subnets for which omit returns true.
+func (s Survey) without(omit func(node string, subnet Subnet) bool) Survey {
 	s.Nodes = slices.Clone(s.Nodes)
 	for i, n := range s.Nodes {
-		s.Nodes[i].Subnets = slices.DeleteFunc(slices.Clone(n.Subnets), func(subnet Subnet) bool {
-			return !slices.Contains(interfaces[n.Name], subnet.Interface)
-		})
+		s.Nodes[i].Subnets = slices.DeleteFunc(slices.Clone(n.Subnets), func(subnet Subnet) bool { return omit(n.Name, subnet) })
 	}
 	return s
 }

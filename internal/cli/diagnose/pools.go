@@ -131,7 +131,7 @@ func subnetRemedy(obs observed.State, s subnet.State) string {
 	case subnet.Ambiguous:
 		return "if you set subnet.within to a prefix that can change, remove it afterwards: " + advice.EditConfiguration(obs)
 	case subnet.NoSuccessor:
-		return "check the router; the pool follows as soon as the nodes have a new subnet"
+		return "check the router and the nodes' cables; the pool follows as soon as the nodes have a new subnet"
 	case subnet.NoReports:
 		return "if that lasts, " + advice.ControllerLog(obs) + " shows why"
 	}

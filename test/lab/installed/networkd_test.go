@@ -40,6 +40,17 @@ func TestNetworkdWithTwoLinks(t *testing.T) {
 		s.wantRemovals(t, lab.FirstLink)
 		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.managementSwitchIsOff(t) }))
 	})
+	// networkd leaves an address that it did not add, and the pool must not move to that subnet.
+	t.Run("SwitchRebootsWithASecondSubnet", func(t *testing.T) {
+		if !promises.Soak() {
+			t.Skip("takes half a minute: set CCM_SOAK=1")
+		}
+		for i, node := range s.Nodes() {
+			_, err := s.Run(expect.Bounded(t), node.Name, "ip", "address", "add", fmt.Sprintf("192.168.88.%d/24", i+1), "dev", lab.SecondLink)
+			expect.Must(t, err)
+		}
+		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.switchReboots(t, lab.SecondLink, s.addresses()) }))
+	})
 }
 
 // With a node's address, the kernel drops the connections that kube-proxy has masqueraded to it.

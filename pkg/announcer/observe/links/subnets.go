@@ -11,7 +11,8 @@ import (
 // the host part of their addresses. extended is the dump latest plus the remembered items.
 //
 // An unplugged interface contributes only the addresses that the kernel still has. No router can
-// deprecate a remembered address, so it would keep a pool in a former IPv6 prefix for ever.
+// deprecate a remembered address, so it would keep a pool in a former IPv6 prefix for ever. The subnets
+// that are left are marked, because they can look like a renumbered network.
 func reportedSubnets(links []Link, latest, extended Dump) []subnet.Subnet {
 	var out []subnet.Subnet
 	for _, l := range links {
@@ -29,7 +30,7 @@ func (l Link) subnets(addresses []netlink.Addr, routes []netlink.Route) []subnet
 	if len(l.Addresses) == 0 {
 		return nil
 	}
-	i := subnet.Interface{Name: l.Name, Virtual: l.Virtual}
+	i := subnet.Interface{Name: l.Name, Virtual: l.Virtual, Unplugged: !l.HasCarrier()}
 	for _, a := range addresses {
 		if prefix, ok := l.ownAddress(a); ok {
 			i.Addresses = append(i.Addresses, subnet.Address{Prefix: prefix, Deprecated: a.Flags&unix.IFA_F_DEPRECATED != 0})
