@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	previousRelease = "d2d99a96" // v0.12.0
+	previousRelease = "a9894a53" // v0.13.0
 	root            = "../.."
 )
 

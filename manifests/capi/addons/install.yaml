@@ -388,7 +388,7 @@ data:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.13.0
+            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.14.0
             imagePullPolicy: IfNotPresent
             livenessProbe:
               httpGet:
@@ -429,7 +429,7 @@ data:
           initContainers:
           - args:
             - --version
-            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.13.0
+            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.14.0
             imagePullPolicy: IfNotPresent
             name: port
             ports:
@@ -707,7 +707,7 @@ data:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
-            image: ${IMAGE_REGISTRY}/announcer:v0.13.0
+            image: ${IMAGE_REGISTRY}/announcer:v0.14.0
             imagePullPolicy: IfNotPresent
             livenessProbe:
               httpGet:
