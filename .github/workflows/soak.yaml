@@ -33,7 +33,7 @@ jobs:
           fetch-depth: 0 # the upgrade tests build earlier releases
           persist-credentials: false
       # See test.yaml for micromamba, the disk space, the sysctls and the container's options.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /home/runner/micromamba
           init-shell: none

@@ -20,7 +20,7 @@ jobs:
           persist-credentials: false
       # The tests use micromamba to install several Kubernetes releases, kubeadm, Helm and the
       # linters.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /home/runner/micromamba
           init-shell: none
@@ -31,7 +31,7 @@ jobs:
       # Another Go release cannot use the cached builds, so the image's release is part of the key.
       - id: go
         run: echo "version=$(docker run --rm golang:1.26-bookworm go env GOVERSION)" >>"$GITHUB_OUTPUT"
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: /home/runner/go-cache
           key: go-${{ steps.go.outputs.version }}-${{ hashFiles('**/go.sum') }}
