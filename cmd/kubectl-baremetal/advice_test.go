@@ -20,9 +20,7 @@ func virtualAPIAddress(s *stage) {
 	s.on(func(p *debugapi.Plan) {
 		p.Host[0].Addresses = append(p.Host[0].Addresses, netip.MustParseAddr("192.0.2.50"))
 	}, "n2")
-	s.objects["/api/v1/namespaces/kube-public/configmaps/cluster-info"] = v1.ConfigMap{Data: map[string]string{
-		"kubeconfig": `{apiVersion: v1, kind: Config, clusters: [{name: "", cluster: {server: "https://192.0.2.50:6443"}}]}`,
-	}}
+	s.publishAPIServer("https://192.0.2.50:6443")
 }
 
 // adviceScreens are scenarios in which the obvious advice would be wrong, or in which nothing seems
@@ -40,6 +38,10 @@ var adviceScreens = map[string]screen{
 		virtualAPIAddress(s)
 		s.configure("pools: [{name: lan, addresses: [192.0.2.11-192.0.2.103]}]\n")
 	}, "check-config --cluster FILE; status --exit-code"},
+	"api-server-behind-a-service": {func(s *stage) {
+		s.service.Spec.Ports = []v1.ServicePort{{Port: 6443}}
+		s.publishAPIServer("https://192.0.2.101:6443")
+	}, "doctor; status --exit-code; check-config --cluster --exit-code FILE"},
 	"lan-inside-the-pod-range": {func(s *stage) {
 		s.objects["/api/v1/namespaces/kube-system/configmaps/kube-proxy"] = v1.ConfigMap{Data: map[string]string{
 			"config.conf": "kind: KubeProxyConfiguration\nclusterCIDR: 192.0.0.0/16\n",

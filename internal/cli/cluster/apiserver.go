@@ -4,27 +4,36 @@ import (
 	"context"
 	"net/netip"
 	"net/url"
+	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/poolcheck"
 )
 
-// APIServerAddresses resolves the API server's addresses from the user's kubeconfig and, if the
-// user may read it, from the cluster-info ConfigMap that kubeadm publishes for joining nodes.
-func (c *Cluster) APIServerAddresses(ctx context.Context, client kubeclient.Client) []netip.AddrPort {
+// APIServerAddresses resolves the API server's addresses from the user's kubeconfig and from
+// cluster-info. The result has no Interfaces.
+func (c *Cluster) APIServerAddresses(ctx context.Context, client kubeclient.Client) poolcheck.Uses {
 	ctx, cancel := context.WithTimeout(ctx, c.RequestTimeout(OptionalRequestTimeout))
 	defer cancel()
-	addresses := inspect.ServerAddresses(ctx, inspect.ServerOf(client))
+	ofUser := inspect.ServerAddresses(ctx, inspect.ServerOf(client))
+	ofNodes := clusterInfoAddresses(ctx, client)
+	return poolcheck.Uses{APIServer: slices.Concat(ofUser, ofNodes), ClusterInfo: ofNodes}
+}
+
+// clusterInfoAddresses resolves the servers in the cluster-info ConfigMap, which kubeadm publishes
+// for joining nodes. It returns nil if the ConfigMap is missing, forbidden or invalid.
+func clusterInfoAddresses(ctx context.Context, client kubeclient.Client) (addresses []netip.AddrPort) {
 	info, err := client.CoreV1().ConfigMaps(metav1.NamespacePublic).Get(ctx, "cluster-info", metav1.GetOptions{})
 	if err != nil {
-		return addresses
+		return nil
 	}
 	kubeconfig, err := clientcmd.Load([]byte(info.Data["kubeconfig"]))
 	if err != nil {
-		return addresses
+		return nil
 	}
 	for _, published := range kubeconfig.Clusters {
 		if server, err := url.Parse(published.Server); err == nil {

@@ -102,6 +102,7 @@ var checks = []struct {
 	{observed.State.Installed, providerIDs, nil},
 	{observed.State.ControllerCanRun, metal3, metal3},
 	{always, controlPlane, controlPlane},
+	{observed.State.Installed, coldStart, nil},
 	{observed.State.AnnouncersCanRun, pastForwardingFaults, pastForwardingFaults},
 }
 

@@ -117,6 +117,11 @@ func TestChecks(t *testing.T) {
 		{"pool-addresses", "the API server's", func(s *scenario) {
 			s.Uses.APIServer = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.103:6443")}
 		}, finding.Warn, "add 192.0.2.103 to nodes.excludeAddresses"},
+		{"cold-start", "the API server is behind a Service", func(s *scenario) {
+			s.service("")
+			s.Services.Value[0].Spec.Ports = []v1.ServicePort{{Port: 6443}}
+			s.Uses.ClusterInfo = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.101:6443")}
+		}, finding.Warn, "if the kubelets or kube-proxy use that address, the cluster cannot start again"},
 		{"pool-addresses", "a cluster IP", func(s *scenario) {
 			dns := v1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "dns"}, Spec: v1.ServiceSpec{ClusterIP: "192.0.2.103"}}
 			s.Services.Value = append(s.Services.Value, dns)

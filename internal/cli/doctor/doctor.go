@@ -78,6 +78,7 @@ many checks appear only if they apply.
   provider-ids        Nodes that have our default providerID among another cloud's Nodes
   metal3              whether the controller can read Metal3's hosts
   control-plane       which node has the API server's IP, and whether a Service could get it
+  cold-start          whether the nodes may need a Service's IP to reach the API server
 
 You need permission to list Nodes, Pods, Services and Leases, to get ConfigMaps, the
 DaemonSet and ValidatingAdmissionPolicies with their bindings, to create

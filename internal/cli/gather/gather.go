@@ -72,7 +72,7 @@ type Reader struct {
 	probedAt time.Time
 	sampled  bool // see model.Cluster
 
-	apiServer []netip.AddrPort // nil: not read yet
+	apiServer poolcheck.Uses // without Interfaces; empty until an address has been resolved
 
 	wholePages bool // an older announcer was seen; stays set for later reads
 }

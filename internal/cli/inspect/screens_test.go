@@ -12,6 +12,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/poolcheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
@@ -29,8 +30,8 @@ func (c *pluginCluster) Hosts(context.Context) (f reports.Set) {
 	return f
 }
 
-func (*pluginCluster) APIServerAddresses(context.Context, kubeclient.Client) []netip.AddrPort {
-	return nil
+func (*pluginCluster) APIServerAddresses(context.Context, kubeclient.Client) poolcheck.Uses {
+	return poolcheck.Uses{}
 }
 
 // oneNodeCluster serves a Node at 198.51.100.11 and two Services with addresses of fakeapi.LAN.

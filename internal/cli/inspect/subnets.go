@@ -24,7 +24,7 @@ type HostSource interface {
 	Hosts(ctx context.Context) reports.Set
 
 	// APIServerAddresses returns the addresses at which clients reach the API server.
-	APIServerAddresses(ctx context.Context, client kubeclient.Client) []netip.AddrPort
+	APIServerAddresses(ctx context.Context, client kubeclient.Client) poolcheck.Uses
 }
 
 // hostWarnings warns about pools that contain a cluster IP or an IP of a node's interface or of the

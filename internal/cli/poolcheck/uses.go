@@ -32,7 +32,8 @@ func newWarning(index int, pool config.Pool, message, do string) Warning {
 
 // Uses lists the IPs that the API server and the nodes' interfaces use.
 type Uses struct {
-	APIServer []netip.AddrPort // the addresses at which clients reach it
+	APIServer   []netip.AddrPort // the addresses at which clients reach it
+	ClusterInfo []netip.AddrPort // the part of APIServer that the ConfigMap cluster-info gives to nodes
 
 	// Interfaces maps each IP of a node to where it is configured, as "NODE (INTERFACE)".
 	// Announcers before v0.5.0 report none.
