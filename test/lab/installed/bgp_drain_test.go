@@ -42,7 +42,7 @@ func TestRebootRecipeWithBGPAndOneLocalPod(t *testing.T) {
 	time.Sleep(bootTime)
 	c.revive(t, "n1")
 	c.waitReady(t)
-	term.Enter(t, root, manual.Blocks(t, "operations.md", "Reboot a node")[1])
+	term.Enter(t, root, commandsAfterReboot(t))
 	router.WaitNextHops(t, 3, web)
 	endRequests()
 }

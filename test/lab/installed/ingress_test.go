@@ -178,17 +178,17 @@ func (c ingressCluster) rollOutTraefik(t *testing.T) {
 func (c ingressCluster) rebootOwner(t *testing.T) {
 	c.waitServing(t)
 	owner := c.ingress.owner(t)
-	recipe := manual.Blocks(t, "operations.md", "Reboot a node")
+	recipe := manual.Blocks(t, "operations.md", "Reboot a node")[0]
 	forOwner := strings.NewReplacer("n1", owner)
 	clients := c.startClients(t)
 
-	output := c.Enter(t, checkout(t), forOwner.Replace(withoutReboot(t, recipe[0])))
+	output := c.Enter(t, checkout(t), forOwner.Replace(withoutReboot(t, recipe)))
 	// drain may count a stale conntrack entry as cut, so the clients' sockets decide whether any was.
 	wantInOrder(t, output, `\d+ connections are left`, "node/"+owner+" drained", "no connection is left; ")
 	c.shutDown(t, owner)
 	c.revive(t, owner)
 	c.waitReady(t)
-	c.Enter(t, checkout(t), forOwner.Replace(recipe[1]))
+	c.Enter(t, checkout(t), forOwner.Replace(commandsAfterReboot(t)))
 	wantNoDisruption(t, clients, 1)
 }
 

@@ -156,7 +156,7 @@ func (c busyCluster) rebootByRecipe(t *testing.T) {
 	time.Sleep(bootTime)
 	c.revive(t, "n1")
 	c.waitReady(t)
-	c.Enter(t, checkout(t), manual.Blocks(t, "operations.md", "Reboot a node")[1])
+	c.Enter(t, checkout(t), commandsAfterReboot(t))
 }
 
 func (c busyCluster) restartAnnouncers(t *testing.T) {

@@ -138,7 +138,8 @@ spec:
 // beforeReboot follows the manual's recipe up to its reboot of n1, which is left to shutDown.
 func (term terminal) beforeReboot(t *testing.T) string {
 	t.Helper()
-	return term.Enter(t, checkout(t), withoutReboot(t, manual.Blocks(t, "operations.md", "Reboot without connection draining")[0]))
+	recipe := strings.Join(manual.Blocks(t, "operations.md", "Reboot without connection draining"), "")
+	return term.Enter(t, checkout(t), withoutReboot(t, recipe))
 }
 
 // withoutReboot removes the last command from a recipe, which must be the reboot of n1.
@@ -164,7 +165,14 @@ func (c *cluster) shutDown(t *testing.T, node string) time.Time {
 func (term terminal) afterReboot(t *testing.T) string {
 	t.Helper()
 	term.revive(t, "n1")
-	return term.Enter(t, checkout(t), manual.Blocks(t, "operations.md", "Reboot a node")[1])
+	return term.Enter(t, checkout(t), commandsAfterReboot(t))
+}
+
+// commandsAfterReboot returns the manual's commands for after a reboot of n1, if n1 is the last
+// node to reboot.
+func commandsAfterReboot(t *testing.T) string {
+	t.Helper()
+	return strings.Join(manual.Blocks(t, "operations.md", "Reboot a node")[1:], "")
 }
 
 // revive turns a node on, and waits until its kubelet is back.
