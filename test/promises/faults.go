@@ -61,6 +61,12 @@ var known = []Fault{
 			"leave the real IP unreachable. `status` names each host's addresses. Give all hosts the same `--address`.",
 	},
 	{
+		Name: "control-plane-port-blocked", Mode: Layer2, Lasting: true,
+		When: "The host that has the control plane's virtual IP blocks the API server's port in its firewall, but admits ping.",
+		What: "The IP stays there, and the API server is unreachable. A ping reply counts as success, because a firewall may " +
+			"admit only clients to that port. The other hosts' static pods report the cause. Open the port on every host.",
+	},
+	{
 		Name: "arp-inspection-without-witness", Test: ScenarioTest, Mode: Layer2,
 		When: "An announcer is down, and ARP inspection on the switch drops the replies of its stand-in (proxy ARP by another" +
 			" node). There is no third announcer to detect the dropped replies.",
