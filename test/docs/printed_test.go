@@ -53,6 +53,7 @@ var printedLinks = []string{
 	"docs/nodes.md#the-table-avoids-dead-nodes",
 	"docs/nodes.md#when-a-node-joins",
 	"docs/operations.md#mass-changes",
+	"docs/operations.md#shut-down-the-whole-cluster",
 	"docs/platforms.md#k3s",
 	"docs/recipes.md",
 	"docs/recipes.md#an-ingress-controller",
