@@ -36,7 +36,7 @@ func nodes(obs observed.State) []finding.Finding {
 		return []finding.Finding{whyNoAnnouncer(obs)}
 	}
 	current := slices.DeleteFunc(slices.Clone(obs.Problems.All), func(t reports.Problem) bool {
-		return t.Unfit == plan.NotForwarding && observed.ForwardsAgain(obs.Reports.Plan, obs.Reports.Summaries[t.Node].Member) // see pastForwardingFaults
+		return t.Unfit == plan.NotForwarding && observed.PassedLastProbe(obs.Reports.Plan, obs.Reports.Summaries[t.Node].Member) // see pastForwardingFaults
 	})
 	if len(current) == 0 {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
@@ -15,6 +16,21 @@ func BlockedBySysctl(m plan.Member) bool {
 	return slices.ContainsFunc(m.Links, func(l plan.Link) bool { return named(l.ForwardingOff.IPv4) || named(l.ForwardingOff.IPv6) })
 }
 
-// Repaired reports whether m forwards again, and no sysctl has blocked it since the probe that showed
-// this.
-func Repaired(p debugapi.Plan, m plan.Member) bool { return ForwardsAgain(p, m) && !BlockedBySysctl(m) }
+// PassedLastProbe reports whether m still ranks as NotForwarding, although the latest probe of
+// another node through m has succeeded. The rank lasts until the hold-down ends.
+func PassedLastProbe(p debugapi.Plan, m plan.Member) bool {
+	if m.Unfit != plan.NotForwarding {
+		return false
+	}
+	for _, report := range healthcheck.Reports(p.World.Members, plan.ReportCleared) {
+		if report.Node == m.Name {
+			return true
+		}
+	}
+	return false
+}
+
+// Repaired reports whether m has passed its last probe, and no sysctl has blocked it since.
+func Repaired(p debugapi.Plan, m plan.Member) bool {
+	return PassedLastProbe(p, m) && !BlockedBySysctl(m)
+}

@@ -12,9 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -171,20 +169,6 @@ func (obs State) LinuxNodes() (nodes []*v1.Node) {
 		}
 	}
 	return nodes
-}
-
-// ForwardsAgain reports whether m is NotForwarding only because of the hold-down: the latest probe
-// of another node through m has succeeded.
-func ForwardsAgain(p debugapi.Plan, m plan.Member) bool {
-	if m.Unfit != plan.NotForwarding {
-		return false
-	}
-	for _, report := range healthcheck.Reports(p.World.Members, plan.ReportCleared) {
-		if report.Node == m.Name {
-			return true
-		}
-	}
-	return false
 }
 
 // RanksLowerForForwarding reports whether a node ranks lower in the owner election because it does

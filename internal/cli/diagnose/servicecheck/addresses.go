@@ -41,7 +41,7 @@ func ownerDoesNotForward(obs observed.State, svc *v1.Service, address netip.Addr
 			return []finding.Finding{finding.Failure(ForwardingFinding, announces+", but does not forward it: "+sysctl+" is 0", advice.ForwardingSysctl+drain)}
 		}
 	}
-	if owner.Unfit == plan.NotForwarding && !observed.ForwardsAgain(obs.Reports.Plan, owner) { // a warning, because the last probe may be old
+	if owner.Unfit == plan.NotForwarding && !observed.PassedLastProbe(obs.Reports.Plan, owner) { // a warning, because the last probe may be old
 		remedy := advice.Forwarding(obs.Reports.Plan, obs.Reports.Summaries[v.Owner])
 		return []finding.Finding{finding.Warning(ForwardingFinding, announces+" because no other node can; "+owner.ForwardingFault, remedy+drain)}
 	}
