@@ -76,8 +76,9 @@ func (n notifier) notify() {
 
 // Run runs a complete announcer on h until ctx is cancelled, and then hands its addresses over.
 func Run(ctx context.Context, o Options, h Host) error {
-	ctx, end := context.WithCancel(ctx)
-	defer end()
+	// stopping is cancelled when the handover begins. The tasks' contexts last until it has ended.
+	stopping, stop := context.WithCancel(ctx)
+	defer stop()
 	log := o.Log
 	trigger := make(notifier, 1)
 
@@ -91,7 +92,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		trigger.notify()
 		membersChanged.Notify()
 	}
-	gossip, followKeys := newGossip(o, h, gossipOptions{cluster: cluster, shutdown: end, notify: notifyAll})
+	gossip, followKeys := newGossip(o, h, gossipOptions{cluster: cluster, shutdown: stop, notify: notifyAll})
 
 	// Outputs: speakers, probes and the nftables rules.
 	speaker, router := newSpeakers(o, h, cluster, trigger.notify)
@@ -102,7 +103,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Answering: speaker.Answering, Release: gossip.release, Notify: trigger.notify, GoneChanged: notifyAll,
 	})
 	dead := &deadNodes{gossip: gossip, probes: probes, changed: membersChanged}
-	tableOptions := datapath.Options{Notify: trigger.notify, Log: log, Stopping: ctx.Done(), LastStop: history.LastStop()}
+	tableOptions := datapath.Options{Notify: trigger.notify, Log: log, Stopping: stopping.Done(), LastStop: history.LastStop()}
 	table := newDatapathTable(tableOptions, h, cluster, probes.tcp, dead)
 
 	// Reports: events, conditions and the status pages.
@@ -150,10 +151,10 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Log:      log,
 	})
 	log.Info("starting", "node", o.Node, "version", version.String(), "observeOnly", o.ObserveOnly)
-	return runUntilLeft(ctx, loop, gossip,
+	return runUntilLeft(stopping, loop, gossip,
 		linkWatcher.Run, cluster.Run, followKeys, gossip.Run, events.Run, conditions.Run, stateFile.Run, eventJournal.Run,
 		probes.run, table.run, watchedRouter.Run,
-		func(tasksCtx context.Context) error { return serveStatus(tasksCtx, ctx, page, h) },
+		func(ctx context.Context) error { return serveStatus(ctx, stopping, page, h) },
 		func(ctx context.Context) error { return page.ProbeMissing(ctx, others.mayRun) },
 	)
 }
