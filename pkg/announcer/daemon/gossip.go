@@ -198,6 +198,7 @@ func (g *gossipRunner) machines() *gossip.Hosts {
 func (g *gossipRunner) fillFromAPI(ctx context.Context, o *gossip.Options) (err error) {
 	if g.o.secret != nil {
 		if o.Keys, err = g.keys(); err != nil {
+			// Plugins of other releases match this text: see reports.Waiting.SecretLacksKey.
 			return fmt.Errorf("the gossip key: %w", err)
 		}
 	}
@@ -219,6 +220,7 @@ func (g *gossipRunner) keys() ([][]byte, error) {
 		return nil, err
 	}
 	if len(data[config.GossipSecretKey]) == 0 {
+		// Plugins of other releases match this text: see reports.Waiting.SecretLacksKey.
 		return nil, fmt.Errorf("the %s has no %s", g.o.secret, config.GossipSecretKey)
 	}
 	keys := [][]byte{data[config.GossipSecretKey]}

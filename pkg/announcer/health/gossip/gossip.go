@@ -158,6 +158,7 @@ func create(o Options, c *memberlist.Config) (*Members, error) {
 	m.log = newLogAdapter(o.Log, m.departed)
 	if err := m.open(c); err != nil {
 		stop()
+		// Plugins of other releases match this text: see reports.Waiting.GossipPortInUse.
 		return nil, fmt.Errorf("open gossip on %s: %w", netip.AddrPortFrom(o.Address, uint16(o.Port)), err)
 	}
 	go m.runPublisher(ctx)

@@ -143,7 +143,8 @@ func (s *step) cleared() bool {
 }
 
 // forwardingFault describes for users why this node does not forward: the sysctls that are 0, and a
-// peer's failure report. It returns "" if there is neither.
+// peer's failure report. It returns "" if there is neither. Plugins of other releases search the
+// text for a sysctl's name (observed.BlockedBySysctl), so keep the names in it.
 func (s *step) forwardingFault() string {
 	var parts []string
 	for _, sysctl := range s.sysctls.Off {
