@@ -177,3 +177,18 @@ func TestStatusFailsByConditionsWithoutAnInstallation(t *testing.T) {
 	s.pending("PoolExhausted", "no free address", nil)
 	says(t, s.serve(), "status --exit-code --install-namespace kube-system", "not served by their own conditions: shop/db", "!shop/web", "error: a check failed")
 }
+
+func TestRefusedRolloutIsExplainedWhileOlderPodsRun(t *testing.T) {
+	s := newStage(t)
+	set := appsv1.DaemonSet{ObjectMeta: meta("kube-system", config.AnnouncerName)}
+	set.Status = appsv1.DaemonSetStatus{DesiredNumberScheduled: 3, CurrentNumberScheduled: 2, NumberReady: 2}
+	s.objects["/apis/apps/v1/namespaces/kube-system/daemonsets/announcer"] = set
+	s.objects["/api/v1/namespaces/kube-system/events"] = v1.EventList{Items: []v1.Event{{
+		InvolvedObject: v1.ObjectReference{Name: set.Name, UID: set.UID},
+		Reason:         "FailedCreate", Message: "failed quota: house-rules", LastTimestamp: metav1.Now(),
+	}}}
+	flags := s.serve()
+	for _, command := range []string{"status", "doctor"} {
+		says(t, flags, command, "announcer: its pods cannot be created", "failed quota: house-rules", "rollout restart daemonset/announcer")
+	}
+}

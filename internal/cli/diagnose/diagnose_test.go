@@ -174,7 +174,7 @@ func TestChecks(t *testing.T) {
 		}, finding.Fail, "no controller runs: 1 pod cannot be scheduled\n  0/3 nodes are available"},
 		{"pods", "the controller runs outside the cluster", func(s *scenario) { s.pod("ccm-baremetal", "", unschedulable) }, "", ""},
 		{"pods", "refused", func(s *scenario) {
-			s.NotCreated = []v1.Event{{InvolvedObject: v1.ObjectReference{Name: "announcer"}, Message: "violates PodSecurity"}}
+			s.PodCreations = []v1.Event{{InvolvedObject: v1.ObjectReference{Name: "announcer"}, Reason: "FailedCreate", Message: "violates PodSecurity"}}
 			s.nobodyAnswers()
 		}, finding.Fail, "its pods cannot be created\n  violates PodSecurity"},
 		{"configuration", "none", func(s *scenario) { s.Written.Value, s.Accepted.Value = model.Configuration{}, model.Configuration{} }, finding.Fail, "the ConfigMap lb/ccm-baremetal does not exist"},

@@ -154,12 +154,14 @@ func announcers(obs observed.State) finding.Finding {
 		return finding.Warning(name, seen+"; addresses are still announced by "+finding.List(active), waits)
 	case ready == 0:
 		return finding.Failure(name, seen, advice.Kubectl(obs)+" describe daemonset announcer; "+waits+"; an announcer that reports Settling or MembershipIncomplete still announces")
+	case stuck.Refusal != "":
+		return finding.Warning(name, seen+seePods, "")
 	case ready < wanted && ready+len(gone) >= wanted:
 		return finding.Pass(name, seen+"; missing on "+output.ShortList(gone)+seeNodes)
 	case ready < wanted && len(gone) > 0:
 		return finding.Warning(name, seen+"; missing on "+output.ShortList(gone), "")
 	case ready < wanted && cannotStart:
-		return finding.Warning(name, seen+" (see "+PodsCheck+")", "")
+		return finding.Warning(name, seen+seePods, "")
 	case ready < wanted:
 		return finding.Warning(name, seen, waits)
 	}
@@ -174,30 +176,50 @@ func endDryRun(workload string) string {
 // PodsCheck is the name of the finding that explains why our own pods do not run.
 const PodsCheck = "pods"
 
-// ownPods reports controller and announcer pods that cannot start, and fails if either program runs
-// nowhere. It returns nil if no pod is stuck.
+// seePods is appended to a finding whose cause the pods check reports.
+const seePods = " (see " + PodsCheck + ")"
+
+// ownPods reports controller and announcer pods that cannot start or cannot be created, and fails if
+// either program runs nowhere. It returns nil if no pod is stuck.
 func ownPods(obs observed.State) []finding.Finding {
 	c := finding.Finding{Name: PodsCheck, Verdict: finding.Warn}
-	var seen []string
-	for _, p := range []struct{ program, word string }{{config.ControllerName, "controller"}, {config.AnnouncerName, "announcer"}} {
+	var seen, refused []string
+	for _, p := range []struct{ program, kind, word string }{
+		{config.ControllerName, "deployment", "controller"},
+		{config.AnnouncerName, "daemonset", "announcer"},
+	} {
 		stuck := obs.StuckPods[p.program]
-		switch {
-		case stuck.All:
+		subject := p.word + ": "
+		if stuck.All {
 			c.Verdict = finding.Fail
-			seen = append(seen, "no "+p.word+" runs: "+stuck.Seen)
-		case stuck.Seen != "" && !stuck.Transient:
-			seen = append(seen, p.word+": "+stuck.Seen)
-		default:
-			continue
+			subject = "no " + p.word + " runs: "
 		}
-		if stuck.Detail != "" {
-			seen = append(seen, finding.Quote(stuck.Detail))
+		matters := stuck.All || !stuck.Transient
+		if stuck.Seen != "" && matters {
+			seen = append(seen, subject+stuck.Seen)
+			if stuck.Detail != "" {
+				seen = append(seen, finding.Quote(stuck.Detail))
+			}
+			c.Do = cmp.Or(c.Do, stuck.Do)
 		}
-		c.Do = cmp.Or(c.Do, stuck.Do)
+		if stuck.Refusal != "" {
+			seen = append(seen, subject+"its pods cannot be created", finding.Quote(stuck.Refusal))
+			refused = append(refused, p.kind+"/"+p.program)
+		}
 	}
 	if len(seen) == 0 {
 		return nil
 	}
+	if len(refused) > 0 {
+		c.Do = strings.TrimPrefix(c.Do+"\n"+refusalRemedy(obs, refused), "\n")
+	}
 	c.Seen = strings.Join(seen, "\n")
 	return []finding.Finding{c}
+}
+
+// refusalRemedy returns the advice for workloads, each given as KIND/NAME, whose pods the API server
+// refuses. Kubernetes does not notice the repair, and pauses up to 1,000 s between two attempts.
+func refusalRemedy(obs observed.State, workloads []string) string {
+	return "change the quota, admission rule or Pod Security level that refuses the pods\n" +
+		"then wait up to 17 minutes for the next attempt, or run: " + advice.Kubectl(obs) + " rollout restart " + strings.Join(workloads, " ")
 }

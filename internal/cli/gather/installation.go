@@ -31,7 +31,7 @@ func object[T any](got *T, err error, kind, namespace, name string) model.Known[
 }
 
 // programs reads the controller's Deployment and Lease, the announcer's DaemonSet, and their pods.
-// If the DaemonSet or its pods are missing, it also looks for the reason.
+// If the DaemonSet or one of its pods is missing, it also looks for the reason.
 func (rd reading) programs(ctx context.Context) {
 	cluster.Parallel(
 		func() {
@@ -49,8 +49,11 @@ func (rd reading) programs(ctx context.Context) {
 		},
 		func() { rd.m.OwnPods = model.KnownIf(rd.lists.Pods()) },
 	)
-	if rd.m.DaemonSet.Value != nil && rd.m.OwnPods.Why == "" && len(rd.m.PodsOf(config.AnnouncerName)) == 0 {
-		rd.m.NotCreated = rd.events(ctx, rd.namespace, "DaemonSet", "FailedCreate")
+	if rd.m.LacksAnnouncerPod() {
+		rd.m.PodCreations = slices.Concat(
+			rd.events(ctx, rd.namespace, "DaemonSet", "FailedCreate"),
+			rd.events(ctx, rd.namespace, "DaemonSet", "SuccessfulCreate"),
+		)
 	}
 }
 

@@ -59,7 +59,7 @@ type Cluster struct {
 	InstalledIn  Known[[]string] // the other namespaces with an installation, if this one has no DaemonSet
 	ConfiguredIn []string        // the other namespaces with the user's ConfigMap, if this one has none
 	HookRefused  []v1.Event      // why the pod of the chart's hook is refused, in any namespace, if this one has no DaemonSet
-	NotCreated   []v1.Event      // why the DaemonSet's pods are refused, if it has none
+	PodCreations []v1.Event      // the events FailedCreate and SuccessfulCreate of DaemonSets, if LacksAnnouncerPod
 
 	// The announcers.
 	Reports reports.Set

@@ -162,6 +162,13 @@ func (c *Cluster) PodsOf(program string) (pods []*v1.Pod) {
 	return pods
 }
 
+// LacksAnnouncerPod reports whether a node that should run an announcer has no pod for it. A pod that
+// is pending, terminating or on an unreachable node is not missing.
+func (c *Cluster) LacksAnnouncerPod() bool {
+	set := c.DaemonSet.Value
+	return set != nil && set.Status.CurrentNumberScheduled < set.Status.DesiredNumberScheduled
+}
+
 // Endpoints returns the endpoints of each Service, by NAMESPACE/NAME. For a dual-stack Service,
 // only the primary IP family is included.
 func (c *Cluster) Endpoints() map[string][]discovery.Endpoint {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	appsv1 "k8s.io/api/apps/v1"
 	v1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
@@ -16,8 +15,10 @@ import (
 // StuckPods describes why controller or announcer pods do not run. The zero value means that no pod
 // is stuck.
 type StuckPods struct {
-	All bool // the program runs nowhere
-	waitReason
+	All     bool   // the program runs nowhere
+	Refusal string // the message with which the API server refuses new pods, or empty
+
+	waitReason // of the pods that exist
 }
 
 // waitReason describes why a pod does not start.
@@ -30,43 +31,22 @@ type waitReason struct {
 
 // stuckControllers returns why controller pods do not run, or the zero value if none is stuck.
 func stuckControllers(c *model.Cluster) StuckPods {
-	stuck := stuckAmong(c.PodsOf(config.ControllerName))
-	if d := c.Deployment.Value; d != nil && c.OwnPods.Why == "" && len(c.PodsOf(config.ControllerName)) == 0 {
-		for _, condition := range d.Status.Conditions {
-			if condition.Type == appsv1.DeploymentReplicaFailure && condition.Status == v1.ConditionTrue {
-				stuck = notCreated(c.Namespace, "deployment/"+config.ControllerName, condition.Message)
-			}
-		}
-	}
-	stuck.All = stuck.All && !LeaderOf(c).Leads() // it may run outside the cluster
+	stuck := stuckAmong(c.PodsOf(config.ControllerName), controllerRefusal(c.Deployment.Value))
+	stuck.All = stuck.All && c.OwnPods.Why == "" && !LeaderOf(c).Leads() // it may run outside the cluster
 	return stuck
 }
 
 // stuckAnnouncers returns why announcer pods do not run, or the zero value if none is stuck.
 func stuckAnnouncers(c *model.Cluster) StuckPods {
-	stuck := stuckAmong(c.PodsOf(config.AnnouncerName))
-	for _, e := range c.NotCreated {
-		if e.InvolvedObject.Name == config.AnnouncerName {
-			stuck = notCreated(c.Namespace, "daemonset/"+config.AnnouncerName, e.Message)
-		}
-	}
+	stuck := stuckAmong(c.PodsOf(config.AnnouncerName), announcerRefusal(c))
 	stuck.All = stuck.All && c.Reports.Err != nil
 	return stuck
 }
 
-// notCreated describes a workload, given as KIND/NAME, whose pods the API server has rejected with
-// message.
-func notCreated(namespace, workload, message string) StuckPods {
-	return StuckPods{All: true, waitReason: waitReason{
-		Seen: "its pods cannot be created", Detail: message,
-		Do: "allow them: a quota, an admission rule or the namespace's Pod Security level refuses them; " +
-			shell.Command("kubectl -n %s describe %s", namespace, workload) + " has more",
-	}}
-}
-
 // stuckAmong returns why some of pods do not start, and whether none of them runs. It picks the
-// first permanent reason, or else the first transient one.
-func stuckAmong(pods []*v1.Pod) StuckPods {
+// first permanent reason, or else the first transient one. refusal is why further pods are missing,
+// or empty.
+func stuckAmong(pods []*v1.Pod, refusal string) StuckPods {
 	var first waitReason
 	count := map[string]int{}
 	runs := false
@@ -84,11 +64,11 @@ func stuckAmong(pods []*v1.Pod) StuckPods {
 			first = reason
 		}
 	}
-	if first.Seen == "" {
-		return StuckPods{}
+	if first.Seen != "" {
+		first.Seen = output.Count(count[first.Seen], "pod", "pods") + " " + first.Seen
 	}
-	first.Seen = output.Count(count[first.Seen], "pod", "pods") + " " + first.Seen
-	return StuckPods{All: !runs, waitReason: first}
+	hasCause := first.Seen != "" || refusal != ""
+	return StuckPods{All: hasCause && !runs, Refusal: refusal, waitReason: first}
 }
 
 // pullAdvice returns the fix for an image that a node cannot pull.
