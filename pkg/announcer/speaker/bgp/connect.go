@@ -167,9 +167,15 @@ func (p *peer) dialError(err error, t Target) error {
 	if late {
 		why = fmt.Errorf("connect: no answer within %s: %s", connectTimeout, timeoutHint(t))
 	}
-	switch far := late || errors.Is(err, syscall.EHOSTUNREACH); {
-	case far && t.TTL == 1 && t.Address.Zone() == "": // an intermediate router sends Time Exceeded, or nothing
-		return fmt.Errorf("%w; a router that is not on this link needs multihop", why)
+	const multihopHint = "a router that is not on this link needs multihop"
+	mayNeedMultihop := t.TTL == 1 && t.Address.Zone() == ""
+	switch {
+	case mayNeedMultihop && late: // an intermediate router may drop the packet silently
+		return fmt.Errorf("%w; %s", why, multihopHint)
+	case mayNeedMultihop && errors.Is(err, syscall.EHOSTUNREACH):
+		// Linux returns this error both for an unanswered ARP or NDP request, and for the Time
+		// Exceeded of an intermediate router.
+		return fmt.Errorf("%w: the router may be down; %s", why, multihopHint)
 	case late && t.MinimumTTL > 0:
 		return fmt.Errorf("%w; or it is more hops away than ttlSecurity allows", why)
 	}

@@ -18,9 +18,9 @@ import (
 )
 
 // An intermediate router either sends Time Exceeded, which Linux reports as EHOSTUNREACH, or sends
-// nothing.
+// nothing. A router on the link that is down causes the same errors, so that cause comes first.
 func TestDistantRouterGetsTheMultihopHint(t *testing.T) {
-	const hint = "needs multihop"
+	const hint = "; a router that is not on this link needs multihop"
 	refused, away := syscall.ECONNREFUSED, syscall.EHOSTUNREACH
 	for name, test := range map[string]struct {
 		address string
@@ -28,8 +28,8 @@ func TestDistantRouterGetsTheMultihopHint(t *testing.T) {
 		err     error
 		want    string // suffix of the error
 	}{
-		"NoRoute":     {"192.0.2.1", nil, away, hint},
-		"Silence":     {"192.0.2.1", nil, os.ErrDeadlineExceeded, hint},
+		"NoRoute":     {"192.0.2.1", nil, away, "no route to host: the router may be down" + hint},
+		"Silence":     {"192.0.2.1", nil, os.ErrDeadlineExceeded, "the router is down, drops our packets, or expects a password" + hint},
 		"Refused":     {"192.0.2.1", nil, refused, "connection refused"},
 		"HasMultihop": {"192.0.2.1", func(p *config.Peer) { p.Multihop = 2 }, away, "no route to host"},
 		"Internal":    {"192.0.2.1", internal, away, "no route to host"},
