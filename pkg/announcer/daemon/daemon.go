@@ -112,6 +112,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	page, observe := newStatus(statusSources{
 		node:        o.Node,
 		observeOnly: o.ObserveOnly,
+		stopping:    stopping.Done(),
 		cluster:     cluster,
 		gossip:      gossip,
 		speaker:     speaker,

@@ -16,6 +16,7 @@ import (
 type statusSources struct {
 	node        string
 	observeOnly bool
+	stopping    <-chan struct{}
 	cluster     *kube.Watcher
 	gossip      *gossipRunner
 	speaker     layer2Speaker
@@ -62,6 +63,7 @@ func newStatus(p statusSources) (*status.Status, func(announcer.Pass)) {
 		Log:          p.log,
 
 		VirtualMachine: p.gossip.o.host.VirtualMachine,
+		Stopping:       p.stopping,
 	})
 	conflicts := conflictCollector{observed: conditionSink{cluster: p.cluster}.observed}
 	return page, func(pass announcer.Pass) {

@@ -66,6 +66,21 @@ func TestRolloutStopsAtAnAnnouncerThatCannotJoin(t *testing.T) {
 	}
 	const daemonSet = "daemonset/" + product.Announcer
 
+	// Only its own report distinguishes an exiting announcer from the ones that cannot join. The loop
+	// ends when the debug port closes, about a second after SIGTERM.
+	step(t, "ExitingAnnouncer", func(t *testing.T) {
+		const poll = `while page=$(curl -s '127.0.0.1:7958/debug/plan?scope=node'); do last=$page; done; echo "$last"`
+		ctx := expect.Bounded(t)
+		lastPage := make(chan string, 1)
+		go func() {
+			page, err := c.Run(ctx, "n1", "sh", "-c", poll)
+			lastPage <- fmt.Sprint(page, err)
+		}()
+		c.kubectl(t, announcerOn("n1", "delete")...)
+		wantInOrder(t, <-lastPage, `"Stopping": ?true`)
+		c.waitReady(t)
+	})
+
 	for _, verdict := range []string{"drop", "reject"} {
 		step(t, "GossipPort/"+verdict, func(t *testing.T) {
 			nft := func(script string) {

@@ -53,6 +53,10 @@ type Plan struct {
 	VirtualMachine bool `json:",omitzero"` // the node runs under a hypervisor
 
 	Conntrack Conntrack `json:",omitzero"`
+
+	// Stopping is true once the announcer has begun to exit. World may not show that, because no pass
+	// runs before a restart. It is always false before v0.14.0.
+	Stopping bool `json:",omitempty"`
 }
 
 // Move records that an address has gained, lost or changed its owner.

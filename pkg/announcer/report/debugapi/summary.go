@@ -36,6 +36,7 @@ type Summary struct {
 	ObserveOnly    bool      `json:",omitempty"`
 	VirtualMachine bool      `json:",omitempty"`
 	NeedsRestart   []string  `json:",omitempty"`
+	Stopping       bool      `json:",omitempty"` // see Plan.Stopping
 
 	Hears       NodeSet  // the members with a running announcer, including this node
 	NoEcho      []string `json:",omitempty"` // up to maxListed members that do not respond to its pings
@@ -51,6 +52,10 @@ type Summary struct {
 
 	Datapath *Datapath `json:",omitempty"` // without Lingering and DeadNodes; nil if the nftables rules are disabled
 }
+
+// Exiting reports whether the announcer reports that it has begun to exit. Before v0.14.0, it reports
+// that only if it hands its addresses over.
+func (s Summary) Exiting() bool { return s.Stopping || s.Member.Exiting() }
 
 // Answer describes how a node responds to ARP or NDP for an address.
 type Answer struct {
@@ -91,6 +96,7 @@ func (p Plan) Summary() Summary {
 	s.ObserveOnly = p.ObserveOnly
 	s.VirtualMachine = p.VirtualMachine
 	s.NeedsRestart = p.NeedsRestart
+	s.Stopping = p.Stopping
 	s.Conflicts = p.Layer2.Conflicts
 	s.addMembers(p)
 	s.addAddresses(p)

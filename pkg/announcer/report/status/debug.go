@@ -58,6 +58,11 @@ func (s *Status) Plan() Plan {
 	if last.Err != nil {
 		p.Error = last.Err.Error()
 	}
+	select {
+	case <-s.o.Stopping:
+		p.Stopping = true
+	default:
+	}
 	return p
 }
 

@@ -19,3 +19,18 @@ func TestDebugPlanOfTheNodeIsItsSummaryAlone(t *testing.T) {
 		t.Errorf("%v\n got %s\nwant %s", err, body, want)
 	}
 }
+
+// A restarting announcer runs no further pass, so its last snapshot does not show that it exits.
+func TestSummaryReportsTheExitWithoutAPass(t *testing.T) {
+	r := newRig()
+	stopping := make(chan struct{})
+	r.o.Stopping = stopping
+	r.Observe(pass(testSnapshot(t), nil))
+	if r.Plan().Summary().Exiting() {
+		t.Error("a running announcer reports that it exits")
+	}
+	close(stopping)
+	if !r.Plan().Summary().Exiting() {
+		t.Error("an exiting announcer does not report that")
+	}
+}

@@ -67,6 +67,8 @@ type Options struct {
 
 	VirtualMachine bool // the node runs under a hypervisor
 
+	Stopping <-chan struct{} // closed when the announcer begins to exit
+
 	// Routes and DebugRoutes are additional handlers for the public and the debug port, by pattern.
 	Routes, DebugRoutes map[string]http.Handler
 
