@@ -21,7 +21,8 @@ func gossip(obs observed.State) finding.Finding {
 	if obs.Reports.Err != nil {
 		return finding.Inconclusive(name, finding.NoAnnouncer, "")
 	}
-	if gaps := gossipGaps(obs.Summaries); len(gaps) > 0 {
+	staying := withoutExiting(obs.Summaries)
+	if gaps := gossipGaps(staying); len(gaps) > 0 {
 		return finding.Failure(name, finding.Lines(gaps), gossipRemedy(obs))
 	}
 	if len(obs.Unread) > 0 {
@@ -29,15 +30,15 @@ func gossip(obs observed.State) finding.Finding {
 		if len(obs.Unread) > 1 {
 			why = obs.Unread[0] + ": " + why
 		}
-		return finding.Inconclusive(name, describeGossip(len(obs.Summaries))+"; not queried: "+finding.List(obs.Unread)+" ("+why+")", "")
+		return finding.Inconclusive(name, describeGossip(obs.Summaries)+"; not queried: "+finding.List(obs.Unread)+" ("+why+")", "")
 	}
 	unexplained := func(node string) bool { return !obs.Problems.Explains(node) }
-	for _, s := range obs.Summaries {
+	for _, s := range staying {
 		if slices.ContainsFunc(s.Outnumbered, unexplained) {
 			return finding.Warning(name, s.Node+" is in a minority without announcers on "+finding.List(s.Outnumbered), "run the DaemonSet there, or leave those Nodes out of the advertisements' nodeSelector")
 		}
 	}
-	return finding.Pass(name, describeGossip(len(obs.Summaries)))
+	return finding.Pass(name, describeGossip(obs.Summaries))
 }
 
 // oneSidedGossip warns about announcers that miss each other's gossip although the nodes check
@@ -45,11 +46,17 @@ func gossip(obs observed.State) finding.Finding {
 // sees all of them, so clients may well be served.
 func oneSidedGossip(obs observed.State) []finding.Finding {
 	explained := func(s debugapi.Summary) bool { return obs.Problems.Explains(s.Node) }
-	gaps := gossipGaps(slices.DeleteFunc(slices.Clone(obs.Summaries), explained))
+	gaps := gossipGaps(slices.DeleteFunc(withoutExiting(obs.Summaries), explained))
 	if len(gaps) == 0 {
 		return nil
 	}
 	return []finding.Finding{finding.Warning(gossipCheck, finding.Lines(gaps), "that is normal while an announcer starts; otherwise "+gossipRemedy(obs))}
+}
+
+// withoutExiting returns a copy of summaries without the announcers that are exiting. Their debug port
+// still responds when the others have stopped counting them.
+func withoutExiting(summaries []debugapi.Summary) []debugapi.Summary {
+	return slices.DeleteFunc(slices.Clone(summaries), debugapi.Summary.Exiting)
 }
 
 // gossipGaps returns a sentence for each announcer in summaries that receives no gossip from some
@@ -74,8 +81,14 @@ func gossipRemedy(obs observed.State) string {
 	return cmp.Or(obs.Problems.Remedy(), open)
 }
 
-func describeGossip(announcers int) string {
-	return output.Count(announcers, "announcer answers", "announcers see each other")
+// describeGossip counts the announcers between which gossipGaps has found no gap.
+func describeGossip(summaries []debugapi.Summary) string {
+	staying := len(withoutExiting(summaries))
+	text := output.Count(staying, "announcer answers", "announcers see each other")
+	if exiting := len(summaries) - staying; exiting > 0 {
+		text += "; " + output.Count(exiting, "is exiting", "are exiting")
+	}
+	return text
 }
 
 // detection shows the failure detection preset, and the nodes that get extra time for a bond
