@@ -38,6 +38,7 @@ var printedLinks = []string{
 	"docs/layer2.md",
 	"docs/layer2.md#checks-between-nodes",
 	"docs/layer2.md#conflict-detection",
+	"docs/layer2.md#retire-an-interface",
 	"docs/membership.md#change-the-gossip-port-or-network",
 	"docs/membership.md#failure-detection",
 	"docs/membership.md#settling",

@@ -126,11 +126,11 @@ func TestStrandedPodsFailRequestsUnlessNFTablesAvoidsThem(t *testing.T) {
 	}
 }
 
-func TestAdviceForAnUnpluggedInterfaceNamesIt(t *testing.T) {
+func TestAdviceForAnUnpluggedInterfaceNamesItWithoutACommand(t *testing.T) {
 	s := healthy(t)
 	announced := &s.service("").Status.Conditions[1]
 	announced.Status, announced.Reason = metav1.ConditionFalse, string(plan.NoInterface)
-	if do := Status(s.read()).Served.Do; strings.Contains(do, "ip link set") {
+	if do := Status(s.read()).Served.Do; strings.Contains(do, "retire") {
 		t.Errorf("no interface is down, but the advice is %q", do)
 	}
 
@@ -143,12 +143,16 @@ func TestAdviceForAnUnpluggedInterfaceNamesIt(t *testing.T) {
 		}
 		samples.Redecide(t, p)
 	})
-	if do := Status(s.read()).Served.Do; !strings.Contains(do, "ip link set eth1 down") {
-		t.Errorf("the advice is %q", do)
+	do := Status(s.read()).Served.Do
+	if !strings.HasPrefix(do, "check that eth1 is up on ") || !strings.HasSuffix(do, "docs/layer2.md#retire-an-interface") {
+		t.Errorf("the advice does not name eth1 and link to the manual: %q", do)
+	}
+	if strings.Contains(do, "ip link") || strings.Contains(do, "ip address") {
+		t.Errorf("eth1 may be another node's main interface, but the advice has a command: %q", do)
 	}
 }
 
-func TestAdviceNeverSetsTheNodesMainInterfaceDown(t *testing.T) {
+func TestAdviceNeverRetiresTheOwnersMainInterface(t *testing.T) {
 	s := healthy(t)
 	announced := &s.service("").Status.Conditions[1]
 	announced.Status, announced.Reason = metav1.ConditionFalse, string(plan.NoInterface)
@@ -162,7 +166,7 @@ func TestAdviceNeverSetsTheNodesMainInterfaceDown(t *testing.T) {
 	withoutReports := s.read()
 	clear(withoutReports.Reports.Summaries)
 	for name, c := range map[string]*model.Cluster{"with": s.read(), "without": withoutReports} {
-		if do := Status(c).Served.Do; !strings.Contains(do, "check that eth0 is up") || strings.Contains(do, "ip link set") {
+		if do := Status(c).Served.Do; !strings.Contains(do, "check that eth0 is up") || strings.Contains(do, "retire") {
 			t.Errorf("%s the owner's report, the advice is %q", name, do)
 		}
 	}

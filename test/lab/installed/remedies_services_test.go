@@ -10,6 +10,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
 )
 
 // serviceRemedies are the remedies for pending Services, and for IPs that layer 2 does not announce.
@@ -117,15 +118,16 @@ func (c remedyCluster) retireSecondLink(t *testing.T) {
 		c.run(t, host, "ip route add "+route)
 		t.Cleanup(func() { c.run(t, host, "ip route delete "+route) })
 	}
-	advice := c.waitAdvice(t, "status", `shop/dmz: not announcing`)
-	wantInOrder(t, advice, "its cable", "only if that network is retired for good", "name the other interface in layer2.interfaces")
-	command := commandIn(t, advice, "ip link set")
-	if got := commandIn(t, c.waitAdvice(t, "doctor", `clients 192\.0\.2\.100: .* is down`), "ip link set"); got != command {
-		t.Errorf("doctor advises %q, and status %q", got, command)
+	for command, pattern := range map[string]string{"status": `shop/dmz: not announcing`, "doctor": `clients 192\.0\.2\.100: .* is down`} {
+		wantInOrder(t, c.waitAdvice(t, command, pattern), "eth1", "its cable", "only if that network is retired for good", "layer2.md#retire-an-interface")
 	}
 
+	const section = "Changing a node's network" // contains "Retire an interface"
+	listInterfaces := manual.InlineCommands(t, "layer2.md", section, "ip")[0]
+	retire := manual.Blocks(t, "layer2.md", section)[0]
 	for _, n := range c.Nodes() {
-		c.run(t, n.Name, command)
+		wantInOrder(t, c.run(t, n.Name, listInterfaces), `(?m)^eth1\b.*NO-CARRIER`)
+		c.run(t, n.Name, retire)
 	}
 	c.waitCured(t, "status", `shop/dmz|LinkDown`, dmzAddress)
 	c.configure(t, dmzConfiguration+"advertisements: [{layer2: {interfaces: [eth0]}}]\n")

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -60,8 +59,9 @@ func ForLeftOut(obs observed.State, l observed.LeftOut, explain string) string {
 }
 
 // LinkDown returns the advice for an IP whose owner's interface is down. No other interface takes the
-// IP while that one has its subnet. Setting it down ends the announcer's memory of removed
-// addresses, and the flush removes the addresses that the kernel keeps.
+// IP while that one has its subnet. The advice has no command that sets the interface down: on another
+// node, the same name may belong to the main interface, and the reports do not cover every node or the
+// ports of bonds and bridges.
 func LinkDown(obs observed.State, v *plan.Verdict) string {
 	owner, link := obs.Reports.Summaries[v.Owner], observed.OwnerLink(v)
 	for _, l := range owner.Member.Links {
@@ -71,15 +71,12 @@ func LinkDown(obs observed.State, v *plan.Verdict) string {
 		}
 	}
 	check := "check that " + link + " is up on " + v.Owner + ", its cable and its switch port"
-	// Setting the main interface down would cut the nodes off. Without the owner's report, any
-	// interface may be that one.
+	// The main interface cannot be retired. Without the owner's report, any interface may be that one.
 	if main := observed.MainLink(owner).Name; main == "" || link == main {
 		return check
 	}
 	return check + "\n" +
-		"only if that network is retired for good, and a router sends the IP to another interface, run on each node: " +
-		shell.Command("ip link set %s down && ip address flush dev %s", link, link) + "\n" +
-		"then remove " + link + " from the nodes' network configuration, and name the other interface in layer2.interfaces in " + ConfigSource(obs)
+		"only if that network is retired for good, and a router sends the IP to another interface, follow docs/layer2.md#retire-an-interface"
 }
 
 // CiliumIPAM is the advice for keeping Cilium's LB-IPAM away from our Services.
