@@ -2,6 +2,8 @@ package main
 
 import (
 	"net/http"
+	"slices"
+	"strings"
 	"testing"
 
 	v1 "k8s.io/api/core/v1"
@@ -226,4 +228,80 @@ func unboundPodFor(node string) v1.PodSpec {
 	return v1.PodSpec{Affinity: &v1.Affinity{NodeAffinity: &v1.NodeAffinity{
 		RequiredDuringSchedulingIgnoredDuringExecution: &v1.NodeSelector{NodeSelectorTerms: []v1.NodeSelectorTerm{term}},
 	}}}
+}
+
+// threeNodes returns the page of n2, which has the only Service IP. n1 and n3 could take that IP, but
+// are in the given states, which are separated by spaces.
+func threeNodes(t *testing.T, document, n1, n3 string) debugapi.Plan {
+	p := samples.Plan(t)
+	p.Document = document
+	s := &p.World
+	s.Nodes[0].Labels = nil
+	s.Services = s.Services[:1]
+	s.Services[0].Homes = config.Homes{{Address: s.Services[0].Addresses[0], Node: "n2"}}
+	for i, states := range []string{n1, "", n3} {
+		has := func(state string) bool { return slices.Contains(strings.Fields(states), state) }
+		n := &s.Nodes[i]
+		n.Drain, n.Cordoned = has("drained"), has("cordoned")
+		if has("excluded") {
+			n.Labels = map[string]string{config.LabelExclude: ""}
+		}
+		at := slices.IndexFunc(s.Members, func(m plan.Member) bool { return m.Name == n.Name })
+		s.Members[at].Draining = n.Drain || n.Cordoned && strings.Contains(document, drainOnCordon)
+		s.Members[at].NoSession = has("no-session")
+		if has("off") {
+			s.Members = slices.Delete(s.Members, at, at+1)
+		}
+	}
+	samples.Redecide(t, &p)
+	return p
+}
+
+const drainOnCordon = "drainOnCordon: true\n"
+
+func TestDrainRefusalNamesTheDrainedNodes(t *testing.T) {
+	const (
+		refused = "node n2 has the last BGP session for 192.0.2.100, so a drain would cut clients off: "
+		repair  = "bring up a session on another node (kubectl baremetal doctor shows why they are down), "
+		both    = "(n1 and n3 are drained: kubectl baremetal undrain n1), "
+		onlyN3  = "undrain another node (n3 is drained: kubectl baremetal undrain n3), "
+	)
+	for _, c := range []struct{ n1, n3, keys, want string }{
+		{"drained", "drained", "", "undrain another node " + both},
+		{"drained cordoned", "drained cordoned", "", "undrain another node " + both},
+		{"drained off", "drained off", "", "start another node or its announcer, and undrain it " + both},
+		{"drained off", "drained", "", onlyN3},
+		{"drained excluded", "drained", "", onlyN3},
+		{"no-session", "drained", "", onlyN3 + repair},
+		{"off", "drained", "", onlyN3 + repair},
+		{"no-session", "no-session", "", repair},
+		{"no-session", "drained excluded", "", repair},
+		{"drained cordoned", "excluded", drainOnCordon, "undrain another node (n1 is drained: kubectl uncordon n1 && kubectl baremetal undrain n1), "},
+	} {
+		t.Run(c.n1+", "+c.n3, func(t *testing.T) {
+			flags := flagsFor(t, threeNodes(t, routedCase{}.document()+c.keys, c.n1, c.n3))
+			says(t, flags, "drain n2 --wait=false", "error: "+refused+c.want+"or drain with --force")
+			says(t, flags, "drain n2 --dry-run", "drain would refuse: "+refused+c.want+"or drain with --force")
+		})
+	}
+}
+
+// A node that only a cordon drains advertises as a last resort.
+func TestDrainIsNotRefusedBesideCordonedNodes(t *testing.T) {
+	p := threeNodes(t, routedCase{}.document()+drainOnCordon, "cordoned", "drained")
+	says(t, flagsFor(t, p), "drain n2 --wait=false", "error: <nil>", "!undrain another node")
+}
+
+func TestDrainWithLayer2NamesTheDrainedNodes(t *testing.T) {
+	for _, c := range []struct{ n1, n3, keys, want string }{
+		{"drained", "drained", "", "undrain another node (n1 and n3 are drained: kubectl baremetal undrain n1)"},
+		{"off", "drained", "", "undrain another node (n3 is drained: kubectl baremetal undrain n3)"},
+		{"cordoned", "cordoned", drainOnCordon, "undrain another node (n1 and n3 are drained: kubectl uncordon n1)"},
+		{"drained excluded", "off", "", "!undrain another node"},
+	} {
+		t.Run(c.n1+", "+c.n3, func(t *testing.T) {
+			p := threeNodes(t, samples.Document+c.keys, c.n1, c.n3)
+			says(t, flagsFor(t, p), "drain n2 --wait=false", "no other node can take 192.0.2.100", c.want, "error: <nil>")
+		})
+	}
 }

@@ -194,7 +194,7 @@ func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kube
 	fmt.Fprintf(w, "node %s: annotation %s is true. To undo: %s\n", node, config.AnnotationDrain, shell.Command("kubectl baremetal undrain %s", node))
 	warnOfLostRoutes(announcers.Snapshot, node, w)
 	stay := announcers.Immovable(node)
-	o.warnOfImmovable(stay, node, w)
+	o.warnOfImmovable(announcers.Snapshot, stay, node, w)
 	if !o.wait {
 		if len(stay) > 0 {
 			fmt.Fprintf(w, "node %s: keeps announcing %s\n", node, withServices(stay))
@@ -221,18 +221,21 @@ func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kube
 
 // warnOfImmovable prints the IPs that keep the drain of node from finishing. The drain still waits
 // for them, because another node may be about to start.
-func (o drainOptions) warnOfImmovable(immovable []plan.Verdict, node string, w io.Writer) {
-	var stuck []string
+func (o drainOptions) warnOfImmovable(s plan.Snapshot, immovable []plan.Verdict, node string, w io.Writer) {
+	var stuck []netip.Addr
 	for _, v := range immovable {
 		if v.Owner == node && !followsPods(&v) {
-			stuck = append(stuck, v.Address.String())
+			stuck = append(stuck, v.Address)
 		}
 	}
 	if len(stuck) == 0 {
 		return
 	}
 	fmt.Fprintf(w, "node %s: no other node can take %s, so a reboot would cut clients off. To see why: %s\n",
-		node, output.ShortList(stuck), shell.Command("kubectl baremetal explain %s", stuck[0]))
+		node, shortList(stuck), shell.Command("kubectl baremetal explain %s", stuck[0]))
+	if able := otherDrainedNodes(s, node).ableToOwn(reports.AfterDrain(s, node), stuck); len(able) > 0 {
+		fmt.Fprintf(w, "node %s: to move the IPs, undrain another node (%s)\n", node, sanitize.Line(able.advice()))
+	}
 	if o.wait {
 		fmt.Fprintf(w, "node %s: waiting up to %s for another node\n", node, o.timeout)
 	}
@@ -371,6 +374,15 @@ func withServices(verdicts []plan.Verdict) string {
 		out = append(out, sanitize.Line(fmt.Sprintf("%s (%s)", v.Address, strings.Join(v.Services, ", "))))
 	}
 	return output.List(out)
+}
+
+// shortList is output.ShortList for addresses.
+func shortList(addresses []netip.Addr) string {
+	var texts []string
+	for _, address := range addresses {
+		texts = append(texts, address.String())
+	}
+	return output.ShortList(texts)
 }
 
 // NewUndrainCommand returns the undrain command.

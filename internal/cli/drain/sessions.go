@@ -14,7 +14,8 @@ import (
 )
 
 // refuseLastSession returns an error if draining node would leave IPs without a route, because no
-// other node that could advertise them has a BGP session. It returns nil if p is empty or unusable.
+// other node that could advertise them is undrained and has a BGP session. It returns nil if p is
+// empty or unusable.
 func refuseLastSession(p debugapi.Plan, node string) error {
 	before, err := p.Snapshot()
 	if err != nil || len(before.Config.BGP.Peers) == 0 {
@@ -24,17 +25,39 @@ func refuseLastSession(p debugapi.Plan, node string) error {
 	before = withoutKeptRoutes(before)
 	after := reports.AfterDrain(before, node)
 	was, is, later := plan.Decide(before), plan.Decide(after), plan.Decide(afterEviction(after, node))
-	var lost []string
+	var lost []netip.Addr
 	for i := range was {
 		if isAdvertised(&was[i]) && is[i].Owner == "" && !isAdvertised(&is[i]) && !isAdvertised(&later[i]) {
-			lost = append(lost, was[i].Address.String())
+			lost = append(lost, was[i].Address)
 		}
 	}
 	if len(lost) == 0 {
 		return nil
 	}
-	return fmt.Errorf("node %s has the last BGP session for %s, so a drain would cut clients off: "+
-		"bring up a session on another node (kubectl baremetal doctor shows why they are down), or drain with --force", node, output.ShortList(lost))
+	return fmt.Errorf("node %s has the last BGP session for %s, so a drain would cut clients off: %s, or drain with --force",
+		node, shortList(lost), lastSessionRemedy(afterEviction(after, node), node, lost))
+}
+
+// lastSessionRemedy returns the advice for getting another node to advertise the addresses in lost.
+// s must show node as drained.
+func lastSessionRemedy(s plan.Snapshot, node string, lost []netip.Addr) string {
+	const repairSession = "bring up a session on another node (kubectl baremetal doctor shows why they are down)"
+	others := otherDrainedNodes(s, node)
+	able, down := others.ableToAdvertise(s, lost), others.withoutAnnouncer(s)
+	var undrain string
+	switch {
+	case len(able) > 0:
+		undrain = "undrain another node (" + able.advice() + ")"
+	case len(down) > 0:
+		undrain = "start another node or its announcer, and undrain it (" + down.advice() + ")"
+	default:
+		return repairSession
+	}
+	lacksSession := func(m plan.Member) bool { return m.NoSession }
+	if slices.ContainsFunc(s.Members, lacksSession) || len(plan.NodesWithUnknownRoutes(s)) > 0 {
+		return undrain + ", " + repairSession
+	}
+	return undrain
 }
 
 // withoutKeptRoutes returns a copy of s in which drained nodes advertise nothing.

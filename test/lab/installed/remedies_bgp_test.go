@@ -25,6 +25,7 @@ var bgpRemedies = []remedy{
 	{"FilteredHostRoute", remedyCluster.filteredHostRoute},
 	{"ListenRange", remedyCluster.listenRange},
 	{"SecondSourceAddress", remedyCluster.secondSourceAddress},
+	{"OtherNodesAreDrained", remedyCluster.otherNodesAreDrained},
 	{"TurningBFDOff", remedyCluster.turningBFDOff},
 	{"WrongLocalASNBehindBIRD", remedyCluster.wrongLocalASNBehindBIRD},
 	{"RouterWithoutHoldTime", remedyCluster.routerWithoutHoldTime},
@@ -95,6 +96,24 @@ func (c remedyCluster) secondSourceAddress(t *testing.T) {
 	example := peers.FindString(asLabIPv4.Replace(manual.YAMLBlocks(t, "bgp.md", "A second address for the session")[0]))
 	c.configure(t, peers.ReplaceAllLiteralString(routedRemedyConfiguration, example))
 	c.waitRouted(t, router)
+}
+
+func (c remedyCluster) otherNodesAreDrained(t *testing.T) {
+	router := ecmp.Start(t, c.Lab, ecmp.RouterConfig(t))
+	c.advertise(t, routedRemedyConfiguration)
+	c.waitRouted(t, router)
+	t.Cleanup(func() { c.kubectl(t, "annotate", "nodes", "--all", "ccm-baremetal.io/drain-") })
+	c.Enter(t, checkout(t), "kubectl baremetal drain n1; kubectl baremetal drain n2")
+	router.WaitNextHops(t, 1, routedAddress)
+
+	refusal := c.Enter(t, checkout(t), "if kubectl baremetal drain n3 2>&1; then exit 1; fi")
+	wantInOrder(t, refusal, `cut clients off: undrain another node \(n1 and n2 are drained: [^)]*\), or drain with --force`)
+	undrain, _, _ := strings.Cut(commandIn(t, refusal, "kubectl baremetal undrain"), ")")
+	c.Enter(t, checkout(t), undrain)
+	router.WaitNextHops(t, 2, routedAddress)
+	c.Enter(t, checkout(t), "kubectl baremetal drain n3")
+	router.WaitNextHops(t, 1, routedAddress)
+	expect.Must(t, c.WaitSteady(expect.Bounded(t), urlOf(routedAddress)))
 }
 
 func (c remedyCluster) turningBFDOff(t *testing.T) {
