@@ -17,9 +17,11 @@ const SameMAC = "give each interface its own MAC; clones derive that of a bond o
 // ForeignHost is the advice for a Service IP that a host outside the cluster also uses.
 const ForeignHost = "remove the address from the host with that MAC unless it is the control plane's IP, or give the Service another address; no pool may overlap a DHCP range"
 
-// OutsideSubnets is the advice for layer 2 IPs that lie in no node's subnet.
-const OutsideSubnets = "if that is a mistake, give the pool addresses of the nodes' subnet; " +
-	"if a router sends these addresses to the nodes, name the interface in layer2.interfaces"
+// OutsideSubnets is the advice for layer 2 IPs that lie in no node's subnet. Behind NAT, no packet for
+// such an IP reaches a node, so naming the interface would only end the warning.
+const OutsideSubnets = "if that is a mistake, give the pool unused addresses of the nodes' subnet\n" +
+	"if a router translates these addresses (NAT), do the same, and make the router translate to the Service's new IP\n" +
+	"if a router sends them to the nodes without NAT, name the interface in layer2.interfaces"
 
 // PodRange is the advice for a LAN that overlaps kube-proxy's clusterCIDR.
 //

@@ -90,7 +90,7 @@ func inNoPool(obs observed.State, svc *v1.Service, address netip.Addr) []finding
 // newAddressRemedy returns the advice for replacing a Service's IP that is in no pool with one from
 // a pool.
 func newAddressRemedy(obs observed.State, svc *v1.Service, address netip.Addr) string {
-	const keep = "; to keep a routed address that no host uses, put it into a pool and name the interface in layer2.interfaces"
+	const keep = "; to keep an address that is routed without NAT and that no host uses, put it into a pool and name the interface in layer2.interfaces"
 	request := balancer.RequestOf(svc, nil, obs.EffectiveConfig.Services.Compatibility)
 	if len(request.Addresses) > 0 {
 		return "the Service requests its address, so change the request to an address from a pool: " + advice.EditService(svc) + keep
