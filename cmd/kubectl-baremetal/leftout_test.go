@@ -47,3 +47,40 @@ func TestLocalServiceIsExplainedByTheNodeOfItsPod(t *testing.T) {
 		})
 	}
 }
+
+func TestAdviceForALocalServiceOffersThePolicyCluster(t *testing.T) {
+	const (
+		pool  = "pools: [{name: lan, addresses: [192.0.2.100-192.0.2.103]}]\n"
+		offer = "set externalTrafficPolicy: Cluster on "
+		cost  = "; the pods then no longer see the clients' IPs"
+	)
+	share := func(s *stage) {
+		second := s.plan.World.Services[0]
+		second.Name = "www"
+		s.plan.World.Services = append(s.plan.World.Services, second)
+	}
+	selectNoNode := func(s *stage) { s.configure(pool + "advertisements: [{nodeSelector: edge=true, layer2: {}}]\n") }
+	for name, c := range map[string]struct {
+		change func(*stage)
+		want   string
+	}{
+		"layer 2":                   {func(*stage) {}, offer + "shop/web" + cost},
+		"only BGP":                  {func(s *stage) { s.configure(pool + onePeer) }, offer + "shop/web" + cost},
+		"a shared IP":               {share, offer + "shop/web and shop/www" + cost},
+		"no other node is eligible": {selectNoNode, "!" + offer},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStage(t)
+			windows := plan.Node{Name: "win1", Ready: true, Labels: map[string]string{"kubernetes.io/os": "windows"}}
+			s.plan.World.Nodes = append(s.plan.World.Nodes, windows)
+			s.plan.World.Services[0].Local = true
+			s.plan.World.Services[0].Endpoints.Ready = []string{"win1"}
+			s.announced(metav1.ConditionFalse, string(plan.NoEligibleNode), "not announcing 192.0.2.101: "+plan.NoEligibleNode.Meaning())
+			c.change(s)
+			flags := s.serve()
+			for _, line := range []string{"status", "check shop/web"} {
+				says(t, flags, line, "its pods on win1 cannot be used", c.want)
+			}
+		})
+	}
+}

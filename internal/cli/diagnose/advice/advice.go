@@ -53,7 +53,12 @@ func ForReason(obs observed.State, reason string) string {
 func ForLeftOut(obs observed.State, l observed.LeftOut, explain string) string {
 	do := cmp.Or(ForReason(obs, string(l.Reason)), explain)
 	if len(l.PodNodes) > 0 {
-		return "run a pod on another node, or make " + output.ShortList(l.PodNodes) + " eligible: " + do
+		do = "run a pod on another node, or make " + output.ShortList(l.PodNodes) + " eligible: " + do
+	}
+	if len(l.ServedAsCluster) > 0 {
+		// Services that share an IP must have the same policy.
+		do += "\nif neither is possible, as on Windows, set externalTrafficPolicy: Cluster on " + output.ShortList(l.ServedAsCluster) +
+			"; the pods then no longer see the clients' IPs"
 	}
 	return do
 }

@@ -17,6 +17,10 @@ type LeftOut struct {
 	// PodNodes lists the nodes that have a pod of a Service with externalTrafficPolicy Local, and that
 	// Reason applies to. If it is empty, Reason is the most common one among all nodes.
 	PodNodes []string
+
+	// ServedAsCluster lists the Services on the IP, as namespace/name, if another node could announce
+	// the IP with externalTrafficPolicy Cluster. It is set only together with PodNodes.
+	ServedAsCluster []string
 }
 
 // AboutPods explains l as a clause. PodNodes must not be empty.
@@ -33,13 +37,17 @@ func (obs State) WhyLeftOut(v *plan.Verdict) LeftOut {
 	pods := localPodNodes(obs.Reports.Plan.World.Services, v.Address)
 	if len(pods) > 0 {
 		byReason := map[plan.Reason][]string{}
+		var servedAsCluster []string
 		for _, e := range obs.exclusions(v) {
-			if pods[e.Node] && e.Reason != "" && e.Reason != plan.NoLocalEndpoint {
+			switch {
+			case e.Reason == plan.NoLocalEndpoint:
+				servedAsCluster = v.Services
+			case pods[e.Node] && e.Reason != "":
 				byReason[e.Reason] = append(byReason[e.Reason], e.Node)
 			}
 		}
 		if reason := mostCommon(byReason, func(nodes []string) int { return len(nodes) }); reason != "" {
-			return LeftOut{reason, byReason[reason]}
+			return LeftOut{Reason: reason, PodNodes: byReason[reason], ServedAsCluster: servedAsCluster}
 		}
 	}
 	return LeftOut{Reason: mostCommon(v.LeftOut, func(count int) int { return count })}
