@@ -13,6 +13,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
@@ -168,6 +169,29 @@ func TestAdviceNeverRetiresTheOwnersMainInterface(t *testing.T) {
 	for name, c := range map[string]*model.Cluster{"with": s.read(), "without": withoutReports} {
 		if do := Status(c).Served.Do; !strings.Contains(do, "check that eth0 is up") || strings.Contains(do, "retire") {
 			t.Errorf("%s the owner's report, the advice is %q", name, do)
+		}
+	}
+}
+
+func TestAdviceForAnInvalidRequestNamesItsSource(t *testing.T) {
+	const (
+		field       = "correct or remove the Service's spec.loadBalancerIP: kubectl -n shop edit service s1"
+		annotations = "correct the Service's annotations"
+	)
+	for name, c := range map[string]struct{ loadBalancerIP, addresses, count, want string }{
+		"the unspecified address":         {loadBalancerIP: "0.0.0.0", want: field},
+		"a name":                          {loadBalancerIP: "www.example.com", want: field},
+		"the field contradicts addresses": {loadBalancerIP: "192.0.2.101", addresses: "192.0.2.102", want: field},
+		"invalid addresses":               {addresses: "0.0.0.0", want: annotations},
+		"a valid field, an invalid count": {loadBalancerIP: "192.0.2.101", count: "many", want: annotations},
+	} {
+		s := healthy(t)
+		svc := s.service("")
+		svc.Spec.LoadBalancerIP = c.loadBalancerIP
+		svc.Annotations = map[string]string{lbrequest.AnnotationAddresses: c.addresses, lbrequest.AnnotationAddressCount: c.count}
+		svc.Status = v1.ServiceStatus{Conditions: []metav1.Condition{{Type: config.ConditionAllocated, Status: metav1.ConditionFalse, Reason: "InvalidRequest"}}}
+		if do := Status(s.read()).Served.Do; do != c.want {
+			t.Errorf("%s: the advice is %q, want %q", name, do, c.want)
 		}
 	}
 }

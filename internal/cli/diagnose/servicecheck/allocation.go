@@ -111,6 +111,11 @@ func allocationRemedy(obs observed.State, svc *v1.Service, reason string) string
 	if balancer.IsForeign(balancer.Allocated(svc)) {
 		return runBothControllers(obs, svc)
 	}
+	addresses := lbrequest.Addresses(svc.Annotations, svc.Spec.LoadBalancerIP, obs.EffectiveConfig.Services.Compatibility)
+	inSpec := func(e lbrequest.SourceError) bool { return e.Where == lbrequest.InSpec }
+	if reason == "InvalidRequest" && slices.ContainsFunc(addresses.Errors, inSpec) {
+		return "correct or remove the Service's " + lbrequest.InSpec + ": " + advice.EditService(svc)
+	}
 	sharing := lbrequest.SharingKey(svc.Annotations, obs.EffectiveConfig.Services.Compatibility)
 	return strings.NewReplacer(
 		lbrequest.AnnotationPool, output.List(poolAnnotations(obs, svc)),
