@@ -76,6 +76,12 @@ func TestConditionTexts(t *testing.T) {
 			s.Members[0].Rules, s.Members[1].Rules, s.Members[1].Links = 3, 3, []plan.Link{}
 			s.Services[0].Homes = config.Homes{{Address: four, Node: "n2"}}
 		}, nil, "True Layer2: announcing 192.0.2.101 from n1, eth0 (not from its home n2: NoInterface)"},
+		{"rp_filter drops IPv4", func(s *plan.Snapshot) {
+			s.Links = slices.Clone(s.Links)
+			s.Links[0].Prefixes, s.Links[0].DropsIPv4 = nil, true
+			s.Members = slices.Clone(s.Members[:1])
+		}, nil, "False ReversePathFilter: n1 answers for 192.0.2.101, but drops all IPv4 on eth0: the link has no IPv4 address, and rp_filter is on; " +
+			"on each node with such an interface, give it an address, or set net.ipv4.conf.all.rp_filter and net/ipv4/conf/eth0/rp_filter to 0"},
 		{"no address any more", func(s *plan.Snapshot) {
 			s.Members, s.Services[0].Addresses = s.Members[:1], nil
 		}, nil, "False NotAllocated: it has no address"},

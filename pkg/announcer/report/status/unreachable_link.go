@@ -23,7 +23,7 @@ func unreachableLink(v *plan.Verdict) (addressState, bool) {
 	}
 	if l, drops := v.DroppingLink(); drops {
 		return notAnnounced(ReversePathFilter, fmt.Sprintf("%s answers for %s, but drops all IPv4 on %s: the link has no IPv4 address, and rp_filter is on; "+
-			"give it an address, or set net.ipv4.conf.all.rp_filter and net/ipv4/conf/%[3]s/rp_filter to 0", v.Owner, v.Address, sanitize.Interface(l.Name))), true
+			"on each node with such an interface, give it an address, or set net.ipv4.conf.all.rp_filter and net/ipv4/conf/%[3]s/rp_filter to 0", v.Owner, v.Address, sanitize.Interface(l.Name))), true
 	}
 	return addressState{}, false
 }
