@@ -68,6 +68,7 @@ var printedLinks = []string{
 	"docs/reference/frr.md",
 	"docs/reference/known-faults.md",
 	"docs/troubleshooting.md#an-address-on-a-bridge",
+	"docs/troubleshooting.md#another-service-has-the-requested-ip",
 	"docs/troubleshooting.md#what-no-node-can-see",
 	"docs/vlans.md#replies-to-clients-behind-the-router",
 }

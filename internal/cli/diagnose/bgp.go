@@ -212,10 +212,8 @@ func affinity(obs observed.State) []finding.Finding {
 	)}
 }
 
-const reconnectRemedy = "on FRR, remove `bgp listen range`, which closes the sessions, and then list each node as a neighbour; on another router, shorten its idle hold time\n" +
-	"then drain each node with --require-empty and undrain it, which resets this finding\n" +
-	"if you cannot change the router, set gracefulRestart: 30s on the peer, and drain each node before a reboot; " +
-	"see docs/bgp.md#routers-that-pause-after-a-close"
+const reconnectRemedy = "on FRR, replace `bgp listen range` with a neighbour for each node; clients are cut off until you have entered the neighbours\n" +
+	"for the steps, and for other routers, see docs/bgp.md#routers-that-pause-after-a-close"
 
 // refusedReconnects warns of routers that dropped a node's routes during a planned restart, because
 // they refused the node's next connection.

@@ -26,6 +26,9 @@ func TestRefusedReconnectsNameTheRouterAndItsNodes(t *testing.T) {
 	if c.Verdict != finding.Warn || !strings.HasPrefix(c.Seen, want) || !strings.Contains(c.Do, "bgp listen range") {
 		t.Errorf("got %+v, want a warning that begins with %q", c, want)
 	}
+	if !strings.Contains(c.Do, "clients are cut off until") {
+		t.Errorf("the advice does not warn of the outage: %q", c.Do)
+	}
 	wantInHelp(t, []finding.Finding{c})
 }
 

@@ -87,7 +87,7 @@ func describeLongHold(p config.Peer, t debugapi.BGPTimers) (seen, remedy string)
 	case t.HoldSeconds == 0:
 		return "no limit, because the router's hold time is 0", "set a hold time on the router, then clear each node's session there, one at a time"
 	case t.HoldRefused:
-		return seen + ", the router refused the default", "set holdTime to the router's minimum, or to 9s if you have removed that minimum"
+		return seen + ", the router refused the default", "set holdTime to the router's minimum, because a lower value keeps the sessions down"
 	case p.BFD != nil:
 		seen += ", its BFD is down"
 	}

@@ -30,6 +30,7 @@ var bgpRemedies = []remedy{
 	{"WrongLocalASNBehindBIRD", remedyCluster.wrongLocalASNBehindBIRD},
 	{"RouterWithoutHoldTime", remedyCluster.routerWithoutHoldTime},
 	{"RouterWithMinimumHoldTime", remedyCluster.routerWithMinimumHoldTime},
+	{"RouterRefusesDefaultHoldTime", remedyCluster.routerRefusesDefaultHoldTime},
 }
 
 // routedRemedyConfiguration adds a pool that clients reach only through the router.
@@ -190,6 +191,19 @@ func (c remedyCluster) routerWithMinimumHoldTime(t *testing.T) {
 	}
 	c.configure(t, withPeerSetting(regexp.MustCompile(`holdTime: \w+`).FindString(advice)))
 	c.waitShown(t, "bgp --node n1", `hold time 9s`)
+	c.waitRouted(t, router)
+	c.waitCured(t, "doctor", `^warn hold-time`)
+}
+
+func (c remedyCluster) routerRefusesDefaultHoldTime(t *testing.T) {
+	router := ecmp.Start(t, c.Lab, ecmp.RouterConfig(t)+" bgp minimum-holdtime 20\n")
+	c.advertise(t, routedRemedyConfiguration)
+	c.waitRouted(t, router)
+	advice := c.waitAdvice(t, "doctor", `^warn hold-time .*refused the default`)
+	wantInOrder(t, advice, "set holdTime to the router's minimum", "bgp.md#timers")
+
+	c.configure(t, withPeerSetting("holdTime: 20s"))
+	c.waitShown(t, "bgp --node n1", `hold time 20s`)
 	c.waitRouted(t, router)
 	c.waitCured(t, "doctor", `^warn hold-time`)
 }

@@ -63,11 +63,11 @@ func (c remedyCluster) moveTheHolder(t *testing.T) {
 	wanted := c.createAllocated(t, requestingService("holder", nil))
 	c.createService(t, requestingService("late", map[string]string{addressesAnnotation: wanted.String()}))
 	advice := c.waitAdvice(t, "status", `shop/late: .* in use by shop/holder`)
-	wantInOrder(t, advice, "if their ports differ", "breaks its connections and DNS records")
+	wantInOrder(t, advice, "breaks its connections and DNS records", "troubleshooting.md#another-service-has-the-requested-ip")
 
 	free := netip.MustParseAddr("198.51.100.150")
-	annotation := strings.Replace(commandIn(t, advice, addressesAnnotation+"="), "FREE_ADDRESS", free.String(), 1)
-	c.kubectl(t, "-n", "shop", "annotate", "service", "holder", annotation)
+	annotate := manual.Blocks(t, "troubleshooting.md", "Change a Service's IP")[0] // that section links here
+	c.Enter(t, checkout(t), strings.NewReplacer("NAME", "holder -n shop", "FREE_ADDRESS", free.String()).Replace(annotate))
 	c.waitCured(t, "status", `shop/late`, wanted, free)
 }
 

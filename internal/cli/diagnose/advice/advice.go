@@ -38,9 +38,9 @@ var remedies = map[string]string{
 }
 
 // addressInUse also covers an IP that no Service has, such as a reserved one.
-const addressInUse = "request another address; if it is in use by a Service, you can instead do one of these:\n" +
-	"if their ports differ, give both Services the same annotation ccm-baremetal.io/sharing-key\n" +
-	"move that Service, which breaks its connections and DNS records: change its request, or if it has none, annotate it with ccm-baremetal.io/addresses=FREE_ADDRESS"
+const addressInUse = "request another address\n" +
+	"if a Service has this one, you can instead share it, or move that Service, which breaks its connections and DNS records; " +
+	"see docs/troubleshooting.md#another-service-has-the-requested-ip"
 
 // ForReason returns the advice for a condition's reason, such as PoolExhausted, or "" if there is
 // none.
