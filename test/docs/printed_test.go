@@ -20,6 +20,7 @@ var printedLinks = []string{
 	"docs/bgp.md#timers",
 	"docs/control-plane.md",
 	"docs/datapath.md",
+	"docs/datapath.md#connection-draining",
 	"docs/datapath.md#connections-linger",
 	"docs/datapath.md#egress",
 	"docs/datapath.md#kernel-requirements",

@@ -143,21 +143,11 @@ func limits(name string, summaries []debugapi.Summary, needed []string) (checks 
 			add(limit{verdict, "the nftables table works without " + output.List(parts) + ", because " + cause, "docs/datapath.md lists the kernel features that each part needs"}, s.Node)
 		}
 		for _, r := range s.Datapath.WhyResets() {
-			add(limit{finding.Warn, "connections may be reset when an IP moves: " + r.Cause, resetRemedy(r)}, s.Node)
+			add(limit{finding.Warn, "connections may be reset when an IP moves: " + r.Cause, r.Remedy}, s.Node)
 		}
 	}
 	for _, l := range order {
 		checks = append(checks, finding.Finding{Name: name, Verdict: l.verdict, Seen: finding.List(nodes[l]) + ": " + l.seen, Do: l.do})
 	}
 	return checks
-}
-
-// resetRemedy returns the advice for a cause of resets. An announcer cannot distinguish a firewall
-// that lacks a rule from a firewall that drops untracked packets only while it reloads.
-func resetRemedy(r debugapi.ResetCause) string {
-	if !strings.Contains(r.Remedy, "ct state untracked") {
-		return r.Remedy
-	}
-	return "a reload of firewalld during a drain does this, and needs no change; otherwise " + r.Remedy +
-		"\nin both cases, this warning ends an hour after the last dropped packet"
 }

@@ -173,19 +173,6 @@ func TestSysctlThatIsOffIsReportedDuringTheHoldDown(t *testing.T) {
 	}
 }
 
-func TestAdviceForDroppedRelayPacketsAllowsForAReload(t *testing.T) {
-	const addRule = `accept "ct state untracked" in its output rules`
-	for remedy, want := range map[string]bool{addRule: true, "look for a flood of ACKs": false} {
-		s := healthy(t)
-		s.enableNFTables()
-		s.pages[0].Datapath.ResetCauses = []debugapi.ResetCause{{Cause: "packets were dropped", Remedy: remedy}}
-		do := find(Doctor(s.read()), "datapath").Do
-		if !strings.Contains(do, remedy) || strings.Contains(do, "reload") != want {
-			t.Errorf("the advice is %q", do)
-		}
-	}
-}
-
 func TestSilentLocalServiceGetsBothPossibleCauses(t *testing.T) {
 	s, _ := probed(t, "*>n1=0")
 	s.pages[0].World.Services[0].Local = true

@@ -86,7 +86,7 @@ func TestLingeringBehindAFirewallOnOutputIsResetAndReported(t *testing.T) {
 	l.moveTo(n2)
 	n2.wantResetCauses()
 	l.reset("behind the firewall", early)
-	n2.wantResetCauses(`accept "ct state untracked"`)
+	n2.wantResetCauses(`accept "ct state untracked" in its output rules, unless firewalld was only reloading`)
 	load(n2.Host, "add rule inet firewall output ct state untracked accept")
 	l.alive("after the remedy", late)
 }
