@@ -11,17 +11,16 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/poolcheck"
 )
 
 // APIServerAddresses resolves the API server's addresses from the user's kubeconfig and from
-// cluster-info. The result has no Interfaces.
-func (c *Cluster) APIServerAddresses(ctx context.Context, client kubeclient.Client) poolcheck.Uses {
+// cluster-info. It returns all of them, and separately the addresses from cluster-info.
+func (c *Cluster) APIServerAddresses(ctx context.Context, client kubeclient.Client) (all, clusterInfo []netip.AddrPort) {
 	ctx, cancel := context.WithTimeout(ctx, c.RequestTimeout(OptionalRequestTimeout))
 	defer cancel()
 	ofUser := inspect.ServerAddresses(ctx, inspect.ServerOf(client))
-	ofNodes := clusterInfoAddresses(ctx, client)
-	return poolcheck.Uses{APIServer: slices.Concat(ofUser, ofNodes), ClusterInfo: ofNodes}
+	clusterInfo = clusterInfoAddresses(ctx, client)
+	return slices.Concat(ofUser, clusterInfo), clusterInfo
 }
 
 // clusterInfoAddresses resolves the servers in the cluster-info ConfigMap, which kubeadm publishes

@@ -72,7 +72,8 @@ type Reader struct {
 	probedAt time.Time
 	sampled  bool // see model.Cluster
 
-	apiServer poolcheck.Uses // without Interfaces; empty until an address has been resolved
+	apiServer   []netip.AddrPort // nil: not read yet
+	clusterInfo []netip.AddrPort // read together with apiServer
 
 	wholePages bool // an older announcer was seen; stays set for later reads
 }

@@ -14,11 +14,11 @@ import (
 // apiServerAddresses stores the API server's addresses in the model. The Reader caches them,
 // because resolving them may take a DNS lookup.
 func (rd reading) apiServerAddresses(ctx context.Context) {
-	if len(rd.apiServer.APIServer) == 0 {
-		rd.apiServer = rd.cluster.APIServerAddresses(ctx, rd.client)
+	if rd.apiServer == nil {
+		rd.apiServer, rd.clusterInfo = rd.cluster.APIServerAddresses(ctx, rd.client)
 	}
-	rd.m.Uses.APIServer = rd.apiServer.APIServer
-	rd.m.Uses.ClusterInfo = rd.apiServer.ClusterInfo
+	rd.m.Uses.APIServer = rd.apiServer
+	rd.m.Uses.ClusterInfo = rd.clusterInfo
 }
 
 // uses reads the IPs that the API server and the nodes' interfaces use, for a command that has not

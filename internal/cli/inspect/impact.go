@@ -94,7 +94,7 @@ func newImpactChecker(ctx context.Context, connection Cluster, file string) (imp
 	}
 	if source, ok := connection.(HostSource); ok {
 		j.hosts, j.queried = source.Hosts(ctx), true
-		j.uses = source.APIServerAddresses(ctx, client)
+		j.uses.APIServer, j.uses.ClusterInfo = source.APIServerAddresses(ctx, client)
 		j.uses.Interfaces = poolcheck.InterfacesOf(j.hosts.Summaries)
 	} else {
 		j.uses.APIServer = ServerAddresses(ctx, ServerOf(client))

@@ -12,7 +12,6 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/poolcheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
@@ -30,8 +29,8 @@ func (c *pluginCluster) Hosts(context.Context) (f reports.Set) {
 	return f
 }
 
-func (*pluginCluster) APIServerAddresses(context.Context, kubeclient.Client) poolcheck.Uses {
-	return poolcheck.Uses{}
+func (*pluginCluster) APIServerAddresses(context.Context, kubeclient.Client) (all, clusterInfo []netip.AddrPort) {
+	return nil, nil
 }
 
 // oneNodeCluster serves a Node at 198.51.100.11 and two Services with addresses of fakeapi.LAN.

@@ -23,8 +23,9 @@ type HostSource interface {
 	// Hosts returns the announcers' reports about their nodes. The result may be empty.
 	Hosts(ctx context.Context) reports.Set
 
-	// APIServerAddresses returns the addresses at which clients reach the API server.
-	APIServerAddresses(ctx context.Context, client kubeclient.Client) poolcheck.Uses
+	// APIServerAddresses returns the addresses at which clients reach the API server, and the
+	// part of them that cluster-info gives to nodes.
+	APIServerAddresses(ctx context.Context, client kubeclient.Client) (all, clusterInfo []netip.AddrPort)
 }
 
 // hostWarnings warns about pools that contain a cluster IP or an IP of a node's interface or of the
