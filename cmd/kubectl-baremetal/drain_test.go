@@ -276,6 +276,7 @@ func TestDrainRefusalNamesTheDrainedNodes(t *testing.T) {
 		{"off", "drained", "", onlyN3 + repair},
 		{"no-session", "no-session", "", repair},
 		{"no-session", "drained excluded", "", repair},
+		{"drained excluded off", "excluded", "", repair},
 		{"drained cordoned", "excluded", drainOnCordon, "undrain another node (n1 is drained: kubectl uncordon n1 && kubectl baremetal undrain n1), "},
 	} {
 		t.Run(c.n1+", "+c.n3, func(t *testing.T) {

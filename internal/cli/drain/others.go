@@ -2,6 +2,7 @@ package drain
 
 import (
 	"maps"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -79,15 +80,20 @@ func (d drainedNodes) ableToOwn(s plan.Snapshot, addresses []netip.Addr) drained
 	return d.named(names)
 }
 
-// withoutAnnouncer returns the nodes in d that have no running announcer, such as nodes that are off.
-func (d drainedNodes) withoutAnnouncer(s plan.Snapshot) drainedNodes {
-	down := maps.Clone(d)
-	for _, m := range s.Members {
-		if !m.Away {
-			delete(down, m.Name)
+// startedIn returns a copy of s in which each node in d has a running announcer, even if the
+// node is off now.
+func (d drainedNodes) startedIn(s plan.Snapshot) plan.Snapshot {
+	s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m plan.Member) bool {
+		_, isDrained := d[m.Name]
+		return isDrained && m.Away
+	})
+	for name := range d {
+		if !slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == name }) {
+			s.Members = append(s.Members, plan.Member{Name: name, Rules: math.MaxInt}) // the running members decide the rules
 		}
 	}
-	return down
+	slices.SortFunc(s.Members, func(a, b plan.Member) int { return strings.Compare(a.Name, b.Name) })
+	return s
 }
 
 // advice names the nodes in d, and the commands that undrain the first of them. d must not be empty.

@@ -43,7 +43,7 @@ func refuseLastSession(p debugapi.Plan, node string) error {
 func lastSessionRemedy(s plan.Snapshot, node string, lost []netip.Addr) string {
 	const repairSession = "bring up a session on another node (kubectl baremetal doctor shows why they are down)"
 	others := otherDrainedNodes(s, node)
-	able, down := others.ableToAdvertise(s, lost), others.withoutAnnouncer(s)
+	able, down := others.ableToAdvertise(s, lost), others.ableToAdvertise(others.startedIn(s), lost)
 	var undrain string
 	switch {
 	case len(able) > 0:
