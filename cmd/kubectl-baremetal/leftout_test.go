@@ -60,10 +60,21 @@ func TestAdviceForALocalServiceOffersThePolicyCluster(t *testing.T) {
 		s.plan.World.Services = append(s.plan.World.Services, second)
 	}
 	selectNoNode := func(s *stage) { s.configure(pool + "advertisements: [{nodeSelector: edge=true, layer2: {}}]\n") }
+	loseSessions := func(s *stage) {
+		s.configure(pool + onePeer)
+		for i := range s.plan.World.Members {
+			s.plan.World.Members[i].NoSession = true
+		}
+	}
+	selectNoPeer := func(s *stage) {
+		s.configure(pool + "advertisements: [{bgp: {}}]\nbgp: {localASN: 64500, peers: [{address: 192.0.2.1, asn: 64501, nodeSelector: rack=none}]}\n")
+	}
 	for name, c := range map[string]struct {
 		change func(*stage)
 		want   string
 	}{
+		"no node has a session":     {loseSessions, "!" + offer},
+		"no node has a peer":        {selectNoPeer, "!" + offer},
 		"layer 2":                   {func(*stage) {}, offer + "shop/web" + cost},
 		"only BGP":                  {func(s *stage) { s.configure(pool + onePeer) }, offer + "shop/web" + cost},
 		"a shared IP":               {share, offer + "shop/web and shop/www" + cost},

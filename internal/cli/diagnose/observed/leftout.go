@@ -37,20 +37,35 @@ func (obs State) WhyLeftOut(v *plan.Verdict) LeftOut {
 	pods := localPodNodes(obs.Reports.Plan.World.Services, v.Address)
 	if len(pods) > 0 {
 		byReason := map[plan.Reason][]string{}
-		var servedAsCluster []string
 		for _, e := range obs.exclusions(v) {
-			switch {
-			case e.Reason == plan.NoLocalEndpoint:
-				servedAsCluster = v.Services
-			case pods[e.Node] && e.Reason != "":
+			if pods[e.Node] && e.Reason != "" && e.Reason != plan.NoLocalEndpoint {
 				byReason[e.Reason] = append(byReason[e.Reason], e.Node)
 			}
 		}
 		if reason := mostCommon(byReason, func(nodes []string) int { return len(nodes) }); reason != "" {
-			return LeftOut{Reason: reason, PodNodes: byReason[reason], ServedAsCluster: servedAsCluster}
+			return LeftOut{Reason: reason, PodNodes: byReason[reason], ServedAsCluster: servedAsCluster(obs.Reports.Snapshot, v.Address)}
 		}
 	}
 	return LeftOut{Reason: mostCommon(v.LeftOut, func(count int) int { return count })}
+}
+
+// servedAsCluster returns the Services on address if a node would announce or advertise it once they
+// have externalTrafficPolicy Cluster, and otherwise nil.
+func servedAsCluster(s plan.Snapshot, address netip.Addr) []string {
+	var onAddress []plan.Service
+	for _, svc := range s.Services {
+		if slices.Contains(svc.Addresses, address) {
+			svc.Local = false
+			onAddress = append(onAddress, svc)
+		}
+	}
+	s.Services = onAddress
+	v, _ := plan.Explain(s, address) // the zero Verdict has neither an owner nor Services
+	isAdvertised := slices.ContainsFunc(v.Services, func(service string) bool { return v.Advertising(service) > 0 })
+	if v.Owner == "" && !isAdvertised {
+		return nil
+	}
+	return v.Services
 }
 
 // mostCommon returns the reason with the highest count, or "" if there is none.
