@@ -143,6 +143,7 @@ func announcers(obs observed.State) finding.Finding {
 	endsDryRun := endDryRun(daemonSet)
 	stuck := obs.StuckPods[config.AnnouncerName]
 	cannotStart := stuck.Seen != "" && !stuck.Transient
+	runsUnready := ready < int(set.Status.CurrentNumberScheduled) && ready+len(gone) < wanted && !cannotStart
 	switch {
 	case len(observers) > 0:
 		return finding.Warning(name, seen+"; "+finding.List(observers)+" only observe: nothing is announced there", endsDryRun)
@@ -154,6 +155,8 @@ func announcers(obs observed.State) finding.Finding {
 		return finding.Warning(name, seen+"; addresses are still announced by "+finding.List(active), waits)
 	case ready == 0:
 		return finding.Failure(name, seen, advice.Kubectl(obs)+" describe daemonset announcer; "+waits+"; an announcer that reports Settling or MembershipIncomplete still announces")
+	case stuck.Refusal != "" && runsUnready:
+		return finding.Warning(name, seen+seePods, waits)
 	case stuck.Refusal != "":
 		return finding.Warning(name, seen+seePods, "")
 	case ready < wanted && ready+len(gone) >= wanted:
@@ -221,5 +224,5 @@ func ownPods(obs observed.State) []finding.Finding {
 // refuses. Kubernetes does not notice the repair, and pauses up to 1,000 s between two attempts.
 func refusalRemedy(obs observed.State, workloads []string) string {
 	return "change the quota, admission rule or Pod Security level that refuses the pods\n" +
-		"then wait up to 17 minutes for the next attempt, or run: " + advice.Kubectl(obs) + " rollout restart " + strings.Join(workloads, " ")
+		"then wait up to 17 minutes for the next attempt, or start a rollout of all pods: " + advice.Kubectl(obs) + " rollout restart " + strings.Join(workloads, " ")
 }

@@ -168,6 +168,16 @@ func TestRefusalHidesNoCrashLoop(t *testing.T) {
 	}
 }
 
+func TestRefusalHidesNoUnreadyAnnouncer(t *testing.T) {
+	for ready, wantsAdvice := range map[int32]bool{1: true, 2: false} {
+		s := refusedAnnouncer(t)
+		s.DaemonSet.Value.Status.NumberReady = ready
+		if c := find(Doctor(s.read()), "announcers"); strings.Contains(c.Do, "/readyz") != wantsAdvice {
+			t.Errorf("with %d of 2 existing pods ready: %+v", ready, c)
+		}
+	}
+}
+
 func TestRefusalLowersNoVerdict(t *testing.T) {
 	s := refusedAnnouncer(t)
 	s.DaemonSet.Value.Status.NumberReady = 0
