@@ -85,10 +85,14 @@ func gossipRemedy(obs observed.State) string {
 func describeGossip(summaries []debugapi.Summary) string {
 	staying := len(withoutExiting(summaries))
 	text := output.Count(staying, "announcer answers", "announcers see each other")
-	if exiting := len(summaries) - staying; exiting > 0 {
-		text += "; " + output.Count(exiting, "is exiting", "are exiting")
+	switch exiting := len(summaries) - staying; {
+	case exiting == 0:
+		return text
+	case staying == 0:
+		return output.Count(exiting, "announcer is exiting", "announcers are exiting")
+	default:
+		return text + "; " + output.Count(exiting, "is exiting", "are exiting")
 	}
-	return text
 }
 
 // detection shows the failure detection preset, and the nodes that get extra time for a bond

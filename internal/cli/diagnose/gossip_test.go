@@ -48,6 +48,16 @@ func TestGossipOmitsOnlyExitingAnnouncers(t *testing.T) {
 	}
 }
 
+func TestGossipCountsAnnouncersThatAllExit(t *testing.T) {
+	s := healthy(t)
+	for i := range s.pages {
+		s.pages[i].Stopping = true
+	}
+	if c := find(Doctor(s.read()), gossipCheck); c.Seen != "3 announcers are exiting" {
+		t.Errorf("got %+v", c)
+	}
+}
+
 func TestExitingAnnouncerHidesNoGapBetweenOthers(t *testing.T) {
 	s := healthy(t)
 	s.pages[2].Stopping = true
