@@ -155,7 +155,7 @@ func (w *Watcher) probe(ctx context.Context) (owner.Level, error) {
 	case status == http.StatusUnauthorized: // other clients may be served normally
 		return owner.Live, fmt.Errorf("%w: renew %s", why, w.o.Kubeconfig)
 	case status == http.StatusForbidden: // a starting server denies requests until it has loaded the RBAC rules
-		return owner.Live, fmt.Errorf("%w: that is normal while it starts; if it lasts, allow the user in %s to get /readyz", why, w.o.Kubeconfig)
+		return owner.Live, fmt.Errorf("%w: that is normal while the API server starts; if the error lasts, allow the user in %s to get /readyz", why, w.o.Kubeconfig)
 	}
 	if _, err := w.status(ctx, "/livez", owner.Live); err != nil {
 		return owner.Failing, why

@@ -19,7 +19,7 @@ func (s fixedStatus) RoundTrip(*http.Request) (*http.Response, error) {
 func TestProbeAdvisesARenewalOnlyForRejectedCredentials(t *testing.T) {
 	for status, want := range map[fixedStatus]string{
 		http.StatusUnauthorized: "Unauthorized: renew scheduler.conf",
-		http.StatusForbidden:    "Forbidden: that is normal while it starts; if it lasts, allow the user in scheduler.conf to get /readyz",
+		http.StatusForbidden:    "Forbidden: that is normal while the API server starts; if the error lasts, allow the user in scheduler.conf to get /readyz",
 	} {
 		w := &Watcher{
 			o:      Options{Kubeconfig: "scheduler.conf", Address: netip.MustParseAddrPort("192.0.2.11:6443")},
