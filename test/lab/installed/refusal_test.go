@@ -31,6 +31,16 @@ func TestQuotaRefusesARollout(t *testing.T) {
 		wantInOrder(t, output, `cannot be created:\n.*failed quota: house-rules`)
 	})
 
+	// Helm fails for another reason, while the refused Job is left from the previous step.
+	step(t, "OtherError", func(t *testing.T) {
+		r.Enter(t, r.home, inNamespace+"get job ccm-baremetal-check-config")
+		output := r.Enter(t, r.clone(), "! "+deploy+" SET=checkConfig=false,ccm.podLabels.team=not/valid")
+		wantInOrder(t, output, "installing, and waiting", "not/valid")
+		if strings.Contains(output, "cannot be created") {
+			t.Error("the earlier refusal is blamed")
+		}
+	})
+
 	var restart string
 	step(t, "Deploy", func(t *testing.T) {
 		output := r.Enter(t, r.clone(), "! "+deploy+" TIMEOUT=3s SET=checkConfig=false,ccm.podLabels.team=net,announcer.podLabels.team=net")
