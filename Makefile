@@ -130,14 +130,12 @@ RETURN_TABLE = TestRouteReturnsAfterEachRouterEvent
 MANUAL_ROUTERS = TestRecipe|TestRoutesOutliveARestart|TestSilentNodeLeaves
 
 .PHONY: soak
-soak: soak-packages soak-routers soak-simulator ## Run the tests longer and more often, and check the exact figures (root, half a day)
-	@CCM_LOAD=20 $(SOAK) go test -count=1 -timeout 90m -run TestBFD ./pkg/announcer/speaker/bgp
+soak: soak-short soak-faults soak-busy soak-bfd ## Run the tests longer and more often, and check the exact figures (root, half a day)
 	@$(MAKE) --no-print-directory conformance ARGS=-all
 	@$(MAKE) --no-print-directory conformance ARGS='-manifests datapath -proxy-mode iptables'
-	@CCM_SOAK=1 scripts/test lab
 
 .PHONY: soak-short
-soak-short: soak-packages soak-routers soak-simulator soak-lab ## Run the soak without conformance and the lab tests that take an hour
+soak-short: soak-packages soak-routers soak-simulator soak-lab ## Run the soak without conformance, soak-faults, soak-busy and soak-bfd
 
 # test/docs checks that the soak runs every test that a promise names.
 .PHONY: soak-packages
@@ -168,10 +166,23 @@ soak-lab:
 	@scripts/need soak
 	@GOFLAGS="$$GOFLAGS -skip=TestRandomFaults|TestBusyMachineMovesNoAddress" CCM_SOAK=1 scripts/test $(PARTS)
 
+# e2e_alone runs one test of test/lab/e2e, and then checks that it lacked no permission.
+e2e_alone = cd test/lab && $(SOAK) CGO_ENABLED=0 go test -trimpath -vet=off -v -count=1 -timeout 2h -run '^($(1)|TestRightsAreExactlyThoseThatAreUsed)$$' ./e2e
+
 .PHONY: soak-faults
 soak-faults: ## Inject fresh random faults into a real cluster (root, an hour)
 	@scripts/need soak
-	@cd test/lab && $(SOAK) CGO_ENABLED=0 go test -trimpath -vet=off -v -count=1 -timeout 2h -run '^TestRandomFaults$$' ./e2e
+	@$(call e2e_alone,TestRandomFaults)
+
+.PHONY: soak-busy
+soak-busy: ## Check that CPU load and packet loss move no IP in a real cluster (root, an hour)
+	@scripts/need soak
+	@$(call e2e_alone,TestBusyMachineMovesNoAddress)
+
+.PHONY: soak-bfd
+soak-bfd: ## Check that CPU load takes no BFD session down (root, an hour)
+	@scripts/need soak
+	@CCM_LOAD=20 $(SOAK) go test -v -count=1 -timeout 90m -run InAnHour ./pkg/announcer/speaker/bgp
 
 .PHONY: clean
 clean: ## Remove bin/ and dist/ (the lab's cached Kubernetes stays)

@@ -20,7 +20,7 @@ func TestSoakRunsEveryTestOfAPromise(t *testing.T) {
 		for _, test := range p.Tests {
 			dir, name, _ := strings.Cut(test, " ")
 			group := e2eGroup(t, dir, name)
-			selects := func(r goTest) bool { return r.soak && r.group == group && r.selects(dir, name) }
+			selects := func(r goTest) bool { return r.soak && r.hasGroup(group) && r.selects(dir, name) }
 			if !slices.ContainsFunc(runs, selects) {
 				t.Errorf("make soak does not run %s with CCM_SOAK=1. Add it to the Makefile or scripts/test, because it checks: %s", test, p.Says)
 			}
@@ -54,6 +54,10 @@ type goTest struct {
 	packages  []string // from the root of the repository; may end in /...
 	run, skip string
 }
+
+// hasGroup reports whether the call can run the tests of an e2e group. A call without a group runs
+// all groups.
+func (r goTest) hasGroup(group string) bool { return r.group == "" || r.group == group }
 
 // selects reports whether the call runs a test of the package in dir.
 func (r goTest) selects(dir, name string) bool {

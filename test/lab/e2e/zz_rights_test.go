@@ -19,9 +19,6 @@ import (
 // during all other tests. A missing permission appears as a denied request. Only a soak runs all
 // tests, so only a soak can find an unused permission.
 func TestRightsAreExactlyThoseThatAreUsed(t *testing.T) {
-	if chosenGroup == "" && flag.Lookup("test.run").Value.String() != "" {
-		t.Skip("with -run, most of what the programs can do was not asked of them")
-	}
 	log, err := cluster.Audit(time.Time{})
 	must(t, err)
 	var grants []audit.Grant
@@ -36,7 +33,8 @@ func TestRightsAreExactlyThoseThatAreUsed(t *testing.T) {
 			grants = append(grants, audit.Grant{Account: account, Right: right, Used: used})
 		}
 	}
-	if soak() {
+	selectedByRun := chosenGroup == "" && flag.Lookup("test.run").Value.String() != ""
+	if soak() && !selectedByRun {
 		allWereUsed(t, grants)
 	}
 }
