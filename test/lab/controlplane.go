@@ -66,8 +66,7 @@ func (l *Lab) StopEtcd() error { return l.killOwn(ControlPlane, "etcd") }
 // Kubelets and kube-proxies are restarted too, or the next test would wait out their
 // back-off.
 func (l *Lab) StartAPI(ctx context.Context) error {
-	err := l.runAPI(ctx, apiServer{name: "kube-apiserver", port: APIPort, prefix: "/registry", audit: l.auditLog(), client: l.client})
-	if err != nil {
+	if err := l.runAPI(ctx, l.mainAPIServer()); err != nil {
 		return err
 	}
 	for _, p := range l.Processes() {
@@ -96,6 +95,11 @@ type apiServer struct {
 	prefix string // of its data in etcd
 	audit  string // the file of its audit log
 	client *kubernetes.Clientset
+}
+
+// mainAPIServer returns the API server of the lab's own cluster.
+func (l *Lab) mainAPIServer() apiServer {
+	return apiServer{name: "kube-apiserver", port: APIPort, prefix: "/registry", audit: l.auditLog(), client: l.client}
 }
 
 // runAPI starts an API server and returns when it is ready.

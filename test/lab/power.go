@@ -23,7 +23,11 @@ func (l *Lab) KillNode(ctx context.Context, node string) error {
 	if err != nil {
 		return err
 	}
-	if err := l.Cut(ctx, node); err != nil {
+	return l.killHost(ctx, h)
+}
+
+func (l *Lab) killHost(ctx context.Context, h Host) error {
+	if err := l.Cut(ctx, h.Name); err != nil {
 		return err
 	}
 	if err := l.killAll(h.Namespace); err != nil {
@@ -176,13 +180,7 @@ func (l *Lab) ReviveNode(ctx context.Context, node string) error {
 	if l.isOn(node) {
 		return fmt.Errorf("%s is on already", node)
 	}
-	if err := l.KillNode(ctx, node); err != nil { // a machine that crashed has left its kube-proxy
-		return err
-	}
-	if err := l.renewNetwork(ctx, h); err != nil {
-		return fmt.Errorf("turn %s on: %w", node, err)
-	}
-	if err := l.Heal(ctx, node); err != nil {
+	if err := l.bootKernel(ctx, h); err != nil {
 		return err
 	}
 	for _, p := range l.Processes() {
@@ -194,6 +192,17 @@ func (l *Lab) ReviveNode(ctx context.Context, node string) error {
 		}
 	}
 	return nil
+}
+
+// bootKernel gives a host the network that it has after a boot, and starts no program.
+func (l *Lab) bootKernel(ctx context.Context, h Host) error {
+	if err := l.killHost(ctx, h); err != nil { // a machine that crashed has left its kube-proxy
+		return err
+	}
+	if err := l.renewNetwork(ctx, h); err != nil {
+		return fmt.Errorf("turn %s on: %w", h.Name, err)
+	}
+	return l.Heal(ctx, h.Name)
 }
 
 // RebootNode is ShutDownNode, and ReviveNode once the node has been off for offFor.
