@@ -10,6 +10,7 @@ var figures = []row{
 	DeadNodeOutage, DeadNodeRequests, DeadNodeStragglers, PodsMarked, CleanReboot, DeadManagementLink, MarksOfTwo,
 	DeadNodeBehindIngress, RepeatedSYNs,
 	DeadNodeWithTable, DeadNodeOfTwoWithTable, DeadNodeReset, DeadPodDelays, ClusterBeyondLocal, ClusterBeyondLocalWithoutAPI,
+	ColdStart,
 	ControlPlaneFailover, ControlPlaneHandOver,
 	BondedFailover, BondedControlPlaneFailover,
 	PluginAnswers,
@@ -276,6 +277,18 @@ var (
 		Without: time.Minute, Evidence: "Measured: such connections still hung after a minute.",
 	}
 )
+
+// ColdStart is counted from the first response of any of the Service's node ports, or from the
+// return of the BGP router if that is later.
+var ColdStart = Promise[time.Duration]{
+	Claim: Claim{
+		Says: "After a power failure of the whole cluster, a Service keeps its IP, which responds within 15 s of its node port.",
+		Page: "docs/promises.md", Words: "within 15 s of its node port",
+		Conditions: "Layer 2 or the default BGP backend. The nodes do not need a Service's IP to reach the API server. Only make soak measures it.",
+		Tests:      []string{"test/lab/installed TestColdStart"},
+	},
+	Figure: 15 * time.Second, Multiple: 1,
+}
 
 // The control plane's address.
 var (
