@@ -223,6 +223,10 @@ func ownPods(obs observed.State) []finding.Finding {
 // refusalRemedy returns the advice for workloads, each given as KIND/NAME, whose pods the API server
 // refuses. Kubernetes does not notice the repair, and pauses up to 1,000 s between two attempts.
 func refusalRemedy(obs observed.State, workloads []string) string {
+	restart := advice.Kubectl(obs) + " rollout restart"
+	for _, workload := range workloads {
+		restart += " " + shell.Quote(workload)
+	}
 	return "change the quota, admission rule or Pod Security level that refuses the pods\n" +
-		"then wait up to 17 minutes for the next attempt, or start a rollout of all pods: " + advice.Kubectl(obs) + " rollout restart " + strings.Join(workloads, " ")
+		"then wait up to 17 minutes for the next attempt, or start a rollout of all pods: " + restart
 }
