@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -145,8 +146,13 @@ func join(a *wire.Host, here string, b *wire.Host, there string) {
 	b.Up(there)
 }
 
+var addsIPv6 = regexp.MustCompile(`(?m)addr add \S*:.*$`)
+
+// ip runs commands of ip(8) on h. It adds IPv6 addresses with nodad: even with accept_dad=0, a new
+// address is otherwise tentative, and cannot be bound, until a kernel worker has run.
 func ip(h *wire.Host, commands ...string) {
-	h.Sh("ip -batch - <<'END'\n" + strings.Join(commands, "\n") + "\nEND")
+	batch := addsIPv6.ReplaceAllString(strings.Join(commands, "\n"), "$0 nodad")
+	h.Sh("ip -batch - <<'END'\n" + batch + "\nEND")
 }
 
 func load(h *wire.Host, ruleset string) { h.Sh("nft -f - <<'END'\n" + ruleset + "\nEND") }
