@@ -27,6 +27,7 @@ func TestStatusWithThrottledAnnouncers(t *testing.T) {
 	}
 	for _, s := range all {
 		s.waitServed(t)
+		c.announcedSince(t, s.name) // a new IP responds before its condition, which status reads, is written
 	}
 
 	statusPasses := func(t *testing.T) {
