@@ -226,6 +226,11 @@ var known = []Fault{
 		What: "If the cut-off nodes rejoined without a hold-down, they enter it when the paused node resumes. Their IPs move once more.",
 	},
 	{
+		Name: "outdated-death-report", Combined: true,
+		When: "A node returns from a partition in a cluster where a firewall drops pings.",
+		What: "It still reports healthy nodes as dead. Without pings, another node may accept that, and the reported node enters hold-down.",
+	},
+	{
 		Name: "relay-stalls", Test: ScenarioTest, Combined: true,
 		When: "In a cluster of three announcers, one cannot reach the second, and the third stalls.",
 		What: "The first two relied on the third to relay gossip, and may suspect each other before they detect the stall. " +
