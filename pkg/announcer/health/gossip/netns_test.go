@@ -20,6 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/ping"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
@@ -35,11 +36,13 @@ type memberSpec struct {
 	Detection config.Detection
 	DeadFor   time.Duration // GossipToTheDeadTime, if not 0
 	Deaf      bool          // its host drops incoming UDP
+	Pings     bool          // it also monitors the other hosts by ping
 }
 
 // report is the line that a member process prints whenever its view changes.
 type report struct {
 	Members []string
+	Staying int // how many other members gossip considers live, whatever the pings say
 	Returns int
 	Deaths  int // how often this member was declared dead
 }
@@ -68,6 +71,13 @@ func beMember(spec string) error {
 		Detection: s.Detection, Notify: func() { signal(changed) },
 		Contacts: func() (map[string]netip.Addr, error) { return s.Contacts, nil },
 	}
+	if s.Pings {
+		conn, err := ping.Open() // stays open until the process exits
+		if err != nil {
+			return err
+		}
+		o.Hosts = &Hosts{Echo: conn}
+	}
 	c, err := memberlistConfig(o)
 	if err != nil {
 		return err
@@ -94,7 +104,7 @@ func beMember(spec string) error {
 func (m *Members) reportTo(w io.Writer, changed chan struct{}) error {
 	out := json.NewEncoder(w)
 	for range changed {
-		r := report{Returns: m.Returns(), Deaths: m.View().Arrival.Deaths}
+		r := report{Staying: m.countStaying(), Returns: m.Returns(), Deaths: m.View().Arrival.Deaths}
 		for _, member := range m.Members() {
 			r.Members = append(r.Members, member.Name)
 		}
@@ -315,13 +325,14 @@ func (l *lan) stop() {
 	clear(l.members)
 }
 
-// see waits until each of viewers sees exactly the members in want, and returns how long that took.
+// see waits until each of viewers sees exactly the members in want, by ping and by gossip, and
+// returns how long that took.
 func (l *lan) see(viewers, want []string) time.Duration {
 	l.t.Helper()
 	return eventually(l.t, func() string {
 		for _, name := range viewers {
-			if got := l.members[name].report().Members; !slices.Equal(got, want) {
-				return fmt.Sprintf("%s sees %v, want %v", name, got, want)
+			if r := l.members[name].report(); !slices.Equal(r.Members, want) || r.Staying != len(want)-1 {
+				return fmt.Sprintf("%s sees %v and gossips with %d others, want %v", name, r.Members, r.Staying, want)
 			}
 		}
 		return ""
@@ -433,13 +444,14 @@ func TestMemberWithoutUDPIsNotifiedOverTCP(t *testing.T) {
 	l.see(all, all)
 }
 
-// The members of the majority keep their incarnations.
+// The members of the majority keep their incarnations, although the returning node spreads outdated
+// reports of their deaths. That needs pings: see the known fault outdated-death-report.
 func TestNodeThatWasCutOffRaisesItsIncarnation(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
 	all := []string{"a", "b", "c", "d", "e"}
 	for _, name := range all {
-		l.host("left", memberSpec{Name: name, Contacts: spread("192.0.2.%d", all...), Detection: config.LAN}) // tolerates stalls of the test host
+		l.host("left", memberSpec{Name: name, Contacts: spread("192.0.2.%d", all...), Pings: true, Detection: config.LAN}) // tolerates stalls of the test host
 	}
 	l.see(all, all)
 	before := map[string]int{}
