@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"slices"
 
 	v1 "k8s.io/api/core/v1"
@@ -41,14 +42,13 @@ const proxyRunningCheck = "kube-proxy-running"
 // exitedProxies warns about nodes on which kube-proxy has exited: its health port used to respond,
 // and now refuses connections.
 func exitedProxies(obs observed.State) []finding.Finding {
-	members := obs.Reports.Plan.World.Members
-	var ended []string
-	for i := range members {
-		if members[i].Proxy == plan.ProxyEnded {
-			ended = append(ended, members[i].Name)
-		}
+	nodes := map[plan.ProxyState][]string{}
+	for _, m := range obs.Reports.Plan.World.Members {
+		// A node's own report comes first, because a plan from before v0.6.0 lacks this state.
+		state := cmp.Or(obs.Reports.Summaries[m.Name].Member.Proxy, m.Proxy)
+		nodes[state] = append(nodes[state], m.Name)
 	}
-	runsElsewhere := slices.ContainsFunc(members, func(m plan.Member) bool { return m.Proxy == plan.ProxyAnswers })
+	ended, runsElsewhere := nodes[plan.ProxyEnded], len(nodes[plan.ProxyAnswers]) > 0
 	wasReplaced := !runsElsewhere && obs.ServiceProxy.ReplacesKubeProxy()
 	if len(ended) == 0 || wasReplaced {
 		return nil

@@ -168,14 +168,15 @@ func TestHealthyOwnerKeepsItsConnections(t *testing.T) {
 	}
 }
 
-// One announcer is of v0.5.0, which neither checks nor reports whether kube-proxy runs.
+// The first announcer, whose plan the plugin reads, is of v0.5.0. That release neither checks nor
+// reports whether kube-proxy runs.
 func TestOwnerWhoseKubeProxyEnds(t *testing.T) {
 	atRest(t)
 	p := newPlugin(t)
 	f := launch(t, "proxy-ends")
-	a := f.addresses[0]
-	node := owner(t, f.watcher.Of(a))
-	downgrade(t, without(node)[0], lab.WithoutTrafficCounters)
+	node := names()[1]
+	a := owned(f.settled(t, time.Now(), healBound), node)[0]
+	downgrade(t, names()[0], lab.WithoutTrafficCounters)
 	proxy, _ := cluster.Process(node, "kube-proxy")
 	mark, requests := time.Now(), cluster.Connects(lab.Client, pageOf(a), 100*time.Millisecond, 10*time.Second)
 	must(t, proxy.Kill())
