@@ -210,6 +210,12 @@ func (l *Lab) block(ctx context.Context, host string, peers ...Host) error {
 		strings.Join(v4, ", "), strings.Join(v6, ", ")))
 }
 
+// FlushRuleset deletes the nftables rules of a host, as a reload of its firewall does. It restores
+// the lab's own table, which later faults and Heal need.
+func (l *Lab) FlushRuleset(ctx context.Context, host string) error {
+	return l.nft(ctx, host, "flush ruleset"+emptyFirewall)
+}
+
 // emptyFirewall is installed on every host, beside kube-proxy's tables. Its sets list the blocked
 // addresses, so the lab needs no other record of them. Its chains see packets after kube-proxy's
 // DNAT.

@@ -48,8 +48,7 @@ func TestStatusNamesCausesOnANode(t *testing.T) {
 		p.t = t
 		a := local(t, "flushed")
 		for _, n := range cluster.Nodes() {
-			_, err := cluster.Run(bounded(t), n.Name, "nft", "flush", "ruleset")
-			must(t, err)
+			must(t, cluster.FlushRuleset(bounded(t), n.Name))
 		}
 		p.shows([]string{"status"}, -1, `firewall\s+reload`)
 		for _, n := range cluster.Nodes() {
