@@ -129,7 +129,7 @@ func (c Cluster) Direct(from string, pod int) Result {
 	if from == c.Pods[pod] {
 		return c.accept(pod) // a NetworkPolicy always admits the pod's own node
 	}
-	blockedByPolicy := !c.Fault.Cuts(from, c.Pods[pod]) && !c.Policy.admits(c.nodeSource(), pod)
+	blockedByPolicy := !c.Cuts(from, c.Pods[pod]) && !c.Policy.admits(c.nodeSource(), pod)
 	if blockedByPolicy && c.Policy.Rejects {
 		return Rejected // only a direct probe uses a socket, and so sees the ICMP error
 	}
@@ -152,7 +152,7 @@ func (c Cluster) forward(source Source, node string, pod int) Result {
 // crossPodNetwork follows a connection from a node to a pod on another node.
 func (c Cluster) crossPodNetwork(from string, pod int) Result {
 	to := c.Pods[pod]
-	if c.Fault.Cuts(from, to) {
+	if c.Cuts(from, to) {
 		return TimesOut
 	}
 	return c.withLoss(c.filter(c.nodeSource(), pod), from, to)
@@ -172,16 +172,21 @@ func (f Fault) StopsForwarding(node string) bool {
 }
 
 // Cuts reports whether the fault keeps one node from reaching the pods on another.
-func (f Fault) Cuts(from, to string) bool {
+func (c Cluster) Cuts(from, to string) bool {
+	f := c.Fault
 	switch f.Kind {
-	case NoPodRoutes:
-		return from == f.Node
+	case PodNetworkDown:
+		return true
 	case PodsCutOff, ForwardDropped:
 		return to == f.Node
-	case RouteMissing:
-		return from == f.Node && to == f.Peer
 	}
-	return f.Kind == PodNetworkDown
+	// With an overlay, the reply goes to an address in the sender's pod range, so it needs a route too.
+	return f.lacksRoute(from, to) || c.Overlay && f.lacksRoute(to, from)
+}
+
+// lacksRoute reports whether the fault is that node has no route to the pod range of peer.
+func (f Fault) lacksRoute(node, peer string) bool {
+	return node == f.Node && (f.Kind == NoPodRoutes || f.Kind == RouteMissing && peer == f.Peer)
 }
 
 func (c Cluster) filter(source Source, pod int) Result {

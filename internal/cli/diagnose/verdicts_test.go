@@ -161,7 +161,7 @@ func (v verdicts) isRealFault(f locate.Fault) bool {
 		return slices.Contains(nodeFaults, broken.Kind) && slices.Equal(f.Nodes, []string{broken.Node})
 	case locate.BetweenNodes:
 		isLossy := broken.Kind == netmodel.LossyCable && slices.Contains(f.Nodes, broken.Node)
-		return isLossy || broken.Cuts(f.Nodes[0], f.Nodes[1]) || broken.Cuts(f.Nodes[1], f.Nodes[0])
+		return isLossy || v.Cuts(f.Nodes[0], f.Nodes[1]) || v.Cuts(f.Nodes[1], f.Nodes[0])
 	}
 	return true // no single node or pod is blamed
 }
