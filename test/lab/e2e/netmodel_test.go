@@ -141,7 +141,9 @@ func (s *scene) placeAroundOwner(m *builtModel) {
 	m.address = address(s.T, s.service)
 	saysAnnounced(s.T, s.service, metav1.ConditionTrue, "Layer2", "")
 	m.Owner = s.answerers(m.address)[0]
-	nodes := map[string]string{ownerNode: m.Owner, otherNode: without(m.Owner)[0]}
+	// Prefer a standby, because it also probes the pods on the owner.
+	others := slices.Concat(s.probes().Standby, without(m.Owner))
+	nodes := map[string]string{ownerNode: m.Owner, otherNode: others[0]}
 	for i, role := range m.Pods {
 		m.Pods[i] = nodes[role]
 	}
@@ -209,9 +211,9 @@ type labProbe struct {
 }
 
 type labComparison struct {
-	Serving       []string
-	Through, Pods []labProbe
-	ReadyPods     int
+	Serving, Standby []string
+	Through, Pods    []labProbe
+	ReadyPods        int
 }
 
 // probes runs check, and returns the probes of the Service's port.
