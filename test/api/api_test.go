@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	previousRelease = "a9894a53" // v0.13.0
+	previousRelease = "07c43e49" // v0.14.0
 	root            = "../.."
 )
 

@@ -23,7 +23,7 @@ const (
 	WithListeningSidecar       = "9fa8afced35ea7735fb9c8de6ca08bd145722cc4" // v0.10.0
 	WithoutRememberedAddresses = "9ceb2dbae5d81b7b371028775d64d7b001f4d88d" // v0.11.0
 	WithFatalSIGPIPE           = "d2d99a96c57df0a4c86211116982397f9cf4c8a3" // v0.12.0
-	PreviousRelease            = "a9894a5328600d63949ee5cf47cdf113efae7aea" // v0.13.0
+	PreviousRelease            = "07c43e496b8cc7382235bee855d6ea6d14be26e0" // v0.14.0
 )
 
 // FormerRelease returns a cached directory with the source of an earlier commit, and its compiled

@@ -79,7 +79,7 @@ func TestOwnerThatDoesNotForwardBesideEarlierReleases(t *testing.T) {
 		"v0.4.0": lab.WithoutForwardingCheck, "v0.5.0": lab.WithoutTrafficCounters, "v0.6.0": lab.WithoutSYNRetries,
 		"v0.7.0": lab.WithoutLoopbackReport, "v0.8.0": lab.WithoutReservedPorts, "v0.9.0": lab.WithoutChurnLimit,
 		"v0.10.0": lab.WithListeningSidecar, "v0.11.0": lab.WithoutRememberedAddresses, "v0.12.0": lab.WithFatalSIGPIPE,
-		"v0.13.0": lab.PreviousRelease,
+		"v0.14.0": lab.PreviousRelease,
 	} {
 		t.Run(version, func(t *testing.T) { breakOwnerBeside(t, commit) })
 	}
