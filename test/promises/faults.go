@@ -85,6 +85,12 @@ var known = []Fault{
 			"with more than 32 Nodes.",
 	},
 	{
+		Name: "outdated-death-report", Mode: Layer2,
+		When: "A node returns from a partition in a cluster where a firewall drops pings.",
+		What: "The node still reports healthy nodes as dead. Without pings, another node may accept such a report. The " +
+			"reported node then enters hold-down (settling), and its IPs can move.",
+	},
+	{
 		Name: "short-dead-uplink", Test: ScenarioTest, Mode: Layer2,
 		When: "Most nodes lose their uplink for less than 12 s, and their packets to the API server are silently dropped.",
 		What: "The disconnected majority declares the other nodes dead, although clients can still reach them. When the " +
@@ -224,11 +230,6 @@ var known = []Fault{
 		Name: "late-death-notice", Test: ScenarioTest, Combined: true,
 		When: "Some nodes are cut off. Another node declares them dead, and is then paused until after the partition has healed.",
 		What: "If the cut-off nodes rejoined without a hold-down, they enter it when the paused node resumes. Their IPs move once more.",
-	},
-	{
-		Name: "outdated-death-report", Combined: true,
-		When: "A node returns from a partition in a cluster where a firewall drops pings.",
-		What: "It still reports healthy nodes as dead. Without pings, another node may accept that, and the reported node enters hold-down.",
 	},
 	{
 		Name: "relay-stalls", Test: ScenarioTest, Combined: true,
