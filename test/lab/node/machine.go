@@ -33,13 +33,22 @@ type machine struct {
 	GroupOptions string `json:"groupOptions"`
 }
 
-// A daemon starts once the previous daemon accepts connections. It is restarted after exit code 0,
-// and any other exit shuts the machine down.
+// A daemon starts once the previous daemon accepts connections. It is restarted when it exits, as
+// under systemd: a kubelet, for example, fails if containerd listens but is not initialized yet.
+// After more than maxFailures failures, the machine shuts down, so that the lab reports the error.
 type daemon struct {
 	Argv   []string `json:"argv"`
 	Log    string   `json:"log,omitempty"`    // empty: the machine's log
 	Socket string   `json:"socket,omitempty"` // the socket to wait for; may be empty
+
+	failures int // exits with another code than 0, since the machine booted
 }
+
+// A daemon that fails is restarted after restartDelay, at most maxFailures times.
+const (
+	maxFailures  = 5
+	restartDelay = time.Second
+)
 
 // answerTimeout bounds the start of a daemon, on a machine that is very busy.
 const answerTimeout = 2 * time.Minute
@@ -102,7 +111,7 @@ func boot(args []string) error {
 	return supervise(m.Daemons)
 }
 
-// supervise runs daemons until one fails. As process 1 it also reaps orphans.
+// supervise runs daemons until one has failed too often. As process 1 it also reaps orphans.
 func supervise(due []*daemon) error {
 	running := map[int]*daemon{}
 	for {
@@ -123,7 +132,11 @@ func supervise(due []*daemon) error {
 			continue
 		}
 		if status.ExitStatus() != 0 {
-			return fmt.Errorf("%s has ended (exit code %d, signal %d)", d.Argv[0], status.ExitStatus(), status.Signal())
+			d.failures++
+			if d.failures > maxFailures {
+				return fmt.Errorf("%s keeps failing (exit code %d, signal %d)", d.Argv[0], status.ExitStatus(), status.Signal())
+			}
+			time.Sleep(restartDelay)
 		}
 		delete(running, pid)
 		due = append(due, d)

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -33,5 +34,18 @@ func TestOwnVarHidesAllButThePrograms(t *testing.T) {
 		if _, err := os.Stat(file); (err == nil) != want {
 			t.Errorf("%s: %v, want visible: %t", file, err, want)
 		}
+	}
+}
+
+func TestSuperviseRestartsAFailingDaemonUpToALimit(t *testing.T) {
+	log := filepath.Join(t.TempDir(), "log")
+	err := supervise([]*daemon{{Argv: []string{"/bin/sh", "-c", "echo started; exit 3"}, Log: log}})
+	if err == nil || !strings.Contains(err.Error(), "exit code 3") {
+		t.Errorf("got the error %v, want one with the exit code", err)
+	}
+	output, err := os.ReadFile(log)
+	expect.Must(t, err)
+	if starts := strings.Count(string(output), "started"); starts != 6 {
+		t.Errorf("the daemon started %d times, want 6", starts)
 	}
 }
