@@ -26,28 +26,43 @@ const (
 	// apiServerDelay is how long after the nodes a late API server boots.
 	apiServerDelay = 30 * time.Second
 
-	// routerDelay is how long after the last Service's node port the BGP router boots. The
+	// routerDelay is how long after the last Service's node port a late BGP router boots. The
 	// announcers have failed to connect by then, and are still in their hold-down.
 	routerDelay = 10 * time.Second
 )
 
+// A routerOrder is the router's place in the boot order.
+type routerOrder int
+
+const (
+	routerFirst routerOrder = iota // before Kubernetes
+	routerLast                     // after all node ports respond
+)
+
 // Every host loses power, twice. The client does too, because a stale ARP entry would reach
-// kube-proxy without any announcer. All timers have their defaults.
+// kube-proxy without any announcer. All timers have their defaults. With BGP, each boot order of
+// the router meets each boot order of the API server, and runs with and without the nftables rules.
 func TestColdStart(t *testing.T) {
 	for _, mode := range []struct {
-		name, configuration string
-		bgp                 bool
+		name      string
+		manifests string
+		bgp       bool
+
+		// The router's boot order, in the run in which the API server starts first or last.
+		withEarlyAPI, withLateAPI routerOrder
 	}{
-		{"Layer2", configuration, false},
-		{"BGP", ecmp.ProductConfig, true},
+		{"Layer2", "datapath", false, routerFirst, routerFirst},
+		{"Layer2WithoutRules", "base", false, routerFirst, routerFirst},
+		{"BGP", "datapath", true, routerFirst, routerLast},
+		{"BGPWithoutRules", "base", true, routerLast, routerFirst},
 	} {
 		t.Run(mode.name, func(t *testing.T) {
-			s := newSite(t, mode.configuration, mode.bgp)
+			s := newSite(t, mode.manifests, mode.bgp)
 			leader, err := s.installed.LeaderNode(expect.Bounded(t))
 			expect.Must(t, err)
 
 			t.Logf("the API server starts first, and %s, which runs the leading controller, stays off", leader)
-			s.coldStart(t, leader, func(nodes []string) {
+			s.coldStart(t, leader, mode.withEarlyAPI, func(nodes []string) {
 				expect.Must(t, s.BootHost(t.Context(), lab.ControlPlane))
 				s.bootHosts(t, nodes...)()
 			})
@@ -55,7 +70,7 @@ func TestColdStart(t *testing.T) {
 			s.waitHealthy(t)
 
 			t.Log("the API server starts last")
-			s.coldStart(t, "", func(nodes []string) {
+			s.coldStart(t, "", mode.withLateAPI, func(nodes []string) {
 				waitForNodes := s.bootHosts(t, nodes...)
 				time.Sleep(apiServerDelay)
 				expect.Must(t, s.BootHost(t.Context(), lab.ControlPlane))
@@ -65,7 +80,7 @@ func TestColdStart(t *testing.T) {
 	}
 }
 
-// A site is a cluster with the nftables rules, and Services of both traffic policies.
+// A site is a cluster with Services of both traffic policies.
 type site struct {
 	*cluster
 	bgp      bool
@@ -80,12 +95,14 @@ type siteService struct {
 	onlyOn   string
 }
 
-func newSite(t *testing.T, configuration string, bgp bool) *site {
+func newSite(t *testing.T, manifests string, bgp bool) *site {
 	s := &site{cluster: newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true}), bgp: bgp}
+	options := product.Options{Manifests: manifests, Config: configuration}
 	if bgp {
 		ecmp.Start(t, s.Lab, ecmp.RouterConfig(t))
+		options.Config = ecmp.ProductConfig
 	}
-	s.deploy(t, product.Options{Manifests: "datapath", Config: configuration})
+	s.deploy(t, options)
 	expect.Must(t, s.RunDaemonSet(expect.Bounded(t), "shop", "web"))
 	s.waitReady(t)
 
@@ -144,9 +161,18 @@ func (s *site) bootHosts(t *testing.T, hosts ...string) (wait func()) {
 	}
 }
 
+// bootRouter powers the router on, and starts its BGP daemon if the site uses BGP.
+func (s *site) bootRouter(t *testing.T) {
+	t.Helper()
+	expect.Must(t, s.BootHost(t.Context(), lab.Router))
+	if s.bgp {
+		ecmp.Start(t, s.Lab, ecmp.RouterConfig(t))
+	}
+}
+
 // coldStart cuts the power, and checks the Services while the site starts again. bootKubernetes
 // boots the control plane and the given nodes, which are all but staysOff.
-func (s *site) coldStart(t *testing.T, staysOff string, bootKubernetes func(nodes []string)) {
+func (s *site) coldStart(t *testing.T, staysOff string, router routerOrder, bootKubernetes func(nodes []string)) {
 	var nodes []string
 	for _, n := range s.Nodes() {
 		if n.Name != staysOff {
@@ -160,8 +186,8 @@ func (s *site) coldStart(t *testing.T, staysOff string, bootKubernetes func(node
 	expect.Must(t, s.KillAllHosts(expect.Bounded(t)))
 	begin := time.Now()
 	expect.Must(t, s.BootHost(t.Context(), lab.Client))
-	if !s.bgp {
-		expect.Must(t, s.BootHost(t.Context(), lab.Router))
+	if router == routerFirst {
+		s.bootRouter(t)
 	}
 	nodePorts, ips := map[string]firstResponse{}, map[string]firstResponse{}
 	for _, svc := range withPods {
@@ -175,20 +201,19 @@ func (s *site) coldStart(t *testing.T, staysOff string, bootKubernetes func(node
 	bootKubernetes(nodes)
 
 	var routerBooted time.Time
-	if s.bgp {
+	if router == routerLast {
 		for _, nodePort := range nodePorts {
 			nodePort()
 		}
 		time.Sleep(routerDelay)
 		routerBooted = time.Now()
 		t.Logf("the router boots after %.1f s", routerBooted.Sub(begin).Seconds())
-		expect.Must(t, s.BootHost(t.Context(), lab.Router))
-		ecmp.Start(t, s.Lab, ecmp.RouterConfig(t))
+		s.bootRouter(t)
 	}
 	for _, svc := range withPods {
 		nodePort, ip := nodePorts[svc.name](), ips[svc.name]()
 		delay := ip.Sub(nodePort)
-		if s.bgp {
+		if router == routerLast {
 			delay = ip.Sub(routerBooted)
 		}
 		t.Logf("%s: the node port responds after %.1f s, and the IP has a delay of %.1f s", svc.name, nodePort.Sub(begin).Seconds(), delay.Seconds())
