@@ -72,6 +72,7 @@ var events = map[string]about{
 	"OtherNamespaceJoined":  {"Service", "Warning"},
 	"SharingEnded":          {"Service", "Warning"},
 	"SourceRangesIgnored":   {"Service", "Warning"},
+	"FamilyClosed":          {"Service", "Warning"},
 	"DuplicateAddress":      {"Service", "Warning"},
 	"UnknownAnnotation":     {"Service", "Warning"},
 	"StatusNotWritten":      {"Service", "Warning"},

@@ -86,6 +86,7 @@ func RequestOf(svc *v1.Service, namespace map[string]string, dialects []config.D
 		Local:           svc.Spec.ExternalTrafficPolicy == v1.ServiceExternalTrafficPolicyLocal,
 		Selector:        labels.Set(svc.Spec.Selector).String(),
 		Held:            IngressIPs(svc),
+		IgnoredRanges:   IgnoredRanges(svc),
 
 		SharingKeyInvalid: key.Err() != nil,
 	}

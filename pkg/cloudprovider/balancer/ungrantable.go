@@ -48,9 +48,11 @@ func (b *Balancer) hasExplicitRequest(svc *v1.Service) bool {
 }
 
 // recreate frees the IPs of svc, and returns the decision for a new Service with the same spec.
+// It omits the source ranges, because no configuration can lift a refusal that they cause.
 func (b *Balancer) recreate(svc *v1.Service, now time.Time) Answer {
 	recreated := *svc
 	recreated.Status = v1.ServiceStatus{}
+	recreated.Spec.LoadBalancerSourceRanges = []string{"0.0.0.0/0"} // overrides the annotation too
 	b.Release(KeyOf(svc), now)
 	answer, _ := b.Decide(&recreated, now) // fails only before Restore
 	return answer

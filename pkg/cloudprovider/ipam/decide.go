@@ -209,6 +209,7 @@ func (a *Allocator) findAddresses(s *service, slots []slot) (full []string) {
 	for _, pair := range pairs(v4, v6, bothOrNone) {
 		q := a.newSearch(s, slots, pair)
 		q.run()
+		q.refuseExposure()
 		full = append(full, q.fullPools...)
 		if bothOrNone && q.refused != [2]*refusal{} {
 			q.found = [2]netip.Addr{}

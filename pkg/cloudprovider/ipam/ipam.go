@@ -16,6 +16,8 @@
 // permission and no quota. A quota counts addresses, including reserved addresses, and counts a
 // shared address once.
 //
+// A Service gets no first address on which its source ranges would be ignored (ranges.go).
+//
 // A Service that requests several addresses of a family gets as many as are available, each by
 // these rules.
 //
@@ -117,6 +119,10 @@ type Request struct {
 	// keeps sharing its address with the other Services, whatever their key is.
 	SharingKeyInvalid bool
 
+	// IgnoredRanges lists the addresses that the Service does not get unless it has one of them in
+	// that family, or needs a replacement.
+	IgnoredRanges IgnoredRanges
+
 	// Count is the number of addresses wanted per family, including Addresses, up to
 	// config.MaxAddressCount. Zero means just Addresses or, without any, as many as the Service has
 	// and at least one. PerPool instead requests one address from each of Pools.
@@ -177,9 +183,10 @@ const (
 	FamilyUnavailable   Reason = "FamilyUnavailable"
 	InvalidRequest      Reason = "InvalidRequest"
 	QuotaExceeded       Reason = "QuotaExceeded"
-	ForeignAddress      Reason = "ForeignAddress" // written by another controller and in no pool, so left alone
-	NodeAddress         Reason = "NodeAddress"    // the address belongs to a Node
-	SubnetUnknown       Reason = "SubnetUnknown"  // a pool with host parts waits for its subnet
+	ForeignAddress      Reason = "ForeignAddress"      // written by another controller and in no pool, so left alone
+	NodeAddress         Reason = "NodeAddress"         // the address belongs to a Node
+	SubnetUnknown       Reason = "SubnetUnknown"       // a pool with host parts waits for its subnet
+	SourceRangesIgnored Reason = "SourceRangesIgnored" // clients outside the source ranges could connect to the address
 )
 
 // OK reports whether r goes with an Allocated condition of status True.

@@ -51,6 +51,7 @@ type spec struct {
 	require         bool             // all families or none
 	explicit        *explicitRequest // nil if any address will do
 	sharing         *sharing         // nil without a sharing key
+	ignoredRanges   *IgnoredRanges   // nil if it lists no address
 	ports           []Port
 }
 
@@ -78,6 +79,9 @@ func specOf(r Request) spec {
 		families:        wanted(r.Families, r.Policy),
 		require:         r.Policy == RequireDualStack,
 		ports:           slices.Clip(r.Ports),
+	}
+	if ignored := r.IgnoredRanges; len(ignored.Families)+len(ignored.ExternalIPs) > 0 {
+		t.ignoredRanges = &ignored
 	}
 	if r.SharingKey != "" || r.SharingKeyInvalid {
 		t.sharing = &sharing{key: r.SharingKey, local: r.Local}

@@ -25,6 +25,7 @@ const (
 	reasonRenumbered    = "Renumbered"           // its pool has a new subnet, and the message names the old and the new address
 	reasonDeclined      = "AddressDeclined"      // another host uses its new address, so it gets the next free one; the message names the MAC
 	reasonRangesIgnored = "SourceRangesIgnored"  // its source ranges may not be enforced
+	reasonFamilyClosed  = "FamilyClosed"         // it serves nobody in a family for which it has no source range
 	reasonUnknown       = "UnknownAnnotation"    // an annotation with our prefix is unknown or has an invalid value
 	reasonExternalIP    = "ExternalIPConflict"   // an external IP of one Service is, or may become, the address of another
 )
@@ -64,7 +65,7 @@ func eventsFor(svc *v1.Service, want status, answer balancer.Answer) []event {
 	if old == nil || old.Reason != string(answer.Reason) || moved {
 		out = append(out, eventOf(answer))
 	}
-	for _, notice := range notices(svc, answer.Addresses) {
+	for _, notice := range notices(svc, answer.Decision) {
 		if !hasMessageParts(old, notice.message) {
 			out = append(out, event{notice.kind, notice.reason, sanitize.Event(notice.message)})
 		}

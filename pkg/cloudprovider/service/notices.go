@@ -1,8 +1,6 @@
 package service
 
 import (
-	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -11,17 +9,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// notices returns warnings about settings of svc that do not block allocation but have no effect:
-// unenforced source ranges and unknown annotations. addresses are the Service's IPs. Each warning
-// becomes part of the Allocated message, and an event when it first appears.
-func notices(svc *v1.Service, addresses []netip.Addr) []event {
-	var out []event
-	if open := openDespiteRanges(svc, addresses); open != "" {
-		out = append(out, event{v1.EventTypeWarning, reasonRangesIgnored, open})
-	}
+// notices returns warnings about settings of svc that do not block the allocation d, but may be
+// mistakes: source ranges and unknown annotations. Each warning becomes part of the Allocated
+// message, and an event when it first appears.
+func notices(svc *v1.Service, d ipam.Decision) []event {
+	out := rangeNotices(svc, d)
 	if unknown := firstFew(unknownAnnotations(svc)); len(unknown) > 0 {
 		for i, name := range unknown {
 			unknown[i] += annotationHint(name)
@@ -47,26 +43,6 @@ func annotationHint(annotation string) string {
 	}
 	if name := config.Suggest(strings.TrimPrefix(annotation, balancer.Prefix), names); name != "" {
 		return " (did you mean " + balancer.Prefix + name + "?)"
-	}
-	return ""
-}
-
-// openDespiteRanges returns a warning if the source ranges of svc may not be enforced on addresses,
-// and otherwise "". kube-proxy ignores the source ranges annotation, and in iptables mode it
-// accepts traffic to an external IP before it checks the ranges.
-func openDespiteRanges(svc *v1.Service, addresses []netip.Addr) string {
-	if len(svc.Spec.LoadBalancerSourceRanges) == 0 {
-		if strings.TrimSpace(svc.Annotations[v1.AnnotationLoadBalancerSourceRangesKey]) == "" {
-			return ""
-		}
-		return "kube-proxy ignores the annotation " + v1.AnnotationLoadBalancerSourceRangesKey +
-			", so any client can connect: use spec.loadBalancerSourceRanges"
-	}
-	for _, a := range balancer.ExternalIPs(svc) {
-		if slices.Contains(addresses, a) {
-			return fmt.Sprintf("any client may be able to connect to %s, because kube-proxy does not apply loadBalancerSourceRanges "+
-				"to spec.externalIPs: request the address with the annotation ccm-baremetal.io/addresses instead", a)
-		}
 	}
 	return ""
 }

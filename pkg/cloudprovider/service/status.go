@@ -78,29 +78,24 @@ func unmanagedStatus(svc *v1.Service, given []netip.Addr) status {
 	return s
 }
 
-// ingress returns the ingress entries for d. It returns the current entries if they already match,
-// or belong to another controller.
+// ingress returns the ingress entries for d. A closed IP has ipMode Proxy, so that kube-proxy
+// ignores it. ingress returns the current entries if they already match, or belong to another
+// controller.
 func ingress(svc *v1.Service, d ipam.Decision) []v1.LoadBalancerIngress {
 	current := svc.Status.LoadBalancer.Ingress
-	if d.Foreign || shows(current, d.Addresses) {
-		return current
-	}
+	closed := balancer.ClosedIPs(svc, d.Addresses)
 	out := make([]v1.LoadBalancerIngress, 0, len(d.Addresses))
 	for _, a := range d.Addresses {
 		mode := v1.LoadBalancerIPModeVIP
+		if slices.Contains(closed, a) && !dropsIPMode(svc, a) {
+			mode = v1.LoadBalancerIPModeProxy
+		}
 		out = append(out, v1.LoadBalancerIngress{IP: a.String(), IPMode: &mode})
 	}
+	if d.Foreign || sameIngress(current, out) {
+		return current
+	}
 	return out
-}
-
-// shows reports whether current is exactly the ingress that we would write for addresses. A missing
-// ipMode counts as VIP: an API server without that field drops it, and we would rewrite the status
-// forever.
-func shows(current []v1.LoadBalancerIngress, addresses []netip.Addr) bool {
-	return slices.EqualFunc(current, addresses, func(entry v1.LoadBalancerIngress, a netip.Addr) bool {
-		vip := entry.IPMode == nil || *entry.IPMode == v1.LoadBalancerIPModeVIP
-		return entry.IP == a.String() && vip && entry.Hostname == "" && len(entry.Ports) == 0
-	})
 }
 
 // allocatedCondition returns the Allocated condition for d. Its transition time changes only when
@@ -118,7 +113,7 @@ func allocatedCondition(svc *v1.Service, d ipam.Decision, now time.Time) *metav1
 	if d.Reason.OK() {
 		c.Status = metav1.ConditionTrue
 	}
-	for _, notice := range notices(svc, d.Addresses) {
+	for _, notice := range notices(svc, d) {
 		c.Message = condition.WithNote(c.Message, notice.message)
 	}
 	c.Message = sanitize.Cut(c.Message, maxMessageBytes) // the confirmed IPs come first, and are never cut
@@ -133,7 +128,8 @@ func allocatedCondition(svc *v1.Service, d ipam.Decision, now time.Time) *metav1
 }
 
 // sameIngress reports whether two ingress lists have equal entries in the same order. A missing
-// ipMode counts as VIP, and only the number of ports is compared.
+// ipMode counts as VIP: an API server without that field drops it, and we would rewrite the status
+// forever. Only the number of ports is compared.
 func sameIngress(a, b []v1.LoadBalancerIngress) bool {
 	return slices.EqualFunc(a, b, func(x, y v1.LoadBalancerIngress) bool {
 		return x.IP == y.IP && x.Hostname == y.Hostname && mode(x) == mode(y) && len(x.Ports) == len(y.Ports)
