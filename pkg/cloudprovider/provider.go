@@ -109,19 +109,22 @@ func (p *Provider) Apply(c config.Config) {
 	p.instances.Apply(c)
 }
 
-// Impact returns one sentence for each allocated IP that c would remove, change or stop announcing,
-// and the total number of IPs in use. If the service controller is disabled, Impact uses the
-// allocations in the Services' conditions, because announcers still apply the configuration.
-func (p *Provider) Impact(ctx context.Context, c config.Config) (lost []string, inUse int, err error) {
+// Impact predicts how c would affect the IPs in use. If the service controller is disabled, Impact
+// uses the allocations in the Services' conditions, because announcers still apply the
+// configuration.
+func (p *Provider) Impact(ctx context.Context, c config.Config) (balancer.Impact, error) {
 	if p.readSnapshot == nil {
 		return p.service.Impact(ctx, c)
 	}
 	snapshot, err := p.readSnapshot(ctx)
 	if err != nil {
-		return nil, 0, err
+		return balancer.Impact{}, err
 	}
 	impact := snapshot.Impact(nil, c, time.Now())
-	return impact.Guarded(), impact.InUse, nil
+	if active := p.service.Config(); active != nil {
+		impact.Leaks = snapshot.RouteLeaks(*active, c)
+	}
+	return impact, nil
 }
 
 // startInstances starts the Instances that all Node controllers share. Only the first call has any

@@ -50,7 +50,7 @@ func activeConfiguration(obs observed.State) finding.Finding {
 		return finding.Failure(name, advice.ConfigMap(obs)+" has no key "+config.ConfigMapKey+"; its keys: "+finding.ListOrNone(slices.Sorted(maps.Keys(user.ConfigMap.Data))),
 			"name the key "+config.ConfigMapKey+": "+edit)
 	case written != "" && written == active.Annotation(config.AnnotationRefused):
-		return finding.Failure(name, fmt.Sprintf("hash %s is active; %s was refused as a mass change: it removes, moves or stops announcing too many addresses", accepted, written),
+		return finding.Failure(name, fmt.Sprintf("hash %s is active; %s was refused as a mass change: it removes, moves or stops announcing too many addresses, or sends an address in no pool to a new router", accepted, written),
 			"kubectl baremetal check-config --cluster FILE lists them; if you mean it, set services.allowMassChange: true")
 	case user.Errors != "" && accepted != "":
 		return finding.Failure(name, advice.ConfigMap(obs)+" has errors: "+user.Errors+"\nhash "+accepted+" stays active",

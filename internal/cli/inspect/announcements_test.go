@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -200,7 +201,7 @@ func TestPreviewWarnsOfHarmfulEdits(t *testing.T) {
 		{name: "a node without a local pod", edit: onlyN3, state: func(c *runningCluster) { c.world.Services[0].Local = true }},
 		{name: "layer 2 replaces BGP", edit: replace("bgp: {}", "layer2: {interfaces: [vlan20]}")},
 		{name: "BGP replaces layer 2", setup: replace("bgp: {}", "layer2: {interfaces: [vlan20]}"), edit: replace("layer2: {interfaces: [vlan20]}", "bgp: {}")},
-		{name: "a shrunk layer 2 pool", edit: replace("192.0.2.100/30", "192.0.2.102/31")},
+		{name: "a shrunk layer 2 pool", edit: slices.Concat(shrinkLAN, allowMassChange)},
 		{name: "a shrunk BGP pool", setup: replace("layer2: {}", "layer2: {}, bgp: {communities: ['64500:7']}"), edit: replace("198.51.100.0/30", "198.51.100.2/31")},
 		{name: "a renumbering into a pool without an advertisement", edit: replace("192.0.2.100/30]}",
 			"192.0.2.100/30], state: disabled, onMismatch: reassign}\n- {name: new, priority: 1, addresses: [192.0.2.200/30]}")},

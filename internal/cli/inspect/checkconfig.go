@@ -49,8 +49,8 @@ configuration with the active one, and shows:
     interfaces that would lose an address which is still announced elsewhere
   - whether any Node would announce anything
   - whether the controller would refuse the configuration: it does if more than
-    20 %, and more than 5, of the addresses in use change, unless
-    services.allowMassChange is true
+    20 %, and more than 5, of the addresses in use change, or if an address in use
+    leaves all pools and gets a new BGP router, unless services.allowMassChange is true
   - which subnets the pools with hostParts would use
   - layer 2 pools outside the nodes' subnets, and BGP-only pools inside them.
     kubectl baremetal gets the subnets from an announcer. Without one, it guesses

@@ -39,6 +39,8 @@ type impact struct {
 	assumed   []string // what the prediction only assumes, and why
 	unchecked []string // the edited keys whose effect is unknown, and the lost routers and interfaces
 
+	refusalReasons []string // Refused, for the text output
+
 	isActive    bool           // the configuration equals the active one
 	newWarnings []config.Error // the warnings that the active configuration does not get
 }
@@ -126,10 +128,22 @@ func (ic impactChecker) check(f *checkedFile) {
 		before := slices.Concat(config.Warnings(*active), ic.warnings(*active, balancer.Impact{}, now), nobodyWarning(ic.survey.NobodyAnnounces(*active)))
 		i.newWarnings = addedWarnings(*active, f.config, before, i.newWarnings)
 	}
-	if err := balancer.MassChange(found.Guarded(), found.InUse, f.config.Services.AllowMassChange); err != nil {
-		i.Refused = err.Error()
+	if err := found.Refusal(f.config); err != nil {
+		i.Refused, i.refusalReasons = err.Error(), refusalReasons(found)
 	}
 	f.Impact = i
+}
+
+// refusalReasons returns the reasons for refusing a configuration with the impact found. It does not
+// list the IPs of a mass change, because the text output has a table of them.
+func refusalReasons(found balancer.Impact) (reasons []string) {
+	if err := found.LeakError(); err != nil {
+		reasons = append(reasons, err.Error())
+	}
+	if found.MassChangeError() != nil {
+		reasons = append(reasons, "it changes more than 20 %, and more than 5, of the addresses in use; if that is intended, set services.allowMassChange: true")
+	}
+	return reasons
 }
 
 // warnings returns the warnings about c that depend on the cluster, except for the findings of the
@@ -201,8 +215,8 @@ func (i impact) write(w io.Writer, file string) {
 		caveat += "; not checked: " + strings.Join(i.unchecked, "; ")
 	}
 	fmt.Fprintf(w, "%s: %s in use, %d would change%s%s\n", file, output.Addresses(i.InUse), i.Affected, moving, caveat)
-	if i.Refused != "" {
-		fmt.Fprintf(w, "%s: the controller would refuse it, because it changes more than 20 %%, and more than 5, of the addresses in use; if that is intended, set services.allowMassChange: true\n", file)
+	for _, reason := range i.refusalReasons {
+		fmt.Fprintf(w, "%s: the controller would refuse it, because %s\n", file, reason)
 	}
 }
 

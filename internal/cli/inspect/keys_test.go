@@ -137,7 +137,7 @@ func editsByKey() map[string]editCase {
 		"services.compatibility": {setup: poolKey("egress: true"), edit: topLevel("services: {compatibility: []}"), state: egressBy(config.KubeVIPEgress)},
 
 		"pools[].name":             {edit: replace("lan, addr", "public, addr", "public, addr", "lan, addr")},
-		"pools[].addresses":        {edit: replace("192.0.2.100/30", "192.0.2.102/31")},
+		"pools[].addresses":        {setup: allowMassChange, edit: shrinkLAN},
 		"pools[].hostParts":        {setup: reassign, edit: replace("addresses: [192.0.2.100/30]", "hostParts: [0.0.0.101]")},
 		"pools[].subnet.interface": byHostParts("subnet: {interface: vlan20}"),
 		"pools[].subnet.within":    byHostParts("subnet: {within: [203.0.113.0/24]}"),

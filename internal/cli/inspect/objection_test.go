@@ -57,7 +57,10 @@ func TestExitCodeOfThePreview(t *testing.T) {
 			{"no announcers and no Services", nil, wider, all(withoutServices, forbidAnnouncers)},
 		},
 		exit.InvalidConfig: {{"an unknown key", nil, topLevel("colour: blue"), nil}},
-		exit.ConfigRefused: {{"a mass change", replace("192.0.2.100/30", "192.0.2.96/28"), unmanaged, manyServices}},
+		exit.ConfigRefused: {
+			{"a mass change", replace("192.0.2.100/30", "192.0.2.96/28"), unmanaged, manyServices},
+			{"a left-over IP with a new router", nil, shrinkLAN, nil},
+		},
 		4: {
 			{"a lost IP", nil, unmanaged, nil},
 			{"another IP", poolKey("onMismatch: reassign"), replace("192.0.2.100/30", "192.0.2.102/31"), nil},

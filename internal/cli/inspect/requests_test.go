@@ -89,7 +89,7 @@ func TestPreviewWarnsOfRequestsThatCouldNotBeGranted(t *testing.T) {
 			{"a renamed pool and a preferred family", nil, renameLAN, all(requestsLAN, dualStack)},
 			{"a draining pool", nil, poolKey("state: draining"), requestsLAN},
 			{"a pool for another namespace", nil, poolKey("namespaces: [blog], enforceNamespaces: true"), requestsLAN},
-			{"an IP that leaves its pool", nil, replace("192.0.2.100/30", "192.0.2.102/31"), requestsItsIP},
+			{"an IP that leaves its pool", allowMassChange, shrinkLAN, requestsItsIP},
 			{"an excluded IP", nil, topLevel("nodes: {excludeAddresses: [192.0.2.100]}"), requestsItsIP},
 			{"a reservation for another Service", nil, poolKey("reservations: [{service: shop/db, addresses: [192.0.2.100]}]"), requestsItsIP},
 		},

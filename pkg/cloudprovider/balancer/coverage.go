@@ -83,9 +83,12 @@ func announces(n *v1.Node, ad config.Advertisement, rule config.ExcludeLabel) bo
 
 // advertises reports whether ad is a BGP advertisement and one of its peers selects n.
 func advertises(n *v1.Node, ad config.Advertisement, peers []config.Peer) bool {
-	return ad.BGP != nil && slices.ContainsFunc(peers, func(p config.Peer) bool {
-		return p.NodeSelector.Matches(n.Labels) && (len(ad.BGP.Peers) == 0 || slices.Contains(ad.BGP.Peers, p.Name))
-	})
+	return slices.ContainsFunc(peers, func(p config.Peer) bool { return isFor(ad, p) && p.NodeSelector.Matches(n.Labels) })
+}
+
+// isFor reports whether ad sends its routes to the BGP peer p.
+func isFor(ad config.Advertisement, p config.Peer) bool {
+	return ad.BGP != nil && (len(ad.BGP.Peers) == 0 || slices.Contains(ad.BGP.Peers, p.Name))
 }
 
 // has reports whether some Node is selected to announce address for at least one of the given
@@ -93,7 +96,10 @@ func advertises(n *v1.Node, ad config.Advertisement, peers []config.Peer) bool {
 // all. An IP outside all pools matches every advertisement's pool list.
 func (c coverage) has(address netip.Addr, holders []*v1.Service) bool {
 	pool, _ := c.config.PoolOf(address)
-	return slices.ContainsFunc(c.advertisements, func(ad config.Advertisement) bool {
-		return slices.ContainsFunc(holders, func(svc *v1.Service) bool { return ad.Selects(pool.Name, svc.Labels) })
-	})
+	return slices.ContainsFunc(c.advertisements, func(ad config.Advertisement) bool { return selectsAny(ad, pool.Name, holders) })
+}
+
+// selectsAny reports whether ad applies to an IP of the named pool for any of the given Services.
+func selectsAny(ad config.Advertisement, pool string, holders []*v1.Service) bool {
+	return slices.ContainsFunc(holders, func(svc *v1.Service) bool { return ad.Selects(pool, svc.Labels) })
 }

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	v1 "k8s.io/api/core/v1"
@@ -45,6 +44,8 @@ type Impact struct {
 	// NotAnnounced lists all IPs that no Node would be selected to announce, including IPs for which that
 	// is already the case. It is sorted like Effects, and omits pools with announcedByOthers.
 	NotAnnounced []Effect
+
+	Leaks []RouteLeak // sorted by address; empty if no configuration is active
 }
 
 // Addresses returns one sentence for each affected IP, sorted by IP.
@@ -58,8 +59,8 @@ func (i Impact) Addresses() []string {
 	return out
 }
 
-// Guarded returns one sentence for each affected IP that counts towards the MassChange limit. IPs
-// that only follow their pool to a new subnet do not count.
+// Guarded returns one sentence for each affected IP that counts towards a mass change. IPs that
+// only follow their pool to a new subnet do not count.
 func (i Impact) Guarded() []string {
 	i.Effects = slices.DeleteFunc(slices.Clone(i.Effects), func(e Effect) bool { return e.Renumbered })
 	return i.Addresses()
@@ -94,7 +95,9 @@ func (s Snapshot) Impact(before *config.Config, c config.Config, now time.Time) 
 	edited.Resync(s.Services, nil, now)
 	inUse := edited.served(s.Services) // includes the IPs that c adopts
 	maps.Copy(inUse, served)
-	effects := slices.DeleteFunc(edited.settle(s.Services, inUse, now), func(e Effect) bool {
+	effects := edited.settle(s.Services, inUse, now)
+	leaks := s.routeLeaks(*before, c, served, fates(effects))
+	effects = slices.DeleteFunc(effects, func(e Effect) bool {
 		anyway := losesAnyway[holding{e.Service, e.Address}]
 		return anyway == e.Fate || anyway == Lost
 	})
@@ -107,7 +110,9 @@ func (s Snapshot) Impact(before *config.Config, c config.Config, now time.Time) 
 		}
 		effects = append(effects, e)
 	}
-	return newImpact(inUse.count(), effects, s.notAnnounced(c, served))
+	impact := newImpact(inUse.count(), effects, s.notAnnounced(c, served))
+	impact.Leaks = leaks
+	return impact
 }
 
 // firstImpact predicts the effect of c when no configuration is active. The baseline is the IPs in
@@ -225,14 +230,8 @@ func (s Snapshot) notAnnounced(c config.Config, ips serviceIPs) []Effect {
 func (s Snapshot) uncovered(c config.Config, ips serviceIPs) []Effect {
 	covered := newCoverage(c, s.Nodes)
 	coveredWithoutLabel := covered.withoutLabel(s.Nodes)
-	byAddress := map[netip.Addr][]*v1.Service{}
-	for _, svc := range s.Services {
-		for _, a := range ips[KeyOf(svc)] {
-			byAddress[a] = append(byAddress[a], svc)
-		}
-	}
 	var out []Effect
-	for a, holders := range byAddress {
+	for a, holders := range s.holdersOf(ips) {
 		if covered.has(a, holders) {
 			continue
 		}
@@ -247,22 +246,18 @@ func (s Snapshot) uncovered(c config.Config, ips serviceIPs) []Effect {
 	return out
 }
 
+// holdersOf returns the Services that have each IP in ips, oldest first.
+func (s Snapshot) holdersOf(ips serviceIPs) map[netip.Addr][]*v1.Service {
+	byAddress := map[netip.Addr][]*v1.Service{}
+	for _, svc := range s.Services {
+		for _, a := range ips[KeyOf(svc)] {
+			byAddress[a] = append(byAddress[a], svc)
+		}
+	}
+	return byAddress
+}
+
 func losesAnnouncement(key ipam.Key, a netip.Addr, reason NoNodeReason) Effect {
 	return Effect{Service: key, Address: a, Fate: Unannounced,
 		Message: fmt.Sprintf("%s keeps %s, and nobody announces it: %s", key, a, reason.Explain())}
-}
-
-// MassChange returns an error if a configuration would remove, change or stop announcing more than
-// five IPs and more than a fifth of the inUse IPs. lost has one sentence for each affected IP.
-// allowed, the value of services.allowMassChange, disables the check.
-//
-// The guard is deterministic: it depends on selectors and labels, never on taints or health (see
-// coverage). Without an accepted configuration, the Services' conditions are the baseline (see
-// firstImpact).
-func MassChange(lost []string, inUse int, allowed bool) error {
-	if allowed || len(lost) <= 5 || 5*len(lost) <= inUse {
-		return nil
-	}
-	return fmt.Errorf("%d of %d addresses in use would be taken away, moved or announced by no Node; if that is intended, set services.allowMassChange: true; %s",
-		len(lost), inUse, strings.Join(lost, "; "))
 }

@@ -8,9 +8,10 @@
 // input. A new leader checks the user's ConfigMap before it allocates, because a Service would keep
 // an IP allocated under outdated rules.
 //
-// The refusal of a mass change is recorded on the accepted ConfigMap. It persists across restarts
-// and leaders until the user edits the configuration, because the same change might look harmless
-// at another moment.
+// A valid configuration is refused as a mass change if it would disrupt too many IPs, or send an IP
+// that is left in no pool to a new BGP router. That refusal is recorded on the accepted ConfigMap.
+// It persists across restarts and leaders until the user edits the configuration, because the same
+// change might look harmless at another moment.
 //
 // Host parts (address suffixes that follow the nodes' subnet) are stored as resolved addresses.
 // subnets.go keeps these addresses up to date.
@@ -44,10 +45,9 @@ type Target interface {
 	Resume(c config.Config)
 	// Apply activates a configuration. It must not block.
 	Apply(c config.Config)
-	// Impact returns one sentence for each allocated IP that c would remove, change or stop
-	// announcing, and the total number of IPs in use. It may block until the allocations are known.
-	// Without an active configuration, the baseline is the Services' Allocated conditions.
-	Impact(ctx context.Context, c config.Config) (lost []string, inUse int, err error)
+	// Impact predicts how c would affect the IPs in use. It may block until the allocations are
+	// known. Without an active configuration, the baseline is the Services' Allocated conditions.
+	Impact(ctx context.Context, c config.Config) (balancer.Impact, error)
 }
 
 // A Source supplies configurations to a Reconciler.
@@ -58,7 +58,7 @@ type Source interface {
 	Missing() string
 }
 
-// A Refusal is the error for a configuration that is invalid or would change too many IPs.
+// A Refusal is the error for a configuration that is invalid or is a mass change.
 type Refusal struct {
 	Err error
 
@@ -140,7 +140,7 @@ type store interface {
 // activates it. It returns a *Refusal if the configuration is at fault. Any other error is
 // transient, and the caller should retry.
 func (rec *Reconciler) offer(ctx context.Context, document []byte, store store) error {
-	document = config.UnquoteNumbers(document) // earlier releases must be able to load the stored copy
+	document = config.UnquoteNumbers(document) // as in the stored copy
 	if current := rec.activeDocument(); current != nil && bytes.Equal(document, current) {
 		rec.markCurrent()
 		return nil
@@ -185,14 +185,14 @@ func (rec *Reconciler) resolve(ctx context.Context, document []byte, store store
 	return r, nil
 }
 
-// checkMassChange returns a *Refusal if c would disrupt too many allocated IPs, and another error
-// if the effect of c cannot be determined.
+// checkMassChange returns a *Refusal if c is a mass change, and another error if the
+// effect of c cannot be determined.
 func (rec *Reconciler) checkMassChange(ctx context.Context, c config.Config) error {
-	lost, inUse, err := rec.target.Impact(ctx, c)
+	impact, err := rec.target.Impact(ctx, c)
 	if err != nil {
 		return fmt.Errorf("check the configuration: %w", err)
 	}
-	if err := balancer.MassChange(lost, inUse, c.Services.AllowMassChange); err != nil {
+	if err := impact.Refusal(c); err != nil {
 		return &Refusal{Err: err, Hash: c.WrittenHash()}
 	}
 	return nil

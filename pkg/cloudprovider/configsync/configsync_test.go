@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +22,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/dryrun"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/events"
 )
@@ -70,22 +72,25 @@ func pools(c config.Config) string {
 	return strings.Join(names, "+")
 }
 
-func (tgt *target) Impact(ctx context.Context, c config.Config) (lost []string, total int, err error) {
+func (tgt *target) Impact(ctx context.Context, c config.Config) (balancer.Impact, error) {
 	if tgt.waits {
 		<-ctx.Done()
-		return nil, 0, ctx.Err()
+		return balancer.Impact{}, ctx.Err()
 	}
 	tgt.mu.Lock()
 	defer tgt.mu.Unlock()
+	var impact balancer.Impact
+	address := netip.MustParseAddr("192.0.2.0")
 	for name, n := range tgt.inUse {
-		total += n
+		impact.InUse += n
 		if !slices.ContainsFunc(c.Pools, func(p config.Pool) bool { return p.Name == name }) {
 			for i := range n {
-				lost = append(lost, fmt.Sprintf("address %d of %s", i, name))
+				address = address.Next()
+				impact.Effects = append(impact.Effects, balancer.Effect{Address: address, Message: fmt.Sprintf("address %d of %s", i, name)})
 			}
 		}
 	}
-	return lost, total, nil
+	return impact, nil
 }
 
 func (tgt *target) last() string {

@@ -233,20 +233,22 @@ func (c *Controller) setConfig(cfg config.Config) {
 	}
 }
 
-// Impact returns one sentence for each allocated IP that cfg would remove, change or stop
-// announcing, and the total number of IPs in use. It blocks until the Services are listed.
+// Config returns the configuration that was last applied or resumed, or nil if there is none.
+func (c *Controller) Config() *config.Config {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.config
+}
+
+// Impact predicts how cfg would affect the IPs in use. It blocks until the Services are listed.
 // Without an active configuration, the baseline is the Services' Allocated conditions.
-func (c *Controller) Impact(ctx context.Context, cfg config.Config) (lost []string, inUse int, err error) {
+func (c *Controller) Impact(ctx context.Context, cfg config.Config) (balancer.Impact, error) {
 	select {
 	case <-ctx.Done():
-		return nil, 0, fmt.Errorf("wait for the Services: %w", ctx.Err())
+		return balancer.Impact{}, fmt.Errorf("wait for the Services: %w", ctx.Err())
 	case <-c.listed:
 	}
-	c.mu.Lock()
-	active := c.config
-	c.mu.Unlock()
-	impact := c.snapshot().Impact(active, cfg, time.Now())
-	return impact.Guarded(), impact.InUse, nil
+	return c.snapshot().Impact(c.Config(), cfg, time.Now()), nil
 }
 
 // snapshot returns the cached objects, as check-config would list them.

@@ -39,7 +39,8 @@ func (api *apiserver) preview(t *testing.T, before, after string) balancer.Impac
 
 func (l *leader) wantGuarded(t *testing.T, document string, want int) []string {
 	t.Helper()
-	lost, _, err := l.Impact(t.Context(), load(t, document))
+	impact, err := l.Impact(t.Context(), load(t, document))
+	lost := impact.Guarded()
 	if err != nil || len(lost) != want {
 		t.Fatalf("the guard counts %q, %v; want %d IPs", lost, err, want)
 	}

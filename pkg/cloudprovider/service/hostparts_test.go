@@ -30,8 +30,8 @@ func TestServicesFollowTheirPoolAtOnceAndNoGuardCountsThat(t *testing.T) {
 	l.settle(t)
 
 	next := in("192.168.2.0/24", netip.MustParsePrefix("192.168.1.0/24"))
-	if lost, inUse, err := l.Impact(t.Context(), next); err != nil || len(lost) != 0 || inUse != services {
-		t.Errorf("the guard counts %q of %d, with error %v", lost, inUse, err)
+	if impact, err := l.Impact(t.Context(), next); err != nil || len(impact.Guarded()) != 0 || impact.InUse != services {
+		t.Errorf("the guard counts %q of %d, with error %v", impact.Guarded(), impact.InUse, err)
 	}
 	l.Apply(next)
 	for i := range services {

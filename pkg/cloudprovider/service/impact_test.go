@@ -26,12 +26,12 @@ func TestImpactCountsServicesThatWouldNotBeOursAnyMore(t *testing.T) {
 		api.awaitAddress(t, fmt.Sprintf("web/s%d", i))
 	}
 	l.settle(t)
-	lost, inUse, err := l.Impact(context.Background(), load(t, "services: {handleUnclassed: false}\n"+pool(4)))
-	if err != nil || len(lost) != 3 || inUse != 3 {
-		t.Errorf("lost %q of %d, %v", lost, inUse, err)
+	impact, err := l.Impact(context.Background(), load(t, "services: {handleUnclassed: false}\n"+pool(4)))
+	if err != nil || len(impact.Guarded()) != 3 || impact.InUse != 3 {
+		t.Errorf("lost %q of %d, %v", impact.Guarded(), impact.InUse, err)
 	}
-	lost, _, _ = l.Impact(context.Background(), load(t, pool(5)))
-	if len(lost) != 0 {
+	impact, _ = l.Impact(context.Background(), load(t, pool(5)))
+	if lost := impact.Guarded(); len(lost) != 0 {
 		t.Errorf("a larger pool would lose %q", lost)
 	}
 }
@@ -45,11 +45,11 @@ func TestImpactWaitsForTheServices(t *testing.T) {
 			l := lead(t, api, document)
 			ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 			defer cancel()
-			if _, _, err := l.Impact(ctx, config.Config{}); err == nil {
+			if _, err := l.Impact(ctx, config.Config{}); err == nil {
 				t.Error("an answer before the services are known")
 			}
 			close(release)
-			if _, _, err := l.Impact(context.Background(), load(t, pool(4))); err != nil {
+			if _, err := l.Impact(context.Background(), load(t, pool(4))); err != nil {
 				t.Error(err)
 			}
 		})

@@ -42,8 +42,8 @@ func TestResumedConfigurationDecidesNothing(t *testing.T) {
 	api.create(lb("new"))
 	l := lead(t, api, "")
 	l.Resume(load(t, pool(5)))
-	if lost, inUse, err := l.Impact(t.Context(), load(t, "services: {handleUnclassed: false}\n"+pool(5))); err != nil || len(lost) != 1 || inUse != 1 {
-		t.Errorf("would lose %q of %d, %v", lost, inUse, err)
+	if impact, err := l.Impact(t.Context(), load(t, "services: {handleUnclassed: false}\n"+pool(5))); err != nil || len(impact.Guarded()) != 1 || impact.InUse != 1 {
+		t.Errorf("would lose %q of %d, %v", impact.Guarded(), impact.InUse, err)
 	}
 	time.Sleep(200 * time.Millisecond)
 	if n := api.patched(); n != 0 {
