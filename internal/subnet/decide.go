@@ -117,11 +117,11 @@ func (s State) choose(seen candidates, selector config.SubnetSelector, survey Su
 	chosen := common[0]
 	isFirst := !s.Subnet.IsValid()
 	if isFirst && survey.Awaited != "" && selector.Within != chosen {
-		return s.with(NoReports, "%s, or set the pool's subnet.within to %s and remove it afterwards", survey.Awaited, chosen)
+		return s.with(NoReports, "%s, or set the pool's subnet.within to %s and undo that edit afterwards", survey.Awaited, chosen)
 	}
 	votersDeleted := !isFirst && len(s.Voters) == 0 && allowsPrefix(selector, s.Subnet)
 	if votersDeleted && len(nodes) <= len(survey.Nodes)/2 {
-		return s.with(NoSuccessor, "no node reports %s, and too few have %s: to move there, set the pool's subnet.within and remove it afterwards", s.Subnet, chosen)
+		return s.with(NoSuccessor, "no node reports %s, and too few have %s: to move there, set the pool's subnet.within and undo that edit afterwards", s.Subnet, chosen)
 	}
 	return s.moveTo(chosen, selector, survey)
 }

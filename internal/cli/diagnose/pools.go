@@ -127,9 +127,9 @@ func subnetRemedy(obs observed.State, s subnet.State) string {
 	switch s.Verdict {
 	case subnet.SecondPrefix:
 		return "if the router has renumbered, move at once by setting the pool's subnet.within to the new prefix, " +
-			"and remove it afterwards so that the pool follows the next change: " + advice.EditConfiguration(obs)
+			"and undo that edit afterwards so that the pool follows the next change: " + advice.EditConfiguration(obs)
 	case subnet.Ambiguous:
-		return "if you set subnet.within to a prefix that can change, remove it afterwards: " + advice.EditConfiguration(obs)
+		return "if you set subnet.within to a prefix that can change, undo that edit afterwards: " + advice.EditConfiguration(obs)
 	case subnet.NoSuccessor:
 		return "check the router and the nodes' cables; the pool follows as soon as the nodes have a new subnet"
 	case subnet.NoReports:

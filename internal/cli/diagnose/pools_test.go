@@ -38,7 +38,7 @@ func TestHostPartsShowTheSubnetAndTheVerdict(t *testing.T) {
 	}{
 		{subnet.Survey{Problem: "no permission"}, finding.Fail, "not known yet\nno permission", "shows why"},
 		{survey("2001:db8:a::/64"), finding.OK, "pool lan has host parts ::100-::1ff in 2001:db8:a::/64", ""},
-		{survey("2001:db8:a::/64", "2001:db8:b::/64"), finding.Warn, "two preferred prefixes", "remove it afterwards"},
+		{survey("2001:db8:a::/64", "2001:db8:b::/64"), finding.Warn, "two preferred prefixes", "undo that edit afterwards"},
 		{survey("2001:db8:f00::/64"), finding.Warn, "rules out 2001:db8:f00::/64", "remove the pool's subnet.within"},
 		{survey(), finding.Warn, "agree on no other", "check the router"},
 	} {
