@@ -119,7 +119,7 @@ func detection(obs observed.State) finding.Finding {
 	case len(virtualMachines) > 0:
 		return finding.Warning(name, seen+"; on virtual machines, a live migration or snapshot can move addresses and reset connections: "+finding.List(virtualMachines),
 			"set membership.detection: vm and restart the announcers; failover then takes about a second. "+
-				"If backups pause the machines for seconds, set membership.detection: lan")
+				"If backups pause the machines for seconds, set membership.detection: lan"+keepHoldTime(obs))
 	}
 	return finding.Pass(name, seen)
 }

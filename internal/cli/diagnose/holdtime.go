@@ -58,6 +58,24 @@ func holdTimes(obs observed.State) finding.Finding {
 	return c
 }
 
+// keepHoldTime returns the line to add to the advice for a slower membership.detection, which also
+// raises the default hold time. It is empty if no peer has the short default.
+func keepHoldTime(obs observed.State) string {
+	refused := func(t debugapi.BGPTimers) bool { return t.HoldRefused }
+	var peers []string
+	for _, p := range obs.EffectiveConfig.BGP.Peers {
+		// A router that has refused the default would refuse the session with an explicit holdTime.
+		if p.Implied.HoldTime > 0 && !slices.ContainsFunc(agreedTimers(obs, p), refused) {
+			peers = append(peers, p.Name)
+		}
+	}
+	if len(peers) == 0 {
+		return ""
+	}
+	return "\nboth values raise the default BGP hold time to 90s, for which routers keep sending to a dead node, " +
+		"so in the same edit set holdTime: 9s on " + finding.List(peers) + "; a router must accept 9s, or its sessions stay down"
+}
+
 // agreedTimers returns the negotiated timers of each established BGP session with peer p. If there
 // is none, it returns the timers that the announcers offer.
 func agreedTimers(obs observed.State, p config.Peer) []debugapi.BGPTimers {

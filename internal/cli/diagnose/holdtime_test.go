@@ -36,3 +36,26 @@ func TestHoldTimeUsesTheNegotiatedValue(t *testing.T) {
 		})
 	}
 }
+
+func TestAdviceForVirtualMachinesKeepsTheHoldTime(t *testing.T) {
+	const keep = "set holdTime: 9s on tor; a router must accept 9s"
+	for name, test := range map[string]struct {
+		config  string
+		refused bool
+		want    bool
+	}{
+		"the default hold time":     {config: routed(""), want: true},
+		"an explicit hold time":     {config: routed(", holdTime: 20s")},
+		"the router has refused 9s": {config: routed(""), refused: true},
+		"no BGP":                    {},
+	} {
+		s := healthy(t)
+		s.configure(test.config)
+		s.pages[0].VirtualMachine = true
+		s.pages[1].BGP = []debugapi.BGPSession{{Peer: "tor", State: "Established", Timers: &debugapi.BGPTimers{HoldRefused: test.refused}}}
+		c := find(Doctor(s.read()), "detection")
+		if c.Verdict != finding.Warn || strings.Contains(c.Do, keep) != test.want {
+			t.Errorf("%s: got %+v", name, c)
+		}
+	}
+}
