@@ -203,8 +203,8 @@ func specsOf(m *model.Cluster, keys []string) (specs []query.ServiceSpec) {
 	return specs
 }
 
-// addService copies into e the problems diagnosed for s, why it was not probed, its pods that are
-// marked not ready, and any IP conflict that only the Service's condition reports.
+// addService copies into e the problems diagnosed for s, the notes on its allocation, why it was not
+// probed, its pods that are marked not ready, and any IP conflict that only its condition reports.
 func addService(e *query.Explanation, s servicecheck.Service) {
 	if text := condition.ConflictsIn(s.Announced.Message)[e.Address].Text; text != "" && len(e.Conflicts) == 0 {
 		e.Conflicts = []string{text}
@@ -214,6 +214,11 @@ func addService(e *query.Explanation, s servicecheck.Service) {
 	}
 	for _, f := range s.FindingsAbout(e.Address) {
 		e.Findings = append(e.Findings, query.Finding{Service: s.Service, Seen: f.Seen, Do: f.Do})
+	}
+	for _, note := range s.Notes {
+		if condition.NotUnderstoodIn(note) == "" { // a finding already names such annotations
+			e.Notes = append(e.Notes, s.Service+": "+note)
+		}
 	}
 	for i := range e.Endpoints {
 		if e.Endpoints[i].Service == s.Service {

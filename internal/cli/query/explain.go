@@ -49,7 +49,7 @@ type Explanation struct {
 
 	Conflicts []string `json:"conflicts,omitempty"` // other hosts that respond to ARP or NDP for the IP
 
-	Delay *Delay `json:"heldBack,omitempty"` // always nil if the announcer is older than v0.4.0
+	Delay *Delay `json:"heldBack,omitempty"`
 
 	LastMove  *debugapi.Entry `json:"lastMove,omitempty"` // nil if no move is known
 	Lingering []Lingering     `json:"lingering,omitempty"`
@@ -58,6 +58,7 @@ type Explanation struct {
 	AnsweredBy  []string      `json:"answeredBy,omitempty"` // the nodes that report that they announce the IP
 	Findings    []Finding     `json:"findings,omitempty"`
 	NotProbed   []string      `json:"-"`                 // why Services were not probed, each as "SERVICE: REASON"
+	Notes       []string      `json:"-"`                 // the controller's notes on the allocation, each as "SERVICE: NOTE"
 	Specs       []ServiceSpec `json:"specs,omitempty"`   // one per Service that could be read
 	Traffic     []Traffic     `json:"traffic,omitempty"` // only with the nftables rules
 	confirmed   string        // a message on whether the owner confirms that it announces the IP

@@ -37,6 +37,9 @@ func (e Explanation) print(w io.Writer, node string) {
 			line(w, "", fmt.Sprintf("%2s %s", title(i, "->"), text))
 		}
 	}
+	for i, note := range e.Notes {
+		line(w, title(i, "note"), note)
+	}
 	if e.partitioned && len(e.AnsweredBy) > 0 { // the remaining fields show only one side of the partition
 		line(w, "announced by", strings.Join(append([]string{e.Owner}, e.OwnerLinks...), ", "))
 		line(w, "confirmed", cmp.Or(e.confirmed, "no"))
