@@ -70,6 +70,9 @@ func TestSourceStateIsPublishedOncePerChange(t *testing.T) {
 			t.Fatal(err)
 		}
 		expect(decide.SourceEmpty, "Warning Metal3Unavailable the management cluster has no BareMetalHosts")
+		if _, advice := decide.SourceEmpty.Explain(); !strings.Contains(advice, "restart the controller") {
+			t.Errorf("the watch still works, so a new kubeconfig is not read, but the advice is: %s", advice)
+		}
 	})
 }
 

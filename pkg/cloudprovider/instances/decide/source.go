@@ -25,7 +25,8 @@ func (s SourceState) Explain() (seen, advice string) {
 	case SourceAvailable:
 		return "the controller reads the BareMetalHosts", ""
 	case SourceEmpty:
-		return "the management cluster has no BareMetalHosts in the namespace", "check nodes.metal3.namespace; " + afterMove
+		// The kubeconfig is read again only after an error, and this watch works.
+		return "the management cluster has no BareMetalHosts in the namespace", "check nodes.metal3.namespace; " + afterMove + ", and restart the controller"
 	case SourceNoKubeconfig:
 		return "the controller cannot load the management cluster's kubeconfig",
 			"check the Secret named by nodes.metal3.kubeconfigSecret, and grant access to it with the Helm values nodes.metal3.enabled and nodes.metal3.kubeconfigSecret, or manifests/metal3"
