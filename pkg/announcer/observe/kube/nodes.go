@@ -85,10 +85,13 @@ func (n node) prefer(family config.Family) node {
 // advertise or, if advertise is the zero Prefix, its first InternalIP.
 func (n node) gossipAddress(advertise netip.Prefix) (netip.Addr, error) {
 	if !advertise.IsValid() {
-		if len(n.internal) == 0 {
-			return netip.Addr{}, fmt.Errorf("node %s has no InternalIP yet", n.Name)
+		switch {
+		case len(n.internal) > 0:
+			return n.internal[0], nil
+		case len(n.Addresses) > 0: // an ExternalIP is no default, because its network may be public
+			return netip.Addr{}, fmt.Errorf("node %s has an ExternalIP but no InternalIP: to gossip over ExternalIPs, set membership.advertise to a prefix that contains them", n.Name)
 		}
-		return n.internal[0], nil
+		return netip.Addr{}, fmt.Errorf("node %s has no InternalIP yet", n.Name)
 	}
 	i := slices.IndexFunc(n.Addresses, advertise.Contains)
 	if i < 0 {

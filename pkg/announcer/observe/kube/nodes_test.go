@@ -78,6 +78,9 @@ func TestHeartbeatOfANodeIsNoChange(t *testing.T) {
 func TestGossipAddress(t *testing.T) {
 	n, _ := convertNode(newNode("n1", "192.0.2.11", "10.9.0.11", "2001:db8::11"))
 	none, _ := convertNode(newNode("n2"))
+	rented := newNode("n3")
+	rented.Status.Addresses = append(rented.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeExternalIP, Address: "198.51.100.11"})
+	external, _ := convertNode(rented)
 	tests := []struct {
 		name      string
 		n         node
@@ -89,6 +92,8 @@ func TestGossipAddress(t *testing.T) {
 		{"the one inside an IPv6 prefix", n, "2001:db8::/64", "2001:db8::11"},
 		{"none inside the prefix", n, "10.8.0.0/16", "node n1 has no address inside membership.advertise 10.8.0.0/16"},
 		{"no address yet", none, "", "node n2 has no InternalIP yet"},
+		{"only an ExternalIP", external, "", "node n3 has an ExternalIP but no InternalIP: to gossip over ExternalIPs, set membership.advertise to a prefix that contains them"},
+		{"the ExternalIP inside the prefix", external, "198.51.100.0/24", "198.51.100.11"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
