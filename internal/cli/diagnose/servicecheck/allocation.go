@@ -116,11 +116,26 @@ func allocationRemedy(obs observed.State, svc *v1.Service, reason string) string
 	if reason == "InvalidRequest" && slices.ContainsFunc(addresses.Errors, inSpec) {
 		return "correct or remove the Service's " + lbrequest.InSpec + ": " + advice.EditService(svc)
 	}
+	if foreign := outsideFamilies(svc, addresses.Value); model.LacksFamily(svc) && len(foreign) > 0 {
+		return "remove " + output.ShortList(foreign) + " from the Service's " + output.List(annotationsToSet(addresses.Sources, lbrequest.AnnotationAddresses)) +
+			": " + advice.EditService(svc) + "\n" +
+			"if no other Service is meant to serve that family, and the cluster is dual-stack, you can instead set ipFamilyPolicy to PreferDualStack"
+	}
 	sharing := lbrequest.SharingKey(svc.Annotations, obs.EffectiveConfig.Services.Compatibility)
 	return strings.NewReplacer(
 		lbrequest.AnnotationPool, output.List(poolAnnotations(obs, svc)),
 		lbrequest.AnnotationSharingKey, output.List(annotationsToSet(sharing.Sources, lbrequest.AnnotationSharingKey)),
 	).Replace(advice.ForReason(obs, reason))
+}
+
+// outsideFamilies returns the addresses whose IP family svc does not have.
+func outsideFamilies(svc *v1.Service, addresses []netip.Addr) (outside []string) {
+	for _, address := range addresses {
+		if !slices.Contains(svc.Spec.IPFamilies, v1.IPFamily(config.FamilyOf(address))) {
+			outside = append(outside, address.String())
+		}
+	}
+	return outside
 }
 
 // poolAnnotations returns the names of the annotations that a user must set to move svc to another
