@@ -237,6 +237,17 @@ func TestChecks(t *testing.T) {
 		{"ports", "ours", func(s *scenario) {
 			s.AllPods.Value = []model.Pod{{Namespace: "lb", Program: "announcer", HostPorts: []int{7957}}}
 		}, finding.OK, ""},
+		{"ports", "the controller's default", func(s *scenario) {
+			s.AllPods.Value = []model.Pod{{Namespace: "a", Name: "b", Node: "n1", HostPorts: []int{7959}}}
+		}, finding.Fail, "a/b on n1 has 7959 (the controller)"},
+		{"ports", "the controller has moved away", func(s *scenario) {
+			s.Deployment.Value.Spec.Template = withFlags("--secure-port=7969")
+			s.AllPods.Value = []model.Pod{{Namespace: "a", Name: "b", Node: "n1", HostPorts: []int{7959}}}
+		}, finding.OK, "7958 or 7969"},
+		{"ports", "the controller has moved to a used port", func(s *scenario) {
+			s.Deployment.Value.Spec.Template = withFlags("--secure-port=7969")
+			s.AllPods.Value = []model.Pod{{Namespace: "a", Name: "b", Node: "n1", HostPorts: []int{7969}}}
+		}, finding.Fail, "a/b on n1 has 7969 (the controller)"},
 		{"ports", "unseen", func(s *scenario) { s.AllPods.Why = readError }, finding.Unknown, "no right"},
 		{"rights", "missing", func(s *scenario) { s.Denied.Value = model.Permissions(model.Installation{})[:1] }, finding.Fail, "ccm-baremetal may not get services"},
 		{"rights", "unseen", func(s *scenario) { s.Denied.Why = readError }, finding.Unknown, "no right"},

@@ -3,6 +3,7 @@ package diagnose
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	v1 "k8s.io/api/core/v1"
@@ -119,8 +120,16 @@ func ciliumIPAM(obs observed.State) finding.Finding {
 	return finding.Warning(name, "Cilium's LB-IPAM has pools ("+strings.Join(c.Pools.Value, ", ")+"), so it removes our addresses from Services without a class", advice.CiliumIPAM)
 }
 
-// ourPorts are the host ports of the announcer and the controller, with their purpose.
-var ourPorts = map[int]string{7956: "gossip", 7957: "health and metrics", 7958: "debug pages", 7959: "the controller"}
+// controllerPort returns the controller's host port, or the manifests' default if it is not known.
+func controllerPort(obs observed.State) int {
+	if d := obs.Deployment.Value; d != nil {
+		value, _ := model.Flag(d.Spec.Template, "secure-port")
+		if port, err := strconv.Atoi(value); err == nil {
+			return port
+		}
+	}
+	return 7959
+}
 
 // ports looks for other pods that use one of our ports on a host.
 func ports(obs observed.State) finding.Finding {
@@ -128,6 +137,8 @@ func ports(obs observed.State) finding.Finding {
 	if obs.AllPods.Why != "" {
 		return finding.Inconclusive(name, obs.AllPods.Why, "")
 	}
+	controller := controllerPort(obs)
+	ourPorts := map[int]string{7956: "gossip", 7957: "health and metrics", 7958: "debug pages", controller: "the controller"}
 	var clashes []string
 	for _, p := range obs.AllPods.Value {
 		ours := p.Namespace == obs.Namespace && (p.Program == config.AnnouncerName || p.Program == config.ControllerName)
@@ -139,7 +150,8 @@ func ports(obs observed.State) finding.Finding {
 	}
 	slices.Sort(clashes)
 	if len(clashes) > 0 {
-		return finding.Failure(name, finding.List(clashes), "change that Pod's port: the chart fixes 7956 and 7957, and this plugin needs 7958; the Helm value ccm.port moves 7959")
+		return finding.Failure(name, finding.List(clashes),
+			fmt.Sprintf("change that Pod's port: the chart fixes 7956 and 7957, and this plugin needs 7958; the Helm value ccm.port moves %d", controller))
 	}
-	return finding.Pass(name, "no Pod declares the host port 7956, 7957, 7958 or 7959; programs outside of Pods cannot be seen")
+	return finding.Pass(name, fmt.Sprintf("no Pod declares the host port 7956, 7957, 7958 or %d; programs outside of Pods cannot be seen", controller))
 }
