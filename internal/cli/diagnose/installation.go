@@ -227,6 +227,12 @@ func refusalRemedy(obs observed.State, workloads []string) string {
 	for _, workload := range workloads {
 		restart += " " + shell.Quote(workload)
 	}
-	return "change the quota, admission rule or Pod Security level that refuses the pods\n" +
-		"then wait up to 17 minutes for the next attempt, or start a rollout of all pods: " + restart
+	const wait = "change the quota, admission rule or Pod Security level that refuses the pods\n" +
+		"then wait up to 17 minutes for the next attempt, or "
+	// kubectl refuses to restart a paused Deployment.
+	if deployment := "deployment/" + config.ControllerName; slices.Contains(workloads, deployment) && obs.Deployment.Value.Spec.Paused {
+		resume := advice.Kubectl(obs) + " rollout resume " + shell.Quote(deployment)
+		return wait + "resume the paused Deployment, which applies its pending changes, and start a rollout of all pods: " + resume + " && " + restart
+	}
+	return wait + "start a rollout of all pods: " + restart
 }

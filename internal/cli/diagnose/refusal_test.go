@@ -152,6 +152,19 @@ func TestRefusedControllerPodFailsOnlyIfNoneRuns(t *testing.T) {
 	}
 }
 
+func TestRefusalAdviceResumesAPausedDeployment(t *testing.T) {
+	s := refusedAnnouncer(t)
+	s.Deployment.Value.Spec.Paused = true
+	if do := find(Doctor(s.read()), PodsCheck).Do; !strings.HasSuffix(do, "pods: kubectl -n lb rollout restart daemonset/announcer") {
+		t.Errorf("if only announcers are refused: %s", do)
+	}
+	s.refuseControllers()
+	const want = ": kubectl -n lb rollout resume deployment/ccm-baremetal && kubectl -n lb rollout restart deployment/ccm-baremetal daemonset/announcer"
+	if do := find(Doctor(s.read()), PodsCheck).Do; !strings.HasSuffix(do, want) {
+		t.Errorf("if controllers are refused too: %s", do)
+	}
+}
+
 func TestRefusalHidesNoCrashLoop(t *testing.T) {
 	const crashed = " crashed, and will be restarted\n  CrashLoopBackOff\n"
 	s := refusedAnnouncer(t)
