@@ -1,7 +1,9 @@
 package lab
 
 import (
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -45,6 +47,37 @@ func TestNeedSaysWhyNoLabCanRun(t *testing.T) {
 			said, err := cmd.CombinedOutput()
 			if good := c.want == ""; good != (err == nil) || !strings.Contains(string(said), c.want) {
 				t.Errorf("it ends with %v, and should say %q:\n%s", err, c.want, said)
+			}
+		})
+	}
+}
+
+// The PATH has only stubs, so every linter is missing, and nothing is installed.
+func TestNeedWaitsForAnotherApt(t *testing.T) {
+	const (
+		locked = `{ echo "E: Could not get lock /var/lib/apt/lists/lock. It is held by process 7 (apt)" >&2; exit 100; }`
+		once   = `[ -e "$0.$1" ] || { : >"$0.$1"; ` + locked + "; }"
+	)
+	for _, c := range []struct {
+		name, apt, want string
+		succeeds        bool
+	}{
+		{"update and install are each locked once", once, "waiting for another apt", true},
+		{"the lock stays", `[ $1 = update ] || ` + locked, "Another apt is still running", false},
+		{"another error", `[ $1 = update ] || { echo "E: no such package" >&2; exit 100; }`, "mypy\nE: no such package\nThis machine is not ready", false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			dir := t.TempDir()
+			for name, script := range map[string]string{"apt-get": c.apt, "go": "", "sleep": "", "id": "echo 0", "dirname": `echo "${1%/*}"`} {
+				if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+					t.Fatal(err)
+				}
+			}
+			cmd := exec.CommandContext(t.Context(), "bash", "../../scripts/need", "lint")
+			cmd.Env = []string{"PATH=" + dir}
+			out, err := cmd.CombinedOutput()
+			if c.succeeds != (err == nil) || !strings.Contains(string(out), c.want) {
+				t.Errorf("it ends with %v, and should print %q:\n%s", err, c.want, out)
 			}
 		})
 	}
