@@ -4,11 +4,10 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"regexp"
-	"strings"
 	"testing"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
@@ -21,29 +20,47 @@ func checking(t *testing.T, p debugapi.Plan, found func(*debugapi.CheckedLink)) 
 	return server.URL
 }
 
-// probing returns a fake announcer from before v0.6.0, which serves p and probe results. found
-// adjusts the result for each interface.
+// probing returns a fake announcer that serves p and the results of probing as a client. found
+// adjusts the result for each interface. It can probe no pod, and through no other node.
 func probing(p debugapi.Plan, found func(*debugapi.CheckedLink)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if !strings.HasSuffix(r.URL.Path, debugapi.CheckPath) {
+		questions, err := debugapi.ParseCheckQuery(r.URL.Query())
+		if err != nil {
 			samples.PagesOf(p, nil)(w, r)
 			return
 		}
 		var checks []debugapi.Check
-		for _, text := range r.URL.Query()["address"] {
-			for _, v := range p.Verdicts {
-				if v.Address != netip.MustParseAddr(text) {
-					continue
-				}
+		for _, q := range questions {
+			c := debugapi.Check{Address: q.Address}
+			if v := (plan.Outcome{Verdicts: p.Verdicts}).Verdict(q.Address); q.AsClient && len(v.Services) > 0 {
 				l := debugapi.CheckedLink{
 					Name: "eth0", OwnerMAC: "own", Answers: []debugapi.Responder{{MAC: "own", Node: v.Owner}}, Hello: true,
 					Ports: []debugapi.CheckedPort{{Service: v.Services[0], Port: 80, State: debugapi.PortOpen}},
 				}
 				found(&l)
-				checks = append(checks, debugapi.Check{Address: v.Address, Owner: v.Owner, Links: []debugapi.CheckedLink{l}})
+				addCounts(l.Ports)
+				c.Owner, c.Links = v.Owner, []debugapi.CheckedLink{l}
 			}
+			checks = append(checks, c)
 		}
 		_ = json.NewEncoder(w).Encode(checks)
+	}
+}
+
+// addCounts sets the counts of each port that has none, as if all its SYNs had ended in its State.
+func addCounts(ports []debugapi.CheckedPort) {
+	const syns = 9
+	for i, p := range ports {
+		if p.Sent > 0 || p.State == debugapi.PortNotTried {
+			continue
+		}
+		ports[i].Sent = syns
+		switch p.State {
+		case debugapi.PortOpen:
+			ports[i].Opened = syns
+		case debugapi.PortClosed:
+			ports[i].Refused = syns
+		}
 	}
 }
 

@@ -154,7 +154,7 @@ var comparisonScreens = map[string]screen{
 		s.onlyBGP()
 		s.compares().forwards = func(string) bool { return false }
 	}, "status --exit-code; check"},
-	"bgp-and-older-announcers": {(*stage).onlyBGP, "status --exit-code; check"},
+	"bgp-without-a-shared-lan": {(*stage).onlyBGP, "status --exit-code; check"},
 	"port-security": {func(s *stage) {
 		s.compares().forwards = func(string) bool { return false }
 		s.answer = func(l *debugapi.CheckedLink) { l.Answers = nil }

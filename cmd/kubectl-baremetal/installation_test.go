@@ -82,7 +82,7 @@ func TestScreensOfWaysToInstall(t *testing.T) {
 			samples.Redecide(s.t, &s.plan)
 			s.plan.Answering = nil
 			s.objects["/api/v1/namespaces/lb/pods"] = v1.PodList{Items: []v1.Pod{announcerPod("n2")}}
-			s.objects["/api/v1/namespaces/lb/pods/a-n2/portforward"] = kubelet(s.t, strings.TrimPrefix(urlOf(s.t, samples.Serving(s.plan)), "http://"))
+			s.objects["/api/v1/namespaces/lb/pods/a-n2/portforward"] = kubelet(s.t, strings.TrimPrefix(urlOf(s.t, samples.PagesOf(s.plan, nil)), "http://"))
 			s.direct = false
 		}, "drain n2"},
 		"wrong-namespace": {func(s *stage) { s.installedIn("lb") },

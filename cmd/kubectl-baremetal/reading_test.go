@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -122,35 +121,6 @@ func TestInterruptedProbesAreMadeAgain(t *testing.T) {
 	}
 }
 
-func TestOnlyDoctorReadsTheWholePlanOfEveryOlderAnnouncer(t *testing.T) {
-	const count = 100
-	a, _ := healthyCluster(t)
-	p := samples.Plan(t)
-	nodes := a.objects["/api/v1/nodes"].(v1.NodeList)
-	for i := len(nodes.Items); i < count; i++ {
-		member := p.World.Members[1]
-		member.Name = fmt.Sprint("w", i)
-		member.NoSession = i == count-1
-		p.World.Members = append(p.World.Members, member)
-		nodes.Items = append(nodes.Items, v1.Node{ObjectMeta: meta("", member.Name)})
-	}
-	a.objects["/api/v1/nodes"] = nodes
-	r := readerOf(t, a, urlOf(t, func(w http.ResponseWriter, r *http.Request) {
-		own := p
-		own.World.Node = strings.Split(r.URL.Path, "/")[1]
-		samples.PagesOf(own, nil)(w, r)
-	})+"/{node}")
-	for i, step := range []struct {
-		thorough bool
-		want     int // with the plan's node and the one without a session
-	}{{false, 18}, {false, 2}, {true, count}} {
-		f := r.Read(t.Context(), gather.Scope{Installation: true, Thorough: step.thorough}).Reports
-		if len(f.Summaries) != step.want || len(f.Unread) > 0 {
-			t.Errorf("reading %d has %d pages, want %d; unread: %v", i, len(f.Summaries), step.want, f.Unread)
-		}
-	}
-}
-
 func TestDoctorWaitsForASlowAnnouncerThatIsCutOff(t *testing.T) {
 	a, _ := healthyCluster(t)
 	p := samples.Plan(t)
@@ -164,6 +134,6 @@ func TestDoctorWaitsForASlowAnnouncerThatIsCutOff(t *testing.T) {
 		time.Sleep(1700 * time.Millisecond)
 		cutOff(w, r)
 	}
-	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", samples.ByNode(t, samples.Serving(first), samples.Serving(p), slow)}
+	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", samples.ByNode(t, samples.PagesOf(first, nil), samples.PagesOf(p, nil), slow)}
 	says(t, flags, "doctor", "n3: cut off from n1 and n2", "fail gossip")
 }

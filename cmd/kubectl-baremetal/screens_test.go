@@ -36,7 +36,7 @@ type stage struct {
 	service *v1.Service
 	plan    debugapi.Plan
 	answer  func(*debugapi.CheckedLink) // adjusts the result of each probe
-	network *network                    // nil for announcers that are too old to probe nodes and pods
+	network *network                    // nil if the announcers probe only as clients
 	edits   []func(*debugapi.Plan)      // change the page of each announcer
 	pages   http.HandlerFunc            // nil to serve the pages from plan
 	direct  bool                        // the announcers are reached by --announcer-url
@@ -162,7 +162,7 @@ func (s *stage) unconfigured() {
 	s.nothingRuns()
 	s.objects[leasePath] = leader
 	s.direct = true
-	s.pages = samples.Serving(debugapi.Plan{World: plan.Snapshot{Node: "n1"}, Error: "waiting for a configuration"})
+	s.pages = samples.PagesOf(debugapi.Plan{World: plan.Snapshot{Node: "n1"}, Error: "waiting for a configuration"}, nil)
 }
 
 func portIsRefused(s *stage) {

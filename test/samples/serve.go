@@ -36,7 +36,7 @@ func ByNode(t *testing.T, handlers ...http.HandlerFunc) string {
 }
 
 // Announcer starts a fake announcer and returns its URL. It responds to request number n, counted
-// from 1, with page(n).
+// from 1, with the pages of page(n).
 func Announcer(t *testing.T, page func(requests int) debugapi.Plan) string {
 	t.Helper()
 	var mu sync.Mutex
@@ -45,20 +45,27 @@ func Announcer(t *testing.T, page func(requests int) debugapi.Plan) string {
 		mu.Lock()
 		defer mu.Unlock()
 		requests++
-		_ = json.NewEncoder(w).Encode(page(requests))
+		PagesOf(page(requests), nil)(w, r)
 	}))
 	t.Cleanup(server.Close)
 	return server.URL
 }
 
-// PagesOf serves a plan, and entries as the journal of the plan's node. Like an announcer before
-// v0.4.0, it serves whole pages whatever the query.
+// PagesOf serves a plan, and entries as the journal of the plan's node. Like an announcer, it limits
+// both to that node if the query has debugapi.NodeScope.
 func PagesOf(p debugapi.Plan, entries []debugapi.Entry) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, debugapi.HistoryPath) {
-			Serving(debugapi.History{Node: p.World.Node, Now: time.Now(), Entries: entries})(w, r)
-			return
+		history := debugapi.History{Node: p.World.Node, Now: time.Now(), Entries: entries}
+		isHistory, short := strings.HasSuffix(r.URL.Path, debugapi.HistoryPath), debugapi.HasNodeScope(r.URL.RawQuery)
+		switch {
+		case isHistory && short:
+			Serving(history.OwnEntries())(w, r)
+		case isHistory:
+			Serving(history)(w, r)
+		case short:
+			Serving(debugapi.ShortPlan{Summary: new(p.Summary())})(w, r)
+		default:
+			Serving(p)(w, r)
 		}
-		Serving(p)(w, r)
 	}
 }
