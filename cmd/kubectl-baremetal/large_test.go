@@ -20,6 +20,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -93,7 +94,7 @@ func newLargeCluster(t *testing.T, nodeCount, servicesPerNode int) (*largeCluste
 		svc := service.DeepCopy()
 		svc.Name = serviceName
 		svc.Status.LoadBalancer.Ingress[0].IP = address.String()
-		svc.Status.Conditions[0].Message = config.Verdict([]config.Confirmation{{Address: address, Pool: "lan"}})
+		svc.Status.Conditions[0].Message = condition.Allocated([]condition.Confirmation{{Address: address, Pool: "lan"}})
 		services.Items = append(services.Items, *svc)
 		held[home] = append(held[home], debugapi.ServiceAddress{Address: address, Services: []string{"shop/" + serviceName}})
 		address = address.Next()

@@ -5,7 +5,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 )
 
 // The plugin cannot distinguish a routed pool from a public IP that a router translates to a node.
@@ -18,7 +18,7 @@ func TestAdviceForAPoolOutsideTheSubnetsNamesNAT(t *testing.T) {
 	s := newStage(t)
 	s.configure(pool)
 	s.allocate("203.0.113.7")
-	s.announced(metav1.ConditionTrue, "Layer2", "announcing 203.0.113.7 from n1, eth0"+config.InNoSubnet)
+	s.announced(metav1.ConditionTrue, "Layer2", "announcing 203.0.113.7 from n1, eth0"+condition.InNoSubnet)
 	flags := s.serve()
 	for _, line := range []string{"status", "doctor", "check shop/web"} {
 		says(t, flags, line, "in no node's subnet", "give the pool unused addresses of the nodes' subnet", translated, routed)

@@ -145,7 +145,7 @@ func (c *cluster) putService(s *service) {
 	o.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: s.address.String()}}
 	meta.SetStatusCondition(&o.Status.Conditions, metav1.Condition{
 		Type: config.ConditionAllocated, Status: metav1.ConditionTrue, Reason: "Allocated",
-		Message: config.Verdict([]config.Confirmation{{Address: s.address, Pool: "lan"}}),
+		Message: condition.Allocated([]condition.Confirmation{{Address: s.address, Pool: "lan"}}),
 	})
 	c.api.services[s.name] = o
 	c.api.put("services", o)

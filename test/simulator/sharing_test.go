@@ -7,6 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -50,7 +51,7 @@ func TestEditOfAServiceLeavesTheSharedAddressToTheOther(t *testing.T) {
 // on its address.
 func (c *cluster) noteParting(s *service) {
 	o, allocated := c.api.services[s.name], c.condition(s, config.ConditionAllocated)
-	allocated.Message = config.WithRemark(allocated.Message, config.SharingEnds(time.Now().Add(30*time.Second), "another selector"))
+	allocated.Message = condition.WithNote(allocated.Message, condition.SharingEnds(time.Now().Add(30*time.Second), "another selector"))
 	meta.SetStatusCondition(&o.Status.Conditions, allocated)
 	c.api.put("services", o)
 }

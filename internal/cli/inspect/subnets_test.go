@@ -8,6 +8,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -17,7 +18,7 @@ import (
 func TestWhatIsInNoSubnetIsNamed(t *testing.T) {
 	web := fakeapi.AllocatedService("web", "192.0.2.5")
 	web.Status.Conditions = append(web.Status.Conditions, metav1.Condition{
-		Type: config.ConditionAnnounced, Message: "announcing 192.0.2.1 from n1, eth0; announcing 192.0.2.5 from n1, eth0" + config.InNoSubnet,
+		Type: config.ConditionAnnounced, Message: "announcing 192.0.2.1 from n1, eth0; announcing 192.0.2.5 from n1, eth0" + condition.InNoSubnet,
 	})
 	const named = "advertisements: [{layer2: {interfaces: [eth1]}}]\n"
 	const routed = "advertisements: [{bgp: {}}]\nbgp: {localASN: 64500, peers: [{name: tor, address: 198.51.100.1, asn: 64501}]}\n"

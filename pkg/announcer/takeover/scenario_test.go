@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/tools/txtar"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/selfstate"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -266,7 +267,7 @@ func (c *cluster) agree(node string) {
 
 func (c *cluster) reportHome(arg []string) {
 	home := c.services[arg[1]].Homes[0]
-	c.report = config.Ownership{
+	c.report = condition.Ownership{
 		Address: home.Address, Owner: arg[0], Links: []string{"eth0"}, Home: home.Node, HomeUnsuitable: string(plan.Settling),
 	}.String()
 }

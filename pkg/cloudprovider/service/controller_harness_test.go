@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/informers"
 	"k8s.io/client-go/util/workqueue"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
@@ -165,11 +166,11 @@ func given(age time.Duration, addresses ...string) func(*v1.Service) {
 
 // allocatedMessage returns an Allocated message that confirms addresses from the pool "public".
 func allocatedMessage(addresses ...string) string {
-	var confirmed []config.Confirmation
+	var confirmed []condition.Confirmation
 	for _, a := range addresses {
-		confirmed = append(confirmed, config.Confirmation{Address: netip.MustParseAddr(a), Pool: "public"})
+		confirmed = append(confirmed, condition.Confirmation{Address: netip.MustParseAddr(a), Pool: "public"})
 	}
-	return config.Verdict(confirmed)
+	return condition.Allocated(confirmed)
 }
 
 // address returns the addresses in a Service's status, joined by commas.

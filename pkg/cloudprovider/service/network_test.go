@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -28,7 +29,7 @@ func TestNoServiceKeepsARoutersAddress(t *testing.T) {
 		api.create(lb("first"))
 		time.Sleep(time.Second)
 		api.wantAddress(t, "web/first", "192.0.2.11")
-		api.edit(t, "web/first", withAnnounced(metav1.ConditionFalse, "NextHop", config.NextHopReport(netip.MustParseAddr("192.0.2.11"))))
+		api.edit(t, "web/first", withAnnounced(metav1.ConditionFalse, "NextHop", condition.NextHopReport(netip.MustParseAddr("192.0.2.11"))))
 		api.wantAddress(t, "web/first", "192.0.2.12")
 		time.Sleep(time.Hour)
 		api.create(lb("second"))
@@ -113,7 +114,7 @@ func TestUnenforcedSourceRangesAreReported(t *testing.T) {
 				time.Sleep(time.Minute)
 				api.wantAddress(t, "web/s", "192.0.2.10")
 				svc, _ := api.get("web/s")
-				notes := config.VerdictParts(balancer.Allocated(svc).Message)[1:]
+				notes := condition.Parts(balancer.Allocated(svc).Message)[1:]
 				if got := l.events.With("Warning SourceRangesIgnored web/s"); len(got) != c.warnings || len(notes) != c.warnings {
 					t.Errorf("warnings %q and remarks %q, want %d of each", got, notes, c.warnings)
 				}

@@ -9,8 +9,8 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 func TestNothingIsDecidedBeforeAllServicesAreRead(t *testing.T) {
@@ -125,7 +125,7 @@ func TestConditionThatConfirmsNothingGivesNothing(t *testing.T) {
 		}
 	}
 	api.create(lb("forged", forge("all is well")))
-	api.create(lb("quoted", forge(config.Verdict(nil, "203.0.113.99 from pool \"public\""))))
+	api.create(lb("quoted", forge(condition.Allocated(nil, "203.0.113.99 from pool \"public\""))))
 	lead(t, api, pool(3))
 	for _, key := range []string{"web/forged", "web/quoted"} {
 		api.awaitReason(t, key, "ForeignAddress")

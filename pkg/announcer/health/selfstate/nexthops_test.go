@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 func TestNextHopIsEstablishedOnlyByEvidence(t *testing.T) {
@@ -36,7 +36,7 @@ func TestNextHopIsEstablishedOnlyByEvidence(t *testing.T) {
 		"its pods go later":                {conditions: []Condition{served, noPods}, established: true},
 		"two announcers dispute it later":  {conditions: []Condition{served, ownNode}, established: true},
 		"a rival appears later":            {conditions: []Condition{served, rival, noPods}},
-		"the process before found it so":   {conditions: []Condition{{Status: "False", Message: noPods.Message + "; " + config.RoutedVia(vip, []string{"n0"})}}, established: true},
+		"the process before found it so":   {conditions: []Condition{{Status: "False", Message: noPods.Message + "; " + condition.RoutedVia(vip, []string{"n0"})}}, established: true},
 		"the controller keeps it":          {conditions: []Condition{{}}, byController: true, established: true},
 		"the controller has yet to notice": {conditions: []Condition{rival}, byController: true},
 	} {

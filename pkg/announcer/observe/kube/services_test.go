@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -36,11 +37,11 @@ func balancer(namespace, name string, addresses ...string) *corev1.Service {
 
 // verdict returns the message of an Allocated condition that confirms the given IPs.
 func verdict(addresses ...string) string {
-	var confirmed []config.Confirmation
+	var confirmed []condition.Confirmation
 	for _, a := range addresses {
-		confirmed = append(confirmed, config.Confirmation{Address: netip.MustParseAddr(a), Pool: "public"})
+		confirmed = append(confirmed, condition.Confirmation{Address: netip.MustParseAddr(a), Pool: "public"})
 	}
-	return config.Verdict(confirmed)
+	return condition.Allocated(confirmed)
 }
 
 func addrs(texts ...string) []netip.Addr {

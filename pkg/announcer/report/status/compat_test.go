@@ -27,9 +27,9 @@ func wantBytes(t *testing.T, got, want string) {
 
 func TestAllocatedKeepsItsBytes(t *testing.T) {
 	const message = `192.0.2.1 from pool "public"; 2001:db8::1, kept though it is in no pool any more; address 192.0.2.9 is in use by web/other`
-	given := []config.Confirmation{{Address: v4, Pool: "public"}, {Address: v6, Note: "kept though it is in no pool any more"}}
-	wantBytes(t, config.Verdict(given, "192.0.2.9 is in use by web/other"), message)
-	if got, want := config.Confirmed(message), []config.Confirmation{given[0], {Address: v6}}; !slices.Equal(got, want) {
+	given := []condition.Confirmation{{Address: v4, Pool: "public"}, {Address: v6, Note: "kept though it is in no pool any more"}}
+	wantBytes(t, condition.Allocated(given, "192.0.2.9 is in use by web/other"), message)
+	if got, want := condition.Confirmed(message), []condition.Confirmation{given[0], {Address: v6}}; !slices.Equal(got, want) {
 		t.Errorf("read %+v, want %+v", got, want)
 	}
 }
@@ -58,8 +58,8 @@ func TestAnnouncedOwnersKeepTheirBytes(t *testing.T) {
 		}),
 		linkDown(unreachable), unanswered(unreachable),
 	}).Message, message)
-	want := map[netip.Addr]config.OwnerReport{v4: {Owner: "n1"}, v6: {Owner: "n2", Unsuitable: "n3", NoSubnet: true}}
-	if got := config.ParseOwnerReports(message); !maps.Equal(got, want) {
+	want := map[netip.Addr]condition.OwnerReport{v4: {Owner: "n1"}, v6: {Owner: "n2", Unsuitable: "n3", NoSubnet: true}}
+	if got := condition.OwnersIn(message); !maps.Equal(got, want) {
 		t.Errorf("read %+v, want %+v", got, want)
 	}
 }

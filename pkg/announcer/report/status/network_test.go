@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -34,7 +35,7 @@ func TestNextHopIsReportedOnce(t *testing.T) {
 						first.wantWritten(t, "web/s101 False NextHop: not announcing 192.0.2.101: a node uses it as a next hop, so exclude it from its pool")
 					})
 				})
-				if got := config.NextHopsIn(b.observed("web/s101").Message); !slices.Equal(got, s.NextHops) {
+				if got := condition.NextHopsIn(b.observed("web/s101").Message); !slices.Equal(got, s.NextHops) {
 					t.Errorf("the controller reads %v", got)
 				}
 			})

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -27,7 +28,7 @@ func TestServiceThatTheOwnerCannotServeIsReported(t *testing.T) {
 				"web/a-edited False Overruled: not serving this Service on 192.0.2.101: no node can serve all Services that share it, and n1 announces it for web/b-untouched",
 				"web/b-untouched True Layer2: announcing 192.0.2.101 from n1, eth0",
 				"web/c-edited-to-cluster True Layer2: announcing 192.0.2.101 from n1, eth0")
-			if !slices.Equal(w.warnings, []string{"web/a-edited Overruled"}) || !config.OverruledIn(w.observed("web/a-edited").Message) {
+			if !slices.Equal(w.warnings, []string{"web/a-edited Overruled"}) || !condition.OverruledIn(w.observed("web/a-edited").Message) {
 				t.Errorf("the warnings are %q, or the controller cannot read the condition", w.warnings)
 			}
 		})
@@ -62,16 +63,16 @@ func TestEvidenceIsReadFromEveryKindOfPart(t *testing.T) {
 	byMember := conflict
 	byMember.Node = "n2"
 	for message, want := range map[string][3]int{ // served, contested, kept
-		announced(verdict).text:                                 {1, 0, 0},
-		addressState{}.withAdvertisers(address, 1).text:         {1, 0, 0},
-		addressState{}.withAdvertisers(address, 9).text:         {1, 0, 0},
-		addressState{}.withoutSession(address).text:             {},
-		overruled(verdict).text:                                 {},
-		unanswered(verdict).text:                                {},
-		config.NextHopReport(address):                           {},
-		byMember.Describe("n1"):                                 {},
-		conflict.Describe("n1"):                                 {0, 1, 0},
-		config.RoutedVia(address, []string{"a", "b", "c", "d"}): {0, 0, 1},
+		announced(verdict).text:                                    {1, 0, 0},
+		addressState{}.withAdvertisers(address, 1).text:            {1, 0, 0},
+		addressState{}.withAdvertisers(address, 9).text:            {1, 0, 0},
+		addressState{}.withoutSession(address).text:                {},
+		overruled(verdict).text:                                    {},
+		unanswered(verdict).text:                                   {},
+		condition.NextHopReport(address):                           {},
+		byMember.Describe("n1"):                                    {},
+		conflict.Describe("n1"):                                    {0, 1, 0},
+		condition.RoutedVia(address, []string{"a", "b", "c", "d"}): {0, 0, 1},
 	} {
 		e := config.EvidenceIn(message, time.Time{})
 		if got := [3]int{len(e.Served), len(e.Contested), len(e.Kept)}; got != want {
