@@ -15,7 +15,7 @@ var known = []Fault{
 	{
 		Name: "link-unheard-without-witnesses", Test: ScenarioTest, Mode: Layer2, Lasting: true,
 		When: "A node's switch port is moved to the wrong VLAN, and at most half of the announcers can detect it, for example" +
-			" with two nodes and no gateway on that interface. The same applies while an announcer runs an older release.",
+			" with two nodes and no gateway on that interface.",
 		What: "The node's Service IPs are unreachable until the port is fixed, and `Announced` stays True.",
 	},
 	{
@@ -29,8 +29,7 @@ var known = []Fault{
 	},
 	{
 		Name: "nobody-has-read-it", Test: ScenarioTest, Mode: Layer2, Lasting: true,
-		When: "A pod moves or a node fails while none of the nodes that could announce an IP can reach the API server. If an " +
-			"announcer runs an older release, it is enough that [one node misses the change](#missed-change).",
+		When: "A pod moves or a node fails while none of the nodes that could announce an IP can reach the API server.",
 		What: "The IP is unreachable until one of those nodes can reach the API server again.",
 	},
 	{

@@ -37,11 +37,9 @@ func drawRoutedLayout(r *rand.Rand) layout {
 	return l
 }
 
-// routedFaults returns the faults that can hit a cluster with BGP. Other releases are left out, because
-// the election rules alone do not imitate their BGP.
+// routedFaults returns the faults that can hit a cluster with BGP.
 func (l layout) routedFaults() faultSet {
 	set := l.layer2Faults()
-	set.ofNodes = slices.DeleteFunc(set.ofNodes, func(f choice[nodeFault]) bool { return f.name == "changeRules" })
 	set.ofCluster = append(set.ofCluster, choice[clusterFault]{"routerRestart", 2, routerRestart})
 	return set
 }

@@ -64,7 +64,6 @@ type node struct {
 	podsSeen                                           time.Time // when the other nodes last reached its pods
 
 	wanted    bool       // the kubelet should run an announcer
-	rules     int        // the next announcer's election rules; zero: the newest
 	announcer *announcer // nil: none runs
 	record    []byte     // the state file, kept across restarts
 	starts    int
@@ -74,7 +73,6 @@ type node struct {
 type announcer struct {
 	*apiClient
 	record      string
-	rules       int
 	terminating bool
 	terminate   context.CancelFunc
 	mute        context.CancelFunc
@@ -156,7 +154,7 @@ func (c *cluster) start(n *node) {
 	n.starts++
 	a := &announcer{
 		apiClient: &apiClient{process: c.spawn(n.machine), api: c.api, seen: map[string]int{}},
-		record:    filepath.Join(c.dir, fmt.Sprint(n.name, "-", n.starts)), rules: n.rules,
+		record:    filepath.Join(c.dir, fmt.Sprint(n.name, "-", n.starts)),
 	}
 	if n.record != nil {
 		c.must(os.WriteFile(a.record, n.record, 0o600))
@@ -171,7 +169,7 @@ func (c *cluster) start(n *node) {
 			c.runGossiper(running, n, a)
 		} else {
 			c.must(daemon.Run(running, daemon.Options{
-				Node: n.name, Namespace: "kube-system", StateFile: a.record, FRRDir: filepath.Join(c.dir, "no-frr"), Rules: a.rules,
+				Node: n.name, Namespace: "kube-system", StateFile: a.record, FRRDir: filepath.Join(c.dir, "no-frr"),
 				Log: slog.New(logHandler{ctx: logging, note: c.timeline.notes(n.name)}),
 			}, c.host(a)))
 		}
@@ -211,16 +209,13 @@ func (c *cluster) must(err error) {
 	}
 }
 
-// firstStandInRules is the election version of the first release that sent pings.
-const firstStandInRules = 3
-
 // host returns the simulated sockets, interfaces and API client for an announcer.
 func (c *cluster) host(a *announcer) daemon.Host {
 	api, err := kube.NewAPI(&rest.Config{Host: "http://api.invalid", Transport: a.apiClient, QPS: 5, Burst: 20})
 	c.must(err)
-	h := daemon.Host{
+	return daemon.Host{
 		API: api, Public: a.listen(7957), Debug: a.listen(7958),
-		Gossip: a.process, Sockets: a.process, Dial: a.DialContext, DialBGP: a.dialRouter,
+		Gossip: a.process, Echo: a.process, Sockets: a.process, Dial: a.DialContext, DialBGP: a.dialRouter,
 		WatchLinks: func(changed func()) daemon.LinkWatcher {
 			return &linkWatcher{process: a.process, changed: changed}
 		},
@@ -229,10 +224,6 @@ func (c *cluster) host(a *announcer) daemon.Host {
 
 		ForwardingOff: a.forwardingOff,
 	}
-	if a.rules == 0 || a.rules >= firstStandInRules {
-		h.Echo = a.process
-	}
-	return h
 }
 
 // neighbours returns the MAC of every machine's own addresses.

@@ -67,7 +67,7 @@ type choice[F any] struct {
 var (
 	nodeFaults = []choice[nodeFault]{
 		{"powerOff", 2, powerOff}, {"unplug", 1, unplug}, {"pause", 1, pause}, {"killKubernetes", 1, killKubernetes},
-		{"crash", 2, crash}, {"restart", 2, restart}, {"stall", 1, stall}, {"changeRules", 1, changeRules},
+		{"crash", 2, crash}, {"restart", 2, restart}, {"stall", 1, stall},
 		{"blockGossip", 1, blockGossip}, {"blockIP", 1, blockIP}, {"cutOneWay", 2, cutOneWay}, {"blockEcho", 1, blockEcho},
 		{"cutAPI", 1, cutAPI}, {"drain", 1, drain}, {"cordon", 1, cordon}, {"taint", 1, taint},
 		{"noNetwork", 1, noNetwork}, {"proxyUnhealthy", 1, proxyUnhealthy},

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
 
@@ -85,26 +84,6 @@ func killKubernetes(c *cluster, n *node, _ *rand.Rand) fault {
 func shutdown(c *cluster, n *node, _ *rand.Rand) fault {
 	f := restart(c, n, nil)
 	return n.fault("shuts down", checker.Shutdown, func() { n.stopped = true; f.begin() }, func() { n.stopped = false; f.end() })
-}
-
-// changeRules is a restart that upgrades or downgrades the announcer. Different election rules may
-// choose a different owner for any address.
-func changeRules(c *cluster, n *node, r *rand.Rand) fault {
-	return c.switchRules(n, 2+r.IntN(election.Rules-2))
-}
-
-func (c *cluster) switchRules(n *node, older int) fault {
-	f := restart(c, n, nil)
-	stop := f.begin
-	f.name, f.kind = fmt.Sprintf("%s switches between rules %d and %d", n.name, older, election.Rules), checker.ChangeRules
-	f.begin = func() {
-		if n.rules != 0 {
-			older = 0
-		}
-		n.rules = older
-		stop()
-	}
-	return f
 }
 
 func stall(_ *cluster, n *node, _ *rand.Rand) fault {

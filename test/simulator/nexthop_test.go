@@ -97,26 +97,6 @@ func TestRouteViaAServedAddressOnAllNodesLeavesItServed(t *testing.T) {
 	})
 }
 
-// The others elect the node with the route, so it serves the address until they are upgraded.
-func TestRouteViaAServedAddressLeavesOneOwnerBesideEarlierRules(t *testing.T) {
-	for _, rules := range []int{4, 5} {
-		t.Run(fmt.Sprint("rules ", rules), func(t *testing.T) {
-			runScenario(t, layout{workers: 3}, func(s *scenario) {
-				owner := slices.Index(s.machines, s.owners()[s.addresses[0]])
-				routed, earlier := s.nodes[owner], s.nodes[(owner+1)%3]
-				s.during(2*sec, s.switchRules(earlier, rules))()
-				s.routeVia(routed)
-				s.movesOnce(func() { s.staysAnswered(15 * sec) })
-				s.during(2*sec, s.switchRules(earlier, rules))()
-				if s.owners()[s.addresses[0]] == routed.machine {
-					t.Errorf("%s still has the address after the upgrade", routed)
-				}
-				s.neverReportedANextHop()
-			})
-		})
-	}
-}
-
 // A router that only one node uses looks like this.
 func TestRouteViaANewAddressIsReported(t *testing.T) {
 	for name, offset := range map[string]int{"on its owner": 0, "on another node": 1} {

@@ -157,18 +157,11 @@ func TestSplitBrainOfAnnouncersIsResolved(t *testing.T) {
 			disagree(s, svc, owner, other)
 		},
 	} {
-		for _, setUp := range []string{"alone", "with IPVS", "beside earlier rules"} {
+		for _, setUp := range []string{"alone", "with IPVS"} {
 			atRest(t, name+" "+setUp, layout{workers: 3, hash: true, noStandIns: true}, func(t *testing.T, s *scene) {
 				svc := s.services[len(s.services)-1]
-				_, other := s.nodesOfLocal()
-				switch setUp {
-				case "with IPVS": // kube-ipvs0 is not among the links, and the kernel only responds
+				if setUp == "with IPVS" { // kube-ipvs0 is not among the links, and the kernel only responds
 					lanHost{machine: s.nodes[2].machine, respondsFor: respondsIn(svc.address.String() + "/32")}.run(t, s)
-				case "beside earlier rules":
-					f := s.switchRules(other, firstStandInRules+1)
-					s.change(f.begin)
-					time.Sleep(2 * sec)
-					s.change(f.end)
 				}
 				time.Sleep(15 * sec)
 				owner, other := s.nodesOfLocal()

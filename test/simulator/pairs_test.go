@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
@@ -121,14 +120,6 @@ func TestOwnerLosesItsQuorumBesideAnUnfitNode(t *testing.T) {
 	if seen := run.Samples[(run.Faults[1].From+1500*ms)/checker.SampleInterval].Addresses[len(run.Addresses)-1].Views[0]; seen.Answers != checker.Node(1) {
 		t.Errorf("after 1.5 s the answers are %b, want w2 alone", seen.Answers)
 	}
-}
-
-// Homes apply only while w3 is down, so w1 and w2 report the same move differently.
-func TestOlderAnnouncerCrashesWhileAMoveWaitsToBeWritten(t *testing.T) {
-	keepsPromises(t, layout{workers: 3, noStandIns: true}, func(c *cluster) episode {
-		w3 := c.nodes[2]
-		return episode{[]span{{c.switchRules(w3, 2), 0, 100 * ms}, {restart(c, w3, nil), 60 * sec, 60100 * ms}, {crash(c, w3, nil), 66 * sec, 68300 * ms}}, 20 * sec}
-	})
 }
 
 // w1 would be the stand-in, but its replies do not reach clients.
@@ -329,18 +320,6 @@ func TestMinorityWithoutEchoRepliesCondemnsNobody(t *testing.T) {
 			}
 		}
 	}
-}
-
-// w1 has served the clients briefly. Its release sends no hellos, so w2 cannot detect that its own
-// interface works again.
-func TestLinkReturnsToItsVLANBesideAnOlderRelease(t *testing.T) {
-	keepsPromises(t, layout{workers: 2, noStandIns: true, secondLink: true}, func(c *cluster) episode {
-		w1, w2 := c.nodes[0], c.nodes[1]
-		return episode{[]span{
-			{c.switchRules(w1, plan.HearingRules-1), 0, 2 * sec},
-			{c.cutTowards(w1, w2), 60 * sec, 70 * sec}, {serviceLinkDeaf(c, w2, nil), 62 * sec, 115 * sec},
-		}, time.Minute}
-	})
 }
 
 // The pods come back while w1 has no API server and w2 is off. Nobody can pass w1 over until w2 has

@@ -14,7 +14,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -198,9 +197,6 @@ func (r *recorder) rerouted() {
 }
 
 func (r *recorder) sample() checker.Sample {
-	older := func(than int) checker.Set {
-		return r.where(func(n *node) bool { return n.announcer != nil && n.announcer.rules != 0 && n.announcer.rules < than })
-	}
 	s := checker.Sample{
 		Partitioned: r.clients[1].side == 1,
 		Far:         r.where(func(n *node) bool { return n.side == 1 }),
@@ -208,8 +204,6 @@ func (r *recorder) sample() checker.Sample {
 		FreshLink:   r.where(func(n *node) bool { return time.Since(n.service.back) < carrierDelay }),
 		NoAddress:   r.where(func(n *node) bool { return n.management.awaitsAddress() || n.service.awaitsAddress() }),
 		Running:     r.where((*node).runs),
-		Older:       older(election.Rules),
-		Echoless:    older(firstStandInRules),
 		API:         r.where(func(n *node) bool { return r.api.reaches(n.machine) }),
 		Behind:      r.where(func(n *node) bool { return n.announcer != nil && n.announcer.behind() }),
 		NotReady:    r.where(func(n *node) bool { return n.unreachable }),

@@ -227,21 +227,6 @@ var admitted = []exemption{
 			return f.is(ProxyUnhealthy) && o.touches(f) && o.began(f, 15*time.Second)
 		},
 	},
-	{ // The oldest live release's rules apply, and they may choose another owner for any address.
-		name: "other-release", page: "pkg/announcer/plan/README.md#during-an-upgrade",
-		allows: allowances{Moved: times(2)}, after: regroupTimeout,
-		covers: func(o outage, f Fault) bool {
-			return f.is(ChangeRules) || f.disturbs() && o.within(o.StandIn+o.regrouped(), func(p place) bool { return f.affects.Meets(p.now().Older) })
-		},
-	},
-	{ // Older releases exclude a node that later releases only rank lower.
-		name: "older-rules-leave-out", page: "pkg/announcer/plan/README.md#during-an-upgrade",
-		allows: allowances{Unreachable: whileItLasts, Moved: times(1)}, after: probesTake,
-		covers: func(o outage, f Fault) bool {
-			return f.is(NoNetwork, Taint) && o.within(o.StandIn, func(p place) bool { return p.now().Older != 0 }) &&
-				(f.Hits == o.move.From || o.within(time.Second, func(p place) bool { return p.candidates()&^o.leftOutByOlderRules() == 0 }))
-		},
-	},
 	{ // An address may go back to a preferred or healthier node, or if it has no new home yet: when the node returns, and when it has settled.
 		name: "node-returns", page: "pkg/announcer/plan/README.md#limits-of-placement",
 		allows: allowances{Moved: times(2)}, after: time.Hour,

@@ -78,9 +78,9 @@ func (r *record) unheard(repaired, longer time.Duration) {
 
 // leftOut makes the first address unreachable while its only candidate, node a, has
 // NetworkUnavailable.
-func (r *record) leftOut(from time.Duration, older Set) {
+func (r *record) leftOut(from time.Duration) {
 	r.fault(NoNetwork, a, from, 10*sec)
-	r.during(from, from+10*sec, func(s *Sample) { s.Older, s.Addresses[0].Forwarders = older, a })
+	r.during(from, from+10*sec, func(s *Sample) { s.Addresses[0].Forwarders = a })
 	r.unreachable(0, from, 10*sec)
 }
 
@@ -295,13 +295,7 @@ func TestCheck(t *testing.T) {
 			r.during(at, at+sec/2, func(s *Sample) { s.Running &^= a })
 			r.unreachable(0, at, 3*sec)
 		}, ""},
-		{"the only candidate has NetworkUnavailable", func(r *record) { r.leftOut(at, 0) }, "first, unreachable"},
-		{"it has while an older release runs", func(r *record) { r.leftOut(at, c) }, ""},
-		{"the only node without echo requests dies", func(r *record) {
-			r.during(0, at, func(s *Sample) { s.Echoless = a })
-			r.fault(PowerOff, a, at, 20*sec)
-			r.unreachable(0, at, sec)
-		}, ""},
+		{"the only candidate has NetworkUnavailable", func(r *record) { r.leftOut(at) }, "first, unreachable"},
 		{"an address fails over to a node that is cut off too", func(r *record) {
 			r.fault(Partition, a|b, at, 20*sec)
 			r.owner(0, b, at+sec)

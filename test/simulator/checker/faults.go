@@ -15,13 +15,13 @@ func (f Fault) silences() bool { return f.is(PowerOff, Unplug, Pause, Partition,
 // endsProcess reports whether the fault terminates the announcer, so that a new process starts
 // afterwards.
 func (f Fault) endsProcess() bool {
-	return f.is(Crash, Restart, ChangeRules, Shutdown, KubernetesDies, PowerOff)
+	return f.is(Crash, Restart, Shutdown, KubernetesDies, PowerOff)
 }
 
 // endsAnnouncer reports whether the fault makes an announcer unreachable while its node keeps
 // running.
 func (f Fault) endsAnnouncer() bool {
-	return f.is(Crash, Restart, Stall, ChangeRules, Shutdown, KubernetesDies, BlockGossip, ManagementLinkDown)
+	return f.is(Crash, Restart, Stall, Shutdown, KubernetesDies, BlockGossip, ManagementLinkDown)
 }
 
 // cutsGossip reports whether the fault blocks gossip between announcers that still share the
@@ -172,7 +172,7 @@ func (o outage) echoDecides(f Fault) bool {
 	if f.is(PowerOff) && o.at() >= f.ended {
 		return false // the node replies again, and only its announcer is down
 	}
-	return 2*f.Hits.Len() < o.Announcers.Len() && o.client == 0 && o.before(f).now().Echoless|o.now().Echoless == 0 && !o.overlaps(f)
+	return 2*f.Hits.Len() < o.Announcers.Len() && o.client == 0 && !o.overlaps(f)
 }
 
 // unpinged reports whether no running announcer can ping the nodes that f hit.
@@ -197,8 +197,7 @@ func (o outage) held(f Fault) bool {
 	for p := o.place; p.at() >= f.From && p.tick > 0; p = p.ago(SampleInterval) {
 		standIns &= p.now().Running & p.now().OnLAN
 	}
-	return o.StandIn > 0 && standIns != 0 && !o.began(f, o.StandIn) && o.metWithin(o.StandIn, f.Hits) && !forbidden && !o.now().NotReady.Meets(f.Hits) &&
-		!o.within(o.regrouped(), func(p place) bool { return p.now().Echoless != 0 })
+	return o.StandIn > 0 && standIns != 0 && !o.began(f, o.StandIn) && o.metWithin(o.StandIn, f.Hits) && !forbidden && !o.now().NotReady.Meets(f.Hits)
 }
 
 // standInProbesFailed reports whether no Service has responded through any node for long enough to
@@ -218,7 +217,7 @@ func (o outage) standInProbesFailed(f Fault) bool {
 // running.
 func (o outage) awaitsGossip(f Fault) bool {
 	unchecked := o.SlowGossip && !o.held(f)
-	quicker := f.is(Restart, ChangeRules, Shutdown) || f.is(KubernetesDies) && !unchecked
+	quicker := f.is(Restart, Shutdown) || f.is(KubernetesDies) && !unchecked
 	return o.touches(f) && o.undetected(f) && (f.cutsOff() && !o.echoDecides(f) || f.endsAnnouncer() && (!quicker || o.overlaps(f)))
 }
 
@@ -229,7 +228,7 @@ func (o outage) undetected(f Fault) bool { return !o.over(f) || !o.began(f, o.re
 // returns reports whether a node that f hit may be recovering its rank at the current sample.
 func (o outage) returns(f Fault) bool {
 	wait := 3*o.Settle + 10*time.Second
-	if o.StandIn == 0 || o.BareLinks || o.Inspection || o.within(wait, func(p place) bool { return p.now().Echoless != 0 }) {
+	if o.StandIn == 0 || o.BareLinks || o.Inspection {
 		wait = time.Hour
 	}
 	if f.is(DropForwarded) {
@@ -247,7 +246,7 @@ func (o outage) ownedBefore(f Fault) bool { return o.before(f).ago(atOnce).view(
 // node reported in the last ten minutes. A drained or cordoned node still probes.
 func (o outage) lacksEvidence(f Fault) bool {
 	otherReported := o.lately(notForwardingPenalty, func(other Fault) bool { return other.is(DropForwarded) && other.Hits != f.Hits })
-	peers := o.now().Running &^ o.now().Older &^ f.Hits
+	peers := o.now().Running &^ f.Hits
 	return o.OnlyUDP || o.BareLinks || peers.Len() < 2 || otherReported || o.meetsAnother(f, Drain, Cordon)
 }
 
@@ -268,16 +267,6 @@ func (o outage) leavesLastResort() bool {
 	leaving := o.lately(0, func(f Fault) bool { return f.is(Drain, Taint) && f.Hits.Meets(o.move.From) })
 	reported := o.lately(notForwardingPenalty, func(f Fault) bool { return f.is(DropForwarded) && f.Hits.Meets(o.move.From) })
 	return leaving || reported || o.ago(2*SampleInterval).state().Unheard
-}
-
-// leftOutByOlderRules returns the nodes that have NetworkUnavailable or the autoscaler's taint.
-func (o outage) leftOutByOlderRules() (nodes Set) {
-	for _, f := range o.Faults {
-		if f.is(NoNetwork, Taint) && f.From <= o.at() && o.at() <= f.Until+probesTake {
-			nodes |= f.Hits
-		}
-	}
-	return nodes
 }
 
 // outdatesCondition reports whether f explains a stale Announced condition. Either f moved the

@@ -91,7 +91,7 @@ func (p place) hasProbingPeers(of Set) bool {
 		peers &= s.Gossip[i]
 	}
 	gatewayBreaksTie := p.Gateway && p.Announcers.Len() == 2 && peers&^s.Far != 0
-	return s.Older == 0 && (gatewayBreaksTie || 2*peers.Len() > p.Announcers.Len())
+	return gatewayBreaksTie || 2*peers.Len() > p.Announcers.Len()
 }
 
 // hasThirdNode reports whether, for each possible stand-in of the given nodes, another announcer
@@ -99,7 +99,7 @@ func (p place) hasProbingPeers(of Set) bool {
 func (p place) hasThirdNode(of Set) bool {
 	s := p.now()
 	for i := range (p.Workers & s.Running &^ of).all {
-		if s.Gossip[i]&s.Running&s.OnLAN&^s.Older&^of&^Node(i) == 0 || s.Older.Meets(Node(i)) {
+		if s.Gossip[i]&s.Running&s.OnLAN&^of&^Node(i) == 0 {
 			return false
 		}
 	}
@@ -134,7 +134,7 @@ func (p place) uninformed(about Set) Set {
 // rooted reports whether the node that loses the address had owned it long enough to become its
 // home.
 func (o outage) rooted() bool {
-	if o.Hash || o.now().Older != 0 {
+	if o.Hash {
 		return false
 	}
 	// Ownership before a drain, or before a restart in a minority, does not count.
@@ -143,7 +143,7 @@ func (o outage) rooted() bool {
 	}
 	reports := func(p place) bool {
 		s := p.now()
-		return p.view().Answers == o.move.From && s.Older == 0 && (s.Running & s.API &^ s.Behind).Meets(o.move.From) && p.inMajority(o.move.From) &&
+		return p.view().Answers == o.move.From && (s.Running & s.API &^ s.Behind).Meets(o.move.From) && p.inMajority(o.move.From) &&
 			!slices.ContainsFunc(o.Faults, func(f Fault) bool { return p.at() < f.Until && uproots(f) })
 	}
 	streak := time.Duration(0)

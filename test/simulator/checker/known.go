@@ -27,7 +27,7 @@ var knownFaults = []exemption{
 			return f.is(ServiceLinkDeaf) && o.hitsCandidate(f) && o.now().Running&^f.Hits&^o.startedDuring(f) == 0
 		},
 	},
-	{ // A switch drops a stand-in's answers, and no third node of this release can notice that.
+	{ // A switch drops a stand-in's answers, and no third node can notice that.
 		name: "arp-inspection-without-witness", known: true,
 		allows: allowances{Unreachable: whileItLasts},
 		covers: func(o outage, f Fault) bool {
@@ -65,7 +65,7 @@ var knownFaults = []exemption{
 		covers: func(o outage, f Fault) bool {
 			return f.cutsAPI() && o.within(regroupTimeout, func(p place) bool {
 				informed := p.candidates() &^ p.uninformed(o.holders) & p.now().API
-				return p.uninformed(o.holders) != 0 && (informed == 0 || p.now().Older != 0)
+				return p.uninformed(o.holders) != 0 && informed == 0
 			})
 		},
 	},
@@ -78,7 +78,7 @@ var knownFaults = []exemption{
 		name: "gossip-without-echo", known: true, slower: (*Cluster).slowerGossip,
 		allows: allowances{Unreachable: 3 * time.Second, BothSides: 3 * time.Second, TwoMACs: 2 * time.Second}, after: regroupTimeout,
 		covers: func(o outage, f Fault) bool {
-			noEcho := o.now().Echoless != 0 || o.lately(o.regrouped(), func(other Fault) bool { return other.is(BlockEcho) })
+			noEcho := o.lately(o.regrouped(), func(other Fault) bool { return other.is(BlockEcho) })
 			return noEcho && f.cutsOff() && o.touches(f) && o.undetected(f)
 		},
 	},

@@ -67,10 +67,9 @@ const (
 	KubernetesDies Kind = "Kubernetes dies"
 	Pause          Kind = "machine pauses"
 
-	Crash       Kind = "announcer crashes"
-	Restart     Kind = "announcer restarts"
-	Stall       Kind = "announcer stalls"
-	ChangeRules Kind = "other release"
+	Crash   Kind = "announcer crashes"
+	Restart Kind = "announcer restarts"
+	Stall   Kind = "announcer stalls"
 
 	Unplug             Kind = "unplugged"
 	ServiceLinkDown    Kind = "service link down"
@@ -118,8 +117,6 @@ type Sample struct {
 	FreshLink Set // the client-facing interface regained its carrier under 5 s ago
 	NoAddress Set // an interface has regained its carrier, but not yet its address
 	Running   Set // the announcer is running and has synced
-	Older     Set // the announcer is of an older release
-	Echoless  Set // the announcer's release sends no pings
 
 	API      Set // reach the API server
 	Behind   Set // the announcer has missed a change in the API server
