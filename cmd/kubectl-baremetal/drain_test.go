@@ -111,18 +111,13 @@ func TestDrainWhenTheOtherPodsNodeHasNoSession(t *testing.T) {
 }
 
 func TestDrainNamesTheServicesThatLoseTheirRoute(t *testing.T) {
-	const loses, older = "the drain withdraws the last BGP route of shop/s1,", "upgrade the announcer on n3"
+	const loses = "the drain withdraws the last BGP route of shop/s1,"
 	for name, c := range map[string]struct {
 		change func(*plan.Snapshot)
 		want   []string
 	}{
-		"one release":     {func(*plan.Snapshot) {}, []string{"!last BGP route"}},
-		"an older member": {func(s *plan.Snapshot) { s.Members[2].Rules = 6 }, []string{loses, older, "!would stay", "!keeps announcing"}},
-		"an older member and a second pod": {func(s *plan.Snapshot) {
-			s.Members[2].Rules = 6
-			s.Services[1].Endpoints.Ready = []string{"n2", "n3"}
-		}, []string{"!last BGP route", "!" + older}},
-		"the IP follows a sharer": {func(s *plan.Snapshot) { s.Services[0].Addresses = s.Services[1].Addresses }, []string{loses, "!upgrade"}},
+		"the node keeps the route": {func(*plan.Snapshot) {}, []string{"!last BGP route"}},
+		"the IP follows a sharer":  {func(s *plan.Snapshot) { s.Services[0].Addresses = s.Services[1].Addresses }, []string{loses}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, flag := range []string{"--dry-run", "--wait=false"} {

@@ -52,11 +52,10 @@ expires, and succeeds.
 Some IPs cannot move. --dry-run shows them:
   - If a Service has externalTrafficPolicy: Local and all its pods are on the node, its
     IP moves only after the pods do. The command waits for it only with --require-empty.
-    With BGP, the node keeps that route, and withdraws its other routes at once. While
-    any announcer is older than v0.10.0, or if a shared IP follows another Service, the
-    route is lost, and the command warns of it. It also warns if the Service's other
-    ready pods are on nodes whose announcer is not running: the drained node does not
-    advertise in their place.
+    With BGP, the node keeps that route, and withdraws its other routes at once. If a
+    shared IP follows another Service, the route is lost, and the command warns of it.
+    It also warns if the Service's other ready pods are on nodes whose announcer is not
+    running: the drained node does not advertise in their place.
   - Any other layer 2 IP that no other node can serve stays on the node. The command
     reports that at once, and fails unless a node can take the IP within --timeout.
   - If the node has the last BGP session for an IP that layer 2 does not announce, the

@@ -2,7 +2,6 @@ package drain
 
 import (
 	"maps"
-	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -89,7 +88,7 @@ func (d drainedNodes) startedIn(s plan.Snapshot) plan.Snapshot {
 	})
 	for name := range d {
 		if !slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == name }) {
-			s.Members = append(s.Members, plan.Member{Name: name, Rules: math.MaxInt}) // the running members decide the rules
+			s.Members = append(s.Members, plan.Member{Name: name})
 		}
 	}
 	slices.SortFunc(s.Members, func(a, b plan.Member) int { return strings.Compare(a.Name, b.Name) })

@@ -22,7 +22,7 @@ func refuseLastSession(p debugapi.Plan, node string) error {
 		return nil
 	}
 	// A route that a drained node keeps does not count, because it lasts only until the eviction.
-	before = withoutKeptRoutes(before)
+	before.WithoutKeptRoutes = true
 	after := reports.AfterDrain(before, node)
 	was, is, later := plan.Decide(before), plan.Decide(after), plan.Decide(afterEviction(after, node))
 	var lost []netip.Addr
@@ -60,15 +60,6 @@ func lastSessionRemedy(s plan.Snapshot, node string, lost []netip.Addr) string {
 	return undrain
 }
 
-// withoutKeptRoutes returns a copy of s in which drained nodes advertise nothing.
-func withoutKeptRoutes(s plan.Snapshot) plan.Snapshot {
-	s.Members = slices.Clone(s.Members)
-	for i := range s.Members {
-		s.Members[i].Rules = min(s.Members[i].Rules, plan.KeptRouteRules-1)
-	}
-	return s
-}
-
 func isAdvertised(v *plan.Verdict) bool {
 	return slices.ContainsFunc(v.Services, func(service string) bool { return v.Advertising(service) > 0 })
 }
@@ -86,7 +77,7 @@ func afterEviction(s plan.Snapshot, node string) plan.Snapshot {
 }
 
 // warnOfLostRoutes prints the Local Services that a drain of node leaves without a BGP route. That
-// happens beside an older or a missing announcer, or if a shared IP follows another Service.
+// happens beside a missing announcer, or if a shared IP follows another Service.
 func warnOfLostRoutes(s plan.Snapshot, node string, w io.Writer) {
 	if len(s.Config.BGP.Peers) == 0 {
 		return
@@ -98,15 +89,6 @@ func warnOfLostRoutes(s plan.Snapshot, node string, w io.Writer) {
 		return
 	}
 	text := "the drain withdraws the last BGP route of " + output.List(lost) + ", until a pod is ready on a node that advertises the IP"
-	var older []string
-	for _, m := range s.Members {
-		if m.Rules < plan.KeptRouteRules {
-			older = append(older, m.Name)
-		}
-	}
-	if len(older) > 0 {
-		text += ". To keep such routes, upgrade the announcer on " + output.ShortList(older)
-	}
 	fmt.Fprintf(w, "node %s: %s\n", node, sanitize.Line(text))
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/kubenode"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -132,7 +131,7 @@ func electionInput(survey balancer.Snapshot, pods map[string][]string, active co
 	anyReady := slices.ContainsFunc(s.Nodes, func(n plan.Node) bool { return n.Ready })
 	for _, n := range s.Nodes {
 		if n.Ready || !anyReady {
-			s.Members = append(s.Members, plan.Member{Name: n.Name, Rules: election.Rules, Draining: n.Drains(active)})
+			s.Members = append(s.Members, plan.Member{Name: n.Name, Draining: n.Drains(active)})
 		}
 	}
 	for _, svc := range survey.Services {

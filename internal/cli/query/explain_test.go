@@ -116,7 +116,7 @@ func TestExplainNamesTheRuleThatDecided(t *testing.T) {
 	p := page(t)
 	p.Document = strings.Replace(document, "[dmz], layer2: {}", "[dmz], layer2: {prefer: edge}", 1)
 	for i := range p.World.Members {
-		p.World.Members[i].Rules, p.World.Members[i].Links[0].Up = 3, true
+		p.World.Members[i].Links[0].Up = true
 	}
 	shop, other := &p.World.Services[0], &p.World.Services[1]
 	other.Addresses[0], other.Endpoints = shop.Addresses[1], shop.Endpoints

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/settling"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -182,7 +181,7 @@ func initialSnapshot(t Trace) plan.Snapshot {
 	}}
 	for _, name := range t.Nodes {
 		s.Nodes = append(s.Nodes, plan.Node{Name: name, Ready: true})
-		s.Members = append(s.Members, plan.Member{Name: name, Rules: election.Rules, Links: link})
+		s.Members = append(s.Members, plan.Member{Name: name, Links: link})
 	}
 	for _, address := range t.Addresses {
 		s.Services = append(s.Services, plan.Service{

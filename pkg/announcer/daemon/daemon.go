@@ -37,12 +37,7 @@ type Options struct {
 	Datapath           bool   // maintain the nftables rules
 	FRRDir             string // directory shared with FRR
 	FRRK8sNamespace    string
-
-	// Rules is the newest version of the election rules that this announcer offers. Zero means
-	// election.Rules.
-	Rules int
-
-	Log *slog.Logger
+	Log                *slog.Logger
 }
 
 // stateFilePath returns the path of the state file, or "" in a dry run, which must not touch the
@@ -176,7 +171,6 @@ func newGossip(o Options, h Host, g gossipOptions) (*gossipRunner, func(context.
 	rekey := make(notifier, 1)
 	g.node = o.Node
 	g.labelSuffix = o.gossipLabel()
-	g.rules = o.Rules
 	g.log = o.Log
 	g.host = h
 	g.api = h.API

@@ -46,7 +46,6 @@ type gossipOptions struct {
 	cluster     *kube.Watcher
 	secret      *kube.Secret // contains the keys; nil for unencrypted gossip
 	host        Host
-	rules       int
 	labelSuffix string        // appended to the cluster label
 	rekey       chan struct{} // signals that the Secret has changed; capacity 1
 	notify      func()
@@ -177,7 +176,6 @@ func (g *gossipRunner) knownOptions() (gossip.Options, error) {
 		Contacts:  func() (map[string]netip.Addr, error) { return g.o.cluster.ContactsOf(address) },
 		Hosts:     g.machines(),
 		Network:   g.o.host.Gossip,
-		Rules:     g.o.rules,
 		Notify:    g.o.notify,
 		Log:       g.o.log,
 

@@ -19,39 +19,12 @@ import (
 )
 
 // Rules is the version of the election rules in this package and in package plan. The rules
-// determine which nodes are candidates and which candidate is the owner. Changing either requires a
-// new version, and the old rules must be kept for a release. All announcers use the lowest version
-// that any live member advertises, so that mixed releases elect the same owners.
+// determine which nodes are candidates, which candidate is the owner, and which nodes advertise by
+// BGP. Announcers gossip their version, and the previous release applies the lowest version among
+// the members. So the number must never decrease.
 //
-// Version 1 was never released. Version 2 has health tiers, and lets a node gossip that it is
-// unfit.
-//
-// Version 3:
-//   - A node that is about to be removed is a candidate if no other node could serve.
-//   - If any nodes are in an address's subnet, only those nodes are candidates.
-//   - Node preferences, homes (assigned nodes) and a Service's other addresses affect the ranking.
-//
-// Version 4:
-//   - The NetworkUnavailable condition no longer excludes a node. The node reports itself as unfit.
-//   - A settling node (in hold-down) may keep the addresses that it serves as their home.
-//   - A node ranks last on an interface where two other nodes can no longer reach it.
-//   - The interface with the narrowest subnet wins, and a wider subnet is not a fallback.
-//   - A Service may request that terminating pods count as ready.
-//
-// Version 5:
-//   - A drained node is not used to spread the addresses of a Service.
-//   - The home wins a split brain.
-//   - A member without API server access is skipped for an address that it has not taken over.
-//   - A member without a quorum ranks below all other unfit members.
-//
-// Version 6:
-//   - A node that uses an established address as a next hop is a candidate for that address only if
-//     there is no other healthy candidate.
-//   - If no node can serve all Services that share an address, the Services that are still
-//     compatible determine the candidates, starting with a Service that the home can serve.
-//
-// Version 7:
-//   - A drained node keeps the only BGP route of a Service with externalTrafficPolicy Local.
+// A change to the rules needs a new version, and must apply only while all members gossip that
+// version. Otherwise two releases would elect different owners during an upgrade.
 const Rules = 7
 
 // Owner returns the candidate node that wins the election for address, or false if there are no

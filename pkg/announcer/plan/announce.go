@@ -102,7 +102,6 @@ type Briefing struct {
 
 	node        string                // this node
 	unplugged   bool                  // see Announcement.OwnFault
-	homesDecide bool                  // all announcers support the rule that the home wins a split brain
 	successions map[string]Succession // by member
 	common      Announcement          // the fields that are equal for all addresses
 
@@ -123,10 +122,6 @@ func Brief(verdicts []Verdict, s Snapshot) Briefing {
 	if sure && !b.Isolated {
 		b.agreement = agreement(s, b.successions)
 	}
-
-	// The other owner in a split brain is not a member, so the rule versions of departed members
-	// count too.
-	b.homesDecide = min(rulesOf(s.Members), rulesOf(s.Departed)) >= splitBrainHomeRules
 
 	b.common = Announcement{
 		Returns:    s.Returns,
@@ -160,6 +155,7 @@ func (b *Briefing) Announcement(v *Verdict, action Action) Announcement {
 	a.Address = v.Address
 	a.Links = v.Links
 	a.Layer2 = v.Layer2
+	a.Home = v.Home
 	a.Unannounced = v.unannounced
 	a.Successor = b.Successor(v)
 	if action.StandsIn() {
@@ -170,9 +166,6 @@ func (b *Briefing) Announcement(v *Verdict, action Action) Announcement {
 		a.OwnFault = b.unplugged
 		a.Agreement = b.agreement
 		a.ConfiguredOn = b.configured[v.Address]
-	}
-	if b.homesDecide {
-		a.Home = v.Home
 	}
 	return a
 }

@@ -46,7 +46,7 @@ func naiveRanking(s Snapshot) {
 		var candidates []string
 		for _, m := range s.Members {
 			i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == m.Name })
-			if !m.Passive && !m.Draining && i >= 0 && !s.Nodes[i].NetworkUnavailable {
+			if !m.Passive && !m.Draining && i >= 0 && s.Nodes[i].Labels[osLabel] != "windows" {
 				candidates = append(candidates, m.Name)
 			}
 		}
@@ -68,7 +68,10 @@ func largeCluster(b testing.TB, addresses, nodes int, local bool) Snapshot {
 	s := Snapshot{Config: configs[0], Node: nodeName(0)}
 	for i := range nodes {
 		own := netip.AddrFrom4([4]byte{192, 0, byte(8 + i/250), byte(1 + i%250)})
-		s.Nodes = append(s.Nodes, Node{Name: nodeName(i), NetworkUnavailable: i%50 == 7, Addresses: []netip.Addr{own}})
+		s.Nodes = append(s.Nodes, Node{Name: nodeName(i), Addresses: []netip.Addr{own}})
+		if i%50 == 7 {
+			s.Nodes[i].Labels = map[string]string{osLabel: "windows"}
+		}
 		s.Members = append(s.Members, Member{Name: nodeName(i), Links: []Link{
 			{Name: "bond0", Index: 2, Up: true, NodeIP: true, Default: true, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.0.0/20")}},
 			{Name: "cni0", Index: 3, Up: true, Prefixes: []netip.Prefix{netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(i / 250), byte(i % 250), 1}), 24)}},

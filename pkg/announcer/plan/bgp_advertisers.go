@@ -52,7 +52,7 @@ func Routed(s Snapshot) map[netip.Addr][]string {
 	v := newView(s, 0)
 	for index := range v.nodes {
 		v.self = index
-		ownTier, ok := v.nodes[index].bgpTier(v.rules)
+		ownTier, ok := v.nodes[index].bgpTier()
 		if !ok {
 			continue
 		}
@@ -78,7 +78,7 @@ func (v *view) advertiser(address netip.Addr) Advertiser {
 	if h.Reason != "" {
 		return h
 	}
-	ownTier, ok := self.bgpTier(v.rules)
+	ownTier, ok := self.bgpTier()
 	services := v.servedServices(address, v.routedServices(address, v.selectedHere()), ownTier)
 	if !ok || (ownTier.isDrained() && len(services) == 0) {
 		h.Reason = Draining

@@ -40,7 +40,7 @@ func (v *view) newBGPNodes(include func(*node) bool) []bgpNodes {
 
 // isBGPCandidate reports whether node n is in one of the BGP health tiers.
 func (v *view) isBGPCandidate(n *node) bool {
-	_, ok := n.bgpTier(v.rules)
+	_, ok := n.bgpTier()
 	return ok
 }
 
@@ -84,7 +84,7 @@ type bgpCandidates struct {
 func (v *view) newBGPCandidates(indices []int, drainedKeep bool) *bgpCandidates {
 	c := &bgpCandidates{all: indices}
 	for _, index := range indices {
-		t, _ := v.nodes[index].bgpTier(v.rules)
+		t, _ := v.nodes[index].bgpTier()
 		c.tiers[t] = append(c.tiers[t], index)
 	}
 	taken := false
@@ -218,7 +218,7 @@ func (v *view) routedTogether(address netip.Addr, holders []holder) map[string][
 	there := *v // the view from each node in turn
 	for _, index := range sortedUniqueInts(indices) {
 		there.self = index
-		ownTier, _ := v.nodes[index].bgpTier(v.rules)
+		ownTier, _ := v.nodes[index].bgpTier()
 		for _, c := range there.servedServices(address, there.routedServices(address, there.selectedHere()), ownTier) {
 			if len(there.receivingPeers(advertisedAddress{address: address, services: []routedService{c}})) > 0 {
 				out[c.key] = append(out[c.key], index)

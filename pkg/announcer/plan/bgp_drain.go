@@ -21,12 +21,6 @@ func (n *node) drainsRoutes() bool {
 	return n.object.Drain || announcerDrains
 }
 
-// keepsLocalRoutes reports whether a node that drains its routes remains a last resort for Services
-// with policy Local, under the given version of the rules. A stopping announcer does not.
-func (n *node) keepsLocalRoutes(rules int) bool {
-	return rules >= KeptRouteRules && !n.isStopping()
-}
-
 // isStopping reports whether the node's announcer gives up its addresses because it is exiting.
 func (n *node) isStopping() bool {
 	m := n.member
@@ -40,7 +34,7 @@ func (v *view) hasUnknownRoutes(n *node) bool {
 	if active || n.object == nil || n.object.Drain {
 		return false
 	}
-	return n.filterByObject(v.config.ExcludeLabel, v.rules) == ""
+	return n.filterByObject(v.config.ExcludeLabel) == ""
 }
 
 // NodesWithUnknownRoutes returns the sorted names of the undrained nodes that should advertise by BGP,

@@ -12,8 +12,6 @@ import (
 	"testing"
 
 	"golang.org/x/tools/txtar"
-
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 )
 
 // describeRoutes lists the prefixes that each member advertises, unless its session is closing. An
@@ -76,8 +74,6 @@ func TestDrainKeepsTheOnlyRouteOfALocalService(t *testing.T) {
 		"a cordon ignores sessions":   {n1: "cordoned: true", n2: "standing: noSession", services: both, want: "n2:.1/32"},
 		"the drained node is unfit":   {n1: drained + ", standing: NodeNotReady", services: solo, want: "n1:.1/32"},
 		"both are unfit":              {n1: drained + ", standing: NodeNotReady", n2: "standing: DataPathDown", services: both, want: "n2:.1/32"},
-		"another member is older":     {n2: "rules: 6", services: solo + web, want: "n2:.2/32"},
-		"the drained node is older":   {n1: drained + ", rules: 6", n2: "standing: DataPathDown", services: both, want: "n2:.1/32"},
 		"a sharer can move":           {services: solo + sharer, want: "n2:.1/32"},
 		"a sharer cannot move":        {n2: drained, services: solo + sharer, want: "n1:.1/32"},
 		"the only aggregate":          {advertisements: aggregate, services: solo + far, want: "n1:.0/25 n1:.1/32 n2:.128/25"},
@@ -126,8 +122,8 @@ services: {%s}
 }
 
 // Whichever nodes are drained or unfit, the IP of a Local Service has a route, and the verdicts count
-// the routes correctly. If a drained node has a pod and a session, a route reaches the router. Beside
-// an older member, drained nodes count as absent, and no further IP is reachable.
+// the routes correctly. If a drained node has a pod and a session, a route reaches the router. With
+// WithoutKeptRoutes, drained nodes count as absent, and no further IP is reachable.
 func TestRandomDrainsLeaveEachLocalIPARoute(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 13))
@@ -146,10 +142,10 @@ func TestRandomDrainsLeaveEachLocalIPARoute(t *testing.T) {
 			t.Fatalf("seed %d: counted %v, but sent %v", seed, counted, sent)
 		}
 
-		s.Members[r.IntN(4)].Rules = 6
-		for i, older := range Decide(s) {
-			if verdicts[i].LacksSessions() && older.Routed != nil && !older.LacksSessions() {
-				t.Fatalf("seed %d: %s is reachable only under the older rules", seed, older.Address)
+		s.WithoutKeptRoutes = true
+		for i, lasting := range Decide(s) {
+			if verdicts[i].LacksSessions() && lasting.Routed != nil && !lasting.LacksSessions() {
+				t.Fatalf("seed %d: %s is reachable only without kept routes", seed, lasting.Address)
 			}
 		}
 		got := Routed(s)
@@ -157,7 +153,7 @@ func TestRandomDrainsLeaveEachLocalIPARoute(t *testing.T) {
 			s.Members[i].Passive = s.Nodes[i].Drain
 		}
 		if want := Routed(s); !reflect.DeepEqual(got, want) {
-			t.Fatalf("seed %d, with an older member: got %v, want %v", seed, got, want)
+			t.Fatalf("seed %d, without kept routes: got %v, want %v", seed, got, want)
 		}
 	}
 }
@@ -202,7 +198,6 @@ func randomDrains(t *testing.T, r *rand.Rand) Snapshot {
 		svc.Addresses = s.Services[max(0, i-r.IntN(2))].Addresses
 	}
 	for i := range s.Members {
-		s.Members[i].Rules = election.Rules
 		s.Nodes[i].Drain = r.IntN(2) == 0
 		s.Members[i].Unfit = [...]Reason{"", "", NodeNotReady, DataPathDown}[r.IntN(4)]
 		s.Members[i].NoSession = r.IntN(3) == 0

@@ -161,13 +161,13 @@ func (v *view) advertisingState(unfit Reason) (reason Reason, leaving bool, last
 	self := &v.nodes[v.self]
 
 	// Filter by the Node object alone, so that a passive announcer keeps its routes.
-	reason = self.filterByObject(v.config.ExcludeLabel, v.rules)
+	reason = self.filterByObject(v.config.ExcludeLabel)
 	switch {
 	case reason == ExcludeLabel, reason == Tainted:
 		return reason, true, normal
 	case reason != "":
 		return reason, false, normal
-	case self.drainsRoutes() && self.keepsLocalRoutes(v.rules):
+	case self.drainsRoutes() && self.keepsLocalRoutes:
 		return Draining, true, drainedTier(unfit)
 	case self.drainsRoutes():
 		return Draining, true, normal
@@ -234,7 +234,7 @@ func (v *view) routedServices(address netip.Addr, here []bool) []routedService {
 		}
 	}
 	slices.SortStableFunc(services, func(a, b routedService) int {
-		return boolToInt(v.mismatched(a.holder)) - boolToInt(v.mismatched(b.holder))
+		return boolToInt(a.Parting) - boolToInt(b.Parting)
 	})
 	return services
 }
@@ -250,7 +250,7 @@ func (v *view) servedServices(address netip.Addr, services []routedService, own 
 	}
 	taken := false   // by undrained nodes without a session, to which the remaining undrained nodes defer
 	unknown := false // a node with unknown routes may be advertising, and drained nodes defer to it
-	for _, groups := range decidingGroups(services, func(c routedService) bool { return v.mismatched(c.holder) }) {
+	for _, groups := range decidingGroups(services, func(c routedService) bool { return c.Parting }) {
 		unknown = unknown || v.anyUnknownRoute(address, services, groups)
 		for _, t := range v.bgpTiers() {
 			for _, g := range groups {

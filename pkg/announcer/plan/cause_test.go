@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -18,7 +17,7 @@ func twoNodes(t *testing.T) Snapshot {
 	s := Snapshot{Node: "b", Config: causeConfig(t, "")}
 	for _, name := range []string{"a", "b"} {
 		s.Nodes = append(s.Nodes, Node{Name: name, Ready: true, Labels: map[string]string{"name": name}})
-		s.Members = append(s.Members, Member{Name: name, Rules: election.Rules, Links: nodeDoc{}.links()})
+		s.Members = append(s.Members, Member{Name: name, Links: nodeDoc{}.links()})
 	}
 	address := netip.MustParseAddr("192.0.2.10")
 	s.Links, s.Services = s.Members[1].Links, []Service{{

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -38,7 +37,7 @@ func membershipOf(t *testing.T, words string) Snapshot {
 			n.Labels["other"] = "1"
 		}
 		s.Nodes = append(s.Nodes, n)
-		switch m := (Member{Name: n.Name, Rules: election.Rules, Away: has("hr"), Stopped: has("r"), Draining: has("dx")}); {
+		switch m := (Member{Name: n.Name, Away: has("hr"), Stopped: has("r"), Draining: has("dx")}); {
 		case has("mhrd"):
 			s.Members = append(s.Members, m)
 		case has("x"):
@@ -82,7 +81,7 @@ func TestConfidence(t *testing.T) {
 		if got := s.Confidence(); got != c.whenIsolated {
 			t.Errorf("%s, and nothing is heard: %s, want %s", c.what, got, c.whenIsolated)
 		}
-		an := Announcements([]Verdict{{Owner: "n1", Links: []Link{{}}}}, s)[0]
+		an := electedAnnouncements([]Verdict{{Owner: "n1", Links: []Link{{}}}}, s)[0]
 		lastOne := c.nodes == "m l"
 		if an.Ask != (c.whenIsolated != Sure) || an.Isolated != (c.whenIsolated == Isolated || c.whenIsolated == CutOff || lastOne) {
 			t.Errorf("%s, and nothing is heard: Ask is %t, Isolated is %t", c.what, an.Ask, an.Isolated)

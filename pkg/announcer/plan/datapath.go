@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -39,10 +38,9 @@ type Pod struct {
 }
 
 // layer2Eligible returns the indices of the nodes whose local endpoints qualify them for the layer
-// 2 election under the given version of the rules. With StayWithPod, terminating endpoints qualify
-// like ready endpoints.
-func (h holder) layer2Eligible(rules int) []int {
-	if h.StayWithPod && rules >= stayWithPodRules {
+// 2 election. With StayWithPod, terminating endpoints qualify like ready endpoints.
+func (h holder) layer2Eligible() []int {
+	if h.StayWithPod {
 		return h.serving
 	}
 	return h.endpointNodes
@@ -108,21 +106,13 @@ func union(a, b []string) []string {
 	return sortedUnique(slices.Concat(a, b))
 }
 
-// Selects reports whether advertisement a applies to an address of Service s from pool. pool is
-// empty for an address outside all pools.
-//
-// Deprecated: use config.Advertisement.Selects.
-func Selects(a config.Advertisement, s *Service, pool string) bool {
-	return a.Selects(pool, s.Labels)
-}
-
 // GatewayLink returns the interface in links through which a node reaches an advertisement's
 // gateway. Among the interfaces that the layer 2 settings select, it prefers the interface in the
 // gateway's subnet. It returns false if the settings select none.
 func GatewayLink(links []Link, how config.Layer2, gateway netip.Addr) (Link, bool) {
-	chosen := chooseLinks(links, gateway, []config.Layer2{how}, election.Rules)
+	chosen := chooseLinks(links, gateway, []config.Layer2{how})
 	if len(chosen) == 0 {
 		return Link{}, false
 	}
-	return slices.MinFunc(chosen, preference(gateway, election.Rules)), true
+	return slices.MinFunc(chosen, preference(gateway)), true
 }

@@ -119,7 +119,7 @@ func (v *view) elect(d *Verdict) {
 		return
 	}
 	// A winner that has no API server may never learn of the address: see Snapshot.Unaware.
-	winnerIsUnaware := v.rules >= unawareRules && len(d.Candidates) > 1 && d.Candidates[0] == v.unaware[d.Address]
+	winnerIsUnaware := len(d.Candidates) > 1 && d.Candidates[0] == v.unaware[d.Address]
 	if winnerIsUnaware {
 		promote(d.Candidates, d.Candidates[1])
 	}
@@ -155,7 +155,7 @@ func (v *view) describeOwner(d *Verdict) {
 	d.Unserved = v.unserved(d)
 	p := v.ownerLinkChoice(d.Owner, d.Address, d.selection)
 	d.OwnerLinks = p.names
-	d.NoSubnet = v.rules >= subnetRules && p.offSubnet && len(p.links) > 0
+	d.NoSubnet = p.offSubnet && len(p.links) > 0
 	if d.NoSubnet {
 		d.LostSubnet = v.lostSubnet(d.Address)
 	}

@@ -45,9 +45,9 @@ func (v *view) demands(address netip.Addr, reasons []Holder, routing []int) []de
 				advertisements: matching,
 				reachability:   v.reachability(address, matching, routing),
 				local:          h.Local,
-				eligible:       h.layer2Eligible(v.rules),
+				eligible:       h.layer2Eligible(),
 				serving:        h.serving,
-				mismatched:     v.mismatched(h),
+				mismatched:     h.Parting,
 			})
 		}
 	}

@@ -46,11 +46,12 @@
 //     kubenode. State that needs a timer, or that only the node itself can observe, goes into
 //     [Standing]: package selfstate sets it, and package detector gossips it.
 //  3. Use the input. To exclude a node for all addresses, add a case to node.filter. To exclude it
-//     by its interfaces, add cases to view.linkReason and reachabilityExclusion. To rank it lower,
+//     by its interfaces, add cases to linkReason and reachabilityExclusion. To rank it lower,
 //     add a tier and its entry in tierReasons (tier.go), and check the steps in view.selectBestTier.
 //     A new value of Standing.Unfit needs a case in unfitTier, or it ranks as DataPathDown.
-//  4. If an owner can change, raise election.Rules, and apply the new rule only from that version
-//     on. Otherwise old and new announcers would elect different owners during an upgrade.
+//  4. If an owner can change, raise election.Rules, and apply the new rule only while every
+//     [Member] has that version. Otherwise old and new announcers would elect different owners during
+//     an upgrade.
 //  5. Map the reason to a [Cause] in causeByReason. If the former owner can serve clients during
 //     the handover, add the reason to [Verdict.CouldServe]. If a network outage can cause it, add
 //     it to [Verdict.LostByNetwork].

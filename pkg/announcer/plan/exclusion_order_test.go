@@ -7,7 +7,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -92,7 +91,7 @@ advertisements: [{name: lan, nodeSelector: rack=a, layer2: {}}, {name: tor, node
 	for _, name := range []string{"bad", "fine"} {
 		n := &flawed{
 			Node:   Node{Name: name, Labels: map[string]string{"rack": "a"}},
-			Member: Member{Name: name, Rules: election.Rules, Links: nodeDoc{}.links()},
+			Member: Member{Name: name, Links: nodeDoc{}.links()},
 			ready:  true,
 		}
 		if name == "bad" {

@@ -3,7 +3,6 @@ package plan
 import (
 	"net/netip"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -11,7 +10,7 @@ import (
 // such as the control plane's. It uses the same rules as for Service IPs, and returns interfaces
 // that are down only if no suitable interface is up.
 func FixedLinks(links []Link, address netip.Addr, how config.Layer2) []Link {
-	return chooseLinks(links, address, []config.Layer2{how}, election.Rules)
+	return chooseLinks(links, address, []config.Layer2{how})
 }
 
 // FixedPeerings returns the BGP sessions and routes for advertising addresses that belong to no

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -29,7 +28,7 @@ advertisements: [` + advertisement + "]\n"))
 	s.Links[0].ForwardingOff = Sysctls{IPv4: "four", IPv6: "six"}
 	for _, name := range []string{"a", "b"} {
 		s.Nodes = append(s.Nodes, Node{Name: name, Ready: true})
-		s.Members = append(s.Members, Member{Name: name, Rules: election.Rules, Links: links})
+		s.Members = append(s.Members, Member{Name: name, Links: links})
 	}
 	s.Services = []Service{{
 		Namespace: "shop", Name: "web", Allocated: true, Local: true,

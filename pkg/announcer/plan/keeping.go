@@ -31,11 +31,10 @@ func MayKeep(s Snapshot, verdicts []Verdict) bool {
 }
 
 // newKeeping returns the set of members that keep their assigned addresses during their hold-down;
-// see Standing.Keeping. It is empty if the rules version or the placement mode does not support
-// that.
+// see Standing.Keeping. It is empty if the placement mode ignores homes.
 func (v *view) newKeeping() map[string]bool {
 	keeping := map[string]bool{}
-	if v.rules < keepingRules || !v.spreads() {
+	if !v.spreads() {
 		return keeping
 	}
 	for i := range v.nodes {

@@ -5,7 +5,7 @@ import "testing"
 func TestKeepingMovesNoAddress(t *testing.T) {
 	kept := 0
 	for seed := range uint64(3000) {
-		s := oneRelease(randomSnapshot(t, seed))
+		s := randomSnapshot(t, seed)
 		for i := range s.Members {
 			s.Members[i].Settling, s.Members[i].Keeping = true, false
 		}

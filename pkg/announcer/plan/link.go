@@ -20,11 +20,10 @@ var virtualLinkNames = [...]string{
 // chooseLinks returns the interfaces on which a node announces address, sorted by name. A setting
 // with interface patterns selects all matching interfaces, and a setting without patterns selects
 // the result of defaultLink. Only the best interface in each LAN is kept, so that a LAN sees one
-// MAC per address. Interfaces that are down are returned only if no selected interface is up. rules
-// is the version of the election rules.
-func chooseLinks(links []Link, address netip.Addr, settings []config.Layer2, rules int) []Link {
+// MAC per address. Interfaces that are down are returned only if no selected interface is up.
+func chooseLinks(links []Link, address netip.Addr, settings []config.Layer2) []Link {
 	best := slices.Clone(links)
-	slices.SortFunc(best, preference(address, rules))
+	slices.SortFunc(best, preference(address))
 	wanted := make([]bool, len(best))
 	for _, w := range settings {
 		if len(w.Interfaces) == 0 {
@@ -51,19 +50,12 @@ func chooseLinks(links []Link, address netip.Addr, settings []config.Layer2, rul
 
 // preference returns a comparison function that sorts the best interface for address first. In
 // order, it prefers an interface that is up, has the narrowest subnet containing address, has the
-// Node's IP, has the lowest route metric, and has the lowest index. Before version 4 of the rules,
-// all subnets that contain address are equally good.
-func preference(address netip.Addr, rules int) func(a, b Link) int {
-	fit := func(l Link) int {
-		if rules < narrowestSubnetRules {
-			return min(l.subnetBits(address), 0)
-		}
-		return l.subnetBits(address)
-	}
+// Node's IP, has the lowest route metric, and has the lowest index.
+func preference(address netip.Addr) func(a, b Link) int {
 	return func(a, b Link) int {
 		return cmp.Or(
 			trueFirst(a.Up, b.Up),
-			cmp.Compare(fit(b), fit(a)),
+			cmp.Compare(b.subnetBits(address), a.subnetBits(address)),
 			trueFirst(a.NodeIP, b.NodeIP),
 			cmp.Compare(a.Metric, b.Metric),
 			cmp.Compare(a.Index, b.Index),

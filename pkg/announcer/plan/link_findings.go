@@ -2,11 +2,6 @@ package plan
 
 import "slices"
 
-// HearingRules is the first version of the election rules in which a node ranks last on an
-// interface where other nodes cannot reach it. An announcer that supports this version responds to
-// hellos.
-const HearingRules = 4
-
 // Findings contains the results of a node's health checks on one interface. Most come from hellos,
 // the ARP packets that announcers exchange to test an interface. Package healthcheck computes them.
 type Findings struct {

@@ -123,15 +123,6 @@ func naiveMinority(s Snapshot) bool {
 	return missed && cmp.Or(votes, len(s.Members)+tieBreak) <= 0
 }
 
-// naiveRules returns the newest version of the election rules that all members support.
-func naiveRules(s Snapshot) int {
-	rules := []int{election.Rules}
-	for _, m := range s.Members {
-		rules = append(rules, max(2, m.Rules))
-	}
-	return slices.Min(rules)
-}
-
 func naiveHolders(s Snapshot, a netip.Addr) []Service {
 	var out []Service
 	for _, svc := range s.Services {
@@ -217,9 +208,7 @@ func naiveCandidates(s Snapshot, a netip.Addr, honoured []Service, v *Verdict) [
 	tiers := []Reason{Stale, Draining, DataPathDown, LinkDown, "nobody else"}
 	for _, groups := range naiveGroups(s, a, honoured) {
 		for i, lastTier := range append(tiers, tiers...) {
-			if inSubnet = i < len(tiers); inSubnet && naiveRules(s) < 3 {
-				continue
-			}
+			inSubnet = i < len(tiers)
 			lastResort := lastTier != Stale && lastTier != LinkDown
 			good := func(best Reason) bool {
 				return best != NoEligibleNode && (slices.Index(order, best) <= slices.Index(order, lastTier) || lastTier == "nobody else")
@@ -240,7 +229,7 @@ func naiveCandidates(s Snapshot, a netip.Addr, honoured []Service, v *Verdict) [
 func naiveGroups(s Snapshot, a netip.Addr, honoured []Service) [2][][]Service {
 	var atHome, ordered []Service
 	for _, svc := range honoured {
-		if naiveRules(s) >= 6 && s.Config.Placement == config.PlaceSpread && naiveSuits(s, a, naiveHome(s, a), nil, svc) {
+		if s.Config.Placement == config.PlaceSpread && naiveSuits(s, a, naiveHome(s, a), nil, svc) {
 			atHome = append(atHome, svc)
 		} else {
 			ordered = append(ordered, svc)
@@ -249,7 +238,7 @@ func naiveGroups(s Snapshot, a netip.Addr, honoured []Service) [2][][]Service {
 	var matching []Service
 	var alone, parting [][]Service
 	for _, svc := range append(atHome, ordered...) {
-		if svc.Parting && naiveRules(s) >= 6 {
+		if svc.Parting {
 			parting = append(parting, []Service{svc})
 		} else {
 			matching, alone = append(matching, svc), append(alone, []Service{svc})
@@ -265,7 +254,7 @@ func naiveGroups(s Snapshot, a netip.Addr, honoured []Service) [2][][]Service {
 // needs. If links is not nil, it must also contain a usable interface.
 func naiveSuits(s Snapshot, a netip.Addr, name string, links []Link, svc Service) bool {
 	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == name })
-	return i >= 0 && naiveServiceFault(s, a, s.Nodes[i], links, svc, naiveRules(s)) == ""
+	return i >= 0 && naiveServiceFault(s, a, s.Nodes[i], links, svc) == ""
 }
 
 func withoutRoutes(s Snapshot) Snapshot {
@@ -285,7 +274,7 @@ func linksWithoutRoutes(links []Link) []Link {
 }
 
 func naiveRoutesVia(s Snapshot, a netip.Addr, name string) bool {
-	return naiveRules(s) >= 6 && slices.ContainsFunc(s.Members, func(m Member) bool { return m.Name == name }) &&
+	return slices.ContainsFunc(s.Members, func(m Member) bool { return m.Name == name }) &&
 		slices.ContainsFunc(naiveMember(s, name).Links, func(l Link) bool { return slices.Contains(l.RoutesVia, a) })
 }
 
@@ -304,7 +293,7 @@ func naiveTier(s Snapshot, a netip.Addr, name string, services []Service, lastRe
 		return Draining
 	case m.Stale:
 		return Stale
-	case m.Settling && !(m.Keeping && naiveRules(s) >= 4 && naiveHome(s, a) == name):
+	case m.Settling && !(m.Keeping && naiveHome(s, a) == name):
 		return Settling
 	}
 	return ""
@@ -327,8 +316,8 @@ func naiveLinksDown(s Snapshot, a netip.Addr, m Member, svc Service) bool {
 			settings = append(settings, *ad.Layer2)
 		}
 	}
-	links := chooseLinks(m.Links, a, settings, naiveRules(s))
-	return len(links) > 0 && (!links[0].Up || naiveRules(s) >= 4 && narrowerIsDown(m.Links, links[0], a, settings))
+	links := chooseLinks(m.Links, a, settings)
+	return len(links) > 0 && (!links[0].Up || narrowerIsDown(m.Links, links[0], a, settings))
 }
 
 func naiveNodes(s Snapshot) []string {
@@ -352,16 +341,12 @@ func naiveFault(s Snapshot, a netip.Addr, name string, services []Service, lastR
 		return Passive
 	case object < 0:
 		return NodeMissing
-	case s.Nodes[object].NetworkUnavailable && naiveRules(s) < 4:
-		return NetworkUnavailable
 	case s.Config.ExcludeLabel.Excludes(s.Nodes[object].Labels):
 		return ExcludeLabel
 	case slices.ContainsFunc(s.Nodes[object].Taints, func(taint string) bool { return slices.Contains(outOfServiceTaints[:], taint) }):
 		return Tainted
 	case s.Nodes[object].Labels["kubernetes.io/os"] == "windows":
 		return Windows
-	case naiveRules(s) < 3 && naiveRemoval(s, name) != "":
-		return naiveRemoval(s, name)
 	}
 	links := s.Members[member].Links
 	if name == s.Node {
@@ -369,7 +354,7 @@ func naiveFault(s Snapshot, a netip.Addr, name string, services []Service, lastR
 	}
 	var faults []Reason
 	for _, svc := range services {
-		faults = append(faults, naiveServiceFault(s, a, s.Nodes[object], links, svc, naiveRules(s)))
+		faults = append(faults, naiveServiceFault(s, a, s.Nodes[object], links, svc))
 	}
 	if inSubnet && !slices.ContainsFunc(services, func(svc Service) bool { return !naiveOffSubnet(s, a, name, svc) }) {
 		faults = append(faults, NotInSubnet)
@@ -431,7 +416,7 @@ func naiveRemoval(s Snapshot, name string) Reason {
 	return ""
 }
 
-func naiveServiceFault(s Snapshot, a netip.Addr, n Node, links []Link, svc Service, rules int) Reason {
+func naiveServiceFault(s Snapshot, a netip.Addr, n Node, links []Link, svc Service) Reason {
 	var settings []config.Layer2
 	for _, ad := range naiveMatching(s, a, svc) {
 		if ad.NodeSelector.Matches(n.Labels) {
@@ -445,7 +430,7 @@ func naiveServiceFault(s Snapshot, a netip.Addr, n Node, links []Link, svc Servi
 	switch {
 	case len(settings) == 0:
 		return NotSelected
-	case links != nil && len(chooseLinks(links, a, settings, rules)) == 0:
+	case links != nil && len(chooseLinks(links, a, settings)) == 0:
 		return NoInterface
 	case svc.Local && !slices.Contains(local, n.Name):
 		return NoLocalEndpoint
@@ -456,9 +441,6 @@ func naiveServiceFault(s Snapshot, a netip.Addr, n Node, links []Link, svc Servi
 func TestDecideAgreesWithTheNaiveRules(t *testing.T) {
 	for seed := range uint64(2000) {
 		s := randomSnapshot(t, seed)
-		if seed%2 == 0 {
-			s = oneRelease(s)
-		}
 		got := Decide(s)
 		for i := range got {
 			got[i].DecidedBy, got[i].HomeUnsuitable = "", ""
@@ -538,7 +520,7 @@ func randomSnapshot(t testing.TB, seed uint64) Snapshot {
 		}
 		if !one(8) {
 			m := Member{
-				Name: name, Rules: election.Rules - r.IntN(2)*r.IntN(2)*r.IntN(election.Rules), Passive: one(12), Draining: one(8), Links: randomLinks(r),
+				Name: name, Passive: one(12), Draining: one(8), Links: randomLinks(r),
 				Standing: Standing{Settling: one(5), Stale: one(8), Keeping: i%3 == 0},
 			}
 			if one(10) {

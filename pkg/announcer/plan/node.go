@@ -39,8 +39,9 @@ type node struct {
 	// layer 2 or by BGP. It is empty if the node is eligible.
 	excluded Reason
 
-	// layer2Excluded is like excluded, but also covers reasons that apply only to layer 2.
-	layer2Excluded Reason
+	// keepsLocalRoutes is true if the node remains a last resort for Services with policy Local
+	// while it drains its BGP routes. A stopping announcer does not.
+	keepsLocalRoutes bool
 
 	// lastResortReason is set if the node is leaving or unfit, and is therefore a candidate only
 	// when no better node is left.
@@ -62,15 +63,15 @@ func (n *node) labels() map[string]string {
 	return n.object.Labels
 }
 
-// bgpTier returns the node's health tier for BGP under the given version of the rules, or false if
-// it must not advertise at all. A node that is unfit, drained, cordoned or about to be removed gets
-// a low tier, so it advertises only addresses that no better node does.
-func (n *node) bgpTier(rules int) (t tier, ok bool) {
+// bgpTier returns the node's health tier for BGP, or false if it must not advertise at all. A node
+// that is unfit, drained, cordoned or about to be removed gets a low tier, so it advertises only
+// addresses that no better node does.
+func (n *node) bgpTier() (t tier, ok bool) {
 	switch {
 	case n.excluded != "", n.away():
 		return 0, false
 	case n.drainsRoutes():
-		return drainedTier(n.member.Unfit), n.keepsLocalRoutes(rules)
+		return drainedTier(n.member.Unfit), n.keepsLocalRoutes
 	case n.leaveReason() != "":
 		return max(draining, bgpUnfitTier(n.member.Unfit)), true
 	}
@@ -132,23 +133,16 @@ func newNodes(s Snapshot) []node {
 		nodes[index].presumed = i >= len(s.Members)
 	}
 	slices.SortFunc(nodes, func(a, b node) int { return cmp.Compare(a.name, b.name) })
-	rules := rulesOf(s.Members)
 	for i := range nodes {
-		nodes[i].classify(s.Config.ExcludeLabel, rules)
+		nodes[i].classify(s.Config.ExcludeLabel)
+		nodes[i].keepsLocalRoutes = !s.WithoutKeptRoutes && !nodes[i].isStopping()
 	}
 	return nodes
 }
 
-// classify sets the node's address-independent exclusion reasons and health tiers, under the given
-// version of the election rules.
-func (n *node) classify(label config.ExcludeLabel, rules int) {
-	n.excluded = n.filter(label, rules)
-	n.layer2Excluded = n.excluded
-	if rules < removalRules {
-		// The oldest rules exclude a node that is about to be removed. Later versions only rank it
-		// low.
-		n.layer2Excluded = cmp.Or(n.excluded, n.removalReason())
-	}
+// classify sets the node's address-independent exclusion reason and health tiers.
+func (n *node) classify(label config.ExcludeLabel) {
+	n.excluded = n.filter(label)
 	if n.member == nil {
 		return
 	}
@@ -156,9 +150,6 @@ func (n *node) classify(label config.ExcludeLabel, rules int) {
 	m.Draining = m.Draining || n.removalReason() != ""
 	n.tier = m.tier()
 	n.lastResortTier = m.lastResortTier()
-	if rules >= quorumRankRules && m.Unfit == NoQuorum {
-		n.lastResortTier = noQuorum
-	}
 	switch {
 	case m.Unfit != "":
 		n.lastResortReason = m.Unfit
@@ -169,7 +160,7 @@ func (n *node) classify(label config.ExcludeLabel, rules int) {
 
 // filter returns the first reason why the node cannot announce any address, even as a last resort,
 // or "" if there is none.
-func (n *node) filter(label config.ExcludeLabel, rules int) Reason {
+func (n *node) filter(label config.ExcludeLabel) Reason {
 	switch {
 	case n.member == nil:
 		return NoAnnouncer
@@ -178,14 +169,12 @@ func (n *node) filter(label config.ExcludeLabel, rules int) Reason {
 	case n.object == nil:
 		return NodeMissing
 	}
-	return n.filterByObject(label, rules)
+	return n.filterByObject(label)
 }
 
 // filterByObject is like filter, but considers only the Node object, which must exist.
-func (n *node) filterByObject(label config.ExcludeLabel, rules int) Reason {
+func (n *node) filterByObject(label config.ExcludeLabel) Reason {
 	switch {
-	case n.object.NetworkUnavailable && rules < podNetworkRules:
-		return NetworkUnavailable
 	case label.Excludes(n.object.Labels):
 		return ExcludeLabel
 	case slices.ContainsFunc(n.object.Taints, isOutOfService):

@@ -81,7 +81,7 @@ func TestPlannerForgetsWhatIsGone(t *testing.T) {
 func TestPlannerCachesHashesOnlyForManyCandidates(t *testing.T) {
 	var p Planner
 	all := largeCluster(t, 1, 40, false)
-	all.Nodes[7].NetworkUnavailable = false // every member is a candidate
+	all.Nodes[7].Labels = nil // every member is a candidate
 	for _, step := range []struct {
 		members int
 		cached  bool

@@ -48,7 +48,7 @@ func TestNodesWithOneViewAgreeOnOneOwner(t *testing.T) {
 			if diff := difference(want, common(got)); diff != "" {
 				t.Fatalf("seed %d: %s and %s disagree:\n%s", seed, s.Node, node, diff)
 			}
-			for _, a := range Announcements(got, seen) {
+			for _, a := range electedAnnouncements(got, seen) {
 				if a.Yield {
 					continue
 				}
@@ -107,21 +107,12 @@ func shuffle[T any](r *rand.Rand, list []T) []T {
 	return list
 }
 
-// oneRelease returns s with all members on the current version of the election rules.
-func oneRelease(s Snapshot) Snapshot {
-	s.Members = slices.Clone(s.Members)
-	for i := range s.Members {
-		s.Members[i].Rules = election.Rules
-	}
-	return s
-}
-
 // A node that has just joined may win addresses that it loses again once it has gossiped its
 // interfaces. The next two tests therefore use only nodes with known interfaces.
 
 func TestLosingANodeMovesOnlyItsAddresses(t *testing.T) {
 	for seed := range uint64(seeds) {
-		s := withoutSiblings(withKnownLinks(oneRelease(randomSnapshot(t, seed))))
+		s := withoutSiblings(withKnownLinks(randomSnapshot(t, seed)))
 		before := owners(Decide(s))
 		for _, lost := range s.Members {
 			after := s
@@ -137,7 +128,7 @@ func TestLosingANodeMovesOnlyItsAddresses(t *testing.T) {
 
 func TestAJoiningNodeTakesAddressesOnlyForItself(t *testing.T) {
 	for seed := range uint64(seeds) {
-		s := withoutSiblings(withKnownLinks(oneRelease(randomSnapshot(t, seed))))
+		s := withoutSiblings(withKnownLinks(randomSnapshot(t, seed)))
 		after := owners(Decide(s))
 		for _, joins := range s.Members {
 			before := s
@@ -163,7 +154,7 @@ func TestAnnouncementsAreSortedAndHaveLinksThatAreUpIfAnyIs(t *testing.T) {
 	for seed := range uint64(seeds) {
 		s := randomSnapshot(t, seed)
 		verdicts := Decide(s)
-		announcements := Announcements(verdicts, s)
+		announcements := electedAnnouncements(verdicts, s)
 		owned := map[netip.Addr]bool{}
 		for i, a := range announcements {
 			if i > 0 && !announcements[i-1].Address.Less(a.Address) {
@@ -225,6 +216,7 @@ func TestDiffLeadsFromOnePassToTheNext(t *testing.T) {
 func TestExplainGivesTheSameVerdictWithTheWholeRanking(t *testing.T) {
 	var s Snapshot
 	s.Config = randomSnapshot(t, 0).Config
+	s.Config.Placement = config.PlaceByHash
 	for i := range 3 * Ranked {
 		name := fmt.Sprintf("n%02d", i)
 		s.Nodes = append(s.Nodes, Node{Name: name})
@@ -247,36 +239,5 @@ func TestExplainGivesTheSameVerdictWithTheWholeRanking(t *testing.T) {
 	}
 	if _, byAddress := Explain(s, netip.MustParseAddr("192.0.2.99")); byAddress {
 		t.Error("an address that no Service holds is explained")
-	}
-}
-
-// During a rolling update, new announcers must elect the same owners as the old release while any
-// old announcer remains.
-func TestReleasesSideBySideAgreeOnEachOwner(t *testing.T) {
-	mixed := 0
-	for seed := range uint64(4 * seeds) {
-		s := withKnownLinks(randomSnapshot(t, seed))
-		s.Config.Membership.Quorum = config.QuorumOff
-		if len(s.Members) == 0 || rulesOf(s.Members) == election.Rules {
-			continue
-		}
-		mixed++
-		old := s
-		old.Members = slices.Clone(s.Members)
-		for i := range old.Members {
-			old.Members[i].Rules = rulesOf(s.Members) // the old release supports no newer version
-		}
-		if got, want := owners(Decide(s)), owners(naiveDecide(old)); !maps.Equal(got, want) {
-			t.Fatalf("seed %d: the old release elects\n%v\nthe new one\n%v", seed, want, got)
-		}
-		for node := range s.Members {
-			seen := asSeenBy(s, s.Members[node].Name)
-			if got := owners(Decide(seen)); !maps.Equal(got, owners(Decide(s))) {
-				t.Fatalf("seed %d: %s elects others", seed, seen.Node)
-			}
-		}
-	}
-	if mixed < seeds/2 {
-		t.Errorf("only %d clusters were of two releases", mixed)
 	}
 }

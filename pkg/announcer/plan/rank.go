@@ -49,7 +49,7 @@ func (c class) all() []string {
 // fillClasses groups the candidates of o by health tier and preference weight, and stores the
 // groups in o.classes, best first.
 func (v *view) fillClasses(o *selection) {
-	prefers := v.rules >= placementRules && slices.ContainsFunc(o.advertisements, func(i int) bool { return v.advertisements[i].weights != nil })
+	prefers := slices.ContainsFunc(o.advertisements, func(i int) bool { return v.advertisements[i].weights != nil })
 	if prefers {
 		o.weights = map[string]int{}
 	}

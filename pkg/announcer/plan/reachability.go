@@ -37,8 +37,8 @@ func (v *view) reachability(address netip.Addr, advertisements, routing []int) *
 		// A member that has not gossiped its interfaces yet is assumed to have a usable interface.
 		if v.nodes[i].linksKnown() {
 			all := v.nodes[i].member.Links
-			chosen := chooseLinks(all, address, settings, v.rules)
-			r.reasons[i] = v.linkReason(all, chosen, address, settings)
+			chosen := chooseLinks(all, address, settings)
+			r.reasons[i] = linkReason(all, chosen, address, settings)
 			r.offSubnet[i] = isOffSubnet(chosen, address, settings)
 		}
 		if contains(routing, i) {
@@ -51,13 +51,13 @@ func (v *view) reachability(address netip.Addr, advertisements, routing []int) *
 
 // linkReason returns the reason why a node cannot announce address on the chosen interfaces, or ""
 // if it can. all lists every interface of the node.
-func (v *view) linkReason(all, chosen []Link, address netip.Addr, settings []config.Layer2) Reason {
+func linkReason(all, chosen []Link, address netip.Addr, settings []config.Layer2) Reason {
 	switch {
 	case len(chosen) == 0:
 		return NoInterface
-	case !chosen[0].Up, v.rules >= narrowestSubnetRules && narrowerIsDown(all, chosen[0], address, settings):
+	case !chosen[0].Up, narrowerIsDown(all, chosen[0], address, settings):
 		return LinkDown
-	case v.rules >= HearingRules && slices.ContainsFunc(chosen, func(l Link) bool { return l.Unheard }):
+	case slices.ContainsFunc(chosen, func(l Link) bool { return l.Unheard }):
 		return Unheard
 	}
 	return ""
@@ -147,7 +147,7 @@ func (v *view) linkChoice(node int, address netip.Addr, advertisements []int) li
 	}
 	p.layer2 = mergeLayer2(settings)
 	if linksKnown {
-		p.links = chooseLinks(v.nodes[node].member.Links, address, settings, v.rules)
+		p.links = chooseLinks(v.nodes[node].member.Links, address, settings)
 	}
 	p.names = linkNames(p.links)
 	p.offSubnet = linksKnown && isOffSubnet(p.links, address, settings)

@@ -71,10 +71,8 @@ func Surplus(s Snapshot, verdicts []Verdict) (surplus int) {
 // planned, because homes are ignored or this announcer may be partitioned.
 func (v *view) canRebalance() error {
 	switch {
-	case v.config.Placement != config.PlaceSpread:
-		return errors.New("the configuration sets placement: hash; remove that key to give addresses homes")
 	case !v.spreads():
-		return errors.New("an announcer of an older release ignores homes; finish the upgrade first")
+		return errors.New("the configuration sets placement: hash; remove that key to give addresses homes")
 	case v.confidence.InMinority():
 		return errors.New("the announcer on " + v.selfName + " sees half of the announcers or fewer; restore the gossip first")
 	case v.confidence != Sure:

@@ -14,7 +14,6 @@ import (
 	"golang.org/x/tools/txtar"
 	"sigs.k8s.io/yaml"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
@@ -67,7 +66,7 @@ func describeAnnouncements(s Snapshot) string {
 			continue
 		}
 		s.Node, s.Links = m.Name, links[m.Name]
-		for _, a := range Announcements(Decide(s), s) {
+		for _, a := range electedAnnouncements(Decide(s), s) {
 			deed := "announces"
 			if a.Yield {
 				deed = "would hand over"
@@ -155,7 +154,6 @@ type (
 		Drain, Cordoned    bool
 		Announcer          string // none, away, awaited, passive, draining, stopping, departed (counts as missing only if Ready)
 		Standing           string // settling, keeping, stale, noSession, or the reason why it is unfit
-		Rules              int    // default: the newest
 		Ready              bool
 		Links              map[string]linkDoc
 		LinksUntold        bool
@@ -246,7 +244,7 @@ func (doc scenarioDoc) snapshot() Snapshot {
 
 func (n nodeDoc) member(name string) Member {
 	m := Member{
-		Name: name, Rules: cmp.Or(n.Rules, election.Rules), Links: n.links(),
+		Name: name, Links: n.links(),
 		Passive: n.Announcer == "passive", Draining: n.Announcer == "draining", Away: n.Announcer == "away",
 	}
 	if n.Announcer == "stopping" {

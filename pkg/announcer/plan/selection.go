@@ -49,7 +49,7 @@ type eligibility struct {
 // the demands of the address's Services.
 func (v *view) selectCandidates(address netip.Addr, demands []demand) *selection {
 	o := v.selection(address, demands, false)
-	onlyCandidateIsUnaware := v.rules >= unawareRules && o.candidates.size == 1 && o.candidates.has(v.unaware[address])
+	onlyCandidateIsUnaware := o.candidates.size == 1 && o.candidates.has(v.unaware[address])
 	if onlyCandidateIsUnaware {
 		// That node will not announce the address, so elect needs a second candidate.
 		return v.selection(address, demands, true)
@@ -82,10 +82,8 @@ func (v *view) selection(address netip.Addr, demands []demand, lastResort bool) 
 //  4. The node serves a Service that is still compatible with the others on the address.
 func (v *view) newSelection(demands []demand, lastResort bool) *selection {
 	for _, groups := range decidingGroups(demands, func(d demand) bool { return d.mismatched }) {
-		if v.rules >= subnetRules {
-			if o := v.selectBestTier(demands, groups, admission{lastResort: lastResort, inSubnet: true}); o != nil {
-				return v.describe(o)
-			}
+		if o := v.selectBestTier(demands, groups, admission{lastResort: lastResort, inSubnet: true}); o != nil {
+			return v.describe(o)
 		}
 		if o := v.selectBestTier(demands, groups, admission{lastResort: lastResort}); o != nil {
 			return v.describe(o)
@@ -282,7 +280,7 @@ func (v *view) newEligibility(demands []demand, s admission) *eligibility {
 	}
 	for i := range v.nodes {
 		n := &v.nodes[i]
-		reason := n.layer2Excluded
+		reason := n.excluded
 		linkTier := normal
 		if reason == "" {
 			reason, linkTier = reachabilityExclusion(i, demands)

@@ -10,18 +10,12 @@ import (
 // Services determines the candidates. Editing one Service must not take the address away from the
 // others.
 
-// mismatched reports whether Service h was edited and is no longer compatible with the Services
-// that share its address; see Service.Parting. It is always false before version 6 of the election
-// rules.
-func (v *view) mismatched(h holder) bool { return v.rules >= sharingRules && h.Parting }
-
 // sortDemands sorts the demands of the Services that share address by precedence. Services that an
 // edit has made incompatible come last. Otherwise, Services that the address's home (assigned node)
 // can serve come first, so the address stays in place even before the controller has seen an edit.
-// Ties keep their order, which is oldest first. Before version 6 of the election rules it does
-// nothing.
+// Ties keep their order, which is oldest first.
 func (v *view) sortDemands(address netip.Addr, demands []demand) {
-	if v.rules < sharingRules || len(demands) < 2 {
+	if len(demands) < 2 {
 		return
 	}
 	home := v.index(v.byAddress[address].home)

@@ -17,7 +17,7 @@ type siblings struct {
 // spreads reports whether spread placement is in effect, so that the election honours homes
 // (assigned nodes) and keeps a Service's addresses on different nodes.
 func (v *view) spreads() bool {
-	return v.rules >= placementRules && v.config.Placement == config.PlaceSpread
+	return v.config.Placement == config.PlaceSpread
 }
 
 // active reports whether the Service influences the placement of its addresses, which requires that
@@ -101,7 +101,7 @@ func (v *view) spread(group siblings, verdicts []Verdict) {
 // drained reports whether spreading must skip node because its Node requests a drain. A drained
 // node's addresses are reassigned before its announcer gossips the drain, so it briefly looks free.
 func (v *view) drained(node string) bool {
-	return v.rules >= drainedSiblingRules && v.nodes[v.index(node)].drainRequested
+	return v.nodes[v.index(node)].drainRequested
 }
 
 // avoidSiblings replaces v's first candidate if that node would also own another address of the

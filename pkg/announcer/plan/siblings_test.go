@@ -11,14 +11,14 @@ import (
 )
 
 func naiveSpreads(s Snapshot) bool {
-	return naiveRules(s) >= 3 && s.Config.Placement == config.PlaceSpread
+	return s.Config.Placement == config.PlaceSpread
 }
 
 // naiveHome returns the home (assigned node) of address a, or "" if it has none or homes are
 // ignored.
 func naiveHome(s Snapshot, a netip.Addr) (home string) {
 	for _, svc := range naiveHolders(s, a) {
-		if svc.Allocated && !svc.Deleting && naiveRules(s) >= 3 && s.Config.Placement == config.PlaceSpread {
+		if svc.Allocated && !svc.Deleting && s.Config.Placement == config.PlaceSpread {
 			home = cmp.Or(home, svc.Homes.Of(a))
 		}
 	}
@@ -32,7 +32,7 @@ func naiveOrder(s Snapshot, v *Verdict, deciding []Service) {
 	advertisements := map[string]config.Advertisement{}
 	for _, svc := range deciding {
 		for _, ad := range naiveMatching(s, v.Address, svc) {
-			if len(ad.Layer2.Prefer) > 0 && naiveRules(s) >= 3 {
+			if len(ad.Layer2.Prefer) > 0 {
 				advertisements[ad.Name], v.Weights = ad, map[string]int{}
 			}
 		}
@@ -80,7 +80,7 @@ func naiveSeparate(s Snapshot, group []*Verdict, done map[netip.Addr]bool) {
 	}
 	takes := func(v *Verdict, node string) bool {
 		drained := slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == node && n.Drains(s.Config) })
-		return free(v, node) && (node == v.Candidates[0] || !drained || naiveRules(s) < 5)
+		return free(v, node) && (node == v.Candidates[0] || !drained)
 	}
 	movable := slices.DeleteFunc(slices.Clone(group), func(v *Verdict) bool { return done[v.Address] })
 	slices.SortStableFunc(movable, func(a, b *Verdict) int { return trueFirst(a.Candidates[0] != a.Home, b.Candidates[0] != b.Home) })
@@ -115,11 +115,11 @@ func withoutSiblings(s Snapshot) Snapshot {
 // withHomes merges the Services of a largeCluster into Services with size addresses each. It gives
 // every address a home (assigned node), and prefers nine nodes in ten.
 func withHomes(s Snapshot, size int) Snapshot {
-	s = oneRelease(s)
 	configs, _ := loadDocuments() // largeCluster has checked them
 	s.Config, s.Nodes = configs[len(configs)-1], slices.Clone(s.Nodes)
 	for i := range s.Nodes {
-		if s.Nodes[i].Ready = true; i%10 > 0 {
+		s.Nodes[i].Ready = true
+		if i%10 > 0 && s.Nodes[i].Labels == nil {
 			s.Nodes[i].Labels = map[string]string{"rack": "a"}
 		}
 	}
@@ -154,7 +154,7 @@ func TestMoreSiblingsThanAVerdictNamesCandidates(t *testing.T) {
 
 func TestExplainSeesSiblingsAndTheirHolders(t *testing.T) {
 	for seed := range uint64(seeds) {
-		s := oneRelease(randomSnapshot(t, seed))
+		s := randomSnapshot(t, seed)
 		for _, v := range Decide(s) {
 			if got, _ := Explain(s, v.Address); !slices.Equal(got.Candidates, v.Candidates) {
 				t.Fatalf("seed %d, %s: explained %v, decided %v", seed, v.Address, got.Candidates, v.Candidates)
@@ -165,11 +165,10 @@ func TestExplainSeesSiblingsAndTheirHolders(t *testing.T) {
 
 func TestRebalanceRefusesWhatWouldNotWork(t *testing.T) {
 	for name, spoil := range map[string]func(*Snapshot){
-		"":              func(*Snapshot) {},
-		"plain hash":    func(s *Snapshot) { s.Config.Placement = config.PlaceByHash },
-		"older release": func(s *Snapshot) { s.Members[1].Rules = 2 },
-		"isolated":      func(s *Snapshot) { s.Isolated = true },
-		"minority":      func(s *Snapshot) { *s = Lose(Lose(*s, nodeName(1)), nodeName(2)) },
+		"":           func(*Snapshot) {},
+		"plain hash": func(s *Snapshot) { s.Config.Placement = config.PlaceByHash },
+		"isolated":   func(s *Snapshot) { s.Isolated = true },
+		"minority":   func(s *Snapshot) { *s = Lose(Lose(*s, nodeName(1)), nodeName(2)) },
 	} {
 		s := withHomes(largeCluster(t, 4, 4, false), 1)
 		spoil(&s)
@@ -207,9 +206,8 @@ func TestSurplusIsWhatANodeCouldGiveAway(t *testing.T) {
 				s.Services[i].Local, s.Services[i].Endpoints.Ready = true, []string{s.Node}
 			}
 		}},
-		"an older release": {homes: []int{30, 0, 0}, spoil: func(s *Snapshot) { s.Members[1].Rules = 2 }},
 	} {
-		s := oneRelease(largeCluster(t, c.homes[0]+c.homes[1]+c.homes[2], len(c.homes), false))
+		s := largeCluster(t, c.homes[0]+c.homes[1]+c.homes[2], len(c.homes), false)
 		s.Config.Placement = config.PlaceSpread
 		next := 0
 		for node, count := range c.homes {
@@ -231,7 +229,7 @@ func TestSurplusIsWhatANodeCouldGiveAway(t *testing.T) {
 // Placement by hash is uneven, but a rebalance cannot change it.
 func TestSurplusIsZeroWhileHomesAreIgnored(t *testing.T) {
 	for placement, want := range map[config.Placement]bool{config.PlaceSpread: true, config.PlaceByHash: false} {
-		s := oneRelease(largeCluster(t, 300, 3, false))
+		s := largeCluster(t, 300, 3, false)
 		s.Config.Placement = placement
 		for i := range s.Nodes {
 			s.Nodes[i].Ready = true
@@ -250,7 +248,7 @@ func TestSurplusIsZeroWhileHomesAreIgnored(t *testing.T) {
 func TestSurplusIsThereExactlyIfRebalanceMovesSomething(t *testing.T) {
 	lopsided := 0
 	for seed := range uint64(seeds) {
-		s := oneRelease(randomSnapshot(t, seed))
+		s := randomSnapshot(t, seed)
 		s.Config.Placement = config.PlaceSpread
 		for i := range s.Nodes {
 			s.Nodes[i].Ready = true

@@ -71,6 +71,11 @@ type Snapshot struct {
 	Returns int
 
 	Arrival Arrival
+
+	// WithoutKeptRoutes makes drained nodes withdraw all their BGP routes, even the only route of a
+	// Service with policy Local. The plugin sets it to find the routes that outlast an eviction.
+	// Announcers never set it.
+	WithoutKeptRoutes bool `json:"-"`
 }
 
 // GossipTimes contains the latencies of this node's gossip for the current membership.
@@ -167,7 +172,7 @@ type Node struct {
 // compute that state, so all nodes elect from the same inputs and no clocks are compared.
 type Member struct {
 	Name     string
-	Rules    int  // the newest version of election.Rules that the member supports
+	Rules    int  // the newest version of election.Rules that the member supports; affects no owner
 	Passive  bool // the member is still starting, and is not a candidate
 	Draining bool // the member is giving up its addresses, and is only a last resort
 	Standing

@@ -63,7 +63,7 @@ func (v *view) withoutAway() *view {
 		present.nodes = slices.Clone(v.nodes)
 		for i := range present.nodes {
 			if present.nodes[i].away() {
-				present.nodes[i].layer2Excluded = NoAnnouncer
+				present.nodes[i].excluded = NoAnnouncer
 			}
 		}
 		// These two caches depend on which nodes are excluded.

@@ -27,10 +27,10 @@ func TestWithoutAwayLeavesTheOriginalViewUnchanged(t *testing.T) {
 	restarting := Member{Name: "n1"}
 	restarting.Away = true
 	v := view{nodes: []node{{member: &restarting}}}
-	if got := v.withoutAway().nodes[0].layer2Excluded; got != NoAnnouncer {
+	if got := v.withoutAway().nodes[0].excluded; got != NoAnnouncer {
 		t.Errorf("the copy excludes n1 with %q, want %q", got, NoAnnouncer)
 	}
-	if got := v.nodes[0].layer2Excluded; got != "" {
+	if got := v.nodes[0].excluded; got != "" {
 		t.Errorf("the original excludes n1 with %q", got)
 	}
 }

@@ -8,8 +8,7 @@ import (
 
 // A Digest is a hash of the set of addresses that a node announces. Members gossip their digests,
 // so each can check whether the others have reached the same decision. Zero means that a member has
-// not published a digest, as with earlier releases. The computation is part of the gossip wire
-// format.
+// not published a digest yet. The computation is part of the gossip wire format.
 type Digest uint64
 
 // noAddresses is the Digest of the empty set.
@@ -39,7 +38,7 @@ type Succession uint8
 
 // The values of Succession.
 const (
-	Untold    Succession = iota // no digest: the node runs an earlier release or has just started
+	Untold    Succession = iota // no digest: the node has just started
 	Pending                     // the node announces a different set of addresses than expected
 	TakenOver                   // the node announces exactly the expected addresses
 )

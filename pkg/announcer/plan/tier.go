@@ -1,10 +1,6 @@
 package plan
 
-import (
-	"slices"
-
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
-)
+import "slices"
 
 // tier is the health class of a candidate. Only the candidates in the best non-empty tier compete
 // for an address.
@@ -59,8 +55,8 @@ var tierReasons = [...]Reason{
 }
 
 // unfitTier returns the health tier for a value of Standing.Unfit. Unknown values rank as
-// DataPathDown. So do ForwardingOff and NotForwarding, so that older releases without these values
-// compute the same ranking.
+// DataPathDown. So do ForwardingOff and NotForwarding, which also mean that the node drops client
+// traffic.
 func unfitTier(unfit Reason) tier {
 	switch unfit {
 	case "":
@@ -69,6 +65,8 @@ func unfitTier(unfit Reason) tier {
 		return notReady
 	case NetworkUnavailable:
 		return noNetwork
+	case NoQuorum:
+		return noQuorum
 	}
 	return dataPathDown
 }
@@ -104,37 +102,6 @@ func (m *Member) lastResortTier() tier {
 		return draining
 	}
 	return m.tier()
-}
-
-// oldestRules is the version of the election rules in the first release.
-const oldestRules = 2
-
-// The version of election.Rules that introduced each rule.
-const (
-	removalRules         = 3 // a node that is about to be removed is a last resort
-	subnetRules          = 3 // nodes in an address's subnet exclude the others
-	placementRules       = 3 // preferences, homes and the other addresses of a Service count
-	podNetworkRules      = 4 // NetworkUnavailable excludes no node
-	keepingRules         = 4 // a settling node keeps the addresses that it serves as their home
-	narrowestSubnetRules = 4 // the interface with the narrowest subnet wins
-	stayWithPodRules     = 4 // a terminating pod may count as ready
-	drainedSiblingRules  = 5 // a drained node is not used to spread a Service's addresses
-	splitBrainHomeRules  = 5 // the home wins a split brain
-	unawareRules         = 5 // a member that has missed a move is skipped
-	quorumRankRules      = 5 // a member without a quorum ranks below other unfit members
-	nextHopRules         = 6 // a node that routes via an address is a last resort
-	sharingRules         = 6 // compatible Services take precedence on a shared address
-	KeptRouteRules       = 7 // a drained node keeps the only route of a Local Service
-)
-
-// rulesOf returns the newest version of the election rules that this release and all members
-// support. A member that reports no version counts as supporting only the oldest.
-func rulesOf(members []Member) int {
-	rules := election.Rules
-	for i := range members {
-		rules = min(rules, max(members[i].Rules, oldestRules))
-	}
-	return rules
 }
 
 // tieredCandidates groups candidate nodes by health tier.

@@ -17,7 +17,6 @@ type view struct {
 	names           []string // parallel to nodes
 	selfName        string   // the name of this announcer's Node
 	self            int      // the index of that Node, -1 if it is unknown
-	rules           int      // the version of the election rules that all members support
 	lacksQuorum     bool     // see Snapshot.LacksQuorum
 	confidence      Confidence
 	keeping         map[string]bool       // the members that are Keeping, by name
@@ -55,7 +54,6 @@ func newView(s Snapshot, maxListed int) *view {
 func newEmptyView(s Snapshot, maxListed int) *view {
 	v := &view{
 		selfName:       s.Node,
-		rules:          rulesOf(s.Members),
 		maxListed:      maxListed,
 		confidence:     s.Confidence(),
 		unaware:        s.Unaware,
@@ -115,11 +113,10 @@ func reservedAddresses(s Snapshot) map[netip.Addr]Reason {
 }
 
 // nodesByNextHop maps each Service IP to the sorted indices of the nodes that use it as a next hop.
-// The map is empty before version 6 of the election rules, where such nodes remain candidates.
 func (v *view) nodesByNextHop() map[netip.Addr][]int {
 	out := map[netip.Addr][]int{}
 	for i := range v.nodes {
-		if v.rules < nextHopRules || !v.nodes[i].linksKnown() {
+		if !v.nodes[i].linksKnown() {
 			continue
 		}
 		for _, l := range v.nodes[i].member.Links {

@@ -16,6 +16,10 @@ const (
 	// quickRefreshInterval is the gratuitous ARP interval while a partition is suspected.
 	quickRefreshInterval = 10 * time.Second
 
+	// quickRefreshPeriod is how long the frequent gratuitous ARP continues after the last sign of a
+	// partition.
+	quickRefreshPeriod = 2 * quickRefreshInterval
+
 	// hintTimeout is how long a lost announcer or interface counts as a sign of a partition. After
 	// that, it has more likely been switched off.
 	hintTimeout = 10 * time.Minute
@@ -47,20 +51,10 @@ func (r *refresh) step(s *step) time.Duration {
 	}
 	r.hinted = hinted
 	r.confidence = s.briefing.Confidence
-	if s.now.Sub(r.lastHint) < quickRefreshPeriod(&s.Snapshot) {
+	if s.now.Sub(r.lastHint) < quickRefreshPeriod {
 		return quickRefreshInterval
 	}
 	return noLimit
-}
-
-// quickRefreshPeriod returns how long the frequent gratuitous ARP continues after the last sign of
-// a partition. The period is longer if a member runs an old release that ignores ARP health checks
-// (hellos), because nothing then shows whether the clients' LAN is still split.
-func quickRefreshPeriod(s *plan.Snapshot) time.Duration {
-	if slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Rules < plan.HearingRules }) {
-		return hintTimeout
-	}
-	return 2 * quickRefreshInterval
 }
 
 // hintsAtPartition reports whether there are signs that some clients cannot reach this node, such

@@ -63,10 +63,6 @@ type Options struct {
 	// Network carries the gossip. Nil means the host's network.
 	Network Network
 
-	// Rules is the newest version of the election rules that this member supports. Zero means
-	// election.Rules.
-	Rules int
-
 	Notify func() // called when the result of View or Dead may have changed; must not block
 	Log    *slog.Logger
 }

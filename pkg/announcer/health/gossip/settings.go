@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -142,7 +141,7 @@ func detectorSettings(o Options, c *memberlist.Config) detector.Settings {
 	return detector.Settings{
 		Name:              o.Name,
 		InstanceID:        rand.Uint64(),
-		Rules:             cmp.Or(o.Rules, election.Rules),
+		Rules:             election.Rules,
 		WatchesHosts:      o.Hosts != nil,
 		Address:           o.Address,
 		EchoRetryInterval: t.echoRetryInterval,

@@ -238,8 +238,7 @@ func probeSources(s plan.Snapshot, v *plan.Verdict) iter.Seq[string] {
 		for _, inLAN := range []func(plan.Link, []plan.Link) bool{surely, maybe} {
 			fits := func(m plan.Member) bool {
 				working := workingLinks(m.Links)
-				canProbe := !idle(&m) && m.Rules >= plan.HearingRules
-				return canProbe && slices.ContainsFunc(v.OwnersLinks(), func(l plan.Link) bool { return inLAN(l, working) })
+				return !idle(&m) && slices.ContainsFunc(v.OwnersLinks(), func(l plan.Link) bool { return inLAN(l, working) })
 			}
 			for _, name := range v.Candidates {
 				if fits(member(s, name)) && !yield(name) {

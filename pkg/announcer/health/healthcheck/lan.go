@@ -74,7 +74,7 @@ func DescribeLAN(s plan.Snapshot, own plan.Link) LAN {
 	for i := range s.Members {
 		m := &s.Members[i]
 		facing := own.Facing(m.Links)
-		isNeighbour := m.Name != s.Node && m.Rules >= plan.HearingRules && facing != nil
+		isNeighbour := m.Name != s.Node && facing != nil
 		if !isNeighbour {
 			continue
 		}

@@ -29,7 +29,7 @@ func TestInterfaceIsNotAtFaultIfHalfOfTheLANIsReported(t *testing.T) {
 	member := func(name string, misses ...string) plan.Member {
 		link := plan.Link{Name: "eth0", MAC: "mac-" + name, Up: true}
 		link.Misses = misses
-		return plan.Member{Name: name, Rules: plan.HearingRules, Links: []plan.Link{link}}
+		return plan.Member{Name: name, Links: []plan.Link{link}}
 	}
 	for want, misses := range map[bool][]string{true: {"mac-n1"}, false: {"mac-n1", "mac-n2"}} {
 		s := plan.Snapshot{Node: "n1", Members: []plan.Member{member("n1"), member("n2"), member("n3", misses...), member("n4", misses...)}}

@@ -65,15 +65,15 @@ func TestConditionTexts(t *testing.T) {
 		}, nil, "False NoEligibleNode: not announcing 192.0.2.101: every node is left out: 1 ExcludeLabel (node.kubernetes.io/exclude-from-external-load-balancers)"},
 		{"in nobody's subnet", func(s *plan.Snapshot) {
 			s.Members, s.Links = slices.Clone(s.Members[:1]), slices.Clone(s.Links)
-			s.Members[0].Rules, s.Links[0].Prefixes = 3, nil
+			s.Links[0].Prefixes = nil
 		}, nil, "True Layer2: announcing 192.0.2.101 from n1, eth0 (in no candidate's subnet: clients need a route to it)"},
 		{"the last node of its subnet is gone", func(s *plan.Snapshot) {
 			s.Members, s.Departed, s.Links = slices.Clone(s.Members[:1]), s.Members[1:], slices.Clone(s.Links)
-			s.Members[0].Rules, s.Links[0].Prefixes = 3, nil
+			s.Links[0].Prefixes = nil
 		}, nil, "False NotInSubnet: no node is left to announce in 192.0.2.0/24: 192.0.2.101 from n1, eth0 is outside of that subnet"},
 		{"unsuitable home", func(s *plan.Snapshot) {
 			s.Members = slices.Clone(s.Members[:2])
-			s.Members[0].Rules, s.Members[1].Rules, s.Members[1].Links = 3, 3, []plan.Link{}
+			s.Members[1].Links = []plan.Link{}
 			s.Services[0].Homes = config.Homes{{Address: four, Node: "n2"}}
 		}, nil, "True Layer2: announcing 192.0.2.101 from n1, eth0 (not from its home n2: NoInterface)"},
 		{"rp_filter drops IPv4", func(s *plan.Snapshot) {
