@@ -80,6 +80,7 @@ var ours = map[string][]string{
 	"internal/nodereport":  {"internal/subnet"},
 	"internal/output":      {"internal/sanitize"},
 	"internal/quota":       {},
+	"internal/rawapi":      {},
 	"internal/sanitize":    {},
 	"internal/shell":       {"internal/sanitize"},
 	"internal/subnet":      {"pkg/config"},
@@ -98,8 +99,8 @@ var ours = map[string][]string{
 
 	// Observe.
 	"pkg/announcer/observe/kube": {
-		"internal/condition", "internal/kubenode", "internal/lbrequest", "pkg/announcer/health/detector", "pkg/announcer/health/selfstate",
-		"pkg/announcer/observe/links", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
+		"internal/condition", "internal/kubenode", "internal/lbrequest", "internal/rawapi", "pkg/announcer/health/detector",
+		"pkg/announcer/health/selfstate", "pkg/announcer/observe/links", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
 	},
 	"pkg/announcer/observe/links": {"internal/subnet", "pkg/announcer/plan"},
 
@@ -298,7 +299,7 @@ var ours = map[string][]string{
 	},
 	"internal/cli/gather": {
 		"internal/cli/cluster", "internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/model", "internal/cli/poolcheck",
-		"internal/cli/reports", "internal/cli/timeline", "internal/condition", "internal/controlplane/report", "internal/version",
+		"internal/cli/reports", "internal/cli/timeline", "internal/condition", "internal/controlplane/report", "internal/rawapi", "internal/version",
 		"pkg/announcer/health/healthcheck", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy",
 		"pkg/cloudprovider/balancer", "pkg/cloudprovider/inventory", "pkg/config",
 	},
@@ -308,7 +309,7 @@ var ours = map[string][]string{
 	},
 	"internal/cli/inspect": {
 		"internal/cli/exit", "internal/cli/kubeclient", "internal/cli/poolcheck", "internal/cli/preview",
-		"internal/cli/reports", "internal/condition",
+		"internal/cli/reports", "internal/condition", "internal/rawapi",
 		"internal/controlplane/report", "internal/input", "internal/kubenode", "internal/lbrequest", "internal/output", "internal/sanitize",
 		"internal/subnet", "pkg/announcer/election", "pkg/announcer/plan", "pkg/cloudprovider/balancer",
 		"pkg/cloudprovider/instances/decide", "pkg/cloudprovider/inventory", "pkg/config", "pkg/migrate",

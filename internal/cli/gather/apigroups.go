@@ -6,12 +6,14 @@ import (
 	"fmt"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/rawapi"
 )
 
 // apiGroups returns the names of the API groups that the cluster serves. Every authenticated user
 // may list them.
 func (rd reading) apiGroups(ctx context.Context) (names []string, err error) {
-	body, err := rd.client.Discovery().RESTClient().Get().AbsPath("/apis").SetHeader("Accept", "application/json").DoRaw(ctx)
+	body, err := rawapi.Do(ctx, rd.client.Discovery().RESTClient().Get().AbsPath("/apis").SetHeader("Accept", "application/json"))
 	var list metav1.APIGroupList
 	if err == nil {
 		err = json.Unmarshal(body, &list)

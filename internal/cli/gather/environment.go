@@ -12,6 +12,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/rawapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -110,8 +111,8 @@ func (rd reading) cilium(ctx context.Context) {
 // only as v2alpha1.
 func (rd reading) ciliumPools(ctx context.Context) (names []string, err error) {
 	for _, version := range []string{"v2", "v2alpha1"} {
-		body, err := rd.client.Discovery().RESTClient().Get().AbsPath("/apis/cilium.io", version, "ciliumloadbalancerippools").
-			SetHeader("Accept", "application/json").DoRaw(ctx)
+		request := rd.client.Discovery().RESTClient().Get().AbsPath("/apis/cilium.io", version, "ciliumloadbalancerippools")
+		body, err := rawapi.Do(ctx, request.SetHeader("Accept", "application/json"))
 		if apierrors.IsNotFound(err) {
 			continue
 		}

@@ -12,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/client-go/rest"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/rawapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/migrate"
 )
 
@@ -66,7 +67,7 @@ var unconvertedPaths = []struct {
 // optional.
 func (f *foreignObjects) readUnconverted(ctx context.Context, client rest.Interface, paths []string, optional bool) error {
 	for _, path := range paths {
-		text, err := client.Get().AbsPath(path).DoRaw(ctx)
+		text, err := rawapi.Do(ctx, client.Get().AbsPath(path))
 		switch {
 		case apierrors.IsNotFound(err), apierrors.IsForbidden(err) && lacksAPI(ctx, client, path):
 		case err != nil && optional:
@@ -82,7 +83,7 @@ func (f *foreignObjects) readUnconverted(ctx context.Context, client rest.Interf
 // a path too, which must not fail the import of a user who may read only the supported products.
 func lacksAPI(ctx context.Context, client rest.Interface, path string) bool {
 	groupVersion := strings.Split(path, "/")[:4]
-	_, err := client.Get().AbsPath(strings.Join(groupVersion, "/")).DoRaw(ctx)
+	_, err := rawapi.Do(ctx, client.Get().AbsPath(strings.Join(groupVersion, "/")))
 	return apierrors.IsNotFound(err)
 }
 
@@ -133,7 +134,7 @@ func readForeign(ctx context.Context, client rest.Interface, services []*v1.Serv
 // there is such a path.
 func (f *foreignObjects) readFirst(ctx context.Context, client rest.Interface, paths ...string) (bool, error) {
 	for _, path := range paths {
-		text, err := client.Get().AbsPath(path).DoRaw(ctx)
+		text, err := rawapi.Do(ctx, client.Get().AbsPath(path))
 		if !apierrors.IsNotFound(err) {
 			return true, f.add(path, text, err)
 		}
@@ -143,7 +144,7 @@ func (f *foreignObjects) readFirst(ctx context.Context, client rest.Interface, p
 
 // readIfAllowed adds the object at the optional path. See tolerate for wanted.
 func (f *foreignObjects) readIfAllowed(ctx context.Context, client rest.Interface, path, wanted string) error {
-	text, err := client.Get().AbsPath(path).DoRaw(ctx)
+	text, err := rawapi.Do(ctx, client.Get().AbsPath(path))
 	if err != nil {
 		return f.tolerate(path, wanted, err)
 	}

@@ -7,6 +7,8 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/rawapi"
 )
 
 const (
@@ -30,7 +32,7 @@ func searchCluster[T any](ctx context.Context, f *foreignObjects, client rest.In
 func listMatching[T any](ctx context.Context, client rest.Interface, path string, matches func(T) bool) ([]T, error) {
 	var found []T
 	for next := ""; ; {
-		text, err := client.Get().AbsPath(path).Param("limit", "500").Param("continue", next).DoRaw(ctx)
+		text, err := rawapi.Do(ctx, client.Get().AbsPath(path).Param("limit", "500").Param("continue", next))
 		if err != nil {
 			return found, err
 		}

@@ -13,6 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/rest"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/rawapi"
 )
 
 // Raw is a client for resources whose Go types are not linked into the announcer. It exchanges
@@ -34,7 +36,7 @@ func (r Raw) request(q *rest.Request, path string, query url.Values) *rest.Reque
 
 // Get fetches the object or list at an API path, as JSON.
 func (r Raw) Get(ctx context.Context, path string, query url.Values) ([]byte, error) {
-	return r.request(r.api.core.Get(), path, query).DoRaw(ctx)
+	return rawapi.Do(ctx, r.request(r.api.core.Get(), path, query))
 }
 
 // Selection identifies the objects of one resource type to watch.
@@ -115,7 +117,7 @@ func (jsonStoreAdapter) Resync() error { return nil }
 // error.
 func (r Raw) Apply(ctx context.Context, path, manager string, object []byte) ([]byte, error) {
 	query := url.Values{"fieldManager": {manager}, "force": {"true"}, "fieldValidation": {"Strict"}}
-	return r.request(r.api.core.Patch(types.ApplyYAMLPatchType), path, query).Body(object).DoRaw(ctx)
+	return rawapi.Do(ctx, r.request(r.api.core.Patch(types.ApplyYAMLPatchType), path, query).Body(object))
 }
 
 // Delete deletes the object at an API path.
