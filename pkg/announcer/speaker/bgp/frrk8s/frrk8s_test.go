@@ -192,8 +192,13 @@ func TestStateOfTheNodeIsReadBack(t *testing.T) {
 	if got := read("success", strings.Repeat("x ", 9999)).Error; !strings.HasPrefix(got, "FRR could not apply") || len(got) > 400 {
 		t.Errorf("got %q", got)
 	}
-	if got := read("", "").Error; !strings.Contains(got, "no reason given") {
+	if got := read("success", "").Error; !strings.Contains(got, "no reason given") {
 		t.Errorf("got %q", got)
+	}
+	for _, starting := range []string{`{}`, `{"status": {"lastConversionResult": "success"}}`} {
+		if got, err := frrk8s.ReadNodeState([]byte(starting)); err != nil || got.Error != "" {
+			t.Errorf("%s: got %+v, %v", starting, got, err)
+		}
 	}
 }
 

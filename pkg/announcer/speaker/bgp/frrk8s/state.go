@@ -48,7 +48,7 @@ func PeerName(p config.Peer) string {
 
 // NodeState is the state of a node's FRR, from its FRRNodeState.
 type NodeState struct {
-	Error   string // why the FRRConfigurations were not applied; empty on success
+	Error   string // why the FRRConfigurations were not applied; empty on success, and while frr-k8s starts
 	Running map[Network]bool
 }
 
@@ -73,10 +73,15 @@ func ReadNodeState(text []byte) (NodeState, error) {
 		return NodeState{}, fmt.Errorf("read an FRRNodeState: %w", err)
 	}
 	s := NodeState{Running: networks(o.Status.RunningConfig)}
-	if result := o.Status.LastConversionResult; result != success {
-		s.Error = "frr-k8s rejected this node's FRRConfigurations: " + oneLine(result)
-	} else if result := o.Status.LastReloadResult; result != success {
-		s.Error = "FRR could not apply its configuration: " + oneLine(result)
+	conversion, reload := o.Status.LastConversionResult, o.Status.LastReloadResult
+
+	// frr-k8s first reads the result of a reload, and the running configuration, 30 s after its start.
+	starting := reload == "" && o.Status.RunningConfig == ""
+	switch {
+	case conversion != success && conversion != "":
+		s.Error = "frr-k8s rejected this node's FRRConfigurations: " + oneLine(conversion)
+	case reload != success && !starting:
+		s.Error = "FRR could not apply its configuration: " + oneLine(reload)
 	}
 	return s, nil
 }
