@@ -92,6 +92,9 @@ func bgpSessions(obs observed.State) finding.Finding {
 		seen = append(seen, "unknown on "+finding.List(unknownNodes))
 	}
 	do := advice.SeeSessions(problems.First())
+	if stuck := stuckRoutes(obs); stuck != nil {
+		do = stuck[0].Do + "; " + do
+	}
 	if slices.ContainsFunc(obs.EffectiveConfig.BGP.Peers, func(p config.Peer) bool { return lacksBFD(obs, p.Name) }) {
 		do = bfdRemedy + "; " + do
 	}
@@ -110,10 +113,14 @@ func bgpSessions(obs observed.State) finding.Finding {
 	return finding.Pass(name, fmt.Sprintf("all sessions are up: %d", sessions))
 }
 
-// urgentSessions reports the problems of BGP sessions that status shows: outages, and a second BGP
-// speaker, which may disturb the pod routes even while our session is up.
+// urgentSessions reports the problems of BGP sessions that status shows, as one finding: outages,
+// routes that cannot change, and a second BGP speaker, which may disturb the pod routes even while
+// our session is up.
 func urgentSessions(obs observed.State) []finding.Finding {
-	found := sessionOutage(obs)
+	found := slices.Concat(sessionOutage(obs), stuckRoutes(obs))
+	if len(found) > 1 {
+		found = []finding.Finding{finding.Merge(found)}
+	}
 	var nodes []string
 	var example string
 	for _, s := range obs.Summaries {
@@ -130,6 +137,27 @@ func urgentSessions(obs observed.State) []finding.Finding {
 		found[0].Seen += example
 	}
 	return found
+}
+
+// stuckRoutes warns of the nodes whose FRR does not receive or apply new routes, with the reason of
+// the first. It omits the nodes that sessionOutage reports, and returns nil if no node is left.
+func stuckRoutes(obs observed.State) []finding.Finding {
+	withoutSession := obs.Reports.WithoutSession()
+	var nodes []string
+	var reason string
+	for _, s := range obs.Summaries {
+		i := slices.IndexFunc(s.BGP, func(b debugapi.BGPSession) bool { return b.Stuck != "" })
+		if i >= 0 && !slices.Contains(withoutSession, s.Node) {
+			nodes = append(nodes, s.Node)
+			reason = cmp.Or(reason, s.BGP[i].Stuck)
+		}
+	}
+	if len(nodes) == 0 {
+		return nil
+	}
+	return []finding.Finding{finding.Warning("bgp",
+		fmt.Sprintf("routes cannot change on %s\n%s: %s", output.ShortList(nodes), nodes[0], reason),
+		"new Services get no route from there, and old routes stay; docs/reference/frr.md#routes-that-cannot-change has the remedies")}
 }
 
 // describeSession returns a line about the problem of a node's session, to append to a finding.

@@ -121,6 +121,7 @@ func sessions(all []bgp.Session) []status.BGPSession {
 		}
 		shown.Uncounted, shown.Unknown = s.Uncounted, s.Unknown
 		shown.SecondSpeaker = s.SecondSpeaker
+		shown.Stuck = s.Stuck
 		out = append(out, shown)
 	}
 	return out

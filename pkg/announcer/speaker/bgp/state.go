@@ -45,6 +45,10 @@ type Session struct {
 	// the router, from the same address. Only the embedded backend reports it.
 	SecondSpeaker bool
 
+	// Stuck is why the session's routes cannot change: FRR does not receive or apply the desired
+	// configuration. It is empty until that has lasted for a while. Only the FRR backends report it.
+	Stuck string
+
 	// Unknown means that the backend cannot be queried, so the session may be up regardless of
 	// State.
 	Unknown bool

@@ -50,6 +50,9 @@ func (s *Speaker) withUsablePasswords(ctx context.Context, all []plan.Peering, c
 	return out, why
 }
 
+// linksError is a failure to read the node's addresses. It does not prevent a write.
+type linksError struct{ error }
+
 // dropIPv6 removes the IPv6 family and routes, in place, from the peerings that have no IPv6 next
 // hop. It records their names in s.noIPv6.
 func (s *Speaker) dropIPv6(peerings []plan.Peering, now time.Time) (err error) {
@@ -172,7 +175,12 @@ func (s *Speaker) publish(now time.Time, last outcome) {
 		case last.err != nil:
 			x.Why = last.err.Error()
 			x.Unknown = reported.unknown && !errors.Is(last.err, errNotInstalled)
+			x.Stuck = reported.node.Error
+			if !errors.As(last.err, new(linksError)) {
+				x.Stuck = x.Why
+			}
 		default:
+			x.Stuck = reported.node.Error
 			x.Unknown = reported.unknown
 		}
 		old, known := before[x.Peer]

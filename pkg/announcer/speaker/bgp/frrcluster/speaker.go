@@ -232,7 +232,10 @@ func (s *Speaker) pass(runCtx context.Context, now time.Time) (why map[string]er
 	if idle {
 		s.stopWatchers()
 	}
-	return why, linksErr
+	if linksErr != nil {
+		return why, linksError{linksErr}
+	}
+	return why, nil
 }
 
 // stopWatchers stops the watches and clears their caches, once no session is desired. It also

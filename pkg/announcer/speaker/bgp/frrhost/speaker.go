@@ -1,6 +1,7 @@
 package frrhost
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -141,11 +142,24 @@ func (s *Speaker) reloadOverdue(now time.Time) bool {
 	return s.current && !s.acknowledged() && now.Sub(s.since) >= staleThreshold
 }
 
+// reloadError returns why the last reload has failed, or nil. Until the result for the current
+// frr.conf arrives or is overdue, it returns the error of the previous file.
+func (s *Speaker) reloadError(now time.Time) error {
+	switch {
+	case s.reloadOverdue(now):
+		return errors.New("FRR's configuration was not applied: does reload.py run beside FRR, with this directory?")
+	case s.result.Error != "":
+		return errors.New("FRR could not apply its configuration: " + s.result.Error)
+	}
+	return nil
+}
+
 // pass runs one reconcile pass: it reads the results of reload.py, rewrites frr.conf if necessary,
 // and publishes the session states.
 func (s *Speaker) pass(ctx context.Context, desired reconciler.Desired) error {
 	now := time.Now()
-	err := errors.Join(s.loadExisting(now), read(s.o.Dir, resultFile, &s.result), read(s.o.Dir, stateFile, &s.state))
+	loadErr := s.loadExisting(now)
+	err := errors.Join(loadErr, read(s.o.Dir, resultFile, &s.result), read(s.o.Dir, stateFile, &s.state))
 	if s.current && s.acknowledged() && s.result.Error == "" {
 		s.peers.Applied(now)
 	}
@@ -156,16 +170,15 @@ func (s *Speaker) pass(ctx context.Context, desired reconciler.Desired) error {
 	}
 	peerings, secrets, passwordErrs := s.withUsablePasswords(ctx, desired.Stopping)
 	err = errors.Join(err, s.dropIPv6(peerings, now))
-	err = errors.Join(err, s.write(now, frr.Render(frr.Input{
+	writeErr := s.write(now, frr.Render(frr.Input{
 		Peerings: peerings, Planned: s.planned, RouterID: bgp.RouterID(s.o.Node, config.Peer{}), Passwords: secrets,
-	})))
-	switch {
-	case s.acknowledged() && s.result.Error != "":
-		err = errors.Join(err, errors.New("FRR could not apply its configuration: "+s.result.Error))
-	case s.reloadOverdue(now):
-		err = errors.Join(err, errors.New("FRR's configuration was not applied: does reload.py run beside FRR, with this directory?"))
+	}))
+	reloadErr := s.reloadError(now)
+	err = errors.Join(err, writeErr)
+	if s.acknowledged() || s.reloadOverdue(now) {
+		err = errors.Join(err, reloadErr)
 	}
-	s.publish(now, passwordErrs, err)
+	s.publish(now, passwordErrs, err, cmp.Or(loadErr, writeErr, reloadErr))
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
 		err = errors.Join(err, s.passwords.outdated(name)) // for the log: the status of other peers omits it
 	}

@@ -47,11 +47,13 @@ var familyNames = map[config.Family]string{config.IPv4: "ipv4Unicast", config.IP
 
 // publish updates the session states that Sessions returns, from FRR's state. A peer's password
 // error, or else the error of the whole reconcile pass, is shown in Session.Why, together
-// with the problems that do not keep a session down.
-func (s *Speaker) publish(now time.Time, passwordErrs map[string]error, passErr error) {
+// with the problems that do not keep a session down. applyErr is why FRR lacks the desired
+// configuration, or nil.
+func (s *Speaker) publish(now time.Time, passwordErrs map[string]error, passErr, applyErr error) {
 	var out []bgp.Session
 	for _, m := range s.peers.Entries() {
 		x := s.session(m, now)
+		x.Stuck = whyStuck(x, applyErr)
 		switch err := passwordErrs[m.Peer.Name]; {
 		case m.Phase == peerset.Waiting:
 		case err != nil:
@@ -68,6 +70,18 @@ func (s *Speaker) publish(now time.Time, passwordErrs map[string]error, passErr 
 		out = append(out, x)
 	}
 	s.reconciler.Publish(now, out)
+}
+
+// whyStuck returns why the routes of session x cannot change, or "". A session that is down has no
+// routes, so a sidecar may take any time to start.
+func whyStuck(x bgp.Session, applyErr error) string {
+	switch {
+	case x.Unknown:
+		return x.Why // reload.py or FRR does not respond
+	case applyErr != nil && (x.State == bgp.Established || x.State == bgp.Leaving):
+		return applyErr.Error()
+	}
+	return ""
 }
 
 // joinReasons joins the reasons that are not empty.

@@ -3,6 +3,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -28,6 +29,8 @@ type Reconciler struct {
 	closed   bool
 	desired  Desired
 	sessions []bgp.Session
+
+	stuckSince map[string]time.Time // since when each published session has had Stuck set, by peer
 }
 
 // Desired is the desired state of the backend.
@@ -139,11 +142,22 @@ func (r *Reconciler) end(deadline time.Time) (started bool) {
 	return r.started
 }
 
-// Sessions returns the session states from the last call of Publish.
+// stuckThreshold is how long a backend must report a session as stuck before Sessions does. frr-k8s
+// reports every 30 s, so a single failed reload is visible for that long.
+const stuckThreshold = 45 * time.Second
+
+// Sessions returns the session states from the last call of Publish. It omits Stuck until that has
+// been set for stuckThreshold without a break.
 func (r *Reconciler) Sessions() []bgp.Session {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clone(r.sessions)
+	out := slices.Clone(r.sessions)
+	for i := range out {
+		if time.Since(r.stuckSince[out[i].Peer]) < stuckThreshold {
+			out[i].Stuck = ""
+		}
+	}
+	return out
 }
 
 // Publish replaces the session states that Sessions returns. It sets Since to the time at which
@@ -164,6 +178,14 @@ func (r *Reconciler) Publish(now time.Time, all []bgp.Session) {
 	}
 	slices.SortStableFunc(all, func(a, b bgp.Session) int { return strings.Compare(a.Peer, b.Peer) })
 	r.sessions = slices.CompactFunc(all, func(a, b bgp.Session) bool { return a.Peer == b.Peer })
+
+	stuckSince := map[string]time.Time{}
+	for _, s := range r.sessions {
+		if s.Stuck != "" {
+			stuckSince[s.Peer] = cmp.Or(r.stuckSince[s.Peer], now)
+		}
+	}
+	r.stuckSince = stuckSince
 }
 
 // StateOf converts an FRR session state to ours. States outside RFC 4271, such as Clearing, count
