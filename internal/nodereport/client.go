@@ -27,9 +27,6 @@ const (
 // client and the announcer have.
 var ErrSignature = errors.New("the report is not signed with a known gossip key")
 
-// ErrTooOld is returned if the announcer runs a release that does not serve the requested report.
-var ErrTooOld = errors.New("the announcer is too old to give this report")
-
 // A Report lists the nodes that one announcer considers dead. The zero Report means that no report
 // has been received yet.
 type Report struct {
@@ -101,8 +98,6 @@ func (c Client) get(ctx context.Context, u url.URL) (body []byte, signatures []s
 	switch response.StatusCode {
 	case http.StatusOK:
 		return body, response.Header.Values(signatureHeader), nil
-	case http.StatusNotFound:
-		return nil, nil, ErrTooOld
 	case http.StatusForbidden:
 		return nil, nil, ErrSignature
 	}

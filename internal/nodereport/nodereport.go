@@ -54,8 +54,7 @@ type Finding struct {
 type message struct {
 	Version string `json:"version"`
 
-	// Dead contains the Silent findings. Older controllers read only this field, and assume that
-	// peers have confirmed each entry.
+	// Dead contains the Silent findings. The controller assumes that peers have confirmed each entry.
 	Dead map[string]time.Duration `json:"dead"`
 
 	Gone map[string]goneNode `json:"gone,omitempty"` // the other findings

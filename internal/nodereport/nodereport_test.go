@@ -93,7 +93,7 @@ func TestNextWaitsForAChange(t *testing.T) {
 	})
 }
 
-// An older controller reads only the key "dead", and would misinterpret other findings there.
+// A controller would misinterpret other findings than Silent under the key "dead".
 func TestFindingsOfEachKindTravel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, since := newAnnouncer("key"), time.Now().Add(-time.Second)
@@ -174,7 +174,7 @@ func TestRecordedAndEditedAnswersAreRefused(t *testing.T) {
 func TestErrorsExplainWhyThereIsNoReport(t *testing.T) {
 	starting := &Server{Changed: new(Signal), Dead: func() (map[string]Finding, error) { return nil, errors.New("starting") }}
 	for want, h := range map[string]http.Handler{
-		"too old":    http.NotFoundHandler(),
+		"status 404": http.NotFoundHandler(),
 		"starting":   starting,
 		"status 302": http.RedirectHandler("/elsewhere", http.StatusFound),
 	} {

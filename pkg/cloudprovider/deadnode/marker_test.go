@@ -215,8 +215,8 @@ func TestNoPodIsMarked(t *testing.T) {
 		"the last endpoint": {logged: "LastEndpoint", before: func(c *cluster) {
 			c.addApp("canary", "ReplicaSet", func(s *v1.Service) { s.Spec.Selector = map[string]string{"app": "web"} })
 		}},
-		"turned off":     {before: func(c *cluster) { c.config.Nodes.DeadAfter = 0 }},
-		"old announcers": {before: func(c *cluster) { c.serve = http.NotFoundHandler() }, logged: "too old"},
+		"turned off":                  {before: func(c *cluster) { c.config.Nodes.DeadAfter = 0 }},
+		"another program on the port": {before: func(c *cluster) { c.serve = http.NotFoundHandler() }, logged: "status 404"},
 		"wrong key": {logged: "not signed", before: func(c *cluster) {
 			c.reporter.Keys = func() ([][]byte, error) { return [][]byte{{1}}, nil }
 		}},

@@ -2,7 +2,6 @@ package subnetsurvey
 
 import (
 	"context"
-	"net/http"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -17,20 +16,18 @@ import (
 func TestFirstChoiceWaitsForNodesThatMayDisagree(t *testing.T) {
 	const never = time.Hour
 	for name, test := range map[string]struct {
-		address   string       // n2's IP
-		announcer http.Handler // n2's announcer
-		within    netip.Prefix
-		want      time.Duration
+		address string // n2's IP
+		within  netip.Prefix
+		want    time.Duration
 	}{
 		"no announcer, same subnet":  {address: "192.0.2.2", want: startupTimeout},
 		"no announcer, other subnet": {address: "198.51.100.2", want: 5 * time.Minute},
-		"old announcer":              {address: "192.0.2.2", announcer: http.NotFoundHandler(), want: never},
-		"the pool names the subnet":  {address: "192.0.2.2", announcer: http.NotFoundHandler(), within: lan[0].Prefix, want: startupTimeout},
+		"the pool names the subnet":  {address: "198.51.100.2", within: lan[0].Prefix, want: startupTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster()
-				c.announce(announcer("n1", "old"), test.announcer)
+				c.announce(announcer("n1", "old"), nil)
 				c.Nodes = func(context.Context) ([]*v1.Node, error) {
 					return []*v1.Node{node("n1", "192.0.2.1"), node("n2", test.address)}, nil
 				}

@@ -96,10 +96,7 @@ func (c *Collector) Survey(ctx context.Context) (subnet.Survey, error) {
 	c.problem = ""
 	waited := time.Since(c.firstAnswer)
 	survey.Complete = all == nil || waited >= startupTimeout
-	switch {
-	case errors.Is(all, nodereport.ErrTooOld):
-		survey.Awaited = "some announcers are too old to report their subnets: upgrade them to v0.4.0 or later"
-	case waited < silentSubnetTimeout && survey.HasUnreportedSubnet():
+	if waited < silentSubnetTimeout && survey.HasUnreportedSubnet() {
 		survey.Awaited = fmt.Sprintf("some Nodes are in a subnet from which no announcer reports: wait up to %.0f minutes", silentSubnetTimeout.Minutes())
 	}
 	return survey, nil
@@ -141,10 +138,7 @@ func (c *Collector) query(ctx context.Context, client nodereport.Client, n *subn
 // explain returns the message for a survey in which no announcer responded. The message is stored,
 // so it does not quote err, which may change with each attempt.
 func (c *Collector) explain(err error) string {
-	switch {
-	case errors.Is(err, nodereport.ErrTooOld):
-		return "the announcers are too old to report their subnets: upgrade them to v0.4.0 or later"
-	case errors.Is(err, nodereport.ErrSignature):
+	if errors.Is(err, nodereport.ErrSignature) {
 		return "the announcers do not use the key in Secret " + c.secret()
 	}
 	return fmt.Sprintf("no announcer reports its subnets: check that announcers run with the gossip key, and that the controller reaches TCP port %d of the Nodes", c.AnnouncerPort)

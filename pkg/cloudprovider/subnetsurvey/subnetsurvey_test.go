@@ -107,7 +107,6 @@ func TestSurveyExplainsWhyNoAnnouncerResponds(t *testing.T) {
 			c.refusal = apierrors.NewForbidden(v1.Resource("secrets"), "", errors.New("no"))
 		},
 		"cannot read Secret":    func(c *cluster) { c.refusal = errors.New("etcd is down") },
-		"too old":               func(c *cluster) { c.announce(http.NotFoundHandler(), nil) },
 		"do not use the key":    func(c *cluster) { c.announce(unsigned, nil) },
 		"use the key in Secret": func(c *cluster) { c.key = "another" },
 		"TCP port 7957":         func(c *cluster) { c.announce(nil, nil) },
