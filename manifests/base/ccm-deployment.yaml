@@ -34,13 +34,6 @@ spec:
             preference:
               matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
         podAntiAffinity:
-          # Pods from older releases block other replicas on their node. This term makes the
-          # scheduler retry as soon as those pods are gone.
-          requiredDuringSchedulingIgnoredDuringExecution:
-          - topologyKey: kubernetes.io/hostname
-            labelSelector:
-              matchLabels: {app.kubernetes.io/name: ccm-baremetal}
-              matchExpressions: [{key: ccm-baremetal.io/shares-host, operator: DoesNotExist}]
           # Only preferred, because a cluster may have just one working node.
           preferredDuringSchedulingIgnoredDuringExecution:
           - weight: 100

@@ -140,10 +140,11 @@ func TestAllReplicasOfTheCCMFitOneNode(t *testing.T) {
 		if ports := spec.Containers[0].Ports; len(ports) > 0 {
 			t.Errorf("%s: the scheduler lets one pod on each host have %v", overlay, ports)
 		}
-		for _, term := range spec.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution {
-			if must[labels.Selector](t)(metav1.LabelSelectorAsSelector(term.LabelSelector)).Matches(labels.Set(pod.Labels)) {
-				t.Errorf("%s: required on different hosts: %v", overlay, term)
-			}
+		if required := spec.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution; len(required) > 0 {
+			t.Errorf("%s: required on different hosts: %v", overlay, required)
+		}
+		if pod.Labels["ccm-baremetal.io/shares-host"] == "" {
+			t.Errorf("%s: in an upgrade or rollback, a replica of v0.14.0 cannot share a host with the labels %v", overlay, pod.Labels)
 		}
 		if !slices.Contains(spec.Containers[0].Args, "--permit-port-sharing") {
 			t.Errorf("%s: the second process on a host finds its port taken: %v", overlay, spec.Containers[0].Args)

@@ -370,14 +370,6 @@ data:
                       app.kubernetes.io/name: ccm-baremetal
                   topologyKey: kubernetes.io/hostname
                 weight: 100
-              requiredDuringSchedulingIgnoredDuringExecution:
-              - labelSelector:
-                  matchExpressions:
-                  - key: ccm-baremetal.io/shares-host
-                    operator: DoesNotExist
-                  matchLabels:
-                    app.kubernetes.io/name: ccm-baremetal
-                topologyKey: kubernetes.io/hostname
           containers:
           - args:
             - --leader-elect

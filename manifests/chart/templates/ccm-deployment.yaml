@@ -10,6 +10,7 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   template:
     metadata:
+      {{- /* The anti-affinity of v0.14.0 refuses to share a node with a replica that lacks shares-host. */}}
       {{- $own := dict "app.kubernetes.io/name" "ccm-baremetal" "ccm-baremetal.io/shares-host" "true" }}
       {{- include "ccm-baremetal.podMetadata" (dict "own" $own "values" .Values.ccm) | nindent 6 }}
     spec:
@@ -29,13 +30,6 @@ spec:
         {{- end }}
         {{- if not (hasKey $affinity "podAntiAffinity") }}
         podAntiAffinity:
-          # Pods from older releases block other replicas on their node. This term makes the
-          # scheduler retry as soon as those pods are gone.
-          requiredDuringSchedulingIgnoredDuringExecution:
-          - topologyKey: kubernetes.io/hostname
-            labelSelector:
-              matchLabels: {app.kubernetes.io/name: ccm-baremetal}
-              matchExpressions: [{key: ccm-baremetal.io/shares-host, operator: DoesNotExist}]
           # Only preferred, because a cluster may have just one working node.
           preferredDuringSchedulingIgnoredDuringExecution:
           - weight: 100
