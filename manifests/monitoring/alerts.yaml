@@ -71,13 +71,10 @@ groups:
   - alert: AnnouncerNobodyAnnounces
     # Behind a closed gossip port, one node may serve an address that another reports as unannounced.
     # So a report is ignored if any node responds for the address without reporting it too.
-    # The last two lines are for announcers before v0.9.0, which export only the election's reasons.
     expr: >-
       count by (reason) (max by (address, reason) (announcer_unannounced or on (address) announcer_unannounced_in_minority)
       unless on (address) ((announcer_announced or announcer_proxied)
       unless ignoring (link, reason) (announcer_unannounced or announcer_unannounced_in_minority)))
-      or max by (reason) (announcer_addresses{reason=~"NoEligibleNode|NoAdvertisement"}
-      unless ignoring (reason) (announcer_unannounced_addresses or announcer_observe_only == 1)) > 0
     for: 2m
     labels: {severity: critical}
     annotations:

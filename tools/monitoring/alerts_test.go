@@ -49,8 +49,6 @@ var scenarios = []scenario{
 		ccm_baremetal_pool_services_waiting{pool="a"} _x30 1x59`, []string{"pool a has no IPv4 address left, and a Service waits for one"}},
 	{"Services wait", "CCMBaremetalServicesWaiting", `
 		ccm_baremetal_services_waiting{reason="PoolExhausted"} 2x90`, []string{"2 Services are waiting for an address: PoolExhausted"}},
-	{"an older controller lacks a family", "CCMBaremetalServicesWaiting", `
-		ccm_baremetal_services_waiting{reason="PartialFamilies"} 2x90`, []string{"2 Services are waiting for an address: PartialFamilies"}},
 	{"Services waited for a moment", "CCMBaremetalServicesWaiting", `
 		ccm_baremetal_services_waiting{reason="PoolExhausted"} 0x82 2x5`, nil},
 	{"a configuration was refused", "CCMBaremetalConfigurationStale", `
@@ -78,21 +76,6 @@ var scenarios = []scenario{
 		announcer_unannounced{address="192.0.2.1",reason="NextHop",instance="a"} 1x90
 		announcer_unannounced{address="192.0.2.1",reason="NextHop",instance="b"} 1x90
 		announcer_unannounced{address="192.0.2.2",reason="NextHop",instance="b"} 1x90`, []string{"2 addresses are not announced by any node: NextHop"}},
-	{"an older announcer writes the condition during an upgrade", "AnnouncerNobodyAnnounces", `
-		announcer_addresses{reason="NoEligibleNode",instance="old"} 1x90
-		announcer_observe_only{instance="old"} 0x90
-		announcer_addresses{reason="NoEligibleNode",instance="new"} 1x90
-		announcer_unannounced_addresses{instance="new"} 0x90`, []string{"1 addresses are not announced by any node: NoEligibleNode"}},
-	{"an older announcer in a dry run", "AnnouncerNobodyAnnounces", `
-		announcer_addresses{reason="NoEligibleNode",instance="old"} 1x90
-		announcer_observe_only{instance="old"} 1x90`, nil},
-	{"older announcers find no node", "AnnouncerNobodyAnnounces", `
-		announcer_addresses{reason="NoEligibleNode",instance="a"} 3x90
-		announcer_addresses{reason="NoEligibleNode",instance="b"} 3x90`, []string{"3 addresses are not announced by any node: NoEligibleNode"}},
-	{"another node is the owner", "AnnouncerNobodyAnnounces", `
-		announcer_addresses{reason="NotOwner",instance="a"} 3x90`, nil},
-	{"no advertisement selects an address", "AnnouncerNobodyAnnounces", `
-		announcer_addresses{reason="NoAdvertisement",instance="a"} 1x90`, []string{"1 addresses are not announced by any node: NoAdvertisement"}},
 	{"no announcer is ready", "AnnouncerNoneReady", `
 		announcer_ready{instance="a"} 0x90`, []string{"no announcer is ready"}},
 	{"one of two is ready", "AnnouncerNoneReady", `

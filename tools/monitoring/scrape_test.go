@@ -122,15 +122,15 @@ func TestScrapeConfigurationFindsBothPrograms(t *testing.T) {
 	}
 }
 
-// Until v0.5.0 the manual selected the controller by the name of its port.
-func TestScrapeConfigurationOfEarlierReleasesStillWorks(t *testing.T) {
-	const earlier = `scrape_configs:
+// A user's own scrape configuration may select the controller by the name of its port.
+func TestScrapeConfigurationCanSelectThePortByName(t *testing.T) {
+	const byName = `scrape_configs:
 - job_name: ccm-baremetal
   relabel_configs:
   - source_labels: [__meta_kubernetes_pod_label_app_kubernetes_io_name, __meta_kubernetes_pod_container_port_name]
     regex: ccm-baremetal;https
     action: keep`
-	if got, want := scrapedBy(t, earlier, "192.0.2.11", true), []string{"ccm-baremetal 192.0.2.11:7959"}; !slices.Equal(got, want) {
+	if got, want := scrapedBy(t, byName, "192.0.2.11", true), []string{"ccm-baremetal 192.0.2.11:7959"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
