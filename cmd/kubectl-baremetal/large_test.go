@@ -53,9 +53,14 @@ type largeCluster struct {
 }
 
 func newLargeCluster(t *testing.T, nodeCount, servicesPerNode int) (*largeCluster, *api) {
+	return newLargeClusterWith(t, nodeCount, servicesPerNode, "")
+}
+
+// newLargeClusterWith is like newLargeCluster, and adds the given keys to the configuration.
+func newLargeClusterWith(t *testing.T, nodeCount, servicesPerNode int, keys string) (*largeCluster, *api) {
 	a, service := healthyCluster(t)
 	l := &largeCluster{plan: samples.Plan(t), dissenter: largeName(nodeCount * 7 / 10)}
-	l.plan.Document = documentHead + "pools: [{name: lan, addresses: [10.1.0.0/19]}]\n"
+	l.plan.Document = documentHead + "pools: [{name: lan, addresses: [10.1.0.0/19]}]\n" + keys
 	c, err := config.Load([]byte(l.plan.Document))
 	if err != nil {
 		t.Fatal(err)
@@ -167,7 +172,25 @@ func (w countingWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-// Each command runs in a process of its own, so that the memory of the fake does not count.
+// flags starts the servers of l and a, and returns the plugin's flags for them.
+func (l *largeCluster) flags(t *testing.T, a *api) []string {
+	return []string{"--kubeconfig", os.DevNull, "--server", l.counted(t, a), "--announcer-url", l.counted(t, l) + "/{node}", "--request-timeout", "50s"}
+}
+
+// runMeasured runs a command of the plugin in a process of its own, so that the fakes' memory and CPU
+// time do not count. The output ends with the command's error and memory.
+func runMeasured(t *testing.T, args []string) (output string, cpu time.Duration) {
+	t.Helper()
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestLargeClusterIsReadWithLittleAndOneDissenterIsFound$")
+	child.Env = append(os.Environ(), "GOGC=100", measuredArguments+"="+strings.Join(args, "\n"))
+	out, err := child.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", args[0], err, out)
+	}
+	return string(out), child.ProcessState.UserTime()
+}
+
+// The test is also the child process of runMeasured.
 func TestLargeClusterIsReadWithLittleAndOneDissenterIsFound(t *testing.T) {
 	if line := os.Getenv(measuredArguments); line != "" {
 		out, err := command(t, strings.Split(line, "\n")...)
@@ -177,7 +200,7 @@ func TestLargeClusterIsReadWithLittleAndOneDissenterIsFound(t *testing.T) {
 		return
 	}
 	l, a := newLargeCluster(t, largeNodes, 1)
-	flags := []string{"--kubeconfig", os.DevNull, "--server", l.counted(t, a), "--announcer-url", l.counted(t, l) + "/{node}", "--request-timeout", "50s"}
+	flags := l.flags(t, a)
 	gap := l.dissenter + " does not see " + largeName(3) + "\n"
 	for name, want := range map[string][]string{
 		"status":  {gap, "1000 of ours, 0 not served"},
@@ -185,19 +208,14 @@ func TestLargeClusterIsReadWithLittleAndOneDissenterIsFound(t *testing.T) {
 		"history": {largeName(3) + " -> " + l.dissenter, l.dissenter + ": lost contact with the majority", largeName(499) + " stands in for " + largeName(999)},
 	} {
 		l.fetched.Store(0)
-		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
-		child.Env = append(os.Environ(), "GOGC=100", measuredArguments+"="+strings.Join(append([]string{name}, flags...), "\n"))
-		out, err := child.CombinedOutput()
-		if err != nil {
-			t.Fatalf("%s: %v\n%s", name, err, out)
-		}
-		printed, measured, _ := strings.Cut(string(out), "\nmemory: ")
+		out, cpu := runMeasured(t, append([]string{name}, flags...))
+		printed, measured, _ := strings.Cut(out, "\nmemory: ")
 		var memory int64
 		if _, err := fmt.Sscan(measured, &memory); err != nil {
 			t.Fatalf("%s: %v\n%s", name, err, out)
 		}
 		t.Logf("%s took %d MiB and %s of CPU, and fetched %.1f MB; one whole plan has %.1f MB",
-			name, memory>>20, child.ProcessState.UserTime().Round(100*time.Millisecond), float64(l.fetched.Load())/1e6, float64(len(l.whole))/1e6)
+			name, memory>>20, cpu.Round(100*time.Millisecond), float64(l.fetched.Load())/1e6, float64(len(l.whole))/1e6)
 		if memory > maxMemory || l.fetched.Load() > maxFetched {
 			t.Errorf("%s needs too much", name)
 		}

@@ -117,10 +117,8 @@ func (v *view) cannotAdvertise(address netip.Addr) Reason {
 // receivingPeers returns the names of the BGP peers to which node v.self advertises a.
 func (v *view) receivingPeers(a advertisedAddress) []string {
 	var out []string
-	labels := v.nodes[v.self].labels()
-	for _, p := range v.config.BGP.Peers {
-		hasSession := p.NodeSelector.Matches(labels) && slices.Contains(p.Families, config.FamilyOf(a.address))
-		if hasSession && v.isForPeer(p, a) {
+	for _, p := range v.nodes[v.self].peers {
+		if slices.Contains(p.Families, config.FamilyOf(a.address)) && v.isForPeer(*p, a) {
 			out = append(out, p.Name)
 		}
 	}

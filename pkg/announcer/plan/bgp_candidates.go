@@ -9,6 +9,23 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
+// assignPeers records in each node the BGP peers that select it.
+func assignPeers(nodes []node, peers []config.Peer) {
+	if len(peers) == 0 {
+		return
+	}
+	labels := make([]map[string]string, len(nodes))
+	for i := range nodes {
+		labels[i] = nodes[i].labels()
+	}
+	index := config.NewLabelIndex(labels)
+	for i := range peers {
+		for _, selected := range index.Matching(peers[i].NodeSelector) {
+			nodes[selected].peers = append(nodes[selected].peers, &peers[i])
+		}
+	}
+}
+
 // bgpNodes maps each address family to the sorted indices of the nodes that could advertise it
 // under one BGP advertisement.
 type bgpNodes map[config.Family][]int
@@ -30,7 +47,7 @@ func (v *view) newBGPNodes(include func(*node) bool) []bgpNodes {
 			if !include(n) || !a.NodeSelector.Matches(n.labels()) {
 				continue
 			}
-			for _, f := range v.sessionFamilies(n, a) {
+			for _, f := range n.sessionFamilies(a) {
 				out[i][f] = append(out[i][f], index)
 			}
 		}
@@ -46,10 +63,10 @@ func (v *view) isBGPCandidate(n *node) bool {
 
 // sessionFamilies returns the distinct address families of the BGP peers that select node n and
 // receive the routes of advertisement a.
-func (v *view) sessionFamilies(n *node, a config.Advertisement) []config.Family {
+func (n *node) sessionFamilies(a config.Advertisement) []config.Family {
 	var out []config.Family
-	for _, p := range v.config.BGP.Peers {
-		if p.NodeSelector.Matches(n.labels()) && isFor(a, p) {
+	for _, p := range n.peers {
+		if isFor(a, *p) {
 			out = append(out, p.Families...)
 		}
 	}

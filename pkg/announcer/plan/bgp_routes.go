@@ -105,10 +105,8 @@ func (v *view) peerings(s Snapshot) []Peering {
 	}
 	var out []Peering
 	var routes, needed []Route
-	for _, p := range s.Config.BGP.Peers {
-		if !p.NodeSelector.Matches(v.nodes[v.self].labels()) {
-			continue
-		}
+	for _, peer := range v.nodes[v.self].peers {
+		p := *peer
 		// Building routes is expensive, so reuse the previous peer's routes if they are the same.
 		if len(out) == 0 || !v.haveSameRoutes(out[len(out)-1].Peer, p) {
 			routes = v.routes(p, local)

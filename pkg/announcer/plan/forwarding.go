@@ -165,10 +165,10 @@ func (v *view) ingresses(verdicts []Verdict, toPeers []Link) iter.Seq[ingress] {
 // linksToPeers returns the interfaces in links on which traffic from this node's BGP peers arrives.
 // It returns all of links if a peer is not directly connected.
 func (v *view) linksToPeers(links []Link) (out []Link) {
-	for _, p := range v.config.BGP.Peers {
-		if v.self < 0 || !p.NodeSelector.Matches(v.nodes[v.self].labels()) {
-			continue
-		}
+	if v.self < 0 {
+		return nil
+	}
+	for _, p := range v.nodes[v.self].peers {
 		i := slices.IndexFunc(links, func(l Link) bool {
 			named := l.Name == p.Interface || l.Name == p.Address.Zone()
 			return named || l.inSubnet(p.Address)

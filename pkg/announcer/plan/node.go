@@ -28,6 +28,8 @@ type node struct {
 	object *Node   // nil if there is no such Node
 	member *Member // nil if the node is not a gossip member
 
+	peers []*config.Peer // the BGP peers that select the node, in configuration order
+
 	// drainRequested is true if the Node object requests a drain, even if the announcer has not
 	// gossiped that yet.
 	drainRequested bool

@@ -72,6 +72,7 @@ func newEmptyView(s Snapshot, maxListed int) *view {
 	for i := range v.nodes {
 		v.names[i] = v.nodes[i].name
 	}
+	assignPeers(v.nodes, s.Config.BGP.Peers)
 	v.self = v.index(s.Node)
 	v.keeping = v.newKeeping()
 	v.subnets = newSubnets(v.nodes)
