@@ -126,6 +126,10 @@ type Service struct {
 	Restricted bool   `json:",omitempty"` // the Service has source ranges
 	Affinity   bool   `json:",omitempty"` // sessionAffinity: ClientIP
 
+	// Closed lists the addresses at which the Service serves nobody, because it has no source range
+	// of their family. They are announced as usual, and the nftables rules reject its ports there.
+	Closed []netip.Addr `json:",omitempty"`
+
 	// ClusterIP is used only by a node to test its own data path.
 	ClusterIP netip.Addr `json:"-"`
 

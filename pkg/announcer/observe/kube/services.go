@@ -55,7 +55,9 @@ func convertService(o *corev1.Service) (service, bool) {
 		uid:     string(o.UID),
 		ignored: isTrue(o.Annotations[config.AnnotationIgnore]),
 	}
-	s.Restricted = len(o.Spec.LoadBalancerSourceRanges) > 0
+	s.Closed = closedAddresses(o.Status.LoadBalancer.Ingress)
+	// An IP stays closed after the ranges are removed, until the controller has written the status.
+	s.Restricted = len(o.Spec.LoadBalancerSourceRanges) > 0 || len(s.Closed) > 0
 	s.Ports = ports(o)
 	s.tcpPorts = servicePorts(o)
 	s.egress = egressRequestOf(o)
@@ -127,6 +129,14 @@ func ingress(entries []corev1.LoadBalancerIngress) []netip.Addr {
 		}
 	}
 	return addresses
+}
+
+// closedAddresses returns the IPs of the ingress entries with ipMode Proxy, which kube-proxy ignores.
+// Reading the status instead of the source ranges keeps the nftables rules in step with kube-proxy.
+func closedAddresses(entries []corev1.LoadBalancerIngress) []netip.Addr {
+	return ingress(slices.DeleteFunc(slices.Clone(entries), func(e corev1.LoadBalancerIngress) bool {
+		return e.IPMode == nil || *e.IPMode != corev1.LoadBalancerIPModeProxy
+	}))
 }
 
 // confirmed returns the subset of a Service's ingress IPs that our controller has confirmed, and

@@ -97,6 +97,9 @@ func TestConvertService(t *testing.T) {
 		}, func(*service) {}},
 		{"somebody else's condition of that name", func(o *corev1.Service) { o.Status.Conditions[0].Type = "example.org/Allocated" },
 			func(s *service) { s.Allocated, s.hasAllocatedCondition = false, false }},
+		{"an address with ipMode Proxy is closed, and not probed", func(o *corev1.Service) {
+			o.Status.LoadBalancer.Ingress[0].IPMode = new(corev1.LoadBalancerIPModeProxy)
+		}, func(s *service) { s.Closed, s.Restricted = addrs("192.0.2.10"), true }},
 		{"on its way out", func(o *corev1.Service) { o.DeletionTimestamp = &now }, func(s *service) { s.Deleting = true }},
 		{"policy Local", func(o *corev1.Service) { o.Spec.ExternalTrafficPolicy = "Local" }, func(s *service) { s.Local = true }},
 		{"policy Cluster", func(o *corev1.Service) { o.Spec.ExternalTrafficPolicy = "Cluster" }, func(*service) {}},

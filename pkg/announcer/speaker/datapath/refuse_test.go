@@ -1,11 +1,18 @@
 package datapath
 
 import (
+	"errors"
 	"fmt"
+	"net/netip"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
 func TestUntranslatedConnectionIsResetOnlyAfterLingering(t *testing.T) {
@@ -54,5 +61,40 @@ func TestUntranslatedConnectionThatWorksIsSpared(t *testing.T) {
 			n1.Must(err)
 			l.alive("in mid-stream", talks)
 		})
+	}
+}
+
+// The router sends the Service's packets to n1, whose default route leads back to the router. Like
+// kube-proxy with ipMode Proxy, the proxy has no rule for the Service's port on its IPv6 address.
+func TestClosedAddressRefusesOnlyThePortsOfItsService(t *testing.T) {
+	l := newLAN(t, 1, byBGP)
+	n, closed := l.nodes[0], service[1]
+	l.enableEgress()
+	sharer := l.snapshot.Services[0]
+	sharer.Name, sharer.Egress, sharer.Ports = "sharer", false, []plan.Port{{Protocol: plan.TCP, Number: 81}}
+	sharer.Endpoints.Ready = []string{n.Name}
+	l.snapshot.Services = append(l.snapshot.Services, sharer)
+	l.snapshot.Services[0].Closed = []netip.Addr{closed}
+	load(n.Host, fmt.Sprintf(`insert rule inet proxy services ip6 daddr %[1]s accept
+		insert rule inet proxy services ip6 daddr %[1]s tcp dport 81 dnat ip6 to [%[2]s]:8080`, closed, n.pods[1]))
+	l.moveTo(n)
+
+	for _, network := range []string{"tcp", "udp"} {
+		for _, from := range []*wire.Host{l.client, n.Host} {
+			if _, err := connect(from, network, closed, 80); !errors.Is(err, syscall.ECONNREFUSED) {
+				t.Errorf("%s from %s to the closed address: %v, want a refusal", network, from.Name, err)
+			}
+		}
+		if _, err := connect(l.client, network, service[0], 80); err != nil {
+			t.Errorf("%s to the other family: %v", network, err)
+		}
+		sees(t, n.pod, network, outside[1], closed)
+	}
+	if _, err := connect(l.client, "tcp", closed, 81); err != nil {
+		t.Errorf("the sharer's port: %v", err)
+	}
+	// IPVS translates after our rules, so the sharer's port must also stay in the set.
+	if ports := n.Sh("nft list set ip6 " + TableName + " " + setPorts); !strings.Contains(ports, "tcp . 81") {
+		t.Errorf("the sharer's port is not exempt:\n%s", ports)
 	}
 }

@@ -26,7 +26,7 @@ type Plan struct {
 // address combines the verdict and the configuration for one Service IP.
 type address struct {
 	*plan.Verdict
-	Ports    []plan.Port   // of all Services that share the IP; may contain duplicates
+	Ports    []plan.Port   // of all Services that serve clients at the IP; may contain duplicates
 	Serving  []string      // see plan.Serving
 	Linger   time.Duration // the shortest draining time among the IP's advertisements
 	Gateways []int         // numbers of the gateways that apply to the IP on this node
@@ -58,7 +58,9 @@ func NewPlan(s plan.Snapshot, verdicts []plan.Verdict) Plan {
 // gateways of its advertisements. numbers contains each advertisement's gateway number on this
 // node, or 0.
 func (a *address) add(svc *plan.Service, c config.Config, numbers []int) {
-	a.Ports = append(a.Ports, svc.Ports...)
+	if !slices.Contains(svc.Closed, a.Address) {
+		a.Ports = append(a.Ports, svc.Ports...)
+	}
 	pool, _ := c.PoolOf(a.Address)
 	ofFamily := func(g config.Gateway) bool { return g.Address.Is4() == a.Address.Is4() }
 	for i, ad := range c.Advertisements {
