@@ -121,14 +121,12 @@ func (a *Allocator) resolveRequest(s *service) {
 	if s.explicit == nil || !slices.ContainsFunc(s.explicit.written, config.IsHostPart) {
 		return
 	}
-	resolved := *s.explicit // a copy of the Allocator shares the original
-	resolved.addresses = nil
-	for _, addr := range resolved.written {
+	var resolved []netip.Addr
+	for _, addr := range s.explicit.written {
 		inSubnet := a.poolOfHostPart(s, addr).hostParts(familyOf(addr)).Address(addr)
-		resolved.addresses = append(resolved.addresses, cmp.Or(inSubnet, addr))
+		resolved = append(resolved, cmp.Or(inSubnet, addr))
 	}
-	resolved.addresses = distinct(resolved.addresses)
-	s.explicit = &resolved
+	s.explicit.addresses = distinct(resolved)
 }
 
 // poolOfHostPart returns the pool in which to resolve a host part (address suffix) that s requests,

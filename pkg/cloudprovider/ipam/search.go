@@ -369,7 +369,7 @@ func (s *search) fromFirst(pools []*pool, f Family) {
 }
 
 // lacksFamily returns the refusal for a pool without allocatable addresses of family f, and names
-// the cause if they are all excluded. The v0.5.0 plugin matches the text up to "addresses".
+// the cause if they are all excluded.
 func (s *search) lacksFamily(p *pool, f Family) *refusal {
 	for _, r := range p.Ranges {
 		if why, excluded := s.exclusions.why(r.From()); excluded && familyOf(r.From()) == f {

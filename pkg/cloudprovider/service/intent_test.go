@@ -55,7 +55,7 @@ func TestReplacedServiceKeepsItsAddress(t *testing.T) {
 	})
 }
 
-// The report comes from an announcer of an earlier release, or from one that has no evidence.
+// The report comes from an announcer that has no evidence that the address was served.
 func TestServedAddressStaysWhenItIsReportedAsANextHop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPIServer()

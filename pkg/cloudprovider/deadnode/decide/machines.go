@@ -167,7 +167,7 @@ func (s Snapshot) evaluate(n Node, weak Verdict, cutOff bool) Verdict {
 	switch {
 	case n.Report == Silent && p.Answered.After(n.Reported):
 		return PortAnswers
-	case p.Answered.After(due): // before v0.13.0, an announcer's port stays open until it exits
+	case p.Answered.After(due): // in a shutdown, a port may close only shortly after the report
 		return PortAnswers
 	case n.Lease == LeaseRenewed:
 		return Renewed
