@@ -68,7 +68,10 @@ func New(c *appconfig.CompletedConfig, o Options) *Provider {
 	}
 	lead := fenceWrites(c, unfenced)
 	namespace := o.Namespace
-	client := c.ClientBuilder.ClientOrDie(component)
+	var certificate serverCertificate
+	clientConfig := c.ClientBuilder.ConfigOrDie(component)
+	clientConfig.Wrap(certificate.wrap)
+	client := kubernetes.NewForConfigOrDie(clientConfig) // the framework has already used this config
 	registerInformers(c.SharedInformers, log)
 	events := c.EventBroadcaster.NewRecorder(scheme.Scheme, v1.EventSource{Component: component})
 	services := service.New(service.Options{
@@ -78,6 +81,8 @@ func New(c *appconfig.CompletedConfig, o Options) *Provider {
 		Log:      log,
 		Workers:  int(c.ComponentConfig.ServiceController.ConcurrentServiceSyncs),
 		Reserved: serverAddress(c.Kubeconfig.Host),
+
+		CertificateIPs: certificate.ips,
 	})
 	p := &Provider{
 		service:    services,

@@ -90,8 +90,8 @@ type Pool struct {
 	Namespaces        []string
 	NamespaceSelector Selector
 	ServiceSelector   Selector
-	EnforceNamespaces bool
-	MaxPerNamespace   int // 0 means no limit
+	EnforceNamespaces *bool // nil: enforced, except for Services that have an address from the pool
+	MaxPerNamespace   int   // 0 means no limit
 	Reservations      []Reservation
 	OnMismatch        OnMismatch
 	Egress            bool // its addresses may be used to SNAT pods' outgoing traffic

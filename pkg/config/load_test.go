@@ -82,8 +82,12 @@ func render(c config.Config) string {
 		for _, h := range p.HostParts {
 			line("  %s, by %+v", h, h.Selector)
 		}
-		line("  namespaces %v or %v, enforced %t, at most %d each; services %v",
-			p.Namespaces, p.NamespaceSelector, p.EnforceNamespaces, p.MaxPerNamespace, p.ServiceSelector)
+		enforced := "by default"
+		if p.EnforceNamespaces != nil {
+			enforced = fmt.Sprint(*p.EnforceNamespaces)
+		}
+		line("  namespaces %v or %v, enforced %s, at most %d each; services %v",
+			p.Namespaces, p.NamespaceSelector, enforced, p.MaxPerNamespace, p.ServiceSelector)
 		for _, r := range p.Reservations {
 			line("  for %s/%s: %v", r.Namespace, r.Name, r.Ranges)
 		}

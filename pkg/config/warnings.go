@@ -110,7 +110,8 @@ func (p Pool) warnings() []string {
 		out = append(out, "is disabled: it allocates nothing, even on request")
 	}
 	restricted := len(p.Namespaces) > 0 || len(p.NamespaceSelector) > 0
-	if p.EnforceNamespaces && !restricted {
+	enforced := p.EnforceNamespaces != nil && *p.EnforceNamespaces
+	if enforced && !restricted {
 		out = append(out, "enforceNamespaces has no effect: the pool is for all namespaces")
 	}
 	if len(p.NamespaceSelector) > 0 || !restricted {

@@ -1,22 +1,25 @@
 package poolcheck
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 
 	"go4.org/netipx"
 	v1 "k8s.io/api/core/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // WithClusterIPs warns once about each pool that contains the cluster IP of one of services. The
-// controller does not avoid cluster IPs, because a later one would then withdraw a working address.
+// controller skips the cluster IPs that it has seen, but the API server may later choose an IP that
+// a Service has as its load balancer IP.
 //
 // The text names no IP, Service or count. It stays the same while Services come and go and the pool
 // is resized, so check-config --exit-code does not take it for a new warning.
 func WithClusterIPs(c config.Config, services []*v1.Service) (warnings []Warning) {
-	ips := clusterIPs(services)
+	ips := slices.SortedFunc(maps.Keys(balancer.OwnIPs(services, nil)), netip.Addr.Compare)
 	containsOne := func(r netipx.IPRange) bool {
 		i, _ := slices.BinarySearchFunc(ips, r.From(), netip.Addr.Compare)
 		return i < len(ips) && r.Contains(ips[i])
@@ -29,17 +32,4 @@ func WithClusterIPs(c config.Config, services []*v1.Service) (warnings []Warning
 		}
 	}
 	return warnings
-}
-
-// clusterIPs returns the cluster IPs of services, sorted.
-func clusterIPs(services []*v1.Service) (ips []netip.Addr) {
-	for _, svc := range services {
-		for _, text := range append([]string{svc.Spec.ClusterIP}, svc.Spec.ClusterIPs...) {
-			if ip, err := netip.ParseAddr(text); err == nil { // a headless Service has "None"
-				ips = append(ips, ip)
-			}
-		}
-	}
-	slices.SortFunc(ips, netip.Addr.Compare)
-	return ips
 }

@@ -30,6 +30,23 @@ func ClusterOf(nodes []*v1.Node, slice *discovery.EndpointSlice, reserved []neti
 	return c
 }
 
+// OwnIPs returns the value of ipam.Cluster.Own: the cluster IPs of services, and certificate, which
+// lists the IPs in the API server's certificate.
+func OwnIPs(services []*v1.Service, certificate []netip.Addr) map[netip.Addr]string {
+	own := make(map[netip.Addr]string, len(services)+len(certificate))
+	for _, a := range certificate {
+		own[a] = "in the API server's certificate"
+	}
+	for _, svc := range services {
+		for _, text := range append([]string{svc.Spec.ClusterIP}, svc.Spec.ClusterIPs...) {
+			if a, err := netip.ParseAddr(text); err == nil { // a headless Service has "None"
+				own[a.Unmap()] = "the cluster IP of " + string(KeyOf(svc))
+			}
+		}
+	}
+	return own
+}
+
 func endpoints(slice *discovery.EndpointSlice) []netip.Addr {
 	var out []netip.Addr
 	if slice == nil {

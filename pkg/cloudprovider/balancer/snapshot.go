@@ -24,7 +24,7 @@ type Snapshot struct {
 }
 
 // NewSnapshot builds a Snapshot from listed objects. slice is the API server's EndpointSlice, or
-// nil.
+// nil. The Snapshot lacks the IPs in the API server's certificate.
 func NewSnapshot(services []v1.Service, nodes []v1.Node, namespaces []v1.Namespace, slice *discovery.EndpointSlice) Snapshot {
 	s := Snapshot{Namespaces: map[string]map[string]string{}}
 	for i := range services {
@@ -38,6 +38,7 @@ func NewSnapshot(services []v1.Service, nodes []v1.Node, namespaces []v1.Namespa
 		s.Namespaces[n.Name] = n.Labels
 	}
 	s.Cluster = ClusterOf(s.Nodes, slice, nil)
+	s.Cluster.Own = OwnIPs(s.Services, nil)
 	return s
 }
 

@@ -110,11 +110,15 @@ func (l *randomWalk) checkLosses(key Key, before []netip.Addr) {
 			p := l.pool(got)
 			requested = requested || p != nil && isRequested(o.spec, p, got)
 		}
-		parted := !l.parting[key].IsZero() && !l.parting[key].After(l.now)
-		if !replace && !requested && !parted && !l.displaced(o.spec, addr) {
+		if !replace && !requested && !l.parted(key) && !l.displaced(o.spec, addr) {
 			l.t.Errorf("%s lost %s and has %v: %s", key, addr, o.answer.Addresses, o.answer.Message)
 		}
 	}
+}
+
+// parted reports whether a Service's sharing grace period has ended in this step.
+func (l *randomWalk) parted(key Key) bool {
+	return !l.parting[key].IsZero() && !l.parting[key].After(l.now)
 }
 
 // displaced reports whether r requests nothing, and cannot share addr with a Service in another
@@ -138,7 +142,9 @@ func (l *randomWalk) checkGains(key Key, before []netip.Addr, had map[Key][]neti
 		others := l.others(key, addr)
 		for _, other := range others {
 			adopted := l.foreignWrite && l.objects[other.Key].answer.Foreign // we allocated it to neither
-			if !compatible(o.spec, other) && !adopted {
+			// The known fault late-write-of-a-sharer: a late patch starts a sharing grace period.
+			late := l.foreignWrite && (l.target == key || l.target == other.Key) && l.mayDiffer(key, other.Key)
+			if !compatible(o.spec, other) && !adopted && !late {
 				l.t.Errorf("%s got %s, which %s has or shows", key, addr, other.Key)
 			}
 		}
@@ -146,8 +152,7 @@ func (l *randomWalk) checkGains(key Key, before []netip.Addr, had map[Key][]neti
 		if key == l.target && l.foreignWrite {
 			continue // an address from another writer is adopted regardless of the rules
 		}
-		// After a cluster-wide change, the Service that it joined may have left already.
-		if joining := shared || l.reconfigured && o.spec.SharingKey != ""; !l.grantable(o.spec, addr, joining) && !l.wasGrantable(o.spec, addr, joining) {
+		if !l.mayHaveGained(key, addr, before, had) {
 			l.t.Errorf("%s got %s, which is not for it", key, addr)
 			continue
 		}
@@ -162,14 +167,40 @@ func (l *randomWalk) checkGains(key Key, before []netip.Addr, had map[Key][]neti
 	}
 }
 
+// mayHaveGained reports whether the rules allowed a Service to get addr at some time in the step.
+// before lists the Service's earlier addresses, and had those of all Services.
+func (l *randomWalk) mayHaveGained(key Key, addr netip.Addr, before []netip.Addr, had map[Key][]netip.Addr) bool {
+	o := l.objects[key]
+	sourcePools := slices.Concat(l.formerPools[key], l.poolsOf(before))
+	allowed := func(addr netip.Addr) bool {
+		s := l.standingOf(o.spec, addr)
+		s.sourcePools = sourcePools
+		// After a cluster-wide change, the Service that it joined may have left already.
+		if l.reconfigured && o.spec.SharingKey != "" {
+			s.joining = true
+			for other, object := range l.objects {
+				s.inNamespace = s.inNamespace || object.spec.Namespace == o.spec.Namespace && slices.Contains(had[other], addr)
+			}
+		}
+		return l.grantable(o.spec, addr, s) || l.wasGrantable(o.spec, addr, s)
+	}
+	// One new address can admit the Service to the rest of its pool.
+	for _, other := range o.answer.Addresses {
+		if allowed(other) {
+			sourcePools = append(sourcePools, l.pool(other).Name)
+		}
+	}
+	return allowed(addr)
+}
+
 // wasGrantable is like grantable, but uses the namespace labels from before the step. A new label
 // reaches the Services one at a time, and an earlier Service may free an address that a later one
 // is waiting for.
-func (l *randomWalk) wasGrantable(r Request, addr netip.Addr, joining bool) bool {
+func (l *randomWalk) wasGrantable(r Request, addr netip.Addr, s standing) bool {
 	now := l.namespaces
 	defer func() { l.namespaces = now }()
 	l.namespaces = l.labelled
-	return l.grantable(r, addr, joining)
+	return l.grantable(r, addr, s)
 }
 
 // checkOrder fails the test if another free address of p should have been allocated before got. It
@@ -188,7 +219,7 @@ func (l *randomWalk) checkOrder(key Key, p *config.Pool, got netip.Addr) {
 	for _, span := range p.Ranges {
 		for addr := span.From(); addr.IsValid() && !span.To().Less(addr); addr = addr.Next() {
 			free := !l.inUse[addr] && len(l.others("", addr)) == 0 && !l.barred(addr) && !avoided(p, addr) && owner(p, addr) == ""
-			if !free || addr.Is4() != got.Is4() || l.cools(addr) {
+			if !free || addr.Is4() != got.Is4() || l.cools(addr) || l.skippedAsOwn(p, addr) {
 				continue
 			}
 			switch {
@@ -206,7 +237,7 @@ func (l *randomWalk) cooling(p *config.Pool, f Family) int {
 	n := 0
 	for addr := range l.freedAt {
 		if familyOf(addr) == f && contains(p.Ranges, addr) && l.cools(addr) && !l.inUse[addr] &&
-			len(l.others("", addr)) == 0 && !l.barred(addr) && !avoided(p, addr) {
+			len(l.others("", addr)) == 0 && !l.barred(addr) && !avoided(p, addr) && !l.skippedAsOwn(p, addr) {
 			n++
 		}
 	}

@@ -69,7 +69,7 @@ func (l *randomWalk) checkNumber(key Key, before []netip.Addr) {
 	for _, f := range families(r) {
 		has := of(f, d.Addresses)
 		had := slices.DeleteFunc(of(f, before), func(addr netip.Addr) bool { // omit addresses that it can no longer share
-			return key == l.target && !slices.Contains(has, addr) &&
+			return (key == l.target || l.parted(key)) && !slices.Contains(has, addr) &&
 				slices.ContainsFunc(l.others(key, addr), func(o Request) bool { return !compatible(r, o) })
 		})
 		kept := slices.DeleteFunc(slices.Clone(had), func(addr netip.Addr) bool { return !slices.Contains(has, addr) })

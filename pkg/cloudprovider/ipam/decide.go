@@ -194,7 +194,7 @@ func (a *Allocator) violatedRule(s *service, addr netip.Addr, seg *segment) stri
 	}
 	r := s.request()
 	requested := slices.Contains(r.addresses, addr) || slices.Contains(r.pools, p.Name)
-	if no := p.checkSelectors(s, requested); no != nil {
+	if no := a.checkSelectors(s, p, requested); no != nil {
 		return no.text
 	}
 	return ""

@@ -18,11 +18,13 @@ type exclusions struct {
 	// established addresses (see nexthops.go). A report may be outdated, so a Service can still get
 	// such an address by request or reservation.
 	nextHops map[netip.Addr]bool
+
+	own map[netip.Addr]string // see own.go
 }
 
 // exclusionsOf collects the addresses in c that must not be allocated.
 func exclusionsOf(c Cluster) exclusions {
-	b := exclusions{hosts: make(map[netip.Addr]exclusion, len(c.NodeAddresses)+len(c.Reserved)), ranges: c.Excluded, routers: c.Routers}
+	b := exclusions{hosts: make(map[netip.Addr]exclusion, len(c.NodeAddresses)+len(c.Reserved)), ranges: c.Excluded, routers: c.Routers, own: c.Own}
 	for _, addr := range c.Reserved {
 		b.hosts[addr] = exclusion{AddressInUse, "an address of the API server"}
 	}

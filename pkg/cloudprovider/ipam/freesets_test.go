@@ -51,6 +51,11 @@ func (w *harness) excludedFrom(seg segment) *netipx.IPSet {
 	if seg.owner == "" {
 		addKeys(&out, e.nextHops)
 		addKeys(&out, w.a.unmanaged.services)
+		for addr := range e.own {
+			if !isOnlyAddress(&seg.pool.Pool, addr) {
+				out.Add(addr)
+			}
+		}
 	}
 	return setOf(&out)
 }

@@ -93,6 +93,14 @@ func (w *harness) configure(pools []config.Pool) {
 	w.reconfigure()
 }
 
+// setOwn replaces the cluster's own addresses, from the next resync on.
+func (w *harness) setOwn(own []netip.Addr) {
+	w.cluster.Own = map[netip.Addr]string{}
+	for _, addr := range own {
+		w.cluster.Own[addr] = "in the API server's certificate"
+	}
+}
+
 func (w *harness) reconfigure() {
 	w.resync()
 	oldest := slices.Clone(w.order)

@@ -147,7 +147,7 @@ func (a *Allocator) poolOfHostPart(s *service, hostPart netip.Addr) *pool {
 	}
 	for _, suits := range []func(*pool) bool{
 		func(p *pool) bool { return slices.Contains(s.assigned, p.hostParts(f).Address(hostPart)) },
-		func(p *pool) bool { return p.AutoAssign && p.closed() == nil && p.checkSelectors(s, false) == nil },
+		func(p *pool) bool { return p.AutoAssign && p.closed() == nil && a.checkSelectors(s, p, false) == nil },
 		func(*pool) bool { return true },
 	} {
 		if i := slices.IndexFunc(pools, suits); i >= 0 {

@@ -9,12 +9,13 @@
 // just-deleted Service of the same name had, or the next free address in the pools that select it.
 // Pools are tried by priority, then in configuration order. Both families come from one pool if
 // possible. An address that a waiting Service requests and could get is chosen only if no other is
-// free. An address of another load balancer's Service is never chosen (unmanaged.go).
+// free. An address of another load balancer's Service is never chosen (unmanaged.go), and neither
+// is one of the cluster's own addresses (own.go).
 //
-// Requesting a pool or an address overrides selection by namespace and label, unless the pool
-// enforces its namespaces. A sharing key overrides only autoAssign. A reservation needs no other
-// permission and no quota. A quota counts addresses, including reserved addresses, and counts a
-// shared address once.
+// Requesting a pool or an address overrides autoAssign and selection by label, but by default not
+// selection by namespace. A sharing key overrides only autoAssign, and normally only within a
+// namespace (admission.go). A reservation needs no other permission and no quota. A quota counts
+// addresses, including reserved addresses, and counts a shared address once.
 //
 // A Service gets no first address on which its source ranges would be ignored (ranges.go).
 //
@@ -231,6 +232,10 @@ type Cluster struct {
 	Reserved      []netip.Addr          // the API server's endpoints; never allocated
 	Excluded      []netipx.IPRange      // from nodes.excludeAddresses, disjoint; no new allocations
 	Routers       map[netip.Addr]string // see config.Config.RouterAddresses; no new allocations
+
+	// Own maps each cluster IP and each IP in the API server's certificate to a phrase that follows
+	// "ADDRESS is". They are never chosen automatically, but can be requested.
+	Own map[netip.Addr]string
 }
 
 // An Allocator tracks which addresses are allocated to which Services. It is not safe for

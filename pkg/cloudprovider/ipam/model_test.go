@@ -2,6 +2,7 @@ package ipam
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -28,6 +29,9 @@ func newModel(w *harness) *model {
 
 // remove deletes a Service and records its addresses.
 func (m *model) remove(key Key) {
+	if len(m.a.Assigned(key)) > 0 {
+		maps.DeleteFunc(m.deleted, func(h holding, _ time.Time) bool { return h.key == key })
+	}
 	for _, addr := range m.a.Assigned(key) {
 		m.deleted[holding{key, addr}] = m.now
 	}
@@ -128,9 +132,57 @@ func isRequested(r Request, p *config.Pool, addr netip.Addr) bool {
 	return slices.Contains(r.Addresses, addr) || slices.Contains(r.Pools, p.Name)
 }
 
-// grantable reports whether the pool rules allow newly allocating addr for r. joining means that
-// other Services have addr under r's sharing key.
-func (m *model) grantable(r Request, addr netip.Addr, joining bool) bool {
+// isOnlyAddress reports whether p has no other address of addr's family.
+func isOnlyAddress(p *config.Pool, addr netip.Addr) bool {
+	return !slices.ContainsFunc(p.Ranges, func(r netipx.IPRange) bool { return r.From().Is4() == addr.Is4() && r != single(addr) })
+}
+
+// skippedAsOwn reports whether addr, which lies in p, is never chosen because it is one of the
+// cluster's own.
+func (m *model) skippedAsOwn(p *config.Pool, addr netip.Addr) bool {
+	return m.cluster.Own[addr] != "" && owner(p, addr) == "" && !isOnlyAddress(p, addr)
+}
+
+// poolsOf returns the name of the pool that contains each of addresses, or that contained it last.
+func (m *model) poolsOf(addresses []netip.Addr) (names []string) {
+	for _, addr := range addresses {
+		if p := m.pool(addr); p != nil {
+			names = append(names, p.Name)
+		} else {
+			names = append(names, m.lastIn[addr])
+		}
+	}
+	return names
+}
+
+// sourcePools returns the pools from which the current addresses of a Service came.
+func (m *model) sourcePools(key Key) []string {
+	names := m.poolsOf(m.a.Assigned(key))
+	for _, c := range m.request(key).Given {
+		names = append(names, c.Pool)
+	}
+	return names
+}
+
+// standing contains the facts besides its request that can entitle a Service to an address.
+type standing struct {
+	joining     bool     // other Services have the address under the Service's sharing key
+	inNamespace bool     // one of them is in the Service's namespace
+	sourcePools []string // the pools from which its current addresses came
+}
+
+// standingOf returns the present standing of r for addr.
+func (m *model) standingOf(r Request, addr netip.Addr) standing {
+	others := m.others(r.Key, addr)
+	return standing{
+		joining:     len(others) > 0,
+		inNamespace: slices.ContainsFunc(others, func(o Request) bool { return o.Namespace == r.Namespace }),
+		sourcePools: m.sourcePools(r.Key),
+	}
+}
+
+// grantable reports whether the pool rules allow newly allocating addr for r.
+func (m *model) grantable(r Request, addr netip.Addr, s standing) bool {
 	p := m.pool(addr)
 	switch {
 	case p == nil || m.barred(addr) || p.State != config.Active || avoided(p, addr):
@@ -141,10 +193,19 @@ func (m *model) grantable(r Request, addr netip.Addr, joining bool) bool {
 		return false
 	case owner(p, addr) != "":
 		return owner(p, addr) == r.Key
-	case isRequested(r, p, addr):
-		return !p.EnforceNamespaces || m.forNamespace(p, r.Namespace)
+	case m.skippedAsOwn(p, addr) && !s.joining && !slices.Contains(r.Addresses, addr) && !m.getsBack(r.Key, addr):
+		return false
 	}
-	return (p.AutoAssign || joining) && m.forNamespace(p, r.Namespace) && p.ServiceSelector.Matches(r.Labels)
+	inPool := slices.Contains(s.sourcePools, p.Name)
+	if isRequested(r, p, addr) {
+		exempt := inPool
+		if p.EnforceNamespaces != nil {
+			exempt = !*p.EnforceNamespaces
+		}
+		return exempt || m.forNamespace(p, r.Namespace)
+	}
+	keySuffices := s.joining && (s.inNamespace || inPool || m.getsBack(r.Key, addr))
+	return (p.AutoAssign || keySuffices) && m.forNamespace(p, r.Namespace) && p.ServiceSelector.Matches(r.Labels)
 }
 
 // wrong reports whether r's current address addr violates a rule, and whether it should be
@@ -161,7 +222,7 @@ func (m *model) wrong(r Request, addr netip.Addr) (offends, replace bool) {
 		offends = true
 	case own == r.Key:
 	case isRequested(r, p, addr):
-		offends = p.EnforceNamespaces && !m.forNamespace(p, r.Namespace)
+		offends = p.EnforceNamespaces != nil && *p.EnforceNamespaces && !m.forNamespace(p, r.Namespace)
 	default:
 		offends = !m.forNamespace(p, r.Namespace) || !p.ServiceSelector.Matches(r.Labels)
 	}
@@ -196,7 +257,7 @@ func (m *model) gets(r Request, addr netip.Addr, instead []netip.Addr) bool {
 		}
 		given = given || slices.Contains(m.a.Assigned(o.Key), addr)
 	}
-	return given && m.grantable(r, addr, len(others) > 0) && m.room(r, []netip.Addr{addr}, instead)
+	return given && m.grantable(r, addr, m.standingOf(r, addr)) && m.room(r, []netip.Addr{addr}, instead)
 }
 
 // room reports whether the namespace's quota lets r gain the addresses in more while giving up the

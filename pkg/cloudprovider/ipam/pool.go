@@ -23,6 +23,8 @@ type pool struct {
 	unassignable [2]int         // by family: how many of these are excluded or avoided
 	unmanaged    [2]int         // by family: unreserved addresses that unmanaged Services list
 	perNamespace map[string]int
+
+	own [2][]netip.Addr // by family, ascending: the cluster's own addresses that are never chosen
 }
 
 // freeRanges are the free addresses of a reservation, or of the unreserved part
@@ -51,8 +53,8 @@ type layout struct {
 	hasHostParts bool // at least one pool has host parts
 }
 
-// newLayout splits pools into segments. All addresses but the excluded ones are
-// free.
+// newLayout splits pools into segments. All addresses are free, except the excluded ones and the
+// cluster's own.
 func newLayout(pools []config.Pool, excluded exclusions) layout {
 	l := layout{byName: map[string]*pool{}, reserved: map[Key][]segment{}}
 	for _, c := range pools {
@@ -74,6 +76,7 @@ func newLayout(pools []config.Pool, excluded exclusions) layout {
 	l.byPriority = slices.Clone(l.pools)
 	slices.SortStableFunc(l.byPriority, func(a, b *pool) int { return cmp.Compare(b.Priority, a.Priority) })
 	l.exclude(excluded)
+	l.withholdOwn(excluded)
 	return l
 }
 
@@ -215,24 +218,22 @@ func (p *pool) closed() *refusal {
 	return nil
 }
 
-// exhausted returns the refusal for a pool without a free address of family f.
-func (p *pool) exhausted(f Family) *refusal {
+// exhausted returns the refusal for p, which has no free address of family f.
+func (a *Allocator) exhausted(p *pool, f Family) *refusal {
 	others := ""
 	if n := p.unmanaged[f.index()]; n > 0 {
 		others = fmt.Sprintf(", with %d in use by Services that ccm-baremetal does not manage", n)
 	}
-	return refuse(PoolExhausted, "pool %q has no %s address free (of %d%s)", p.Name, f, p.size[f.index()], others).noRoomIn(p)
+	return refuse(PoolExhausted, "pool %q has no %s address free (of %d%s)%s",
+		p.Name, f, p.size[f.index()], others, a.explainSkippedAsOwn(p, f)).noRoomIn(p)
 }
 
-// checkSelectors returns nil if the pool's namespace and label selectors admit s, and otherwise a
-// refusal. The flag means that s explicitly requests the pool or one of its addresses. That
-// overrides the selectors, except for enforced namespaces.
-func (p *pool) checkSelectors(s *service, requested bool) *refusal {
+// checkSelectors returns nil if the namespace and label selectors of p admit s, and otherwise a
+// refusal. The flag means that s explicitly requests the pool or one of its addresses.
+func (a *Allocator) checkSelectors(s *service, p *pool, requested bool) *refusal {
 	switch {
-	case requested && p.EnforceNamespaces && !p.forNamespace(s):
-		return refuse(NamespaceNotAllowed, "%s", p.notFor(s.namespace()))
 	case requested:
-		return nil
+		return a.checkRequest(s, p)
 	case !p.forNamespace(s):
 		return refuse(NoPool, "%s", p.notFor(s.namespace()))
 	case !p.ServiceSelector.Matches(s.labels):

@@ -67,6 +67,8 @@ type randomWalk struct {
 	parting  map[Key]time.Time            // the sharing deadlines before the step
 	labelled map[string]map[string]string // the labels of namespaces before the step
 
+	formerPools map[Key][]string // the result of sourcePools before the step
+
 	late    []latePatch
 	arrived int // how many late patches were applied without a conflict
 	born    int
@@ -89,8 +91,10 @@ func (l *randomWalk) step() {
 	counts := l.counts()
 	rough := l.broken
 	l.parting = map[Key]time.Time{}
+	l.formerPools = map[Key][]string{}
 	for key, o := range l.objects {
 		l.parting[key] = o.answer.PartsAt
+		l.formerPools[key] = l.sourcePools(key)
 	}
 	l.target, l.foreignWrite, l.reconfigured, l.labelled = "", false, false, maps.Clone(l.namespaces)
 	switch n := l.rand.IntN(100); {
@@ -323,9 +327,9 @@ func (l *randomWalk) arrive() {
 	l.store(o, p.answer, p.at)
 }
 
-// changeCluster makes a random change to the pools, Nodes or namespaces.
+// changeCluster makes a random change to the pools, Nodes, namespaces or the cluster's own addresses.
 func (l *randomWalk) changeCluster() {
-	switch l.rand.IntN(4) {
+	switch l.rand.IntN(5) {
 	case 0:
 		addr := offset(netip.MustParseAddr("192.0.2.250"), uint64(l.rand.IntN(24)))
 		if l.cluster.NodeAddresses[addr] != "" || l.chance(30) {
@@ -337,6 +341,9 @@ func (l *randomWalk) changeCluster() {
 	case 1:
 		l.namespaces["web"] = map[string]string{"tier": []string{"web", "db"}[l.rand.IntN(2)]}
 		l.logf("namespaces: %v", l.namespaces)
+	case 2:
+		l.setOwn(slices.Concat(l.anyAddresses(), l.anyAddresses(), l.anyAddresses(), l.anyAddresses()))
+		l.logf("the cluster's own: %v", l.cluster.Own)
 	default:
 		l.pools = l.somePools()
 		l.logf("pools: %+v", l.pools)
@@ -367,7 +374,7 @@ func (l *randomWalk) somePools() []config.Pool {
 }
 
 func (l *randomWalk) restrict(p *config.Pool, v4 netipx.IPRange) {
-	p.EnforceNamespaces = l.chance(30)
+	p.EnforceNamespaces = []*bool{nil, new(true), new(false)}[l.rand.IntN(3)]
 	if l.chance(15) {
 		p.State = []config.PoolState{config.Draining, config.Disabled}[l.rand.IntN(2)]
 	}

@@ -27,8 +27,8 @@ type Usage struct {
 }
 
 // Usage returns the address counts for each pool and family, in pool order. An excluded address,
-// such as a Node's or an unmanaged Service's, counts towards Size only while it is allocated, so
-// Size minus Held is always the number of allocatable addresses.
+// such as a Node's, an unmanaged Service's or a cluster IP, counts towards Size only while it is
+// allocated, so Size minus Held is always the number of allocatable addresses.
 func (a *Allocator) Usage(now time.Time) []Usage {
 	a.expireCooldowns(now)
 	cooling := map[*pool]*[2]int{}
@@ -48,7 +48,7 @@ func (a *Allocator) Usage(now time.Time) []Usage {
 			}
 			u := Usage{Pool: p.Name, Family: f, Size: saturatingAdd(p.size[f.index()], uint64(p.unassignable[f.index()])), Held: p.used[f.index()]}
 			if u.Size < maxCount {
-				u.Size -= a.countWithheld(p, f)
+				u.Size -= a.countWithheld(p, f) + a.countSkippedAsOwn(p, f)
 			}
 			if c := cooling[p]; c != nil {
 				u.Cooling = c[f.index()]

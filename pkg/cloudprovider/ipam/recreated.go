@@ -27,14 +27,15 @@ func (a *Allocator) rememberReleased(s *service) {
 }
 
 // previousAddress returns the address of family f that a recently deleted Service of the same name
-// had, provided that it is still free and the usual pool rules allow it.
+// had, provided that it is still free and the usual pool rules allow it. It may be one of the
+// cluster's own addresses.
 func (s *search) previousAddress(f Family) (netip.Addr, bool) {
 	for _, addr := range s.released[s.s.key].addresses {
 		seg := s.segmentOf(addr)
 		if familyOf(addr) != f || s.allocations[addr] != nil || seg == nil {
 			continue
 		}
-		fits := seg.owner == "" && s.choosable(seg, addr) && slices.Contains(s.pools[f.index()], seg.pool)
+		fits := seg.owner == "" && s.usable(seg, addr) && slices.Contains(s.pools[f.index()], seg.pool)
 		if fits && s.checkQuota(seg.pool, f, addr) == nil && !s.skips(addr) {
 			return addr, true
 		}

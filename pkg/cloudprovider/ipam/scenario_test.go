@@ -42,6 +42,7 @@ import (
 //	> namespace NAME label=value,...  sets the labels of a namespace
 //	> node NAME ADDRS                 adds a Node ("-" removes it)
 //	> apiserver ADDRS                 sets the API server's addresses
+//	> own ADDRS                       sets the IPs in the API server's certificate ("-" none)
 //	> exclude FROM-TO                 excludes a range ("-" clears)
 //	> later DURATION                  advances the clock
 //	> writes fail|work                makes status writes fail or succeed
@@ -199,6 +200,9 @@ func (s *stage) clusterStep(name string, args []string) {
 		s.reconfigure()
 	case "apiserver":
 		s.cluster.Reserved = list(args[0])
+		s.reconfigure()
+	case "own":
+		s.setOwn(list(args[0]))
 		s.reconfigure()
 	case "exclude":
 		s.cluster.Excluded = nil

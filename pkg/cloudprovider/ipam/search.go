@@ -2,6 +2,7 @@ package ipam
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -161,7 +162,7 @@ func (s *search) consider(p *pool, f Family, requested bool) {
 		no = refuse(NoPool, "pool %q gives out addresses only on request", p.Name)
 	}
 	if no == nil {
-		no = p.checkSelectors(s.s, requested)
+		no = s.checkSelectors(s.s, p, requested)
 	}
 	if no != nil {
 		s.others[f.index()] = append(s.others[f.index()], no)
@@ -223,7 +224,7 @@ func (s *search) checkRules(seg *segment, addr netip.Addr) *refusal {
 	if seg.owner == s.s.key {
 		return nil
 	}
-	if no := seg.pool.checkSelectors(s.s, true); no != nil {
+	if no := s.checkRequest(s.s, seg.pool); no != nil {
 		return no
 	}
 	if seg.owner != "" {
@@ -258,17 +259,15 @@ func (s *search) reservation(f Family) (netip.Addr, bool) {
 }
 
 // mayShare reports whether the pool's rules and quota let the Service join addr through its sharing
-// key. The key counts as a request, so the pool need not have autoAssign. An address that another
-// controller wrote is not shared until we adopt it.
+// key.
 func (s *search) mayShare(addr netip.Addr) bool {
-	seg := s.segmentOf(addr)
-	if seg == nil || !s.assignable(seg, addr) || seg.pool.closed() != nil || !s.poolRequested(seg) || !s.isAllocated(addr) {
+	seg := s.sharedSegment(addr)
+	switch {
+	case seg == nil:
 		return false
-	}
-	if seg.owner != "" {
-		return seg.owner == s.s.key
-	}
-	if seg.pool.checkSelectors(s.s, len(s.s.request().pools) > 0) != nil {
+	case seg.owner == s.s.key:
+		return true
+	case s.needsRequestToShare(seg, addr):
 		return false
 	}
 	no := s.checkQuota(seg.pool, familyOf(addr), addr)
@@ -276,6 +275,42 @@ func (s *search) mayShare(addr netip.Addr) bool {
 		s.fullPools = append(s.fullPools, no.fullPools...)
 	}
 	return no == nil
+}
+
+// sharedSegment returns the segment of addr if the pool's state, reservations and selectors let the
+// Service join addr, and otherwise nil. An address that another controller wrote is not shared until
+// we adopt it.
+func (s *search) sharedSegment(addr netip.Addr) *segment {
+	seg := s.segmentOf(addr)
+	if seg == nil || !s.assignable(seg, addr) || seg.pool.closed() != nil || !s.poolRequested(seg) || !s.isAllocated(addr) {
+		return nil
+	}
+	if seg.owner == s.s.key {
+		return seg
+	}
+	if seg.owner != "" || s.checkSelectors(s.s, seg.pool, len(s.s.request().pools) > 0) != nil {
+		return nil
+	}
+	return seg
+}
+
+// explainNoSharing returns a suffix for a refusal of family f, which explains why the Service's
+// sharing key has not led to an address. It returns "" if the key is not the obstacle.
+func (s *search) explainNoSharing(f Family) string {
+	if s.s.sharing == nil {
+		return ""
+	}
+	needsRequest := func(addr netip.Addr) bool {
+		seg := s.sharedSegment(addr)
+		return seg != nil && s.needsRequestToShare(seg, addr) && s.checkQuota(seg.pool, f, addr) == nil
+	}
+	if addr, ok := s.shareable(s.s, f, needsRequest); ok {
+		return fmt.Sprintf("; %s has the same sharing key in another namespace: to share it, request it or pool %q", addr, s.poolOf(addr).Name)
+	}
+	if addr, other := s.unsharable(s.s, f); other != nil {
+		return "; " + s.s.explainConflict(addr, other).text
+	}
+	return ""
 }
 
 // fromPools picks the next free pool address for each family. It picks an address that was
@@ -360,11 +395,7 @@ func (s *search) fromFirst(pools []*pool, f Family) {
 		why = append(why, no)
 	}
 	no := noneOf(f, why)
-	if s.s.sharing != nil {
-		if addr, other := s.unsharable(s.s, f); other != nil {
-			no.text += "; " + s.s.explainConflict(addr, other).text
-		}
-	}
+	no.text += s.explainNoSharing(f)
 	s.refused[f.index()] = no
 }
 
@@ -393,7 +424,7 @@ func (s *search) free(p *pool, f Family) (netip.Addr, *refusal) {
 	}
 	addr, ok := p.pick(p.unreserved[f.index()], f, s.s.key, s.skips)
 	if !ok {
-		return addr, p.exhausted(f)
+		return addr, s.exhausted(p, f)
 	}
 	return addr, nil
 }

@@ -53,6 +53,10 @@ type spec struct {
 	sharing         *sharing         // nil without a sharing key
 	ignoredRanges   *IgnoredRanges   // nil if it lists no address
 	ports           []Port
+
+	// statusPools lists the pools that the Allocated condition names. It is set only with a request
+	// or a sharing key; see hasAddressFrom.
+	statusPools []string
 }
 
 // explicitRequest contains the addresses, pools and count that a Service requests.
@@ -92,6 +96,11 @@ func specOf(r Request) spec {
 	if len(r.Addresses)+len(r.Pools) > 0 || r.Count != 0 || r.PerPool || r.Invalid != "" {
 		written := distinct(r.Addresses)
 		t.explicit = &explicitRequest{written: written, addresses: written, pools: distinct(r.Pools), count: r.Count, perPool: r.PerPool, invalid: r.Invalid}
+	}
+	if t.explicit != nil || t.sharing != nil {
+		for _, c := range r.Given {
+			t.statusPools = append(t.statusPools, c.Pool)
+		}
 	}
 	return t
 }

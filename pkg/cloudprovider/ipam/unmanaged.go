@@ -50,6 +50,11 @@ func (a *Allocator) SetUnmanaged(key Key, addresses []netip.Addr, now time.Time)
 // choosable reports whether addr, which lies in seg, belongs in the segment's free ranges while
 // none of our Services has it.
 func (a *Allocator) choosable(seg *segment, addr netip.Addr) bool {
+	return a.usable(seg, addr) && !a.exclusions.withholdsOwn(seg, addr)
+}
+
+// usable is like choosable, but also accepts the cluster's own addresses.
+func (a *Allocator) usable(seg *segment, addr netip.Addr) bool {
 	withheld := seg.owner == "" && a.unmanaged.services[addr] > 0
 	return !withheld && a.assignable(seg, addr)
 }

@@ -45,7 +45,7 @@ const (
 	maxOutageRetryDelay = time.Second // replaces maxRetryDelay while the API server is unreachable
 )
 
-// Options configures a Controller. All fields except Reserved are required.
+// Options configures a Controller. All fields except Reserved and CertificateIPs are required.
 type Options struct {
 	Client   kubernetes.Interface
 	Shared   informers.SharedInformerFactory // for Nodes and Namespaces; the caller starts it after Watch
@@ -53,6 +53,10 @@ type Options struct {
 	Log      *slog.Logger
 	Workers  int          // the number of concurrent writes
 	Reserved []netip.Addr // never allocated, in addition to Node IPs and API server endpoints
+
+	// CertificateIPs returns the IPs in the API server's certificate, as Client has seen it. It is
+	// called at each resync, and must not block.
+	CertificateIPs func() []netip.Addr
 }
 
 // A Controller allocates IPs with a Balancer and writes them to the status of Services.
@@ -64,6 +68,8 @@ type Controller struct {
 	log      *slog.Logger
 	workers  int
 	reserved []netip.Addr
+
+	certificateIPs func() []netip.Addr // may be nil
 
 	own             []cache.SharedIndexInformer // the informers that Run starts
 	watched         []watched
@@ -124,6 +130,7 @@ func New(o Options) *Controller {
 		log:             o.Log,
 		workers:         o.Workers,
 		reserved:        o.Reserved,
+		certificateIPs:  o.CertificateIPs,
 		own:             []cache.SharedIndexInformer{services, apiserver},
 		serviceInformer: services,
 		services:        corelisters.NewServiceLister(services.GetIndexer()),
@@ -325,12 +332,19 @@ func (c *Controller) configure() {
 	c.homes.Configure(cfg, c.homesNodes(cfg))
 }
 
-// cluster returns the Node and API server IPs, which must never be allocated.
+// cluster returns the IPs that the Nodes, the API server and the cluster itself use.
 func (c *Controller) cluster() ipam.Cluster {
 	// Listers read from memory; without the slice there is nothing to reserve.
 	nodes, _ := c.nodes.List(labels.Everything())
 	slice, _ := c.slices.EndpointSlices(metav1.NamespaceDefault).Get(balancer.APIServerSlice)
-	return balancer.ClusterOf(nodes, slice, c.reserved)
+	services, _ := c.services.List(labels.Everything())
+	var certificate []netip.Addr
+	if c.certificateIPs != nil {
+		certificate = c.certificateIPs()
+	}
+	cluster := balancer.ClusterOf(nodes, slice, c.reserved)
+	cluster.Own = balancer.OwnIPs(services, certificate)
+	return cluster
 }
 
 // list returns the cached Services that may need reconciling, oldest first.
