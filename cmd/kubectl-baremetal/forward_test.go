@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -17,9 +18,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// kubelet returns a fake port-forward endpoint that forwards every port to address over SPDY. It
+// kubelet returns a fake port-forward endpoint for an announcer's debug port.
+func kubelet(t *testing.T, address string) http.Handler { return kubeletFor(t, 7958, address) }
+
+// kubeletFor returns a fake port-forward endpoint that forwards port to address over SPDY. It
 // rejects WebSocket requests, as old API servers do.
-func kubelet(t *testing.T, address string) http.Handler {
+func kubeletFor(t *testing.T, port int, address string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
 			http.Error(w, "what is a web socket?", http.StatusBadRequest)
@@ -43,7 +47,7 @@ func kubelet(t *testing.T, address string) http.Handler {
 			select {
 			case s := <-streams:
 				switch {
-				case s.Headers().Get(v1.PortHeader) != "7958":
+				case s.Headers().Get(v1.PortHeader) != strconv.Itoa(port):
 					t.Errorf("asked for port %s", s.Headers().Get(v1.PortHeader))
 				case s.Headers().Get(v1.StreamType) == v1.StreamTypeError:
 					_ = s.Close()
