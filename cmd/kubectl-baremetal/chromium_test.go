@@ -66,26 +66,33 @@ func (b *browser) requestsTo(host string) []string {
 	return slices.DeleteFunc(slices.Clone(b.requested), func(url string) bool { return !strings.Contains(url, host) })
 }
 
-// open loads url, and returns the resulting DOM and a screenshot. go test -artifacts keeps the
-// screenshot.
-func (b *browser) open(t *testing.T, url string, flags ...string) (*html.Node, image.Image) {
+// command returns the command that runs Chromium with args, and lets it reach the host of url.
+// Chromium is killed after browserTimeout, or when the test ends.
+func (b *browser) command(t *testing.T, url string, args ...string) *exec.Cmd {
 	t.Helper()
 	dir := profile(t)
 	host, _, _ := strings.Cut(strings.TrimPrefix(url, "http://"), "/")
-	picture := filepath.Join(t.ArtifactDir(), "screenshot.png")
 	ctx, cancel := context.WithTimeout(t.Context(), browserTimeout)
-	defer cancel()
+	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
 		"--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-breakpad",
 		"--user-data-dir="+filepath.Join(dir, "profile"),
 		"--proxy-server="+b.proxy.URL, "--proxy-bypass-list=<-loopback>;"+host,
-		fmt.Sprintf("--window-size=%d,%d", b.window.X, b.window.Y), "--force-device-scale-factor=1", "--hide-scrollbars",
-		"--screenshot="+picture, "--dump-dom", url)
-	cmd.Args = append(cmd.Args, flags...)
+		fmt.Sprintf("--window-size=%d,%d", b.window.X, b.window.Y), "--force-device-scale-factor=1", "--hide-scrollbars")
+	cmd.Args = append(cmd.Args, args...)
 	cmd.Env = append(os.Environ(), "HOME="+dir, "XDG_CONFIG_HOME="+dir, "XDG_CACHE_HOME="+dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Minute
+	return cmd
+}
+
+// open loads url, and returns the resulting DOM and a screenshot. go test -artifacts keeps the
+// screenshot.
+func (b *browser) open(t *testing.T, url string, flags ...string) (*html.Node, image.Image) {
+	t.Helper()
+	picture := filepath.Join(t.ArtifactDir(), "screenshot.png")
+	cmd := b.command(t, url, append(flags, "--screenshot="+picture, "--dump-dom", url)...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()

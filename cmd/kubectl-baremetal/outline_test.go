@@ -14,9 +14,9 @@ import (
 // its internal links. None of them makes a browser fetch or run anything.
 var (
 	elements = strings.Fields("html head meta title style body h1 h2 p div table tbody tr th td progress br time svg g line circle rect text " +
-		"noscript header main footer section h3 a span ul li thead input output")
+		"noscript header main footer section h3 a span ul li thead input output b details summary")
 	attributes = strings.Fields("lang charset name content class colspan max value datetime title width height role aria-label x y dy x1 x2 y1 y2 cx cy r " +
-		"id data-refresh type placeholder hidden")
+		"id data-refresh data-key data-label type placeholder hidden open")
 )
 
 // outline returns a page's text, with one line per heading, paragraph and table row, annotated with
@@ -39,7 +39,7 @@ func outline(t *testing.T, page *html.Node) string {
 				t.Errorf("an element %s has an attribute %s=%q", n.Data, a.Key, a.Val)
 			}
 		}
-		if slices.Contains(n.Attr, html.Attribute{Key: "hidden"}) {
+		if slices.Contains(n.Attr, html.Attribute{Key: "hidden"}) || n.FirstChild == nil {
 			continue
 		}
 		switch n.Data {
@@ -112,10 +112,12 @@ func attribute(n *html.Node, key string) string {
 	return ""
 }
 
-// timeless replaces the times and the plugin's version in a page's text with placeholders.
+// timeless replaces the times, the address of the fake API server and the plugin's version in a
+// page's text with placeholders.
 func timeless(shown string) string {
 	shown = regexp.MustCompile(`\d\w+ ago`).ReplaceAllString(shown, "AGE")
 	shown = regexp.MustCompile(`[\d-]{10}[ T][\d:]{8}(Z| [A-Z]+)?`).ReplaceAllString(shown, "TIME")
 	shown = regexp.MustCompile(`silent since [^;\n]*`).ReplaceAllString(shown, "silent since TIME")
+	shown = regexp.MustCompile(`\(127\.[\d.]+:\d+\)`).ReplaceAllString(shown, "(SERVER)")
 	return pluginVersion.ReplaceAllString(shown, "plugin VERSION")
 }

@@ -3,9 +3,7 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
-	"context"
 	"fmt"
 	"image"
 	"image/color"
@@ -13,13 +11,10 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
 	"net/netip"
-	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -155,32 +150,6 @@ func startUI(t *testing.T, a *api, p debugapi.Plan, history []debugapi.Entry) st
 	return serveUI(t, []string{"--kubeconfig", a.serve(t), "--announcer-url", pages.URL, "--request-timeout", "30s"})
 }
 
-// serveUI runs the ui command with the given connection flags until the test ends, and returns the
-// page's URL.
-func serveUI(t *testing.T, flags []string) string {
-	t.Helper()
-	args := append([]string{"ui", "--listen", "127.0.0.1:0"}, flags...)
-	ctx, cancel := context.WithCancel(t.Context())
-	reader, writer := io.Pipe()
-	ended := make(chan error, 1)
-	go func() {
-		err := run(ctx, args, writer, io.Discard)
-		_ = writer.CloseWithError(err) // never fails
-		ended <- err
-	}()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Errorf("the command ended with %v", err)
-		}
-	})
-	line, err := bufio.NewReader(reader).ReadString('\n')
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.Fields(line)[0]
-}
-
 // The page's text in a browser matches the golden file, and no string from the cluster is
 // interpreted as HTML.
 func TestChromiumShowsThePageAndTakesNoStringForMarkup(t *testing.T) {
@@ -290,7 +259,7 @@ func TestChromiumScreenshot(t *testing.T) {
 	s := fiveServices(t)
 	thirdNodeDies(s)
 	b := newBrowser(t)
-	b.window = image.Pt(1000, 671)
+	b.window = image.Pt(1140, 660)
 	_, picture := b.open(t, serveUI(t, s.serve()))
 	if len(bars(picture, color.RGBA{0xfd, 0xec, 0xea, 0xff})) == 0 {
 		t.Error("no card is red")
@@ -337,38 +306,5 @@ func TestChromiumShowsAThousandServices(t *testing.T) {
 				t.Errorf("no card is red: %v", red)
 			}
 		})
-	}
-}
-
-// An open page shows changes in the cluster and keeps its filter. If a refresh fails, it stops
-// showing "served".
-func TestChromiumRefreshesThePage(t *testing.T) {
-	pageOf := func(s *stage) http.HandlerFunc {
-		target, err := url.Parse(serveUI(t, s.serve()))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return (&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }}).ServeHTTP
-	}
-	broken := fiveServices(t)
-	apiRefusesItsPort(broken)
-	healthy := pageOf(fiveServices(t))
-	for headline, later := range map[string]http.HandlerFunc{
-		"1 of 5 Services is not served: shop/api": pageOf(broken),
-		"This page is out of date: no cluster":    func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no cluster", http.StatusBadGateway) },
-	} {
-		var loaded atomic.Bool
-		page := urlOf(t, func(w http.ResponseWriter, r *http.Request) {
-			if loaded.Swap(true) {
-				later(w, r)
-			} else {
-				healthy(w, r)
-			}
-		})
-		document, _ := newBrowser(t).open(t, page+"/#q=shop", "--virtual-time-budget=15000")
-		shown := outline(t, document)
-		if !strings.Contains(shown, "h1: bad("+headline+")") || !strings.Contains(shown, "\nshop/web") || strings.Contains(shown, "\nmail/smtp") {
-			t.Errorf("want %q, and only the Services of shop:\n%s", headline, shown)
-		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 // The limits and dimensions of the history chart.
 const (
 	historyShown = 24 * time.Hour
-	linesShown   = 20
+	linesShown   = 100
 	marksShown   = 300
 	lanesShown   = 24
 	ticksShown   = 6
@@ -37,6 +37,7 @@ type uiHistory struct {
 	Bands        []uiBand
 	Marks        []uiMark
 	Lines        []uiLine // newest first
+	Omitted      int      // the number of older entries that have no line
 }
 
 type uiLane struct {
@@ -63,6 +64,16 @@ type uiLine struct {
 	When time.Time
 	Text string
 	Bad  bool
+
+	Addresses []debugapi.ServiceAddress // all IPs of the entry, if Text does not name them all
+}
+
+func newLine(e debugapi.Entry) uiLine {
+	line := uiLine{When: e.Time, Text: timeline.Describe(e, history.AddressesNamed), Bad: isFailure(e)}
+	if len(e.Addresses) > history.AddressesNamed {
+		line.Addresses = e.Addresses
+	}
+	return line
 }
 
 // newHistory lays out the chart and the list of recent events for the last 24 hours. The time axis
@@ -79,12 +90,13 @@ func newHistory(now time.Time, nodes []uiNode, all []debugapi.Entry) uiHistory {
 	d.addBands(all)
 	for _, e := range slices.Backward(entries) {
 		if len(d.Lines) < linesShown {
-			d.Lines = append(d.Lines, uiLine{e.Time, timeline.Describe(e, history.AddressesNamed), isFailure(e)})
+			d.Lines = append(d.Lines, newLine(e))
 		}
 		if e.Kind == debugapi.Moved && len(d.Marks) < marksShown {
 			d.addMark(e)
 		}
 	}
+	d.Omitted = len(entries) - len(d.Lines)
 	return d.uiHistory
 }
 
@@ -134,7 +146,7 @@ func (d *drawing) x(at time.Time) float64 {
 func percentage(x float64) string { return fmt.Sprintf("%.2f%%", x) }
 
 func (d *drawing) title(e debugapi.Entry) string {
-	return e.Time.In(d.now.Location()).Format(time.DateTime) + " " + timeline.Describe(e, history.AddressesNamed)
+	return e.Time.In(d.now.Location()).Format(timeFormat) + " " + timeline.Describe(e, history.AddressesNamed)
 }
 
 // addLanes adds a horizontal lane to the chart for each node. If there are more than lanesShown

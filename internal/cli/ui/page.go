@@ -31,7 +31,10 @@ const (
 // uiPage is the data for the template page.html.
 type uiPage struct {
 	Time        time.Time
-	Refresh     int // in seconds; 0 for a page that is saved with --once
+	Refresh     int    // in seconds; 0 for a page that is saved with --once
+	Context     string // the kubeconfig context; empty if there is none
+	Server      string // the API server's host and port
+	Error       string // why the cluster could not be read; the page then has no other content
 	Headline    string
 	Tone        tone     // the headline's colour
 	NotProbed   []string // why Services were not probed

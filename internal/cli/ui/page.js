@@ -35,37 +35,101 @@ addEventListener("hashchange", () => {
 filter.hidden = false;
 readFilter();
 
-// refresh replaces the parts that have changed. A reload would interrupt typing and scrolling.
-async function refresh() {
-  const response = await fetch("/", { signal: AbortSignal.timeout(60000) });
-  if (!response.ok) {
-    throw new Error(await response.text());
+// keyOf identifies a node from one refresh to the next, by its name and attributes. The filter sets
+// hidden, and the user sets open.
+function keyOf(node) {
+  const attributes = Array.from(node.attributes ?? []).filter(({ name }) => name !== "hidden" && name !== "open");
+  return [node.nodeName, ...attributes.map(({ value }) => value)].join(" ");
+}
+
+// childrenOf omits the line breaks between tags, which would all have the same key.
+function childrenOf(node) {
+  return Array.from(node.childNodes).filter((child) => child.nodeValue !== "\n");
+}
+
+// update gives current the content of next. It leaves unchanged nodes in place, so the browser
+// keeps the selection, the focus and the scroll position.
+function update(current, next) {
+  if (current.nodeValue !== next.nodeValue) {
+    current.nodeValue = next.nodeValue;
   }
-  const next = new DOMParser().parseFromString(await response.text(), "text/html");
+  const wanted = childrenOf(next);
+  const wantedKeys = new Set(wanted.map(keyOf));
+  const unmatched = [];
+  for (const child of childrenOf(current)) {
+    if (wantedKeys.has(keyOf(child))) {
+      unmatched.push(child);
+    } else {
+      child.remove();
+    }
+  }
+  for (const child of wanted) {
+    if (unmatched.length && keyOf(unmatched[0]) === keyOf(child)) {
+      update(unmatched.shift(), child);
+    } else {
+      current.insertBefore(child, unmatched[0] ?? null);
+    }
+  }
+  unmatched.forEach((child) => child.remove());
+}
+
+// markStale keeps an old page from showing that everything is served.
+function markStale(reason) {
+  const headline = document.querySelector("h1");
+  headline.className = "bad";
+  headline.textContent = "This page is out of date";
+  document.getElementById("error").textContent = reason;
+  document.title = document.title.replace(/^.*? - /, "Out of date - ");
+  document.body.className = "stale";
+}
+
+const staleSeconds = 30;
+let staleTimer;
+
+// restartStaleTimer marks the page as stale unless there is another answer within staleSeconds.
+function restartStaleTimer() {
+  clearTimeout(staleTimer);
+  const reason = `There has been no answer for over ${staleSeconds} seconds. The API server may be slow or down. This page keeps trying.`;
+  staleTimer = setTimeout(() => markStale(reason), staleSeconds * 1000);
+}
+
+// load returns the current page, or null if the ui command does not send it. The timeout ends a
+// request on a dead connection. It is long, because a slow answer is better than none.
+async function load() {
+  try {
+    const response = await fetch("/", { signal: AbortSignal.timeout(5 * 60 * 1000) });
+    const page = new DOMParser().parseFromString(await response.text(), "text/html");
+    return page.getElementById("summary") ? page : null;
+  } catch {
+    return null;
+  }
+}
+
+// refresh updates the page in place. A reload would interrupt typing and scrolling.
+async function refresh() {
+  const next = await load();
+  const error = next ? next.getElementById("error").textContent : "kubectl baremetal ui does not respond. Check that it still runs. This page keeps trying.";
+  if (error) {
+    clearTimeout(staleTimer);
+    markStale(error);
+    return;
+  }
+  restartStaleTimer();
   document.title = next.title;
   document.body.className = "";
   for (const part of next.querySelectorAll(".live")) {
-    const current = document.getElementById(part.id);
-    if (current.innerHTML !== part.innerHTML) {
-      current.replaceChildren(...part.childNodes);
-    }
+    update(document.getElementById(part.id), part);
   }
   applyFilter();
 }
 
-// markStale keeps an old page from saying that everything is served.
-function markStale(error) {
-  const headline = document.querySelector("h1");
-  headline.className = "bad";
-  headline.textContent = "This page is out of date: " + error.message;
-  document.title = "Out of date - ccm-baremetal";
-  document.body.className = "stale";
-}
+const refreshSeconds = Number(document.body.dataset.refresh);
 
 function scheduleRefresh() {
-  const seconds = Number(document.body.dataset.refresh);
-  if (seconds) {
-    setTimeout(() => refresh().catch(markStale).finally(scheduleRefresh), seconds * 1000);
-  }
+  setTimeout(() => refresh().finally(scheduleRefresh), refreshSeconds * 1000);
 }
-scheduleRefresh();
+
+if (refreshSeconds) {
+  restartStaleTimer();
+  scheduleRefresh();
+}

@@ -22,6 +22,9 @@ var (
 	script template.JS
 )
 
+// timeFormat is the format of the page's times, which are all in the time zone of this machine.
+const timeFormat = time.DateTime + " MST"
+
 // Policy returns the Content-Security-Policy. The page may run only its own script, and may
 // request nothing from another server.
 func Policy() string {
@@ -34,6 +37,7 @@ func render(w io.Writer, p uiPage) error {
 	page, err := template.New("ui").Funcs(template.FuncMap{
 		"age":     func(then time.Time) string { return output.Age(then, p.Time) },
 		"instant": output.Timestamp,
+		"local":   func(t time.Time) string { return t.In(p.Time.Location()).Format(timeFormat) },
 		"style":   func() template.CSS { return style },
 		"script":  func() template.JS { return script },
 	}).Parse(pageTemplate)

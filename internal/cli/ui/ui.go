@@ -12,7 +12,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -29,9 +29,10 @@ last day's moves. Once a minute it probes a sample of the IPs, as status does. A
 Service is shown as "served" if it was probed, and otherwise as "announced".
 
 The page refreshes every 10 seconds, from the API server and up to 64 announcers
-(by port-forward), with your permissions. It listens on a loopback address only.
-Anyone who can log in to this machine can see it. It is one file, and loads no
-other resources. Stop it with Ctrl-C.
+(by port-forward), with your permissions. After 30 seconds without an answer, it shows
+that it is out of date. It listens on a loopback address only. Anyone who can log in to
+this machine can see it. It is one file, and loads no other resources. Stop it with
+Ctrl-C.
 
 Exit code: 0 when it is stopped, 1 if it cannot listen.`
 
@@ -86,7 +87,8 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 }
 
 // pageReader returns a function that reads the cluster and builds the status page's data.
-// Concurrent calls of that function run one at a time.
+// Concurrent calls of that function run one at a time. With an error, it also returns a page that
+// explains the error.
 func pageReader(c *cluster.Cluster, scope gather.Scope) (func(context.Context) (uiPage, error), error) {
 	r, err := gather.New(c)
 	if err != nil {
@@ -97,24 +99,32 @@ func pageReader(c *cluster.Cluster, scope gather.Scope) (func(context.Context) (
 		mu.Lock()
 		defer mu.Unlock()
 		m, err := status.Read(ctx, r, scope)
+		var p uiPage
 		if err != nil {
-			return uiPage{}, err
+			p = errorPage(time.Now(), err)
+		} else {
+			p = newPage(m)
 		}
-		return newPage(m), nil
+		p.Context, p.Server = c.Identity()
+		return p, err
 	}, nil
 }
 
-// listenLoopback opens a TCP listener on address. It fails unless address is a loopback IP with a
-// port.
+// listenLoopback opens a TCP listener on address. It fails unless address is localhost or a
+// loopback IP, with a port.
 func listenLoopback(address string) (net.Listener, error) {
-	at, err := netip.ParseAddrPort(address)
+	literal := address
+	if port, found := strings.CutPrefix(address, "localhost:"); found {
+		literal = "127.0.0.1:" + port // a resolver might return another address
+	}
+	at, err := netip.ParseAddrPort(literal)
 	if err != nil {
-		return nil, fmt.Errorf("--listen: %w", err)
+		return nil, fmt.Errorf("--listen %s: want localhost or a loopback IP, and a port, as in localhost:8958", address)
 	}
 	if !at.Addr().IsLoopback() {
 		return nil, fmt.Errorf("--listen %s: not a loopback address; anyone who reaches the page sees the cluster with your permissions", address)
 	}
-	listener, err := net.Listen("tcp", address)
+	listener, err := net.Listen("tcp", literal)
 	if err != nil {
 		return nil, fmt.Errorf("--listen: %w", err)
 	}
@@ -138,12 +148,10 @@ func handler(host string, read func(context.Context) (uiPage, error)) http.Handl
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
 		p, err := read(r.Context())
-		if err != nil {
-			w.Header().Set("Refresh", strconv.Itoa(refreshSeconds)) // an error response has no script to reload it
-			http.Error(w, err.Error(), http.StatusBadGateway)
-			return
-		}
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
+		if err != nil {
+			w.WriteHeader(http.StatusBadGateway)
+		}
 		p.Refresh = refreshSeconds
 		_ = render(w, p) // the client has disconnected
 	})

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -59,8 +60,9 @@ func TestUIPage(t *testing.T) {
 			Conditions: []metav1.Condition{{Type: config.ConditionAllocated, Status: "False", Reason: "PoolExhausted", Message: "no <free> address"}},
 		}},
 	}
+	page := func() uiPage { return newPage(m) }
 	var out bytes.Buffer
-	if err := render(&out, newPage(m)); err != nil {
+	if err := render(&out, page()); err != nil {
 		t.Fatal(err)
 	}
 	golden.Check(t, filepath.Join("testdata", "ui.html"), markup(out.String()))
@@ -73,7 +75,7 @@ func TestUIPage(t *testing.T) {
 	out.Reset()
 	m.Reports.Plan.ObserveOnly = true
 	m.History = nil
-	if err := render(&out, newPage(m)); err != nil {
+	if err := render(&out, page()); err != nil {
 		t.Fatal(err)
 	}
 	wellFormed(t, out.String())
@@ -84,7 +86,7 @@ func TestUIPage(t *testing.T) {
 	}
 	out.Reset()
 	m.Reports = reports.Set{Err: errors.New("forbidden")}
-	if err := render(&out, newPage(m)); err != nil || strings.Contains(out.String(), "Recent moves") {
+	if err := render(&out, page()); err != nil || strings.Contains(out.String(), "Recent moves") {
 		t.Errorf("%v: %s", err, out.String())
 	}
 }
@@ -119,7 +121,12 @@ func wellFormed(t *testing.T, page string) {
 
 func TestUIIsReadOnlyAndAnswersToItsOwnNameOnly(t *testing.T) {
 	var fault error
-	h := handler("127.0.0.1:8958", func(context.Context) (uiPage, error) { return uiPage{}, fault })
+	h := handler("127.0.0.1:8958", func(context.Context) (uiPage, error) {
+		if fault != nil {
+			return errorPage(time.Now(), fault), fault
+		}
+		return uiPage{}, nil
+	})
 	send := func(method, host, path string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(method, path, nil)
 		r.Host = host
@@ -127,9 +134,6 @@ func TestUIIsReadOnlyAndAnswersToItsOwnNameOnly(t *testing.T) {
 		h.ServeHTTP(w, r)
 		if w.Header().Get("Content-Security-Policy") != Policy() {
 			t.Errorf("%s %s: no policy", method, path)
-		}
-		if refresh := w.Header().Get("Refresh"); (refresh == "10") != (w.Code == http.StatusBadGateway) {
-			t.Errorf("%d: refresh %q", w.Code, refresh)
 		}
 		return w
 	}
@@ -147,11 +151,59 @@ func TestUIIsReadOnlyAndAnswersToItsOwnNameOnly(t *testing.T) {
 		}
 	}
 	fault = errors.New("no cluster")
-	if w := send("GET", "127.0.0.1:8958", "/"); w.Code != http.StatusBadGateway || !strings.Contains(w.Body.String(), "no cluster") {
-		t.Errorf("%d: %s", w.Code, w.Body)
+	w := send("GET", "127.0.0.1:8958", "/")
+	for _, want := range []string{"Details: no cluster", `<meta http-equiv="refresh" content="10">`} {
+		if w.Code != http.StatusBadGateway || !strings.Contains(w.Body.String(), want) {
+			t.Errorf("got %d, want 502 and %q: %s", w.Code, want, w.Body)
+		}
 	}
-	if _, err := listenLoopback("0.0.0.0:0"); err == nil || !strings.Contains(err.Error(), "not a loopback address") {
-		t.Error(err)
+}
+
+func TestListenAcceptsOnlyLoopbackAddresses(t *testing.T) {
+	for address, want := range map[string]string{
+		"localhost:0":           "127.0.0.1:",
+		"127.0.0.1:0":           "127.0.0.1:",
+		"0.0.0.0:0":             "--listen 0.0.0.0:0: not a loopback address",
+		":0":                    "--listen :0: want localhost or a loopback IP",
+		"localhost":             "--listen localhost: want localhost or a loopback IP, and a port",
+		"localhost.example:443": "--listen localhost.example:443: want localhost",
+	} {
+		listener, err := listenLoopback(address)
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = listener.Addr().String()
+			listener.Close()
+		}
+		if !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %q, want %q", address, got, want)
+		}
+	}
+}
+
+func TestPageShowsAllTimesInOneZone(t *testing.T) {
+	noon := time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
+	now := noon.In(time.FixedZone("CET", 3600))
+	p := uiPage{Time: now, QueriedNode: "n1", History: newHistory(now, nil, []debugapi.Entry{{Time: noon.Add(-time.Minute), Kind: debugapi.Down, Node: "n2"}})}
+	var out bytes.Buffer
+	if err := render(&out, p); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"at 2026-01-31 13:00:00 CET", `title="2026-01-31 12:59:00 CET"`, "<title>2026-01-31 12:59:00 CET n2", ">12:58</text>"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("want %q:\n%s", want, markup(out.String()))
+		}
+	}
+}
+
+func TestHistoryCountsTheEntriesThatItOmits(t *testing.T) {
+	now := time.Now()
+	entries := slices.Repeat([]debugapi.Entry{{Time: now, Kind: debugapi.Drained, Node: "n1"}}, linesShown+7)
+	var out bytes.Buffer
+	if err := render(&out, uiPage{Time: now, QueriedNode: "n1", History: newHistory(now, nil, entries)}); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(out.String(), "Older entries that are not shown: 7.") {
+		t.Error(markup(out.String()))
 	}
 }
 
