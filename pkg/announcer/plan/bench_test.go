@@ -3,6 +3,7 @@ package plan
 import (
 	"crypto/sha256"
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -19,6 +20,33 @@ func BenchmarkDecide5000AddressesOn50Nodes(b *testing.B) {
 
 func BenchmarkDecide5000LocalAddressesOn500Nodes(b *testing.B) {
 	benchDecide(b, largeCluster(b, 5000, 500, true))
+}
+
+// BenchmarkPodMove times the election after one of 2,000 Local Services has moved a pod.
+func BenchmarkPodMove(b *testing.B) {
+	b.Run("Layer2", func(b *testing.B) { benchPodMove(b, largeCluster(b, 2000, 50, true)) })
+	b.Run("BGP", func(b *testing.B) { benchPodMove(b, routedCluster(b, 2000, 50, true)) })
+}
+
+func benchPodMove(b *testing.B, s Snapshot) {
+	// Services with the same nodes would share their list of candidates.
+	random := rand.New(rand.NewPCG(1, 2))
+	for i := range s.Services {
+		ready := s.Services[i].Endpoints.Ready
+		for k, node := range random.Perm(len(s.Nodes))[:len(ready)] {
+			ready[k] = nodeName(node)
+		}
+		slices.Sort(ready)
+	}
+	moved := s
+	moved.Services = slices.Clone(s.Services)
+	moved.Services[0].Endpoints = s.Services[1].Endpoints
+	var p Planner
+	b.ReportAllocs()
+	for b.Loop() {
+		p.Decide(moved)
+		s, moved = moved, s
+	}
 }
 
 func benchDecide(b *testing.B, s Snapshot) {

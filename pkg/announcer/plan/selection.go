@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"encoding/binary"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -124,9 +123,9 @@ func (v *view) selectBestTier(demands []demand, groups []group, base admission) 
 	for _, step := range steps {
 		admit := admission{lastResort: step.lastResort || base.lastResort, inSubnet: base.inSubnet}
 		for _, g := range groups {
-			o := v.filter(demands, g, admit)
-			if best, found := o.candidates.best(); found && best <= step.worst {
-				return o
+			e, nodes := v.admitted(demands[g.from:g.to], admit)
+			if slices.ContainsFunc(nodes, func(i int) bool { return e.tiers[i] <= step.worst }) {
+				return v.filter(demands, g, admit)
 			}
 		}
 	}
@@ -165,21 +164,33 @@ func (v *view) ownerLinkChoice(owner string, address netip.Addr, o *selection) l
 // all.
 func (v *view) filter(all []demand, g group, s admission) *selection {
 	demands := all[g.from:g.to]
-	o := &selection{deciding: g, eligibility: v.eligibility(demands, s)}
-	passing := o.eligibility.passing
+	e, nodes := v.admitted(demands, s)
+	o := &selection{deciding: g, eligibility: e}
 	for _, d := range demands {
 		if d.local {
 			o.local = append(o.local, d.eligible)
-			passing = intersect(passing, d.eligible)
 		}
 	}
-	if s.inSubnet && !slices.ContainsFunc(passing, func(i int) bool { return v.nodes[i].linksKnown() }) {
-		return o // the nodes that pass have just joined, and may be outside of the subnet too
-	}
-	for _, i := range passing {
-		o.candidates.add(o.eligibility.tiers[i], o.eligibility.names[i])
+	for _, i := range nodes {
+		o.candidates.add(e.tiers[i], e.names[i])
 	}
 	return o
+}
+
+// admitted returns the eligibility for demands, and the sorted nodes that s admits and that meet
+// the demands.
+func (v *view) admitted(demands []demand, s admission) (*eligibility, []int) {
+	e := v.eligibility(demands, s)
+	nodes := e.passing
+	for _, d := range demands {
+		if d.local {
+			nodes = intersect(nodes, d.eligible)
+		}
+	}
+	if s.inSubnet && !slices.ContainsFunc(nodes, func(i int) bool { return v.nodes[i].linksKnown() }) {
+		return e, nil // the nodes that pass have just joined, and may be outside of the subnet too
+	}
+	return e, nodes
 }
 
 // describe fills in the explanatory fields of o, which record why nodes are demoted or excluded,
@@ -193,6 +204,7 @@ func (v *view) describe(o *selection) *selection {
 		}
 	}
 	o.leftOut = o.countLeftOut()
+	o.excluded = slices.Grow(o.excluded, min(len(v.nodes)-o.candidates.size, v.maxListed))
 	for i, name := range o.eligibility.names {
 		if len(o.excluded) >= v.maxListed {
 			break
@@ -256,11 +268,11 @@ func (s *selection) serves(node int) bool {
 // eligibility returns each node's health tier or exclusion reason for demands, ignoring local
 // endpoints. Results are cached.
 func (v *view) eligibility(demands []demand, s admission) *eligibility {
-	var key []byte
+	var memory keyBuffer
+	key := append(memory[:0], byte(boolToInt(s.lastResort)), byte(boolToInt(s.inSubnet)))
 	for _, d := range demands {
 		key = binary.AppendUvarint(key, uint64(d.reachability.id))
 	}
-	key = fmt.Appendf(key, "%t %t", s.lastResort, s.inSubnet)
 	if known, ok := v.eligibilities[string(key)]; ok {
 		return known
 	}

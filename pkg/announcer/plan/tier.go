@@ -115,16 +115,6 @@ func (c *tieredCandidates) add(t tier, node string) {
 	c.size++
 }
 
-// best returns the best non-empty health tier, or false if there are no candidates.
-func (c *tieredCandidates) best() (tier, bool) {
-	for t := range c.tiers {
-		if len(c.tiers[t]) > 0 {
-			return tier(t), true
-		}
-	}
-	return 0, false
-}
-
 // hasHealthyBesides reports whether there is a candidate outside nodes that is neither draining nor
 // unfit, and whose interface works.
 func (c *tieredCandidates) hasHealthyBesides(nodes []string) bool {

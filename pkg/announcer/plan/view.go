@@ -13,11 +13,12 @@ import (
 // state, and caches the results that addresses share. Node indices refer to the field nodes.
 type view struct {
 	config          config.Config
-	nodes           []node   // Node objects and members together, sorted by name
-	names           []string // parallel to nodes
-	selfName        string   // the name of this announcer's Node
-	self            int      // the index of that Node, -1 if it is unknown
-	lacksQuorum     bool     // see Snapshot.LacksQuorum
+	nodes           []node         // Node objects and members together, sorted by name
+	names           []string       // parallel to nodes
+	positions       map[string]int // the indices of nodes, by name
+	selfName        string         // the name of this announcer's Node
+	self            int            // the index of that Node, -1 if it is unknown
+	lacksQuorum     bool           // see Snapshot.LacksQuorum
 	confidence      Confidence
 	keeping         map[string]bool       // the members that are Keeping, by name
 	unaware         map[netip.Addr]string // see Snapshot.Unaware
@@ -69,8 +70,10 @@ func newEmptyView(s Snapshot, maxListed int) *view {
 		bgpCandidates:  map[string]*bgpCandidates{},
 	}
 	v.names = make([]string, len(v.nodes))
+	v.positions = make(map[string]int, len(v.nodes))
 	for i := range v.nodes {
 		v.names[i] = v.nodes[i].name
+		v.positions[v.names[i]] = i
 	}
 	assignPeers(v.nodes, s.Config.BGP.Peers)
 	v.self = v.index(s.Node)
@@ -86,9 +89,7 @@ func newEmptyView(s Snapshot, maxListed int) *view {
 
 // index returns the position of the named node in v.nodes, or -1 if it is unknown.
 func (v *view) index(name string) int {
-	i, found := slices.BinarySearchFunc(v.nodes, name, func(n node, name string) int {
-		return cmp.Compare(n.name, name)
-	})
+	i, found := v.positions[name]
 	if !found {
 		return -1
 	}
@@ -200,7 +201,10 @@ func (v *view) newHolder(s *Service) holder {
 		counted = s.Endpoints.Terminating
 	}
 	h.endpointNodes = v.indices(counted)
-	h.serving = v.indices(s.Endpoints.Ready, s.Endpoints.Terminating)
+	h.serving = h.endpointNodes
+	if len(s.Endpoints.Terminating) > 0 {
+		h.serving = v.indices(s.Endpoints.Ready, s.Endpoints.Terminating)
+	}
 	return h
 }
 
@@ -208,6 +212,7 @@ func (v *view) newHolder(s *Service) holder {
 func (v *view) indices(lists ...[]string) []int {
 	var out []int
 	for _, names := range lists {
+		out = slices.Grow(out, len(names))
 		for _, name := range names {
 			if i := v.index(name); i >= 0 {
 				out = append(out, i)
