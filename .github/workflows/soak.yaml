@@ -30,7 +30,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the upgrade tests build earlier releases
+          fetch-depth: 0 # the upgrade tests build the previous release
           persist-credentials: false
       # See test.yaml for micromamba, the disk space, the sysctls and the container's options.
       - uses: mamba-org/setup-micromamba@v3

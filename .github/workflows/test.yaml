@@ -16,7 +16,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the upgrade tests build earlier releases
+          fetch-depth: 0 # the upgrade tests build the previous release
           persist-credentials: false
       # The tests use micromamba to install several Kubernetes releases, kubeadm, Helm and the
       # linters.

@@ -1,4 +1,4 @@
-// Package history extracts the source of earlier releases from Git. Only tests may import it.
+// Package history extracts the source of the previous release from Git. Only tests may import it.
 package history
 
 import (
@@ -7,6 +7,9 @@ import (
 	"path/filepath"
 	"testing"
 )
+
+// PreviousRelease is the commit of v0.14.0, the only release that must work beside this one.
+const PreviousRelease = "07c43e496b8cc7382235bee855d6ea6d14be26e0"
 
 // Extract returns a temporary directory with the source of a commit. It skips the test if the
 // commit is missing, as in a shallow clone or a tarball. With CCM_REQUIRE_HISTORY=1, which

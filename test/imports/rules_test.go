@@ -1,15 +1,5 @@
 package imports
 
-// public are the packages whose exported names are API.
-var public = []string{
-	"pkg/announcer/election",
-	"pkg/announcer/plan",
-	"pkg/cloudprovider",
-	"pkg/cloudprovider/ipam",
-	"pkg/config",
-	"pkg/migrate",
-}
-
 // pure lists the packages that only compute results from their inputs, without I/O or clocks.
 var pure = []string{
 	"internal/cli/reports",

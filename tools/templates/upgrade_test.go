@@ -19,17 +19,10 @@ func TestClassUpgradeEditsNoTemplate(t *testing.T) {
 	if testing.Short() {
 		t.Skip("reads Git's history, which make update must not need: make check runs it")
 	}
-	for release, commit := range map[string]string{
-		"v0.8.0": "f05ac6a8", "v0.9.0": "57e3a6da", "v0.10.0": "9fa8afce",
-		"v0.11.0": "9ceb2dba", "v0.12.0": "d2d99a96", "v0.13.0": "a9894a53",
-	} {
-		t.Run(release, func(t *testing.T) {
-			earlier := filepath.Join(history.Extract(t, commit), "manifests")
-			eachFlavour(t, "clusterclass", func(t *testing.T, _ flavour, path string) {
-				wantNoEditedTemplate(t, fill(t, filepath.Join(earlier, path)), objects(t, path))
-			})
-		})
-	}
+	previous := filepath.Join(history.Extract(t, history.PreviousRelease), "manifests")
+	eachFlavour(t, "clusterclass", func(t *testing.T, _ flavour, path string) {
+		wantNoEditedTemplate(t, fill(t, filepath.Join(previous, path)), objects(t, path))
+	})
 }
 
 // The README's remedy for a failed pull is to correct the registry and apply the file again.

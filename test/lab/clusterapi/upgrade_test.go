@@ -22,14 +22,13 @@ const (
 	classTemplate  = "metal3/cluster-template-topology.yaml"
 )
 
-// Runs the README's upgrade on Metal3 clusters of the previous release, and of v0.9.0, the last
-// release with health checks. Their Machines never boot: TestClusterAPI covers the rollout that
-// follows.
+// Runs the README's upgrade on Metal3 clusters of the previous release. Their Machines never boot:
+// TestClusterAPI covers the rollout that follows.
 func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	if os.Getenv("CCM_SOAK") == "" {
 		t.Skip("compiles Cluster API: set CCM_SOAK=1")
 	}
-	previous, withHealthChecks := history.Extract(t, lab.PreviousRelease), history.Extract(t, lab.WithoutChurnLimit)
+	previous := history.Extract(t, lab.PreviousRelease)
 	m := startManagement(t, lab.New(t, lab.Options{Kubeadm: true, Nodes: 1}))
 	startProvider(t, m)
 
@@ -56,30 +55,18 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 		})
 	}
 
-	t.Run("layer2 with health checks", func(t *testing.T) {
-		o := newOwner(t, m, "checked-layer2")
-		o.create(t, withHealthChecks, layer2Template)
-		before := o.describeMachines(t)
-
-		o.upgrade(t, layer2Template)
-		o.enter(t, "kubectl delete machinehealthcheck -n $NAMESPACE $CLUSTER_NAME-control-plane $CLUSTER_NAME-worker")
-		o.optInToHealthCheck(t)
-		o.wantMachines(t, before)
-	})
-
-	t.Run("class with health checks", func(t *testing.T) {
-		o := newOwner(t, m, "checked-class")
-		o.create(t, withHealthChecks, classFile, classTemplate)
+	t.Run("health check, another registry and rollback", func(t *testing.T) {
+		o := newOwner(t, m, "rollback")
+		o.create(t, previous, classFile, classTemplate)
 		before, oldImage := o.describeMachines(t), o.enter(t, printImage)
 
-		o.enabledHealthCheckBlocks(t)
 		o.upgrade(t, classFile)
 		o.optInToHealthCheck(t)
 
 		o.enter(t, "export IMAGE_REGISTRY=mirror.invalid; apply "+classFile)
 		o.waitFor(t, printImage, "mirror.invalid/announcer:"+version)
 
-		m.applyTemplatesOf(t, withHealthChecks, o.variables, classFile) // a rollback
+		m.applyTemplatesOf(t, previous, o.variables, classFile) // a rollback
 		o.waitFor(t, printImage, oldImage)
 		o.wantMachines(t, before)
 	})
@@ -119,17 +106,6 @@ func (o owner) create(t *testing.T, source string, files ...string) {
 	// Otherwise Cluster API creates no worker until the control plane runs.
 	o.enter(t, "kubectl annotate machinedeployment --all -n $NAMESPACE machineset.cluster.x-k8s.io/skip-preflight-checks=All")
 	o.waitFor(t, "kubectl get machinedeployment -n $NAMESPACE -o 'jsonpath={.items[*].status.replicas}'", workers)
-}
-
-// enabledHealthCheckBlocks checks the changelog's upgrade step for a Cluster that explicitly
-// enables the health check of its class.
-func (o owner) enabledHealthCheckBlocks(t *testing.T) {
-	const patch = `kubectl patch cluster $CLUSTER_NAME -n $NAMESPACE --type merge -p '{"spec": {"topology": {"controlPlane": {"healthCheck": %s}}}}'`
-	o.enter(t, fmt.Sprintf(patch, `{"enabled": true}`))
-	if _, err := o.shell(t.Context(), "apply "+classFile); err == nil || !strings.Contains(err.Error(), "healthCheck cannot be deleted") {
-		t.Fatalf("want the class refused for its missing health check, got %v", err)
-	}
-	o.enter(t, fmt.Sprintf(patch, "null"))
 }
 
 // choose returns the README's commands that prepare an upgrade, with file as the reader's choice.
@@ -184,10 +160,8 @@ func (o owner) upgrade(t *testing.T, file string) {
 	o.waitFor(t, printImage, "registry.invalid/announcer:"+version)
 }
 
-// optInToHealthCheck waits until the cluster has no health check. It then applies the README's,
-// which must select exactly the workers.
+// optInToHealthCheck applies the README's health check, which must select exactly the workers.
 func (o owner) optInToHealthCheck(t *testing.T) {
-	o.waitFor(t, "kubectl get machinehealthcheck -n $NAMESPACE -o name", "")
 	file := filepath.Join(t.TempDir(), "health-check.yaml")
 	expect.Must(t, os.WriteFile(file, []byte(o.block(t, "kind: MachineHealthCheck")), 0o600))
 	o.enter(t, "apply "+file)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
@@ -72,26 +74,14 @@ func TestOwnerThatDoesNotForward(t *testing.T) {
 	})
 }
 
-// Earlier releases must elect the same owners. v0.4.0 supports neither forwarding reports nor the
-// lowered rank.
-func TestOwnerThatDoesNotForwardBesideEarlierReleases(t *testing.T) {
-	for version, commit := range map[string]string{
-		"v0.4.0": lab.WithoutForwardingCheck, "v0.5.0": lab.WithoutTrafficCounters, "v0.6.0": lab.WithoutSYNRetries,
-		"v0.7.0": lab.WithoutLoopbackReport, "v0.8.0": lab.WithoutReservedPorts, "v0.9.0": lab.WithoutChurnLimit,
-		"v0.10.0": lab.WithListeningSidecar, "v0.11.0": lab.WithoutRememberedAddresses, "v0.12.0": lab.WithFatalSIGPIPE,
-		"v0.14.0": lab.PreviousRelease,
-	} {
-		t.Run(version, func(t *testing.T) { breakOwnerBeside(t, commit) })
-	}
-}
-
-func breakOwnerBeside(t *testing.T, commit string) {
+// Both releases must elect the same owners.
+func TestOwnerThatDoesNotForwardBesideThePreviousRelease(t *testing.T) {
 	atRest(t)
-	f := launch(t, "forwarding-"+commit[:8], func(_ int, s *corev1.Service) {
+	f := launch(t, "forwarding-previous", func(_ int, s *corev1.Service) {
 		s.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
 	})
 	a := f.addresses[0]
-	downgrade(t, without(owner(t, f.watcher.Of(a)))[0], commit)
+	downgrade(t, without(owner(t, f.watcher.Of(a)))[0])
 	broken := breakOwner(t, a, promises.OwnerStopsForwarding, addDropPolicy, removeDropPolicy)
 	for a, node := range f.settled(t, time.Now(), healBound) {
 		if node == broken {
@@ -168,15 +158,12 @@ func TestHealthyOwnerKeepsItsConnections(t *testing.T) {
 	}
 }
 
-// The first announcer, whose plan the plugin reads, is of v0.5.0. That release neither checks nor
-// reports whether kube-proxy runs.
 func TestOwnerWhoseKubeProxyEnds(t *testing.T) {
 	atRest(t)
 	p := newPlugin(t)
 	f := launch(t, "proxy-ends")
 	node := names()[1]
 	a := owned(f.settled(t, time.Now(), healBound), node)[0]
-	downgrade(t, names()[0], lab.WithoutTrafficCounters)
 	proxy, _ := cluster.Process(node, "kube-proxy")
 	mark, requests := time.Now(), cluster.Connects(lab.Client, pageOf(a), 100*time.Millisecond, 10*time.Second)
 	must(t, proxy.Kill())
@@ -215,16 +202,23 @@ func TestOwnerWhoseKubeProxyEnds(t *testing.T) {
 	}
 }
 
-// downgrade runs the announcer of an earlier commit on a node, until the test ends.
-func downgrade(t *testing.T, node, commit string) {
+// downgrade runs the previous release's announcer on a node, until the test ends.
+func downgrade(t *testing.T, node string) {
 	t.Helper()
-	program, err := lab.FormerAnnouncer(t.Context(), commit)
-	must(t, err)
+	program := previousAnnouncer(t)
 	t.Cleanup(func() { restarted(t, document) })
 	kill(t)(node)
-	_, err = installed.StartFormerAnnouncer(program, node)
+	_, err := installed.StartFormerAnnouncer(program, node)
 	must(t, err)
 	whole(t)
+}
+
+// previousAnnouncer returns the path of the previous release's announcer.
+func previousAnnouncer(t *testing.T) string {
+	t.Helper()
+	release, err := lab.FormerRelease(t.Context(), lab.PreviousRelease)
+	must(t, err)
+	return filepath.Join(release, "bin", product.Announcer)
 }
 
 // runUntilTheEnd runs command on node, and runs undo when the test ends.

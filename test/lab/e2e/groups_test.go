@@ -62,7 +62,7 @@ var groups = map[string]group{
 			"TestHealthyOwnerKeepsItsConnections",
 			"TestNetworkdReconfiguresALinkAndItsConnectionsLive",
 			"TestNewOwnerThatDoesNotForward",
-			"TestOwnerThatDoesNotForwardBesideEarlierReleases",
+			"TestOwnerThatDoesNotForwardBesideThePreviousRelease",
 			"TestOwnerWhoseKubeProxyEnds",
 			"TestProgramsRecoverFromARestoreOfEtcd",
 			"TestRequestsOnUnusualNetworks",

@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"syscall"
@@ -43,7 +42,6 @@ func TestOwnership(t *testing.T) {
 		f.testFailures(t, 2, takeover{2 * 600 * time.Millisecond, 2 * time.Second}, func(testing.TB, loss) {})
 	})
 	t.Run("ColdStart", f.testColdStart)
-	t.Run("ReleasesSideBySide", f.testReleasesSideBySide)
 	t.Run("TwoLeaveAtOnce", f.testTwoLeaveAtOnce)
 	t.Run("Stalls", f.testStalls)
 	t.Run("Crashes", f.testCrashes)
@@ -133,78 +131,24 @@ func (f *addressSet) testRollingUpdate(t *testing.T) {
 	}
 }
 
-// testReleasesSideBySide runs a scenario in which the announcers of a build without stand-ins are
-// replaced by today's, one after the other. As long as one of them is left, all obey its election
-// rules, so each address has one owner all the time. By those, a node takes its addresses back once
-// it has settled. The last one comes back under today's rules, and takes nothing.
-func (f *addressSet) testReleasesSideBySide(t *testing.T) {
-	const settle = 8 * time.Second
-	defer restarted(t, document)
-	former, err := lab.FormerAnnouncer(t.Context(), lab.WithoutStandIns)
-	must(t, err)
-	enforce(t, withHomes(withMembership(fmt.Sprintf("settle: %s", settle))))
-	kill(t)(names()...)
-	forgetThePast(t)
-	for _, n := range names() {
-		_, err := installed.StartFormerAnnouncer(former, n)
-		must(t, err)
-	}
-	whole(t)
-	time.Sleep(settle + 2*time.Second) // members that join earlier count as founders
-
-	owners := f.settled(t, time.Now(), healBound)
-	replace := func(node string, away, back func()) {
-		mark := time.Now()
-		f.planned(t, node, func() { terminate(t, node) })
-		away()
-		f.planned(t, node, func() { revive(t)(node); back() })
-		f.undisturbed(t, loss{at: mark, victims: []string{node}, owners: owners})
-	}
-	last := names()[len(names())-1]
-	for _, n := range names()[:len(names())-1] {
-		replace(n, func() {}, func() { f.owns(t, n, owned(owners, n)) })
-	}
-	whole(t) // they have settled
-	var mark time.Time
-	rehomed := func() { allAtHome(t, "ownership", f.settled(t, time.Now(), healBound)) } // it may take longer than this settle
-	replace(last, rehomed, func() { mark = time.Now() })
-	returned := f.settled(t, mark, healBound)
-	for a, owner := range returned {
-		if owner == last || owner != owners[a] && owners[a] != last {
-			t.Errorf("%s was on %s before the update, and is on %s", a, owners[a], owner)
-		}
-	}
-	whole(t)
-	nobodySettles(t)
-	if after := f.settled(t, time.Now(), healBound); !maps.Equal(after, returned) {
-		t.Errorf("when %s returned the owners were\n%v\nnow they are\n%v", last, returned, after)
-	}
-	f.checkMove(t, mark, 2, f.watcher.Of)
-}
-
-// testReleasesStandInForEachOther runs announcers of three earlier releases, including the oldest
-// and the newest, beside a current announcer. For each release, the others must stand in while its
-// announcer is down, and take over when its node is cut off.
+// testReleasesStandInForEachOther runs two announcers of the previous release beside two current
+// announcers. For each release, the others must stand in while its announcer is down, and take over
+// when its node is cut off.
 func (f *addressSet) testReleasesStandInForEachOther(t *testing.T) {
 	defer restarted(t, document)
-	programs := map[string]string{} // by node
-	for node, commit := range map[string]string{"n1": lab.PreviousRelease, "n3": lab.WithDatapath, "n4": lab.WithoutSubnets} {
-		program, err := lab.FormerAnnouncer(t.Context(), commit)
-		must(t, err)
-		programs[node] = program
-	}
+	program := previousAnnouncer(t)
 	startFormer := func(nodes ...string) {
 		for _, n := range nodes {
-			_, err := installed.StartFormerAnnouncer(programs[n], n)
+			_, err := installed.StartFormerAnnouncer(program, n)
 			must(t, err)
 		}
 	}
-	kill(t)("n1", "n3", "n4")
-	startFormer("n1", "n3", "n4")
+	kill(t)("n1", "n3")
+	startFormer("n1", "n3")
 	for _, c := range []struct {
 		node  string
 		start func(...string)
-	}{{"n1", startFormer}, {"n2", revive(t)}, {"n3", startFormer}, {"n4", startFormer}} {
+	}{{"n1", startFormer}, {"n2", revive(t)}} {
 		whole(t)
 		l := loss{owners: f.settled(t, time.Now(), healBound), at: time.Now()}
 		time.Sleep(time.Second) // until each has reviewed the other's machine

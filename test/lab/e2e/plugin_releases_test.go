@@ -41,7 +41,7 @@ func TestPluginsAndAnnouncersOfTwoReleases(t *testing.T) {
 	t.Run("CurrentAnnouncers", verdictsAreRight)
 	t.Run("PreviousAnnouncers", func(t *testing.T) {
 		for _, node := range names() {
-			downgrade(t, node, lab.PreviousRelease)
+			downgrade(t, node)
 		}
 		verdictsAreRight(t)
 	})

@@ -80,16 +80,10 @@ func (c *cluster) deploy(t *testing.T, o product.Options) {
 	c.installed = d
 }
 
-// deployFormer applies the manifests and images of an earlier commit.
-func (c *cluster) deployFormer(t *testing.T, commit, configuration string) {
+// deployPrevious applies the previous release's images, and a directory of its manifests.
+func (c *cluster) deployPrevious(t *testing.T, overlay, configuration string) {
 	t.Helper()
-	c.deployFormerOverlay(t, commit, "base", configuration)
-}
-
-// deployFormerOverlay is deployFormer for any directory in manifests.
-func (c *cluster) deployFormerOverlay(t *testing.T, commit, overlay, configuration string) {
-	t.Helper()
-	release, err := lab.FormerRelease(t.Context(), commit)
+	release, err := lab.FormerRelease(t.Context(), lab.PreviousRelease)
 	expect.Must(t, err)
 	c.deploy(t, product.Options{
 		Rendered: writeFile(t, c.kubectl(t, "kustomize", filepath.Join(release, "manifests", overlay))),

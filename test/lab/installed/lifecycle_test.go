@@ -1,7 +1,6 @@
 package installed
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -46,12 +45,12 @@ func (c *cluster) drainEach(t *testing.T) {
 // evictions, and for the 30 s that pods tolerate a dead node.
 func TestTwoNodes(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 2})
-	c.deployFormer(t, lab.PreviousRelease, quickConfiguration)
+	c.deployPrevious(t, "base", quickConfiguration)
 	c.waitReady(t)
 	c.runApplication(t)
 	web := c.expose(t, "web")
 
-	step(t, "UpgradeFromTheFormerRelease", func(t *testing.T) {
+	step(t, "UpgradeFromThePreviousRelease", func(t *testing.T) {
 		web.inUse(t, func(t *testing.T) {
 			c.deploy(t, product.Options{})
 			c.waitReady(t)
@@ -115,18 +114,16 @@ func survivorServesAndSaysSo(t *testing.T, web service, dead, survivor string) {
 	c.waitPrinted(t, "True", "-n", "shop", "get", "service", web.name, "-o", condition+".status}")
 }
 
-// From the oldest build to the removal, no step waits for a second node. Slow,
+// From the previous release to the removal, no step waits for a second node. Slow,
 // because the replicas of the controller are replaced one after the other, twice.
 func TestOneNode(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 1})
-	c.deployFormer(t, lab.WithoutStandIns, configuration)
+	c.deployPrevious(t, "base", configuration)
 	c.runApplication(t)
 	web := c.expose(t, "web")
-	if !strings.HasPrefix(c.Kubernetes(), "1.30.") { // the former announcers never get ready there
-		web.waitServed(t)
-	}
+	web.waitServed(t)
 
-	step(t, "UpgradeFromTheFormerRelease", func(t *testing.T) {
+	step(t, "UpgradeFromThePreviousRelease", func(t *testing.T) {
 		c.deploy(t, product.Options{})
 		c.waitReady(t)
 		web.waitServed(t)

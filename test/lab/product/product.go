@@ -214,7 +214,8 @@ func (p *Product) StartAnnouncer(node string, flags ...string) (*lab.Process, er
 	return p.StartAnnouncerBy(p.kubeconfigs[Announcer], node, flags...)
 }
 
-// StartFormerAnnouncer starts the program from lab.FormerAnnouncer on a node.
+// StartFormerAnnouncer starts another build of the announcer on a node, such as the previous
+// release's.
 func (p *Product) StartFormerAnnouncer(program, node string) (*lab.Process, error) {
 	return p.startAnnouncer(program, p.kubeconfigs[Announcer], node)
 }

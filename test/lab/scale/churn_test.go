@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
@@ -14,12 +13,12 @@ import (
 const churnTime = 10 * time.Second
 
 // One real announcer with the nftables rules runs among imitated members. Each change moves a pod to
-// another node, and no IP moves. The releases take turns, because v0.9.0 can occupy two cores.
+// another node, and no IP moves. The releases take turns, so that they do not compete for the CPU.
 func TestPodChurn(t *testing.T) {
 	if !promises.Soak() {
 		t.Skip("needs two cores for itself: make soak runs it")
 	}
-	former := formerRelease(t, lab.WithoutChurnLimit)
+	previous := previousRelease(t)
 	for _, c := range []struct {
 		workload
 		bounded bool // otherwise the figures are only reported
@@ -29,12 +28,16 @@ func TestPodChurn(t *testing.T) {
 		{workload{services: 2000, members: 50, policy: "Local"}, false},
 	} {
 		t.Run(fmt.Sprint(c.policy, "-", c.services), func(t *testing.T) {
-			var one, twenty, formerTwenty time.Duration
-			t.Run("v0.9.0", func(t *testing.T) { _, formerTwenty = c.churn(t, former) })
+			var one, twenty, previousTwenty time.Duration
+			t.Run("Previous", func(t *testing.T) { _, previousTwenty = c.churn(t, previous) })
 			t.Run("Current", func(t *testing.T) { one, twenty = c.churn(t, current) })
-			if bound := min(3*one, formerTwenty/5); c.bounded && twenty > bound {
-				t.Errorf("twenty changes a second take %s, want at most three times %s and a fifth of %s", twenty, one, formerTwenty)
+			if !c.bounded {
+				return
 			}
+			if twenty > 3*one {
+				t.Errorf("twenty changes a second take %s, want at most three times %s", twenty, one)
+			}
+			checkNoWorse(t, "CPU time for twenty changes a second", twenty, previousTwenty)
 		})
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 )
 
-// CPU time depends on the machine, so the soak compares it with an earlier release in the same run.
+// CPU time depends on the machine, so the soak compares it with the previous release in the same run.
 
 // tolerance is the factor by which CPU time may exceed the previous release's, to allow for noise.
 const tolerance = 1.25
@@ -19,10 +19,10 @@ const tolerance = 1.25
 // A release is a directory with the built programs.
 type release string
 
-func formerRelease(t *testing.T, commit string) release {
+func previousRelease(t *testing.T) release {
 	t.Helper()
 	lab.Require(t)
-	source, err := lab.FormerRelease(t.Context(), commit)
+	source, err := lab.FormerRelease(t.Context(), lab.PreviousRelease)
 	must(t, err)
 	return release(filepath.Join(source, "bin"))
 }

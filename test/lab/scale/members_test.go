@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 )
@@ -28,7 +27,7 @@ const slowestFailover = 3 * time.Second
 // release must need no more CPU time, at rest and when a node's cable is pulled, and each failover
 // must end within slowestFailover.
 func TestFiftyMembers(t *testing.T) {
-	lan, all := fifty(t, lab.PreviousRelease)
+	lan, all := fifty(t, previousRelease)
 	time.Sleep(firstAnnouncements)
 	idle := cpuDuring(t, all, func() { time.Sleep(idleTime) })
 	compareReleases(t, fmt.Sprint("idle CPU time in ", idleTime), idle)
@@ -61,14 +60,14 @@ func compareReleases(t *testing.T, what string, used []time.Duration) {
 }
 
 // fifty starts the announcers, and returns them with the namespace of their switch. They alternate
-// between the current release and the given commits.
-func fifty(t *testing.T, commits ...string) (lan string, all []announcer) {
+// between the current release and the given releases.
+func fifty(t *testing.T, others ...func(*testing.T) release) (lan string, all []announcer) {
 	if os.Getenv("CCM_SOAK") == "" {
 		t.Skip("needs two cores for itself: make soak runs it")
 	}
 	releases := []release{current}
-	for _, commit := range commits {
-		releases = append(releases, formerRelease(t, commit))
+	for _, build := range others {
+		releases = append(releases, build(t))
 	}
 	lan, machines := switched(t)
 	api := cluster(allHere+"membership: {settle: 0s}\n", members, members)

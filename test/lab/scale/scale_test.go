@@ -319,7 +319,7 @@ func TestIdleInABigCluster(t *testing.T) {
 	}
 	apis := []*fakeapi.Server{bigCluster(), bigCluster()}
 	var both []announcer
-	for i, r := range []release{current, formerRelease(t, lab.PreviousRelease)} {
+	for i, r := range []release{current, previousRelease(t)} {
 		both = append(both, r.start(t, network(t), apis[i], 0))
 	}
 	for _, a := range both {

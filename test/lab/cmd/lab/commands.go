@@ -235,7 +235,8 @@ same when needed. Kubernetes comes from the first of these that has it:
 What was installed or compiled stays in the user's cache directory.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if former {
-				return lab.BuildFormerReleases(cmd.Context())
+				_, err := lab.FormerRelease(cmd.Context(), lab.PreviousRelease)
+				return err
 			}
 			programs, err := lab.Build(cmd.Context(), wanted, cmd.ErrOrStderr())
 			if err != nil {
@@ -247,7 +248,7 @@ What was installed or compiled stays in the user's cache directory.`,
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&former, "former-releases", false, "build the earlier releases of ccm-baremetal that CI runs instead")
+	cmd.Flags().BoolVar(&former, "previous-release", false, "build the previous release of ccm-baremetal instead")
 	kubernetesFlag(cmd, &wanted)
 	return cmd
 }

@@ -111,7 +111,7 @@ func (p *pod) configure(peers ...string) {
 func (p *pod) delete() {
 	p.node.t.Helper()
 	p.Leave(p.node.t.Context())
-	p.node.eventually(func() error { // the script of v0.10.0 misses a signal while vtysh runs
+	p.node.eventually(func() error {
 		if syscall.Kill(p.sidecar.Process.Pid, syscall.SIGTERM) == nil {
 			return errors.New("the sidecar is still running")
 		}

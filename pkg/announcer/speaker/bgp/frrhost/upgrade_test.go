@@ -10,47 +10,27 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// A formerRelease is a release from which the sidecar is upgraded.
-type formerRelease struct {
-	commit string
-	keys   string // the peer's defaults that have changed since
-}
-
 func TestUpgradeAndRollbackOfTheSidecarLoseNoRoute(t *testing.T) {
-	withEachFRR(t, func(t *testing.T, library string) {
-		v11 := formerRelease{commit: "9ceb2dbae5d81b7b371028775d64d7b001f4d88d"}
-		upgradeAndRollBack(t, library, v11, routerWith(routerRestarts, acceptsNode))
-	})
+	withEachFRR(t, upgradeAndRollBack)
 }
 
-// The sidecar of v0.10.0 always listens. The router is only a graceful restart helper.
-func TestUpgradeAndRollbackOfASidecarThatListensLoseNoRoute(t *testing.T) {
-	if !soak() {
-		t.Skip("slow: set CCM_SOAK=1")
-	}
-	withEachFRR(t, func(t *testing.T, library string) {
-		v10 := formerRelease{commit: "9fa8afced35ea7735fb9c8de6ca08bd145722cc4", keys: ", connectTime: 30s"}
-		upgradeAndRollBack(t, library, v10, routerWith(acceptsNode))
-	})
-}
-
-// upgradeAndRollBack replaces a pod of the former release by a current pod, and that by a pod of
-// the former release. The router must have the route throughout.
-func upgradeAndRollBack(t *testing.T, library string, from formerRelease, routerConfiguration string) {
+// upgradeAndRollBack replaces a pod of the previous release by a current pod, and that by a pod of
+// the previous release. The router must have the route throughout.
+func upgradeAndRollBack(t *testing.T, library string) {
 	wire.Need(t, "git")
-	former := filepath.Join(history.Extract(t, from.commit), "manifests/bgp-frr/reload.py")
+	previous := filepath.Join(history.Extract(t, history.PreviousRelease), "manifests/bgp-frr/reload.py")
 	node, router := nodeAndRouter(t, library)
-	router.frr(routerConfiguration)
+	router.frr(routerWith(routerRestarts, acceptsNode))
 	const peer = activePeer + gracefulKeys
-	p := node.startPod(former, given)
-	p.configure(peer + from.keys)
+	p := node.startPod(previous, given)
+	p.configure(peer)
 	node.waitPeer(p, "tor", 1)
 	router.waitRoute(true)
 	lost := router.watch(serviceRoute)
-	for _, next := range []struct{ script, keys string }{{reloadScript, ""}, {former, from.keys}} {
+	for _, script := range []string{reloadScript, previous} {
 		p.delete()
-		p = node.startPod(next.script, given)
-		p.configure(peer + next.keys)
+		p = node.startPod(script, given)
+		p.configure(peer)
 		node.waitPeer(p, "tor", 1)
 		router.eventually(func() error {
 			if got := router.vtysh("show bgp ipv4 unicast " + serviceRoute); strings.Contains(got, "stale") {
@@ -60,7 +40,7 @@ func upgradeAndRollBack(t *testing.T, library string, from formerRelease, router
 		})
 	}
 
-	// FRR on the host may keep the former script, which must apply a new connectTime without a reset.
+	// FRR on the host may keep the previous script, which must apply a new connectTime without a reset.
 	p.configure(peer + ", connectTime: 4s")
 	node.eventually(func() error {
 		if p.Writes() != 2 {
