@@ -26,10 +26,12 @@ func TestRefusalFilesKeepRoutersAndKindsApart(t *testing.T) {
 
 func TestRefusalFilesOfEarlierReleasesAreRead(t *testing.T) {
 	files := refusalFiles{filepath.Join(t.TempDir(), "record"), slog.New(slog.DiscardHandler)}
-	if err := os.WriteFile(files.stateFile+".hold-time-refused.192.0.2.1", nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if !files.Has(netip.MustParseAddr("192.0.2.1"), bgp.HoldTimeRefused) {
-		t.Error("the refused hold time was not found")
+	for name, kind := range map[string]bgp.Refusal{"hold-time-refused": bgp.HoldTimeRefused, "reconnect-refused": bgp.ReconnectRefused} {
+		if err := os.WriteFile(files.stateFile+"."+name+".192.0.2.1", nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if !files.Has(netip.MustParseAddr("192.0.2.1"), kind) {
+			t.Errorf("the file for %s was not found", name)
+		}
 	}
 }

@@ -66,6 +66,20 @@ func TestFileKeepsItsFormat(t *testing.T) {
 	}
 }
 
+// Every release has written this format.
+func TestStoredFileIsRead(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "record")
+	const text = `{"version":1,"events":[{"at":"2026-11-30T12:00:00Z","kind":"start"},{"at":"2026-11-30T13:00:00Z","kind":"stop"},` +
+		`{"at":"2026-11-30T14:00:00Z","kind":"death"}]}`
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	want := stopped.With(settling.Event{At: noon.Add(2 * time.Hour), Kind: settling.Death})
+	if found, log := live(t, path); !slices.Equal(found, want) || log != "" {
+		t.Errorf("found %v, logged %q", found, log)
+	}
+}
+
 func TestSaveDoesNotWaitForTheDisk(t *testing.T) {
 	r, _ := Open("", slog.Default())
 	r.Save(started)
