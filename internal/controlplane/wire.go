@@ -21,8 +21,8 @@ import (
 //
 // Details are sent as the name of a fake interface, because the announcer's gossip format has no
 // field for them. Member metadata is limited in size, but interfaces are sent separately and their
-// names are free text. Older releases read only the MACs of interfaces and ignore the fake one, so
-// hosts can be upgraded one at a time.
+// names are free text. Nothing upgrades static pods automatically, so a host may be of a release
+// without Details. It reads only the MACs of interfaces, and ignores the fake one.
 
 // detailsFormat is the format of the fake interface's name. Its nine values are Cordoned;
 // Health.Now, Best and Worst; Reach for IPv4 and IPv6; Check for IPv4 and IPv6; and CheckedTerm.

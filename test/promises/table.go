@@ -245,7 +245,7 @@ var (
 			Tests:      []string{"test/lab/installed TestTableAvoidsADeadNode", "test/lab/installed TestDatapath"},
 		},
 		Figure: 10, Multiple: 10,
-		Without: 283, Evidence: "Computed: a third of the 850 connections that the tests count. v0.6.0 delayed 365 of 1,000 in all.",
+		Without: 283, Evidence: "Computed: a third of the 850 connections that the tests count. Without the retries, 365 of 1,000 in all were delayed.",
 	}
 	ClusterBeyondLocal = Promise[int]{
 		Claim: Claim{

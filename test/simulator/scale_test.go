@@ -356,7 +356,7 @@ func (s *scenario) dies(what string, limit cost, nodes ...*node) {
 	}, nodes...)
 }
 
-// The first announcers of a cluster that has grown have the quick gossip, as all of v0.3 have.
+// The first announcers of a cluster that has grown have the quick gossip.
 func TestMembersWithDifferentTimesMoveNoAddress(t *testing.T) {
 	needLongTimeout(t)
 	for name, l := range map[string]layout{"a few quick": {workers: 4}, "most quick": {workers: 4, gossipers: 28}} {

@@ -29,7 +29,7 @@ type Machine struct {
 	Details `json:"-"`
 }
 
-// Details is the part of a host's state that v0.1.0 does not gossip.
+// Details is the part of a host's state that is gossiped separately, and may arrive later.
 type Details struct {
 	Known    bool // false if the host has sent no Details
 	Cordoned bool
@@ -106,8 +106,8 @@ func (m Machine) canTake() bool {
 	return !m.Passive && !m.Leaving && (m.Health.Now >= Partial || m.Health.Worst >= Live)
 }
 
-// withoutDetails returns m as an older release without Details would rank it: fully healthy if m is
-// ready and not leaving, and down otherwise. Cordoned is preserved.
+// withoutDetails returns m as it ranks without Details: fully healthy if m is ready and not
+// leaving, and down otherwise. Cordoned is preserved.
 func (m Machine) withoutDetails() Machine {
 	m.Details = Details{Cordoned: m.Cordoned}
 	if m.Ready && !m.Leaving {
@@ -116,9 +116,9 @@ func (m Machine) withoutDetails() Machine {
 	return m
 }
 
-// withCommonDetails returns machines unchanged, unless a candidate runs an older release that
-// gossips no Details. In that case it returns a copy with every host's Details stripped, so that
-// old and new releases elect the same owner.
+// withCommonDetails returns machines unchanged, unless a candidate's Details are unknown. They can
+// arrive late, and a static pod that was never upgraded may send none. It then returns a copy with
+// every host's Details stripped, so that all hosts are compared by the same data.
 func withCommonDetails(machines []Machine) []Machine {
 	if !slices.ContainsFunc(machines, func(m Machine) bool { return !m.Known && !m.Passive }) {
 		return machines

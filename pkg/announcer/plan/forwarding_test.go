@@ -72,7 +72,7 @@ func TestEffectOfSysctls(t *testing.T) {
 	}
 }
 
-// Earlier releases define neither reason, so the owner must be the same as for an unknown reason.
+// Both reasons rank like DataPathDown, as an unknown reason does.
 func TestForwardingFaultsMoveTheOwnerAndOnlySysctlsWithdrawRoutes(t *testing.T) {
 	for reason, routes := range map[Reason]int{ForwardingOff: 0, NotForwarding: 1, "Unknown": 0} {
 		s := forwardingPair(t, "{name: l, layer2: {}}, {name: r, bgp: {}}")

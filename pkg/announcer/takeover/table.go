@@ -221,8 +221,8 @@ func (a *address) formerOwnerMayDisagree() bool {
 }
 
 // formerOwnerCouldServe reports whether the node from which this node won the address is a live
-// member that can still serve it and that gossips a digest. Earlier releases gossip no digest, and
-// some reply to probes even when they agree with the move. a.gain must not be nil.
+// member that can still serve it and that gossips a digest. An announcer that has just started
+// has no digest, so it cannot confirm the move. a.gain must not be nil.
 func (a *address) formerOwnerCouldServe() bool {
 	former := a.gain.From
 	gossipsDigest := func(m plan.Member) bool { return m.Name == former && !m.Away && m.Claims != 0 }

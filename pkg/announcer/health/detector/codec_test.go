@@ -273,7 +273,7 @@ func TestDeathNoticeKeepsItsFormat(t *testing.T) {
 	}
 }
 
-// v0.1.0 sends these bytes, and its members may run alongside this release.
+// The control plane's static pods share this format, and may be of any earlier release.
 func TestWireKeepsItsBytes(t *testing.T) {
 	meta := metadata{
 		draining: true, rules: 3, instanceID: 5, incarnation: 1, seq: 300, linksSeq: 2, settling: true, established: true,

@@ -183,8 +183,7 @@ func (s *step) syncInactive(m *member) {
 		return
 	}
 	if host.hold == Abandoned && (host.watched || host.reason != memberReleased) {
-		// Repeat the release. Members older than v0.5.0 ignored the first message, because their
-		// hold had not begun.
+		// Repeat the release, in case a member has missed the first message.
 		s.self.pendingReleases = append(s.self.pendingReleases, host.releaseMessage(cmp.Or(host.remoteReason, host.reason)))
 	}
 	becameAway := s.moveHold(m, announcerGone)

@@ -176,7 +176,8 @@ func decodeMetadata(b []byte) (metadata, error) {
 	}
 	r.chunk(MaxPadding) // dropped, so that metadata with the same content compare equal
 
-	// Metadata from earlier releases ends before one of the following groups of fields.
+	// The following groups of fields are optional, because the control plane's static pods may be
+	// of any earlier release.
 	if len(r.buf) > 0 {
 		md.config = r.alphanumeric(maxConfig)
 		md.unfit = r.alphanumeric(maxUnfit)

@@ -58,8 +58,8 @@ func podNodes(svc *plan.Service) []string {
 }
 
 // Evidence returns the Service at target, which a peer has failed to reach through s.Node, and
-// whether such a failure proves that s.Node is at fault. Peers running v0.5.0 report failures for
-// any Service, so the reported node must check this itself.
+// whether such a failure proves that s.Node is at fault. The peer may have outdated endpoints, so
+// the reported node checks this itself.
 func Evidence(s plan.Snapshot, verdicts []plan.Verdict, target netip.AddrPort) (*plan.Service, bool) {
 	at, found := plan.FindVerdict(verdicts, target.Addr())
 	if !found {

@@ -97,7 +97,7 @@ type outageSite struct {
 	last   subnet.Survey
 }
 
-// outagePool is decided twice: from the announcers' reports, and from the fields that v0.13.0 reads.
+// outagePool is decided twice: from the announcers' reports, and from the same without their marks.
 type outagePool struct {
 	selector        config.SubnetSelector
 	state, unmarked subnet.State
@@ -243,7 +243,7 @@ func (s *outageSite) fail(p *outagePool, format string, args ...any) {
 	s.t.Fatalf("%+v with the cables %v, selector %+v: %s", s.outageCase, s.cables, p.selector, fmt.Sprintf(format, args...))
 }
 
-// stays checks that a pool keeps its subnet, and gets only the first subnet that v0.13.0 gives it.
+// stays checks that a pool keeps its subnet, and gets only the first subnet that it gets unmarked.
 func (s *outageSite) stays(p *outagePool, before netip.Prefix) {
 	switch {
 	case before.IsValid() && p.state.Subnet != before:
@@ -306,7 +306,7 @@ func TestPulledCablesMoveNoPoolThatHasTwoSuccessors(t *testing.T) {
 }
 
 // A subnet is renumbered while the cables are out. Where it has a carrier, the pool follows as it
-// does in v0.13.0.
+// does without the marks.
 func TestPoolFollowsARenumberingOfAPluggedInterfaceDuringAnOutage(t *testing.T) {
 	const successor = 9
 	followed := 0

@@ -136,7 +136,6 @@ func (k *Kernel) resets() (causes []debugapi.ResetCause) {
 	}
 	if k.hasElements(setBlocked) {
 		// firewalld drops untracked packets while it reloads, which looks the same as a missing rule.
-		// The plugin of v0.13.0 looks for "ct state untracked" in the remedy.
 		causes = append(causes, debugapi.ResetCause{
 			Cause:  "within the last hour the host's firewall dropped packets that this node passed on",
 			Remedy: `accept "ct state untracked" in its output rules, unless firewalld was only reloading; see docs/datapath.md#connection-draining`,

@@ -34,10 +34,11 @@ type frrState struct {
 	Error string                                `json:"error"` // why FRR could not be queried
 	BGP   map[string]map[string]json.RawMessage `json:"bgp"`   // by VRF, then by neighbour
 
-	// Version is FRR's release, such as 8.4.4. It is empty with the reload.py of v0.11.0 or earlier.
+	// Version is FRR's release, such as 8.4.4. It may be empty, because a host keeps its copy of
+	// reload.py through upgrades.
 	Version string `json:"version"`
 
-	// Sidecar is nil for FRR on the host, and with the reload.py of v0.10.0 or earlier.
+	// Sidecar is nil for FRR on the host, and with a copy of reload.py that does not report it.
 	Sidecar *sidecarState `json:"sidecar"`
 }
 
