@@ -41,7 +41,7 @@ func TestAllocationsArePrinted(t *testing.T) {
 		"default": {func(b *bytes.Buffer) error { return output.Write(b, output.Text, a) }, `POOL  STATE   FAMILY  SIZE  USED  FREE  WAITING
 lan   active  IPv4    8     1     7     0
 full  active  IPv4    1     1     0     1
-full  active  IPv6    1     0     1     1
+full  active  IPv6    1     0     1     0
 
 ADDRESS       POOL  SERVICE
 192.0.2.1     lan   shop/web
@@ -54,7 +54,7 @@ shop/db  PoolExhausted  full
 		"wide": {func(b *bytes.Buffer) error { return output.Write(b, output.Wide, a) }, `POOL  STATE   FAMILY  SIZE  USED  FREE  WAITING
 lan   active  IPv4    8     1     7     0
 full  active  IPv4    1     1     0     1
-full  active  IPv6    1     0     1     1
+full  active  IPv6    1     0     1     0
 
 ADDRESS       POOL  SERVICE   SINCE                 REASON
 192.0.2.1     lan   shop/web  2026-01-31T12:00:00Z  Allocated

@@ -69,7 +69,7 @@ type PoolUse struct {
 	ipam.Usage
 	State   config.PoolState
 	Free    uint64 // IPs that could be allocated now
-	Waiting int    // Services waiting for a free IP in the pool
+	Waiting int    // Services waiting for a free IP of this family in the pool
 }
 
 // Holder is one IP together with a Service that it is allocated to.
@@ -108,11 +108,11 @@ func (s Snapshot) Allocations(c config.Config, now time.Time) Allocations {
 	}
 	b.Wake()
 	pools := map[ipam.Key][]string{}
-	waiting := map[string]int{}
+	waiting := map[string][]ipam.Waiter{} // by pool
 	for _, w := range b.alloc.Waiters() {
 		pools[w.Key] = w.Pools
 		for _, p := range w.Pools {
-			waiting[p]++
+			waiting[p] = append(waiting[p], w)
 		}
 	}
 	for _, svc := range s.Services {
@@ -124,7 +124,12 @@ func (s Snapshot) Allocations(c config.Config, now time.Time) Allocations {
 		}
 	}
 	for _, u := range usage {
-		use := PoolUse{Usage: u, Waiting: waiting[u.Pool]}
+		use := PoolUse{Usage: u}
+		for _, w := range waiting[u.Pool] {
+			if w.WaitsFor(u.Pool, u.Family) {
+				use.Waiting++
+			}
+		}
 		use.Free = u.Size - min(u.Size, uint64(u.Held))
 		use.State = c.Pools[slices.IndexFunc(c.Pools, func(p config.Pool) bool { return p.Name == u.Pool })].State
 		out.Pools = append(out.Pools, use)

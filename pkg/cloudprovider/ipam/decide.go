@@ -59,7 +59,7 @@ func (a *Allocator) decide(s *service) Decision {
 	a.followSubnet(s)
 	if !s.ours {
 		if d, foreign := a.leaveAlone(s.key, s.assigned); foreign {
-			a.setWaiting(s, d, nil)
+			a.setWaiting(s, d, [2][]string{})
 			return d
 		}
 	}
@@ -202,15 +202,17 @@ func (a *Allocator) violatedRule(s *service, addr netip.Addr, seg *segment) stri
 
 // findAddresses searches for addresses for the slots that need one, and stores the results in
 // slots. It tries one slot per family at a time, and stops at the first success. It returns the
-// names of the pools that had no room.
-func (a *Allocator) findAddresses(s *service, slots []slot) (full []string) {
+// names of the pools that had no room, by family.
+func (a *Allocator) findAddresses(s *service, slots []slot) (full [2][]string) {
 	v4, v6 := openSlots(make([]*slot, 0, 1), slots, IPv4), openSlots(make([]*slot, 0, 1), slots, IPv6)
 	bothOrNone := s.needsBothFamilies(slots)
 	for _, pair := range pairs(v4, v6, bothOrNone) {
 		q := a.newSearch(s, slots, pair)
 		q.run()
 		q.refuseExposure()
-		full = append(full, q.fullPools...)
+		for i := range full {
+			full[i] = append(full[i], q.fullPools[i]...)
+		}
 		if bothOrNone && q.refused != [2]*refusal{} {
 			q.found = [2]netip.Addr{}
 		}

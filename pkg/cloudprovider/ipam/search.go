@@ -26,7 +26,7 @@ type search struct {
 
 	found     [2]netip.Addr // by family; invalid if none was found
 	refused   [2]*refusal   // by family
-	fullPools []string      // pools that had no room in some attempt
+	fullPools [2][]string   // by family: the pools that had no room in some attempt
 }
 
 // newSearch prepares a search for pair, at most one slot of s per family. all contains every slot
@@ -103,9 +103,9 @@ func (s *search) try(families []Family, reuse bool) bool {
 		}
 	}
 	s.fromPools(s.undecided(families))
-	for _, no := range s.refused {
+	for i, no := range s.refused {
 		if no != nil {
-			s.fullPools = append(s.fullPools, no.fullPools...)
+			s.fullPools[i] = append(s.fullPools[i], no.fullPools...)
 		}
 	}
 	return s.refused == [2]*refusal{}
@@ -272,7 +272,8 @@ func (s *search) mayShare(addr netip.Addr) bool {
 	}
 	no := s.checkQuota(seg.pool, familyOf(addr), addr)
 	if no != nil {
-		s.fullPools = append(s.fullPools, no.fullPools...)
+		i := familyOf(addr).index()
+		s.fullPools[i] = append(s.fullPools[i], no.fullPools...)
 	}
 	return no == nil
 }

@@ -10,19 +10,25 @@ type Waiter struct {
 	Key      Key
 	Decision Decision
 	Pools    []string // the pools that would serve it if they had room, sorted
+
+	full [2][]string // Pools by family, unsorted
 }
 
+// WaitsFor reports whether the Service waits for an address of family f from pool.
+func (w Waiter) WaitsFor(pool string, f Family) bool { return slices.Contains(w.full[f.index()], pool) }
+
 // setWaiting adds s to the waiting Services, or removes it if d fully meets its request. full names
-// the pools that had no room for s.
-func (a *Allocator) setWaiting(s *service, d Decision, full []string) {
+// the pools that had no room for s, by family.
+func (a *Allocator) setWaiting(s *service, d Decision, full [2][]string) {
 	if d.Reason.OK() && d.Unmet == "" {
 		delete(a.waiting, s)
 		a.requesters.forget(s.key)
 		return
 	}
 	a.requesters.set(s)
-	slices.Sort(full)
-	a.waiting[s] = Waiter{Key: s.key, Decision: d, Pools: slices.Compact(full)}
+	pools := slices.Concat(full[0], full[1])
+	slices.Sort(pools)
+	a.waiting[s] = Waiter{Key: s.key, Decision: d, Pools: slices.Compact(pools), full: full}
 }
 
 func (a *Allocator) waitingByAge() []*service {
