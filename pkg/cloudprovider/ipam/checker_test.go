@@ -152,6 +152,9 @@ func (l *randomWalk) checkGains(key Key, before []netip.Addr, had map[Key][]neti
 		if key == l.target && l.foreignWrite {
 			continue // an address from another writer is adopted regardless of the rules
 		}
+		if ignoresRanges(o.spec, addr) && len(of(familyOf(addr), before)) == 0 {
+			l.t.Errorf("%s got %s, on which its source ranges are ignored", key, addr)
+		}
 		if !l.mayHaveGained(key, addr, before, had) {
 			l.t.Errorf("%s got %s, which is not for it", key, addr)
 			continue
@@ -219,7 +222,7 @@ func (l *randomWalk) checkOrder(key Key, p *config.Pool, got netip.Addr) {
 	for _, span := range p.Ranges {
 		for addr := span.From(); addr.IsValid() && !span.To().Less(addr); addr = addr.Next() {
 			free := !l.inUse[addr] && len(l.others("", addr)) == 0 && !l.barred(addr) && !avoided(p, addr) && owner(p, addr) == ""
-			if !free || addr.Is4() != got.Is4() || l.cools(addr) || l.skippedAsOwn(p, addr) {
+			if !free || addr.Is4() != got.Is4() || l.cools(addr) || l.skippedAsOwn(p, addr) || l.awaitsRemedy(addr) {
 				continue
 			}
 			switch {

@@ -346,6 +346,13 @@ func (r *Request) set(word string) error {
 			}
 			r.Ports = append(r.Ports, port)
 		}
+	case "annotatedranges":
+		r.IgnoredRanges = IgnoredRanges{}
+		for _, f := range list {
+			r.IgnoredRanges.Families = append(r.IgnoredRanges.Families, Family("IP"+f))
+		}
+	case "externalips": // beside source ranges
+		r.IgnoredRanges = IgnoredRanges{ExternalIPs: addresses(list...)}
 	case "local":
 		r.Local = value == "true"
 	case "selector":

@@ -344,6 +344,33 @@ func contradictory(r Request) bool {
 	return false
 }
 
+// ignoresRanges reports whether r's source ranges would be ignored on addr.
+func ignoresRanges(r Request, addr netip.Addr) bool {
+	return slices.Contains(r.IgnoredRanges.Families, familyOf(addr)) || slices.Contains(r.IgnoredRanges.ExternalIPs, addr)
+}
+
+// mayBeExposed reports whether the next address of family f may be refused because of r's source
+// ranges. has lists r's addresses of that family. The replacement of a single address never is.
+func (m *model) mayBeExposed(r Request, f Family, has []netip.Addr) bool {
+	ignored := func(addr netip.Addr) bool { return ignoresRanges(r, addr) }
+	wanted, _ := m.wants(r, f, has)
+	if len(has) >= wanted || slices.ContainsFunc(has, ignored) {
+		return false
+	}
+	return slices.ContainsFunc(m.available(r, f, nil), ignored)
+}
+
+// awaitsRemedy reports whether a Service requests addr, but its source ranges would be ignored there.
+// Other Services avoid such an address.
+func (m *model) awaitsRemedy(addr netip.Addr) bool {
+	for _, o := range m.objects {
+		if slices.Contains(o.spec.Addresses, addr) && ignoresRanges(o.spec, addr) {
+			return true
+		}
+	}
+	return false
+}
+
 // starves describes an available address that a Service wants but has not got, or returns "".
 func (m *model) starves(key Key) string {
 	o := m.objects[key]
@@ -352,6 +379,9 @@ func (m *model) starves(key Key) string {
 		return ""
 	}
 	if r.Policy == RequireDualStack && len(has) == 0 {
+		if m.mayBeExposed(r, r.Families[0], nil) || m.mayBeExposed(r, r.Families[1], nil) {
+			return ""
+		}
 		for _, a := range m.available(r, r.Families[0], nil) {
 			for _, b := range m.available(r, r.Families[1], nil) {
 				if m.room(r, []netip.Addr{a, b}, nil) {
@@ -362,7 +392,7 @@ func (m *model) starves(key Key) string {
 		return ""
 	}
 	for _, f := range families(r) {
-		if free := m.better(r, f, of(f, has)); len(free) > 0 {
+		if free := m.better(r, f, of(f, has)); len(free) > 0 && !m.mayBeExposed(r, f, of(f, has)) {
 			return fmt.Sprintf("%s could have %v", key, free)
 		}
 	}

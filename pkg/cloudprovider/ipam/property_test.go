@@ -27,6 +27,7 @@ var walks = flag.Int("walks", 60, "number of random walks")
 //   - no Service waits while a suitable address is free,
 //   - no Service loses an address unless a rule requires it,
 //   - no Service gets an address that the rules deny it,
+//   - no Service gets a first address on which its source ranges are ignored,
 //   - a Service that grows or shrinks keeps the addresses that can stay,
 //   - addresses are allocated in order, and recently freed addresses last,
 //   - a recreated Service gets its previous address back,
@@ -181,7 +182,7 @@ func (l *randomWalk) newRequest() Request {
 
 // edit makes one random change to r.
 func (l *randomWalk) edit(r *Request) {
-	switch l.rand.IntN(13) {
+	switch l.rand.IntN(14) {
 	case 0:
 		r.Families, r.Policy = []Family{IPv4, IPv6}, []FamilyPolicy{PreferDualStack, RequireDualStack}[l.rand.IntN(2)]
 	case 1:
@@ -206,6 +207,9 @@ func (l *randomWalk) edit(r *Request) {
 		r.Count, r.PerPool, r.Pools = 0, true, [][]string{{"p0", "p2"}, {"p1", "p0"}, {"p2", "p9", "p1"}}[l.rand.IntN(3)]
 	case 12:
 		r.Addresses = distinct(slices.Concat(r.Addresses, l.anyAddresses(), l.anyAddresses()))
+	case 13:
+		external := slices.SortedFunc(slices.Values(slices.Concat(r.Addresses, l.anyAddresses())), netip.Addr.Compare)
+		r.IgnoredRanges = []IgnoredRanges{{}, {Families: []Family{IPv4}}, {Families: []Family{IPv4, IPv6}}, {ExternalIPs: external}}[l.rand.IntN(4)]
 	}
 	l.logf("%s asks for %+v", r.Key, *r)
 }

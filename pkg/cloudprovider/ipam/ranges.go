@@ -35,8 +35,18 @@ func (r IgnoredRanges) refusal(addr netip.Addr) *refusal {
 // ranges, and so that other Services still avoid an address that it requests.
 func (s *search) refuseExposure() {
 	for i, addr := range s.found {
-		if addr.IsValid() && s.exposes(addr) {
-			s.found[i], s.refused[i] = netip.Addr{}, s.s.ignoredRanges.refusal(addr)
+		if !addr.IsValid() || !s.exposes(addr) {
+			continue
+		}
+		s.found[i], s.refused[i] = netip.Addr{}, s.s.ignoredRanges.refusal(addr)
+		// The refused address may have used up the quota that the other family needs.
+		if other := 1 - i; s.refused[other] != nil {
+			pair := s.slots
+			pair[i] = nil
+			alone := s.newSearch(s.s, s.Allocator.slots(s.s), pair)
+			alone.run()
+			alone.refuseExposure()
+			s.found[other], s.refused[other] = alone.found[other], alone.refused[other]
 		}
 	}
 }

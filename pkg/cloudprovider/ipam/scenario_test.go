@@ -92,7 +92,8 @@ func TestScenariosShowEveryReason(t *testing.T) {
 }
 
 var reasons = []Reason{Allocated, AddressOutsidePools, PartialFamilies, NoPool, PoolExhausted, AddressNotInPool, AddressInUse,
-	NamespaceNotAllowed, SharingRefused, FamilyUnavailable, InvalidRequest, QuotaExceeded, ForeignAddress, NodeAddress, SubnetUnknown}
+	NamespaceNotAllowed, SharingRefused, FamilyUnavailable, InvalidRequest, QuotaExceeded, ForeignAddress, NodeAddress, SubnetUnknown,
+	SourceRangesIgnored}
 
 // play runs the steps in scenario, and returns the scenario with each step's output below it.
 func play(t *testing.T, archive *txtar.Archive, scenario string) string {
