@@ -42,9 +42,7 @@ func healthyCluster(t *testing.T) (*api, *v1.Service) {
 func TestServiceWithoutEndpointsGetsItsCause(t *testing.T) {
 	deployment := func(replicas int32) func(*api) {
 		return func(a *api) {
-			d := appsv1.Deployment{ObjectMeta: meta("shop", "db"), Spec: appsv1.DeploymentSpec{Replicas: &replicas}}
-			d.Spec.Template.Labels = map[string]string{"app": "db"}
-			a.objects["/apis/apps/v1/namespaces/shop/deployments"] = appsv1.DeploymentList{Items: []appsv1.Deployment{d}}
+			a.objects["/apis/apps/v1/namespaces/shop/deployments"] = appsv1.DeploymentList{Items: []appsv1.Deployment{deploymentOf("shop", "db", replicas)}}
 		}
 	}
 	for _, c := range []struct {
@@ -57,7 +55,6 @@ func TestServiceWithoutEndpointsGetsItsCause(t *testing.T) {
 		{"web", "0 of 1 pods with app=web are ready", false, func(*api) {}},
 		{"db", "deployment/db wants 2 pods, and has none", false, deployment(2)},
 		{"db", "0 not served, 1 without pods", true, deployment(0)},
-		{"wbe", "0 not served, 1 without pods", true, func(a *api) { delete(a.objects, "/apis/apps/v1/namespaces/shop/statefulsets") }}, // StatefulSets cannot be listed
 	} {
 		a, s := healthyCluster(t)
 		s.Spec.Selector["app"] = c.app
@@ -253,13 +250,4 @@ func TestDrainOfALivingMachineWithoutAnAnnouncerAsksToEvictItsPods(t *testing.T)
 	url := samples.ByNode(t, http.NotFound, samples.Serving(p), http.NotFound)
 	says(t, []string{"--kubeconfig", newAPI(t).serve(t), "--request-timeout", "30s", "--announcer-url", url}, "drain n3",
 		"its announcer is gone node n3: may be rebooted once its pods are evicted", "error: <nil>")
-}
-
-// The user may list EndpointSlices only in the namespace default.
-func TestServiceWhoseEndpointsCannotBeReadIsNotIdle(t *testing.T) {
-	a, s := healthyCluster(t)
-	s.Status.Conditions[1].Status, s.Status.Conditions[1].Reason = metav1.ConditionFalse, string(plan.NoEndpoints)
-	delete(a.objects, "/apis/discovery.k8s.io/v1/endpointslices")
-	delete(a.objects, "/api/v1/namespaces/shop/pods")
-	says(t, []string{"--kubeconfig", a.serve(t)}, "status -n default", "1 of ours, 1 not served", "!without pods")
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+	appsv1 "k8s.io/api/apps/v1"
 	v1 "k8s.io/api/core/v1"
 	discovery "k8s.io/api/discovery/v1"
 	networking "k8s.io/api/networking/v1"
@@ -66,6 +67,7 @@ func TestCheckReadsAServiceThatItCannotList(t *testing.T) {
 func scaledToZero(t *testing.T) *api {
 	a, s := healthyCluster(t)
 	s.Status.Conditions[1].Status, s.Status.Conditions[1].Reason = metav1.ConditionFalse, string(plan.NoEndpoints)
+	a.objects["/apis/apps/v1/namespaces/shop/deployments"] = appsv1.DeploymentList{Items: []appsv1.Deployment{deploymentOf("shop", "web", 0)}}
 	delete(a.objects, "/api/v1/namespaces/shop/pods")
 	return a
 }

@@ -24,6 +24,7 @@ type Report struct {
 
 	Failing  []servicecheck.Service // not served
 	Idle     []servicecheck.Service // without pods, for example scaled to zero
+	Unread   []servicecheck.Service // without ready pods, and either idle or failing
 	Warnings []servicecheck.Service // probably served, but with a finding
 	InDoubt  []servicecheck.Service // the subset of Warnings that some clients may not reach
 
@@ -33,7 +34,7 @@ type Report struct {
 }
 
 // newReport builds a Report from the cluster-wide findings in checks. It evaluates all Services,
-// and groups them into failing, idle and warned about.
+// and groups them into failing, idle, unread and warned about.
 func newReport(obs observed.State, checks []finding.Finding) Report {
 	r := Report{Checks: checks, Others: []servicecheck.Other{}, Failing: []servicecheck.Service{}, Idle: []servicecheck.Service{}, Warnings: []servicecheck.Service{}}
 	if obs.Installed() || obs.NowhereElse() {
@@ -50,6 +51,8 @@ func newReport(obs observed.State, checks []finding.Finding) Report {
 		switch {
 		case s.Idle:
 			r.Idle = append(r.Idle, s)
+		case s.Unread:
+			r.Unread = append(r.Unread, s)
 		case !s.Healthy():
 			r.Failing = append(r.Failing, s)
 		case len(s.Findings) > 0:
@@ -66,14 +69,14 @@ func newReport(obs observed.State, checks []finding.Finding) Report {
 const servicesCheck = "services"
 
 // counts returns the first line of the summary of all Services. It does not claim "0 not served" if
-// a Service is in doubt, or if no announced Service was probed.
+// a Service is in doubt or unread, or if no announced Service was probed.
 func (r Report) counts(obs observed.State) string {
 	text := fmt.Sprintf("%d of ours", len(r.Services))
-	announced := len(r.Services) - len(r.Failing) - len(r.Idle) - r.Unchecked
+	announced := len(r.Services) - len(r.Failing) - len(r.Idle) - len(r.Unread) - r.Unchecked
 	switch {
 	case len(r.Failing) > 0:
 		text += fmt.Sprintf(", %d not served", len(r.Failing))
-	case len(r.InDoubt) > 0:
+	case len(r.InDoubt) > 0 || len(r.Unread) > 0:
 	case r.Probed == 0 && announced > 0:
 		text += fmt.Sprintf(", %d announced", announced)
 	default:
@@ -81,6 +84,9 @@ func (r Report) counts(obs observed.State) string {
 	}
 	if len(r.InDoubt) > 0 {
 		text += fmt.Sprintf(", %d in doubt", len(r.InDoubt))
+	}
+	if len(r.Unread) > 0 {
+		text += fmt.Sprintf(", %d not checked", len(r.Unread))
 	}
 	if r.Unchecked > 0 {
 		text += fmt.Sprintf(", %d announced by others and not checked", r.Unchecked)
@@ -105,10 +111,22 @@ func (r Report) details() (lines []string) {
 	if len(r.Idle) > 0 {
 		lines = append(lines, "without pods: "+output.ShortList(keysOf(r.Idle)))
 	}
+	if len(r.Unread) > 0 {
+		lines = append(lines, describeUnread(r.Unread))
+	}
 	if len(r.Others) > 0 {
 		lines = append(lines, fmt.Sprintf("%d not ours, see kubectl baremetal services", len(r.Others)))
 	}
 	return lines
+}
+
+// describeUnread names the Services whose backends could not be read, with the reason of the first.
+func describeUnread(unread []servicecheck.Service) string {
+	first := unread[0].Service + ": " + unread[0].Why()
+	if len(unread) == 1 {
+		return first
+	}
+	return "not checked: " + output.ShortList(keysOf(unread)) + "\n" + first
 }
 
 // served returns the finding that summarizes all Services: the counts, the details, and last the
@@ -138,6 +156,8 @@ func (r Report) served(obs observed.State) finding.Finding {
 		if more := keysOf(r.Warnings[1:]); len(more) > 0 {
 			c.Seen += "\nkubectl baremetal check also has warnings for " + output.ShortList(more)
 		}
+	case len(r.Unread) > 0:
+		c.Verdict, c.Do = finding.Unknown, r.Unread[0].Remedy()
 	}
 	return c
 }
@@ -150,7 +170,7 @@ func servedByConditions(obs observed.State) finding.Finding {
 	var failed []string
 	for _, s := range services {
 		isFalse := s.Allocated.Status == no || s.Announced.Status == no
-		if isFalse && !s.Idle {
+		if isFalse && !s.Idle && !s.Unread {
 			failed = append(failed, s.Service)
 		}
 	}
@@ -209,10 +229,13 @@ func withoutRepeatedRemedies(found []finding.Finding) []finding.Finding {
 func servicesWithCauses(obs observed.State) []finding.Finding {
 	var seen []string
 	var do string
+	var unread []servicecheck.Service
 	services, _ := servicecheck.EvaluateAll(obs)
 	for _, s := range services {
 		switch {
 		case s.Idle:
+		case s.Unread:
+			unread = append(unread, s)
 		case s.HasOwnCause():
 			seen = append(seen, s.Service+": "+s.Why())
 			do = cmp.Or(do, s.Remedy())
@@ -221,8 +244,15 @@ func servicesWithCauses(obs observed.State) []finding.Finding {
 			do = cmp.Or(do, s.Findings[0].Do)
 		}
 	}
-	if len(seen) == 0 {
+	var found []finding.Finding
+	if len(seen) > 0 {
+		found = append(found, finding.Warning(servicesCheck, finding.Lines(seen), do))
+	}
+	if len(unread) > 0 {
+		found = append(found, finding.Inconclusive(servicesCheck, describeUnread(unread), unread[0].Remedy()))
+	}
+	if len(found) == 0 {
 		return nil
 	}
-	return []finding.Finding{finding.Warning(servicesCheck, finding.Lines(seen), do)}
+	return []finding.Finding{finding.Merge(found)}
 }

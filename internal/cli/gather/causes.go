@@ -1,24 +1,16 @@
 package gather
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"maps"
 	"slices"
-	"sync"
 
-	"golang.org/x/sync/errgroup"
 	v1 "k8s.io/api/core/v1"
 	discovery "k8s.io/api/discovery/v1"
-	networking "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -27,19 +19,22 @@ import (
 // maxConcurrentReads is how many namespaces or single Services are read at a time.
 const maxConcurrentReads = 8
 
-// causes reads the endpoints, pods, events and other objects that may explain why Services fail. It
-// skips reads that are forbidden or time out.
+// causes reads the endpoints, pods, events and other objects that may explain why Services fail. A
+// read that is forbidden or times out does not fail the command.
 func (rd reading) causes(ctx context.Context) {
 	limited, cancel := rd.optional(ctx)
 	defer cancel()
 	unreachable := len(rd.m.UnreachableNodes()) > 0
 
+	readEndpoints := func() {
+		if unreachable || rd.scope.Endpoints || rd.anyService(model.LacksEndpoints) {
+			rd.m.EndpointSlices = model.KnownIf(rd.endpointSlices(limited))
+		}
+	}
 	tasks := []func(){
 		func() { rd.otherWriters(limited) },
 		func() {
-			if unreachable || rd.scope.Endpoints || rd.anyService(model.LacksEndpoints) {
-				rd.m.EndpointSlices = model.KnownIf(rd.endpointSlices(limited))
-			}
+			cluster.Parallel(readEndpoints, func() { rd.m.Workloads = rd.clusterWorkloads(limited) })
 			rd.backends(ctx)
 		},
 	}
@@ -139,151 +134,7 @@ func (rd reading) endpointSlices(ctx context.Context) ([]discovery.EndpointSlice
 		list, err = rd.client.DiscoveryV1().EndpointSlices(namespace).List(ctx, metav1.ListOptions{})
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list EndpointSlices: %w", err)
+		return nil, listError("EndpointSlices", err)
 	}
 	return list.Items, nil
-}
-
-// wants selects the objects to read from a namespace in addition to its pods.
-type wants struct{ workloads, policies bool }
-
-// backendNamespaces returns the namespaces whose pods must be read: where a Service was requested
-// by name, has no ready pod, has a pod on an unreachable node, or failed a probe. Scope.NamedPorts
-// and Scope.ProbedPods add more.
-func (rd reading) backendNamespaces() map[string]wants {
-	failed := failedServices(rd.m.Probes.Value)
-	podProbes := servicesWithPodProbes(rd.m.Probes.Value)
-	unreachable := rd.m.UnreachableNodes()
-	endpoints := rd.m.Endpoints()
-	onUnreachableNode := func(e discovery.Endpoint) bool { return e.NodeName != nil && slices.Contains(unreachable, *e.NodeName) }
-
-	out := map[string]wants{}
-	for i := range rd.m.Services.Value {
-		svc := &rd.m.Services.Value[i]
-		key := model.Key(svc)
-		stranded := isOurs(svc) && slices.ContainsFunc(endpoints[key], onUnreachableNode)
-		namedPort := (rd.scope.NamedPorts || podProbes[key]) && isOurs(svc) && model.NamesTargetPort(svc)
-		_, probed := failed[key]
-		named := len(rd.scope.Services) > 0 || rd.scope.ProbedPods && probed
-		if named || namedPort || model.LacksEndpoints(svc) || stranded || failed[key] {
-			w := out[svc.Namespace]
-			w.workloads = w.workloads || model.LacksEndpoints(svc)
-			w.policies = w.policies || failed[key]
-			out[svc.Namespace] = w
-		}
-	}
-	return out
-}
-
-// servicesWithPodProbes returns the Services whose pods an announcer was to probe. It skips a pod
-// that lacks the named targetPort, so no failed probe reveals that mistake on a single node.
-func servicesWithPodProbes(probes []model.Probe) map[string]bool {
-	services := map[string]bool{}
-	for _, probe := range probes {
-		for _, c := range probe.Compared {
-			for service := range c.ReadyPods {
-				services[service] = true
-			}
-		}
-	}
-	return services
-}
-
-// failedServices maps each probed Service to whether any connection attempt to it or its pods
-// failed.
-func failedServices(probes []model.Probe) map[string]bool {
-	failed := map[string]bool{}
-	for _, probe := range probes {
-		for _, c := range probe.Compared {
-			for _, p := range c.AddressPorts() {
-				fine := p.State == debugapi.PortNotTried || p.State == debugapi.PortOpen && p.Opened == p.Sent
-				failed[p.Service] = failed[p.Service] || !fine
-			}
-			for _, p := range c.Pods {
-				failed[p.Service] = failed[p.Service] || p.Opened < p.Sent
-			}
-		}
-	}
-	return failed
-}
-
-// backends reads the pods, and if needed the workloads and NetworkPolicies, of the namespaces that
-// backendNamespaces returns. It has its own timeout, and skips failed reads.
-func (rd reading) backends(ctx context.Context) {
-	ctx, cancel := rd.optional(ctx)
-	defer cancel()
-	rd.m.Pods = map[string][]v1.Pod{}
-	rd.m.Workloads = map[string][]model.Workload{}
-	rd.m.NetworkPolicies = map[string][]networking.NetworkPolicy{}
-	var mu sync.Mutex
-	store := func(err error, do func()) {
-		mu.Lock()
-		defer mu.Unlock()
-		if err == nil {
-			do()
-		}
-	}
-	var g errgroup.Group
-	g.SetLimit(maxConcurrentReads)
-	wanted := rd.backendNamespaces()
-	if slices.ContainsFunc(slices.Collect(maps.Values(wanted)), func(w wants) bool { return w.policies }) {
-		g.Go(func() error {
-			rd.m.APIGroups = model.KnownIf(rd.apiGroups(ctx))
-			return nil
-		})
-	}
-	for namespace, w := range wanted {
-		g.Go(func() error {
-			tasks := []func(){func() {
-				pods, err := rd.client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{})
-				store(err, func() { rd.m.Pods[namespace] = pods.Items })
-			}}
-			if w.workloads {
-				tasks = append(tasks, func() {
-					workloads, err := rd.workloads(ctx, namespace)
-					store(err, func() { rd.m.Workloads[namespace] = workloads })
-				})
-			}
-			if w.policies {
-				tasks = append(tasks, func() {
-					policies, err := rd.client.NetworkingV1().NetworkPolicies(namespace).List(ctx, metav1.ListOptions{})
-					store(err, func() { rd.m.NetworkPolicies[namespace] = policies.Items })
-				})
-			}
-			cluster.Parallel(tasks...)
-			return nil
-		})
-	}
-	_ = g.Wait() // failed reads are skipped
-}
-
-// workloads lists the Deployments, StatefulSets and DaemonSets of a namespace, and the ReplicaSets
-// that no Deployment owns.
-func (rd reading) workloads(ctx context.Context, namespace string) (out []model.Workload, err error) {
-	apps, all := rd.client.AppsV1(), metav1.ListOptions{}
-	deployments, err1 := apps.Deployments(namespace).List(ctx, all)
-	statefulSets, err2 := apps.StatefulSets(namespace).List(ctx, all)
-	daemonSets, err3 := apps.DaemonSets(namespace).List(ctx, all)
-	replicaSets, err4 := apps.ReplicaSets(namespace).List(ctx, all) // other rollout controllers use them too
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
-		return nil, err
-	}
-	add := func(name string, template v1.PodTemplateSpec, replicas *int32) {
-		out = append(out, model.Workload{Name: name, Labels: template.Labels, Wanted: int(*cmp.Or(replicas, new(int32(1))))})
-	}
-	for _, w := range deployments.Items {
-		add("deployment/"+w.Name, w.Spec.Template, w.Spec.Replicas)
-	}
-	for _, w := range statefulSets.Items {
-		add("statefulset/"+w.Name, w.Spec.Template, w.Spec.Replicas)
-	}
-	for _, w := range daemonSets.Items {
-		add("daemonset/"+w.Name, w.Spec.Template, &w.Status.DesiredNumberScheduled)
-	}
-	for _, w := range replicaSets.Items {
-		if owner := metav1.GetControllerOf(&w); owner == nil || owner.Kind != "Deployment" {
-			add("replicaset/"+w.Name, w.Spec.Template, w.Spec.Replicas)
-		}
-	}
-	return out, nil
 }

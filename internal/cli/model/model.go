@@ -79,6 +79,7 @@ type Cluster struct {
 	EndpointSlices  Known[[]discovery.EndpointSlice]
 	Pods            map[string][]v1.Pod
 	Workloads       map[string][]Workload
+	UnreadBackends  map[string]string // why a namespace's Pods or Workloads could not be read
 	NetworkPolicies map[string][]networking.NetworkPolicy
 	APIGroups       Known[[]string] // the served API groups; read only if a probe has failed
 
@@ -148,13 +149,6 @@ type Clock struct {
 // minute old.
 func KubeletRunsSince(heartbeat, since, now time.Time) bool {
 	return heartbeat.After(since) && now.Sub(heartbeat) < time.Minute
-}
-
-// Workload is a Deployment, StatefulSet, DaemonSet or ReplicaSet.
-type Workload struct {
-	Name   string            // KIND/NAME
-	Labels map[string]string // of its pods
-	Wanted int
 }
 
 // Pod contains the few fields that are kept for every pod in the cluster.

@@ -27,7 +27,8 @@ node with a problem, ccm-baremetal pods that are not running, or the configurati
 Its consequences are omitted. Then come the leader, the announcers, doctor's checks that
 affect reachability, the versions, the pools, and each Service that is not served, with
 the cause. A Service whose workload is scaled to zero counts as idle, not as failing.
-The command always covers all namespaces.
+If a failed read hides whether a Service is idle, it is "not checked", and changes no
+exit code. The command always covers all namespaces.
 
 It probes a sample of the IPs like the check command: the 16 most recently changed, and
 one for each remaining owner node. It skips IPs whose traffic still goes to a node that
@@ -43,7 +44,7 @@ IP's traffic to the nodes, or if another controller writes its status.
 You need permission to list Services, Nodes, Namespaces, and to get ConfigMaps, the
 Lease and the DaemonSet in the namespace of the installation. To show versions, the
 state of nodes and the address of the control plane, it lists Pods and port-forwards
-to them. To find causes, it lists EndpointSlices, workloads and NetworkPolicies.
+to them. To find causes, it lists EndpointSlices, workloads, Pods and NetworkPolicies.
 
 Exit code: 0, even if Services are not served; 1 if the cluster cannot be read or,
 with --exit-code, if a check fails.`
@@ -64,6 +65,9 @@ type Summary struct {
 	Others   []servicecheck.Other   `json:"others"`   // Services of type LoadBalancer that are not ours
 
 	Unchecked int `json:"unchecked,omitempty"` // Services that another program announces
+
+	// Unread are the Services that may be idle or not served, because a read failed.
+	Unread []servicecheck.Service `json:"unread,omitempty"`
 
 	rows []finding.Finding
 }
@@ -132,7 +136,7 @@ func newSummary(m *model.Cluster) Summary {
 	r := diagnose.Status(m)
 	return Summary{
 		Checks: r.Checks, Pools: Pools(m), Services: len(r.Services), Probed: r.Probed, Unchecked: r.Unchecked,
-		Failing: r.Failing, Idle: r.Idle, Warnings: r.Warnings, Others: r.Others, rows: r.Rows(),
+		Failing: r.Failing, Idle: r.Idle, Unread: r.Unread, Warnings: r.Warnings, Others: r.Others, rows: r.Rows(),
 	}
 }
 

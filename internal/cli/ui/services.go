@@ -31,7 +31,7 @@ const (
 	announcedWithWarning
 	announced // not probed
 	served
-	notChecked // another program announces it, or no announcer responded
+	notChecked // another program announces it, no announcer responded, or a read failed
 	noPods
 )
 
@@ -119,6 +119,8 @@ func stateOf(s servicecheck.Service, owners []string) state {
 	switch {
 	case s.Idle:
 		return noPods
+	case s.Unread:
+		return notChecked
 	case !s.Healthy():
 		return notServed
 	case s.InDoubt() || slices.Contains(owners, nobody):

@@ -161,8 +161,10 @@ func Evaluate(obs observed.State, svc *v1.Service, owners plan.Outcome) Service 
 	if obs.AnnouncersDown() && s.Announced.Status == string(metav1.ConditionTrue) {
 		s.Announced = Condition{Status: string(metav1.ConditionUnknown), Reason: config.NoAnnouncer, Message: "no announcer is ready; before that: " + s.Announced.Message}
 	}
-	noEndpoint := obs.EndpointSlices.Why == "" && len(obs.ServiceEndpoints[s.Service]) == 0
-	s.Idle = model.LacksEndpoints(svc) && noEndpoint && finding.Worst(s.Findings) != finding.Fail
+	mayBeIdle := model.LacksEndpoints(svc) && len(obs.ServiceEndpoints[s.Service]) == 0 && finding.Worst(s.Findings) != finding.Fail
+	unread := slices.IndexFunc(s.Findings, func(c finding.Finding) bool { return c.Name == PodsFinding && c.Verdict == finding.Unknown })
+	s.Idle = mayBeIdle && unread < 0
+	s.Unread = mayBeIdle && unread >= 0
 	switch {
 	case s.Allocated.Status == "":
 		s.conditionText = "no controller has processed it"
@@ -175,6 +177,8 @@ func Evaluate(obs observed.State, svc *v1.Service, owners plan.Outcome) Service 
 		if writer := otherWriter(svc); writer != "" && s.Allocated.Reason == "ForeignAddress" {
 			s.conditionText += fmt.Sprintf("; the address was written by field manager %q", writer)
 		}
+	case s.Unread:
+		s.conditionText, s.remedy = s.Findings[unread].Seen, s.Findings[unread].Do
 	case s.Announced.Status == "":
 		s.conditionText = "no announcer has reported on it yet"
 	default:

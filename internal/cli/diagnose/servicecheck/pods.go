@@ -1,6 +1,7 @@
 package servicecheck
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,22 +22,57 @@ import (
 )
 
 // withoutPods explains why a Service has no ready endpoint. It returns nil if the workload is
-// scaled to zero, a pod has just become ready, or the namespace could not be read.
+// scaled to zero, or a pod has just become ready. The finding is Unknown if the objects that would
+// show whether the Service is idle or broken could not be read.
 func withoutPods(obs observed.State, svc *v1.Service) []finding.Finding {
-	all, podsRead := obs.Pods[svc.Namespace]
-	workloads, workloadsRead := obs.Workloads[svc.Namespace]
-	if !model.LacksEndpoints(svc) || len(svc.Spec.Selector) == 0 || !podsRead || !workloadsRead {
+	if !model.LacksEndpoints(svc) {
 		return nil
 	}
+	var unread string
+	if model.LacksPods(svc) {
+		if found := missingPods(obs, svc); found != nil {
+			return found
+		}
+		if !isExplained(obs, svc) {
+			unread = obs.UnreadBackends[svc.Namespace]
+		}
+	}
+	unread = cmp.Or(unread, obs.EndpointSlices.Why)
+	if unread == "" || len(obs.ServiceEndpoints[model.Key(svc)]) > 0 { // unready endpoints prove a failure
+		return nil
+	}
+	return []finding.Finding{finding.Inconclusive(PodsFinding, "it has no ready pod, and whether that is intended could not be checked: "+unread,
+		"get the permission to list EndpointSlices, pods and workloads; after a timeout, raise --request-timeout")}
+}
+
+// isExplained reports whether enough of a Service's namespace was read to trust missingPods.
+func isExplained(obs observed.State, svc *v1.Service) bool {
+	_, podsRead := obs.Pods[svc.Namespace]
+	workloads, workloadsRead := obs.Workloads[svc.Namespace]
+	return podsRead && workloadsRead || model.ScaleOf(svc, workloads).Zero
+}
+
+// missingPods returns a failure if the pods or workloads that were read prove that a Service should
+// have a ready pod, and has none.
+func missingPods(obs observed.State, svc *v1.Service) []finding.Finding {
+	all, podsRead := obs.Pods[svc.Namespace]
+	workloads, workloadsRead := obs.Workloads[svc.Namespace]
 	kubectl, selector := shell.Command("kubectl -n %s", svc.Namespace), labels.FormatLabels(svc.Spec.Selector)
 	pods := obs.SelectedPods(svc)
-	workload, wanted := workloadOf(svc.Spec.Selector, workloads)
+	scale := model.ScaleOf(svc, workloads)
 	switch {
 	case slices.ContainsFunc(pods, observed.IsReady):
 		return nil
 	case len(pods) > 0:
 		return []finding.Finding{finding.Failure(PodsFinding, fmt.Sprintf("0 of %d pods with %s are ready", len(pods), selector), kubectl+" describe pods -l "+shell.Quote(selector)+" shows why")}
-	case workload == "":
+	case scale.Wanted > 0:
+		has := "has none"
+		if !podsRead {
+			has = "none is ready"
+		}
+		seen := fmt.Sprintf("%s wants %s, and %s", scale.Workload, output.Count(scale.Wanted, "pod", "pods"), has)
+		return []finding.Finding{finding.Failure(PodsFinding, seen, kubectl+" describe "+shell.Quote(scale.Workload)+" shows why")}
+	case scale.Workload == "" && podsRead && workloadsRead:
 		do := "correct the Service's selector, or start its pods: " + kubectl + " get pods --show-labels"
 		for i := range all {
 			if meant := suggestSelector(svc.Spec.Selector, all[i].Labels); meant != "" && observed.IsAlive(&all[i]) {
@@ -45,32 +81,8 @@ func withoutPods(obs observed.State, svc *v1.Service) []finding.Finding {
 			}
 		}
 		return []finding.Finding{finding.Failure(PodsFinding, "no pod matches "+selector, do)}
-	case wanted > 0:
-		return []finding.Finding{finding.Failure(PodsFinding, fmt.Sprintf("%s wants %s, and has none", workload, output.Count(wanted, "pod", "pods")), kubectl+" describe "+shell.Quote(workload)+" shows why")}
 	}
 	return nil
-}
-
-// addedLabels are the keys that controllers add to pods, and that no template has.
-var addedLabels = []string{"statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index", "controller-revision-hash", "pod-template-hash"}
-
-// workloadOf finds the workloads whose pod template matches selector. It returns the name of one of
-// them, or "" if there is none, and their total number of desired replicas.
-func workloadOf(selector map[string]string, workloads []model.Workload) (name string, wanted int) {
-	ofTemplate := maps.Clone(selector)
-	maps.DeleteFunc(ofTemplate, func(key, _ string) bool { return slices.Contains(addedLabels, key) })
-	for _, w := range workloads {
-		if !observed.Matches(ofTemplate, w.Labels) {
-			continue
-		}
-		if name == "" || w.Wanted > 0 {
-			name = w.Name
-		}
-		if len(ofTemplate) == len(selector) { // otherwise the selector may match none of its replicas
-			wanted += w.Wanted
-		}
-	}
-	return name, wanted
 }
 
 // suggestSelector corrects a likely typo in selector so that it matches podLabels. It

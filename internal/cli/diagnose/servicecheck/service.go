@@ -33,6 +33,7 @@ type Service struct {
 	Findings []finding.Finding `json:"findings,omitempty"`
 
 	Idle   bool     `json:"-"` // it intentionally has no pods
+	Unread bool     `json:"-"` // it has no ready pod, and a failed read hides whether it is idle or broken
 	Probed bool     `json:"-"` // each of its IPs was probed along the clients' path
 	Pools  []string `json:"-"` // the pools of its IPs, or the pools it waits for
 	Marked []string `json:"-"` // its pods on dead nodes, each as "POD on NODE"
