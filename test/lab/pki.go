@@ -23,6 +23,10 @@ const (
 	tokenFile  = "tokens.csv"
 )
 
+// CertifiedIP is in the API server's certificate like a control plane's virtual IP, but no host has
+// it. The certificate of a lab with kubeadm lacks it.
+const CertifiedIP = "198.51.100.60"
+
 func (l *Lab) pki(file string) string { return filepath.Join(l.dir, pkiDir, file) }
 
 // issueCertificates creates a CA, a serving certificate for all of the API server's names, and the
@@ -38,7 +42,7 @@ func (l *Lab) issueCertificates() error {
 	server.DNSNames = []string{"localhost", "kubernetes", "kubernetes.default", "kubernetes.default.svc"}
 	server.IPAddresses = []net.IP{
 		net.IPv4(127, 0, 0, 1), net.IPv6loopback, l.controlPlane().IPv4.AsSlice(), l.controlPlane().IPv6.AsSlice(),
-		net.ParseIP("10.96.0.1"), net.ParseIP("fd00:96::1"),
+		net.ParseIP("10.96.0.1"), net.ParseIP("fd00:96::1"), net.ParseIP(CertifiedIP),
 	}
 	cert, key, err := authority.issue(server)
 	if err != nil {

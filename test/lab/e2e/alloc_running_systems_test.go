@@ -34,6 +34,23 @@ func TestServiceWaitsForTheOnlyIPOfItsPool(t *testing.T) {
 	has(t, s, ip.String())
 }
 
+func TestControllerChoosesNoIPOfTheClusterItself(t *testing.T) {
+	atRest(t)
+	const ordinary = "198.51.100.61"
+	pods := serve(t, "own-ips", "web")
+	internal := lab.LoadBalancer("own-ips", "internal", "web")
+	internal.Spec.Type = corev1.ServiceTypeClusterIP
+	clusterIP := create(t, internal).Spec.ClusterIP
+	temporarily(t, document+fmt.Sprintf("- {name: own, autoAssign: false, addresses: [%s, %s, %s]}\n", clusterIP, lab.CertifiedIP, ordinary))
+
+	has(t, create(t, asking("own-ips", "first", "pool", "own")), ordinary)
+	second := create(t, asking("own-ips", "second", "pool", "own"))
+	waitEvent(t, "own-ips", "second", "Warning PoolExhausted", clusterIP+" is the cluster IP of own-ips/internal")
+
+	annotate(t, second, "addresses", lab.CertifiedIP)
+	answeredBy(t, netip.MustParseAddr(lab.CertifiedIP), pods)
+}
+
 // This follows the manual's steps for Velero, in a cluster that has given one of the saved IPs away.
 func TestRestoredServiceTakesNoIPOfALiveOne(t *testing.T) {
 	atRest(t)

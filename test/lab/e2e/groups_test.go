@@ -78,6 +78,7 @@ var groups = map[string]group{
 			"TestAllocationsAndCheckConfigWorkWithoutACCM",
 			"TestBalancersOnly",
 			"TestCleanupAfterAnUninstall",
+			"TestControllerChoosesNoIPOfTheClusterItself",
 			"TestDoubledPoolNameKeepsTheLastGoodDocument",
 			"TestExpiredWarningComesBackAfterARestart",
 			"TestExternalIsForTheKubelet",
