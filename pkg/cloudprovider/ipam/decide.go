@@ -111,7 +111,7 @@ func (a *Allocator) leaveAlone(key Key, shown []netip.Addr) (Decision, bool) {
 
 // TakeOver returns advice for the user, with a kubectl command, on clearing a status that another
 // controller wrote so that the Service gets an address from us. kube-vip lets a Service use the
-// control plane's IP, which the controller cannot recognize and must not take over.
+// control plane's IP, which the controller cannot always recognize and must not take over.
 func TakeOver(key Key) string {
 	namespace, name, _ := strings.Cut(string(key), "/")
 	return fmt.Sprintf("if it does not share the control plane's IP, and if no other controller serves it, clear its status: kubectl -n %s patch service %s --subresource=status --type=merge -p '{\"status\":{\"loadBalancer\":null}}'",
