@@ -32,8 +32,8 @@ func wantProbesFirst(t *testing.T, r *rig, address string, want bool) {
 	t.Helper()
 	for _, a := range r.speaker.Answering() {
 		if a.Address == netip.MustParseAddr(address) {
-			if a.Ask != want {
-				t.Errorf("%s: asks %t, want %t", address, a.Ask, want)
+			if a.Action.ProbesFirst() != want {
+				t.Errorf("%s: asks %t, want %t", address, a.Action.ProbesFirst(), want)
 			}
 			return
 		}

@@ -50,11 +50,9 @@ func (a Action) StandsIn() bool { return a == StandIn || a == ProbeAlwaysAndStan
 // Wait are not.
 func (a Action) Speaks() bool { return a == Yield || a == Answer || a.ProbesFirst() || a.StandsIn() }
 
-// With returns a copy of a with Action set, and with the derived fields Yield and Ask updated to
-// match.
+// With returns a copy of a with Action set, and with the derived field Yield updated to match.
 func (a Announcement) With(action Action) Announcement {
 	a.Action = action
 	a.Yield = action == Yield
-	a.Ask = action.ProbesFirst()
 	return a
 }

@@ -13,10 +13,10 @@ type Announcement struct {
 	Address netip.Addr
 	Links   []Link // the local interfaces to use; never empty
 
-	// Action is set by With. It is empty on the debug page of an announcer before v0.4.0.
+	// Action is set by With.
 	Action Action `json:",omitempty"`
 
-	// Yield is true if Action is Yield. Unlike Action, it is on the debug page of every release.
+	// Yield is true if Action is Yield. The plugin of v0.14.0 reads it on the debug page.
 	Yield bool
 
 	// Successor is the new owner's progress during a Yield. Unless it is Pending, the speaker stops
@@ -75,9 +75,6 @@ type Announcement struct {
 	// Unlike First, it survives moves and restarts. A foreign host that already uses the address
 	// may keep it.
 	Unannounced bool `json:",omitempty"`
-
-	// Ask equals Action.ProbesFirst. Unlike Action, it is on the debug page of every release.
-	Ask bool
 
 	// Isolated is true if this node can reach none of several other announcers, or if all of them
 	// have shut down cleanly. It then yields to any node that announces the address, regardless of

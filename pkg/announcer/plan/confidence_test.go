@@ -83,8 +83,8 @@ func TestConfidence(t *testing.T) {
 		}
 		an := electedAnnouncements([]Verdict{{Owner: "n1", Links: []Link{{}}}}, s)[0]
 		lastOne := c.nodes == "m l"
-		if an.Ask != (c.whenIsolated != Sure) || an.Isolated != (c.whenIsolated == Isolated || c.whenIsolated == CutOff || lastOne) {
-			t.Errorf("%s, and nothing is heard: Ask is %t, Isolated is %t", c.what, an.Ask, an.Isolated)
+		if an.Action.ProbesFirst() != (c.whenIsolated != Sure) || an.Isolated != (c.whenIsolated == Isolated || c.whenIsolated == CutOff || lastOne) {
+			t.Errorf("%s, and nothing is heard: ProbesFirst is %t, Isolated is %t", c.what, an.Action.ProbesFirst(), an.Isolated)
 		}
 	}
 }

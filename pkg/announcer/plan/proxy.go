@@ -3,8 +3,7 @@ package plan
 import "slices"
 
 // ProxyState is the observed state of kube-proxy's health port on a node. It is empty if the port
-// has never responded, if dataPathCheck is off, and for releases before v0.6.0. Changing a value is
-// an API change.
+// has never responded, or if dataPathCheck is off. Changing a value is an API change.
 type ProxyState string
 
 // The values of ProxyState.

@@ -75,7 +75,7 @@ func describeAnnouncements(s Snapshot) string {
 			if a.OwnerMACs != nil {
 				fmt.Fprintf(&b, ", with the MACs %v", a.OwnerMACs)
 			}
-			if a.Ask {
+			if a.Action.ProbesFirst() {
 				b.WriteString(", asking first")
 			}
 			if a.Layer2.GratuitousRefresh != time.Minute || a.Layer2.ConflictDetection != config.ConflictAuto {
