@@ -33,12 +33,12 @@ func TestBGPOverview(t *testing.T) {
 	}
 }
 
-func TestBGPOverviewWithOlderAndUnreachableAnnouncers(t *testing.T) {
+func TestBGPOverviewWithIncompleteAndMissingReports(t *testing.T) {
 	c := routedCase{sessions: "ss"}
-	older := c.page(t, 1).Summary()
-	older.BGP[0].Sent, older.BGP[0].Wanted = nil, 4
+	incomplete := c.page(t, 1).Summary()
+	incomplete.BGP[0].Sent, incomplete.BGP[0].Wanted = nil, 4
 	broken := func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "", http.StatusBadGateway) }
-	url := samples.ByNode(t, samples.PagesOf(c.page(t, 0), nil), samples.Serving(debugapi.ShortPlan{Summary: &older}), broken)
+	url := samples.ByNode(t, samples.PagesOf(c.page(t, 0), nil), samples.Serving(debugapi.ShortPlan{Summary: &incomplete}), broken)
 	says(t, []string{"--kubeconfig", newAPI(t).serve(t), "--announcer-url", url}, "bgp", " ?/4 ", "The sessions of n3 are unknown: ", "error: <nil>")
 }
 

@@ -188,9 +188,6 @@ var faultScreens = map[string]screen{
 		s.backend("web")
 		s.externalIP(80)
 	}, allCommands + " -n shop"},
-	"announcer-without-host-facts": {func(s *stage) {
-		s.on(func(p *debugapi.Plan) { p.Host = []debugapi.HostLink{{Name: "eth0", MTU: 1500}} }, "n1")
-	}, "doctor; check"},
 }
 
 func TestScreensOfFaults(t *testing.T) {

@@ -53,7 +53,7 @@ func SharingEndsIn(message string) time.Time {
 }
 
 // MarkUnannounced appends a note to an Allocated message that lists addresses as not yet announced
-// by any node. Package unannounced describes the effect. Releases before v0.5.0 ignore the note.
+// by any node. Package unannounced describes the effect.
 func MarkUnannounced(message string, addresses []netip.Addr) string {
 	if len(addresses) == 0 {
 		return message

@@ -25,7 +25,7 @@ type Subnet struct {
 	Preferred bool         `json:"preferred,omitempty"` // at least one address in it is not deprecated
 	Virtual   bool         `json:"virtual,omitempty"`   // the interface connects to no other host
 
-	// Unplugged is true if the interface has no carrier. Announcers before v0.14.0 never set it.
+	// Unplugged is true if the interface has no carrier.
 	Unplugged bool `json:"unplugged,omitempty"`
 
 	// wider is the prefix that the node reported, if Survey.narrowedTo has replaced Prefix.

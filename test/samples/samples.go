@@ -52,7 +52,7 @@ func Plan(t *testing.T) debugapi.Plan {
 	}
 	verdicts := plan.Decide(s)
 	return debugapi.Plan{
-		Document: Document, Verdicts: verdicts, Answering: Announcements(verdicts, s),
+		Version: "v1", Document: Document, Verdicts: verdicts, Answering: Announcements(verdicts, s),
 		World: plan.Snapshot{Node: s.Node, Services: s.Services, Nodes: s.Nodes, Members: s.Members, Links: s.Links},
 	}
 }

@@ -14,7 +14,7 @@ func TestRefusedReconnectsNameTheRouterAndItsNodes(t *testing.T) {
 	}
 	s := healthy(t)
 	s.configure(routed(""))
-	s.pages[0].BGP = session(nil) // an earlier release
+	s.pages[0].BGP = session(nil) // as with FRR
 	s.pages[1].BGP = session(&debugapi.BGPTimers{HoldSeconds: 9, RestartSeconds: 30})
 	if c := find(Doctor(s.read()), "bgp-reconnect"); c.Verdict != "" {
 		t.Errorf("without a refusal: got %+v", c)

@@ -75,7 +75,7 @@ func datapath(obs observed.State) []finding.Finding {
 	}
 	checks := limits(name, obs.Summaries, needed)
 	if why := obs.ServiceProxy.WhyNot(serviceproxy.AllowEgress); why != "" && slices.Contains(needed, string(debugapi.PartEgress)) {
-		checks = append(checks, finding.Failure(name, why+", so it is left out from v0.5.0 on", "remove the Service's egress annotation"))
+		checks = append(checks, finding.Failure(name, why+", so it is left out", "remove the Service's egress annotation"))
 	}
 	if len(off) > 0 {
 		checks = append(checks, finding.Warning(name, "no nftables table on "+finding.List(off)+", so a move there resets connections", "finish the rollout"))
@@ -142,7 +142,7 @@ func limits(name string, summaries []debugapi.Summary, needed []string) (checks 
 			}
 			add(limit{verdict, "the nftables table works without " + output.List(parts) + ", because " + cause, "docs/datapath.md lists the kernel features that each part needs"}, s.Node)
 		}
-		for _, r := range s.Datapath.WhyResets() {
+		for _, r := range s.Datapath.ResetCauses {
 			add(limit{finding.Warn, "connections may be reset when an IP moves: " + r.Cause, r.Remedy}, s.Node)
 		}
 	}

@@ -298,7 +298,7 @@ func TestChecks(t *testing.T) {
 		{"conflicts", "one not asked", func(s *scenario) { s.unreachable["n3"] = "no answer" }, finding.Unknown, "not queried: n3"},
 		{"controller", "a Lease of the future", func(s *scenario) { s.Lease.Value.Spec.RenewTime.Time = s.Now.Add(time.Hour) }, finding.Unknown, "dated 1h0m0s ahead"},
 		{"mtu", "the same", func(*scenario) {}, finding.OK, "1500 on n1, n2, n3"},
-		{"mtu", "an old announcer", func(s *scenario) { s.pages[1].Host = nil }, finding.Unknown, "unknown: n2"},
+		{"mtu", "an announcer reports no interface", func(s *scenario) { s.pages[1].Host = nil }, finding.Unknown, "unknown: n2"},
 		{"mtu", "nobody asked", func(s *scenario) { s.nobodyAnswers() }, finding.Unknown, "no announcer"},
 		{"detection", "default", func(*scenario) {}, finding.OK, "is fast"},
 		{"detection", "a bond", func(s *scenario) { s.pages[0].World.Members[0].Silence = 300 * time.Millisecond }, finding.OK, "failover: n1 300ms"},
@@ -358,7 +358,7 @@ func TestChecks(t *testing.T) {
 			s.strictLoopback()
 			s.pages[2].Datapath.LeftOut = []debugapi.LeftOut{{Part: debugapi.PartRetries, Cause: "no dup"}}
 		}, finding.Warn, "rp_filter is 1 on lo\nn3 cannot retry SYNs, because no dup"},
-		{"syn-retries", "older announcers", (*scenario).enableNFTables, finding.Warn, "n1, n2 and n3 cannot retry SYNs, and announcers before v0.8.0"},
+		{"syn-retries", "no cause is reported", (*scenario).enableNFTables, finding.Warn, "n1, n2 and n3 cannot retry SYNs, because the nftables rules for that are missing"},
 		{"syn-retries", "no table", func(*scenario) {}, "", ""},
 		{"syn-retries", "turned off", func(s *scenario) { s.pages[0].Datapath = &debugapi.Datapath{StrictLoopback: true} }, "", ""},
 		{"syn-retries", "one Node", func(s *scenario) {
@@ -422,10 +422,6 @@ func TestChecks(t *testing.T) {
 			cause := debugapi.ResetCause{Cause: "rp_filter is 1; so it drops them", Remedy: "set it to 2"}
 			s.pages[0].Datapath.ResetCauses, s.pages[0].Datapath.Resets = []debugapi.ResetCause{cause}, []string{cause.String()}
 		}, finding.Warn, "n1: connections may be reset when an IP moves: rp_filter is 1; so it drops them -> set it to 2"},
-		{"datapath", "resets on an announcer of v0.5.0", func(s *scenario) {
-			s.enableNFTables()
-			s.pages[0].Datapath.Resets = []string{"rp_filter is 1; set it to 2"}
-		}, finding.Warn, "n1: connections may be reset when an IP moves: rp_filter is 1 -> set it to 2"},
 		{"datapath", "a rollout", func(s *scenario) {
 			s.enableNFTables()
 			s.pages[1].Datapath = nil

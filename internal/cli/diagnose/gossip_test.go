@@ -28,11 +28,11 @@ func TestGossipOmitsOnlyExitingAnnouncers(t *testing.T) {
 		verdict finding.Verdict
 		seen    string
 	}{
-		"it restarts":             {func(p *debugapi.Plan) { p.Stopping = true }, finding.OK, omitted},
-		"an older one hands over": {func(p *debugapi.Plan) { p.World.Members[2].Draining, p.World.Members[2].Ending = true, true }, finding.OK, omitted},
-		"its successor runs":      {func(*debugapi.Plan) {}, finding.Fail, gap},
-		"it is drained":           {func(p *debugapi.Plan) { p.World.Members[2].Draining = true }, finding.Fail, gap},
-		"it is not ready":         {func(p *debugapi.Plan) { p.World.Members[2].Settling = true }, finding.Fail, gap},
+		"it restarts":           {func(p *debugapi.Plan) { p.Stopping = true }, finding.OK, omitted},
+		"it hands its IPs over": {func(p *debugapi.Plan) { p.World.Members[2].Draining, p.World.Members[2].Ending = true, true }, finding.OK, omitted},
+		"its successor runs":    {func(*debugapi.Plan) {}, finding.Fail, gap},
+		"it is drained":         {func(p *debugapi.Plan) { p.World.Members[2].Draining = true }, finding.Fail, gap},
+		"it is not ready":       {func(p *debugapi.Plan) { p.World.Members[2].Settling = true }, finding.Fail, gap},
 	} {
 		s := healthy(t)
 		for _, p := range s.pages[:2] {

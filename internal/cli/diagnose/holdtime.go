@@ -86,7 +86,7 @@ func agreedTimers(obs observed.State, p config.Peer) []debugapi.BGPTimers {
 			case b.Peer != p.Name || b.State != "Established":
 			case b.Timers != nil:
 				all = append(all, *b.Timers)
-			default: // FRR and earlier releases report no timers, so use the configured ones
+			default: // FRR reports no timers, so use the configured ones
 				all = append(all, debugapi.BGPTimers{HoldSeconds: p.HoldTime.Seconds(), RestartSeconds: p.RestartTime().Seconds()})
 			}
 		}

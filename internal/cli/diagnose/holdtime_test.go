@@ -20,7 +20,7 @@ func TestHoldTimeUsesTheNegotiatedValue(t *testing.T) {
 		{"the router's is shorter", ", holdTime: 90s", &timers{HoldSeconds: 9, RestartSeconds: 30}, finding.OK, "at most 30s"},
 		{"refused", "", &timers{HoldSeconds: 90, RestartSeconds: 30, HoldRefused: true}, finding.Warn, "tor (90s, the router refused the default) -> set holdTime to the router's minimum, because a lower value keeps the sessions down"},
 		{"the router has none", "", &timers{RestartSeconds: 30}, finding.Warn, "tor (no limit"},
-		{"an earlier release", "", nil, finding.Warn, "tor (90s)"},
+		{"no timers are reported", "", nil, finding.Warn, "tor (90s)"},
 		{"no graceful restart", "", &timers{HoldSeconds: 9}, finding.OK, "no graceful restart is agreed with tor"},
 		{"none is wanted", ", disableGracefulRestart: true", &timers{HoldSeconds: 9}, finding.OK, "at most 30s -> "},
 	} {

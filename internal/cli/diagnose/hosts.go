@@ -31,22 +31,16 @@ func hosts(obs observed.State) finding.Finding {
 		return harmful[0]
 	}
 	all := observed.NodeSettings{}
-	var unreported, differing []string
+	var differing []string
 	for _, s := range obs.Summaries {
 		all.Add(s, observed.MainLink(s).Name)
-		if !slices.ContainsFunc(s.Host, debugapi.HostLink.Detailed) {
-			unreported = append(unreported, s.Node)
-		}
 	}
 	for _, setting := range slices.Sorted(maps.Keys(all)) {
 		if len(all[setting]) > 1 {
 			differing = append(differing, setting+" is "+observed.DescribeValues(all[setting]))
 		}
 	}
-	switch {
-	case len(unreported) > 0:
-		return finding.Inconclusive(name, "forwarding and routes are not reported by "+finding.List(unreported), "that needs v0.5.0 or later there")
-	case len(differing) > 0:
+	if len(differing) > 0 {
 		return finding.Pass(name, "the nodes differ, which may be intended: "+strings.Join(differing, "; "))
 	}
 	return finding.Pass(name, "the nodes agree in forwarding, default routes, and the settings of their main interface")

@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"slices"
 
 	v1 "k8s.io/api/core/v1"
@@ -44,9 +43,7 @@ const proxyRunningCheck = "kube-proxy-running"
 func exitedProxies(obs observed.State) []finding.Finding {
 	nodes := map[plan.ProxyState][]string{}
 	for _, m := range obs.Reports.Plan.World.Members {
-		// A node's own report comes first, because a plan from before v0.6.0 lacks this state.
-		state := cmp.Or(obs.Reports.Summaries[m.Name].Member.Proxy, m.Proxy)
-		nodes[state] = append(nodes[state], m.Name)
+		nodes[m.Proxy] = append(nodes[m.Proxy], m.Name)
 	}
 	ended, runsElsewhere := nodes[plan.ProxyEnded], len(nodes[plan.ProxyAnswers]) > 0
 	wasReplaced := !runsElsewhere && obs.ServiceProxy.ReplacesKubeProxy()

@@ -65,16 +65,3 @@ func TestExitedProxyIsReportedUnlessItWasReplaced(t *testing.T) {
 		}
 	}
 }
-
-func TestExitedProxyIsReportedIfThePlanIsOfAnOlderRelease(t *testing.T) {
-	obs := observed.New(healthy(t).read())
-	for node, state := range map[string]plan.ProxyState{"n2": plan.ProxyEnded, "n3": plan.ProxyAnswers} {
-		summary := obs.Reports.Summaries[node]
-		summary.Member.Proxy = state
-		obs.Reports.Summaries[node] = summary
-	}
-	found := exitedProxies(obs)
-	if len(found) != 1 || !strings.Contains(found[0].Seen, "exited on n2:") || !strings.Contains(found[0].Seen, "other nodes are preferred") {
-		t.Errorf("got %+v", found)
-	}
-}

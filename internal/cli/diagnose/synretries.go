@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
@@ -39,11 +40,9 @@ func synRetries(obs observed.State) []finding.Finding {
 
 // whyNoRetries returns which SYNs a node cannot retry and why, and the remedy.
 func whyNoRetries(d *debugapi.Datapath) (cause, remedy string) {
-	switch rejected := d.Lacks(debugapi.PartRetries); {
-	case rejected != "":
-		return "SYNs, because " + rejected, "see docs/datapath.md#kernel-requirements"
-	case d.StrictLoopback:
+	rejected := d.Lacks(debugapi.PartRetries)
+	if rejected == "" && d.StrictLoopback {
 		return "IPv4 SYNs, because rp_filter is 1 on lo", "as root on each such node: " + loosenLoopback
 	}
-	return "SYNs, and announcers before v0.8.0 do not report why", "upgrade the announcers"
+	return "SYNs, because " + cmp.Or(rejected, "the nftables rules for that are missing"), "see docs/datapath.md#kernel-requirements"
 }

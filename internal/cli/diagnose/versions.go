@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -24,7 +23,7 @@ func versions(obs observed.State) []finding.Finding {
 	controllers, tags := imageTags(obs, config.ControllerName), imageTags(obs, config.AnnouncerName)
 	builds := finding.NodesByText{}
 	for _, s := range obs.Summaries {
-		builds.Add(cmp.Or(s.Version, "older than v0.2.0"), s.Node)
+		builds.Add(s.Version, s.Node)
 	}
 	announcers := tags
 	if len(builds) > 1 || len(tags) == 0 {

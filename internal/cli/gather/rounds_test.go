@@ -159,7 +159,7 @@ func TestTimeoutsAreRepeatedAFewAtATime(t *testing.T) {
 	}{
 		"all is well":                        {[]outcome{opens}, "", "10ap", opens},
 		"a refusal is no timeout":            {[]outcome{refused}, "", "10ap", refused},
-		"an older announcer was overloaded":  {[]outcome{timesOut, opens}, "", "10ap 4ap 4ap 2ap", opens},
+		"the timeouts were temporary":        {[]outcome{timesOut, opens}, "", "10ap 4ap 4ap 2ap", opens},
 		"the announcer was too slow at once": {[]outcome{tooSlow, opens}, "", "10ap 4ap 4ap 2ap", opens},
 		"the announcer stays too slow":       {[]outcome{timesOut, tooSlow}, "", "10ap 4ap 4ap 2ap 1ap", notProbed},
 		"it is fast enough for one IP":       {[]outcome{tooSlow, tooSlow, tooSlow, tooSlow, timesOut}, "", "10ap 4ap 4ap 2ap 1ap", notProbed + ", " + timesOut},

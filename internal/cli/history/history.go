@@ -120,7 +120,7 @@ func Read(ctx context.Context, c *cluster.Cluster, since time.Duration) (h histo
 		failure = t.WrapError(err)
 	}
 	if len(journals.Read) == 0 {
-		return h, fmt.Errorf("no journal can be read; announcers keep one since v0.2.0: %w", failure)
+		return h, fmt.Errorf("no journal can be read: %w", failure)
 	}
 	slices.SortFunc(h.Unread, func(a, b unread) int { return cmp.Compare(a.Node, b.Node) })
 	h.Entries = timeline.Merge(journals.Read)

@@ -105,7 +105,7 @@ func (c Comparison) describeForwarding() string {
 	}
 	switch {
 	case f.Place == PlaceUnknown && c.ReadyPods == 0:
-		return "the fault could not be located: no pod was probed, which needs a selector and announcers of v0.6.0 or later"
+		return "the fault could not be located: no pod was probed, which needs a selector"
 	case f.Place == PlaceUnknown:
 		node := f.Probes[0].Node
 		return fmt.Sprintf("the fault could not be located: %d of %d pods were probed from %s", len(c.Pods.From(node)), c.ReadyPods, node)

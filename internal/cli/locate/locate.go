@@ -109,8 +109,8 @@ func (c Comparison) Inconclusive() bool {
 	case f.Certainty == Latent, f.Kind == PolicyMayBlockProbes, f.Kind == LANFails:
 		return true
 	}
-	// If only one node sees some timeouts, they may be that node's own losses. An older announcer
-	// reports no pods and allows no comparison, so its probe is taken at face value.
+	// If only one node sees some timeouts, they may be that node's own losses. Without pods to
+	// compare with, as for a Service without a selector, the probe is taken at face value.
 	served := c.Served()
 	if f.Kind == ForwardingFails { // leave out the failures that a policy explains
 		filter := c.filter()

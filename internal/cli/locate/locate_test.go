@@ -83,14 +83,14 @@ const remotePodsSilent = "*>p?=0 n1>p1=5 n2>p2=5 n3>p3=5 n4>p4=5"
 
 func TestInconclusive(t *testing.T) {
 	byBGP := func(c *Comparison) { c.Serving, c.Standby = []string{"n1", "n2"}, nil }
-	olderAnnouncer := func(c *Comparison) { c.Through, c.Pods, c.ReadyPods = c.Through.To("n1"), nil, 0 }
+	noSelector := func(c *Comparison) { c.Through, c.Pods, c.ReadyPods = c.Through.To("n1"), nil, 0 }
 	for _, test := range []struct {
 		name, results string
 		change        func(*Comparison)
 		want          bool
 	}{
 		{"the only source may lose packets itself", "n2>n1=5", twoNodes, true},
-		{"an older announcer allows no comparison", "n2>n1=5", all(twoNodes, olderAnnouncer), false},
+		{"no pod allows a comparison", "n2>n1=5", all(twoNodes, noSelector), false},
 		{"two sources see losses", "*>n1=5", all(), false},
 		{"one of two BGP nodes forwards nothing", "n2>n1=0", all(twoNodes, byBGP, affinity), false},
 		{"a policy may block the probes", "*>n?=0", all(onlyLocalPods, restricted), true},

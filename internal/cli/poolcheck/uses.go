@@ -36,7 +36,6 @@ type Uses struct {
 	ClusterInfo []netip.AddrPort // the part of APIServer that the ConfigMap cluster-info gives to nodes
 
 	// Interfaces maps each IP of a node to where it is configured, as "NODE (INTERFACE)".
-	// Announcers before v0.5.0 report none.
 	Interfaces map[netip.Addr][]string
 }
 

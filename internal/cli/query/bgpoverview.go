@@ -37,7 +37,7 @@ type OverviewRow struct {
 	Since   time.Time `json:"since"`
 	Why     string    `json:"why"`
 	BFD     string    `json:"bfd"`
-	Sent    *int      `json:"sent"` // routes; null if the announcer is too old to report the number
+	Sent    *int      `json:"sent"` // routes; null if the announcer does not report the number
 	Wanted  int       `json:"wanted"`
 }
 

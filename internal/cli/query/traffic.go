@@ -59,7 +59,7 @@ func (e *Explanation) AddTraffic(pages map[string]debugapi.Traffic, proxy servic
 	for _, node := range e.TrafficNodes() {
 		page, answered := pages[node]
 		if !answered {
-			page.NotCounted = "its announcer did not answer, or is older than v0.6.0"
+			page.NotCounted = "its announcer did not answer"
 		}
 		t := Traffic{Node: node, NotCounted: cmp.Or(proxy.WhyNot(serviceproxy.CountTraffic), page.NotCounted)}
 		if t.NotCounted == "" {

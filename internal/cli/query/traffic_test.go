@@ -32,7 +32,7 @@ func TestTrafficIsCountedOrSaysWhyNot(t *testing.T) {
 	const want = `  traffic         n1: 12 packets from clients, 720 bytes, the last 3s ago
                   n2: no packet from a client in the last 1m30s
                   n3: not counted, because the kernel lacks CONFIG_NFT_COUNTER
-                  n4: not counted, because its announcer did not answer, or is older than v0.6.0
+                  n4: not counted, because its announcer did not answer
 `
 	if got := trafficLines(e, pages, serviceproxy.IPVS); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)

@@ -64,7 +64,7 @@ func Describe(e debugapi.Entry, limit int) string {
 	return ""
 }
 
-// session returns "NODE: BGP session with PEER" for e. After a rollback to v0.6.0, entries have no
+// session returns "NODE: BGP session with PEER" for e. A stored journal may have entries without a
 // peer.
 func session(e debugapi.Entry) string {
 	return fmt.Sprintf("%s: BGP session with %s", e.Node, cmp.Or(e.Peer, "a peer"))

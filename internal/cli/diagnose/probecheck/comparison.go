@@ -18,18 +18,9 @@ import (
 
 // This file groups the announcers' probe results into comparisons, which package locate evaluates.
 
-// tallyOf returns how many connection attempts to a port were sent, accepted and refused. An older
-// announcer reports only a state, which counts as one attempt.
+// tallyOf returns how many connection attempts to a port were sent, accepted and refused.
 func tallyOf(p debugapi.CheckedPort) locate.Tally {
-	switch {
-	case p.Sent > 0 || p.State == debugapi.PortNotTried:
-		return locate.Tally{Sent: p.Sent, Opened: p.Opened, Refused: p.Refused}
-	case p.State == debugapi.PortOpen:
-		return locate.Tally{Sent: 1, Opened: 1}
-	case p.State == debugapi.PortClosed:
-		return locate.Tally{Sent: 1, Refused: 1}
-	}
-	return locate.Tally{Sent: 1}
+	return locate.Tally{Sent: p.Sent, Opened: p.Opened, Refused: p.Refused}
 }
 
 // ownerIsReachable reports whether the probing node has received any packet from the IP's owner on
@@ -114,7 +105,6 @@ func (r Result) emptyComparison(service string) locate.Comparison {
 	}
 	c.Masquerades = !c.Plan.Local && !r.obs.ServiceProxy.ReplacesKubeProxy() && r.obs.ServiceProxy != serviceproxy.MaybeCilium
 	if svc := r.obs.Service(service); svc != nil {
-		c.Plan.Affinity = svc.Spec.SessionAffinity == v1.ServiceAffinityClientIP // the plan of an older announcer lacks this
 		_, listed := r.obs.NetworkPolicies[svc.Namespace]
 		c.PoliciesRead = listed && len(r.obs.APIGroups.Value) > 0
 	}

@@ -94,7 +94,7 @@ func (r Result) whyNoSource() string {
 	case r.onlyRouted() && len(r.Entries) == 0:
 		return "no reachable node advertises the IP"
 	case r.onlyRouted():
-		return "that needs an announcer of v0.6.0 or later on the same LAN as an advertising node"
+		return "that needs an announcer on the same LAN as an advertising node"
 	case r.ClientNode == "":
 		return "no other node in the owner's network has an announcer that can send a probe"
 	case r.Check.Why != "" || check.Skipped != "":

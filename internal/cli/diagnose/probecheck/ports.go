@@ -85,9 +85,6 @@ func describeTally(t locate.Tally, via string) string {
 	case !t.Failed():
 		verb = "mostly opens"
 	}
-	if t.Sent == 1 { // an older announcer stops at the first answer, and does not count
-		count = ""
-	}
 	return verb + " through " + via + count
 }
 

@@ -41,11 +41,10 @@ type BGPSession struct {
 	BFD        string                   // BFD state, such as up or down; empty without BFD
 	Restarting bool                     // the router keeps the routes while the announcer restarts
 
-	// Sent is the length of Advertised, which a Summary leaves out. It is nil elsewhere, and in the
-	// summaries of announcers before v0.7.0.
+	// Sent is the length of Advertised, which a Summary leaves out. It is nil elsewhere.
 	Sent *int `json:",omitempty"`
 
-	// Timers is nil while the session is down. FRR and announcers before v0.5.0 report none.
+	// Timers is nil while the session is down. FRR reports none.
 	Timers *BGPTimers `json:",omitempty"`
 
 	Times           uint64 // how often the session was established

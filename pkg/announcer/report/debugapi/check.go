@@ -29,8 +29,7 @@ type Question struct {
 }
 
 // CheckQuery encodes probe requests as the URL parameters address=A, through=A,NODE and
-// pods=A,NODE. Announcers before v0.6.0 support only address=A, and omit the other addresses from
-// their response.
+// pods=A,NODE.
 func CheckQuery(questions []Question) url.Values {
 	query := url.Values{}
 	for _, q := range questions {
@@ -151,7 +150,7 @@ type CheckedPort struct {
 	Why     string `json:",omitempty"` // why the port was not probed
 
 	// Sent, Opened and Refused count the SYNs that were sent, accepted and reset. State is the best
-	// outcome. Older announcers stop at the first success, and report no counts.
+	// outcome.
 	Sent, Opened, Refused int `json:",omitempty"`
 }
 

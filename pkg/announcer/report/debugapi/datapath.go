@@ -2,7 +2,6 @@ package debugapi
 
 import (
 	"net/netip"
-	"strings"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
@@ -18,15 +17,14 @@ type Datapath struct {
 
 	LeftOut []LeftOut `json:",omitempty"` // sorted by part; the other parts work
 
-	// ResetCauses lists why some draining connections are reset early on this node. Read it with
-	// WhyResets. Resets contains the same as text, and is the only form that releases before v0.6.0
-	// write and read.
+	// ResetCauses lists why some draining connections are reset early on this node. Resets contains
+	// the same as text, which the command drain prints.
 	ResetCauses []ResetCause `json:",omitempty"`
 	Resets      []string     `json:",omitempty"`
 
 	AvoidsDeadNodes bool       `json:",omitempty"` // PartDeadNodes is enabled and installed
 	RetriesSYNs     bool       `json:",omitempty"` // a client's SYN to a dead pod is retried immediately instead of just dropped
-	StrictLoopback  bool       `json:",omitempty"` // rp_filter is 1 on lo, which prevents IPv4 SYN retries; since v0.8.0
+	StrictLoopback  bool       `json:",omitempty"` // rp_filter is 1 on lo, which prevents IPv4 SYN retries
 	DeadNodes       []DeadNode `json:",omitempty"` // sorted by name
 	ForwardingOff   []DeadNode `json:",omitempty"` // members with forwarding disabled, whose pods are avoided too; sorted by name
 }
@@ -76,25 +74,8 @@ func (d *Datapath) Lacks(part Part) string {
 // ResetCause is a reason why draining connections are reset early, with its remedy.
 type ResetCause struct{ Cause, Remedy string }
 
-// resetSeparator separates the cause from the remedy in Datapath.Resets.
-const resetSeparator = "; "
-
 // String returns "cause; remedy", the format of Datapath.Resets.
-func (c ResetCause) String() string { return c.Cause + resetSeparator + c.Remedy }
-
-// WhyResets returns the reasons why draining connections are reset early. For an announcer before
-// v0.6.0, it parses them from d.Resets.
-func (d *Datapath) WhyResets() []ResetCause {
-	if len(d.ResetCauses) > 0 {
-		return d.ResetCauses
-	}
-	var causes []ResetCause
-	for _, text := range d.Resets {
-		cause, remedy, _ := strings.Cut(text, resetSeparator)
-		causes = append(causes, ResetCause{cause, remedy})
-	}
-	return causes
-}
+func (c ResetCause) String() string { return c.Cause + "; " + c.Remedy }
 
 // OnDeadNodes returns, for each dead node with a ready endpoint of service (namespace/name),
 // whether the nftables rules keep new connections away from that node. d may be nil.

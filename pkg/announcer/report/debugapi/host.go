@@ -24,8 +24,6 @@ type HostLink struct {
 	NeighbourLimit4 int `json:",omitempty"`
 	NeighbourLimit6 int `json:",omitempty"`
 
-	// Announcers before v0.5.0 report none of the following: see Detailed.
-
 	Kind      string         `json:",omitempty"` // the type in ip link, such as bond or bridge; device for a plain NIC
 	Addresses []netip.Addr   `json:",omitempty"` // excluding link-local addresses
 	Sysctls   map[Sysctl]int `json:",omitempty"` // the readable sysctls that apply to the interface
@@ -35,8 +33,8 @@ type HostLink struct {
 	DefaultRoutes []config.Family `json:",omitempty"`
 }
 
-// Detailed reports whether Kind and the fields after it are set. Announcers before v0.5.0 omit
-// them.
+// Detailed reports whether an announcer has described the interface. It is false for the placeholder
+// of an interface that was not reported.
 func (l HostLink) Detailed() bool { return l.Kind != "" }
 
 // Sysctl is the name of a kernel setting, without its path and interface. Changing a value is an
@@ -59,8 +57,7 @@ func BridgeFilterOf(address netip.Addr) Sysctl {
 	return BridgeFilter6
 }
 
-// Conntrack is the size of a node's conntrack table. It is zero if the size is not known, as with
-// announcers before v0.7.0.
+// Conntrack is the size of a node's conntrack table. It is zero if the size is not known.
 type Conntrack struct {
 	Entries, Limit int
 

@@ -9,7 +9,7 @@ import (
 )
 
 // Order explains why an announcer stays silent, waits or probes first instead of announcing an
-// address. Announcers before v0.4.0 report no orders.
+// address.
 type Order struct {
 	Address netip.Addr
 	Action  plan.Action

@@ -43,7 +43,7 @@ type Plan struct {
 
 	Datapath *Datapath // nil if the nftables rules are disabled
 
-	Version string   // the announcer's version; empty before v0.2.0
+	Version string   // the announcer's version
 	Outages []Outage // the nodes whose announcer has gone down, sorted by name
 
 	// Orders lists the addresses for which this node stays silent, waits or probes first, sorted by
@@ -55,7 +55,7 @@ type Plan struct {
 	Conntrack Conntrack `json:",omitzero"`
 
 	// Stopping is true once the announcer has begun to exit. World may not show that, because no pass
-	// runs before a restart. It is always false before v0.14.0.
+	// runs before a restart.
 	Stopping bool `json:",omitempty"`
 }
 

@@ -10,8 +10,7 @@ import (
 )
 
 // NodeScope is the URL query that limits a page to the announcer's own node. PlanPath then serves a
-// ShortPlan, and HistoryPath the result of History.OwnEntries. Announcers before v0.4.0 ignore the
-// query, and serve the whole page. Changing it is an API change.
+// ShortPlan, and HistoryPath the result of History.OwnEntries. Changing it is an API change.
 const NodeScope = "scope=node"
 
 // HasNodeScope reports whether the raw URL query contains the parameter NodeScope.
@@ -29,7 +28,7 @@ type Summary struct {
 	Node    string
 	Waiting string `json:",omitempty"` // why the announcer has not synced; if set, the rest is empty
 
-	Version        string      // empty before v0.2.0
+	Version        string
 	Member         plan.Member // the announcer's own gossip state, with its complete Links
 	Host           []HostLink
 	Conntrack      Conntrack `json:",omitzero"`
@@ -53,8 +52,7 @@ type Summary struct {
 	Datapath *Datapath `json:",omitempty"` // without Lingering and DeadNodes; nil if the nftables rules are disabled
 }
 
-// Exiting reports whether the announcer reports that it has begun to exit. Before v0.14.0, it reports
-// that only if it hands its addresses over.
+// Exiting reports whether the announcer reports that it has begun to exit.
 func (s Summary) Exiting() bool { return s.Stopping || s.Member.Exiting() }
 
 // Answer describes how a node responds to ARP or NDP for an address.

@@ -6,7 +6,7 @@ import (
 )
 
 // TrafficPath is where an announcer serves its Traffic. One or more address=A parameters limit the
-// page to these addresses. Announcers before v0.6.0 have no such page.
+// page to these addresses.
 const TrafficPath = "/debug/traffic"
 
 // Traffic contains the nftables traffic counters of one node. They are meaningless if the service
