@@ -131,7 +131,7 @@ func TestStatusNamesTheKeyThatStallsARollback(t *testing.T) {
 	p := samples.Plan(t)
 	p.World.Members[2].Away = true
 	old := debugapi.Plan{World: plan.Snapshot{Node: "n3"}, Error: `waiting for a valid configuration: line 5: synCheck: unknown key "synCheck"`}
-	url := samples.ByNode(t, http.NotFound, samples.Serving(p), samples.Serving(old))
+	url := samples.ByNode(t, http.NotFound, samples.PagesOf(p, nil), samples.PagesOf(old, nil))
 	says(t, []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", url}, "status",
 		`nodes fail n3: the announcer runs, but has not synced`, `unknown key "synCheck" -> that announcer is too old for a key`, "!normal during a rollout")
 }
@@ -147,7 +147,7 @@ func TestDeadNodeIsOneFinding(t *testing.T) {
 	samples.Redecide(t, &p)
 	first := p
 	first.World.Node = "n1"
-	flags := []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", samples.ByNode(t, samples.Serving(first), samples.Serving(p), http.NotFound)}
+	flags := []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", samples.ByNode(t, samples.PagesOf(first, nil), samples.PagesOf(p, nil), http.NotFound)}
 	out, _ := command(t, append(flags, "doctor")...)
 	out = regexp.MustCompile(`(?m)^unknown +clients .*`).ReplaceAllString(out, "") // these fake announcers send no probes
 	if found := regexp.MustCompile(`(?m)^(warn|fail|unknown) +\S+`).FindAllString(out, -1); len(found) != 1 || !strings.HasSuffix(found[0], "nodes") {
@@ -247,7 +247,7 @@ func TestDrainOfALivingMachineWithoutAnAnnouncerAsksToEvictItsPods(t *testing.T)
 	p.World.Members = p.World.Members[:2]
 	p.Outages = []debugapi.Outage{{Node: "n3", Cause: plan.CauseAnnouncerLost, Since: time.Now()}}
 	samples.Redecide(t, &p)
-	url := samples.ByNode(t, http.NotFound, samples.Serving(p), http.NotFound)
+	url := samples.ByNode(t, http.NotFound, samples.PagesOf(p, nil), http.NotFound)
 	says(t, []string{"--kubeconfig", newAPI(t).serve(t), "--request-timeout", "30s", "--announcer-url", url}, "drain n3",
 		"its announcer is gone node n3: may be rebooted once its pods are evicted", "error: <nil>")
 }

@@ -7,9 +7,7 @@
 //
 // A plan covers the whole cluster, so the size of all plans grows with the square of the number of
 // nodes. The plugin therefore reads one full plan, and only a short summary from the other nodes
-// (debugapi.NodeScope). An announcer before v0.4.0 sends its full plan anyway, and the plugin
-// summarizes it. The commands status and ui stop after 16 such pages. From then on they query only
-// the nodes that appear to be down or have no BGP session. The command doctor queries all.
+// (debugapi.NodeScope).
 //
 // One announcer's plan may be wrong, because that announcer may be cut off. So the plugin also
 // queries the announcers that the plan shows as down. If one of them runs, it queries all, and

@@ -1,15 +1,13 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
-	"math"
+	"fmt"
 	"slices"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
@@ -17,16 +15,6 @@ import (
 // confirmTimeout is the idle timeout for querying a node that another announcer reports as down.
 // Most such nodes are dead, so it is short.
 const confirmTimeout = 1500 * time.Millisecond
-
-// maxWholePages is how many whole plans of older announcers are read before optional nodes are
-// skipped.
-const maxWholePages = largeCluster
-
-// ExtraNodes lists the nodes to query in addition to those that a plan shows as down.
-type ExtraNodes struct {
-	Needed   []string
-	Optional []string // skipped after maxWholePages full plans from older announcers
-}
 
 // ReadReports finds the announcers and reads their reports. An error is returned in the result's Err.
 func (c *Cluster) ReadReports(ctx context.Context) reports.Set {
@@ -54,37 +42,35 @@ func (a *Announcers) ReadHosts(ctx context.Context) reports.Set {
 	if err != nil {
 		return Failed(err)
 	}
-	var all ExtraNodes
+	return a.Confirm(ctx, p, func(reports.Set) []string { return a.Nodes() })
+}
+
+// Nodes returns the names of the announcers' nodes.
+func (a *Announcers) Nodes() (names []string) {
 	for _, t := range a.Targets {
-		all.Optional = append(all.Optional, t.Node)
+		names = append(names, t.Node)
 	}
-	return a.Confirm(ctx, p, func(reports.Set) ExtraNodes { return all })
+	return names
 }
 
 // Confirm cross-checks the plan p, and returns it with the summaries that it has read. It queries
 // the announcers that p shows as down, and the nodes that extra returns, unless extra is nil. If an
 // announcer that p shows as down is running, the cluster is partitioned, and Confirm queries all
 // the others too.
-func (a *Announcers) Confirm(ctx context.Context, p debugapi.Plan, extra func(reports.Set) ExtraNodes) reports.Set {
+func (a *Announcers) Confirm(ctx context.Context, p debugapi.Plan, extra func(reports.Set) []string) reports.Set {
 	set := reports.FromPlan(p)
 	suspects := debugapi.NodeSet{Names: set.Suspects()}
-	var needed, optional debugapi.NodeSet
+	var others debugapi.NodeSet
 	if extra != nil {
-		nodes := extra(set)
-		needed.Names = slices.Sorted(slices.Values(nodes.Needed))
-		optional.Names = slices.Sorted(slices.Values(nodes.Optional))
+		others.Names = slices.Sorted(slices.Values(extra(set)))
 	}
-	isNeeded := func(node string) bool { return needed.Has(node) && !suspects.Has(node) }
-	isOptional := func(node string) bool { return optional.Has(node) && !needed.Has(node) && !suspects.Has(node) }
-	var ofSuspects, ofNeeded, ofOptional []summaryResult
+	isOther := func(node string) bool { return others.Has(node) && !suspects.Has(node) }
+	var ofSuspects, ofOthers []summaryResult
 	Parallel(
-		func() { ofSuspects = a.withConfirmTimeout().summaries(ctx, set, suspects.Has, math.MaxInt) },
-		func() { ofNeeded = a.summaries(ctx, set, isNeeded, math.MaxInt) },
-		func() { ofOptional = a.summaries(ctx, set, isOptional, maxWholePages) },
+		func() { ofSuspects = a.withConfirmTimeout().summaries(ctx, set, suspects.Has) },
+		func() { ofOthers = a.summaries(ctx, set, isOther) },
 	)
-	results := slices.Concat(ofSuspects, ofNeeded, ofOptional)
-	addSummaries(set, results)
-	set.WholePages = slices.ContainsFunc(results, func(r summaryResult) bool { return r.whole })
+	addSummaries(set, slices.Concat(ofSuspects, ofOthers))
 	if len(set.Partitioned()) > 0 {
 		a.AddSummaries(ctx, set, func(string) bool { return true })
 	}
@@ -94,13 +80,13 @@ func (a *Announcers) Confirm(ctx context.Context, p debugapi.Plan, extra func(re
 // AddSummaries adds to set the summaries of the wanted nodes that have not been queried yet. It uses
 // a short timeout.
 func (a *Announcers) AddSummaries(ctx context.Context, set reports.Set, wanted func(node string) bool) {
-	addSummaries(set, a.withConfirmTimeout().summaries(ctx, set, wanted, math.MaxInt))
+	addSummaries(set, a.withConfirmTimeout().summaries(ctx, set, wanted))
 }
 
 // AddAllSummaries adds to set the summaries of all nodes that have not been queried yet. Unlike
 // AddSummaries, it uses the full timeout.
 func (a *Announcers) AddAllSummaries(ctx context.Context, set reports.Set) {
-	addSummaries(set, a.summaries(ctx, set, func(string) bool { return true }, math.MaxInt))
+	addSummaries(set, a.summaries(ctx, set, func(string) bool { return true }))
 }
 
 // ReadSummaries reads the summaries of all announcers, and no plan.
@@ -118,7 +104,7 @@ func (a *Announcers) AwaitSuspects(ctx context.Context, p debugapi.Plan) func(re
 	go func() {
 		set := reports.FromPlan(p)
 		suspects := debugapi.NodeSet{Names: set.Suspects()}
-		results <- a.summaries(ctx, set, suspects.Has, math.MaxInt)
+		results <- a.summaries(ctx, set, suspects.Has)
 	}()
 	return func(set reports.Set) {
 		addSummaries(set, slices.DeleteFunc(<-results, func(r summaryResult) bool { return set.Unread[r.node] == "" }))
@@ -137,51 +123,36 @@ func (a *Announcers) withConfirmTimeout() *Announcers {
 type summaryResult struct {
 	node    string
 	summary debugapi.Summary
-	whole   bool // the announcer sent its full plan
 	err     error
 }
 
 // summaries fetches the summaries of the wanted nodes for which set has neither a summary nor an
-// error. It stops once maxWhole older announcers have sent their full plan instead.
-func (a *Announcers) summaries(ctx context.Context, set reports.Set, wanted func(node string) bool, maxWhole int) (results []summaryResult) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	whole := 0
+// error.
+func (a *Announcers) summaries(ctx context.Context, set reports.Set, wanted func(node string) bool) (results []summaryResult) {
 	targets := slices.DeleteFunc(slices.Clone(a.Targets), func(t Target) bool {
 		_, answered := set.Summaries[t.Node]
 		return answered || set.Unread[t.Node] != "" || t.Node == "" || !wanted(t.Node)
 	})
 	a.Each(ctx, targets, debugapi.PlanPath+"?"+debugapi.NodeScope, func(t Target, r Reply) {
-		if whole == maxWhole {
-			return
-		}
 		result := summaryResult{node: t.Node, err: r.Err}
 		if r.Err == nil {
-			result.summary, result.whole, result.err = readSummary(r.Page)
+			result.summary, result.err = readSummary(r.Page)
 		}
 		results = append(results, result)
-		if result.whole {
-			whole++
-		}
-		if whole == maxWhole {
-			cancel()
-		}
 	})
 	return results
 }
 
-// readSummary parses an announcer's summary page. An older announcer sends its full plan instead,
-// which is then summarized, and whole is true.
-func readSummary(page []byte) (_ debugapi.Summary, whole bool, _ error) {
+// readSummary parses an announcer's summary page.
+func readSummary(page []byte) (debugapi.Summary, error) {
 	var short debugapi.ShortPlan
-	if json.Unmarshal(page, &short) == nil && short.Summary != nil {
-		return *short.Summary, false, nil
+	if err := json.Unmarshal(page, &short); err != nil {
+		return debugapi.Summary{}, fmt.Errorf("read the summary: %w", err)
 	}
-	p, err := query.Read(bytes.NewReader(page))
-	if err != nil && !errors.As(err, new(query.NotSynced)) {
-		return debugapi.Summary{}, false, err
+	if short.Summary == nil {
+		return debugapi.Summary{}, errors.New("read the summary: the page has none")
 	}
-	return p.Summary(), true, nil
+	return *short.Summary, nil
 }
 
 // addSummaries stores each result in set.Summaries, or its error in set.Unread.

@@ -83,31 +83,20 @@ func (rd reading) readReports(ctx context.Context, a *cluster.Announcers) (finis
 		addLate := a.AwaitSuspects(ctx, p)
 		finish = func() { addLate(rd.m.Reports) }
 	}
-	rd.m.Reports = a.Confirm(ctx, p, func(set reports.Set) cluster.ExtraNodes { return rd.summariesWanted(a, set) })
-	rd.wholePages = rd.wholePages || rd.m.Reports.WholePages
+	rd.m.Reports = a.Confirm(ctx, p, func(set reports.Set) []string { return rd.summariesWanted(a, set) })
 	return finish
 }
 
 // summariesWanted returns the nodes whose summary the scope needs, in addition to the nodes that
 // appear to be down, which are always queried.
-func (rd reading) summariesWanted(a *cluster.Announcers, set reports.Set) (nodes cluster.ExtraNodes) {
-	if !rd.scope.Installation {
-		return nodes
+func (rd reading) summariesWanted(a *cluster.Announcers, set reports.Set) []string {
+	switch {
+	case !rd.scope.Installation:
+		return nil
+	case rd.scope.Thorough || !rd.scope.Repeated:
+		return a.Nodes()
 	}
-	var all []string
-	for _, t := range a.Targets {
-		all = append(all, t.Node)
-	}
-	if rd.scope.Thorough {
-		return cluster.ExtraNodes{Needed: all}
-	}
-	nodes.Needed = set.WithoutSession() // only their own summaries have the reason
-	if !rd.wholePages {
-		nodes.Optional = all
-	}
-	if rd.scope.Repeated {
-		nodes.Needed = nodes.Needed[:min(len(nodes.Needed), cluster.MaxConcurrentRequests)]
-		nodes.Optional = nodes.Optional[:min(len(nodes.Optional), cluster.MaxConcurrentRequests-len(nodes.Needed))]
-	}
-	return nodes
+	// Nodes without a BGP session come first, because only their own summaries have the reason.
+	nodes := append(set.WithoutSession(), a.Nodes()...)
+	return nodes[:min(len(nodes), cluster.MaxConcurrentRequests)]
 }

@@ -74,8 +74,6 @@ type Reader struct {
 
 	apiServer   []netip.AddrPort // nil: not read yet
 	clusterInfo []netip.AddrPort // read together with apiServer
-
-	wholePages bool // an older announcer was seen; stays set for later reads
 }
 
 // New returns a Reader for a cluster. It sends no request yet.

@@ -56,9 +56,6 @@ func ReadJournals(ctx context.Context, a *cluster.Announcers, targets []cluster.
 			if err == nil {
 				err = json.Unmarshal(r.Page, &j.History)
 			}
-			if ownPart {
-				j.History = j.OwnEntries() // an older announcer has sent all of it
-			}
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {

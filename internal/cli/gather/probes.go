@@ -54,9 +54,7 @@ func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Pro
 		responders = append(responders, v.Answerer())
 		probes[i].Verdict = v
 	}
-	if !rd.wholePages {
-		rd.addSummaries(ctx, a, responders) // first, because an owner's wait may end during the probe
-	}
+	rd.addSummaries(ctx, a, responders) // first, because an owner's wait may end during the probe
 	routed := advertisers(set.Snapshot, chosen)
 	questions := assign(set, routed, probes)
 	cluster.Parallel(

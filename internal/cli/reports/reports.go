@@ -26,8 +26,6 @@ type Set struct {
 
 	Summaries map[string]debugapi.Summary // by node, including the node that served Plan
 	Unread    map[string]string           // the errors of failed requests, by node
-
-	WholePages bool // an older announcer has served its whole plan instead of a summary
 }
 
 // FromPlan returns the reports that follow from a single announcer's plan, before any other
