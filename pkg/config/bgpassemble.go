@@ -25,14 +25,51 @@ func (d *decoder) bgp(doc bgpDoc, detection Detection) BGP {
 		}
 		b.Peers = append(b.Peers, p)
 	}
-	docs, peers := d.peersWithValid(doc.peers, b.Peers, "address", "interface", "vrf", "port", "nodeSelector")
+	b.Peers = d.mergeDefaultVRF(doc.peers, b.Peers, b.Backend)
+	d.checkPeers(doc.peers, b.Peers, b.Backend)
+	return b
+}
+
+// NormalizeVRF returns "" for "default", which is FRR's name for no VRF, and otherwise name.
+func NormalizeVRF(name string) string {
+	if name == "default" {
+		return ""
+	}
+	return name
+}
+
+// mergeDefaultVRF returns peers with their VRFs normalized.
+//
+// A stored configuration must always load, and may have been accepted while "default" counted as a
+// VRF of its own. If its peers would conflict in one VRF, they are returned unchanged.
+func (d *decoder) mergeDefaultVRF(docs []placed[peerDoc], peers []Peer, backend Backend) []Peer {
+	if !slices.ContainsFunc(peers, func(p Peer) bool { return p.VRF != NormalizeVRF(p.VRF) }) {
+		return peers
+	}
+	merged := slices.Clone(peers)
+	for i := range merged {
+		merged[i].VRF = NormalizeVRF(merged[i].VRF)
+	}
+	if d.lenient {
+		var scratch decoder
+		scratch.checkPeers(docs, merged, backend)
+		if scratch.count() > 0 {
+			return peers
+		}
+	}
+	return merged
+}
+
+// checkPeers records errors for peers that conflict with each other, or that backend does not
+// support. allDocs and all are parallel.
+func (d *decoder) checkPeers(allDocs []placed[peerDoc], all []Peer, backend Backend) {
+	docs, peers := d.peersWithValid(allDocs, all, "address", "interface", "vrf", "port", "nodeSelector")
 	d.checkDuplicatePeers(docs, peers)
 	d.checkSharedBFD(docs, peers)
 	if d.readOK("bgp", "backend", "localASN", "routerID") {
 		docs, peers = d.peersWithValid(docs, peers, "asn", "localASN", "routerID")
-		d.checkCapabilities(docs, peers, b.Backend)
+		d.checkCapabilities(docs, peers, backend)
 	}
-	return b
 }
 
 func peerEntities(peers []placed[peerDoc]) []entity {

@@ -102,7 +102,7 @@ var peerShape = anyOf(object(
 	field("interface", withPlace(interfaceName("eth0")), func(p *peerDoc) *placed[string] { return &p.link },
 		"The interface of an unnumbered session. Replaces `address`."),
 	field("vrf", withPlace(interfaceName("red")), func(p *peerDoc) *placed[string] { return &p.vrf },
-		"The session's VRF."),
+		"The session's VRF, with the backends `frr` and `frr-k8s`. `default` means no VRF, as in FRR."),
 	required(field("asn", peerASN(), func(p *peerDoc) *asn { return &p.asn },
 		"The router's AS number, or `internal` (the local AS) or `external` (any other AS).")),
 	field("port", withPlace(integer(1, 65535, "179")), func(p *peerDoc) *placed[int] { return &p.port },
