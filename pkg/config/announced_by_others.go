@@ -31,8 +31,8 @@ func (c Config) NeedsAnnouncers() bool {
 }
 
 // checkAnnouncedByOthers records an error if an advertisement covers a pool with announcedByOthers.
-// That includes the default advertisement, which covers all pools. Older announcers ignore the key
-// and follow only the advertisements, so they would announce the pool.
+// That includes the default advertisement, which covers all pools. The two settings would
+// contradict each other.
 func (d *decoder) checkAnnouncedByOthers(doc documentDoc, c Config) {
 	remedy := "list the other pools under its pools"
 	if !c.NeedsAnnouncers() {

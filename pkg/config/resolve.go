@@ -11,13 +11,12 @@ import (
 )
 
 // resolvedFromKey marks a resolved configuration, the form in which a configuration with host parts
-// is stored once accepted. Its pools list plain addresses, so every release can read it. This extra
-// key, which older releases skip, contains the user's text and the subnets. Changing the format is
-// an API change.
+// is stored once accepted. Its pools list plain addresses, and this extra key contains the user's
+// text and the subnets. Changing the format is an API change.
 const resolvedFromKey = "resolvedFrom"
 
-// noAddresses is both listed and excluded in a pool that has no addresses yet, because
-// earlier releases refuse an empty list.
+// noAddresses is both listed and excluded in a pool that has no addresses yet, because an empty
+// list is invalid.
 const noAddresses = "2001:db8::/32"
 
 // ErrHostPartsInFile is returned if a configuration given by --cloud-config uses host parts.

@@ -36,8 +36,8 @@ func TestResolveWritesPlainAddresses(t *testing.T) {
 	}
 }
 
-// checkResolved resolves the host parts in document, and checks that an older release, which skips
-// resolvedFrom, would load the same configuration from the result as this release.
+// checkResolved resolves the host parts in document, and checks that the plain pools of the result
+// are the same configuration as its resolvedFrom.
 func checkResolved(t *testing.T, document []byte, written config.Config) {
 	t.Helper()
 	for _, subnets := range [][]config.PoolSubnet{nil, someSubnets} {
@@ -54,17 +54,17 @@ func checkResolved(t *testing.T, document []byte, written config.Config) {
 			t.Errorf("the user's document is lost: %+v", c.Origin)
 		}
 		before, after, _ := strings.Cut(string(accepted), "resolvedFrom: \"{")
-		earlier, ignored, err := config.LoadAccepted([]byte(before + "unknownKey: \"{" + after))
+		plain, ignored, err := config.LoadAccepted([]byte(before + "unknownKey: \"{" + after))
 		if err != nil || !slices.Equal(ignored, []string{"unknownKey"}) {
-			t.Fatalf("an earlier release ignores %v, with error %v, in\n%s", ignored, err, accepted)
+			t.Fatalf("without resolvedFrom, %v is ignored, with error %v, in\n%s", ignored, err, accepted)
 		}
 		for i := range c.Pools {
 			p := &c.Pools[i]
 			p.HostParts = nil
 			p.Reservations = slices.DeleteFunc(p.Reservations, func(r config.Reservation) bool { return len(r.Ranges) == 0 })
 		}
-		if render(earlier) != render(c) {
-			t.Errorf("an earlier release reads\n%s\ninstead of\n%s", render(earlier), render(c))
+		if render(plain) != render(c) {
+			t.Errorf("the plain pools are\n%s\ninstead of\n%s", render(plain), render(c))
 		}
 	}
 }

@@ -7,8 +7,7 @@ import (
 )
 
 // selectorMismatch records the error for a value n that is not the selector that s describes. If n
-// is a selector in Kubernetes' style, the error has the equivalent string. That style is refused
-// because older announcers could not read it.
+// is a selector in Kubernetes' style, the error has the equivalent string.
 func (d *decoder) selectorMismatch(n node, s spec) {
 	requirements, ok := kubernetesSelector(n)
 	if !ok || len(requirements) == 0 {

@@ -9,9 +9,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Template tools such as Ansible and Flux write numbers in quotes. Releases before v0.7.0 refuse
-// those, and must be able to load the accepted copy during an upgrade and after a rollback. So the
-// quotes are removed from the text before it is hashed or stored.
+// Template tools such as Ansible and Flux write numbers in quotes. The quotes are removed from the
+// text before it is hashed or stored. That must not change: hashes are stored, and releases that run
+// side by side compare them.
 
 // UnquoteNumbers removes the quotes around the values of numeric keys in a configuration. Comments,
 // layout and strings that only look like numbers are preserved. Input that fails to decode is
