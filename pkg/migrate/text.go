@@ -1,17 +1,17 @@
 package migrate
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"regexp"
 	"strconv"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/yamlsize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -47,20 +47,9 @@ func (t text) line(n int) int {
 // decoded converts raw to UTF-8 without byte order marks, of which concatenated files may have
 // several. It also accepts UTF-16, which PowerShell writes.
 func decoded(raw []byte) string {
-	var order binary.ByteOrder
-	switch {
-	case strings.HasPrefix(string(raw), "\xff\xfe"):
-		order = binary.LittleEndian
-	case strings.HasPrefix(string(raw), "\xfe\xff"):
-		order = binary.BigEndian
-	default:
-		return strings.ReplaceAll(string(raw), "\ufeff", "")
-	}
-	var units []uint16
-	for i := 2; i+1 < len(raw); i += 2 {
-		units = append(units, order.Uint16(raw[i:]))
-	}
-	return string(utf16.Decode(units))
+	// Without a byte order mark, invalid bytes are kept, so that an error can point at them.
+	utf8Text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), raw) // no input is an error
+	return strings.ReplaceAll(string(utf8Text), "\ufeff", "")
 }
 
 // ignoredLines matches lines to ignore: Markdown fences and %YAML directives. The parser accepts
