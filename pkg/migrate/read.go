@@ -83,14 +83,25 @@ func (im *importer) add(source string, n *yaml.Node, depth int) {
 		return
 	}
 	if meta := o.get("metadata"); meta != nil && meta.Kind == yaml.MappingNode && o.kind != "" {
-		m := o.object("metadata")
-		o.name, o.namespace, o.labels = m.text("name"), m.text("namespace"), m.stringMap("labels")
+		o.readMetadata(meta)
 	}
 	if o.kind != "" {
 		o.separator = ": "
 		o.path = strings.TrimSpace(o.kind + " " + strings.TrimPrefix(o.namespace+"/"+o.name, "/"))
 	}
 	im.classify(o, depth)
+}
+
+// readMetadata sets the name, namespace and labels of o from meta. It validates them only if they
+// can affect the result, so an unrelated object may have a ${VARIABLE} there.
+func (o *object) readMetadata(meta *yaml.Node) {
+	meta = merged(meta)
+	o.name, o.namespace, o.labels = scalarUnder(meta, "name"), scalarUnder(meta, "namespace"), labelsUnder(meta, "labels")
+	isLoadBalancer := o.lenient && scalarUnder(under(o.node, "spec"), "type") == "LoadBalancer"
+	if o.isConfiguration() || isLoadBalancer {
+		m := o.object("metadata")
+		o.name, o.namespace, o.labels = m.text("name"), m.text("namespace"), m.stringMap("labels")
+	}
 }
 
 const importedAsApplied = "it contains load balancer configuration, which is imported as if it were applied"
