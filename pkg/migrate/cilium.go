@@ -98,7 +98,7 @@ func (o *object) ciliumServices(p *pool) {
 		}
 	}
 	p.Namespaces, p.NamespaceSelector, p.ServiceSelector = namespaces.names, listOf(namespaces.selector), listOf(own)
-	p.EnforceNamespaces = len(p.Namespaces)+len(p.NamespaceSelector) > 0
+	p.setEnforceNamespaces(true)
 	if name != "" {
 		p.AutoAssign = newFalse()
 		o.lose("", "%s: pools cannot select a Service by name: use pools[].reservations. The pool allocates only on request, so other Services do not get its addresses automatically", name)

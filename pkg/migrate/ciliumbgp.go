@@ -201,7 +201,7 @@ func (im *importer) ciliumBGP() {
 	}
 	im.loseExtraFamilies(imported, sessions)
 	for _, o := range im.objectsOf("cilium.io", "CiliumBGPNodeConfigOverride") {
-		o.lose("", "for per-Node settings, add peers with a nodeSelector")
+		o.lose("", perNodePeers)
 	}
 }
 

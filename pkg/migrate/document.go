@@ -46,7 +46,7 @@ type pool struct {
 	Namespaces        []string `yaml:"namespaces,omitempty,flow"`
 	NamespaceSelector []string `yaml:"namespaceSelector,omitempty,flow"`
 	ServiceSelector   []string `yaml:"serviceSelector,omitempty,flow"`
-	EnforceNamespaces bool     `yaml:"enforceNamespaces,omitempty"`
+	EnforceNamespaces *bool    `yaml:"enforceNamespaces,omitempty"`
 	Egress            bool     `yaml:"egress,omitempty"`
 	AnnouncedByOthers bool     `yaml:"announcedByOthers,omitempty"`
 
@@ -54,6 +54,14 @@ type pool struct {
 	sourceName string            // its name in that product
 	labels     map[string]string // the source object's labels
 	from       *object
+}
+
+// setEnforceNamespaces sets whether the namespace limits of p, if it has any, apply to requests. It
+// is always explicit, because no product behaves like the default.
+func (p *pool) setEnforceNamespaces(enforced bool) {
+	if len(p.Namespaces)+len(p.NamespaceSelector) > 0 {
+		p.EnforceNamespaces = &enforced
+	}
 }
 
 type advertisement struct {
@@ -124,6 +132,9 @@ type peer struct {
 	mayCarryBoth bool // the sources do not show whether the session carries one address family or both
 }
 
+// perNodePeers is the advice for BGP settings that differ between Nodes.
+const perNodePeers = "for per-Node settings, add a peer for each Node, with a nodeSelector and that Node's localASN, routerID or sourceAddress"
+
 // internal reports whether the peer is in the local AS (iBGP).
 func (p peer) internal() bool {
 	return p.ASN == p.LocalASN || p.ASN == string(config.Internal)
@@ -140,8 +151,13 @@ func (p peer) isOnLink() bool {
 func (im *importer) document() ([]byte, sourceMap, error) {
 	im.namePools()
 	im.markAdvertisedByCalico()
+	calicoAdvertises := im.leavesPoolsToOthers()
 	im.markAnnouncedByOthers()
 	d := document{APIVersion: config.APIVersion, Kind: config.Kind, Pools: im.pools, Advertisements: im.finalAdvertisements()}
+	kubeVIPIsLost := im.loseKubeVIPAnnouncements(calicoAdvertises || len(d.Advertisements) > 0)
+	if len(d.Advertisements) == 0 {
+		d.Advertisements = im.announceNothing(kubeVIPIsLost || len(im.lostPeers) > 0)
+	}
 	im.fitRoutes(d.Advertisements)
 	d.ExcludeLabel = string(im.excludeLabel(d.Advertisements))
 	w := sourceMap{d.Pools, d.Advertisements, im.peers, im.profiles}
@@ -229,8 +245,7 @@ const routersAreLost = "left out, because none of its routers could be imported:
 
 // finalAdvertisements returns the final advertisements, with unique names, dropping any that have
 // no pools or peers. If several products were imported, "all pools" becomes a list of the product's
-// own pools. If nothing remains, it returns a placeholder that selects no Node, because the default
-// would announce everything.
+// own pools.
 func (im *importer) finalAdvertisements() []advertisement {
 	products := map[config.Dialect]bool{}
 	for _, p := range im.pools {
@@ -260,20 +275,28 @@ func (im *importer) finalAdvertisements() []advertisement {
 		a.Name = uniqueName(a.Name, taken)
 		out = append(out, a)
 	}
-	if len(out) == 0 {
-		out = append(out, advertisement{Name: "nobody", NodeSelector: []string{config.NoNode}, Layer2: &layer2{}})
-		remove := "the key advertisements. If another program announces a pool, set announcedByOthers on the pool instead"
-		if slices.ContainsFunc(im.pools, func(p pool) bool { return p.AnnouncedByOthers }) {
-			remove = "the keys advertisements and announcedByOthers"
-		}
-		why := "the input announces nothing"
-		if len(im.lostPeers) > 0 {
-			why = "no advertisement is carried over"
-		}
-		im.note(Remark{Message: why + ", so the configuration has an advertisement that selects no Node. " +
-			"To announce every pool by layer 2 from all nodes, remove " + remove})
-	}
 	return out
+}
+
+// announceNothing returns a placeholder advertisement that selects no Node, because the default would
+// announce everything, and explains it in a note. isLoss is true if the input does announce IPs.
+func (im *importer) announceNothing(isLoss bool) []advertisement {
+	remove := "the key advertisements. If another program announces a pool, set announcedByOthers on the pool instead"
+	if im.leavesPoolsToOthers() {
+		remove = "the keys advertisements and announcedByOthers"
+	}
+	why := "the input announces nothing"
+	if isLoss {
+		why = "no advertisement is carried over"
+	}
+	im.note(Remark{Message: why + ", so the configuration has an advertisement that selects no Node. " +
+		"To announce every pool by layer 2 from all nodes, remove " + remove})
+	return []advertisement{{Name: "nobody", NodeSelector: []string{config.NoNode}, Layer2: &layer2{}}}
+}
+
+// leavesPoolsToOthers reports whether any pool has announcedByOthers.
+func (im *importer) leavesPoolsToOthers() bool {
+	return slices.ContainsFunc(im.pools, func(p pool) bool { return p.AnnouncedByOthers })
 }
 
 // poolsOf returns the sorted names of the pools imported from product.

@@ -9,6 +9,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // An frrNeighbor is a BGP session in one of the user's own FRRConfigurations. It stays after the
@@ -42,7 +44,7 @@ func (im *importer) frrNeighbors() []frrNeighbor {
 		nodes := labelsUnder(under(spec, "nodeSelector"), "matchLabels")
 		for _, router := range itemsUnder(under(spec, "bgp"), "routers") {
 			for _, n := range itemsUnder(router, "neighbors") {
-				out = append(out, frrNeighbor{from: o, node: n, vrf: scalarUnder(router, "vrf"), nodes: nodes})
+				out = append(out, frrNeighbor{from: o, node: n, vrf: config.NormalizeVRF(scalarUnder(router, "vrf")), nodes: nodes})
 			}
 		}
 	}

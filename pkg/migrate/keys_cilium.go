@@ -78,7 +78,7 @@ var ciliumTables = []table{
 		{"spec.advertisements[].attributes.communities.wellKnown", kept, "advertisements[].bgp.communities", "[no-export]", "communities: [no-export]"},
 	}},
 	{"CiliumBGPNodeConfigOverride", "CiliumBGPNodeConfigOverride", []key{
-		{"spec", lost, "for per-Node settings, add peers with a nodeSelector", "{bgpInstances: [{name: x, routerID: 10.0.0.1}]}", ""},
+		{"spec", lost, perNodePeers, "{bgpInstances: [{name: x, routerID: 10.0.0.1}]}", ""},
 	}},
 	{"annotation", "Service annotations", []key{
 		{"lbipam.cilium.io/ips, io.cilium/lb-ipam-ips", kept, "understood", "192.0.2.1", ""},

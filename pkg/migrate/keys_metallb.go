@@ -12,8 +12,8 @@ const exampleAffinity = "{requiredDuringSchedulingIgnoredDuringExecution: {nodeS
 var metallbTables = []table{
 	{"IPAddressPool", "IPAddressPool", slices.Concat(poolKeys, []key{
 		{"spec.serviceAllocation.priority", kept, "pools[].priority; renumbered, because ccm-baremetal tries the highest priority first", "5", "priority: 20"},
-		{"spec.serviceAllocation.namespaces", kept, "pools[].namespaces; with `enforceNamespaces`", "[web]", "namespaces: [web]"},
-		{"spec.serviceAllocation.namespaceSelectors", kept, "pools[].namespaceSelector; with `enforceNamespaces`", "[{matchLabels: {tier: web}}]", "namespaceSelector: [tier=web]"},
+		{"spec.serviceAllocation.namespaces", kept, "pools[].namespaces; with `enforceNamespaces: true`", "[web]", "namespaces: [web]"},
+		{"spec.serviceAllocation.namespaceSelectors", kept, "pools[].namespaceSelector; with `enforceNamespaces: true`", "[{matchLabels: {tier: web}}]", "namespaceSelector: [tier=web]"},
 		{"spec.serviceAllocation.serviceSelectors", kept, "pools[].serviceSelector; reported as lost, because explicit requests bypass it", "[{matchLabels: {tier: web}}]", "serviceSelector: [tier=web]"},
 	})},
 	{"AddressPool", "AddressPool, up to 0.13", slices.Concat(poolKeys, []key{
@@ -56,7 +56,7 @@ var metallbTables = []table{
 		{"spec.bfdProfile", kept, "bgp.peers[].bfdProfile", "fast", "bfdProfile: fast"},
 		{"spec.enableGracefulRestart", kept, "bgp.peers[].gracefulRestart; 120s, and `disableGracefulRestart` for false", "true", "gracefulRestart: 120s"},
 		{"spec.ebgpMultiHop", kept, "bgp.peers[].multihop; 254", "true", "multihop: 254"},
-		{"spec.vrf", kept, "bgp.peers[].vrf", "red", "vrf: red"},
+		{"spec.vrf", kept, "bgp.peers[].vrf; none for `default`", "red", "vrf: red"},
 		{"spec.dualStackAddressFamily", kept, "bgp.peers[].families", "true", "families: [IPv4, IPv6]"},
 		{"spec.disableMP", kept, "bgp.peers[].families; without it, releases before 0.15 with FRR send both families", "", ""},
 	}},

@@ -10,7 +10,7 @@ const multiPool = "Services keep their addresses; for new ones, name a pool per 
 var purelbTables = []table{
 	{"ServiceGroup", "ServiceGroup", slices.Concat([]key{
 		{"spec.namespaces", kept, "pools[].namespaces", "[web]", "namespaces: [web]"},
-		{"spec.enforceNamespaces", kept, "pools[].enforceNamespaces", "", ""},
+		{"spec.enforceNamespaces", kept, "pools[].enforceNamespaces; `false` if unset", "", ""},
 		{"spec.namespaceDefault", kept, "pools[].autoAssign", "", ""},
 	}, rangeKeys("spec.local"), []key{
 		{"spec.local.skipIPv6DAD", needless, "no address is configured on an interface", "true", ""},
@@ -35,7 +35,7 @@ var purelbTables = []table{
 		{"spec.neighbors[].config.neighborInterface", kept, "bgp.peers[].interface", "", ""},
 		{"spec.neighbors[].config.peerAsn", kept, "bgp.peers[].asn", "64999", "asn: 64999"},
 		{"spec.neighbors[].config.localAsn", kept, "bgp.peers[].localASN", "64999", "localASN: 64999"},
-		{"spec.neighbors[].config.vrf", kept, "bgp.peers[].vrf", "red", "vrf: red"},
+		{"spec.neighbors[].config.vrf", kept, "bgp.peers[].vrf; none for `default`", "red", "vrf: red"},
 		{"spec.neighbors[].config.authPassword, spec.neighbors[].config.authPasswordSecretRef", kept, "bgp.peers[].passwordSecret", "", ""},
 		{"spec.neighbors[].config.description", needless, "use a comment", "x", ""},
 		{"spec.neighbors[].config.peerGroup, spec.neighbors[].config.adminDown", lost, "configure each session directly in bgp.peers", "x", ""},

@@ -38,9 +38,9 @@ func (im *importer) kubevip() {
 			all = append(all, o.object("cm").object("data"))
 		}
 	}
-	how := im.kubeVIPPods(slices.ContainsFunc(all, (*object).hasKubeVIPPool))
+	im.kubeVIPMode = im.kubeVIPPods(slices.ContainsFunc(all, (*object).hasKubeVIPPool))
 	for _, data := range all {
-		im.kubeVIPMap(data.as("kubevip"), how)
+		im.kubeVIPMap(data.as("kubevip"), im.kubeVIPMode)
 	}
 }
 
@@ -119,6 +119,7 @@ func (im *importer) kubeVIPPool(data *object, key string, p pool) bool {
 		return false
 	}
 	p.sourceName, p.product, p.from = key[strings.Index(key, "-")+1:], config.KubeVIP, data
+	p.setEnforceNamespaces(false) // kube-vip announces any IP that a Service requests
 	for item := range strings.SplitSeq(text, ",") {
 		if strings.TrimSpace(item) != "" {
 			p.Addresses = append(p.Addresses, data.address(key, item)...)

@@ -41,7 +41,11 @@ func (im *importer) kubeVIPPods(hasPools bool) kubeVIPMode {
 			alike = append(alike, w)
 		default:
 			im.stop(config.KubeVIP, w.classes()...)
-			w.env.lose("", "%s has different settings, which were imported instead: use nodeSelector for per-Node settings", alike[0].env.path)
+			advice := "use nodeSelector for per-Node settings"
+			if w.on("bgp_enable") {
+				advice = perNodePeers
+			}
+			w.env.lose("", "%s has different settings, which were imported instead: %s", alike[0].env.path, advice)
 		}
 	}
 	if len(alike) == 0 {
@@ -91,7 +95,11 @@ func (im *importer) kubeVIPEnv(w kubeVIPWorkload, nodes []string) kubeVIPMode {
 	for _, name := range env.keys() {
 		k, _ := lookupKey(env.schema, name)
 		if _, value := env.pair(name); value.Kind == yaml.MappingNode && k.fate != needless && !slices.Contains(valueFromSupported, name) {
-			env.lose(name, "valueFrom is not supported: specify the value directly, and import again")
+			advice := "specify the value directly, and import again"
+			if name == "bgp_as" {
+				advice += "; " + perNodePeers
+			}
+			env.lose(name, "valueFrom is not supported: %s", advice)
 			*value = *stringNode("", value.Line)
 		}
 	}
@@ -145,6 +153,38 @@ func (im *importer) kubeVIPAdvertisements(data *object, how kubeVIPMode, links m
 			im.adverts = append(im.adverts, a)
 		}
 	}
+}
+
+// loseKubeVIPAnnouncements records a loss, and returns true, if a kube-vip without pools announces the
+// IPs that another product allocates. ARP is no loss if othersAdvertise, because it is then often a
+// leftover from a template.
+func (im *importer) loseKubeVIPAnnouncements(othersAdvertise bool) bool {
+	how := im.kubeVIPMode
+	if len(im.poolsOf(config.KubeVIP)) > 0 {
+		return false
+	}
+	var key, protocol, settings string
+	switch {
+	case how.bgp:
+		key, protocol, settings = "bgp_enable", "BGP", "bgp: {}"
+	case how.layer2 && !othersAdvertise:
+		key, protocol = "vip_arp", "ARP"
+		settings = "layer2: {}"
+		if link := kubeVIPInterface(how.link); link != "" {
+			settings = "layer2: {interfaces: [" + link + "]}"
+		}
+		if len(how.nodes) > 0 {
+			settings += ", nodeSelector: [" + quoted(how.nodes) + "]"
+		}
+	default:
+		return false
+	}
+	advice := "add {name: kube-vip, " + settings + "} to advertisements, and set excludeLabel: ignore if it selects control-plane nodes"
+	if im.leavesPoolsToOthers() {
+		advice += ". Also remove announcedByOthers from the pools"
+	}
+	how.env.lose(key, "kube-vip has no pools, and announces by %s the IPs that another product allocates. That is not carried over: %s", protocol, advice)
+	return true
 }
 
 // clusterUsesKubeVIP reports whether pools, the data of a kube-vip ConfigMap, or a Service with one

@@ -130,7 +130,7 @@ func (o *object) restrict(p *pool) {
 		p.Namespaces = nil // an empty selector matches all, and MetalLB takes the union
 	}
 	p.ServiceSelector = o.selectors("serviceSelectors")
-	p.EnforceNamespaces = len(p.Namespaces)+len(p.NamespaceSelector) > 0
+	p.setEnforceNamespaces(true)
 	if len(p.ServiceSelector) > 0 {
 		o.lose("serviceSelectors", "applies only to automatic allocation: a Service that requests this pool or its addresses gets them regardless of its labels")
 	}
@@ -298,6 +298,7 @@ func (im *importer) addPeer(o *object, p peer) {
 		o.note("", "multihop is left out, because a session between link-local addresses is always one hop")
 	}
 	p.from = o
+	p.VRF = config.NormalizeVRF(p.VRF)
 	p.Name = uniqueName(cmp.Or(p.sourceName, "peer-"+strings.ReplaceAll(p.Address, ":", "-")), im.peerNames)
 	if p.sourceName != "" && p.Name != p.sourceName {
 		o.note("", "the peer %q is renamed to %q", p.sourceName, p.Name)

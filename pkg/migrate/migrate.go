@@ -165,6 +165,7 @@ type importer struct {
 	peerNames   map[string]bool
 	lostPeers   map[string]bool // original names of the peers that were not imported
 
+	kubeVIPMode  kubeVIPMode       // how kube-vip announces Services
 	kubeVIPTaken spans             // the addresses of the kube-vip pools imported so far
 	kubeVIPLinks map[string]string // the interface of each kube-vip pool, by its original name
 

@@ -145,6 +145,7 @@ func (o *object) pureNamespaces(p *pool, spec *object, bound map[string]binding)
 	p.Namespaces = spec.stringList("namespaces")
 	spec.skip("enforceNamespaces", "namespaceDefault") // already read by pureBindings
 	serves := o.name == "default" && len(p.Namespaces) == 0
+	enforced := false
 	var others []string // namespaces that have groups of their own
 	for namespace, b := range bound {
 		if !slices.Contains(p.Namespaces, namespace) {
@@ -153,7 +154,7 @@ func (o *object) pureNamespaces(p *pool, spec *object, bound map[string]binding)
 			}
 			continue
 		}
-		p.EnforceNamespaces = p.EnforceNamespaces || b.enforced
+		enforced = enforced || b.enforced
 		serves = serves || b.serves(o.name)
 	}
 	if !serves {
@@ -164,6 +165,7 @@ func (o *object) pureNamespaces(p *pool, spec *object, bound map[string]binding)
 	if len(others) > 0 && len(p.Namespaces) == 0 && serves {
 		p.NamespaceSelector = []string{"kubernetes.io/metadata.name notin (" + strings.Join(others, ",") + ")"}
 	}
+	p.setEnforceNamespaces(enforced)
 }
 
 // pureRanges adds to p the ranges in the local or remote section of a ServiceGroup, in any of
