@@ -20,6 +20,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
@@ -74,15 +75,15 @@ func (s *stage) configure(keys string) {
 
 // allocate allocates the given IPs from the pool lan to the Service.
 func (s *stage) allocate(addresses ...string) {
-	var confirmed []config.Confirmation
+	var confirmed []condition.Confirmation
 	s.service.Status.LoadBalancer.Ingress, s.plan.World.Services[0].Addresses = nil, nil
 	for _, text := range addresses {
 		address := netip.MustParseAddr(text)
-		confirmed = append(confirmed, config.Confirmation{Address: address, Pool: "lan"})
+		confirmed = append(confirmed, condition.Confirmation{Address: address, Pool: "lan"})
 		s.service.Status.LoadBalancer.Ingress = append(s.service.Status.LoadBalancer.Ingress, v1.LoadBalancerIngress{IP: text})
 		s.plan.World.Services[0].Addresses = append(s.plan.World.Services[0].Addresses, address)
 	}
-	s.service.Status.Conditions[0].Message = config.Verdict(confirmed)
+	s.service.Status.Conditions[0].Message = condition.Allocated(confirmed)
 }
 
 func (s *stage) announced(status metav1.ConditionStatus, reason, message string) {
@@ -129,7 +130,7 @@ const onePeer = "advertisements: [{bgp: {}}]\nbgp: {localASN: 64500, peers: [{na
 // pool.
 func correctedPool(s *stage) {
 	s.allocate("198.51.100.100")
-	s.announced(metav1.ConditionTrue, "Layer2", "announcing 198.51.100.100 from n1, eth0"+config.InNoSubnet)
+	s.announced(metav1.ConditionTrue, "Layer2", "announcing 198.51.100.100 from n1, eth0"+condition.InNoSubnet)
 }
 
 func imagesCannotBePulled(s *stage) {

@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
@@ -48,7 +49,7 @@ func newIdleNamespaces(t *testing.T, count int) idleNamespaces {
 		web.DeepCopyInto(svc)
 		svc.Namespace = namespace
 		svc.Status.LoadBalancer.Ingress[0].IP = address.String()
-		svc.Status.Conditions[0].Message = config.Verdict([]config.Confirmation{{Address: address, Pool: "lan"}})
+		svc.Status.Conditions[0].Message = condition.Allocated([]condition.Confirmation{{Address: address, Pool: "lan"}})
 		address = address.Next()
 
 		c.deployments[i] = deploymentOf(namespace, "web", 0)

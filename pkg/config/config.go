@@ -11,8 +11,8 @@
 //     derived from the shapes.
 //   - assemble.go runs the checks that span several keys, and builds the Config.
 //
-// names.go has the object names. conditions.go, messages.go, nexthop.go and home.go export the
-// formats of condition messages, which internal/condition implements.
+// names.go has the names of objects, and conditions.go the types of conditions. internal/condition
+// writes and parses their messages.
 package config
 
 import (

@@ -10,6 +10,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -33,7 +34,7 @@ func (s *scenario) neverReportedANextHop() {
 	s.t.Helper()
 	s.change(func() {
 		for _, version := range s.api.history["services"] {
-			if strings.Contains(string(version), config.NextHopReport(s.addresses[0])) {
+			if strings.Contains(string(version), condition.NextHopReport(s.addresses[0])) {
 				s.t.Errorf("a Service was %s", version)
 				return
 			}
@@ -105,7 +106,7 @@ func TestRouteViaANewAddressIsReported(t *testing.T) {
 				owner := slices.Index(s.machines, s.owners()[s.addresses[0]])
 				s.routeVia(s.nodes[(owner+offset)%3])
 				time.Sleep(11 * sec)
-				s.announcedSays(s.services[0], metav1.ConditionFalse, config.NextHopReport(s.addresses[0]))
+				s.announcedSays(s.services[0], metav1.ConditionFalse, condition.NextHopReport(s.addresses[0]))
 			})
 		})
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -485,7 +486,7 @@ func TestChecks(t *testing.T) {
 			withoutPool(s)
 		}, "", ""},
 		{"services", "in no subnet, by its condition alone", func(s *scenario) {
-			s.service("announcing 192.0.2.101 from n2, eth0" + config.InNoSubnet)
+			s.service("announcing 192.0.2.101 from n2, eth0" + condition.InNoSubnet)
 			withoutPool(s)
 			s.nobodyAnswers()
 		}, finding.Warn, "it still has 192.0.2.101"},

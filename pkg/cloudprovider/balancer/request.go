@@ -91,7 +91,7 @@ func RequestOf(svc *v1.Service, namespace map[string]string, dialects []config.D
 		SharingKeyInvalid: key.Err() != nil,
 	}
 	if c := Allocated(svc); recordsAllocation(c) {
-		r.Given, r.HeldSince = config.Confirmed(c.Message), c.LastTransitionTime.Time
+		r.Given, r.HeldSince = condition.Confirmed(c.Message), c.LastTransitionTime.Time
 		r.PartsAt = condition.SharingEndsIn(c.Message)
 		r.KeptNextHops = condition.KeptNextHopsIn(c.Message)
 	}
@@ -192,7 +192,7 @@ func recordsAllocation(c *metav1.Condition) bool {
 
 func addressesIn(allocated *metav1.Condition) []netip.Addr {
 	var out []netip.Addr
-	for _, confirmed := range config.Confirmed(allocated.Message) {
+	for _, confirmed := range condition.Confirmed(allocated.Message) {
 		out = append(out, confirmed.Address)
 	}
 	return out

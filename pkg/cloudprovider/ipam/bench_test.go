@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -188,7 +189,7 @@ func restored(b testing.TB, n int) ([]Request, []config.Pool) {
 	requests := newRequests(n)
 	addr := netip.MustParseAddr("10.1.0.0")
 	for i := range requests {
-		requests[i].Held, requests[i].Given = []netip.Addr{addr}, []config.Confirmation{{Address: addr, Pool: "default"}}
+		requests[i].Held, requests[i].Given = []netip.Addr{addr}, []condition.Confirmation{{Address: addr, Pool: "default"}}
 		requests[i].HeldSince = epoch.Add(time.Duration(i) * time.Second)
 		addr = addr.Next().Next()
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -85,7 +86,7 @@ func (l *randomWalk) checkMessage(key Key) {
 	if d.Foreign || !d.Reason.OK() && d.Reason != NodeAddress {
 		want = nil
 	}
-	if got := addressesOf(config.Confirmed(d.Message)); !slices.Equal(got, want) {
+	if got := addressesOf(condition.Confirmed(d.Message)); !slices.Equal(got, want) {
 		l.t.Errorf("%s has %v, but the message confirms %v: %s", key, d.Addresses, got, d.Message)
 	}
 	if l.broken {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 )
 
 func TestForeignNeedsAnUnknownAddressOutsideThePools(t *testing.T) {
@@ -18,7 +18,7 @@ func TestForeignNeedsAnUnknownAddressOutsideThePools(t *testing.T) {
 	}{
 		"outside the pools":          {Request{Key: "web/new", Held: outside}, true},
 		"in a pool":                  {Request{Key: "web/new", Held: inside}, false},
-		"confirmed by the condition": {Request{Key: "web/new", Held: outside, Given: []config.Confirmation{{Address: outside[0]}}}, false},
+		"confirmed by the condition": {Request{Key: "web/new", Held: outside, Given: []condition.Confirmation{{Address: outside[0]}}}, false},
 		"written over an allocation": {Request{Key: "web/served", Held: outside}, false},
 	} {
 		if d, got := w.a.Foreign(c.request); got != c.want || d.Foreign != c.want {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -196,9 +197,9 @@ func (w *harness) request(key Key) Request {
 	r.NamespaceLabels = w.namespaces[r.Namespace]
 	r.Held = slices.Clone(o.status)
 	if o.reason.OK() || o.reason == NodeAddress {
-		r.Given, r.HeldSince = config.Confirmed(o.message), o.since
-		r.PartsAt = config.SharingEndsIn(o.message)
-		r.KeptNextHops = config.KeptNextHopsIn(o.message)
+		r.Given, r.HeldSince = condition.Confirmed(o.message), o.since
+		r.PartsAt = condition.SharingEndsIn(o.message)
+		r.KeptNextHops = condition.KeptNextHopsIn(o.message)
 	}
 	r.NextHops, r.Evidence, r.Overruled = o.nextHops, o.evidence, o.overruled
 	return r

@@ -66,6 +66,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -135,7 +136,7 @@ type Request struct {
 	// or has the reason NodeAddress. HeldSince is that condition's transition time. An IP that is
 	// in Held but not in Given was written by someone else.
 	Held      []netip.Addr
-	Given     []config.Confirmation
+	Given     []condition.Confirmation
 	HeldSince time.Time
 
 	// PartsAt is the end of the sharing grace period (Decision.PartsAt) as stored in the condition.

@@ -9,14 +9,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 )
 
 // given returns a Confirmation for each address, as parsed from an Allocated condition.
-func given(list ...netip.Addr) []config.Confirmation {
-	var out []config.Confirmation
+func given(list ...netip.Addr) []condition.Confirmation {
+	var out []condition.Confirmation
 	for _, addr := range list {
-		out = append(out, config.Confirmation{Address: addr})
+		out = append(out, condition.Confirmation{Address: addr})
 	}
 	return out
 }

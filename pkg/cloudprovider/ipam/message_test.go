@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -39,7 +40,7 @@ func TestMessageConfirmsEveryAddress(t *testing.T) {
 		return d
 	}
 	d := check("allocated", request, Allocated)
-	request.Held, request.Given, request.HeldSince = d.Addresses, config.Confirmed(d.Message), now
+	request.Held, request.Given, request.HeldSince = d.Addresses, condition.Confirmed(d.Message), now
 	requesting := request
 	requesting.Addresses = []netip.Addr{netip.MustParseAddr("2001:db8:66::1"), netip.MustParseAddr("198.51.100.66")}
 	if d := check("asking for the impossible", requesting, Allocated); confirms(d.Message, requesting.Addresses[0]) || confirms(d.Message, requesting.Addresses[1]) {
@@ -50,5 +51,5 @@ func TestMessageConfirmsEveryAddress(t *testing.T) {
 }
 
 func confirms(message string, address netip.Addr) bool {
-	return slices.Contains(addressesOf(config.Confirmed(message)), address)
+	return slices.Contains(addressesOf(condition.Confirmed(message)), address)
 }

@@ -9,6 +9,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -74,7 +75,7 @@ func (m *model) forget() {
 		for _, addr := range o.status {
 			m.inUse[addr] = true
 		}
-		for _, c := range config.Confirmed(o.message) {
+		for _, c := range condition.Confirmed(o.message) {
 			m.lastIn[c.Address] = c.Pool
 		}
 	}

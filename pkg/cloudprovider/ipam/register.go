@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 )
 
 // upsert creates or updates the record of the Service in r, and returns it. It takes addresses from
@@ -124,7 +124,7 @@ func (a *Allocator) outranks(s, other *service, addr netip.Addr) bool {
 }
 
 // restoreOrigins records the original pool of each confirmed address that is no longer in any pool.
-func (a *Allocator) restoreOrigins(given []config.Confirmation) {
+func (a *Allocator) restoreOrigins(given []condition.Confirmation) {
 	for _, c := range given {
 		if h := a.allocations[c.Address]; h != nil && h.segment == nil && c.Pool != "" {
 			a.origins[c.Address] = c.Pool
@@ -132,7 +132,7 @@ func (a *Allocator) restoreOrigins(given []config.Confirmation) {
 	}
 }
 
-func addressesOf(given []config.Confirmation) []netip.Addr {
+func addressesOf(given []condition.Confirmation) []netip.Addr {
 	out := make([]netip.Addr, 0, len(given))
 	for _, c := range given {
 		out = append(out, c.Address)

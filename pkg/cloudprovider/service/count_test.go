@@ -9,6 +9,7 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -78,7 +79,7 @@ func TestLongestMessageConfirmsEveryAddress(t *testing.T) {
 			t.Fatal(err)
 		}
 		message := allocatedCondition(svc, answer.Decision, now).Message
-		if got := config.Confirmed(message); len(got) != 2*config.MaxAddressCount || got[len(got)-1].Pool != long {
+		if got := condition.Confirmed(message); len(got) != 2*config.MaxAddressCount || got[len(got)-1].Pool != long {
 			t.Errorf("%d addresses are confirmed: %s", len(got), message)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 )
 
 func requesting(address string) func(*v1.Service) {
@@ -67,7 +67,7 @@ func TestServedAddressStaysWhenItIsReportedAsANextHop(t *testing.T) {
 		first.stop()
 		second := lead(t, api, pool(5))
 		time.Sleep(11 * time.Second)
-		api.edit(t, "web/vpn", withAnnounced(metav1.ConditionFalse, "NextHop", config.NextHopReport(netip.MustParseAddr("192.0.2.10"))))
+		api.edit(t, "web/vpn", withAnnounced(metav1.ConditionFalse, "NextHop", condition.NextHopReport(netip.MustParseAddr("192.0.2.10"))))
 		time.Sleep(time.Second)
 		api.wantAddress(t, "web/vpn", "192.0.2.10")
 

@@ -12,6 +12,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
@@ -46,7 +47,7 @@ func TestRequestOfTranslatesAllFields(t *testing.T) {
 		Ports:      []ipam.Port{{Protocol: "UDP", Number: 53}, {Protocol: "TCP", Number: 80}},
 		Local:      true, Selector: "a=1,b=2",
 		Held:      []netip.Addr{netip.MustParseAddr("192.0.2.10"), netip.MustParseAddr("192.0.2.11")},
-		Given:     []config.Confirmation{{Address: netip.MustParseAddr("192.0.2.10"), Pool: "public"}},
+		Given:     []condition.Confirmation{{Address: netip.MustParseAddr("192.0.2.10"), Pool: "public"}},
 		HeldSince: balancer.Allocated(svc).LastTransitionTime.Time,
 	}
 	if diff := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{})); diff != "" {

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"k8s.io/cloud-provider/service/helpers"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
@@ -251,7 +252,7 @@ func TestMessageFitsIntoTheStatusWithAnyAnnotation(t *testing.T) {
 	}
 	svc := lb("gw", func(svc *v1.Service) { svc.Annotations = unknown })
 	c := allocatedCondition(svc, allocatedFrom("192.0.2.10"), noon)
-	if confirmed := config.Confirmed(c.Message); len(c.Message) > maxMessageBytes || len(confirmed) != 1 {
+	if confirmed := condition.Confirmed(c.Message); len(c.Message) > maxMessageBytes || len(confirmed) != 1 {
 		t.Errorf("%d bytes, which confirm %v", len(c.Message), confirmed)
 	}
 }

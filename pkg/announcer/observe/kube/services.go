@@ -152,7 +152,7 @@ func confirmed(conditions []metav1.Condition, addresses []netip.Addr) ([]netip.A
 		return addresses, false
 	}
 	named := map[netip.Addr]bool{}
-	for _, c := range config.Confirmed(conditions[i].Message) {
+	for _, c := range condition.Confirmed(conditions[i].Message) {
 		named[c.Address] = true
 	}
 	foreign := func(a netip.Addr) bool { return !named[a] }
