@@ -155,7 +155,7 @@ func TestImportFromAClusterReadsStaticPodsBesideADaemonSet(t *testing.T) {
 		"without an owner":  {objects: objects{staticPods: onePodPerPage(podWithEnv("kube-vip-n1", controlPlane))}, want: excluded},
 		"exited":            {objects: objects{staticPods: onePodPerPage(exited)}, unwanted: excluded},
 		"a DaemonSet's pod": {objects: objects{staticPods: onePodPerPage(ownedBy("DaemonSet", podWithEnv("old", services+" vip_interface=eth9")))}},
-		"no pools":          {objects: objects{usualMap: nil, metalLB: metalLBPool, staticPods: onePodPerPage(mirror)}, want: excluded},
+		"no pools":          {objects: objects{usualMap: nil, metalLB: metalLBPool, staticPods: onePodPerPage(mirror)}, code: exit.LossyImport, want: excluded},
 		"no kube-vip":       {objects: objects{usualMap: nil, usualSet: nil, metalLB: metalLBPool, staticPods: denied}, unwanted: notChecked},
 		"denied":            {objects: objects{staticPods: denied}, want: notChecked + "permission denied"},
 		"server error":      {objects: objects{staticPods: broken}, want: notChecked},
