@@ -40,6 +40,47 @@ func refusesPortsOf(services ...string) func(*stage) {
 	}
 }
 
+func TestChromiumRefreshKeepsSelectionScrollPositionAndFilter(t *testing.T) {
+	c := newLiveCluster(shopWith(t, 299).with(refusesPortsOf("team/s290", "team/s295")))
+	p := openTab(t, c.page+"#q=team", windowWidth)
+	p.shows("bad(2 of 300 Services are not served", "!\nshop/api |")
+
+	// state describes what the user sees of a row, and has selected or typed.
+	p.evaluate(`
+	  const rowOf = (name) => [...document.querySelectorAll("#services tr")].find((row) => row.cells[0].textContent === name);
+	  const state = (name) => [getSelection(), Math.round(rowOf(name).getBoundingClientRect().top / 4), filter.value].join(" | ");`)
+	for _, step := range []struct {
+		row, selector, selected string
+		refuses                 []string // after the refresh
+		headline                string
+	}{
+		{"team/s290", ".why .note", "What to do: ", []string{"team/s290"}, "1 of 300 Services is not served"},
+		{"team/s100", ".name", "10.1.0.102", nil, "All Services are announced (300)"},
+	} {
+		p.evaluate(fmt.Sprintf(`rowOf(%[1]q).scrollIntoView({ block: "center" }); getSelection().selectAllChildren(rowOf(%[1]q).querySelector(%[2]q))`, step.row, step.selector))
+		state := fmt.Sprintf(`new Promise(requestAnimationFrame).then(() => state(%q))`, step.row)
+		before := p.evaluate(state)
+		c.become(shopWith(t, 299).with(refusesPortsOf(step.refuses...)))
+		p.advance(refreshInterval)
+		p.shows(step.headline, "!\nshop/api |")
+		if after := p.evaluate(state); after != before || !strings.HasPrefix(after, step.selected) {
+			t.Errorf("before the refresh: %s\nafter it: %s", before, after)
+		}
+	}
+}
+
+func TestChromiumKeepsAFailedServiceThatLeavesTheSample(t *testing.T) {
+	c := newLiveCluster(shopWith(t, 0).with(apiRefusesItsPort))
+	p := openTab(t, c.page, windowWidth)
+	p.shows(apiIsNotServed)
+	c.become(crowdedShop(t).with(apiRefusesItsPort))
+	p.advance(refreshInterval)
+	p.shows("bad(1 of 41 Services is not served: shop/api)", apiIsNotServed+" 80 | 2 of 2 | n2 |  | AGE [TIME] |")
+	c.become(crowdedShop(t))
+	p.advance(refreshInterval)
+	p.shows("good(All Services are announced (41))", apiIsServed)
+}
+
 func TestChromiumShowsThatThePageIsOutOfDate(t *testing.T) {
 	const current, stale = "h1: good(All Services are", "h1: bad(This page is out of date)"
 	c := newLiveCluster(shopWith(t, 0))

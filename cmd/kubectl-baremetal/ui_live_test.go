@@ -19,7 +19,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 // serveUI runs the ui command with the given flags until the test ends, and returns the page's URL.
@@ -106,6 +108,15 @@ func (c *liveCluster) intercept(target *http.Handler, handle func(w http.Respons
 	*target = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handle(w, r, next) })
 }
 
+// takeProbes returns the number of client probes of each IP since the last call.
+func (c *liveCluster) takeProbes() map[string]int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	probes := c.probes
+	c.probes = map[string]int{}
+	return probes
+}
+
 // shows loads the page once, and fails the test unless its outline contains each of parts.
 func (c *liveCluster) shows(parts ...string) {
 	c.t.Helper()
@@ -156,15 +167,165 @@ func (s *stage) placeFirstServiceOn(node string) {
 	}
 }
 
+// crowdedShop returns a cluster in which shop/api is outside the sample. Its IP has moved, so the
+// plugin also discards the result from the previous sample, without a minute's wait.
+func crowdedShop(t *testing.T) *stage {
+	s := shopWith(t, 40)
+	s.placeFirstServiceOn("n2")
+	return s
+}
+
 // with applies change to s, and returns s.
 func (s *stage) with(change func(*stage)) *stage {
 	change(s)
 	return s
 }
 
-const apiIsServed = "\nshop/api | served | 10.1.0.1 |"
+const (
+	apiIsNotServed = "\nshop/api | not served | 10.1.0.1 |"
+	apiIsServed    = "\nshop/api | served | 10.1.0.1 |"
+)
 
-func TestPageNamesItsCluster(t *testing.T) {
-	c := newLiveCluster(shopWith(t, 0))
-	c.shows("title: All Services are served (1) - here - ccm-baremetal", "ccm-baremetal in context here (SERVER)", apiIsServed)
+func TestPageKeepsAFailureThatLeavesTheSample(t *testing.T) {
+	c := newLiveCluster(shopWith(t, 0).with(apiRefusesItsPort))
+	c.shows(apiIsNotServed)
+	c.become(crowdedShop(t).with(apiRefusesItsPort))
+	c.shows("bad(1 of 41 Services is not served: shop/api)", apiIsNotServed)
+	c.become(crowdedShop(t))
+	c.shows("good(All Services are announced (41))", apiIsServed)
+}
+
+func TestPageKeepsAFailureWhenTheNextSampleIsTaken(t *testing.T) {
+	if !promises.Soak() {
+		t.Skip("slow: set CCM_SOAK=1")
+	}
+	c := newLiveCluster(shopWith(t, 0).with(apiRefusesItsPort))
+	c.shows(apiIsNotServed)
+	c.become(shopWith(t, 40).with(apiRefusesItsPort))
+	time.Sleep(time.Minute)
+	c.shows(apiIsNotServed, "\nteam/s039 | served |")
+}
+
+func TestPageShowsARepairAtTheNextRefresh(t *testing.T) {
+	c := newLiveCluster(shopWith(t, 3).with(apiRefusesItsPort))
+	c.shows(apiIsNotServed)
+	c.takeProbes()
+	c.become(shopWith(t, 3))
+	for range 3 {
+		c.shows("good(All Services are served (4))", apiIsServed+" 80 | 2 of 2 | n1 | AGE [TIME] | AGE [TIME] |")
+	}
+	if probes := c.takeProbes(); len(probes) != 1 || probes["10.1.0.1"] != 1 {
+		t.Errorf("want one more probe of the IP that had failed, and no other: %v", probes)
+	}
+}
+
+func TestPageKeepsAFailureWhileProbesAreInconclusive(t *testing.T) {
+	failing := func(suffix string) func(*liveCluster) {
+		return func(c *liveCluster) {
+			c.intercept(&c.announcers, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+				if strings.HasSuffix(r.URL.Path, suffix) {
+					http.Error(w, "restarting", http.StatusServiceUnavailable)
+					return
+				}
+				next.ServeHTTP(w, r)
+			})
+		}
+	}
+	for name, disturb := range map[string]func(*liveCluster){
+		"no announcer responds":   failing(""),
+		"the probe request fails": failing(debugapi.CheckPath),
+		"the announcer is too slow": func(c *liveCluster) {
+			s := shopWith(c.t, 0)
+			s.answer = func(l *debugapi.CheckedLink) { l.Ports[0] = l.Ports[0].NotTried(debugapi.TooSlow) }
+			c.become(s)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newLiveCluster(shopWith(t, 0).with(apiRefusesItsPort))
+			c.shows(apiIsNotServed)
+			disturb(c)
+			for range 2 {
+				c.shows(apiIsNotServed, "port 80 is refused", "What to do: ")
+			}
+			c.become(shopWith(t, 0))
+			c.shows(apiIsServed)
+		})
+	}
+}
+
+func TestPageDropsAFailureThatCanNoLongerBeProbed(t *testing.T) {
+	for want, change := range map[string]func(*stage){
+		"\nshop/api | announced |": func(s *stage) {
+			s.answer = func(l *debugapi.CheckedLink) { l.Ports[0] = l.Ports[0].NotTried("it has loadBalancerSourceRanges") }
+		},
+		"!shop/api": func(s *stage) {
+			s.plan.World.Services = s.plan.World.Services[1:]
+			s.reportOwners()
+		},
+	} {
+		c := newLiveCluster(shopWith(t, 1).with(apiRefusesItsPort))
+		c.shows(apiIsNotServed)
+		c.become(shopWith(t, 1).with(change))
+		c.shows(want, "h1: good(")
+		c.takeProbes()
+		c.shows(want, "h1: good(")
+		if probes := c.takeProbes(); len(probes) > 0 {
+			t.Errorf("%q: it still probes %v", want, probes)
+		}
+	}
+}
+
+func TestPageHidesAFailureWhileTheServiceHasNoPods(t *testing.T) {
+	c := newLiveCluster(shopWith(t, 0).with(apiRefusesItsPort))
+	c.shows(apiIsNotServed)
+	idle := crowdedShop(t)
+	idle.plan.World.Services[0].Endpoints = plan.Endpoints{}
+	announced := &idle.objects["/api/v1/services"].(v1.ServiceList).Items[0].Status.Conditions[1]
+	announced.Status, announced.Reason = metav1.ConditionFalse, string(plan.NoEndpoints)
+	c.become(idle)
+	c.takeProbes()
+	c.shows("!port 80 is refused")
+	if probes := c.takeProbes(); len(probes) > 0 {
+		t.Errorf("it still probes %v", probes)
+	}
+	c.become(crowdedShop(t).with(apiRefusesItsPort))
+	c.shows(apiIsNotServed, "port 80 is refused")
+}
+
+// The probes of a Service's IP can all miss its one broken pod.
+func TestPageProbesThePodsOfAFailedService(t *testing.T) {
+	broken := newStage(t)
+	broken.compares().podReplies(reset, func(_, on string) bool { return on == "n2" })
+	c := newLiveCluster(broken)
+	c.shows("\nshop/web | not served |")
+	withBrokenPod := c.announcers
+	c.become(newStage(t).with(func(s *stage) { s.compares() }))
+	c.intercept(&c.announcers, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if r.URL.Query().Has("pods") {
+			next = withBrokenPod
+		}
+		next.ServeHTTP(w, r)
+	})
+	c.shows("!shop/web | served |", "web-2")
+}
+
+func TestPageLimitsTheProbesOfALargeOutage(t *testing.T) {
+	const services, perRefresh = 40, 16
+	c := newLiveCluster(shopWith(t, services-1).with(portIsRefused), "--try-all")
+	c.shows("40 of 40 Services are not served")
+	c.takeProbes()
+	probed := map[string]bool{}
+	for range 3 {
+		c.shows("40 of 40 Services are not served")
+		probes := c.takeProbes()
+		if len(probes) != perRefresh {
+			t.Errorf("one refresh has probed %d IPs, want %d", len(probes), perRefresh)
+		}
+		for address := range probes {
+			probed[address] = true
+		}
+	}
+	if len(probed) != services {
+		t.Errorf("three refreshes have probed only %d IPs", len(probed))
+	}
 }

@@ -57,6 +57,10 @@ type Scope struct {
 	// cluster are then queried, and probes run at most once per probeInterval.
 	Repeated bool
 
+	// Failed lists IPs that have failed an earlier probe. With Try, each Read probes the first
+	// maxFailed of them and their pods again, regardless of the sample and of probeInterval.
+	Failed []netip.Addr
+
 	// Thorough queries every announcer with the full timeout, however large its page is.
 	Thorough bool
 }
@@ -67,10 +71,9 @@ type Reader struct {
 	client  kubeclient.Client
 	clock   *clockRecorder
 
-	// probes caches the latest probe results, which date from probedAt.
-	probes   []model.Probe
-	probedAt time.Time
-	sampled  bool // see model.Cluster
+	probes    []model.Probe // the results of the last sample, and of Scope.Failed since then
+	sampledAt time.Time
+	sampled   bool // see model.Cluster
 
 	apiServer   []netip.AddrPort // nil: not read yet
 	clusterInfo []netip.AddrPort // read together with apiServer

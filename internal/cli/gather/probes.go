@@ -17,15 +17,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// probeInterval is the minimum time between probes with Scope.Repeated.
+// probeInterval is the minimum time between samples with Scope.Repeated.
 const probeInterval = time.Minute
 
 // maxSpeakers limits how many nodes are queried for their BGP routes to an IP. It applies
 // separately to nodes with and without a session.
 const maxSpeakers = 8
 
-// probe has the announcers probe the IPs that Scope.Try chooses, and the pods behind them. With
-// Scope.Repeated it returns cached results until probeInterval has passed.
+// probe has the announcers probe the IPs that Scope.Try chooses, and the IPs of Scope.Failed. With
+// Scope.Repeated it returns cached results for the former until probeInterval has passed.
 func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Probe, error) {
 	set := rd.m.Reports
 	switch {
@@ -33,26 +33,69 @@ func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Pro
 		return nil, errors.New("the announcers only observe, so they send no probes")
 	case set.Snapshot.Node == "":
 		return nil, errors.New("the configuration in the announcer's plan cannot be read")
-	case rd.scope.Repeated && time.Since(rd.probedAt) < probeInterval:
-		moved := func(p model.Probe) bool { return set.Verdict(p.Verdict.Address).Owner != p.Verdict.Owner }
-		return slices.DeleteFunc(slices.Clone(rd.probes), moved), nil
 	}
 
+	sampleIsDue := !rd.scope.Repeated || time.Since(rd.sampledAt) >= probeInterval
+	chosen := rd.chooseAddresses(sampleIsDue)
+	probes := rd.sendProbes(ctx, a, chosen)
+	if err := cluster.Interrupted(ctx); err != nil {
+		return nil, err
+	}
+	if sampleIsDue {
+		rd.probes, rd.sampledAt = nil, time.Now()
+	}
+	cached := slices.DeleteFunc(rd.probes, func(p model.Probe) bool {
+		_, replaced := slices.BinarySearchFunc(chosen, p.Verdict, byAddress)
+		return replaced
+	})
+	// Do not cache the probes of IPs whose owner was not responding yet. A later Read could no
+	// longer explain their failure.
+	explainable := slices.DeleteFunc(slices.Clone(probes), func(p model.Probe) bool { return set.NotResponding(&p.Verdict) })
+	rd.probes = slices.Concat(cached, explainable)
+
+	moved := func(p model.Probe) bool { return set.Verdict(p.Verdict.Address).Owner != p.Verdict.Owner }
+	probes = append(probes, slices.DeleteFunc(cached, moved)...)
+	slices.SortFunc(probes, func(a, b model.Probe) int { return byAddress(a.Verdict, b.Verdict) })
+	return probes, nil
+}
+
+func byAddress(a, b plan.Verdict) int { return a.Address.Compare(b.Address) }
+
+// chooseAddresses returns the verdicts of the IPs to probe now, sorted by IP: some of Scope.Failed
+// and, if withSample is set, the choice of Scope.Try.
+func (rd reading) chooseAddresses(withSample bool) []plan.Verdict {
+	if !withSample && len(rd.scope.Failed) == 0 {
+		return nil
+	}
 	// Recompute the verdicts, because their JSON form lacks details of the owner's interfaces.
+	set := rd.m.Reports
 	all := plan.Decide(set.Snapshot)
-	if len(all) > sampleFirst {
-		rd.changed.sortNewestFirst(all)
+	chosen := chooseFailed(set, all, rd.scope.Failed)
+	if withSample {
+		if len(all) > sampleFirst {
+			rd.changed.sortNewestFirst(all)
+		}
+		announced := countAnnounced(all)
+		sample := rd.scope.Try(set, all)
+		rd.sampled = len(sample) >= sampleFirst && countAnnounced(sample) < announced
+		chosen = append(chosen, sample...)
 	}
-	announced := countAnnounced(all)
-	chosen := rd.scope.Try(set, all)
-	slices.SortFunc(chosen, func(a, b plan.Verdict) int { return a.Address.Compare(b.Address) })
-	rd.sampled = len(chosen) >= sampleFirst && countAnnounced(chosen) < announced
+	slices.SortFunc(chosen, byAddress)
+	return slices.CompactFunc(chosen, func(a, b plan.Verdict) bool { return a.Address == b.Address })
+}
 
+// sendProbes has the announcers probe the chosen IPs and the pods behind them, and returns one
+// result for each IP.
+func (rd reading) sendProbes(ctx context.Context, a *cluster.Announcers, chosen []plan.Verdict) []model.Probe {
+	if len(chosen) == 0 {
+		return nil
+	}
+	set := rd.m.Reports
 	probes := make([]model.Probe, len(chosen))
 	var responders []string
 	for i, v := range chosen {
 		responders = append(responders, v.Answerer())
-		probes[i].Verdict = v
+		probes[i] = model.Probe{Verdict: v, Time: rd.m.Now}
 	}
 	rd.addSummaries(ctx, a, responders) // first, because an owner's wait may end during the probe
 	routed := advertisers(set.Snapshot, chosen)
@@ -65,14 +108,12 @@ func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Pro
 			}
 		},
 	)
-	if err := cluster.Interrupted(ctx); err != nil {
-		return nil, err
+	for i := range probes {
+		if len(probes[i].Compared) == 0 { // no node could send a probe
+			probes[i].Incomplete = true
+		}
 	}
-	// Do not cache the probes of IPs whose owner was not responding yet. A later Read could no
-	// longer explain their failure.
-	rd.probes = slices.DeleteFunc(slices.Clone(probes), func(p model.Probe) bool { return set.NotResponding(&p.Verdict) })
-	rd.probedAt = time.Now()
-	return probes, nil
+	return probes
 }
 
 // advertisers maps each IP in verdicts to the nodes that should advertise it by BGP.

@@ -54,7 +54,7 @@ func (rd reading) firstRound() round {
 }
 
 // podRound returns the round that probes pods directly, for the IPs whose first round failed or was
-// inconclusive.
+// inconclusive, and for the IPs of Scope.Failed, whose first round may have missed a broken pod.
 func (rd reading) podRound(byNode map[string][]*probeSet) round {
 	services := servicesByAddress(rd.m.Reports.Snapshot)
 	failedNodes := map[string]bool{} // another request would probably wait for a timeout again
@@ -63,7 +63,8 @@ func (rd reading) podRound(byNode map[string][]*probeSet) round {
 	}
 	r := round{batchSize: debugapi.MaxChecks}
 	r.choose = func(node string, q *probeSet) debugapi.Question {
-		if failedNodes[node] || !needsPodProbes(q.probe, services[q.Address]) {
+		needed := needsPodProbes(q.probe, services[q.Address]) || slices.Contains(rd.scope.Failed, q.Address)
+		if failedNodes[node] || !needed {
 			return debugapi.Question{}
 		}
 		return debugapi.Question{Address: q.Address, PodsOn: q.PodsOn}
@@ -150,8 +151,18 @@ func (r round) run(ctx context.Context, a *cluster.Announcers, byNode map[string
 		for _, sent := range requests[node] {
 			r.merge(sent.whole, sent.result)
 			sent.whole.store(node)
+			if sent.incomplete() {
+				sent.whole.probe.Incomplete = true
+			}
 		}
 	}
+}
+
+// incomplete reports whether the request has failed, the announcer was too slow, or the announcer
+// has elected another owner.
+func (q *request) incomplete() bool {
+	moving := q.AsClient && q.result.Value.Owner != q.whole.probe.Verdict.Owner
+	return q.result.Why != "" || wasTooSlow(q.result.Value) || moving
 }
 
 // store copies the result of q, which node has reported, into the IP's model.Probe.

@@ -2,6 +2,7 @@ package gather
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -19,6 +20,10 @@ const (
 	sampleFirst = debugapi.MaxChecks
 	maxSample   = 4 * debugapi.MaxChecks
 )
+
+// maxFailed is how many IPs of Scope.Failed one Read probes. They fit into one request to each
+// announcer, so their timeouts overlap.
+const maxFailed = debugapi.MaxChecks
 
 // A Chooser selects the IPs to probe. It receives the election results for all IPs, the most
 // recently changed first, and may modify that slice.
@@ -49,6 +54,24 @@ func Sample(_ reports.Set, all []plan.Verdict) (chosen []plan.Verdict) {
 		if isAnnounced(v) && wanted {
 			seen[kind] = true
 			chosen = append(chosen, v)
+		}
+	}
+	return chosen
+}
+
+// chooseFailed returns the verdicts of the first maxFailed IPs in failed that are announced. Like
+// SampleUnaffected, it omits the IPs that depend on a node that is down.
+func chooseFailed(set reports.Set, all []plan.Verdict, failed []netip.Addr) (chosen []plan.Verdict) {
+	dependent := set.DependentOnDownNodes(time.Now())
+	candidates := map[netip.Addr]*plan.Verdict{}
+	for i, v := range all {
+		if isAnnounced(v) && dependent[v.Address] == "" {
+			candidates[v.Address] = &all[i]
+		}
+	}
+	for _, address := range failed {
+		if v := candidates[address]; v != nil && len(chosen) < maxFailed {
+			chosen = append(chosen, *v)
 		}
 	}
 	return chosen

@@ -225,6 +225,11 @@ type Probe struct {
 	Verdict    plan.Verdict // as plan.Decide returns it
 	ClientNode string       // the node that acted as the client; empty if none could
 	Check      Known[debugapi.Check]
+	Time       time.Time // earlier than Cluster.Now if the results come from a previous read
+
+	// Incomplete is true if results are missing for a reason that may soon pass: an announcer did
+	// not respond or was too slow, or the IP was moving.
+	Incomplete bool
 
 	// Entries are the nodes through which the IP is probed, the owner first. Compared contains the
 	// results, by probing node.

@@ -69,14 +69,15 @@ func (p uiPool) Left() string { return output.PoolSize(p.Free) }
 // Full reports whether the pool is at least 90 % used, or has Services waiting for an IP.
 func (p uiPool) Full() bool { return p.Percent >= 90 || p.Waiting > 0 }
 
-// newPage builds the status page's template data from the cluster's state.
-func newPage(m *model.Cluster) uiPage {
-	report, p := diagnose.Status(m), m.Reports.Corrected()
+// newPage builds the status page's template data from the cluster's state, its diagnosis and the
+// failed probes.
+func newPage(m *model.Cluster, report diagnose.Report, failed failures) uiPage {
+	p := m.Reports.Corrected()
 	out := uiPage{Time: m.Now, Hash: m.Config().Hash, Others: report.Others, Versions: report.Check(diagnose.VersionsCheck).Seen}
 	if out.Hash != "" && m.Accepted.Value.ConfigMap == nil {
 		out.Hash += " (not accepted by a controller)"
 	}
-	out.Services = servicesOf(m, report.Services, plan.Outcome{Verdicts: p.Verdicts})
+	out.Services = servicesOf(m, report.Services, plan.Outcome{Verdicts: p.Verdicts}, failed)
 	out.Headline, out.Tone = headline(m, report, out.Services)
 	out.Probed, out.NotProbed, out.Sampled = report.Probed, report.NotProbed, m.Sampled
 	out.ControlPlane, _, _ = strings.Cut(report.Check(diagnose.ControlPlaneCheck).Seen, "\n")

@@ -57,18 +57,22 @@ type uiService struct {
 
 	Ports string // empty if the Service has no ports
 	Pods  string // the ready pods, as "2 of 3"
+
+	ProbedAt time.Time // zero unless State rests on a probe
 }
 
 // servicesOf returns the rows of the status page's table of Services, worst state first.
-func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.Outcome) (rows []uiService) {
+func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.Outcome, failed failures) (rows []uiService) {
 	ports := map[string]string{}
 	for i := range m.Services.Value {
 		ports[model.Key(&m.Services.Value[i])] = portsOf(&m.Services.Value[i])
 	}
-	endpoints := m.Endpoints()
+	endpoints, probes := m.Endpoints(), indexProbes(m)
 	for _, s := range services {
+		s = failed.addTo(s)
 		owners := ownersOf(s, elected)
 		row := uiService{service: s, State: stateOf(s, owners), Owners: owners, Ports: ports[s.Service], Pods: "unknown"}
+		row.ProbedAt = failed.probedAt(s, probes)
 		if m.EndpointSlices.Why == "" {
 			row.Pods = readyPods(endpoints[s.Service])
 		}

@@ -1,7 +1,8 @@
 // Package ui implements the ui command, which serves a read-only status page on a loopback address.
 // For each request it reads the cluster like the status command, and renders page.html. page.go
-// builds the template's data with nodes.go, services.go and lanes.go (the history). page.js only
-// filters and refreshes, so the page works without JavaScript.
+// builds the template's data with nodes.go, services.go and lanes.go (the history). failures.go
+// keeps failed probes from one request to the next. page.js only filters and refreshes, so the page
+// works without JavaScript.
 package ui
 
 import (
@@ -19,6 +20,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/status"
 )
@@ -26,7 +28,9 @@ import (
 const uiHelp = `Serve a read-only status page on this machine. It shows whether everything is served,
 the nodes with their IPs, a filterable list of Services, the pools, BGP sessions and the
 last day's moves. Once a minute it probes a sample of the IPs, as status does. A healthy
-Service is shown as "served" if it was probed, and otherwise as "announced".
+Service is shown as "served" if it was probed, and otherwise as "announced". An IP that
+fails its probe keeps that state until it passes or can no longer be probed. Each refresh
+probes up to 16 such IPs again.
 
 The page refreshes every 10 seconds, from the API server and up to 64 announcers
 (by port-forward), with your permissions. After 30 seconds without an answer, it shows
@@ -95,15 +99,19 @@ func pageReader(c *cluster.Cluster, scope gather.Scope) (func(context.Context) (
 		return nil, err
 	}
 	var mu sync.Mutex
+	var failed failures
 	return func(ctx context.Context) (uiPage, error) {
 		mu.Lock()
 		defer mu.Unlock()
+		scope.Failed = failed.addresses()
 		m, err := status.Read(ctx, r, scope)
 		var p uiPage
 		if err != nil {
 			p = errorPage(time.Now(), err)
 		} else {
-			p = newPage(m)
+			report := diagnose.Status(m)
+			failed = failed.next(m, report.Services)
+			p = newPage(m, report, failed)
 		}
 		p.Context, p.Server = c.Identity()
 		return p, err

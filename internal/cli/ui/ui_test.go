@@ -60,7 +60,7 @@ func TestUIPage(t *testing.T) {
 			Conditions: []metav1.Condition{{Type: config.ConditionAllocated, Status: "False", Reason: "PoolExhausted", Message: "no <free> address"}},
 		}},
 	}
-	page := func() uiPage { return newPage(m) }
+	page := func() uiPage { return newPage(m, diagnose.Status(m), nil) }
 	var out bytes.Buffer
 	if err := render(&out, page()); err != nil {
 		t.Fatal(err)
