@@ -20,6 +20,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
@@ -328,4 +329,21 @@ func TestPageLimitsTheProbesOfALargeOutage(t *testing.T) {
 	if len(probed) != services {
 		t.Errorf("three refreshes have probed only %d IPs", len(probed))
 	}
+}
+
+func TestPageShowsTheAdviceToRebalanceApartFromAnOutage(t *testing.T) {
+	uneven := func() *stage {
+		s := fiveServices(t)
+		for i := range s.plan.World.Services {
+			svc := &s.plan.World.Services[i]
+			svc.Homes = config.Homes{{Address: svc.Addresses[0], Node: "n1"}}
+		}
+		s.reportOwners()
+		return s
+	}
+	const spread = "p: spread: uneven"
+	c := newLiveCluster(uneven().with(apiRefusesItsPort))
+	c.shows("h1: bad(1 of 5 Services is not served: shop/api)\np: Probed 5 of 5.\n\nNodes", "Other warnings\n"+spread)
+	c.become(uneven())
+	c.shows("p: Probed 5 of 5.\n"+spread, "!Other warnings")
 }

@@ -201,14 +201,19 @@ func (r Report) Check(name string) finding.Finding {
 func (r Report) Rows() []finding.Finding {
 	var rows, advisory []finding.Finding
 	for _, c := range r.Checks {
-		advises := c.Verdict == finding.Warn && slices.Contains([]string{VersionsCheck, sameConfigurationCheck, gossipCheck, "drained", "spread", "subnets"}, c.Name)
-		if (advises || isPastProblem(c)) && r.Served.Verdict != finding.OK {
+		if IsAdvisory(c) && r.Served.Verdict != finding.OK {
 			advisory = append(advisory, c)
 		} else {
 			rows = append(rows, c)
 		}
 	}
 	return withoutRepeatedRemedies(slices.Concat(rows, []finding.Finding{r.Served}, advisory))
+}
+
+// IsAdvisory reports whether c is a warning that rarely explains an outage, or a past problem.
+func IsAdvisory(c finding.Finding) bool {
+	advises := c.Verdict == finding.Warn && slices.Contains([]string{VersionsCheck, sameConfigurationCheck, gossipCheck, "drained", "spread", "subnets"}, c.Name)
+	return advises || isPastProblem(c)
 }
 
 // withoutRepeatedRemedies clears Do in each finding whose advice an earlier one already gives. It

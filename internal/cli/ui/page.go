@@ -2,7 +2,6 @@ package ui
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -41,6 +40,7 @@ type uiPage struct {
 	Probed      int      // the number of Services that were probed
 	Sampled     bool     // only a sample was probed, because there are many Services
 	Problems    []finding.Finding
+	Advisories  []finding.Finding // shown apart from a headline that they do not explain
 	Hash        string
 	Pools       []uiPool
 	Services    []uiService
@@ -81,9 +81,15 @@ func newPage(m *model.Cluster, report diagnose.Report, failed failures) uiPage {
 	out.Headline, out.Tone = headline(m, report, out.Services)
 	out.Probed, out.NotProbed, out.Sampled = report.Probed, report.NotProbed, m.Sampled
 	out.ControlPlane, _, _ = strings.Cut(report.Check(diagnose.ControlPlaneCheck).Seen, "\n")
-	out.Problems = slices.DeleteFunc(report.Rows(), func(c finding.Finding) bool {
-		return c.Verdict == finding.OK || c.Name == report.Served.Name // Services have their own table
-	})
+	for _, c := range report.Rows() {
+		switch {
+		case c.Verdict == finding.OK || c.Name == report.Served.Name: // Services have their own table
+		case diagnose.IsAdvisory(c) && out.Tone != good:
+			out.Advisories = append(out.Advisories, c)
+		default:
+			out.Problems = append(out.Problems, c)
+		}
+	}
 	for _, pool := range status.Pools(m) {
 		out.Pools = append(out.Pools, uiPool{pool, status.Percent(pool)})
 	}
