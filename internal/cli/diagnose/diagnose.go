@@ -86,6 +86,7 @@ var checks = []struct {
 	{observed.State.AnnouncersCanRun, refusedReconnects, nil},
 	{observed.State.AnnouncersCanRun, ofAllNodes(conflicts), failures(one(conflicts))},
 	{observed.State.Installed, servicesWithCauses, nil},
+	{observed.State.Installed, sourceRanges, nil},
 	{observed.State.AnnouncersCanRun, one(probecheck.Clients), nil},
 	{observed.State.AnnouncersCanRun, replies, nil},
 	{observed.State.AnnouncersCanRun, routedPaths, nil},

@@ -237,6 +237,8 @@ func servicesWithCauses(obs observed.State) []finding.Finding {
 	var unread []servicecheck.Service
 	services, _ := servicecheck.EvaluateAll(obs)
 	for _, s := range services {
+		// The check sourceRanges lists these findings.
+		s.Findings = slices.DeleteFunc(s.Findings, func(c finding.Finding) bool { return c.Name == servicecheck.RangesFinding })
 		switch {
 		case s.Idle:
 		case s.Unread:

@@ -216,7 +216,8 @@ func addService(e *query.Explanation, s servicecheck.Service) {
 		e.Findings = append(e.Findings, query.Finding{Service: s.Service, Seen: f.Seen, Do: f.Do})
 	}
 	for _, note := range s.Notes {
-		if condition.NotUnderstoodIn(note) == "" { // a finding already names such annotations
+		repeatsFinding := slices.ContainsFunc(e.Findings, func(f query.Finding) bool { return f.Service == s.Service && strings.HasPrefix(note, f.Seen) })
+		if !repeatsFinding && condition.NotUnderstoodIn(note) == "" { // a finding also names such annotations
 			e.Notes = append(e.Notes, s.Service+": "+note)
 		}
 	}

@@ -25,6 +25,7 @@ var remedies = map[string]string{
 	"SharingRefused":      "Services on one address need the same sharing key, different ports and the same externalTrafficPolicy; with Local, also the same selector",
 	"FamilyUnavailable":   "add unused addresses of that family to a pool that the Service may use; in a dual-stack cluster, you can instead set its ipFamilyPolicy to PreferDualStack",
 	"SubnetUnknown":       "the message says what the pool waits for; the pool's key subnet chooses between subnets",
+	"SourceRangesIgnored": "change the Service as the message says; see docs/security.md#who-may-connect",
 	"InvalidRequest":      "correct the Service's annotations",
 	"QuotaExceeded":       "raise the pool's maxPerNamespace, or delete a Service of the namespace",
 	"NodeAddress":         "request another address",

@@ -60,6 +60,7 @@ var (
 	}
 	addressChecks = []func(observed.State, *v1.Service, netip.Addr) []finding.Finding{
 		ownerDoesNotForward,
+		closedByRanges,
 		unadvertised,
 		inNoPool,
 		onlyBGPInSubnet,

@@ -88,7 +88,7 @@ func (s Service) LeftToOthers() bool { return s.Announced.Reason == config.Annou
 // reach it.
 func (s Service) InDoubt() bool {
 	return s.Healthy() && slices.ContainsFunc(s.Findings, func(c finding.Finding) bool {
-		return slices.Contains([]string{RequestsFinding, PortsFinding, AddressFinding, ExternalIPsFinding, StatusFinding}, c.Name)
+		return slices.Contains([]string{RequestsFinding, PortsFinding, AddressFinding, ExternalIPsFinding, StatusFinding, RangesFinding}, c.Name)
 	})
 }
 
