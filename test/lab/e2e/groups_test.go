@@ -164,6 +164,8 @@ var groups = map[string]group{
 			"TestRecipeFindsAWrongMTU",
 			"TestRepeatedEventsArePatched",
 			"TestServiceByARunningFRRK8s",
+			"TestStatusWarnsWhileFRRK8sRefusesRoutes",
+			"TestStatusWarnsWhileTheSidecarCannotReload",
 		},
 	},
 }

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	admission "k8s.io/api/admissionregistration/v1"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -39,11 +40,12 @@ type Release struct {
 	module   string // the directory of its source
 	programs string // the directory of its programs
 	daemon   appsv1.DaemonSet
+	webhook  admission.ValidatingWebhookConfiguration
 	startup  corev1.ConfigMap  // FRR's first configuration
 	reloader map[string]string // the reloader's log file, by node
 }
 
-// Build builds the programs of frr-k8s's DaemonSet, for the nodes of l.
+// Build builds the programs of frr-k8s's DaemonSet and its webhook, for the nodes of l.
 func Build(t *testing.T, l *lab.Lab) *Release {
 	t.Helper()
 	if _, err := os.Stat(ecmp.Library + "root/usr/lib/frr/frr-reload.py"); err != nil {
@@ -53,7 +55,8 @@ func Build(t *testing.T, l *lab.Lab) *Release {
 	expect.Must(t, err)
 	r := &Release{lab: l, module: moduleDir(t), programs: t.TempDir(), reloader: map[string]string{}}
 	cmd := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", r.programs+"/",
-		"github.com/metallb/frr-k8s/cmd/frr-k8s-controller", "github.com/metallb/frr-k8s/frr-tools/status")
+		"github.com/metallb/frr-k8s/cmd/frr-k8s-controller", "github.com/metallb/frr-k8s/frr-tools/status",
+		"github.com/metallb/frr-k8s/cmd/statuscleaner")
 	cmd.Dir = filepath.Join(root, "tools", "frrk8s")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -62,9 +65,9 @@ func Build(t *testing.T, l *lab.Lab) *Release {
 	return r
 }
 
-// leftOut lists the kinds in frr-k8s's manifests that the test does not install. They include the
-// webhook, which runs only after the API server's own validation, and the metrics.
-var leftOut = []string{"ValidatingWebhookConfiguration", "Deployment", "Service", "Namespace"}
+// leftOut lists the kinds in frr-k8s's manifests that the lab does not need. RunWebhook replaces
+// the webhook's Deployment and Service.
+var leftOut = []string{"Deployment", "Service", "Namespace"}
 
 // Install applies frr-k8s's manifests until the test ends. Namespace must exist.
 func (r *Release) Install(t *testing.T) {
@@ -77,6 +80,9 @@ func (r *Release) Install(t *testing.T) {
 		expect.Must(t, yaml.Unmarshal(object, &kind))
 		switch {
 		case slices.Contains(leftOut, kind.Kind):
+			continue
+		case kind.Kind == "ValidatingWebhookConfiguration":
+			expect.Must(t, yaml.Unmarshal(object, &r.webhook))
 			continue
 		case kind.Kind == "DaemonSet":
 			expect.Must(t, yaml.Unmarshal(object, &r.daemon))
