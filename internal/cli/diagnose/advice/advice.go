@@ -21,7 +21,7 @@ var remedies = map[string]string{
 	"PoolExhausted":       "add unused addresses to the pool, delete a Service that has one, or let Services with different ports share one: give them the same annotation ccm-baremetal.io/sharing-key",
 	"AddressNotInPool":    "request an address from a pool, or add this one to a pool if no host and no API server uses it; if the Service also requests a pool, the address must be in that pool",
 	"AddressInUse":        addressInUse,
-	"NamespaceNotAllowed": "add the namespace to the pool, or use another pool",
+	"NamespaceNotAllowed": "add the namespace to the pool in CONFIGMAP, reserve an address of the pool for the Service, or use another pool",
 	"SharingRefused":      "Services on one address need the same sharing key, different ports and the same externalTrafficPolicy; with Local, also the same selector",
 	"FamilyUnavailable":   "add unused addresses of that family to a pool that the Service may use; in a dual-stack cluster, you can instead set its ipFamilyPolicy to PreferDualStack",
 	"SubnetUnknown":       "the message says what the pool waits for; the pool's key subnet chooses between subnets",
