@@ -209,10 +209,8 @@ func TestChromiumFitsLongNamesIntoBothWidths(t *testing.T) {
 		if problems := p.evaluate(clipped); problems != "" {
 			t.Errorf("at %d pixels:\n%s", width, problems)
 		}
-		for _, part := range []string{"time", "filter", "nodes", "details"} {
-			p.evaluate(fmt.Sprintf("document.getElementById(%q).scrollIntoView()", part))
-			p.screenshot(fmt.Sprint(width, "-", part))
-		}
+		p.evaluate("filter.scrollIntoView()")
+		p.screenshot(fmt.Sprint(width))
 	}
 }
 
