@@ -19,6 +19,13 @@ func assignPeers(nodes []node, peers []config.Peer) {
 		labels[i] = nodes[i].labels()
 	}
 	index := config.NewLabelIndex(labels)
+
+	// The preview builds a view for each node, so the usual two peers of all nodes share an array.
+	const usual = 2
+	memory := make([]*config.Peer, usual*len(nodes))
+	for i := range nodes {
+		nodes[i].peers = memory[usual*i : usual*i : usual*(i+1)]
+	}
 	for i := range peers {
 		for _, selected := range index.Matching(peers[i].NodeSelector) {
 			nodes[selected].peers = append(nodes[selected].peers, &peers[i])
