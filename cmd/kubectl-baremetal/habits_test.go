@@ -133,7 +133,7 @@ func TestConflictsAreShownEverywhere(t *testing.T) {
 	for args, want := range map[string]string{
 		"status":              "conflicts fail " + reported,
 		"doctor":              "fail conflicts " + reported + " " + seen,
-		"ui --once":           `"alarm" data-key="conflicts">conflicts: ` + reported,
+		"ui --once":           `class="alarm">conflicts: ` + reported,
 		"explain 192.0.2.101": "conflict " + reported,
 		"explain 192.0.2.102": "conflict " + seen,
 	} {
