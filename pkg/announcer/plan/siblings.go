@@ -141,24 +141,35 @@ func (v *Verdict) orderSuccessors(used map[string]int) {
 	}
 }
 
-// relatedServices returns the Services that can influence the election for address: the Services
-// that use it and, transitively, all Services that share an address with them.
-func relatedServices(services []Service, address netip.Addr) []Service {
+// relatedServices returns the Services that can influence the election for addresses: the Services
+// that use them and, transitively, all Services that share an address with those. It keeps their
+// order, and takes linear time.
+func relatedServices(services []Service, addresses ...netip.Addr) []Service {
+	linking := map[netip.Addr][]int{} // by address, the Services that have further addresses
+	for i := range services {
+		if all := services[i].Addresses; len(all) > 1 {
+			for _, a := range all {
+				linking[a] = append(linking[a], i)
+			}
+		}
+	}
+	wanted := map[netip.Addr]bool{}
+	followed := make([]bool, len(services))
+	for queue := slices.Clone(addresses); len(queue) > 0; queue = queue[1:] {
+		address := queue[0]
+		wanted[address] = true
+		for _, i := range linking[address] {
+			if !followed[i] {
+				followed[i] = true
+				queue = append(queue, services[i].Addresses...)
+			}
+		}
+		delete(linking, address)
+	}
 	var out []Service
-	wanted := map[netip.Addr]bool{address: true}
-	found := make([]bool, len(services))
-	// Repeat until a round adds no address.
-	for known := 0; known < len(wanted); {
-		known = len(wanted)
-		for i, svc := range services {
-			if found[i] || !slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return wanted[a] }) {
-				continue
-			}
-			found[i] = true
-			out = append(out, svc)
-			for _, a := range svc.Addresses {
-				wanted[a] = true
-			}
+	for i := range services {
+		if slices.ContainsFunc(services[i].Addresses, func(a netip.Addr) bool { return wanted[a] }) {
+			out = append(out, services[i])
 		}
 	}
 	return out
