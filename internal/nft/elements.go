@@ -40,29 +40,62 @@ func (c Contents) without(other Contents) []nftables.SetElement {
 	return out
 }
 
-// update changes the kernel's set elements to match want, in one transaction. It writes only the
-// differences from the last write, unless all is true. In that case it flushes and refills the sets
-// to restart the timeouts, because before Linux 6.12 adding an element again does not update its
-// timeout.
-func (t *Table) update(want Elements, all bool) error {
+// update changes the kernel's set elements from before to want, in one transaction. It writes only
+// the differences, unless all is true. In that case it flushes and refills the sets to restart the
+// timeouts, because before Linux 6.12 adding an element again does not update its timeout.
+func (t *Table) update(before, want Elements, all bool) error {
 	if err := t.open(); err != nil {
 		return err
 	}
 	for i, s := range t.layout.Sets {
-		set, had := t.librarySet(i, s), t.elements[s.Name]
+		set, had := t.librarySet(i, s), before[s.Name]
 		if all && len(had) > 0 {
 			t.conn.FlushSet(set)
 			had = nil
 		}
-		gone := had.without(want[s.Name])
-		for i := range gone {
-			gone[i] = nftables.SetElement{Key: gone[i].Key}
-		}
-		if err := errors.Join(inChunks(t.conn.SetDeleteElements, set, gone), inChunks(t.conn.SetAddElements, set, want[s.Name].without(had))); err != nil {
+		if err := errors.Join(t.deleteElements(set, had.without(want[s.Name])), inChunks(t.conn.SetAddElements, set, want[s.Name].without(had))); err != nil {
 			return err
 		}
 	}
 	return t.conn.Flush()
+}
+
+// deleteElements queues the deletion of elements. Deleting an element that has expired would fail the
+// transaction, so it first adds the elements whose timeout is about to end.
+func (t *Table) deleteElements(set *nftables.Set, elements []nftables.SetElement) error {
+	var expiring []nftables.SetElement
+	keys := make([]nftables.SetElement, len(elements))
+	for i, e := range elements {
+		keys[i].Key = e.Key
+		if e.Timeout < time.Second {
+			e.Timeout = time.Minute // outlasts the transaction
+			expiring = append(expiring, e)
+		}
+	}
+	return errors.Join(inChunks(t.conn.SetAddElements, set, expiring), inChunks(t.conn.SetDeleteElements, set, keys))
+}
+
+// Amend replaces the elements before, a part of the last write, with after, in one transaction. Each
+// Timeout in before is the element's remaining time. Unlike Set, Amend does not check the rules. After an
+// error the table is unchanged.
+func (t *Table) Amend(before, after Elements) error {
+	if len(before)+len(after) == 0 {
+		return nil
+	}
+	if err := t.closeOnError(t.update(before, after, false)); err != nil {
+		return err
+	}
+	for set, contents := range before {
+		for key := range contents {
+			delete(t.elements[set], key)
+		}
+	}
+	for set, contents := range after {
+		for key, e := range contents {
+			t.elements.Add(set, []byte(key), []byte(e.Value), e.Timeout)
+		}
+	}
+	return nil
 }
 
 // RenewSet restarts the timeouts in the named set by rewriting the elements from the last call to

@@ -53,7 +53,7 @@ func (t *Table) Exists() (bool, error) {
 
 // Set makes the kernel's table match layout and elements, in one transaction. Normally it writes
 // only the elements that changed. It recreates the table if the layout changed or another program
-// has modified the rules. The caller must not modify the arguments afterwards.
+// has modified the rules. The caller must not use the arguments afterwards.
 func (t *Table) Set(layout Layout, elements Elements) error { return t.set(layout, elements, false) }
 
 // Renew makes the kernel's table match layout and elements like Set, but also rewrites unchanged
@@ -70,7 +70,8 @@ func (t *Table) set(layout Layout, elements Elements, renew bool) error {
 		// An incremental update fails if it deletes an element that has expired. Retry with all
 		// elements, because recreating the table would lose the elements that rules have added to
 		// dynamic sets.
-		updated = t.closeOnError(t.update(elements, renew)) == nil || t.closeOnError(t.update(elements, true)) == nil
+		update := func(all bool) bool { return t.closeOnError(t.update(t.elements, elements, all)) == nil }
+		updated = update(renew) || update(true)
 	}
 	if !updated {
 		if t.deleted() {
