@@ -17,9 +17,9 @@
 // process's first BGP routes do: see Started. Nothing is gossiped: a new process reads the
 // lingering nodes back from the kernel.
 //
-// A move writes only the set elements of its address. Rules check that a packet is the first of its
-// connection before any set lookup, so later packets cause no lookup, except for counting and on a
-// gateway's interface.
+// A move writes only the set elements of its address, and amend.go also computes only those. Rules
+// check that a packet is the first of its connection before any set lookup, so later packets cause
+// no lookup, except for counting and on a gateway's interface.
 //
 // Each feature is an independent part, with its own sets and chains. If a write fails,
 // nft.Table.Try tests each part separately, and the parts that the kernel rejects are omitted and
@@ -54,6 +54,7 @@ const (
 type Host interface {
 	Inherit(now time.Time) ([]decide.Entry, error)
 	Set(now time.Time, want decide.Table) error
+	Amend(now time.Time, want decide.Table, changed []decide.Entry) error
 	Maintain(now time.Time) error
 	Limits() Limits
 	Deletions() int
@@ -101,9 +102,13 @@ type Reconciler struct {
 	misses    map[string]int        // their consecutive missed pings, including the one in flight
 	deletions int                   // Host.Deletions after the last write
 
+	nextStep     time.Time // when the next step is due; zero if none is
+	wholeStepDue time.Time // zero unless the last step was partial
+
 	mu        sync.Mutex
 	pending   *pass               // the newest pass, until Run takes it
-	applying  bool                // Run has taken a pass, and has not written its table yet
+	amendment *pass               // the newest partial election since that pass, until Run takes it
+	applying  bool                // Run has taken either, and has not written its table yet
 	verdicts  *plan.Verdict       // identifies the last verdict slice, which is reused while nothing changes
 	latest    plan.Snapshot       // from the last pass, even if no verdict changed
 	avoidance decide.Avoidance    // the latest result of watchDead
@@ -146,6 +151,7 @@ func (rec *Reconciler) Observe(s plan.Snapshot, verdicts []plan.Verdict) {
 	signal(rec.passSeen)
 	if first == nil || first != rec.verdicts {
 		rec.pending = &pass{s, verdicts}
+		rec.amendment = nil
 		rec.verdicts = first
 		signal(rec.wake)
 	}
@@ -168,29 +174,30 @@ func (rec *Reconciler) Run(ctx context.Context) error {
 	}
 	maintain := time.NewTicker(maintainInterval)
 	defer maintain.Stop()
-	var expiry, nextPing <-chan time.Time
+	var deadline, nextPing <-chan time.Time
 	for {
-		changed := false
 		select {
 		case <-ctx.Done():
-			if rec.takePass() {
-				rec.step()
-			}
+			rec.applyPending()
 			return nil
 		case <-rec.wake:
-			changed = rec.takePass()
+			rec.applyPending()
 		case <-rec.retarget:
-			rec.takePass() // there may be no plan yet
-			changed = true
-		case <-expiry:
-			changed = true
+			rec.takePending() // there may be no plan yet
+			rec.step()
+		case <-deadline:
+			rec.stepAtDeadline()
 		case <-nextPing:
-			changed, nextPing = rec.pingUnwatched(), nil
+			nextPing = nil
+			if rec.pingUnwatched() {
+				rec.step()
+			}
 		case <-maintain.C:
 			rec.recordWrite(rec.o.Host.Maintain(time.Now()))
 		}
-		if changed {
-			expiry = rec.step()
+		deadline = nil
+		if !rec.nextStep.IsZero() {
+			deadline = time.After(time.Until(rec.nextStep))
 		}
 		if nextPing == nil && len(rec.unwatched) > 0 {
 			nextPing = time.After(pingInterval)
@@ -198,18 +205,50 @@ func (rec *Reconciler) Run(ctx context.Context) error {
 	}
 }
 
-// takePass computes rec.plan from the latest reconcile pass queued by Observe, and reports whether
-// a pass was queued. The first time, it also restores the connection draining history from the
-// nftables table of a previous process.
-func (rec *Reconciler) takePass() bool {
-	rec.mu.Lock()
-	p := rec.pending
-	rec.pending = nil
-	rec.applying = p != nil
-	rec.mu.Unlock()
-	if p == nil {
-		return false
+// applyPending updates the nftables rules from the queued pass and amendment, if there are any.
+func (rec *Reconciler) applyPending() {
+	passed, replaced := rec.takePending()
+	switch {
+	case passed:
+		rec.step()
+	case replaced != nil:
+		rec.stepPart(*replaced)
 	}
+}
+
+// stepAtDeadline runs the step that is due at rec.nextStep.
+func (rec *Reconciler) stepAtDeadline() {
+	now := time.Now()
+	if !rec.wholeStepDue.IsZero() && !now.Before(rec.wholeStepDue) {
+		rec.step()
+		return
+	}
+	rec.stepPart(rec.plan.Only(rec.history.Due(now)))
+}
+
+// takePending updates rec.plan from the latest pass queued by Observe, and from the latest amendment
+// since then. passed reports whether a pass was queued. replaced is the part of the plan that the
+// amendment has replaced, or nil if none was queued.
+func (rec *Reconciler) takePending() (passed bool, replaced *decide.Plan) {
+	rec.mu.Lock()
+	p, amendment := rec.pending, rec.amendment
+	rec.pending, rec.amendment = nil, nil
+	rec.applying = p != nil || amendment != nil
+	rec.mu.Unlock()
+	if p != nil {
+		rec.usePass(p)
+	}
+	if amendment != nil {
+		part := decide.NewPlan(amendment.snapshot, amendment.verdicts)
+		replaced = new(rec.plan.Only(part.Addresses()))
+		rec.plan.Amend(part)
+	}
+	return p != nil, replaced
+}
+
+// usePass computes rec.plan from a reconcile pass. The first time, it also restores the connection
+// draining history from the nftables table of a previous process.
+func (rec *Reconciler) usePass(p *pass) {
 	rec.snapshot = p.snapshot
 	rec.plan = decide.NewPlan(p.snapshot, p.verdicts)
 	if rec.history == nil {
@@ -219,30 +258,41 @@ func (rec *Reconciler) takePass() bool {
 		}
 		rec.history = decide.Restore(p.snapshot, left).WithKeptRoutes(time.Now(), rec.plan, rec.o.LastStop)
 	}
-	return true
 }
 
-// step advances the connection draining history, and writes the resulting nftables table. It
-// returns a channel that fires at the history's next deadline, or nil if there is none.
-func (rec *Reconciler) step() <-chan time.Time {
-	now, silent := time.Now(), map[string]bool{}
+// step advances the connection draining history, and writes the resulting nftables table.
+func (rec *Reconciler) step() {
+	now, before := time.Now(), rec.history
+	rec.history = before.Step(now, rec.plan, rec.silentNodes())
+	rec.wholeStepDue = time.Time{}
+	table := decide.Want(rec.plan, rec.history)
+	rec.mu.Lock()
+	table.Dead = rec.avoidance.Targets
+	rec.mu.Unlock()
+	rec.recordWrite(rec.o.Host.Set(now, table)) // first, so that Report never sees the new table with old limits
+	rec.finishStep(table, rec.history.ClosedToFlush(rec.snapshot.Node, before))
+}
+
+// silentNodes returns, for each node in rec.unwatched that has been pinged, whether it counts as
+// unreachable.
+func (rec *Reconciler) silentNodes() map[string]bool {
+	silent := map[string]bool{}
 	for node, misses := range rec.misses {
 		silent[node] = misses > missedPingThreshold
 	}
-	before := rec.history
-	rec.history = before.Step(now, rec.plan, silent)
+	return silent
+}
+
+// finishStep publishes the table that a whole or partial step has written, and starts the work that
+// follows from it. toFlush contains the addresses whose closed connections are to be deleted.
+func (rec *Reconciler) finishStep(table decide.Table, toFlush map[netip.Addr]bool) {
+	rec.nextStep = decide.Earliest(rec.history.Next(), rec.wholeStepDue)
 	rec.unwatched = rec.history.Unwatched(rec.snapshot)
 	for node := range rec.misses {
 		if _, still := rec.unwatched[node]; !still {
 			delete(rec.misses, node)
 		}
 	}
-	table := decide.Want(rec.plan, rec.history)
-	rec.mu.Lock()
-	table.Dead = rec.avoidance.Targets
-	rec.mu.Unlock()
-	err := rec.o.Host.Set(now, table)
-	rec.recordWrite(err) // first, so that Report never sees the new table with old limits
 	rec.mu.Lock()
 	first := rec.node != rec.snapshot.Node
 	rec.table = table
@@ -254,11 +304,7 @@ func (rec *Reconciler) step() <-chan time.Time {
 	}
 	signal(rec.recount)
 	signal(rec.written)
-	rec.flushClosedSoon(rec.history.ClosedToFlush(rec.snapshot.Node, before))
-	if next := rec.history.Next(); !next.IsZero() {
-		return time.After(time.Until(next))
-	}
-	return nil
+	rec.flushClosedSoon(toFlush)
 }
 
 // Started reports whether the first write of the nftables rules has finished, successfully or not.

@@ -30,7 +30,8 @@ type fakeHost struct {
 	dead    bool
 	replies []netip.Addr
 
-	deletions int
+	deletions  int
+	amendments int
 
 	flushed []decide.Target
 
@@ -54,6 +55,11 @@ func (h *fakeHost) Inherit(time.Time) ([]decide.Entry, error) { return nil, nil 
 
 func (h *fakeHost) Set(now time.Time, want decide.Table) error {
 	h.with(func() { h.table, h.writes = want, h.writes+1 })
+	return h.Maintain(now)
+}
+
+func (h *fakeHost) Amend(now time.Time, want decide.Table, _ []decide.Entry) error {
+	h.with(func() { h.table, h.amendments = want, h.amendments+1 })
 	return h.Maintain(now)
 }
 

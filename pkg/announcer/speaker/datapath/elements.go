@@ -40,7 +40,7 @@ func (r rules) elements(now time.Time) nft.Elements {
 		for _, link := range r.want.Exits[address] {
 			out.Add(setExits, slices.Concat(pod.AsSlice(), nft.LinkName(link)), nil, elementTimeout)
 		}
-		at, found := slices.BinarySearchFunc(r.want.Entries, address, func(e decide.Entry, a netip.Addr) int { return e.Address.Compare(a) })
+		at, found := r.want.FindEntry(address)
 		if found && len(r.want.Entries[at].Gateways) > 0 {
 			out.Add(setPodsVia(r.want.Entries[at].Gateways[0]), pod.AsSlice(), nil, elementTimeout)
 		}

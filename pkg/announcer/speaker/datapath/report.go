@@ -109,7 +109,8 @@ func (rec *Reconciler) lingerEntries() []decide.Entry {
 func (rec *Reconciler) Report() *debugapi.Datapath {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
-	r := &debugapi.Datapath{Starting: rec.node == "", Behind: rec.pending != nil || rec.applying, LeftOut: rec.limits.LeftOut, ResetCauses: rec.limits.Resets}
+	behind := rec.pending != nil || rec.amendment != nil || rec.applying
+	r := &debugapi.Datapath{Starting: rec.node == "", Behind: behind, LeftOut: rec.limits.LeftOut, ResetCauses: rec.limits.Resets}
 	for _, cause := range r.ResetCauses {
 		r.Resets = append(r.Resets, cause.String())
 	}

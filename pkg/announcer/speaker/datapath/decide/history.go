@@ -66,7 +66,7 @@ func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
 			holders.Moved = now
 		}
 		keep := func(node string, until time.Time, suspend bool) {
-			until = earlier(until, end) // linger may have been shortened
+			until = Earliest(until, end) // linger may have been shortened
 			switch {
 			case containsSorted(a.Serving, node), !until.After(now), a.Behind[node] == plan.LinkDown:
 			case suspend, !members[node] && silent[node]:
@@ -104,12 +104,15 @@ func withNode(nodes map[string]time.Time, node string, until time.Time) map[stri
 // expire during a graceful restart. It returns zero if there is no such node.
 func (h History) Next() (first time.Time) {
 	for _, holders := range h {
-		for _, deadlines := range []map[string]time.Time{holders.Former, holders.Restarting} {
-			for _, until := range deadlines {
-				if first.IsZero() || until.Before(first) {
-					first = until
-				}
-			}
+		first = Earliest(first, holders.next())
+	}
+	return first
+}
+
+func (h Holders) next() (first time.Time) {
+	for _, deadlines := range []map[string]time.Time{h.Former, h.Restarting} {
+		for _, until := range deadlines {
+			first = Earliest(first, until)
 		}
 	}
 	return first
@@ -198,8 +201,9 @@ func unreachableNodes(s plan.Snapshot) map[string]bool {
 	return out
 }
 
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
+// Earliest returns the earlier of two deadlines. A zero time is no deadline.
+func Earliest(a, b time.Time) time.Time {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a
