@@ -16,7 +16,8 @@
 //
 // The loop is level-triggered: each pass computes everything from a snapshot, and Set applies the
 // difference. Triggers carry no data, so no event can be missed. Until every source has synced, and
-// whenever a source fails, the current announcements stay in place.
+// whenever a source fails, the current announcements stay in place. Pod changes that cannot affect
+// this node share a pass: see bystander.go.
 //
 // # Adding a way to announce
 //
@@ -106,7 +107,7 @@ type Pass struct {
 
 func (p Pass) outcome() plan.Outcome { return plan.Outcome{Snapshot: p.Snapshot, Verdicts: p.Verdicts} }
 
-// Options contains the dependencies of an Announcer. Observe, KeepsAddresses, Forwarded,
+// Options contains the dependencies of an Announcer. Pods, Observe, KeepsAddresses, Forwarded,
 // DatapathStarted, History and Remember are optional.
 type Options struct {
 	Source   Source
@@ -116,6 +117,9 @@ type Options struct {
 	// Trigger requests a reconcile pass. It should have a capacity of 1 and non-blocking senders,
 	// so that triggers are coalesced.
 	Trigger <-chan struct{}
+
+	// Pods provides the changes that may not need a pass at once.
+	Pods PodChanges
 
 	// Publish gossips this announcer's state. It is called after each election and when the
 	// announcer stops. It must not block.
@@ -182,12 +186,28 @@ func (a *Announcer) Run(ctx context.Context) error {
 	// A pass is never cancelled halfway, because the handover starts from its result.
 	uncancelled := context.WithoutCancel(ctx)
 	for ctx.Err() == nil {
-		next := a.pass(uncancelled)
-		select {
-		case <-ctx.Done():
-		case <-a.o.Trigger:
-		case <-time.After(time.Until(next)):
-		}
+		a.awaitPass(ctx, a.pass(uncancelled))
 	}
 	return a.leave(uncancelled)
+}
+
+// awaitPass returns when the next pass is needed, at the latest at due, or when ctx is cancelled.
+func (a *Announcer) awaitPass(ctx context.Context, due time.Time) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.o.Trigger:
+			return
+		case <-time.After(time.Until(due)):
+			return
+		case <-a.o.Pods.Trigger:
+		}
+		if !a.letPodChangesWait() {
+			return
+		}
+		if deadline := a.bystanderDeadline(); deadline.Before(due) {
+			due = deadline
+		}
+	}
 }

@@ -86,6 +86,8 @@ func (a *Announcer) handOver(ctx context.Context, deadline <-chan time.Time) {
 			return
 		case <-a.o.Trigger:
 			a.pass(ctx)
+		case <-a.o.Pods.Trigger:
+			a.pass(ctx)
 		case <-time.After(handoverPollInterval):
 		}
 	}

@@ -75,11 +75,11 @@ func Run(ctx context.Context, o Options, h Host) error {
 	stopping, stop := context.WithCancel(ctx)
 	defer stop()
 	log := o.Log
-	trigger := make(notifier, 1)
+	trigger, podTrigger := make(notifier, 1), make(notifier, 1)
 
 	// Inputs: interfaces, the cluster, this node's history and the members.
 	linkWatcher := h.WatchLinks(trigger.notify)
-	cluster := newClusterWatcher(o, h, linkWatcher, trigger.notify)
+	cluster := newClusterWatcher(o, h, linkWatcher, trigger.notify, podTrigger.notify)
 	stateFile, history := statefile.Open(o.stateFilePath(), log)
 	eventJournal := openJournal(o)
 	membersChanged := new(nodereport.Signal)
@@ -130,6 +130,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Speakers:        []announcer.Speaker{speaker},
 		Router:          watchedRouter,
 		Trigger:         trigger,
+		Pods:            announcer.PodChanges{Trigger: podTrigger, Services: cluster.PodChanges, Amend: table.amend},
 		Publish:         gossip.Publish,
 		KeepsAddresses:  gossip.Stays,
 		Forwarded:       probes.forwarded(),
@@ -157,10 +158,10 @@ func Run(ctx context.Context, o Options, h Host) error {
 
 // newClusterWatcher creates the watcher for API objects and the configuration. The watcher triggers
 // a reconcile pass when they change.
-func newClusterWatcher(o Options, h Host, links kube.Links, notify func()) *kube.Watcher {
+func newClusterWatcher(o Options, h Host, links kube.Links, notify, notifyPods func()) *kube.Watcher {
 	return kube.New(kube.Options{
 		Node: o.Node, API: h.API, Namespace: o.Namespace, File: o.ConfigFile, Links: links, Notify: notify, Log: o.Log,
-		DryRun: o.ObserveOnly, Dial: h.Dial,
+		DryRun: o.ObserveOnly, Dial: h.Dial, NotifyPods: notifyPods,
 	})
 }
 

@@ -8,15 +8,17 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/prober"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/kube"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath"
 )
 
 // datapathTable exposes the nftables reconciler to the other components. If the nftables rules are
-// disabled, run and observe do nothing and the other fields are nil.
+// disabled, run, observe and amend do nothing and the other fields are nil.
 type datapathTable struct {
 	run     func(context.Context) error
 	observe func(announcer.Pass)
+	amend   func(plan.Outcome)
 	started func() bool
 	works   func() bool
 	report  func() *debugapi.Datapath
@@ -27,7 +29,7 @@ type datapathTable struct {
 // It fills in the Host, Pinger and Dead fields of o.
 func newDatapathTable(o datapath.Options, h Host, cluster *kube.Watcher, tcp *prober.TCP, tracker *deadNodes) datapathTable {
 	if h.Datapath == nil {
-		return datapathTable{run: func(context.Context) error { return nil }, observe: func(announcer.Pass) {}}
+		return datapathTable{run: func(context.Context) error { return nil }, observe: func(announcer.Pass) {}, amend: func(plan.Outcome) {}}
 	}
 	dead := datapath.DeadOptions{Backends: cluster.Backends, Pinger: h.DeadEcho, OthersDue: tracker.othersDue}
 	dead.Probe = func(ctx context.Context, targets []netip.AddrPort) func() []healthcheck.PortResult {
@@ -46,5 +48,5 @@ func newDatapathTable(o datapath.Options, h Host, cluster *kube.Watcher, tcp *pr
 	o.Dead = dead
 	reconciler := datapath.New(o)
 	observe := func(p announcer.Pass) { reconciler.Observe(p.Snapshot, p.Verdicts) }
-	return datapathTable{reconciler.Run, observe, reconciler.Started, reconciler.Works, reconciler.Report, reconciler.Traffic}
+	return datapathTable{reconciler.Run, observe, reconciler.Amend, reconciler.Started, reconciler.Works, reconciler.Report, reconciler.Traffic}
 }

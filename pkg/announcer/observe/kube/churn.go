@@ -15,6 +15,9 @@ import (
 // Only the trigger is delayed, and any earlier pass sees the current endpoints. No connection
 // depends on that trigger: kube-proxy chooses the pod, and the nftables rules name only the pods
 // with egress, which never wait, and the pods of dead nodes, which are polled through Backends.
+//
+// With the policy Local, only an election shows whether a change can wait. The loop decides that, from
+// PodChanges.
 
 const (
 	// churnInterval is the shortest time between two passes for changes that can wait, and so also
@@ -42,13 +45,46 @@ func (w *Watcher) podIPsMatter(s slice) bool {
 	return w.services.rows[s.service].egress != noEgress || slices.ContainsFunc(s.endpoints, w.onHostNetwork)
 }
 
-// canWait reports whether the pass for an update of an EndpointSlice may be delayed.
-func (w *Watcher) canWait(before, after slice) bool {
+// scheduleUpdate reports whether an update of an EndpointSlice needs a pass at once. If not, it arranges
+// for a later pass, or leaves the decision to the loop. The caller must hold w.mu.
+func (w *Watcher) scheduleUpdate(before, after slice) (urgent bool) {
 	small := len(w.services.rows)+len(w.nodes.rows) <= smallCluster
-	if small || w.forwardingInDoubt {
+	switch {
+	case small, w.forwardingInDoubt, before.service != after.service, after.service == apiService:
+		return true
+	case w.servesAnyNode(before) && w.servesAnyNode(after):
+		w.notifySoon()
+		return false
+	case w.services.rows[after.service].Local:
+		return !w.notifyPods(after.service)
+	}
+	return true
+}
+
+// notifyPods adds a Service to PodChanges, and calls Options.NotifyPods. It returns false if that is
+// unset, or too many Services have changed for a partial election to be cheap.
+func (w *Watcher) notifyPods(service string) bool {
+	if w.o.NotifyPods == nil || len(w.views.podsChanged) == maxIncrementalChanges {
 		return false
 	}
-	return before.service == after.service && w.servesAnyNode(before) && w.servesAnyNode(after)
+	w.views.podsChanged[service] = true
+	w.o.NotifyPods()
+	return true
+}
+
+// PodChanges returns the current state of the Services with the policy Local whose pods have changed
+// since the last snapshot, in no particular order.
+func (w *Watcher) PodChanges() []plan.Service {
+	c, _, _ := w.activeConfig.current()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var changed []plan.Service
+	for key := range w.views.podsChanged {
+		if s, ok := w.service(key, c); ok { // otherwise a pass has been triggered
+			changed = append(changed, s)
+		}
+	}
+	return changed
 }
 
 // servesAnyNode reports whether the slice has a ready pod, and its Service is announced in the same
@@ -56,10 +92,7 @@ func (w *Watcher) canWait(before, after slice) bool {
 func (w *Watcher) servesAnyNode(s slice) bool {
 	svc := w.services.rows[s.service]
 	followsPods := svc.Local || svc.StayWithPod || w.podIPsMatter(s)
-	if followsPods || s.service == apiService {
-		return false
-	}
-	return len(s.ready) > 0
+	return !followsPods && len(s.ready) > 0
 }
 
 // NoteMembers takes the members of the last reconcile pass. No change of endpoints waits while a

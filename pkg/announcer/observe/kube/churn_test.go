@@ -183,7 +183,7 @@ func TestNoPodChangeWaitsInASmallCluster(t *testing.T) {
 	})
 }
 
-// This test fails if a later stage begins to depend on a change that canWait delays.
+// This test fails if a later stage begins to depend on a change that notifySoon delays.
 func TestDelayedPodChangesAffectNoOwnerRouteOrRule(t *testing.T) {
 	const bothProtocols = `advertisements: [{name: lan, layer2: {}}, {name: routed, bgp: {}}]
 bgp: {localASN: 64500, peers: [{name: tor, address: 198.51.100.1, asn: 64501}]}

@@ -130,16 +130,17 @@ const maxIncrementalChanges = 64
 // views caches the parts of a snapshot between reconcile passes, because usually at most one part
 // changes. A nil part must be rebuilt. A part is never modified once it has been returned.
 type views struct {
-	services  []plan.Service
-	hash      string          // hash of the configuration that services was built with
-	outdated  map[string]bool // Services changed since then, by namespace/name
-	nodes     []plan.Node
-	family    config.Family // the gossip's IP family
-	contacts  contacts
-	reserved  []netip.Addr
-	links     []plan.Link
-	linksFrom *links.Table // the Table that links was built from
-	linksHash string
+	services    []plan.Service
+	hash        string          // hash of the configuration that services was built with
+	outdated    map[string]bool // Services changed since then, by namespace/name
+	podsChanged map[string]bool // the changed Services that PodChanges reports
+	nodes       []plan.Node
+	family      config.Family // the gossip's IP family
+	contacts    contacts
+	reserved    []netip.Addr
+	links       []plan.Link
+	linksFrom   *links.Table // the Table that links was built from
+	linksHash   string
 }
 
 // invalidateService records that the Service with the given namespace/name has changed. It bounds
@@ -167,6 +168,7 @@ func (w *Watcher) servicesView(c config.Config) []plan.Service {
 		}
 	}
 	clear(v.outdated)
+	clear(v.podsChanged)
 	return v.services
 }
 
@@ -334,9 +336,8 @@ func (w *Watcher) sliceChanged(key string, before, after *slice) bool {
 		w.sliceKeys[after.service] = append(w.sliceKeys[after.service], key)
 		notify = w.endpointsChanged(after.service) || notify
 	}
-	if notify && updated && w.canWait(*before, *after) {
-		w.notifySoon()
-		return false
+	if notify && updated {
+		return w.scheduleUpdate(*before, *after)
 	}
 	return notify
 }

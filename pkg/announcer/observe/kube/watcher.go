@@ -34,7 +34,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Options configures a Watcher. All fields except File, DryRun and Dial are required.
+// Options configures a Watcher. All fields except File, DryRun, Dial and NotifyPods are required.
 type Options struct {
 	Node      string // the Node that this announcer runs on
 	API       *API
@@ -53,7 +53,12 @@ type Options struct {
 	// Notify is called after each change that needs a reconcile pass. Pod changes that can move no
 	// IP may share a later call: see churn.go. It must not block.
 	Notify func()
-	Log    *slog.Logger
+
+	// NotifyPods, if set, is called instead of Notify after a change that PodChanges reports. It must
+	// not block.
+	NotifyPods func()
+
+	Log *slog.Logger
 }
 
 // Watcher watches the cluster's objects and the configuration, and caches the fields that the
@@ -85,7 +90,7 @@ func New(o Options) *Watcher {
 		readErrors:   &readErrors{log: o.Log, down: map[string]error{}},
 		activeConfig: &activeConfig{log: o.Log, changed: o.Notify, accepted: o.File == ""},
 		sliceKeys:    map[string][]string{},
-		views:        views{outdated: map[string]bool{}},
+		views:        views{outdated: map[string]bool{}, podsChanged: map[string]bool{}},
 	}
 	w.probe = w.probeProxy
 	w.services = newTable(w, convertService, w.serviceChanged)
