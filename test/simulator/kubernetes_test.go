@@ -3,6 +3,7 @@ package simulator
 import (
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 	"time"
 
@@ -72,7 +73,20 @@ func (c *cluster) install(services int) {
 		c.putService(s)
 		c.putEndpoints(s)
 	}
+	if os.Getenv("CCM_LARGE") != "" {
+		c.addOtherServices()
+	}
 	c.placeHomes()
+}
+
+// addOtherServices creates enough Services of another load balancer for the announcers to let pod changes
+// wait, as in a large cluster.
+func (c *cluster) addOtherServices() {
+	for i := range 100 {
+		o := &corev1.Service{TypeMeta: kinds["services"], ObjectMeta: metav1.ObjectMeta{Namespace: "other", Name: fmt.Sprint("other-", i)}}
+		o.Spec.Type, o.Spec.LoadBalancerClass = corev1.ServiceTypeLoadBalancer, new("example.org/other")
+		c.api.put("services", o)
+	}
 }
 
 // addService creates a Service with the policy Cluster, and pods on some nodes.
