@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"net/netip"
 	"os/exec"
+	"slices"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
@@ -50,6 +52,7 @@ type workload struct {
 	members  int
 	policy   corev1.ServiceExternalTrafficPolicy
 	bgp      bool
+	linger   time.Duration // zero for the default
 }
 
 // home returns the node on which a Service's IP starts in layer 2 mode.
@@ -59,9 +62,15 @@ func (w workload) home(service int) int { return endpointNode(service, 0, w.memb
 func (w workload) start(t *testing.T, r release) (announcer, *fakeapi.Server, *peers) {
 	here, there := crowdedNetwork(t)
 	document := allHere + "membership: {settle: 0s}\n"
+	advertisement := "layer2: {}"
 	if w.bgp {
+		advertisement = "bgp: {}"
 		document += startRouter(t, there)
 	}
+	if w.linger > 0 {
+		advertisement += ", linger: " + w.linger.String()
+	}
+	document += "advertisements: [{" + advertisement + "}]\n"
 	loaded, err := config.Load([]byte(document))
 	must(t, err)
 	api, others := w.cluster(document), startPeers(t, there, loaded.Hash, w)
@@ -100,9 +109,12 @@ func (w workload) waitServed(t *testing.T, a announcer, deaths int) {
 		a.owns(t, (1+deaths)*w.services/w.members)
 		return
 	}
-	routes := w.services
-	if w.policy == corev1.ServiceExternalTrafficPolicyLocal {
-		routes = w.services * endpointsEach / w.members
+	routes := 0
+	for i := range w.services {
+		isHere := func(e discoveryv1.Endpoint) bool { return *e.NodeName == nodeName(0) }
+		if w.policy != corev1.ServiceExternalTrafficPolicyLocal || slices.ContainsFunc(slice(i, w.members).Endpoints, isHere) {
+			routes++
+		}
 	}
 	a.reports(t, fmt.Sprint(`announcer_bgp_advertised_prefixes{family="IPv4",peer="tor"} `, routes))
 }
@@ -176,5 +188,5 @@ protocol device {}
 protocol bgp { local as 64501; neighbor 10.1.255.1 as 64500; passive; ipv4 { import all; export none; }; }
 `)
 	spawn(t, exec.Command("ip", "netns", "exec", namespace, "bird", "-f", "-c", file, "-s", file+".ctl"))
-	return "advertisements: [{bgp: {}}]\nbgp: {localASN: 64500, peers: [{name: tor, address: 10.1.255.254, asn: 64501}]}\n"
+	return "bgp: {localASN: 64500, peers: [{name: tor, address: 10.1.255.254, asn: 64501}]}\n"
 }
