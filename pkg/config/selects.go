@@ -15,3 +15,8 @@ func (a Advertisement) Selects(pool string, serviceLabels map[string]string) boo
 func (a Advertisement) CoversPool(pool string) bool {
 	return pool == "" || len(a.Pools) == 0 || slices.Contains(a.Pools, pool)
 }
+
+// SendsTo reports whether the advertisement sends its routes to the BGP peer p.
+func (a Advertisement) SendsTo(p Peer) bool {
+	return a.BGP != nil && (len(a.BGP.Peers) == 0 || slices.Contains(a.BGP.Peers, p.Name))
+}

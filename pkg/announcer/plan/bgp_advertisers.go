@@ -128,11 +128,6 @@ func (v *view) receivingPeers(a advertisedAddress) []string {
 // isForPeer reports whether any BGP advertisement that applies to a sends its routes to peer p.
 func (v *view) isForPeer(p config.Peer, a advertisedAddress) bool {
 	return slices.ContainsFunc(a.services, func(c routedService) bool {
-		return slices.ContainsFunc(c.advertisements, func(i int) bool { return isFor(v.config.Advertisements[i], p) })
+		return slices.ContainsFunc(c.advertisements, func(i int) bool { return v.config.Advertisements[i].SendsTo(p) })
 	})
-}
-
-// isFor reports whether advertisement a sends its routes to BGP peer p.
-func isFor(a config.Advertisement, p config.Peer) bool {
-	return a.BGP != nil && (len(a.BGP.Peers) == 0 || slices.Contains(a.BGP.Peers, p.Name))
 }

@@ -73,7 +73,7 @@ func (v *view) isBGPCandidate(n *node) bool {
 func (n *node) sessionFamilies(a config.Advertisement) []config.Family {
 	var out []config.Family
 	for _, p := range n.peers {
-		if isFor(a, *p) {
+		if a.SendsTo(*p) {
 			out = append(out, p.Families...)
 		}
 	}

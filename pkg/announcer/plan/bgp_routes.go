@@ -134,7 +134,7 @@ func (v *view) peerings(s Snapshot) []Peering {
 // case.
 func (v *view) haveSameRoutes(p, q config.Peer) bool {
 	return slices.Equal(p.Families, q.Families) && p.Internal() == q.Internal() &&
-		!slices.ContainsFunc(v.config.Advertisements, func(a config.Advertisement) bool { return isFor(a, p) != isFor(a, q) })
+		!slices.ContainsFunc(v.config.Advertisements, func(a config.Advertisement) bool { return a.SendsTo(p) != a.SendsTo(q) })
 }
 
 // avoidOthers returns a copy of routes in which every route is marked for graceful shutdown, except
@@ -323,7 +323,7 @@ func (v *view) selecting(h holder, pool string, here []bool) []int {
 func (v *view) routes(p config.Peer, local []advertisedAddress) []Route {
 	forPeer := make([]bool, len(v.config.Advertisements))
 	for i, a := range v.config.Advertisements {
-		forPeer[i] = isFor(a, p)
+		forPeer[i] = a.SendsTo(p)
 	}
 	builders := make(map[netip.Prefix]*routeBuilder, len(local))
 	for _, a := range local {

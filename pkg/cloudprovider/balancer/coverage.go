@@ -83,12 +83,7 @@ func announces(n *v1.Node, ad config.Advertisement, rule config.ExcludeLabel) bo
 
 // advertises reports whether ad is a BGP advertisement and one of its peers selects n.
 func advertises(n *v1.Node, ad config.Advertisement, peers []config.Peer) bool {
-	return slices.ContainsFunc(peers, func(p config.Peer) bool { return isFor(ad, p) && p.NodeSelector.Matches(n.Labels) })
-}
-
-// isFor reports whether ad sends its routes to the BGP peer p.
-func isFor(ad config.Advertisement, p config.Peer) bool {
-	return ad.BGP != nil && (len(ad.BGP.Peers) == 0 || slices.Contains(ad.BGP.Peers, p.Name))
+	return slices.ContainsFunc(peers, func(p config.Peer) bool { return ad.SendsTo(p) && p.NodeSelector.Matches(n.Labels) })
 }
 
 // has reports whether some Node is selected to announce address for at least one of the given

@@ -90,7 +90,7 @@ func newRouting(c config.Config, nodes []*v1.Node) routing {
 		p := &c.BGP.Peers[i]
 		withSession := slices.DeleteFunc(slices.Clone(nodes), func(n *v1.Node) bool { return !p.NodeSelector.Matches(n.Labels) })
 		for j, ad := range c.Advertisements {
-			if isFor(ad, *p) && slices.ContainsFunc(withSession, func(n *v1.Node) bool { return announces(n, ad, c.ExcludeLabel) }) {
+			if ad.SendsTo(*p) && slices.ContainsFunc(withSession, func(n *v1.Node) bool { return announces(n, ad, c.ExcludeLabel) }) {
 				r.peers[j] = append(r.peers[j], p)
 			}
 		}

@@ -82,8 +82,7 @@ func mayBeRouted(c *config.Config, svc *plan.Service, address netip.Addr) bool {
 			continue
 		}
 		for _, p := range c.BGP.Peers {
-			selected := len(a.BGP.Peers) == 0 || slices.Contains(a.BGP.Peers, p.Name)
-			if selected && slices.Contains(p.Families, config.FamilyOf(address)) {
+			if a.SendsTo(p) && slices.Contains(p.Families, config.FamilyOf(address)) {
 				return true
 			}
 		}
