@@ -95,10 +95,10 @@ func (v *view) bgpTiers() []tier {
 // externalTrafficPolicy Cluster and the same advertisements share one value, so a reconcile pass
 // examines each node once rather than once per Service.
 type bgpCandidates struct {
-	all   []int // sorted node indices, like the lists below
-	tiers [drainedUnfit + 1][]int
-	best  []int    // the nodes that advertise: the best non-empty tier, and its fallbacks if it has no session
-	names []string // the names of the nodes in best; computed lazily
+	all   []int          // sorted node indices, like the lists below
+	tiers map[tier][]int // nil if all nodes are in the normal tier; see inTier
+	best  []int          // the nodes that advertise: the best non-empty tier, and its fallbacks if it has no session
+	names []string       // the names of the nodes in best; computed lazily
 
 	withoutSession int // number of nodes in best without a BGP session
 }
@@ -107,24 +107,41 @@ type bgpCandidates struct {
 // last resort.
 func (v *view) newBGPCandidates(indices []int, drainedKeep bool) *bgpCandidates {
 	c := &bgpCandidates{all: indices}
-	for _, index := range indices {
+	tierOf := func(index int) tier {
 		t, _ := v.nodes[index].bgpTier()
-		c.tiers[t] = append(c.tiers[t], index)
+		return t
+	}
+	// Each Service with the policy Local has its own candidates, which are usually all healthy.
+	if slices.ContainsFunc(indices, func(index int) bool { return tierOf(index) != normal }) {
+		c.tiers = map[tier][]int{}
+		for _, index := range indices {
+			t := tierOf(index)
+			c.tiers[t] = append(c.tiers[t], index)
+		}
 	}
 	taken := false
 	for _, t := range v.bgpTiers() {
 		if !t.mayAdvertise(drainedKeep, taken) {
 			continue
 		}
-		taken = taken || (len(c.tiers[t]) > 0 && !t.isDrained())
-		c.best = append(c.best, c.tiers[t]...)
-		c.withoutSession += v.withoutSession(c.tiers[t])
+		nodes := c.inTier(t)
+		taken = taken || (len(nodes) > 0 && !t.isDrained())
+		c.best = append(c.best, nodes...)
+		c.withoutSession += v.withoutSession(nodes)
 		if len(c.best) > c.withoutSession {
 			break
 		}
 	}
 	slices.Sort(c.best)
 	return c
+}
+
+// inTier returns the sorted indices of the candidates in tier t.
+func (c *bgpCandidates) inTier(t tier) []int {
+	if c.tiers == nil && t == normal {
+		return c.all
+	}
+	return c.tiers[t]
 }
 
 // withoutSession returns how many of the nodes at indices report having no BGP session.

@@ -289,7 +289,7 @@ func (v *view) othersServe(address netip.Addr, services []routedService, t tier)
 	var each [][]int
 	for _, c := range services {
 		could, _ := v.possibleAdvertisers(c.holder, pool.Name, config.FamilyOf(address))
-		each = append(each, could.tiers[t])
+		each = append(each, could.inTier(t))
 	}
 	if len(each) == 0 {
 		return false, false

@@ -85,6 +85,7 @@ func (v *view) routingNodes(d *Verdict) []string {
 		}
 		c, _ := v.possibleAdvertisers(h, pool.Name, config.FamilyOf(d.Address))
 		if c.names == nil {
+			c.names = slices.Grow(c.names, len(c.best))
 			for _, index := range c.best {
 				c.names = append(c.names, v.names[index])
 			}

@@ -367,9 +367,9 @@ func intersect(a, b []int) []int {
 		a, b = b, a
 	}
 	var out []int
-	for _, number := range a {
+	for i, number := range a {
 		if contains(b, number) {
-			out = append(out, number)
+			out = append(slices.Grow(out, len(a)-i), number) // allocates only once
 		}
 	}
 	return out
