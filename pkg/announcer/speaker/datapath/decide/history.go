@@ -104,10 +104,16 @@ func withNode(nodes map[string]time.Time, node string, until time.Time) map[stri
 // expire during a graceful restart. It returns zero if there is no such node.
 func (h History) Next() (first time.Time) {
 	for _, holders := range h {
-		first = Earliest(first, holders.next())
+		if holders.hasDeadline() {
+			first = Earliest(first, holders.next())
+		}
 	}
 	return first
 }
+
+// hasDeadline reports whether next would return a time. Few Service IPs have one, and this check is
+// much cheaper.
+func (h Holders) hasDeadline() bool { return len(h.Former)+len(h.Restarting) > 0 }
 
 func (h Holders) next() (first time.Time) {
 	for _, deadlines := range []map[string]time.Time{h.Former, h.Restarting} {

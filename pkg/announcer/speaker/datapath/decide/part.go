@@ -62,7 +62,7 @@ func (h History) Only(addresses []netip.Addr) History {
 func (h History) Due(now time.Time) []netip.Addr {
 	var due []netip.Addr
 	for a, holders := range h {
-		if next := holders.next(); !next.IsZero() && !next.After(now) {
+		if holders.hasDeadline() && !holders.next().After(now) {
 			due = append(due, a)
 		}
 	}
