@@ -99,6 +99,11 @@ func TestPodChurn(t *testing.T) {
 					t.Errorf("want at most %.1f %%", bound)
 				}
 			}
+			if c.policy == "Cluster" && len(now) == 2 {
+				if one, twenty := now[0], now[1]; twenty > 3*one {
+					t.Errorf("twenty changes a second take %.1f %%, want at most three times %.1f %%", twenty, one)
+				}
+			}
 		})
 	}
 }
