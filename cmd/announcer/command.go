@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/usage"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/version"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/daemon"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/usage"
 )
 
 // options contains the command-line flags. Renaming a flag is an API change.

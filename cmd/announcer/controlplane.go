@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/manifest"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/version"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/daemon"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/manifest"
 )
 
 const controlPlaneHelp = `Gives the API servers one shared IP, which works before the cluster exists.

@@ -9,8 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/report"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/version"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 

@@ -20,10 +20,10 @@ import (
 	cliflag "k8s.io/component-base/cli/flag"
 	controllerapp "k8s.io/controller-manager/app"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cleanup"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/usage"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/version"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cleanup"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/usage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/configsync"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"

@@ -18,9 +18,9 @@ import (
 	_ "k8s.io/component-base/metrics/prometheus/clientgo" // metrics of the API client
 	_ "k8s.io/component-base/metrics/prometheus/version"  // metric of the build
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/exit"
 )
 
 func main() {

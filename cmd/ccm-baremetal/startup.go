@@ -17,7 +17,7 @@ import (
 	appconfig "k8s.io/cloud-provider/app/config"
 	"k8s.io/klog/v2"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 )
 
 const (

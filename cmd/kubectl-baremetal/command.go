@@ -6,19 +6,19 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/check"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cleanup"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/doctor"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/drain"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/dump"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/explain"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/history"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/status"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/ui"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/usage"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/version"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/check"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cleanup"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/doctor"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/drain"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/dump"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/explain"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/history"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ui"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/usage"
 )
 
 // newCommand returns the root command with all its subcommands.

@@ -16,9 +16,9 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	v1 "k8s.io/api/core/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )

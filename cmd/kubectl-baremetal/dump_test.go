@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/query"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 

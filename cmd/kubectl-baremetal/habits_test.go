@@ -18,9 +18,9 @@ import (
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )

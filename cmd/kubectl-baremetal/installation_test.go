@@ -16,7 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"

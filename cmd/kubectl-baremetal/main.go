@@ -2,7 +2,7 @@
 // announcers, and takes nodes out of service. It runs with the user's permissions, and reads the
 // announcers' debug pages through port-forwarding.
 //
-// The code is in internal/cli. Most commands work in four steps:
+// The code is in pkg/cli. Most commands work in four steps:
 //
 //  1. Package gather reads from the API server and the announcers, through package cluster.
 //  2. Package model stores the results.
@@ -22,11 +22,11 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/exit"
 )
 
 func main() {

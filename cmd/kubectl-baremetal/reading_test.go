@@ -17,11 +17,11 @@ import (
 	networking "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/gather"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/status"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 

@@ -21,10 +21,10 @@ import (
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/ui"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ui"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"

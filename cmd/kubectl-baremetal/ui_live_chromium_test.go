@@ -13,10 +13,10 @@ import (
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/owner"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/report"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/owner"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/preview"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/preview"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 

@@ -2,14 +2,14 @@ package imports
 
 // pure lists the packages that only compute results from their inputs, without I/O or clocks.
 var pure = []string{
-	"internal/cli/reports",
-	"internal/cli/locate",
-	"internal/cli/preview",
-	"internal/cli/replay",
-	"internal/cli/timeline",
+	"pkg/cli/reports",
+	"pkg/cli/locate",
+	"pkg/cli/preview",
+	"pkg/cli/replay",
+	"pkg/cli/timeline",
 	"internal/condition",
-	"internal/controlplane/owner",
-	"internal/controlplane/report",
+	"pkg/controlplane/owner",
+	"pkg/controlplane/report",
 	"internal/lbrequest",
 	"internal/output",
 	"internal/placement",
@@ -41,8 +41,8 @@ var pure = []string{
 
 // pureOnObjects are pure packages whose values include the API's objects.
 var pureOnObjects = []string{
-	"internal/cli/diagnose", "internal/cli/diagnose/advice", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
-	"internal/cli/diagnose/probecheck", "internal/cli/diagnose/servicecheck", "internal/cli/model", "internal/cli/poolcheck",
+	"pkg/cli/diagnose", "pkg/cli/diagnose/advice", "pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed",
+	"pkg/cli/diagnose/probecheck", "pkg/cli/diagnose/servicecheck", "pkg/cli/model", "pkg/cli/poolcheck",
 	"internal/kubenode", "pkg/cloudprovider/balancer",
 }
 
@@ -176,19 +176,19 @@ var ours = map[string][]string{
 	},
 
 	// The control plane's address.
-	"internal/controlplane": {
-		"internal/controlplane/apiserver", "internal/controlplane/check", "internal/controlplane/filter",
-		"internal/controlplane/local", "internal/controlplane/owner", "internal/controlplane/report",
+	"pkg/controlplane": {
+		"pkg/controlplane/apiserver", "pkg/controlplane/check", "pkg/controlplane/filter",
+		"pkg/controlplane/local", "pkg/controlplane/owner", "pkg/controlplane/report",
 		"pkg/announcer/health/gossip", "pkg/announcer/health/ping", "pkg/announcer/observe/links", "pkg/announcer/plan",
 		"pkg/announcer/speaker/bgp", "pkg/announcer/speaker/l2", "pkg/config",
 	},
-	"internal/controlplane/apiserver": {"internal/controlplane/owner"},
-	"internal/controlplane/check":     {"internal/controlplane/owner", "pkg/announcer/health/ping"},
-	"internal/controlplane/filter":    {"internal/nft"},
-	"internal/controlplane/local":     {},
-	"internal/controlplane/manifest":  {},
-	"internal/controlplane/owner":     {"pkg/announcer/election"},
-	"internal/controlplane/report":    {"internal/controlplane/owner"},
+	"pkg/controlplane/apiserver": {"pkg/controlplane/owner"},
+	"pkg/controlplane/check":     {"pkg/controlplane/owner", "pkg/announcer/health/ping"},
+	"pkg/controlplane/filter":    {"internal/nft"},
+	"pkg/controlplane/local":     {},
+	"pkg/controlplane/manifest":  {},
+	"pkg/controlplane/owner":     {"pkg/announcer/election"},
+	"pkg/controlplane/report":    {"pkg/controlplane/owner"},
 
 	// The controller.
 	"pkg/cloudprovider": {
@@ -226,120 +226,120 @@ var ours = map[string][]string{
 
 	// The commands. Reading the cluster is separate from evaluating it, so gather never imports
 	// diagnose.
-	"internal/cli/check": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
-		"internal/cli/diagnose/probecheck", "internal/cli/diagnose/servicecheck", "internal/cli/explain", "internal/cli/gather",
-		"internal/cli/locate", "internal/cli/query", "internal/cli/reports", "internal/output", "internal/sanitize",
+	"pkg/cli/check": {
+		"pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed",
+		"pkg/cli/diagnose/probecheck", "pkg/cli/diagnose/servicecheck", "pkg/cli/explain", "pkg/cli/gather",
+		"pkg/cli/locate", "pkg/cli/query", "pkg/cli/reports", "internal/output", "internal/sanitize",
 		"pkg/announcer/plan",
 	},
-	"internal/cli/cleanup": {
-		"internal/cli/exit", "internal/cli/inspect", "internal/cli/kubeclient", "internal/output", "pkg/cloudprovider/balancer",
+	"pkg/cli/cleanup": {
+		"pkg/cli/exit", "pkg/cli/inspect", "pkg/cli/kubeclient", "internal/output", "pkg/cloudprovider/balancer",
 		"pkg/config",
 	},
-	"internal/cli/cluster": {
-		"internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/query", "internal/cli/reports", "internal/input",
+	"pkg/cli/cluster": {
+		"pkg/cli/inspect", "pkg/cli/kubeclient", "pkg/cli/query", "pkg/cli/reports", "internal/input",
 		"internal/output", "internal/subnet", "pkg/announcer/report/debugapi", "pkg/config",
 	},
-	"internal/cli/diagnose": {
-		"internal/cli/diagnose/advice", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
-		"internal/cli/diagnose/probecheck", "internal/cli/diagnose/servicecheck", "internal/cli/model", "internal/cli/poolcheck",
-		"internal/cli/reports", "internal/condition", "internal/controlplane/report", "internal/kubenode", "internal/output",
+	"pkg/cli/diagnose": {
+		"pkg/cli/diagnose/advice", "pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed",
+		"pkg/cli/diagnose/probecheck", "pkg/cli/diagnose/servicecheck", "pkg/cli/model", "pkg/cli/poolcheck",
+		"pkg/cli/reports", "internal/condition", "pkg/controlplane/report", "internal/kubenode", "internal/output",
 		"internal/sanitize", "internal/shell", "internal/subnet", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
 		"pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide", "pkg/cloudprovider/balancer",
 		"pkg/cloudprovider/instances/decide", "pkg/config",
 	},
-	"internal/cli/diagnose/advice": {
-		"internal/cli/diagnose/finding", "internal/cli/diagnose/observed", "internal/output", "internal/shell", "pkg/announcer/plan",
+	"pkg/cli/diagnose/advice": {
+		"pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed", "internal/output", "internal/shell", "pkg/announcer/plan",
 		"pkg/announcer/report/debugapi", "pkg/config",
 	},
-	"internal/cli/diagnose/finding": {"internal/output"},
-	"internal/cli/diagnose/observed": {
-		"internal/cli/diagnose/finding", "internal/cli/model", "internal/cli/reports", "internal/output", "internal/shell",
+	"pkg/cli/diagnose/finding": {"internal/output"},
+	"pkg/cli/diagnose/observed": {
+		"pkg/cli/diagnose/finding", "pkg/cli/model", "pkg/cli/reports", "internal/output", "internal/shell",
 		"pkg/announcer/health/healthcheck", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy",
 		"pkg/announcer/speaker/datapath/decide", "pkg/config",
 	},
-	"internal/cli/diagnose/probecheck": {
-		"internal/cli/diagnose/advice", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
-		"internal/cli/diagnose/servicecheck", "internal/cli/locate", "internal/cli/model", "internal/cli/reports", "internal/output",
+	"pkg/cli/diagnose/probecheck": {
+		"pkg/cli/diagnose/advice", "pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed",
+		"pkg/cli/diagnose/servicecheck", "pkg/cli/locate", "pkg/cli/model", "pkg/cli/reports", "internal/output",
 		"internal/shell", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/config",
 	},
-	"internal/cli/diagnose/servicecheck": {
-		"internal/cli/diagnose/advice", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed", "internal/cli/model",
-		"internal/cli/timeline", "internal/condition", "internal/kubenode", "internal/lbrequest", "internal/output",
+	"pkg/cli/diagnose/servicecheck": {
+		"pkg/cli/diagnose/advice", "pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed", "pkg/cli/model",
+		"pkg/cli/timeline", "internal/condition", "internal/kubenode", "internal/lbrequest", "internal/output",
 		"internal/shell", "internal/unannounced", "pkg/announcer/plan", "pkg/cloudprovider/balancer", "pkg/config",
 	},
-	"internal/cli/doctor": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
-		"internal/cli/gather", "internal/output",
+	"pkg/cli/doctor": {
+		"pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed",
+		"pkg/cli/gather", "internal/output",
 	},
-	"internal/cli/drain": {
-		"internal/cli/cluster", "internal/cli/gather", "internal/cli/kubeclient", "internal/cli/model", "internal/cli/query",
-		"internal/cli/reports", "internal/output", "internal/sanitize", "internal/shell", "pkg/announcer/plan",
+	"pkg/cli/drain": {
+		"pkg/cli/cluster", "pkg/cli/gather", "pkg/cli/kubeclient", "pkg/cli/model", "pkg/cli/query",
+		"pkg/cli/reports", "internal/output", "internal/sanitize", "internal/shell", "pkg/announcer/plan",
 		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
 	},
-	"internal/cli/dump": {
-		"internal/cli/cluster", "internal/cli/doctor", "internal/cli/gather", "internal/cli/history", "internal/cli/kubeclient",
+	"pkg/cli/dump": {
+		"pkg/cli/cluster", "pkg/cli/doctor", "pkg/cli/gather", "pkg/cli/history", "pkg/cli/kubeclient",
 		"internal/output", "internal/sanitize", "pkg/config",
 	},
-	"internal/cli/exit": {},
-	"internal/cli/explain": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/diagnose/observed", "internal/cli/diagnose/probecheck",
-		"internal/cli/diagnose/servicecheck", "internal/cli/gather", "internal/cli/model", "internal/cli/query",
-		"internal/cli/reports", "internal/cli/timeline", "internal/condition", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
+	"pkg/cli/exit": {},
+	"pkg/cli/explain": {
+		"pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/diagnose/observed", "pkg/cli/diagnose/probecheck",
+		"pkg/cli/diagnose/servicecheck", "pkg/cli/gather", "pkg/cli/model", "pkg/cli/query",
+		"pkg/cli/reports", "pkg/cli/timeline", "internal/condition", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
 	},
-	"internal/cli/gather": {
-		"internal/cli/cluster", "internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/model", "internal/cli/poolcheck",
-		"internal/cli/reports", "internal/cli/timeline", "internal/condition", "internal/controlplane/report", "internal/rawapi", "internal/version",
+	"pkg/cli/gather": {
+		"pkg/cli/cluster", "pkg/cli/inspect", "pkg/cli/kubeclient", "pkg/cli/model", "pkg/cli/poolcheck",
+		"pkg/cli/reports", "pkg/cli/timeline", "internal/condition", "pkg/controlplane/report", "internal/rawapi", "internal/version",
 		"pkg/announcer/health/healthcheck", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy",
 		"pkg/cloudprovider/balancer", "pkg/cloudprovider/inventory", "pkg/config",
 	},
-	"internal/cli/history": {
-		"internal/cli/cluster", "internal/cli/gather", "internal/cli/query", "internal/cli/reports", "internal/cli/timeline",
+	"pkg/cli/history": {
+		"pkg/cli/cluster", "pkg/cli/gather", "pkg/cli/query", "pkg/cli/reports", "pkg/cli/timeline",
 		"internal/output", "internal/sanitize", "pkg/announcer/report/debugapi",
 	},
-	"internal/cli/inspect": {
-		"internal/cli/exit", "internal/cli/kubeclient", "internal/cli/poolcheck", "internal/cli/preview",
-		"internal/cli/reports", "internal/condition", "internal/rawapi",
-		"internal/controlplane/report", "internal/input", "internal/kubenode", "internal/lbrequest", "internal/output", "internal/sanitize",
+	"pkg/cli/inspect": {
+		"pkg/cli/exit", "pkg/cli/kubeclient", "pkg/cli/poolcheck", "pkg/cli/preview",
+		"pkg/cli/reports", "internal/condition", "internal/rawapi",
+		"pkg/controlplane/report", "internal/input", "internal/kubenode", "internal/lbrequest", "internal/output", "internal/sanitize",
 		"internal/subnet", "pkg/announcer/election", "pkg/announcer/plan", "pkg/cloudprovider/balancer",
 		"pkg/cloudprovider/instances/decide", "pkg/cloudprovider/inventory", "pkg/config", "pkg/migrate",
 	},
-	"internal/cli/kubeclient": {},
-	"internal/cli/locate":     {"internal/output", "pkg/announcer/health/healthcheck", "pkg/announcer/plan"},
-	"internal/cli/model": {
-		"internal/cli/poolcheck", "internal/cli/reports", "internal/controlplane/report", "pkg/announcer/plan",
+	"pkg/cli/kubeclient": {},
+	"pkg/cli/locate":     {"internal/output", "pkg/announcer/health/healthcheck", "pkg/announcer/plan"},
+	"pkg/cli/model": {
+		"pkg/cli/poolcheck", "pkg/cli/reports", "pkg/controlplane/report", "pkg/announcer/plan",
 		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
 	},
-	"internal/cli/poolcheck": {
-		"internal/cli/preview", "internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
+	"pkg/cli/poolcheck": {
+		"pkg/cli/preview", "internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
 		"pkg/cloudprovider/balancer", "pkg/config",
 	},
-	"internal/cli/preview": {
+	"pkg/cli/preview": {
 		"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/speaker/bgp/peerset",
 		"pkg/announcer/speaker/datapath/decide", "pkg/config",
 	},
-	"internal/cli/query": {
-		"internal/cli/preview", "internal/cli/replay", "internal/cli/reports", "internal/cli/timeline", "internal/condition", "internal/input",
+	"pkg/cli/query": {
+		"pkg/cli/preview", "pkg/cli/replay", "pkg/cli/reports", "pkg/cli/timeline", "internal/condition", "internal/input",
 		"internal/output", "internal/placement", "internal/sanitize", "internal/subnet", "pkg/announcer/plan",
 		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide", "pkg/config",
 	},
-	"internal/cli/replay": {
+	"pkg/cli/replay": {
 		"pkg/announcer/election", "pkg/announcer/health/settling", "pkg/announcer/plan", "pkg/config",
 	},
-	"internal/cli/reports": {"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
-	"internal/cli/status": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
-		"internal/cli/diagnose/servicecheck", "internal/cli/gather", "internal/cli/inspect", "internal/cli/model",
-		"internal/cli/query", "internal/cli/reports", "internal/output",
+	"pkg/cli/reports": {"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
+	"pkg/cli/status": {
+		"pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed",
+		"pkg/cli/diagnose/servicecheck", "pkg/cli/gather", "pkg/cli/inspect", "pkg/cli/model",
+		"pkg/cli/query", "pkg/cli/reports", "internal/output",
 	},
-	"internal/cli/timeline": {"internal/condition", "internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
-	"internal/cli/ui": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
-		"internal/cli/diagnose/servicecheck", "internal/cli/gather", "internal/cli/history", "internal/cli/inspect",
-		"internal/cli/model", "internal/cli/query", "internal/cli/reports", "internal/cli/status", "internal/cli/timeline",
+	"pkg/cli/timeline": {"internal/condition", "internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
+	"pkg/cli/ui": {
+		"pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed",
+		"pkg/cli/diagnose/servicecheck", "pkg/cli/gather", "pkg/cli/history", "pkg/cli/inspect",
+		"pkg/cli/model", "pkg/cli/query", "pkg/cli/reports", "pkg/cli/status", "pkg/cli/timeline",
 		"internal/output", "internal/shell", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
 	},
-	"internal/cli/usage": {"internal/version"},
+	"pkg/cli/usage": {"internal/version"},
 }
 
 // foreign lists the third-party import prefixes that each package must not import directly.

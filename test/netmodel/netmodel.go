@@ -3,7 +3,7 @@
 // and what the announcers' probes see.
 //
 // It imports nothing of the product, so that it can check the plugin's verdicts:
-// TestVerdictsAgreeWithTheModel in internal/cli/diagnose does that for generated clusters.
+// TestVerdictsAgreeWithTheModel in pkg/cli/diagnose does that for generated clusters.
 // TestModelAgreesWithTheLab in test/lab/e2e checks the model against a real cluster.
 package netmodel
 

@@ -97,12 +97,12 @@ var exact = []Claim{
 		Says: "The control plane's address bypasses no firewall.",
 		Page: "docs/control-plane.md", Words: "the host's firewall applies",
 		Conditions: "Always.",
-		Tests:      []string{"internal/controlplane TestFirewalldRefusesAtTheSharedAddressWhatItRefusesAtTheOwn"},
+		Tests:      []string{"pkg/controlplane TestFirewalldRefusesAtTheSharedAddressWhatItRefusesAtTheOwn"},
 	},
 	{
 		Says: "The control plane's address stays when a machine joins or returns.",
 		Page: "docs/control-plane.md", Words: "Nothing moves",
 		Conditions: "The owner's process does not stall for longer than the detection time.",
-		Tests:      []string{"internal/controlplane TestMachineThatReturnsDisplacesNobody", "internal/controlplane TestJoinerLeavesTheAddressToAnOwnerThatStalls"},
+		Tests:      []string{"pkg/controlplane TestMachineThatReturnsDisplacesNobody", "pkg/controlplane TestJoinerLeavesTheAddressToAnOwnerThatStalls"},
 	},
 }

@@ -67,7 +67,7 @@ var (
 				"and no Node has become NotReady. Masqueraded connections survive only if the host keeps its addresses without a carrier.",
 			Tests: []string{
 				"test/lab/installed TestEverydayEvents", "test/simulator TestSwitchRebootMovesNothing",
-				"test/simulator TestPortsThatReturnSecondsApartMoveNothing", "internal/controlplane TestAddressIsServedSoonAfterTheSwitchWasOff",
+				"test/simulator TestPortsThatReturnSecondsApartMoveNothing", "pkg/controlplane TestAddressIsServedSoonAfterTheSwitchWasOff",
 				"test/lab/installed TestNetworkdWithTwoLinks", "test/lab/installed TestNetworkdWithOneLink",
 			},
 		},
@@ -307,7 +307,7 @@ var (
 			Says: "The API is unreachable for 2 s at most when an owner with a bond dies.",
 			Page: "docs/reference/timings.md", Words: "unreachable for 2 s at most",
 			Conditions: "Layer 2, default settings, three machines that can ping each other. The bond has copper ports and miimon=100.",
-			Tests:      []string{"internal/controlplane TestRealKernelBondKeepsTheVIPWhenACableIsPulled"},
+			Tests:      []string{"pkg/controlplane TestRealKernelBondKeepsTheVIPWhenACableIsPulled"},
 		},
 		Figure: 2 * time.Second, Multiple: 1,
 	}
@@ -316,7 +316,7 @@ var (
 			Says: "A planned move delays a request by 1.5 s at most.",
 			Page: "docs/reference/timings.md", Words: "1.5 s at most",
 			Conditions: "Another machine is ready. Only make soak checks the delay.",
-			Tests:      []string{"internal/controlplane TestReplacingTheOwnerLosesNoRequest", "test/lab/bootstrap TestKubeadmThroughTheAddress"},
+			Tests:      []string{"pkg/controlplane TestReplacingTheOwnerLosesNoRequest", "test/lab/bootstrap TestKubeadmThroughTheAddress"},
 		},
 		Figure: 1500 * time.Millisecond, Multiple: 1,
 	}

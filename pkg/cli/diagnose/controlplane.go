@@ -1,0 +1,76 @@
+package diagnose
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
+)
+
+// ControlPlaneCheck is the name of the finding about the control plane's virtual IP. The first line
+// of its Seen contains the IP and its owner.
+const ControlPlaneCheck = "control-plane"
+
+// controlPlane checks the static pods that announce the API server's virtual IP: they must have the
+// same addresses and agree on one owner, and no pool may offer the IP to Services. It returns nil if
+// there are no such pods.
+func controlPlane(obs observed.State) []finding.Finding {
+	p := obs.ControlPlane
+	if len(p.Addresses) == 0 {
+		return nil
+	}
+	var owners, problems []string
+	var answering []report.Report
+	for _, node := range slices.Sorted(maps.Keys(p.Reports)) {
+		r := p.Reports[node]
+		if r.Why != "" {
+			problems = append(problems, fmt.Sprintf("%s cannot be queried: %s", node, r.Why))
+			continue
+		}
+		answering = append(answering, r.Value)
+		if owner := r.Value.Owner; owner != "" && !slices.Contains(owners, owner) {
+			owners = append(owners, owner)
+		}
+		for _, problem := range r.Value.Problems {
+			problems = append(problems, node+": "+problem)
+		}
+	}
+	where := "owned by " + cmp.Or(strings.Join(owners, " and "), "nobody")
+	c := finding.Finding{Name: ControlPlaneCheck, Verdict: finding.OK}
+	switch {
+	case len(answering) == 0:
+		c.Verdict, c.Do, where = finding.Unknown, "on a control-plane node: curl 127.0.0.1:7961/status", "owner not known"
+	case len(owners) > 1 || slices.ContainsFunc(answering, func(r report.Report) bool { return len(r.Machines) < len(answering) }):
+		problems = append(problems, "the control-plane nodes do not all see each other")
+		c.Verdict, c.Do = finding.Fail, "open the gossip port (7960, TCP and UDP) between them, and compare their --key-file"
+	case len(owners) == 0 || len(problems) > 0:
+		c.Verdict, c.Do = finding.Warn, "kubectl -n kube-system logs control-plane-address-NODE"
+	}
+	if groups := addressGroups(p.ByNode); len(groups) > 1 {
+		problems = slices.Insert(problems, 0, "the hosts have different addresses: "+strings.Join(groups.Sentences("%[2]s on %[1]s"), "; "))
+		if c.Verdict != finding.Fail {
+			c.Verdict, c.Do = finding.Warn, "give the static pod the same --address on every control-plane host"
+		}
+	}
+	if len(p.Exposed) > 0 {
+		problems = append(problems, "a Service can get "+finding.AddressList(p.Exposed)+" from a pool")
+		c.Verdict, c.Do = finding.Fail, "add "+finding.AddressList(p.Exposed)+" to nodes.excludeAddresses"
+	}
+	c.Seen = strings.Join(append([]string{finding.AddressList(p.Addresses) + ": " + where}, problems...), "\n")
+	return []finding.Finding{c}
+}
+
+// addressGroups groups the nodes in byNode by their addresses.
+func addressGroups(byNode map[string][]netip.Addr) finding.NodesByText {
+	groups := finding.NodesByText{}
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		groups.Add(finding.AddressList(byNode[node]), node)
+	}
+	return groups
+}

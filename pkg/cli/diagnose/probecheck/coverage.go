@@ -1,0 +1,149 @@
+package probecheck
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/servicecheck"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/locate"
+)
+
+// This file reports which Services were probed along their clients' path, and why the others were not.
+
+// probed reports whether a Service was probed along the path that its clients use. Probes that a
+// NetworkPolicy may block on purpose do not count.
+func (r Result) probed(service string) bool {
+	return slices.ContainsFunc(r.ports(service), func(c locate.Comparison) bool {
+		return c.Served().Sum().Sent > 0 && c.Fault.Certainty != locate.Intended
+	})
+}
+
+// markProbed sets Probed and NotProbed in each Service.
+func markProbed(obs observed.State, services []servicecheck.Service, results []Result) {
+	byAddress := map[netip.Addr]*Result{}
+	for i := range results {
+		byAddress[results[i].Verdict.Address] = &results[i]
+	}
+	dependent := obs.Reports.DependentOnDownNodes(obs.Now)
+	for i := range services {
+		s := &services[i]
+		s.NotProbed = map[string]string{}
+		for _, text := range s.Addresses {
+			address, _ := netip.ParseAddr(text) // an invalid IP is neither announced nor probed
+			switch r := byAddress[address]; {
+			case r == nil:
+				s.NotProbed[text] = whyNotSelected(obs, address, dependent[address])
+			case !r.probed(s.Service):
+				s.NotProbed[text] = r.whyNotProbed(s.Service)
+			}
+		}
+		s.Probed = len(s.Addresses) > 0 && len(s.NotProbed) == 0
+	}
+}
+
+// whyNotSelected returns why no probe of address was requested, or "" if it is only outside the
+// sample. dependency names the down node on which the IP depends, if any.
+func whyNotSelected(obs observed.State, address netip.Addr, dependency string) string {
+	switch v := obs.Reports.Verdict(address); {
+	case obs.Reports.Err != nil:
+		return finding.NoAnnouncer
+	case obs.Probes.Why != "":
+		return obs.Probes.Why
+	case v.Reason == plan.AnnouncedByOthers:
+		return "another program announces the IP"
+	case v.Owner == "" && len(v.Routed) == 0:
+		return "no node announces the IP"
+	case dependency != "":
+		return dependency
+	case obs.Sampled:
+		return ""
+	}
+	return "the next probes are due within a minute" // the results of an earlier read were reused
+}
+
+// whyNotProbed returns why none of the requested probes of a Service has taken its clients' path.
+func (r Result) whyNotProbed(service string) string {
+	ports := r.ports(service)
+	why := cmp.Or(r.obs.ServiceProxy.WhyNot(serviceproxy.TestBySYN), r.skippedPort(service).Why)
+	switch {
+	case slices.ContainsFunc(ports, func(c locate.Comparison) bool { return c.Fault.Certainty == locate.Intended }):
+		return "a NetworkPolicy may block the probes"
+	case why == "":
+		why = r.whyNoSource()
+	}
+	if len(ports) > 0 && !slices.ContainsFunc(ports, func(c locate.Comparison) bool { return !c.PodsAnswer() }) {
+		why += "; the pods answer"
+	}
+	return why
+}
+
+// whyNoSource returns why no node has delivered a probe to a node that serves the IP.
+func (r Result) whyNoSource() string {
+	v, check := &r.Verdict, r.Check.Value
+	switch {
+	case r.obs.Reports.OwnerUncertain(v.Address, v.Owner):
+		return "the announcers cannot reach each other"
+	case len(r.obs.LiveNodes()) == 1:
+		return "a probe of the IP needs a second running node"
+	case r.onlyRouted() && len(r.Entries) == 0:
+		return "no reachable node advertises the IP"
+	case r.onlyRouted():
+		return "that needs an announcer on the same LAN as an advertising node"
+	case r.ClientNode == "":
+		return "no other node in the owner's network has an announcer that can send a probe"
+	case r.Check.Why != "" || check.Skipped != "":
+		return r.ClientNode + " sent no probe: " + r.Check.Why + check.Skipped
+	case check.Owner != v.Owner:
+		return "the IP is moving to another node"
+	}
+	return r.ClientNode + " gets no reply from " + v.Owner
+}
+
+// CountProbed returns the number of Services whose IPs were all probed.
+func CountProbed(services []servicecheck.Service) (n int) {
+	for i := range services {
+		if services[i].Probed {
+			n++
+		}
+	}
+	return n
+}
+
+// DescribeProbed returns a phrase such as "probed 8 of 20" for the probed Services. If they were a
+// sample, a second line mentions --try-all.
+func DescribeProbed(obs observed.State, services []servicecheck.Service) string {
+	text := fmt.Sprintf("probed %d of %d", CountProbed(services), len(services))
+	if obs.Sampled {
+		text += "\nthe sample has the most recently changed Services (--try-all probes all)"
+	}
+	return text
+}
+
+// DescribeNotProbed returns one sentence for each reason why Services were not probed. Unless nothing
+// was probed, it omits the Services that are idle, not served or announced by others.
+func DescribeNotProbed(services []servicecheck.Service) []string {
+	someProbed := CountProbed(services) > 0
+	byReason := finding.NodesByText{}
+	for _, s := range services {
+		if someProbed && (!s.Healthy() || s.LeftToOthers()) {
+			continue
+		}
+		var why string
+		if len(s.Addresses) == 0 {
+			why = "it has no IP"
+		}
+		for _, address := range s.Addresses {
+			why = cmp.Or(why, s.NotProbed[address])
+		}
+		if why != "" {
+			byReason.Add(why, s.Service)
+		}
+	}
+	return byReason.Sentences("%s not probed: %s")
+}

@@ -1,0 +1,132 @@
+package probecheck
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	v1 "k8s.io/api/core/v1"
+	networking "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/locate"
+)
+
+// otherPolicyAPI returns an API group whose policies may admit or block connections besides the
+// NetworkPolicies. none reports whether the cluster is known to serve no such group.
+func otherPolicyAPI(obs observed.State) (group string, none bool) {
+	for _, group := range []string{
+		"cilium.io", "projectcalico.org", "crd.projectcalico.org", "crd.antrea.io", "kubeovn.io", "policy.networking.k8s.io",
+	} {
+		if slices.Contains(obs.APIGroups.Value, group) {
+			return group, false
+		}
+	}
+	return "", len(obs.APIGroups.Value) > 0
+}
+
+// backends returns the ready pods of a Service, each with the NetworkPolicy, if any, that restricts
+// access to the given Service port.
+func backends(obs observed.State, service string, port uint16) (backends []locate.Backend) {
+	namespace, _, _ := strings.Cut(service, "/")
+	b := backendOf(obs, service, port)
+	for _, pod := range b.pods {
+		if observed.IsReady(pod) || obs.Service(service).Spec.PublishNotReadyAddresses {
+			r := restriction(obs.NetworkPolicies[namespace], pod, observed.TargetPort(b.port, []*v1.Pod{pod}))
+			backends = append(backends, locate.Backend{Pod: pod.Name, Node: pod.Spec.NodeName, Restriction: r})
+		}
+	}
+	return backends
+}
+
+// restriction returns how NetworkPolicies limit who may connect to a TCP port of a pod. It is zero
+// if anyone may. It names a policy that admits a block of addresses, if there is one.
+func restriction(policies []networking.NetworkPolicy, pod *v1.Pod, port int32) locate.Restriction {
+	var r locate.Restriction
+	for _, p := range policies {
+		if !isolates(p, pod) {
+			continue
+		}
+		if r.Policy == "" {
+			r = locate.Restriction{Policy: p.Name, Port: port, Closed: true}
+		}
+		for _, rule := range p.Spec.Ingress {
+			switch {
+			case !coversPort(rule, pod, port):
+			case len(rule.From) == 0:
+				return locate.Restriction{}
+			case slices.ContainsFunc(rule.From, func(from networking.NetworkPolicyPeer) bool { return from.IPBlock != nil }):
+				r.Policy, r.Closed = p.Name, false
+			}
+		}
+	}
+	return r
+}
+
+// isolates reports whether a policy applies to the incoming connections of a pod. Most network
+// plugins ignore pods in the host's network.
+func isolates(p networking.NetworkPolicy, pod *v1.Pod) bool {
+	selector, err := metav1.LabelSelectorAsSelector(&p.Spec.PodSelector)
+	selected := err == nil && selector.Matches(labels.Set(pod.Labels))
+	return selected && !pod.Spec.HostNetwork && slices.Contains(p.Spec.PolicyTypes, networking.PolicyTypeIngress)
+}
+
+// coversPort reports whether a rule applies to a TCP port of a pod.
+func coversPort(rule networking.NetworkPolicyIngressRule, pod *v1.Pod, port int32) bool {
+	return len(rule.Ports) == 0 || slices.ContainsFunc(rule.Ports, func(p networking.NetworkPolicyPort) bool {
+		switch {
+		case p.Protocol != nil && *p.Protocol != v1.ProtocolTCP:
+			return false
+		case p.Port == nil:
+			return true
+		case p.Port.Type == intstr.Int && p.EndPort != nil:
+			return p.Port.IntVal <= port && port <= *p.EndPort
+		}
+		return observed.TargetPort(v1.ServicePort{Protocol: v1.ProtocolTCP, TargetPort: *p.Port}, []*v1.Pod{pod}) == port
+	})
+}
+
+// policyRemedy returns the advice for a fault that a network policy causes, or may cause.
+func policyRemedy(c locate.Comparison) string {
+	f := c.Fault
+	otherCause := "check the service proxy and the firewall on " + output.ShortList(f.Probes.Nodes())
+	if f.FailsBetweenNodes() {
+		otherCause = podNetworkRemedy("the nodes")
+	}
+	switch {
+	case f.Kind == locate.PolicyBlocksClients:
+		return ingressRuleRemedy(c)
+	case f.Restriction.Closed:
+		return ingressRuleRemedy(c) + "\nif a policy of another API admits them already, try it from a client; if that fails, " + otherCause
+	case f.Kind == locate.PolicyMayBlockNodes && f.Policy == "":
+		return otherCause + "\nor a network policy has to admit all addresses of the nodes: with externalTrafficPolicy Cluster the pods see those, not the client's"
+	case f.Kind == locate.PolicyMayBlockNodes:
+		return "NetworkPolicy " + f.Policy + " selects these pods. With externalTrafficPolicy Cluster they see a node's address, not the client's:\n" +
+			"admit all addresses of the nodes, also those in the pod network, or set externalTrafficPolicy: Local and admit your clients\n" +
+			"if the policy admits the nodes already, " + otherCause
+	}
+	policy := "a network policy"
+	if f.Policy != "" {
+		policy = "NetworkPolicy " + f.Policy
+	}
+	return policy + " may admit your clients, and keep the nodes out: try it from a client\n" +
+		"if that works, admit the nodes' addresses too, so that they can test the Service; if it fails, " + otherCause
+}
+
+// ingressRuleRemedy describes the ingress rule to add to a NetworkPolicy that admits no external
+// client.
+func ingressRuleRemedy(c locate.Comparison) string {
+	port := c.Fault.Restriction.Port
+	text := fmt.Sprintf("add an ingress rule that admits your clients to port %d", port)
+	if port != int32(c.Port) {
+		text += fmt.Sprintf("; a rule must name the pod's port, not the Service's port %d", c.Port)
+	}
+	if c.Masquerades {
+		text += "\nwith externalTrafficPolicy Cluster, also admit all addresses of the nodes, including those in the pod network"
+	}
+	return text
+}

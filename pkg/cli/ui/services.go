@@ -1,0 +1,205 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	v1 "k8s.io/api/core/v1"
+	discovery "k8s.io/api/discovery/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/servicecheck"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
+)
+
+// state describes whether clients can reach a Service. The page sorts by state, so the worst comes
+// first.
+type state int
+
+const (
+	notServed state = iota
+	inDoubt
+	servedWithWarning
+	announcedWithWarning
+	announced // not probed
+	served
+	notChecked // another program announces it, no announcer responded, or a read failed
+	noPods
+)
+
+// String returns the label of the state's badge on the status page.
+func (s state) String() string {
+	return [...]string{"not served", "in doubt", "served, with a warning", "announced, with a warning", "announced", "served", "not checked", "no pods"}[s]
+}
+
+// Tone returns the colour of the state's badge on the status page.
+func (s state) Tone() tone { return [...]tone{bad, doubt, doubt, doubt, good, good, idle, idle}[s] }
+
+// nobody is the owner of an address that no node announces.
+const nobody = "nobody"
+
+// service lets uiService embed diagnose.Service without hiding that type's Service field.
+type service = servicecheck.Service
+
+// uiService is a row of the table of Services.
+type uiService struct {
+	service
+	State  state
+	Owners []string // the owner of each IP, for display
+
+	Ports string // empty if the Service has no ports
+	Pods  string // the ready pods, as "2 of 3"
+
+	ProbedAt time.Time // zero unless State rests on a probe
+}
+
+// servicesOf returns the rows of the status page's table of Services, worst state first.
+func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.Outcome, failed failures) (rows []uiService) {
+	ports := map[string]string{}
+	for i := range m.Services.Value {
+		ports[model.Key(&m.Services.Value[i])] = portsOf(&m.Services.Value[i])
+	}
+	endpoints, probes := m.Endpoints(), indexProbes(m)
+	for _, s := range services {
+		s = failed.addTo(s)
+		owners := ownersOf(s, elected)
+		row := uiService{service: s, State: stateOf(s, owners), Owners: owners, Ports: ports[s.Service], Pods: "unknown"}
+		row.ProbedAt = failed.probedAt(s, probes)
+		if m.EndpointSlices.Why == "" {
+			row.Pods = readyPods(endpoints[s.Service])
+		}
+		rows = append(rows, row)
+	}
+	slices.SortStableFunc(rows, func(a, b uiService) int { return cmp.Compare(a.State, b.State) })
+	return rows
+}
+
+// portsOf formats the ports of svc, as in "80, 53/UDP". It abbreviates a list of more than four.
+func portsOf(svc *v1.Service) string {
+	var names []string
+	for _, p := range svc.Spec.Ports {
+		name := strconv.Itoa(int(p.Port))
+		if cmp.Or(p.Protocol, v1.ProtocolTCP) != v1.ProtocolTCP {
+			name += "/" + string(p.Protocol)
+		}
+		names = append(names, name)
+	}
+	const most = 4
+	if len(names) > most {
+		return output.FirstN(names, most-1)
+	}
+	return strings.Join(names, ", ")
+}
+
+// readyPods returns "READY of TOTAL" for the endpoints that are not terminating. A pod that is in
+// several EndpointSlices counts once.
+func readyPods(endpoints []discovery.Endpoint) string {
+	all, ready := map[string]bool{}, map[string]bool{}
+	for _, e := range endpoints {
+		pod := strings.Join(e.Addresses, ",")
+		if e.Conditions.Terminating != nil && *e.Conditions.Terminating {
+			continue
+		}
+		all[pod] = true
+		if e.Conditions.Ready == nil || *e.Conditions.Ready {
+			ready[pod] = true
+		}
+	}
+	return fmt.Sprintf("%d of %d", len(ready), len(all))
+}
+
+// stateOf returns the state to display for s. owners lists the owners of its IPs according to an
+// announcer. Conditions may be stale, so a Service counts as announced only if owners confirms
+// them, and as served only if it was also probed.
+func stateOf(s servicecheck.Service, owners []string) state {
+	switch {
+	case s.Idle:
+		return noPods
+	case s.Unread:
+		return notChecked
+	case !s.Healthy():
+		return notServed
+	case s.InDoubt() || slices.Contains(owners, nobody):
+		return inDoubt
+	case s.LeftToOthers() || len(owners) == 0:
+		return notChecked
+	case s.Probed && len(s.Findings) > 0:
+		return servedWithWarning
+	case s.Probed:
+		return served
+	case len(s.Findings) > 0:
+		return announcedWithWarning
+	}
+	return announced
+}
+
+// Reason returns the reason of the Service's Allocated or Announced condition, whichever is the
+// first that is not True. It returns "" if both are True.
+func (s uiService) Reason() string {
+	for _, c := range []servicecheck.Condition{s.Allocated, s.Announced} {
+		if c.Status != "True" {
+			return c.Reason
+		}
+	}
+	return ""
+}
+
+// Since returns when the Service entered its current state. It returns the zero time for a failure
+// that no condition records.
+func (s uiService) Since() time.Time {
+	if s.State <= inDoubt && s.Reason() == "" {
+		return time.Time{}
+	}
+	return s.service.Since()
+}
+
+// Problems returns the problems to show in the Service's row: the cause if it is not served, and
+// otherwise its warnings. A Service without pods has none.
+func (s uiService) Problems() []finding.Finding {
+	switch {
+	case s.State == noPods:
+		return nil
+	case s.State == notServed:
+		return []finding.Finding{{Seen: s.Why(), Do: s.Remedy()}}
+	case s.State == inDoubt && !s.InDoubt():
+		return []finding.Finding{{Seen: "its Announced condition is True, but the announcers have elected no node", Do: shell.Command("kubectl baremetal explain %s", s.Service)}}
+	}
+	return s.Findings
+}
+
+// Note returns the Notes cell for a Service without problems: its status message if no owner is
+// known, and otherwise any informational notes.
+func (s uiService) Note() string {
+	if len(s.Owners) == 0 {
+		return s.Why()
+	}
+	return strings.Join(s.Notes, "; ")
+}
+
+// ownersOf returns a label for the owner of each IP of s: a node's name, "N nodes by BGP", "another
+// program" or "nobody". It skips IPs that are not in elected.
+func ownersOf(s servicecheck.Service, elected plan.Outcome) (owners []string) {
+	for _, text := range s.Addresses {
+		address, _ := netip.ParseAddr(text) // an invalid IP has no verdict
+		switch v := elected.Verdict(address); {
+		case !v.Address.IsValid():
+		case v.Owner != "":
+			owners = append(owners, v.Owner)
+		case v.Routed[s.Service] > v.WithoutSession[s.Service]:
+			owners = append(owners, output.Count(v.Routed[s.Service]-v.WithoutSession[s.Service], "node", "nodes")+" by BGP")
+		case v.Reason == plan.AnnouncedByOthers:
+			owners = append(owners, "another program")
+		default:
+			owners = append(owners, nobody)
+		}
+	}
+	return owners
+}

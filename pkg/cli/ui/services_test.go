@@ -1,0 +1,46 @@
+package ui
+
+import (
+	"testing"
+
+	v1 "k8s.io/api/core/v1"
+	discovery "k8s.io/api/discovery/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/servicecheck"
+)
+
+func TestReadyPodsCountsEachPodOnce(t *testing.T) {
+	got := readyPods([]discovery.Endpoint{
+		{Addresses: []string{"10.0.0.1"}},
+		{Addresses: []string{"10.0.0.1"}, Conditions: discovery.EndpointConditions{Ready: new(true)}},
+		{Addresses: []string{"10.0.0.2"}, Conditions: discovery.EndpointConditions{Ready: new(false)}},
+		{Addresses: []string{"10.0.0.3"}, Conditions: discovery.EndpointConditions{Ready: new(false), Terminating: new(true)}},
+	})
+	if got != "1 of 2" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestPortsOfShortensALongList(t *testing.T) {
+	ports := []v1.ServicePort{{Port: 53, Protocol: v1.ProtocolUDP}, {Port: 80, Protocol: v1.ProtocolTCP}, {Port: 81}, {Port: 82}, {Port: 83}}
+	if got := portsOf(&v1.Service{Spec: v1.ServiceSpec{Ports: ports}}); got != "53/UDP, 80, 81 and 2 more" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestStateIsServedOnlyIfProbed(t *testing.T) {
+	isTrue := servicecheck.Condition{Status: "True"}
+	warning := []finding.Finding{{Name: servicecheck.AnnotationsFinding, Verdict: finding.Warn}}
+	for want, s := range map[state]servicecheck.Service{
+		served:               {Probed: true},
+		servedWithWarning:    {Probed: true, Findings: warning},
+		announced:            {},
+		announcedWithWarning: {Findings: warning},
+	} {
+		s.Allocated, s.Announced = isTrue, isTrue
+		if got := stateOf(s, []string{"n1"}); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
