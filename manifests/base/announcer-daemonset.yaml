@@ -24,7 +24,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: announcer
-        image: announcer:v0.15.0
+        image: announcer:v0.16.0
         imagePullPolicy: IfNotPresent
         args:
         - --record=/var/lib/ccm-baremetal/record

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// PreviousRelease is the commit of v0.14.0, the only release that must work beside this one.
-const PreviousRelease = "07c43e496b8cc7382235bee855d6ea6d14be26e0"
+// PreviousRelease is the commit of v0.15.0, the only release that must work beside this one.
+const PreviousRelease = "2f75483650c745d941964fc42a3217db213a540f"
 
 // Extract returns a temporary directory with the source of a commit. It skips the test if the
 // commit is missing, as in a shallow clone or a tarball. With CCM_REQUIRE_HISTORY=1, which

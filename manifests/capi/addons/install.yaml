@@ -380,7 +380,7 @@ data:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.15.0
+            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.16.0
             imagePullPolicy: IfNotPresent
             livenessProbe:
               httpGet:
@@ -421,7 +421,7 @@ data:
           initContainers:
           - args:
             - --version
-            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.15.0
+            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.16.0
             imagePullPolicy: IfNotPresent
             name: port
             ports:
@@ -699,7 +699,7 @@ data:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
-            image: ${IMAGE_REGISTRY}/announcer:v0.15.0
+            image: ${IMAGE_REGISTRY}/announcer:v0.16.0
             imagePullPolicy: IfNotPresent
             livenessProbe:
               httpGet:
