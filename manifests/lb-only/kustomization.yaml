@@ -9,7 +9,14 @@ namespace: kube-system
 resources:
 - ../base
 patches:
-- path: ccm-dead-nodes.yaml
+# Removes the roles and bindings for pods. The target selects all four, because kubectl 1.32 crashes
+# on a patch file with several deletions.
+- target: {group: rbac.authorization.k8s.io, name: ccm-baremetal-dead-nodes}
+  patch: |
+    $patch: delete
+    apiVersion: rbac.authorization.k8s.io/v1
+    kind: Role
+    metadata: {name: ccm-baremetal-dead-nodes}
 - path: ccm-deployment.yaml
 - path: ccm-rbac.yaml
 - path: ccm-tolerations.yaml

@@ -86,3 +86,12 @@ func TestKustomizeFilesAreGeneratedFromTheChart(t *testing.T) {
 		}
 	}
 }
+
+// The kustomize of kubectl 1.32 crashes on several deletions in one patch. This module's does not.
+func TestNoPatchFileHasSeveralDeletions(t *testing.T) {
+	for _, path := range must[[]string](t)(filepath.Glob(filepath.Join(manifests, "*", "*.yaml"))) {
+		if n := strings.Count(string(must[[]byte](t)(os.ReadFile(path))), "$patch: delete"); n > 1 {
+			t.Errorf("%s has %d deletions: select the objects with the target of one patch", path, n)
+		}
+	}
+}
