@@ -10,7 +10,7 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   template:
     metadata:
-      labels: {"app.kubernetes.io/name":"ccm-baremetal","ccm-baremetal.io/shares-host":"true"}
+      labels: {"app.kubernetes.io/name":"ccm-baremetal"}
     spec:
       serviceAccountName: ccm-baremetal
       nodeSelector: {"kubernetes.io/os":"linux"}

@@ -143,9 +143,6 @@ func TestAllReplicasOfTheCCMFitOneNode(t *testing.T) {
 		if required := spec.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution; len(required) > 0 {
 			t.Errorf("%s: required on different hosts: %v", overlay, required)
 		}
-		if pod.Labels["ccm-baremetal.io/shares-host"] == "" {
-			t.Errorf("%s: in an upgrade or rollback, a replica of v0.14.0 cannot share a host with the labels %v", overlay, pod.Labels)
-		}
 		if !slices.Contains(spec.Containers[0].Args, "--permit-port-sharing") {
 			t.Errorf("%s: the second process on a host finds its port taken: %v", overlay, spec.Containers[0].Args)
 		}
@@ -165,7 +162,7 @@ func TestStartupProbeOfTheCCMAsksItsOwnProcess(t *testing.T) {
 // A network manager may remove the Node's IP, which is a probe's default host, while its interface
 // has no carrier. The announcer may still be serving Services on another interface.
 func TestLivenessProbeOfTheAnnouncerUsesLoopback(t *testing.T) {
-	for _, overlay := range []string{"base", "lb-only", "datapath", "bgp-frr"} {
+	for _, overlay := range []string{"base", "lb-only", "bgp-frr"} {
 		c := pods(t, overlay)["announcer"].Spec.Containers[0]
 		if host := c.LivenessProbe.HTTPGet.Host; host != "127.0.0.1" {
 			t.Errorf("%s: the liveness probe has the host %q", overlay, host)

@@ -352,7 +352,6 @@ data:
         metadata:
           labels:
             app.kubernetes.io/name: ccm-baremetal
-            ccm-baremetal.io/shares-host: "true"
         spec:
           affinity:
             nodeAffinity:

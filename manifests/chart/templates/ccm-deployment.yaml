@@ -10,9 +10,7 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   template:
     metadata:
-      {{- /* The anti-affinity of v0.14.0 refuses to share a node with a replica that lacks shares-host. */}}
-      {{- $own := dict "app.kubernetes.io/name" "ccm-baremetal" "ccm-baremetal.io/shares-host" "true" }}
-      {{- include "ccm-baremetal.podMetadata" (dict "own" $own "values" .Values.ccm) | nindent 6 }}
+      {{- include "ccm-baremetal.podMetadata" (dict "own" (dict "app.kubernetes.io/name" "ccm-baremetal") "values" .Values.ccm) | nindent 6 }}
     spec:
       serviceAccountName: ccm-baremetal
       {{- include "ccm-baremetal.controllerPod" . | nindent 6 }}
