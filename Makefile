@@ -132,7 +132,7 @@ MANUAL_ROUTERS = TestRecipe|TestRoutesOutliveARestart|TestSilentNodeLeaves
 .PHONY: soak
 soak: soak-short soak-faults soak-busy soak-bfd ## Run the tests longer and more often, and check the exact figures (root, half a day)
 	@$(MAKE) --no-print-directory conformance ARGS=-all
-	@$(MAKE) --no-print-directory conformance ARGS='-manifests datapath -proxy-mode iptables'
+	@$(MAKE) --no-print-directory conformance ARGS='-proxy-mode iptables'
 
 .PHONY: soak-short
 soak-short: soak-packages soak-routers soak-simulator soak-lab ## Run the soak without conformance, soak-faults, soak-busy and soak-bfd

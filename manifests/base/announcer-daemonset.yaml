@@ -28,6 +28,7 @@ spec:
         imagePullPolicy: IfNotPresent
         args:
         - --record=/var/lib/ccm-baremetal/record
+        - --datapath
         env:
         - name: NODE_NAME
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
@@ -50,7 +51,7 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
-            add: [NET_RAW] # raw sockets for ARP and NDP
+            add: [NET_RAW, NET_ADMIN] # raw sockets for ARP and NDP, and nftables
         resources:
           requests:
             cpu: 50m

@@ -11,7 +11,7 @@ image:
 config: null
 checkConfig: true
 observeOnly: false
-datapath: false
+datapath: true
 ccm:
   replicas: 2
   port: 7959

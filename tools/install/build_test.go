@@ -83,8 +83,7 @@ var equivalents = []struct {
 	{"bgp: {passwordSecrets: [bgp-tor]}", []string{"bgp"}},
 	{"bgp: {frrK8s: {enabled: true, passwordSecrets: [bgp-tor]}}", []string{"bgp-frr-k8s"}},
 	{"bgp: {backend: frr}", []string{"bgp-frr"}},
-	{"datapath: true", []string{"datapath"}},
-	{"observeOnly: true\ndatapath: true", []string{"example/observe"}},
+	{"", []string{"datapath"}},
 	{"nodes: {manage: false}\nccm: {hostNetwork: false}", []string{"lb-only"}},
 	{"nodes: {metal3: {enabled: true}}", []string{"base", "metal3"}},
 	{"nodes: {delete: true}", []string{"base", "delete-nodes"}},
@@ -108,20 +107,39 @@ func TestChartTakesTheConfigurationAsAnObject(t *testing.T) {
 	}
 }
 
-func TestDatapathCombinesWithTheBGPOverlays(t *testing.T) {
+func TestComponentsCombineWithEachOverlay(t *testing.T) {
 	dir := t.TempDir()
 	ours := must[string](t)(filepath.Rel(dir, must[string](t)(filepath.Abs(manifests))))
-	for _, e := range equivalents {
-		if !strings.HasPrefix(e.overlays[0], "bgp") {
-			continue
+	for component, value := range map[string]string{"no-datapath": "datapath: false", "datapath/component": ""} {
+		for _, e := range equivalents {
+			if len(e.overlays) > 1 || e.overlays[0] == "example/observe" {
+				continue
+			}
+			text := "resources: [" + filepath.Join(ours, e.overlays[0]) + "]\ncomponents: [" + filepath.Join(ours, component) + "]"
+			if err := os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			want, got := objects(t, must[[]byte](t)(overlay(dir, release{}))), charted(t, "kube-system", e.values+"\n"+value)
+			if d := diff.Diff(want, got); d != "" {
+				t.Errorf("%s with %s and the chart differ:\n%s", e.overlays[0], component, d)
+			}
 		}
-		text := "resources: [" + filepath.Join(ours, e.overlays[0]) + "]\ncomponents: [" + filepath.Join(ours, "datapath", "component") + "]"
-		if err := os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		want, got := objects(t, must[[]byte](t)(overlay(dir, release{}))), charted(t, "kube-system", e.values+"\ndatapath: true")
-		if d := diff.Diff(want, got); d != "" {
-			t.Errorf("%s with the component and the chart differ:\n%s", e.overlays[0], d)
+	}
+}
+
+func TestAnnouncerHasNetAdminOnlyWithTheRules(t *testing.T) {
+	for values, want := range map[string]bool{
+		"":                                  true,
+		"datapath: null":                    true,
+		"datapath: false":                   false,
+		"observeOnly: true":                 false,
+		"observeOnly: true\ndatapath: true": false,
+	} {
+		pod := field(t, charted(t, "kube-system", values)["DaemonSet kube-system/announcer"], "spec.template.spec")
+		for _, text := range []string{"--datapath", "NET_ADMIN"} {
+			if got := strings.Contains(pod, text); got != want {
+				t.Errorf("with the values %q, the pod has %s: %t, want %t", values, text, got, want)
+			}
 		}
 	}
 }
@@ -139,7 +157,8 @@ func TestChartTakesTheConfigurationOfTheExample(t *testing.T) {
 // Every overlay must have equivalent chart values, or be listed here as an exception.
 func TestEveryOverlayIsKnown(t *testing.T) {
 	known := map[string]bool{
-		"example": true, // config in the values
+		"example":     true, // config in the values
+		"no-datapath": true, // a component: TestComponentsCombineWithEachOverlay
 	}
 	for _, e := range equivalents {
 		for _, o := range e.overlays {

@@ -39,16 +39,16 @@ func TestResourceSetsSelectEveryFlavour(t *testing.T) {
 	})
 }
 
-// This ensures that every flavour gets all features and permissions of manifests/datapath. It also
+// This ensures that every flavour gets all features and permissions of manifests/base. It also
 // catches dollar signs and backslashes, which clusterctl would alter.
-func TestAddOnInstallsExactlyTheDatapathOverlay(t *testing.T) {
-	want, err := (&generator{manifests: manifests}).kustomize("datapath")
+func TestAddOnInstallsExactlyTheBaseManifests(t *testing.T) {
+	want, err := (&generator{manifests: manifests}).kustomize("base")
 	if err != nil {
 		t.Fatal(err)
 	}
 	got := one[*corev1.ConfigMap](t, decode(t, "capi/addons/install.yaml")).Data["install.yaml"]
 	if strings.TrimSpace(got) != strings.ReplaceAll(want, "${IMAGE_REGISTRY}", values["IMAGE_REGISTRY"]) {
-		t.Error("addons/install.yaml differs from manifests/datapath once its variables are filled in")
+		t.Error("addons/install.yaml differs from manifests/base once its variables are filled in")
 	}
 }
 

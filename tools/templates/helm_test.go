@@ -87,7 +87,7 @@ func TestHelmChartProxiesConfigureLikeTheResourceSets(t *testing.T) {
 			t.Fatalf("%v in\n%s", err, text)
 		}
 		unknownKeys(t, "", values, chartFile(t, "values.yaml"))
-		if values["datapath"] != true {
+		if values["datapath"] == false {
 			t.Error("without the nftables rules, each rollout resets the connections of the IPs that move")
 		}
 		want, _ := delivered(t, strings.Replace(path, "helmchartproxy", "crs", 1))

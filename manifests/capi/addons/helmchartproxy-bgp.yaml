@@ -18,7 +18,6 @@ spec:
   options: {wait: false, install: {createNamespace: false}}
   valuesTemplate: |
     image: {registry: "${IMAGE_REGISTRY}"}
-    datapath: true
     nodes:
       metal3: {enabled: true, kubeconfigSecret: ccm-baremetal-management}
     config: |

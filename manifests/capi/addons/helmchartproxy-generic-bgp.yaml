@@ -18,7 +18,6 @@ spec:
   options: {wait: false, install: {createNamespace: false}}
   valuesTemplate: |
     image: {registry: "${IMAGE_REGISTRY}"}
-    datapath: true
     config: |
       apiVersion: ccm-baremetal.io/v1alpha1
       kind: CloudConfig

@@ -1,5 +1,5 @@
 # Generated from tools/templates/source by make update. manifests/capi/README.md has the steps.
-# manifests/datapath, for the ClusterResourceSets in this directory.
+# manifests/base, for the ClusterResourceSets in this directory.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,6 +1,7 @@
 {{- if include "ccm-baremetal.announcers" . }}
 {{- $frr := and (eq .Values.bgp.backend "frr") (not .Values.observeOnly) }}{{/* a dry run has no sessions */}}
-{{- $datapath := and .Values.datapath (not .Values.observeOnly) }}
+{{- /* The value null makes Helm drop the key with its default, so only false turns the rules off. */}}
+{{- $datapath := and (ne (get .Values "datapath" | toString) "false") (not .Values.observeOnly) }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

@@ -1,9 +1,5 @@
-# The announcer's nftables table, for any overlay.
+# Adds nothing, because manifests/base has the nftables rules. This directory remains for the
+# kustomizations that name it.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-patches:
-- target: {kind: DaemonSet, name: announcer}
-  patch: |
-    - {op: test, path: /spec/template/spec/containers/0/name, value: announcer}
-    - {op: add, path: /spec/template/spec/containers/0/args/-, value: --datapath}
-    - {op: add, path: /spec/template/spec/containers/0/securityContext/capabilities/add/-, value: NET_ADMIN}
+patches: [] # kustomize refuses a file without a field

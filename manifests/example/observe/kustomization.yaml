@@ -9,6 +9,8 @@ kind: Kustomization
 namespace: kube-system
 resources:
 - ../../base
+components:
+- ../../no-datapath
 patches:
 - target: {kind: Deployment, name: ccm-baremetal}
   patch: |

@@ -37,7 +37,7 @@ func TestDeadMachineOfTheControlPlane(t *testing.T) {
 	c := newCluster(t)
 	c.init(t)
 	c.join(t)
-	d, err := product.Deploy(t.Context(), c.Lab, product.Options{Programs: c.programs, Manifests: "datapath", Config: beside})
+	d, err := product.Deploy(t.Context(), c.Lab, product.Options{Programs: c.programs, Config: beside})
 	expect.Must(t, err)
 	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
 	urls := map[corev1.ServiceExternalTrafficPolicy]string{}

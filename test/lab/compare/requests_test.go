@@ -26,9 +26,8 @@ func halfLocal(app string) []*corev1.Service {
 	return all
 }
 
-// A node that owns an address of each product and policy loses power. We run with the nftables
-// rules, as make deploy installs them. The rules leave MetalLB's addresses alone, and each product
-// has its own pods, so MetalLB gains nothing from the pods that we mark not ready.
+// A node that owns an address of each product and policy loses power. Our nftables rules leave
+// MetalLB's addresses alone, and each product has its own pods.
 func TestFailedRequestsBesideMetalLB(t *testing.T) {
 	if os.Getenv("CCM_SOAK") == "" {
 		t.Skip("builds MetalLB and waits for Kubernetes' own timers: set CCM_SOAK=1")
@@ -58,7 +57,7 @@ func compareFailedRequests(t *testing.T, timers metalLBTimers, beyondLocal promi
 	expect.Must(t, l.RunDaemonSet(expect.Bounded(t), "shop", "metallb"))
 	expect.Must(t, l.RunDaemonSet(expect.Bounded(t), "shop", "ours"))
 	theirs := serveByMetalLB(t, l, timers, halfLocal("metallb"))
-	d, err := product.Deploy(t.Context(), l, product.Options{Manifests: "datapath", Config: configuration})
+	d, err := product.Deploy(t.Context(), l, product.Options{Config: configuration})
 	expect.Must(t, err)
 	expect.Must(t, d.RolledOut(expect.Bounded(t)))
 	ours := createAll(t, l, halfLocal("ours"))

@@ -82,9 +82,9 @@ func serveHosts(t *testing.T, kubectl func(context.Context, ...string) (string, 
 // permissions covers it too.
 func overlay(t *testing.T, name string) {
 	t.Helper()
-	root, err := lab.Root(bounded(t))
+	dir, err := product.Options{Manifests: name, WithoutRules: true}.Kustomization(bounded(t), cluster)
 	must(t, err)
-	must(t, installed.Apply(bounded(t), "-k", filepath.Join(root, "manifests", name)))
+	must(t, installed.Apply(bounded(t), "-k", dir))
 }
 
 func hostsOf(t *testing.T, config *rest.Config) dynamic.Interface {

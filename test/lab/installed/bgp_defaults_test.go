@@ -21,8 +21,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// This test measures BGP's default timers, without the nftables rules, from a client behind FRR and
-// kernel ECMP.
+// This test measures BGP's default timers from a client behind FRR and kernel ECMP.
 func TestBGPWithDefaults(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
 	router := ecmp.Start(t, c.Lab, ecmp.RouterConfig(t))

@@ -15,7 +15,7 @@ import (
 func TestRebootRecipeWithBGPAndOneLocalPod(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
 	router := ecmp.Start(t, c.Lab, ecmp.RouterConfig(t))
-	c.deploy(t, product.Options{Manifests: "datapath", Config: ecmp.ProductConfig + "membership: {settle: 0s}\n"})
+	c.deploy(t, product.Options{Config: ecmp.ProductConfig + "membership: {settle: 0s}\n"})
 	term, root := c.newTerminal(t), checkout(t)
 	_, err := c.RunPods(expect.Bounded(t), "shop", "web", "n2")
 	expect.Must(t, err)

@@ -45,7 +45,7 @@ func TestBGPProblemsAndTheirRemedies(t *testing.T) {
 		}
 	}
 	onNodes(t, "sysctl -w net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.eth1.rp_filter=2")
-	c.deploy(t, product.Options{Manifests: "datapath", Config: configuration})
+	c.deploy(t, product.Options{Config: configuration})
 	term := c.newTerminal(t)
 	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
 	c.waitReady(t)

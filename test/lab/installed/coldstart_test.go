@@ -44,20 +44,20 @@ const (
 // the router meets each boot order of the API server, and runs with and without the nftables rules.
 func TestColdStart(t *testing.T) {
 	for _, mode := range []struct {
-		name      string
-		manifests string
-		bgp       bool
+		name  string
+		rules bool
+		bgp   bool
 
 		// The router's boot order, in the run in which the API server starts first or last.
 		withEarlyAPI, withLateAPI routerOrder
 	}{
-		{"Layer2", "datapath", false, routerFirst, routerFirst},
-		{"Layer2WithoutRules", "base", false, routerFirst, routerFirst},
-		{"BGP", "datapath", true, routerFirst, routerLast},
-		{"BGPWithoutRules", "base", true, routerLast, routerFirst},
+		{"Layer2", true, false, routerFirst, routerFirst},
+		{"Layer2WithoutRules", false, false, routerFirst, routerFirst},
+		{"BGP", true, true, routerFirst, routerLast},
+		{"BGPWithoutRules", false, true, routerLast, routerFirst},
 	} {
 		t.Run(mode.name, func(t *testing.T) {
-			s := newSite(t, mode.manifests, mode.bgp)
+			s := newSite(t, mode.rules, mode.bgp)
 			leader, err := s.installed.LeaderNode(expect.Bounded(t))
 			expect.Must(t, err)
 
@@ -95,9 +95,9 @@ type siteService struct {
 	onlyOn   string
 }
 
-func newSite(t *testing.T, manifests string, bgp bool) *site {
+func newSite(t *testing.T, rules, bgp bool) *site {
 	s := &site{cluster: newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true}), bgp: bgp}
-	options := product.Options{Manifests: manifests, Config: configuration}
+	options := product.Options{Config: configuration, WithoutRules: !rules}
 	if bgp {
 		ecmp.Start(t, s.Lab, ecmp.RouterConfig(t))
 		options.Config = ecmp.ProductConfig

@@ -52,7 +52,7 @@ spec:
       containers: [{name: mail, image: "` + lab.PodImage + `", args: [pod], lifecycle: {preStop: {sleep: {seconds: 600}}}}]
 `
 
-// tableCluster has manifests/datapath, and Services of both families.
+// tableCluster has the nftables rules, and Services of both families.
 type tableCluster struct {
 	*cluster
 	plugin     string
@@ -65,7 +65,7 @@ func newTableCluster(t *testing.T) *tableCluster {
 	c := &tableCluster{cluster: newCluster(t, lab.Options{Name: "datapath", Nodes: 3}), plugin: filepath.Join(t.TempDir(), "kubectl-baremetal")}
 	expect.Must(t, product.BuildPlugin(t.Context(), c.plugin))
 	c.addSecondLink(t)
-	c.deploy(t, product.Options{Manifests: "datapath", Config: datapathConfiguration})
+	c.deploy(t, product.Options{Config: datapathConfiguration})
 	c.runApplication(t)
 	c.kubectl(t, "apply", "-f", writeFile(t, fmt.Sprintf(mailer, "n1")))
 	c.waitReady(t)
@@ -126,7 +126,7 @@ func TestUpgradeAndRollbackKeepLingeringConnections(t *testing.T) {
 	const countedAndLingering = `(?s)[1-9]\d* packets from clients.*lingering`
 	c.baremetal(t, countedAndLingering, "explain", web[0].String())
 
-	c.deploy(t, product.Options{Manifests: "datapath", Config: configuration})
+	c.deploy(t, product.Options{Config: configuration})
 	c.waitReady(t)
 	c.baremetal(t, countedAndLingering, "explain", web[0].String())
 

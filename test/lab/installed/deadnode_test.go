@@ -18,11 +18,11 @@ import (
 )
 
 // This test measures failed requests when each kind of node among four dies, with Kubernetes'
-// default timers.
+// default timers and without the nftables rules.
 func TestDeadNodeCostsFewRequests(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 4, DefaultTimers: true})
 	c.kubectl(t, "cordon", "n2", "n3", "n4")
-	c.deploy(t, product.Options{Config: quickConfiguration})
+	c.deploy(t, product.Options{Config: quickConfiguration, WithoutRules: true})
 	c.waitControllers(t)
 	c.kubectl(t, "uncordon", "n2", "n3", "n4")
 	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))

@@ -45,7 +45,7 @@ func TestTableAvoidsADeadNode(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			cluster := &tableCluster{cluster: newCluster(t, c.options)}
-			cluster.deploy(t, product.Options{Manifests: "datapath", Config: dualStackConfiguration})
+			cluster.deploy(t, product.Options{Config: dualStackConfiguration})
 			cluster.runApplication(t)
 			cluster.waitReady(t)
 			cluster.loseNodeAndAPI(t, c.promise)
@@ -60,7 +60,7 @@ func TestOneOfTwoNodesIsAvoidedAndMarked(t *testing.T) {
 		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
 	}
 	c := newCluster(t, lab.Options{Nodes: 2, DefaultTimers: true})
-	c.deploy(t, product.Options{Manifests: "datapath", Config: configuration})
+	c.deploy(t, product.Options{Config: configuration})
 	term := c.newTerminal(t)
 	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
 	c.waitReady(t)

@@ -110,7 +110,7 @@ func TestSourceRangesHoldAgainstAClient(t *testing.T) {
 	for _, mode := range []string{lab.NFTables, lab.IPTables} {
 		t.Run(mode, func(t *testing.T) {
 			c := newExposureCluster(t, mode)
-			c.deploy(t, product.Options{Manifests: "datapath", Config: dualStackConfiguration})
+			c.deploy(t, product.Options{Config: dualStackConfiguration})
 			c.waitReady(t)
 			t.Run("FamilyWithoutARange", c.familyWithoutARange)
 			t.Run("IgnoredRanges", c.ignoredRanges)
@@ -217,7 +217,7 @@ func TestUpgradeAndRollbackKeepTheIPsOfExposedServices(t *testing.T) {
 		c.baremetal(t, `warn +source-ranges +shop/dual: .*admits every IPv6 client`, "doctor")
 	})
 	step(t, "Upgrade", func(t *testing.T) {
-		c.deploy(t, product.Options{Manifests: "datapath"})
+		c.deploy(t, product.Options{})
 		settlesUnchanged(t, syscall.ECONNREFUSED)
 	})
 	step(t, "Rollback", func(t *testing.T) {

@@ -67,7 +67,7 @@ func TestFirewalldRecipe(t *testing.T) {
 
 	step(t, "Serve", func(t *testing.T) {
 		c.onAllNodes(t, policies+asLabIPv4.Replace(rules)+asLabIPv6.Replace(rules))
-		c.deploy(t, product.Options{Manifests: "datapath", Config: dualStackConfiguration})
+		c.deploy(t, product.Options{Config: dualStackConfiguration})
 		c.waitReady(t)
 		c.web = c.exposeBoth(t, "cluster", "web", corev1.ServiceExternalTrafficPolicyCluster, nil)
 		c.waitAllPodsAnswer(t)

@@ -53,7 +53,7 @@ func TestIngressRecipeWithTraefik(t *testing.T) {
 func newIngressCluster(t *testing.T) ingressCluster {
 	base := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
 	base.loadIngressImages(t)
-	base.deploy(t, product.Options{Manifests: "datapath", Config: quickConfiguration})
+	base.deploy(t, product.Options{Config: quickConfiguration})
 	c := ingressCluster{base.newWorkstation(t, helm4), service{base, "traefik", netip.MustParseAddr(labIngressIP)}}
 	c.waitReady(t)
 	t.Cleanup(func() {

@@ -81,7 +81,7 @@ func TestMaintenanceUnderTraffic(t *testing.T) {
 func newBusyCluster(t *testing.T, config string) busyCluster {
 	config += "membership: {settle: 3s}\n"
 	c := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
-	c.deploy(t, product.Options{Manifests: "datapath", Config: config})
+	c.deploy(t, product.Options{Config: config})
 	term := c.newTerminal(t)
 	_, err := c.RunPods(expect.Bounded(t), "shop", "single", "n3")
 	expect.Must(t, err)

@@ -44,7 +44,7 @@ spec: {selector: {app: plain}, ports: [{port: 8080}]}
 // the cluster.
 func TestMarkPodsOfAllServicesSparesLiveNodes(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
-	c.deploy(t, product.Options{Manifests: "datapath", Config: quickConfiguration + "nodes: {markPodsOf: allServices}\n"})
+	c.deploy(t, product.Options{Config: quickConfiguration + "nodes: {markPodsOf: allServices}\n"})
 	c.waitReady(t)
 	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "plain"))
 	c.kubectl(t, "apply", "-f", writeFile(t, internalApplications))

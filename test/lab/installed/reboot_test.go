@@ -40,7 +40,7 @@ func newRebootCluster(t *testing.T, c *cluster, installation product.Options) re
 
 // The owner of an IP reboots. If its network stops first, it must cost no more than a dead node.
 func TestRebootWithoutADrainInLayer2Mode(t *testing.T) {
-	c := newRebootCluster(t, newCluster(t, lab.Options{Nodes: 4, DefaultTimers: true}), product.Options{Config: quickConfiguration})
+	c := newRebootCluster(t, newCluster(t, lab.Options{Nodes: 4, DefaultTimers: true}), product.Options{Config: quickConfiguration, WithoutRules: true})
 	reboot := func(t *testing.T, shutDown shutdown, check func(layer2Outage) error) {
 		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error {
 			node := c.web.owner(t)
@@ -102,7 +102,7 @@ const routedRebootConfiguration = ecmp.ProductConfig + "membership: {settle: 0s}
 func TestRebootWithoutADrainWithBGP(t *testing.T) {
 	empty := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
 	router := ecmp.Start(t, empty.Lab, ecmp.RouterConfig(t))
-	c := newRebootCluster(t, empty, product.Options{Config: routedRebootConfiguration})
+	c := newRebootCluster(t, empty, product.Options{Config: routedRebootConfiguration, WithoutRules: true})
 	addresses := []netip.Addr{c.web.address, c.local.address}
 
 	// reboot returns the next hops at the time of the power-off.

@@ -27,7 +27,7 @@ func TestTableKeepsConnectionsWhenARouterRehashes(t *testing.T) {
 	if !promises.Soak() {
 		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
 	}
-	s := newShop(t, lab.Options{}, product.Options{Manifests: "datapath", Config: multipathConfiguration})
+	s := newShop(t, lab.Options{}, product.Options{Config: multipathConfiguration})
 	s.waitSpread(t) // so that a controller outlives n1
 	s.startMultipathRouter(t)
 	s.waitNextHops(t, 3)

@@ -157,7 +157,7 @@ func (r debianRegistry) release(t *testing.T) string {
 // pullPolicy Always, so that the pull Secret is really used.
 func (r debianRegistry) installByHelm(t *testing.T, version string) {
 	term, dir := r.workstation(t, version), t.TempDir()
-	chart := "ccm-baremetal oci://" + r.prefix() + "/charts/ccm-baremetal --set datapath=true,image.pullPolicy=Always"
+	chart := "ccm-baremetal oci://" + r.prefix() + "/charts/ccm-baremetal --set image.pullPolicy=Always"
 	if r.certificate == "" {
 		chart += " --plain-http"
 	} else {

@@ -19,7 +19,7 @@ func TestTableSparesLivingNodes(t *testing.T) {
 	if !promises.Soak() {
 		t.Skip("takes minutes: set CCM_SOAK=1")
 	}
-	s := newShop(t, lab.Options{}, product.Options{Manifests: "datapath", Config: configuration})
+	s := newShop(t, lab.Options{}, product.Options{Config: configuration})
 	all := []string{"n1", "n2", "n3"}
 	for _, c := range []struct {
 		name  string

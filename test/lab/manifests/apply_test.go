@@ -41,11 +41,12 @@ const frrNamespace = "frr-k8s-system"
 // elsewhere lists the manifests that cannot be applied to a plain workload cluster, and where each
 // is tested instead.
 var elsewhere = map[string]string{
-	"capi":       "templates with variables, and the kinds of Cluster API and Metal3, HelmChartProxy among them: tools/templates decodes them strictly",
-	"kubeadm":    "read by kubeadm, whose own validation test/lab/kubeadm asks",
-	"monitoring": "read by Prometheus and Grafana, not by an API server: tools/monitoring",
-	"chart":      "the templates of what is applied below",
-	"trial":      "the registry that make deploy applies: test/lab/installed pulls the images from it",
+	"capi":        "templates with variables, and the kinds of Cluster API and Metal3, HelmChartProxy among them: tools/templates decodes them strictly",
+	"kubeadm":     "read by kubeadm, whose own validation test/lab/kubeadm asks",
+	"monitoring":  "read by Prometheus and Grafana, not by an API server: tools/monitoring",
+	"chart":       "the templates of what is applied below",
+	"no-datapath": "a component, which has no objects: test/lab/e2e installs with it",
+	"trial":       "the registry that make deploy applies: test/lab/installed pulls the images from it",
 }
 
 func TestEveryDirectoryOfManifestsIsTested(t *testing.T) {
@@ -53,8 +54,7 @@ func TestEveryDirectoryOfManifestsIsTested(t *testing.T) {
 	expect.Must(t, err)
 	for _, e := range entries {
 		_, applied := overlays[e.Name()]
-		_, err := os.Stat(filepath.Join(root, "manifests", e.Name(), "kustomization.yaml"))
-		if built := err == nil; built != applied || !built && elsewhere[e.Name()] == "" {
+		if applied == (elsewhere[e.Name()] != "") {
 			t.Errorf("manifests/%s: nobody has thought of it here", e.Name())
 		}
 	}

@@ -60,7 +60,7 @@ func build(ctx context.Context, l *lab.Lab, o Options) (*Deployment, string, err
 			return nil, "", err
 		}
 	}
-	objects, err := o.objects(ctx, l, root)
+	objects, err := o.objects(ctx, l)
 	return d, objects, err
 }
 
@@ -88,12 +88,39 @@ func (d *Deployment) install(ctx context.Context, objects string) error {
 }
 
 // objects returns the manifests that the options select.
-func (o Options) objects(ctx context.Context, l *lab.Lab, root string) (string, error) {
+func (o Options) objects(ctx context.Context, l *lab.Lab) (string, error) {
 	if o.Rendered != "" {
 		text, err := os.ReadFile(o.Rendered)
 		return string(text), err
 	}
-	return l.Kubectl(ctx, "kustomize", filepath.Join(root, "manifests", cmp.Or(o.Manifests, "base")))
+	dir, err := o.Kustomization(ctx, l)
+	if err != nil {
+		return "", err
+	}
+	return l.Kubectl(ctx, "kustomize", dir)
+}
+
+// Kustomization returns the directory that kustomize builds for the options. With WithoutRules, it
+// writes that directory into the lab's.
+func (o Options) Kustomization(ctx context.Context, l *lab.Lab) (string, error) {
+	root, err := lab.Root(ctx)
+	if err != nil {
+		return "", err
+	}
+	manifests, overlay := filepath.Join(root, "manifests"), cmp.Or(o.Manifests, "base")
+	if !o.WithoutRules {
+		return filepath.Join(manifests, overlay), nil
+	}
+	dir, err := os.MkdirTemp(l.Dir(), "kustomization-")
+	if err != nil {
+		return "", err
+	}
+	relative, err := filepath.Rel(dir, manifests) // kustomize refuses an absolute path
+	if err != nil {
+		return "", err
+	}
+	text := fmt.Sprintf("resources: [%q]\ncomponents: [%q]\n", filepath.Join(relative, overlay), filepath.Join(relative, "no-datapath"))
+	return dir, os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(text), 0o600)
 }
 
 // ourImage finds the product's images in objects, each with its version.

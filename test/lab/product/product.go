@@ -52,17 +52,20 @@ type Options struct {
 	CCMs      int    // default 1; less than 0: none
 	Nodes     []string
 	Out       io.Writer
+
+	WithoutRules bool // add the component manifests/no-datapath to Manifests
 }
 
 // Product is an installation in a lab.
 type Product struct {
 	Lab *lab.Lab
 
-	dir         string
-	namespace   string
-	out         io.Writer
-	kubeconfigs map[string]string   // by program
-	arguments   map[string][]string // from the manifests, by program
+	dir          string
+	namespace    string
+	out          io.Writer
+	kubeconfigs  map[string]string   // by program
+	arguments    map[string][]string // from the manifests, by program
+	capabilities string              // the announcer's capabilities from the manifests, in the syntax of setpriv
 }
 
 // Install builds the product, applies its manifests, and starts its programs as plain processes, so
@@ -115,7 +118,11 @@ func prepare(ctx context.Context, l *lab.Lab, o Options) (*Product, error) {
 	if err := Build(ctx, root, p.dir, p.out); err != nil {
 		return nil, err
 	}
-	objects := []string{"-k", filepath.Join(root, "manifests", cmp.Or(o.Manifests, "base"))}
+	kustomization, err := o.Kustomization(ctx, l)
+	if err != nil {
+		return nil, err
+	}
+	objects := []string{"-k", kustomization}
 	if o.Rendered != "" {
 		objects = []string{"-f", o.Rendered}
 	}
@@ -151,7 +158,8 @@ func (p *Product) Apply(ctx context.Context, args ...string) error {
 	return err
 }
 
-// readManifests reads the programs' arguments from the applied Deployment and DaemonSet.
+// readManifests reads the programs' arguments and the announcer's capabilities from the applied
+// Deployment and DaemonSet.
 func (p *Product) readManifests(ctx context.Context) error {
 	deployment, err := p.Lab.Client().AppsV1().Deployments(p.namespace).Get(ctx, CCM, metav1.GetOptions{})
 	if err != nil {
@@ -161,9 +169,14 @@ func (p *Product) readManifests(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	announcer := daemonSet.Spec.Template.Spec.Containers[0]
 	p.arguments = map[string][]string{
 		CCM:       deployment.Spec.Template.Spec.Containers[0].Args,
-		Announcer: daemonSet.Spec.Template.Spec.Containers[0].Args,
+		Announcer: announcer.Args,
+	}
+	p.capabilities = "-all"
+	for _, capability := range announcer.SecurityContext.Capabilities.Add {
+		p.capabilities += ",+" + strings.ToLower(string(capability))
 	}
 	return nil
 }
@@ -208,8 +221,8 @@ func (p *Product) freeLease() {
 	_, _ = p.Lab.Client().CoordinationV1().Leases(p.namespace).Patch(ctx, Lease, types.MergePatchType, []byte(`{"spec": {"holderIdentity": ""}}`), metav1.PatchOptions{})
 }
 
-// StartAnnouncer starts the announcer of a node, with NET_RAW as its only
-// capability, and with more flags.
+// StartAnnouncer starts the announcer of a node, with the manifest's capabilities, and with its
+// arguments plus flags.
 func (p *Product) StartAnnouncer(node string, flags ...string) (*lab.Process, error) {
 	return p.StartAnnouncerBy(p.kubeconfigs[Announcer], node, flags...)
 }
@@ -227,7 +240,7 @@ func (p *Product) StartAnnouncerBy(kubeconfig, node string, flags ...string) (*l
 }
 
 func (p *Product) startAnnouncer(program, kubeconfig, node string, flags ...string) (*lab.Process, error) {
-	argv := append(confined("-all,+net_raw"), program, "--kubeconfig", kubeconfig)
+	argv := append(confined(p.capabilities), program, "--kubeconfig", kubeconfig)
 	argv = append(argv, p.arguments[Announcer]...)
 	argv = append(argv, "--record", p.Record(node), "--frr-dir", p.FRR(node)) // the nodes of a lab share one file system
 	return p.Lab.Start(node, Announcer, append(argv, flags...), []string{"NODE_NAME=" + node})

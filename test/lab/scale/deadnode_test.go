@@ -51,7 +51,7 @@ func TestDeadNodeAmongManyServices(t *testing.T) {
 	l := lab.New(t, lab.Options{Nodes: 3})
 	client := unlimitedClient(t, l)
 	createServices(t, client)
-	p, err := product.Install(t.Context(), l, product.Options{Config: crowdedConfiguration})
+	p, err := product.Install(t.Context(), l, product.Options{Config: crowdedConfiguration, WithoutRules: true})
 	expect.Must(t, err)
 	expect.Must(t, p.Ready(expect.Bounded(t)))
 	createPods(t, l, client)

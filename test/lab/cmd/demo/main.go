@@ -30,7 +30,7 @@ func main() {
 func run(ctx context.Context, config string, ending func(*scenario) []step) (err error) {
 	begin := time.Now()
 	fmt.Printf("starting a cluster of three nodes while ccm-baremetal compiles\n")
-	d, err := product.Up(ctx, lab.Options{Name: "demo", Nodes: 3, DefaultTimers: true}, product.Options{Manifests: "datapath", Config: config, Out: os.Stdout})
+	d, err := product.Up(ctx, lab.Options{Name: "demo", Nodes: 3, DefaultTimers: true}, product.Options{Config: config, Out: os.Stdout})
 	if err != nil {
 		return err
 	}

@@ -67,7 +67,7 @@ type step struct {
 // opening returns the steps up to the first served request.
 func (s *scenario) opening() []step {
 	return []step{
-		{"ccm-baremetal is installed with `kubectl apply -k manifests/datapath` and this configuration", s.install},
+		{"ccm-baremetal is installed with `kubectl apply -k manifests/base` and this configuration", s.install},
 		{"creating three pods and an ordinary Service of type LoadBalancer", s.create},
 		{"connecting to the Service's IP from a client on the same network", s.use},
 	}
