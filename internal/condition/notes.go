@@ -88,3 +88,17 @@ func NotUnderstood(annotations []string) string {
 // NotUnderstoodIn returns the comma-separated annotations in the NotUnderstood note of an Allocated
 // message, or "" if there is no such note.
 func NotUnderstoodIn(message string) string { return afterPrefix(message, notUnderstood) }
+
+// NoRangeFor returns the phrase by which an Allocated note records that the controller has closed
+// address, because the Service has no source range of its family.
+func NoRangeFor(address netip.Addr) string {
+	if address.Is4() {
+		return "spec.loadBalancerSourceRanges has no IPv4 range"
+	}
+	return "spec.loadBalancerSourceRanges has no IPv6 range"
+}
+
+// NoRangeForIn reports whether an Allocated message contains the phrase NoRangeFor(address).
+func NoRangeForIn(message string, address netip.Addr) bool {
+	return strings.Contains(message, NoRangeFor(address))
+}

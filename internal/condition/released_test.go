@@ -32,6 +32,8 @@ func today() map[string]string {
 		"Allocated/routed-via":  Allocated([]Confirmation{{Address: v4, Pool: "public", Note: KeptIfRoutedVia}}),
 		"Allocated/joined":      Allocated([]Confirmation{{Address: v4, Pool: "public", Joined: 2, Note: KeptIfRoutedVia}}),
 		"Allocated/unannounced": MarkUnannounced(Allocated(both), []netip.Addr{v4, v6}),
+		"Allocated/closed": Allocated(both, "it serves nobody over IPv6, because "+NoRangeFor(v6)+
+			": add the IPv6 ranges of its clients, or ::/0 to admit every IPv6 client"),
 
 		"Placed/homes": Join(Home{v4, "n1"}.String(), Home{v6, "n2.example.net"}.String()),
 
@@ -69,6 +71,7 @@ func read(conditionType, message string) string {
 	case "Allocated":
 		for _, c := range Confirmed(message) {
 			found("confirmed", fmt.Sprintf("%s pool %q joined %d", c.Address, c.Pool, c.Joined))
+			found("closed", NoRangeForIn(message, c.Address))
 		}
 		found("remarks", NotesIn(message))
 		found("not understood", NotUnderstoodIn(message))

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	v1 "k8s.io/api/core/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -52,7 +52,6 @@ func openDespiteRanges(svc *v1.Service, addresses []netip.Addr) string {
 // together with the note in the condition. It does so if the feature gate LoadBalancerIPMode is off.
 func dropsIPMode(svc *v1.Service, closed netip.Addr) bool {
 	allocated, entry := balancer.Allocated(svc), balancer.Ingress(svc, closed)
-	cause, _ := balancer.WhyClosed(closed)
-	written := allocated != nil && strings.Contains(allocated.Message, cause) && entry.IP != ""
+	written := allocated != nil && condition.NoRangeForIn(allocated.Message, closed) && entry.IP != ""
 	return written && entry.IPMode == nil
 }
