@@ -43,7 +43,7 @@ var pure = []string{
 var pureOnObjects = []string{
 	"pkg/cli/diagnose", "pkg/cli/diagnose/advice", "pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed",
 	"pkg/cli/diagnose/probecheck", "pkg/cli/diagnose/servicecheck", "pkg/cli/model", "pkg/cli/poolcheck",
-	"internal/kubenode", "pkg/cloudprovider/balancer",
+	"internal/kubenode", "internal/sourceranges", "pkg/cloudprovider/balancer",
 }
 
 // impure lists the packages that a pure package must not import directly. An entry that ends in a
@@ -80,6 +80,8 @@ var ours = map[string][]string{
 	"pkg/config":           {"internal/condition", "internal/sanitize", "internal/yamlsize"},
 	"pkg/migrate":          {"internal/lbrequest", "internal/yamlsize", "pkg/cloudprovider/ipam", "pkg/config"},
 
+	"internal/sourceranges": {"internal/condition", "internal/lbrequest", "pkg/config"},
+
 	// The plan, whose types all stages of a pass use.
 	"pkg/announcer/serviceproxy": {"pkg/announcer/plan"},
 	"internal/kubenode":          {"pkg/announcer/plan", "pkg/config"},
@@ -89,7 +91,7 @@ var ours = map[string][]string{
 
 	// Observe.
 	"pkg/announcer/observe/kube": {
-		"internal/condition", "internal/kubenode", "internal/lbrequest", "internal/rawapi", "pkg/announcer/health/detector",
+		"internal/condition", "internal/kubenode", "internal/lbrequest", "internal/rawapi", "internal/sourceranges", "pkg/announcer/health/detector",
 		"pkg/announcer/health/selfstate", "pkg/announcer/observe/links", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
 	},
 	"pkg/announcer/observe/links": {"internal/subnet", "pkg/announcer/plan"},
@@ -199,7 +201,7 @@ var ours = map[string][]string{
 	},
 	"pkg/cloudprovider/antiaffinity": {"pkg/config"},
 	"pkg/cloudprovider/balancer": {
-		"internal/condition", "internal/kubenode", "internal/lbrequest", "internal/sanitize", "internal/subnet",
+		"internal/condition", "internal/kubenode", "internal/lbrequest", "internal/sanitize", "internal/sourceranges", "internal/subnet",
 		"internal/unannounced", "pkg/announcer/plan", "pkg/cloudprovider/ipam", "pkg/config",
 	},
 	"pkg/cloudprovider/configsync": {
