@@ -123,7 +123,7 @@ type Service struct {
 	// The next fields do not affect the election. They determine which ports the nftables rules
 	// reject, and whether a TCP SYN probe can test the Service.
 	Ports      []Port `json:",omitempty"`
-	Restricted bool   `json:",omitempty"` // the Service has source ranges
+	Restricted bool   `json:",omitempty"` // the service proxy limits its clients by source ranges
 	Affinity   bool   `json:",omitempty"` // sessionAffinity: ClientIP
 
 	// Closed lists the addresses at which the Service serves nobody, because it has no source range

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sourceranges"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -56,8 +57,9 @@ func convertService(o *corev1.Service) (service, bool) {
 		ignored: isTrue(o.Annotations[config.AnnotationIgnore]),
 	}
 	s.Closed = closedAddresses(o.Status.LoadBalancer.Ingress)
+	ranges := sourceranges.Of(o)
 	// An IP stays closed after the ranges are removed, until the controller has written the status.
-	s.Restricted = len(o.Spec.LoadBalancerSourceRanges) > 0 || len(s.Closed) > 0
+	s.Restricted = proxyLimitsClients(o, ranges) || len(s.Closed) > 0
 	s.Ports = ports(o)
 	s.tcpPorts = servicePorts(o)
 	s.egress = egressRequestOf(o)
@@ -93,6 +95,13 @@ func convertService(o *corev1.Service) (service, bool) {
 		s.class = *o.Spec.LoadBalancerClass
 	}
 	return s, true
+}
+
+// proxyLimitsClients reports whether the service proxy may drop a node's probe because of a Service's
+// source ranges. It does not read the annotation, and our nftables rules exempt nodes.
+func proxyLimitsClients(o *corev1.Service, ranges sourceranges.Ranges) bool {
+	inField := len(ranges.Prefixes) > 0 && !ranges.Annotated
+	return inField && (ranges.DenyList || slices.ContainsFunc(sourceranges.Families(o), ranges.Limits))
 }
 
 // servedByEveryNode reports whether a Service belongs to a Cilium Ingress or Gateway. Cilium's

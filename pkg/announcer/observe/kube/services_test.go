@@ -100,6 +100,14 @@ func TestConvertService(t *testing.T) {
 		{"an address with ipMode Proxy is closed, and not probed", func(o *corev1.Service) {
 			o.Status.LoadBalancer.Ingress[0].IPMode = new(corev1.LoadBalancerIPModeProxy)
 		}, func(s *service) { s.Closed, s.Restricted = addrs("192.0.2.10"), true }},
+		{"a /0 is no restriction", func(o *corev1.Service) { o.Spec.LoadBalancerSourceRanges = []string{"0.0.0.0/0"} }, func(*service) {}},
+		{"a range of a family that the Service lacks is no restriction", func(o *corev1.Service) {
+			o.Spec.IPFamilies, o.Spec.LoadBalancerSourceRanges = []corev1.IPFamily{"IPv4"}, []string{"0.0.0.0/0", "2001:db8::/32"}
+		}, func(*service) {}},
+		{"a deny list is a restriction, even with a /0", func(o *corev1.Service) {
+			o.Annotations = map[string]string{"service.cilium.io/src-ranges-policy": "deny"}
+			o.Spec.LoadBalancerSourceRanges = []string{"0.0.0.0/0"}
+		}, func(s *service) { s.Restricted = true }},
 		{"on its way out", func(o *corev1.Service) { o.DeletionTimestamp = &now }, func(s *service) { s.Deleting = true }},
 		{"policy Local", func(o *corev1.Service) { o.Spec.ExternalTrafficPolicy = "Local" }, func(s *service) { s.Local = true }},
 		{"policy Cluster", func(o *corev1.Service) { o.Spec.ExternalTrafficPolicy = "Cluster" }, func(*service) {}},
