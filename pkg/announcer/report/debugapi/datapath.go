@@ -53,6 +53,8 @@ const (
 	PartGatewayICMP Part = "ICMP errors via gateways" // with the Service's address as their source
 	PartEgress      Part = "egress"
 	PartTraffic     Part = "traffic counters"
+
+	PartSourceRanges Part = "source ranges"
 )
 
 // LeftOut is a part of the nftables rules that the kernel has rejected.

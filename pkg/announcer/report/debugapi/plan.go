@@ -43,6 +43,10 @@ type Plan struct {
 
 	Datapath *Datapath // nil if the nftables rules are disabled
 
+	// HasRangeFilter is true if the announcer's release can enforce source ranges, even if its
+	// nftables rules are disabled.
+	HasRangeFilter bool `json:",omitempty"`
+
 	Version string   // the announcer's version
 	Outages []Outage // the nodes whose announcer has gone down, sorted by name
 

@@ -28,6 +28,8 @@ type Summary struct {
 	Node    string
 	Waiting string `json:",omitempty"` // why the announcer has not synced; if set, the rest is empty
 
+	HasRangeFilter bool `json:",omitempty"` // see Plan.HasRangeFilter; also set while Waiting
+
 	Version        string
 	Member         plan.Member // the announcer's own gossip state, with its complete Links
 	Host           []HostLink
@@ -54,6 +56,13 @@ type Summary struct {
 
 // Exiting reports whether the announcer reports that it has begun to exit.
 func (s Summary) Exiting() bool { return s.Stopping || s.Member.Exiting() }
+
+// FiltersRanges reports whether the announcer's nftables rules enforce source ranges now.
+func (s Summary) FiltersRanges() bool {
+	d := s.Datapath
+	written := d != nil && !d.Starting && d.Error == ""
+	return s.HasRangeFilter && written && d.Lacks(PartSourceRanges) == ""
+}
 
 // Answer describes how a node responds to ARP or NDP for an address.
 type Answer struct {
@@ -84,7 +93,7 @@ func (p Plan) Waiting() string {
 
 // Summary extracts the state of the announcer's own node from the full page.
 func (p Plan) Summary() Summary {
-	s := Summary{Node: p.World.Node, Waiting: p.Waiting()}
+	s := Summary{Node: p.World.Node, Waiting: p.Waiting(), HasRangeFilter: p.HasRangeFilter}
 	if s.Waiting != "" {
 		return s
 	}
