@@ -23,18 +23,18 @@ const (
 )
 
 // Amend hands a result of plan.ElectAsBystander to Run, which updates the entries of its Service IPs.
-// part must cover all changes since the last call of Observe. Amend does not block.
-func (rec *Reconciler) Amend(part plan.Outcome) {
+// partial must cover all changes since the last call of Observe. Amend does not block.
+func (rec *Reconciler) Amend(partial plan.Outcome) {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
-	rec.amendment = &pass{part.Snapshot, part.Verdicts}
+	rec.amendment = &pass{partial.Snapshot, partial.Verdicts}
 	rec.verdicts = nil // the next pass must replace the amendment, even if its verdicts are unchanged
 	signal(rec.wake)
 }
 
-// stepPart is like step, but only for the Service IPs in before, a part of the plan that the last step
+// stepSubset is like step, but only for the Service IPs in before, a subset of the plan that the last step
 // has used. It runs a whole step if more than their entries would change, or the last write has failed.
-func (rec *Reconciler) stepPart(before decide.Plan) {
+func (rec *Reconciler) stepSubset(before decide.Plan) {
 	addresses := before.Addresses()
 	if len(addresses) > maxPartialStep || rec.err != nil {
 		rec.step()

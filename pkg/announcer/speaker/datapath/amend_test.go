@@ -32,11 +32,11 @@ func (r *rig) amend(t *testing.T, node string) {
 	t.Helper()
 	moved := r.snapshot.Services[0]
 	moved.Endpoints.Ready = []string{node}
-	part, isBystander := plan.ElectAsBystander(r.snapshot, []plan.Service{moved})
+	partial, isBystander := plan.ElectAsBystander(r.snapshot, []plan.Service{moved})
 	if !isBystander {
 		t.Fatal("n1 is no bystander")
 	}
-	r.Amend(part)
+	r.Amend(partial)
 	synctest.Wait()
 }
 

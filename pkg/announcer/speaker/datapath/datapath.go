@@ -212,7 +212,7 @@ func (rec *Reconciler) applyPending() {
 	case passed:
 		rec.step()
 	case replaced != nil:
-		rec.stepPart(*replaced)
+		rec.stepSubset(*replaced)
 	}
 }
 
@@ -223,11 +223,11 @@ func (rec *Reconciler) stepAtDeadline() {
 		rec.step()
 		return
 	}
-	rec.stepPart(rec.plan.Only(rec.history.Due(now)))
+	rec.stepSubset(rec.plan.Only(rec.history.Due(now)))
 }
 
 // takePending updates rec.plan from the latest pass queued by Observe, and from the latest amendment
-// since then. passed reports whether a pass was queued. replaced is the part of the plan that the
+// since then. passed reports whether a pass was queued. replaced is the subset of the plan that the
 // amendment has replaced, or nil if none was queued.
 func (rec *Reconciler) takePending() (passed bool, replaced *decide.Plan) {
 	rec.mu.Lock()
@@ -239,9 +239,9 @@ func (rec *Reconciler) takePending() (passed bool, replaced *decide.Plan) {
 		rec.usePass(p)
 	}
 	if amendment != nil {
-		part := decide.NewPlan(amendment.snapshot, amendment.verdicts)
-		replaced = new(rec.plan.Only(part.Addresses()))
-		rec.plan.Amend(part)
+		subset := decide.NewPlan(amendment.snapshot, amendment.verdicts)
+		replaced = new(rec.plan.Only(subset.Addresses()))
+		rec.plan.Amend(subset)
 	}
 	return p != nil, replaced
 }

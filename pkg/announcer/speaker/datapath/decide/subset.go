@@ -20,23 +20,23 @@ func (p Plan) Addresses() []netip.Addr {
 	return out
 }
 
-// Only returns the part of p that concerns addresses, which must be sorted. The part has no egress,
+// Only returns the subset of p that concerns addresses, which must be sorted. The subset has no egress,
 // because egress depends on all Services.
 func (p Plan) Only(addresses []netip.Addr) Plan {
-	part := Plan{snapshot: p.snapshot}
-	part.snapshot.Services = nil
+	subset := Plan{snapshot: p.snapshot}
+	subset.snapshot.Services = nil
 	for _, a := range addresses {
 		if i, found := p.find(a); found {
-			part.addresses = append(part.addresses, p.addresses[i])
+			subset.addresses = append(subset.addresses, p.addresses[i])
 		}
 	}
-	return part
+	return subset
 }
 
-// Amend replaces, in place, the details of the Service IPs that part contains too. part must come from
+// Amend replaces, in place, the details of the Service IPs that subset contains too. subset must come from
 // plan.ElectAsBystander for p's snapshot.
-func (p *Plan) Amend(part Plan) {
-	for _, a := range part.addresses {
+func (p *Plan) Amend(subset Plan) {
+	for _, a := range subset.addresses {
 		if i, found := p.find(a.Address); found {
 			p.addresses[i] = a
 		}
@@ -47,15 +47,15 @@ func (p Plan) find(a netip.Addr) (int, bool) {
 	return sort.Find(len(p.addresses), func(i int) int { return a.Compare(p.addresses[i].Address) })
 }
 
-// Only returns the part of h that concerns addresses.
+// Only returns the subset of h that concerns addresses.
 func (h History) Only(addresses []netip.Addr) History {
-	part := make(History, len(addresses))
+	subset := make(History, len(addresses))
 	for _, a := range addresses {
 		if holders, found := h[a]; found {
-			part[a] = holders
+			subset[a] = holders
 		}
 	}
-	return part
+	return subset
 }
 
 // Due returns the sorted Service IPs that have reached a deadline of History.Next by now.
