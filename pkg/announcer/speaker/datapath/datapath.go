@@ -91,7 +91,7 @@ type Reconciler struct {
 
 	wake, retarget   chan struct{} // notify Run of a new pass, and of changed dead endpoints
 	passSeen         chan struct{} // notifies watchDead of each pass
-	recount, written chan struct{} // notify count and flushDeadFlows after a write
+	recount, written chan struct{} // notify count of a new drain, and flushDeadFlows of a write
 	moved            chan struct{} // notifies flushClosedFlows of additions to toFlush
 
 	// Only Run's goroutine uses these.
@@ -106,18 +106,18 @@ type Reconciler struct {
 	wholeStepDue time.Time // zero unless the last step was partial
 
 	mu        sync.Mutex
-	pending   *pass               // the newest pass, until Run takes it
-	amendment *pass               // the newest partial election since that pass, until Run takes it
-	applying  bool                // Run has taken either, and has not written its table yet
-	verdicts  *plan.Verdict       // identifies the last verdict slice, which is reused while nothing changes
-	latest    plan.Snapshot       // from the last pass, even if no verdict changed
-	avoidance decide.Avoidance    // the latest result of watchDead
-	table     decide.Table        // the last table passed to Host.Set
-	node      string              // this node's name; empty before the first write
-	err       error               // error of the last write
-	limits    Limits              // after the last write
-	counts    map[netip.Addr]int  // draining connections on this node, by address
-	toFlush   map[netip.Addr]bool // the addresses whose closed connections are still to be deleted
+	pending   *pass                 // the newest pass, until Run takes it
+	amendment *pass                 // the newest partial election since that pass, until Run takes it
+	applying  bool                  // Run has taken either, and has not written its table yet
+	verdicts  *plan.Verdict         // identifies the last verdict slice, which is reused while nothing changes
+	latest    plan.Snapshot         // from the last pass, even if no verdict changed
+	avoidance decide.Avoidance      // the latest result of watchDead
+	table     decide.Table          // the last table passed to Host.Set
+	node      string                // this node's name; empty before the first write
+	err       error                 // error of the last write
+	limits    Limits                // after the last write
+	drains    map[netip.Addr]*drain // the IPs that this node drains; replaced, never modified
+	toFlush   map[netip.Addr]bool   // the addresses whose closed connections are still to be deleted
 }
 
 type pass struct {
@@ -298,11 +298,11 @@ func (rec *Reconciler) finishStep(table decide.Table, toFlush map[netip.Addr]boo
 	rec.table = table
 	rec.node = rec.snapshot.Node
 	rec.applying = false
+	rec.updateDrains()
 	rec.mu.Unlock()
 	if first {
 		rec.o.Notify()
 	}
-	signal(rec.recount)
 	signal(rec.written)
 	rec.flushClosedSoon(toFlush)
 }

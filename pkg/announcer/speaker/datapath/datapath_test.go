@@ -41,6 +41,11 @@ type fakeHost struct {
 
 	cancelledFlushes int
 
+	idle      bool // no draining connection is left
+	countedAt []time.Time
+	countTime time.Duration
+	countErr  error
+
 	trafficReads int
 	trafficErr   error
 }
@@ -79,9 +84,21 @@ func (h *fakeHost) Deletions() (n int) {
 }
 
 func (h *fakeHost) Connections(_ context.Context, addresses []netip.Addr, _ []string) (map[netip.Addr]int, error) {
+	connections, takes, err := 7, time.Duration(0), error(nil)
+	h.with(func() {
+		h.countedAt = append(h.countedAt, time.Now())
+		takes, err = h.countTime, h.countErr
+		if h.idle {
+			connections = 0
+		}
+	})
+	time.Sleep(takes)
+	if err != nil {
+		return nil, err
+	}
 	counts := map[netip.Addr]int{}
 	for _, a := range addresses {
-		counts[a] = 7
+		counts[a] = connections
 	}
 	return counts, nil
 }

@@ -2,6 +2,7 @@ package datapath
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -16,70 +17,91 @@ import (
 const (
 	countInterval = time.Second
 	countShare    = 20
+
+	// After this many counts in a row without a connection, each interval is twice as long as the
+	// last, up to maxCountInterval. One such count is not enough, because clients may still be
+	// learning the new owner's MAC.
+	emptyCountsToSlow = 2
+	maxCountInterval  = 30 * time.Second
 )
 
-// count periodically counts the connections that this node is draining, and stores the results in
-// rec.counts, until ctx is cancelled.
-func (rec *Reconciler) count(ctx context.Context) {
-	failed := false
-	for {
-		began := time.Now()
-		addresses, links := rec.lingering()
-		var counts map[netip.Addr]int
-		var again <-chan time.Time
-		if len(addresses) > 0 {
-			var err error
-			if counts, err = rec.o.Host.Connections(ctx, addresses, links); err != nil && !failed && ctx.Err() == nil {
-				rec.o.Log.Warn("cannot count the draining connections, will retry", "err", err)
-			}
-			failed, again = err != nil, time.After(max(countInterval, countShare*time.Since(began)))
+// A drain lasts while this node drains the connections of one Service IP without interruption. A
+// count that outlives its drain is stored there, and so is never reported for the next drain.
+type drain struct {
+	connections *int // nil before the first count, and after an error
+}
+
+// updateDrains makes rec.drains match the current table, and has a new drain counted at once, because
+// a node drain waits for that number. The caller must hold rec.mu.
+func (rec *Reconciler) updateDrains() {
+	before := rec.drains
+	rec.drains = map[netip.Addr]*drain{}
+	if serviceproxy.OfLinks(rec.snapshot.Links).WhyNot(serviceproxy.CountConnections) != "" {
+		return // the count would wrongly be zero
+	}
+	for _, e := range rec.lingerEntries() {
+		if !slices.ContainsFunc(e.Former, func(f decide.Former) bool { return f.Node == rec.node }) {
+			continue
 		}
-		rec.mu.Lock()
-		rec.counts = counts
-		rec.mu.Unlock()
-		if !rec.awaitCount(ctx, addresses, again) {
-			return
+		rec.drains[e.Address] = before[e.Address]
+		if before[e.Address] == nil {
+			rec.drains[e.Address] = &drain{}
+			signal(rec.recount)
 		}
 	}
 }
 
-// awaitCount waits until the draining connections should be counted again, and returns false if ctx
-// is cancelled first. A count is due when again fires, or as soon as an address that is not in
-// counted starts draining, because a node drain waits for that number.
-func (rec *Reconciler) awaitCount(ctx context.Context, counted []netip.Addr, again <-chan time.Time) bool {
+// count periodically counts the connections of rec.drains, until ctx is cancelled.
+func (rec *Reconciler) count(ctx context.Context) {
+	var again <-chan time.Time
+	var interval time.Duration
+	emptyCounts, failed := 0, false
 	for {
 		select {
 		case <-ctx.Done():
-			return false
+			return
 		case <-again:
-			return true
 		case <-rec.recount:
-			known := map[netip.Addr]bool{}
-			for _, a := range counted {
-				known[a] = true
-			}
-			if now, _ := rec.lingering(); slices.ContainsFunc(now, func(a netip.Addr) bool { return !known[a] }) {
-				return true
-			}
+			emptyCounts = 0
 		}
+		rec.mu.Lock()
+		drains, links := rec.drains, rec.table.Links
+		rec.mu.Unlock()
+		if len(drains) == 0 {
+			continue
+		}
+		began := time.Now()
+		total, err := rec.countOnce(ctx, drains, links)
+		if err != nil && !failed && ctx.Err() == nil {
+			rec.o.Log.Warn("cannot count the draining connections, will retry", "err", err)
+		}
+		failed = err != nil
+		emptyCounts++
+		if failed || total > 0 {
+			emptyCounts = 0
+		}
+		interval = min(2*interval, maxCountInterval)
+		if emptyCounts < emptyCountsToSlow {
+			interval = countInterval
+		}
+		interval = max(interval, countShare*time.Since(began))
+		again = time.After(interval)
 	}
 }
 
-// lingering returns the Service IPs whose connections this node is draining, and the interfaces on
-// which clients' packets arrive. It returns nothing if the service proxy's connections cannot be
-// counted in conntrack.
-func (rec *Reconciler) lingering() (addresses []netip.Addr, links []string) {
+// countOnce stores in each of drains its connections that arrive on links, and returns their sum.
+func (rec *Reconciler) countOnce(ctx context.Context, drains map[netip.Addr]*drain, links []string) (total int, err error) {
+	counts, err := rec.o.Host.Connections(ctx, slices.Collect(maps.Keys(drains)), links)
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
-	if serviceproxy.OfLinks(rec.latest.Links).WhyNot(serviceproxy.CountConnections) != "" {
-		return nil, nil // the count would wrongly be zero
-	}
-	for _, e := range rec.lingerEntries() {
-		if slices.ContainsFunc(e.Former, func(f decide.Former) bool { return f.Node == rec.node }) {
-			addresses = append(addresses, e.Address)
+	for address, d := range drains {
+		d.connections = nil
+		if n, counted := counts[address]; counted {
+			d.connections = &n
+			total += n
 		}
 	}
-	return addresses, rec.table.Links
+	return total, err
 }
 
 // Works reports whether the last nftables write succeeded and the kernel has not rejected the
@@ -124,8 +146,8 @@ func (rec *Reconciler) Report() *debugapi.Datapath {
 	for _, e := range rec.lingerEntries() {
 		for _, f := range e.Former {
 			l := debugapi.Lingering{Address: e.Address, Node: f.Node, Until: f.Until}
-			if n, counted := rec.counts[e.Address]; counted && f.Node == rec.node {
-				l.Connections = &n
+			if d := rec.drains[e.Address]; d != nil && f.Node == rec.node {
+				l.Connections = d.connections
 			}
 			r.Lingering = append(r.Lingering, l)
 		}
