@@ -166,3 +166,23 @@ func TestAmendmentRestoresADeletedTable(t *testing.T) {
 	n.relay(l.nodes[2])
 	n.checkKernel()
 }
+
+func TestWholeStepSkipsOnlyATableThatWasWrittenWholeAndWithoutError(t *testing.T) {
+	withReconciler(t, func(t *testing.T, r *rig) {
+		r.passWithBGP(t, "1h")
+		r.pass("n2")
+		r.checkWrites(t, "after an equal election", "1 whole, 0 partial, draining []")
+
+		r.amend(t, "n3")
+		r.pass("n3")
+		r.pass("n3")
+		r.checkWrites(t, "after an amendment", "2 whole, 1 partial, draining [n2]")
+
+		r.host.with(func() { r.host.err = errors.New("no route") })
+		r.snapshot.Reserved = outside
+		r.pass("n3")
+		r.checkWrites(t, "after a change beside the entries", "3 whole, 1 partial, draining [n2]")
+		r.pass("n3")
+		r.checkWrites(t, "after an error", "4 whole, 1 partial, draining [n2]")
+	})
+}

@@ -31,6 +31,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -260,16 +261,20 @@ func (rec *Reconciler) usePass(p *pass) {
 	}
 }
 
-// step advances the connection draining history, and writes the resulting nftables table.
+// step advances the connection draining history, and writes the resulting nftables table unless it
+// is already in the kernel. After a partial step it always writes, to correct any mistake.
 func (rec *Reconciler) step() {
 	now, before := time.Now(), rec.history
 	rec.history = before.Step(now, rec.plan, rec.silentNodes())
+	writtenWhole := rec.node != "" && rec.err == nil && rec.wholeStepDue.IsZero()
 	rec.wholeStepDue = time.Time{}
 	table := decide.Want(rec.plan, rec.history)
 	rec.mu.Lock()
 	table.Dead = rec.avoidance.Targets
 	rec.mu.Unlock()
-	rec.recordWrite(rec.o.Host.Set(now, table)) // first, so that Report never sees the new table with old limits
+	if !writtenWhole || !reflect.DeepEqual(&table, &rec.table) {
+		rec.recordWrite(rec.o.Host.Set(now, table)) // first, so that Report never sees the new table with old limits
+	}
 	rec.finishStep(table, rec.history.ClosedToFlush(rec.snapshot.Node, before))
 }
 
