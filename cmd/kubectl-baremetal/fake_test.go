@@ -103,7 +103,7 @@ func newAPI(t *testing.T) *api {
 	} {
 		a.objects[path] = object
 	}
-	for _, name := range []string{"ccm-baremetal-announcer", "ccm-baremetal-dead-nodes", "ccm-baremetal-announcer-frr-k8s"} {
+	for _, name := range []string{"ccm-baremetal-announcer", "ccm-baremetal-dead-nodes", "ccm-baremetal-source-ranges", "ccm-baremetal-announcer-frr-k8s"} {
 		const group = "/apis/admissionregistration.k8s.io/v1/"
 		a.objects[group+"validatingadmissionpolicies/"+name] = admission.ValidatingAdmissionPolicy{}
 		a.objects[group+"validatingadmissionpolicybindings/"+name] = admission.ValidatingAdmissionPolicyBinding{

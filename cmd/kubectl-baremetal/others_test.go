@@ -47,3 +47,13 @@ func TestDoctorMissesAnAdmissionPolicy(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
+
+func TestDoctorMissesThePolicyForSourceRanges(t *testing.T) {
+	a := withoutAnnouncers(t)
+	delete(a.objects, "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies/ccm-baremetal-source-ranges")
+	out, err := command(t, "doctor", "--kubeconfig", a.serve(t))
+	const want = "only into the annotation, which service proxies ignore: the admission policy ccm-baremetal-source-ranges is missing"
+	if err != nil || !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+		t.Errorf("%v\n%s", err, out)
+	}
+}

@@ -16,3 +16,4 @@ resources:
 - announcer-rbac.yaml
 - announcer-policy.yaml
 - announcer-daemonset.yaml
+- source-ranges-policy.yaml

@@ -12,13 +12,15 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 )
 
-// guards maps "account verb resource" to the admission policy that restricts this permission.
+// guards maps "account verb resource" to the admission policy that restricts this permission, or
+// that protects the IPs which it allocates.
 var guards = map[string]string{
-	"ccm-baremetal create secrets":       "ccm-baremetal-dead-nodes",
-	"ccm-baremetal patch pods/status":    "ccm-baremetal-dead-nodes",
-	"ccm-baremetal create pods/eviction": "ccm-baremetal-dead-nodes",
-	"announcer patch services/status":    "ccm-baremetal-announcer",
-	"announcer patch frrconfigurations":  "ccm-baremetal-announcer-frr-k8s",
+	"ccm-baremetal create secrets":        "ccm-baremetal-dead-nodes",
+	"ccm-baremetal patch pods/status":     "ccm-baremetal-dead-nodes",
+	"ccm-baremetal create pods/eviction":  "ccm-baremetal-dead-nodes",
+	"ccm-baremetal patch services/status": "ccm-baremetal-source-ranges",
+	"announcer patch services/status":     "ccm-baremetal-announcer",
+	"announcer patch frrconfigurations":   "ccm-baremetal-announcer-frr-k8s",
 }
 
 func TestEveryInstallationHasTheGuardsOfItsPermissions(t *testing.T) {

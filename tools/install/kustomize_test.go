@@ -32,6 +32,7 @@ var generatedFiles = []generatedFile{
 	{path: "base/ccm-policy.yaml", template: "ccm-policy.yaml"},
 	{path: "base/ccm-protection.yaml", template: "ccm-protection.yaml"},
 	{path: "base/ccm-rbac.yaml", template: "ccm-rbac.yaml"},
+	{path: "base/source-ranges-policy.yaml", template: "source-ranges-policy.yaml"},
 	{path: "bgp/secrets.yaml", template: "bgp-rbac.yaml", values: "bgp: {passwordSecrets: [bgp-tor]}", keepLabel: true},
 	{path: "bgp-frr-k8s/policy.yaml", template: "bgp-frr-k8s-policy.yaml", values: frrK8sValues, keepLabel: true},
 	{path: "bgp-frr-k8s/rbac.yaml", template: "bgp-frr-k8s-rbac.yaml", values: frrK8sValues, keepLabel: true},

@@ -762,3 +762,54 @@ data:
         rollingUpdate:
           maxUnavailable: 10%
         type: RollingUpdate
+    ---
+    apiVersion: admissionregistration.k8s.io/v1
+    kind: ValidatingAdmissionPolicy
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: ccm-baremetal
+      name: ccm-baremetal-source-ranges
+    spec:
+      failurePolicy: Ignore
+      matchConditions:
+      - expression: oldObject.?status.?conditions.orValue([]).exists(c, c.type == 'ccm-baremetal.io/Allocated'
+          && c.status == 'True')
+        name: has-our-ip
+      matchConstraints:
+        resourceRules:
+        - apiGroups:
+          - ""
+          apiVersions:
+          - v1
+          operations:
+          - UPDATE
+          resources:
+          - services
+      validations:
+      - expression: variables.after == variables.before || variables.after.all(r, r.endsWith('/0'))
+          || variables.after.all(r, r in variables.before) && variables.before.all(r,
+          r in variables.after)
+        message: put the source ranges into spec.loadBalancerSourceRanges, because service
+          proxies ignore the annotation service.beta.kubernetes.io/load-balancer-source-ranges;
+          to admit every client, remove that annotation
+        reason: Forbidden
+      variables:
+      - expression: 'size(object.spec.?loadBalancerSourceRanges.orValue([])) > 0 ? []
+          : object.metadata.?annotations[?''service.beta.kubernetes.io/load-balancer-source-ranges''].orValue('''')
+          .split('','').map(r, r.trim()).filter(r, r != '''')'
+        name: after
+      - expression: 'size(oldObject.spec.?loadBalancerSourceRanges.orValue([])) > 0 ?
+          [] : oldObject.metadata.?annotations[?''service.beta.kubernetes.io/load-balancer-source-ranges''].orValue('''')
+          .split('','').map(r, r.trim()).filter(r, r != '''')'
+        name: before
+    ---
+    apiVersion: admissionregistration.k8s.io/v1
+    kind: ValidatingAdmissionPolicyBinding
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: ccm-baremetal
+      name: ccm-baremetal-source-ranges
+    spec:
+      policyName: ccm-baremetal-source-ranges
+      validationActions:
+      - Deny

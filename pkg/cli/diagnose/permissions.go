@@ -54,9 +54,8 @@ func helmValue(p model.Permission) string {
 	return ""
 }
 
-// policyProblem returns why an admission policy does not confine our service account in namespace,
-// or "" if it does. It only recognizes the CEL expressions of our own manifests, and does not
-// evaluate them.
+// policyProblem returns why an admission policy has no effect on the installation in namespace, or
+// "". It only recognizes the CEL expressions of our own manifests, and does not evaluate them.
 func policyProblem(p model.Policy, namespace string) string {
 	misses := func(expression string) bool {
 		return !strings.Contains(expression, "'system:serviceaccount:"+namespace+":"+p.Permission.Account+"'") &&
@@ -67,13 +66,21 @@ func policyProblem(p model.Policy, namespace string) string {
 		return "is missing"
 	case !p.Denies:
 		return "has no binding that denies"
-	case slices.ContainsFunc(p.Conditions, misses):
+	case p.Name != model.SourceRangesPolicy && slices.ContainsFunc(p.Conditions, misses):
 		return "is for another namespace or account"
 	}
 	return ""
 }
 
-// policies checks that admission policies confine our service accounts.
+// allowedWithout describes what is possible while p has no effect.
+func allowedWithout(p model.Policy) string {
+	if p.Name == model.SourceRangesPolicy {
+		return "an edit may put a Service's source ranges only into the annotation, which service proxies ignore"
+	}
+	return p.Permission.Account + " may " + p.Permission.Verb + " any " + p.Permission.Resource + " freely"
+}
+
+// policies checks that our admission policies are in effect.
 func policies(obs observed.State) finding.Finding {
 	const name = "policies"
 	if obs.Policies.Why != "" {
@@ -82,11 +89,11 @@ func policies(obs observed.State) finding.Finding {
 	var problems []string
 	for _, p := range obs.Policies.Value {
 		if problem := policyProblem(p, obs.Namespace); problem != "" {
-			problems = append(problems, p.Permission.Account+" may "+p.Permission.Verb+" any "+p.Permission.Resource+" freely: the admission policy "+p.Name+" "+problem)
+			problems = append(problems, allowedWithout(p)+": the admission policy "+p.Name+" "+problem)
 		}
 	}
 	if len(problems) > 0 {
-		return finding.Warning(name, strings.Join(problems, "\n"), "install this release again, with make deploy, Helm or kustomize")
+		return finding.Warning(name, strings.Join(problems, "\n"), "install this release, or install it again, with make deploy, Helm or kustomize")
 	}
-	return finding.Pass(name, "admission policies confine our accounts")
+	return finding.Pass(name, "admission policies confine our accounts, and guard source ranges")
 }

@@ -19,7 +19,7 @@ func TestPoliciesMustConfineTheAccountsOfOurNamespace(t *testing.T) {
 		"is for another namespace or account": func(p *model.Policy) { p.Conditions = []string{earlier} },
 	} {
 		all := model.Policies(model.Installation{FRRK8s: "frr-k8s-system"})
-		for i, file := range []string{"base/announcer-policy.yaml", "base/ccm-policy.yaml", "base/ccm-policy.yaml", "bgp-frr-k8s/policy.yaml"} {
+		for i, file := range []string{"base/announcer-policy.yaml", "base/ccm-policy.yaml", "base/ccm-policy.yaml", "base/source-ranges-policy.yaml", "bgp-frr-k8s/policy.yaml"} {
 			text, err := os.ReadFile("../../../manifests/" + file)
 			if err != nil || !strings.Contains(string(text), "policyName: "+all[i].Name+"\n") {
 				t.Fatalf("%s does not bind %s: %v", file, all[i].Name, err)

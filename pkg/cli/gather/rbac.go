@@ -59,8 +59,8 @@ func (rd reading) allowed(ctx context.Context, r model.Permission) (bool, error)
 	return answer.Status.Allowed, nil
 }
 
-// policies reads the admission policies that should confine our service accounts. It skips a policy
-// if the account does not have the permission that it restricts.
+// policies reads the admission policies that the installation should have. It skips a policy if
+// our account does not have the permission that calls for it.
 func (rd reading) policies(ctx context.Context) ([]model.Policy, error) {
 	i, err := rd.m.Installation()
 	if err != nil {

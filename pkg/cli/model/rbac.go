@@ -103,7 +103,12 @@ func MarkingPermissions(namespace string) []Permission {
 	}
 }
 
-// Policy is a ValidatingAdmissionPolicy that has to confine a permission of one of our accounts.
+// SourceRangesPolicy names the admission policy that refuses source ranges which are only in a
+// Service's annotation. It applies to every user.
+const SourceRangesPolicy = "ccm-baremetal-source-ranges"
+
+// Policy is a ValidatingAdmissionPolicy that an installation needs if one of our accounts has
+// Permission. Except for SourceRangesPolicy, it confines that permission.
 type Policy struct {
 	Name       string // also of its binding
 	Permission Permission
@@ -120,6 +125,7 @@ func Policies(i Installation) []Policy {
 		{Name: "ccm-baremetal-announcer", Permission: Permission{Account: announcer, Verb: "patch", Resource: "services/status"}},
 		{Name: "ccm-baremetal-dead-nodes", Permission: Permission{Account: ccm, Verb: "patch", Resource: "pods/status"}},
 		{Name: "ccm-baremetal-dead-nodes", Permission: Permission{Account: ccm, Verb: "create", Resource: "secrets", Namespace: i.Namespace}},
+		{Name: SourceRangesPolicy, Permission: Permission{Account: ccm, Verb: "patch", Resource: "services/status"}},
 	}
 	if i.FRRK8s != "" {
 		out = append(out, Policy{Name: "ccm-baremetal-announcer-frr-k8s", Permission: Permission{
