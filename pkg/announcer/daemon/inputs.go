@@ -25,6 +25,7 @@ func (s sources) Inputs() (selfstate.Inputs, error) {
 		f = dryRunInputs(f)
 	}
 	f.NoSession = s.sessions.noSession.Load()
+	f.LostSessions = s.sessions.lostSessions()
 	f.Kubelets = s.probes.kubelets.exchange(f.Cluster.Links)
 	f.Forwards = s.probes.forwards.Load()
 	f.Cluster = s.probes.Annotate(f.Cluster)

@@ -11,7 +11,7 @@ import (
 // Advertiser is a node and the BGP peers to which it advertises an address.
 type Advertiser struct {
 	Node   string
-	Peers  []string // the peers that get the route, in configuration order
+	Peers  []string // the peers that get the route by a working session, in configuration order
 	Reason Reason   // why Peers is empty
 }
 
@@ -45,6 +45,16 @@ func Advertisers(s Snapshot, address netip.Addr) []Advertiser {
 // Routed returns the nodes that advertise each address by BGP, sorted by name. It agrees with
 // Advertisers, but includes the nodes that have no session.
 func Routed(s Snapshot) map[netip.Addr][]string {
+	return nodesByAddress(s, (*view).receivingPeers)
+}
+
+// Advertising is like Routed, but omits the nodes that have no session for an address.
+func Advertising(s Snapshot) map[netip.Addr][]string {
+	return nodesByAddress(s, (*view).connectedPeers)
+}
+
+// nodesByAddress returns, for each address, the sorted nodes that advertise it to one of peers.
+func nodesByAddress(s Snapshot, peers func(*view, advertisedAddress) []string) map[netip.Addr][]string {
 	out := map[netip.Addr][]string{}
 	if len(s.Config.BGP.Peers) == 0 {
 		return out
@@ -57,7 +67,7 @@ func Routed(s Snapshot) map[netip.Addr][]string {
 			continue
 		}
 		for _, a := range v.advertisedAddresses(ownTier) {
-			if len(v.receivingPeers(a)) > 0 {
+			if len(peers(v, a)) > 0 {
 				out[a.address] = append(out[a.address], v.names[index])
 			}
 		}
@@ -88,10 +98,11 @@ func (v *view) advertiser(address netip.Addr) Advertiser {
 		h.Reason = cmp.Or(self.member.Unfit, self.leaveReason(), NoLocalEndpoint)
 		return h
 	}
-	switch peers := v.receivingPeers(advertisedAddress{address: address, services: services}); {
-	case len(peers) == 0:
+	a := advertisedAddress{address: address, services: services}
+	switch peers := v.connectedPeers(a); {
+	case len(v.receivingPeers(a)) == 0:
 		h.Reason = NoPeer
-	case self.member.NoSession:
+	case len(peers) == 0:
 		h.Reason = NoBGPSession
 	default:
 		h.Peers = peers
@@ -123,6 +134,12 @@ func (v *view) receivingPeers(a advertisedAddress) []string {
 		}
 	}
 	return out
+}
+
+// connectedPeers returns the receivingPeers with which node v.self has a session for a.
+func (v *view) connectedPeers(a advertisedAddress) []string {
+	self := v.nodes[v.self].member
+	return slices.DeleteFunc(v.receivingPeers(a), func(peer string) bool { return !self.HasSession(peer, config.FamilyOf(a.address)) })
 }
 
 // isForPeer reports whether any BGP advertisement that applies to a sends its routes to peer p.

@@ -100,13 +100,15 @@ type bgpCandidates struct {
 	best  []int          // the nodes that advertise: the best non-empty tier, and its fallbacks if it has no session
 	names []string       // the names of the nodes in best; computed lazily
 
-	withoutSession int // number of nodes in best without a BGP session
+	// disconnected lists the nodes whose route would reach no peer, and bestDisconnected is its
+	// intersection with best. Both are only for reports.
+	disconnected, bestDisconnected []int
 }
 
 // newBGPCandidates groups the nodes at indices by tier. drainedKeep is true if drained nodes are a
-// last resort.
-func (v *view) newBGPCandidates(indices []int, drainedKeep bool) *bgpCandidates {
-	c := &bgpCandidates{all: indices}
+// last resort. disconnected does not affect the choice of tiers.
+func (v *view) newBGPCandidates(indices, disconnected []int, drainedKeep bool) *bgpCandidates {
+	c := &bgpCandidates{all: indices, disconnected: disconnected}
 	tierOf := func(index int) tier {
 		t, _ := v.nodes[index].bgpTier()
 		return t
@@ -127,12 +129,12 @@ func (v *view) newBGPCandidates(indices []int, drainedKeep bool) *bgpCandidates 
 		nodes := c.inTier(t)
 		taken = taken || (len(nodes) > 0 && !t.isDrained())
 		c.best = append(c.best, nodes...)
-		c.withoutSession += v.withoutSession(nodes)
-		if len(c.best) > c.withoutSession {
+		if slices.ContainsFunc(nodes, func(index int) bool { return !v.nodes[index].member.NoSession }) {
 			break
 		}
 	}
 	slices.Sort(c.best)
+	c.bestDisconnected = intersect(c.best, disconnected)
 	return c
 }
 
@@ -142,17 +144,6 @@ func (c *bgpCandidates) inTier(t tier) []int {
 		return c.all
 	}
 	return c.tiers[t]
-}
-
-// withoutSession returns how many of the nodes at indices report having no BGP session.
-func (v *view) withoutSession(indices []int) int {
-	count := 0
-	for _, index := range indices {
-		if v.nodes[index].member.NoSession {
-			count++
-		}
-	}
-	return count
 }
 
 // possibleAdvertisers returns the nodes that could advertise an address of the given pool and
@@ -174,11 +165,12 @@ func (v *view) possibleAdvertisers(h holder, pool string, family config.Family) 
 		for _, i := range selecting {
 			indices = append(indices, v.bgpNodes[i][family]...)
 		}
-		c = v.newBGPCandidates(sortedUniqueInts(indices), false)
+		indices = sortedUniqueInts(indices)
+		c = v.newBGPCandidates(indices, v.disconnected(indices, selecting, family), false)
 		v.bgpCandidates[string(key)] = c
 	}
 	if h.Local {
-		c = v.newBGPCandidates(intersect(h.endpointNodes, c.all), !v.mayHaveUnknownRoute(h, pool, family))
+		c = v.newBGPCandidates(intersect(h.endpointNodes, c.all), c.disconnected, !v.mayHaveUnknownRoute(h, pool, family))
 	}
 	return c, len(selecting) > 0
 }
@@ -202,10 +194,10 @@ func (v *view) fillAdvertisers(d *Verdict, address netip.Addr, holders []holder)
 		}
 		c, selected := v.possibleAdvertisers(h, pool.Name, config.FamilyOf(address))
 		nodes := len(c.best)
-		down := c.withoutSession
+		down := len(c.bestDisconnected)
 		if together != nil {
 			nodes = len(together[h.key])
-			down = v.withoutSession(together[h.key])
+			down = len(intersect(together[h.key], c.disconnected))
 		}
 		d.Routed = withCount(d.Routed, h.key, nodes)
 		d.WithoutSession = withCount(d.WithoutSession, h.key, down)
@@ -234,13 +226,13 @@ func withCount(counts map[string]int, service string, n int) map[string]int {
 }
 
 // Advertising returns the number of nodes that advertise the address for service (namespace/name),
-// excluding nodes that report having no BGP session.
+// excluding nodes that have no BGP session for it.
 func (v *Verdict) Advertising(service string) int {
 	return v.Routed[service] - v.WithoutSession[service]
 }
 
 // LacksSessions reports whether the address is unreachable because it has no layer 2 owner and none
-// of the nodes that should advertise it has a BGP session.
+// of the nodes that should advertise it has a BGP session for it.
 func (v *Verdict) LacksSessions() bool {
 	return v.Owner == "" && v.Routed != nil && maps.Equal(v.Routed, v.WithoutSession)
 }

@@ -154,6 +154,7 @@ type (
 		Drain, Cordoned    bool
 		Announcer          string // none, away, awaited, passive, draining, stopping, departed (counts as missing only if Ready)
 		Standing           string // settling, keeping, stale, noSession, or the reason why it is unfit
+		LostSessions       []PeerFamily
 		Ready              bool
 		Links              map[string]linkDoc
 		LinksUntold        bool
@@ -254,6 +255,7 @@ func (n nodeDoc) member(name string) Member {
 		m.Links[i].MAC = name + "/" + m.Links[i].Name
 		m.Links[i].RoutesVia = n.RoutesVia
 	}
+	m.LostSessions = NewPeerFamilies(n.LostSessions...)
 	switch n.Standing {
 	case "settling":
 		m.Settling = true

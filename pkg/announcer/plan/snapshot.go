@@ -241,6 +241,10 @@ type Standing struct {
 	// to it if it, or the alternative, is drained.
 	NoSession bool `json:",omitempty"`
 
+	// LostSessions contains each peer and IP family for which the node has had no session for a
+	// while. It affects only reports, and no rank or route.
+	LostSessions PeerFamilies `json:",omitempty"`
+
 	// SysctlsOff is true if sysctls disable IP forwarding wherever the node would serve. It does
 	// not affect the rank directly, but a node becomes ForwardingOff only while another node does
 	// not have SysctlsOff.

@@ -84,8 +84,8 @@ type Verdict struct {
 	NextHopOf []string `json:",omitempty"`
 
 	// Routed is, by Service, the number of nodes that should advertise the address by BGP.
-	// WithoutSession is how many of these nodes report having no BGP session. Each map is nil if
-	// all its counts are zero.
+	// WithoutSession is how many of these nodes have no session for the address's family with any peer
+	// that should get it. Each map is nil if all its counts are zero.
 	Routed         map[string]int
 	WithoutSession map[string]int `json:",omitempty"`
 

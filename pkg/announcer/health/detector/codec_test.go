@@ -35,7 +35,7 @@ func padded(d metadata) []byte {
 // later encodes d as a future release might, with an additional field.
 func later(d metadata) []byte {
 	b := padded(d)
-	if d.proxy == "" {
+	if d.thirdFlags() == 0 {
 		b = append(b, 0) // the third byte of flags is left out only at the end
 	}
 	return append(b, "a later field"...)
@@ -48,6 +48,8 @@ func TestMetadataRoundTrip(t *testing.T) {
 		{draining: true, leaving: true, rules: maxRules, instanceID: 1<<64 - 1, incarnation: 1<<64 - 1, seq: 1<<64 - 1, linksSeq: 1<<64 - 1},
 		{watchesHosts: true, restarting: true, echoAddress: netip.MustParseAddr("2001:db8::7")},
 		{digest: 1<<64 - 1},
+		{lostSessions: "AAAAA"},
+		{lostSessions: "AAAAABBBBB", proxy: plan.ProxyEnded, digest: 1},
 		{digest: 1, bondDelay: time.Second},
 		{settling: true, noSession: true, config: "0123456789ab", keyIDs: "abcd"},
 		{
@@ -99,6 +101,31 @@ func TestNoSessionIsOneSpareBit(t *testing.T) {
 	}
 }
 
+// The previous release reads up to the third byte of flags, and ignores its unknown bit and the rest.
+func TestLostSessionsAreTheLastField(t *testing.T) {
+	without := []byte{1, 0, 4, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0b1001_0001, 0}
+	d, err := decodeMetadata(append(without, 0b001))
+	if err != nil || !d.standing().HasAllSessions() {
+		t.Fatalf("read %+v, %v", d, err)
+	}
+	d.lostSessions = "ABCDE"
+	if want := append(without, "\x05\x05ABCDE"...); !bytes.Equal(d.encode(), want) {
+		t.Errorf("wrote %v, want %v", d.encode(), want)
+	}
+}
+
+func TestLongestMetadataFitsIntoMemberlist(t *testing.T) {
+	const most = 1<<64 - 1
+	d := metadata{
+		rules: maxRules, instanceID: most, incarnation: most, seq: most, linksSeq: most, digest: most, bondDelay: maxBondDelay,
+		config: strings.Repeat("f", maxConfig), unfit: strings.Repeat("x", maxUnfit), keyIDs: strings.Repeat("k", MaxKeyIDs),
+		echoAddress: netip.MustParseAddr("2001:db8::7"), lostSessions: plan.PeerFamilies(strings.Repeat("A", plan.MaxPeerFamiliesLength)),
+	}
+	if got, err := decodeMetadata(padded(d)); err != nil || got != d {
+		t.Errorf("read back %+v, %v from %d bytes", got, err, len(padded(d)))
+	}
+}
+
 func TestGarbledMetadataIsRefused(t *testing.T) {
 	good := metadata{rules: 1, instanceID: 7, seq: 300}.encode()
 	good = good[:len(good)-5] // without the optional fields
@@ -109,6 +136,7 @@ func TestGarbledMetadataIsRefused(t *testing.T) {
 		"endless number": append([]byte{formatVersion, 0}, bytes.Repeat([]byte{0xff}, 30)...),
 		"too long":       append(good, make([]byte, 512)...),
 		"foreign":        []byte("{\"role\":\"speaker\"}"),
+		"strange lost":   metadata{lostSessions: "no\nid"}.encode(),
 		"strange unfit":  metadata{unfit: "no\nroom"}.encode(),
 		"strange config": metadata{config: "<b>"}.encode(),
 		"too many keys":  append(good, 0, 0, MaxKeyIDs+4),

@@ -50,10 +50,11 @@ const (
 const (
 	flagProxyAnswers byte = 1 << iota
 	flagProxyEnded
+	flagLostSessions // the lost sessions follow this byte
 )
 
 // metadata is the state that a member gossips about itself. It encodes to about 40 bytes, and
-// always fewer than 160, plus padding.
+// always fewer than 160, plus padding and 5 bytes for each lost session.
 //
 // The format must stay compatible with the previous release, so new fields go at the end. Readers
 // ignore trailing data, and leave missing fields zero.
@@ -87,7 +88,8 @@ type metadata struct {
 	bondDelay time.Duration // how long the host's bond may take to fail over, in whole milliseconds
 	digest    plan.Digest   // summarizes the IPs that the member announces
 
-	proxy plan.ProxyState
+	proxy        plan.ProxyState
+	lostSessions plan.PeerFamilies
 }
 
 // encode returns the wire form of md.
@@ -111,8 +113,11 @@ func (md metadata) encode() []byte {
 	if md.digest != 0 {
 		b = binary.BigEndian.AppendUint64(b, uint64(md.digest))
 	}
-	if md.proxy != "" {
-		b = append(b, flag(md.proxy == plan.ProxyAnswers, flagProxyAnswers)|flag(md.proxy == plan.ProxyEnded, flagProxyEnded))
+	if third := md.thirdFlags(); third != 0 {
+		b = append(b, third)
+	}
+	if md.lostSessions != "" {
+		b = appendChunk(b, string(md.lostSessions))
 	}
 	return b
 }
@@ -129,6 +134,12 @@ func (md metadata) moreFlags() byte {
 	return flag(md.watchesHosts, flagWatches) | flag(md.bondDelay > 0, flagBondDelay) | flag(md.noSession, flagNoSession) |
 		flag(md.digest != 0, flagDigest) | flag(md.keeping, flagKeeping) | flag(md.terminating, flagTerminating) |
 		flag(md.sysctlsOff, flagSysctlsOff)
+}
+
+// thirdFlags returns the third byte of flags.
+func (md metadata) thirdFlags() byte {
+	return flag(md.proxy == plan.ProxyAnswers, flagProxyAnswers) | flag(md.proxy == plan.ProxyEnded, flagProxyEnded) |
+		flag(md.lostSessions != "", flagLostSessions)
 }
 
 // active reports whether the announcer announces its own IPs: it is not passive, leaving or
@@ -199,11 +210,15 @@ func decodeMetadata(b []byte) (metadata, error) {
 		}
 	}
 	if len(r.buf) > 0 {
-		switch third := r.byte(); {
+		third := r.byte()
+		switch {
 		case third&flagProxyAnswers != 0:
 			md.proxy = plan.ProxyAnswers
 		case third&flagProxyEnded != 0:
 			md.proxy = plan.ProxyEnded
+		}
+		if third&flagLostSessions != 0 {
+			md.lostSessions = plan.PeerFamilies(r.alphanumeric(plan.MaxPeerFamiliesLength))
 		}
 	}
 	if err := r.err(); err != nil {
@@ -229,7 +244,7 @@ func (r *reader) alphanumeric(limit int) string {
 func (md metadata) standing() plan.Standing {
 	return plan.Standing{
 		Settling: md.settling, Keeping: md.keeping, Stale: md.stale, NoAPI: md.noAPI, NoSession: md.noSession, Unfit: plan.Reason(md.unfit),
-		SysctlsOff: md.sysctlsOff, Proxy: md.proxy,
+		SysctlsOff: md.sysctlsOff, Proxy: md.proxy, LostSessions: md.lostSessions,
 	}
 }
 

@@ -107,6 +107,7 @@ func (s *step) publish(state State) {
 	next.unfit = string(state.Unfit)
 	next.keeping = state.Keeping
 	next.noSession = state.NoSession
+	next.lostSessions = state.LostSessions
 	next.sysctlsOff = state.SysctlsOff
 	next.proxy = state.Proxy
 	next.digest = state.Digest

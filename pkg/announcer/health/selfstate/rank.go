@@ -121,6 +121,7 @@ func (s *step) rank() {
 	s.self.Standing = s.found.standing()
 	s.self.SysctlsOff = s.sysctlsOff()
 	s.self.Proxy = s.proxyWatch.state
+	s.self.LostSessions = s.LostSessions
 	s.self.ForwardingFault = s.forwardingFault()
 	s.deferPromotion()
 }

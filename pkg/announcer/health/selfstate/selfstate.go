@@ -30,6 +30,8 @@ type Inputs struct {
 	LastPingAnswered time.Time // the send time of the last gossip ping that any member answered
 	Reclaim          Reclaim   // what became of this node's addresses after it lost its carrier
 
+	LostSessions plan.PeerFamilies // see plan.Standing
+
 	// Announced returns a Service's Announced condition, given its namespace/name. If it is nil,
 	// this node waits for no other node at startup.
 	Announced func(service string) Condition

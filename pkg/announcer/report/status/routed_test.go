@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 const noSessionText = "not advertising 192.0.2.101 to routers: no node that should advertise it has a BGP session (kubectl baremetal bgp says why)"
@@ -165,5 +166,41 @@ func TestRestartOfTheOnlyAdvertiserCostsTheSameForEachService(t *testing.T) {
 	}
 	if few, many := bytesPerService(100), bytesPerService(1000); many > 2*few {
 		t.Errorf("a Service costs %d bytes among 100, and %d among 1,000", few, many)
+	}
+}
+
+func TestAnnouncedFollowsTheSessionsOfEachFamily(t *testing.T) {
+	const (
+		v4, v6    = "2 nodes advertise 192.0.2.101 to routers", "2 nodes advertise 2001:db8::101 to routers"
+		bothWork  = "True BGP: " + v4 + "; " + v6
+		lacksIPv4 = "False PartlyAnnounced: " + noSessionText + "; " + v6
+	)
+	tor, spare := plan.PeerFamily{Peer: "tor", Family: config.IPv4}, plan.PeerFamily{Peer: "spare", Family: config.IPv4}
+	for name, tt := range map[string]struct {
+		n1, n2 []plan.PeerFamily
+		want   string
+	}{
+		"one of two routers":        {[]plan.PeerFamily{tor}, []plan.PeerFamily{tor}, bothWork},
+		"another router on each":    {[]plan.PeerFamily{tor}, []plan.PeerFamily{spare}, bothWork},
+		"both routers on one node":  {[]plan.PeerFamily{tor, spare}, nil, "True BGP: 1 node advertises 192.0.2.101 to routers; " + v6},
+		"both routers on all nodes": {[]plan.PeerFamily{tor, spare}, []plan.PeerFamily{tor, spare}, lacksIPv4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				withConditions(t, newFakeStore(), func(w *writer) {
+					s := routedSnapshot(t, "{bgp: {}}", "ss")
+					s.Config.BGP.Peers = []config.Peer{
+						{Name: "tor", Families: []config.Family{config.IPv4, config.IPv6}}, {Name: "spare", Families: []config.Family{config.IPv4}},
+					}
+					s.Services[0].Addresses = append(s.Services[0].Addresses[:1:1], netip.MustParseAddr("2001:db8::101"))
+					s.Members[0].LostSessions, s.Members[1].LostSessions = plan.NewPeerFamilies(tt.n1...), plan.NewPeerFamilies(tt.n2...)
+					w.reports(s, time.Minute)
+					w.wantWritten(t, "web/s101 "+tt.want)
+					if outage := w.Unannounced()[s.Services[0].Addresses[0]]; (outage.Reason == "NoBGPSession") != (tt.want == lacksIPv4) {
+						t.Errorf("the metric of the critical alert has %+v", outage)
+					}
+				})
+			})
+		})
 	}
 }

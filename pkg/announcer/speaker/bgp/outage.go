@@ -1,6 +1,7 @@
 package bgp
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -17,15 +18,16 @@ const (
 	frrK8sLag = 2 * time.Minute
 )
 
-// Outage decides when a node gossips the flag NoSession, which means that no router has its routes.
-// A session in an unknown state counts as up. Outage reads no clock, and its zero value is ready to
-// use.
+// Outage decides when a node gossips that it has lost BGP sessions. A session in an unknown state
+// counts as up. Outage reads no clock, and its zero value is ready to use.
 //
-// The flag affects reports, and can make a drained node keep a route. It never withdraws one. It
-// does not distinguish peers or families; the plugin's check command queries each node for those
-// details.
+// Step returns the flag NoSession, which means that no router has the node's routes. The flag can
+// make a drained node keep a route, and never withdraws one. Lost applies the same timers to each peer
+// and family, and affects only reports.
 type Outage struct {
 	from time.Time // when an outage is reported unless a session comes up first; zero if no session is desired
+
+	lostFrom map[plan.PeerFamily]time.Time // likewise, for each family of each desired session
 }
 
 // Step updates o from the desired peerings and the current session states. It reports whether there
@@ -33,6 +35,7 @@ type Outage struct {
 // outageThreshold.
 func (o *Outage) Step(now time.Time, want []plan.Peering, sessions []Session) bool {
 	first, wanted := o.from.IsZero(), false
+	lostFrom := map[plan.PeerFamily]time.Time{}
 	for _, w := range want {
 		if w.Leaving != "" {
 			continue
@@ -42,17 +45,32 @@ func (o *Outage) Step(now time.Time, want []plan.Peering, sessions []Session) bo
 		if i := slices.IndexFunc(sessions, func(s Session) bool { return s.Peer == w.Peer.Name }); i >= 0 {
 			s = sessions[i]
 		}
-		switch {
-		case (s.State == Established || s.State == Leaving) && carries(s, w):
-			o.postpone(now, w, s.Restarting)
-		case s.Unknown || first: // the router may keep the routes of an earlier announcer
-			o.postpone(now, w, true)
+		o.from = later(o.from, reportTime(now, w, s, carries(s, w), first))
+		for _, family := range w.Peer.Families {
+			key := plan.PeerFamily{Peer: w.Peer.Name, Family: family}
+			from, known := o.lostFrom[key]
+			lostFrom[key] = later(from, reportTime(now, w, s, s.OmittedFamilies[family] == "", !known))
 		}
 	}
+	o.lostFrom = lostFrom
 	if !wanted {
 		o.from = time.Time{}
 	}
 	return wanted && !now.Before(o.from)
+}
+
+// Lost returns the families of the desired sessions whose routes the router has not had for
+// outageThreshold, sorted by peer and family. now must be the time of the last Step.
+func (o *Outage) Lost(now time.Time) (lost []plan.PeerFamily) {
+	for key, from := range o.lostFrom {
+		if !now.Before(from) {
+			lost = append(lost, key)
+		}
+	}
+	slices.SortFunc(lost, func(a, b plan.PeerFamily) int {
+		return cmp.Or(cmp.Compare(a.Peer, b.Peer), cmp.Compare(a.Family, b.Family))
+	})
+	return lost
 }
 
 // carries reports whether the established session s supports the address family of at least one
@@ -65,18 +83,31 @@ func carries(s Session, w plan.Peering) bool {
 	return slices.ContainsFunc(w.Routes, func(r plan.Route) bool { return carried(config.FamilyOf(r.Prefix.Addr())) })
 }
 
-// postpone pushes back the start of an outage, because the session of w may be up now. If restarts
-// is set, it adds the time for which the router retains routes under an explicitly configured
+// reportTime returns the earliest time at which the loss of s, the session of w, may be reported, or
+// zero if s is down now. carried is true if s, once established, carries the routes in question. isNew
+// is true if they were not desired before.
+//
+// The result includes the time for which the router retains routes under an explicitly configured
 // graceful restart. The implied graceful restart adds nothing: when a running announcer loses its
 // session, the router itself has usually failed.
-func (o *Outage) postpone(now time.Time, w plan.Peering, restarts bool) {
-	if restarts {
+func reportTime(now time.Time, w plan.Peering, s Session, carried, isNew bool) time.Time {
+	up := (s.State == Established || s.State == Leaving) && carried
+	mayBeUp := s.Unknown || isNew // the router may keep the routes of an earlier announcer
+	if !up && !mayBeUp {
+		return time.Time{}
+	}
+	if !up || s.Restarting {
 		now = keptUntil(now, w.Peer.GracefulRestart, w.Peer.HoldTime)
 	}
 	if w.Backend == config.FRRK8s {
 		now = now.Add(frrK8sLag)
 	}
-	if from := now.Add(outageThreshold); from.After(o.from) {
-		o.from = from
+	return now.Add(outageThreshold)
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
 	}
+	return b
 }

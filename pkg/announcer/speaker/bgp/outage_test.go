@@ -90,3 +90,56 @@ func TestNodeWithoutPeersHasNoOutage(t *testing.T) {
 		t.Error("it reports one")
 	}
 }
+
+// Each letter is five seconds of the session with r1: Up, up with graceful Restart, up without IPv6 (4),
+// down (.), unknown (?), or the node is drained (d). The result is what r1 has lost: nothing (-), IPv6
+// (6) or both families (X). The session with r2 is always up.
+func TestEachPeerAndFamilyIsLostOnItsOwn(t *testing.T) {
+	v4, v6 := plan.PeerFamily{Peer: "r1", Family: config.IPv4}, plan.PeerFamily{Peer: "r1", Family: config.IPv6}
+	letters := map[plan.PeerFamilies]string{"": "-", plan.NewPeerFamilies(v6): "6", plan.NewPeerFamilies(v4, v6): "X"}
+	for _, tt := range []struct {
+		name         string
+		backend      config.Backend
+		restart      time.Duration
+		states, lost string
+	}{
+		{"never up", config.Embedded, 0, "....", "--XX"},
+		{"flapping", config.Embedded, 0, "U.U.U.U", "-------"},
+		{"lost and back", config.Embedded, 0, "U...U.", "--XX--"},
+		{"a family is not activated", config.Embedded, 0, "4444..U", "--666X-"},
+		{"FRR cannot be queried", config.FRR, 0, "U????..?", "------X-"},
+		{"drained and back", config.Embedded, 0, "...ddd...", "--X-----X"},
+		{"graceful restart", config.Embedded, 10 * time.Second, "R......", "-----XX"},
+		{"routes of the announcer before", config.Embedded, 10 * time.Second, ".......", "-----XX"},
+		{"frr-k8s lags", config.FRRK8s, 0, "U..........................", "--------------------------X"},
+	} {
+		var o bgp.Outage
+		now, got := time.Unix(0, 0), ""
+		for _, state := range tt.states {
+			var want []plan.Peering
+			for _, name := range []string{"r1", "r2"} {
+				w := plan.Peering{Backend: tt.backend, Peer: config.Peer{Name: name, HoldTime: 5 * time.Second, GracefulRestart: tt.restart}}
+				both(&w.Peer)
+				if state == 'd' {
+					w.Leaving = plan.Draining
+				}
+				want = append(want, w)
+			}
+			r1 := bgp.Session{Peer: "r1", State: bgp.Established, Restarting: state == 'R', Unknown: state == '?'}
+			switch state {
+			case '.', '?':
+				r1.State = bgp.Connecting
+			case '4':
+				r1.OmittedFamilies = map[config.Family]string{config.IPv6: "the router does not support it"}
+			}
+			if o.Step(now, want, []bgp.Session{r1, {Peer: "r2", State: bgp.Established}}) {
+				t.Errorf("%s: NoSession is set beside a session with r2", tt.name)
+			}
+			got += letters[plan.NewPeerFamilies(o.Lost(now)...)]
+			now = now.Add(5 * time.Second)
+		}
+		if got != tt.lost {
+			t.Errorf("%s: %s gives %s, want %s", tt.name, tt.states, got, tt.lost)
+		}
+	}
+}
