@@ -18,7 +18,8 @@ import (
 type routedCase struct {
 	// sessions has one letter each for n2 and n3: up (s), down and gossiped (.), just gone down
 	// (j), up with BFD down (b), up without IPv4 (m), without IPv4 for long enough to count as down
-	// (M), or FRR is unreachable (?).
+	// (M), or FRR is unreachable (?). With 6, the session has long been down, but the node has one
+	// with the IPv6 peer.
 	sessions string
 	layer2   bool
 	peer     string   // additional configuration keys for the peer
@@ -30,8 +31,12 @@ func (c routedCase) document() string {
 	if c.layer2 {
 		advertisement = "{bgp: {}, layer2: {}}"
 	}
+	second := ""
+	if strings.Contains(c.sessions, "6") {
+		second = `, {name: tor6, address: "2001:db8::1", asn: 64501}`
+	}
 	return samples.Document + "advertisements: [" + advertisement + "]\n" +
-		"bgp: {localASN: 64500, bfdProfiles: [{name: fast}], peers: [{name: tor, address: 192.0.2.1, asn: 64501" + c.peer + "}]}\n"
+		"bgp: {localASN: 64500, bfdProfiles: [{name: fast}], peers: [{name: tor, address: 192.0.2.1, asn: 64501" + c.peer + "}" + second + "]}\n"
 }
 
 // page returns the /debug/plan page of the member with the index self.
@@ -40,6 +45,9 @@ func (c routedCase) page(t *testing.T, self int) debugapi.Plan {
 	p.Document = c.document()
 	for i, letter := range c.sessions {
 		p.World.Members[1+i].NoSession = letter == '.' || letter == 'M'
+		if letter == '6' {
+			p.World.Members[1+i].LostSessions = plan.NewPeerFamilies(plan.PeerFamily{Peer: "tor", Family: config.IPv4})
+		}
 	}
 	for i := range p.World.Services {
 		if c.local != nil {
@@ -56,7 +64,7 @@ func (c routedCase) page(t *testing.T, self int) debugapi.Plan {
 	switch ("-" + c.sessions)[self] {
 	case '-':
 		b.State, b.Advertised = "Left", nil
-	case '.', 'j':
+	case '.', 'j', '6':
 		b.State, b.Why, b.Advertised = "Idle", "connection refused", nil
 	case '?':
 		b.State, b.Why, b.Advertised, b.Unknown = "Idle", "no status from FRR", nil, true
@@ -100,6 +108,7 @@ func TestCheckQueriesTheNodesThatShouldAdvertise(t *testing.T) {
 		{routedCase{sessions: ".?"}, "unknown bgp the route is not sent by n2: tor: connection refused; unknown for n3: tor may still have the route"},
 		{routedCase{sessions: "jj", peer: ", gracefulRestart: 60s"}, "unknown bgp the route is unknown for n2 and n3"},
 		{routedCase{sessions: "..", peer: ", gracefulRestart: 60s"}, "fail bgp"},
+		{routedCase{sessions: "66", peer: ", gracefulRestart: 60s"}, "fail bgp"},
 	} {
 		if printed, failed, _ := tt.run(t, "check shop/s1"); !strings.Contains(printed, tt.want) || failed != strings.HasPrefix(tt.want, "fail") {
 			t.Errorf("%+v: failed: %t, says: %s", tt, failed, printed)
@@ -114,6 +123,8 @@ func TestDrainRefusesToTakeTheLastSessionAway(t *testing.T) {
 		refused bool
 	}{
 		{routedCase{sessions: "s."}, "drain n2", true},
+		{routedCase{sessions: "s6"}, "drain n2", true},
+		{routedCase{sessions: "s6"}, "drain n3", false},
 		{routedCase{sessions: "s."}, "drain n2 --force", false},
 		{routedCase{sessions: "s."}, "drain n3", false},
 		{routedCase{sessions: "ss"}, "drain n2", false},
@@ -141,6 +152,10 @@ func TestCommandsNameWhatIsWrongWithBGP(t *testing.T) {
 		{routedCase{sessions: ".."}, "status", "bgp fail no BGP session on n2 and n3, so no router has a route to 192.0.2.100, ", "bgp warn"},
 		{routedCase{sessions: "sM"}, "status", "no BGP session on n3 n3 with peer tor: IPv4: no next hop", "no router has"},
 		{routedCase{sessions: "..", layer2: true}, "status", "bgp warn no BGP session on n2 and n3", "no router has"},
+		{routedCase{sessions: "s6"}, "status", "bgp warn no BGP session for some IPs on n3 n3 with peer tor: connection refused", "no router has"},
+		{routedCase{sessions: "66"}, "status", "bgp fail no BGP session for some IPs on n2 and n3, so no router has a route to 192.0.2.100, ", "bgp warn"},
+		{routedCase{sessions: ".6"}, "status", "bgp fail no BGP session on n2, and none for some IPs on n3, so no router has a route", "bgp warn"},
+		{routedCase{sessions: "66"}, "explain 192.0.2.101", "announced by nobody: no node that should advertise it has a BGP session", "advertised by"},
 		{routedCase{sessions: "ss"}, "status", "controller ok", "BGP session"},
 		{routedCase{sessions: "s."}, "explain 192.0.2.101", "n3: NoBGPSession", "nobody"},
 		{routedCase{sessions: ".."}, "explain 192.0.2.101", "announced by nobody: no node that should advertise it has a BGP session", "advertised by"},

@@ -140,7 +140,7 @@ func urgentSessions(obs observed.State) []finding.Finding {
 }
 
 // stuckRoutes warns of the nodes whose FRR does not receive or apply new routes, with the reason of
-// the first. It omits the nodes that sessionOutage reports, and returns nil if no node is left.
+// the first. It omits the nodes without any session, and returns nil if no node is left.
 func stuckRoutes(obs observed.State) []finding.Finding {
 	withoutSession := obs.Reports.WithoutSession()
 	var nodes []string
@@ -165,14 +165,14 @@ func describeSession(node string, b debugapi.BGPSession) string {
 	return fmt.Sprintf("\n%s with peer %s: %s", node, b.Peer, sessionProblem(b))
 }
 
-// sessionOutage reports the nodes that have had no BGP session at all for a while. It fails if that
-// leaves an IP without a route, and returns nil if there is no such node.
+// sessionOutage reports the nodes that have had no BGP session for a while, either at all or for some
+// IP. It fails if that leaves an IP without a route, and returns nil if there is no such node.
 func sessionOutage(obs observed.State) []finding.Finding {
-	nodes := obs.Reports.WithoutSession()
+	nodes := obs.Reports.LackingSessions()
 	if len(nodes) == 0 {
 		return nil
 	}
-	c := finding.Warning("bgp", "no BGP session on "+output.ShortList(nodes), advice.SeeSessions(nodes[0]))
+	c := finding.Warning("bgp", describeOutage(nodes, obs.Reports.WithoutSession()), advice.SeeSessions(nodes[0]))
 	var withoutRoute []string
 	for i := range obs.Reports.Plan.Verdicts {
 		if v := &obs.Reports.Plan.Verdicts[i]; v.LacksSessions() {
@@ -189,6 +189,19 @@ func sessionOutage(obs observed.State) []finding.Finding {
 		}
 	}
 	return []finding.Finding{c}
+}
+
+// describeOutage names the nodes that lack a BGP session. withoutAny lists the nodes that have no
+// session at all.
+func describeOutage(nodes, withoutAny []string) string {
+	var parts []string
+	if len(withoutAny) > 0 {
+		parts = append(parts, "on "+output.ShortList(withoutAny))
+	}
+	if others := slices.DeleteFunc(slices.Clone(nodes), debugapi.NodeSet{Names: withoutAny}.Has); len(others) > 0 {
+		parts = append(parts, "for some IPs on "+output.ShortList(others))
+	}
+	return "no BGP session " + strings.Join(parts, ", and none ")
 }
 
 const pathsCheck = "bgp-paths"

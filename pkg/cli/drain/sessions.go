@@ -14,8 +14,8 @@ import (
 )
 
 // refuseLastSession returns an error if draining node would leave IPs without a route, because no
-// other node that could advertise them is undrained and has a BGP session. It returns nil if p is
-// empty or unusable.
+// other node that could advertise them is undrained and has a BGP session for them. It returns nil
+// if p is empty or unusable.
 func refuseLastSession(p debugapi.Plan, node string) error {
 	before, err := p.Snapshot()
 	if err != nil || len(before.Config.BGP.Peers) == 0 {
@@ -53,7 +53,7 @@ func lastSessionRemedy(s plan.Snapshot, node string, lost []netip.Addr) string {
 	default:
 		return repairSession
 	}
-	lacksSession := func(m plan.Member) bool { return m.NoSession }
+	lacksSession := func(m plan.Member) bool { return !m.HasAllSessions() }
 	if slices.ContainsFunc(s.Members, lacksSession) || len(plan.NodesWithUnknownRoutes(s)) > 0 {
 		return undrain + ", " + repairSession
 	}

@@ -97,6 +97,6 @@ func (rd reading) summariesWanted(a *cluster.Announcers, set reports.Set) []stri
 		return a.Nodes()
 	}
 	// Nodes without a BGP session come first, because only their own summaries have the reason.
-	nodes := append(set.WithoutSession(), a.Nodes()...)
+	nodes := append(set.LackingSessions(), a.Nodes()...)
 	return nodes[:min(len(nodes), cluster.MaxConcurrentRequests)]
 }

@@ -42,8 +42,8 @@ type assignment struct {
 
 // assign chooses, for each element of probes, the node that acts as the client and the nodes to
 // probe through, and stores them in the element. It returns the probes that each node must send.
-// routed maps each IP to the nodes that should advertise it by BGP.
-func assign(set reports.Set, routed map[netip.Addr][]string, probes []model.Probe) map[string][]*probeSet {
+// advertising maps each IP to the nodes that advertise it by a working BGP session.
+func assign(set reports.Set, advertising map[netip.Addr][]string, probes []model.Probe) map[string][]*probeSet {
 	a := assignment{reports: set, reachable: reachableNodes(set), services: servicesByAddress(set.Snapshot), byNode: map[string][]*probeSet{}}
 	for i := range probes {
 		p := &probes[i]
@@ -56,7 +56,7 @@ func assign(set reports.Set, routed map[netip.Addr][]string, probes []model.Prob
 		if p.ClientNode != "" {
 			a.probeSetFor(p.ClientNode, p).AsClient = true
 		}
-		p.Entries = a.entries(v, routed[v.Address])
+		p.Entries = a.entries(v, advertising[v.Address])
 		a.assignEntryProbes(p)
 		a.assignPodProbes(p)
 	}
@@ -120,8 +120,7 @@ func (a assignment) entries(v *plan.Verdict, advertising []string) (entries []mo
 	if v.Owner != "" {
 		entries = append(entries, model.Entry{Node: v.Owner})
 	}
-	withoutSession := debugapi.NodeSet{Names: a.reports.WithoutSession()}
-	advertising = slices.DeleteFunc(slices.Clone(advertising), func(node string) bool { return withoutSession.Has(node) || !a.canQuery(node) })
+	advertising = slices.DeleteFunc(slices.Clone(advertising), func(node string) bool { return !a.canQuery(node) })
 	for _, node := range someOf(advertising, debugapi.MaxThrough, v.Address) {
 		add(model.Entry{Node: node}, debugapi.MaxThrough)
 	}

@@ -21,7 +21,7 @@ func assignAll(f reports.Set) map[string][]*probeSet {
 	for _, v := range verdicts {
 		probes = append(probes, model.Probe{Verdict: v})
 	}
-	return assign(f, advertisers(f.Snapshot, verdicts), probes)
+	return assign(f, plan.Advertising(limitedTo(f.Snapshot, verdicts)), probes)
 }
 
 func TestAssignUsesOnlyReachableNodes(t *testing.T) {

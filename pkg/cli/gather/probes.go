@@ -14,7 +14,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/reports"
 )
 
 // probeInterval is the minimum time between samples with Scope.Repeated.
@@ -98,13 +97,14 @@ func (rd reading) sendProbes(ctx context.Context, a *cluster.Announcers, chosen 
 		probes[i] = model.Probe{Verdict: v, Time: rd.m.Now}
 	}
 	rd.addSummaries(ctx, a, responders) // first, because an owner's wait may end during the probe
-	routed := advertisers(set.Snapshot, chosen)
-	questions := assign(set, routed, probes)
+	probed := limitedTo(set.Snapshot, chosen)
+	advertising := plan.Advertising(probed)
+	questions := assign(set, advertising, probes)
 	cluster.Parallel(
 		func() { rd.runProbes(ctx, a, questions) },
 		func() {
 			if rd.scope.Routes {
-				addSpeakers(ctx, a, set, routed, probes)
+				addSpeakers(ctx, a, plan.Routed(probed), advertising, probes)
 			}
 		},
 	)
@@ -116,8 +116,8 @@ func (rd reading) sendProbes(ctx context.Context, a *cluster.Announcers, chosen 
 	return probes
 }
 
-// advertisers maps each IP in verdicts to the nodes that should advertise it by BGP.
-func advertisers(s plan.Snapshot, verdicts []plan.Verdict) map[netip.Addr][]string {
+// limitedTo returns a copy of s with only the Services that have an IP in verdicts.
+func limitedTo(s plan.Snapshot, verdicts []plan.Verdict) plan.Snapshot {
 	wanted := map[netip.Addr]bool{}
 	for i := range verdicts {
 		wanted[verdicts[i].Address] = true
@@ -125,18 +125,18 @@ func advertisers(s plan.Snapshot, verdicts []plan.Verdict) map[netip.Addr][]stri
 	s.Services = slices.DeleteFunc(slices.Clone(s.Services), func(svc plan.Service) bool {
 		return !slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return wanted[a] })
 	})
-	return plan.Routed(s)
+	return s
 }
 
 // addSpeakers sets Speakers in each probe to the BGP state of some of the nodes that should
-// advertise its IP, according to routed. It reads these nodes' full plans, because summaries
-// contain no routes.
-func addSpeakers(ctx context.Context, a *cluster.Announcers, set reports.Set, routed map[netip.Addr][]string, probes []model.Probe) {
-	down := debugapi.NodeSet{Names: set.WithoutSession()}
+// advertise its IP, according to routed. advertising omits the nodes that have no session for it.
+// It reads these nodes' full plans, because summaries contain no routes.
+func addSpeakers(ctx context.Context, a *cluster.Announcers, routed, advertising map[netip.Addr][]string, probes []model.Probe) {
 	chosen := make([][]string, len(probes))
 	speakers := map[string]*model.Speaker{}
 	for i := range probes {
-		chosen[i], probes[i].NotQueried = chooseSpeakers(routed[probes[i].Verdict.Address], down)
+		address := probes[i].Verdict.Address
+		chosen[i], probes[i].NotQueried = chooseSpeakers(routed[address], debugapi.NodeSet{AllBut: true, Names: advertising[address]})
 		for _, node := range chosen[i] {
 			speakers[node] = &model.Speaker{Node: node}
 		}
@@ -154,7 +154,9 @@ func addSpeakers(ctx context.Context, a *cluster.Announcers, set reports.Set, ro
 	_ = g.Wait() // errors are stored in Speaker.Why
 	for i := range probes {
 		for _, node := range chosen[i] {
-			probes[i].Speakers = append(probes[i].Speakers, *speakers[node])
+			speaker := *speakers[node]
+			speaker.NoSession = speaker.NoSession || !slices.Contains(advertising[probes[i].Verdict.Address], node)
+			probes[i].Speakers = append(probes[i].Speakers, speaker)
 		}
 	}
 }

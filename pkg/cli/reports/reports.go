@@ -67,6 +67,14 @@ func (set Set) WithoutSession() (nodes []string) {
 	return nodes
 }
 
+// LackingSessions returns the sorted names of the nodes in WithoutSession, and of the nodes that have
+// sessions, but none for some IP that they should advertise.
+func (set Set) LackingSessions() []string {
+	nodes := slices.Concat(set.WithoutSession(), plan.NodesLackingSessions(set.Snapshot))
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
 // Subnets returns the subnets of all live announcers, or nil if one has not reported its interfaces
 // yet.
 func (set Set) Subnets() []netip.Prefix {
