@@ -102,7 +102,7 @@ var documentShape = object(
 	field("synCheck", oneOf(DataPathAuto, DataPathOff), func(d *documentDoc) *DataPathCheck { return &d.synCheck },
 		"Whether announcers send TCP SYN probes to Services, to check [that a node forwards traffic](../layer2.md#checks-between-nodes)."),
 	field("datapath", rejectBoolean(datapathShape), func(d *documentDoc) *datapathDoc { return &d.datapath },
-		"Settings for the optional [nftables rules](../datapath.md)."),
+		"Settings for the [nftables rules](../datapath.md)."),
 	field("nodes", nodesShape, func(d *documentDoc) *nodesDoc { return &d.nodes },
 		"How Nodes are initialized, and what happens when their hosts fail or are removed."),
 )

@@ -34,7 +34,7 @@ type machineDoc struct {
 
 func defaultNodes() nodesDoc {
 	return nodesDoc{
-		Nodes:  Nodes{GoneAfter: 5 * time.Minute, GoneSightings: 3, OffAfter: 90 * time.Second, DeadAfter: 1500 * time.Millisecond, MarkPodsOf: OwnServices},
+		Nodes:  Nodes{GoneAfter: 5 * time.Minute, GoneSightings: 3, OffAfter: 90 * time.Second, DeadAfter: 1500 * time.Millisecond, MarkPodsOf: AllServices},
 		source: placed[NodeSource]{value: SourceStatic},
 	}
 }
@@ -67,7 +67,7 @@ var nodesShape = object(
 	field("deadAfter", duration(0, time.Minute, "1.5s"), func(n *nodesDoc) *time.Duration { return &n.DeadAfter },
 		"How long a node must be unreachable before [its pods are marked not ready](failover.md#dead-nodes). If `membership.detection` takes longer, that time applies. `0s` disables marking."),
 	field("markPodsOf", oneOf(OwnServices, AllServices), func(n *nodesDoc) *MarkScope { return &n.MarkPodsOf },
-		"Which Services' pods on a dead node are marked not ready. `ownServices` covers Services with an IP from the pools. `allServices` also covers the rest, such as the backends of an ingress controller."),
+		"Which Services' pods on a dead node are marked not ready. `allServices` includes the backends of an ingress controller. `ownServices` covers only Services with an IP from the pools."),
 	field("metal3", pointer(metal3Shape), func(n *nodesDoc) **Metal3 { return &n.metal3 },
 		"Settings for `source: metal3`."),
 )

@@ -177,7 +177,7 @@ var (
 		Claim: Claim{
 			Says: "Behind Traefik, requests that begin more than 6 s after a node's death succeed.",
 			Page: "docs/recipes.md", Words: "for up to 6 s",
-			Conditions: DeadNodeOutage.Conditions + " The manual's recipe, with markPodsOf: allServices. The figure is 3 s for the marks, " +
+			Conditions: DeadNodeOutage.Conditions + " The manual's recipe. The figure is 3 s for the marks, " +
 				"1 s for the EndpointSlice, and the 2 s for which Traefik delays a reload. Only make soak measures it.",
 			Tests: []string{"test/lab/installed TestIngressRecipeWithTraefik"},
 		},

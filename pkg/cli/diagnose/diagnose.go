@@ -98,7 +98,6 @@ var checks = []struct {
 	{observed.State.AnnouncersCanRun, datapath, failures(datapath)},
 	{observed.State.AnnouncersCanRun, deadNodeCost, nil},
 	{observed.State.AnnouncersCanRun, synRetries, nil},
-	{observed.State.AnnouncersCanRun, ingressBackends, nil},
 	{observed.State.AnnouncersCanRun, cilium, nil},
 	{observed.State.Installed, providerIDs, nil},
 	{observed.State.ControllerCanRun, metal3, metal3},

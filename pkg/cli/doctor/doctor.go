@@ -72,8 +72,6 @@ many checks appear only if they apply.
   datapath            whether the nftables rules work, if they are used or needed
   dead-node-cost      how long requests would fail if a node died now
   syn-retries         nodes that cannot retry a SYN for a dead node's pod, and the remedy
-  ingress-backends    whether Ingress backends on a dead node would be marked not ready;
-                      needs permission to list Ingresses
   cilium-ipam         whether Cilium's LB-IPAM removes the allocated IPs
   cilium-links        whether Cilium ignores an interface on which IPs are announced
   provider-ids        Nodes that have our default providerID among another cloud's Nodes

@@ -179,7 +179,6 @@ func (rd reading) objects(ctx context.Context) {
 		tasks = append(tasks,
 			func() { rd.allPods(ctx) },
 			func() { rd.cilium(ctx) },
-			func() { rd.ingresses(ctx) },
 			func() { rd.m.Denied = model.KnownIf(rd.denied(ctx)) },
 			func() { rd.deniedMarking(ctx) },
 			func() { rd.m.Policies = model.KnownIf(rd.policies(ctx)) },

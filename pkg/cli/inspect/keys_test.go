@@ -208,7 +208,7 @@ func editsByKey() map[string]editCase {
 	add("datapath.", editCase{state: egressBy(config.AnnotationEgress)}, section("datapath"),
 		"markBit: 14", "avoidDeadNodes: false", "egressExcept: [10.0.0.0/8]", "egressInterfaces: [eth1]")
 	add("nodes.", plain, section("nodes"), "excludeAddresses: [192.0.2.11]", "internalCIDRs: [10.0.0.0/8]", "externalCIDRs: [10.0.0.0/8]", "initializeForeign: true",
-		"deleteGone: true", "goneAfter: 10s", "goneSightings: 2", "offAfter: 5s", "deadAfter: 0s", "markPodsOf: allServices")
+		"deleteGone: true", "goneAfter: 10s", "goneSightings: 2", "offAfter: 5s", "deadAfter: 0s", "markPodsOf: ownServices")
 	add("nodes.inventory[].", editCase{setup: withInventory("{name: n1}")}, after("name: n1"), "providerID: 'baremetal://a'", "addresses: [192.0.2.21]", "decommissioned: true")
 	add("nodes.metal3.", editCase{setup: section("nodes")(useMetal3)}, after("hosts"), "kubeconfigSecret: a", "zoneLabel: a", "regionLabel: a", "instanceTypeLabel: a",
 		"labels: [a]", "hostAddresses: true", "matchHostNames: true", "initializeWithoutHost: false", "onMissingHost: delete")

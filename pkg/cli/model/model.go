@@ -99,9 +99,6 @@ type Cluster struct {
 	Denied        Known[[]Permission] // the missing subset of Permissions
 	DeniedMarking Known[[]Permission] // the missing subset of MarkingPermissions
 	Policies      Known[[]Policy]     // for the permissions that are granted
-
-	// Ingresses has NAMESPACE/NAME of the Ingresses that could be read, by the IPs in their status.
-	Ingresses map[netip.Addr][]string
 }
 
 // Configuration is the user's or the accepted ConfigMap, with its parsed configuration.

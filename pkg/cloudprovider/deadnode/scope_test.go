@@ -8,7 +8,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestBackendsAreMarkedOnRequest(t *testing.T) {
+func TestBackendsAreMarkedUnlessDeclined(t *testing.T) {
 	backend := func(choice string) func(*v1.Service) {
 		return func(s *v1.Service) {
 			s.Spec.Type, s.Status.Conditions = v1.ServiceTypeClusterIP, nil
@@ -17,13 +17,19 @@ func TestBackendsAreMarkedOnRequest(t *testing.T) {
 			}
 		}
 	}
-	for scope, want := range map[config.MarkScope][]string{
-		config.OwnServices: {"opted-in-n1", "web-n1"},
-		config.AllServices: {"opted-in-n1", "plain-n1", "web-n1"},
+	for section, want := range map[string][]string{
+		"":                                 {"opted-in-n1", "plain-n1", "web-n1"},
+		"nodes: {deadAfter: 1.5s}":         {"opted-in-n1", "plain-n1", "web-n1"},
+		"nodes: {markPodsOf: allServices}": {"opted-in-n1", "plain-n1", "web-n1"},
+		"nodes: {markPodsOf: ownServices}": {"opted-in-n1", "web-n1"},
 	} {
-		t.Run(string(scope), func(t *testing.T) {
+		t.Run(section, func(t *testing.T) {
+			loaded, err := config.Load([]byte("apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\npools: [{addresses: [203.0.113.0/24]}]\n" + section))
+			if err != nil {
+				t.Fatal(err)
+			}
 			inCluster(t, 4, func(c *cluster) {
-				c.config.Nodes.MarkPodsOf = scope
+				c.config = loaded
 				c.addApp("plain", "ReplicaSet", backend(""), "n1", "n3")
 				c.addApp("opted-in", "StatefulSet", backend("true"), "n1", "n3")
 				c.addApp("opted-out", "ReplicaSet", backend("false"), "n1", "n3")

@@ -44,8 +44,10 @@ spec:
   peerAddress: 198.51.100.1
 `
 
+// ourRoutedPool sets ownServices, which keeps our controller from marking MetalLB's pods.
 const ourRoutedPool = `apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
+nodes: {markPodsOf: ownServices}
 pools: [{addresses: [203.0.113.1-203.0.113.99]}]
 advertisements: [{bgp: {}}]
 bgp:

@@ -28,10 +28,11 @@ const (
 )
 
 // configuration turns settling off. With settling, or with homes, a node that was cut off would own
-// no address at its next turn.
+// no address at its next turn. ownServices keeps our controller from marking MetalLB's pods.
 const configuration = `apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
 membership: {settle: 0s}
+nodes: {markPodsOf: ownServices}
 pools: [{addresses: [198.51.100.100-198.51.100.119]}]
 `
 

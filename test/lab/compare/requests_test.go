@@ -27,7 +27,8 @@ func halfLocal(app string) []*corev1.Service {
 }
 
 // A node that owns an address of each product and policy loses power. Our nftables rules leave
-// MetalLB's addresses alone, and each product has its own pods.
+// MetalLB's addresses alone, and each product has its own pods, so MetalLB gains nothing from the
+// pods that we mark not ready.
 func TestFailedRequestsBesideMetalLB(t *testing.T) {
 	if os.Getenv("CCM_SOAK") == "" {
 		t.Skip("builds MetalLB and waits for Kubernetes' own timers: set CCM_SOAK=1")

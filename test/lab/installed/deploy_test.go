@@ -170,17 +170,17 @@ func TestDeployStopsBeforeAnyChange(t *testing.T) {
 }
 
 // Each run stops at its first question, and leaves the configuration for POOL in dist/pool.yaml.
-func TestDeploySetsMarkPodsOfOnlyAtFirst(t *testing.T) {
+func TestDeployKeepsAnInstalledMarkPodsOf(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 1})
 	r := c.newReader(t, helm4)
 	r.Enter(t, r.home, "git clone "+r.origin)
 	const all, own = "nodes:\n  markPodsOf: allServices\n", "nodes:\n  markPodsOf: ownServices\n"
 	for _, s := range []struct{ name, written, accepted, want string }{
-		{"FirstInstallation", "", "", all},
+		{"FirstInstallation", "", "", ""},
 		{"KeyNotSet", configuration + "# nodes: {markPodsOf: allServices}\n", configuration, ""},
 		{"AllServices", configuration + all, configuration + all, all},
 		{"OwnServicesInFlowStyle", "---\n" + configuration + `nodes: {markPodsOf: "ownServices"}`, configuration + all, own},
-		{"ConfigMapDeleted", "", configuration, ""},
+		{"ConfigMapDeleted", "", configuration + own, own},
 		{"RefusedEdit", configuration + "nodes: {markPodsOf: all}\n", configuration + own, own},
 	} {
 		t.Run(s.name, func(t *testing.T) {
@@ -192,9 +192,6 @@ func TestDeploySetsMarkPodsOfOnlyAtFirst(t *testing.T) {
 			}
 			output := r.Enter(t, r.clone(), "! make deploy REPLACE_CONFIG=true POOL="+labPool+" </dev/null")
 			wantInOrder(t, output, `Continue\?`)
-			if explained, first := strings.Contains(output, "will set markPodsOf"), s.accepted == ""; explained != first {
-				t.Errorf("the confirmation explains markPodsOf: %t, want %t", explained, first)
-			}
 			if _, got, _ := strings.Cut(r.Enter(t, r.clone(), "cat dist/pool.yaml"), labPool+"\"\n"); got != s.want {
 				t.Errorf("after the pool, the configuration has %q, want %q", got, s.want)
 			}
@@ -246,12 +243,11 @@ func (r reader) deployAsTheReadmeSays(t *testing.T) {
 	r.kubectl(t, "label", "nodes", "--all", excludeLabel+"=")
 	defer r.kubectl(t, "label", "nodes", "--all", excludeLabel+"-")
 	output := r.Enter(t, r.home, "printf 'y\\ny\\n' | {\n"+r.block(t, readme, "Install", 0)+"}")
-	wantInOrder(t, output, "will build for "+runtime.GOARCH+", which", "Add excludeLabel: ignore", "will set markPodsOf: allServices", `Continue\?`,
+	wantInOrder(t, output, "will build for "+runtime.GOARCH+", which", "Add excludeLabel: ignore", `Continue\?`,
 		"copying the images to n1", "controller +ok", "announcers +ok", "for evaluation", "Try next")
 	if other := regexp.MustCompile("a check failed|kubectl label node|remove that from a Node").FindString(output); other != "" {
 		t.Errorf("beside its offer to ignore the exclude label, make deploy prints %q", other)
 	}
-	r.waitPrinted(t, "markPodsOf: allServices", "-n", product.Namespace, "get", "configmap", product.Accepted, "-o", "yaml")
 	wantInOrder(t, r.follow(t, readme, "Install", 1), `pod web-\S+`, `announced by +n\d`)
 	images := r.kubectl(t, "-n", product.Namespace, "get", "deployments,daemonsets", "-o", "jsonpath={..containers[0].image}")
 	wantInOrder(t, images, `/ccm-baremetal:\S+@sha256:`, `/announcer:\S+@sha256:`)

@@ -44,7 +44,6 @@ type ingressCluster struct {
 // The manual's recipes for an ingress controller and for a reboot run as they are printed.
 func TestIngressRecipeWithTraefik(t *testing.T) {
 	c := newIngressCluster(t)
-	step(t, "MarkPodsOfAllServices", c.followDoctorsHint)
 	t.Run("Rollout", c.rollOutTraefik)
 	t.Run("PowerCut", c.cutPowerOfOwner)
 	t.Run("Reboot", c.rebootOwner)
@@ -108,25 +107,6 @@ func dynamicLoader(t *testing.T, program string) string {
 	path, err := io.ReadAll(section.Open())
 	expect.Must(t, err)
 	return strings.TrimRight(string(path), "\x00")
-}
-
-// followDoctorsHint adds the recipe's key to the configuration, once doctor has suggested it.
-func (c ingressCluster) followDoctorsHint(t *testing.T) {
-	waitForHint := func(want bool) {
-		expect.Eventually(t, fmt.Sprintf("doctor's hint to be shown=%t", want), func(ctx context.Context) error {
-			time.Sleep(2 * time.Second)                                   // each attempt starts a program
-			output, _ := c.Run(ctx, lab.ControlPlane, c.Plugin, "doctor") // another check may fail
-			if !strings.Contains(output, "dead-node-cost") || strings.Contains(output, "markPodsOf") != want {
-				return errors.New(output)
-			}
-			return nil
-		})
-	}
-	c.waitServing(t)
-	waitForHint(true)
-	key := manual.YAMLBlocks(t, "recipes.md", ingressRecipe)[1]
-	expect.Must(t, product.Configure(expect.Bounded(t), c.Lab, product.Namespace, quickConfiguration+key))
-	waitForHint(false)
 }
 
 // waitServing waits until Traefik runs on two nodes and the backend on all three, and until 40

@@ -12,7 +12,7 @@ type Pod struct {
 // A Service is a Service that would lose an endpoint if a pod were marked not ready.
 type Service struct {
 	Name      string
-	Covered   bool // nodes.markPodsOf includes it; by default, we allocated its IP
+	Covered   bool // nodes.markPodsOf includes it
 	NodeLocal bool // its clients reach only the pods on their own node
 	Choice    Choice
 	ReadyOn   []string // the nodes of its ready endpoints
