@@ -175,6 +175,7 @@ func TestDrainWaitsUntilNothingIsAnnounced(t *testing.T) {
 node n2: has not seen the annotation yet
 node n2: still announces 1 address
 node n2: drained, it announces nothing
+node n2: the nftables rules are off, so moves reset open connections (docs/datapath.md)
 node n2: may be rebooted once its pods are evicted: kubectl drain n2 --ignore-daemonsets
 `
 	if diff := cmp.Diff(want, out); err != nil || diff != "" {

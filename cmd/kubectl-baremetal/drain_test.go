@@ -45,8 +45,9 @@ func TestDrainReportsAtOnceThatNoNodeCanTakeTheIPs(t *testing.T) {
 
 func TestDrainDryRunWarnsOfResets(t *testing.T) {
 	p := samples.Plan(t)
+	says(t, flagsFor(t, p), "drain n2 --dry-run", "node n2: the nftables rules are off, so moves reset open connections", "error: <nil>")
 	p.Datapath = &debugapi.Datapath{}
-	says(t, flagsFor(t, p), "drain n2 --dry-run", "!may be reset", "error: <nil>")
+	says(t, flagsFor(t, p), "drain n2 --dry-run", "!reset", "error: <nil>")
 	p.Datapath.Resets = []string{"no relay"}
 	says(t, flagsFor(t, p), "drain n2 --dry-run", "node n2: some connections may be reset: no relay", "error: <nil>")
 }

@@ -114,22 +114,25 @@ func (n drainedNode) whyReset(p debugapi.Plan) string {
 		return why
 	}
 	if p.Datapath == nil {
-		return "--wait-connections needs the nftables rules (Helm value datapath=true, or manifests/datapath)"
+		return "--wait-connections needs the nftables rules (Helm value datapath=true)"
 	}
 	return sanitize.Line(p.Datapath.Lacks(debugapi.PartLingering))
 }
 
-// warnOfResets prints the reasons in d, if any, why the node cannot drain some connections. d may
-// be nil.
+// warnOfResets prints the reasons, if any, why the node cannot drain some connections. d is nil if
+// the node's announcer runs without the nftables rules.
 func warnOfResets(d *debugapi.Datapath, node string, w io.Writer) {
-	if d != nil && len(d.Resets) > 0 {
+	switch {
+	case d == nil:
+		fmt.Fprintf(w, "node %s: the nftables rules are off, so moves reset open connections (docs/datapath.md)\n", node)
+	case len(d.Resets) > 0:
 		fmt.Fprintf(w, "node %s: some connections may be reset: %s\n", node, sanitize.Line(strings.Join(d.Resets, ". ")))
 	}
 }
 
 // watchConnections polls a drained node, and prints how many connections are still open and how the
 // others ended. It waits up to waitTimeout for all of them to end. If waitTimeout is zero, it waits
-// only for the first count, and prints nothing if the nftables rules are not installed.
+// only for the first count.
 func watchConnections(ctx context.Context, a *cluster.Announcers, n drainedNode, waitTimeout time.Duration, w io.Writer) error {
 	node, warned := n.name, false
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(waitTimeout, countTimeout))
@@ -139,6 +142,7 @@ func watchConnections(ctx context.Context, a *cluster.Announcers, n drainedNode,
 		switch d := p.Datapath; {
 		case err != nil: // its announcer may be restarting
 		case d == nil && waitTimeout == 0:
+			warnOfResets(d, node, w)
 			return nil
 		case n.whyReset(p) != "" && waitTimeout > 0:
 			return fmt.Errorf("the node is drained, but its connections were reset: %s", n.whyReset(p))

@@ -43,7 +43,7 @@ func TestDrainReportsAndAwaitsOpenConnections(t *testing.T) {
 		timeout time.Duration
 		says    string
 	}{
-		"no table":             {pages: []*debugapi.Datapath{nil}},
+		"no table":             {[]*debugapi.Datapath{nil}, 0, "node n2: the nftables rules are off, so moves reset open connections"},
 		"nothing to await":     {[]*debugapi.Datapath{nil}, time.Minute, "needs the nftables rules"},
 		"the number":           {[]*debugapi.Datapath{{Behind: true}, left(new(2), nil), left(new(2), new(3))}, 0, "node n2: 5 connections are left"},
 		"their end":            {[]*debugapi.Datapath{left(new(1)), left(new(0))}, time.Minute, "node n2: no connection is left"},
@@ -63,7 +63,7 @@ func TestDrainReportsAndAwaitsOpenConnections(t *testing.T) {
 			if err := watchConnections(t.Context(), a, drainedNode{name: "n2"}, c.timeout, &out); err != nil {
 				out.WriteString(err.Error())
 			}
-			if !strings.Contains(out.String(), c.says) || c.says == "" && out.Len() > 0 {
+			if !strings.Contains(out.String(), c.says) {
 				t.Errorf("it says %q, want %q", &out, c.says)
 			}
 		})

@@ -40,14 +40,14 @@ keeps announcing each IP until the new owner does. With BGP, it makes its routes
 preferred, and then withdraws them. The last line of output states whether you may
 reboot the node.
 
-Open TCP connections are reset, unless you have enabled the nftables rules (Helm value
-datapath=true). With the rules, the node keeps serving its open connections for the time
-set by linger in the configuration's advertisement, and the command prints how many are
-left. --wait-connections waits for them, and prints how many finished or were cut while
-it waited. Wait before you evict the node's pods, so that transfers finish, and again
+The node keeps serving its open TCP connections for the time set by linger in the
+configuration's advertisement, and the command prints how many are left.
+--wait-connections waits for them, and prints how many finished or were cut while it
+waited. Wait before you evict the node's pods, so that transfers finish, and again
 afterwards, when the pods have closed their idle connections. With Calico in eBPF mode,
 connections cannot be counted: the command then waits until linger or --wait-connections
-expires, and succeeds.
+expires, and succeeds. Without the nftables rules (Helm value datapath=false), a move
+resets the connections.
 
 Some IPs cannot move. --dry-run shows them:
   - If a Service has externalTrafficPolicy: Local and all its pods are on the node, its
@@ -138,7 +138,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	fs.BoolVar(&o.wait, "wait", true, "wait until the node announces nothing")
 	fs.BoolVar(&o.requireEmpty, "require-empty", false, "also wait for Services with externalTrafficPolicy: Local whose only pods are on the node")
 	fs.DurationVar(&o.timeout, "timeout", time.Minute, "maximum time to wait")
-	fs.DurationVar(&o.connectionsTimeout, "wait-connections", 0, "then wait up to this long for its TCP connections to finish; needs the Helm value datapath=true")
+	fs.DurationVar(&o.connectionsTimeout, "wait-connections", 0, "then wait up to this long for its TCP connections to finish")
 	return cmd
 }
 
@@ -167,8 +167,9 @@ func dryRunDrain(ctx context.Context, c *cluster.Cluster, node string, w io.Writ
 	}
 	warnOfLostRoutes(announcers.Snapshot, node, w)
 	if a, err := c.Announcers(ctx); err == nil {
-		own, _ := a.Plan(ctx, node) // the simulation does not need the node's own announcer
-		warnOfResets(own.Datapath, own.World.Node, w)
+		if own, err := a.Plan(ctx, node); err == nil { // the simulation does not need the node's own announcer
+			warnOfResets(own.Datapath, own.World.Node, w)
+		}
 	}
 	if stay := announcers.Immovable(node); len(stay) > 0 {
 		_, err = fmt.Fprintf(w, "%s would stay on %s: no other node can serve them (kubectl baremetal explain ADDRESS shows why)\n", withServices(stay), node)

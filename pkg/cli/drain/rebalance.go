@@ -34,10 +34,9 @@ It first waits for nodes that are starting, settling (in hold-down) or just undr
 so that no IP has to move twice.
 
 It then assigns one IP at a time to a new node, and waits until that node announces it.
-No ARP or NDP request is lost, but each move resets the IP's open connections unless you
-have enabled the nftables rules (Helm value datapath=true). An IP moves only to a Ready
-node that is as suitable as its current owner, and the IPs of one Service stay on
-different nodes.
+No ARP or NDP request is lost. Without the nftables rules (Helm value datapath=false),
+each move resets the IP's open connections. An IP moves only to a Ready node that is as
+suitable as its current owner, and the IPs of one Service stay on different nodes.
 
 You need permission to get Services and to patch services/status, and to
 port-forward to the announcers.
