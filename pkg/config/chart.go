@@ -12,7 +12,7 @@ const (
 	isChartValue = "; it is a value of the Helm chart, not a key of the configuration"
 
 	datapathIsInstalled = "the nftables table is not switched on or off in the configuration: " +
-		"set the Helm value datapath, or apply manifests/datapath. Here datapath only tunes the table"
+		"use the Helm value datapath, or the kustomize component no-datapath. Here datapath only tunes the table"
 )
 
 // chartHint returns an error suffix for the unknown key at path if the setting belongs in the Helm

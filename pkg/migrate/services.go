@@ -139,7 +139,7 @@ func (im *importer) allowEgress(o *object) {
 			im.pools[i].Egress = true
 		}
 	}
-	o.note("annotation "+config.KubeVIPEgress, "egress needs the Helm value datapath=true (or manifests/datapath), and externalTrafficPolicy: Local")
+	o.note("annotation "+config.KubeVIPEgress, "egress needs externalTrafficPolicy: Local, and the nftables rules, which are on by default")
 }
 
 // has reports whether address is in the pool and not excluded.

@@ -15,10 +15,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// installRules is the advice for enabling the optional nftables rules.
-const installRules = "install with manifests/datapath, or with Helm's --set datapath=true"
+// The advice for turning the nftables rules on and off.
+const (
+	installRules = "set the Helm value datapath=true, or install without the kustomize component no-datapath"
+	declineRules = "If the host cannot have nftables rules, set the Helm value datapath=false, or add the kustomize component no-datapath"
+)
 
-// featuresNeedingRules returns the features in use that require the optional nftables rules: egress,
+// featuresNeedingRules returns the features in use that require the nftables rules: egress,
 // gateways, or both.
 func featuresNeedingRules(obs observed.State) (parts []string) {
 	s := obs.Reports.Snapshot
@@ -31,7 +34,7 @@ func featuresNeedingRules(obs observed.State) (parts []string) {
 	return parts
 }
 
-// datapath checks that the optional nftables rules are installed and work on every node. It returns
+// datapath checks that the nftables rules are installed and work on every node. It returns
 // nil if they are neither enabled nor needed.
 func datapath(obs observed.State) []finding.Finding {
 	const name = "datapath"
@@ -62,7 +65,7 @@ func datapath(obs observed.State) []finding.Finding {
 	needed := featuresNeedingRules(obs)
 	switch {
 	case len(errs) > 0:
-		return []finding.Finding{finding.Failure(name, finding.Lines(errs), advice.AnnouncerLog(obs, broken)+" has details")}
+		return []finding.Finding{finding.Failure(name, finding.Lines(errs), advice.AnnouncerLog(obs, broken)+" has details\n"+declineRules)}
 	case len(off) > 0 && len(needed) > 0:
 		return []finding.Finding{finding.Failure(name, "no nftables table for "+strings.Join(needed, " and ")+" on "+finding.List(off), installRules)}
 	case len(on) == 0 && len(starting) == 0:

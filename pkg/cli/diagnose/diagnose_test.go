@@ -427,7 +427,7 @@ func TestChecks(t *testing.T) {
 			s.enableNFTables()
 			s.pages[1].Datapath = nil
 		}, finding.Warn, "no nftables table on n2"},
-		{"datapath", "needed", func(s *scenario) { egress(s) }, finding.Fail, "no nftables table for egress on n1, n2, n3 -> install with manifests/datapath, or with Helm's"},
+		{"datapath", "needed", func(s *scenario) { egress(s) }, finding.Fail, "no nftables table for egress on n1, n2, n3 -> set the Helm value datapath=true"},
 		{"datapath", "never started", func(s *scenario) {
 			s.enableNFTables()
 			s.pages[1].Datapath.Starting = true
@@ -441,6 +441,10 @@ func TestChecks(t *testing.T) {
 			s.enableNFTables()
 			s.pages[1].Datapath.Error = "not permitted"
 		}, finding.Fail, "n2: not permitted"},
+		{"datapath", "no nf_tables", func(s *scenario) {
+			s.enableNFTables()
+			s.pages[1].Datapath.Error = "the kernel cannot load the module nf_tables"
+		}, finding.Fail, "set the Helm value datapath=false"},
 		{"datapath", "a gateway's interface", func(s *scenario) {
 			s.enableNFTables()
 			s.sideLink(plan.Link{}, host{ReversePath: 2})

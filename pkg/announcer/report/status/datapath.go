@@ -71,7 +71,7 @@ func egressNotes(p Pass, works func() bool) map[string]egressNote {
 		for _, e := range families {
 			switch {
 			case works == nil:
-				e.Refusal = "it needs the Helm value datapath=true or manifests/datapath"
+				e.Refusal = "it needs the nftables rules (Helm value datapath=true)"
 			case e.Refusal == "" && !works():
 				e.Refusal = "the announcer on " + p.Snapshot.Node + " cannot set its nftables table"
 			}

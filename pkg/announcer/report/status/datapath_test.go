@@ -62,7 +62,7 @@ func TestConditionShowsWhichPodsHaveEgressAndWarnsOnce(t *testing.T) {
 	}{
 		{works, []plan.Pod{here}, "from n1, eth0; egress with 192.0.2.100 for 1 of 1 pods", 0},
 		{works, []plan.Pod{here, there}, "for 1 of 2 pods: the others are not on n1", 1},
-		{nil, []plan.Pod{here}, "no egress with 192.0.2.100: it needs the Helm value datapath=true or manifests/datapath", 1},
+		{nil, []plan.Pod{here}, "no egress with 192.0.2.100: it needs the nftables rules (Helm value datapath=true)", 1},
 		{func() bool { return false }, []plan.Pod{here}, "cannot set its nftables table", 1},
 	} {
 		s := plan.Snapshot{

@@ -163,7 +163,7 @@ func explain(err error) error {
 	case errors.Is(err, nft.ErrUnavailable), errors.Is(err, unix.ENOMEM): // the kernel's version is not the cause
 		return fmt.Errorf("set the nftables table %s: %w", TableName, err)
 	case errors.Is(err, os.ErrPermission):
-		return fmt.Errorf("set the nftables table %s: %w; add the capability NET_ADMIN with the Helm value datapath=true or manifests/datapath", TableName, err)
+		return fmt.Errorf("set the nftables table %s: %w; add the capability NET_ADMIN, or set the Helm value datapath=false", TableName, err)
 	}
 	return fmt.Errorf("set the nftables table %s: %w; this needs Linux 5.10 with nftables", TableName, err)
 }
