@@ -12,6 +12,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
 const routerPassword = "not-a-secret"
@@ -54,10 +55,12 @@ protocol bgp {
 
 // withSidecar loads the FRR of a Debian release on the nodes, and returns the path of the manifests
 // that run it as the sidecar.
-func (c *cluster) withSidecar(t *testing.T, release string) string {
+func (c *cluster) withSidecar(t *testing.T, release string, withoutRules bool) string {
 	t.Helper()
 	expect.Must(t, c.LoadImages(t.Context(), frrImage(t, release)))
-	return writeFile(t, strings.ReplaceAll(c.kubectl(t, "kustomize", manifests(t, "bgp-frr")), "frr:8.4.4", "frr:"+release))
+	dir, err := product.Options{Manifests: "bgp-frr", WithoutRules: withoutRules}.Kustomization(t.Context(), c.Lab)
+	expect.Must(t, err)
+	return writeFile(t, strings.ReplaceAll(c.kubectl(t, "kustomize", dir), "frr:8.4.4", "frr:"+release))
 }
 
 // frrImage returns the path of a `docker save` archive of the image frr:RELEASE. Its only layer

@@ -83,13 +83,20 @@ func (c *cluster) deploy(t *testing.T, o product.Options) {
 // deployPrevious applies the previous release's images, and a directory of its manifests.
 func (c *cluster) deployPrevious(t *testing.T, overlay, configuration string) {
 	t.Helper()
+	o := c.previousRelease(t, overlay)
+	o.Config = configuration
+	c.deploy(t, o)
+}
+
+// previousRelease returns the options that install a directory of the previous release's manifests.
+func (c *cluster) previousRelease(t *testing.T, overlay string) product.Options {
+	t.Helper()
 	release, err := lab.FormerRelease(t.Context(), lab.PreviousRelease)
 	expect.Must(t, err)
-	c.deploy(t, product.Options{
+	return product.Options{
 		Rendered: writeFile(t, c.kubectl(t, "kustomize", filepath.Join(release, "manifests", overlay))),
 		Programs: filepath.Join(release, "bin"),
-		Config:   configuration,
-	})
+	}
 }
 
 // waitReady waits until every node is Ready, and every pod of the product.

@@ -20,9 +20,13 @@ func TestDeployChangesOnlyWhatItShows(t *testing.T) {
 	t.Run("ClosedFamily", r.warnOfClosedFamily)
 
 	r.terminal = c.newWorkstation(t, helm4)
-	t.Run("UpgradeOfHelm3Release", func(t *testing.T) { r.deployAfterScaling(t, "REGISTRY="+r.registry+" SET=datapath=null") })
+	t.Run("UpgradeOfHelm3Release", func(t *testing.T) { r.deployAfterScaling(t, "REGISTRY="+r.registry+" SET=datapath=false") })
 	t.Run("WayBackFromUndeploy", r.undeployAndReturn)
-	t.Run("UpgradeOfHelm4Release", func(t *testing.T) { r.deployAfterScaling(t, "") })
+	t.Run("UpgradeOfHelm4Release", func(t *testing.T) { r.deployAfterScaling(t, "SET=datapath=null") })
+	t.Run("WayBackWithDefaultValues", func(t *testing.T) {
+		r.undeployAndReturn(t)
+		r.waitPrinted(t, "--datapath", "-n", product.Namespace, "get", "daemonset", product.Announcer, "-o", "yaml")
+	})
 }
 
 func TestDeployUndoesAnEdit(t *testing.T) {

@@ -132,7 +132,7 @@ func (r reader) installEarlier(t *testing.T) {
 	r.Enter(t, r.clone(), fmt.Sprintf(`cp -RL %[1]s/manifests/chart %[2]s/chart
 sed -i 's|^appVersion: .*|appVersion: "%[3]s"|; s|registry: ""|registry: %[4]s|' %[2]s/chart/*.yaml
 kubectl -n kube-system create configmap ccm-baremetal --from-file config.yaml
-helm -n kube-system install ccm-baremetal %[2]s/chart --set datapath=true
+helm -n kube-system install ccm-baremetal %[2]s/chart
 kubectl -n kube-system rollout status deployment/ccm-baremetal daemonset/announcer`, source, dir, earlier, r.registry))
 }
 

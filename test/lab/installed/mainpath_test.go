@@ -2,6 +2,8 @@ package installed
 
 import (
 	"fmt"
+	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -44,10 +46,11 @@ func (s service) restartAnnouncer(t *testing.T) {
 }
 
 // drainOwner drains the node that answers for the address, and ends the drain again. The
-// hand-over must lose no ARP request.
+// hand-over must lose no ARP request, and reset no connection.
 func (s service) drainOwner(t *testing.T) {
 	term := s.cluster.newTerminal(t)
 	seen, owner := s.watch(t)
+	connections := s.cluster.connect(t, slices.Repeat([]netip.Addr{s.address}, 3)...)
 	begin := time.Now()
 	term.Enter(t, checkout(t), "kubectl baremetal drain "+owner.Name)
 	end := time.Now()
@@ -58,6 +61,7 @@ func (s service) drainOwner(t *testing.T) {
 	if lost := seen.Unanswered(begin, end); len(lost) > 0 {
 		t.Errorf("%d ARP requests had no answer\n%s", len(lost), seen)
 	}
+	endAll(t, connections)
 	term.Enter(t, checkout(t), "kubectl baremetal undrain "+owner.Name)
 }
 

@@ -40,15 +40,12 @@ metadata: {namespace: shop, name: plain}
 spec: {selector: {app: plain}, ports: [{port: 8080}]}
 `
 
-// With markPodsOf: allServices, which make deploy sets, a wrong mark would affect every Service in
-// the cluster.
+// With the default markPodsOf: allServices, a wrong mark would affect every Service in the cluster.
 func TestMarkPodsOfAllServicesSparesLiveNodes(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
-	c.deploy(t, product.Options{Config: quickConfiguration + "nodes: {markPodsOf: allServices}\n"})
+	c.deploy(t, product.Options{Config: quickConfiguration})
 	c.waitReady(t)
-	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "plain"))
-	c.kubectl(t, "apply", "-f", writeFile(t, internalApplications))
-	c.kubectl(t, "-n", "shop", "rollout", "status", "deployment/probed")
+	c.runInternalApplications(t)
 	c.waitSpread(t)
 
 	for name, nodes := range map[string][]string{"GossipBlockedOnOneNode": {"n3"}, "GossipBlockedOnAllNodes": {"n1", "n2", "n3"}} {
@@ -66,20 +63,32 @@ func TestMarkPodsOfAllServicesSparesLiveNodes(t *testing.T) {
 			c.waitReady(t)
 		})
 	})
-	t.Run("PauseOfFiveSeconds", func(t *testing.T) {
-		begin := time.Now()
-		resume, err := c.PauseNode(t.Context(), "n3")
-		expect.Must(t, err)
-		time.Sleep(5 * time.Second)
-		marked := c.markedPods(t, begin)
-		expect.Must(t, resume())
-		resumed := time.Now()
-		if len(marked) < 2 {
-			t.Errorf("marked %v, want the pods of both applications on n3", marked)
-		}
-		expect.Within(t, time.Minute, "all pods to be ready", c.allPodsReady)
-		t.Logf("marked %v; all pods are ready %.1f s after the pause", marked, time.Since(resumed).Seconds())
-	})
+	t.Run("PauseOfFiveSeconds", c.pauseForFiveSeconds)
+}
+
+// runInternalApplications starts internalApplications, and waits for their pods.
+func (c *cluster) runInternalApplications(t *testing.T) {
+	t.Helper()
+	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "plain"))
+	c.kubectl(t, "apply", "-f", writeFile(t, internalApplications))
+	c.kubectl(t, "-n", "shop", "rollout", "status", "deployment/probed")
+}
+
+// pauseForFiveSeconds checks that a pause of n3 gets the pods of internalApplications marked, and that
+// all pods become ready again.
+func (c *cluster) pauseForFiveSeconds(t *testing.T) {
+	begin := time.Now()
+	resume, err := c.PauseNode(t.Context(), "n3")
+	expect.Must(t, err)
+	time.Sleep(5 * time.Second)
+	marked := c.markedPods(t, begin)
+	expect.Must(t, resume())
+	resumed := time.Now()
+	if len(marked) < 2 {
+		t.Errorf("marked %v, want the pods of both applications on n3", marked)
+	}
+	expect.Within(t, time.Minute, "all pods to be ready", c.allPodsReady)
+	t.Logf("marked %v; all pods are ready %.1f s after the pause", marked, time.Since(resumed).Seconds())
 }
 
 // wantNoMarks checks that the controller marks no pod during an event, or in the 5 s after it.

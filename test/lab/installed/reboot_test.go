@@ -140,7 +140,7 @@ func TestRebootWithoutADrainWithTheFRRSidecar(t *testing.T) {
 	empty := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
 	router := ecmp.Start(t, empty.Lab, ecmp.RouterConfig(t))
 	c := newRebootCluster(t, empty, product.Options{
-		Rendered: empty.withSidecar(t, "trixie"),
+		Rendered: empty.withSidecar(t, "trixie", true),
 		Config:   strings.Replace(routedRebootConfiguration, "bgp: {localASN", "bgp: {backend: frr, localASN", 1),
 	})
 	router.WaitNextHops(t, 3, c.web.address, c.local.address)

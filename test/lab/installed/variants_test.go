@@ -33,7 +33,7 @@ func TestWaysToInstall(t *testing.T) {
 	for i, release := range []string{"bookworm", "trixie"} { // FRR 8.4 and 10
 		step(t, "FRROf-"+release, func(t *testing.T) {
 			c.kubectl(t, "-n", product.Namespace, "apply", "-f", filepath.Join(manifests(t, "bgp"), "secrets.yaml"))
-			c.deploy(t, product.Options{Rendered: c.withSidecar(t, release), Config: routedConfiguration("frr", 2+i)})
+			c.deploy(t, product.Options{Rendered: c.withSidecar(t, release, false), Config: routedConfiguration("frr", 2+i)})
 			c.serveAndRemove(t)
 		})
 	}

@@ -44,6 +44,15 @@ func Deploy(ctx context.Context, l *lab.Lab, o Options) (*Deployment, error) {
 	return d, d.install(ctx, objects)
 }
 
+// LoadImages is like Deploy, but only loads the images, for a test that installs with Helm.
+func LoadImages(ctx context.Context, l *lab.Lab, o Options) (*Deployment, error) {
+	d, objects, err := build(ctx, l, o)
+	if err != nil {
+		return nil, err
+	}
+	return d, d.loadFor(ctx, objects)
+}
+
 // build returns a Deployment that has its programs, and the objects to apply.
 func build(ctx context.Context, l *lab.Lab, o Options) (*Deployment, string, error) {
 	d := &Deployment{Lab: l, programs: o.Programs, namespace: cmp.Or(o.Namespace, Namespace), out: o.Out}
