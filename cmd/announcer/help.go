@@ -41,7 +41,8 @@ the announcer hands the addresses over within two seconds. It also closes its
 BGP sessions, which takes bgp.leavePause. A second signal stops it immediately.
 
 On port 7957: /healthz (liveness), /readyz (readiness, with the reason for a
-failure), /metrics (announcer_*). On 127.0.0.1:7958: /debug/plan (all decisions
+failure), /metrics (announcer_*; outside loopback only by https, with a bearer
+token that may get /metrics). On 127.0.0.1:7958: /debug/plan (all decisions
 and their inputs; ?format=text for plain text), /debug/history (the journal),
 /debug/pprof. Add ?scope=node to limit the plan or the history to this node.`
 

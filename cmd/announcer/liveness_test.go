@@ -38,7 +38,11 @@ func TestLivenessIsServedOnLoopbackWithAnyBindAddress(t *testing.T) {
 		t.Run("bind-address="+c.bindAddress, func(t *testing.T) {
 			h := newNodeHost(t)
 			r := startOn(t, h, "--bind-address", c.bindAddress, "--metrics-port", "8957")
-			waitForStatus(t, h, "http://"+net.JoinHostPort(c.public, "8957")+"/metrics", http.StatusOK)
+			withoutToken := http.StatusForbidden
+			if net.ParseIP(c.public).IsLoopback() {
+				withoutToken = http.StatusOK
+			}
+			waitForStatus(t, h, "http://"+net.JoinHostPort(c.public, "8957")+"/metrics", withoutToken)
 
 			removeNodeIPs(h)
 			waitForStatus(t, h, "http://127.0.0.1:8957/healthz", http.StatusOK)

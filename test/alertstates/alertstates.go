@@ -25,7 +25,9 @@ type Samples map[string]string
 func (s Samples) Scrape(t testing.TB, instance string, handler http.Handler) {
 	t.Helper()
 	page := httptest.NewRecorder()
-	handler.ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	request := httptest.NewRequest(http.MethodGet, "/metrics", nil)
+	request.RemoteAddr = "127.0.0.1:1024" // needs no token
+	handler.ServeHTTP(page, request)
 	if page.Code != http.StatusOK {
 		t.Fatalf("scrape %s: %s", instance, page.Body)
 	}

@@ -154,8 +154,10 @@ var ours = map[string][]string{
 	"pkg/announcer/report/debugapi": {
 		"internal/condition", "pkg/announcer/plan", "pkg/announcer/speaker/datapath/decide", "pkg/config",
 	},
-	"pkg/announcer/report/journal": {"pkg/announcer", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
+	"pkg/announcer/report/journal":    {"pkg/announcer", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
+	"pkg/announcer/report/scrapeauth": {},
 	"pkg/announcer/report/status": {
+		"pkg/announcer/report/scrapeauth",
 		"internal/condition", "internal/output", "internal/quota", "internal/sanitize", "internal/unannounced", "pkg/announcer",
 		"pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide",
 		"pkg/config",
@@ -174,7 +176,7 @@ var ours = map[string][]string{
 		"pkg/announcer/observe/links", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/report/journal",
 		"pkg/announcer/report/status", "pkg/announcer/speaker/bgp", "pkg/announcer/speaker/bgp/frrcluster",
 		"pkg/announcer/speaker/bgp/frrhost", "pkg/announcer/speaker/bgp/frrk8s", "pkg/announcer/speaker/datapath",
-		"pkg/announcer/speaker/l2", "pkg/config",
+		"pkg/announcer/speaker/l2", "pkg/announcer/report/scrapeauth", "pkg/config",
 	},
 
 	// The control plane's address.

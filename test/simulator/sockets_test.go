@@ -2,6 +2,7 @@ package simulator
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -151,17 +152,22 @@ func (p *process) DialContext(ctx context.Context, _, address string) (net.Conn,
 	}
 }
 
-// dialItself connects to a port of the process. That does not count as its traffic.
+// dialItself connects to a port of the process, from loopback. That does not count as its traffic.
 func (p *process) dialItself(_ context.Context, _, address string) (net.Conn, error) {
 	target, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return nil, err
 	}
-	return p.connect(p.machine, target.Port())
+	return p.connectFrom(netip.IPv6Loopback(), p.machine, target.Port())
 }
 
 // connect makes one connection attempt. It returns nil, nil if the SYN gets no reply.
 func (p *process) connect(to *machine, port uint16) (net.Conn, error) {
+	return p.connectFrom(netip.Addr{}, to, port)
+}
+
+// connectFrom is like connect, but uses source instead of the machine's address if it is valid.
+func (p *process) connectFrom(source netip.Addr, to *machine, port uint16) (net.Conn, error) {
 	p.lock()
 	defer p.net.mu.Unlock()
 	switch {
@@ -175,6 +181,7 @@ func (p *process) connect(to *machine, port uint16) (net.Conn, error) {
 	l := to.process.listeners[port]
 	ours, theirs := p.newStream(), to.process.newStream()
 	ours.peer, theirs.peer = theirs, ours
+	ours.source = source
 	l.backlog = append(l.backlog, theirs)
 	signal(l.wake)
 	return ours, nil
@@ -185,6 +192,7 @@ func (p *process) connect(to *machine, port uint16) (net.Conn, error) {
 type stream struct {
 	*process
 	peer     *stream
+	source   netip.Addr // if valid, replaces the machine's address
 	wake     chan struct{}
 	unread   bytes.Buffer
 	eof      bool // the peer has closed
@@ -254,5 +262,8 @@ func (s *stream) SetReadDeadline(t time.Time) error {
 
 func (s *stream) SetDeadline(t time.Time) error    { return s.SetReadDeadline(t) }
 func (s *stream) SetWriteDeadline(time.Time) error { return nil }
-func (s *stream) LocalAddr() net.Addr              { return &net.TCPAddr{IP: s.machine.address.AsSlice()} }
 func (s *stream) RemoteAddr() net.Addr             { return s.peer.LocalAddr() }
+
+func (s *stream) LocalAddr() net.Addr {
+	return &net.TCPAddr{IP: cmp.Or(s.source, s.machine.address).AsSlice()}
+}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/dryrun"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/kube"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/scrapeauth"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -35,27 +36,32 @@ var http2Timeouts = map[string]string{
 	"HTTP2_PING_TIMEOUT_SECONDS":      "5",
 }
 
-// newClient returns an API server client without connecting. If observeOnly is true, the client
-// blocks all writes. It also sets the environment variables in http2Timeouts, unless they are
-// already set.
-func newClient(kubeconfig string, observeOnly bool, log *slog.Logger) (*kube.API, error) {
+// newClients returns the announcer's own API client and the reviewer of scrapers' tokens, without
+// connecting. If observeOnly is true, the client blocks all writes. newClients also sets the
+// environment variables in http2Timeouts, unless they are already set.
+func newClients(kubeconfig string, observeOnly bool, log *slog.Logger) (*kube.API, scrapeauth.Reviewer, error) {
 	for name, value := range http2Timeouts {
 		if _, given := os.LookupEnv(name); given {
 			continue
 		}
 		if err := os.Setenv(name, value); err != nil {
-			return nil, fmt.Errorf("set %s: %w", name, err)
+			return nil, nil, fmt.Errorf("set %s: %w", name, err)
 		}
 	}
 	c, err := restConfig(kubeconfig)
 	if err != nil {
-		return nil, fmt.Errorf("find the API server: %w", err)
+		return nil, nil, fmt.Errorf("find the API server: %w", err)
 	}
 	c = withLimits(c)
+	review, err := scrapeauth.NewReviewer(c)
+	if err != nil {
+		return nil, nil, err
+	}
 	if observeOnly {
 		c.Wrap(dryrun.New(log).Wrap)
 	}
-	return kube.NewAPI(c)
+	api, err := kube.NewAPI(c)
+	return api, review, err
 }
 
 // restConfig returns the client configuration from the file kubeconfig, or the in-cluster

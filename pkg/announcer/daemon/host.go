@@ -14,6 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/kube"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/scrapeauth"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/l2"
@@ -23,6 +24,9 @@ import (
 type Host struct {
 	API           *kube.API
 	Public, Debug net.Listener // for health and metrics, and for the debug pages; Run closes them
+
+	// ReviewToken sends the token of a request for /metrics to the API server.
+	ReviewToken scrapeauth.Reviewer
 
 	// Liveness serves /healthz on loopback if Public does not. It may be nil. Run closes it.
 	Liveness net.Listener
@@ -76,7 +80,7 @@ func Serve(ctx context.Context, o Options, e Endpoints) error {
 		return watcher
 	}
 	var err error
-	if h.API, err = newClient(e.Kubeconfig, o.ObserveOnly, o.Log); err != nil {
+	if h.API, h.ReviewToken, err = newClients(e.Kubeconfig, o.ObserveOnly, o.Log); err != nil {
 		return err
 	}
 	if h.Public, h.Debug, err = listen(e); err != nil {

@@ -63,6 +63,7 @@ func newStatus(p statusSources) (*status.Status, func(announcer.Pass)) {
 		Log:          p.log,
 
 		VirtualMachine: p.gossip.o.host.VirtualMachine,
+		ReviewToken:    p.gossip.o.host.ReviewToken,
 		Stopping:       p.stopping,
 	})
 	conflicts := conflictCollector{observed: conditionSink{cluster: p.cluster}.observed}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
@@ -21,6 +22,30 @@ func TestMetricsAreServed(t *testing.T) {
 			t.Errorf("no announcer_passes_total in:\n%s", page)
 		}
 		documented(t, page, "announcer_")
+	})
+	t.Run("AnnouncerFromAnotherHost", func(t *testing.T) {
+		admin := cluster.RESTConfig().BearerToken
+		known, err := cluster.Kubectl(bounded(t), "create", "token", "default")
+		must(t, err)
+		for _, c := range []struct{ scheme, path, token, want string }{
+			{"http", "/healthz", "", "200"},
+			{"http", "/metrics", "", "403"},
+			{"http", "/metrics", admin, "403"},
+			{"https", "/metrics", "", "401"},
+			{"https", "/metrics", "invalid", "401"},
+			{"https", "/metrics", strings.TrimSpace(known), "403"},
+			{"https", "/metrics", admin, "200"},
+		} {
+			if c.scheme == "https" {
+				time.Sleep(time.Second) // the announcer reviews one unknown token a second
+			}
+			url := fmt.Sprintf("%s://%s:%d%s", c.scheme, cluster.Nodes()[0].IPv4, product.HTTPPort, c.path)
+			got, err := cluster.Run(bounded(t), lab.ControlPlane, "curl", "--silent", "--show-error", "--insecure", "--output", os.DevNull,
+				"--write-out", "%{http_code}", "--header", "Authorization: Bearer "+c.token, url)
+			if got != c.want || err != nil {
+				t.Errorf("%s with a token of %d bytes: status %s, want %s; error %v", url, len(c.token), got, c.want, err)
+			}
+		}
 	})
 	// The CCM serves metrics only to authenticated and authorized clients.
 	t.Run("CCM", func(t *testing.T) {

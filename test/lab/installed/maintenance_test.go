@@ -126,7 +126,7 @@ func (c busyCluster) maintain(t *testing.T) {
 func (c busyCluster) shortenLinger(t *testing.T) {
 	info := regexp.MustCompile(`announcer_config_info\{.*`)
 	activeOn := func(ctx context.Context, n lab.Host) string {
-		metrics, err := c.Get(ctx, n.Name, fmt.Sprintf("http://%s:%d/metrics", n.IPv4, product.HTTPPort))
+		metrics, err := c.Get(ctx, n.Name, fmt.Sprintf("http://127.0.0.1:%d/metrics", product.HTTPPort))
 		expect.Must(t, err)
 		return info.FindString(metrics)
 	}

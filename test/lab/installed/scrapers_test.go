@@ -39,6 +39,28 @@ func (all scrapers) eventually(t *testing.T, what string, check func(context.Con
 // startScrapers follows docs/monitoring.md. The scrapers end with the test.
 func (c *cluster) startScrapers(t *testing.T) scrapers {
 	t.Helper()
+	dir := c.prepareScrapers(t)
+	configuration := manualScrapeConfiguration(t)
+	expect.Must(t, os.WriteFile(filepath.Join(dir, "victoria-metrics.yaml"), []byte(regexp.MustCompile("rule_files:.*").ReplaceAllString(configuration, "")), 0o600))
+	return scrapers{
+		c.startPrometheus(t, dir, 9090, configuration),
+		c.startScraper(t, dir, "victoria-metrics", "-httpListenAddr", 8428, "-promscrape.config=victoria-metrics.yaml",
+			"-search.latencyOffset=1ms", "-search.disableCache"), // or queries would lag by half a minute
+	}
+}
+
+// scrapeOften is the beginning of each scrape configuration.
+const scrapeOften = "global: {scrape_interval: 2s, evaluation_interval: 10s}\n"
+
+func manualScrapeConfiguration(t *testing.T) string {
+	t.Helper()
+	return scrapeOften + manual.YAMLBlocks(t, "monitoring.md", "Scrape both programs")[0]
+}
+
+// prepareScrapers creates the manual's accounts, and returns a directory with their files and the
+// alerts.
+func (c *cluster) prepareScrapers(t *testing.T) string {
+	t.Helper()
 	if _, err := os.Stat(scraperPrograms); err != nil {
 		lab.Missing(t, fmt.Errorf("%w (scripts/need unpacks Prometheus and VictoriaMetrics)", err))
 	}
@@ -47,33 +69,40 @@ func (c *cluster) startScrapers(t *testing.T) scrapers {
 	c.kubectl(t, "-n", "monitoring", "create", "serviceaccount", "prometheus")
 	c.newTerminal(t).Enter(t, dir, manual.Blocks(t, "monitoring.md", "Scrape both programs")[0])
 
-	_, rest, _ := strings.Cut(readFile(t, filepath.Join(checkout(t), "docs", "monitoring.md")), "```yaml\n")
-	example, _, _ := strings.Cut(rest, "```")
-	configuration := "global: {scrape_interval: 2s}\n" + example
 	for name, text := range map[string]string{
-		"prometheus.yaml":       configuration,
-		"victoria-metrics.yaml": regexp.MustCompile("rule_files:.*").ReplaceAllString(configuration, ""),
-		"alerts.yaml":           readFile(t, manifests(t, "monitoring/alerts.yaml")),
-		"token":                 strings.TrimSpace(c.kubectl(t, "-n", "monitoring", "create", "token", "prometheus")),
-		"ca.crt":                c.kubectl(t, "-n", "kube-system", "get", "configmap", "kube-root-ca.crt", "-o", `jsonpath={.data.ca\.crt}`),
+		"metrics-token": c.tokenIn(t, "monitoring", "ccm-baremetal-scraper"),
+		"alerts.yaml":   readFile(t, manifests(t, "monitoring/alerts.yaml")),
+		"token":         strings.TrimSpace(c.kubectl(t, "-n", "monitoring", "create", "token", "prometheus")),
+		"ca.crt":        c.kubectl(t, "-n", "kube-system", "get", "configmap", "kube-root-ca.crt", "-o", `jsonpath={.data.ca\.crt}`),
 	} {
 		expect.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
-	return scrapers{
-		c.startScraper(t, dir, "prometheus", "--web.listen-address", "127.0.0.1:9090", "--config.file=prometheus.yaml",
-			"--storage.tsdb.path=prometheus-data"), // Debian's default is in /var/lib, with the faults of earlier runs
-		c.startScraper(t, dir, "victoria-metrics", "-httpListenAddr", "127.0.0.1:8428", "-promscrape.config=victoria-metrics.yaml",
-			"-search.latencyOffset=1ms", "-search.disableCache"), // or queries would lag by half a minute
-	}
+	return dir
 }
 
-// startScraper starts a scraper with a pod's environment: the API server's address, and the service
-// account's files.
-func (c *cluster) startScraper(t *testing.T, dir, name, listenFlag, address string, flags ...string) scraper {
+// tokenIn waits until Kubernetes has put a service account's token into a Secret, and returns it.
+func (c *cluster) tokenIn(t *testing.T, namespace, secret string) string {
 	t.Helper()
-	const asInPod = `cd "$0"; account=/var/run/secrets/kubernetes.io/serviceaccount
-		mount -t tmpfs tmpfs /var/run; mkdir -p $account; cp token ca.crt $account; exec "$@"`
-	argv := append([]string{"unshare", "--mount", "sh", "-ec", asInPod, dir, filepath.Join(scraperPrograms, name), listenFlag + "=" + address}, flags...)
+	c.waitPrinted(t, `"token":`, "-n", namespace, "get", "secret", secret, "-o", "jsonpath={.data}")
+	return c.kubectl(t, "-n", namespace, "get", "secret", secret, "-o", "go-template={{base64decode .data.token}}")
+}
+
+func (c *cluster) startPrometheus(t *testing.T, dir string, port int, configuration string) scraper {
+	t.Helper()
+	name := fmt.Sprint("prometheus-", port)
+	expect.Must(t, os.WriteFile(filepath.Join(dir, name+".yaml"), []byte(configuration), 0o600))
+	return c.startScraper(t, dir, "prometheus", "--web.listen-address", port, "--config.file="+name+".yaml",
+		"--storage.tsdb.path="+name) // Debian's default is in /var/lib, with the faults of earlier runs
+}
+
+// startScraper starts a scraper with a pod's environment: the API server's address, the service
+// account's files, and the Secret for the metrics.
+func (c *cluster) startScraper(t *testing.T, dir, program, listenFlag string, port int, flags ...string) scraper {
+	t.Helper()
+	name, address := fmt.Sprint(program, "-", port), fmt.Sprint("127.0.0.1:", port)
+	const asInPod = `cd "$0"; account=/var/run/secrets/kubernetes.io/serviceaccount; secret=/var/run/secrets/ccm-baremetal
+		mount -t tmpfs tmpfs /var/run; mkdir -p $account $secret; cp token ca.crt $account; cp metrics-token $secret/token; exec "$@"`
+	argv := append([]string{"unshare", "--mount", "sh", "-ec", asInPod, dir, filepath.Join(scraperPrograms, program), listenFlag + "=" + address}, flags...)
 	api, err := url.Parse(c.RESTConfig().Host)
 	expect.Must(t, err)
 	p, err := c.Start(lab.ControlPlane, name, argv, []string{"KUBERNETES_SERVICE_HOST=" + api.Hostname(), "KUBERNETES_SERVICE_PORT=" + api.Port()})

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/scrapeauth"
 )
 
 // The limits of a request to the public port.
@@ -30,12 +31,13 @@ func (s *Status) livenessMux() *http.ServeMux {
 }
 
 // Handler returns the handler for the public port, which serves /healthz, /readyz, /metrics and
-// Options.Routes.
+// Options.Routes. Outside loopback, /metrics needs TLS and a token.
 func (s *Status) Handler() http.Handler {
 	mux := s.livenessMux()
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, s.Ready()) })
 	// The page is small, and a compressor takes over a MiB of memory.
-	mux.Handle("GET /metrics", promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{DisableCompression: true}))
+	metrics := promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{DisableCompression: true})
+	mux.Handle("GET /metrics", scrapeauth.NewGuard(s.o.ReviewToken, s.o.Log).Protect(metrics))
 	for pattern, handler := range s.o.Routes {
 		mux.Handle(pattern, handler)
 	}
@@ -61,9 +63,10 @@ func (s *Status) DebugHandler() http.Handler {
 	return mux
 }
 
-// ServePublic serves Handler on listener until ctx is cancelled, and then closes listener.
+// ServePublic serves Handler on listener, by plain HTTP and by TLS, until ctx is cancelled. It then
+// closes listener.
 func (s *Status) ServePublic(ctx context.Context, listener net.Listener) error {
-	return serveLimited(ctx, listener, s.Handler())
+	return serveLimited(ctx, scrapeauth.Listen(limit(listener)), s.Handler())
 }
 
 // ServeDebug serves DebugHandler on listener until ctx is cancelled, and then closes listener.
@@ -74,13 +77,14 @@ func (s *Status) ServeDebug(ctx context.Context, listener net.Listener) error {
 
 // ServeLiveness serves only /healthz on listener until ctx is cancelled, and then closes listener.
 func (s *Status) ServeLiveness(ctx context.Context, listener net.Listener) error {
-	return serveLimited(ctx, listener, s.livenessMux())
+	return serveLimited(ctx, limit(listener), s.livenessMux())
 }
 
-// serveLimited serves handler with the public port's limits on connections and requests.
+// serveLimited serves handler with the public port's limits on requests.
 func serveLimited(ctx context.Context, listener net.Listener, handler http.Handler) error {
-	return runServer(ctx, limit(listener), &http.Server{
+	return runServer(ctx, listener, &http.Server{
 		Handler: handler, ReadTimeout: readTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		ConnContext: scrapeauth.ConnContext,
 	})
 }
 

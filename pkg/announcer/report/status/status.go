@@ -28,6 +28,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/scrapeauth"
 )
 
 // Pass is the result of one reconcile pass.
@@ -68,6 +69,9 @@ type Options struct {
 	VirtualMachine bool // the node runs under a hypervisor
 
 	Stopping <-chan struct{} // closed when the announcer begins to exit
+
+	// ReviewToken decides whether a client outside loopback may read the metrics.
+	ReviewToken scrapeauth.Reviewer
 
 	// Routes and DebugRoutes are additional handlers for the public and the debug port, by pattern.
 	Routes, DebugRoutes map[string]http.Handler
