@@ -54,7 +54,8 @@ type Scope struct {
 	TrafficNodes []string
 
 	// Repeated is set by commands that read every few seconds. Only some announcers of a large
-	// cluster are then queried, and probes run at most once per probeInterval.
+	// cluster are then queried, and probes run at most once per probeInterval, on a sample that
+	// rotates.
 	Repeated bool
 
 	// Failed lists IPs that have failed an earlier probe. With Try, each Read probes the first
@@ -73,7 +74,8 @@ type Reader struct {
 
 	probes    []model.Probe // the results of the last sample, and of Scope.Failed since then
 	sampledAt time.Time
-	sampled   bool // see model.Cluster
+	sampled   bool     // see model.Cluster
+	rotation  rotation // nil without Scope.Repeated
 
 	apiServer   []netip.AddrPort // nil: not read yet
 	clusterInfo []netip.AddrPort // read together with apiServer

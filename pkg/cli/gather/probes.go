@@ -40,6 +40,7 @@ func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Pro
 	if err := cluster.Interrupted(ctx); err != nil {
 		return nil, err
 	}
+	rd.rotation.markProbed(chosen, time.Now())
 	if sampleIsDue {
 		rd.probes, rd.sampledAt = nil, time.Now()
 	}
@@ -73,6 +74,10 @@ func (rd reading) chooseAddresses(withSample bool) []plan.Verdict {
 	if withSample {
 		if len(all) > sampleFirst {
 			rd.changed.sortNewestFirst(all)
+		}
+		if rd.scope.Repeated {
+			rd.rotation = rd.rotation.update(all, rd.m.Now)
+			rd.rotation.reorder(set, all)
 		}
 		announced := countAnnounced(all)
 		sample := rd.scope.Try(set, all)

@@ -15,7 +15,8 @@ import (
 )
 
 // A sample contains the sampleFirst most recently changed IPs, and then one IP for each further
-// combination of owner, interface and family, up to maxSample.
+// combination of owner, interface and family, up to maxSample. With Scope.Repeated, rotation gives
+// half of the first places to the IPs that have waited longest.
 const (
 	sampleFirst = debugapi.MaxChecks
 	maxSample   = 4 * debugapi.MaxChecks
@@ -26,7 +27,7 @@ const (
 const maxFailed = debugapi.MaxChecks
 
 // A Chooser selects the IPs to probe. It receives the election results for all IPs, the most
-// recently changed first, and may modify that slice.
+// urgent first, and may modify that slice.
 type Chooser func(reports.Set, []plan.Verdict) []plan.Verdict
 
 // TryAllUsage describes the flag --try-all, by which a command takes All instead of a sample.
@@ -40,12 +41,19 @@ func All(_ reports.Set, all []plan.Verdict) []plan.Verdict {
 // SampleUnaffected is like Sample, but omits the IPs that depend on a node that is down. That outage
 // would explain their failure, and the timeouts would only make the user wait.
 func SampleUnaffected(set reports.Set, all []plan.Verdict) []plan.Verdict {
-	dependent := set.DependentOnDownNodes(time.Now())
-	return Sample(set, slices.DeleteFunc(all, func(v plan.Verdict) bool { return dependent[v.Address] != "" }))
+	canProbe := probeFilter(set)
+	return Sample(set, slices.DeleteFunc(all, func(v plan.Verdict) bool { return !canProbe(v) }))
 }
 
-// Sample is a Chooser that selects a limited number of announced IPs for probing: the most recently
-// changed, and then one for each further combination of owner, interface and family.
+// probeFilter returns a function that reports whether an IP is announced, and depends on no node
+// that is down.
+func probeFilter(set reports.Set) func(plan.Verdict) bool {
+	dependent := set.DependentOnDownNodes(time.Now())
+	return func(v plan.Verdict) bool { return isAnnounced(v) && dependent[v.Address] == "" }
+}
+
+// Sample is a Chooser that selects a limited number of announced IPs for probing: the most
+// urgent, and then one for each further combination of owner, interface and family.
 func Sample(_ reports.Set, all []plan.Verdict) (chosen []plan.Verdict) {
 	seen := map[string]bool{}
 	for _, v := range all {
@@ -62,10 +70,10 @@ func Sample(_ reports.Set, all []plan.Verdict) (chosen []plan.Verdict) {
 // chooseFailed returns the verdicts of the first maxFailed IPs in failed that are announced. Like
 // SampleUnaffected, it omits the IPs that depend on a node that is down.
 func chooseFailed(set reports.Set, all []plan.Verdict, failed []netip.Addr) (chosen []plan.Verdict) {
-	dependent := set.DependentOnDownNodes(time.Now())
+	canProbe := probeFilter(set)
 	candidates := map[netip.Addr]*plan.Verdict{}
 	for i, v := range all {
-		if isAnnounced(v) && dependent[v.Address] == "" {
+		if canProbe(v) {
 			candidates[v.Address] = &all[i]
 		}
 	}

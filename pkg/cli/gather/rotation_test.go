@@ -1,0 +1,130 @@
+package gather
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/reports"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
+)
+
+// sampler takes one sample after another from numbered Services. A higher number was changed later.
+// No announcer responds, so each probe is inconclusive.
+type sampler struct {
+	t          *testing.T
+	reader     Reader
+	scope      Scope
+	announcers *cluster.Announcers
+	services   []plan.Service
+}
+
+func newSampler(t *testing.T, services int) *sampler {
+	server := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(server.Close)
+	s := &sampler{t: t, scope: Scope{Try: SampleUnaffected, Repeated: true}, announcers: cluster.AnnouncerAt(server.URL, time.Minute)}
+	s.add(services)
+	return s
+}
+
+// add creates Services whose IPs are on n2.
+func (s *sampler) add(count int) {
+	for range count {
+		number := len(s.services)
+		s.services = append(s.services, plan.Service{
+			Namespace: "shop", Name: fmt.Sprintf("s%03d", number), Allocated: true, Local: true,
+			Addresses: []netip.Addr{netip.AddrFrom4([4]byte{10, 1, 0, byte(number)})}, Endpoints: plan.Endpoints{Ready: []string{"n2"}},
+		})
+	}
+}
+
+// next returns the numbers of the Services in the next sample, in ascending order.
+func (s *sampler) next() (numbers []int) {
+	p := samples.Plan(s.t)
+	p.Document = "apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\n" +
+		"pools: [{name: lan, addresses: [10.1.0.0/24]}]\nadvertisements: [{layer2: {interfaces: [eth0]}}]\n"
+	p.World.Services = s.services
+	samples.Redecide(s.t, &p)
+	changed := &changeTimes{read: make(chan struct{}), byService: map[string]time.Time{}}
+	for number, svc := range s.services {
+		changed.byService["shop/"+svc.Name] = time.Unix(int64(number), 0)
+	}
+	close(changed.read)
+
+	s.reader.sampledAt = s.reader.sampledAt.Add(-probeInterval)
+	rd := reading{Reader: &s.reader, scope: s.scope, m: &model.Cluster{Now: time.Now(), Reports: reports.FromPlan(p)}, changed: changed}
+	probes, err := rd.probe(s.t.Context(), s.announcers)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for _, probe := range probes {
+		numbers = append(numbers, int(probe.Verdict.Address.As4()[3]))
+	}
+	return numbers
+}
+
+// expect fails the test unless the next sample consists of the given parts.
+func (s *sampler) expect(parts ...[]int) {
+	s.t.Helper()
+	if got, want := s.next(), slices.Concat(parts...); !slices.Equal(got, want) {
+		s.t.Fatalf("got %v, want %v", got, want)
+	}
+}
+
+// span returns the numbers from first to last.
+func span(first, last int) (numbers []int) {
+	for n := first; n <= last; n++ {
+		numbers = append(numbers, n)
+	}
+	return numbers
+}
+
+func TestRepeatedSampleReachesEveryIP(t *testing.T) {
+	s := newSampler(t, 40)
+	for range 2 {
+		for _, first := range []int{24, 16, 8, 0} {
+			s.expect(span(first, first+7), span(32, 39))
+		}
+	}
+}
+
+func TestSingleSampleHasOnlyTheLatestChanges(t *testing.T) {
+	s := newSampler(t, 40)
+	s.scope.Repeated = false
+	for range 2 {
+		s.expect(span(24, 39))
+	}
+}
+
+func TestRepeatedSampleKeepsAnIPOfEachOwner(t *testing.T) {
+	s := newSampler(t, 41)
+	s.services[0].Endpoints.Ready = []string{"n3"}
+	for _, first := range []int{25, 17, 9} {
+		s.expect([]int{0}, span(first, first+7), span(33, 40))
+	}
+}
+
+func TestRepeatedSampleReachesOldIPsWhileServicesAreCreated(t *testing.T) {
+	s := newSampler(t, 32)
+	s.expect(span(16, 31))
+	s.add(20)
+	s.expect(span(8, 15), span(44, 51))
+	s.add(20)
+	s.expect(span(0, 7), span(64, 71))
+}
+
+func TestRepeatedSampleHasNoPlaceForUnannouncedIPs(t *testing.T) {
+	s := newSampler(t, 40)
+	for _, number := range slices.Concat(span(16, 19), span(36, 39)) {
+		s.services[number].Endpoints.Ready = nil
+	}
+	s.expect(span(20, 35))
+	s.expect(span(8, 15), span(28, 35))
+}
