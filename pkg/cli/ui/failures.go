@@ -16,7 +16,8 @@ import (
 // them, a broken Service would turn green whenever a refresh has no result for its IP.
 type failures map[target]failure
 
-// target is one IP of one Service.
+// target is one IP of one Service. The address is 0.0.0.0 or :: while the Service has no IP of that
+// family.
 type target struct {
 	service string
 	address netip.Addr
@@ -25,6 +26,7 @@ type target struct {
 // failure is the last conclusive result for a target.
 type failure struct {
 	finding     finding.Finding
+	probedIP    netip.Addr // differs from the target's address if the Service has changed its IP since
 	probedAt    time.Time
 	attemptedAt time.Time // later than probedAt if the probes since then were inconclusive
 }
@@ -56,25 +58,67 @@ func (f failures) next(m *model.Cluster, services []servicecheck.Service) failur
 	if len(services) == 0 { // the installation may be unreadable
 		return f
 	}
-	probes, next := indexProbes(m), failures{}
+	probes, next := indexProbes(m), f.onCurrentIPs(services)
 	for _, s := range services {
 		neverProbed := s.LeftToOthers() || m.Reports.Plan.ObserveOnly
 		for _, t := range targetsOf(s) {
 			probe := probes[t.address]
 			found, fails := probeFinding(s, t)
-			old, failedBefore := f[t]
+			old, failedBefore := next[t]
 			switch {
 			case fails:
-				next[t] = failure{found, probe.Time, probe.Time}
+				next[t] = failure{found, t.address, probe.Time, probe.Time}
 			case !failedBefore || neverProbed:
-			case probe == nil:
+				delete(next, t)
+			case probe == nil || !slices.Contains(probe.Verdict.Services, s.Service):
+				// There is no result, or only one for the Service that had the IP before.
+			case old.isEndedBy(probe, s):
+				delete(next, t)
+			default:
+				old.attemptedAt = probe.Time
 				next[t] = old
-			case !old.isEndedBy(probe, s):
-				next[t] = failure{old.finding, old.probedAt, probe.Time}
 			}
 		}
 	}
 	return next
+}
+
+// onCurrentIPs returns the failures of the Services that still exist. If a Service has lost the IP
+// that failed, the failure moves to its IPs of the same family.
+func (f failures) onCurrentIPs(services []servicecheck.Service) failures {
+	current := map[string][]target{}
+	for _, s := range services {
+		current[s.Service] = targetsOf(s)
+	}
+	moved := failures{}
+	for _, t := range f.longestWaitingFirst() {
+		targets, exists := current[t.service]
+		switch {
+		case !exists:
+		case slices.Contains(targets, t):
+			moved[t] = f[t]
+		default:
+			for _, successor := range t.successors(targets) {
+				if _, taken := moved[successor]; !taken {
+					moved[successor] = f[t]
+				}
+			}
+		}
+	}
+	return moved
+}
+
+// successors returns the elements of targets that have the IP family of t. If there is none, it
+// returns a target with that family's unspecified address.
+func (t target) successors(targets []target) []target {
+	sameFamily := slices.DeleteFunc(slices.Clone(targets), func(other target) bool { return other.address.Is4() != t.address.Is4() })
+	switch {
+	case len(sameFamily) > 0:
+		return sameFamily
+	case t.address.Is4():
+		return []target{{t.service, netip.IPv4Unspecified()}}
+	}
+	return []target{{t.service, netip.IPv6Unspecified()}}
 }
 
 // probeFinding returns the finding about the probes of t in this refresh, and whether they failed.
@@ -100,13 +144,19 @@ func (f failure) isEndedBy(probe *model.Probe, s servicecheck.Service) bool {
 
 // addresses returns the IPs to probe again. The IP that has waited longest comes first.
 func (f failures) addresses() (addresses []netip.Addr) {
-	longestWait := func(a, b target) int {
-		return cmp.Or(f[a].attemptedAt.Compare(f[b].attemptedAt), a.address.Compare(b.address))
-	}
-	for _, t := range slices.SortedFunc(maps.Keys(f), longestWait) {
-		addresses = append(addresses, t.address)
+	for _, t := range f.longestWaitingFirst() {
+		if !t.address.IsUnspecified() {
+			addresses = append(addresses, t.address)
+		}
 	}
 	return slices.Compact(addresses)
+}
+
+// longestWaitingFirst returns the targets, sorted by the time of their last probe.
+func (f failures) longestWaitingFirst() []target {
+	return slices.SortedFunc(maps.Keys(f), func(a, b target) int {
+		return cmp.Or(f[a].attemptedAt.Compare(f[b].attemptedAt), a.address.Compare(b.address))
+	})
 }
 
 // addTo returns s with the findings of its failures that this refresh has not repeated.
@@ -114,15 +164,19 @@ func (f failures) addTo(s servicecheck.Service) servicecheck.Service {
 	for _, t := range targetsOf(s) {
 		old, failed := f[t]
 		_, repeated := probeFinding(s, t)
-		if failed && !repeated && s.Healthy() {
-			s.Findings = slices.Concat([]finding.Finding{old.finding}, s.Findings)
+		if !failed || repeated || !s.Healthy() {
+			continue
 		}
+		if old.probedIP != t.address {
+			old.finding.Seen = "at its previous IP " + old.probedIP.String() + ", " + old.finding.Seen
+		}
+		s.Findings = slices.Concat([]finding.Finding{old.finding}, s.Findings)
 	}
 	return s
 }
 
-// probedAt returns the time of the oldest probe on which the state of s rests, or the zero time if
-// there is none.
+// probedAt returns the time of the oldest failed probe of s, or else of its oldest passed probe. It
+// returns the zero time if there is neither.
 func (f failures) probedAt(s servicecheck.Service, probes probesByAddress) time.Time {
 	var failed, passed []time.Time
 	for _, t := range targetsOf(s) {
@@ -132,10 +186,7 @@ func (f failures) probedAt(s servicecheck.Service, probes probesByAddress) time.
 			passed = append(passed, probes[t.address].Time)
 		}
 	}
-	cause, _ := s.Cause()
 	switch {
-	case !s.Healthy() && cause.Name != servicecheck.RequestsFinding: // no probe decides its state
-		return time.Time{}
 	case len(failed) > 0:
 		return slices.MinFunc(failed, time.Time.Compare)
 	case len(passed) > 0:
