@@ -65,13 +65,30 @@ type uiLine struct {
 	Text string
 	Bad  bool
 
-	Addresses []debugapi.ServiceAddress // all IPs of the entry, if Text does not name them all
+	Addresses []uiMoved // all IPs of the event, if Text leaves out an IP or its nodes
 }
 
-func newLine(e debugapi.Entry) uiLine {
+// uiMoved is an IP in the list below a line.
+type uiMoved struct {
+	debugapi.ServiceAddress
+	Nodes string // "FROM -> TO" if the line covers several pairs of nodes; otherwise empty
+}
+
+func newLine(ev event) uiLine {
+	e := ev.merged()
 	line := uiLine{When: e.Time, Text: timeline.Describe(e, history.AddressesNamed), Bad: isFailure(e)}
-	if len(e.Addresses) > history.AddressesNamed {
-		line.Addresses = e.Addresses
+	severalPairs := len(ev.byNodes()) > 1
+	if len(e.Addresses) <= history.AddressesNamed && !severalPairs {
+		return line
+	}
+	for _, part := range ev {
+		nodes := ""
+		if severalPairs {
+			nodes = part.From + " -> " + part.To
+		}
+		for _, ip := range part.Addresses {
+			line.Addresses = append(line.Addresses, uiMoved{ip, nodes})
+		}
 	}
 	return line
 }
@@ -88,15 +105,18 @@ func newHistory(now time.Time, nodes []uiNode, all []debugapi.Entry) uiHistory {
 	d.addLanes(nodes, entries)
 	d.addTicks()
 	d.addBands(all)
-	for _, e := range slices.Backward(entries) {
+	for _, ev := range slices.Backward(eventsOf(entries)) {
 		if len(d.Lines) < linesShown {
-			d.Lines = append(d.Lines, newLine(e))
+			d.Lines = append(d.Lines, newLine(ev))
+		} else {
+			d.Omitted += len(ev)
 		}
-		if e.Kind == debugapi.Moved && len(d.Marks) < marksShown {
-			d.addMark(e)
+		for _, part := range ev.byNodes() {
+			if part[0].Kind == debugapi.Moved && len(d.Marks) < marksShown {
+				d.addMark(part.merged())
+			}
 		}
 	}
-	d.Omitted = len(entries) - len(d.Lines)
 	return d.uiHistory
 }
 
