@@ -69,6 +69,53 @@ func TestChromiumRefreshKeepsSelectionScrollPositionAndFilter(t *testing.T) {
 	}
 }
 
+func TestChromiumKeepsTheSelectionInARowOrCardWhoseStateChanges(t *testing.T) {
+	for name, test := range map[string]struct {
+		selector, text string
+		change         func(*stage)
+		shown          string
+	}{
+		"Row":  {`tr[data-key="team/s001"] .addresses .name`, "10.1.0.3", func(s *stage) { s.services()[2].Status.Conditions = nil }, "Notes\nteam/s001 | not served |"},
+		"Card": {`.node[data-key="n3"] .name`, "n3", thirdNodeDies, "Nodes\nh3: n3 machine silent"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newLiveCluster(shopWith(t, 3))
+			p := openTab(t, c.page, windowWidth)
+			p.evaluate(fmt.Sprintf(`getSelection().selectAllChildren(document.querySelector(%q))`, test.selector))
+			for _, step := range []struct {
+				stage *stage
+				shown string
+			}{{shopWith(t, 3).with(test.change), test.shown}, {shopWith(t, 3), "h1: good("}} {
+				c.become(step.stage)
+				p.advance(refreshInterval)
+				p.shows(step.shown)
+				if selected := p.evaluate("getSelection().toString()"); selected != test.text {
+					t.Errorf("when the page shows %q, the selection is %q", step.shown, selected)
+				}
+			}
+		})
+	}
+}
+
+func TestChromiumFilterByNodeFindsItsBGPRoutes(t *testing.T) {
+	routed := func(podNode string) *stage {
+		s := shopWith(t, 1)
+		s.configure("pools: [{name: lan, addresses: [10.1.0.0/23]}]\n" + onePeer)
+		s.placeFirstServiceOn(podNode)
+		return s
+	}
+	const local, everywhere = "\nshop/api |", "\nteam/s000 |"
+	c := newLiveCluster(routed("n1"))
+	p := openTab(t, c.page+"#q=n1", windowWidth)
+	p.shows(local, everywhere)
+	p.evaluate(`new Promise((done) => { addEventListener("hashchange", () => done()); document.querySelector('.node[data-key="n3"] a').click() })`)
+	p.shows("!"+local, everywhere)
+	p.screenshot("n3")
+	c.become(routed("n3"))
+	p.advance(refreshInterval)
+	p.shows(local, everywhere)
+}
+
 func TestChromiumKeepsAFailedServiceThatLeavesTheSample(t *testing.T) {
 	c := newLiveCluster(shopWith(t, 0).with(apiRefusesItsPort))
 	p := openTab(t, c.page, windowWidth)
@@ -134,6 +181,11 @@ func TestChromiumRecoversFromAnErrorOnTheFirstLoad(t *testing.T) {
 	p.shows("h1: bad(The cluster cannot be read)", "The API server rejects your credentials", "in context here")
 	p.screenshot("error")
 	const servicesAreVisible = `document.getElementById("services").checkVisibility()`
+
+	t.Log("the outage lasts, and its error changes")
+	c.intercept(&c.api, func(http.ResponseWriter, *http.Request, http.Handler) { panic(http.ErrAbortHandler) })
+	p.advance(refreshInterval)
+	p.shows("h1: bad(The cluster cannot be read)", "The API server cannot be reached", "!No pool is known", "!None is known")
 	if p.evaluate(servicesAreVisible) != "false" {
 		t.Error("it shows an empty list of Services")
 	}
@@ -233,7 +285,7 @@ func TestChromiumShowsALostBGPSession(t *testing.T) {
 	c.become(lost)
 	p.advance(refreshInterval)
 	p.screenshot("lost")
-	p.shows("| 2 nodes by BGP |", "hold timer expired", "h3: n3 active\np: 0 addresses")
+	p.shows("| 2 nodes by BGP |", "hold timer expired", "h3: n3 active, no BGP session\np: 0 addresses", "h1: doubt(")
 	if problems := p.evaluate(clipped); problems != "" {
 		t.Error(problems)
 	}
@@ -241,6 +293,26 @@ func TestChromiumShowsALostBGPSession(t *testing.T) {
 	c.become(routed())
 	p.advance(refreshInterval)
 	p.shows("h1: good(", "| 3 nodes by BGP |", "!hold timer expired")
+}
+
+func TestChromiumShowsALostRedundantSessionAndAPendingService(t *testing.T) {
+	s := withTwoRouters(t).with(losesSessions("n2", "tor-b")).with(losesSessions("n3", "tor-a", "tor-b"))
+	created := v1.Service{ObjectMeta: meta("shop", "new"), Spec: v1.ServiceSpec{Type: v1.ServiceTypeLoadBalancer}}
+	created.CreationTimestamp = metav1.Now()
+	s.objects["/api/v1/services"] = v1.ServiceList{Items: append(s.services(), created)}
+	p := openTab(t, newLiveCluster(s).page, windowWidth)
+	p.shows("h1: doubt(1 of 2 Services is pending: shop/new)")
+	const tones = `Array.from(document.querySelectorAll(".node"), (card) => card.dataset.key + " " + card.classList[1]).join(", ")`
+	if got := p.evaluate(tones); got != "n3 bad, n2 doubt, n1 good" {
+		t.Errorf("the cards are %s", got)
+	}
+	for _, width := range []int{phoneWidth, windowWidth} {
+		p.resize(width)
+		if problems := p.evaluate(clipped); problems != "" {
+			t.Errorf("at %d pixels:\n%s", width, problems)
+		}
+		p.screenshot(fmt.Sprint(width))
+	}
 }
 
 // controlPlaneOn returns a change that adds static pods for the control plane's IP to n1 and n2.

@@ -11,6 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/query"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -25,6 +27,8 @@ type uiNode struct {
 	State   string // the state that the members command shows, or the node's problem
 	Tone    tone
 	LeftOut []string // why the node cannot announce some IPs, with their number
+
+	SessionProblems []string // a line for each BGP session that is down or impaired
 
 	links     []query.Link
 	addresses []*uiAddress // worst state first
@@ -44,12 +48,6 @@ func (n uiNode) Shown() []*uiAddress { return n.addresses[:min(len(n.addresses),
 // More returns the number of IPs that do not fit on the node's card.
 func (n uiNode) More() int { return len(n.addresses) - len(n.Shown()) }
 
-// Owns reports whether the node announces any IP by ARP or NDP. Only then does the table of
-// Services mention the node.
-func (n uiNode) Owns() bool {
-	return slices.ContainsFunc(n.addresses, func(a *uiAddress) bool { return !a.ByBGP })
-}
-
 // Summary returns the subtitle of the node's card: the number of its IPs and the names of its
 // interfaces.
 func (n uiNode) Summary() string {
@@ -61,53 +59,64 @@ func (n uiNode) Summary() string {
 }
 
 // nodesOf returns the status page's card for each Node. Nodes with a problem come first.
-func nodesOf(f reports.Set, problems []reports.Problem, services []uiService) []uiNode {
-	p := f.Corrected()
+func nodesOf(m *model.Cluster, sessionProblems map[string][]string, addresses map[string][]*uiAddress) []uiNode {
+	p := m.Reports.Corrected()
 	cards := map[string]uiNode{}
 	for _, n := range p.World.Nodes {
 		cards[n.Name] = uiNode{State: "no announcer", Tone: idle}
 	}
-	for _, m := range query.NewMembers(p).Members {
-		card := uiNode{State: m.StateText(), Tone: idle, links: m.Links}
-		if m.State == "active" {
+	leftOut, withoutSession := leftOutByNode(p), debugapi.NodeSet{Names: m.Reports.WithoutSession()}
+	for _, member := range query.NewMembers(p).Members {
+		card := uiNode{State: member.StateText(), Tone: idle, links: member.Links, SessionProblems: sessionProblems[member.Name]}
+		switch {
+		case withoutSession.Has(member.Name):
+			card.State, card.Tone = card.State+", no BGP session", bad
+		case len(card.SessionProblems) > 0:
+			card.State, card.Tone = card.State+", BGP problem", doubt
+		case member.State == "active":
 			card.Tone = good
 		}
-		cards[m.Name] = card
+		cards[member.Name] = card
 	}
-	for _, t := range problems {
+	for _, t := range observed.Problems(m) {
 		// The full message is shown above the cards.
 		cards[t.Node] = uiNode{State: cmp.Or(string(t.Cause), "has a problem"), Tone: bad, links: cards[t.Node].links}
+		delete(leftOut, t.Node)
 		for _, node := range t.Partitioned {
 			cards[node] = uiNode{State: "unreachable from " + p.World.Node, Tone: bad}
+			delete(leftOut, node)
 		}
 	}
 
-	addresses, leftOut := addressesByNode(f, services), leftOutByNode(p)
-	var withProblems, others []uiNode
+	var all []uiNode
 	for _, name := range slices.Sorted(maps.Keys(cards)) {
 		card := cards[name]
-		card.Name = name
-		card.addresses = addresses[name]
-		if card.Tone == bad {
-			withProblems = append(withProblems, card)
-			continue
-		}
-		card.LeftOut = leftOut[name]
-		others = append(others, card)
+		card.Name, card.addresses, card.LeftOut = name, addresses[name], leftOut[name]
+		all = append(all, card)
 	}
-	return append(withProblems, others...)
+	urgency := map[tone]int{bad: 2, doubt: 1}
+	slices.SortStableFunc(all, func(a, b uiNode) int { return cmp.Compare(urgency[b.Tone], urgency[a.Tone]) })
+	return all
+}
+
+// advertisersOf returns the nodes that advertise each IP by BGP, and have a session.
+func advertisersOf(set reports.Set) map[netip.Addr][]string {
+	withoutSession := debugapi.NodeSet{Names: set.WithoutSession()}
+	routed := plan.Routed(set.Snapshot)
+	for address, nodes := range routed {
+		routed[address] = slices.DeleteFunc(nodes, withoutSession.Has)
+	}
+	return routed
 }
 
 // addressesByNode returns the IPs that each node announces by layer 2 or BGP, worst state first.
-func addressesByNode(f reports.Set, services []uiService) map[string][]*uiAddress {
+func addressesByNode(verdicts []plan.Verdict, advertisers map[netip.Addr][]string, services []uiService) map[string][]*uiAddress {
 	states := map[string]state{}
 	for _, s := range services {
 		states[s.Service] = s.State
 	}
-	routed := plan.Routed(f.Snapshot)
-	withoutSession := debugapi.NodeSet{Names: f.WithoutSession()}
 	byNode := map[string][]*uiAddress{}
-	for _, v := range f.Corrected().Verdicts {
+	for _, v := range verdicts {
 		owned := uiAddress{Address: v.Address, Services: output.ShortList(v.Services), State: notChecked}
 		for _, key := range v.Services {
 			if s, known := states[key]; known {
@@ -117,8 +126,8 @@ func addressesByNode(f reports.Set, services []uiService) map[string][]*uiAddres
 		byNode[v.Owner] = append(byNode[v.Owner], &owned)
 		advertised := owned
 		advertised.ByBGP = true
-		for _, node := range routed[v.Address] {
-			if node != v.Owner && !withoutSession.Has(node) {
+		for _, node := range advertisers[v.Address] {
+			if node != v.Owner {
 				byNode[node] = append(byNode[node], &advertised)
 			}
 		}
@@ -127,6 +136,25 @@ func addressesByNode(f reports.Set, services []uiService) map[string][]*uiAddres
 		slices.SortStableFunc(addresses, func(a, b *uiAddress) int { return cmp.Compare(a.State, b.State) })
 	}
 	return byNode
+}
+
+// uiRoutes lists IPs that the same nodes advertise by BGP, for the filter by node. Both lists are
+// separated by spaces. Naming the nodes in each Service's row instead would make the page grow with
+// the product of nodes and Services.
+type uiRoutes struct{ Nodes, Addresses string }
+
+// groupRoutes groups the IPs of verdicts by the nodes that advertise them.
+func groupRoutes(verdicts []plan.Verdict, advertisers map[netip.Addr][]string) (groups []uiRoutes) {
+	byNodes := map[string][]string{}
+	for _, v := range verdicts {
+		if nodes := strings.Join(advertisers[v.Address], " "); nodes != "" {
+			byNodes[nodes] = append(byNodes[nodes], v.Address.String())
+		}
+	}
+	for _, nodes := range slices.Sorted(maps.Keys(byNodes)) {
+		groups = append(groups, uiRoutes{nodes, strings.Join(byNodes[nodes], " ")})
+	}
+	return groups
 }
 
 // leftOutByNode returns, for each node, the reasons why it cannot announce some IPs. Each line has

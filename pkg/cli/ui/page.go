@@ -37,7 +37,7 @@ type uiPage struct {
 	Headline    string
 	Tone        tone     // the headline's colour
 	NotProbed   []string // why Services were not probed
-	Probed      int      // the number of Services that were probed
+	Probed      int      // the number of Services whose state rests on a current probe
 	Sampled     bool     // only a sample was probed, because there are many Services
 	Problems    []finding.Finding
 	Advisories  []finding.Finding // shown apart from a headline that they do not explain
@@ -48,6 +48,7 @@ type uiPage struct {
 	Versions    string
 	QueriedNode string // the node whose announcer was queried; empty if none responded
 	Nodes       []uiNode
+	Routes      []uiRoutes
 	Sessions    []query.Session
 	History     uiHistory
 
@@ -78,8 +79,10 @@ func newPage(m *model.Cluster, report diagnose.Report, failed failures) uiPage {
 		out.Hash += " (not accepted by a controller)"
 	}
 	out.Services = servicesOf(m, report.Services, plan.Outcome{Verdicts: p.Verdicts}, failed)
-	out.Headline, out.Tone = headline(m, report, out.Services)
-	out.Probed, out.NotProbed, out.Sampled = report.Probed, report.NotProbed, m.Sampled
+	report, sessionProblems := diagnose.WithSessions(m, report)
+	out.Headline, out.Tone = headline(m, report, out.Services, sessionProblems)
+	out.Probed, out.NotProbed = countProbed(out.Services), report.NotProbed
+	out.Sampled = m.Sampled && out.Probed < len(out.Services)
 	out.ControlPlane, _, _ = strings.Cut(report.Check(diagnose.ControlPlaneCheck).Seen, "\n")
 	for _, c := range report.Rows() {
 		switch {
@@ -97,7 +100,9 @@ func newPage(m *model.Cluster, report diagnose.Report, failed failures) uiPage {
 		return out
 	}
 	out.QueriedNode = p.World.Node
-	out.Nodes = nodesOf(m.Reports, observed.Problems(m), out.Services)
+	advertisers := advertisersOf(m.Reports)
+	out.Nodes = nodesOf(m, sessionProblems, addressesByNode(p.Verdicts, advertisers, out.Services))
+	out.Routes = groupRoutes(p.Verdicts, advertisers)
 	out.History = newHistory(m.Now, out.Nodes, m.History)
 	out.Sessions = query.NewSessions(p).Sessions
 	if p.ObserveOnly {
@@ -106,9 +111,19 @@ func newPage(m *model.Cluster, report diagnose.Report, failed failures) uiPage {
 	return out
 }
 
+// countProbed returns the number of Services whose state rests on current probes of all their IPs.
+func countProbed(services []uiService) (n int) {
+	for _, s := range services {
+		if s.Probed && !s.ProbedAt.IsZero() {
+			n++
+		}
+	}
+	return n
+}
+
 // headline returns the status page's headline and its colour. The headline states whether all
 // Services are served, or else the worst problem, without its cause.
-func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string, tone) {
+func headline(m *model.Cluster, r diagnose.Report, services []uiService, sessionProblems map[string][]string) (string, tone) {
 	names := map[state][]string{}
 	for _, s := range services {
 		names[s.State] = append(names[s.State], s.Service)
@@ -132,6 +147,8 @@ func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string
 		return some(inDoubt, "may be unreachable", "may be unreachable"), doubt
 	case len(m.Reports.Partitioned()) > 0:
 		return "Services may be unreachable: the announcers disagree", doubt
+	case len(names[pending]) > 0:
+		return some(pending, "is pending", "are pending"), doubt
 	case r.Served.Verdict == finding.Unknown || len(names[notChecked]) > r.Unchecked:
 		return "It is not known whether all Services are served", doubt
 	}
@@ -154,6 +171,9 @@ func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string
 	withProblems := map[string]bool{}
 	for _, t := range observed.Problems(m) {
 		withProblems[t.Node] = true
+	}
+	for node := range sessionProblems {
+		withProblems[node] = true
 	}
 	if len(withProblems) > 0 {
 		return text + ", but " + output.Count(len(withProblems), "node needs", "nodes need") + " attention", doubt

@@ -2,17 +2,30 @@
 
 const filter = document.getElementById("filter");
 
+// withAdvertised returns a set of name and, if that is a node, the addresses that it advertises by BGP.
+function withAdvertised(name) {
+  const routes = Array.from(document.querySelectorAll(".routes"), (element) => element.dataset);
+  const own = routes.filter(({ nodes }) => nodes.split(" ").includes(name));
+  return new Set([name, ...own.flatMap(({ addresses }) => addresses.split(" "))]);
+}
+
 // applyFilter shows the Services that match every word. A word that is the whole name of a node,
 // or a whole address, matches only that: n1 does not find n10.
 function applyFilter() {
   const namesIn = (element) => Array.from(element.querySelectorAll(".name"), (name) => name.textContent);
   const names = new Set(namesIn(document));
   const words = filter.value.toLowerCase().split(/\s+/).filter(Boolean);
+  const tests = words.map((word) => {
+    if (!names.has(word)) {
+      return (row) => row.textContent.toLowerCase().includes(word);
+    }
+    const wanted = withAdvertised(word);
+    return (row) => namesIn(row).some((name) => wanted.has(name));
+  });
   const rows = document.querySelectorAll("#services tbody tr");
   let shown = 0;
   for (const row of rows) {
-    const text = row.textContent.toLowerCase();
-    row.hidden = !words.every((word) => (names.has(word) ? namesIn(row).includes(word) : text.includes(word)));
+    row.hidden = !tests.every((matches) => matches(row));
     shown += row.hidden ? 0 : 1;
   }
   document.getElementById("matches").textContent = words.length ? `${shown} of ${rows.length}` : "";
@@ -48,7 +61,8 @@ function childrenOf(node) {
 }
 
 // update gives current the content of next. It leaves unchanged nodes in place, so the browser
-// keeps the selection, the focus and the scroll position.
+// keeps the selection, the focus and the scroll position. An element with a data-key is moved instead
+// of replaced if its other attributes change.
 function update(current, next) {
   if (current.nodeValue !== next.nodeValue) {
     current.nodeValue = next.nodeValue;
@@ -56,29 +70,63 @@ function update(current, next) {
   const wanted = childrenOf(next);
   const wantedKeys = new Set(wanted.map(keyOf));
   const unmatched = [];
+  const removed = new Map();
   for (const child of childrenOf(current)) {
     if (wantedKeys.has(keyOf(child))) {
       unmatched.push(child);
     } else {
       child.remove();
+      removed.set(child.dataset?.key, child);
     }
   }
   for (const child of wanted) {
     if (unmatched.length && keyOf(unmatched[0]) === keyOf(child)) {
       update(unmatched.shift(), child);
     } else {
-      current.insertBefore(child, unmatched[0] ?? null);
+      current.insertBefore(reuse(removed, child), unmatched[0] ?? null);
     }
   }
   unmatched.forEach((child) => child.remove());
 }
 
-// markStale keeps an old page from showing that everything is served.
+// reuse takes the element with the data-key of next out of removed, and returns it with the
+// attributes and content of next. It returns next if there is no such element.
+function reuse(removed, next) {
+  const key = next.dataset?.key;
+  const element = key && removed.get(key);
+  if (!element) {
+    return next;
+  }
+  removed.delete(key);
+  for (const { name, value } of next.attributes) {
+    element.setAttribute(name, value);
+  }
+  update(element, next);
+  return element;
+}
+
+// keepingSelection calls change, and restores the selection if the selected element was moved.
+function keepingSelection(change) {
+  const selection = getSelection();
+  const { isCollapsed, anchorNode, anchorOffset, focusNode, focusOffset } = selection;
+  change();
+  const isLost = !isCollapsed && selection.isCollapsed;
+  const exists = (node, offset) => node.isConnected && offset <= (node.length ?? node.childNodes.length);
+  if (isLost && exists(anchorNode, anchorOffset) && exists(focusNode, focusOffset)) {
+    selection.setBaseAndExtent(anchorNode, anchorOffset, focusNode, focusOffset);
+  }
+}
+
+// markStale keeps an old page from showing that everything is served. A page that has never shown
+// the cluster has nothing that could be out of date, so only its error changes.
 function markStale(reason) {
+  document.getElementById("error").textContent = reason;
+  if (document.body.className === "unread") {
+    return;
+  }
   const headline = document.querySelector("h1");
   headline.className = "bad";
   headline.textContent = "This page is out of date";
-  document.getElementById("error").textContent = reason;
   document.title = document.title.replace(/^.*? - /, "Out of date - ");
   document.body.className = "stale";
 }
@@ -117,9 +165,11 @@ async function refresh() {
   restartStaleTimer();
   document.title = next.title;
   document.body.className = "";
-  for (const part of next.querySelectorAll(".live")) {
-    update(document.getElementById(part.id), part);
-  }
+  keepingSelection(() => {
+    for (const part of next.querySelectorAll(".live")) {
+      update(document.getElementById(part.id), part);
+    }
+  });
   applyFilter();
 }
 

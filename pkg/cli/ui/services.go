@@ -27,6 +27,7 @@ type state int
 const (
 	notServed state = iota
 	inDoubt
+	pending // new, and waiting for a condition
 	servedWithWarning
 	announcedWithWarning
 	announced // not probed
@@ -37,11 +38,17 @@ const (
 
 // String returns the label of the state's badge on the status page.
 func (s state) String() string {
-	return [...]string{"not served", "in doubt", "served, with a warning", "announced, with a warning", "announced", "served", "not checked", "no pods"}[s]
+	return [...]string{"not served", "in doubt", "pending", "served, with a warning", "announced, with a warning", "announced", "served", "not checked", "no pods"}[s]
 }
 
 // Tone returns the colour of the state's badge on the status page.
-func (s state) Tone() tone { return [...]tone{bad, doubt, doubt, doubt, good, good, idle, idle}[s] }
+func (s state) Tone() tone {
+	return [...]tone{bad, doubt, doubt, doubt, doubt, idle, good, idle, idle}[s]
+}
+
+// pendingTimeout is the age up to which a Service may lack a condition without counting as not
+// served.
+const pendingTimeout = 2 * time.Minute
 
 // nobody is the owner of an address that no node announces.
 const nobody = "nobody"
@@ -63,16 +70,24 @@ type uiService struct {
 
 // servicesOf returns the rows of the status page's table of Services, worst state first.
 func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.Outcome, failed failures) (rows []uiService) {
-	ports := map[string]string{}
+	ports, isNew := map[string]string{}, map[string]bool{}
+	serverTime := m.Now.Add(m.APIClock.Value.Ahead)
 	for i := range m.Services.Value {
-		ports[model.Key(&m.Services.Value[i])] = portsOf(&m.Services.Value[i])
+		svc := &m.Services.Value[i]
+		ports[model.Key(svc)] = portsOf(svc)
+		isNew[model.Key(svc)] = serverTime.Sub(svc.CreationTimestamp.Time) < pendingTimeout
 	}
 	endpoints, probes := m.Endpoints(), indexProbes(m)
 	for _, s := range services {
 		s = failed.addTo(s)
 		owners := ownersOf(s, elected)
 		row := uiService{service: s, State: stateOf(s, owners), Owners: owners, Ports: ports[s.Service], Pods: "unknown"}
-		row.ProbedAt = failed.probedAt(s, probes)
+		if row.State == notServed && isNew[s.Service] && onlyLacksCondition(s) {
+			row.State = pending
+		}
+		if row.restsOnProbes() {
+			row.ProbedAt = failed.probedAt(s, probes)
+		}
 		if m.EndpointSlices.Why == "" {
 			row.Pods = readyPods(endpoints[s.Service])
 		}
@@ -141,6 +156,28 @@ func stateOf(s servicecheck.Service, owners []string) state {
 	return announced
 }
 
+// onlyLacksCondition reports whether s, which is not healthy, has no other problem than a condition
+// that has not been written yet.
+func onlyLacksCondition(s servicecheck.Service) bool {
+	isTrueOrMissing := func(c servicecheck.Condition) bool { return c.Status == "True" || c.Status == "" }
+	return isTrueOrMissing(s.Allocated) && isTrueOrMissing(s.Announced) && !s.HasOwnCause()
+}
+
+// restsOnProbes reports whether probes can have decided the Service's state. A probe that passed
+// earlier means nothing once, for example, the last route to the IP is gone.
+func (s uiService) restsOnProbes() bool {
+	switch s.State {
+	case served, servedWithWarning:
+		return true
+	case inDoubt:
+		return s.InDoubt()
+	case notServed:
+		cause, _ := s.Cause()
+		return cause.Name == servicecheck.RequestsFinding
+	}
+	return false
+}
+
 // Reason returns the reason of the Service's Allocated or Announced condition, whichever is the
 // first that is not True. It returns "" if both are True.
 func (s uiService) Reason() string {
@@ -175,10 +212,10 @@ func (s uiService) Problems() []finding.Finding {
 	return s.Findings
 }
 
-// Note returns the Notes cell for a Service without problems: its status message if no owner is
-// known, and otherwise any informational notes.
+// Note returns the Notes cell for a Service without problems: its status message if it is pending
+// or no owner is known, and otherwise any informational notes.
 func (s uiService) Note() string {
-	if len(s.Owners) == 0 {
+	if s.State == pending || len(s.Owners) == 0 {
 		return s.Why()
 	}
 	return strings.Join(s.Notes, "; ")
@@ -193,8 +230,8 @@ func ownersOf(s servicecheck.Service, elected plan.Outcome) (owners []string) {
 		case !v.Address.IsValid():
 		case v.Owner != "":
 			owners = append(owners, v.Owner)
-		case v.Routed[s.Service] > v.WithoutSession[s.Service]:
-			owners = append(owners, output.Count(v.Routed[s.Service]-v.WithoutSession[s.Service], "node", "nodes")+" by BGP")
+		case v.Advertising(s.Service) > 0:
+			owners = append(owners, output.Count(v.Advertising(s.Service), "node", "nodes")+" by BGP")
 		case v.Reason == plan.AnnouncedByOthers:
 			owners = append(owners, "another program")
 		default:

@@ -44,3 +44,11 @@ func TestStateIsServedOnlyIfProbed(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAServedServiceIsGreen(t *testing.T) {
+	for s := notServed; s <= noPods; s++ {
+		if isGreen := s.Tone() == good; isGreen != (s == served) {
+			t.Errorf("%q has the tone %s", s, s.Tone())
+		}
+	}
+}

@@ -1,8 +1,8 @@
 // Package ui implements the ui command, which serves a read-only status page on a loopback address.
 // For each request it reads the cluster like the status command, and renders page.html. page.go
-// builds the template's data with nodes.go, services.go and lanes.go (the history). failures.go
-// keeps failed probes from one request to the next. page.js only filters and refreshes, so the page
-// works without JavaScript.
+// builds the template's data with nodes.go, services.go, and lanes.go and events.go (the history).
+// failures.go keeps failed probes from one request to the next. page.js only filters and refreshes,
+// so the page works without JavaScript.
 package ui
 
 import (
@@ -27,10 +27,11 @@ import (
 
 const uiHelp = `Serve a read-only status page on this machine. It shows whether everything is served,
 the nodes with their IPs, a filterable list of Services, the pools, BGP sessions and the
-last day's moves. Once a minute it probes a sample of the IPs, as status does. A healthy
-Service is shown as "served" if it was probed, and otherwise as "announced". An IP that
-fails its probe keeps that state until it passes or can no longer be probed. Each refresh
-probes up to 16 such IPs again.
+last day's moves. Once a minute it probes a sample of the IPs: the most recently changed,
+and those that have waited longest. A healthy Service is shown as "served" if it is in
+the sample, and otherwise as "announced". A Service that fails its probe keeps that state,
+also on a new IP, until it passes or can no longer be probed. Each refresh probes up to 16
+such IPs again.
 
 The page refreshes every 10 seconds, from the API server and up to 64 announcers
 (by port-forward), with your permissions. After 30 seconds without an answer, it shows

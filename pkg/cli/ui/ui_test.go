@@ -217,6 +217,9 @@ func TestHeadline(t *testing.T) {
 		"1 of 2 Services may be unreachable: s0 doubt":              {states: []state{inDoubt, served}},
 		"It is not known whether all Services are served doubt":     {states: []state{notChecked}},
 		"1 Service is served, and another program announces 1 good": {[]state{served, notChecked}, diagnose.Report{Unchecked: 1}},
+		"1 of 2 Services may be unreachable: s1 doubt":              {states: []state{pending, inDoubt}},
+		"2 of 3 Services are pending: s0 and s1 doubt":              {states: []state{pending, pending, served}},
+		"All Services are announced (2) good":                       {states: []state{announced, served}},
 		"No Service requests an address good":                       {},
 		"All Services with pods are served (1) good":                {states: []state{served, noPods}},
 		"All Services are served (2) good":                          {states: []state{servedWithWarning, served}},
@@ -227,11 +230,11 @@ func TestHeadline(t *testing.T) {
 		for i, s := range c.states {
 			services = append(services, uiService{service: service{Service: fmt.Sprint("s", i)}, State: s})
 		}
-		if got := fmt.Sprintln(headline(m, c.report, services)); got != want+"\n" {
+		if got := fmt.Sprintln(headline(m, c.report, services, nil)); got != want+"\n" {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
-	if got, _ := headline(&model.Cluster{Namespace: "lb"}, diagnose.Report{}, nil); got != "No configuration is active in namespace lb" {
+	if got, _ := headline(&model.Cluster{Namespace: "lb"}, diagnose.Report{}, nil, nil); got != "No configuration is active in namespace lb" {
 		t.Errorf("without a configuration: %q", got)
 	}
 }

@@ -1,0 +1,234 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	v1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
+)
+
+// These tests check that the status page is green only if the cluster works, and red only if it
+// does not.
+
+// services returns the Services of the fake API server, for editing.
+func (s *stage) services() []v1.Service { return s.objects["/api/v1/services"].(v1.ServiceList).Items }
+
+// webWith returns a cluster in which shop/web has the given IPs, and refuses connections if refuses
+// is set.
+func webWith(t *testing.T, refuses bool, addresses ...string) *stage {
+	s := newStage(t)
+	s.configure(`pools: [{name: lan, addresses: [192.0.2.100-192.0.2.103, "2001:db8::100/126"]}]` + "\nadvertisements: [{layer2: {interfaces: [eth0]}}]\n")
+	s.allocate(addresses...)
+	if refuses {
+		portIsRefused(s)
+	}
+	return s
+}
+
+func TestPageKeepsAFailureWhenTheIPChanges(t *testing.T) {
+	const notServed = "\nshop/web | not served | 192.0.2.102 |"
+	for name, between := range map[string][][]string{
+		"at once":               nil,
+		"after having no IP":    {{}, {}},
+		"by way of another one": {{"192.0.2.103"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newLiveCluster(webWith(t, true, "192.0.2.101"))
+			c.shows("\nshop/web | not served | 192.0.2.101 |")
+			for _, addresses := range between {
+				c.become(webWith(t, true, addresses...))
+				c.shows("!h1: good(")
+			}
+			c.become(webWith(t, true, "192.0.2.102"))
+			c.shows(notServed, "at its previous IP 192.0.2.101, port 80 is refused", "Probed 0 of 1")
+			c.shows(notServed, "!previous IP", "Probed 1 of 1")
+			c.become(webWith(t, false, "192.0.2.102"))
+			c.shows("h1: good(All Services are served (1))")
+		})
+	}
+}
+
+func TestPageDoesNotMoveAFailureToAnotherFamily(t *testing.T) {
+	c := newLiveCluster(webWith(t, true, "192.0.2.101"))
+	c.shows("\nshop/web | not served |")
+	c.become(webWith(t, false, "2001:db8::101"))
+	c.takeProbes()
+	for range 2 {
+		c.shows("!not served", "!port 80 is refused")
+	}
+	if probes := c.takeProbes(); len(probes) > 0 {
+		t.Errorf("it still probes %v", probes)
+	}
+}
+
+func TestPageKeepsAFailureWithItsServiceWhenIPsAreSwapped(t *testing.T) {
+	swapped := func() *stage {
+		s := shopWith(t, 1)
+		api, other := &s.plan.World.Services[0], &s.plan.World.Services[1]
+		api.Addresses, other.Addresses = other.Addresses, api.Addresses
+		s.reportOwners()
+		return s
+	}
+	c := newLiveCluster(shopWith(t, 1).with(apiRefusesItsPort))
+	c.shows(apiIsNotServed)
+	c.become(swapped().with(apiRefusesItsPort))
+	for range 2 {
+		c.shows("h1: bad(1 of 2 Services is not served: shop/api)", "\nshop/api | not served | 10.1.0.2 |")
+	}
+	c.become(swapped())
+	c.shows("h1: good(")
+}
+
+func TestPageFindsEveryBrokenService(t *testing.T) {
+	if !promises.Soak() {
+		t.Skip("slow: set CCM_SOAK=1")
+	}
+	c := newLiveCluster(shopWith(t, 39).with(portIsRefused))
+	c.shows("16 of 40 Services are not served")
+	for _, found := range []int{24, 32, 40} {
+		time.Sleep(time.Minute)
+		c.shows(fmt.Sprintf("%d of 40 Services are not served", found))
+	}
+}
+
+func TestPageCountsOnlyTheProbesThatItShows(t *testing.T) {
+	c := newLiveCluster(shopWith(t, 3))
+	c.shows("p: Probed 4 of 4.\n")
+	s := shopWith(t, 3)
+	s.services()[1].Status.Conditions[1].Status = metav1.ConditionFalse
+	c.become(s)
+	c.shows("p: Probed 3 of 4.\n")
+}
+
+func TestPageMentionsNoSampleIfAllServicesAreProbed(t *testing.T) {
+	c := newLiveCluster(shopWith(t, 19))
+	c.shows("p: Probed 16 of 20. The sample changes each minute. To probe all at once, start the page with --try-all.\n")
+	s := shopWith(t, 19)
+	s.plan.World.Services = s.plan.World.Services[16:]
+	s.reportOwners()
+	c.become(s)
+	c.shows("p: Probed 4 of 4.\n")
+}
+
+func TestPageShowsANewServiceAsPending(t *testing.T) {
+	const pending, notServed = "h1: doubt(1 of 1 Services is pending: shop/web)", "h1: bad(1 of 1 Services is not served: shop/web)"
+	unannounced := func(s *stage) { s.service.Status.Conditions = s.service.Status.Conditions[:1] }
+	for name, test := range map[string]struct {
+		age    time.Duration
+		change func(*stage)
+		want   []string
+	}{
+		"no controller has processed it": {0, func(s *stage) { s.service.Status = v1.ServiceStatus{} }, []string{pending, "| no controller has processed it"}},
+		"no announcer has reported":      {90 * time.Second, unannounced, []string{pending, "| no announcer has reported on it yet"}},
+		"it is too old":                  {125 * time.Second, unannounced, []string{notServed}},
+		"it is served":                   {0, func(*stage) {}, []string{"h1: good("}},
+		"its probe fails":                {0, portIsRefused, []string{notServed}},
+		"no node is eligible":            {0, func(s *stage) { s.announced(metav1.ConditionFalse, string(plan.NoEligibleNode), "") }, []string{notServed}},
+		"it is refused an IP": {0, func(s *stage) {
+			unannounced(s)
+			s.service.Status.Conditions[0].Status = metav1.ConditionFalse
+		}, []string{notServed}},
+		"nothing is installed correctly": {0, imagesCannotBePulled, []string{"h1: bad("}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStage(t).with(test.change)
+			s.service.CreationTimestamp = metav1.NewTime(time.Now().Add(-test.age))
+			c := newLiveCluster(s)
+			c.shows(test.want...)
+			if test.want[0] != pending {
+				return
+			}
+			if out, err := command(t, append(s.serve(), "status", "--exit-code")...); err == nil {
+				t.Errorf("status exits with 0:\n%s", out)
+			}
+		})
+	}
+}
+
+func TestPageTakesTheAgeOfAServiceFromTheAPIServersClock(t *testing.T) {
+	for ahead, want := range map[time.Duration]string{-time.Hour: "| pending |", time.Hour: "| not served |"} {
+		s := newStage(t)
+		s.service.Status = v1.ServiceStatus{}
+		s.service.CreationTimestamp = metav1.NewTime(time.Now().Add(min(ahead, 0)))
+		c := newLiveCluster(s)
+		c.intercept(&c.api, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+			w.Header().Set("Date", time.Now().Add(ahead).UTC().Format(http.TimeFormat))
+			next.ServeHTTP(w, r)
+		})
+		c.shows(want)
+	}
+}
+
+// withTwoRouters returns a cluster in which each node advertises shop/web to two routers.
+func withTwoRouters(t *testing.T) *stage {
+	s := newStage(t).with((*stage).onlyBGP)
+	s.configure("pools: [{name: lan, addresses: [203.0.113.0/28]}]\nadvertisements: [{bgp: {}}]\n" +
+		"bgp: {localASN: 64500, peers: [{name: tor-a, address: 192.0.2.1, asn: 64501}, {name: tor-b, address: 192.0.2.2, asn: 64501}]}\n")
+	s.compares()
+	return s
+}
+
+// withSessions returns a change that applies edit to the sessions of node with the named peers.
+func withSessions(node string, peers []string, edit func(*debugapi.BGPSession)) func(*stage) {
+	return func(s *stage) {
+		s.edits = append(s.edits, func(page *debugapi.Plan) {
+			for i := range page.BGP {
+				if page.World.Node == node && slices.Contains(peers, page.BGP[i].Peer) {
+					edit(&page.BGP[i])
+				}
+			}
+		})
+	}
+}
+
+// losesSessions returns a change to withTwoRouters in which node has no session with the named peers.
+func losesSessions(node string, peers ...string) func(*stage) {
+	return func(s *stage) {
+		withSessions(node, peers, func(b *debugapi.BGPSession) { b.State, b.Why, b.Advertised = "Idle", "hold timer expired", nil })(s)
+		i := slices.IndexFunc(s.plan.World.Members, func(m plan.Member) bool { return m.Name == node })
+		s.plan.World.Members[i].NoSession = len(peers) == 2
+	}
+}
+
+func TestPageWarnsOfALostSession(t *testing.T) {
+	const warning = "h1: doubt(All Services are served (1), but 1 node needs attention)"
+	c := newLiveCluster(withTwoRouters(t))
+	c.shows("h1: good(", "!bgp:")
+
+	redundant := withTwoRouters(t).with(losesSessions("n3", "tor-b"))
+	c.become(redundant)
+	c.shows(warning, "p: bgp: tor-b: hold timer expired (n3)", "Nodes\nh3: n3 active, BGP problem\np: 1 address · eth0\np: peer tor-b: hold timer expired\n")
+	says(t, redundant.serve(), "status --exit-code", "!tor-b")
+
+	c.become(withTwoRouters(t).with(losesSessions("n3", "tor-a", "tor-b")))
+	c.shows(warning, "p: bgp: no BGP session on n3", "!bgp: tor-a", "Nodes\nh3: n3 active, no BGP session\np: 0 addresses")
+
+	c.become(withTwoRouters(t).with(withSessions("n3", []string{"tor-a", "tor-b"}, func(b *debugapi.BGPSession) { b.State = "Left" })))
+	c.shows("h1: good(", "!bgp:", "h3: n3 active\n")
+}
+
+func TestPageShowsARebalanceAsOneLine(t *testing.T) {
+	began := time.Now().Add(-10 * time.Minute)
+	history := []debugapi.Entry{{Time: began.Add(-time.Hour), Kind: debugapi.Drained, Node: "n3"}}
+	for i := range 102 {
+		ip := debugapi.ServiceAddress{Address: netip.AddrFrom4([4]byte{10, 1, 0, byte(1 + i)}), Services: []string{fmt.Sprint("shop/s", i)}}
+		history = append(history, debugapi.Entry{
+			Time: began.Add(time.Duration(i) * 2 * time.Second), Kind: debugapi.Moved, From: fmt.Sprint("n", 1+i%2), To: "n3",
+			Cause: plan.CauseRebalanced, Addresses: []debugapi.ServiceAddress{ip},
+		})
+	}
+	s := newStage(t)
+	s.pages = samples.PagesOf(s.plan, history)
+	newLiveCluster(s).shows("| n1 and n2 -> n3, rebalanced: 10.1.0.1 (shop/s0), 10.1.0.2 (shop/s1), 10.1.0.3 (shop/s2) and 99 more",
+		"List all 102 addresses", "li: 10.1.0.102 shop/s101, n2 -> n3\n", "| n3: drain requested", "!Older entries")
+}
