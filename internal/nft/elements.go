@@ -2,6 +2,7 @@ package nft
 
 import (
 	"errors"
+	"reflect"
 	"slices"
 	"time"
 
@@ -31,6 +32,9 @@ func (e Elements) Add(set string, key, value []byte, timeout time.Duration) {
 
 // without returns the elements of c that are missing from other or have a different value there.
 func (c Contents) without(other Contents) []nftables.SetElement {
+	if reflect.ValueOf(c).UnsafePointer() == reflect.ValueOf(other).UnsafePointer() { // the same map
+		return nil
+	}
 	out := make([]nftables.SetElement, 0, max(len(c)-len(other), 0))
 	for key, e := range c {
 		if o, ok := other[key]; !ok || o.Value != e.Value {

@@ -109,6 +109,9 @@ func Drop() Expr { return Expr{&expr.Verdict{Kind: expr.VerdictDrop}} }
 // Jump evaluates the named chain, and continues in the current chain when that one returns.
 func Jump(chain string) Expr { return Expr{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}} }
 
+// Goto continues in the named chain, and does not return to the current chain.
+func Goto(chain string) Expr { return Expr{&expr.Verdict{Kind: expr.VerdictGoto, Chain: chain}} }
+
 // Return resumes evaluation in the calling chain.
 func Return() Expr { return Expr{&expr.Verdict{Kind: expr.VerdictReturn}} }
 

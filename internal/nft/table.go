@@ -53,7 +53,8 @@ func (t *Table) Exists() (bool, error) {
 
 // Set makes the kernel's table match layout and elements, in one transaction. Normally it writes
 // only the elements that changed. It recreates the table if the layout changed or another program
-// has modified the rules. The caller must not use the arguments afterwards.
+// has modified the rules. The caller must not modify the arguments afterwards. If it passes the
+// same Contents again, Set does not compare their elements.
 func (t *Table) Set(layout Layout, elements Elements) error { return t.set(layout, elements, false) }
 
 // Renew makes the kernel's table match layout and elements like Set, but also rewrites unchanged

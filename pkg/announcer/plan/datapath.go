@@ -31,6 +31,25 @@ func (s *Service) TCPPorts() []uint16 {
 	return out
 }
 
+// Exposure describes where else than at its Addresses a Service is reached, and by which clients. It
+// does not affect the election.
+type Exposure struct {
+	ExternalIPs []netip.Addr
+	NodePorts   []Port // without the health check port
+
+	// Admitted has sorted ranges for each family in which the nftables rules admit only some clients.
+	// An empty list admits nobody.
+	Admitted map[config.Family][]netip.Prefix
+}
+
+// Admits returns e.Admitted[family], and false if the family admits everybody. e may be nil.
+func (e *Exposure) Admits(family config.Family) (ranges []netip.Prefix, filtered bool) {
+	if e != nil {
+		ranges, filtered = e.Admitted[family]
+	}
+	return ranges, filtered
+}
+
 // Pod is one address of a pod that a Service selects, ready or not.
 type Pod struct {
 	Address netip.Addr

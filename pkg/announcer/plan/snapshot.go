@@ -130,6 +130,9 @@ type Service struct {
 	// of their family. They are announced as usual, and the nftables rules reject its ports there.
 	Closed []netip.Addr `json:",omitempty"`
 
+	// Exposure is nil if the Service has no external IP, node port or source range.
+	Exposure *Exposure `json:"-"`
+
 	// ClusterIP is used only by a node to test its own data path.
 	ClusterIP netip.Addr `json:"-"`
 

@@ -61,6 +61,7 @@ func convertService(o *corev1.Service) (service, bool) {
 	// An IP stays closed after the ranges are removed, until the controller has written the status.
 	s.Restricted = proxyLimitsClients(o, ranges) || len(s.Closed) > 0
 	s.Ports = ports(o)
+	s.Exposure = exposureOf(o, ranges)
 	s.tcpPorts = servicePorts(o)
 	s.egress = egressRequestOf(o)
 	s.hasSelector = len(o.Spec.Selector) > 0
@@ -95,13 +96,6 @@ func convertService(o *corev1.Service) (service, bool) {
 		s.class = *o.Spec.LoadBalancerClass
 	}
 	return s, true
-}
-
-// proxyLimitsClients reports whether the service proxy may drop a node's probe because of a Service's
-// source ranges. It does not read the annotation, and our nftables rules exempt nodes.
-func proxyLimitsClients(o *corev1.Service, ranges sourceranges.Ranges) bool {
-	inField := len(ranges.Prefixes) > 0 && !ranges.Annotated
-	return inField && (ranges.DenyList || slices.ContainsFunc(sourceranges.Families(o), ranges.Limits))
 }
 
 // servedByEveryNode reports whether a Service belongs to a Cilium Ingress or Gateway. Cilium's
@@ -209,19 +203,22 @@ func parseAddr(text string) (netip.Addr, bool) {
 	return address.Unmap().WithZone(""), true
 }
 
-// ports returns the protocol and number of each of the Service's ports. The protocol defaults to
-// TCP.
+// ports returns the protocol and number of each of the Service's ports.
 func ports(o *corev1.Service) []plan.Port {
 	var out []plan.Port
 	for _, p := range o.Spec.Ports {
-		port := plan.Port{Protocol: plan.TCP, Number: uint16(p.Port)}
-		switch p.Protocol {
-		case corev1.ProtocolUDP:
-			port.Protocol = plan.UDP
-		case corev1.ProtocolSCTP:
-			port.Protocol = plan.SCTP
-		}
-		out = append(out, port)
+		out = append(out, plan.Port{Protocol: protocolOf(p), Number: uint16(p.Port)})
 	}
 	return out
+}
+
+// protocolOf returns the IP protocol number of a port. The default is TCP.
+func protocolOf(p corev1.ServicePort) uint8 {
+	switch p.Protocol {
+	case corev1.ProtocolUDP:
+		return plan.UDP
+	case corev1.ProtocolSCTP:
+		return plan.SCTP
+	}
+	return plan.TCP
 }

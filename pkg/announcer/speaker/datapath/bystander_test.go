@@ -144,12 +144,13 @@ func TestTrafficOfOthersIsTheSameWithEachPart(t *testing.T) {
 			n1.dead = append(n1.dead, decide.Target{Address: address, Port: plan.Port{Protocol: plan.TCP, Number: 8080}, Endpoint: endpoint})
 		}
 	}
+	l.restrict(nobodysRanges...)
 	l.announceOnSecondLink(l.nodes[1]) // so that n2 lingers, and n1 relays packets
 	l.announceOnSecondLink(n1)
 	same("all parts")
 	for _, name := range []debugapi.Part{
 		debugapi.PartLingering, debugapi.PartRetries, debugapi.PartDeadNodes, debugapi.PartPing, debugapi.PartClosedPorts,
-		debugapi.PartGateways, debugapi.PartGatewayARP, debugapi.PartGatewayICMP, debugapi.PartEgress, debugapi.PartTraffic,
+		debugapi.PartGateways, debugapi.PartGatewayARP, debugapi.PartGatewayICMP, debugapi.PartEgress, debugapi.PartTraffic, debugapi.PartSourceRanges,
 	} {
 		n1.keepOnly(name)
 		same(name)

@@ -2,6 +2,7 @@
 //
 //   - Connections survive a planned move of their Service IP: the former owner lingers (connection
 //     draining), and the new owner relays their packets to it.
+//   - Source ranges hold at every port of a Service.
 //   - New connections avoid pods on dead nodes.
 //   - A Service IP responds to ping, and rejects connections to closed ports.
 //   - Replies leave through the gateway of the interface on which the request arrived.
@@ -251,7 +252,7 @@ func (rec *Reconciler) takePending() (passed bool, replaced *decide.Plan) {
 // draining history from the nftables table of a previous process.
 func (rec *Reconciler) usePass(p *pass) {
 	rec.snapshot = p.snapshot
-	rec.plan = decide.NewPlan(p.snapshot, p.verdicts)
+	rec.plan = rec.plan.Next(p.snapshot, p.verdicts)
 	if rec.history == nil {
 		left, err := rec.o.Host.Inherit(time.Now())
 		if err != nil {

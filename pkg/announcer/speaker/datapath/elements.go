@@ -12,8 +12,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 )
 
-// elements returns the desired contents of the nftables sets and maps for this address family.
-// Elements of a set that is not in the layout are ignored when the table is written.
+// elements returns the desired contents of the nftables sets and maps for this address family,
+// except for the source ranges. Elements of a set that is not in the layout are ignored when the
+// table is written.
 func (r rules) elements(now time.Time) nft.Elements {
 	out := nft.Elements{}
 	for _, name := range r.want.Links {
@@ -50,7 +51,7 @@ func (r rules) elements(now time.Time) nft.Elements {
 }
 
 // portKey encodes the nftables set key address . protocol . port. Each field is padded to four
-// bytes.
+// bytes. An invalid address is omitted.
 func portKey(address netip.Addr, p plan.Port) []byte {
 	return slices.Concat(address.AsSlice(), []byte{p.Protocol, 0, 0, 0}, nft.Port(p.Number), []byte{0, 0})
 }

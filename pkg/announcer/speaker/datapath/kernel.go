@@ -43,6 +43,8 @@ type Kernel struct {
 	renewed time.Time                 // when all elements were last renewed
 	egress  map[netip.Addr]netip.Addr // by pod, the SNAT address of its existing UDP flows
 
+	filters map[nft.Family]filterElements // from the last Set
+
 	oldMarks bool // an earlier release may have marked connections without ownBit
 
 	maxReservedPorts int // per portSpace
@@ -56,6 +58,7 @@ func NewKernel() *Kernel {
 		ip:               map[nft.Family]*table{},
 		arp:              newTable(nftables.TableFamilyARP),
 		egress:           map[netip.Addr]netip.Addr{},
+		filters:          map[nft.Family]filterElements{},
 		maxReservedPorts: maxReservedPorts,
 	}
 	for _, f := range families() {
@@ -79,7 +82,7 @@ func (k *Kernel) Set(now time.Time, want decide.Table) error {
 	var errs []error
 	for _, f := range families() {
 		r := rules{f, k.want, k.host}
-		errs = append(errs, explain(k.ip[f].set(r.parts(), r.elements(now), renew)))
+		errs = append(errs, explain(k.ip[f].set(r.parts(), k.elements(r, now), renew)))
 	}
 	k.noteCounters()
 	parts, elements := arpTable(k.want)

@@ -92,7 +92,7 @@ func (n *node) keepOnly(names ...debugapi.Part) {
 		k := n.kernel
 		for _, f := range families() {
 			r := rules{f, k.want, k.host}
-			errs = append(errs, k.ip[f].write(slices.DeleteFunc(r.parts(), others), r.elements(time.Now()), true))
+			errs = append(errs, k.ip[f].write(slices.DeleteFunc(r.parts(), others), k.elements(r, time.Now()), true))
 		}
 		parts, elements := arpTable(k.want)
 		errs = append(errs, k.arp.write(slices.DeleteFunc(parts, others), elements, false))

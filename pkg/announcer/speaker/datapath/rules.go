@@ -19,6 +19,7 @@ const (
 	setAddresses = "addresses" // Service IPs that are announced or draining
 	setLinks     = "links"     // see decide.Table.Links
 	setCluster   = "cluster"   // see decide.Table.Cluster
+	setNodeMACs  = "node-macs" // see decide.Table.NodeMACs
 	setServed    = "served"    // Service IPs that this node serves
 	mapFirst     = "first"     // address : node; see decide.Entry
 	mapNext      = "next"      // address : node; see decide.Entry
@@ -71,9 +72,10 @@ type rules struct {
 }
 
 // parts returns the features that make up this family's table, or nil if the family has no Service
-// IPs. If two parts add rules to the same chain, the earlier part's rules come first.
+// IPs and no source ranges. If two parts add rules to the same chain, the earlier part's rules come
+// first.
 func (r rules) parts() []part {
-	if !slices.ContainsFunc(r.want.Entries, func(e decide.Entry) bool { return r.Has(e.Address) }) {
+	if r.filter() == nil && !slices.ContainsFunc(r.want.Entries, func(e decide.Entry) bool { return r.Has(e.Address) }) {
 		return nil
 	}
 	withState := func(name debugapi.Part, add func(*nft.Layout)) part {
@@ -85,10 +87,11 @@ func (r rules) parts() []part {
 	return []part{
 		withState(debugapi.PartLingering, r.addLingering),
 		withState(debugapi.PartRetries, r.addRetries),
+		withState(debugapi.PartGateways, r.addGateways),
+		withState(debugapi.PartSourceRanges, r.addSourceRanges),
 		withState(debugapi.PartDeadNodes, r.addDeadNodes),
 		withState(debugapi.PartPing, r.addPing),
 		withState(debugapi.PartClosedPorts, r.addClosedPorts),
-		withState(debugapi.PartGateways, r.addGateways),
 		withState(debugapi.PartGatewayICMP, r.addGatewayICMP),
 		withState(debugapi.PartEgress, r.addEgress),
 		withState(debugapi.PartTraffic, r.addTraffic),
@@ -108,6 +111,11 @@ func (r rules) state() []nft.Set {
 		{Name: setFormer, Key: nftables.MustConcatSetType(a, a)},
 		{Name: mapEgress, Key: a, Value: a},
 	}
+}
+
+// nodeSets returns the sets by which rules recognize a packet from a node.
+func (r rules) nodeSets() []nft.Set {
+	return []nft.Set{{Name: setCluster, Key: r.Address}, {Name: setNodeMACs, Key: nftables.TypeEtherAddr}}
 }
 
 // ours returns an expression that matches packets to one of our Service IPs.

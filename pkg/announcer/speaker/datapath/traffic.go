@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
@@ -14,10 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-const (
-	setTraffic  = "traffic"   // a counter for each Service IP with traffic; filled by a rule
-	setNodeMACs = "node-macs" // see decide.Table
-)
+// setTraffic has a counter for each Service IP with traffic. A rule fills it.
+const setTraffic = "traffic"
 
 // trafficTimeout is how long a counter is kept after its last packet. Prometheus misses the first
 // packets of a new counter, so the counter must survive an idle night.
@@ -31,8 +28,8 @@ const trafficTimeout = 24 * time.Hour
 // Traffic from nodes is excluded by MAC as well as by IP, because a node's probe has the source IP
 // of its outgoing interface, which the other nodes cannot look up.
 func (r rules) addTraffic(l *nft.Layout) {
-	l.Declare(nft.Set{Name: setCluster, Key: r.Address}, nft.Set{Name: setNodeMACs, Key: nftables.TypeEtherAddr},
-		nft.Set{Name: setTraffic, Key: r.Address, Dynamic: trafficTimeout})
+	l.Declare(r.nodeSets()...)
+	l.Declare(nft.Set{Name: setTraffic, Key: r.Address, Dynamic: trafficTimeout})
 	c := nft.Chain{Name: "count-traffic"}
 	notRelayed := nft.All(nft.Load(nft.Network, r.TTL, 1), nft.Exceeds(relayedTTL))
 	l.Add(arrival(), r.ours(), notRelayed, nft.Meta(expr.MetaKeyIIFNAME), in(setLinks), r.source(), notIn(setCluster), nft.Jump(c.Name))

@@ -1,7 +1,7 @@
 // Package decide computes the desired contents of a node's nftables table. It takes the snapshot
 // and the verdicts of a reconcile pass, and the results of probes, and returns a Table. It is pure.
-// Read entries.go first. history.go tracks which nodes linger (connection draining), and
-// deadnodes.go which nodes are avoided.
+// Read entries.go first. history.go tracks which nodes linger (connection draining),
+// deadnodes.go which nodes are avoided, and filter.go which clients may connect.
 //
 // Every node has entries for every announced address, including addresses that it does not serve.
 // An entry therefore exists before the address moves to the node, and no announcement has to wait.
@@ -21,6 +21,7 @@ type Plan struct {
 	snapshot  plan.Snapshot
 	verdicts  []plan.Verdict
 	addresses []address // one for each verdict
+	filters   map[config.Family]*Filter
 }
 
 // address combines the verdict and the configuration for one Service IP.
@@ -35,7 +36,14 @@ type address struct {
 // NewPlan collects the input of the nftables rules for each Service IP in verdicts: its serving
 // nodes, its ports, its connection draining timeout, and the gateways for its replies. verdicts
 // must have been computed from s.
-func NewPlan(s plan.Snapshot, verdicts []plan.Verdict) Plan {
+func NewPlan(s plan.Snapshot, verdicts []plan.Verdict) Plan { return Plan{}.Next(s, verdicts) }
+
+// Next returns the same result as NewPlan, but reuses the filters of p if they are unchanged.
+func (p Plan) Next(s plan.Snapshot, verdicts []plan.Verdict) Plan {
+	filters := p.filters
+	if filters == nil || !sameFilters(p.snapshot, s) {
+		filters = filtersOf(s)
+	}
 	out := make([]address, len(verdicts))
 	for i, nodes := range plan.Serving(s, verdicts) {
 		out[i] = address{Verdict: &verdicts[i], Serving: nodes, Linger: -1}
@@ -51,7 +59,7 @@ func NewPlan(s plan.Snapshot, verdicts []plan.Verdict) Plan {
 	for i := range out {
 		out[i].Linger = max(out[i].Linger, 0) // no advertisement selects it
 	}
-	return Plan{s, verdicts, out}
+	return Plan{s, verdicts, out, filters}
 }
 
 // add merges one Service that uses the address into a: its ports, and the draining time and

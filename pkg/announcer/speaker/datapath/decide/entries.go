@@ -39,8 +39,10 @@ type Table struct {
 	Egress       map[netip.Addr]netip.Addr // the SNAT address of each local pod with egress
 	Exits        map[netip.Addr][]string   // the egress interfaces of each SNAT address
 
-	Cluster  []netip.Addr // IPs of Nodes and the API server; exempt from egress and from counting
-	NodeMACs [][6]byte    // MACs of the members' interfaces; exempt from counting
+	Cluster  []netip.Addr // IPs of Nodes and the API server; exempt from egress, counting and Filters
+	NodeMACs [][6]byte    // MACs of the nodes' interfaces; exempt from counting and Filters
+
+	Filters map[config.Family]*Filter // for each family in which a Service limits its clients
 
 	Dead []Target // from Avoidance.Targets; Want leaves it empty
 }
@@ -73,7 +75,7 @@ type Former struct {
 // History.Step for p.
 func Want(p Plan, h History) Table {
 	s := p.snapshot
-	t := Table{Datapath: s.Config.Datapath, StandInTime: s.Config.Membership.StandIn}
+	t := Table{Datapath: s.Config.Datapath, StandInTime: s.Config.Membership.StandIn, Filters: p.filters}
 	for _, l := range s.Links {
 		t.Links = append(t.Links, l.Name)
 		if l.Default {

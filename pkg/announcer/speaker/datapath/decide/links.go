@@ -47,12 +47,20 @@ func relayLinks(p Plan, own netip.Addr) (relay, client string) {
 	return links[at].Name, ""
 }
 
-// nodeMACs returns the MACs of all members' interfaces.
+// nodeMACs returns the source MACs of the nodes' interfaces, also if a node's announcer is down.
 func nodeMACs(s plan.Snapshot) (out [][6]byte) {
-	for i := range s.Members {
-		for _, l := range s.Members[i].Links {
-			if mac, err := hex.DecodeString(strings.ReplaceAll(l.MAC, ":", "")); err == nil && len(mac) == 6 {
-				out = append(out, [6]byte(mac))
+	add := func(text string) {
+		if mac, err := hex.DecodeString(strings.ReplaceAll(text, ":", "")); err == nil && len(mac) == 6 {
+			out = append(out, [6]byte(mac))
+		}
+	}
+	for _, members := range [][]plan.Member{s.Members, s.Awaited, s.Departed} {
+		for i := range members {
+			for _, l := range members[i].Links {
+				add(l.MAC)
+				for _, port := range l.PortMACs {
+					add(port)
+				}
 			}
 		}
 	}

@@ -20,8 +20,8 @@ func (p Plan) Addresses() []netip.Addr {
 	return out
 }
 
-// Only returns the subset of p that concerns addresses, which must be sorted. The subset has no egress,
-// because egress depends on all Services.
+// Only returns the subset of p that concerns addresses, which must be sorted. The subset has no egress
+// and no filters, because both depend on all Services.
 func (p Plan) Only(addresses []netip.Addr) Plan {
 	subset := Plan{snapshot: p.snapshot}
 	subset.snapshot.Services = nil
