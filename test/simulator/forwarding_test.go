@@ -74,6 +74,7 @@ func TestOwnerThatDropsPacketsLosesItsAddresses(t *testing.T) {
 		"second link":    {workers: 3, secondLink: true},
 		"two candidates": {workers: 2, controlPlanes: 1},
 		"slow gossip":    {workers: 4, bystanders: 36},
+		"a /0 range":     {workers: 3, sourceRange: "0.0.0.0/0"},
 	} {
 		// The fault begins at different times between two baselines.
 		for _, wait := range []time.Duration{3 * sec, 7 * sec} {
@@ -119,7 +120,7 @@ func TestUnansweredSYNsAloneMoveNothing(t *testing.T) {
 		"all are shut out":      {layout{workers: 3}, each(shutOut)},
 		"all have the firewall": {layout{workers: 3}, each(dropForwarded)},
 		"all have the sysctl":   {layout{workers: 3, controlPlanes: 1}, each(forwardingOff)},
-		"source ranges":         {layout{workers: 3, sourceRanges: true}, first(dropForwarded)},
+		"source ranges":         {layout{workers: 3, sourceRange: "203.0.113.0/24"}, first(dropForwarded)},
 		"two nodes":             {layout{workers: 2}, first(dropForwarded)},
 		"synCheck is off":       {layout{workers: 3, settings: "synCheck: off\n"}, first(dropForwarded)},
 		"dataPathCheck is off":  {layout{workers: 2, settings: "dataPathCheck: off\n"}, first(forwardingOff)},

@@ -147,8 +147,8 @@ func (c *cluster) putService(s *service) {
 	if !c.onlyUDP && !s.udp {
 		o.Spec.Ports = []corev1.ServicePort{{Port: servicePort}}
 	}
-	if c.sourceRanges {
-		o.Spec.LoadBalancerSourceRanges = []string{"203.0.113.0/24"}
+	if c.sourceRange != "" {
+		o.Spec.LoadBalancerSourceRanges = []string{c.sourceRange}
 	}
 	if s.local {
 		o.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal

@@ -36,7 +36,7 @@ type layout struct {
 
 	bonded       int    // the interfaces of the first n machines are bonds with copper ports
 	withoutProxy int    // the first n machines have never run kube-proxy
-	sourceRanges bool   // all Services have loadBalancerSourceRanges
+	sourceRange  string // in the loadBalancerSourceRanges of all Services
 	settings     string // more lines of the configuration
 
 	drainOnCordon bool
