@@ -32,6 +32,16 @@ var exact = []Claim{
 		},
 	},
 	{
+		Says: "A client outside a Service's source ranges opens no connection to its IPs, external IPs or node ports.",
+		Page: "docs/promises.md", Words: "outside the ranges opens no connection",
+		Conditions: "kube-proxy in iptables or nftables mode, and the nftables rules of a running announcer. " +
+			"The client is no node, and arrives on an Ethernet interface.",
+		Tests: []string{
+			"test/lab/installed TestDatapath", "test/lab/installed TestSourceRangesHoldThroughFaults",
+			"pkg/announcer/speaker/datapath TestSourceRangesHoldAtEveryPortOfEveryNode",
+		},
+	},
+	{
 		Says: "An address leaves a node on which Kubernetes has died, or whose interface other nodes can no longer reach.",
 		Page: "docs/reference/failover.md", Words: "Kubernetes dies",
 		Conditions: "Layer 2, and another node can announce the address.",

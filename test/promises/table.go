@@ -88,7 +88,7 @@ var (
 
 const forwardingEvidence = "One Service responds through another candidate, and has a pod on another node. " +
 	"With the policy Cluster, it has neither session affinity nor topology hints. " +
-	"No other node has become NotForwarding in the last ten minutes."
+	"Its source ranges limit none of its IP families. No other node has become NotForwarding in the last ten minutes."
 
 // A node that is up but does not forward.
 var (
