@@ -90,6 +90,7 @@ func TestDatapath(t *testing.T) {
 	t.Run("PingAndClosedPorts", c.pingAndClosedPorts)
 	t.Run("Doctor", c.doctor)
 	t.Run("Monitoring", c.monitoring)
+	t.Run("SourceRanges", c.sourceRanges)
 	t.Run("DrainsRestartsAndRebalance", c.drainsRestartsAndRebalance)
 	t.Run("ForwardingOff", c.forwardingOff)
 	t.Run("RolloutWithEgress", c.rolloutWithEgress)
