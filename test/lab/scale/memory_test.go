@@ -53,6 +53,8 @@ type workload struct {
 	policy   corev1.ServiceExternalTrafficPolicy
 	bgp      bool
 	linger   time.Duration // zero for the default
+	ranges   int           // source ranges of each Service, at most ten
+	noRules  bool          // the announcer runs without the nftables rules
 }
 
 // home returns the node on which a Service's IP starts in layer 2 mode.
@@ -74,7 +76,7 @@ func (w workload) start(t *testing.T, r release) (announcer, *fakeapi.Server, *p
 	loaded, err := config.Load([]byte(document))
 	must(t, err)
 	api, others := w.cluster(document), startPeers(t, there, loaded.Hash, w)
-	a := r.start(t, here, api, 0, "--datapath", "--insecure-membership")
+	a := r.start(t, here, api, 0, fmt.Sprint("--datapath=", !w.noRules), "--insecure-membership")
 	w.waitServed(t, a, 0)
 	time.Sleep(firstAnnouncements)
 	return a, api, others
@@ -104,7 +106,9 @@ func (w workload) measure(t *testing.T) memory {
 func (w workload) waitServed(t *testing.T, a announcer, deaths int) {
 	t.Helper()
 	a.reports(t, fmt.Sprint("announcer_members ", w.members-deaths))
-	a.reports(t, "announcer_datapath_ok 1")
+	if !w.noRules {
+		a.reports(t, "announcer_datapath_ok 1")
+	}
 	if !w.bgp {
 		a.owns(t, (1+deaths)*w.services/w.members)
 		return
@@ -154,6 +158,9 @@ func (w workload) cluster(document string) *fakeapi.Server {
 func (w workload) service(i, home int) *corev1.Service {
 	s, address := service(i), netip.MustParseAddr(addressOf(i))
 	s.Spec.ExternalTrafficPolicy = w.policy
+	for n := range w.ranges { // each has its own prefix length
+		s.Spec.LoadBalancerSourceRanges = append(s.Spec.LoadBalancerSourceRanges, fmt.Sprintf("%d.%d.%d.0/%d", 100+n, i>>7, i&127<<1, 32-n))
+	}
 	add := func(kind, reason, message string) {
 		s.Status.Conditions = append(s.Status.Conditions, metav1.Condition{
 			Type: kind, Status: metav1.ConditionTrue, Reason: reason, Message: message, LastTransitionTime: s.CreationTimestamp,
