@@ -686,6 +686,8 @@ data:
           app.kubernetes.io/name: announcer
       template:
         metadata:
+          annotations:
+            ccm-baremetal.io/metrics-scheme: https
           labels:
             app.kubernetes.io/name: announcer
         spec:
