@@ -131,6 +131,12 @@ var scenarios = []scenario{
 	{"one node has none", "AnnouncerNoBGPSession", `
 		announcer_bgp_session_up{peer="tor-a",instance="n1"} 0x90
 		announcer_bgp_unadvertised_addresses{instance="n1"} 0x90`, nil},
+	{"frr-k8s refuses a node's configuration", "AnnouncerBGPRoutesStuck", `
+		announcer_bgp_routes_stuck{peer="tor-a",instance="n1"} 0x80 1x9
+		announcer_bgp_routes_stuck{peer="tor-b",instance="n1"} 0x80 1x9
+		announcer_bgp_routes_stuck{peer="tor-a",instance="n2"} 0x90`, []string{"routes cannot change on n1: new Services get no route from there, and old routes stay"}},
+	{"one reload has failed", "AnnouncerBGPRoutesStuck", `
+		announcer_bgp_routes_stuck{peer="tor-a",instance="n1"} 0x88 1 1`, nil},
 	{"a router has no BFD", "AnnouncerBFDDown", `
 		announcer_bgp_session_up{peer="tor-a",instance="n1"} 1x90
 		announcer_bgp_session_up{peer="tor-b",instance="n1"} 1x90

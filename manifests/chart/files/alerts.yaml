@@ -129,6 +129,12 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: "{{ $value }} addresses have no route: none of their nodes has a BGP session"
+  - alert: AnnouncerBGPRoutesStuck
+    expr: max without (peer) (announcer_bgp_routes_stuck) == 1
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: "routes cannot change on {{ $labels.instance }}: new Services get no route from there, and old routes stay"
   - alert: AnnouncerBFDDown
     expr: announcer_bgp_bfd_up == 0 and announcer_bgp_session_up == 1
     for: 5m

@@ -23,7 +23,7 @@ func (col collector) collectBGP(ch chan<- prometheus.Metric, p *Pass) {
 			unadvertised++
 		}
 	}
-	emit(ch, prometheus.GaugeValue, "bgp_unadvertised_addresses", "Addresses that only BGP announces, and none of whose nodes has a session.", nil, value(unadvertised))
+	emit(ch, prometheus.GaugeValue, "bgp_unadvertised_addresses", "Addresses that only BGP announces, and none of whose nodes has a session for them.", nil, value(unadvertised))
 	emit(ch, prometheus.CounterValue, "bgp_reloads_total", "FRR reconfigurations; 0 with other backends.", nil, value(col.o.Reloads()))
 	for _, b := range col.o.BGP() {
 		gauge := func(name, help string, labels []string, x sample) {
@@ -39,6 +39,7 @@ func (col collector) collectBGP(ch chan<- prometheus.Metric, p *Pass) {
 		if b.BFD != "" {
 			gauge("bfd_up", "Whether the BFD session with a router is up.", peer, boolSample(b.BFD == "up", b.Peer))
 		}
+		gauge("routes_stuck", "Whether FRR has not received or applied the routes for a router for 45 s; 0 with the default backend.", peer, boolSample(b.Stuck != "", b.Peer))
 		advertised := map[config.Family]int{}
 		for _, r := range b.Advertised {
 			advertised[config.FamilyOf(r.Prefix.Addr())]++

@@ -205,7 +205,7 @@ func TestMetrics(t *testing.T) {
 			BFD:        "up", Times: 2, UpdatesSent: 7, UpdatesReceived: 8,
 		},
 		{Peer: "tor-b", State: "Idle", Why: "connection refused", Wanted: 3},
-		{Peer: "tor-c", State: "Established", Since: time.Unix(1900000001, 0), Families: []config.Family{config.IPv4}, BFD: "up", Times: 1, Uncounted: true},
+		{Peer: "tor-c", State: "Established", Since: time.Unix(1900000001, 0), Families: []config.Family{config.IPv4}, BFD: "up", Times: 1, Uncounted: true, Stuck: "failed calling webhook"},
 		{Peer: "tor-d", State: "Idle", BFD: "down", Uncounted: true},
 	}
 	checkMetrics(t, r, "metrics.txt")
