@@ -153,6 +153,5 @@ func (col collector) collectUnannounced(ch chan<- prometheus.Metric) {
 	labels := []string{"address", "reason"}
 	emit(ch, prometheus.GaugeValue, "unannounced", "An address with ready pods that no protocol reaches, and the reason.", labels, certain...)
 	emit(ch, prometheus.GaugeValue, "unannounced_in_minority", "A layer 2 address with ready pods that this node's minority does not serve.", labels, suspected...)
-	// Without this series, the alert rules of v0.14.0 would fire for the election's reasons alone.
 	emit(ch, prometheus.GaugeValue, "unannounced_addresses", "Addresses that this node reports as unannounced.", nil, value(len(certain)))
 }
