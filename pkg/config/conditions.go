@@ -10,7 +10,8 @@ const ConditionAllocated = "ccm-baremetal.io/Allocated"
 
 // ConditionAnnounced is the type of the condition that reports whether and how a Service's
 // addresses are announced. The announcers write it. If no announcer is running, the controller
-// writes it, with status Unknown and the reason NoAnnouncer. Changing either is an API change.
+// writes it, with status Unknown and the reason NoAnnouncer. So does one of two announcers, for a
+// Service that only the missing one could serve. Changing either is an API change.
 const (
 	ConditionAnnounced = "ccm-baremetal.io/Announced"
 	NoAnnouncer        = "NoAnnouncer"

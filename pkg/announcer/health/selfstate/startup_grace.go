@@ -29,8 +29,11 @@ type Condition struct {
 	ServedSince     time.Time // see config.ServedSince; zero unless the Status is True
 }
 
-// unwritten reports whether no announcer has set the condition: it is missing or Unknown.
-func (c Condition) unwritten() bool { return c.Status == "" || c.Status == "Unknown" }
+// unwritten reports whether no announcer has set the condition: it is missing, or the controller has
+// set it to Unknown. An announcer's Unknown still names the last owners.
+func (c Condition) unwritten() bool {
+	return c.Status == "" || (c.Status == "Unknown" && len(condition.OwnersIn(c.Message)) == 0)
+}
 
 // startupGrace is the period after startup in which this node waits for other nodes' announcers to
 // start.

@@ -90,3 +90,16 @@ func TestAwaitedNodeNeedNotSettle(t *testing.T) {
 		n.publishes(0, c.want)
 	}
 }
+
+// Only the controller's Unknown means that no announcer has run, so that the node may have clients.
+func TestUnknownFromAnotherAnnouncerSkipsNoHoldDown(t *testing.T) {
+	for message, want := range map[string]string{
+		"no announcer has been ready for a minute":                          "Serving",
+		"the announcer on n0 is down; announcing 192.0.2.100 from n0, eth0": "Serving Settling",
+	} {
+		n := coldStart(t, nil, Condition{Status: "Unknown", Message: message})
+		n.Cluster.Members, n.Cluster.Arrival.Preceded = clusterOf("yyy").Members, true
+		n.Cluster.Services[0].Homes = config.Homes{{Node: "n0"}}
+		n.publishes(0, want)
+	}
+}

@@ -304,7 +304,9 @@ func (w *Watcher) UnusableLinks() map[string]links.Cause {
 
 func (w *Watcher) serviceChanged(key string, before, after *service) bool {
 	if before != nil && after != nil && equalExceptAnnounced(*before, *after) {
-		return false // usually this node's own write; another node's can wait for the next pass
+		// This is usually this node's own write, and another node's can wait for the next pass. But a
+		// running announcer must correct NoAnnouncer at once.
+		return after.announced.Reason == config.NoAnnouncer && before.announced.Reason != config.NoAnnouncer
 	}
 	w.views.invalidateService(key)
 	return w.mayBeOurs(before) || w.mayBeOurs(after)

@@ -128,10 +128,10 @@ var alertStates = []alertState{
 	{"one node has no quorum", "Layer2", "", steps(requireQuorum, closeGossip("n3"))},
 	{"one node has no quorum, and the owner has a stand-in", "Layer2", "AnnouncerKeepsFailing", steps(requireQuorum, closeGossip("n3"), restartN1)},
 
-	// Announcers lack a majority, and the address is not served. They leave the condition as it was.
+	// Announcers lack a majority, and the address is not served. Only one of two changes the condition.
 	{"two of five, and the pod is elsewhere", "Layer2", nobodyAnnounces + "NoEligibleNode", steps(twoOfFive, localOn("n4"))},
 	{"two of five, and rp_filter drops everything", "Layer2", nobodyAnnounces + "ReversePathFilter", steps(twoOfFive, rpFilter)},
-	{"one of two has died with the pod", "Layer2", nobodyAnnounces + "NoEligibleNode", steps(oneOfTwo, localOn("n1"))},
+	{"one of two has died with the pod", "NoAnnouncer", nobodyAnnounces + "NoEligibleNode", steps(oneOfTwo, localOn("n1"))},
 	{"no gossip and no quorum", "Layer2", nobodyAnnounces + "NoQuorum", steps(requireQuorum, noGossip)},
 	{"no gossip and no quorum, and BGP for other Services", "Layer2", nobodyAnnounces + "NoQuorum", steps(
 		advertise("{layer2: {}}, {name: routed, serviceSelector: app=z, bgp: {}}"), requireQuorum, noGossip)},

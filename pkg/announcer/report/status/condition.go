@@ -44,6 +44,7 @@ type Condition struct {
 type conditionInputs struct {
 	pass       Pass
 	confidence plan.Confidence
+	missing    string // see missingOfTwo
 	reporters  plan.Reporters
 	answering  []plan.Announcement // sorted by address
 	conflicts  map[netip.Addr]Conflict
@@ -52,6 +53,7 @@ type conditionInputs struct {
 
 func newConditionInputs(p Pass, answering []plan.Announcement, conflicts []Conflict) conditionInputs {
 	in := conditionInputs{pass: p, confidence: p.Snapshot.Confidence(), answering: answering, conflicts: map[netip.Addr]Conflict{}}
+	in.missing = missingOfTwo(p.Snapshot)
 	in.reporters = plan.ReportersAmong(p.Snapshot.Members)
 	for _, c := range conflicts {
 		if !in.conflicts[c.Address].Spared { // among several hosts, report the host that keeps the address
@@ -99,7 +101,7 @@ type proposal struct {
 // starts or ends. Any node may report that an address is its next hop if no other node has.
 //
 // A node in a minority writes only success, or failures that do not depend on the membership,
-// because unreachable nodes may be announcing the address.
+// because unreachable nodes may be announcing the address. One of two announcers may write Unknown.
 func (in conditionInputs) condition(svc *plan.Service, observed Condition) (proposal, bool) {
 	if svc.Deleting {
 		return proposal{}, false
@@ -138,13 +140,16 @@ func (in conditionInputs) condition(svc *plan.Service, observed Condition) (prop
 		const wait = "it is announced once that machine is silent, or with layer2.conflictDetection: warn"
 		c.Message = condition.Join(c.Message, wait, "for another address: "+command)
 	}
+	if !in.isTrustworthy(c.Condition) {
+		return in.unknown(svc, observed)
+	}
 	if in.confidence.HearsNobody() && condition.SameButStandIns(c.Message, observed.Message) {
 		return proposal{}, false // it is more likely this announcer that is unreachable
 	}
 	if len(condition.ConflictsIn(c.Message)) < in.conflictsWithOthers(reported) {
 		c.delay = max(c.delay, conflictClearDelay)
 	}
-	return c, in.isTrustworthy(c.Condition)
+	return c, true
 }
 
 // isTrustworthy reports whether this node may write c, although it may be partitioned from the others.

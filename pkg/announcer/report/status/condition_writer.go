@@ -100,6 +100,9 @@ type Conditions struct {
 	refused   map[string]refusal       // by Service; only for pending changes
 	warned    map[string]time.Time     // time of the last Warning for each ongoing problem
 	outages   findings                 // see Unannounced
+
+	wroteUnknown map[string]bool // the Services that this node has set to Unknown since it last had a majority
+	lastUnknown  time.Time       // when it last did that
 }
 
 // writtenChange is the last write of a Service's condition.
@@ -119,7 +122,7 @@ type refusal struct {
 func NewConditions(o ConditionOptions) *Conditions {
 	return &Conditions{
 		o: o, wake: make(chan struct{}, 1), pending: map[string]pendingChange{}, written: map[string]writtenChange{},
-		refused: map[string]refusal{}, lapsed: map[string]lapsedChange{},
+		refused: map[string]refusal{}, lapsed: map[string]lapsedChange{}, wroteUnknown: map[string]bool{},
 	}
 }
 
@@ -140,6 +143,8 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 	before := c.pending
 	warned := c.warned
 	outages := c.outages
+	wroteUnknown := c.wroteUnknown
+	c.wroteUnknown = map[string]bool{}
 	c.pending = map[string]pendingChange{}
 	c.warned = map[string]time.Time{}
 	c.outages = findings{}
@@ -153,6 +158,10 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		observed := c.o.Observed(key)
 		want, known := in.condition(svc, observed)
 		c.outages.add(in, svc, want.Status == metav1.ConditionTrue) // also if another node writes the condition
+		if wroteUnknown[key] && in.confidence.InMinority() {
+			c.wroteUnknown[key] = true
+			known = known && want.Status != metav1.ConditionUnknown
+		}
 		if !known {
 			continue
 		}
@@ -291,9 +300,9 @@ func (c *Conditions) sleep(ctx context.Context, wait time.Duration, ignoreWake b
 }
 
 // next returns the Service whose pending condition should be written next, and when it is due.
-// Among the changes that are due, failures and other status changes come first, then moves that
-// change a home (assigned node), then plain moves, because losing one node can move thousands of
-// addresses.
+// Among the changes that are due, corrections of NoAnnouncer come first, then failures and other
+// status changes, then moves that change a home (assigned node), then plain moves, because losing one
+// node can move thousands of addresses.
 func (c *Conditions) next() (key string, due time.Time, found bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -303,6 +312,7 @@ func (c *Conditions) next() (key string, due time.Time, found bool) {
 		at := c.due(k, p)
 		order := cmp.Or(
 			later(at, now).Compare(later(due, now)), // all overdue changes count as equal
+			falseFirst(first.correctsNoAnnouncer(), p.correctsNoAnnouncer()),
 			falseFirst(p.moved, first.moved),
 			falseFirst(first.rehomes, p.rehomes),
 			at.Compare(due),
@@ -333,8 +343,11 @@ func falseFirst(a, b bool) int {
 // all delays and backoffs.
 func (c *Conditions) due(key string, p pendingChange) time.Time {
 	at := later(later(c.startedAt.Add(startupDelay), p.notBefore), p.waitsSince().Add(p.delay))
-	if w, ok := c.written[key]; ok && w.Condition == p.want {
+	if w, ok := c.written[key]; ok && w.Condition == p.want && !p.correctsNoAnnouncer() {
 		at = later(at, w.at.Add(backoff(minRewriteBackoff, maxRewriteBackoff, w.rewrites)))
+	}
+	if p.want.Status == metav1.ConditionUnknown {
+		at = later(at, c.lastUnknown.Add(unknownInterval))
 	}
 	return later(at, c.refused[key].until)
 }
@@ -365,7 +378,8 @@ func (c *Conditions) write(ctx context.Context, key string) error {
 	// If another node has just reported the home as unsuitable, the controller must read that
 	// first.
 	overwritesRehome := was != p.from && !p.rehomes && condition.PassesOverHome(was.Message)
-	if overwritesRehome {
+	overwritesFailure := p.want.Status == metav1.ConditionUnknown && was.Status != metav1.ConditionTrue
+	if overwritesRehome || overwritesFailure {
 		c.forget(key, p)
 		return nil
 	}
@@ -424,11 +438,18 @@ func (c *Conditions) backOff(key string, err error) {
 }
 
 // recordWrite remembers a write. If the same condition was written before, another writer has
-// changed it since, and the backoff grows. The controller's NoAnnouncer does not count, because
-// the controller writes it only once.
+// changed it since, and the backoff grows. NoAnnouncer does not count, because the controller
+// and other announcers write it only once.
 func (c *Conditions) recordWrite(key string, was Condition, p pendingChange) {
 	c.forget(key, p)
 	c.mu.Lock()
+	if p.want.Status == metav1.ConditionUnknown {
+		c.wroteUnknown[key] = true
+		c.lastUnknown = time.Now()
+		if c.pending[key].want.Status == metav1.ConditionUnknown { // a pass has queued it again meanwhile
+			delete(c.pending, key)
+		}
+	}
 	w := c.written[key]
 	again := 0
 	if w.Condition == p.want && was.Reason != config.NoAnnouncer {

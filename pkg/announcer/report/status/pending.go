@@ -10,6 +10,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 const (
@@ -64,6 +65,10 @@ func (in conditionInputs) pendingChange(now time.Time, observed Condition, want 
 	}
 	return p
 }
+
+// correctsNoAnnouncer reports whether p replaces the reason NoAnnouncer, which another writer has only
+// guessed.
+func (p pendingChange) correctsNoAnnouncer() bool { return p.from.Reason == config.NoAnnouncer }
 
 // continues reports whether next is essentially the same condition update as p, so that its delay
 // need not restart.
