@@ -128,6 +128,31 @@ func TestPackagesImportOnlyWhatTheirRowSays(t *testing.T) {
 	}
 }
 
+// layerOf returns the position in layers of a package of pkg, or -1.
+func layerOf(name string) int {
+	return slices.IndexFunc(layers, func(folder string) bool { return strings.HasPrefix(name+"/", "pkg/"+folder+"/") })
+}
+
+func TestPackagesImportOnlyLowerLayers(t *testing.T) {
+	for name, p := range list(t) {
+		if strings.HasPrefix(name, "pkg/") && layerOf(name) < 0 {
+			t.Errorf("%s is in no layer", name)
+		}
+		for _, path := range p.Imports {
+			imported, isOurs := strings.CutPrefix(path, module+"/")
+			if !isOurs || !strings.HasPrefix(imported, "pkg/") {
+				continue
+			}
+			if layerOf(imported) < layerOf(name) {
+				t.Errorf("%s must not import %s, which is in a higher layer", name, imported)
+			}
+			if strings.HasPrefix(name, "internal/") && !slices.Contains(belowInternal, imported) {
+				t.Errorf("%s must not import %s: of pkg, internal may import only %q", name, imported, belowInternal)
+			}
+		}
+	}
+}
+
 func TestBinariesLinkOnlyTheirOwnSide(t *testing.T) {
 	packages := list(t)
 	for name, forbidden := range linked {

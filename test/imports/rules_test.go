@@ -59,11 +59,17 @@ var impure = []string{
 // clocks are the functions of package time that read the clock or wait.
 var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "Tick", "NewTimer", "NewTicker"}
 
+// layers are the folders of pkg. Each may import only the folders after it.
+var layers = []string{"cli", "controlplane", "migrate", "cloudprovider", "announcer", "config"}
+
+// belowInternal lists the only packages of pkg that a package of internal may import.
+var belowInternal = []string{"pkg/config", "pkg/announcer/plan", "pkg/announcer/election"}
+
 // ours maps each package to the packages of this module that it may import.
 var ours = map[string][]string{
 	// What all programs share.
 	"internal/condition":   {"internal/sanitize"},
-	"internal/dryrun":      {},
+	"internal/dryrun":      {"internal/sanitize"},
 	"internal/input":       {},
 	"internal/lbrequest":   {"internal/sanitize", "pkg/config"},
 	"internal/nft":         {},
