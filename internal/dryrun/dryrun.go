@@ -23,6 +23,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 )
 
 // ErrBlocked is returned for a write that a dry run has blocked.
@@ -178,11 +180,7 @@ func loggableBody(r *http.Request, resource string, body []byte) string {
 	case !strings.Contains(r.Header.Get("Content-Type"), "json"):
 		return fmt.Sprintf("%d bytes, not text", len(body))
 	}
-	text := string(bytes.TrimSpace(body))
-	if len(text) > maxLoggedBytes {
-		text = strings.ToValidUTF8(text[:maxLoggedBytes], "") + "..."
-	}
-	return text
+	return sanitize.Cut(string(bytes.TrimSpace(body)), maxLoggedBytes)
 }
 
 func verbOf(method string) string {
