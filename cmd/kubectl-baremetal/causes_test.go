@@ -119,23 +119,6 @@ func TestViewOfAMajorityCountsWhileOneNodeIsCutOff(t *testing.T) {
 	says(t, flags(alone(t, "n3", 1)), "explain shop/s1", "n2 and n3 each report that they announce it", "!candidates")
 }
 
-// The announcer on n3 runs an older release, which rejects a configuration key that the plugin
-// accepts.
-func TestStatusNamesTheKeyThatStallsARollback(t *testing.T) {
-	a, _ := healthyCluster(t)
-	pods := []v1.Pod{announcerPod("n2"), announcerPod("n3")}
-	for i, image := range []string{"announcer:v2", "announcer:v1"} {
-		pods[i].Spec.Containers = []v1.Container{{Name: "announcer", Image: image}}
-	}
-	a.objects["/api/v1/namespaces/kube-system/pods"] = v1.PodList{Items: pods}
-	p := samples.Plan(t)
-	p.World.Members[2].Away = true
-	old := debugapi.Plan{World: plan.Snapshot{Node: "n3"}, Error: `waiting for a valid configuration: line 5: synCheck: unknown key "synCheck"`}
-	url := samples.ByNode(t, http.NotFound, samples.PagesOf(p, nil), samples.PagesOf(old, nil))
-	says(t, []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", url}, "status",
-		`nodes fail n3: the announcer runs, but has not synced`, `unknown key "synCheck" -> that announcer is too old for a key`, "!normal during a rollout")
-}
-
 func TestDeadNodeIsOneFinding(t *testing.T) {
 	a, _ := healthyCluster(t)
 	p, died := samples.Plan(t), time.Now().Add(-10*time.Second)

@@ -61,10 +61,6 @@ func nodes(obs observed.State) []finding.Finding {
 		c.Do = obs.Problems.Remedy()
 	case obs.Problems.LacksPermission():
 		c.Do = restoreRBAC
-	case obs.Problems.RefusesKeys():
-		c.Verdict = finding.Fail
-		c.Do = "that announcer is too old for a key in the configuration: remove the key from " + advice.ConfigSource(obs) + " while a newer controller still runs, " +
-			"or else also from " + config.AcceptedConfigMap + "; or upgrade again"
 	case len(obs.Problems.Unreachable) > 0:
 		c.Do = unreachableAdvice(obs) + "; " + c.Do
 	case withoutAPI >= 0:

@@ -35,7 +35,7 @@ func versions(obs observed.State) []finding.Finding {
 	for tag := range controllers {
 		mixed = mixed || len(tags) > 0 && tags[tag] == nil && !strings.HasPrefix(tag, "@")
 	}
-	if mixed && !obs.Problems.RefusesKeys() {
+	if mixed {
 		c.Verdict, c.Do = finding.Warn, "that is normal during a rollout: "+advice.Kubectl(obs)+" rollout status daemonset/announcer"
 	}
 	return []finding.Finding{c}

@@ -3,7 +3,6 @@ package reports
 import (
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
@@ -30,11 +29,6 @@ func (w Waiting) Denied() (resources []string) {
 	slices.Sort(resources)
 	return slices.Compact(resources)
 }
-
-// OldReleaseRefusesKey reports whether the announcer rejects the configuration because of a key
-// from a later release. It matches the error text, because older announcers have no field for this.
-// Current announcers ignore such a key in the accepted configuration.
-func (w Waiting) OldReleaseRefusesKey() bool { return strings.Contains(string(w), "unknown key") }
 
 // GossipPortInUse reports whether another program has the gossip port on the announcer's node.
 func (w Waiting) GossipPortInUse() bool { return gossipPortInUse.MatchString(string(w)) }

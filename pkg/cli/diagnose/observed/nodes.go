@@ -74,12 +74,6 @@ func waitingAdvice(c *model.Cluster, t reports.Problem) string {
 // Problems returns the current problems of all nodes.
 func Problems(c *model.Cluster) []reports.Problem { return problemsOf(c).All }
 
-// RefusesKeys reports whether an older announcer cannot sync because the configuration has a key of
-// a later release. That stalls a rollback.
-func (n NodeProblems) RefusesKeys() bool {
-	return slices.ContainsFunc(n.All, func(t reports.Problem) bool { return t.Waiting.OldReleaseRefusesKey() })
-}
-
 // LacksPermission reports whether an announcer cannot sync because the API server denies its
 // requests.
 func (n NodeProblems) LacksPermission() bool {
