@@ -91,12 +91,12 @@ func nodeTarget() target {
 // Kubernetes comes from KUBEBUILDER_ASSETS or a directory on PATH, if that has all of its programs.
 // Otherwise micromamba, mamba or conda installs it from conda-forge, in about a minute. As a last
 // resort it is compiled from its Go modules, which takes much longer. The results are cached in
-// CacheDir for all of the user's labs. Build also installs the required Debian packages.
+// CacheDir for all of the user's labs. scripts/need installs the Debian packages that a lab needs.
 func Build(ctx context.Context, wanted string, out io.Writer) (Programs, error) {
 	if out == nil {
 		out = io.Discard
 	}
-	if err := installPrograms(ctx, neededPrograms(), out); err != nil {
+	if err := checkHost(hostPrograms); err != nil {
 		return Programs{}, err
 	}
 	dir, from, err := getKubernetes(ctx, wanted, out)

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -160,10 +161,10 @@ func TestProgressTellsPackagesFromComplaints(t *testing.T) {
 	}
 }
 
-func TestMissingPackages(t *testing.T) {
-	got := missingPackages([]program{{"sh", "dash"}, {"no-such-program", "a"}, {"nor-this-one", "a"}})
-	if len(got) != 1 || got[0] != "a" {
-		t.Errorf("missing %v, want a alone", got)
+func TestCheckHostNamesTheMissingProgramAndTheRemedy(t *testing.T) {
+	got := fmt.Sprint(checkHost([]string{"sh", "no-such-program"}))
+	if !strings.Contains(got, `"no-such-program"`) || !strings.Contains(got, "scripts/need demo") {
+		t.Errorf("the error is %s", got)
 	}
 }
 
