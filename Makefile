@@ -155,7 +155,7 @@ soak-routers: ## Measure the tables of routers and events in docs/performance.md
 	@$(SOAK) go test -v -count=1 -timeout 30m -run $(ROUTER_TABLE) ./pkg/announcer/speaker/bgp
 	@$(SOAK) go test -v -count=1 -timeout 20m -run $(RETURN_TABLE) ./pkg/announcer/speaker/bgp/frrhost
 
-# The known-fault scenarios, 80 minutes of fresh seeds, and a cluster of 500 members.
+# The known-fault scenarios, 90 minutes of fresh seeds, and a cluster of 500 members.
 .PHONY: soak-simulator
 soak-simulator:
 	@scripts/need soak

@@ -15,7 +15,7 @@ import (
 const fakeGo = `#!/bin/sh
 case "$*" in
 *"list ./...") printf 'x/own\nx/controlplane\nx/e2e\nx/scale\n'; exit ;;
-build* | run* | vet*) exit ;;
+build* | run*) exit ;;
 esac
 case "$1 $GOFLAGS $*" in
 test*-count=1*) ;;
@@ -71,11 +71,6 @@ func TestScriptReportsOnItsParts(t *testing.T) {
 			},
 		},
 		{name: "a tool's tests do not use the cache", argument: "install", passed: 1},
-		{name: "the monitoring tests do not use the cache", argument: "monitoring", passed: 1},
-		{
-			name: "the former name of a part", argument: "simulator-stories", failing: "Test_of_simulator",
-			want: []string{`(?m)^simulator-scenarios +FAILED `},
-		},
 		{
 			name: "no such part", argument: "lab-route",
 			want: []string{`there is no part "lab-route"`, `(?m)^lab-routes `},

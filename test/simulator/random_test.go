@@ -131,6 +131,9 @@ func (g generator) simulate(t *testing.T, seed uint64, oneAtATime bool, atEnd fu
 		name += ",one fault at a time"
 		again += " CCM_SIMULATE=0s"
 	}
+	if os.Getenv("CCM_LARGE") != "" {
+		again += " CCM_LARGE=1"
+	}
 	test := t.Name()
 	return t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
