@@ -6,7 +6,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// bystanderInterval is the longest time after a pass for which pod changes can wait for the next.
+// bystanderInterval is the longest time after a pass for which pod changes can wait for the next. It
+// equals kube-proxy's default minSyncPeriod.
 const bystanderInterval = time.Second
 
 // PodChanges provides the pod changes that need a pass at once only on the nodes that they affect.
@@ -15,8 +16,9 @@ type PodChanges struct {
 	// Trigger signals such a change. It should have a capacity of 1, like Options.Trigger.
 	Trigger <-chan struct{}
 
-	// Services returns the current state of the Services that have had such a change since the last
-	// call of Source.Inputs, even if the change has been undone.
+	// Services returns the current state of the Services whose election such a change may have affected
+	// since the last call of Source.Inputs, even if the change has been undone. It returns nil if
+	// there has been no such change since its own last call.
 	Services func() []plan.Service
 
 	// Amend is called instead of Options.Observe if the changes wait. It receives the partial
@@ -27,12 +29,15 @@ type PodChanges struct {
 // letPodChangesWait gives the pod changes since the last pass to Amend, if this node is a bystander to
 // all of them. It returns false if they need a pass at once instead.
 func (a *Announcer) letPodChangesWait() bool {
-	if a.last.Err != nil || !time.Now().Before(a.bystanderDeadline()) {
+	if !time.Now().Before(a.bystanderDeadline()) {
 		return false
 	}
 	changed := a.o.Pods.Services()
 	if len(changed) == 0 {
-		return true // the last pass has seen the change
+		return true
+	}
+	if a.last.Err != nil {
+		return false
 	}
 	part, isBystander := plan.ElectAsBystander(a.last.Snapshot, changed)
 	if isBystander {

@@ -3,7 +3,6 @@ package kube
 import (
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
@@ -16,17 +15,11 @@ import (
 // depends on that trigger: kube-proxy chooses the pod, and the nftables rules name only the pods
 // with egress, which never wait, and the pods of dead nodes, which are polled through Backends.
 //
-// With the policy Local, only an election shows whether a change can wait. The loop decides that, from
-// PodChanges.
+// The loop schedules the shared pass. With the policy Local, only an election shows whether a change
+// can wait, so the loop also decides that, from PodChanges.
 
-const (
-	// churnInterval is the shortest time between two passes for changes that can wait, and so also
-	// their longest delay. It equals kube-proxy's default minSyncPeriod.
-	churnInterval = time.Second
-
-	// smallCluster is the number of Services and Nodes together up to which no change waits.
-	smallCluster = 100
-)
+// smallCluster is the number of Services and Nodes together up to which no change waits.
+const smallCluster = 100
 
 // onlyUnusedPodsDiffer reports whether two versions of an EndpointSlice differ only in pods whose
 // IPs do not affect a snapshot. The same nodes still have endpoints, so the change needs no
@@ -45,39 +38,35 @@ func (w *Watcher) podIPsMatter(s slice) bool {
 	return w.services.rows[s.service].egress != noEgress || slices.ContainsFunc(s.endpoints, w.onHostNetwork)
 }
 
-// scheduleUpdate reports whether an update of an EndpointSlice needs a pass at once. If not, it arranges
-// for a later pass, or leaves the decision to the loop. The caller must hold w.mu.
+// scheduleUpdate reports whether an update of an EndpointSlice needs a pass at once. If not, it calls
+// Options.NotifyPods. The caller must hold w.mu.
 func (w *Watcher) scheduleUpdate(before, after slice) (urgent bool) {
 	small := len(w.services.rows)+len(w.nodes.rows) <= smallCluster
 	switch {
-	case small, w.forwardingInDoubt, before.service != after.service, after.service == apiService:
+	case w.o.NotifyPods == nil, small, w.forwardingInDoubt, before.service != after.service, after.service == apiService:
 		return true
 	case w.servesAnyNode(before) && w.servesAnyNode(after):
-		w.notifySoon()
-		return false
-	case w.services.rows[after.service].Local:
-		return !w.notifyPods(after.service)
+		// No election depends on this change, so PodChanges need not report it.
+	case w.services.rows[after.service].Local && len(w.views.podsChanged) < maxIncrementalChanges:
+		w.views.podsChanged[after.service] = true
+		w.hasNewPodChanges = true
+	default:
+		return true
 	}
-	return true
-}
-
-// notifyPods adds a Service to PodChanges, and calls Options.NotifyPods. It returns false if that is
-// unset, or too many Services have changed for a partial election to be cheap.
-func (w *Watcher) notifyPods(service string) bool {
-	if w.o.NotifyPods == nil || len(w.views.podsChanged) == maxIncrementalChanges {
-		return false
-	}
-	w.views.podsChanged[service] = true
 	w.o.NotifyPods()
-	return true
+	return false
 }
 
 // PodChanges returns the current state of the Services with the policy Local whose pods have changed
-// since the last snapshot, in no particular order.
+// since the last snapshot, in no particular order. It returns nil if none has changed since the last call.
 func (w *Watcher) PodChanges() []plan.Service {
 	c, _, _ := w.activeConfig.current()
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if !w.hasNewPodChanges {
+		return nil
+	}
+	w.hasNewPodChanges = false
 	var changed []plan.Service
 	for key := range w.views.podsChanged {
 		if s, ok := w.service(key, c); ok { // otherwise a pass has been triggered
@@ -117,16 +106,4 @@ func reportsForwardingFault(m plan.Member) bool {
 		}
 	}
 	return m.Unfit == plan.NotForwarding
-}
-
-// notifySoon triggers a reconcile pass at once, or churnInterval after the last pass that it has
-// triggered. The caller must hold w.mu.
-func (w *Watcher) notifySoon() {
-	now := time.Now()
-	if now.Before(w.churnPassAt) {
-		return // the scheduled pass will see this change too
-	}
-	delay := max(churnInterval-now.Sub(w.churnPassAt), 0)
-	w.churnPassAt = now.Add(delay)
-	time.AfterFunc(delay, w.o.Notify)
 }

@@ -1,9 +1,11 @@
 package kube
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"reflect"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -26,36 +28,34 @@ func readyOn(nodes ...string) (pods podList) {
 	return pods
 }
 
-// churned is a Watcher in a synctest bubble, with the Nodes n1 and n2 and the Service a/shop.
+// churned is a Watcher with the Nodes n1 and n2 and the Service a/shop.
 type churned struct {
 	*Watcher
 	t      *testing.T
 	passes atomic.Int64
 }
 
-// newChurned returns a cluster of the given size, in which a pod change has just triggered a pass.
+// newChurned returns a cluster of the given size.
 func newChurned(t *testing.T, size int) *churned {
 	c := &churned{t: t}
-	c.Watcher = New(Options{Node: "n1", Notify: func() { c.passes.Add(1) }, Log: (&logBuffer{}).logger()})
+	c.Watcher = New(Options{Node: "n1", Notify: func() { c.passes.Add(1) }, NotifyPods: func() {}, Log: (&logBuffer{}).logger()})
+	c.activeConfig.offer([]byte(configFor("192.0.2.0/24")), nil)
 	must(t, c.nodes.Add(newNode("n1", "192.0.2.11")))
 	must(t, c.nodes.Add(newNode("n2", "192.0.2.12")))
 	must(t, c.services.Add(balancer("a", "shop", "192.0.2.100")))
 	for i := range size - 3 {
 		must(t, c.services.Add(balancer("b", fmt.Sprint("other-", i))))
 	}
-	c.setPods(readyOn("n2"))
-	if !c.setPods(readyOn("n1")) {
-		t.Fatal("the first pod change after a quiet period has triggered no pass")
-	}
+	c.setPods(readyOn("n1"))
 	return c
 }
 
-// triggers reports whether a change of the cache triggers a pass without delay.
+// triggers reports whether a change of the cache needs a pass or a partial election without delay.
 func (c *churned) triggers(change func(any) error, object any) bool {
 	before := c.passes.Load()
 	must(c.t, change(object))
-	synctest.Wait()
-	return c.passes.Load() > before
+	needsElection := len(c.PodChanges()) > 0
+	return c.passes.Load() > before || needsElection
 }
 
 func (c *churned) setPods(pods podList) bool {
@@ -74,24 +74,45 @@ func (c *churned) planInput(configuration string) plan.Snapshot {
 }
 
 func TestPodChangesShareAPassButReachTheCacheAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newChurned(t, smallCluster+1)
-		c.passes.Store(0)
-		for i := range 50 {
-			time.Sleep(70 * time.Millisecond)
-			node := fmt.Sprint("node-", i)
-			c.setPods(readyOn(node))
-			if got := c.planInput("").Services[0].Endpoints.Ready; got[0] != node {
-				t.Fatalf("the snapshot has the pod on %s, want %s", got, node)
+	for name, passErr := range map[string]error{"healthy": nil, "a speaker keeps failing": errors.New("no buffer space")} {
+		check := func(t *testing.T) {
+			spread := homedService(0, 5)
+			spread.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyCluster
+			w := startTwins(t, 0, twinConfig("{layer2: {}}", false), []*corev1.Service{spread})
+			w.each(func(a *twin) { a.with(func() { a.speakerErr = passErr }) })
+			w.setPods(0, podsOn(0)...)
+			w.waiting.with(func() { w.waiting.passes = 0 })
+			for i := range 50 {
+				time.Sleep(70 * time.Millisecond)
+				node := (i + 1) % twinNodes
+				w.setPods(0, podsOn(node)...)
+				if got := w.waiting.slices.rows["shop/s0"].ready; !slices.Equal(got, []string{nodeName(node)}) {
+					t.Fatalf("the cache has the pod on %v, want %s", got, nodeName(node))
+				}
 			}
+			w.waiting.with(func() {
+				if got := w.waiting.passes; got != 3 {
+					t.Errorf("%d passes in 3.5 s, want 3", got)
+				}
+			})
+			w.checkCaughtUp()
 		}
-		for _, want := range []int64{3, 4, 4} { // after 3.5, 4.5 and 5.5 s
-			if got := c.passes.Load(); got != want {
-				t.Errorf("%d passes, want %d", got, want)
-			}
-			time.Sleep(time.Second)
-		}
-	})
+		t.Run(name, func(t *testing.T) { synctest.Test(t, check) })
+	}
+}
+
+func TestPodChangeOfAClusterServiceRepeatsNoPartialElection(t *testing.T) {
+	c := newChurned(t, smallCluster+1)
+	local := balancer("a", "local", "192.0.2.101")
+	local.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
+	must(t, c.services.Add(local))
+	must(t, c.slices.Add(endpointSlice("a", "local", "local-1", readyOn("n1")...)))
+	if !c.triggers(c.slices.Update, endpointSlice("a", "local", "local-1", readyOn("n2")...)) {
+		t.Fatal("the Local Service's change needs no election")
+	}
+	if c.setPods(readyOn("n2")) {
+		t.Error("the other Service's change needs an election")
+	}
 }
 
 func TestPodChangesThatWait(t *testing.T) {
@@ -183,7 +204,7 @@ func TestNoPodChangeWaitsInASmallCluster(t *testing.T) {
 	})
 }
 
-// This test fails if a later stage begins to depend on a change that notifySoon delays.
+// This test fails if a later stage begins to depend on a change that waits without a partial election.
 func TestDelayedPodChangesAffectNoOwnerRouteOrRule(t *testing.T) {
 	const bothProtocols = `advertisements: [{name: lan, layer2: {}}, {name: routed, bgp: {}}]
 bgp: {localASN: 64500, peers: [{name: tor, address: 198.51.100.1, asn: 64501}]}

@@ -34,6 +34,7 @@ type twin struct {
 
 	mu         sync.Mutex
 	host       hostState
+	speakerErr error
 	last       announcer.Pass
 	out        effects
 	passes     int
@@ -90,7 +91,7 @@ func notifying(c chan struct{}) func() {
 }
 
 // newTwin returns a twin with empty caches, and the function that starts it. Unless mayWait is true, each
-// pod change of a Service with the policy Local causes a whole pass.
+// pod change causes a whole pass.
 func newTwin(t *testing.T, mayWait bool) (w *twin, start func()) {
 	log := slog.New(slog.DiscardHandler)
 	w = &twin{trigger: make(chan struct{}, 1), out: effects{Flushed: map[netip.Addr]time.Time{}}}
@@ -223,7 +224,7 @@ func (s twinSpeaker) Set(_ context.Context, want []plan.Announcement) error {
 		}
 	}
 	s.out.Announcements = want
-	return nil
+	return s.speakerErr
 }
 
 // Answering includes all yielded addresses, so a handover never ends early.

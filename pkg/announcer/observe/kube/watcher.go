@@ -23,7 +23,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -50,12 +49,11 @@ type Options struct {
 	// Dial connects to kube-proxy's health port. If it is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	// Notify is called after each change that needs a reconcile pass. Pod changes that can move no
-	// IP may share a later call: see churn.go. It must not block.
+	// Notify is called after each change that needs a reconcile pass. It must not block.
 	Notify func()
 
-	// NotifyPods, if set, is called instead of Notify after a change that PodChanges reports. It must
-	// not block.
+	// NotifyPods, if set, is called instead of Notify after a pod change that may be able to wait
+	// for a shared pass: see churn.go. It must not block.
 	NotifyPods func()
 
 	Log *slog.Logger
@@ -79,8 +77,8 @@ type Watcher struct {
 	views     views
 	returns   int // see NoteReturns
 
-	forwardingInDoubt bool      // see NoteMembers
-	churnPassAt       time.Time // the time of notifySoon's latest trigger, which may be in the future
+	forwardingInDoubt bool // see NoteMembers
+	hasNewPodChanges  bool // see PodChanges
 }
 
 // New returns a Watcher whose caches are empty until Run is called.
