@@ -222,7 +222,12 @@ func TestReferenceOfKeysIsUpToDate(t *testing.T) {
 	for _, p := range products {
 		fmt.Fprintf(&b, "\n## %s\n", p.name)
 		for _, table := range p.tables {
-			fmt.Fprintf(&b, "\n### %s\n\n| Key | Becomes |\n|---|---|\n%s", strings.ToUpper(table.what[:1])+table.what[1:], table.rows())
+			fmt.Fprintf(&b, "\n### %s\n\n", strings.ToUpper(table.what[:1])+table.what[1:])
+			if rows := table.rows(); rows != "" {
+				b.WriteString("| Key | Becomes |\n|---|---|\n" + rows)
+			} else {
+				b.WriteString("All keys are converted.\n")
+			}
 		}
 	}
 	golden.Check(t, page, b.String())
@@ -243,11 +248,22 @@ func (k key) becomes() string {
 	return where
 }
 
-// rows renders t as Markdown table rows. Keys with the same outcome share a row.
+// hasCaveat reports whether there is more to say about k than which of our keys it becomes.
+func (k key) hasCaveat() bool {
+	outcome := k.becomes()
+	return !strings.HasPrefix(outcome, "`") || strings.Contains(outcome, ";")
+}
+
+// rows renders the keys of t that have a caveat as Markdown table rows. Keys with the same outcome share a
+// row. Beside a row for all remaining keys, it omits none, because they would seem to match that row.
 func (t table) rows() string {
+	hasRemainder := slices.ContainsFunc(t.keys, func(k key) bool { return k.fate != kept && strings.Contains("."+k.name, ".*") })
 	var outcomes []string
 	names := map[string][]string{}
 	for _, k := range t.keys {
+		if !k.hasCaveat() && !hasRemainder {
+			continue
+		}
 		outcome := k.becomes()
 		if names[outcome] == nil {
 			outcomes = append(outcomes, outcome)
@@ -264,8 +280,9 @@ func (t table) rows() string {
 const keysHead = `<!-- Generated from the source by: make update -->
 # How other products' settings are imported
 
-` + "`ccm-baremetal import`" + ` converts these keys to a [configuration](configuration.md). The
-[migration guide](../migrate.md) has the steps.
+` + "`ccm-baremetal import`" + ` converts these objects to a [configuration](configuration.md). The
+[migration guide](../migrate.md) has the steps. The tables omit most keys that have an exact
+equivalent.
 
 - **Lost** keys cannot be converted. Like unknown keys, they are reported with their location and
   advice, and the exit code is 3.
