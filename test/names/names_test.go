@@ -11,6 +11,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -253,6 +254,39 @@ func typed(t *testing.T, dir string) []constant {
 	return all
 }
 
+// A guide is a page of the reference that explains some names in its own tables. names.md only lists those.
+type guide struct {
+	title, file, text string
+	names             []string // the names that it has been found to explain
+}
+
+func readGuide(t *testing.T, title, file string) *guide {
+	t.Helper()
+	text, err := os.ReadFile(root + "/docs/reference/" + file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &guide{title: title, file: file, text: string(text)}
+}
+
+// explains reports whether a row of the guide's tables begins with name, and records the name if so. The
+// row may also begin with a condition's status, or with other names.
+func (g *guide) explains(name string) bool {
+	row := regexp.MustCompile("(?m)^\\| (\\w+ \\| )?(`\\w+`, )*`" + regexp.QuoteMeta(name) + "`[ ,]")
+	if !row.MatchString(g.text) {
+		return false
+	}
+	g.names = append(g.names, "`"+name+"`")
+	return true
+}
+
+// paragraph lists the names that the guide explains, and forgets them.
+func (g *guide) paragraph() string {
+	list := strings.Join(g.names, ", ")
+	g.names = nil
+	return fmt.Sprintf("\n[%s](%s) explains %s.\n", g.title, g.file, list)
+}
+
 func TestReferenceOfNamesIsUpToDate(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("<!-- Generated from the source by: make update -->\n# Annotations, conditions, events and reasons\n\n" +
@@ -260,9 +294,13 @@ func TestReferenceOfNamesIsUpToDate(t *testing.T) {
 		"Those pages also list the supported annotations of other products, and the Kubernetes labels and taints that have an effect.\n\n" +
 		"## Annotations\n\n| annotation | on | written by | meaning |\n|---|---|---|---|\n")
 	found := ours(t)
+	services, failover := readGuide(t, "Services", "services.md"), readGuide(t, "Failover rules", "failover.md")
 	for _, name := range slices.Sorted(maps.Keys(annotations)) {
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", name, annotations[name].on, annotations[name].writer, found[name].meaning())
+		if !services.explains(name) {
+			fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", name, annotations[name].on, annotations[name].writer, found[name].meaning())
+		}
 	}
+	b.WriteString(services.paragraph())
 	b.WriteString("\n## Other names under ccm-baremetal.io\n\n| name | what it is |\n|---|---|\n")
 	for _, name := range slices.Sorted(maps.Keys(others)) {
 		fmt.Fprintf(&b, "| `%s` | %s |\n", name, others[name])
@@ -273,9 +311,12 @@ func TestReferenceOfNamesIsUpToDate(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(events)) {
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", name, events[name].writer, events[name].on, said[name].meaning())
 	}
-	b.WriteString("\n## Reasons in `announcer explain` and `/debug/plan`\n\nThese reasons explain why a node does or does not announce an address. [Failover rules](failover.md#how-the-owner-is-chosen) lists the order in which they apply.\n\n| reason | meaning |\n|---|---|\n")
+	b.WriteString("\n## Reasons in `announcer explain` and `/debug/plan`\n\nThese reasons explain why a node does or does not announce an address.\n\n| reason | meaning |\n|---|---|\n")
 	for _, c := range typed(t, "pkg/announcer/plan") {
-		fmt.Fprintf(&b, "| `%s` | %s |\n", c.value, c.meaning())
+		if !failover.explains(c.value) && !services.explains(c.value) {
+			fmt.Fprintf(&b, "| `%s` | %s |\n", c.value, c.meaning())
+		}
 	}
+	b.WriteString(failover.paragraph() + services.paragraph())
 	golden.Check(t, reference, b.String())
 }
