@@ -171,7 +171,8 @@ var known = []Fault{
 	{
 		Name: "route-of-missing-announcer", Test: ScenarioTest, Mode: BGP,
 		When: "With BGP, only one node advertises an IP, as for a Local Service with one pod. A firewall blocks that node's " +
-			"gossip, or either node's in a cluster of two. With `membership.standIn: 0s`, a restart of its announcer is enough.",
+			"gossip, or either node's in a cluster of two. A restart of its announcer is enough " +
+			"behind a firewall that drops pings, or with `membership.standIn: 0s`.",
 		What: "The IP stays reachable, but `Announced` turns False until the announcers are in contact again.",
 	},
 	{
