@@ -150,7 +150,7 @@ soak-packages:
 	@$(SOAK) scripts/test images
 
 .PHONY: soak-routers
-soak-routers: ## Measure the tables of routers and events in docs/performance.md (root, about 15 minutes)
+soak-routers: ## Measure the tables of routers and events in pkg/announcer/speaker/bgp/README.md (root, about 15 minutes)
 	@scripts/need soak
 	@$(SOAK) go test -v -count=1 -timeout 30m -run $(ROUTER_TABLE) ./pkg/announcer/speaker/bgp
 	@$(SOAK) go test -v -count=1 -timeout 20m -run $(RETURN_TABLE) ./pkg/announcer/speaker/bgp/frrhost

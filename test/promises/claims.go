@@ -99,9 +99,9 @@ var exact = []Claim{
 	},
 	{
 		Says: "It passes 14 of Kubernetes' 17 tests for load balancers.",
-		Page: "docs/performance.md", Words: "14 pass",
+		Page: "test/lab/conformance/README.md", Words: "14 pass",
 		Conditions: "make conformance runs the specs. This test checks that the page has their expected results.",
-		Tests:      []string{"test/lab/conformance TestManualHasTheExpectedResults"},
+		Tests:      []string{"test/lab/conformance TestReadmeHasTheExpectedResults"},
 	},
 	{
 		Says: "The control plane's address bypasses no firewall.",

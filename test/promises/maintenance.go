@@ -4,7 +4,7 @@ package promises
 var RepeatedSYNs = Promise[float64]{
 	Claim: Claim{
 		Says: "During a configuration edit, a rollout of the announcers, a drain or a reboot, at most 3 in 1,000 new connections repeat their SYN.",
-		Page: "docs/performance.md", Words: "at most 3 in 1,000",
+		Page: "docs/operations.md", Words: "at most 3 in 1,000",
 		Conditions: "200 new connections a second to one pod, which closes first. With BGP, the routers keep the routes in a rollout. Only make soak measures it.",
 		Tests:      []string{"test/lab/installed TestMaintenanceUnderTraffic"},
 	},

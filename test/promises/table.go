@@ -208,7 +208,7 @@ var (
 	MarksOfTwo = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "With two Nodes, the pods of the dead one are marked as not ready within 15 s.",
-			Page: "docs/reference/timings.md", Words: "marking takes about 15 s",
+			Page: "docs/reference/timings.md", Words: "half of the Nodes are down | About 15 s",
 			Conditions: "The API server and a controller survive. Only make soak measures it.",
 			Tests:      []string{"test/lab/installed TestOneOfTwoNodesIsAvoidedAndMarked"},
 		},
@@ -295,17 +295,17 @@ var (
 	ControlPlaneFailover = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "The API is unreachable for 1 s at most when the owner or its API server dies.",
-			Page: "docs/reference/timings.md", Words: "1 s at most",
+			Page: "docs/control-plane.md", Words: "takes over within 1 s",
 			Conditions: "Layer 2, default settings, three machines that can ping each other. The dead machine has no bond, and did not lead etcd.",
 			Tests:      []string{"test/lab/bootstrap TestKubeadmThroughTheAddress"},
 		},
 		Figure: time.Second, Multiple: 4,
-		Without: 5800 * time.Millisecond, Evidence: "Measured: kube-vip's best, which elects by a Lease of 5 s (docs/performance.md).",
+		Without: 5800 * time.Millisecond, Evidence: "Measured: kube-vip's best, which elects by a Lease of 5 s.",
 	}
 	BondedControlPlaneFailover = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "The API is unreachable for 2 s at most when an owner with a bond dies.",
-			Page: "docs/reference/timings.md", Words: "unreachable for 2 s at most",
+			Page: "docs/control-plane.md", Words: "within 2 s if the hosts have bonded",
 			Conditions: "Layer 2, default settings, three machines that can ping each other. The bond has copper ports and miimon=100.",
 			Tests:      []string{"pkg/controlplane TestRealKernelBondKeepsTheVIPWhenACableIsPulled"},
 		},
@@ -314,7 +314,7 @@ var (
 	ControlPlaneHandOver = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "A planned move delays a request by 1.5 s at most.",
-			Page: "docs/reference/timings.md", Words: "1.5 s at most",
+			Page: "docs/control-plane.md", Words: "1.5 s at most",
 			Conditions: "Another machine is ready. Only make soak checks the delay.",
 			Tests:      []string{"pkg/controlplane TestReplacingTheOwnerLosesNoRequest", "test/lab/bootstrap TestKubeadmThroughTheAddress"},
 		},

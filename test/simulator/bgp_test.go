@@ -64,7 +64,7 @@ func eachFaultWithBGP(t *testing.T, l layout) {
 	}
 }
 
-// The times are FRR's row of the table of routers in docs/performance.md: for how long w1's route is
+// The times are FRR's row of the table of routers in speaker/bgp/README.md: for how long w1's route is
 // missing, or stale.
 func TestRouterBehavesLikeFRR(t *testing.T) {
 	const tolerance = 2 * time.Second

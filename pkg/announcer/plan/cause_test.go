@@ -120,13 +120,14 @@ func TestEveryCauseIsDocumented(t *testing.T) {
 		return string(text)
 	}
 	page, declared := read("../../../docs/reference/failover.md"), regexp.MustCompile(`Cause = "(.+?)"`).FindAllStringSubmatch(read("cause.go"), -1)
+	_, section, _ := strings.Cut(page, "\n## Causes of moves\n")
 	for _, match := range declared {
-		if !strings.Contains(page, "| **"+match[1]+"** |") {
+		if !strings.Contains(section, "**"+match[1]+"**") {
 			t.Errorf("docs/reference/failover.md lacks %q", match[1])
 		}
 	}
-	if rows := strings.Count(page, "\n| **"); rows != len(declared) {
-		t.Errorf("%d causes are documented, %d declared", rows, len(declared))
+	if listed := strings.Count(section, "**") / 2; listed != len(declared) {
+		t.Errorf("%d causes are documented, %d declared", listed, len(declared))
 	}
 }
 

@@ -130,8 +130,8 @@ func TestControlMustFail(t *testing.T) {
 	}
 }
 
-func TestManualHasTheExpectedResults(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/performance.md")
+func TestReadmeHasTheExpectedResults(t *testing.T) {
+	page, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}

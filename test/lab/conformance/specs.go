@@ -23,7 +23,7 @@ type spec struct {
 // control is the spec that must fail once the announcers are removed.
 var control = spec{text: "should work for type=LoadBalancer"}
 
-// specs are all that upstream has. docs/performance.md lists the uncounted specs. The
+// specs are all that upstream has. README.md lists the uncounted specs. The
 // slowest come first, so that a run ends sooner.
 var specs = []spec{
 	{text: "should not have connectivity disruption during rolling update with externalTrafficPolicy=Cluster", long: true},

@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-// A tableRouter is a row of the table of routers in docs/performance.md. It has its default settings,
+// A tableRouter is a row of the table of routers in README.md. It has its default settings,
 // accepts n1 in AS 64500, and re-advertises its routes to n2 in AS 64502.
 type tableRouter struct {
 	name   string
@@ -123,7 +123,7 @@ func whileDead(event func(*routedNode)) measurement {
 	}
 }
 
-// This measures the table in docs/performance.md. Each event begins just after the node has sent its route,
+// This measures the first table in README.md. Each event begins just after the node has sent its route,
 // so the router's whole hold time is still to run.
 func TestWhatEachEventCostsBehindEachRouter(t *testing.T) {
 	if !soak() {

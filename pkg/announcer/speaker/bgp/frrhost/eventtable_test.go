@@ -105,7 +105,7 @@ const cellOfCI = "FRR 8.4/graceful restart/killed"
 // per CPU.
 const concurrentCells = 5
 
-// This measures the table in docs/performance.md: the time from a router's return until it has the node's
+// This measures the second table in ../README.md: the time from a router's return until it has the node's
 // route from a new session. Each event begins just after the session has come up, so the node's
 // next keepalive is as far away as it can be.
 func TestRouteReturnsAfterEachRouterEvent(t *testing.T) {
