@@ -48,7 +48,7 @@ func TestDrainDryRunWarnsOfResets(t *testing.T) {
 	says(t, flagsFor(t, p), "drain n2 --dry-run", "node n2: the nftables rules are off, so moves reset open connections", "error: <nil>")
 	p.Datapath = &debugapi.Datapath{}
 	says(t, flagsFor(t, p), "drain n2 --dry-run", "!reset", "error: <nil>")
-	p.Datapath.Resets = []string{"no relay"}
+	p.Datapath.ResetCauses = []debugapi.ResetCause{{Cause: "no relay"}}
 	says(t, flagsFor(t, p), "drain n2 --dry-run", "node n2: some connections may be reset: no relay", "error: <nil>")
 }
 

@@ -45,7 +45,7 @@ type dryRunSpeaker struct {
 func (s *dryRunSpeaker) Set(_ context.Context, want []plan.Announcement) error {
 	now := map[string]string{}
 	for _, a := range want {
-		if a.Yield {
+		if a.Action == plan.Yield {
 			continue
 		}
 		var links []string

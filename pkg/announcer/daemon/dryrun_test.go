@@ -28,7 +28,11 @@ func captureLog() (log *slog.Logger, since func() string) {
 }
 
 func announcement(address string, yield bool) plan.Announcement {
-	return plan.Announcement{Address: netip.MustParseAddr(address), Links: []plan.Link{{Name: "eth0"}}, Yield: yield}
+	a := plan.Announcement{Address: netip.MustParseAddr(address), Links: []plan.Link{{Name: "eth0"}}}
+	if yield {
+		return a.With(plan.Yield)
+	}
+	return a
 }
 
 func TestDryRunSpeakerLogsChanges(t *testing.T) {

@@ -16,7 +16,8 @@ type Announcement struct {
 	// Action is set by With.
 	Action Action `json:",omitempty"`
 
-	// Yield is true if Action is Yield. The plugin of v0.14.0 reads it on the debug page.
+	// Yield is true if Action is Yield. It is only for the plugin of v0.15.0, which reads it on the
+	// debug page.
 	Yield bool
 
 	// Successor is the new owner's progress during a Yield. Unless it is Pending, the speaker stops
@@ -183,7 +184,7 @@ func (v *Verdict) Answerer() string { return cmp.Or(v.StandIn, v.Owner) }
 
 // Owns reports whether this node announces the address as its owner, that is, it is neither handing
 // the address over nor doing proxy ARP for another node.
-func (a Announcement) Owns() bool { return !a.Yield && a.OwnerMACs == nil }
+func (a Announcement) Owns() bool { return a.Action != Yield && a.OwnerMACs == nil }
 
 // memberMACs maps the interface MACs of the other members to their node names. It includes former
 // members, because a node that was declared dead may still respond to ARP.

@@ -26,7 +26,7 @@ func (d Digest) With(address netip.Addr) Digest {
 func DigestOf(want []Announcement) Digest {
 	d := noAddresses
 	for i := range want {
-		if !want[i].Yield {
+		if want[i].Action != Yield {
 			d = d.With(want[i].Address)
 		}
 	}

@@ -10,7 +10,7 @@ func TestSuccessionsCompareClaimsWithVerdicts(t *testing.T) {
 	a, b, c := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("2001:db8::1")
 	verdicts := []Verdict{{Address: a, Owner: "n1"}, {Address: b, Owner: "n2"}, {Address: c, Owner: "away", StandIn: "n1"}}
 	got := successions(verdicts, []Member{
-		{Name: "n1", Claims: DigestOf([]Announcement{{Address: c}, {Address: b, Yield: true}, {Address: a}})},
+		{Name: "n1", Claims: DigestOf([]Announcement{{Address: c}, {Address: b, Action: Yield}, {Address: a}})},
 		{Name: "n2", Claims: DigestOf(nil)},
 		{Name: "earlier"},
 	})

@@ -125,8 +125,12 @@ func warnOfResets(d *debugapi.Datapath, node string, w io.Writer) {
 	switch {
 	case d == nil:
 		fmt.Fprintf(w, "node %s: the nftables rules are off, so moves reset open connections (docs/datapath.md)\n", node)
-	case len(d.Resets) > 0:
-		fmt.Fprintf(w, "node %s: some connections may be reset: %s\n", node, sanitize.Line(strings.Join(d.Resets, ". ")))
+	case len(d.ResetCauses) > 0:
+		var causes []string
+		for _, cause := range d.ResetCauses {
+			causes = append(causes, cause.String())
+		}
+		fmt.Fprintf(w, "node %s: some connections may be reset: %s\n", node, sanitize.Line(strings.Join(causes, ". ")))
 	}
 }
 
@@ -155,7 +159,7 @@ func watchConnections(ctx context.Context, a *cluster.Announcers, n drainedNode,
 			fmt.Fprintf(w, "node %s: its connections may be reset: %s\n", node, sanitize.Line(d.Error))
 			return nil
 		default:
-			if !warned && len(d.Resets) > 0 {
+			if !warned && len(d.ResetCauses) > 0 {
 				warnOfResets(d, node, w)
 				warned = true
 			}

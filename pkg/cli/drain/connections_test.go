@@ -49,7 +49,7 @@ func TestDrainReportsAndAwaitsOpenConnections(t *testing.T) {
 		"their end":            {[]*debugapi.Datapath{left(new(1)), left(new(0))}, time.Minute, "node n2: no connection is left"},
 		"a broken table":       {[]*debugapi.Datapath{{Error: "no room"}}, time.Minute, "node n2 is drained, but its connections may be reset: no room"},
 		"a kernel without dup": {[]*debugapi.Datapath{{LeftOut: []debugapi.LeftOut{{Part: debugapi.PartLingering, Cause: "no dup"}}}}, time.Minute, "but its connections were reset: no dup"},
-		"a strict rp_filter":   {[]*debugapi.Datapath{{Resets: []string{"rp_filter"}}}, time.Minute, "some connections may be reset: rp_filter\nnode n2: no connection is left"},
+		"a strict rp_filter":   {[]*debugapi.Datapath{{ResetCauses: []debugapi.ResetCause{{Cause: "rp_filter", Remedy: "set it to 2"}}}}, time.Minute, "some connections may be reset: rp_filter; set it to 2\nnode n2: no connection is left"},
 		"too long":             {[]*debugapi.Datapath{left(new(1))}, 4 * time.Second, "node n2 is drained, but 1 connection is left"},
 	} {
 		t.Run(name, func(t *testing.T) {

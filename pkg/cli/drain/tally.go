@@ -38,7 +38,7 @@ func (t tally) next(open map[netip.Addr]int, p debugapi.Plan) tally {
 		}
 	}
 	t.watched = t.watched || len(open) > 0
-	t.mayBeReset = t.mayBeReset || len(p.Datapath.Resets) > 0
+	t.mayBeReset = t.mayBeReset || len(p.Datapath.ResetCauses) > 0
 	t.open = open
 	return t
 }

@@ -28,7 +28,7 @@ func TestWatchConnectionsReportsFinishedAndCut(t *testing.T) {
 	restarting := func(p *debugapi.Plan) { p.Datapath.Starting = true }
 	unrelayed := func(p *debugapi.Plan) {
 		draining(counts{web: 8})(p)
-		p.Datapath.Resets = []string{"no relay"}
+		p.Datapath.ResetCauses = []debugapi.ResetCause{{Cause: "no relay"}}
 	}
 	answers := func(p *debugapi.Plan) { p.Answering = []plan.Announcement{{Address: web}} }
 	advertises := func(p *debugapi.Plan) {

@@ -356,7 +356,7 @@ func (e *Explanation) addOrder(node string, orders []debugapi.Order) {
 func (e *Explanation) addAnswering(all []plan.Announcement) {
 	i := slices.IndexFunc(all, func(a plan.Announcement) bool { return a.Address == e.Address })
 	if i >= 0 {
-		e.Answering, e.HandingOver = names(all[i].Links), all[i].Yield
+		e.Answering, e.HandingOver = names(all[i].Links), all[i].Action == plan.Yield
 	}
 }
 

@@ -183,7 +183,7 @@ bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}, {na
 
 func TestExplainHandOverAndSilence(t *testing.T) {
 	p := page(t)
-	p.Answering[0].Yield = true
+	p.Answering[0].Action = plan.Yield
 	out, err := runAgainst(t, p, "explain", "192.0.2.101")
 	if want := "still answering on eth0 until the new owner announces it"; err != nil || !strings.Contains(out, want) {
 		t.Errorf("%v, without %q:\n%s", err, want, out)

@@ -223,7 +223,7 @@ func (r *runState) standsInFor() map[standInKey]bool {
 	out := map[standInKey]bool{}
 	for _, a := range r.o.Answering() {
 		for _, l := range a.Links {
-			out[standInKey{l.Index, noteOf(a.Address)}] = a.OwnerMACs != nil && !a.Yield
+			out[standInKey{l.Index, noteOf(a.Address)}] = a.OwnerMACs != nil && a.Action != plan.Yield
 		}
 	}
 	return out

@@ -18,7 +18,7 @@ type Datapath struct {
 	LeftOut []LeftOut `json:",omitempty"` // sorted by part; the other parts work
 
 	// ResetCauses lists why some draining connections are reset early on this node. Resets contains
-	// the same as text, which the command drain prints.
+	// the same as text, and is only for the plugin of v0.15.0.
 	ResetCauses []ResetCause `json:",omitempty"`
 	Resets      []string     `json:",omitempty"`
 

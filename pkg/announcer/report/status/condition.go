@@ -73,7 +73,7 @@ func (in conditionInputs) verdict(address netip.Addr) *plan.Verdict {
 // and is not handing it over.
 func (in conditionInputs) answers(address netip.Addr) bool {
 	i, found := slices.BinarySearchFunc(in.answering, address, func(an plan.Announcement, a netip.Addr) int { return an.Address.Compare(a) })
-	return found && !in.answering[i].Yield
+	return found && in.answering[i].Action != plan.Yield
 }
 
 // addressState describes whether and how one address is announced.

@@ -183,7 +183,7 @@ func (col collector) collectAnswering(ch chan<- prometheus.Metric) {
 	var announced, proxied []sample
 	var yielding int
 	for _, a := range col.o.Answering() {
-		if a.Yield {
+		if a.Action == plan.Yield {
 			yielding++
 		}
 		if a.OwnerMACs != nil {
