@@ -58,6 +58,23 @@ func TestPageKeepsAFailureWhenTheIPChanges(t *testing.T) {
 	}
 }
 
+// While the owner waits for kube-proxy, a refused connection proves nothing either way.
+func TestPageIgnoresAProbeOfAnIPThatIsNotAnnouncedYet(t *testing.T) {
+	waiting := func() *stage {
+		s := webWith(t, true, "192.0.2.102")
+		s.on(func(p *debugapi.Plan) { p.Answering = nil }, "n1", "n2", "n3")
+		return s
+	}
+	newLiveCluster(waiting()).shows("\nshop/web | announced |", "Probed 0 of 1", "does not announce the address yet")
+
+	c := newLiveCluster(webWith(t, true, "192.0.2.101"))
+	c.shows("\nshop/web | not served |")
+	c.become(waiting())
+	for range 3 {
+		c.shows("\nshop/web | not served |", "at its previous IP")
+	}
+}
+
 func TestPageDoesNotMoveAFailureToAnotherFamily(t *testing.T) {
 	c := newLiveCluster(webWith(t, true, "192.0.2.101"))
 	c.shows("\nshop/web | not served |")
@@ -97,7 +114,7 @@ func TestPageFindsEveryBrokenService(t *testing.T) {
 	c.shows("16 of 40 Services are not served")
 	for _, found := range []int{24, 32, 40} {
 		time.Sleep(time.Minute)
-		c.shows(fmt.Sprintf("%d of 40 Services are not served", found))
+		c.shows(fmt.Sprintf("%d of 40 Services are not served", found), fmt.Sprintf("Probed %d of 40", found))
 	}
 }
 

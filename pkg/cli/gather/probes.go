@@ -114,7 +114,8 @@ func (rd reading) sendProbes(ctx context.Context, a *cluster.Announcers, chosen 
 		},
 	)
 	for i := range probes {
-		if len(probes[i].Compared) == 0 { // no node could send a probe
+		noneSent := len(probes[i].Compared) == 0
+		if noneSent || set.NotResponding(&probes[i].Verdict) {
 			probes[i].Incomplete = true
 		}
 	}

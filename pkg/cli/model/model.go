@@ -225,7 +225,7 @@ type Probe struct {
 	Time       time.Time // earlier than Cluster.Now if the results come from a previous read
 
 	// Incomplete is true if results are missing for a reason that may soon pass: an announcer did
-	// not respond or was too slow, or the IP was moving.
+	// not respond or was too slow, or the IP was moving or not announced yet.
 	Incomplete bool
 
 	// Entries are the nodes through which the IP is probed, the owner first. Compared contains the

@@ -143,8 +143,13 @@ func podNames(obs observed.State, service string) map[netip.Addr]string {
 // the fault would then only show a symptom.
 func (r Result) causeIsKnown(c *locate.Comparison) bool {
 	b := backendOf(r.obs, c.Service, c.Port)
-	waits := r.whyNotResponding() != "" && c.Served().Sum().Opened == 0
-	return waits || r.avoidsDeadNode(c.Service) || finding.Worst(r.findings[c.Service]) == finding.Fail || servicecheck.UnnamedPort(b.port, b.pods) != nil
+	return r.failedTooEarly(*c) || r.avoidsDeadNode(c.Service) || finding.Worst(r.findings[c.Service]) == finding.Fail || servicecheck.UnnamedPort(b.port, b.pods) != nil
+}
+
+// failedTooEarly reports whether no probe of c opened a connection, while the owner had not started
+// to announce the IP. Such probes prove nothing, because kube-proxy may not have its rules yet.
+func (r Result) failedTooEarly(c locate.Comparison) bool {
+	return r.whyNotResponding() != "" && c.Served().Sum().Opened == 0
 }
 
 func (r Result) avoidsDeadNode(service string) bool {

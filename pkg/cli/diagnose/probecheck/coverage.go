@@ -17,10 +17,13 @@ import (
 // This file reports which Services were probed along their clients' path, and why the others were not.
 
 // probed reports whether a Service was probed along the path that its clients use. Probes that a
-// NetworkPolicy may block on purpose do not count.
+// NetworkPolicy may block on purpose do not count, nor do probes that failed too early, unless the
+// lack of an ARP or NDP reply is reported for them.
 func (r Result) probed(service string) bool {
+	_, reported := failedResolution(r)
 	return slices.ContainsFunc(r.ports(service), func(c locate.Comparison) bool {
-		return c.Served().Sum().Sent > 0 && c.Fault.Certainty != locate.Intended
+		discarded := r.failedTooEarly(c) && !reported
+		return c.Served().Sum().Sent > 0 && c.Fault.Certainty != locate.Intended && !discarded
 	})
 }
 
@@ -74,6 +77,8 @@ func (r Result) whyNotProbed(service string) string {
 	switch {
 	case slices.ContainsFunc(ports, func(c locate.Comparison) bool { return c.Fault.Certainty == locate.Intended }):
 		return "a NetworkPolicy may block the probes"
+	case why == "" && slices.ContainsFunc(ports, r.failedTooEarly):
+		why = r.whyNotResponding()
 	case why == "":
 		why = r.whyNoSource()
 	}
