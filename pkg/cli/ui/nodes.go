@@ -14,7 +14,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/query"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -97,16 +96,6 @@ func nodesOf(m *model.Cluster, sessionProblems map[string][]string, addresses ma
 	urgency := map[tone]int{bad: 2, doubt: 1}
 	slices.SortStableFunc(all, func(a, b uiNode) int { return cmp.Compare(urgency[b.Tone], urgency[a.Tone]) })
 	return all
-}
-
-// advertisersOf returns the nodes that advertise each IP by BGP, and have a session.
-func advertisersOf(set reports.Set) map[netip.Addr][]string {
-	withoutSession := debugapi.NodeSet{Names: set.WithoutSession()}
-	routed := plan.Routed(set.Snapshot)
-	for address, nodes := range routed {
-		routed[address] = slices.DeleteFunc(nodes, withoutSession.Has)
-	}
-	return routed
 }
 
 // addressesByNode returns the IPs that each node announces by layer 2 or BGP, worst state first.

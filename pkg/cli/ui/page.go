@@ -2,6 +2,7 @@ package ui
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,7 +38,7 @@ type uiPage struct {
 	Headline    string
 	Tone        tone     // the headline's colour
 	NotProbed   []string // why Services were not probed
-	Probed      int      // the number of Services whose state rests on a current probe
+	Probed      int      // the number of Services whose state rests on a probe
 	Sampled     bool     // only a sample was probed, because there are many Services
 	Problems    []finding.Finding
 	Advisories  []finding.Finding // shown apart from a headline that they do not explain
@@ -100,7 +101,7 @@ func newPage(m *model.Cluster, report diagnose.Report, failed failures) uiPage {
 		return out
 	}
 	out.QueriedNode = p.World.Node
-	advertisers := advertisersOf(m.Reports)
+	advertisers := plan.Advertising(m.Reports.Snapshot)
 	out.Nodes = nodesOf(m, sessionProblems, addressesByNode(p.Verdicts, advertisers, out.Services))
 	out.Routes = groupRoutes(p.Verdicts, advertisers)
 	out.History = newHistory(m.Now, out.Nodes, m.History)
@@ -111,10 +112,12 @@ func newPage(m *model.Cluster, report diagnose.Report, failed failures) uiPage {
 	return out
 }
 
-// countProbed returns the number of Services whose state rests on current probes of all their IPs.
+// countProbed returns the number of Services whose row shows the age of a probe. It omits those that
+// the page also lists as not probed, whose row only has an earlier failure.
 func countProbed(services []uiService) (n int) {
 	for _, s := range services {
-		if s.Probed && !s.ProbedAt.IsZero() {
+		listed := slices.ContainsFunc(s.Addresses, func(address string) bool { return s.NotProbed[address] != "" })
+		if !s.ProbedAt.IsZero() && !listed {
 			n++
 		}
 	}
