@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
@@ -208,12 +210,17 @@ func withSessions(node string, peers []string, edit func(*debugapi.BGPSession)) 
 	}
 }
 
-// losesSessions returns a change to withTwoRouters in which node has no session with the named peers.
+// losesSessions returns a change in which node has no session with the named peers, out of two.
 func losesSessions(node string, peers ...string) func(*stage) {
 	return func(s *stage) {
 		withSessions(node, peers, func(b *debugapi.BGPSession) { b.State, b.Why, b.Advertised = "Idle", "hold timer expired", nil })(s)
 		i := slices.IndexFunc(s.plan.World.Members, func(m plan.Member) bool { return m.Name == node })
 		s.plan.World.Members[i].NoSession = len(peers) == 2
+		var lost []plan.PeerFamily
+		for _, peer := range peers {
+			lost = append(lost, plan.PeerFamily{Peer: peer, Family: config.IPv4})
+		}
+		s.plan.World.Members[i].LostSessions = plan.NewPeerFamilies(lost...)
 	}
 }
 
@@ -232,6 +239,45 @@ func TestPageWarnsOfALostSession(t *testing.T) {
 
 	c.become(withTwoRouters(t).with(withSessions("n3", []string{"tor-a", "tor-b"}, func(b *debugapi.BGPSession) { b.State = "Left" })))
 	c.shows("h1: good(", "!bgp:", "h3: n3 active\n")
+}
+
+// In a large cluster, the page queries only some of the announcers.
+func TestPageWarnsOfALostSessionThatIsOnlyGossiped(t *testing.T) {
+	c := newLiveCluster(withTwoRouters(t).with(losesSessions("n3", "tor-b")))
+	c.intercept(&c.announcers, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if strings.HasPrefix(r.URL.Path, "/n3/") {
+			http.NotFound(w, r)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+	c.shows("h1: doubt(", "h3: n3 active, BGP problem", "a session is down: kubectl baremetal bgp --node n3")
+}
+
+func TestPageIsNotGreenForAnIPWithoutARoute(t *testing.T) {
+	peerPerFamily := func() *stage {
+		s := newStage(t)
+		s.configure(`pools: [{name: lan, addresses: [203.0.113.0/28, "2001:db8:100::/120"]}]` + "\nadvertisements: [{bgp: {}}]\n" +
+			`bgp: {localASN: 64500, peers: [{name: four, address: 192.0.2.1, asn: 64501}, {name: six, address: "2001:db8::1", asn: 64501}]}` + "\n")
+		s.allocate("203.0.113.1")
+		s.announced(metav1.ConditionTrue, "BGP", "advertising 203.0.113.1 from 3 nodes")
+		s.compares()
+		return s
+	}
+	c := newLiveCluster(peerPerFamily())
+	c.shows("h1: good(All Services are served (1))", "Probed 1 of 1")
+	c.become(peerPerFamily().with(losesSessions("n3", "four")))
+	c.shows("h1: doubt(", "| 2 nodes by BGP |", "h3: n3 active, BGP problem\np: 0 addresses")
+
+	s := peerPerFamily()
+	for _, node := range []string{"n1", "n2", "n3"} {
+		losesSessions(node, "four")(s)
+	}
+	c.become(s)
+	c.shows("h1: bad(", "no router has a route to 203.0.113.1", "\nshop/web | in doubt |", "Probed 0 of 1", "!by BGP")
+	s.announced(metav1.ConditionFalse, string(plan.NoBGPSession), "not advertising 203.0.113.1")
+	c.become(s)
+	c.shows("h1: bad(1 of 1 Services is not served: shop/web)")
 }
 
 func TestPageShowsARebalanceAsOneLine(t *testing.T) {
