@@ -36,11 +36,13 @@ func ClosedIPs(svc *v1.Service, addresses []netip.Addr) (closed []netip.Addr) {
 
 // WhyClosed returns the cause and the remedy for closed, an IP in the result of ClosedIPs.
 func WhyClosed(closed netip.Addr) (cause, remedy string) {
-	family, everybody := config.FamilyOf(closed), "::/0"
+	// kube-proxy in IPVS mode before Kubernetes 1.34 drops all clients of a /0, which ipset refuses.
+	family, everybody, halves := config.FamilyOf(closed), "::/0", "::/1 and 8000::/1"
 	if closed.Is4() {
-		everybody = "0.0.0.0/0"
+		everybody, halves = "0.0.0.0/0", "0.0.0.0/1 and 128.0.0.0/1"
 	}
-	return condition.NoRangeFor(closed), fmt.Sprintf("add the %s ranges of its clients, or %s to admit every %s client", family, everybody, family)
+	remedy = fmt.Sprintf("add the %s ranges of its clients, or %s to admit every %s client (with IPVS, %s)", family, everybody, family, halves)
+	return condition.NoRangeFor(closed), remedy
 }
 
 // IgnoredRanges returns the addresses on which kube-proxy would admit clients that the source

@@ -22,9 +22,9 @@ func (r IgnoredRanges) Contains(addr netip.Addr) bool {
 func (r IgnoredRanges) refusal(addr netip.Addr) *refusal {
 	if slices.Contains(r.Families, familyOf(addr)) {
 		return refuse(SourceRangesIgnored, "no new address is given out: kube-proxy ignores the annotation "+
-			"service.beta.kubernetes.io/load-balancer-source-ranges, so any client could connect: move the ranges to spec.loadBalancerSourceRanges")
+			"service.beta.kubernetes.io/load-balancer-source-ranges, so only the nftables rules would keep other clients out: move the ranges to spec.loadBalancerSourceRanges")
 	}
-	return refuse(SourceRangesIgnored, "kube-proxy does not apply loadBalancerSourceRanges to spec.externalIPs, so any client could connect: "+
+	return refuse(SourceRangesIgnored, "kube-proxy does not apply loadBalancerSourceRanges to spec.externalIPs, so only the nftables rules would keep other clients out: "+
 		"remove the address from spec.externalIPs, and request it with the annotation ccm-baremetal.io/addresses").about(addr)
 }
 

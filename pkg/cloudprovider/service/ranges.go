@@ -8,6 +8,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sourceranges"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -25,7 +26,7 @@ func rangeNotices(svc *v1.Service, d ipam.Decision) (out []event) {
 	family := config.FamilyOf(closed[0])
 	cause, remedy := balancer.WhyClosed(closed[0])
 	if dropsIPMode(svc, closed[0]) {
-		text := fmt.Sprintf("any %s client can connect, because %s, and the API server drops ipMode: %s", family, cause, remedy)
+		text := fmt.Sprintf("without the nftables rules any %s client can connect, because %s, and the API server drops ipMode: %s", family, cause, remedy)
 		return append(out, event{v1.EventTypeWarning, reasonRangesIgnored, text})
 	}
 	text := fmt.Sprintf("it serves nobody over %s, because %s: %s", family, cause, remedy)
@@ -33,19 +34,24 @@ func rangeNotices(svc *v1.Service, d ipam.Decision) (out []event) {
 }
 
 // openDespiteRanges returns a warning if the source ranges of svc may not be enforced on addresses,
-// and otherwise "".
+// and otherwise "". The controller cannot see whether the nftables rules are in place. Users search
+// the conditions for "any client can connect" and "any client may be able to connect".
 func openDespiteRanges(svc *v1.Service, addresses []netip.Addr) string {
 	ignored := balancer.IgnoredRanges(svc)
 	i := slices.IndexFunc(addresses, ignored.Contains)
-	switch {
-	case i < 0:
+	if i < 0 {
 		return ""
-	case len(ignored.Families) > 0:
-		return "kube-proxy ignores the annotation " + v1.AnnotationLoadBalancerSourceRangesKey +
-			", so any client can connect: use spec.loadBalancerSourceRanges"
 	}
-	return fmt.Sprintf("any client may be able to connect to %s, because kube-proxy does not apply loadBalancerSourceRanges "+
-		"to spec.externalIPs: request the address with the annotation ccm-baremetal.io/addresses instead", addresses[i])
+	consequence := "so only the nftables rules enforce the ranges, and without the rules"
+	if sourceranges.Of(svc).DenyList { // the rules leave it alone
+		consequence = "so"
+	}
+	if len(ignored.Families) > 0 {
+		return fmt.Sprintf("kube-proxy ignores the annotation %s, %s any client can connect: use spec.loadBalancerSourceRanges",
+			v1.AnnotationLoadBalancerSourceRangesKey, consequence)
+	}
+	return fmt.Sprintf("kube-proxy does not apply loadBalancerSourceRanges to spec.externalIPs, %s any client may be able to connect to %s: "+
+		"request the address with the annotation ccm-baremetal.io/addresses instead", consequence, addresses[i])
 }
 
 // dropsIPMode reports whether the API server has dropped the ipMode that we wrote for a closed IP,

@@ -71,8 +71,8 @@ func TestSourceRangesOfANewOrRestoredService(t *testing.T) {
 		addIPv6      = "it serves nobody over IPv6, because spec.loadBalancerSourceRanges has no IPv6 range: add the IPv6 ranges of its clients, or ::/0"
 		moveRanges   = "move the ranges to spec.loadBalancerSourceRanges"
 		removeIP     = "remove the address from spec.externalIPs"
-		anyClient    = "so any client can connect"
-		anyClientMay = "any client may be able to connect"
+		anyClient    = "so only the nftables rules enforce the ranges, and without the rules any client can connect"
+		anyClientMay = "so only the nftables rules enforce the ranges, and without the rules any client may be able to connect"
 	)
 	hasIPv4, hasBoth := given(time.Hour, "192.0.2.10"), given(time.Hour, "192.0.2.10", "2001:db8::10")
 	denyList := withAnnotation("service.cilium.io/src-ranges-policy", "deny")
