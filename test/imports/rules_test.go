@@ -230,6 +230,7 @@ var ours = map[string][]string{
 		"internal/condition", "internal/dryrun", "internal/kubenode", "internal/lbrequest", "internal/placement",
 		"internal/sanitize", "pkg/announcer/plan", "pkg/cloudprovider/balancer", "pkg/cloudprovider/informer",
 		"pkg/cloudprovider/ipam", "pkg/config",
+		"internal/sourceranges",
 	},
 	"pkg/cloudprovider/subnetsurvey": {"internal/nodereport", "internal/subnet", "pkg/cloudprovider/balancer", "pkg/config"},
 	"pkg/cloudprovider/watchdog":     {"pkg/config"},
@@ -257,6 +258,7 @@ var ours = map[string][]string{
 		"internal/sanitize", "internal/shell", "internal/subnet", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
 		"pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide", "pkg/cloudprovider/balancer",
 		"pkg/cloudprovider/instances/decide", "pkg/config",
+		"internal/sourceranges",
 	},
 	"pkg/cli/diagnose/advice": {
 		"pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed", "internal/output", "internal/shell", "pkg/announcer/plan",
@@ -277,6 +279,7 @@ var ours = map[string][]string{
 		"pkg/cli/diagnose/advice", "pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed", "pkg/cli/model",
 		"pkg/cli/timeline", "internal/condition", "internal/kubenode", "internal/lbrequest", "internal/output",
 		"internal/shell", "internal/unannounced", "pkg/announcer/plan", "pkg/cloudprovider/balancer", "pkg/config",
+		"internal/sourceranges", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy",
 	},
 	"pkg/cli/doctor": {
 		"pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed",
@@ -296,6 +299,7 @@ var ours = map[string][]string{
 		"pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/diagnose/observed", "pkg/cli/diagnose/probecheck",
 		"pkg/cli/diagnose/servicecheck", "pkg/cli/gather", "pkg/cli/model", "pkg/cli/query",
 		"pkg/cli/reports", "pkg/cli/timeline", "internal/condition", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
+		"pkg/cli/diagnose/finding", "internal/sourceranges",
 	},
 	"pkg/cli/gather": {
 		"pkg/cli/cluster", "pkg/cli/inspect", "pkg/cli/kubeclient", "pkg/cli/model", "pkg/cli/poolcheck",

@@ -85,10 +85,13 @@ const (
 	AvoidDeadNodes                  // the nftables rules see which pod a connection is sent to
 	AllowEgress                     // the egress SNAT rules do no harm
 	CountTraffic                    // client packets reach the nftables rules before DNAT
+	FilterRanges                    // the nftables rules can drop the clients outside a Service's source ranges
+	ApplyRanges                     // the proxy applies spec.loadBalancerSourceRanges and ipMode at a Service's IPs
 )
 
 const (
 	ciliumBypasses = "Cilium serves Services in eBPF, which bypasses the nftables table"
+	calicoBypasses = "Calico in eBPF mode translates packets before the nftables table sees them"
 	ciliumUnknown  = "Cilium may replace kube-proxy, and its ConfigMap cilium-config was not read"
 	ovnBypasses    = "OVN-Kubernetes serves Services in Open vSwitch, which bypasses the nftables table"
 )
@@ -101,21 +104,25 @@ var limits = map[Proxy]map[Feature]string{
 		TestBySYN:        "Calico in eBPF mode sends a node's connection attempts straight to a pod, so an answer says nothing about the owner",
 		AvoidDeadNodes:   "Calico in eBPF mode replaces kube-proxy",
 		AllowEgress:      "egress cuts a pod off with Calico in eBPF mode",
-		CountTraffic:     "Calico in eBPF mode translates packets before the nftables table sees them",
+		CountTraffic:     calicoBypasses,
+		FilterRanges:     calicoBypasses,
 	},
 	OVN: {
 		DrainConnections: ovnBypasses,
 		CountConnections: ovnBypasses,
 		CountTraffic:     ovnBypasses,
+		FilterRanges:     ovnBypasses,
+		ApplyRanges:      "OVN-Kubernetes ignores source ranges",
 		AvoidDeadNodes:   "OVN-Kubernetes replaces kube-proxy",
 	},
 	Cilium: {
 		DrainConnections: ciliumBypasses,
 		CountConnections: ciliumBypasses,
 		CountTraffic:     ciliumBypasses,
+		FilterRanges:     ciliumBypasses,
 		AvoidDeadNodes:   "Cilium replaces kube-proxy",
 	},
-	MaybeCilium: {CountConnections: ciliumUnknown, CountTraffic: ciliumUnknown},
+	MaybeCilium: {CountConnections: ciliumUnknown, CountTraffic: ciliumUnknown, FilterRanges: ciliumUnknown},
 }
 
 // WhyNot explains why feature f does not work with the proxy, or returns "" if there is no known

@@ -1,52 +1,237 @@
 package diagnose
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/servicecheck"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestFamilyWithoutASourceRangeIsAWarning(t *testing.T) {
-	closed := func(svc *v1.Service) { svc.Status.LoadBalancer.Ingress[0].IPMode = new(v1.LoadBalancerIPModeProxy) }
-	foreign := func(svc *v1.Service) {
-		svc.Status.Conditions[0].Status, svc.Status.Conditions[0].Reason = metav1.ConditionFalse, "ForeignAddress"
+const (
+	onlyIPv6 = "2001:db8:f::/48"
+	office   = "203.0.113.0/24"
+)
+
+// withRules makes every announcer report this release, with nftables rules that are in place.
+func (s *scenario) withRules() {
+	s.everywhere(func(p *debugapi.Plan) { p.HasRangeFilter, p.Datapath = true, &debugapi.Datapath{} })
+}
+
+func (s *scenario) withProxyInterface(name string) {
+	s.everywhere(func(p *debugapi.Plan) { p.LeftOut = map[string]string{name: "Virtual"} })
+}
+
+func moveRangesToAnnotation(svc *v1.Service) {
+	svc.Annotations = map[string]string{v1.AnnotationLoadBalancerSourceRangesKey: strings.Join(svc.Spec.LoadBalancerSourceRanges, ",")}
+	svc.Spec.LoadBalancerSourceRanges = nil
+}
+
+func ofAnotherController(_ *scenario, svc *v1.Service) {
+	svc.Status.Conditions[0] = metav1.Condition{Type: config.ConditionAllocated, Status: metav1.ConditionFalse, Reason: "ForeignAddress"}
+}
+
+func TestFamilyWithoutASourceRange(t *testing.T) {
+	closed := func(_ *scenario, svc *v1.Service) {
+		svc.Status.LoadBalancer.Ingress[0].IPMode = new(v1.LoadBalancerIPModeProxy)
 	}
+	const byField = "shop/s1: it serves nobody over IPv4, because spec.loadBalancerSourceRanges has no IPv4 range"
 	for name, c := range map[string]struct {
-		change func(*v1.Service)
+		change func(*scenario, *v1.Service)
 		want   string
+		served bool
 	}{
-		"before the upgrade":      {func(*v1.Service) {}, "shop/s1: spec.loadBalancerSourceRanges has no IPv4 range, so kube-proxy admits every IPv4 client"},
-		"after the upgrade":       {closed, "shop/s1: it serves nobody over IPv4"},
-		"a range of the family":   {func(svc *v1.Service) { svc.Spec.LoadBalancerSourceRanges = []string{"203.0.113.0/24"} }, ""},
-		"no limit":                {func(svc *v1.Service) { svc.Spec.LoadBalancerSourceRanges = []string{"::/0"} }, ""},
-		"an external IP":          {func(svc *v1.Service) { svc.Spec.ExternalIPs = []string{"192.0.2.101"} }, ""},
-		"another controller's IP": {foreign, ""},
+		"its only IP is closed": {change: closed, want: byField},
+		"its other IP is open": {func(s *scenario, svc *v1.Service) {
+			closed(s, svc)
+			svc.Status.LoadBalancer.Ingress = append(svc.Status.LoadBalancer.Ingress, v1.LoadBalancerIngress{IP: "2001:db8::1"})
+			svc.Status.Conditions[0].Message += `; 2001:db8::1 from pool "lan"`
+		}, byField, true},
+		"the rules close an external IP": {change: func(s *scenario, svc *v1.Service) {
+			s.withRules()
+			svc.Spec.ExternalIPs = []string{"192.0.2.101"}
+		}, want: byField},
+		"the rules close an annotated Service": {change: func(s *scenario, svc *v1.Service) {
+			s.withRules()
+			moveRangesToAnnotation(svc)
+		}, want: "shop/s1: it serves nobody over IPv4, because the annotation"},
+
+		"nothing has closed the IP": {change: func(*scenario, *v1.Service) {}},
+		"one node lacks the rules": {change: func(s *scenario, svc *v1.Service) {
+			s.withRules()
+			s.pages[2].Datapath = nil
+			moveRangesToAnnotation(svc)
+		}},
+		"Calico bypasses the rules": {change: func(s *scenario, svc *v1.Service) {
+			s.withRules()
+			s.withProxyInterface("bpfin.cali")
+			moveRangesToAnnotation(svc)
+		}},
+		"OVN ignores ipMode": {change: func(s *scenario, svc *v1.Service) {
+			closed(s, svc)
+			s.withProxyInterface("ovn-k8s-mp0")
+		}},
+		"a range of the family": {change: func(s *scenario, svc *v1.Service) {
+			s.withRules()
+			svc.Spec.LoadBalancerSourceRanges = []string{office}
+		}},
+		"no limit": {change: func(s *scenario, svc *v1.Service) {
+			s.withRules()
+			svc.Spec.LoadBalancerSourceRanges = []string{"::/0"}
+		}},
+		"another controller's IP": {change: func(s *scenario, svc *v1.Service) {
+			s.withRules()
+			ofAnotherController(s, svc)
+		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := healthy(t)
+			s.everywhere(func(p *debugapi.Plan) { p.HasRangeFilter = true })
 			svc := s.service("")
-			svc.Spec.LoadBalancerSourceRanges = []string{"2001:db8:f::/48"}
-			c.change(svc)
+			svc.Spec.LoadBalancerSourceRanges = []string{onlyIPv6}
+			c.change(s, svc)
 			checks := Doctor(s.read())
-			got := find(checks, "source-ranges")
+			got := find(checks, sourceRangesCheck)
 			if c.want == "" {
 				if got.Name != "" {
 					t.Errorf("unexpected finding %+v", got)
 				}
 				return
 			}
-			if got.Verdict != finding.Warn || !strings.HasPrefix(got.Seen, c.want) || !strings.Contains(got.Do, "0.0.0.0/0") {
+			if got.Verdict != finding.Warn || !strings.HasPrefix(got.Seen, c.want) || !strings.Contains(got.Do, "(with IPVS, 0.0.0.0/1 and 128.0.0.0/1)") {
 				t.Errorf("got %+v, want a warning with %q", got, c.want)
 			}
-			if repeated := find(checks, servicesCheck); repeated.Name != "" {
+			if repeated := find(checks, servicesCheck); strings.Contains(repeated.Seen, "serves nobody") {
 				t.Errorf("doctor repeats it: %+v", repeated)
 			}
-			if r := Status(s.read()); len(r.Failing) > 0 || len(r.InDoubt) != 1 {
-				t.Errorf("status calls %d Services not served and %d in doubt, want 0 and 1", len(r.Failing), len(r.InDoubt))
+			if r := Status(s.read()); len(r.Failing)+len(r.InDoubt) != 1 || (len(r.InDoubt) == 1) != c.served {
+				t.Errorf("status calls %d Services not served and %d in doubt", len(r.Failing), len(r.InDoubt))
+			}
+		})
+	}
+}
+
+// restricted adds a Service with source ranges, and a node port for its second port.
+func (s *scenario) restricted() *v1.Service {
+	svc := s.service("")
+	svc.Spec.IPFamilies = []v1.IPFamily{v1.IPv4Protocol}
+	svc.Spec.LoadBalancerSourceRanges = []string{office}
+	svc.Spec.Ports = []v1.ServicePort{{Port: 80, Protocol: v1.ProtocolTCP}, {Port: 53, Protocol: v1.ProtocolUDP, NodePort: 30053}}
+	svc.Spec.HealthCheckNodePort = 32000
+	return svc
+}
+
+func TestDoctorListsWhatTheUpgradeCloses(t *testing.T) {
+	const (
+		closes   = "the upgrade closes these to clients outside the Service's source ranges:\n"
+		allOld   = "the announcer is older than v0.16.0 on n1, n2, n3; " + closes
+		nodePort = "shop/s1: node port 30053/UDP"
+	)
+	for name, c := range map[string]struct {
+		change func(*scenario, *v1.Service)
+		want   string
+	}{
+		"without the rules": {func(*scenario, *v1.Service) {}, allOld + nodePort},
+		"during the rollout": {func(s *scenario, _ *v1.Service) {
+			s.withRules()
+			s.pages[1].HasRangeFilter = false
+		}, "the announcer is older than v0.16.0 on n2; " + closes + nodePort},
+		"every kind of place": {func(_ *scenario, svc *v1.Service) {
+			moveRangesToAnnotation(svc)
+			svc.Spec.ExternalIPs = []string{"198.51.100.7", "2001:db8::7"}
+		}, allOld + "shop/s1: node port 30053/UDP, external IP 198.51.100.7 and IP 192.0.2.101"},
+		"a Service that waits": {func(_ *scenario, svc *v1.Service) {
+			svc.Status.LoadBalancer.Ingress = nil
+			svc.Status.Conditions = []metav1.Condition{{Type: config.ConditionAllocated, Status: metav1.ConditionFalse, Reason: "PoolExhausted"}}
+		}, allOld + nodePort},
+		"many Services": {func(s *scenario, svc *v1.Service) { s.Services.Value = slices.Repeat([]v1.Service{*svc}, 20) },
+			allOld + strings.Repeat(nodePort+"\n", 19) + nodePort},
+		"no announcer responds": {func(s *scenario, _ *v1.Service) { s.nobodyAnswers() },
+			"no announcer could be queried; if they are older than v0.16.0, " + closes + nodePort},
+
+		"after the upgrade": {func(s *scenario, _ *v1.Service) { s.withRules() }, ""},
+		"no node port":      {func(_ *scenario, svc *v1.Service) { svc.Spec.Ports[1].NodePort = 0 }, ""},
+		"no limit": {func(_ *scenario, svc *v1.Service) {
+			svc.Spec.LoadBalancerSourceRanges = []string{"0.0.0.0/0", onlyIPv6}
+		}, ""},
+		"a deny list":             {func(_ *scenario, svc *v1.Service) { svc.Annotations = denyList() }, ""},
+		"the rules are bypassed":  {func(s *scenario, _ *v1.Service) { s.withProxyInterface("bpfin.cali") }, ""},
+		"another controller's IP": {ofAnotherController, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := healthy(t)
+			c.change(s, s.restricted())
+			if got := find(Doctor(s.read()), sourceRangesCheck); got.Seen != c.want {
+				t.Errorf("got\n%s\nwant\n%s", got.Seen, c.want)
+			}
+		})
+	}
+}
+
+func denyList() map[string]string {
+	return map[string]string{"service.cilium.io/src-ranges-policy": "deny"}
+}
+
+func TestOpenPortsOfARestrictedService(t *testing.T) {
+	const (
+		nodePort = "node port 30053/UDP, because "
+		patch    = `kubectl -n shop patch service s1 --type json -p '[{"op":"add","path":"/spec/allocateLoadBalancerNodePorts","value":false},` +
+			`{"op":"remove","path":"/spec/ports/1/nodePort"}]'`
+	)
+	rulesOff := func(s *scenario, _ *v1.Service) { s.pages[1].Datapath = nil }
+	for name, c := range map[string]struct {
+		change   func(*scenario, *v1.Service)
+		seen, do string
+	}{
+		"the rules are off": {rulesOff, nodePort + "the nftables rules are off on n2", patch},
+		"an old announcer and a refused part": {func(s *scenario, _ *v1.Service) {
+			s.pages[0].HasRangeFilter = false
+			s.pages[2].Datapath.LeftOut = []debugapi.LeftOut{{Part: debugapi.PartSourceRanges, Cause: "no such module"}}
+		}, nodePort + "the announcer is older than v0.16.0 on n1 and the nftables rules for source ranges are not in place on n3", patch},
+		"a node without an announcer": {func(s *scenario, _ *v1.Service) {
+			s.pages[0].World.Nodes = append(s.pages[0].World.Nodes, plan.Node{Name: "cp", Ready: true}, plan.Node{Name: "powered-off"})
+		}, nodePort + "no announcer is running on cp", patch},
+		"Cilium":      {func(s *scenario, _ *v1.Service) { s.withProxyInterface("cilium_host") }, nodePort + "Cilium may replace kube-proxy", patch},
+		"a deny list": {func(_ *scenario, svc *v1.Service) { svc.Annotations = denyList() }, nodePort + "the nftables rules do not enforce", patch},
+		"OVN": {func(s *scenario, _ *v1.Service) { s.withProxyInterface("ovn-k8s-mp0") },
+			"node port 30053/UDP and IP 192.0.2.101, because OVN-Kubernetes", "a firewall in front of the nodes"},
+		"the annotation": {func(s *scenario, svc *v1.Service) {
+			rulesOff(s, svc)
+			moveRangesToAnnotation(svc)
+		}, "node port 30053/UDP and IP 192.0.2.101, because", "move the ranges to spec.loadBalancerSourceRanges"},
+		"an external IP": {func(s *scenario, svc *v1.Service) {
+			rulesOff(s, svc)
+			svc.Spec.Ports, svc.Spec.ExternalIPs = nil, []string{"198.51.100.7"}
+		}, "external IP 198.51.100.7, because", "remove the IPs from spec.externalIPs"},
+
+		"the rules are in place": {change: func(*scenario, *v1.Service) {}},
+		"no node port": {change: func(s *scenario, svc *v1.Service) {
+			rulesOff(s, svc)
+			svc.Spec.Ports[1].NodePort = 0
+		}},
+		"no ranges": {change: func(s *scenario, svc *v1.Service) {
+			rulesOff(s, svc)
+			svc.Spec.LoadBalancerSourceRanges = nil
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := healthy(t)
+			s.withRules()
+			svc := s.restricted()
+			c.change(s, svc)
+			got := servicecheck.OpenPorts(observed.New(s.read()), svc)
+			switch {
+			case c.seen == "" && len(got) == 0:
+			case c.seen == "" || len(got) != 1 || !strings.Contains(got[0].Seen, "connect to its "+c.seen) || !strings.Contains(got[0].Do, c.do):
+				t.Errorf("got %+v\nwant %q and %q", got, c.seen, c.do)
 			}
 		})
 	}

@@ -15,10 +15,12 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sourceranges"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/probecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/servicecheck"
@@ -79,7 +81,39 @@ func WhyNoElection(ctx context.Context, c *cluster.Cluster, arg string) error {
 	if len(m.Services.Value) > 0 {
 		meant = model.Key(&m.Services.Value[0])
 	}
-	return diagnose.WhyNoElection(m, meant)
+	why := diagnose.WhyNoElection(m, meant)
+	if why == nil || !hasExposure(m) {
+		return why
+	}
+	// A Service without an IP still has its node ports and external IPs.
+	m = r.Read(ctx, gather.Scope{Services: []string{meant}, Causes: true})
+	for _, f := range openPorts(ctx, c, m)[meant] {
+		why = errors.Join(why, finding.AsError(f))
+	}
+	return why
+}
+
+// hasExposure reports whether a Service in m relies on the nftables rules for its source ranges.
+func hasExposure(m *model.Cluster) bool {
+	return slices.ContainsFunc(m.Services.Value, func(svc v1.Service) bool { return !servicecheck.ExposureOf(&svc, m.Proxy()).IsEmpty() })
+}
+
+// openPorts returns where the source ranges of the Services in m do not hold, by Service. Every node
+// has the node ports, so it first adds the summaries of all announcers to m, if a Service needs that.
+func openPorts(ctx context.Context, c *cluster.Cluster, m *model.Cluster) map[string][]finding.Finding {
+	if !hasExposure(m) || m.Reports.Err != nil {
+		return nil
+	}
+	if a, err := c.Announcers(ctx); err == nil { // otherwise the summaries in m must do
+		a.AddSummaries(ctx, m.Reports, func(string) bool { return true })
+	}
+	obs := observed.New(m)
+	found := map[string][]finding.Finding{}
+	for i := range m.Services.Value {
+		svc := &m.Services.Value[i]
+		found[model.Key(svc)] = servicecheck.OpenPorts(obs, svc)
+	}
+	return found
 }
 
 // reader locates the installation and returns a gather.Reader for it. The timeout is short, so that
@@ -148,6 +182,7 @@ func (l live) Amend(ctx context.Context, f reports.Set, answer []query.Explanati
 	}
 	scope.Nodes = append(scope.Nodes, observed.NotForwarding(f.Plan.World.Members)...)
 	m := r.Read(ctx, scope)
+	open := openPorts(ctx, l.c, m)
 	services := probecheck.Services(m)
 	moves := timeline.LastMoves(m.History)
 	for i := range answer {
@@ -163,7 +198,7 @@ func (l live) Amend(ctx context.Context, f reports.Set, answer []query.Explanati
 		}
 		for _, s := range services {
 			if slices.Contains(e.Services, s.Service) {
-				addService(e, s)
+				addService(e, s, open[s.Service])
 			}
 		}
 		for _, c := range diagnose.PassedOver(m, e.Address) {
@@ -193,6 +228,11 @@ func specsOf(m *model.Cluster, keys []string) (specs []query.ServiceSpec) {
 			Ports:        []query.Port{},
 			SourceRanges: append([]string{}, svc.Spec.LoadBalancerSourceRanges...),
 		}
+		if ranges := sourceranges.Of(svc); ranges.Annotated {
+			for _, p := range ranges.Prefixes {
+				spec.SourceRanges = append(spec.SourceRanges, p.String())
+			}
+		}
 		for _, p := range svc.Spec.Ports {
 			protocol := cmp.Or(p.Protocol, v1.ProtocolTCP)
 			target := cmp.Or(p.TargetPort, intstr.FromInt32(p.Port))
@@ -203,16 +243,17 @@ func specsOf(m *model.Cluster, keys []string) (specs []query.ServiceSpec) {
 	return specs
 }
 
-// addService copies into e the problems diagnosed for s, the notes on its allocation, why it was not
-// probed, its pods that are marked not ready, and any IP conflict that only its condition reports.
-func addService(e *query.Explanation, s servicecheck.Service) {
+// addService copies into e the problems diagnosed for s, its open ports, the notes on its allocation,
+// why it was not probed, its pods that are marked not ready, and any IP conflict that only its
+// condition reports.
+func addService(e *query.Explanation, s servicecheck.Service, open []finding.Finding) {
 	if text := condition.ConflictsIn(s.Announced.Message)[e.Address].Text; text != "" && len(e.Conflicts) == 0 {
 		e.Conflicts = []string{text}
 	}
 	if why := s.NotProbed[e.Address.String()]; why != "" {
 		e.NotProbed = append(e.NotProbed, s.Service+": "+why)
 	}
-	for _, f := range s.FindingsAbout(e.Address) {
+	for _, f := range slices.Concat(s.FindingsAbout(e.Address), open) {
 		e.Findings = append(e.Findings, query.Finding{Service: s.Service, Seen: f.Seen, Do: f.Do})
 	}
 	for _, note := range s.Notes {

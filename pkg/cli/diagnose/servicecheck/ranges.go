@@ -3,9 +3,13 @@ package servicecheck
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 
 	v1 "k8s.io/api/core/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sourceranges"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/advice"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
@@ -17,17 +21,36 @@ import (
 // API change.
 const RangesFinding = "ranges"
 
-// closedByRanges warns if a Service has source ranges, but none of the family of address. The spec
-// decides, so that the warning also appears before an upgrade closes the IP.
-func closedByRanges(_ observed.State, svc *v1.Service, address netip.Addr) []finding.Finding {
-	if len(balancer.ClosedIPs(svc, []netip.Addr{address})) == 0 || balancer.IsForeign(balancer.Allocated(svc)) {
+// closedByRanges warns if a Service serves nobody at address, because it has no source range of
+// that family. It fails if all IPs of the Service are closed.
+func closedByRanges(obs observed.State, svc *v1.Service, address netip.Addr) []finding.Finding {
+	ranges := sourceranges.Of(svc)
+	isOpen := func(a netip.Addr) bool { return !ranges.Closes(config.FamilyOf(a)) || !enforcesClosing(obs, svc, a) }
+	if isOpen(address) || balancer.IsForeign(balancer.Allocated(svc)) {
 		return nil
 	}
 	family := config.FamilyOf(address)
 	cause, remedy := balancer.WhyClosed(address)
-	seen := fmt.Sprintf("it serves nobody over %s, because %s", family, cause)
-	if mode := balancer.Ingress(svc, address).IPMode; mode == nil || *mode != v1.LoadBalancerIPModeProxy {
-		seen = fmt.Sprintf("%s, so kube-proxy admits every %s client; a controller newer than v0.14.0 will admit none", cause, family)
+	if ranges.Annotated {
+		cause = fmt.Sprintf("the annotation %s has no %s range", v1.AnnotationLoadBalancerSourceRangesKey, family)
+		remedy = moveRanges + ", and " + remedy
 	}
-	return []finding.Finding{finding.Warning(RangesFinding, seen, remedy+": "+advice.EditService(svc))}
+	found := finding.Warning(RangesFinding, fmt.Sprintf("it serves nobody over %s, because %s", family, cause), remedy+": "+advice.EditService(svc))
+	if !slices.ContainsFunc(balancer.IngressIPs(svc), isOpen) {
+		found.Verdict = finding.Fail
+	}
+	return []finding.Finding{found}
+}
+
+// enforcesClosing reports whether the service proxy or the nftables rules keep all clients away from
+// address, an IP of svc whose family has no source range.
+func enforcesClosing(obs observed.State, svc *v1.Service, address netip.Addr) bool {
+	if obs.ServiceProxy.WhyNot(serviceproxy.ApplyRanges) != "" {
+		return false
+	}
+	if mode := balancer.Ingress(svc, address).IPMode; mode != nil && *mode == v1.LoadBalancerIPModeProxy {
+		return true
+	}
+	lacksFilter := func(s debugapi.Summary) bool { return !s.FiltersRanges() }
+	return obs.ServiceProxy.WhyNot(serviceproxy.FilterRanges) == "" && len(obs.Summaries) > 0 && !slices.ContainsFunc(obs.Summaries, lacksFilter)
 }
