@@ -142,7 +142,7 @@ var ours = map[string][]string{
 		"internal/input", "pkg/announcer/plan", "pkg/announcer/speaker/bgp", "pkg/announcer/speaker/bgp/frr",
 		"pkg/announcer/speaker/bgp/peerset", "pkg/announcer/speaker/bgp/reconciler", "pkg/config",
 	},
-	"pkg/announcer/speaker/bgp/frrk8s":     {"pkg/announcer/plan", "pkg/config"},
+	"pkg/announcer/speaker/bgp/frrk8s":     {"internal/sanitize", "pkg/announcer/plan", "pkg/config"},
 	"pkg/announcer/speaker/bgp/peerset":    {"pkg/announcer/plan", "pkg/config"},
 	"pkg/announcer/speaker/bgp/reconciler": {"pkg/announcer/plan", "pkg/announcer/speaker/bgp", "pkg/announcer/speaker/bgp/peerset"},
 	"pkg/announcer/speaker/datapath": {

@@ -1,12 +1,14 @@
 package frrk8s
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -86,18 +88,11 @@ func ReadNodeState(text []byte) (NodeState, error) {
 	return s, nil
 }
 
-// oneLine collapses an error text into a single line, and truncates it after 300 bytes. An empty
+// oneLine collapses an error text into a single line, and truncates it to 300 bytes. An empty
 // text becomes "no reason given".
 func oneLine(text string) string {
-	const most = 300
-	text = strings.Join(strings.Fields(text), " ")
-	if len(text) > most {
-		text = strings.ToValidUTF8(text[:most], "") + " ..."
-	}
-	if text == "" {
-		return "no reason given"
-	}
-	return text
+	const maxBytes = 300
+	return cmp.Or(sanitize.Cut(strings.Join(strings.Fields(text), " "), maxBytes), "no reason given")
 }
 
 // networks returns the advertised prefixes, the "network" statements, in FRR's running
