@@ -114,13 +114,5 @@ func (p Pool) warnings() []string {
 	if enforced && !restricted {
 		out = append(out, "enforceNamespaces has no effect: the pool is for all namespaces")
 	}
-	if len(p.NamespaceSelector) > 0 || !restricted {
-		return out
-	}
-	for _, r := range p.Reservations {
-		if !slices.Contains(p.Namespaces, r.Namespace) {
-			out = append(out, fmt.Sprintf("has a reservation for %s/%s, but is not for namespace %s", r.Namespace, r.Name, r.Namespace))
-		}
-	}
 	return out
 }
