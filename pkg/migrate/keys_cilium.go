@@ -83,7 +83,7 @@ var ciliumTables = []table{
 	{"annotation", "Service annotations", []key{
 		{"lbipam.cilium.io/ips, io.cilium/lb-ipam-ips", kept, "understood", "192.0.2.1", ""},
 		{"lbipam.cilium.io/sharing-key, io.cilium/lb-ipam-sharing-key", kept, "understood", "k", ""},
-		{"lbipam.cilium.io/sharing-cross-namespace, io.cilium/lb-ipam-sharing-cross-namespace", lost, "Services with the same sharing key can share an address across all namespaces", "web", ""},
+		{"lbipam.cilium.io/sharing-cross-namespace, io.cilium/lb-ipam-sharing-cross-namespace", lost, "Services with the same sharing key can share an address across all namespaces, as with the value *", "web", ""},
 		{ciliumNode + ", " + ciliumNodeSelector, lost, "a node on which Cilium does not serve the Service may announce its IP, unless every advertisement for the Service has a matching nodeSelector", "edge", ""},
 	}},
 }

@@ -31,6 +31,8 @@ func (o *object) loseAnnotations(annotations *object) {
 			continue
 		case name == ciliumNodeSelector && !o.announcedOutside(value.Value):
 			continue
+		case strings.HasSuffix(name, "sharing-cross-namespace") && is && slices.Contains(lbrequest.List(value.Value), "*"):
+			continue
 		case is && k.fate == lost:
 			place.Message = "this annotation has no effect here: " + k.detail
 		case !is && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p) }):
