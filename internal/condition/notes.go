@@ -23,6 +23,16 @@ func NotesIn(message string) []string {
 	})
 }
 
+// MismatchesIn returns the parts of an Allocated message that confirm an IP although it violates a
+// rule, such as its pool's namespaces.
+func MismatchesIn(message string) []string {
+	return slices.DeleteFunc(Parts(message), func(part string) bool {
+		c, confirms := confirmation(part)
+		note := strings.TrimPrefix(strings.TrimPrefix(part, c.String()), ", ")
+		return !confirms || note == "" || note == KeptIfRoutedVia
+	})
+}
+
 // afterPrefix finds the first part of message that begins with prefix and returns the rest of that
 // part, or "" if there is no such part.
 func afterPrefix(message, prefix string) string {

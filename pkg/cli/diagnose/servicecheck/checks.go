@@ -238,9 +238,11 @@ func announcementRemedy(obs observed.State, svc *v1.Service, reason string, left
 	return advice.ForReason(obs, reason)
 }
 
-// allocationNotes returns the notes that follow the IPs in the message of the Allocated condition.
+// allocationNotes returns the notes in the message of the Allocated condition: first about IPs that
+// violate a rule, and then about the Service.
 func allocationNotes(svc *v1.Service) []string {
-	return condition.NotesIn(conditionOf(balancer.Allocated(svc)).Message)
+	message := conditionOf(balancer.Allocated(svc)).Message
+	return append(condition.MismatchesIn(message), condition.NotesIn(message)...)
 }
 
 func conditionOf(c *metav1.Condition) Condition {
