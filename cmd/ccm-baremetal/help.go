@@ -23,7 +23,7 @@ To manage only Nodes: --controllers=*,-service-lb-controller,-gossip-key-control
 The configuration comes from config.yaml in the ConfigMap ccm-baremetal in
 --namespace, or from --cloud-config FILE, and is reloaded when it changes. It is refused
 if it is invalid, would remove, change or stop announcing more than 5 addresses and
-more than 20 %% of those in use, or would send an address that leaves all pools to a
+more than 20 %% of those in use, or would send an address that is in no pool to a
 new BGP router. An event on the ConfigMap then gives the reason, and the last good
 configuration stays active. A minimal configuration:
 

@@ -142,7 +142,7 @@ var servicesShape = object(
 		func(s *Services) *[]Dialect { return &s.Compatibility },
 		"Other products whose Service annotations are also accepted. May be empty."),
 	field("allowMassChange", boolean(), func(s *Services) *bool { return &s.AllowMassChange },
-		"Accept a configuration even if it removes or changes more than 20 %, and more than 5, of the allocated addresses, or sends an address that leaves all pools to a new BGP router."),
+		"Accept a configuration even if it removes or changes more than 20 %, and more than 5, of the allocated addresses, or sends an address that is in no pool to a new BGP router."),
 	field("reassignInterval", duration(0, time.Hour, "5s"), func(s *Services) *time.Duration { return &s.ReassignInterval },
 		"The delay between Services when `onMismatch: reassign` changes their addresses."),
 )

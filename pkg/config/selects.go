@@ -20,3 +20,10 @@ func (a Advertisement) CoversPool(pool string) bool {
 func (a Advertisement) SendsTo(p Peer) bool {
 	return a.BGP != nil && (len(a.BGP.Peers) == 0 || slices.Contains(a.BGP.Peers, p.Name))
 }
+
+// SameRouter reports whether p and other have the same router, whatever their names are. The routers
+// of several racks may have the same address or interface, and differ only in their AS.
+func (p Peer) SameRouter(other Peer) bool {
+	mayBeSameAS := p.ASN == other.ASN || p.ASN == 0 || other.ASN == 0
+	return mayBeSameAS && p.Address == other.Address && p.Interface == other.Interface && p.VRF == other.VRF
+}

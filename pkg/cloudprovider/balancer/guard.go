@@ -32,8 +32,8 @@ func (i Impact) MassChangeError() error {
 		len(lost), i.InUse, strings.Join(lost, "; "))
 }
 
-// LeakError returns an error if the configuration would send an IP that is left in no pool to a new
-// BGP router.
+// LeakError returns an error if the configuration would send an IP that is in no pool to a new BGP
+// router.
 func (i Impact) LeakError() error {
 	const maxNamed = 3 // leaves room for a mass change in the same event
 	if len(i.Leaks) == 0 {
@@ -48,5 +48,5 @@ func (i Impact) LeakError() error {
 		list += fmt.Sprintf(" and %d more", rest)
 	}
 	return fmt.Errorf("addresses in use would be left in no pool, where every advertisement applies, and would be sent to a new BGP router: %s; "+
-		"keep them in a pool until their Services have other addresses, or, if that is intended, set services.allowMassChange: true", list)
+		"keep them in a pool, or give their Services other addresses, which ends the refusal; if it is intended, set services.allowMassChange: true", list)
 }

@@ -2,18 +2,22 @@ package balancer
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
 	v1 "k8s.io/api/core/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A RouteLeak is an IP in use that an edit would take out of all pools, and send to a BGP router
+// A RouteLeak is an IP in use that would be in no pool after an edit, and be sent to a BGP router
 // that does not get it now. That happens because every advertisement covers an IP without a pool,
 // such as the advertisement of a public pool after a private pool has shrunk.
+//
+// An IP that an earlier edit took out of all pools may still follow its last pool to a new router.
 type RouteLeak struct {
 	Address netip.Addr
 	Service ipam.Key // a Service that keeps the IP
@@ -35,29 +39,27 @@ func (s Snapshot) RouteLeaks(before, after config.Config) []RouteLeak {
 // its Services would give up, according to released.
 func (s Snapshot) routeLeaks(before, after config.Config, inUse serviceIPs, released map[holding]Fate) []RouteLeak {
 	leftOver := s.holdersOf(inUse)
-	for address := range leftOver {
-		_, wasInPool := before.PoolOf(address)
+	maps.DeleteFunc(leftOver, func(address netip.Addr, _ []*v1.Service) bool {
 		_, isInPool := after.PoolOf(address)
-		if !wasInPool || isInPool {
-			delete(leftOver, address)
-		}
-	}
+		return isInPool
+	})
 	if len(leftOver) == 0 {
 		return nil
 	}
 	routingBefore, routingAfter := newRouting(before, s.Nodes), newRouting(after, s.Nodes)
 	var leaks []RouteLeak
 	for address, holders := range leftOver {
-		known := map[router]bool{}
-		for _, p := range routingBefore.peersOf(address, holders...) {
-			known[routerOf(p)] = true
+		family := config.FamilyOf(address)
+		pool, wasInPool := before.PoolOf(address)
+		allowed := routingBefore.peersOf(family, func(ad config.Advertisement) bool { return selectsAny(ad, pool.Name, holders) })
+		keepers := slices.DeleteFunc(holders, func(svc *v1.Service) bool { return released[holding{KeyOf(svc), address}] != "" })
+		if !wasInPool {
+			allowed = append(allowed, routingAfter.peersOf(family, func(ad config.Advertisement) bool { return isMeantFor(ad, address, keepers) })...)
 		}
-		for _, svc := range holders {
-			if released[holding{KeyOf(svc), address}] != "" {
-				continue
-			}
-			peers := routingAfter.peersOf(address, svc)
-			if i := slices.IndexFunc(peers, func(p *config.Peer) bool { return !known[routerOf(p)] }); i >= 0 {
+		routers := routersOf(allowed)
+		for _, svc := range keepers {
+			peers := routingAfter.peersOf(family, func(ad config.Advertisement) bool { return ad.Selects("", svc.Labels) })
+			if i := slices.IndexFunc(peers, func(p *config.Peer) bool { return !routers.include(p) }); i >= 0 {
 				leaks = append(leaks, RouteLeak{Address: address, Service: KeyOf(svc), Peer: peers[i].Name})
 				break
 			}
@@ -67,15 +69,45 @@ func (s Snapshot) routeLeaks(before, after config.Config, inUse serviceIPs, rele
 	return leaks
 }
 
-// A router identifies the far end of a BGP session. A renamed peer has the same router.
-type router struct {
-	address       netip.Addr
-	interfaceName string
-	vrf           string
-	asn           uint32
+// isMeantFor reports whether ad would select address, which is in no pool, even if the IP were still
+// in its last pool. If no Allocated condition names that pool, only an advertisement for all pools
+// does.
+func isMeantFor(ad config.Advertisement, address netip.Addr, holders []*v1.Service) bool {
+	return slices.ContainsFunc(holders, func(svc *v1.Service) bool {
+		coversPool := len(ad.Pools) == 0 || slices.Contains(ad.Pools, lastPool(svc, address))
+		return coversPool && ad.ServiceSelector.Matches(svc.Labels)
+	})
 }
 
-func routerOf(p *config.Peer) router { return router{p.Address, p.Interface, p.VRF, p.ASN} }
+// lastPool returns the pool that address came from according to the Allocated condition of svc, or
+// "".
+func lastPool(svc *v1.Service, address netip.Addr) string {
+	allocated := Allocated(svc)
+	if allocated == nil {
+		return ""
+	}
+	for _, c := range condition.Confirmed(allocated.Message) {
+		if c.Address == address {
+			return c.Pool
+		}
+	}
+	return ""
+}
+
+// A routerSet contains the far ends of BGP sessions, indexed by config.Peer.Router.
+type routerSet map[string][]*config.Peer
+
+func routersOf(peers []*config.Peer) routerSet {
+	set := routerSet{}
+	for _, p := range peers {
+		set[p.Router()] = append(set[p.Router()], p)
+	}
+	return set
+}
+
+func (set routerSet) include(p *config.Peer) bool {
+	return slices.ContainsFunc(set[p.Router()], func(other *config.Peer) bool { return p.SameRouter(*other) })
+}
 
 // A routing determines which BGP peers get an IP's route. Like a coverage, it uses only the
 // configuration and labels.
@@ -98,17 +130,16 @@ func newRouting(c config.Config, nodes []*v1.Node) routing {
 	return r
 }
 
-// peersOf returns the peers that get the route to address for any of the given Services. A peer is
-// listed once for each advertisement that sends the route to it.
-func (r routing) peersOf(address netip.Addr, holders ...*v1.Service) []*config.Peer {
-	pool, _ := r.config.PoolOf(address)
+// peersOf returns the peers that get routes of family from the advertisements that satisfy selects.
+// A peer is listed once for each such advertisement.
+func (r routing) peersOf(family config.Family, selects func(config.Advertisement) bool) []*config.Peer {
 	var out []*config.Peer
 	for i, ad := range r.config.Advertisements {
-		if !selectsAny(ad, pool.Name, holders) {
+		if !selects(ad) {
 			continue
 		}
 		for _, p := range r.peers[i] {
-			if slices.Contains(p.Families, config.FamilyOf(address)) {
+			if slices.Contains(p.Families, family) {
 				out = append(out, p)
 			}
 		}
