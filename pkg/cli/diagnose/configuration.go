@@ -51,7 +51,8 @@ func activeConfiguration(obs observed.State) finding.Finding {
 			"name the key "+config.ConfigMapKey+": "+edit)
 	case written != "" && written == active.Annotation(config.AnnotationRefused):
 		return finding.Failure(name, fmt.Sprintf("hash %s is active; %s was refused as a mass change: it removes, moves or stops announcing too many addresses, or sends an address in no pool to a new router", accepted, written),
-			"kubectl baremetal check-config --cluster FILE lists them; if you mean it, set services.allowMassChange: true")
+			"kubectl baremetal check-config --cluster FILE lists them; if you mean it, set services.allowMassChange: true\n"+
+				"if that command finds no reason any more, change a comment in the configuration to have it checked again")
 	case user.Errors != "" && accepted != "":
 		return finding.Failure(name, advice.ConfigMap(obs)+" has errors: "+user.Errors+"\nhash "+accepted+" stays active",
 			"correct them, or upgrade if they are keys of a later release: "+edit)

@@ -73,6 +73,9 @@ func (m *ConfigMap) Run(ctx context.Context, k *Reconciler) {
 			pause = min(2*pause, maxRetryDelay)
 		} else {
 			pause = minRetryDelay
+			if f.recheck {
+				retry = time.After(recheckInterval)
+			}
 		}
 		if !f.wait(ctx, changed, retry) {
 			return
@@ -135,6 +138,7 @@ type follower struct {
 	accepted       *v1.ConfigMap // as last returned by the API server; nil if it does not exist
 	refused        *string       // the YAML last refused, so that it is reported only once
 	massChangeHash string        // its hash, if it was refused as a mass change
+	recheck        bool          // its refusal is temporary
 	loggedMissing  bool          // the lack of a configuration has been logged
 
 	subnetWarnings map[string]bool // the messages of the last survey, so that each is emitted once
@@ -212,20 +216,21 @@ func (f *follower) resume() {
 	f.reconciler.resume(subnet.Restore(c, document, f.accepted.Data[config.SubnetsKey]))
 }
 
-// forgetRefusal clears any recorded refusal after the user's ConfigMap was deleted, so that the
+// forgetRefusal clears any refusal after the user's ConfigMap was accepted or deleted, so that the
 // active configuration no longer counts as stale.
 func (f *follower) forgetRefusal() {
-	f.refused, f.massChangeHash = nil, ""
+	f.refused, f.massChangeHash, f.recheck = nil, "", false
 	f.reconciler.markCurrent()
 }
 
 // consider tries to activate the configuration in the user's ConfigMap, and reports the result as
-// an event. A refused configuration is not retried until it is edited. Only transient failures are
-// returned as errors.
+// an event. A refused configuration is not retried until it is edited, unless the refusal is
+// temporary. Only transient failures are returned as errors.
 func (f *follower) consider(ctx context.Context, user *v1.ConfigMap) error {
 	document, ok := user.Data[config.ConfigMapKey]
+	wasRefused := f.refused != nil && *f.refused == document
 	switch {
-	case f.refused != nil && *f.refused == document:
+	case wasRefused && !f.recheck:
 		return nil
 	case f.refused == nil && f.massChangeHash != "" && f.massChangeHash == hash(document):
 		f.refused = &document
@@ -240,13 +245,16 @@ func (f *follower) consider(ctx context.Context, user *v1.ConfigMap) error {
 	refusal := (*Refusal)(nil)
 	switch {
 	case err == nil:
-		f.refused, f.massChangeHash = nil, ""
+		f.forgetRefusal()
 		if before != nil && !bytes.Equal(before, f.reconciler.activeDocument()) {
 			f.Events.Event(user, v1.EventTypeNormal, reasonAccepted, "this configuration is active now")
 		}
 		return nil
 	case errors.As(err, &refusal):
-		f.refused, f.massChangeHash = &document, refusal.Hash
+		if wasRefused && !refusal.endsRechecks() {
+			return nil // already reported
+		}
+		f.refused, f.massChangeHash, f.recheck = &document, refusal.Hash, refusal.Temporary
 		f.reconciler.markRefused(refusal)
 		f.Events.Event(user, v1.EventTypeWarning, reasonRefused, sanitize.EventLine(refusal.Error()))
 		return nil

@@ -8,10 +8,14 @@
 // input. A new leader checks the user's ConfigMap before it allocates, because a Service would keep
 // an IP allocated under outdated rules.
 //
-// A valid configuration is refused as a mass change if it would disrupt too many IPs, or send an IP
-// that is left in no pool to a new BGP router. That refusal is recorded on the accepted ConfigMap.
-// It persists across restarts and leaders until the user edits the configuration, because the same
-// change might look harmless at another moment.
+// A valid configuration is refused as a mass change if it would disrupt too many IPs. That refusal
+// is recorded on the accepted ConfigMap. It persists across restarts and leaders until the user
+// edits the configuration, because the same change might look harmless at another moment.
+//
+// A valid configuration is also refused if it would send an IP that is in no pool to a new BGP
+// router. That refusal is temporary: the remedy is to edit or delete a Service, so the configuration
+// is checked again until it passes. v0.15.0 recorded such a refusal as a mass change. The record
+// does not show the difference, so it still lasts until the next edit.
 //
 // Host parts (address suffixes that follow the nodes' subnet) are stored as resolved addresses.
 // subnets.go keeps these addresses up to date.
@@ -25,6 +29,7 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
+	"time"
 
 	"k8s.io/controller-manager/pkg/healthz"
 
@@ -36,6 +41,9 @@ import (
 // ControllerName is the name of a Reconciler among the framework's controllers
 // and health checks. Changing it is an API change.
 const ControllerName = "configuration-controller"
+
+// recheckInterval is how often a configuration is checked again after a temporary refusal.
+const recheckInterval = 10 * time.Second
 
 // A Target is the component that configurations are applied to.
 type Target interface {
@@ -58,14 +66,21 @@ type Source interface {
 	Missing() string
 }
 
-// A Refusal is the error for a configuration that is invalid or is a mass change.
+// A Refusal is the error for a configuration that is invalid or would do harm.
 type Refusal struct {
 	Err error
 
-	// Hash identifies a valid configuration that was refused as a mass change. It is empty for an
-	// invalid configuration.
+	// Hash identifies a valid configuration that was refused as a mass change. It is empty for
+	// every other refusal.
 	Hash string
+
+	// Temporary is set if the only obstacle is an IP in use, which may become free.
+	Temporary bool
 }
+
+// endsRechecks reports whether r, the result of checking a temporarily refused configuration again,
+// replaces that refusal. An invalid result does not: it comes from the nodes' current subnets.
+func (r *Refusal) endsRechecks() bool { return r.Hash != "" }
 
 // Error lists all problems with the configuration.
 func (r *Refusal) Error() string { return r.Err.Error() }
@@ -149,7 +164,7 @@ func (rec *Reconciler) offer(ctx context.Context, document []byte, store store) 
 	if err != nil {
 		return err
 	}
-	if err := rec.checkMassChange(ctx, r.Config); err != nil {
+	if err := rec.checkImpact(ctx, r.Config); err != nil {
 		return err
 	}
 	if store != nil {
@@ -185,17 +200,21 @@ func (rec *Reconciler) resolve(ctx context.Context, document []byte, store store
 	return r, nil
 }
 
-// checkMassChange returns a *Refusal if c is a mass change, and another error if the
-// effect of c cannot be determined.
-func (rec *Reconciler) checkMassChange(ctx context.Context, c config.Config) error {
+// checkImpact returns a *Refusal if c would harm the IPs in use, and another error if the effect of
+// c cannot be determined.
+func (rec *Reconciler) checkImpact(ctx context.Context, c config.Config) error {
 	impact, err := rec.target.Impact(ctx, c)
 	if err != nil {
 		return fmt.Errorf("check the configuration: %w", err)
 	}
-	if err := impact.Refusal(c); err != nil {
+	err = impact.Refusal(c)
+	switch {
+	case err == nil:
+		return nil
+	case impact.MassChangeError() != nil:
 		return &Refusal{Err: err, Hash: c.WrittenHash()}
 	}
-	return nil
+	return &Refusal{Err: err, Temporary: true}
 }
 
 // resume records r, the previous leader's configuration, without activating it. applyResumed

@@ -45,6 +45,7 @@ type target struct {
 	resumed []string // each configuration's pool names
 	applied []string // likewise
 	inUse   map[string]int
+	leaking string        // a pool whose removal would send an IP to a new router
 	waits   bool          // Impact blocks until it is cancelled
 	proceed chan struct{} // if not nil, Apply blocks until it is closed
 }
@@ -89,6 +90,9 @@ func (tgt *target) Impact(ctx context.Context, c config.Config) (balancer.Impact
 				impact.Effects = append(impact.Effects, balancer.Effect{Address: address, Message: fmt.Sprintf("address %d of %s", i, name)})
 			}
 		}
+	}
+	if tgt.leaking != "" && !slices.ContainsFunc(c.Pools, func(p config.Pool) bool { return p.Name == tgt.leaking }) {
+		impact.Leaks = []balancer.RouteLeak{{Address: address, Service: "shop/web", Peer: "tor"}}
 	}
 	return impact, nil
 }

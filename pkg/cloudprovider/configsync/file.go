@@ -16,6 +16,8 @@ const pollInterval = 2 * time.Second
 // to the accepted ConfigMap.
 type File struct {
 	Path string
+
+	recheckAt time.Time // when to check the file again after a temporary refusal; otherwise zero
 }
 
 var _ Source = (*File)(nil)
@@ -40,8 +42,8 @@ func (f *File) Run(ctx context.Context, k *Reconciler) {
 	}
 }
 
-// pass reads the file and reports its content, or the read error, to k if that differs from last.
-// It returns the value to pass as last next time.
+// pass reads the file and reports its content, or the read error, to k if that differs from last
+// or is due to be checked again. It returns the value to pass as last next time.
 func (f *File) pass(ctx context.Context, k *Reconciler, last string) string {
 	document, err := os.ReadFile(f.Path)
 	if err != nil {
@@ -50,15 +52,23 @@ func (f *File) pass(ctx context.Context, k *Reconciler, last string) string {
 		}
 		return err.Error()
 	}
-	if string(document) == last {
+	edited := string(document) != last
+	due := !f.recheckAt.IsZero() && !time.Now().Before(f.recheckAt)
+	if !edited && !due {
 		return last
 	}
 	err = k.offer(ctx, document, nil)
-	if refusal := (*Refusal)(nil); errors.As(err, &refusal) {
-		k.markRefused(refusal)
-	} else if err != nil {
+	refusal := (*Refusal)(nil)
+	if err != nil && !errors.As(err, &refusal) {
 		k.log.Warn("configuration check failed, will retry", "err", err)
 		return last
+	}
+	if refusal != nil && (edited || refusal.endsRechecks()) {
+		k.markRefused(refusal)
+	}
+	f.recheckAt = time.Time{}
+	if refusal != nil && refusal.Temporary {
+		f.recheckAt = time.Now().Add(recheckInterval)
 	}
 	return string(document)
 }

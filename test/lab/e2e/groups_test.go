@@ -92,6 +92,7 @@ var groups = map[string]group{
 			"TestNoiseCausesNeitherEventsNorWrites",
 			"TestPoolAnnotationOfARunningServiceIsHonoured",
 			"TestPoolGrownAtTheLowEndMovesNobody",
+			"TestRefusalForALeftOverIPEndsWithItsCause",
 			"TestRefusedMassChangeStaysRefusedOverRestartsAndLeaders",
 			"TestRequestedAddressIsTakenAndKept",
 			"TestRestartGivesTheWaitingServiceNobodysAddress",
