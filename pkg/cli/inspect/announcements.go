@@ -31,8 +31,8 @@ type ownerMove struct {
 }
 
 // predictAnnouncements fills in the findings about the announcements under c, the IPs that another
-// node would announce, and what is not checked. found is the impact of c on the allocations, which is
-// not repeated.
+// node would announce or another router would get, and what is not checked. found is the impact of
+// c on the allocations, which is not repeated.
 func (ic impactChecker) predictAnnouncements(i *impact, c config.Config, found balancer.Impact) {
 	edit := preview.Edit{Cluster: ic.election, Config: c, Summaries: ic.hosts.Summaries, Subnets: ic.hosts.Subnets()}
 	edit.Reallocated = map[preview.Allocation]netip.Addr{}
@@ -68,7 +68,9 @@ func (ic impactChecker) predictAnnouncements(i *impact, c config.Config, found b
 	if len(unreadHosts) > 0 {
 		i.assumed = append(i.assumed, "the BareMetalHosts of "+output.ShortList(unreadHosts)+", which nodes.inventory no longer overrides")
 	}
-	keys, paths := edit.UncheckedKeys(), edit.UncheckedPaths(predicted)
+	gains, doubtful := edit.Gains()
+	i.Gains = append([]preview.Gain{}, gains...)
+	keys, paths := edit.UncheckedKeys(), slices.Concat(edit.UncheckedPaths(predicted), doubtful)
 	i.NotChecked = strings.Join(slices.Concat(i.assumed, keys, paths), "; ")
 	if len(keys) > 0 {
 		i.unchecked = append(i.unchecked, strings.Join(keys, ", "))

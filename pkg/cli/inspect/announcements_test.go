@@ -280,7 +280,7 @@ func TestPreviewIsSilentAboutHarmlessEdits(t *testing.T) {
 			c.world.Members[2].Draining = true
 		}},
 	} {
-		if got := e.run(t); got != unchanged+suffixes[e.name]+"\n" {
+		if got := withoutGains(e.run(t)); got != unchanged+suffixes[e.name]+"\n" {
 			t.Errorf("%s:\n%s", e.name, got)
 		}
 	}

@@ -42,15 +42,18 @@ configuration with the active one, and shows:
   - which addresses would move to another node, lose layer 2 or BGP, or no longer get
     ARP or NDP replies in their subnet
   - which addresses outside the pools would get other interfaces, peers or communities
+  - which routers would gain addresses
   - which addresses would keep no working BGP session as it is
   - which addresses would lose egress, or reply via another gateway
   - new prerequisites, such as an interface, a port, a Secret or FRR. It reads no Secret
-  - after "not checked": edited keys that could cut clients off, and routers or
-    interfaces that would lose an address which is still announced elsewhere
+  - after "not checked": edited keys that could cut clients off; routers or
+    interfaces that would lose an address which is still announced elsewhere; and
+    routers that would gain an address through an advertisement that lists no peers,
+    if any advertisement has or had such a list
   - whether any Node would announce anything
   - whether the controller would refuse the configuration: it does if more than
     20 %, and more than 5, of the addresses in use change, or if an address in use
-    leaves all pools and gets a new BGP router, unless services.allowMassChange is true
+    is in no pool and gets a new BGP router, unless services.allowMassChange is true
   - which subnets the pools with hostParts would use
   - layer 2 pools outside the nodes' subnets, and BGP-only pools inside them.
     kubectl baremetal gets the subnets from an announcer. Without one, it guesses
@@ -92,6 +95,8 @@ With -o json or yaml the result is one object:
                    "to": "192.0.2.7", "message": "..."}],
       "silent":  [{"service": "shop/db", "address": "192.0.2.9", "fate": "Unannounced",
                    "to": "", "message": "..."}],
+      "gains":   [{"router": "192.0.2.2", "peer": "edge", "addresses": ["192.0.2.8"],
+                   "message": "..."}],
       "moves":   [{"address": "192.0.2.101", "services": ["shop/api"], "from": "n1",
                    "to": "n2", "cause": "preferred"}]}}]}
 
@@ -109,9 +114,10 @@ would refuse the configuration. "inForce" is the hash of the active configuratio
 if there is none, it is "" and the Services' current addresses are the baseline.
 "nobodyAnnounces" is ExcludeLabel or NotSelected if no Node would announce any pool.
 "notChecked" is what the preview only assumes, the edited keys that it does not check,
-and the routers and interfaces that would lose an address. "findings" are also in
-"warnings". Their kind is Unannounced, NoInterface, LeavesSubnet, LosesLayer2,
-LosesBGP, SessionsAtRisk, Redirected, LosesEgress, ChangesGateway or Prerequisite.`
+the routers and interfaces that would lose an address, and the routers that may gain
+one by mistake. "findings" are also in "warnings". Their kind is Unannounced,
+NoInterface, LeavesSubnet, LosesLayer2, LosesBGP, SessionsAtRisk, Redirected,
+LosesEgress, ChangesGateway or Prerequisite.`
 
 const checkConfigExamples = `  # a file in a repository, as a step of a pipeline
   PROGRAM check-config deploy/ccm-baremetal/configmap.yaml

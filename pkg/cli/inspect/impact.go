@@ -29,7 +29,8 @@ type impact struct {
 	Effects    []effect `json:"effects"`
 	Silent     []effect `json:"silent"`
 
-	Moves []ownerMove `json:"moves"`
+	Moves []ownerMove    `json:"moves"`
+	Gains []preview.Gain `json:"gains"`
 
 	NobodyAnnounces balancer.NoNodeReason `json:"nobodyAnnounces"` // why no Node would announce any pool; usually empty
 
@@ -37,7 +38,7 @@ type impact struct {
 	NotChecked string            `json:"notChecked"` // assumed and unchecked, joined
 
 	assumed   []string // what the prediction only assumes, and why
-	unchecked []string // the edited keys whose effect is unknown, and the lost routers and interfaces
+	unchecked []string // the edited keys whose effect is unknown, the lost routers and interfaces, and doubtful gains
 
 	refusalReasons []string // Refused, for the text output
 
@@ -189,6 +190,9 @@ func (i impact) write(w io.Writer, file string) {
 		if !i.affects(e) {
 			fmt.Fprintf(w, "%s: warning: %s; this is already the case\n", file, e.Message)
 		}
+	}
+	for _, g := range i.Gains {
+		fmt.Fprintf(w, "%s: %s\n", file, g.Message)
 	}
 	for _, warning := range nobodyWarning(i.NobodyAnnounces) {
 		fmt.Fprintf(w, "%s: warning: %v\n", file, warning)

@@ -24,6 +24,8 @@ func addLinks(nodes string, names ...string) func(*runningCluster) {
 	}
 }
 
+func apiWithoutPods(c *runningCluster) { c.world.Services[1].Endpoints.Ready = nil }
+
 func TestPreviewNamesTheRouterOrInterfaceThatLosesAnAddress(t *testing.T) {
 	const (
 		api         = " have another path to 198.51.100.1 (shop/api)"
@@ -43,7 +45,6 @@ func TestPreviewNamesTheRouterOrInterfaceThatLosesAnAddress(t *testing.T) {
 		return append(publicOn(interfaces), "pools: [public]", "pools: [public], nodeSelector: name=n1")
 	}
 	vlans := addLinks("n1 n2 n3", "vlan40", "vlan41")
-	apiWithoutPods := func(c *runningCluster) { c.world.Services[1].Endpoints.Ready = nil }
 	apiIsLocal := func(c *runningCluster) { c.world.Services[1].Local = true }
 	bridgeInVLAN20 := func(c *runningCluster) {
 		addLinks("n1", "br0")(c)
@@ -93,7 +94,7 @@ func TestPreviewNamesTheRouterOrInterfaceThatLosesAnAddress(t *testing.T) {
 		},
 	} {
 		for _, e := range cases {
-			if got := e.run(t); got != unchanged+want+"\n" {
+			if got := withoutGains(e.run(t)); got != unchanged+want+"\n" {
 				t.Errorf("%s: want only a summary that ends with %q:\n%s", e.name, want, got)
 			}
 		}

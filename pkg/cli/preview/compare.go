@@ -3,7 +3,8 @@
 //
 // compare.go has the comparison that simulate and check-config share. edit.go derives the warnings
 // of check-config from it. keys.go lists which keys of the configuration they cover, and paths.go
-// names the routers and interfaces whose clients they do not cover.
+// names the routers and interfaces whose clients they do not cover. gains.go names the routers that
+// would get more IPs.
 package preview
 
 import (

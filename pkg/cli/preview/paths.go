@@ -136,9 +136,9 @@ func (r routerComparison) lost(address netip.Addr) []string {
 	if found {
 		return lost
 	}
-	remaining := r.after.routers(address)
-	for _, p := range r.before.routers(address) {
-		if !includesRouter(remaining, p) {
+	remaining := r.after.workingRouters(address)
+	for _, p := range r.before.workingRouters(address) {
+		if !slices.ContainsFunc(remaining, p.SameRouter) {
 			lost = append(lost, fmt.Sprintf("%s (peer %s)", p.Router(), p.Name))
 		}
 	}
@@ -162,29 +162,25 @@ func (v routerView) class(address netip.Addr) string {
 	return key
 }
 
-// routers returns one peer for each router that gets a route to address by a working session.
-func (v routerView) routers(address netip.Addr) (peers []config.Peer) {
+// workingRouters returns one peer for each router that gets a route to address by a working session.
+func (v routerView) workingRouters(address netip.Addr) []config.Peer {
+	return v.routers(address, func(node, peer string) bool { return v.working[node][sessionKey{peer, config.FamilyOf(address)}] })
+}
+
+// routers returns one peer for each router that gets a route to address by a session that counts.
+func (v routerView) routers(address netip.Addr, counts func(node, peer string) bool) (peers []config.Peer) {
 	s := v.snapshot
 	s.Services = v.holders[address]
 	reached := map[string]bool{}
 	for _, a := range plan.Advertisers(s, address) {
 		for _, peer := range a.Peers {
-			reached[peer] = reached[peer] || v.working[a.Node][sessionKey{peer, config.FamilyOf(address)}]
+			reached[peer] = reached[peer] || counts(a.Node, peer)
 		}
 	}
 	for _, p := range s.Config.BGP.Peers {
-		if reached[p.Name] && !includesRouter(peers, p) {
+		if reached[p.Name] && !slices.ContainsFunc(peers, p.SameRouter) {
 			peers = append(peers, p)
 		}
 	}
 	return peers
-}
-
-// includesRouter reports whether one of peers has the same router as p, whatever its name is. The
-// routers of several racks may have the same address or interface, and differ only in their AS.
-func includesRouter(peers []config.Peer, p config.Peer) bool {
-	return slices.ContainsFunc(peers, func(other config.Peer) bool {
-		mayBeSameAS := other.ASN == p.ASN || other.ASN == 0 || p.ASN == 0
-		return other.Router() == p.Router() && other.VRF == p.VRF && mayBeSameAS
-	})
 }
