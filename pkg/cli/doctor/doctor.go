@@ -48,7 +48,8 @@ many checks appear only if they apply.
   pod-range           an overlap of the nodes' LAN with kube-proxy's clusterCIDR
   ports               hostNetwork pods that use ccm-baremetal's ports
   rights              RBAC permissions that ccm-baremetal's service accounts lack
-  policies            whether admission policies restrict those service accounts
+  policies            whether admission policies restrict those service accounts, and
+                      refuse source ranges that are only in the annotation
   other-products      MetalLB, kube-vip, PureLB, OpenELB, Cilium, k3s servicelb
   servicelb-pods      leftover pods of a disabled k3s servicelb
   clocks              clock skew of Nodes, measured by their heartbeats
