@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/audit"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
@@ -114,6 +116,8 @@ func TestSourceRangesHoldAgainstAClient(t *testing.T) {
 			c.waitReady(t)
 			t.Run("FamilyWithoutARange", c.familyWithoutARange)
 			t.Run("IgnoredRanges", c.ignoredRanges)
+			t.Run("CopyWithoutPods", c.copyWithoutPods)
+			t.Run("LastRangeOfAFamilyIsRemoved", c.lastRangeOfAFamilyIsRemoved)
 		})
 	}
 }
@@ -164,65 +168,74 @@ func (c *tableCluster) ignoredRanges(t *testing.T) {
 	}
 }
 
-// exposureConfiguration has a pool for each rule that limits new allocations. With onMismatch:
-// reassign, an IP would move if a rule applied to it.
-const exposureConfiguration = `apiVersion: ccm-baremetal.io/v1alpha1
-kind: CloudConfig
-membership: {settle: 0s}
-pools:
-- {name: lan, addresses: [198.51.100.100-198.51.100.119, "2001:db8:51::1000/120"], onMismatch: reassign}
-- {name: team, addresses: [198.51.100.120-198.51.100.129], namespaces: [team], onMismatch: reassign}
-- {name: public, addresses: [198.51.100.130-198.51.100.139], autoAssign: false, onMismatch: reassign}
-- {name: overlap, addresses: [10.96.0.53-10.96.0.54], serviceSelector: pool=overlap, priority: 10, onMismatch: reassign}
-`
+// The copy names the IP and the ports of a Service without ranges.
+func (c *tableCluster) copyWithoutPods(t *testing.T) {
+	production := c.createEdited(t, "shop", "production", echoPorts(7000))
+	ips := c.waitIPs(t, production)
+	duplicate := c.createEdited(t, "test", "copy", echoPorts(7000), limitedTo(routerIPv4), withExternalIP(ips[0].String()))
+	for _, n := range c.Nodes() { // until the rules know the copy
+		c.waitOutcomes(t, lab.Client, false, socketsOf(duplicate, []netip.Addr{n.IPv4}, true))
+	}
+	c.waitOutcomes(t, lab.Client, true, socketsOf(production, ips, false))
+	c.kubectl(t, "-n", duplicate.Namespace, "delete", "service", duplicate.Name)
+}
 
-// Each Service has an IP that the current release would not give it.
+// kube-proxy drops its IPv6 filter up to a second before it sees the closed IP in the status.
+func (c *tableCluster) lastRangeOfAFamilyIsRemoved(t *testing.T) {
+	s := c.createEdited(t, "shop", "last-range", dualStack, echoPorts(7000), limitedTo(routerIPv4, routerIPv6))
+	overIPv6 := socketsOf(s, c.waitIPs(t, s)[1:], false)
+	c.waitOutcomes(t, lab.Router, true, overIPv6)
+	series := c.keepConnecting(t, lab.Client, 50*time.Millisecond, time.Second, overIPv6)
+	time.Sleep(2 * time.Second) // so that kube-proxy applies the edit at once
+	c.patchSpec(t, s, `{"loadBalancerSourceRanges": ["`+routerIPv4+`"]}`)
+	c.waitRequest(t, lab.Router, "http://"+overIPv6[0].to.String(), syscall.ECONNREFUSED)
+	time.Sleep(2 * time.Second)
+	if attempts := observe.StopAll(series...); len(attempts.Failed()) < len(attempts) {
+		t.Errorf("the excluded client was served: %s", attempts)
+	}
+}
+
+// The previous release has no filter, so each Service has a port there that serves excluded clients.
 func TestUpgradeAndRollbackKeepTheIPsOfExposedServices(t *testing.T) {
 	c := newExposureCluster(t, "")
-	c.deployPrevious(t, "datapath", exposureConfiguration)
+	c.deployPrevious(t, "datapath", dualStackConfiguration)
 	c.waitReady(t)
-	c.kubectl(t, "-n", "shop", "create", "service", "clusterip", "dns", "--tcp=53", "--clusterip=10.96.0.53")
-	want := map[*corev1.Service]string{}
-	add := func(namespace, name, ips string, edits ...edit) {
-		s := c.createEdited(t, namespace, name, edits...)
-		c.waitIPs(t, s)
-		want[s] = ips
+	want := map[*corev1.Service][]netip.Addr{}
+	add := func(name string, edits ...edit) *corev1.Service {
+		s := c.createEdited(t, "shop", name, append(edits, echoPorts(7000))...)
+		want[s] = c.waitIPs(t, s)
+		return s
 	}
-	const pool = "ccm-baremetal.io/pool"
-	shared := annotated("ccm-baremetal.io/sharing-key", "true")
-	add("shop", "dual", "[198.51.100.100 2001:db8:51::1000]", dualStack, limitedTo(routerIPv4))
-	add("shop", "annotated", "[198.51.100.101]", annotated(rangesAnnotation, routerIPv4))
-	add("shop", "external", "[198.51.100.110]", limitedTo(routerIPv4), withExternalIP("198.51.100.110"))
-	add("shop", "on-cluster-ip", "[10.96.0.53]", func(s *corev1.Service) { s.Labels = map[string]string{"pool": "overlap"} })
-	add("shop", "guest", "[198.51.100.120]", annotated(pool, "team"))
-	add("team", "public", "[198.51.100.130]", annotated(pool, "public"), shared, onlyPort(443))
-	add("shop", "joiner", "[198.51.100.130]", shared, onlyPort(80))
+	field, annotation := add("field", dualStack, limitedTo(routerIPv4, routerIPv6)), add("annotation")
+	c.kubectl(t, "-n", "shop", "annotate", "service", annotation.Name, rangesAnnotation+"="+routerIPv4)
+	waiting := c.createEdited(t, "shop", "waiting", echoPorts(7100), annotated(rangesAnnotation, routerIPv4), withExternalIP(want[field][0].String()))
+	n2 := c.host(t, "n2")
+	exposed := slices.Concat(
+		socketsOf(field, []netip.Addr{n2.IPv4, n2.IPv6}, true), socketsOf(annotation, want[annotation], false), socketsOf(waiting, want[field][:1], false))
 
-	settlesUnchanged := func(t *testing.T, overIPv6 error) {
+	settlesUnchanged := func(t *testing.T, servesClient bool) {
 		c.waitReady(t)
-		c.waitRequest(t, lab.Client, "http://[2001:db8:51::1000]/", overIPv6)
-		c.wantOnlyRouter(t, netip.MustParseAddr("198.51.100.100"))
-		for _, address := range []string{"198.51.100.101", "198.51.100.110", "198.51.100.120", "198.51.100.130"} {
-			c.waitRequest(t, lab.Router, urlOf(netip.MustParseAddr(address)), nil)
+		c.waitOutcomes(t, lab.Client, servesClient, exposed)
+		c.waitOutcomes(t, lab.Client, false, socketsOf(field, want[field], false))
+		c.waitOutcomes(t, lab.Router, true, slices.Concat(exposed, socketsOf(field, want[field], false)))
+		if rules := c.run(t, "n2", "nft --terse list ruleset"); strings.Contains(rules, "chain source-ranges") == servesClient {
+			t.Errorf("the rules of n2 are:\n%s", rules)
 		}
 		c.waitForRest(t)
 		for s := range want {
-			if got := fmt.Sprint(c.waitIPs(t, s)); got != want[s] {
-				t.Errorf("%s/%s has %s, want %s", s.Namespace, s.Name, got, want[s])
+			if got := c.waitIPs(t, s); !slices.Equal(got, want[s]) {
+				t.Errorf("%s has %s, want %s", s.Name, got, want[s])
 			}
 		}
 	}
-	step(t, "Before", func(t *testing.T) {
-		settlesUnchanged(t, nil)
-		c.baremetal(t, `warn +source-ranges +shop/dual: .*admits every IPv6 client`, "doctor")
-	})
+	step(t, "Before", func(t *testing.T) { settlesUnchanged(t, true) })
 	step(t, "Upgrade", func(t *testing.T) {
 		c.deploy(t, product.Options{})
-		settlesUnchanged(t, syscall.ECONNREFUSED)
+		settlesUnchanged(t, false)
 	})
 	step(t, "Rollback", func(t *testing.T) {
 		c.deployPrevious(t, "datapath", "")
-		settlesUnchanged(t, nil)
+		settlesUnchanged(t, true)
 	})
 }
 

@@ -220,6 +220,7 @@ func (c *tableCluster) rangesThroughFaults(t *testing.T, r restrictedServices, s
 			fault(t, victim)
 			c.waitOutcomes(t, admitted, true, r.shared)
 			time.Sleep(3 * time.Second)
+			observe.StopAll(slices.Concat(intruder, open, shared, patient)...) // at the same moment
 			intrusions, withoutRanges, withRanges := observe.StopAll(intruder...), observe.StopAll(open...), observe.StopAll(shared...)
 			t.Logf("without ranges: %s\nwith ranges: %s", withoutRanges, withRanges)
 			if served := len(intrusions) - len(intrusions.Failed()); served > 0 {
