@@ -280,6 +280,18 @@ func TestPageIsNotGreenForAnIPWithoutARoute(t *testing.T) {
 	c.shows("h1: bad(1 of 1 Services is not served: shop/web)")
 }
 
+func TestPageIsNotGreenForAClosedIP(t *testing.T) {
+	for want, addresses := range map[string][]string{
+		"h1: bad(1 of 1 Services is not served: shop/web)":        {"192.0.2.101"},
+		"h1: doubt(1 of 1 Services may be unreachable: shop/web)": {"192.0.2.101", "2001:db8::101"},
+	} {
+		s := webWith(t, false, addresses...)
+		s.service.Spec.LoadBalancerSourceRanges = []string{"2001:db8:9::/64"}
+		s.service.Status.LoadBalancer.Ingress[0].IPMode = new(v1.LoadBalancerIPModeProxy)
+		newLiveCluster(s).shows(want, "it serves nobody over IPv4")
+	}
+}
+
 func TestPageShowsARebalanceAsOneLine(t *testing.T) {
 	began := time.Now().Add(-10 * time.Minute)
 	history := []debugapi.Entry{{Time: began.Add(-time.Hour), Kind: debugapi.Drained, Node: "n3"}}
