@@ -22,7 +22,11 @@ func sourceRanges(obs observed.State) []finding.Finding {
 	if len(found) == 0 {
 		return nil
 	}
-	return []finding.Finding{finding.Merge(found)}
+	merged := finding.Merge(found)
+	if len(found) > 1 {
+		merged.Do = found[0].Do + "\n" + found[1].Do // the first advice ends with a command
+	}
+	return []finding.Finding{merged}
 }
 
 // closedByUpgrade lists the places that an announcer of v0.15.0 leaves open to every client, and that
