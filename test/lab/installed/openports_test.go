@@ -54,13 +54,13 @@ func TestPluginNamesThePortsThatRangesLeaveOpen(t *testing.T) {
 		c.wantPluginOmits(t, "clients outside", "explain", "shop/dual")
 	})
 	step(t, "WithoutTheRules", func(t *testing.T) {
-		c.deploy(t, product.Options{Manifests: "no-datapath"})
+		c.deploy(t, product.Options{WithoutRules: true})
 		c.waitReady(t)
 		expect.Within(t, recovery, "the rules to expire", func(ctx context.Context) error {
 			_, err := c.Get(ctx, lab.Client, nodePort)
 			return err
 		})
-		c.baremetal(t, `its node port \d+/TCP and IP 198\S+ because the nftables rules are off on n1, n2`, "explain", "shop/annotated")
+		c.baremetal(t, `its node port \d+/TCP and IP 198\S+, because the nftables rules are off on n1, n2`, "explain", "shop/annotated")
 	})
 	step(t, "PatchFromExplain", func(t *testing.T) {
 		said, err := c.runPlugin(t.Context(), "explain", "shop/dual")
