@@ -53,7 +53,7 @@ func TestExitCodeOfThePreview(t *testing.T) {
 			{"an old warning about a cluster IP in a renamed pool", withClusterIP, renamePublic, clusterIPs},
 			{"an old warning about a request", renameLAN, wider, bothRequestPools},
 			{"an old warning about a request for a pool that is renamed again", renameLAN, replace("office", "floor"), bothRequestPools},
-			{"a reservation for another namespace", poolKey("namespaces: [web]"), poolKey("reservations: [{addresses: [192.0.2.100], service: shop/web}]"), nil},
+			{"a reservation for another namespace", poolKey("namespaces: [web]"), replace("[web]", "[web], reservations: [{addresses: [192.0.2.100], service: shop/web}]"), nil},
 			{"a corrected warning", unadvertised, replace("[lan]", "[lan, spare]"), nil},
 			{"no announcers and no Services", nil, wider, all(withoutServices, forbidAnnouncers)},
 		},
