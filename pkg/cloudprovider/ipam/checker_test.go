@@ -223,7 +223,7 @@ func (l *randomWalk) checkOrder(key Key, p *config.Pool, got netip.Addr) {
 	for _, span := range p.Ranges {
 		for addr := span.From(); addr.IsValid() && !span.To().Less(addr); addr = addr.Next() {
 			free := !l.inUse[addr] && len(l.others("", addr)) == 0 && !l.barred(addr) && !avoided(p, addr) && owner(p, addr) == ""
-			if !free || addr.Is4() != got.Is4() || l.cools(addr) || l.skippedAsOwn(p, addr) || l.awaitsRemedy(addr) {
+			if !free || addr.Is4() != got.Is4() || l.cools(addr) || l.skippedAsOwn(p, addr) || l.isAwaited(key, addr) {
 				continue
 			}
 			switch {

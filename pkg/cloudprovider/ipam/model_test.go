@@ -361,11 +361,12 @@ func (m *model) mayBeExposed(r Request, f Family, has []netip.Addr) bool {
 	return slices.ContainsFunc(m.available(r, f, nil), ignored)
 }
 
-// awaitsRemedy reports whether a Service requests addr, but its source ranges would be ignored there.
-// Other Services avoid such an address.
-func (m *model) awaitsRemedy(addr netip.Addr) bool {
-	for _, o := range m.objects {
-		if slices.Contains(o.spec.Addresses, addr) && ignoresRanges(o.spec, addr) {
+// isAwaited reports whether a Service other than key requests the free addr, and the pool's rules
+// allow that. Others avoid such an address. It stays free if the requester's source ranges would be
+// ignored there, or if the Service that avoided it has used up the requester's quota.
+func (m *model) isAwaited(key Key, addr netip.Addr) bool {
+	for other, o := range m.objects {
+		if other != key && slices.Contains(o.spec.Addresses, addr) && m.grantable(o.spec, addr, m.standingOf(o.spec, addr)) {
 			return true
 		}
 	}
