@@ -1,0 +1,201 @@
+package balancer
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"strings"
+
+	v1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
+)
+
+// misspeltPool is the only unknown annotation in the random clusters.
+const misspeltPool = Prefix + "pools"
+
+// A randomPool has the addresses 10.0.N.1 and 2001:db8:N::1 and up, where N is its number.
+type randomPool struct {
+	number, size int
+	v4, v6       bool
+	keys         string // the other keys, in YAML's flow style
+	reservedFor  string // the Service that gets its first address
+}
+
+func (p randomPool) name() string { return fmt.Sprint("p", p.number) }
+
+// addresses returns the nth address of each of the pool's families.
+func (p randomPool) addresses(n int) (out []string) {
+	if p.v4 {
+		out = append(out, fmt.Sprintf("10.0.%d.%d", p.number, n))
+	}
+	if p.v6 {
+		out = append(out, fmt.Sprintf("2001:db8:%d::%d", p.number, n))
+	}
+	return out
+}
+
+func poolsDocument(pools []randomPool) string {
+	text := "apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\npools:\n"
+	for _, p := range pools {
+		var ranges []string
+		for i, first := range p.addresses(1) {
+			ranges = append(ranges, fmt.Sprintf(`"%s-%s"`, first, p.addresses(p.size)[i]))
+		}
+		if p.reservedFor != "" {
+			p.keys += fmt.Sprintf(", reservations: [{service: %s, addresses: [%q]}]", p.reservedFor, p.addresses(1)[0])
+		}
+		text += fmt.Sprintf("- {name: %s, addresses: [%s]%s}\n", p.name(), strings.Join(ranges, ", "), p.keys)
+	}
+	return text
+}
+
+// A randomCluster has public, internal and tenants' pools, and Services that compete for them.
+type randomCluster struct {
+	*rand.Rand
+	pools       []randomPool
+	services    []replayService
+	certificate []netip.Addr
+}
+
+func newRandomCluster(seed uint64) *randomCluster {
+	c := &randomCluster{Rand: rand.New(rand.NewPCG(seed, 16))}
+	for number := range 2 + c.IntN(3) {
+		c.pools = append(c.pools, c.pool(number+1))
+	}
+	for number := range 3 + c.IntN(7) {
+		c.services = append(c.services, c.service(number))
+	}
+	for i := range c.pools {
+		if c.chance(30) {
+			c.pools[i].reservedFor = string(oneOf(c, c.services...).key())
+		}
+	}
+	if p := &c.pools[1]; c.chance(10) { // an outsider wants more than its reservation
+		p.keys, p.reservedFor = ", namespaces: [other]", string(c.services[0].key())
+		c.services[0].Annotations = map[string]string{lbrequest.AnnotationPool: p.name(), lbrequest.AnnotationAddressCount: "2"}
+	}
+	if p := oneOf(c, c.pools...); c.chance(20) {
+		for n := range 1 + c.IntN(p.size) {
+			c.certificate = append(c.certificate, netip.MustParseAddr(p.addresses(n + 1)[0]))
+		}
+	}
+	return c
+}
+
+func (c *randomCluster) chance(percent int) bool { return c.IntN(100) < percent }
+
+func oneOf[T any](c *randomCluster, choices ...T) T { return choices[c.IntN(len(choices))] }
+
+func (c *randomCluster) pool(number int) randomPool {
+	p := randomPool{number: number, size: 2 + c.IntN(5), v4: c.chance(90)}
+	p.v6 = !p.v4 || c.chance(70)
+	if number > 1 {
+		p.keys = oneOf(c, "", ", autoAssign: false", ", autoAssign: false", ", namespaces: [shop]", ", namespaces: [shop], priority: 10",
+			", namespaces: [blog], autoAssign: false", ", serviceSelector: tier=edge, priority: 5")
+	}
+	if c.chance(15) {
+		p.keys += fmt.Sprint(", maxPerNamespace: ", 1+c.IntN(3))
+	}
+	p.keys += oneOf(c, "", "", ", order: highest", ", order: hash")
+	return p
+}
+
+func (c *randomCluster) service(number int) replayService {
+	s := replayService{Namespace: oneOf(c, "shop", "shop", "blog", "mail"), Name: fmt.Sprint("s", number), Annotations: map[string]string{},
+		Labels: map[string]string{"tier": oneOf(c, "edge", "back", "back")}, Port: 80 + c.Int32N(6), Local: c.chance(30),
+		Policy: oneOf(c, v1.IPFamilyPolicySingleStack, v1.IPFamilyPolicyPreferDualStack, v1.IPFamilyPolicyPreferDualStack, v1.IPFamilyPolicyRequireDualStack)}
+	s.Families = []v1.IPFamily{v1.IPv4Protocol, v1.IPv6Protocol}
+	if c.chance(15) {
+		slices.Reverse(s.Families)
+	}
+	if s.Policy == v1.IPFamilyPolicySingleStack {
+		s.Families = s.Families[:1]
+	}
+	switch p := oneOf(c, c.pools...); c.IntN(5) {
+	case 0:
+		s.Annotations[lbrequest.AnnotationPool] = p.name()
+	case 1:
+		s.Annotations[lbrequest.AnnotationAddresses] = oneOf(c, p.addresses(1+c.IntN(2))...)
+	}
+	if c.chance(50) {
+		s.Annotations[lbrequest.AnnotationSharingKey] = oneOf(c, "true", "true", "dns")
+	}
+	if c.chance(8) {
+		s.Annotations[lbrequest.AnnotationAddressCount] = "2"
+	}
+	if c.chance(8) {
+		s.Annotations[misspeltPool] = "p2"
+	}
+	return s
+}
+
+// renumbering returns the manual's steps that move the Services of a random pool to a new one.
+func (c *randomCluster) renumbering() []replayStep {
+	pools := slices.Clone(c.pools)
+	i := c.IntN(len(pools))
+	old, successor := pools[i], pools[i]
+	successor.number = 9
+	pools = append(pools, successor)
+
+	pools[i].keys = old.keys + ", state: draining"
+	steps := []replayStep{{Config: poolsDocument(pools)}}
+	for _, s := range c.services {
+		address := s.Annotations[lbrequest.AnnotationAddresses]
+		if s.Annotations[lbrequest.AnnotationPool] == old.name() || slices.Contains(append(old.addresses(1), old.addresses(2)...), address) {
+			s.Annotations = maps.Clone(s.Annotations)
+			delete(s.Annotations, lbrequest.AnnotationAddresses)
+			s.Annotations[lbrequest.AnnotationPool] = successor.name()
+			steps = append(steps, replayStep{Edit: &s})
+		}
+	}
+	pools[i].keys = old.keys + ", state: disabled, onMismatch: reassign"
+	return append(steps, replayStep{Config: poolsDocument(pools)})
+}
+
+// A script is a named sequence of changes.
+type script struct {
+	name   string
+	steps  []replayStep
+	atOnce []replayService // the Services that it recreates while one controller runs
+}
+
+// scripts returns the changes to try on the cluster once its Services are placed.
+func (c *randomCluster) scripts() []script {
+	out := []script{{name: "upgrade"}, {name: "renumber", steps: c.renumbering()}}
+	for _, s := range c.services {
+		remove, create := replayStep{Delete: s.key()}, replayStep{Create: &s}
+		out = append(out,
+			script{"recreate " + s.Name, []replayStep{remove, create}, []replayService{s}},
+			script{"recreate after a restart " + s.Name, []replayStep{{Missed: s.key()}, create}, nil})
+	}
+	unseen, renamed := oneOf(c, c.services...), oneOf(c, c.services...)
+	out = append(out, script{"recreate unseen " + unseen.Name, []replayStep{{Create: &unseen}}, []replayService{unseen}})
+	remove := replayStep{Delete: renamed.key()}
+	renamed.Name += "-new"
+	out = append(out, script{name: "rename to " + renamed.Name, steps: []replayStep{remove, {Create: &renamed}}})
+	return append(out, c.replaceTogether(false), c.replaceTogether(true))
+}
+
+// replaceTogether deletes three Services, and creates them in another order. If rename is set, one
+// of them gets another name.
+func (c *randomCluster) replaceTogether(rename bool) script {
+	out := script{name: "replace"}
+	chosen := c.Perm(len(c.services))[:3]
+	for _, i := range chosen {
+		out.steps = append(out.steps, replayStep{Delete: c.services[i].key()})
+	}
+	for _, n := range c.Perm(len(chosen)) {
+		s := c.services[chosen[n]]
+		if rename && n == 0 {
+			s.Name += "-new"
+		} else {
+			out.atOnce = append(out.atOnce, s)
+		}
+		out.name += " " + s.Name
+		out.steps = append(out.steps, replayStep{Create: &s})
+	}
+	return out
+}
