@@ -2,7 +2,6 @@ package service
 
 import (
 	"slices"
-	"strings"
 
 	v1 "k8s.io/api/core/v1"
 
@@ -13,8 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// notices returns warnings about settings of svc that do not block the allocation d, but may be
-// mistakes: source ranges and unknown annotations. Each warning becomes part of the Allocated
+// notices returns warnings about settings of svc that may be mistakes, beside the allocation d:
+// source ranges and unknown annotations. Each warning becomes part of the Allocated
 // message, and an event when it first appears.
 func notices(svc *v1.Service, d ipam.Decision) []event {
 	out := rangeNotices(svc, d)
@@ -30,40 +29,27 @@ func notices(svc *v1.Service, d ipam.Decision) []event {
 // annotationHint returns a message suffix for an unknown or invalid annotation, with its valid
 // values or a "did you mean" suggestion. It returns "" if it has no hint.
 func annotationHint(annotation string) string {
-	choices := []string{config.AnnotationMarkDeadPods, config.AnnotationEgress, config.AnnotationStayWithPod}
-	if slices.Contains(choices, annotation) {
+	if slices.Contains(lbrequest.BooleanNames(), annotation) {
 		return ` (its value must be "true" or "false")`
 	}
 	if annotation == config.AnnotationDecline {
 		return " (its value must be one IP address)"
 	}
-	var names []string
-	for _, known := range slices.Concat(lbrequest.AnnotationNames(nil), choices, []string{config.AnnotationIgnore, config.AnnotationDecline}) {
-		names = append(names, strings.TrimPrefix(known, balancer.Prefix))
-	}
-	if name := config.Suggest(strings.TrimPrefix(annotation, balancer.Prefix), names); name != "" {
-		return " (did you mean " + balancer.Prefix + name + "?)"
-	}
-	return ""
+	return lbrequest.NameHint(annotation)
 }
 
-// unknownAnnotations returns the sorted names of the annotations with our prefix that have no
-// effect, most likely because of a typo in the name or value.
+// unknownAnnotations returns the sorted names of the annotations with our prefix that are not
+// understood, most likely because of a typo in the name or value.
 func unknownAnnotations(svc *v1.Service) []string {
-	known := append(lbrequest.AnnotationNames(nil), config.AnnotationIgnore)
-	for _, name := range []string{config.AnnotationMarkDeadPods, config.AnnotationEgress, config.AnnotationStayWithPod} {
-		if value := svc.Annotations[name]; value == "true" || value == "false" {
-			known = append(known, name)
-		}
-	}
-	if _, ok := balancer.DeclineAnnotation(svc); ok {
-		known = append(known, config.AnnotationDecline)
-	}
-	var out []string
-	for name := range svc.Annotations {
-		if strings.HasPrefix(name, balancer.Prefix) && !slices.Contains(known, name) {
+	out := lbrequest.UnknownNames(svc.Annotations)
+	for _, name := range lbrequest.BooleanNames() {
+		if value, set := svc.Annotations[name]; set && value != "true" && value != "false" {
 			out = append(out, name)
 		}
+	}
+	_, set := svc.Annotations[config.AnnotationDecline]
+	if _, valid := balancer.DeclineAnnotation(svc); set && !valid {
+		out = append(out, config.AnnotationDecline)
 	}
 	slices.Sort(out)
 	return out
