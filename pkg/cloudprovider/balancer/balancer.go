@@ -96,10 +96,12 @@ func (b *Balancer) Expect(svc *v1.Service) {
 
 // Observe records which IPs another load balancer has given to svc, so that automatic allocation
 // skips them. It reports whether one of them is new, and is also allocated to one of our Services.
-// If svc has become ours, its IPs are skipped until Decide adopts them.
+// If svc has become ours, its IPs are skipped until Decide adopts them. Observe also frees the IPs of
+// a deleted Service that had the same name.
 func (b *Balancer) Observe(svc *v1.Service, now time.Time) (collides bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.deletePredecessor(svc, now)
 	if b.allocatesFor(svc) {
 		return false
 	}
@@ -208,14 +210,21 @@ func statusIPs(svc *v1.Service) []netip.Addr {
 
 // track records the UID of svc, and returns its request for a decision. b.mu must be held.
 func (b *Balancer) track(svc *v1.Service, now time.Time) ipam.Request {
-	key := KeyOf(svc)
-	if uid, known := b.uids[key]; known && uid != svc.UID {
-		b.alloc.Release(key, now) // the Service was recreated under the same name
-	}
-	b.uids[key] = svc.UID
+	b.deletePredecessor(svc, now)
+	b.uids[KeyOf(svc)] = svc.UID
 	r := b.request(svc)
 	r.InUse = inUse(svc, b.config)
 	return r
+}
+
+// deletePredecessor frees the IPs of an earlier Service with the name of svc, whose deletion the
+// controller has not seen. b.mu must be held.
+func (b *Balancer) deletePredecessor(svc *v1.Service, now time.Time) {
+	key := KeyOf(svc)
+	if uid, known := b.uids[key]; known && uid != svc.UID {
+		b.alloc.Delete(key, now)
+		delete(b.uids, key)
+	}
 }
 
 // decide allocates IPs for svc and records the allocation. b.mu must be held.
@@ -294,15 +303,25 @@ func (d duplicate) String() string {
 	return fmt.Sprintf("%s is allocated to %s", d.address, joinKeys(d.holders))
 }
 
-// Forget frees all IPs of a deleted Service, whichever controller allocated them.
+// Forget frees all IPs of a deleted Service, whichever controller allocated them. The IPs that we
+// allocated are briefly held for it; see EndHolds.
 func (b *Balancer) Forget(key ipam.Key, now time.Time) {
-	b.Release(key, now)
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.alloc.Delete(key, now)
+	delete(b.uids, key)
 	b.alloc.SetUnmanaged(key, nil, now)
 }
 
-// Release frees the IPs that we have allocated to a Service.
+// EndHolds lets the next Wake give out the IPs of Services that were deleted and have not returned.
+// It returns the time until it is due again, or 0 if no IP is held.
+func (b *Balancer) EndHolds(now time.Time) time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.alloc.EndHolds(now)
+}
+
+// Release frees the IPs that we have allocated to a Service, at once.
 func (b *Balancer) Release(key ipam.Key, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -35,7 +35,7 @@ func ClusterOf(nodes []*v1.Node, slice *discovery.EndpointSlice, reserved []neti
 func OwnIPs(services []*v1.Service, certificate []netip.Addr) map[netip.Addr]string {
 	own := make(map[netip.Addr]string, len(services)+len(certificate))
 	for _, a := range certificate {
-		own[a] = "in the API server's certificate"
+		own[a] = ipam.InCertificate
 	}
 	for _, svc := range services {
 		for _, text := range append([]string{svc.Spec.ClusterIP}, svc.Spec.ClusterIPs...) {

@@ -90,6 +90,9 @@ func RequestOf(svc *v1.Service, namespace map[string]string, dialects []config.D
 
 		SharingKeyInvalid: key.Err() != nil,
 	}
+	if unknown := lbrequest.UnknownNames(svc.Annotations); len(unknown) > 0 {
+		r.UnknownAnnotation = unknown[0] + lbrequest.NameHint(unknown[0])
+	}
 	if c := Allocated(svc); recordsAllocation(c) {
 		r.Given, r.HeldSince = condition.Confirmed(c.Message), c.LastTransitionTime.Time
 		r.PartsAt = condition.SharingEndsIn(c.Message)

@@ -192,11 +192,12 @@ func (a *Allocator) assignable(seg *segment, addr netip.Addr) bool {
 	return !a.exclusions.excludes(seg, addr) && !seg.pool.avoids(addr)
 }
 
-// expireCooldowns sets the Allocator's clock to now, and ends the expired cool-downs of freed
-// addresses and released Services. It also ends cool-downs that start in the future, so a clock
-// that was set back delays nothing.
+// expireCooldowns sets the Allocator's clock to now, and ends the expired holds, and the cool-downs
+// of freed addresses and released Services. It also ends cool-downs that start in the future, so a
+// clock that was set back delays nothing.
 func (a *Allocator) expireCooldowns(now time.Time) {
 	a.now = now
+	a.expireHolds()
 	for len(a.cooldownQueue) > 0 {
 		next := a.cooldownQueue[0]
 		if age := now.Sub(next.at); 0 <= age && age < cooldownPeriod {

@@ -92,6 +92,9 @@ func (l *randomWalk) checkMessage(key Key) {
 	if l.broken {
 		return
 	}
+	if l.mayAwaitHold(l.objects[key].spec) {
+		return // a Service that already waits keeps its message during a hold
+	}
 	if now := l.a.Decide(l.request(key), l.now); !now.equal(d) {
 		l.t.Errorf("%s was answered %+v, but now it is %+v", key, d, now)
 	}
@@ -163,6 +166,9 @@ func (l *randomWalk) checkGains(key Key, before []netip.Addr, had map[Key][]neti
 		for other, object := range l.objects { // it may have joined a Service that has moved since
 			shared = shared || l.reconfigured && slices.Contains(had[other], addr) && compatible(o.spec, object.spec)
 		}
+		if !l.writesFailed {
+			l.checkWithheld(key, addr, before, shared)
+		}
 		p := l.pool(addr)
 		if shared || l.writesFailed || slices.Contains(o.spec.Addresses, addr) || owner(p, addr) != "" {
 			continue
@@ -175,10 +181,12 @@ func (l *randomWalk) checkGains(key Key, before []netip.Addr, had map[Key][]neti
 // before lists the Service's earlier addresses, and had those of all Services.
 func (l *randomWalk) mayHaveGained(key Key, addr netip.Addr, before []netip.Addr, had map[Key][]netip.Addr) bool {
 	o := l.objects[key]
-	sourcePools := slices.Concat(l.formerPools[key], l.poolsOf(before))
+	sourcePools := slices.Concat(l.formerPools[key], l.poolsOf(key, before))
 	allowed := func(addr netip.Addr) bool {
 		s := l.standingOf(o.spec, addr)
 		s.sourcePools = sourcePools
+		s.follows = slices.Contains(l.poolsBeside(o.spec, familyOf(addr), slices.Concat(before, o.answer.Addresses), leads), l.pool(addr))
+		s.first = !slices.ContainsFunc(l.others(key, addr), func(other Request) bool { return slices.Contains(had[other.Key], addr) })
 		// After a cluster-wide change, the Service that it joined may have left already.
 		if l.reconfigured && o.spec.SharingKey != "" {
 			s.joining = true
@@ -191,7 +199,7 @@ func (l *randomWalk) mayHaveGained(key Key, addr netip.Addr, before []netip.Addr
 	// One new address can admit the Service to the rest of its pool.
 	for _, other := range o.answer.Addresses {
 		if allowed(other) {
-			sourcePools = append(sourcePools, l.pool(other).Name)
+			sourcePools = append(sourcePools, l.poolsOf(key, []netip.Addr{other})...)
 		}
 	}
 	return allowed(addr)
@@ -219,16 +227,16 @@ func (l *randomWalk) checkOrder(key Key, p *config.Pool, got netip.Addr) {
 			return
 		}
 	}
-	tired := l.cools(got) || l.inUse[got]
+	tired := l.cools(got) || l.inUse[got] || l.isCollected(p, got)
 	for _, span := range p.Ranges {
 		for addr := span.From(); addr.IsValid() && !span.To().Less(addr); addr = addr.Next() {
 			free := !l.inUse[addr] && len(l.others("", addr)) == 0 && !l.barred(addr) && !avoided(p, addr) && owner(p, addr) == ""
-			if !free || addr.Is4() != got.Is4() || l.cools(addr) || l.skippedAsOwn(p, addr) || l.isAwaited(key, addr) {
+			if !free || addr.Is4() != got.Is4() || l.cools(addr) || l.skippedAsOwn(p, addr) || l.isCollected(p, addr) || l.isAwaited(key, addr) {
 				continue
 			}
 			switch {
 			case tired:
-				l.t.Errorf("%s got %s, which was freed just now, though %s is free", key, got, addr)
+				l.t.Errorf("%s got %s, which is a last resort, though %s is free", key, got, addr)
 			case p.Order == config.Lowest && addr.Less(got), p.Order == config.Highest && got.Less(addr):
 				l.t.Errorf("%s got %s, though %s is free and the order is %s", key, got, addr, p.Order)
 			}

@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -206,12 +207,20 @@ func (a *Allocator) violatedRule(s *service, addr netip.Addr, seg *segment) stri
 func (a *Allocator) findAddresses(s *service, slots []slot) (full [2][]string) {
 	v4, v6 := openSlots(make([]*slot, 0, 1), slots, IPv4), openSlots(make([]*slot, 0, 1), slots, IPv6)
 	bothOrNone := s.needsBothFamilies(slots)
+	var wait *refusal // also applies to the later pairs, whose addresses depend on the earlier ones
 	for _, pair := range pairs(v4, v6, bothOrNone) {
 		q := a.newSearch(s, slots, pair)
 		q.run()
 		q.refuseExposure()
 		for i := range full {
 			full[i] = append(full[i], q.fullPools[i]...)
+		}
+		if !bothOrNone || q.refused == [2]*refusal{} {
+			wait = cmp.Or(wait, q.awaitCorrection())
+			if wait == nil {
+				wait = q.awaitHold()
+			}
+			q.postpone(wait)
 		}
 		if bothOrNone && q.refused != [2]*refusal{} {
 			q.found = [2]netip.Addr{}
@@ -263,6 +272,7 @@ func (a *Allocator) assign(s *service, slots []slot) {
 		}
 	}
 	for _, addr := range want {
+		delete(a.holds.byAddress, addr)
 		switch {
 		case !slices.Contains(s.assigned, addr):
 			a.recordJoin(s, addr)

@@ -25,8 +25,7 @@ func (a *Allocator) Chose(key Key, addr netip.Addr) bool {
 	if s == nil || !slices.Contains(s.assigned, addr) || slices.Contains(s.request().addresses, addr) {
 		return false
 	}
-	seg := a.allocations[addr].segment
-	return seg == nil || seg.owner != key
+	return !a.isReservedFor(s, addr)
 }
 
 // learnDeclined records which automatically chosen addresses of s are declined or used by another

@@ -98,7 +98,7 @@ func (w *harness) configure(pools []config.Pool) {
 func (w *harness) setOwn(own []netip.Addr) {
 	w.cluster.Own = map[netip.Addr]string{}
 	for _, addr := range own {
-		w.cluster.Own[addr] = "in the API server's certificate"
+		w.cluster.Own[addr] = InCertificate
 	}
 }
 
@@ -174,14 +174,15 @@ func (w *harness) change(key Key, edit func(*Request)) {
 func (w *harness) remove(key Key) {
 	delete(w.objects, key)
 	w.order = slices.DeleteFunc(w.order, func(k Key) bool { return k == key })
-	w.a.Release(key, w.now)
+	w.a.Delete(key, w.now)
 	w.settle()
 }
 
 // later advances the clock by d, and reconciles the Services whose sharing grace period has
-// expired.
+// expired, or that waited for a hold.
 func (w *harness) later(d time.Duration) {
 	w.now = w.now.Add(d)
+	w.a.EndHolds(w.now)
 	for _, key := range w.order {
 		if at := w.objects[key].answer.PartsAt; !at.IsZero() && !at.After(w.now) {
 			w.pass(key)
@@ -334,6 +335,8 @@ func (r *Request) set(word string) error {
 		}
 	case "invalid":
 		r.Invalid = strings.ReplaceAll(value, "_", " ")
+	case "unknown":
+		r.UnknownAnnotation = value
 	case "key":
 		r.SharingKey, r.SharingKeyInvalid = value, false
 	case "invalidkey":

@@ -8,8 +8,9 @@
 // reserved for it, an address that it can share through its sharing key, the address that a
 // just-deleted Service of the same name had, or the next free address in the pools that select it.
 // Pools are tried by priority, then in configuration order. Both families come from one pool if
-// possible. An address that a waiting Service requests and could get is chosen only if no other is
-// free. An address of another load balancer's Service is never chosen (unmanaged.go), and neither
+// possible, and a Service of an internal or a tenant's pool stays out of the public ones
+// (dualstack.go). An address that a waiting Service requests and could get is chosen only if no other
+// is free. An address of another load balancer's Service is never chosen (unmanaged.go), and neither
 // is one of the cluster's own addresses (own.go).
 //
 // Requesting a pool or an address overrides autoAssign and selection by label, but by default not
@@ -17,7 +18,9 @@
 // namespace (admission.go). A reservation needs no other permission and no quota. A quota counts
 // addresses, including reserved addresses, and counts a shared address once.
 //
-// A Service gets no first address on which its source ranges would be ignored (ranges.go).
+// Three rules make a Service wait for the address that the search has found: its source ranges would
+// be ignored there (ranges.go), it has an unknown annotation (admission.go), or a deleted Service just
+// had the address (hold.go).
 //
 // A Service that requests several addresses of a family gets as many as are available, each by
 // these rules.
@@ -116,6 +119,10 @@ type Request struct {
 	Ports      []Port
 	Local      bool   // externalTrafficPolicy: Local
 	Selector   string // canonical text of the selector; compared for Local only
+
+	// UnknownAnnotation names an annotation that may be a misspelt request, with a hint for the user.
+	// It is empty if there is none.
+	UnknownAnnotation string
 
 	// SharingKeyInvalid is set if Invalid includes an error in the sharing key. The Service then
 	// keeps sharing its address with the other Services, whatever their key is.
@@ -218,6 +225,10 @@ type Decision struct {
 	PartsAt time.Time
 	Parted  string
 
+	// HoldEnds is set if the Service waits for an address that a deleted Service just had. After
+	// EndHolds at that time, Wake returns the Service if its decision has changed.
+	HoldEnds time.Time
+
 	// Renumbered names the addresses that are replaced because their pool has a new subnet, and
 	// their replacements. It is empty once the status lists the replacements.
 	Renumbered string
@@ -235,7 +246,7 @@ type Cluster struct {
 	Routers       map[netip.Addr]string // see config.Config.RouterAddresses; no new allocations
 
 	// Own maps each cluster IP and each IP in the API server's certificate to a phrase that follows
-	// "ADDRESS is". They are never chosen automatically, but can be requested.
+	// "ADDRESS is". They can be requested, but are normally not chosen automatically.
 	Own map[netip.Addr]string
 }
 
@@ -256,6 +267,7 @@ type Allocator struct {
 	cooling       map[netip.Addr]time.Time
 	released      map[Key]releasedService
 	cooldownQueue []cooldownEntry // oldest first; an entry is stale if cooling or released has another time
+	holds         holds
 
 	declined map[netip.Addr]bool // these addresses are allocated last
 
@@ -281,6 +293,7 @@ func New() *Allocator {
 		joinNumbers:   map[holding]int{},
 		cooling:       map[netip.Addr]time.Time{},
 		released:      map[Key]releasedService{},
+		holds:         holds{byAddress: map[netip.Addr]*hold{}, awaited: map[sharingGroup]awaitedHold{}},
 		declined:      map[netip.Addr]bool{},
 		requesters:    newRequesters(),
 		waiting:       map[*service]Waiter{},

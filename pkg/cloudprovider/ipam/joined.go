@@ -75,9 +75,7 @@ func (a *Allocator) yields(joiner, requester *service, addr netip.Addr) bool {
 	if joiner.explicit != nil || !slices.Contains(requester.request().addresses, addr) {
 		return false
 	}
-	seg := a.segmentOf(addr)
-	reservedForJoiner := seg != nil && seg.owner == joiner.key
-	if reservedForJoiner || requester.restoredAfter(joiner.precedence) {
+	if a.isReservedFor(joiner, addr) || requester.restoredAfter(joiner.precedence) {
 		return false
 	}
 	return a.joinedLater(joiner, requester, addr)

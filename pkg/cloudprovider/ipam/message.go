@@ -33,6 +33,9 @@ func (a *Allocator) buildDecision(s *service, slots []slot) Decision {
 		if d.Unmet == "" && d.Reason.OK() {
 			d.Unmet = t.refused.reason
 		}
+		if t.refused.until.After(d.HoldEnds) {
+			d.HoldEnds = t.refused.until
+		}
 		if text := t.explain(s); !slices.Contains(notes, text) {
 			notes = append(notes, text)
 		}

@@ -21,11 +21,13 @@ type model struct {
 	inUse   map[netip.Addr]bool
 	lastIn  map[netip.Addr]string // the last pool of each address in use
 	deleted map[holding]time.Time // when a Service that had an address was deleted
+
+	heldSince map[netip.Addr]time.Time // when a deletion freed each address that nobody has had since
 }
 
 func newModel(w *harness) *model {
 	return &model{harness: w, freedAt: map[netip.Addr]time.Time{}, inUse: map[netip.Addr]bool{}, lastIn: map[netip.Addr]string{},
-		deleted: map[holding]time.Time{}}
+		deleted: map[holding]time.Time{}, heldSince: map[netip.Addr]time.Time{}}
 }
 
 // remove deletes a Service and records its addresses.
@@ -35,6 +37,9 @@ func (m *model) remove(key Key) {
 	}
 	for _, addr := range m.a.Assigned(key) {
 		m.deleted[holding{key, addr}] = m.now
+		if len(m.others(key, addr)) == 0 {
+			m.heldSince[addr] = m.now
+		}
 	}
 	m.harness.remove(key)
 }
@@ -51,6 +56,9 @@ func (m *model) note() {
 	for key, o := range m.objects {
 		for _, addr := range slices.Concat(o.status, m.a.Assigned(key)) {
 			using[addr] = true
+			if slices.Contains(m.a.Assigned(key), addr) {
+				delete(m.heldSince, addr)
+			}
 			if p := m.pool(addr); p != nil {
 				m.lastIn[addr] = p.Name
 			}
@@ -71,6 +79,7 @@ func (m *model) forget() {
 	clear(m.inUse)
 	clear(m.lastIn)
 	clear(m.deleted)
+	clear(m.heldSince)
 	for _, o := range m.objects {
 		for _, addr := range o.status {
 			m.inUse[addr] = true
@@ -141,35 +150,44 @@ func isOnlyAddress(p *config.Pool, addr netip.Addr) bool {
 // skippedAsOwn reports whether addr, which lies in p, is never chosen because it is one of the
 // cluster's own.
 func (m *model) skippedAsOwn(p *config.Pool, addr netip.Addr) bool {
-	return m.cluster.Own[addr] != "" && owner(p, addr) == "" && !isOnlyAddress(p, addr)
+	return m.cluster.Own[addr] != "" && owner(p, addr) == "" && !isOnlyAddress(p, addr) && !m.isCollected(p, addr)
 }
 
-// poolsOf returns the name of the pool that contains each of addresses, or that contained it last.
-func (m *model) poolsOf(addresses []netip.Addr) (names []string) {
+// source is the pool from which a Service has an address.
+type source struct {
+	pool     string
+	reserved bool // the address is reserved for the Service
+}
+
+// poolsOf returns the pool that contains each of a Service's addresses, or that contained it last.
+func (m *model) poolsOf(key Key, addresses []netip.Addr) (out []source) {
 	for _, addr := range addresses {
 		if p := m.pool(addr); p != nil {
-			names = append(names, p.Name)
+			out = append(out, source{p.Name, owner(p, addr) == key})
 		} else {
-			names = append(names, m.lastIn[addr])
+			out = append(out, source{pool: m.lastIn[addr]})
 		}
 	}
-	return names
+	return out
 }
 
 // sourcePools returns the pools from which the current addresses of a Service came.
-func (m *model) sourcePools(key Key) []string {
-	names := m.poolsOf(m.a.Assigned(key))
+func (m *model) sourcePools(key Key) []source {
+	out := m.poolsOf(key, m.a.Assigned(key))
 	for _, c := range m.request(key).Given {
-		names = append(names, c.Pool)
+		p := m.pool(c.Address)
+		out = append(out, source{c.Pool, p != nil && owner(p, c.Address) == key})
 	}
-	return names
+	return out
 }
 
 // standing contains the facts besides its request that can entitle a Service to an address.
 type standing struct {
 	joining     bool     // other Services have the address under the Service's sharing key
 	inNamespace bool     // one of them is in the Service's namespace
-	sourcePools []string // the pools from which its current addresses came
+	sourcePools []source // the pools from which its current addresses came
+	follows     bool     // it has or requests the other family in the address's pool
+	first       bool     // the others may have joined after it
 }
 
 // standingOf returns the present standing of r for addr.
@@ -197,16 +215,18 @@ func (m *model) grantable(r Request, addr netip.Addr, s standing) bool {
 	case m.skippedAsOwn(p, addr) && !s.joining && !slices.Contains(r.Addresses, addr) && !m.getsBack(r.Key, addr):
 		return false
 	}
-	inPool := slices.Contains(s.sourcePools, p.Name)
+	inPool := slices.ContainsFunc(s.sourcePools, func(from source) bool { return from.pool == p.Name })
 	if isRequested(r, p, addr) {
-		exempt := inPool
+		exempt := slices.Contains(s.sourcePools, source{pool: p.Name})
 		if p.EnforceNamespaces != nil {
 			exempt = !*p.EnforceNamespaces
 		}
 		return exempt || m.forNamespace(p, r.Namespace)
 	}
 	keySuffices := s.joining && (s.inNamespace || inPool || m.getsBack(r.Key, addr))
-	return (p.AutoAssign || keySuffices) && m.forNamespace(p, r.Namespace) && p.ServiceSelector.Matches(r.Labels)
+	isNewAndLocal := r.Local && r.Selector != "" && len(s.sourcePools) == 0
+	automatic := p.AutoAssign && (!isNewAndLocal || !s.joining || s.first)
+	return (automatic || keySuffices || s.follows && leads(p)) && m.forNamespace(p, r.Namespace) && p.ServiceSelector.Matches(r.Labels)
 }
 
 // wrong reports whether r's current address addr violates a rule, and whether it should be
@@ -306,7 +326,7 @@ func (m *model) available(r Request, f Family, instead []netip.Addr) []netip.Add
 		for _, span := range p.Ranges {
 			for addr := span.From(); addr.IsValid() && !span.To().Less(addr); addr = addr.Next() {
 				if addr.Is4() == (f == IPv4) && m.gets(r, addr, instead) {
-					out = append(out, addr)
+					out = append(out, m.insteadOf(r, addr)...)
 				}
 			}
 		}
@@ -377,7 +397,7 @@ func (m *model) isAwaited(key Key, addr netip.Addr) bool {
 func (m *model) starves(key Key) string {
 	o := m.objects[key]
 	r, has := o.spec, o.answer.Addresses
-	if o.answer.Foreign || contradictory(r) {
+	if o.answer.Foreign || contradictory(r) || awaitsCorrection(r, has) || m.mayAwaitHold(r) {
 		return ""
 	}
 	if r.Policy == RequireDualStack && len(has) == 0 {

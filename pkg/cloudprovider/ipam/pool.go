@@ -24,7 +24,8 @@ type pool struct {
 	unmanaged    [2]int         // by family: unreserved addresses that unmanaged Services list
 	perNamespace map[string]int
 
-	own [2][]netip.Addr // by family, ascending: the cluster's own addresses that are never chosen
+	own       [2][]netip.Addr // by family, ascending: the cluster's own addresses that are never chosen
+	certified [2]int          // by family: addresses in the API server's certificate, without those of hosts
 }
 
 // freeRanges are the free addresses of a reservation, or of the unreserved part
@@ -93,6 +94,12 @@ func (l *layout) segmentOf(addr netip.Addr) *segment {
 		return nil
 	}
 	return &l.segments[i]
+}
+
+// isReservedFor reports whether addr is reserved for s.
+func (l *layout) isReservedFor(s *service, addr netip.Addr) bool {
+	seg := l.segmentOf(addr)
+	return seg != nil && seg.owner == s.key
 }
 
 // poolOf returns the pool that contains addr, or nil.

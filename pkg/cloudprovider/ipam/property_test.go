@@ -28,6 +28,8 @@ var walks = flag.Int("walks", 60, "number of random walks")
 //   - no Service loses an address unless a rule requires it,
 //   - no Service gets an address that the rules deny it,
 //   - no Service gets a first address on which its source ranges are ignored,
+//   - no Service gets a held address, a first address despite an unknown annotation, or a second
+//     family from a public pool beside an internal one,
 //   - a Service that grows or shrinks keeps the addresses that can stay,
 //   - addresses are allocated in order, and recently freed addresses last,
 //   - a recreated Service gets its previous address back,
@@ -68,7 +70,7 @@ type randomWalk struct {
 	parting  map[Key]time.Time            // the sharing deadlines before the step
 	labelled map[string]map[string]string // the labels of namespaces before the step
 
-	formerPools map[Key][]string // the result of sourcePools before the step
+	formerPools map[Key][]source // the result of sourcePools before the step
 
 	late    []latePatch
 	arrived int // how many late patches were applied without a conflict
@@ -92,7 +94,7 @@ func (l *randomWalk) step() {
 	counts := l.counts()
 	rough := l.broken
 	l.parting = map[Key]time.Time{}
-	l.formerPools = map[Key][]string{}
+	l.formerPools = map[Key][]source{}
 	for key, o := range l.objects {
 		l.parting[key] = o.answer.PartsAt
 		l.formerPools[key] = l.sourcePools(key)
@@ -182,7 +184,7 @@ func (l *randomWalk) newRequest() Request {
 
 // edit makes one random change to r.
 func (l *randomWalk) edit(r *Request) {
-	switch l.rand.IntN(14) {
+	switch l.rand.IntN(15) {
 	case 0:
 		r.Families, r.Policy = []Family{IPv4, IPv6}, []FamilyPolicy{PreferDualStack, RequireDualStack}[l.rand.IntN(2)]
 	case 1:
@@ -210,6 +212,8 @@ func (l *randomWalk) edit(r *Request) {
 	case 13:
 		external := slices.SortedFunc(slices.Values(slices.Concat(r.Addresses, l.anyAddresses())), netip.Addr.Compare)
 		r.IgnoredRanges = []IgnoredRanges{{}, {Families: []Family{IPv4}}, {Families: []Family{IPv4, IPv6}}, {ExternalIPs: external}}[l.rand.IntN(4)]
+	case 14:
+		r.UnknownAnnotation = []string{"", "pools"}[l.rand.IntN(2)]
 	}
 	l.logf("%s asks for %+v", r.Key, *r)
 }
@@ -280,9 +284,10 @@ func (l *randomWalk) restartAnyhow() {
 		l.freeze(order)
 		return
 	}
+	endsHolds := l.holdsAny()
 	l.forget()
 	l.restart(order)
-	if l.broken {
+	if l.broken || endsHolds {
 		return
 	}
 	if after := l.statuses(); !reflect.DeepEqual(before, after) {
@@ -346,7 +351,11 @@ func (l *randomWalk) changeCluster() {
 		l.namespaces["web"] = map[string]string{"tier": []string{"web", "db"}[l.rand.IntN(2)]}
 		l.logf("namespaces: %v", l.namespaces)
 	case 2:
-		l.setOwn(slices.Concat(l.anyAddresses(), l.anyAddresses(), l.anyAddresses(), l.anyAddresses()))
+		var own []netip.Addr
+		for range []int{4, 4, 30}[l.rand.IntN(3)] {
+			own = append(own, l.anyAddresses()...)
+		}
+		l.setOwn(own)
 		l.logf("the cluster's own: %v", l.cluster.Own)
 	default:
 		l.pools = l.somePools()

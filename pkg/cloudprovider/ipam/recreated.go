@@ -26,6 +26,16 @@ func (a *Allocator) rememberReleased(s *service) {
 	a.cooldownQueue = append(a.cooldownQueue, cooldownEntry{released: s.key, at: a.now})
 }
 
+// justHad reports whether a recently deleted Service of the same name had addr.
+func (s *search) justHad(addr netip.Addr) bool {
+	return slices.Contains(s.released[s.s.key].addresses, addr)
+}
+
+// isReservedOrPrevious reports whether addr is reserved for the Service, or the Service just had it.
+func (s *search) isReservedOrPrevious(addr netip.Addr) bool {
+	return s.isReservedFor(s.s, addr) || s.justHad(addr)
+}
+
 // previousAddress returns the address of family f that a recently deleted Service of the same name
 // had, provided that it is still free and the usual pool rules allow it. It may be one of the
 // cluster's own addresses.

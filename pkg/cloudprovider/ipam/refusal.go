@@ -5,13 +5,15 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"time"
 )
 
 // refusal is the reason why a Service does not get an address.
 type refusal struct {
 	reason    Reason
 	text      string
-	fullPools []string // pools that would serve the Service if they had room
+	fullPools []string  // pools that would serve the Service if they had room
+	until     time.Time // the end of the hold that causes the refusal, if any
 }
 
 func refuse(reason Reason, format string, args ...any) *refusal {

@@ -52,8 +52,11 @@ func (a *Allocator) Expect(r Request) {
 }
 
 // neededByOther reports whether taking the free addr would block another Service that requests it
-// and could otherwise get it.
+// and could otherwise get it. During a hold, a Service that just had addr comes first.
 func (s *search) neededByOther(addr netip.Addr) bool {
+	if s.holds.byAddress[addr] != nil && s.justHad(addr) {
+		return false
+	}
 	return slices.ContainsFunc(s.requesters.services[addr], func(other *service) bool {
 		return other.key != s.s.key && !s.s.mayShareWith(other) && s.couldGet(other, addr)
 	})

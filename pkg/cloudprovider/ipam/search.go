@@ -43,8 +43,7 @@ func (a *Allocator) newSearch(s *service, all []slot, pair [2]*slot) search {
 	return q
 }
 
-// run sets s.found or s.refused for each slot. If a dual-stack search fails, it retries with the
-// families in reverse order and without reusing addresses.
+// run sets s.found or s.refused for each slot.
 func (s *search) run() {
 	families := make([]Family, 0, len(s.slots))
 	for _, f := range s.s.families {
@@ -61,6 +60,13 @@ func (s *search) run() {
 	for _, f := range families {
 		s.choosePools(f)
 	}
+	s.tryEachOrder(families)
+	s.keepFamiliesTogether()
+}
+
+// tryEachOrder looks for one address of each family. If a dual-stack search fails, it retries with
+// the families in reverse order and without reusing addresses.
+func (s *search) tryEachOrder(families []Family) {
 	anchor := s.preferredPool
 	if s.try(families, true) || len(families) < 2 {
 		return
@@ -95,7 +101,7 @@ func (s *search) try(families []Family, reuse bool) bool {
 	}
 	if reuse {
 		for _, f := range s.undecided(families) {
-			if addr, ok := s.shareable(s.s, f, s.mayShare); ok {
+			if addr, ok := s.sharedAddress(f); ok {
 				s.take(f, addr)
 			} else if addr, ok := s.previousAddress(f); ok {
 				s.take(f, addr)
@@ -258,6 +264,21 @@ func (s *search) reservation(f Family) (netip.Addr, bool) {
 	return netip.Addr{}, false
 }
 
+// sharedAddress returns an address of family f that the Service can join through its sharing key. A
+// key can have addresses in pools of different exposure, so it prefers the Service's previous address,
+// then the lowest that its namespace has, and then the lowest.
+func (s *search) sharedAddress(f Family) (netip.Addr, bool) {
+	if h := s.sharerAhead(f); h != nil && s.justHad(h.addr) && s.mayShare(h.addr) {
+		return h.addr, true
+	}
+	for _, preferred := range []func(netip.Addr) bool{s.justHad, s.namespaceHas} {
+		if addr, ok := s.shareable(s.s, f, func(addr netip.Addr) bool { return preferred(addr) && s.mayShare(addr) }); ok {
+			return addr, true
+		}
+	}
+	return s.shareable(s.s, f, s.mayShare)
+}
+
 // mayShare reports whether the pool's rules and quota let the Service join addr through its sharing
 // key.
 func (s *search) mayShare(addr netip.Addr) bool {
@@ -283,7 +304,8 @@ func (s *search) mayShare(addr netip.Addr) bool {
 // we adopt it.
 func (s *search) sharedSegment(addr netip.Addr) *segment {
 	seg := s.segmentOf(addr)
-	if seg == nil || !s.assignable(seg, addr) || seg.pool.closed() != nil || !s.poolRequested(seg) || !s.isAllocated(addr) {
+	isForeign := s.allocations[addr] != nil && !s.isAllocated(addr)
+	if seg == nil || isForeign || !s.assignable(seg, addr) || seg.pool.closed() != nil || !s.poolRequested(seg) {
 		return nil
 	}
 	if seg.owner == s.s.key {
@@ -314,8 +336,8 @@ func (s *search) explainNoSharing(f Family) string {
 	return ""
 }
 
-// fromPools picks the next free pool address for each family. It picks an address that was
-// declined, or that another Service requests, only if no pool has any other.
+// fromPools picks the next free pool address for each family. It picks an address that skips
+// reports only if no pool has any other.
 func (s *search) fromPools(families []Family) {
 	found, refused, preferred := s.found, s.refused, s.preferredPool
 	s.skipped = [2]bool{}
@@ -330,18 +352,19 @@ func (s *search) fromPools(families []Family) {
 	}
 }
 
-// skips reports whether the search should skip the free addr, because it was declined or
-// another Service requests it. It records the skip, so that fromPools can fall back to such
+// skips reports whether the search should skip the free addr, because another host may
+// use it or another Service requests it. It records the skip, so that fromPools can fall back to such
 // addresses.
 func (s *search) skips(addr netip.Addr) bool {
 	i := familyOf(addr).index()
-	if s.declined[addr] && s.slots[i].replacesInUse {
+	suspect := s.declined[addr] || s.isCollected(addr) && !s.justHad(addr)
+	if suspect && s.slots[i].replacesInUse {
 		return true
 	}
 	if s.checkOnly || s.noOther[i] {
 		return false
 	}
-	if !s.declined[addr] && !s.neededByOther(addr) {
+	if !suspect && !s.neededByOther(addr) {
 		return false
 	}
 	s.skipped[i] = true

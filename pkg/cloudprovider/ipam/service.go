@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -52,11 +53,12 @@ type spec struct {
 	explicit        *explicitRequest // nil if any address will do
 	sharing         *sharing         // nil without a sharing key
 	ignoredRanges   *IgnoredRanges   // nil if it lists no address
+	misspelt        *refusal         // nil unless it has an unknown annotation, and requests no address or pool
 	ports           []Port
 
-	// statusPools lists the pools that the Allocated condition names. It is set only with a request
-	// or a sharing key; see hasAddressFrom.
-	statusPools []string
+	// confirmed lists the addresses in the Allocated condition, with their pools. It is set only with
+	// a request or a sharing key; see addressesFrom.
+	confirmed []condition.Confirmation
 }
 
 // explicitRequest contains the addresses, pools and count that a Service requests.
@@ -98,9 +100,10 @@ func specOf(r Request) spec {
 		t.explicit = &explicitRequest{written: written, addresses: written, pools: distinct(r.Pools), count: r.Count, perPool: r.PerPool, invalid: r.Invalid}
 	}
 	if t.explicit != nil || t.sharing != nil {
-		for _, c := range r.Given {
-			t.statusPools = append(t.statusPools, c.Pool)
-		}
+		t.confirmed = slices.Clone(r.Given)
+	}
+	if r.UnknownAnnotation != "" && len(r.Addresses)+len(r.Pools) == 0 {
+		t.misspelt = refuse(InvalidRequest, "no address is given out until you correct or remove the unknown annotation %s", r.UnknownAnnotation)
 	}
 	return t
 }
@@ -193,6 +196,9 @@ func (s *service) request() explicitRequest {
 func (s *service) has(f Family) bool {
 	return slices.ContainsFunc(s.assigned, func(addr netip.Addr) bool { return familyOf(addr) == f })
 }
+
+// hasNoAddress reports whether s has no address, not even one that it is about to leave.
+func (s *service) hasNoAddress() bool { return len(s.assigned)+len(s.dropped) == 0 }
 
 // lacksFamily reports whether s has no address in one of the families that it wants.
 func (s *service) lacksFamily() bool {

@@ -41,8 +41,13 @@ func (a *Allocator) retryWaiting() {
 	for a.changed {
 		a.changed, a.moreRoom = false, false
 		for _, s := range a.waitingByAge() {
-			before := a.waiting[s].Decision
-			if !a.decide(s).equal(before) {
+			before := a.waiting[s]
+			switch d := a.decide(s); {
+			case !d.HoldEnds.IsZero() && slices.Equal(d.Addresses, before.Decision.Addresses):
+				// All that wait for a full pool reach the same held address. Reporting that would
+				// cost two writes for each of them at every deletion.
+				a.waiting[s] = before
+			case !d.equal(before.Decision):
 				a.woken[s] = struct{}{}
 			}
 		}

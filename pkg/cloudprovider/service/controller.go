@@ -35,7 +35,7 @@ import (
 // Queue keys that cannot collide with a Service, whose key contains a slash.
 const (
 	resyncKey ipam.Key = "resync" // for a change that may affect all Services, such as a new Node
-	wakeKey   ipam.Key = "wake"   // only makes an idle decideAll check Controller.edited
+	wakeKey   ipam.Key = "wake"   // only makes an idle decideAll check Controller.edited and the waiting Services
 )
 
 // Bounds of the exponential backoff after a failed write.

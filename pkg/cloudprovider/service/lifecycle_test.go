@@ -314,7 +314,9 @@ func TestEditedStatusIsRepairedWithBackoff(t *testing.T) {
 func TestUnknownAnnotationIsReportedOnce(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, pool(2))
-	api.create(lb("s", func(svc *v1.Service) { svc.Annotations = map[string]string{"ccm-baremetal.io/adresses": "192.0.2.11"} }))
+	api.create(lb("s", func(svc *v1.Service) {
+		svc.Annotations = map[string]string{"ccm-baremetal.io/adresses": "192.0.2.11", "ccm-baremetal.io/pool": "public"}
+	}))
 	api.awaitAddress(t, "web/s")
 	eventually(t, "the annotation is told", func() bool { return len(l.events.With("Warning UnknownAnnotation web/s")) == 1 })
 	api.edit(t, "web/s", func(svc *v1.Service) { svc.Labels = map[string]string{"a": "b"} })

@@ -50,9 +50,7 @@ func (c *Controller) decideAll(ctx context.Context) {
 		w := c.processKey(key, time.Now())
 		left--
 		if left == 0 {
-			for _, waiting := range c.balancer.Wake() {
-				c.queue.Add(waiting)
-			}
+			c.wake(time.Now())
 		}
 		if w == nil {
 			c.queue.Done(key)
@@ -68,6 +66,17 @@ func (c *Controller) decideAll(ctx context.Context) {
 		case <-ctx.Done():
 			c.queue.Done(key)
 		}
+	}
+}
+
+// wake queues the waiting Services whose decision has changed, and schedules another batch for the
+// end of the next hold on a deleted Service's IP.
+func (c *Controller) wake(now time.Time) {
+	if next := c.balancer.EndHolds(now); next > 0 {
+		c.queue.AddAfter(wakeKey, next)
+	}
+	for _, waiting := range c.balancer.Wake() {
+		c.queue.Add(waiting)
 	}
 }
 

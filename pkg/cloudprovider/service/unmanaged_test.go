@@ -154,6 +154,7 @@ func TestServiceThatIsNoLongerIgnoredKeepsItsIP(t *testing.T) {
 		api.edit(t, "web/s", func(svc *v1.Service) { svc.Annotations = nil })
 		api.wantAddress(t, "web/s", "192.0.2.10")
 		api.remove(t, "web/s")
+		time.Sleep(3 * time.Second)
 		api.wantAddress(t, "web/waiting", "192.0.2.10")
 	})
 }

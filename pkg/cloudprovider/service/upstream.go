@@ -59,6 +59,9 @@ func (b LoadBalancer) EnsureLoadBalancer(_ context.Context, _ string, svc *v1.Se
 	if err != nil {
 		return nil, retryLater(err, notReadyRetryDelay)
 	}
+	if wait := time.Until(answer.HoldEnds); wait > 0 {
+		return nil, retryLater(&Refusal{Reason: ipam.AddressInUse, Message: answer.Message}, wait)
+	}
 	if !answer.Reason.OK() {
 		return nil, retryLater(&Refusal{Reason: answer.Reason, Message: answer.Message}, refusedRetryDelay)
 	}
@@ -81,7 +84,12 @@ func (b LoadBalancer) EnsureLoadBalancerDeleted(_ context.Context, _ string, svc
 	if err != nil || !known {
 		return err
 	}
-	b.Release(balancer.KeyOf(svc), time.Now())
+	// The upstream controller also calls this for a Service that has changed its type.
+	if svc.DeletionTimestamp != nil {
+		b.Forget(balancer.KeyOf(svc), time.Now())
+	} else {
+		b.Release(balancer.KeyOf(svc), time.Now())
+	}
 	return nil
 }
 

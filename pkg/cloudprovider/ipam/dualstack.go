@@ -1,0 +1,178 @@
+package ipam
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// Pools differ in who can reach them, so a Service of an internal or a tenant's pool must not get
+// its other family from a public pool by accident. The rules in this file revise a finished search.
+// So they can move or refuse a free address, but give no family that the Service would otherwise
+// lack. They leave a requested, reserved, shared or previous address alone.
+
+// keepFamiliesTogether revises the free addresses that the search has found for a dual-stack Service.
+func (s *search) keepFamiliesTogether() {
+	if len(s.s.families) < 2 {
+		return
+	}
+	first, second := s.s.families[0], s.s.families[1]
+	if !s.s.require {
+		s.preferRestrictedPool(first, second)
+	}
+	s.followManualPool(first, second)
+	followed := s.followManualPool(second, first)
+	if !s.s.require && !followed {
+		s.avoidOpenPools(second, first)
+	}
+}
+
+// mayRevise reports whether the result for family f is a free address or a refusal, and the Service
+// requests nothing in f. It returns false for the replacement of an open pool's address, because a
+// Service that is already public must be able to follow a renumbering.
+func (s *search) mayRevise(f Family) bool {
+	t, r := s.slots[f.index()], s.s.request()
+	if t == nil || len(r.pools) > 0 || len(inFamily(f, r.addresses)) > 0 {
+		return false
+	}
+	if t.keeps() && s.byName[s.sourcePool(t.kept[0])].isOpen() {
+		return false
+	}
+	addr := s.found[f.index()]
+	return !addr.IsValid() || s.allocations[addr] == nil && !s.isReservedOrPrevious(addr)
+}
+
+// preferRestrictedPool takes the first family from a pool with namespaces or selectors, if a
+// single-stack Service would get it there. The search prefers any pool that has both families.
+func (s *search) preferRestrictedPool(first, second Family) {
+	i := first.index()
+	if !s.found[i].IsValid() || !s.mayRevise(first) || !slices.ContainsFunc(s.pools[i], (*pool).isRestricted) {
+		return
+	}
+	secondFollows := s.mayRevise(second)
+	alone := *s
+	alone.preferredPool = nil
+	if staying := s.staying(first); len(staying) > 0 {
+		alone.preferredPool = s.poolOf(staying[0])
+	}
+	if secondFollows {
+		alone.found[second.index()] = netip.Addr{}
+	}
+	alone.searchAgain(first)
+	p := s.poolOf(alone.found[i])
+	if !p.isRestricted() || alone.found[i] == s.found[i] {
+		return
+	}
+	*s = alone
+	if secondFollows {
+		s.preferredPool = p
+		s.searchAgain(second)
+	}
+}
+
+// followManualPool takes family f from the pool without autoAssign in which the Service has the
+// other family, and reports whether that pool has decided the result. A pool with a quota is left
+// out, because the address would count against the namespace's other Services.
+func (s *search) followManualPool(f, other Family) bool {
+	if !s.mayRevise(f) {
+		return false
+	}
+	i := f.index()
+	p := s.poolOfFamily(other, func(p *pool) bool { return !p.AutoAssign && p.MaxPerNamespace == 0 && p.hasBothFamilies() })
+	if p == nil || !s.slots[i].acceptsPool(p) {
+		return false
+	}
+	there := *s
+	there.pools[i] = nil
+	there.others[i] = []*refusal{refuse(NoPool, "other pools give one only on request, because the %s address is from pool %q", other, p.Name)}
+	there.consider(p, f, true)
+	there.searchAgain(f)
+
+	wasThere := s.justHad(there.found[i]) || s.slots[i].replacesInUse
+	mayGoElsewhere := s.s.require || f == s.s.families[0]
+	if !wasThere && (s.refused[i] != nil || there.refused[i] != nil && mayGoElsewhere) {
+		return false
+	}
+	*s = there
+	return true
+}
+
+// avoidOpenPools keeps the second family out of the open pools that have both families, if the first
+// family is in a restricted pool. An open pool with one family is meant to complement other pools.
+func (s *search) avoidOpenPools(second, first Family) {
+	if !s.mayRevise(second) {
+		return
+	}
+	restricted := s.poolOfFamily(first, (*pool).isRestricted)
+	if restricted == nil {
+		return
+	}
+	i := second.index()
+	var allowed []*pool
+	for _, p := range s.pools[i] {
+		if p.isOpen() && p.hasBothFamilies() {
+			no := refuse(NoPool, "pool %q is open to all, and gives one only on request, because the %s address is from pool %q", p.Name, first, restricted.Name)
+			s.others[i] = append([]*refusal{no}, s.others[i]...) // in front, because a message names few pools
+		} else {
+			allowed = append(allowed, p)
+		}
+	}
+	if len(allowed) < len(s.pools[i]) {
+		s.pools[i] = allowed
+		s.searchAgain(second)
+	}
+}
+
+// searchAgain replaces the result for family f with the Service's previous address or a free one.
+func (s *search) searchAgain(f Family) {
+	i := f.index()
+	s.found[i], s.refused[i], s.fullPools[i] = netip.Addr{}, nil, nil
+	if addr, ok := s.previousAddress(f); ok {
+		s.take(f, addr)
+		return
+	}
+	s.fromPools([]Family{f})
+	if no := s.refused[i]; no != nil {
+		s.fullPools[i] = no.fullPools
+	}
+}
+
+// poolOfFamily returns a pool that selects the Service and satisfies suits, and in which the Service
+// gets, requests or keeps an address of family f. It returns nil if there is none.
+func (s *search) poolOfFamily(f Family, suits func(*pool) bool) *pool {
+	addresses := slices.Concat([]netip.Addr{s.found[f.index()]}, inFamily(f, s.s.request().addresses), s.staying(f))
+	for _, addr := range addresses {
+		p := s.poolOf(addr)
+		if addr.IsValid() && config.IsHostPart(addr) {
+			p = cmp.Or(p, s.poolOfHostPart(s.s, addr)) // the pool waits for its subnet
+		}
+		if p != nil && suits(p) && s.checkSelectors(s.s, p, false) == nil {
+			return p
+		}
+	}
+	return nil
+}
+
+// staying returns the Service's addresses of family f that the search neither drops nor replaces.
+func (s *search) staying(f Family) []netip.Addr {
+	i := f.index()
+	return slices.DeleteFunc(inFamily(f, s.s.assigned), func(addr netip.Addr) bool {
+		return slices.Contains(s.gone, addr) || s.found[i].IsValid() && slices.Contains(s.slots[i].kept, addr)
+	})
+}
+
+// isRestricted reports whether p, which may be nil, has namespaces or selectors.
+func (p *pool) isRestricted() bool {
+	return p != nil && len(p.Namespaces)+len(p.NamespaceSelector)+len(p.ServiceSelector) > 0
+}
+
+// isOpen reports whether p, which may be nil, serves every Service without a request.
+func (p *pool) isOpen() bool { return p != nil && p.AutoAssign && !p.isRestricted() }
+
+// hasBothFamilies reports whether p has addresses or host parts of each family.
+func (p *pool) hasBothFamilies() bool {
+	has := func(f Family) bool { return len(p.rangesOf(f))+len(p.hostParts(f).Ranges) > 0 }
+	return has(IPv4) && has(IPv6)
+}
