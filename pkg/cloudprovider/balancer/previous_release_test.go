@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	v1 "k8s.io/api/core/v1"
@@ -217,12 +216,26 @@ func (d difference) breaksPrinciple() string {
 		return ""
 	case d.regainsTakenIP() && d.svc.Annotations[lbrequest.AnnotationAddressCount] != "":
 		return "" // it gets back one of its IPs instead of another
-	case d.isReorderedByHold() && strings.Contains(d.svc.Message, "may not have more than"):
-		return "" // in either release, a waiting Service can take the quota that a deletion frees
-	case d.isRecreatedAtOnce() && len(except(dropped, d.lost)) < len(dropped):
+	case d.isRecreatedAtOnce() && slices.ContainsFunc(dropped, d.isOwed):
 		return "does not get back an IP that the previous release gives back"
 	}
 	return ""
+}
+
+// isOwed reports whether the previous release gives a back to the recreated Service, and not by
+// chance. In both releases, another Service can take the quota that a deletion frees, and sharing
+// comes before a free previous IP.
+func (d difference) isOwed(a netip.Addr) bool {
+	isNewTo := func(s replayService, b netip.Addr) bool {
+		return s.key() != d.svc.key() && slices.Contains(s.IPs, b) && !slices.Contains(ipsOf(d.cluster.Services, s.key()), b)
+	}
+	takesQuota := func(s replayService) bool {
+		inPool := func(b netip.Addr) bool { return isNewTo(s, b) && d.pool(b).Name == d.pool(a).Name }
+		return d.pool(a).MaxPerNamespace > 0 && s.Namespace == d.svc.Namespace && slices.ContainsFunc(s.IPs, inPool)
+	}
+	joinedItsTaker := slices.ContainsFunc(d.was, func(s replayService) bool { return isNewTo(s, a) })
+	sharesAnother := slices.ContainsFunc(d.gained, func(b netip.Addr) bool { return len(d.sharers(d.is, b)) > 0 })
+	return slices.Contains(d.lost, a) && !slices.ContainsFunc(d.is, takesQuota) && (!joinedItsTaker || !sharesAnother)
 }
 
 func (d difference) isRecreatedAtOnce() bool {
