@@ -21,7 +21,7 @@ func TestExplainShowsAnUnmetRequestOfAServedService(t *testing.T) {
 	allocated.Message = condition.WithNote(allocated.Message, unmet)
 	allocated.Message = condition.WithNote(allocated.Message, condition.NotUnderstood([]string{"ccm-baremetal.io/pol"}))
 	flags := s.serve()
-	says(t, flags, "explain shop/web", "note shop/web: "+unmet, "has no effect: ccm-baremetal.io/pol", "!not understood: ", "error: <nil>")
+	says(t, flags, "explain shop/web", "note shop/web: "+unmet, "unknown or invalid: ccm-baremetal.io/pol", "!not understood: ", "error: <nil>")
 	says(t, flags, "status --exit-code", "error: <nil>")
 }
 

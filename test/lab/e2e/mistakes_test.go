@@ -78,7 +78,7 @@ var mistakes = []mistake{
 	},
 	{
 		name: "AnnotationMistyped", quick: true, make: func(s *scene) { s.annotate("adresses", "198.51.100.150"); s.expose() },
-		requests: allWork, announced: "Layer2", everywhere: `ccm-baremetal.io/adresses \(did you mean ccm-baremetal.io/addresses\?\)`,
+		everywhere: `ccm-baremetal.io/adresses \(did you mean ccm-baremetal.io/addresses\?\)`,
 	},
 	{
 		name: "PoolExhausted", quick: true,

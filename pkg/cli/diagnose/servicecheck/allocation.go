@@ -84,11 +84,10 @@ func requestsUsedAddress(obs observed.State, svc *v1.Service) []finding.Finding 
 		"request an unused address from a pool. Do not add this one to a pool: the node that announces it would get the traffic of all its ports")}
 }
 
-// misspelt warns about annotations that the controller has reported as unrecognized, and that have
-// no effect.
+// misspelt warns about annotations that the controller has reported as unrecognized.
 func misspelt(_ observed.State, svc *v1.Service) (found []finding.Finding) {
 	if names := condition.NotUnderstoodIn(conditionOf(balancer.Allocated(svc)).Message); names != "" {
-		found = append(found, finding.Warning(AnnotationsFinding, "this annotation is not understood, and has no effect: "+names,
+		found = append(found, finding.Warning(AnnotationsFinding, "this annotation is unknown or invalid: "+names,
 			"correct it, or remove it: "+advice.EditService(svc)))
 	}
 	return found
