@@ -102,17 +102,18 @@ func (s *search) followManualPool(f, other Family) bool {
 // avoidOpenPools keeps the second family out of the open pools that have both families, if the first
 // family is in a restricted pool. An open pool with one family is meant to complement other pools.
 func (s *search) avoidOpenPools(second, first Family) {
-	if !s.mayRevise(second) {
+	i := second.index()
+	avoids := func(p *pool) bool { return p.isOpen() && p.hasBothFamilies() }
+	if !s.mayRevise(second) || s.found[i].IsValid() && !avoids(s.poolOf(s.found[i])) {
 		return
 	}
 	restricted := s.poolOfFamily(first, (*pool).isRestricted)
 	if restricted == nil {
 		return
 	}
-	i := second.index()
 	var allowed []*pool
 	for _, p := range s.pools[i] {
-		if p.isOpen() && p.hasBothFamilies() {
+		if avoids(p) {
 			no := refuse(NoPool, "pool %q is open to all, and gives one only on request, because the %s address is from pool %q", p.Name, first, restricted.Name)
 			s.others[i] = append([]*refusal{no}, s.others[i]...) // in front, because a message names few pools
 		} else {
@@ -120,7 +121,7 @@ func (s *search) avoidOpenPools(second, first Family) {
 		}
 	}
 	if len(allowed) < len(s.pools[i]) {
-		s.pools[i] = allowed
+		s.pools[i], s.preferredPool = allowed, restricted
 		s.searchAgain(second)
 	}
 }
