@@ -268,6 +268,7 @@ func (s *search) reservation(f Family) (netip.Addr, bool) {
 // key can have addresses in pools of different exposure, so it prefers the Service's previous address,
 // then the lowest that its namespace has, and then the lowest.
 func (s *search) sharedAddress(f Family) (netip.Addr, bool) {
+	// The previous address is still free if the Service to share it with waits for its hold.
 	if h := s.sharerAhead(f); h != nil && s.justHad(h.addr) && s.mayShare(h.addr) {
 		return h.addr, true
 	}
@@ -336,8 +337,8 @@ func (s *search) explainNoSharing(f Family) string {
 	return ""
 }
 
-// fromPools picks the next free pool address for each family. It picks an address that skips
-// reports only if no pool has any other.
+// fromPools picks the next free pool address for each family. It picks a skipped address only if no
+// pool has any other.
 func (s *search) fromPools(families []Family) {
 	found, refused, preferred := s.found, s.refused, s.preferredPool
 	s.skipped = [2]bool{}
@@ -352,9 +353,8 @@ func (s *search) fromPools(families []Family) {
 	}
 }
 
-// skips reports whether the search should skip the free addr, because another host may
-// use it or another Service requests it. It records the skip, so that fromPools can fall back to such
-// addresses.
+// skips reports whether the search should skip the free addr, because another host may use it or
+// another Service requests it. It records the skip, so that fromPools can fall back to it.
 func (s *search) skips(addr netip.Addr) bool {
 	i := familyOf(addr).index()
 	suspect := s.declined[addr] || s.isCollected(addr) && !s.justHad(addr)

@@ -12,9 +12,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// notices returns warnings about settings of svc that may be mistakes, beside the allocation d:
-// source ranges and unknown annotations. Each warning becomes part of the Allocated
-// message, and an event when it first appears.
+// notices returns warnings about settings of svc that may be mistakes: source ranges, given the
+// allocation d, and unknown annotations. Each warning becomes part of the Allocated message, and an
+// event when it first appears.
 func notices(svc *v1.Service, d ipam.Decision) []event {
 	out := rangeNotices(svc, d)
 	if unknown := firstFew(unknownAnnotations(svc)); len(unknown) > 0 {
