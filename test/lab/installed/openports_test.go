@@ -76,7 +76,7 @@ func TestPluginNamesThePortsThatRangesLeaveOpen(t *testing.T) {
 	})
 	step(t, "EveryIPClosed", func(t *testing.T) {
 		c.patchSpec(t, external, `{"externalIPs": null, "loadBalancerSourceRanges": ["`+routerIPv6+`"]}`)
-		c.waitRequest(t, lab.Router, urlOf(ips[external][0]), syscall.ECONNREFUSED)
+		c.waitRequest(t, lab.Router, urlOf(ips[external][0]), context.DeadlineExceeded) // only the rules refuse
 		for _, args := range [][]string{{"status", "--exit-code"}, {"check", "shop/external"}} {
 			if said, err := c.runPlugin(t.Context(), args...); err == nil || !strings.Contains(said+err.Error(), "serves nobody over IPv4") {
 				t.Errorf("%s: error %v\n%s", args, err, said)
