@@ -117,6 +117,7 @@ func TestStatusWarnsWhileTheSidecarCannotReload(t *testing.T) {
 	must(t, os.Rename(socket+".moved", socket))
 	router.waitPrefixes(first, second)
 	asked(t, "n1", second.String()+"/32")
+	waitMetric(t, "n1", `announcer_bgp_routes_stuck{peer="r1"} 0`)
 	p.isSilentOnBGP()
 }
 
@@ -140,11 +141,12 @@ func configure(t *testing.T, text string) {
 }
 
 // warnsOfStuckRoutes waits until status warns about n1 with the reason, a regular expression, and
-// exits with 0.
+// exits with 0. The metric must show that too.
 func (p *plugin) warnsOfStuckRoutes(reason string) {
 	p.t.Helper()
 	p.shows([]string{"status", "--exit-code"}, 0, `bgp +warn +routes cannot change on n1\n +n1: .*`+reason)
 	p.t.Log(p.says([]string{"status"}))
+	waitMetric(p.t, "n1", `announcer_bgp_routes_stuck{peer="r1"} 1`)
 }
 
 // isSilentOnBGP fails the test if status has a row about BGP.

@@ -134,6 +134,7 @@ var groups = map[string]group{
 			"TestAnnouncerCannotWriteServices",
 			"TestAnnouncersAccountCanChangeOneConditionOnly",
 			"TestClusterPolicyNeedsNoEndpointOnTheNode",
+			"TestFamilyThatTheRouterHasNotActivated",
 			"TestForeignStationIsNamed",
 			"TestKilledAnnouncerLeavesNothingOnTheNode",
 			"TestMetricsAreServed",
@@ -154,6 +155,9 @@ var groups = map[string]group{
 		},
 		soak: []string{
 			"TestAnotherProgramOnANodeAnnouncesTheIP",
+			"TestLostSessionsBesideThePreviousRelease",
+			"TestLostSessionsOfOnePeer",
+			"TestLostSessionsOfOnePeerWithFRRK8s",
 			"TestPluginsAndAnnouncersOfTwoReleases",
 			"TestPoolContainsTheRouterOfASecondSubnet",
 			"TestModelAgreesWithTheLab",
