@@ -46,6 +46,10 @@ const (
 	// maxLists keeps half of the ListIDs free. It is three times the number of Services that
 	// Kubernetes supports.
 	maxLists = 1 << 15
+
+	// maxUnionRanges limits the ranges in all lists of Sockets that several Services claim. Each
+	// combination of Services needs a list, so a few Services could otherwise need millions.
+	maxUnionRanges = 100_000
 )
 
 // filtersOf returns the Filter of each family in which a Service of s admits only some clients.
@@ -154,13 +158,17 @@ func (f *Filter) addSockets(all claims) {
 			contested[key] = append(contested[key], socket)
 		}
 	}
+	room := maxUnionRanges
 	for _, key := range slices.Sorted(maps.Keys(contested)) {
-		var union []netip.Prefix
-		for _, list := range all[contested[key][0]] {
-			union = append(union, f.Lists[list]...)
+		lists, size := all[contested[key][0]], 0
+		for _, list := range lists {
+			size += len(f.Lists[list])
 		}
-		slices.SortFunc(union, netip.Prefix.Compare)
-		list := f.addList(slices.Compact(union))
+		list := Everybody // as for any claim without ranges, so that no Service loses a client
+		if size <= room {
+			list = f.addUnion(lists)
+			room -= size
+		}
 		for _, socket := range contested[key] {
 			f.Sockets[socket] = list
 		}
@@ -170,6 +178,16 @@ func (f *Filter) addSockets(all claims) {
 			f.Sockets[socket] = Everybody
 		}
 	}
+}
+
+// addUnion adds the list that admits the clients of all the given lists, and returns its ID.
+func (f *Filter) addUnion(lists []ListID) ListID {
+	var union []netip.Prefix
+	for _, list := range lists {
+		union = append(union, f.Lists[list]...)
+	}
+	slices.SortFunc(union, netip.Prefix.Compare)
+	return f.addList(slices.Compact(union))
 }
 
 // addList adds sorted ranges to f.Lists unless an equal list is there, and returns their ID.

@@ -138,6 +138,41 @@ func TestFilterLimitsTheExternalSocketsOfOneService(t *testing.T) {
 	}
 }
 
+// Each of the external IPs is listed by another combination of Services.
+func TestFilterLimitsTheRangesOfContestedSockets(t *testing.T) {
+	large := exposed{address: "198.51.100.1", port: 80}
+	for i := range 1000 {
+		large.ranges = append(large.ranges, fmt.Sprintf("10.%d.%d.0/24", i>>8, i&255))
+	}
+	s := exposing(large)
+	for bit := range 10 {
+		s.Services = append(s.Services, exposed{port: 80, ranges: []string{fmt.Sprintf("203.0.113.%d/32", bit)}}.service())
+	}
+	for i := range 1024 {
+		for n := range s.Services {
+			if e := s.Services[n].Exposure; n == 0 || i>>(n-1)&1 == 1 {
+				e.ExternalIPs = append(e.ExternalIPs, netip.AddrFrom4([4]byte{198, 18, byte(i >> 8), byte(i)}))
+			}
+		}
+	}
+	f := filtersOf(s)[config.IPv4]
+	total := 0
+	for _, ranges := range f.Lists {
+		total += len(ranges)
+	}
+	if limit := 1010 + maxUnionRanges; total > limit {
+		t.Errorf("the lists have %d ranges, want at most %d", total, limit)
+	}
+	for socket, id := range f.Sockets {
+		if id != Everybody && len(f.Lists[id]) < len(large.ranges) {
+			t.Fatalf("%v admits only %v", socket, f.Lists[id])
+		}
+	}
+	if own := f.Sockets[Socket{s.Services[0].Addresses[0], s.Services[0].Ports[0]}]; len(f.Lists[own]) != len(large.ranges) {
+		t.Errorf("the Service's own IP has %d ranges, want %d", len(f.Lists[own]), len(large.ranges))
+	}
+}
+
 func TestNextPlanReusesOnlyUnchangedFilters(t *testing.T) {
 	web := exposed{address: "198.51.100.1", external: exposedNode, port: 30080, ranges: []string{"10.0.0.0/8"}}
 	sharer := exposed{address: web.address, port: web.port, nodePort: web.port, ranges: []string{"203.0.113.7/32"}}
