@@ -7,7 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/exit"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // withoutGains removes the lines about routers that would gain IPs from the output of the preview.
@@ -30,11 +32,20 @@ func TestPreviewNamesTheRouterThatGainsAnAddress(t *testing.T) {
 	edge := slices.Concat(addPeer(otherPeer), addDMZ("pools: [dmz], bgp: {peers: [other]}"))
 	onlyTor := routeKey("peers: [tor]")
 	withoutList := replace(onlyTor[1], onlyTor[0])
+	edgeAtN3 := replace(edge[0], strings.Replace(edge[1], "64502", "64502, nodeSelector: name=n3", 1), edge[2], edge[3])
+	otherIsDown := func(c *runningCluster) {
+		for i := range c.world.Members {
+			c.world.Members[i].LostSessions = plan.NewPeerFamilies(plan.PeerFamily{Peer: "other", Family: config.IPv4})
+		}
+	}
 	for want, cases := range map[string][]editCase{
 		gainsAPI + objects: {
 			{"an edge router for a new pool", nil, edge, nil},
 			{"an edge router, without pods", nil, edge, apiWithoutPods},
 			{"the only list is removed", slices.Concat(addPeer(otherPeer), onlyTor), withoutList, nil},
+			{"the list is removed while the other session is down", slices.Concat(addPeer(otherPeer), onlyTor), withoutList, otherIsDown},
+			{"an edge router at a node without the Local pod", nil, edgeAtN3, func(c *runningCluster) { c.world.Services[1].Local = true }},
+			{"an edge router at a drained node", nil, edgeAtN3, func(c *runningCluster) { c.world.Members[2].Draining = true }},
 			{"one of two lists is removed", slices.Concat(edge, onlyTor), withoutList, nil},
 			{"a new peer beside another advertisement's list", routeLAN("tor"), addPeer(otherPeer), nil},
 			{"a list for other Services", nil, slices.Concat(addPeer(otherPeer), addDMZ("serviceSelector: name=none, bgp: {peers: [other]}")), nil},
@@ -50,6 +61,7 @@ func TestPreviewNamesTheRouterThatGainsAnAddress(t *testing.T) {
 		passes: {
 			{"an edge router, and a list for the old pool", nil, slices.Concat(edge, onlyTor), nil},
 			{"a renamed peer", edge, replace("other", "edge"), nil},
+			{"a renamed peer whose session is down", edge, replace("other", "edge"), otherIsDown},
 			{"a peer that is down", slices.Concat(addPeer(downPeer), routeLAN("tor")), replace("/30]}\n- {name: public", "/29]}\n- {name: public", "192.0.2.100", "192.0.2.96"), nil},
 			{"a router for the other family", routeLAN("tor"), addPeer("{name: other, address: '2001:db8::2', asn: 64502}"), nil},
 			{"a peer that selects no node", routeLAN("tor"), addPeer("{name: other, address: 192.0.2.2, asn: 64502, nodeSelector: a=b}"), nil},

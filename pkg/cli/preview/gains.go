@@ -35,7 +35,7 @@ func (e Edit) Gains() (gains []Gain, unchecked []string) {
 		return nil, nil
 	}
 	c, _ := e.compare()
-	before, after := newRouterView(c.Before.Snapshot), newRouterView(c.After.Snapshot)
+	before, after := newRouterView(withEveryRoute(c.Before.Snapshot)), newRouterView(withEveryRoute(c.After.Snapshot))
 	routersDiffer := slices.ContainsFunc(slices.Concat(e.Cluster.Config.Advertisements, e.Config.Advertisements), listsPeers)
 
 	byClass := map[string][]gainingPeer{} // planning one IP visits every node
@@ -72,8 +72,23 @@ func (e Edit) Gains() (gains []Gain, unchecked []string) {
 
 func listsPeers(ad config.Advertisement) bool { return ad.BGP != nil && len(ad.BGP.Peers) > 0 }
 
-// gainingPeers returns one peer for each router that gets address only after the edit. It ignores
-// the state of the sessions, because a router gets its routes whenever its session comes up.
+// withEveryRoute returns s with a healthy announcer and a pod of each Service on every Node. A router
+// gets an IP whenever its session comes up, a drain ends or a pod moves, and no preview runs then.
+func withEveryRoute(s plan.Snapshot) plan.Snapshot {
+	best := plan.Snapshot{Node: s.Node, Config: s.Config, Services: slices.Clone(s.Services)}
+	var everywhere plan.Endpoints
+	for _, n := range s.Nodes {
+		best.Nodes = append(best.Nodes, plan.Node{Name: n.Name, Labels: n.Labels, Addresses: n.Addresses, Ready: true})
+		best.Members = append(best.Members, plan.Member{Name: n.Name})
+		everywhere.Ready = append(everywhere.Ready, n.Name)
+	}
+	for i := range best.Services {
+		best.Services[i].Local, best.Services[i].Endpoints = false, everywhere
+	}
+	return best
+}
+
+// gainingPeers returns one peer for each router that gets address only after the edit.
 func gainingPeers(before, after routerView, address netip.Addr) (gaining []gainingPeer) {
 	anySession := func(string, string) bool { return true }
 	had := before.routers(address, anySession)
