@@ -272,12 +272,12 @@ func (s *search) sharedAddress(f Family) (netip.Addr, bool) {
 	if h := s.sharerAhead(f); h != nil && s.justHad(h.addr) && s.mayShare(h.addr) {
 		return h.addr, true
 	}
-	for _, preferred := range []func(netip.Addr) bool{s.justHad, s.namespaceHas} {
-		if addr, ok := s.shareable(s.s, f, func(addr netip.Addr) bool { return preferred(addr) && s.mayShare(addr) }); ok {
+	for _, wanted := range []func(netip.Addr) bool{s.justHad, s.namespaceHas, netip.Addr.IsValid} {
+		if addr, ok := s.shareable(s.s, f, wanted, s.mayShare); ok {
 			return addr, true
 		}
 	}
-	return s.shareable(s.s, f, s.mayShare)
+	return netip.Addr{}, false
 }
 
 // mayShare reports whether the pool's rules and quota let the Service join addr through its sharing
@@ -328,7 +328,7 @@ func (s *search) explainNoSharing(f Family) string {
 		seg := s.sharedSegment(addr)
 		return seg != nil && s.needsRequestToShare(seg, addr) && s.checkQuota(seg.pool, f, addr) == nil
 	}
-	if addr, ok := s.shareable(s.s, f, needsRequest); ok {
+	if addr, ok := s.shareable(s.s, f, netip.Addr.IsValid, needsRequest); ok {
 		return fmt.Sprintf("; %s has the same sharing key in another namespace: to share it, request it or pool %q", addr, s.poolOf(addr).Name)
 	}
 	if addr, other := s.unsharable(s.s, f); other != nil {

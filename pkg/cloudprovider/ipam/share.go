@@ -82,8 +82,8 @@ func (a *Allocator) unshare(s *service, addr netip.Addr) {
 }
 
 // shareable returns the lowest address of family f that s could newly share with other Services and
-// that satisfies suits.
-func (a *Allocator) shareable(s *service, f Family, suits func(netip.Addr) bool) (netip.Addr, bool) {
+// that satisfies wanted and suits. wanted runs before the search for conflicts, and suits after it.
+func (a *Allocator) shareable(s *service, f Family, wanted, suits func(netip.Addr) bool) (netip.Addr, bool) {
 	if s.sharing == nil {
 		return netip.Addr{}, false
 	}
@@ -92,7 +92,7 @@ func (a *Allocator) shareable(s *service, f Family, suits func(netip.Addr) bool)
 		return netip.Addr{}, false
 	}
 	for _, addr := range c.addresses {
-		if !slices.Contains(s.assigned, addr) && a.firstConflict(s, addr) == nil && suits(addr) {
+		if wanted(addr) && !slices.Contains(s.assigned, addr) && a.firstConflict(s, addr) == nil && suits(addr) {
 			return addr, true
 		}
 	}
