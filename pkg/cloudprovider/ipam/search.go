@@ -357,7 +357,11 @@ func (s *search) fromPools(families []Family) {
 // another Service requests it. It records the skip, so that fromPools can fall back to it.
 func (s *search) skips(addr netip.Addr) bool {
 	i := familyOf(addr).index()
-	suspect := s.declined[addr] || s.isCollected(addr) && !s.justHad(addr)
+	collected := s.isCollected(addr) && !s.justHad(addr)
+	if collected && s.slots[i].keeps() {
+		return true // it may be the control plane's IP, and the Service has an address to wait with
+	}
+	suspect := s.declined[addr] || collected
 	if suspect && s.slots[i].replacesInUse {
 		return true
 	}
