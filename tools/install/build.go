@@ -15,7 +15,7 @@ import (
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
 	"helm.sh/helm/v4/pkg/engine"
-	"sigs.k8s.io/kustomize/api/builtins"
+	"sigs.k8s.io/kustomize/api/filters/imagetag"
 	"sigs.k8s.io/kustomize/api/krusty"
 	"sigs.k8s.io/kustomize/api/resmap"
 	"sigs.k8s.io/kustomize/api/types"
@@ -48,11 +48,8 @@ func overlay(dir string, r release) ([]byte, error) {
 
 func setImages(objects resmap.ResMap, r release) error {
 	for _, name := range images {
-		set := builtins.ImageTagTransformerPlugin{
-			ImageTag:   types.Image{Name: name, NewName: path.Join(r.registry, name), NewTag: r.version},
-			FieldSpecs: []types.FieldSpec{{Path: "spec/template/spec/containers[]/image"}},
-		}
-		if err := set.Transform(objects); err != nil {
+		image := types.Image{Name: name, NewName: path.Join(r.registry, name), NewTag: r.version}
+		if err := objects.ApplyFilter(imagetag.LegacyFilter{ImageTag: image}); err != nil {
 			return err
 		}
 	}
