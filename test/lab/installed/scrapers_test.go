@@ -41,7 +41,8 @@ func (c *cluster) startScrapers(t *testing.T) scrapers {
 	t.Helper()
 	dir := c.prepareScrapers(t)
 	configuration := manualScrapeConfiguration(t)
-	expect.Must(t, os.WriteFile(filepath.Join(dir, "victoria-metrics.yaml"), []byte(regexp.MustCompile("rule_files:.*").ReplaceAllString(configuration, "")), 0o600))
+	withoutRules := regexp.MustCompile("(rule_files|evaluation_interval):.*").ReplaceAllString(configuration, "")
+	expect.Must(t, os.WriteFile(filepath.Join(dir, "victoria-metrics.yaml"), []byte(withoutRules), 0o600))
 	return scrapers{
 		c.startPrometheus(t, dir, 9090, configuration),
 		c.startScraper(t, dir, "victoria-metrics", "-httpListenAddr", 8428, "-promscrape.config=victoria-metrics.yaml",
@@ -50,7 +51,7 @@ func (c *cluster) startScrapers(t *testing.T) scrapers {
 }
 
 // scrapeOften is the beginning of each scrape configuration.
-const scrapeOften = "global: {scrape_interval: 2s, evaluation_interval: 10s}\n"
+const scrapeOften = "global:\n  scrape_interval: 2s\n  evaluation_interval: 10s\n"
 
 func manualScrapeConfiguration(t *testing.T) string {
 	t.Helper()
