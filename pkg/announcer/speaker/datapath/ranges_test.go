@@ -3,7 +3,6 @@ package datapath
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"runtime"
@@ -303,11 +302,13 @@ func BenchmarkSourceRanges(b *testing.B) {
 		l.apply(time.Now(), l.nodes...)
 		runtime.GC()
 		return cputime.Of(func() {
-			for range connections {
-				conn, err := l.client.Dial("tcp", netip.AddrPortFrom(service[0], 80).String())
-				l.client.Must(err)
-				l.client.Must(errors.Join(conn.(*net.TCPConn).SetLinger(0), conn.Close()))
-			}
+			var err error
+			l.client.Do(func() {
+				for i := 0; i < connections && err == nil; i++ {
+					err = connectAndReset(service[0], 80)
+				}
+			})
+			l.client.Must(err)
 		}).Seconds()
 	}
 	var with, without []float64
@@ -319,4 +320,14 @@ func BenchmarkSourceRanges(b *testing.B) {
 		slices.Sort(seconds)
 		b.ReportMetric(connections/seconds[len(seconds)/2], unit)
 	}
+}
+
+// connectAndReset opens an IPv4 connection and resets it, with the fewest system calls.
+func connectAndReset(address netip.Addr, port int) error {
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	to := &syscall.SockaddrInet4{Addr: address.As4(), Port: port}
+	return errors.Join(syscall.Connect(fd, to), syscall.SetsockoptLinger(fd, syscall.SOL_SOCKET, syscall.SO_LINGER, &syscall.Linger{Onoff: 1}), syscall.Close(fd))
 }
