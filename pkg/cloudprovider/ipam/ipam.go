@@ -320,6 +320,7 @@ func (a *Allocator) configure(pools []config.Pool, excluded exclusions) {
 	for addr := range a.cooling {
 		a.markCooling(addr)
 	}
+	clear(a.holds.awaited) // the searches may now end elsewhere
 	a.followSubnets()
 	a.changed, a.moreRoom = true, true
 }
