@@ -55,6 +55,10 @@ func (m *model) better(r Request, f Family, has []netip.Addr) []netip.Addr {
 		instead = has
 	}
 	return slices.DeleteFunc(m.available(r, f, instead), func(addr netip.Addr) bool {
+		// No address is replaced with one that the certificate has collected.
+		if met < len(has) && m.isCollected(m.pool(addr), addr) && len(m.others(r.Key, addr)) == 0 && !slices.Contains(r.Addresses, addr) {
+			return true
+		}
 		return slices.Contains(has, addr) || m.met(r, f, n, append(slices.Clone(has), addr)) == met
 	})
 }
