@@ -151,7 +151,7 @@ func (b builder) compile(ctx context.Context, program, arch string) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	flags, err := b.linkerFlags(ctx)
 	if err != nil {
 		return nil, err
