@@ -25,7 +25,7 @@ var proseAfterCommand = regexp.MustCompile(` (has|lists|moves|says|shows) [^;:,(
 // TestCommandsQuoteTheirValues finds commands that are put together without this package.
 func TestCommandsQuoteTheirValues(t *testing.T) {
 	files := token.NewFileSet()
-	for _, dir := range []string{"../cli", "../unannounced", "../../cmd/kubectl-baremetal"} {
+	for _, dir := range []string{"../../pkg/cli", "../unannounced", "../../cmd/kubectl-baremetal"} {
 		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
