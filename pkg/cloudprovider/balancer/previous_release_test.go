@@ -169,10 +169,11 @@ func (c comparison) String() string {
 	return text
 }
 
-// check returns what is wrong with the results, or "", and counts the differences by rule. Once a
-// rule explains one Service's difference, others that look for an IP may differ as a consequence.
+// check returns what is wrong with the results, or "", and counts the differences by rule. A
+// difference that a rule explains changes which IPs are free, so it also explains others in its pools.
 func (c comparison) check(counts map[string]int) string {
-	var differing, explained int
+	var unexplained []difference
+	affected := map[string]bool{} // by pool
 	for _, s := range c.is {
 		had, was := ipsOf(c.cluster.Services, s.key()), ipsOf(c.was, s.key())
 		d := difference{c, s, had, except(s.IPs, was), except(was, s.IPs)}
@@ -182,16 +183,26 @@ func (c comparison) check(counts map[string]int) string {
 		if c.was == nil || len(d.gained)+len(d.lost) == 0 {
 			continue
 		}
-		differing++
+		explained := false
 		for _, rule := range changedRules {
 			if rule.explains(d) {
 				counts[rule.name]++
-				explained++
+				explained = true
 			}
 		}
+		if explained {
+			d.markPools(affected)
+		} else {
+			unexplained = append(unexplained, d)
+		}
 	}
-	if differing > 0 && explained == 0 {
-		return "no rule explains the difference"
+	for len(unexplained) > 0 {
+		i := slices.IndexFunc(unexplained, func(d difference) bool { return d.differsIn(affected) })
+		if i < 0 {
+			return fmt.Sprintf("no rule explains the difference of %s", unexplained[0].svc.key())
+		}
+		unexplained[i].markPools(affected)
+		unexplained = slices.Delete(unexplained, i, i+1)
 	}
 	return ""
 }
@@ -202,6 +213,17 @@ type difference struct {
 	svc          replayService
 	had          []netip.Addr // before the script
 	gained, lost []netip.Addr // only with this release, and only with the previous one
+}
+
+// markPools adds the pools of the IPs that differ to pools.
+func (d difference) markPools(pools map[string]bool) {
+	for _, a := range slices.Concat(d.gained, d.lost) {
+		pools[d.pool(a).Name] = true
+	}
+}
+
+func (d difference) differsIn(pools map[string]bool) bool {
+	return slices.ContainsFunc(slices.Concat(d.gained, d.lost), func(a netip.Addr) bool { return pools[d.pool(a).Name] })
 }
 
 func (d difference) breaksPrinciple() string {
