@@ -146,7 +146,7 @@ soak-packages:
 	@CCM_FRR=/opt/frr-trixie $(SOAK) go test -count=1 -run 'TestBFD|$(MANUAL_ROUTERS)' -skip InAnHour ./pkg/announcer/speaker/bgp
 	@CCM_FRR=/opt/frr-sid CCM_BIRD=/opt/bird-trixie $(SOAK) go test -count=1 -run '$(MANUAL_ROUTERS)' ./pkg/announcer/speaker/bgp
 	@$(SOAK) go test -count=1 -timeout 1h ./test/ipvs
-	@$(SOAK) go test -v -count=1 -timeout 1h -run 'TestDumpOfFiveHundredNodes|TestPageKeepsAFailureWhenTheNextSample' ./cmd/kubectl-baremetal
+	@$(SOAK) go test -v -count=1 -timeout 1h ./cmd/kubectl-baremetal
 	@$(SOAK) scripts/test images
 
 .PHONY: soak-routers
