@@ -22,7 +22,7 @@ jobs:
           # used.
           - { target: soak-lab, parts: lab-ownership lab-machines lab-routes lab-allocation }
           - { target: soak-lab, parts: lab-own lab-scale lab-cgroup2 }
-          - { target: soak-lab, parts: lab-main lab-installed lab-networkd lab-datapath lab-bgp lab-overlays }
+          - { target: soak-lab, parts: lab-main lab-marking lab-installed lab-networkd lab-datapath lab-bgp lab-overlays }
           - { target: soak-lab, parts: lab-oldest }
           - { target: soak-lab, parts: lab-newest }
           - { target: soak-lab, parts: lab-stock }
