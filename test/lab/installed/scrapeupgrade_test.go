@@ -52,6 +52,7 @@ func TestPrometheusScrapesThroughAnUpgradeAndAnAPIOutage(t *testing.T) {
 		byManual.waitForError(t, "403 Forbidden", nodes) // the job plain
 		for _, s := range both {
 			s.want(t, `count_over_time(ALERTS{alertstate="firing"}[`+since(begin)+`])`, nil)
+			// The rollout is too short for most alerts to fire, so their cause must not occur at all.
 			s.want(t, `count_over_time(absent(announcer_ready)[`+since(begin)+`:1s])`, nil)
 		}
 	})
