@@ -1,4 +1,4 @@
-// Package datapath maintains the announcer's optional nftables rules. They provide these features:
+// Package datapath maintains the announcer's nftables rules. They provide these features:
 //
 //   - Connections survive a planned move of their Service IP: the former owner lingers (connection
 //     draining), and the new owner relays their packets to it.
