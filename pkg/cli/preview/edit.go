@@ -71,10 +71,15 @@ func (e Edit) Predict() (findings []Finding, moves []plan.Change) {
 // pod, for which it assumes one.
 func (e Edit) compare() (c Comparison, idle map[netip.Addr]bool) {
 	before, idle := withAssumedPods(e.Cluster)
+	return Compare(before, e.applyTo(before)), idle
+}
+
+// applyTo returns the snapshot before as it would be after the edit.
+func (e Edit) applyTo(before plan.Snapshot) plan.Snapshot {
 	after := Reconfigure(before, e.Config)
 	after.Services = e.editServices(before.Services)
 	after.Nodes = e.relabel()
-	return Compare(before, after), idle
+	return after
 }
 
 // replacesConfig reports whether the cluster has an active configuration.

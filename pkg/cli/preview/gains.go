@@ -34,14 +34,15 @@ func (e Edit) Gains() (gains []Gain, unchecked []string) {
 	if !e.replacesConfig() || len(e.Config.BGP.Peers) == 0 {
 		return nil, nil
 	}
-	c, _ := e.compare()
-	before, after := newRouterView(withEveryRoute(c.Before.Snapshot)), newRouterView(withEveryRoute(c.After.Snapshot))
+	edited := e.applyTo(e.Cluster)
+	before, after := newRouterView(withEveryRoute(e.Cluster)), newRouterView(withEveryRoute(edited))
+	elected := plan.Outcome{Snapshot: edited, Verdicts: plan.Decide(edited)} // for the IPs and their Services
 	routersDiffer := slices.ContainsFunc(slices.Concat(e.Cluster.Config.Advertisements, e.Config.Advertisements), listsPeers)
 
 	byClass := map[string][]gainingPeer{} // planning one IP visits every node
 	byPeer := map[string]Gain{}
 	unlisted := map[string][]netip.Addr{} // by peer
-	for _, v := range c.After.Verdicts {
+	for _, v := range elected.Verdicts {
 		if len(before.holders[v.Address]) == 0 {
 			continue // it replaces another IP, which the preview reports as a change
 		}
@@ -60,11 +61,11 @@ func (e Edit) Gains() (gains []Gain, unchecked []string) {
 	for _, peer := range slices.Sorted(maps.Keys(byPeer)) {
 		g := byPeer[peer]
 		router := fmt.Sprintf("the router %s (peer %s)", g.Router, g.Peer)
-		g.Message = router + " would gain " + withServices(g.Addresses, c.After, 10)
+		g.Message = router + " would gain " + withServices(g.Addresses, elected, 10)
 		gains = append(gains, g)
 		if addresses := unlisted[peer]; len(addresses) > 0 {
 			const note = "whether %s should get %s, because an advertisement that lists no peers sends to all"
-			unchecked = append(unchecked, fmt.Sprintf(note, router, withServices(addresses, c.After, 3)))
+			unchecked = append(unchecked, fmt.Sprintf(note, router, withServices(addresses, elected, 3)))
 		}
 	}
 	return gains, unchecked
