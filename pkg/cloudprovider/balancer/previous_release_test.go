@@ -169,7 +169,7 @@ func (c comparison) String() string {
 	return text
 }
 
-// check returns what is wrong with the results, or "", and counts the differences by rule. A
+// check returns the problem with the results, or "", and counts the differences by rule. A
 // difference that a rule explains changes which IPs are free, so it also explains others in its pools.
 func (c comparison) check(counts map[string]int) string {
 	var unexplained []difference
