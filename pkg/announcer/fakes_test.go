@@ -83,10 +83,10 @@ func (w *fakeSpeaker) Set(_ context.Context, want []plan.Announcement) error {
 	var next []plan.Announcement
 	for _, a := range want {
 		was := w.answers(a.Address)
-		if was || !a.Yield && !w.stuck {
+		if was || a.Action != plan.Yield && !w.stuck {
 			next = append(next, a)
 		}
-		if !was && !a.Yield && !w.stuck {
+		if !was && a.Action != plan.Yield && !w.stuck {
 			w.events = append(w.events, "start "+a.Address.String())
 		}
 	}
@@ -115,10 +115,10 @@ func (w *fakeSpeaker) takenOver() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.answer = slices.DeleteFunc(w.answer, func(a plan.Announcement) bool {
-		if a.Yield {
+		if a.Action == plan.Yield {
 			w.events = append(w.events, "handed over "+a.Address.String())
 		}
-		return a.Yield
+		return a.Action == plan.Yield
 	})
 }
 
@@ -135,7 +135,7 @@ func (w *fakeSpeaker) String() string {
 	var out []string
 	for _, a := range w.answer {
 		text := a.Address.String()
-		if a.Yield {
+		if a.Action == plan.Yield {
 			text += " (yielding)"
 		}
 		out = append(out, text)

@@ -73,7 +73,7 @@ func (l *loop) chooseAction(f *passState, e *endpoint, elected bool) (links []st
 	default:
 		action = plan.ProbeThenAnswer
 	}
-	*w = w.With(action)
+	w.Action = action
 	if action == plan.Answer || elected && links != nil {
 		links = nil
 		for _, link := range w.Links {

@@ -30,7 +30,8 @@ func captureLog() (log *slog.Logger, since func() string) {
 func announcement(address string, yield bool) plan.Announcement {
 	a := plan.Announcement{Address: netip.MustParseAddr(address), Links: []plan.Link{{Name: "eth0"}}}
 	if yield {
-		return a.With(plan.Yield)
+		a.Action = plan.Yield
+		return a
 	}
 	return a
 }

@@ -49,10 +49,3 @@ func (a Action) StandsIn() bool { return a == StandIn || a == ProbeAlwaysAndStan
 // Speaks reports whether the action is passed to the speaker as an Announcement. Only Silent and
 // Wait are not.
 func (a Action) Speaks() bool { return a == Yield || a == Answer || a.ProbesFirst() || a.StandsIn() }
-
-// With returns a copy of a with Action set, and with the derived field Yield updated to match.
-func (a Announcement) With(action Action) Announcement {
-	a.Action = action
-	a.Yield = action == Yield
-	return a
-}

@@ -13,12 +13,7 @@ type Announcement struct {
 	Address netip.Addr
 	Links   []Link // the local interfaces to use; never empty
 
-	// Action is set by With.
 	Action Action `json:",omitempty"`
-
-	// Yield is true if Action is Yield. It is only for the plugin of v0.15.0, which reads it on the
-	// debug page.
-	Yield bool
 
 	// Successor is the new owner's progress during a Yield. Unless it is Pending, the speaker stops
 	// after 2 s.
@@ -149,7 +144,8 @@ func (b *Briefing) Successor(v *Verdict) Succession {
 // Announcement builds the speaker's instruction to perform action for v's address, filled in from
 // the election result v and from b.
 func (b *Briefing) Announcement(v *Verdict, action Action) Announcement {
-	a := b.common.With(action)
+	a := b.common
+	a.Action = action
 	a.Address = v.Address
 	a.Links = v.Links
 	a.Layer2 = v.Layer2

@@ -39,7 +39,7 @@ services:
 `)
 	s.Links[0].MAC, s.Members[0].Links[0].MAC, s.Members[1].Links[0].MAC = "02:00:00:00:00:01", "02:00:00:00:00:01", "02:00:00:00:00:02"
 	got := electedAnnouncements(Decide(s), s)
-	if len(got) != 1 || !got[0].Yield || got[0].Returns != s.Returns || got[0].First {
+	if len(got) != 1 || got[0].Action != Yield || got[0].Returns != s.Returns || got[0].First {
 		t.Fatalf("announcements %+v", got)
 	}
 	if want := map[string]string{"02:00:00:00:00:02": "n2"}; !maps.Equal(got[0].Peers, want) {

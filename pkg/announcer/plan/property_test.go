@@ -49,7 +49,7 @@ func TestNodesWithOneViewAgreeOnOneOwner(t *testing.T) {
 				t.Fatalf("seed %d: %s and %s disagree:\n%s", seed, s.Node, node, diff)
 			}
 			for _, a := range electedAnnouncements(got, seen) {
-				if a.Yield {
+				if a.Action == Yield {
 					continue
 				}
 				i := slices.IndexFunc(want, func(v Verdict) bool { return v.Address == a.Address })
@@ -161,11 +161,11 @@ func TestAnnouncementsAreSortedAndHaveLinksThatAreUpIfAnyIs(t *testing.T) {
 				t.Fatalf("seed %d: %s does not come before %s", seed, announcements[i-1].Address, a.Address)
 			}
 			v := verdicts[slices.IndexFunc(verdicts, func(v Verdict) bool { return v.Address == a.Address })]
-			up := v.Behind[v.Owner] != LinkDown || a.Yield
+			up := v.Behind[v.Owner] != LinkDown || a.Action == Yield
 			if len(a.Links) == 0 || slices.ContainsFunc(a.Links, func(l Link) bool { return l.Up != up }) {
 				t.Fatalf("seed %d: %s is announced on %v", seed, a.Address, a.Links)
 			}
-			owned[a.Address] = !a.Yield
+			owned[a.Address] = a.Action != Yield
 		}
 		for _, v := range verdicts {
 			if mine := v.Owner == s.Node; mine != owned[v.Address] || mine != (v.Reason == Owner) {

@@ -68,7 +68,7 @@ func describeAnnouncements(s Snapshot) string {
 		s.Node, s.Links = m.Name, links[m.Name]
 		for _, a := range electedAnnouncements(Decide(s), s) {
 			deed := "announces"
-			if a.Yield {
+			if a.Action == Yield {
 				deed = "would hand over"
 			}
 			fmt.Fprintf(&b, "%s %s %s on %s", m.Name, deed, a.Address, strings.Join(linkNames(a.Links), ", "))

@@ -368,7 +368,7 @@ func describeOrder(order Order, v plan.Verdict, out Output) string {
 		if a.Address == order.Address && a.Known {
 			text += ", without announcing"
 		}
-		if a.Address == order.Address && a.Unannounced && !a.Yield {
+		if a.Address == order.Address && a.Unannounced && a.Action != plan.Yield {
 			text += ", unless a foreign host has it"
 		}
 	}

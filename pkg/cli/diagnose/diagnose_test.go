@@ -421,7 +421,7 @@ func TestChecks(t *testing.T) {
 		{"datapath", "resets", func(s *scenario) {
 			s.enableNFTables()
 			cause := debugapi.ResetCause{Cause: "rp_filter is 1; so it drops them", Remedy: "set it to 2"}
-			s.pages[0].Datapath.ResetCauses, s.pages[0].Datapath.Resets = []debugapi.ResetCause{cause}, []string{cause.String()}
+			s.pages[0].Datapath.ResetCauses = []debugapi.ResetCause{cause}
 		}, finding.Warn, "n1: connections may be reset when an IP moves: rp_filter is 1; so it drops them -> set it to 2"},
 		{"datapath", "a rollout", func(s *scenario) {
 			s.enableNFTables()

@@ -217,7 +217,7 @@ func (s twinSpeaker) Set(_ context.Context, want []plan.Announcement) error {
 		}
 		was := s.out.Announcements[at]
 		if was.Action == plan.ProbeThenAnswer && is.Action == plan.Answer {
-			*is = is.With(was.Action)
+			is.Action = was.Action
 		}
 		if was.Action == is.Action {
 			is.First = was.First

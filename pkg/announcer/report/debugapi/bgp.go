@@ -27,7 +27,7 @@ type BGPSession struct {
 	SecondSpeaker bool `json:",omitempty"`
 
 	// Stuck is why FRR has not received or applied the desired routes for a while, so that they
-	// cannot change. The session may still be established. Announcers before v0.15.0 omit it.
+	// cannot change. The session may still be established.
 	Stuck string `json:",omitempty"`
 
 	// Unknown is true if the BGP daemon that runs the session cannot be queried, so State may be

@@ -17,10 +17,8 @@ type Datapath struct {
 
 	LeftOut []LeftOut `json:",omitempty"` // sorted by part; the other parts work
 
-	// ResetCauses lists why some draining connections are reset early on this node. Resets contains
-	// the same as text, and is only for the plugin of v0.15.0.
+	// ResetCauses lists why some draining connections are reset early on this node.
 	ResetCauses []ResetCause `json:",omitempty"`
-	Resets      []string     `json:",omitempty"`
 
 	AvoidsDeadNodes bool       `json:",omitempty"` // PartDeadNodes is enabled and installed
 	RetriesSYNs     bool       `json:",omitempty"` // a client's SYN to a dead pod is retried immediately instead of just dropped
@@ -76,7 +74,7 @@ func (d *Datapath) Lacks(part Part) string {
 // ResetCause is a reason why draining connections are reset early, with its remedy.
 type ResetCause struct{ Cause, Remedy string }
 
-// String returns "cause; remedy", the format of Datapath.Resets.
+// String returns "cause; remedy".
 func (c ResetCause) String() string { return c.Cause + "; " + c.Remedy }
 
 // OnDeadNodes returns, for each dead node with a ready endpoint of service (namespace/name),

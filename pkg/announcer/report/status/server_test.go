@@ -178,7 +178,7 @@ func TestMetrics(t *testing.T) {
 	s.Members[1].Draining = true
 	second := pass(s, first.Verdicts)
 	r.answers(&second)
-	r.answering[1], second.Gained = r.answering[1].With(plan.Yield), nil
+	r.answering[1].Action, second.Gained = plan.Yield, nil
 	second.Verdicts[1].Owner, second.Verdicts[1].StandIn = "n2", "n1"
 	second.SysctlsOff = []string{"net.ipv4.ip_forward"}
 	r.Observe(second)

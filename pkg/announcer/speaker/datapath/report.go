@@ -133,9 +133,6 @@ func (rec *Reconciler) Report() *debugapi.Datapath {
 	defer rec.mu.Unlock()
 	behind := rec.pending != nil || rec.amendment != nil || rec.applying
 	r := &debugapi.Datapath{Starting: rec.node == "", Behind: behind, LeftOut: rec.limits.LeftOut, ResetCauses: rec.limits.Resets}
-	for _, cause := range r.ResetCauses {
-		r.Resets = append(r.Resets, cause.String())
-	}
 	r.AvoidsDeadNodes = rec.table.AvoidDeadNodes && rec.avoids()
 	r.RetriesSYNs = r.AvoidsDeadNodes && !rec.limits.NoRetries
 	r.StrictLoopback = rec.limits.StrictLoopback

@@ -10,7 +10,7 @@ import (
 func TestAnnouncementWithoutAnActionIsRefused(t *testing.T) {
 	for _, action := range []plan.Action{"", plan.Silent, plan.Wait} {
 		inBubble(t, func(b *bench) {
-			err := b.s.Set(b.t.Context(), []plan.Announcement{own(vip, eth(1)).With(action), own(vip2, eth(1))})
+			err := b.s.Set(b.t.Context(), []plan.Announcement{withAction(own(vip, eth(1)), action), own(vip2, eth(1))})
 			if err == nil || !strings.Contains(err.Error(), "invalid action") {
 				b.t.Errorf("%q: got the error %v", action, err)
 			}

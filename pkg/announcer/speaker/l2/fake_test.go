@@ -48,10 +48,15 @@ func own(a netip.Addr, links ...plan.Link) plan.Announcement {
 	}}
 }
 
+func withAction(a plan.Announcement, action plan.Action) plan.Announcement {
+	a.Action = action
+	return a
+}
+
 // yielded returns a with the action Yield. The new owner is n2, which has winnerMAC and the given
 // MACs.
 func yielded(a plan.Announcement, members ...mac) plan.Announcement {
-	a = a.With(plan.Yield)
+	a.Action = plan.Yield
 	a.Peers = maps.Clone(a.Peers)
 	if a.Peers == nil {
 		a.Peers = map[string]string{}

@@ -107,7 +107,7 @@ func (s segment) own(node *host, a netip.Addr) plan.Announcement {
 
 func (s segment) yielded(node *host, a netip.Addr) plan.Announcement {
 	an := s.own(node, a)
-	an = an.With(plan.Yield)
+	an.Action = plan.Yield
 	return an
 }
 

@@ -22,7 +22,7 @@ func TestLoserAnswersUntilTheWinnerAnnounces(t *testing.T) {
 			if !b.answers(1, vip) {
 				t.Fatal("the loser is silent before the winner was heard")
 			}
-			if got := b.s.Answering(); len(got) != 1 || !got[0].Yield {
+			if got := b.s.Answering(); len(got) != 1 || got[0].Action != plan.Yield {
 				t.Errorf("answering %v, want the address in hand-over", got)
 			}
 			b.net.deliver(1, announcementOf(vip2, winnerMAC, k)) // another address

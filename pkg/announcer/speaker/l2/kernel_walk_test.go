@@ -95,7 +95,7 @@ func (w *kernelWalk) want() []plan.Announcement {
 			continue
 		}
 		a := own(walkAddress(i), on...)
-		a = a.With(drawAction(w.r))
+		a.Action = drawAction(w.r)
 		a.Layer2.ConflictDetection = "warn"
 		out = append(out, a)
 	}
@@ -114,7 +114,7 @@ func (w *kernelWalk) finish() {
 	want, groups := map[string]string{}, map[string]map[string]bool{}
 	for _, a := range last {
 		for _, l := range a.Links {
-			if a.Yield {
+			if a.Action == plan.Yield {
 				continue
 			}
 			want[fmt.Sprint(a.Address, " ", l.Name)] = l.MAC

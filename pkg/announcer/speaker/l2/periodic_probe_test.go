@@ -60,7 +60,7 @@ func TestOwnersFindEachOtherAfterAHeal(t *testing.T) {
 func TestOwnerThatGivesWayToARivalRedirectsItsClients(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := own(vip, eth(1))
-		a = a.With(plan.ProbeAlways)
+		a.Action = plan.ProbeAlways
 		a.Members, a.Home, a.Peers = []string{"n1"}, "n2", map[string]string{winnerMAC.String(): "n2"}
 		b.set(a)
 		b.after(10 * time.Second)
@@ -95,7 +95,7 @@ func (b *bench) rivalAnswers(d time.Duration) (others []arpPacket) {
 func TestMinorityAnnouncesNothingWhileAnotherHostAnswers(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := own(vip, eth(1))
-		a = a.With(plan.ProbeAlways)
+		a.Action = plan.ProbeAlways
 		a.Members = []string{"n1"}
 		b.set(a)
 		b.after(400 * time.Millisecond)
@@ -148,7 +148,7 @@ func TestMinorityLearnsOfAHealAlthoughTwoAnswersAreLost(t *testing.T) {
 func inMinority(addresses int) (want []plan.Announcement) {
 	for _, address := range addressesFrom(vip, addresses) {
 		a := own(address, eth(1))
-		a = a.With(plan.ProbeAlways)
+		a.Action = plan.ProbeAlways
 		a.Members = []string{"n1"}
 		want = append(want, a)
 	}

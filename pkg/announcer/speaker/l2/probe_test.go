@@ -17,7 +17,7 @@ import (
 // probeFirst returns a with the action ProbeThenAnswer, as when the old owner, n2, may still be
 // alive.
 func probeFirst(a plan.Announcement) plan.Announcement {
-	a = a.With(plan.ProbeThenAnswer)
+	a.Action = plan.ProbeThenAnswer
 	a.Peers = map[string]string{winnerMAC.String(): "n2"}
 	return a
 }
@@ -227,7 +227,7 @@ func TestDoubtThatEndsClaimsAtOnce(t *testing.T) {
 				b.net.deliver(1, answerTo(a, winnerMAC))
 			}
 			synctest.Wait()
-			a = a.With(plan.Answer)
+			a.Action = plan.Answer
 			b.start = time.Now()
 			b.net.take(1)
 			b.set(a)
@@ -272,7 +272,7 @@ func TestDoubtAndRefusal(t *testing.T) {
 		b.set(a)
 		b.net.deliver(1, answerTo(a, foreignMAC))
 		synctest.Wait()
-		a = a.With(plan.Answer)
+		a.Action = plan.Answer
 		a.First = false
 		b.set(a)
 		b.after(3 * time.Second)
@@ -429,7 +429,7 @@ func TestFourHundredAddressesAreTakenOverInTime(t *testing.T) {
 			for _, a := range addressesFrom(addr("198.18.0.0"), 400) {
 				an := own(a, eth(1))
 				if probesFirst {
-					an = an.With(plan.ProbeThenAnswer)
+					an.Action = plan.ProbeThenAnswer
 				}
 				want = append(want, an)
 			}

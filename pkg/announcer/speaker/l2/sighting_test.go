@@ -47,7 +47,7 @@ func TestReactionToASighting(t *testing.T) {
 	wait := func(d time.Duration) step {
 		return func(s *sightingScene) { s.now = s.now.Add(d); s.s.expireConflicts(s.now) }
 	}
-	action := func(a plan.Action) step { return func(s *sightingScene) { s.want = s.want.With(a) } }
+	action := func(a plan.Action) step { return func(s *sightingScene) { s.want.Action = a } }
 	on := func(e event) step { return func(s *sightingScene) { s.step(s.now, e) } }
 	var (
 		announces, replies, relayed = frame(winnerMAC, winnerMAC, true), frame(winnerMAC, winnerMAC, false), frame(winnerMAC, foreignMAC, true)

@@ -49,11 +49,11 @@ func (d *disputant) claims(t *testing.T, doubt bool) {
 	switch {
 	case d.want.Action == plan.Yield:
 	case doubt && len(d.want.Members) > 0:
-		d.want = d.want.With(plan.ProbeAlways)
+		d.want.Action = plan.ProbeAlways
 	case doubt:
-		d.want = d.want.With(plan.ProbeThenAnswer)
+		d.want.Action = plan.ProbeThenAnswer
 	default:
-		d.want = d.want.With(plan.Answer)
+		d.want.Action = plan.Answer
 	}
 	must(t, d.s.Set(t.Context(), []plan.Announcement{d.want}))
 	synctest.Wait()
@@ -62,7 +62,7 @@ func (d *disputant) claims(t *testing.T, doubt bool) {
 // yields makes the node hand the IP over.
 func (d *disputant) yields(t *testing.T) {
 	t.Helper()
-	d.want = d.want.With(plan.Yield)
+	d.want.Action = plan.Yield
 	d.claims(t, false)
 }
 
@@ -398,7 +398,7 @@ func TestWhenAnOwnerGivesWayToAnAnnouncingMember(t *testing.T) {
 		"probes, has not announced":   {action: plan.ProbeThenAnswer, rank: aheadByHash, want: never},
 	} {
 		first := time.Unix(0, 0)
-		c := &claim{want: own(vip).With(test.action), takenAt: first.Add(-test.ownedFor)}
+		c := &claim{want: withAction(own(vip), test.action), takenAt: first.Add(-test.ownedFor)}
 		c.state.Store(uint32(announcing))
 		c.want.Isolated = test.isolated
 		if test.action.StandsIn() {

@@ -14,7 +14,7 @@ var awayMAC = mac{2, 0, 0, 0, 0, 0xaa}
 // (proxy ARP) for a node whose announcer is down.
 func asStandIn(t *testing.T, test func(*bench, plan.Announcement)) {
 	for _, address := range []netip.Addr{vip, vip6} {
-		a := own(address, eth(1)).With(plan.StandIn)
+		a := withAction(own(address, eth(1)), plan.StandIn)
 		a.OwnerMACs, a.Known = map[string]string{"eth1": awayMAC.String()}, true
 		a.Peers = map[string]string{winnerMAC.String(): "n2", awayMAC.String(): "n3"}
 		inBubble(t, func(b *bench) { test(b, a) })
@@ -59,7 +59,7 @@ func TestStandInAnswersForTheOwnerUntilItIsBack(t *testing.T) {
 		b.net.deliver(1, announcementOf(a.Address, awayMAC, request)) // only its gossip is cut
 		b.wantAnswer(a.Address, awayMAC)
 
-		a = a.With(plan.Yield)
+		a.Action = plan.Yield
 		a.OwnerMACs, a.Known = nil, false
 		b.set(a)
 		b.wantAnswer(a.Address, awayMAC)
@@ -73,7 +73,7 @@ func TestStandInAnnouncesEachChangeOfOwner(t *testing.T) {
 		a.Known = false
 		b.set(a)
 		b.wantSentMAC(a.Address, awayMAC)
-		a = a.With(plan.Answer)
+		a.Action = plan.Answer
 		a.OwnerMACs = nil
 		b.set(a)
 		b.wantSentMAC(a.Address, ourMAC)
@@ -112,7 +112,7 @@ func TestStandInGivesWayToItsOwnStandIn(t *testing.T) {
 
 func TestStandInThatProbesFirstAnnouncesNothing(t *testing.T) {
 	asStandIn(t, func(b *bench, a plan.Announcement) {
-		a = a.With(plan.ProbeAlwaysAndStandIn)
+		a.Action = plan.ProbeAlwaysAndStandIn
 		a.Isolated = true
 		b.set(a)
 		b.wantAnswer(a.Address, mac{})
@@ -127,7 +127,7 @@ func TestStandInThatProbesFirstAnnouncesNothing(t *testing.T) {
 
 func TestStandInThatProbesFirstLeavesAnAddressThatHasMoved(t *testing.T) {
 	asStandIn(t, func(b *bench, a plan.Announcement) {
-		a = a.With(plan.ProbeAlwaysAndStandIn)
+		a.Action = plan.ProbeAlwaysAndStandIn
 		a.Isolated = true
 		b.set(a)
 		b.answerProbes(a, winnerMAC, time.Second)
@@ -144,12 +144,12 @@ func TestStandInThatProbesFirstLeavesAnAddressThatHasMoved(t *testing.T) {
 func TestStandInThatProbesToBecomeTheOwnerStillHandsOver(t *testing.T) {
 	asStandIn(t, func(b *bench, a plan.Announcement) {
 		b.set(a)
-		a = a.With(plan.ProbeThenAnswer)
+		a.Action = plan.ProbeThenAnswer
 		a.OwnerMACs, a.Known = nil, false
 		b.set(a)
 		b.wantAnswer(a.Address, awayMAC)
 
-		a = a.With(plan.Yield)
+		a.Action = plan.Yield
 		b.set(a)
 		b.wantAnswer(a.Address, awayMAC)
 		b.net.deliver(1, announcementOf(a.Address, awayMAC, request))
@@ -165,7 +165,7 @@ func TestHandoverAnswersOnlyTheProbesOfFormerMembers(t *testing.T) {
 			a.Peers, a.Departed = map[string]string{winnerMAC.String(): "n2", awayMAC.String(): "n3"}, []string{"n3"}
 			b.set(a)
 			b.after(10 * time.Second)
-			a = a.With(plan.Yield)
+			a.Action = plan.Yield
 			b.set(a)
 			b.net.take(1)
 			b.net.deliver(1, p.frame(probe, winnerMAC, address))

@@ -39,7 +39,7 @@ func (b *bench) besideHost(address netip.Addr, d time.Duration) (announced bool)
 
 func TestUnannouncedAddressIsWithheldUntilItsHostIsSilent(t *testing.T) {
 	for _, address := range []netip.Addr{vip, vip6} {
-		standIn := marked(address).With(plan.StandIn)
+		standIn := withAction(marked(address), plan.StandIn)
 		standIn.OwnerMACs = map[string]string{"eth1": winnerMAC.String()}
 		for _, a := range []plan.Announcement{marked(address), standIn} {
 			inBubble(t, func(b *bench) {
@@ -90,7 +90,7 @@ func TestUnannouncedAddressIsTakenDespiteAnAnswer(t *testing.T) {
 
 func TestMovedAddressIsNotReportedAsWithheld(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		b.set(own(vip, eth(1)).With(plan.ProbeThenAnswer))
+		b.set(withAction(own(vip, eth(1)), plan.ProbeThenAnswer))
 		b.besideHost(vip, time.Second)
 		if got := b.s.Conflicts(); len(got) != 1 || len(condition.TakenIn(got[0].Describe("n1"))) != 1 {
 			t.Errorf("conflicts %+v, want one about an address that is taken", got)

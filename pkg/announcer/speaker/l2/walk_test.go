@@ -128,7 +128,7 @@ func (w *walk) want() []plan.Announcement {
 			continue
 		}
 		a := own(walkAddress(i), on...)
-		a = a.With(drawAction(w.r))
+		a.Action = drawAction(w.r)
 		a.First = w.r.IntN(4) == 0
 		a.Returns = w.r.IntN(2)
 		a.Layer2.ConflictDetection = []config.ConflictDetection{"off", "warn", "refuse"}[w.r.IntN(3)]
@@ -170,7 +170,7 @@ type ending struct {
 
 func (e *ending) add(a plan.Announcement) {
 	for _, l := range a.Links {
-		if a.Yield {
+		if a.Action == plan.Yield {
 			continue
 		}
 		e.macs[fmt.Sprint(a.Address, " ", l.Name)] = l.MAC

@@ -184,7 +184,7 @@ func TestDoubtfulTakeOverOnTheWire(t *testing.T) {
 			t.Fatalf("answered by %s", got)
 		}
 		a, free := s.own(s.n2, f.vip), s.own(s.n2, f.vip2)
-		a, free = a.With(plan.ProbeThenAnswer), free.With(plan.ProbeThenAnswer)
+		a.Action, free.Action = plan.ProbeThenAnswer, plan.ProbeThenAnswer
 		set(t, s.s2, a, free)
 		if got := s.station.resolve(f.vip2); got != s.n2.mac("eth0") {
 			t.Errorf("%s, which nobody has, is answered by %s", f.vip2, got)
