@@ -295,12 +295,7 @@ func TestPodMonitorsSelectAsTheManualDoes(t *testing.T) {
 		if port, named := endpoint["port"]; named {
 			rules = append(rules, keep("container_port_name", port))
 		}
-		for _, rule := range endpoint["relabelings"].([]any) {
-			if !strings.Contains(field(t, rule, "sourceLabels"), "metrics_scheme") { // the manual scrapes only this release
-				rules = append(rules, rule)
-			}
-		}
-		endpoint["relabelings"] = rules
+		endpoint["relabelings"] = append(rules, endpoint["relabelings"].([]any)...)
 		got := strings.ReplaceAll(field(t, endpoint, "relabelings"), `"action":"replace",`, "") // the default
 		if want := field(t, job, "relabel_configs"); got != want {
 			t.Errorf("the PodMonitor %s has\n%s\nand the manual\n%s", name, got, want)
@@ -311,21 +306,23 @@ func TestPodMonitorsSelectAsTheManualDoes(t *testing.T) {
 	}
 }
 
-// Each announcer is scraped once, and an announcer of v0.15.0 gets no token in clear text.
-func TestPodMonitorTellsTheReleasesApart(t *testing.T) {
-	all := charted(t, "lb", "podMonitor: {enabled: true}\nannouncer: {podAnnotations: {mine: kept}}")
-	if got, want := field(t, all["DaemonSet lb/announcer"], "spec.template.metadata.annotations"), `{"ccm-baremetal.io/metrics-scheme":"https","mine":"kept"}`; got != want {
-		t.Errorf("the pods have the annotations %s, want %s", got, want)
-	}
+func TestPodMonitorScrapesEachAnnouncerOnceWithTheToken(t *testing.T) {
+	all := charted(t, "lb", "podMonitor: {enabled: true}")
 	var got []string
 	for _, e := range all["PodMonitor lb/announcer"]["spec"].(map[string]any)["podMetricsEndpoints"].([]any) {
 		endpoint := e.(map[string]any)
-		got = append(got, fmt.Sprint(endpoint["scheme"], " ", endpoint["authorization"], " ", endpoint["relabelings"].([]any)[1]))
+		got = append(got, fmt.Sprint(endpoint["scheme"], " ", endpoint["authorization"]))
 	}
-	const annotated = "regex:https sourceLabels:[__meta_kubernetes_pod_annotation_ccm_baremetal_io_metrics_scheme]]"
-	want := []string{"https map[credentials:map[key:token name:ccm-baremetal-metrics]] map[action:keep " + annotated, "<nil> <nil> map[action:drop " + annotated}
-	if !slices.Equal(got, want) {
+	if want := []string{"https map[credentials:map[key:token name:ccm-baremetal-metrics]]"}; !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
+	}
+}
+
+// After a rollback, the PodMonitor of v0.16.0 would scrape a pod without the annotation by plain HTTP.
+func TestAnnouncerPodsDeclareTheirMetricsScheme(t *testing.T) {
+	all := charted(t, "lb", "announcer: {podAnnotations: {mine: kept}}")
+	if got, want := field(t, all["DaemonSet lb/announcer"], "spec.template.metadata.annotations"), `{"ccm-baremetal.io/metrics-scheme":"https","mine":"kept"}`; got != want {
+		t.Errorf("the pods have the annotations %s, want %s", got, want)
 	}
 }
 

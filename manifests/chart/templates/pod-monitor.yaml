@@ -14,16 +14,10 @@ spec:
     interval: {{ $interval }}
     relabelings: # alerts name the node
     - {action: replace, sourceLabels: [__meta_kubernetes_pod_node_name], targetLabel: instance}
-    - {action: keep, sourceLabels: [__meta_kubernetes_pod_annotation_ccm_baremetal_io_metrics_scheme], regex: https}
     scheme: https
     tlsConfig: {insecureSkipVerify: true} # each announcer signs its own certificate
     authorization:
       credentials: {name: ccm-baremetal-metrics, key: token}
-  - port: http # announcers of v0.15.0, during an upgrade: plain HTTP, and so without the token
-    interval: {{ $interval }}
-    relabelings:
-    - {action: replace, sourceLabels: [__meta_kubernetes_pod_node_name], targetLabel: instance}
-    - {action: drop, sourceLabels: [__meta_kubernetes_pod_annotation_ccm_baremetal_io_metrics_scheme], regex: https}
 ---
 {{- end }}
 apiVersion: monitoring.coreos.com/v1

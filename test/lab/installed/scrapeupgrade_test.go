@@ -16,17 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// plainJob is the announcers' job in the manual of v0.15.0, under another name.
-const plainJob = `- job_name: plain
-  kubernetes_sd_configs: [{role: pod, namespaces: {names: [kube-system]}}]
-  relabel_configs:
-  - {source_labels: [__meta_kubernetes_pod_label_app_kubernetes_io_name], regex: announcer, action: keep}
-  - {source_labels: [__meta_kubernetes_pod_container_port_name], regex: http, action: keep}
-  - {source_labels: [__meta_kubernetes_pod_node_name], target_label: instance}
-`
-
-// One Prometheus has the chart's PodMonitors. The other follows the upgrade step: it has the
-// manual's jobs beside the previous release's job.
+// One Prometheus has the chart's PodMonitors, and the other has the manual's jobs.
 func TestPrometheusScrapesThroughAnUpgradeAndAnAPIOutage(t *testing.T) {
 	const nodes = 2
 	c := newCluster(t, lab.Options{Nodes: nodes})
@@ -34,11 +24,11 @@ func TestPrometheusScrapesThroughAnUpgradeAndAnAPIOutage(t *testing.T) {
 	c.waitReady(t)
 	dir := c.prepareScrapers(t)
 	byChart := c.startPrometheus(t, dir, 9090, c.applyPodMonitors(t))
-	byManual := c.startPrometheus(t, dir, 9091, manualScrapeConfiguration(t)+plainJob)
+	byManual := c.startPrometheus(t, dir, 9091, manualScrapeConfiguration(t))
 	both := scrapers{byChart, byManual}
 	const announcersUp = `up{instance=~"n[0-9]"} == 1`
-	byChart.waitFor(t, announcersUp, map[string]float64{"announcer-1": nodes})
-	byManual.waitFor(t, announcersUp, map[string]float64{"plain": nodes})
+	byChart.waitFor(t, announcersUp, map[string]float64{"announcer-0": nodes})
+	byManual.waitFor(t, announcersUp, map[string]float64{"announcer": nodes})
 
 	step(t, "Upgrade", func(t *testing.T) {
 		for _, s := range both {
@@ -49,7 +39,6 @@ func TestPrometheusScrapesThroughAnUpgradeAndAnAPIOutage(t *testing.T) {
 		c.waitReady(t)
 		byChart.waitFor(t, announcersUp, map[string]float64{"announcer-0": nodes})
 		byManual.waitFor(t, announcersUp, map[string]float64{"announcer": nodes})
-		byManual.waitForError(t, "403 Forbidden", nodes) // the job plain
 		for _, s := range both {
 			s.want(t, `count_over_time(ALERTS{alertstate="firing"}[`+since(begin)+`])`, nil)
 			// The rollout is too short for most alerts to fire, so their cause must not occur at all.
@@ -156,16 +145,4 @@ func (s scraper) want(t *testing.T, expression string, want map[string]float64) 
 func (s scraper) waitFor(t *testing.T, expression string, want map[string]float64) {
 	t.Helper()
 	expect.Eventually(t, expression, func(ctx context.Context) error { return s.returns(ctx, expression, want) })
-}
-
-// waitForError waits until the page of targets shows an error for that many targets.
-func (s scraper) waitForError(t *testing.T, text string, targets int) {
-	t.Helper()
-	expect.Eventually(t, text, func(ctx context.Context) error {
-		page, err := s.lab.Get(ctx, lab.ControlPlane, s.url+"/api/v1/targets?state=active")
-		if err == nil && strings.Count(page, text) != targets {
-			err = fmt.Errorf("the targets are %s", page)
-		}
-		return err
-	})
 }
