@@ -83,7 +83,6 @@ var equivalents = []struct {
 	{"bgp: {passwordSecrets: [bgp-tor]}", []string{"bgp"}},
 	{"bgp: {frrK8s: {enabled: true, passwordSecrets: [bgp-tor]}}", []string{"bgp-frr-k8s"}},
 	{"bgp: {backend: frr}", []string{"bgp-frr"}},
-	{"", []string{"datapath"}},
 	{"nodes: {manage: false}\nccm: {hostNetwork: false}", []string{"lb-only"}},
 	{"nodes: {metal3: {enabled: true}}", []string{"base", "metal3"}},
 	{"nodes: {delete: true}", []string{"base", "delete-nodes"}},
@@ -107,22 +106,20 @@ func TestChartTakesTheConfigurationAsAnObject(t *testing.T) {
 	}
 }
 
-func TestComponentsCombineWithEachOverlay(t *testing.T) {
+func TestNoDatapathCombinesWithEachOverlay(t *testing.T) {
 	dir := t.TempDir()
 	ours := must[string](t)(filepath.Rel(dir, must[string](t)(filepath.Abs(manifests))))
-	for component, value := range map[string]string{"no-datapath": "datapath: false", "datapath/component": ""} {
-		for _, e := range equivalents {
-			if len(e.overlays) > 1 || e.overlays[0] == "example/observe" {
-				continue
-			}
-			text := "resources: [" + filepath.Join(ours, e.overlays[0]) + "]\ncomponents: [" + filepath.Join(ours, component) + "]"
-			if err := os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			want, got := objects(t, must[[]byte](t)(overlay(dir, release{}))), charted(t, "kube-system", e.values+"\n"+value)
-			if d := diff.Diff(want, got); d != "" {
-				t.Errorf("%s with %s and the chart differ:\n%s", e.overlays[0], component, d)
-			}
+	for _, e := range equivalents {
+		if len(e.overlays) > 1 || e.overlays[0] == "example/observe" {
+			continue
+		}
+		text := "resources: [" + filepath.Join(ours, e.overlays[0]) + "]\ncomponents: [" + filepath.Join(ours, "no-datapath") + "]"
+		if err := os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		want, got := objects(t, must[[]byte](t)(overlay(dir, release{}))), charted(t, "kube-system", e.values+"\ndatapath: false")
+		if d := diff.Diff(want, got); d != "" {
+			t.Errorf("%s with no-datapath and the chart differ:\n%s", e.overlays[0], d)
 		}
 	}
 }
@@ -158,7 +155,7 @@ func TestChartTakesTheConfigurationOfTheExample(t *testing.T) {
 func TestEveryOverlayIsKnown(t *testing.T) {
 	known := map[string]bool{
 		"example":     true, // config in the values
-		"no-datapath": true, // a component: TestComponentsCombineWithEachOverlay
+		"no-datapath": true, // a component: TestNoDatapathCombinesWithEachOverlay
 	}
 	for _, e := range equivalents {
 		for _, o := range e.overlays {

@@ -23,7 +23,6 @@ var released = map[string]string{
 	"install-bgp-passwords.yaml": "bgp",
 	"install-bgp-frr-k8s.yaml":   "bgp-frr-k8s",
 	"install-bgp-frr.yaml":       "bgp-frr",
-	"install-datapath.yaml":      "datapath", // the same objects as install.yaml, for scripts that name the file
 	"install-lb-only.yaml":       "lb-only",
 	"metal3.yaml":                "metal3",
 	"delete-nodes.yaml":          "delete-nodes",

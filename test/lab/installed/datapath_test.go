@@ -115,7 +115,7 @@ func TestUpgradeAndRollbackKeepLingeringConnections(t *testing.T) {
 	c := &tableCluster{cluster: newCluster(t, lab.Options{Nodes: 2}), plugin: filepath.Join(t.TempDir(), "kubectl-baremetal")}
 	expect.Must(t, product.BuildPlugin(t.Context(), c.plugin))
 	configuration := strings.Replace(dualStackConfiguration, "settle: 0s", "settle: 0s, standIn: 10m", 1) + "advertisements: [{linger: 1h, layer2: {}}]\n"
-	c.deployPrevious(t, "datapath", configuration)
+	c.deployPrevious(t, "base", configuration)
 	c.runApplication(t)
 	c.waitReady(t)
 	web := c.exposeBoth(t, "web", "web", corev1.ServiceExternalTrafficPolicyCluster, nil)
@@ -131,7 +131,7 @@ func TestUpgradeAndRollbackKeepLingeringConnections(t *testing.T) {
 	c.waitReady(t)
 	c.baremetal(t, countedAndLingering, "explain", web[0].String())
 
-	c.deployPrevious(t, "datapath", configuration)
+	c.deployPrevious(t, "base", configuration)
 	c.waitReady(t)
 	c.baremetal(t, countedAndLingering, "explain", web[0].String())
 	endAll(t, all)

@@ -44,7 +44,6 @@ helm -n kube-system install ccm-baremetal %s`, checkout(t), manifests(t, "chart"
 	})
 }
 
-// The previous release's chart installs no nftables rules by default, and this release's does.
 func TestHelmUpgradeAndRollbackWithDefaultValues(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
 	previous, err := lab.FormerRelease(t.Context(), lab.PreviousRelease)
@@ -52,18 +51,18 @@ func TestHelmUpgradeAndRollbackWithDefaultValues(t *testing.T) {
 	c.loadImages(t, c.previousRelease(t, "base"))
 	c.loadImages(t, product.Options{})
 	term := c.newWorkstation(t, helm4)
-	helm := func(t *testing.T, command string, wantRules bool) {
+	helm := func(t *testing.T, command string) {
 		term.Enter(t, checkout(t), "helm -n kube-system "+command)
 		c.waitReady(t)
 		pod := c.kubectl(t, announcerOn("n1", "get", "-o", "jsonpath={.items[*].spec.containers}")...)
-		if strings.Contains(pod, "--datapath") != wantRules || strings.Contains(pod, "NET_ADMIN") != wantRules {
-			t.Errorf("want the rules and NET_ADMIN: %t, but the announcer has %s", wantRules, pod)
+		if !strings.Contains(pod, "--datapath") || !strings.Contains(pod, "NET_ADMIN") {
+			t.Errorf("want the rules and NET_ADMIN, but the announcer has %s", pod)
 		}
 	}
-	upgrade := func(t *testing.T) { helm(t, "upgrade ccm-baremetal manifests/chart --reset-then-reuse-values", true) }
+	upgrade := func(t *testing.T) { helm(t, "upgrade ccm-baremetal manifests/chart --reset-then-reuse-values") }
 
 	expect.Must(t, product.Configure(expect.Bounded(t), c.Lab, product.Namespace, quickConfiguration))
-	helm(t, "install ccm-baremetal "+filepath.Join(previous, "manifests", "chart"), false)
+	helm(t, "install ccm-baremetal "+filepath.Join(previous, "manifests", "chart"))
 	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
 	c.runInternalApplications(t)
 	addresses := []netip.Addr{c.expose(t, "web").address, c.exposeLocal(t).address}
@@ -74,8 +73,8 @@ func TestHelmUpgradeAndRollbackWithDefaultValues(t *testing.T) {
 	connections, endRequests := c.connect(t, addresses...), c.requesting(t, addresses...)
 	c.wantNoMarks(t, func() {
 		step(t, "Upgrade", upgrade)
-		step(t, "RollBack", func(t *testing.T) { helm(t, "rollback ccm-baremetal 1", false) })
-		step(t, "UpgradeWithReusedValues", func(t *testing.T) { helm(t, "upgrade ccm-baremetal manifests/chart --reuse-values", false) })
+		step(t, "RollBack", func(t *testing.T) { helm(t, "rollback ccm-baremetal 1") })
+		step(t, "UpgradeWithReusedValues", func(t *testing.T) { helm(t, "upgrade ccm-baremetal manifests/chart --reuse-values") })
 		step(t, "UpgradeAgain", upgrade)
 	})
 	endRequests()

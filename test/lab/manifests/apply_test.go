@@ -30,7 +30,6 @@ type overlay struct {
 var overlays = map[string]overlay{
 	"base": {programs: true}, "bgp": {programs: true}, "bgp-frr": {programs: true}, "example": {programs: true}, "lb-only": {programs: true},
 	"bgp-frr-k8s":  {programs: true, namespace: frrNamespace},
-	"datapath":     {programs: true},
 	"delete-nodes": {},
 	"metal3":       {},
 }
