@@ -308,19 +308,18 @@ func (l familyLab) outlastsARestart() {
 	}
 }
 
-// n1 and n3 run the previous release, which neither sends nor reads the lost sessions.
+// n1 and n3 run the previous release. Each release must read the other's lost sessions.
 func TestLostSessionsBesideThePreviousRelease(t *testing.T) {
 	if !soak() {
 		t.Skip("it waits for many sessions to count as lost: make soak runs it")
 	}
 	atRest(t)
 	program, old := previousAnnouncer(t), []string{"n1", "n3"}
-	upgrade := func() {
+	t.Cleanup(func() {
 		kill(t)(old...)
 		revive(t)(old...)
 		whole(t)
-	}
-	t.Cleanup(upgrade)
+	})
 	kill(t)(old...)
 	for _, node := range old {
 		_, err := installed.StartFormerAnnouncer(program, node)
@@ -345,7 +344,6 @@ func TestLostSessionsBesideThePreviousRelease(t *testing.T) {
 	allSeeAll(t)
 
 	l.setIPv4("neighbor %s shutdown", byFRRK8s...)
-	upgrade()
 	l.lacksRoute(l.v4, l.v6, `n1 with peer tor4: `)
 	previous.shows([]string{"status", "--exit-code"}, 1, `1 not served`)
 }
