@@ -91,17 +91,3 @@ func (c *Conditions) warnOfEgress(service string, note egressNote, warned map[st
 		c.warnAgain(service, reasonEgressIncomplete, note.text, warned, now)
 	}
 }
-
-// warnAgain emits a Warning event on service, unless text is empty or the same text was emitted
-// within reminderInterval. warned is c.warned from the previous pass.
-func (c *Conditions) warnAgain(service, reason, text string, warned map[string]time.Time, now time.Time) {
-	if text == "" {
-		return
-	}
-	key := service + " " + text
-	c.warned[key] = warned[key]
-	if now.Sub(warned[key]) >= reminderInterval {
-		c.o.Warn(service, reason, text)
-		c.warned[key] = now
-	}
-}

@@ -14,6 +14,22 @@ import (
 )
 
 const (
+	// failureDelay is how long an address must be unannounced before the condition shows it. The
+	// announcement may just be late.
+	failureDelay = 3 * time.Second
+
+	// moveDelay is how long an address must be on a different node or interface before the
+	// condition shows it. Without homes, most addresses have moved back by then.
+	moveDelay = 10 * time.Second
+
+	// conflictClearDelay is how long an owner must have seen no conflict before it removes one
+	// from the condition. A new owner needs up to 10 s to find the conflict again.
+	conflictClearDelay = 15 * time.Second
+
+	// unansweredGrace is how long an owner may take to start announcing an address. It may have to
+	// probe first, and passes are up to half a minute apart.
+	unansweredGrace = 45 * time.Second
+
 	// rehomeDelay replaces moveDelay when an address's home starts or stops being reported as
 	// unsuitable. It is short, because the controller must make the new owner the home before the
 	// old home returns.
@@ -92,6 +108,35 @@ func (p pendingChange) waitsSince() time.Time {
 		return p.ownedSince
 	}
 	return p.since
+}
+
+// resume carries over to p the time that an equivalent earlier change for Service key has already
+// waited, so that its delay does not restart. was is the change that was pending before this pass,
+// or zero.
+func (c *Conditions) resume(now time.Time, key string, was pendingChange, p *pendingChange) {
+	switch lapsed := c.lapsed[key]; {
+	case was.continues(*p):
+		p.since = was.since
+		p.ownedSince = was.ownedSince
+	case now.Sub(lapsed.at) < resumeGrace && lapsed.continues(*p):
+		p.since = lapsed.since
+		p.ownedSince = lapsed.ownedSince
+	case was.sameOwners(*p):
+		p.ownedSince = was.ownedSince
+	}
+}
+
+// noteLapsed remembers, for resumeGrace, the moves that were pending in before and no longer are.
+// If such a move becomes pending again, its delay does not restart.
+func (c *Conditions) noteLapsed(now time.Time, before map[string]pendingChange) {
+	maps.DeleteFunc(c.lapsed, func(_ string, l lapsedChange) bool { return now.Sub(l.at) >= resumeGrace })
+	for key, was := range before {
+		p, waits := c.pending[key]
+		moveLapsed := was.moved && (!waits || !was.continues(p))
+		if moveLapsed && c.lapsed[key].at.IsZero() {
+			c.lapsed[key] = lapsedChange{was, now}
+		}
+	}
 }
 
 // missesHome reports whether an address of svc is not on its home (assigned node) because that

@@ -4,8 +4,10 @@
 //   - Status serves /healthz, /readyz, /metrics and /debug/plan. Read status.go first. A new
 //     metric goes into a collect method; see metrics.go.
 //   - Conditions maintains the Announced condition of Services. condition.go computes its
-//     content, and condition_writer.go decides when it is written. unannounced.go derives the
-//     metrics of the critical alert from the same states.
+//     content, and condition_queue.go queues the changes. pending.go debounces them,
+//     condition_schedule.go orders them, and condition_writer.go sends them to the API server.
+//     reminders.go repeats Warnings. unannounced.go derives the metrics of the critical alert from
+//     the same states.
 //   - Events writes Kubernetes events on Services.
 //
 // The condition is patched by UID and without a resourceVersion, so unrelated edits of a Service

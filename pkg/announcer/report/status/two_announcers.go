@@ -24,6 +24,58 @@ import (
 // conditionsPerSecond, so that the other announcer can restore each Service before the next is written.
 const unknownInterval = time.Second
 
+// unknownWrites records this node's writes of Unknown. The zero value has none.
+type unknownWrites struct {
+	services map[string]bool // the Services that were set to Unknown since this node last had a majority
+	last     time.Time
+}
+
+// record notes a write of a Service's condition, if the status is Unknown.
+func (u *unknownWrites) record(service string, written Condition, now time.Time) {
+	if written.Status != metav1.ConditionUnknown {
+		return
+	}
+	if u.services == nil {
+		u.services = map[string]bool{}
+	}
+	u.services[service] = true
+	u.last = now
+}
+
+// prune forgets the Services that no longer exist, and all Services once this node has a majority.
+func (u *unknownWrites) prune(existing []plan.Service, inMinority bool) {
+	recorded := u.services
+	u.services = nil
+	if !inMinority || len(recorded) == 0 {
+		return
+	}
+	u.services = map[string]bool{}
+	for i := range existing {
+		if key := existing[i].Namespace + "/" + existing[i].Name; recorded[key] {
+			u.services[key] = true
+		}
+	}
+}
+
+// repeats reports whether writing want would set a Service to Unknown for the second time.
+func (u *unknownWrites) repeats(service string, want Condition) bool {
+	return want.Status == metav1.ConditionUnknown && u.services[service]
+}
+
+// notBefore returns the earliest time at which want may be written, or the zero time unless want is
+// Unknown.
+func (u *unknownWrites) notBefore(want Condition) time.Time {
+	if want.Status != metav1.ConditionUnknown {
+		return time.Time{}
+	}
+	return u.last.Add(unknownInterval)
+}
+
+// hidesFailure reports whether want would replace a condition that is not True by Unknown.
+func hidesFailure(was, want Condition) bool {
+	return want.Status == metav1.ConditionUnknown && was.Status != metav1.ConditionTrue
+}
+
 // missingOfTwo returns the node of the missing announcer if exactly two are expected and this one is
 // alone, and otherwise "".
 func missingOfTwo(s plan.Snapshot) string {
