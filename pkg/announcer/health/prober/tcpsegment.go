@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"golang.org/x/net/bpf"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 )
 
 // Ethernet frames with a TCP segment that has neither options nor data (RFC 9293).
@@ -23,8 +25,6 @@ const (
 	flagSYN = 0x02
 	flagRST = 0x04
 	flagACK = 0x10
-
-	hopLimit = 64 // also Linux's default
 )
 
 // segment is a TCP header together with its IP addresses.
@@ -32,7 +32,7 @@ type segment struct {
 	from, to netip.AddrPort
 	seq, ack uint32
 	flags    byte
-	routed   bool // the received hop limit differs from hopLimit, so the neighbour has forwarded the segment
+	routed   bool // the received hop limit is not Linux's default, so the neighbour has forwarded the segment
 }
 
 func etherType(a netip.Addr) int {
@@ -44,20 +44,19 @@ func etherType(a netip.Addr) int {
 
 // frame encodes s as an Ethernet frame with the given source and destination MACs.
 func (s segment) frame(from, to net.HardwareAddr) []byte {
-	const window = 1024
 	put16, put32 := binary.BigEndian.AppendUint16, binary.BigEndian.AppendUint32
 	addresses := slices.Concat(s.from.Addr().AsSlice(), s.to.Addr().AsSlice())
 
 	// The TCP header: ports, sequence numbers, data offset, flags, window, checksum and urgent
 	// pointer. The checksum also covers a pseudo-header with the IP addresses.
 	tcp := put32(put32(put16(put16(nil, s.from.Port()), s.to.Port()), s.seq), s.ack)
-	tcp = put32(put16(append(tcp, tcpLen/4<<4, s.flags), window), 0)
+	tcp = put32(put16(append(tcp, tcpLen/4<<4, s.flags), healthcheck.SYNWindow), 0)
 	binary.BigEndian.PutUint16(tcp[16:], checksum(slices.Concat(addresses, []byte{0, protocolTCP, 0, tcpLen}, tcp)))
 
-	ip := slices.Concat([]byte{6 << 4, 0, 0, 0, 0, tcpLen, protocolTCP, hopLimit}, addresses)
+	ip := slices.Concat([]byte{6 << 4, 0, 0, 0, 0, tcpLen, protocolTCP, healthcheck.SYNHopLimit}, addresses)
 	if s.to.Addr().Is4() {
 		const dontFragment = 0x40
-		ip = slices.Concat([]byte{4<<4 | ipv4Len/4, 0, 0, ipv4Len + tcpLen, 0, 0, dontFragment, 0, hopLimit, protocolTCP, 0, 0}, addresses)
+		ip = slices.Concat([]byte{4<<4 | ipv4Len/4, 0, 0, ipv4Len + tcpLen, 0, 0, dontFragment, 0, healthcheck.SYNHopLimit, protocolTCP, 0, 0}, addresses)
 		binary.BigEndian.PutUint16(ip[10:], checksum(ip))
 	}
 	return slices.Concat(to, from, put16(nil, uint16(etherType(s.to.Addr()))), ip, tcp)
@@ -107,7 +106,7 @@ func parseSegment(frame []byte) (segment, bool) {
 		seq:    binary.BigEndian.Uint32(tcp[4:]),
 		ack:    binary.BigEndian.Uint32(tcp[8:]),
 		flags:  tcp[13],
-		routed: hops != hopLimit,
+		routed: hops != healthcheck.SYNHopLimit,
 	}, true
 }
 

@@ -14,8 +14,8 @@ func TestFrameHasTheTCPChecksum(t *testing.T) {
 		from, to string
 		want     uint16
 	}{
-		{"192.0.2.1:40000", "192.0.2.10:80", 0x8b45},
-		{"[2001:db8::1]:40000", "[2001:db8::a]:80", 0xb3d4},
+		{"192.0.2.1:40000", "192.0.2.10:80", 0x8b0e},
+		{"[2001:db8::1]:40000", "[2001:db8::a]:80", 0xb39d},
 	} {
 		syn := segment{from: netip.MustParseAddrPort(test.from), to: netip.MustParseAddrPort(test.to), seq: 1, flags: flagSYN}
 		frame := syn.frame(mac, mac)

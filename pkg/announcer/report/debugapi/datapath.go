@@ -53,6 +53,7 @@ const (
 	PartTraffic     Part = "traffic counters"
 
 	PartSourceRanges Part = "source ranges"
+	PartStrayProbes  Part = "stray probes" // which another node has routed on
 )
 
 // LeftOut is a part of the nftables rules that the kernel has rejected.

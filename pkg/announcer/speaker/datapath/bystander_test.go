@@ -151,6 +151,7 @@ func TestTrafficOfOthersIsTheSameWithEachPart(t *testing.T) {
 	for _, name := range []debugapi.Part{
 		debugapi.PartLingering, debugapi.PartRetries, debugapi.PartDeadNodes, debugapi.PartPing, debugapi.PartClosedPorts,
 		debugapi.PartGateways, debugapi.PartGatewayARP, debugapi.PartGatewayICMP, debugapi.PartEgress, debugapi.PartTraffic, debugapi.PartSourceRanges,
+		debugapi.PartStrayProbes,
 	} {
 		n1.keepOnly(name)
 		same(name)

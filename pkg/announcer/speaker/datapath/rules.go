@@ -95,6 +95,7 @@ func (r rules) parts() []part {
 		withState(debugapi.PartGatewayICMP, r.addGatewayICMP),
 		withState(debugapi.PartEgress, r.addEgress),
 		withState(debugapi.PartTraffic, r.addTraffic),
+		withState(debugapi.PartStrayProbes, r.addStrayProbes),
 	}
 }
 

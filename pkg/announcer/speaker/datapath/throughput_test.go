@@ -23,6 +23,7 @@ func BenchmarkNoise(b *testing.B) { benchmarkPart(b, "none") }
 func benchmarkPart(b *testing.B, measured debugapi.Part) {
 	all := []debugapi.Part{
 		debugapi.PartLingering, debugapi.PartRetries, debugapi.PartDeadNodes, debugapi.PartPing, debugapi.PartClosedPorts, debugapi.PartTraffic,
+		debugapi.PartStrayProbes,
 	}
 	others := slices.DeleteFunc(slices.Clone(all), func(p debugapi.Part) bool { return p == measured })
 	for name, offload := range map[string]string{"offload": "gso_max_size 65536", "no-offload": "gso_max_segs 1"} {
