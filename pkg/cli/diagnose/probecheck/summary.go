@@ -25,8 +25,8 @@ func Clients(obs observed.State) finding.Finding {
 	case obs.Probes.Why != "":
 		return finding.Inconclusive(name, obs.Probes.Why, "")
 	}
-	var wrong []string
-	var do, open, whyUntested string
+	var problems []problem
+	var open, whyUntested string
 	services, _ := servicecheck.EvaluateAll(obs)
 	results := Results(obs, services)
 	markProbed(obs, services, results)
@@ -36,8 +36,7 @@ func Clients(obs observed.State) finding.Finding {
 		step := mostUseful(steps)
 		switch {
 		case step.Verdict == finding.Fail || step.Verdict == finding.Warn:
-			wrong = append(wrong, address+": "+step.Seen)
-			do = cmp.Or(do, strings.TrimSpace(step.Do+"\nkubectl baremetal check "+shell.Quote(address)+" shows each step"))
+			problems = append(problems, problem{address, step, urgencyOf(r, steps, step)})
 		case len(steps) == 0 || r.onlyRouted() || slices.ContainsFunc(r.Verdict.Services, r.probed):
 		case steps[0].Verdict == finding.OK:
 			whyUntested = address + " answers ARP or NDP, but " + step.Seen
@@ -46,8 +45,8 @@ func Clients(obs observed.State) finding.Finding {
 		}
 	}
 	switch {
-	case len(wrong) > 0:
-		return finding.Warning(name, finding.Lines(wrong), do)
+	case len(problems) > 0:
+		return summarize(name, problems)
 	case open != "":
 		return finding.Inconclusive(name, open, "try it from a client")
 	case CountProbed(services) == 0 && whyUntested != "":
@@ -60,6 +59,51 @@ func Clients(obs observed.State) finding.Finding {
 		seen += "\n" + finding.Lines(DescribeNotProbed(services))
 	}
 	return finding.Pass(name, seen)
+}
+
+// problem is the step that doctor shows for an IP whose probes have failed.
+type problem struct {
+	address string
+	step    finding.Finding
+	urgency urgency
+}
+
+// urgency orders the problems of several IPs. The lowest value is the most urgent.
+type urgency int
+
+const (
+	clientsFail      urgency = iota
+	clientsMayFail           // or only the probes do
+	advisedElsewhere         // a step fails, but another check has the cause and the advice
+	clientsAreServed         // for example, only a standby fails
+)
+
+// urgencyOf returns the urgency of shown, which is the most useful of the steps of r.
+func urgencyOf(r Result, steps []finding.Finding, shown finding.Finding) urgency {
+	fails := finding.Worst(steps) == finding.Fail
+	suspected := slices.ContainsFunc(r.comparisons, func(c locate.Comparison) bool { return c.Fault.Certainty == locate.Suspected })
+	switch {
+	case !fails && !suspected:
+		return clientsAreServed
+	case shown.Do == "":
+		return advisedElsewhere
+	case shown.Verdict == finding.Fail:
+		return clientsFail
+	}
+	return clientsMayFail
+}
+
+// summarize sorts problems by urgency, and returns a warning that lists them with the advice for the
+// first. problems must not be empty.
+func summarize(name string, problems []problem) finding.Finding {
+	slices.SortStableFunc(problems, func(a, b problem) int { return cmp.Compare(a.urgency, b.urgency) })
+	var lines []string
+	for _, p := range problems {
+		lines = append(lines, p.address+": "+p.step.Seen)
+	}
+	first := problems[0]
+	do := first.step.Do + "\nkubectl baremetal check " + shell.Quote(first.address) + " shows each step"
+	return finding.Warning(name, finding.Lines(lines), strings.TrimSpace(do))
 }
 
 // mostUseful returns the most useful step to show: the first failure with advice, or else the
