@@ -13,7 +13,8 @@ import (
 )
 
 // Connections are counted once a second, and only while this node is draining them. With a large
-// conntrack table the interval grows, so that counting takes at most a twentieth of the time.
+// conntrack table the interval grows: each count is followed by a pause that lasts countShare times
+// as long as the count took. Only a report that needs a count ends that pause early.
 const (
 	countInterval = time.Second
 	countShare    = 20
@@ -29,10 +30,11 @@ const (
 // count that outlives its drain is stored there, and so is never reported for the next drain.
 type drain struct {
 	connections *int // nil before the first count, and after an error
+	awaited     bool // a report has found connections nil, and no count has finished since
 }
 
-// updateDrains makes rec.drains match the current table, and has a new drain counted at once, because
-// a node drain waits for that number. The caller must hold rec.mu.
+// updateDrains makes rec.drains match the current table, and notifies count of a new drain. The
+// caller must hold rec.mu.
 func (rec *Reconciler) updateDrains() {
 	before := rec.drains
 	rec.drains = map[netip.Addr]*drain{}
@@ -55,6 +57,7 @@ func (rec *Reconciler) updateDrains() {
 func (rec *Reconciler) count(ctx context.Context) {
 	var again <-chan time.Time
 	var interval time.Duration
+	var pauseEnd time.Time
 	emptyCounts, failed := 0, false
 	for {
 		select {
@@ -62,7 +65,15 @@ func (rec *Reconciler) count(ctx context.Context) {
 			return
 		case <-again:
 		case <-rec.recount:
+			uncounted, awaited := rec.uncountedDrains()
+			if !uncounted {
+				continue // the last count has included the drain, or the drain has ended
+			}
 			emptyCounts = 0
+			if !awaited {
+				again = time.After(time.Until(pauseEnd))
+				continue
+			}
 		}
 		rec.mu.Lock()
 		drains, links := rec.drains, rec.table.Links
@@ -84,9 +95,22 @@ func (rec *Reconciler) count(ctx context.Context) {
 		if emptyCounts < emptyCountsToSlow {
 			interval = countInterval
 		}
-		interval = max(interval, countShare*time.Since(began))
+		pause := countShare * time.Since(began)
+		pauseEnd = time.Now().Add(pause)
+		interval = max(interval, pause)
 		again = time.After(interval)
 	}
+}
+
+// uncountedDrains reports whether any drain lacks a count, and whether a report has found such a drain.
+func (rec *Reconciler) uncountedDrains() (uncounted, awaited bool) {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	for _, d := range rec.drains {
+		uncounted = uncounted || d.connections == nil
+		awaited = awaited || d.awaited
+	}
+	return uncounted, awaited
 }
 
 // countOnce stores in each of drains its connections that arrive on links, and returns their sum.
@@ -95,7 +119,7 @@ func (rec *Reconciler) countOnce(ctx context.Context, drains map[netip.Addr]*dra
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	for address, d := range drains {
-		d.connections = nil
+		*d = drain{}
 		if n, counted := counts[address]; counted {
 			d.connections = &n
 			total += n
@@ -127,7 +151,8 @@ func (rec *Reconciler) lingerEntries() []decide.Entry {
 	return rec.table.Entries
 }
 
-// Report returns the current state of the nftables features, for the debug page.
+// Report returns the current state of the nftables features, for the debug page. If a drain lacks a
+// count, Report starts one without waiting for it, because the drain command polls only briefly.
 func (rec *Reconciler) Report() *debugapi.Datapath {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
@@ -140,14 +165,20 @@ func (rec *Reconciler) Report() *debugapi.Datapath {
 	if rec.err != nil {
 		r.Error = rec.err.Error()
 	}
+	needsCount := false
 	for _, e := range rec.lingerEntries() {
 		for _, f := range e.Former {
 			l := debugapi.Lingering{Address: e.Address, Node: f.Node, Until: f.Until}
 			if d := rec.drains[e.Address]; d != nil && f.Node == rec.node {
 				l.Connections = d.connections
+				d.awaited = d.connections == nil
+				needsCount = needsCount || d.awaited
 			}
 			r.Lingering = append(r.Lingering, l)
 		}
+	}
+	if needsCount {
+		signal(rec.recount)
 	}
 	for _, g := range rec.table.Gateways {
 		r.Gateways = append(r.Gateways, debugapi.Gateway{Advertisement: g.Advertisement, Address: g.Address, Link: g.Link.Name, Unnumbered: g.Unnumbered})

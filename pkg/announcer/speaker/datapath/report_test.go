@@ -35,7 +35,7 @@ func TestCountingSlowsDownOnlyWhileNoConnectionIsLeft(t *testing.T) {
 	}{
 		"a connection": {func(r *rig) { r.host.with(func() { r.host.idle = false }) }, "[30s 1s 1s 1s]"},
 		"an error":     {func(r *rig) { r.host.with(func() { r.host.countErr = errors.New("busy") }) }, "[30s 1s 1s 1s]"},
-		"a new drain":  {func(r *rig) { r.pass("n1"); r.pass("n2") }, "[0s 1s 2s 4s 8s 16s]"},
+		"a new drain":  {(*rig).startDrain, "[0s 1s 2s 4s 8s 16s]"},
 		"another IP's drain": {func(r *rig) {
 			first := r.snapshot.Services[0]
 			second := first
@@ -50,8 +50,7 @@ func TestCountingSlowsDownOnlyWhileNoConnectionIsLeft(t *testing.T) {
 		"a pass": {func(r *rig) { r.pass("n2") }, "[30s]"},
 	} {
 		withReconciler(t, func(t *testing.T, r *rig) {
-			r.pass("n1")
-			r.pass("n2")
+			r.startDrain()
 			r.checkCounts(t, "with connections", 3*time.Second, "[1s 1s 1s]")
 			r.host.with(func() { r.host.idle = true })
 			r.checkCounts(t, "without connections", 92*time.Second, "[1s 1s 2s 4s 8s 16s 30s 30s]")
@@ -67,12 +66,11 @@ func TestSecondDrainDoesNotReportTheCountOfTheFirst(t *testing.T) {
 	for name, pause := range map[string]time.Duration{"finished": 2 * countTime, "running": countTime / 2} {
 		withReconciler(t, func(t *testing.T, r *rig) {
 			r.host.with(func() { r.host.idle, r.host.countTime = true, countTime })
-			r.pass("n1")
-			r.pass("n2")
+			r.startDrain()
 			time.Sleep(pause)
 			r.host.with(func() { r.host.idle = false })
-			r.pass("n1")
-			r.pass("n2")
+			r.startDrain()
+			r.Report() // ends the pause
 			time.Sleep(countTime * 3 / 4)
 			if n := r.Report().Lingering[0].Connections; n != nil {
 				t.Errorf("after a %s count, %d connections are reported before the next", name, *n)
@@ -83,4 +81,68 @@ func TestSecondDrainDoesNotReportTheCountOfTheFirst(t *testing.T) {
 			}
 		})
 	}
+}
+
+// slowCount is how long a count takes beside a large conntrack table. The pause is then 2 s.
+const slowCount = 100 * time.Millisecond
+
+// startDrain moves the IP to this node, and then away.
+func (r *rig) startDrain() {
+	r.pass("n1")
+	r.pass("n2")
+}
+
+func TestNewDrainWaitsForThePauseAfterACount(t *testing.T) {
+	withReconciler(t, func(t *testing.T, r *rig) {
+		r.host.with(func() { r.host.countTime = slowCount })
+		for range 130 {
+			r.startDrain()
+			time.Sleep(50 * time.Millisecond)
+		}
+		r.checkCounts(t, "with twenty drains a second", 0, "[2.1s 2.1s 2.1s]")
+	})
+}
+
+func TestNewDrainWaitsOnlyForThePauseAndNotForTheInterval(t *testing.T) {
+	withReconciler(t, func(t *testing.T, r *rig) {
+		r.host.with(func() { r.host.idle, r.host.countTime = true, slowCount })
+		r.startDrain()
+		r.checkCounts(t, "without connections", 15*time.Second, "[2.1s 4.1s 8.1s]")
+		r.startDrain()
+		r.checkCounts(t, "after a new drain", 4*time.Second, "[2.1s 2.1s]")
+	})
+}
+
+func TestReportEndsThePauseOnlyForADrainWithoutACount(t *testing.T) {
+	withReconciler(t, func(t *testing.T, r *rig) {
+		r.host.with(func() { r.host.countTime = slowCount })
+		r.startDrain()
+		time.Sleep(500 * time.Millisecond)
+		r.Report()
+		r.checkCounts(t, "after a report with a number", 500*time.Millisecond, "[]")
+
+		r.startDrain()
+		began := time.Now()
+		if r.Report().Lingering[0].Connections != nil || time.Since(began) > 0 {
+			t.Error("the report has waited for the count")
+		}
+		time.Sleep(slowCount / 2)
+		r.Report() // the running count includes the drain
+		r.checkCounts(t, "after two reports without a number", slowCount, "[1s]")
+		if r.Report().Lingering[0].Connections == nil {
+			t.Error("the drain has no number after the count")
+		}
+		r.startDrain()
+		r.checkCounts(t, "after a drain without a report", 2*time.Second, "[2.1s]")
+	})
+}
+
+func TestReportCausesOneCountIfCountsFail(t *testing.T) {
+	withReconciler(t, func(t *testing.T, r *rig) {
+		r.host.with(func() { r.host.countTime, r.host.countErr = slowCount, errors.New("busy") })
+		r.startDrain()
+		time.Sleep(time.Second)
+		r.Report()
+		r.checkCounts(t, "after one report", 3*time.Second, "[1s 2.1s]")
+	})
 }
