@@ -18,14 +18,17 @@ import (
 // These numbers identify our routing rules and routes. They are documented in the manual.
 const (
 	routeProtocol = 79
-	rulePriority  = 7956  // rulePriority+1 is used too
 	tableBase     = 79560 // plus the number of the gateway
+
+	// rulePriority and rulePriority+1 come before Tailscale's rules, which begin at 5210, and after
+	// the rules of OVN-Kubernetes' EgressService, at 5000.
+	rulePriority = 5156
 )
 
 // policy contains the routing rules and routes of all gateways. They never expire, but apply only
 // to packets that our nftables rules have marked.
 type policy struct {
-	rules  []netlink.Rule
+	rules  []netlink.Rule // in the order of installation: an exception precedes its rule
 	routes []netlink.Route
 }
 
@@ -48,7 +51,6 @@ func policyOf(want *decide.Table, host sysctls) policy {
 			r.Table = table
 			return *r
 		}
-		p.rules = append(p.rules, rule(rulePriority+1, m.replies, table))
 		if host.sourceMarks && g.Address.Is4() {
 			// rp_filter looks up a reply's source with the reply's mark, as if the packet had
 			// arrived on its outgoing interface. That lookup must find the pod.
@@ -57,6 +59,7 @@ func policyOf(want *decide.Table, host sysctls) policy {
 			reverse.SuppressPrefixlen = 0
 			p.rules = append(p.rules, reverse)
 		}
+		p.rules = append(p.rules, rule(rulePriority+1, m.replies, table))
 		if want.AllowsEgress { // the gateway replaces only a pod's default route
 			specific := rule(rulePriority, m.egress, unix.RT_TABLE_MAIN)
 			specific.SuppressPrefixlen = 0
@@ -113,6 +116,7 @@ func (p policy) add() error {
 }
 
 // sweepRules deletes the routing rules that an announcer has installed and that are not in p.
+// They may have any priority, because other releases use other numbers.
 func (p policy) sweepRules() error {
 	var errs []error
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
@@ -121,8 +125,7 @@ func (p policy) sweepRules() error {
 			return fmt.Errorf("list routing rules: %w", err)
 		}
 		for _, have := range rules {
-			ours := have.Protocol == routeProtocol && (have.Priority == rulePriority || have.Priority == rulePriority+1)
-			if ours && !slices.ContainsFunc(p.rules, func(r netlink.Rule) bool {
+			if have.Protocol == routeProtocol && !slices.ContainsFunc(p.rules, func(r netlink.Rule) bool {
 				return r.Family == family && r.Priority == have.Priority && r.Mark == have.Mark && reflect.DeepEqual(r.Mask, have.Mask) &&
 					r.Table == have.Table && r.IifName == have.IifName
 			}) {
