@@ -23,7 +23,7 @@ const (
 //
 // Step returns the flag NoSession, which means that no router has the node's routes. The flag can
 // make a drained node keep a route, and never withdraws one. Lost applies the same timers to each peer
-// and family, and affects only reports.
+// and family, also counts a stuck session that runs no wanted route, and affects only reports.
 type Outage struct {
 	from time.Time // when an outage is reported unless a session comes up first; zero if no session is desired
 
@@ -49,7 +49,7 @@ func (o *Outage) Step(now time.Time, want []plan.Peering, sessions []Session) bo
 		for _, family := range w.Peer.Families {
 			key := plan.PeerFamily{Peer: w.Peer.Name, Family: family}
 			from, known := o.lostFrom[key]
-			lostFrom[key] = later(from, reportTime(now, w, s, s.OmittedFamilies[family] == "", !known))
+			lostFrom[key] = later(from, reportTime(now, w, s, delivers(s, family), !known))
 		}
 	}
 	o.lostFrom = lostFrom
@@ -81,6 +81,13 @@ func carries(s Session, w plan.Peering) bool {
 		return slices.ContainsFunc(w.Peer.Families, carried)
 	}
 	return slices.ContainsFunc(w.Routes, func(r plan.Route) bool { return carried(config.FamilyOf(r.Prefix.Addr())) })
+}
+
+// delivers reports whether the established session s can bring routes of family to the router. A
+// stuck session still can while FRR runs one of the wanted routes.
+func delivers(s Session, family config.Family) bool {
+	stuckWithoutRoutes := s.Stuck != "" && slices.Contains(s.NotRunning, family)
+	return s.OmittedFamilies[family] == "" && !stuckWithoutRoutes
 }
 
 // reportTime returns the earliest time at which the loss of s, the session of w, may be reported, or

@@ -49,6 +49,10 @@ type Session struct {
 	// configuration. It is empty until that has lasted for a while. Only the FRR backends report it.
 	Stuck string
 
+	// NotRunning lists the families that have wanted routes, none of which is in FRR's running
+	// configuration. It is empty if that configuration is unknown. Only frr-k8s reports it.
+	NotRunning []config.Family
+
 	// Unknown means that the backend cannot be queried, so the session may be up regardless of
 	// State.
 	Unknown bool

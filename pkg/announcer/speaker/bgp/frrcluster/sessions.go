@@ -229,8 +229,17 @@ func (s *Speaker) session(m peerset.Entry, reported reportedState) bgp.Session {
 	x.Advertised = slices.DeleteFunc(slices.Clone(m.Routes), func(r plan.Route) bool {
 		return !reported.node.Running[frrk8s.Network{VRF: p.VRF, Prefix: r.Prefix}] || !slices.Contains(p.Families, config.FamilyOf(r.Prefix.Addr()))
 	})
+	if reported.errorText == "" {
+		x.NotRunning = slices.DeleteFunc(slices.Clone(x.Families), func(f config.Family) bool {
+			return !hasFamily(m.Routes, f) || hasFamily(x.Advertised, f)
+		})
+	}
 	if x.Why == "" && len(x.Advertised) < len(m.Routes) {
 		x.Why = fmt.Sprintf("frr-k8s has reported %d of %d prefixes so far; it updates every 30 s", len(x.Advertised), len(m.Routes))
 	}
 	return x
+}
+
+func hasFamily(routes []plan.Route, family config.Family) bool {
+	return slices.ContainsFunc(routes, func(r plan.Route) bool { return config.FamilyOf(r.Prefix.Addr()) == family })
 }
