@@ -111,14 +111,14 @@ type reading struct {
 	m         *model.Cluster
 	lists     cluster.Lists // read when they are first needed
 
-	changed *changeTimes
+	versions *serviceVersions
 }
 
 // Read returns the model of the cluster as it is now. Call Ping or Cluster.Connect before it.
 func (r *Reader) Read(ctx context.Context, scope Scope) *model.Cluster {
 	namespace := r.cluster.Namespace()
 	x := reading{Reader: r, scope: scope, namespace: namespace, m: &model.Cluster{Now: time.Now(), Plugin: version.String(), Namespace: namespace}}
-	x.changed = &changeTimes{read: make(chan struct{})}
+	x.versions = newServiceVersions()
 	objects := ctx
 	if len(scope.Services) > 0 { // the objects only add detail to the command's output
 		var cancel context.CancelFunc
@@ -155,7 +155,7 @@ func (rd reading) objects(ctx context.Context) {
 		func() { rd.configurations(ctx) },
 		func() {
 			rd.services(ctx)
-			rd.changed.set(rd.m.Services.Value)
+			rd.versions.set(rd.m.Services.Value)
 		},
 	}
 	if rd.scope.Installation {

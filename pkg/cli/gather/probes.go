@@ -40,7 +40,9 @@ func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Pro
 	if err := cluster.Interrupted(ctx); err != nil {
 		return nil, err
 	}
-	rd.rotation.markProbed(chosen, time.Now())
+	if rd.scope.Repeated {
+		rd.rotation.markProbed(chosen, rd.versions, time.Now())
+	}
 	if sampleIsDue {
 		rd.probes, rd.sampledAt = nil, time.Now()
 	}
@@ -53,8 +55,11 @@ func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Pro
 	explainable := slices.DeleteFunc(slices.Clone(probes), func(p model.Probe) bool { return set.NotResponding(&p.Verdict) })
 	rd.probes = slices.Concat(cached, explainable)
 
-	moved := func(p model.Probe) bool { return set.Verdict(p.Verdict.Address).Owner != p.Verdict.Owner }
-	probes = append(probes, slices.DeleteFunc(cached, moved)...)
+	isObsolete := func(p model.Probe) bool {
+		current := set.Verdict(p.Verdict.Address)
+		return current.Owner != p.Verdict.Owner || !rd.rotation.hasSameServices(*current, rd.versions)
+	}
+	probes = append(probes, slices.DeleteFunc(cached, isObsolete)...)
 	slices.SortFunc(probes, func(a, b model.Probe) int { return byAddress(a.Verdict, b.Verdict) })
 	return probes, nil
 }
@@ -73,11 +78,11 @@ func (rd reading) chooseAddresses(withSample bool) []plan.Verdict {
 	chosen := chooseFailed(set, all, rd.scope.Failed)
 	if withSample {
 		if len(all) > sampleFirst {
-			rd.changed.sortNewestFirst(all)
+			rd.versions.sortNewestFirst(all)
 		}
 		if rd.scope.Repeated {
-			rd.rotation = rd.rotation.update(all, rd.m.Now)
-			rd.rotation.reorder(set, all)
+			rd.rotation = rd.rotation.update(all, rd.versions, rd.m.Now)
+			rd.rotation.reorder(set, rd.versions, all)
 		}
 		announced := countAnnounced(all)
 		sample := rd.scope.Try(set, all)

@@ -1,6 +1,7 @@
 package gather
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -12,43 +13,81 @@ import (
 // sampleNewest is how many IPs of a repeated sample are chosen for being the most recently changed.
 const sampleNewest = sampleFirst / 2
 
-// rotation makes repeated samples reach every IP. It records since when each IP has waited for a
-// probe. A new IP waits from the time when it is first seen, so new Services cannot keep older ones
-// out of the sample.
-type rotation map[netip.Addr]time.Time
+// rotation makes repeated samples reach every IP.
+type rotation map[netip.Addr]turn
 
-// update returns a rotation with exactly the IPs of all. The IPs that r lacks wait from now.
-func (r rotation) update(all []plan.Verdict, now time.Time) rotation {
+// turn is an IP's place in the rotation.
+type turn struct {
+	services versionOfServices // at the last probe, or else when the IP was first seen
+	probed   bool
+	since    time.Time // of the last probe, or else when the IP was first seen
+}
+
+// urgency orders the IPs for a sample. The lowest value comes first.
+type urgency int
+
+const (
+	// untestedChange is one of the sampleNewest latest changes that no probe has followed. So an edit
+	// is tested within a minute, even while the first probes of a large cluster take an hour.
+	untestedChange urgency = iota
+	neverProbed
+	latestChange // one of the sampleNewest latest changes, which has been probed
+	routine
+)
+
+// update returns a rotation with exactly the IPs of all. An IP that r lacks, or that now has other
+// Services, waits from now for its first probe.
+func (r rotation) update(all []plan.Verdict, versions *serviceVersions, now time.Time) rotation {
 	next := make(rotation, len(all))
 	for _, v := range all {
-		since, known := r[v.Address]
-		if !known {
-			since = now
+		t, current := r[v.Address], versions.of(v)
+		if t.services.identity != current.identity {
+			t = turn{services: current, since: now}
 		}
-		next[v.Address] = since
+		next[v.Address] = t
 	}
 	return next
 }
 
-// reorder takes verdicts with the most recently changed first. It leaves the first sampleNewest IPs
-// that can be probed in place, and sorts the verdicts after them by how long they have waited.
-func (r rotation) reorder(set reports.Set, verdicts []plan.Verdict) {
+// reorder takes verdicts with the most recently changed first. It sorts them by urgency, and then by
+// how long they have waited.
+func (r rotation) reorder(set reports.Set, versions *serviceVersions, verdicts []plan.Verdict) {
 	canProbe := probeFilter(set)
-	rest := verdicts
-	for newest := 0; newest < sampleNewest && len(rest) > 0; rest = rest[1:] {
-		if canProbe(rest[0]) {
-			newest++
+	urgencies := make(map[netip.Addr]urgency, len(verdicts))
+	newer, newerUntested := 0, 0
+	for _, v := range verdicts {
+		t := r[v.Address]
+		isUntested := !t.probed || !t.services.changed.Equal(versions.of(v).changed)
+		switch {
+		case !canProbe(v):
+			urgencies[v.Address] = routine
+			continue
+		case isUntested && newerUntested < sampleNewest:
+			urgencies[v.Address] = untestedChange
+			newerUntested++
+		case !t.probed:
+			urgencies[v.Address] = neverProbed
+		case newer < sampleNewest:
+			urgencies[v.Address] = latestChange
+		default:
+			urgencies[v.Address] = routine
 		}
+		newer++
 	}
-	slices.SortStableFunc(rest, func(a, b plan.Verdict) int { return r[a.Address].Compare(r[b.Address]) })
+	slices.SortStableFunc(verdicts, func(a, b plan.Verdict) int {
+		return cmp.Or(cmp.Compare(urgencies[a.Address], urgencies[b.Address]), r[a.Address].since.Compare(r[b.Address].since))
+	})
 }
 
 // markProbed restarts the wait of the probed IPs, whatever the result was. Otherwise IPs that never
 // give a result would fill each sample.
-func (r rotation) markProbed(probed []plan.Verdict, now time.Time) {
+func (r rotation) markProbed(probed []plan.Verdict, versions *serviceVersions, now time.Time) {
 	for _, v := range probed {
-		if _, known := r[v.Address]; known {
-			r[v.Address] = now
-		}
+		r[v.Address] = turn{services: versions.of(v), probed: true, since: now}
 	}
+}
+
+// hasSameServices reports whether the IP of v still has the Services that it had at its last probe.
+func (r rotation) hasSameServices(v plan.Verdict, versions *serviceVersions) bool {
+	return r[v.Address].services.identity == versions.of(v).identity
 }

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	v1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
@@ -24,6 +27,8 @@ type sampler struct {
 	scope      Scope
 	announcers *cluster.Announcers
 	services   []plan.Service
+	objects    []v1.Service
+	changes    int64 // the clock of the API server
 }
 
 func newSampler(t *testing.T, services int) *sampler {
@@ -42,6 +47,23 @@ func (s *sampler) add(count int) {
 			Namespace: "shop", Name: fmt.Sprintf("s%03d", number), Allocated: true, Local: true,
 			Addresses: []netip.Addr{netip.AddrFrom4([4]byte{10, 1, 0, byte(number)})}, Endpoints: plan.Endpoints{Ready: []string{"n2"}},
 		})
+		s.objects = append(s.objects, v1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: s.services[number].Name}})
+		s.edit(number)
+	}
+}
+
+// edit makes the numbered Services the most recently changed.
+func (s *sampler) edit(numbers ...int) {
+	for _, number := range numbers {
+		s.changes++
+		s.objects[number].ManagedFields = []metav1.ManagedFieldsEntry{{Time: new(metav1.Unix(s.changes, 0))}}
+	}
+}
+
+// skip takes that many samples.
+func (s *sampler) skip(count int) {
+	for range count {
+		s.next()
 	}
 }
 
@@ -52,14 +74,11 @@ func (s *sampler) next() (numbers []int) {
 		"pools: [{name: lan, addresses: [10.1.0.0/24]}]\nadvertisements: [{layer2: {interfaces: [eth0]}}]\n"
 	p.World.Services = s.services
 	samples.Redecide(s.t, &p)
-	changed := &changeTimes{read: make(chan struct{}), byService: map[string]time.Time{}}
-	for number, svc := range s.services {
-		changed.byService["shop/"+svc.Name] = time.Unix(int64(number), 0)
-	}
-	close(changed.read)
+	versions := newServiceVersions()
+	versions.set(s.objects)
 
 	s.reader.sampledAt = s.reader.sampledAt.Add(-probeInterval)
-	rd := reading{Reader: &s.reader, scope: s.scope, m: &model.Cluster{Now: time.Now(), Reports: reports.FromPlan(p)}, changed: changed}
+	rd := reading{Reader: &s.reader, scope: s.scope, m: &model.Cluster{Now: time.Now(), Reports: reports.FromPlan(p)}, versions: versions}
 	probes, err := rd.probe(s.t.Context(), s.announcers)
 	if err != nil {
 		s.t.Fatal(err)
@@ -87,12 +106,37 @@ func span(first, last int) (numbers []int) {
 }
 
 func TestRepeatedSampleReachesEveryIP(t *testing.T) {
-	s := newSampler(t, 40)
+	s := newSampler(t, 48)
+	for _, first := range []int{32, 16, 0} {
+		s.expect(span(first, first+15))
+	}
 	for range 2 {
-		for _, first := range []int{24, 16, 8, 0} {
-			s.expect(span(first, first+7), span(32, 39))
+		for _, first := range []int{32, 24, 16, 8, 0} {
+			s.expect(span(first, first+7), span(40, 47))
 		}
 	}
+}
+
+func TestRepeatedSampleTakesNewServicesFirst(t *testing.T) {
+	s := newSampler(t, 80)
+	s.skip(5)
+	s.add(2)
+	s.edit(span(0, 9)...)
+	s.expect(span(2, 9), span(74, 81))
+}
+
+func TestRepeatedSampleCountsARecreatedServiceAsNew(t *testing.T) {
+	s := newSampler(t, 48)
+	s.skip(3)
+	s.objects[0].UID = "another"
+	s.expect([]int{0}, span(33, 47))
+}
+
+func TestRepeatedSampleTakesAnEditWhileOthersWaitForTheirFirstProbe(t *testing.T) {
+	s := newSampler(t, 80)
+	s.expect(span(64, 79))
+	s.edit(70)
+	s.expect(span(49, 63), []int{70})
 }
 
 func TestSingleSampleHasOnlyTheLatestChanges(t *testing.T) {
@@ -106,9 +150,9 @@ func TestSingleSampleHasOnlyTheLatestChanges(t *testing.T) {
 func TestRepeatedSampleKeepsAnIPOfEachOwner(t *testing.T) {
 	s := newSampler(t, 41)
 	s.services[0].Endpoints.Ready = []string{"n3"}
-	for _, first := range []int{25, 17, 9} {
-		s.expect([]int{0}, span(first, first+7), span(33, 40))
-	}
+	s.expect([]int{0}, span(25, 40))
+	s.expect([]int{0}, span(9, 24))
+	s.expect(span(0, 8), span(33, 40))
 }
 
 func TestRepeatedSampleReachesOldIPsWhileServicesAreCreated(t *testing.T) {
@@ -126,5 +170,5 @@ func TestRepeatedSampleHasNoPlaceForUnannouncedIPs(t *testing.T) {
 		s.services[number].Endpoints.Ready = nil
 	}
 	s.expect(span(20, 35))
-	s.expect(span(8, 15), span(28, 35))
+	s.expect(span(0, 15))
 }

@@ -6,17 +6,14 @@ import (
 	"slices"
 	"time"
 
-	v1 "k8s.io/api/core/v1"
-
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/reports"
 )
 
 // A sample contains the sampleFirst most recently changed IPs, and then one IP for each further
-// combination of owner, interface and family, up to maxSample. With Scope.Repeated, rotation gives
-// half of the first places to the IPs that have waited longest.
+// combination of owner, interface and family, up to maxSample. With Scope.Repeated, rotation decides
+// which IPs get the first places.
 const (
 	sampleFirst = debugapi.MaxChecks
 	maxSample   = 4 * debugapi.MaxChecks
@@ -94,51 +91,4 @@ func countAnnounced(verdicts []plan.Verdict) (n int) {
 		}
 	}
 	return n
-}
-
-// changeTimes records when each Service was last written. The task that reads the Services sets it,
-// and the task that chooses the sample waits for it.
-type changeTimes struct {
-	read      chan struct{} // closed by set
-	byService map[string]time.Time
-}
-
-func (c *changeTimes) set(services []v1.Service) {
-	c.byService = map[string]time.Time{}
-	for i := range services {
-		c.byService[model.Key(&services[i])] = lastChange(&services[i])
-	}
-	close(c.read)
-}
-
-// lastChange returns when a Service was last written, according to its managedFields. A move of its
-// IP to another node counts, because that changes a condition.
-func lastChange(svc *v1.Service) time.Time {
-	times := []time.Time{svc.CreationTimestamp.Time}
-	for _, write := range svc.ManagedFields {
-		if write.Time != nil {
-			times = append(times, write.Time.Time)
-		}
-	}
-	return slices.MaxFunc(times, time.Time.Compare)
-}
-
-// sortNewestFirst waits for set, and sorts verdicts by the last change of their Services. The
-// addresses of one Service stay together.
-func (c *changeTimes) sortNewestFirst(verdicts []plan.Verdict) {
-	<-c.read
-	changed := func(v plan.Verdict) (last time.Time) {
-		for _, service := range v.Services {
-			if at := c.byService[service]; at.After(last) {
-				last = at
-			}
-		}
-		return last
-	}
-	slices.SortStableFunc(verdicts, func(a, b plan.Verdict) int {
-		if order := changed(b).Compare(changed(a)); order != 0 {
-			return order
-		}
-		return slices.Compare(a.Services, b.Services)
-	})
 }

@@ -26,9 +26,9 @@ func TestSampleBeginsWithTheLastChangeAndCoversEachOwner(t *testing.T) {
 	all[1].Owner = "n2"
 	all[19].Owner = ""
 
-	changed := changeTimes{read: make(chan struct{})}
-	changed.set(services)
-	changed.sortNewestFirst(all)
+	versions := newServiceVersions()
+	versions.set(services)
+	versions.sortNewestFirst(all)
 	var got []byte
 	for _, v := range Sample(reports.Set{}, all) {
 		got = append(got, v.Address.As4()[3])

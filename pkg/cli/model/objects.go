@@ -187,3 +187,15 @@ func (c *Cluster) Endpoints() map[string][]discovery.Endpoint {
 	}
 	return out
 }
+
+// LastChange returns when a Service was last written, according to its managedFields. A move of its
+// IP to another node counts, because that changes a condition.
+func LastChange(svc *v1.Service) time.Time {
+	times := []time.Time{svc.CreationTimestamp.Time}
+	for _, write := range svc.ManagedFields {
+		if write.Time != nil {
+			times = append(times, write.Time.Time)
+		}
+	}
+	return slices.MaxFunc(times, time.Time.Compare)
+}

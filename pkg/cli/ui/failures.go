@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
@@ -25,6 +27,7 @@ type target struct {
 
 // failure is the last conclusive result for a target.
 type failure struct {
+	uid         types.UID // of the Service that was probed
 	finding     finding.Finding
 	probedIP    netip.Addr // differs from the target's address if the Service has changed its IP since
 	probedAt    time.Time
@@ -58,7 +61,12 @@ func (f failures) next(m *model.Cluster, services []servicecheck.Service) failur
 	if len(services) == 0 { // the installation may be unreadable
 		return f
 	}
+	uids := map[string]types.UID{}
+	for i := range m.Services.Value {
+		uids[model.Key(&m.Services.Value[i])] = m.Services.Value[i].UID
+	}
 	probes, next := indexProbes(m), f.onCurrentIPs(services)
+	maps.DeleteFunc(next, func(t target, old failure) bool { return old.uid != uids[t.service] }) // it was created again
 	for _, s := range services {
 		neverProbed := s.LeftToOthers() || m.Reports.Plan.ObserveOnly
 		for _, t := range targetsOf(s) {
@@ -67,11 +75,11 @@ func (f failures) next(m *model.Cluster, services []servicecheck.Service) failur
 			old, failedBefore := next[t]
 			switch {
 			case fails:
-				next[t] = failure{found, t.address, probe.Time, probe.Time}
+				next[t] = failure{uids[s.Service], found, t.address, probe.Time, probe.Time}
 			case !failedBefore || neverProbed:
 				delete(next, t)
 			case probe == nil || !slices.Contains(probe.Verdict.Services, s.Service):
-				// There is no result, or only one for the Service that had the IP before.
+				// There is no result, or the announcer still has the Service that had the IP before.
 			case old.isEndedBy(probe, s):
 				delete(next, t)
 			default:
