@@ -16,7 +16,7 @@ var (
 	elements = strings.Fields("html head meta title style body h1 h2 p div table tbody tr th td progress br time svg g line circle rect text " +
 		"noscript header main footer section h3 a span ul li thead input output b details summary")
 	attributes = strings.Fields("lang charset name content class colspan max value datetime title width height role aria-label x y dy x1 x2 y1 y2 cx cy r " +
-		"id data-refresh data-key data-state data-nodes data-addresses data-label type placeholder hidden open")
+		"id data-refresh data-key data-state data-states data-nodes data-addresses data-label type placeholder hidden open")
 )
 
 // outline returns a page's text, with one line per heading, paragraph and table row, annotated with

@@ -345,3 +345,20 @@ func TestChromiumShowsAMovedControlPlaneIP(t *testing.T) {
 	p.advance(refreshInterval)
 	p.shows("h1: good(", "Control plane\np: 192.0.2.10: owned by n2\n")
 }
+
+func TestChromiumFilterByStateFindsOnlyThatState(t *testing.T) {
+	const broken, working = "\nshop/api |", "\nteam/s000 |"
+	c := newLiveCluster(shopWith(t, 1).with(apiRefusesItsPort))
+	p := openTab(t, c.page, windowWidth)
+	for text, want := range map[string][]string{
+		"served":          {"!" + broken, working},
+		"served team":     {"!" + broken, working},
+		"Not  served":     {broken, "!" + working},
+		"not serv":        {broken, "!" + working},
+		"shop not served": {broken, "!" + working},
+		"serve":           {broken, working},
+	} {
+		p.evaluate(`filter.value = "` + text + `"; filter.dispatchEvent(new Event("input"))`)
+		p.shows(want...)
+	}
+}

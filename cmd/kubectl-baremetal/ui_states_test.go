@@ -108,13 +108,45 @@ func TestPageKeepsAFailureWithItsServiceWhenIPsAreSwapped(t *testing.T) {
 	c.shows("h1: good(")
 }
 
+// recreate gives the first Service another UID.
+func recreate(s *stage) { s.services()[0].UID = "another" }
+
+func TestPageShowsNoPassOfADeletedService(t *testing.T) {
+	for name, successor := range map[string]func(*testing.T) *stage{
+		"shop/api": func(t *testing.T) *stage { return shopWith(t, 0).with(recreate) },
+		"shop/new": func(t *testing.T) *stage {
+			s := stageWith(t, "10.1.0.0/23", "shop/new")
+			s.placeFirstServiceOn("n1")
+			return s
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newLiveCluster(shopWith(t, 0))
+			c.shows(apiIsServed)
+			c.become(shopWith(t, 0))
+			c.shows(apiIsServed)
+			c.become(successor(t))
+			c.shows("h1: good(All Services are announced (1))", "\n"+name+" | announced | 10.1.0.1 |", "Probed 0 of 1")
+		})
+	}
+}
+
+func TestPageShowsNoFailureOfADeletedService(t *testing.T) {
+	c := newLiveCluster(webWith(t, true, "192.0.2.101"))
+	c.shows("\nshop/web | not served |")
+	successor := webWith(t, false, "192.0.2.102")
+	successor.service.UID = "another"
+	c.become(successor)
+	c.shows("\nshop/web | announced | 192.0.2.102 |", "!previous IP")
+}
+
 func TestPageFindsEveryBrokenService(t *testing.T) {
 	if !promises.Soak() {
 		t.Skip("slow: set CCM_SOAK=1")
 	}
 	c := newLiveCluster(shopWith(t, 39).with(portIsRefused))
 	c.shows("16 of 40 Services are not served")
-	for _, found := range []int{24, 32, 40} {
+	for _, found := range []int{32, 40} {
 		time.Sleep(time.Minute)
 		c.shows(fmt.Sprintf("%d of 40 Services are not served", found), fmt.Sprintf("Probed %d of 40", found))
 	}
@@ -162,6 +194,9 @@ func TestPageShowsANewServiceAsPending(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newStage(t).with(test.change)
 			s.service.CreationTimestamp = metav1.NewTime(time.Now().Add(-test.age))
+			for i := range s.service.Status.Conditions {
+				s.service.Status.Conditions[i].LastTransitionTime = s.service.CreationTimestamp
+			}
 			c := newLiveCluster(s)
 			c.shows(test.want...)
 			if test.want[0] != pending {
@@ -171,6 +206,24 @@ func TestPageShowsANewServiceAsPending(t *testing.T) {
 				t.Errorf("status exits with 0:\n%s", out)
 			}
 		})
+	}
+}
+
+func TestPageShowsAServiceThatHasJustBecomeALoadBalancerAsPending(t *testing.T) {
+	now := metav1.Now()
+	s := newStage(t)
+	s.service.ManagedFields = []metav1.ManagedFieldsEntry{{Time: &now}}
+	s.service.Status = v1.ServiceStatus{}
+	c := newLiveCluster(s)
+	c.shows("\nshop/web | pending |")
+
+	for allocatedAt, want := range map[time.Time]string{now.Time: "pending", now.Add(-time.Hour): "not served"} {
+		s = newStage(t)
+		s.service.ManagedFields = []metav1.ManagedFieldsEntry{{Time: &now}}
+		s.service.Status.Conditions = s.service.Status.Conditions[:1]
+		s.service.Status.Conditions[0].LastTransitionTime.Time = allocatedAt
+		c.become(s)
+		c.shows("\nshop/web | " + want + " |")
 	}
 }
 

@@ -9,13 +9,23 @@ function withAdvertised(name) {
   return new Set([name, ...own.flatMap(({ addresses }) => addresses.split(" "))]);
 }
 
-// applyFilter shows the Services that match every word. A word that is the whole name of a node,
-// or a whole address, matches only that: n1 does not find n10.
+// The states without their additions after a comma, such as "served" and "not served".
+const states = filter.dataset.states.split(";").filter((label) => label && !label.includes(","));
+
+// A term is a whole state, which may have two words, or else one word.
+const term = new RegExp(`(${states.join("|")})(?=,? |,?$)|[^ ,]+`, "g");
+
+// applyFilter shows the Services that match every term. A term that is the whole name of a node, or
+// a whole address, matches only that: n1 does not find n10. A state matches only itself and the
+// names of Services: "served" does not find "not served".
 function applyFilter() {
   const namesIn = (element) => Array.from(element.querySelectorAll(".name"), (name) => name.textContent);
   const names = new Set(namesIn(document));
-  const words = filter.value.toLowerCase().split(/\s+/).filter(Boolean);
+  const words = filter.value.toLowerCase().replace(/\s+/g, " ").match(term) ?? [];
   const tests = words.map((word) => {
+    if (states.includes(word) && !names.has(word)) {
+      return ({ dataset }) => dataset.state.startsWith(word) || dataset.key.includes(word);
+    }
     if (!names.has(word)) {
       return (row) => row.textContent.toLowerCase().includes(word);
     }

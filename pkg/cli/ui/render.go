@@ -38,6 +38,7 @@ func render(w io.Writer, p uiPage) error {
 		"age":     func(then time.Time) string { return output.Age(then, p.Time) },
 		"instant": output.Timestamp,
 		"local":   func(t time.Time) string { return t.In(p.Time.Location()).Format(timeFormat) },
+		"states":  stateLabels,
 		"style":   func() template.CSS { return style },
 		"script":  func() template.JS { return script },
 	}).Parse(pageTemplate)

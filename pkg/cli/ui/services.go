@@ -11,6 +11,7 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 	discovery "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
@@ -18,6 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // state describes whether clients can reach a Service. The page sorts by state, so the worst comes
@@ -37,8 +39,10 @@ const (
 )
 
 // String returns the label of the state's badge on the status page.
-func (s state) String() string {
-	return [...]string{"not served", "in doubt", "pending", "served, with a warning", "announced, with a warning", "announced", "served", "not checked", "no pods"}[s]
+func (s state) String() string { return stateLabels()[s] }
+
+func stateLabels() []string {
+	return []string{"not served", "in doubt", "pending", "served, with a warning", "announced, with a warning", "announced", "served", "not checked", "no pods"}
 }
 
 // Tone returns the colour of the state's badge on the status page.
@@ -46,8 +50,7 @@ func (s state) Tone() tone {
 	return [...]tone{bad, doubt, doubt, doubt, doubt, idle, good, idle, idle}[s]
 }
 
-// pendingTimeout is the age up to which a Service may lack a condition without counting as not
-// served.
+// pendingTimeout is how long a Service may lack a condition without counting as not served.
 const pendingTimeout = 2 * time.Minute
 
 // nobody is the owner of an address that no node announces.
@@ -75,7 +78,7 @@ func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.
 	for i := range m.Services.Value {
 		svc := &m.Services.Value[i]
 		ports[model.Key(svc)] = portsOf(svc)
-		isNew[model.Key(svc)] = serverTime.Sub(svc.CreationTimestamp.Time) < pendingTimeout
+		isNew[model.Key(svc)] = serverTime.Sub(waitsSince(svc)) < pendingTimeout
 	}
 	endpoints, probes := m.Endpoints(), indexProbes(m)
 	for _, s := range services {
@@ -95,6 +98,15 @@ func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.
 	}
 	slices.SortStableFunc(rows, func(a, b uiService) int { return cmp.Compare(a.State, b.State) })
 	return rows
+}
+
+// waitsSince returns since when svc has waited for a condition that it lacks. That can be long after
+// its creation, for example if it had the type ClusterIP.
+func waitsSince(svc *v1.Service) time.Time {
+	if allocated := meta.FindStatusCondition(svc.Status.Conditions, config.ConditionAllocated); allocated != nil {
+		return allocated.LastTransitionTime.Time
+	}
+	return model.LastChange(svc)
 }
 
 // portsOf formats the ports of svc, as in "80, 53/UDP". It abbreviates a list of more than four.
