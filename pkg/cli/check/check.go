@@ -177,7 +177,7 @@ func (checkResult) Colours() output.Colours { return output.VerdictColours() }
 func (t checkResult) Print(w io.Writer) {
 	var blocks []string
 	for _, trace := range t.Addresses {
-		blocks = append(blocks, block(trace.Address+"  "+strings.Join(trace.Services, ", "), trace.Steps...))
+		blocks = append(blocks, block(trace.Address+"  "+strings.Join(trace.Services, ", "), mergeSkippedPorts(trace.Steps)...))
 		for _, c := range trace.Comparisons {
 			compared := len(c.Pods) > 0 || len(c.Through) > 1
 			if compared && (t.allTables || c.Fault.Found()) {
