@@ -136,6 +136,9 @@ type Service struct {
 	// ClusterIP is used only by a node to test its own data path.
 	ClusterIP netip.Addr `json:"-"`
 
+	// Bypass is nil unless the Service is Restricted and has a TCP node port.
+	Bypass *Bypass `json:"-"`
+
 	// HostNetwork is true if every endpoint has an IP of its Node. See NeedsForwarding.
 	HostNetwork bool `json:",omitempty"`
 

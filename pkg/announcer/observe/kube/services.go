@@ -72,6 +72,9 @@ func convertService(o *corev1.Service) (service, bool) {
 	if len(o.Spec.ClusterIPs) > 1 {
 		s.secondClusterIP, _ = parseAddr(o.Spec.ClusterIPs[1])
 	}
+	if s.Restricted {
+		s.Bypass = bypassOf(o)
+	}
 	var allocatedAt, announcedAt time.Time
 	for _, c := range o.Status.Conditions {
 		switch c.Type {
