@@ -11,9 +11,6 @@ import (
 	"slices"
 	"testing"
 
-	v1 "k8s.io/api/core/v1"
-
-	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/history"
@@ -26,18 +23,7 @@ var clusters = flag.Int("clusters", 2000, "number of random clusters to compare 
 var changedRules = []struct {
 	name     string
 	explains func(difference) bool
-}{
-	{"a sharer prefers its previous IP, then its namespace's", difference.sharesCloserIP},
-	{"collected IPs of the certificate are a last resort", difference.gainsCertifiedIP},
-	{"the other family follows a pool without autoAssign", difference.followsManualPool},
-	{"a restricted pool gives the first family", difference.gainsFirstFromRestrictedPool},
-	{"no open pool beside a restricted one", difference.losesSecondFromOpenPool},
-	{"an unknown annotation", difference.waitsForCorrection},
-	{"a reservation admits to one IP", difference.losesIPBesideReservation},
-	{"a deleted Service's IP is held", difference.regainsTakenIP},
-	{"a hold changes the order of several Services", difference.isReorderedByHold},
-	{"a Local Service stays out of other namespaces", difference.leavesOtherNamespace},
-}
+}{}
 
 // Both releases run the same scripts on random clusters, whose Services either release has placed.
 func TestAllocationDiffersFromThePreviousReleaseOnlyByItsRules(t *testing.T) {
@@ -230,34 +216,14 @@ func (d difference) breaksPrinciple() string {
 	added, dropped := except(d.svc.IPs, d.had), except(d.had, d.svc.IPs)
 	created := slices.ContainsFunc(d.steps, func(s replayStep) bool { return s.Create != nil && s.Create.key() == d.svc.key() })
 	switch {
-	case d.script.name == "upgrade" && len(added) > 0 && !d.certificateCollects():
+	case d.script.name == "upgrade" && len(added) > 0:
 		return "gains an IP by the upgrade"
 	case d.script.name != "renumber" && !created && len(dropped) > 0:
 		return "loses an IP although it was left alone"
-	case d.losesIPBesideReservation():
-		return ""
-	case d.regainsTakenIP() && d.svc.Annotations[lbrequest.AnnotationAddressCount] != "":
-		return "" // it gets back one of its IPs instead of another
-	case d.isRecreatedAtOnce() && slices.ContainsFunc(dropped, d.isOwed):
+	case d.isRecreatedAtOnce() && len(except(dropped, d.lost)) < len(dropped):
 		return "does not get back an IP that the previous release gives back"
 	}
 	return ""
-}
-
-// isOwed reports whether the previous release gives a back to the recreated Service, and not by
-// chance. In both releases, another Service can take the quota that a deletion frees, and sharing
-// comes before a free previous IP.
-func (d difference) isOwed(a netip.Addr) bool {
-	isNewTo := func(s replayService, b netip.Addr) bool {
-		return s.key() != d.svc.key() && slices.Contains(s.IPs, b) && !slices.Contains(ipsOf(d.cluster.Services, s.key()), b)
-	}
-	takesQuota := func(s replayService) bool {
-		inPool := func(b netip.Addr) bool { return isNewTo(s, b) && d.pool(b).Name == d.pool(a).Name }
-		return d.pool(a).MaxPerNamespace > 0 && s.Namespace == d.svc.Namespace && slices.ContainsFunc(s.IPs, inPool)
-	}
-	joinedItsTaker := slices.ContainsFunc(d.was, func(s replayService) bool { return isNewTo(s, a) })
-	sharesAnother := slices.ContainsFunc(d.gained, func(b netip.Addr) bool { return len(d.sharers(d.is, b)) > 0 })
-	return slices.Contains(d.lost, a) && !slices.ContainsFunc(d.is, takesQuota) && (!joinedItsTaker || !sharesAnother)
 }
 
 func (d difference) isRecreatedAtOnce() bool {
@@ -267,142 +233,4 @@ func (d difference) isRecreatedAtOnce() bool {
 func (d difference) pool(a netip.Addr) config.Pool {
 	p, _ := d.config.PoolOf(a)
 	return p
-}
-
-func (d difference) admits(p config.Pool) bool {
-	return len(p.Namespaces) == 0 || slices.Contains(p.Namespaces, d.svc.Namespace)
-}
-
-func (d difference) selects(p config.Pool) bool {
-	return d.admits(p) && p.ServiceSelector.Matches(d.svc.Labels)
-}
-
-func isRestricted(p config.Pool) bool { return len(p.Namespaces)+len(p.ServiceSelector) > 0 }
-
-func hasBothFamilies(p config.Pool) bool {
-	return len(p.Ranges) > 0 && p.Ranges[0].From().Is4() != p.Ranges[len(p.Ranges)-1].From().Is4()
-}
-
-func (d difference) isReserved(a netip.Addr) bool {
-	return slices.ContainsFunc(d.pool(a).Reservations, func(r config.Reservation) bool {
-		return r.Namespace == d.svc.Namespace && r.Name == d.svc.Name && r.Ranges[0].Contains(a)
-	})
-}
-
-// sharers returns the namespaces of the other Services that have a.
-func (d difference) sharers(services []replayService, a netip.Addr) (namespaces []string) {
-	for _, s := range services {
-		if s.key() != d.svc.key() && slices.Contains(s.IPs, a) {
-			namespaces = append(namespaces, s.Namespace)
-		}
-	}
-	return namespaces
-}
-
-func (d difference) requested() []netip.Addr {
-	return lbrequest.Addresses(d.svc.Annotations, "", nil).Value
-}
-
-func (d difference) requestsPool() bool { return d.svc.Annotations[lbrequest.AnnotationPool] != "" }
-
-func (d difference) isFirstFamily(a netip.Addr) bool {
-	return a.Is4() == (d.svc.Families[0] == v1.IPv4Protocol)
-}
-
-// hasNoRequestFor reports whether the Service is dual-stack, and requests nothing in a's family.
-func (d difference) hasNoRequestFor(a netip.Addr) bool {
-	sameFamily := func(b netip.Addr) bool { return a.Is4() == b.Is4() }
-	return len(d.svc.Families) == 2 && !d.requestsPool() && !slices.ContainsFunc(d.requested(), sameFamily)
-}
-
-// isBeside reports whether the Service requests nothing in a's family, and has or requests an IP of
-// the other family in a pool that selects it and satisfies suits.
-func (d difference) isBeside(a netip.Addr, suits func(config.Pool) bool) bool {
-	return d.hasNoRequestFor(a) && slices.ContainsFunc(slices.Concat(d.svc.IPs, d.requested()), func(b netip.Addr) bool {
-		return a.Is4() != b.Is4() && d.selects(d.pool(b)) && suits(d.pool(b))
-	})
-}
-
-func (d difference) sharesCloserIP() bool {
-	leavesSharer := slices.ContainsFunc(d.lost, func(a netip.Addr) bool { return len(d.sharers(d.was, a)) > 0 })
-	return leavesSharer && slices.ContainsFunc(d.gained, func(a netip.Addr) bool {
-		sharers := d.sharers(d.is, a)
-		return slices.Contains(sharers, d.svc.Namespace) || len(sharers) > 0 && d.isRecreatedAtOnce() && slices.Contains(d.had, a)
-	})
-}
-
-// certificateCollects relies on all IPs of a random certificate being in one pool and family.
-func (d difference) certificateCollects() bool { return len(d.cluster.Certificate) > 2 }
-
-func (d difference) gainsCertifiedIP() bool {
-	isCertified := func(a netip.Addr) bool { return slices.Contains(d.cluster.Certificate, a) }
-	return d.certificateCollects() && slices.ContainsFunc(d.gained, isCertified)
-}
-
-func (d difference) followsManualPool() bool {
-	leads := func(p config.Pool) bool { return !p.AutoAssign && p.MaxPerNamespace == 0 && hasBothFamilies(p) }
-	follows := func(a netip.Addr) bool {
-		return d.isBeside(a, func(p config.Pool) bool { return leads(p) && p.Name == d.pool(a).Name })
-	}
-	waits := func(a netip.Addr) bool { return d.prefersDualStack() && !d.isFirstFamily(a) && d.isBeside(a, leads) }
-	return slices.ContainsFunc(d.gained, follows) || slices.ContainsFunc(d.lost, waits)
-}
-
-func (d difference) prefersDualStack() bool { return d.svc.Policy == v1.IPFamilyPolicyPreferDualStack }
-
-func (d difference) gainsFirstFromRestrictedPool() bool {
-	return d.prefersDualStack() && slices.ContainsFunc(d.gained, func(a netip.Addr) bool {
-		return d.isFirstFamily(a) && d.hasNoRequestFor(a) && isRestricted(d.pool(a)) && d.selects(d.pool(a))
-	})
-}
-
-func (d difference) losesSecondFromOpenPool() bool {
-	return d.prefersDualStack() && slices.ContainsFunc(d.lost, func(a netip.Addr) bool {
-		return !d.isFirstFamily(a) && !isRestricted(d.pool(a)) && hasBothFamilies(d.pool(a)) && d.isBeside(a, isRestricted)
-	})
-}
-
-func (d difference) waitsForCorrection() bool {
-	requests := d.requestsPool() || len(d.requested()) > 0
-	return len(d.svc.IPs) == 0 && d.svc.Annotations[misspeltPool] != "" && !requests && !slices.ContainsFunc(d.lost, d.isReserved)
-}
-
-func (d difference) losesIPBesideReservation() bool {
-	return slices.ContainsFunc(d.lost, func(a netip.Addr) bool {
-		isOwn := func(r config.Reservation) bool { return r.Namespace == d.svc.Namespace && r.Name == d.svc.Name }
-		return !d.admits(d.pool(a)) && !d.isReserved(a) && slices.ContainsFunc(d.pool(a).Reservations, isOwn)
-	})
-}
-
-func (d difference) regainsTakenIP() bool {
-	return d.isRecreatedAtOnce() && slices.ContainsFunc(d.gained, func(a netip.Addr) bool {
-		return slices.Contains(d.had, a) && len(d.sharers(d.was, a)) > 0
-	})
-}
-
-// isReorderedByHold reports whether a hold changes the order in which several Services are served:
-// the previous release gives a deleted Service's IP to a Service that must now wait, and that is not
-// the only Service to get an IP.
-func (d difference) isReorderedByHold() bool {
-	var freed []netip.Addr
-	creations := 0
-	for _, step := range d.steps {
-		freed = append(freed, ipsOf(d.cluster.Services, step.Delete)...)
-		if step.Create != nil {
-			freed = append(freed, ipsOf(d.cluster.Services, step.Create.key())...)
-			creations++
-		}
-	}
-	return slices.ContainsFunc(d.was, func(s replayService) bool {
-		added := except(s.IPs, ipsOf(d.cluster.Services, s.key()))
-		waits := len(except(added, freed)) < len(added)
-		return waits && (s.key() != d.svc.key() || creations > 1)
-	}) && !slices.ContainsFunc(d.steps, func(step replayStep) bool { return step.Missed != "" })
-}
-
-func (d difference) leavesOtherNamespace() bool {
-	return d.svc.Local && !d.requestsPool() && slices.ContainsFunc(d.lost, func(a netip.Addr) bool {
-		sharers := d.sharers(d.was, a)
-		return !slices.Contains(d.requested(), a) && slices.ContainsFunc(sharers, func(namespace string) bool { return namespace != d.svc.Namespace })
-	})
 }
