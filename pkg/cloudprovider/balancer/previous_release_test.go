@@ -218,12 +218,16 @@ func (d difference) breaksPrinciple() string {
 	switch {
 	case d.script.name == "upgrade" && len(added) > 0:
 		return "gains an IP by the upgrade"
-	case d.script.name != "renumber" && !created && len(dropped) > 0:
+	case d.script.name != "renumber" && !created && !d.isEdited() && len(dropped) > 0:
 		return "loses an IP although it was left alone"
 	case d.isRecreatedAtOnce() && len(except(dropped, d.lost)) < len(dropped):
 		return "does not get back an IP that the previous release gives back"
 	}
 	return ""
+}
+
+func (d difference) isEdited() bool {
+	return slices.ContainsFunc(d.steps, func(s replayStep) bool { return s.Edit != nil && s.Edit.key() == d.svc.key() })
 }
 
 func (d difference) isRecreatedAtOnce() bool {

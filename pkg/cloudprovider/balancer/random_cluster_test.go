@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	v1 "k8s.io/api/core/v1"
 
@@ -176,7 +177,33 @@ func (c *randomCluster) scripts() []script {
 	remove := replayStep{Delete: renamed.key()}
 	renamed.Name += "-new"
 	out = append(out, script{name: "rename to " + renamed.Name, steps: []replayStep{remove, {Create: &renamed}}})
-	return append(out, c.replaceTogether(false), c.replaceTogether(true))
+	out = append(out, c.replaceTogether(false), c.replaceTogether(true), c.reinstallation())
+	for _, s := range c.services {
+		out = append(out, c.changeOfRequest(s))
+	}
+	sharers := slices.DeleteFunc(slices.Clone(c.services), func(s replayService) bool { return s.Annotations[lbrequest.AnnotationSharingKey] != "true" })
+	return append(out, c.changeOfRequest(sharers...))
+}
+
+// changeOfRequest makes the Services request one random IP instead of what they have requested.
+func (c *randomCluster) changeOfRequest(services ...replayService) script {
+	p := oneOf(c, c.pools...)
+	address := oneOf(c, p.addresses(1+c.IntN(p.size))...)
+	out := script{name: "request " + address + " for"}
+	for _, s := range services {
+		s.Annotations = maps.Clone(s.Annotations)
+		delete(s.Annotations, lbrequest.AnnotationPool)
+		s.Annotations[lbrequest.AnnotationAddresses] = address
+		out.name += " " + s.Name
+		out.steps = append(out.steps, replayStep{Edit: &s})
+	}
+	return out
+}
+
+// reinstallation deletes three Services, and creates them in another order a minute later.
+func (c *randomCluster) reinstallation() script {
+	s := c.replaceTogether(false)
+	return script{name: s.name + " after a minute", steps: slices.Insert(s.steps, len(s.steps)/2, replayStep{Pause: time.Minute})}
 }
 
 // replaceTogether deletes three Services, and creates them in another order. If rename is set, one

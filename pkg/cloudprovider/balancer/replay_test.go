@@ -50,6 +50,7 @@ type replayStep struct {
 	Edit   *replayService // sets the annotations
 	Config string
 	Missed ipam.Key // is deleted while the controller restarts
+	Pause  time.Duration
 }
 
 // A replayJob runs each of the scripts on its own copy of the cluster.
@@ -92,8 +93,7 @@ func (j replayJob) run(t *testing.T) [][]replayService {
 		for _, step := range script {
 			r.apply(step)
 		}
-		r.now = r.now.Add(5 * time.Second)
-		r.reconcileAll()
+		r.apply(replayStep{Pause: 5 * time.Second})
 		out = append(out, r.result())
 	}
 	return out
@@ -131,6 +131,9 @@ func (r *replay) apply(step replayStep) {
 	case step.Missed != "":
 		r.remove(step.Missed)
 		r.restart()
+	case step.Pause > 0:
+		r.now = r.now.Add(step.Pause)
+		r.reconcileAll()
 	}
 	r.wake()
 }
