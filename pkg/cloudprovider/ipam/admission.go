@@ -53,7 +53,7 @@ func (a *Allocator) checkRequest(s *service, p *pool) *refusal {
 // lies in seg. Sharing keys are cluster-wide, so another team may have chosen the same key. That does
 // harm in a pool without autoAssign, such as a public one. It also does with the policy Local, because
 // the same selector matches other pods in another namespace, and one node may not have both.
-func (s *search) needsRequestToShare(seg *segment, addr netip.Addr) bool {
+func (s *search) needsRequestToShare(r result, seg *segment, addr netip.Addr) bool {
 	p := seg.pool
 	isNewAndLocal := s.s.sharing.selector != "" && s.s.hasNoAddress()
 	if p.AutoAssign && !isNewAndLocal {
@@ -63,7 +63,7 @@ func (s *search) needsRequestToShare(seg *segment, addr netip.Addr) bool {
 		return false
 	}
 	// The address of the other family may be requested or reserved in this pool.
-	getsAnother := slices.ContainsFunc(s.found[:], func(found netip.Addr) bool { return s.poolOf(found) == p })
+	getsAnother := slices.ContainsFunc(r.found[:], func(found netip.Addr) bool { return s.poolOf(found) == p })
 	return !getsAnother && len(s.addressesFrom(s.s, p)) == 0
 }
 
@@ -79,25 +79,26 @@ func (s *search) namespaceHas(addr netip.Addr) bool {
 
 // awaitCorrection returns a refusal if the Service's unknown annotation may be a misspelt request,
 // so that the search may have found its first address in the wrong pool. Otherwise it returns nil.
-func (s *search) awaitCorrection() *refusal {
-	if s.s.misspelt == nil || !s.s.hasNoAddress() || slices.ContainsFunc(s.found[:], s.isReservedOrPrevious) {
+func (s *search) awaitCorrection(r result) *refusal {
+	if s.s.misspelt == nil || !s.s.hasNoAddress() || slices.ContainsFunc(r.found[:], s.isReservedOrPrevious) {
 		return nil
 	}
 	// With several addresses of a family, a shared one comes before the previous ones.
 	for _, f := range s.s.families {
-		if _, ok := s.previousAddress(f); ok && s.s.request().count > 1 {
+		if _, ok := s.previousAddress(r, f); ok && s.s.request().count > 1 {
 			return nil
 		}
 	}
 	return s.s.misspelt
 }
 
-// postpone refuses the addresses that the search has found, except reserved and previous ones. It
-// does nothing if no is nil.
-func (s *search) postpone(no *refusal) {
-	for i, addr := range s.found {
+// postpone refuses the addresses in r, except reserved and previous ones. It changes nothing if no is
+// nil.
+func (s *search) postpone(r result, no *refusal) result {
+	for _, addr := range r.found {
 		if no != nil && addr.IsValid() && !s.isReservedOrPrevious(addr) {
-			s.found[i], s.refused[i] = netip.Addr{}, no
+			r = r.refuse(familyOf(addr), no)
 		}
 	}
+	return r
 }

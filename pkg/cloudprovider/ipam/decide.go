@@ -1,7 +1,6 @@
 package ipam
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -206,31 +205,18 @@ func (a *Allocator) violatedRule(s *service, addr netip.Addr, seg *segment) stri
 // names of the pools that had no room, by family.
 func (a *Allocator) findAddresses(s *service, slots []slot) (full [2][]string) {
 	v4, v6 := openSlots(make([]*slot, 0, 1), slots, IPv4), openSlots(make([]*slot, 0, 1), slots, IPv6)
-	bothOrNone := s.needsBothFamilies(slots)
 	var wait *refusal // also applies to the later pairs, whose addresses depend on the earlier ones
-	for _, pair := range pairs(v4, v6, bothOrNone) {
+	for _, pair := range pairs(v4, v6, s.needsBothFamilies(slots)) {
 		q := a.newSearch(s, slots, pair)
-		q.run()
-		q.refuseExposure()
-		for i := range full {
-			full[i] = append(full[i], q.fullPools[i]...)
-		}
-		if !bothOrNone || q.refused == [2]*refusal{} {
-			wait = cmp.Or(wait, q.awaitCorrection())
-			if wait == nil {
-				wait = q.awaitHold()
-			}
-			q.postpone(wait)
-		}
-		if bothOrNone && q.refused != [2]*refusal{} {
-			q.found = [2]netip.Addr{}
-		}
+		var r result
+		r, wait = q.run(wait)
 		for i, t := range pair {
+			full[i] = append(full[i], r.fullPools[i]...)
 			if t != nil {
-				t.got, t.refused = q.found[i], q.refused[i]
+				t.got, t.refused = r.found[i], r.refused[i]
 			}
 		}
-		if q.found != [2]netip.Addr{} {
+		if r.found != [2]netip.Addr{} {
 			break
 		}
 	}

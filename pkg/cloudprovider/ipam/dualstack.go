@@ -14,136 +14,130 @@ import (
 // lack. They leave a requested, reserved, shared or previous address alone.
 
 // keepFamiliesTogether revises the free addresses that the search has found for a dual-stack Service.
-func (s *search) keepFamiliesTogether() {
+func (s *search) keepFamiliesTogether(r result) result {
 	if len(s.s.families) < 2 {
-		return
+		return r
 	}
 	first, second := s.s.families[0], s.s.families[1]
 	if !s.s.require {
-		s.preferRestrictedPool(first, second)
+		r = s.preferRestrictedPool(r, first, second)
 	}
-	s.followManualPool(first, second)
-	followed := s.followManualPool(second, first)
-	if !s.s.require && !followed {
-		s.avoidOpenPools(second, first)
+	r, _ = s.followManualPool(r, first, second)
+	r, followed := s.followManualPool(r, second, first)
+	if s.s.require || followed {
+		return r
 	}
+	return s.avoidOpenPools(r, second, first)
 }
 
 // mayRevise reports whether the result for family f is a free address or a refusal, and the Service
 // requests nothing in f. It returns false for the replacement of an open pool's address, because a
 // Service that is already public must be able to follow a renumbering.
-func (s *search) mayRevise(f Family) bool {
-	t, r := s.slots[f.index()], s.s.request()
-	if t == nil || len(r.pools) > 0 || len(inFamily(f, r.addresses)) > 0 {
+func (s *search) mayRevise(r result, f Family) bool {
+	t, request := s.slots[f.index()], s.s.request()
+	if t == nil || len(request.pools) > 0 || len(inFamily(f, request.addresses)) > 0 {
 		return false
 	}
 	if t.keeps() && s.byName[s.sourcePool(t.kept[0])].isOpen() {
 		return false
 	}
-	addr := s.found[f.index()]
+	addr := r.found[f.index()]
 	return !addr.IsValid() || s.allocations[addr] == nil && !s.isReservedOrPrevious(addr)
 }
 
 // preferRestrictedPool takes the first family from a pool with namespaces or selectors, if a
 // single-stack Service would get it there. The search prefers any pool that has both families.
-func (s *search) preferRestrictedPool(first, second Family) {
+func (s *search) preferRestrictedPool(r result, first, second Family) result {
 	i := first.index()
-	if !s.found[i].IsValid() || !s.mayRevise(first) || !slices.ContainsFunc(s.pools[i], (*pool).isRestricted) {
-		return
+	if !r.found[i].IsValid() || !s.mayRevise(r, first) || !slices.ContainsFunc(r.pools[i], (*pool).isRestricted) {
+		return r
 	}
-	secondFollows := s.mayRevise(second)
-	alone := *s
+	secondFollows := s.mayRevise(r, second)
+	alone := r
 	alone.preferredPool = nil
-	if staying := s.staying(first); len(staying) > 0 {
+	if staying := s.staying(r, first); len(staying) > 0 {
 		alone.preferredPool = s.poolOf(staying[0])
 	}
 	if secondFollows {
 		alone.found[second.index()] = netip.Addr{}
 	}
-	alone.searchAgain(first)
+	alone = s.searchAgain(alone, first)
 	p := s.poolOf(alone.found[i])
-	if !p.isRestricted() || alone.found[i] == s.found[i] {
-		return
+	switch {
+	case !p.isRestricted() || alone.found[i] == r.found[i]:
+		return r
+	case !secondFollows:
+		return alone
 	}
-	*s = alone
-	if secondFollows {
-		s.preferredPool = p
-		s.searchAgain(second)
-	}
+	alone.preferredPool = p
+	return s.searchAgain(alone, second)
 }
 
 // followManualPool takes family f from the pool without autoAssign in which the Service has the
 // other family, and reports whether that pool has decided the result. A pool with a quota is left
 // out, because the address would count against the namespace's other Services.
-func (s *search) followManualPool(f, other Family) bool {
-	if !s.mayRevise(f) {
-		return false
+func (s *search) followManualPool(r result, f, other Family) (result, bool) {
+	if !s.mayRevise(r, f) {
+		return r, false
 	}
 	i := f.index()
-	p := s.poolOfFamily(other, func(p *pool) bool { return !p.AutoAssign && p.MaxPerNamespace == 0 && p.hasBothFamilies() })
+	p := s.poolOfFamily(r, other, func(p *pool) bool { return !p.AutoAssign && p.MaxPerNamespace == 0 && p.hasBothFamilies() })
 	if p == nil || !s.slots[i].acceptsPool(p) {
-		return false
+		return r, false
 	}
-	there := *s
+	there := r
 	there.pools[i] = nil
 	there.others[i] = []*refusal{refuse(NoPool, "other pools give one only on request, because the %s address is from pool %q", other, p.Name)}
-	there.consider(p, f, true)
-	there.searchAgain(f)
+	there = s.searchAgain(s.consider(there, p, f, true), f)
 
 	wasThere := s.justHad(there.found[i]) || s.slots[i].replacesInUse
 	mayGoElsewhere := s.s.require || f == s.s.families[0]
-	if !wasThere && (s.refused[i] != nil || there.refused[i] != nil && mayGoElsewhere) {
-		return false
+	if !wasThere && (r.refused[i] != nil || there.refused[i] != nil && mayGoElsewhere) {
+		return r, false
 	}
-	*s = there
-	return true
+	return there, true
 }
 
 // avoidOpenPools keeps the second family out of the open pools that have both families, if the first
 // family is in a restricted pool. An open pool with one family is meant to complement other pools.
-func (s *search) avoidOpenPools(second, first Family) {
+func (s *search) avoidOpenPools(r result, second, first Family) result {
 	i := second.index()
 	avoids := func(p *pool) bool { return p.isOpen() && p.hasBothFamilies() }
-	if !s.mayRevise(second) || s.found[i].IsValid() && !avoids(s.poolOf(s.found[i])) {
-		return
+	if !s.mayRevise(r, second) || r.found[i].IsValid() && !avoids(s.poolOf(r.found[i])) {
+		return r
 	}
-	restricted := s.poolOfFamily(first, (*pool).isRestricted)
+	restricted := s.poolOfFamily(r, first, (*pool).isRestricted)
 	if restricted == nil {
-		return
+		return r
 	}
 	var allowed []*pool
-	for _, p := range s.pools[i] {
+	for _, p := range r.pools[i] {
 		if avoids(p) {
 			no := refuse(NoPool, "pool %q is open to all, and gives one only on request, because the %s address is from pool %q", p.Name, first, restricted.Name)
-			s.others[i] = append([]*refusal{no}, s.others[i]...) // in front, because a message names few pools
+			r.others[i] = append([]*refusal{no}, r.others[i]...) // in front, because a message names few pools
 		} else {
 			allowed = append(allowed, p)
 		}
 	}
-	if len(allowed) < len(s.pools[i]) {
-		s.pools[i], s.preferredPool = allowed, restricted
-		s.searchAgain(second)
+	if len(allowed) == len(r.pools[i]) {
+		return r
 	}
+	r.pools[i], r.preferredPool = allowed, restricted
+	return s.searchAgain(r, second)
 }
 
 // searchAgain replaces the result for family f with the Service's previous address or a free one.
-func (s *search) searchAgain(f Family) {
+func (s *search) searchAgain(r result, f Family) result {
 	i := f.index()
-	s.found[i], s.refused[i], s.fullPools[i] = netip.Addr{}, nil, nil
-	if addr, ok := s.previousAddress(f); ok {
-		s.take(f, addr)
-		return
-	}
-	s.fromPools([]Family{f})
-	if no := s.refused[i]; no != nil {
-		s.fullPools[i] = no.fullPools
-	}
+	r.found[i], r.refused[i], r.fullPools[i] = netip.Addr{}, nil, nil
+	r = s.takePrevious(r, f)
+	return s.takeFree(r, s.undecided(r, []Family{f}))
 }
 
 // poolOfFamily returns a pool that selects the Service and satisfies suits, and in which the Service
 // gets, requests or keeps an address of family f. It returns nil if there is none.
-func (s *search) poolOfFamily(f Family, suits func(*pool) bool) *pool {
-	addresses := slices.Concat([]netip.Addr{s.found[f.index()]}, inFamily(f, s.s.request().addresses), s.staying(f))
+func (s *search) poolOfFamily(r result, f Family, suits func(*pool) bool) *pool {
+	addresses := slices.Concat([]netip.Addr{r.found[f.index()]}, inFamily(f, s.s.request().addresses), s.staying(r, f))
 	for _, addr := range addresses {
 		p := s.poolOf(addr)
 		if addr.IsValid() && config.IsHostPart(addr) {
@@ -157,10 +151,10 @@ func (s *search) poolOfFamily(f Family, suits func(*pool) bool) *pool {
 }
 
 // staying returns the Service's addresses of family f that the search neither drops nor replaces.
-func (s *search) staying(f Family) []netip.Addr {
+func (s *search) staying(r result, f Family) []netip.Addr {
 	i := f.index()
 	return slices.DeleteFunc(inFamily(f, s.s.assigned), func(addr netip.Addr) bool {
-		return slices.Contains(s.gone, addr) || s.found[i].IsValid() && slices.Contains(s.slots[i].kept, addr)
+		return slices.Contains(s.gone, addr) || r.found[i].IsValid() && slices.Contains(s.slots[i].kept, addr)
 	})
 }
 

@@ -78,8 +78,8 @@ func (a *Allocator) expireHolds() {
 
 // awaitHold returns a refusal if the Service must wait for a hold before it gets the addresses that
 // the search has found, and otherwise nil.
-func (s *search) awaitHold() (no *refusal) {
-	for _, addr := range s.found {
+func (s *search) awaitHold(r result) (no *refusal) {
+	for _, addr := range r.found {
 		if !addr.IsValid() || s.isReservedOrPrevious(addr) {
 			continue
 		}

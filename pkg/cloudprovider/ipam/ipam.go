@@ -55,8 +55,8 @@
 //
 // Read decide.go first. A Service has one slot for each address that it wants (slot.go). A decision
 // places the Service's current addresses in its slots, and then fills one open slot per family in
-// each round (search.go). So the rules for pools, quotas and sharing need not handle address
-// counts.
+// each round. So the rules for pools, quotas and sharing need not handle address counts. search.go has
+// the order of these rules.
 //
 // All waiting Services are retried after each batch of changes (wait.go). That is cheap, and a new
 // rule need not work out which Services it affects. After a change of the configuration, all

@@ -33,22 +33,21 @@ func (r IgnoredRanges) refusal(addr netip.Addr) *refusal {
 //
 // It runs after the search, so that a Service never gets another address than it would without the
 // ranges, and so that other Services still avoid an address that it requests.
-func (s *search) refuseExposure() {
-	for i, addr := range s.found {
+func (s *search) refuseExposure(r result) result {
+	for i, addr := range r.found {
 		if !addr.IsValid() || !s.exposes(addr) {
 			continue
 		}
-		s.found[i], s.refused[i] = netip.Addr{}, s.s.ignoredRanges.refusal(addr)
+		r = r.refuse(familyOf(addr), s.s.ignoredRanges.refusal(addr))
 		// The refused address may have used up the quota that the other family needs.
-		if other := 1 - i; s.refused[other] != nil {
-			pair := s.slots
-			pair[i] = nil
-			alone := s.newSearch(s.s, s.Allocator.slots(s.s), pair)
-			alone.run()
-			alone.refuseExposure()
-			s.found[other], s.refused[other] = alone.found[other], alone.refused[other]
+		if other := 1 - i; r.refused[other] != nil {
+			q := *s
+			q.slots[i] = nil
+			alone := q.refuseExposure(q.find())
+			r.found[other], r.refused[other] = alone.found[other], alone.refused[other]
 		}
 	}
+	return r
 }
 
 // exposes reports whether the Service's source ranges would be ignored on addr, unless addr replaces

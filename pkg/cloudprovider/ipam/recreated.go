@@ -36,17 +36,26 @@ func (s *search) isReservedOrPrevious(addr netip.Addr) bool {
 	return s.isReservedFor(s.s, addr) || s.justHad(addr)
 }
 
+// takePrevious takes the address of family f that a recently deleted Service of the same name had,
+// unless r has an address of f.
+func (s *search) takePrevious(r result, f Family) result {
+	if addr, ok := s.previousAddress(r, f); ok && !r.found[f.index()].IsValid() {
+		return s.take(r, addr)
+	}
+	return r
+}
+
 // previousAddress returns the address of family f that a recently deleted Service of the same name
 // had, provided that it is still free and the usual pool rules allow it. It may be one of the
 // cluster's own addresses.
-func (s *search) previousAddress(f Family) (netip.Addr, bool) {
+func (s *search) previousAddress(r result, f Family) (netip.Addr, bool) {
 	for _, addr := range s.released[s.s.key].addresses {
 		seg := s.segmentOf(addr)
 		if familyOf(addr) != f || s.allocations[addr] != nil || seg == nil {
 			continue
 		}
-		fits := seg.owner == "" && s.usable(seg, addr) && slices.Contains(s.pools[f.index()], seg.pool)
-		if fits && s.checkQuota(seg.pool, f, addr) == nil && !s.skips(addr) {
+		fits := seg.owner == "" && s.usable(seg, addr) && slices.Contains(r.pools[f.index()], seg.pool)
+		if fits && s.checkQuota(r, seg.pool, f, addr) == nil && !s.skips(addr) {
 			return addr, true
 		}
 	}

@@ -79,6 +79,6 @@ func (a *Allocator) couldGet(s *service, addr netip.Addr) bool {
 	}
 	q := a.newSearch(s, slots, pair)
 	q.checkOnly = true
-	q.run()
-	return q.found[familyOf(addr).index()] == addr && q.refused == [2]*refusal{}
+	r := q.find()
+	return r.found[familyOf(addr).index()] == addr && r.isComplete()
 }
