@@ -15,7 +15,6 @@ func (s *stage) restrict(ranges ...string) {
 	s.backend("web")
 	s.service.Spec.Ports[0].NodePort = 30080
 	s.service.Spec.LoadBalancerSourceRanges = ranges
-	s.plan.HasRangeFilter = true
 	s.plan.Datapath = &debugapi.Datapath{AvoidsDeadNodes: true, RetriesSYNs: true}
 	s.answer = func(l *debugapi.CheckedLink) {
 		l.Ports[0] = debugapi.CheckedPort{Service: "shop/web", State: debugapi.PortNotTried, Why: "it has loadBalancerSourceRanges"}
@@ -38,10 +37,6 @@ func TestScreensOfSourceRanges(t *testing.T) {
 			}}
 			s.on(rulesOff, "n1", "n2", "n3")
 		}, "explain shop/web"},
-		"ranges-before-the-upgrade": {func(s *stage) {
-			s.restrict("203.0.113.0/24")
-			s.plan.HasRangeFilter = false
-		}, "doctor"},
 		"ranges-close-every-ip": {func(s *stage) {
 			s.restrict("2001:db8:f::/48")
 			s.service.Status.LoadBalancer.Ingress[0].IPMode = new(v1.LoadBalancerIPModeProxy)

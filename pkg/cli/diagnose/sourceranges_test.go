@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -21,9 +20,9 @@ const (
 	office   = "203.0.113.0/24"
 )
 
-// withRules makes every announcer report this release, with nftables rules that are in place.
+// withRules makes every announcer report nftables rules that are in place.
 func (s *scenario) withRules() {
-	s.everywhere(func(p *debugapi.Plan) { p.HasRangeFilter, p.Datapath = true, &debugapi.Datapath{} })
+	s.everywhere(func(p *debugapi.Plan) { p.Datapath = &debugapi.Datapath{} })
 }
 
 func (s *scenario) withProxyInterface(name string) {
@@ -94,7 +93,6 @@ func TestFamilyWithoutASourceRange(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := healthy(t)
-			s.everywhere(func(p *debugapi.Plan) { p.HasRangeFilter = true })
 			svc := s.service("")
 			svc.Spec.LoadBalancerSourceRanges = []string{onlyIPv6}
 			c.change(s, svc)
@@ -129,53 +127,6 @@ func (s *scenario) restricted() *v1.Service {
 	return svc
 }
 
-func TestDoctorListsWhatTheUpgradeCloses(t *testing.T) {
-	const (
-		closes   = "the upgrade closes these to clients outside the Service's source ranges:\n"
-		allOld   = "the announcer is older than v0.16.0 on n1, n2, n3; " + closes
-		nodePort = "shop/s1: node port 30053/UDP"
-	)
-	for name, c := range map[string]struct {
-		change func(*scenario, *v1.Service)
-		want   string
-	}{
-		"without the rules": {func(*scenario, *v1.Service) {}, allOld + nodePort},
-		"during the rollout": {func(s *scenario, _ *v1.Service) {
-			s.withRules()
-			s.pages[1].HasRangeFilter = false
-		}, "the announcer is older than v0.16.0 on n2; " + closes + nodePort},
-		"every kind of place": {func(_ *scenario, svc *v1.Service) {
-			moveRangesToAnnotation(svc)
-			svc.Spec.ExternalIPs = []string{"198.51.100.7", "2001:db8::7"}
-		}, allOld + "shop/s1: node port 30053/UDP, external IP 198.51.100.7 and IP 192.0.2.101"},
-		"a Service that waits": {func(_ *scenario, svc *v1.Service) {
-			svc.Status.LoadBalancer.Ingress = nil
-			svc.Status.Conditions = []metav1.Condition{{Type: config.ConditionAllocated, Status: metav1.ConditionFalse, Reason: "PoolExhausted"}}
-		}, allOld + nodePort},
-		"many Services": {func(s *scenario, svc *v1.Service) { s.Services.Value = slices.Repeat([]v1.Service{*svc}, 20) },
-			allOld + strings.Repeat(nodePort+"\n", 19) + nodePort},
-		"no announcer responds": {func(s *scenario, _ *v1.Service) { s.nobodyAnswers() },
-			"no announcer could be queried; if they are older than v0.16.0, " + closes + nodePort},
-
-		"after the upgrade": {func(s *scenario, _ *v1.Service) { s.withRules() }, ""},
-		"no node port":      {func(_ *scenario, svc *v1.Service) { svc.Spec.Ports[1].NodePort = 0 }, ""},
-		"no limit": {func(_ *scenario, svc *v1.Service) {
-			svc.Spec.LoadBalancerSourceRanges = []string{"0.0.0.0/0", onlyIPv6}
-		}, ""},
-		"a deny list":             {func(_ *scenario, svc *v1.Service) { svc.Annotations = denyList() }, ""},
-		"the rules are bypassed":  {func(s *scenario, _ *v1.Service) { s.withProxyInterface("bpfin.cali") }, ""},
-		"another controller's IP": {ofAnotherController, ""},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := healthy(t)
-			c.change(s, s.restricted())
-			if got := find(Doctor(s.read()), sourceRangesCheck); got.Seen != c.want {
-				t.Errorf("got\n%s\nwant\n%s", got.Seen, c.want)
-			}
-		})
-	}
-}
-
 func denyList() map[string]string {
 	return map[string]string{"service.cilium.io/src-ranges-policy": "deny"}
 }
@@ -192,10 +143,10 @@ func TestOpenPortsOfARestrictedService(t *testing.T) {
 		seen, do string
 	}{
 		"the rules are off": {rulesOff, nodePort + "the nftables rules are off on n2", patch},
-		"an old announcer and a refused part": {func(s *scenario, _ *v1.Service) {
-			s.pages[0].HasRangeFilter = false
+		"two causes": {func(s *scenario, svc *v1.Service) {
+			rulesOff(s, svc)
 			s.pages[2].Datapath.LeftOut = []debugapi.LeftOut{{Part: debugapi.PartSourceRanges, Cause: "no such module"}}
-		}, nodePort + "the announcer is older than v0.16.0 on n1 and the nftables rules for source ranges are not in place on n3", patch},
+		}, nodePort + "the nftables rules are off on n2 and the nftables rules for source ranges are not in place on n3", patch},
 		"a node without an announcer": {func(s *scenario, _ *v1.Service) {
 			s.pages[0].World.Nodes = append(s.pages[0].World.Nodes, plan.Node{Name: "cp", Ready: true}, plan.Node{Name: "powered-off"})
 		}, nodePort + "no announcer is running on cp", patch},
@@ -216,6 +167,14 @@ func TestOpenPortsOfARestrictedService(t *testing.T) {
 		"no node port": {change: func(s *scenario, svc *v1.Service) {
 			rulesOff(s, svc)
 			svc.Spec.Ports[1].NodePort = 0
+		}},
+		"no limit": {change: func(s *scenario, svc *v1.Service) {
+			rulesOff(s, svc)
+			svc.Spec.LoadBalancerSourceRanges = []string{"0.0.0.0/0", onlyIPv6}
+		}},
+		"another controller's IP": {change: func(s *scenario, svc *v1.Service) {
+			rulesOff(s, svc)
+			ofAnotherController(s, svc)
 		}},
 		"no ranges": {change: func(s *scenario, svc *v1.Service) {
 			rulesOff(s, svc)

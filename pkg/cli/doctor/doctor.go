@@ -56,8 +56,7 @@ many checks appear only if they apply.
   rp_filter, mtu      these settings of the nodes' interfaces
   neighbours          subnets whose nodes may not fit in the kernel's neighbour table
   services            problems of Services, as in status and explain
-  source-ranges       Services whose source ranges leave out one of their IP families,
-                      and the ports that an upgrade from v0.15.0 closes
+  source-ranges       Services whose source ranges leave out one of their IP families
   clients             the results of the check command for a sample of IPs
   replies             replies that leave by a different interface than requests arrive on
   stand-ins           the effect of a current or recent long stand-in on EVPN

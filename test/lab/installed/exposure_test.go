@@ -82,6 +82,17 @@ func (c *cluster) patchSpec(t *testing.T, s *corev1.Service, spec string) {
 	c.kubectl(t, "-n", s.Namespace, "patch", "service", s.Name, "--type=merge", "-p", `{"spec": `+spec+`}`)
 }
 
+// annotateRanges gives a Service that has an IP source ranges only in the annotation. It first deletes
+// the binding of the admission policy, which would refuse that edit.
+func (c *cluster) annotateRanges(t *testing.T, s *corev1.Service, ranges string) {
+	t.Helper()
+	c.kubectl(t, "delete", "validatingadmissionpolicybinding", "ccm-baremetal-source-ranges")
+	expect.Eventually(t, "an edit without the policy", func(ctx context.Context) error {
+		_, err := c.Kubectl(ctx, "-n", s.Namespace, "annotate", "service", s.Name, rangesAnnotation+"="+ranges)
+		return err
+	})
+}
+
 // waitRequest waits until a request from host has the outcome want, which is nil for a reply.
 func (c *cluster) waitRequest(t *testing.T, host, url string, want error) {
 	t.Helper()
@@ -195,7 +206,7 @@ func (c *tableCluster) lastRangeOfAFamilyIsRemoved(t *testing.T) {
 	}
 }
 
-// The previous release has no filter, so each Service has a port there that serves excluded clients.
+// Each Service has a port that only the nftables rules filter.
 func TestUpgradeAndRollbackKeepTheIPsOfExposedServices(t *testing.T) {
 	c := newExposureCluster(t, "")
 	c.deployPrevious(t, "datapath", dualStackConfiguration)
@@ -207,20 +218,17 @@ func TestUpgradeAndRollbackKeepTheIPsOfExposedServices(t *testing.T) {
 		return s
 	}
 	field, annotation := add("field", dualStack, limitedTo(routerIPv4, routerIPv6)), add("annotation")
-	c.kubectl(t, "-n", "shop", "annotate", "service", annotation.Name, rangesAnnotation+"="+routerIPv4)
+	c.annotateRanges(t, annotation, routerIPv4)
 	waiting := c.createEdited(t, "shop", "waiting", echoPorts(7100), annotated(rangesAnnotation, routerIPv4), withExternalIP(want[field][0].String()))
 	n2 := c.host(t, "n2")
 	exposed := slices.Concat(
 		socketsOf(field, []netip.Addr{n2.IPv4, n2.IPv6}, true), socketsOf(annotation, want[annotation], false), socketsOf(waiting, want[field][:1], false))
 
-	settlesUnchanged := func(t *testing.T, servesClient bool) {
+	settlesUnchanged := func(t *testing.T) {
 		c.waitReady(t)
-		c.waitOutcomes(t, lab.Client, servesClient, exposed)
+		c.waitOutcomes(t, lab.Client, false, exposed)
 		c.waitOutcomes(t, lab.Client, false, socketsOf(field, want[field], false))
 		c.waitOutcomes(t, lab.Router, true, slices.Concat(exposed, socketsOf(field, want[field], false)))
-		if rules := c.run(t, "n2", "nft --terse list ruleset"); strings.Contains(rules, "chain source-ranges") == servesClient {
-			t.Errorf("the rules of n2 are:\n%s", rules)
-		}
 		c.waitForRest(t)
 		for s := range want {
 			if got := c.waitIPs(t, s); !slices.Equal(got, want[s]) {
@@ -228,14 +236,14 @@ func TestUpgradeAndRollbackKeepTheIPsOfExposedServices(t *testing.T) {
 			}
 		}
 	}
-	step(t, "Before", func(t *testing.T) { settlesUnchanged(t, true) })
+	step(t, "Before", settlesUnchanged)
 	step(t, "Upgrade", func(t *testing.T) {
 		c.deploy(t, product.Options{})
-		settlesUnchanged(t, false)
+		settlesUnchanged(t)
 	})
 	step(t, "Rollback", func(t *testing.T) {
 		c.deployPrevious(t, "datapath", "")
-		settlesUnchanged(t, true)
+		settlesUnchanged(t)
 	})
 }
 

@@ -16,11 +16,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// A real client confirms what doctor and explain report about source ranges: before the upgrade,
-// with the nftables rules, and without them.
+// A real client confirms what explain reports about source ranges, with the nftables rules and
+// without them.
 func TestPluginNamesThePortsThatRangesLeaveOpen(t *testing.T) {
 	c := newExposureCluster(t, "")
-	c.deployPrevious(t, "datapath", dualStackConfiguration)
+	c.deploy(t, product.Options{Config: dualStackConfiguration})
 	c.waitReady(t)
 	ips := map[*corev1.Service][]netip.Addr{}
 	create := func(name string, edits ...edit) *corev1.Service {
@@ -31,26 +31,15 @@ func TestPluginNamesThePortsThatRangesLeaveOpen(t *testing.T) {
 	dual := create("dual", dualStack, limitedTo(routerIPv4))
 	external := create("external", limitedTo(routerIPv4), withExternalIP("198.51.100.200"))
 	byAnnotation := create("annotated")
-	c.kubectl(t, "-n", "shop", "annotate", "service", "annotated", rangesAnnotation+"="+routerIPv4)
+	c.annotateRanges(t, byAnnotation, routerIPv4)
 	create("unlimited")
 	nodePort := fmt.Sprintf("http://%s:%d/", c.Nodes()[0].IPv4, dual.Spec.Ports[0].NodePort)
-	wantExcludedClient := func(t *testing.T, outcome error) {
-		c.waitReady(t)
+
+	step(t, "WithTheRules", func(t *testing.T) {
 		for _, url := range []string{nodePort, urlOf(ips[byAnnotation][0])} {
 			c.waitRequest(t, lab.Router, url, nil)
-			c.waitRequest(t, lab.Client, url, outcome)
+			c.waitRequest(t, lab.Client, url, context.DeadlineExceeded)
 		}
-	}
-
-	step(t, "BeforeTheUpgrade", func(t *testing.T) {
-		wantExcludedClient(t, nil)
-		c.baremetal(t, `older than v0.16.0 on n1, n2; the upgrade closes .*\s+shop/annotated: node port \d+/TCP and IP 198\S+`+
-			`\s+shop/dual: node port \d+/TCP\s+shop/external: node port \d+/TCP and external IP 198.51.100.200\s+->`, "doctor")
-	})
-	step(t, "WithTheRules", func(t *testing.T) {
-		c.deploy(t, product.Options{})
-		wantExcludedClient(t, context.DeadlineExceeded)
-		c.wantPluginOmits(t, "the upgrade closes", "doctor")
 		c.wantPluginOmits(t, "clients outside", "explain", "shop/dual")
 	})
 	step(t, "WithoutTheRules", func(t *testing.T) {

@@ -61,7 +61,7 @@ func (s Summary) Exiting() bool { return s.Stopping || s.Member.Exiting() }
 func (s Summary) FiltersRanges() bool {
 	d := s.Datapath
 	written := d != nil && !d.Starting && d.Error == ""
-	return s.HasRangeFilter && written && d.Lacks(PartSourceRanges) == ""
+	return written && d.Lacks(PartSourceRanges) == ""
 }
 
 // Answer describes how a node responds to ARP or NDP for an address.

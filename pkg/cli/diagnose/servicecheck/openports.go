@@ -114,8 +114,6 @@ func whyUnfiltered(obs observed.State, svc *v1.Service) (cause, remedy string) {
 	for node, s := range obs.Reports.Summaries {
 		switch {
 		case node == "" || s.FiltersRanges():
-		case !s.HasRangeFilter:
-			nodes.Add("the announcer is older than v0.16.0", node)
 		case s.Datapath == nil && s.Waiting == "":
 			nodes.Add("the nftables rules are off", node)
 		default:
@@ -134,7 +132,7 @@ func whyUnfiltered(obs observed.State, svc *v1.Service) (cause, remedy string) {
 	for _, text := range slices.Sorted(maps.Keys(nodes)) {
 		causes = append(causes, text+" on "+finding.List(finding.Distinct(nodes[text])))
 	}
-	return output.List(causes), "or run this release's announcer on every node, with the nftables rules: docs/security.md#who-may-connect"
+	return output.List(causes), "or run the announcer on every node, with the nftables rules: docs/security.md#who-may-connect"
 }
 
 // remedies returns the changes to svc that close the places in e without the nftables rules.
