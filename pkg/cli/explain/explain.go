@@ -82,7 +82,7 @@ func WhyNoElection(ctx context.Context, c *cluster.Cluster, arg string) error {
 		meant = model.Key(&m.Services.Value[0])
 	}
 	why := diagnose.WhyNoElection(m, meant)
-	if why == nil || !hasExposure(m) {
+	if why == nil || !reliesOnRules(m) {
 		return why
 	}
 	// A Service without an IP still has its node ports and external IPs.
@@ -93,15 +93,15 @@ func WhyNoElection(ctx context.Context, c *cluster.Cluster, arg string) error {
 	return why
 }
 
-// hasExposure reports whether a Service in m relies on the nftables rules for its source ranges.
-func hasExposure(m *model.Cluster) bool {
-	return slices.ContainsFunc(m.Services.Value, func(svc v1.Service) bool { return !servicecheck.ExposureOf(&svc, m.Proxy()).IsEmpty() })
+// reliesOnRules reports whether a Service in m relies on the nftables rules for its source ranges.
+func reliesOnRules(m *model.Cluster) bool {
+	return slices.ContainsFunc(m.Services.Value, func(svc v1.Service) bool { return !servicecheck.ProxyGapsOf(&svc, m.Proxy()).IsEmpty() })
 }
 
 // openPorts returns where the source ranges of the Services in m do not hold, by Service. Every node
 // has the node ports, so it first adds the summaries of all announcers to m, if a Service needs that.
 func openPorts(ctx context.Context, c *cluster.Cluster, m *model.Cluster) map[string][]finding.Finding {
-	if !hasExposure(m) || m.Reports.Err != nil {
+	if !reliesOnRules(m) || m.Reports.Err != nil {
 		return nil
 	}
 	if a, err := c.Announcers(ctx); err == nil { // otherwise the summaries in m must do

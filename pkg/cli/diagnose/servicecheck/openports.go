@@ -23,43 +23,43 @@ import (
 
 const moveRanges = "move the ranges to spec.loadBalancerSourceRanges"
 
-// Exposure lists the places at which the service proxy does not apply a Service's source ranges, so
+// ProxyGaps lists the places at which the service proxy does not apply a Service's source ranges, so
 // that only the nftables rules can.
-type Exposure struct {
+type ProxyGaps struct {
 	nodePorts   []string     // each as PORT/PROTOCOL
 	externalIPs []netip.Addr // from spec.externalIPs
 	ownIPs      []netip.Addr // from the status, if the proxy ignores the ranges there too
 }
 
-// ExposureOf returns the exposure of svc with a service proxy. It is empty if the ranges exclude
+// ProxyGapsOf returns the gaps that a service proxy leaves for svc. They are empty if the ranges exclude
 // nobody, or if the Service is not ours.
-func ExposureOf(svc *v1.Service, proxy serviceproxy.Proxy) (e Exposure) {
+func ProxyGapsOf(svc *v1.Service, proxy serviceproxy.Proxy) (g ProxyGaps) {
 	ranges := sourceranges.Of(svc)
 	ours := svc.Spec.Type == v1.ServiceTypeLoadBalancer && balancer.Allocated(svc) != nil && !sourceranges.Foreign(svc)
 	if !ours || !slices.ContainsFunc(sourceranges.Families(svc), ranges.Limits) {
-		return e
+		return g
 	}
 	for _, p := range svc.Spec.Ports {
 		if p.NodePort != 0 {
-			e.nodePorts = append(e.nodePorts, fmt.Sprintf("%d/%s", p.NodePort, p.Protocol))
+			g.nodePorts = append(g.nodePorts, fmt.Sprintf("%d/%s", p.NodePort, p.Protocol))
 		}
 	}
 	isUnlimited := func(a netip.Addr) bool {
 		family := config.FamilyOf(a)
 		return !ranges.Limits(family) || !slices.Contains(sourceranges.Families(svc), family)
 	}
-	e.externalIPs = slices.DeleteFunc(balancer.ExternalIPs(svc), isUnlimited)
+	g.externalIPs = slices.DeleteFunc(balancer.ExternalIPs(svc), isUnlimited)
 	if ranges.Annotated || proxy.WhyNot(serviceproxy.ApplyRanges) != "" {
-		e.ownIPs = slices.DeleteFunc(balancer.IngressIPs(svc), isUnlimited)
+		g.ownIPs = slices.DeleteFunc(balancer.IngressIPs(svc), isUnlimited)
 	}
-	return e
+	return g
 }
 
-// IsEmpty reports whether e lists no place.
-func (e Exposure) IsEmpty() bool { return len(e.nodePorts)+len(e.externalIPs)+len(e.ownIPs) == 0 }
+// IsEmpty reports whether g lists no place.
+func (g ProxyGaps) IsEmpty() bool { return len(g.nodePorts)+len(g.externalIPs)+len(g.ownIPs) == 0 }
 
 // String lists the places, for example "node port 30080/TCP and external IP 192.0.2.7".
-func (e Exposure) String() string {
+func (g ProxyGaps) String() string {
 	var places []string
 	add := func(noun string, items []string) {
 		if len(items) > 1 {
@@ -69,9 +69,9 @@ func (e Exposure) String() string {
 			places = append(places, noun+" "+finding.List(items))
 		}
 	}
-	add("node port", e.nodePorts)
-	add("external IP", texts(e.externalIPs))
-	add("IP", texts(e.ownIPs))
+	add("node port", g.nodePorts)
+	add("external IP", texts(g.externalIPs))
+	add("IP", texts(g.ownIPs))
 	return output.List(places)
 }
 
@@ -85,19 +85,19 @@ func texts(addresses []netip.Addr) (out []string) {
 // OpenPorts warns of the places at which clients outside the source ranges of svc are not kept out.
 // It checks the nodes whose summaries are in obs, and the nodes without an announcer.
 func OpenPorts(obs observed.State, svc *v1.Service) []finding.Finding {
-	e := ExposureOf(svc, obs.ServiceProxy)
-	if e.IsEmpty() {
+	g := ProxyGapsOf(svc, obs.ServiceProxy)
+	if g.IsEmpty() {
 		return nil
 	}
 	cause, remedy := whyUnfiltered(obs, svc)
 	if cause == "" {
 		return nil
 	}
-	do := e.remedies(svc, obs.ServiceProxy)
+	do := g.remedies(svc, obs.ServiceProxy)
 	if remedy != "" {
 		do = append(do, remedy)
 	}
-	seen := fmt.Sprintf("clients outside its source ranges may be able to connect to its %s, because %s", e, cause)
+	seen := fmt.Sprintf("clients outside its source ranges may be able to connect to its %s, because %s", g, cause)
 	return []finding.Finding{finding.Warning(RangesFinding, seen, strings.Join(do, "\n"))}
 }
 
@@ -135,16 +135,16 @@ func whyUnfiltered(obs observed.State, svc *v1.Service) (cause, remedy string) {
 	return output.List(causes), "or run the announcer on every node, with the nftables rules: docs/security.md#who-may-connect"
 }
 
-// remedies returns the changes to svc that close the places in e without the nftables rules.
-func (e Exposure) remedies(svc *v1.Service, proxy serviceproxy.Proxy) (do []string) {
-	if len(e.nodePorts) > 0 {
+// remedies returns the changes to svc that close the places in g without the nftables rules.
+func (g ProxyGaps) remedies(svc *v1.Service, proxy serviceproxy.Proxy) (do []string) {
+	if len(g.nodePorts) > 0 {
 		do = append(do, "if no client needs the node ports, remove them, also from the Service's manifest: "+removeNodePorts(svc))
 	}
-	if len(e.externalIPs) > 0 {
+	if len(g.externalIPs) > 0 {
 		do = append(do, "remove the IPs from spec.externalIPs, and request an IP of a pool with the annotation ccm-baremetal.io/addresses: "+advice.EditService(svc))
 	}
 	switch why := proxy.WhyNot(serviceproxy.ApplyRanges); {
-	case len(e.ownIPs) == 0:
+	case len(g.ownIPs) == 0:
 	case why != "":
 		do = append(do, "filter the clients in a firewall in front of the nodes, because "+why)
 	default:
