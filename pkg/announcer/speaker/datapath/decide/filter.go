@@ -1,9 +1,8 @@
 package decide
 
 import (
-	"fmt"
+	"cmp"
 	"hash/crc32"
-	"maps"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -46,10 +45,6 @@ const (
 	// maxLists keeps half of the ListIDs free. It is three times the number of Services that
 	// Kubernetes supports.
 	maxLists = 1 << 15
-
-	// maxUnionRanges limits the ranges in all lists of Sockets that several Services claim. Each
-	// combination of Services needs a list, so a few Services could otherwise need millions.
-	maxUnionRanges = 100_000
 )
 
 // filtersOf returns the Filter of each family in which a Service of s admits only some clients.
@@ -76,118 +71,91 @@ func filtersOf(s plan.Snapshot) map[config.Family]*Filter {
 func sameFilters(a, b plan.Snapshot) bool {
 	sameService := func(a, b plan.Service) bool {
 		sameExposure := a.Exposure == b.Exposure || reflect.DeepEqual(a.Exposure, b.Exposure)
-		return sameExposure && a.Parting == b.Parting && slices.Equal(a.Addresses, b.Addresses) && slices.Equal(a.Ports, b.Ports)
+		sameRank := a.Parting == b.Parting && a.Created.Equal(b.Created) && a.Namespace == b.Namespace && a.Name == b.Name
+		return sameExposure && sameRank && slices.Equal(a.Addresses, b.Addresses) && slices.Equal(a.Ports, b.Ports)
 	}
 	sameNode := func(a, b plan.Node) bool { return slices.Equal(a.Addresses, b.Addresses) }
 	return slices.EqualFunc(a.Services, b.Services, sameService) && slices.EqualFunc(a.Nodes, b.Nodes, sameNode)
 }
 
-// newFilter returns the Filter of one family. No Service's ranges keep a client from another Service:
-//
-//   - An IP in a Service's status obeys only that Service at its ports. Anybody can name the IP in
-//     spec.externalIPs, or edit a Service on a shared IP to have the same port.
-//   - If several Services have an equal claim to a Socket, it admits the clients of all of them.
-//   - A node port applies only to IPs at which no Service has that port.
+// newFilter returns the Filter of one family. Several Services can claim a Socket: anybody can name an
+// IP in spec.externalIPs, or edit a Service on a shared IP to have the same port. The Socket obeys only
+// the Service whose claim precedes the others, so that a copy neither opens nor closes the original.
 func newFilter(s plan.Snapshot, family config.Family) *Filter {
 	f := &Filter{Sockets: map[Socket]ListID{}, Lists: map[ListID][]netip.Prefix{}}
-	strong, weak := claims{}, claims{}
-	for i := range s.Services {
-		svc, list := &s.Services[i], Everybody
-		if ranges, filtered := svc.Exposure.Admits(family); filtered {
-			list = f.addList(ranges)
-		}
-		if svc.Parting {
-			weak.add(family, svc.Addresses, svc.Ports, list)
-		} else {
-			strong.add(family, svc.Addresses, svc.Ports, list)
-		}
-		if e := svc.Exposure; e != nil {
-			covered := min(len(e.ExternalIPs), maxExternalSockets/max(len(svc.Ports), 1))
-			weak.add(family, e.ExternalIPs[:covered], svc.Ports, list)
-			for _, port := range e.NodePorts {
-				strong[Socket{Port: port}] = append(strong[Socket{Port: port}], list)
-			}
-		}
-	}
+	all := f.claimsOf(s.Services, family)
 	nodeIPs := map[netip.Addr]bool{}
 	for i := range s.Nodes {
 		for _, address := range s.Nodes[i].Addresses {
 			nodeIPs[address] = true
 		}
 	}
-	for socket, lists := range weak {
-		if nodeIPs[socket.Address] { // the external IP and port may be another Service's node port
-			lists = append(lists, strong[Socket{Port: socket.Port}]...)
+	for socket, c := range all {
+		nodePort, isNodePort := all[Socket{Port: socket.Port}]
+		if isNodePort && nodeIPs[socket.Address] && nodePort.precedes(c) {
+			continue
 		}
-		if _, taken := strong[socket]; !taken {
-			strong[socket] = lists
+		// An open Socket is listed only to exempt it from a filtered node port.
+		if c.list != Everybody || nodePort.list != Everybody {
+			f.Sockets[socket] = c.list
 		}
 	}
-	f.addSockets(strong)
 	return f
 }
 
-// claims contains, for each Socket, the lists of the Services that use it.
-type claims map[Socket][]ListID
+// A claim is one Service's use of a Socket.
+type claim struct {
+	service *plan.Service
+	list    ListID
+	keepsIP bool // the IP is in the Service's status, and the Service is not parting from it
+}
 
-// add claims each of ports at each of the addresses that belong to family.
-func (c claims) add(family config.Family, addresses []netip.Addr, ports []plan.Port, list ListID) {
-	for _, address := range addresses {
-		if config.FamilyOf(address) != family {
-			continue
+// precedes reports whether a Socket with both claims obeys c.
+func (c claim) precedes(other claim) bool {
+	if c.keepsIP != other.keepsIP {
+		return c.keepsIP
+	}
+	a, b := c.service, other.service
+	return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name)) < 0
+}
+
+// claimsOf returns the first claim to each Socket of a family. It adds the Services' ranges to f.Lists.
+func (f *Filter) claimsOf(services []plan.Service, family config.Family) map[Socket]claim {
+	// A parting Service leaves only the IPs on which another Service stays.
+	othersStay := map[netip.Addr]bool{}
+	for i := range services {
+		for _, address := range services[i].Addresses {
+			othersStay[address] = othersStay[address] || !services[i].Parting
+		}
+	}
+	all := map[Socket]claim{}
+	add := func(address netip.Addr, ports []plan.Port, c claim) {
+		if address.IsValid() && config.FamilyOf(address) != family {
+			return
 		}
 		for _, port := range ports {
-			c[Socket{address, port}] = append(c[Socket{address, port}], list)
+			if first, taken := all[Socket{address, port}]; !taken || c.precedes(first) {
+				all[Socket{address, port}] = c
+			}
 		}
 	}
-}
-
-// addSockets fills in f.Sockets. It lists an open Socket only to exempt it from a filtered node port.
-func (f *Filter) addSockets(all claims) {
-	contested := map[string][]Socket{} // by their lists
-	for socket, lists := range all {
-		slices.Sort(lists)
-		lists = slices.Compact(lists)
-		all[socket] = lists
-		switch {
-		case lists[0] == Everybody:
-		case len(lists) == 1:
-			f.Sockets[socket] = lists[0]
-		default:
-			key := fmt.Sprint(lists)
-			contested[key] = append(contested[key], socket)
+	for i := range services {
+		svc, list := &services[i], Everybody
+		if ranges, filtered := svc.Exposure.Admits(family); filtered {
+			list = f.addList(ranges)
+		}
+		for _, address := range svc.Addresses {
+			add(address, svc.Ports, claim{service: svc, list: list, keepsIP: !svc.Parting || !othersStay[address]})
+		}
+		if e := svc.Exposure; e != nil {
+			covered := min(len(e.ExternalIPs), maxExternalSockets/max(len(svc.Ports), 1))
+			for _, address := range e.ExternalIPs[:covered] {
+				add(address, svc.Ports, claim{service: svc, list: list})
+			}
+			add(netip.Addr{}, e.NodePorts, claim{service: svc, list: list})
 		}
 	}
-	room := maxUnionRanges
-	for _, key := range slices.Sorted(maps.Keys(contested)) {
-		lists, size := all[contested[key][0]], 0
-		for _, list := range lists {
-			size += len(f.Lists[list])
-		}
-		list := Everybody // as for any claim without ranges, so that no Service loses a client
-		if size <= room {
-			list = f.addUnion(lists)
-			room -= size
-		}
-		for _, socket := range contested[key] {
-			f.Sockets[socket] = list
-		}
-	}
-	for socket, lists := range all {
-		if lists[0] == Everybody && f.Sockets[Socket{Port: socket.Port}] != Everybody {
-			f.Sockets[socket] = Everybody
-		}
-	}
-}
-
-// addUnion adds the list that admits the clients of all the given lists, and returns its ID.
-func (f *Filter) addUnion(lists []ListID) ListID {
-	var union []netip.Prefix
-	for _, list := range lists {
-		union = append(union, f.Lists[list]...)
-	}
-	slices.SortFunc(union, netip.Prefix.Compare)
-	return f.addList(slices.Compact(union))
+	return all
 }
 
 // addList adds sorted ranges to f.Lists unless an equal list is there, and returns their ID.

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -17,10 +18,13 @@ type exposed struct {
 	port, nodePort    uint16
 	ranges            []string
 	parting           bool
+	age               int // in days
+	namespace, name   string
 }
 
 func (e exposed) service() plan.Service {
 	svc := plan.Service{Ports: []plan.Port{{Protocol: plan.TCP, Number: e.port}}, Parting: e.parting, Exposure: &plan.Exposure{}}
+	svc.Namespace, svc.Name, svc.Created = e.namespace, e.name, time.Unix(0, 0).AddDate(0, 0, -e.age)
 	if e.address != "" {
 		svc.Addresses = []netip.Addr{netip.MustParseAddr(e.address)}
 	}
@@ -65,7 +69,7 @@ func describeFilter(f *Filter) (lines []string) {
 	return lines
 }
 
-func TestFilterKeepsNoClientFromAnotherService(t *testing.T) {
+func TestSocketObeysOneService(t *testing.T) {
 	const ip, other = "198.51.100.1", "198.51.100.2"
 	office, home := []string{"10.0.0.0/8"}, []string{"203.0.113.7/32"}
 	for name, c := range map[string]struct {
@@ -80,25 +84,52 @@ func TestFilterKeepsNoClientFromAnotherService(t *testing.T) {
 		"a waiting Service on another port": {
 			[]exposed{{address: ip, port: 80}, {external: ip, port: 81, ranges: office}}, []string{ip + ":81 [10.0.0.0/8]"},
 		},
-		"a restricted copy": {[]exposed{{address: ip, port: 80}, {external: ip, port: 80, ranges: office}}, nil},
-		"an open copy":      {[]exposed{{address: ip, port: 80, ranges: office}, {external: ip, port: 80}}, []string{ip + ":80 [10.0.0.0/8]"}},
-		"a copy with other ranges": {
-			[]exposed{{address: ip, port: 80, ranges: office}, {external: ip, port: 80, ranges: home}}, []string{ip + ":80 [10.0.0.0/8]"},
+		"the status precedes an older restricted copy": {[]exposed{{address: ip, port: 80}, {external: ip, port: 80, ranges: office, age: 1}}, nil},
+		"the status precedes an older open copy": {
+			[]exposed{{address: ip, port: 80, ranges: office}, {external: ip, port: 80, age: 1}}, []string{ip + ":80 [10.0.0.0/8]"},
 		},
-		"a sharer that takes the port": {
-			[]exposed{{address: ip, port: 80, ranges: office}, {address: ip, port: 80, parting: true}}, []string{ip + ":80 [10.0.0.0/8]"},
+		"an older sharer that takes the port": {
+			[]exposed{{address: ip, port: 80, ranges: office}, {address: ip, port: 80, parting: true, age: 1}}, []string{ip + ":80 [10.0.0.0/8]"},
 		},
-		"an external IP of an open Service": {[]exposed{{external: ip, port: 80}, {external: ip, port: 80, ranges: office}}, nil},
-		"an external IP of two restricted Services": {
-			[]exposed{{external: ip, port: 80, ranges: home}, {external: ip, port: 80, ranges: office}}, []string{ip + ":80 [10.0.0.0/8 203.0.113.7/32]"},
+		"a sharer that takes the port, and is not parting yet": {
+			[]exposed{{address: ip, port: 80, ranges: office, age: 1}, {address: ip, port: 80}}, []string{ip + ":80 [10.0.0.0/8]"},
 		},
-		"a node port that is another Service's port": {
-			[]exposed{{address: ip, external: exposedNode, port: 30080}, {port: 80, nodePort: 30080, ranges: office}},
+		"a parting Service on its own port": {
+			[]exposed{{address: ip, port: 81}, {address: ip, port: 80, parting: true, ranges: office}}, []string{ip + ":80 [10.0.0.0/8]"},
+		},
+		"a parting Service and an older external IP": {
+			[]exposed{{address: ip, port: 81}, {address: ip, port: 80, parting: true, ranges: office}, {external: ip, port: 80, ranges: home, age: 1}},
+			[]string{ip + ":80 [203.0.113.7/32]"},
+		},
+		"a Service that is parting from another IP": {
+			[]exposed{{address: ip, port: 80, parting: true, ranges: office}, {external: ip, port: 80, age: 1}}, []string{ip + ":80 [10.0.0.0/8]"},
+		},
+		"a restricted copy of an external IP": {[]exposed{{external: ip, port: 80, age: 1}, {external: ip, port: 80, ranges: office}}, nil},
+		"an open copy of an external IP": {
+			[]exposed{{external: ip, port: 80, ranges: office, age: 1, name: "b"}, {external: ip, port: 80, name: "a"}}, []string{ip + ":80 [10.0.0.0/8]"},
+		},
+		"the same age": {
+			[]exposed{{external: ip, port: 80, ranges: office, namespace: "a", name: "b"}, {external: ip, port: 80, ranges: home, namespace: "b", name: "a"}},
+			[]string{ip + ":80 [10.0.0.0/8]"},
+		},
+		"the same age and namespace": {
+			[]exposed{{external: ip, port: 80, ranges: office, name: "a"}, {external: ip, port: 80, ranges: home, name: "b"}}, []string{ip + ":80 [10.0.0.0/8]"},
+		},
+		"a node port that is an older Service's port": {
+			[]exposed{{address: ip, external: exposedNode, port: 30080, age: 1}, {port: 80, nodePort: 30080, ranges: office}},
 			[]string{exposedNode + ":30080 everybody", ip + ":30080 everybody", "node:30080 [10.0.0.0/8]"},
 		},
-		"an external IP and port that are another Service's node port": {
-			[]exposed{{address: ip, port: 80, nodePort: 30080}, {external: exposedNode, port: 30080, ranges: office}}, nil,
+		"a node port that is a newer Service's port": {
+			[]exposed{{address: ip, external: other, port: 30080}, {port: 80, nodePort: 30080, ranges: office, age: 1}},
+			[]string{ip + ":30080 everybody", other + ":30080 everybody", "node:30080 [10.0.0.0/8]"},
 		},
+		"a restricted copy of a node port": {
+			[]exposed{{address: ip, port: 80, nodePort: 30080, age: 1}, {external: exposedNode, port: 30080, ranges: office}}, nil,
+		},
+		"an open copy of a node port": {
+			[]exposed{{port: 80, nodePort: 30080, ranges: office, age: 1}, {external: exposedNode, port: 30080}}, []string{"node:30080 [10.0.0.0/8]"},
+		},
+		"a node's IP as an external IP": {[]exposed{{external: exposedNode, port: 80, ranges: office}}, []string{exposedNode + ":80 [10.0.0.0/8]"}},
 	} {
 		for range 2 {
 			filters := filtersOf(exposing(c.services...))
@@ -138,41 +169,6 @@ func TestFilterLimitsTheExternalSocketsOfOneService(t *testing.T) {
 	}
 }
 
-// Each of the external IPs is listed by another combination of Services.
-func TestFilterLimitsTheRangesOfContestedSockets(t *testing.T) {
-	large := exposed{address: "198.51.100.1", port: 80}
-	for i := range 1000 {
-		large.ranges = append(large.ranges, fmt.Sprintf("10.%d.%d.0/24", i>>8, i&255))
-	}
-	s := exposing(large)
-	for bit := range 10 {
-		s.Services = append(s.Services, exposed{port: 80, ranges: []string{fmt.Sprintf("203.0.113.%d/32", bit)}}.service())
-	}
-	for i := range 1024 {
-		for n := range s.Services {
-			if e := s.Services[n].Exposure; n == 0 || i>>(n-1)&1 == 1 {
-				e.ExternalIPs = append(e.ExternalIPs, netip.AddrFrom4([4]byte{198, 18, byte(i >> 8), byte(i)}))
-			}
-		}
-	}
-	f := filtersOf(s)[config.IPv4]
-	total := 0
-	for _, ranges := range f.Lists {
-		total += len(ranges)
-	}
-	if limit := 1010 + maxUnionRanges; total > limit {
-		t.Errorf("the lists have %d ranges, want at most %d", total, limit)
-	}
-	for socket, id := range f.Sockets {
-		if id != Everybody && len(f.Lists[id]) < len(large.ranges) {
-			t.Fatalf("%v admits only %v", socket, f.Lists[id])
-		}
-	}
-	if own := f.Sockets[Socket{s.Services[0].Addresses[0], s.Services[0].Ports[0]}]; len(f.Lists[own]) != len(large.ranges) {
-		t.Errorf("the Service's own IP has %d ranges, want %d", len(f.Lists[own]), len(large.ranges))
-	}
-}
-
 func TestNextPlanReusesOnlyUnchangedFilters(t *testing.T) {
 	web := exposed{address: "198.51.100.1", external: exposedNode, port: 30080, ranges: []string{"10.0.0.0/8"}}
 	sharer := exposed{address: web.address, port: web.port, nodePort: web.port, ranges: []string{"203.0.113.7/32"}}
@@ -182,6 +178,9 @@ func TestNextPlanReusesOnlyUnchangedFilters(t *testing.T) {
 		"addresses": func(s *plan.Snapshot) { s.Services[0].Addresses = nil },
 		"ports":     func(s *plan.Snapshot) { s.Services[0].Ports[0].Number++ },
 		"parting":   func(s *plan.Snapshot) { s.Services[0].Parting = true },
+		"age":       func(s *plan.Snapshot) { s.Services[0].Created = time.Unix(1, 0) },
+		"namespace": func(s *plan.Snapshot) { s.Services[0].Namespace = "z" },
+		"name":      func(s *plan.Snapshot) { s.Services[0].Name = "z" },
 		"ranges":    func(s *plan.Snapshot) { s.Services[0].Exposure.Admitted = nil },
 		"Services":  func(s *plan.Snapshot) { s.Services = nil },
 		"Nodes":     func(s *plan.Snapshot) { s.Nodes[0].Addresses = nil },
