@@ -165,6 +165,9 @@ func explain(err error) error {
 		return nil
 	case errors.Is(err, nft.ErrUnavailable), errors.Is(err, unix.ENOMEM): // the kernel's version is not the cause
 		return fmt.Errorf("set the nftables table %s: %w", TableName, err)
+	case errors.Is(err, unix.EMSGSIZE): // in a user namespace, the socket's buffer cannot exceed that sysctl
+		return fmt.Errorf("set the nftables table %s: %w; the table is too large for the kernel: "+
+			"use fewer source ranges, or in a user namespace raise the host's net.core.wmem_max", TableName, err)
 	case errors.Is(err, os.ErrPermission):
 		return fmt.Errorf("set the nftables table %s: %w; add the capability NET_ADMIN, or set the Helm value datapath=false", TableName, err)
 	}

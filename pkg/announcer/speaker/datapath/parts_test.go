@@ -3,6 +3,7 @@ package datapath
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"syscall"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -57,6 +59,32 @@ func TestUserNamespaceLacksOnlyWhatChangesPackets(t *testing.T) {
 	l.apply(time.Now().Add(renewInterval), n)
 	if n.leavesOut(want...); n.Sh(handles) != before {
 		t.Error("a renewal has replaced the table")
+	}
+}
+
+func TestTableThatIsTooLargeIsNamed(t *testing.T) {
+	if wire.InUserNamespace(t) {
+		return
+	}
+	fd, err := syscall.Socket(syscall.AF_UNIX, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, 0)
+	h, k := wire.NewHost(t, "node"), NewKernel()
+	defer k.Close()
+	h.Must(err)
+	h.Must(syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_SNDBUF, 64<<20))
+	largestWrite, err := syscall.GetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_SNDBUF)
+	h.Must(errors.Join(err, syscall.Close(fd)))
+
+	const leastElementSize = 40
+	var ranges []netip.Prefix
+	for address := outside[1]; len(ranges) < largestWrite/leastElementSize; address = address.Next() {
+		ranges = append(ranges, netip.PrefixFrom(address, 128))
+	}
+	filter := &decide.Filter{Lists: map[decide.ListID][]netip.Prefix{decide.Nobody + 1: ranges}, Lengths: []int{128}}
+	h.Do(func() {
+		err = k.Set(time.Now(), decide.Table{Filters: map[config.Family]*decide.Filter{config.IPv6: filter}})
+	})
+	if t.Log(len(ranges), err); err == nil || !strings.Contains(err.Error(), "too large") || strings.Contains(err.Error(), "Linux 5.10") {
+		t.Error("want an error that names the size, and no kernel version")
 	}
 }
 
