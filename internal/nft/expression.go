@@ -137,11 +137,15 @@ func LinkName(name string) []byte {
 	return padded
 }
 
+// InputType matches packets whose input interface has the given hardware type, such as ARPHRD_ETHER.
+func InputType(want uint16) Expr {
+	return All(Meta(expr.MetaKeyIIFTYPE), Equals(binary.NativeEndian.AppendUint16(nil, want)...))
+}
+
 // SourceMAC loads the frame's source MAC into Register. The rule does not match if the input
 // interface is not Ethernet.
 func SourceMAC() Expr {
-	isEthernet := All(Meta(expr.MetaKeyIIFTYPE), Equals(binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_ETHER)...))
-	return All(isEthernet, Load(expr.PayloadBaseLLHeader, 6, 6))
+	return All(InputType(unix.ARPHRD_ETHER), Load(expr.PayloadBaseLLHeader, 6, 6))
 }
 
 // ToLocal matches packets addressed to one of this host's IPs ("fib daddr type local").

@@ -36,7 +36,8 @@ func (r rules) filter() *decide.Filter {
 
 // addSourceRanges adds the rules that drop the first packet of a connection from a client outside
 // the Service's source ranges. If the Service has no range of this family, they reject the packet.
-// Packets of known connections cause no set lookup.
+// Packets of known connections cause no set lookup. Without conntrack, as with Antrea's proxyAll, they
+// check every packet.
 //
 // The list's ID passes through "meta priority", because nft cannot load a rule that uses the result
 // of a map as part of a key. So these rules must precede the tag that addDeadNodes stores there. They
@@ -55,12 +56,8 @@ func (r rules) addSourceRanges(l *nft.Layout) {
 		Name: mapRestrictedNodePorts, Key: nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService), Value: nftables.TypeClassID,
 	})
 
-	find, check := nft.Chain{Name: "source-ranges"}, nft.Chain{Name: "check-source"}
-	checkList := nft.All(nft.SetMeta(expr.MetaKeyPRIORITY), nft.Goto(check.Name))
-	protocolAndPort := nft.All(nft.Meta(expr.MetaKeyL4PROTO), nft.Expr{&expr.Payload{DestRegister: secondRegister, Base: nft.Transport, Offset: 2, Len: 2}})
-	l.Add(beforeNAT(), state(expr.CtStateBitNEW), lacksStatus(statusConfirmed), nft.Meta(expr.MetaKeyIIFNAME), in(setLinks), nft.Jump(find.Name))
-	l.Add(find, r.destinationPort(), mapped(mapRestrictedPorts), checkList)
-	l.Add(find, nft.ToLocal(), protocolAndPort, mapped(mapRestrictedNodePorts), checkList)
+	check := nft.Chain{Name: "check-source"}
+	r.addFindList(l, check.Name)
 
 	isList := func(id decide.ListID) nft.Expr {
 		return nft.All(nft.Meta(expr.MetaKeyPRIORITY), nft.Equals(listKey(id)...))
@@ -76,6 +73,33 @@ func (r rules) addSourceRanges(l *nft.Layout) {
 	l.Add(check, isList(decide.Nobody), nft.Protocol(unix.IPPROTO_TCP), nft.Reset())
 	l.Add(check, isList(decide.Nobody), nft.Unreachable(r.PortUnreachable))
 	l.Add(check, nft.Drop())
+}
+
+// addFindList adds the chain that stores the list of a packet's socket in "meta priority", and continues
+// in the chain check.
+//
+// Clients arrive on setLinks, and on interfaces that are not Ethernet, such as VPNs and PPPoE. The other
+// Ethernet interfaces lead to pods.
+func (r rules) addFindList(l *nft.Layout, check string) {
+	find := nft.Chain{Name: "source-ranges"}
+	l.Add(beforeNAT(), state(expr.CtStateBitNEW|expr.CtStateBitUNTRACKED), nft.Jump(find.Name))
+	l.Add(find, connection(expr.CtKeySTATUS), masked(statusConfirmed), nft.Differs(nft.Native(0)...), nft.Return())
+	l.Add(find, nft.InputType(unix.ARPHRD_LOOPBACK), nft.Return())
+	l.Add(find, nft.InputType(unix.ARPHRD_ETHER), nft.Meta(expr.MetaKeyIIFNAME), notIn(setLinks), nft.Return())
+
+	checkList := nft.All(nft.SetMeta(expr.MetaKeyPRIORITY), nft.Goto(check))
+	l.Add(find, r.destinationPort(), mapped(mapRestrictedPorts), checkList)
+
+	// An untracked packet to a node port may be the reply to a connection from that port.
+	l.Add(find, state(expr.CtStateBitUNTRACKED), nft.Return())
+	protocolAndPort := nft.All(nft.Meta(expr.MetaKeyL4PROTO), nft.Expr{&expr.Payload{DestRegister: secondRegister, Base: nft.Transport, Offset: 2, Len: 2}})
+	checkNodePort := nft.All(protocolAndPort, mapped(mapRestrictedNodePorts), checkList)
+	l.Add(find, nft.ToLocal(), checkNodePort)
+
+	// Another node exempts the packets that this node forwards from a tunnel, because they have this
+	// node's MAC.
+	l.Add(find, nft.InputType(unix.ARPHRD_ETHER), nft.Return())
+	l.Add(find, r.destination(), in(setCluster), checkNodePort)
 }
 
 // secondRegister receives the second field of a concatenated key whose first field has four bytes.

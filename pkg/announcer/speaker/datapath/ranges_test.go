@@ -3,6 +3,7 @@ package datapath
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"runtime"
@@ -57,7 +58,7 @@ func newExposedLAN(t testing.TB, nodes int, configYAML string) *lan {
 	for _, n := range l.nodes {
 		for family, name := range []string{"ip", "ip6"} {
 			rule := "add rule inet proxy services meta l4proto { tcp, udp } %s dnat " + name + " to " + netip.AddrPortFrom(n.pods[family], 8080).String()
-			load(n.Host, fmt.Sprintf(rule+"\n"+rule, fmt.Sprintf("%s daddr %s th dport 80", name, external[family]), fmt.Sprint("th dport ", nodePort)))
+			load(n.Host, fmt.Sprintf(rule+"\n"+rule, fmt.Sprintf("%s daddr %s th dport 80", name, external[family]), fmt.Sprint("fib daddr type local th dport ", nodePort)))
 		}
 	}
 	for family, address := range external {
