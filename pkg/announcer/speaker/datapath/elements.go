@@ -18,10 +18,10 @@ import (
 func (r rules) elements(now time.Time) nft.Elements {
 	out := nft.Elements{}
 	for _, name := range r.want.Links {
-		out.Add(setLinks, nft.LinkName(name), nil, elementTimeout)
+		out.Add(setLinks, nft.LinkName(name), nil, nodePortTimeout)
 	}
 	for _, mac := range r.want.NodeMACs {
-		out.Add(setNodeMACs, mac[:], nil, elementTimeout)
+		out.Add(setNodeMACs, mac[:], nil, nodePortTimeout)
 	}
 	for _, e := range r.want.Entries {
 		if r.Has(e.Address) {
@@ -30,7 +30,7 @@ func (r rules) elements(now time.Time) nft.Elements {
 	}
 	for _, address := range r.want.Cluster {
 		if r.Has(address) {
-			out.Add(setCluster, address.AsSlice(), nil, elementTimeout)
+			out.Add(setCluster, address.AsSlice(), nil, nodePortTimeout)
 		}
 	}
 	for pod, address := range r.want.Egress {

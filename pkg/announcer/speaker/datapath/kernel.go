@@ -29,6 +29,11 @@ const (
 	elementTimeout = 3 * time.Minute
 )
 
+// nodePortTimeout replaces elementTimeout for the elements that filter node ports, which stay reachable
+// on a node whose announcer is down. It outlasts a failed upgrade and its rollback. A longer time would
+// keep ports closed for too long after the rules are turned off.
+const nodePortTimeout = 30 * time.Minute
+
 // Kernel manages the nftables tables, routes and conntrack entries of the network namespace in
 // which its methods are called. Connections, FlushFlows, FlushClosed and Traffic may be called
 // concurrently with the other methods, which must be called from one goroutine.

@@ -137,15 +137,18 @@ func newFilterElements(filter *decide.Filter) filterElements {
 	}
 	out := nft.Elements{}
 	for socket, id := range filter.Sockets {
-		set := mapRestrictedPorts
-		if !socket.Address.IsValid() {
-			set = mapRestrictedNodePorts
+		set, timeout := mapRestrictedPorts, elementTimeout
+		switch {
+		case !socket.Address.IsValid():
+			set, timeout = mapRestrictedNodePorts, nodePortTimeout
+		case id == decide.Everybody: // an exemption from a node port, which would otherwise close this Service
+			timeout = nodePortTimeout
 		}
-		out.Add(set, portKey(socket.Address, socket.Port), listKey(id), elementTimeout)
+		out.Add(set, portKey(socket.Address, socket.Port), listKey(id), timeout)
 	}
 	for id, ranges := range filter.Lists {
 		for _, p := range ranges {
-			out.Add(setRanges(p.Bits()), slices.Concat(listKey(id), p.Addr().AsSlice()), nil, elementTimeout)
+			out.Add(setRanges(p.Bits()), slices.Concat(listKey(id), p.Addr().AsSlice()), nil, nodePortTimeout)
 		}
 	}
 	return filterElements{filter, out}

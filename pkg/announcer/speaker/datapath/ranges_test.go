@@ -188,7 +188,7 @@ func TestSourceRangesHoldWhileNoIPIsAnnounced(t *testing.T) {
 	l.restart() // the next process must be able to read such a table
 
 	saved := l.nodes[0].Sh("nft list table ip " + TableName)
-	if want := "203.0.113.2 timeout 3m"; !strings.Contains(saved, want) {
+	if want := "203.0.113.2 timeout 30m"; !strings.Contains(saved, want) {
 		t.Errorf("the rules lack %q:\n%s", want, saved)
 	}
 }
@@ -238,10 +238,53 @@ func TestNodePortDoesNotCloseTheSamePortOfAnotherService(t *testing.T) {
 		Exposure: &plan.Exposure{ExternalIPs: service, NodePorts: tcpAndUDP(nodePort), Admitted: admitting(nobodysRanges...)},
 	})
 	l.apply(time.Now(), n)
-	for family, address := range service {
-		ip(n.Host, "link set lo up", fmt.Sprintf("addr add %s dev lo", address))
-		gets(l.client, served, netip.AddrPortFrom(address, nodePort))
-		gets(l.client, dropped, netip.AddrPortFrom(n.own[family], nodePort))
+	for _, address := range service {
+		ip(n.Host, fmt.Sprintf("addr add %s dev lo", address))
+	}
+	for _, stopped := range []time.Duration{0, 29 * time.Minute} {
+		n.expire(stopped)
+		for family, address := range service {
+			gets(l.client, served, netip.AddrPortFrom(address, nodePort))
+			gets(l.client, dropped, netip.AddrPortFrom(n.own[family], nodePort))
+		}
+	}
+}
+
+// Antrea's proxyAll exempts Service IPs from conntrack, and routes them to Open vSwitch. Here, the pod
+// takes its place.
+func TestSourceRangesHoldForUntrackedPackets(t *testing.T) {
+	l := newExposedLAN(t, 1, "")
+	n := l.nodes[0]
+	load(n.Host, "table inet antrea { chain raw { type filter hook prerouting priority raw; }; }")
+	load(n.pod, "table inet switch { chain in { type nat hook prerouting priority dstnat; meta l4proto { tcp, udp } th dport 80 redirect to :8080; }; }")
+	var ips, nodePorts []netip.AddrPort
+	for family, name := range []string{"ip", "ip6"} {
+		for _, address := range []netip.Addr{service[family], external[family]} {
+			load(n.Host, fmt.Sprintf("add rule inet antrea raw %[1]s daddr %[2]s notrack\nadd rule inet antrea raw %[1]s saddr %[2]s notrack", name, address))
+			ip(n.Host, fmt.Sprintf("route add %s via %s", address, n.pods[family]))
+			ips = append(ips, netip.AddrPortFrom(address, 80))
+		}
+		nodePorts = append(nodePorts, netip.AddrPortFrom(n.own[family], nodePort))
+	}
+	gets(l.router, served, ips...)
+	l.restrict(clientsRanges...)
+	l.apply(time.Now(), n)
+	gets(l.client, served, ips...)
+	gets(l.router, dropped, slices.Concat(ips, nodePorts)...)
+	l.alive("without conntrack", l.open(1))
+
+	// A program on the node uses the node port's number as its source port, and its replies are untracked.
+	l.restrict(nobodysRanges...)
+	l.apply(time.Now(), n)
+	load(n.Host, "add rule inet antrea raw udp sport 8080 notrack")
+	for family, from := range nodePorts {
+		var conn net.Conn
+		var err error
+		n.Do(func() {
+			conn, err = net.DialUDP("udp", net.UDPAddrFromAddrPort(from), net.UDPAddrFromAddrPort(netip.AddrPortFrom(outside[family], 8080)))
+		})
+		n.Must(err)
+		n.Must(errors.Join((&talk{Conn: conn}).greet(true), conn.Close()))
 	}
 }
 
