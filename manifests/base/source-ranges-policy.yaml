@@ -14,6 +14,12 @@ spec:
   matchConditions:
   - name: has-our-ip
     expression: oldObject.?status.?conditions.orValue([]).exists(c, c.type == 'ccm-baremetal.io/Allocated' && c.status == 'True')
+  # A Gateway's controller copies the annotation to the Service that it owns, and only the controller
+  # would see a refusal. The edit passes unless it removes the field, so that our rules enforce it.
+  - name: not-owned-or-had-the-field
+    expression: >-
+      size(object.metadata.?ownerReferences.orValue([])) == 0 ||
+      size(oldObject.spec.?loadBalancerSourceRanges.orValue([])) > 0
   variables: # the ranges that are only in the annotation, which the field overrides
   - name: after
     expression: >-
@@ -26,10 +32,7 @@ spec:
       oldObject.metadata.?annotations[?'service.beta.kubernetes.io/load-balancer-source-ranges'].orValue('')
       .split(',').map(r, r.trim()).filter(r, r != '')
   validations:
-  - expression: >-
-      variables.after == variables.before ||
-      variables.after.all(r, r.endsWith('/0')) ||
-      variables.after.all(r, r in variables.before) && variables.before.all(r, r in variables.after)
+  - expression: variables.after == variables.before || variables.after.all(r, r.endsWith('/0'))
     # After the default reason, Invalid, kubectl apply --force would recreate the Service without its IP.
     reason: Forbidden
     message: >-

@@ -777,6 +777,9 @@ data:
       - expression: oldObject.?status.?conditions.orValue([]).exists(c, c.type == 'ccm-baremetal.io/Allocated'
           && c.status == 'True')
         name: has-our-ip
+      - expression: size(object.metadata.?ownerReferences.orValue([])) == 0 || size(oldObject.spec.?loadBalancerSourceRanges.orValue([]))
+          > 0
+        name: not-owned-or-had-the-field
       matchConstraints:
         resourceRules:
         - apiGroups:
@@ -789,8 +792,6 @@ data:
           - services
       validations:
       - expression: variables.after == variables.before || variables.after.all(r, r.endsWith('/0'))
-          || variables.after.all(r, r in variables.before) && variables.before.all(r,
-          r in variables.after)
         message: put the source ranges into spec.loadBalancerSourceRanges, because service
           proxies ignore the annotation service.beta.kubernetes.io/load-balancer-source-ranges;
           to admit every client, remove that annotation

@@ -24,6 +24,9 @@ import (
 const (
 	rangesAnnotation = corev1.AnnotationLoadBalancerSourceRangesKey
 	twoRanges        = "192.0.2.0/24,203.0.113.7/32"
+
+	// mostRanges nearly fill the 256 KiB that annotations may have.
+	mostRanges = 17_000
 )
 
 // annotateRanges returns a merge patch that sets the annotation, and applies spec, a JSON object.
@@ -80,6 +83,9 @@ config: |
 		{"a removed range", "annotated", annotateRanges("192.0.2.0/24", "{}"), true},
 		{"a move to the annotation", "field", annotateRanges(twoRanges, removeField), true},
 		{"a removed field beside the annotation", "both", `{"spec": ` + removeField + `}`, true},
+		{"another order", "annotated", annotateRanges("203.0.113.7/32,192.0.2.0/24", "{}"), true},
+		{"one more among many ranges", "long", annotateRanges(manyRanges(mostRanges+1), "{}"), true},
+		{"an owned Service's move to the annotation", "owned-field", annotateRanges(twoRanges, removeField), true},
 
 		{"only /0s", "open", annotateRanges(" 0.0.0.0/0 , ::/0 ", "{}"), false},
 		{"a /0 instead of ranges", "annotated", annotateRanges("0.0.0.0/0", "{}"), false},
@@ -87,7 +93,6 @@ config: |
 		{"a blank annotation", "annotated", annotateRanges(" ", "{}"), false},
 		{"the same ranges", "annotated", annotateRanges(twoRanges, "{}"), false},
 		{"whitespace", "annotated", annotateRanges(" 192.0.2.0/24,\n\t203.0.113.7/32\n", "{}"), false},
-		{"another order, and a duplicate", "annotated", annotateRanges("203.0.113.7/32,192.0.2.0/24,192.0.2.0/24", "{}"), false},
 		{"other keys", "annotated", setAnotherKey, false},
 		{"other keys without any annotation", "open", `{"spec": {"sessionAffinity": "ClientIP"}}`, false},
 		{"a removed finalizer", "annotated", `{"metadata": {"finalizers": null}}`, false},
@@ -99,7 +104,9 @@ config: |
 		{"a removed field", "field", `{"spec": ` + removeField + `}`, false},
 		{"a Service without an IP", "waiting", annotateRanges("10.0.0.0/8", "{}"), false},
 		{"a Service of another class", "other-class", annotateRanges(twoRanges, "{}"), false},
-		{"an error: the comparison exceeds the cost limit", "long", annotateRanges(manyRanges(2001), "{}"), false},
+		{"other keys beside many ranges", "long", setAnotherKey, false},
+		{"a first range of an owned Service", "owned", annotateRanges(twoRanges, "{}"), false},
+		{"changed ranges of an owned Service", "owned-annotated", annotateRanges("10.0.0.0/8", "{}"), false},
 	} {
 		err := patchService(expect.Bounded(t), c.service, c.patch, metav1.DryRunAll)
 		if c.refused && !isRefusal(err) || !c.refused && err != nil {
@@ -139,20 +146,27 @@ config: |
 // policy's binding, because some of them could only be left from a release without the policy.
 func createServicesWithRanges(t *testing.T) {
 	t.Helper()
-	create := func(name string, edit func(*corev1.Service)) *corev1.Service {
+	create := func(name string, edits ...func(*corev1.Service)) *corev1.Service {
 		s := lab.LoadBalancer("ranges", name, "web")
-		edit(s)
+		for _, edit := range edits {
+			edit(s)
+		}
 		s, err := cluster.CreateService(expect.Bounded(t), s)
 		expect.Must(t, err)
 		return s
 	}
-	nothing := func(*corev1.Service) {}
+	owner, err := cluster.Client().CoreV1().Namespaces().Get(expect.Bounded(t), "ranges", metav1.GetOptions{})
+	expect.Must(t, err)
+	owned := func(s *corev1.Service) {
+		s.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "Namespace", Name: owner.Name, UID: owner.UID}}
+	}
 	inField := func(s *corev1.Service) { s.Spec.LoadBalancerSourceRanges = strings.Split(twoRanges, ",") }
 	create("waiting", func(s *corev1.Service) { s.Annotations = map[string]string{rangesAnnotation: twoRanges} })
 	other := create("other-class", func(s *corev1.Service) { s.Spec.LoadBalancerClass = new("example.com/other") })
 	expect.Must(t, cluster.SetIngress(expect.Bounded(t), other, netip.MustParseAddr("203.0.113.1")))
 	for _, s := range []*corev1.Service{
-		create("open", nothing), create("long", nothing), create("field", inField), create("both", inField),
+		create("open"), create("long"), create("field", inField), create("both", inField),
+		create("owned", owned), create("owned-annotated", owned), create("owned-field", owned, inField),
 		create("annotated", func(s *corev1.Service) { s.Finalizers = []string{"example.com/keep"} }),
 	} {
 		_, err := cluster.WaitIngress(expect.Bounded(t), s)
@@ -162,9 +176,9 @@ func createServicesWithRanges(t *testing.T) {
 		expect.Must(t, patchService(context.Background(), "annotated", `{"metadata": {"finalizers": null}}`))
 	})
 
-	_, err := cluster.Kubectl(expect.Bounded(t), "delete", "validatingadmissionpolicybinding", "ccm-baremetal-source-ranges")
+	_, err = cluster.Kubectl(expect.Bounded(t), "delete", "validatingadmissionpolicybinding", "ccm-baremetal-source-ranges")
 	expect.Must(t, err)
-	for name, ranges := range map[string]string{"annotated": twoRanges, "both": twoRanges, "long": manyRanges(2000)} {
+	for name, ranges := range map[string]string{"annotated": twoRanges, "both": twoRanges, "owned-annotated": twoRanges, "long": manyRanges(mostRanges)} {
 		expect.Eventually(t, "an edit without the policy", func(ctx context.Context) error {
 			return patchService(ctx, name, annotateRanges(ranges, "{}"))
 		})
