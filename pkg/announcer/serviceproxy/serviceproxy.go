@@ -74,6 +74,10 @@ func OfLinks(links []plan.Link) Proxy {
 // ReplacesKubeProxy reports whether p is known to implement Services instead of kube-proxy.
 func (p Proxy) ReplacesKubeProxy() bool { return p == CalicoEBPF || p == OVN || p == Cilium }
 
+// AppliesRangesAtExternalIPs reports whether p is known to apply spec.loadBalancerSourceRanges at a
+// Service's external IPs too.
+func (p Proxy) AppliesRangesAtExternalIPs() bool { return p == CalicoEBPF }
+
 // Feature is a ccm-baremetal feature that works only with some service proxies.
 type Feature int
 

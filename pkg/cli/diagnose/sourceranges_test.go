@@ -162,6 +162,15 @@ func TestOpenPortsOfARestrictedService(t *testing.T) {
 			rulesOff(s, svc)
 			svc.Spec.Ports, svc.Spec.ExternalIPs = nil, []string{"198.51.100.7"}
 		}, "external IP 198.51.100.7, because", "remove the IPs from spec.externalIPs"},
+		"Calico and an external IP": {func(s *scenario, svc *v1.Service) {
+			s.withProxyInterface("bpfin.cali")
+			svc.Spec.ExternalIPs = []string{"198.51.100.7"}
+		}, nodePort + "Calico", patch},
+		"Calico and the annotation": {func(s *scenario, svc *v1.Service) {
+			s.withProxyInterface("bpfin.cali")
+			svc.Spec.ExternalIPs = []string{"198.51.100.7"}
+			moveRangesToAnnotation(svc)
+		}, "node port 30053/UDP, external IP 198.51.100.7 and IP 192.0.2.101, because Calico", patch},
 
 		"the rules are in place": {change: func(*scenario, *v1.Service) {}},
 		"no node port": {change: func(s *scenario, svc *v1.Service) {

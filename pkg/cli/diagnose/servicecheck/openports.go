@@ -48,7 +48,11 @@ func ProxyGapsOf(svc *v1.Service, proxy serviceproxy.Proxy) (g ProxyGaps) {
 		family := config.FamilyOf(a)
 		return !ranges.Limits(family) || !slices.Contains(sourceranges.Families(svc), family)
 	}
-	g.externalIPs = slices.DeleteFunc(balancer.ExternalIPs(svc), isUnlimited)
+	// A proxy applies no ranges in a family for which the Service lists none.
+	isApplied := func(a netip.Addr) bool {
+		return proxy.AppliesRangesAtExternalIPs() && !ranges.Annotated && !ranges.Closes(config.FamilyOf(a))
+	}
+	g.externalIPs = slices.DeleteFunc(balancer.ExternalIPs(svc), func(a netip.Addr) bool { return isUnlimited(a) || isApplied(a) })
 	if ranges.Annotated || proxy.WhyNot(serviceproxy.ApplyRanges) != "" {
 		g.ownIPs = slices.DeleteFunc(balancer.IngressIPs(svc), isUnlimited)
 	}
