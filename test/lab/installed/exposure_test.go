@@ -13,6 +13,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/audit"
@@ -38,6 +39,14 @@ func limitedTo(ranges ...string) edit {
 
 func withExternalIP(address string) edit {
 	return func(s *corev1.Service) { s.Spec.ExternalIPs = []string{address} }
+}
+
+func withExternalIPs(addresses []netip.Addr) edit {
+	return func(s *corev1.Service) {
+		for _, a := range addresses {
+			s.Spec.ExternalIPs = append(s.Spec.ExternalIPs, a.String())
+		}
+	}
 }
 
 // onlyPort leaves a Service one HTTP port, so that it can share its IP.
@@ -128,6 +137,8 @@ func TestSourceRangesHoldAgainstAClient(t *testing.T) {
 			t.Run("FamilyWithoutARange", c.familyWithoutARange)
 			t.Run("IgnoredRanges", c.ignoredRanges)
 			t.Run("CopyWithoutPods", c.copyWithoutPods)
+			t.Run("CopyWithoutRanges", c.copyWithoutRanges)
+			t.Run("GatewayWithAnnotatedRanges", c.gatewayWithAnnotatedRanges)
 			t.Run("LastRangeOfAFamilyIsRemoved", c.lastRangeOfAFamilyIsRemoved)
 		})
 	}
@@ -191,6 +202,44 @@ func (c *tableCluster) copyWithoutPods(t *testing.T) {
 	c.kubectl(t, "-n", duplicate.Namespace, "delete", "service", duplicate.Name)
 }
 
+// The copies name the external IPs and the node ports of a Service with ranges.
+func (c *tableCluster) copyWithoutRanges(t *testing.T) {
+	ips := c.waitIPs(t, c.createEdited(t, "shop", "announced", dualStack, echoPorts(7000)))
+	n1 := c.host(t, "n1")
+	nodeIPs := []netip.Addr{n1.IPv4, n1.IPv6}
+	original := c.createEdited(t, "shop", "original", dualStack, echoPorts(7100), limitedTo(routerIPv4, routerIPv6), withExternalIPs(ips))
+	sockets := slices.Concat(socketsOf(original, ips, false), socketsOf(original, nodeIPs, true))
+	c.waitOutcomes(t, lab.Router, true, sockets)
+
+	c.createEdited(t, "test", "of-external-ips", dualStack, echoPorts(7100), withExternalIPs(ips))
+	c.createEdited(t, "test", "of-node-ports", dualStack, echoPorts(7100), withExternalIPs(nodeIPs), func(s *corev1.Service) {
+		for i, p := range original.Spec.Ports {
+			s.Spec.Ports[i].Port = p.NodePort
+		}
+	})
+	last := c.createEdited(t, "test", "last", echoPorts(7200), limitedTo(routerIPv4))
+	for _, n := range c.Nodes() { // until the rules know the copies
+		c.waitOutcomes(t, lab.Client, false, socketsOf(last, []netip.Addr{n.IPv4}, true))
+	}
+	c.waitOutcomes(t, lab.Client, false, sockets)
+	c.kubectl(t, "-n", "test", "delete", "service", "of-external-ips", "of-node-ports", "last")
+	c.waitOutcomes(t, lab.Router, true, sockets)
+}
+
+// A Gateway's controller copies the Gateway's annotations to the Service that it owns.
+func (c *tableCluster) gatewayWithAnnotatedRanges(t *testing.T) {
+	owner, err := c.Client().CoreV1().Namespaces().Get(expect.Bounded(t), "shop", metav1.GetOptions{})
+	expect.Must(t, err)
+	s := c.createEdited(t, "shop", "gateway", dualStack, echoPorts(7000), func(s *corev1.Service) {
+		s.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "Namespace", Name: owner.Name, UID: owner.UID}}
+	})
+	sockets := socketsOf(s, c.waitIPs(t, s), false)
+	c.waitOutcomes(t, lab.Client, true, sockets)
+	c.kubectl(t, "-n", "shop", "annotate", "service", s.Name, rangesAnnotation+"="+routerIPv4+","+routerIPv6)
+	c.waitOutcomes(t, lab.Client, false, sockets)
+	c.waitOutcomes(t, lab.Router, true, sockets)
+}
+
 // kube-proxy drops its IPv6 filter up to a second before it sees the closed IP in the status.
 func (c *tableCluster) lastRangeOfAFamilyIsRemoved(t *testing.T) {
 	s := c.createEdited(t, "shop", "last-range", dualStack, echoPorts(7000), limitedTo(routerIPv4, routerIPv6))
@@ -209,7 +258,7 @@ func (c *tableCluster) lastRangeOfAFamilyIsRemoved(t *testing.T) {
 // Each Service has a port that only the nftables rules filter.
 func TestUpgradeAndRollbackKeepTheIPsOfExposedServices(t *testing.T) {
 	c := newExposureCluster(t, "")
-	c.deployPrevious(t, "datapath", dualStackConfiguration)
+	c.deployPrevious(t, "base", dualStackConfiguration)
 	c.waitReady(t)
 	want := map[*corev1.Service][]netip.Addr{}
 	add := func(name string, edits ...edit) *corev1.Service {
@@ -242,7 +291,7 @@ func TestUpgradeAndRollbackKeepTheIPsOfExposedServices(t *testing.T) {
 		settlesUnchanged(t)
 	})
 	step(t, "Rollback", func(t *testing.T) {
-		c.deployPrevious(t, "datapath", "")
+		c.deployPrevious(t, "base", "")
 		settlesUnchanged(t)
 	})
 }

@@ -46,9 +46,15 @@ func TestPluginNamesThePortsThatRangesLeaveOpen(t *testing.T) {
 		c.deploy(t, product.Options{WithoutRules: true})
 		c.waitReady(t)
 		expect.Within(t, recovery, "the rules to expire", func(ctx context.Context) error {
-			_, err := c.Get(ctx, lab.Client, nodePort)
+			_, err := c.Get(ctx, lab.Client, urlOf(ips[byAnnotation][0]))
 			return err
 		})
+		c.waitRequest(t, lab.Router, nodePort, nil)
+		c.waitRequest(t, lab.Client, nodePort, context.DeadlineExceeded) // node ports stay filtered for longer
+		for _, n := range c.Nodes() {
+			c.run(t, n.Name, "for family in ip ip6; do nft delete table $family ccm-baremetal; done")
+		}
+		c.waitRequest(t, lab.Client, nodePort, nil)
 		c.baremetal(t, `its node port \d+/TCP and IP 198\S+, because the nftables rules are off on n1, n2`, "explain", "shop/annotated")
 	})
 	step(t, "PatchFromExplain", func(t *testing.T) {

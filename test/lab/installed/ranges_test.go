@@ -133,8 +133,7 @@ func (c *cluster) createRestricted(t *testing.T) (r restrictedServices) {
 		if got := c.waitIPs(t, restricted); !slices.Equal(got, ips) {
 			t.Fatalf("%s has %s, want to share %s", restricted.Name, got, ips)
 		}
-		atIPs := func(s *corev1.Service) { s.Spec.ExternalIPs = []string{ips[0].String(), ips[1].String()} }
-		waiting := create("waiting-"+name, withPolicy, atIPs, echoPorts(7200), annotated(rangesAnnotation, strings.Join(ranges, ",")))
+		waiting := create("waiting-"+name, withPolicy, withExternalIPs(ips), echoPorts(7200), annotated(rangesAnnotation, strings.Join(ranges, ",")))
 
 		r.ips = append(r.ips, ips...)
 		r.open = append(r.open, socketsOf(open, ips, false)...)
@@ -208,32 +207,13 @@ func TestSourceRangesHoldThroughFaults(t *testing.T) {
 // rangesThroughFaults restarts the announcers, drains a node and cuts the power of one, while both
 // clients keep connecting. serving returns a node that receives their traffic.
 func (c *tableCluster) rangesThroughFaults(t *testing.T, r restrictedServices, serving func(*testing.T) string) {
-	isUDP := func(s socket) bool { return s.network == "udp" }
 	during := func(name string, lossless bool, fault func(t *testing.T, victim string)) {
 		step(t, name, func(t *testing.T) {
-			victim := serving(t)
-			countDrops := c.countAdmittedDrops(t)
-			intruder := c.keepConnecting(t, excluded, 500*time.Millisecond, time.Second, slices.Concat(r.shared, r.others))
-			open := c.keepConnecting(t, admitted, 200*time.Millisecond, time.Second, r.open)
-			shared := c.keepConnecting(t, admitted, 200*time.Millisecond, time.Second, r.shared)
-			patient := c.keepConnecting(t, admitted, 200*time.Millisecond, 10*time.Second, slices.DeleteFunc(slices.Clone(r.shared), isUDP))
-			fault(t, victim)
-			c.waitOutcomes(t, admitted, true, r.shared)
-			time.Sleep(3 * time.Second)
-			observe.StopAll(slices.Concat(intruder, open, shared, patient)...) // at the same moment
-			intrusions, withoutRanges, withRanges := observe.StopAll(intruder...), observe.StopAll(open...), observe.StopAll(shared...)
-			t.Logf("without ranges: %s\nwith ranges: %s", withoutRanges, withRanges)
-			if served := len(intrusions) - len(intrusions.Failed()); served > 0 {
-				t.Errorf("the excluded client was served in %d of %d attempts", served, len(intrusions))
+			victim, lost := serving(t), ""
+			if !lossless {
+				lost = victim
 			}
-			if connections := observe.StopAll(patient...); lossless && len(connections.Failed()) > 0 {
-				t.Errorf("TCP connections of the admitted client: %s", connections)
-			}
-			for _, n := range c.Nodes() {
-				if lossless || n.Name != victim {
-					countDrops(t, n.Name)
-				}
-			}
+			c.rangesHoldDuring(t, r, r.shared, lost, func() { fault(t, victim) })
 		})
 	}
 	during("Restart", true, func(t *testing.T, _ string) {
@@ -253,6 +233,34 @@ func (c *tableCluster) rangesThroughFaults(t *testing.T, r restrictedServices, s
 		expect.Must(t, c.Cut(expect.Bounded(t), victim))
 		expect.Must(t, c.KillNode(expect.Bounded(t), victim))
 	})
+}
+
+// rangesHoldDuring runs change while both clients keep connecting. lost names the node that the change
+// takes down, if any. Otherwise, every TCP connection of the admitted client to steady must succeed.
+func (c *cluster) rangesHoldDuring(t *testing.T, r restrictedServices, steady []socket, lost string, change func()) {
+	isUDP := func(s socket) bool { return s.network == "udp" }
+	countDrops := c.countAdmittedDrops(t)
+	intruder := c.keepConnecting(t, excluded, 500*time.Millisecond, time.Second, slices.Concat(r.shared, r.others))
+	open := c.keepConnecting(t, admitted, 200*time.Millisecond, time.Second, r.open)
+	shared := c.keepConnecting(t, admitted, 200*time.Millisecond, time.Second, r.shared)
+	patient := c.keepConnecting(t, admitted, 200*time.Millisecond, 10*time.Second, slices.DeleteFunc(slices.Clone(steady), isUDP))
+	change()
+	c.waitOutcomes(t, admitted, true, r.shared)
+	time.Sleep(3 * time.Second)
+	observe.StopAll(slices.Concat(intruder, open, shared, patient)...) // at the same moment
+	intrusions, withoutRanges, withRanges := observe.StopAll(intruder...), observe.StopAll(open...), observe.StopAll(shared...)
+	t.Logf("without ranges: %s\nwith ranges: %s\nexcluded attempts: %d", withoutRanges, withRanges, len(intrusions))
+	if served := len(intrusions) - len(intrusions.Failed()); served > 0 {
+		t.Errorf("the excluded client was served in %d of %d attempts", served, len(intrusions))
+	}
+	if connections := observe.StopAll(patient...); lost == "" && len(connections.Failed()) > 0 {
+		t.Errorf("TCP connections of the admitted client: %s", connections)
+	}
+	for _, n := range c.Nodes() {
+		if n.Name != lost {
+			countDrops(t, n.Name)
+		}
+	}
 }
 
 // keepConnecting starts a series of attempts from host to each socket.
