@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/frrk8s"
 )
@@ -76,11 +79,17 @@ func TestStatusWarnsWhileFRRK8sRefusesRoutes(t *testing.T) {
 
 	configure(t, oneFRRPeer("frr-k8s", ""))
 	serve(t, "by-frr-k8s", "web")
-	first := address(t, create(t, routedByFRRK8s("first")))
+	service := create(t, routedByFRRK8s("first"))
+	first := address(t, service)
 	p.warnsOfStuckRoutes("denied the request: .*multiple hold times specified")
 	router.waitPrefixes()
+	time.Sleep(2 * time.Minute) // the announcer allows for the lag of frr-k8s's reports
+	saysAnnounced(t, service, metav1.ConditionFalse, "NoBGPSession", "not advertising "+first.String())
+	p.shows([]string{"status", "--exit-code"}, 1, `bgp +fail .*no router has a route to `+first.String(), "multiple hold times specified")
+	p.t.Log(p.says([]string{"bgp"}))
 	configure(t, oneFRRPeer("frr-k8s", sharedRouterTimers))
 	router.waitPrefixes(first)
+	saysAnnounced(t, service, metav1.ConditionTrue, "BGP", "1 node advertises "+first.String())
 	p.isSilentOnBGP()
 
 	webhook.Stop(t)
