@@ -54,7 +54,7 @@ func TestFirewalldRecipe(t *testing.T) {
 		lab.Missing(t, fmt.Errorf("%w; scripts/need soak unpacks firewalld there", err))
 	}
 	recipe := manual.Blocks(t, "security.md", "firewalld")
-	policies, rules := recipe[0], recipe[1]
+	policies, rules, targetPort := recipe[0], recipe[1], recipe[2]
 	c := firewalldCluster{etc: t.TempDir(), tableCluster: &tableCluster{plugin: filepath.Join(t.TempDir(), "kubectl-baremetal")}}
 	c.cluster = newCluster(t, lab.Options{Nodes: 3})
 	expect.Must(t, product.BuildPlugin(t.Context(), c.plugin))
@@ -75,6 +75,7 @@ func TestFirewalldRecipe(t *testing.T) {
 	})
 	t.Run("PodsReachOtherNodes", c.podsReachOtherNodes)
 	t.Run("NothingElseIsOpen", c.nothingElseIsOpen)
+	t.Run("HostNetwork", func(t *testing.T) { c.servesHostNetwork(t, targetPort) })
 	t.Run("Reload", func(t *testing.T) {
 		web := c.expose(t, "web")
 		web.unnoticed(t, func(t *testing.T) { c.onAllNodes(t, "firewall-cmd --reload") })
@@ -151,6 +152,22 @@ func (c firewalldCluster) waitDoctorPasses(t *testing.T, checks ...string) {
 		t.Log(said)
 		return nil
 	})
+}
+
+// servesHostNetwork checks that recipe makes Services with hostNetwork pods work, and that it does not
+// open their port to clients.
+func (c firewalldCluster) servesHostNetwork(t *testing.T, recipe string) {
+	addresses := c.exposeHostNetwork(t)
+	n1 := c.host(t, "n1")
+	c.wantRejected(t, "n2", "tcp", netip.AddrPortFrom(n1.IPv4, lab.PodHTTPPort))
+	c.onAllNodes(t, asLabTargetPort.Replace(recipe))
+	for _, address := range addresses {
+		expect.Must(t, c.WaitSteady(expect.Bounded(t), urlOf(address)))
+	}
+	c.waitDoctorPasses(t, "clients")
+	for _, address := range []netip.Addr{n1.IPv4, n1.IPv6} {
+		c.wantRejected(t, lab.Client, "tcp", netip.AddrPortFrom(address, lab.PodHTTPPort))
+	}
 }
 
 // podsReachOtherNodes checks the rule for traffic that pods send.

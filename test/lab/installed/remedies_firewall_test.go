@@ -27,7 +27,8 @@ func (c remedyCluster) ufw(t *testing.T) {
 	ipv6 := c.exposeAs(t, object).address
 	t.Cleanup(func() { c.kubectl(t, "-n", "shop", "delete", "service", object.Name) })
 
-	recipe := manual.Blocks(t, "security.md", "ufw")[0]
+	recipe := manual.Blocks(t, "security.md", "ufw")
+	rules, targetPort := recipe[0], asLabTargetPort.Replace(recipe[1])
 	shells := map[string]string{}
 	for _, n := range c.Nodes() {
 		shells[n.Name] = privateUFW(t)
@@ -37,15 +38,26 @@ func (c remedyCluster) ufw(t *testing.T) {
 	if _, err := c.Get(expect.Bounded(t), lab.Client, c.web.url()); err == nil {
 		t.Fatal("the Service answers without the manual's rules")
 	}
-	for node, shell := range shells {
-		c.run(t, node, shell+asLabIPv4.Replace(recipe)+asLabIPv6.Replace(recipe))
+	runOnAllNodes := func(block string) {
+		for node, shell := range shells {
+			c.run(t, node, shell+asLabIPv4.Replace(block)+asLabIPv6.Replace(block))
+		}
 	}
+	runOnAllNodes(rules)
 
 	pod, err := c.installed.Announcer(expect.Bounded(t), "n1")
 	expect.Must(t, err)
 	c.kubectl(t, "-n", product.Namespace, "delete", "pod", pod.Name)
 	c.waitReady(t)
 	c.waitCured(t, "doctor", "^(warn|fail) (gossip|clients) ", c.web.address, ipv6)
+
+	hostNetwork := c.exposeHostNetwork(t)
+	c.pollPlugin(t, "doctor", "to suspect a firewall", func(output string) bool {
+		advice, _ := adviceIn(output, "^warn clients ")
+		return strings.Contains(advice, "firewall")
+	})
+	runOnAllNodes(targetPort)
+	c.waitCured(t, "doctor", "^(warn|fail) clients ", hostNetwork...)
 }
 
 // privateUFW returns shell code that defines the command ufw, with a new default configuration of its
