@@ -50,7 +50,7 @@ var annotations = map[string]about{
 var others = map[string]string{
 	domain + "Allocated":    "Service condition, set by `ccm-baremetal`: [reasons](services.md#status)",
 	domain + "Placed":       "Service condition that records the [home](failover.md#homes) (assigned node) of each address",
-	domain + "Announced":    "Service condition, set by the announcers; `NoAnnouncer` and `AnnouncedByOthers` by `ccm-baremetal`: [reasons](services.md#status)",
+	domain + "Announced":    "Service condition, set by the announcers; `AnnouncedByOthers` by `ccm-baremetal`, and `NoAnnouncer` by either: [reasons](services.md#status)",
 	domain + "announcer":    "`loadBalancerClass` of the Services that ccm-baremetal manages, unless `services.loadBalancerClass` overrides it",
 	domain + "v1alpha1":     "`apiVersion` of the [configuration](configuration.md)",
 	domain + "witness/v1":   "label used to derive the keys that sign reports of dead nodes",
