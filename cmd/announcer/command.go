@@ -39,7 +39,7 @@ func (o *options) add(fs *pflag.FlagSet) {
 	fs.BoolVar(&o.InsecureMembership, "insecure-membership", false, "gossip in clear text; anyone who reaches the gossip port can then take addresses away")
 	fs.StringVar(&o.StateFile, "record", "", "`file` on the host that records this node's starts, stops and failures, so that a flapping node does not take addresses back each time; FILE.journal beside it keeps the history; default: none")
 	fs.BoolVar(&o.ObserveOnly, "observe-only", false, "dry run: announce and write nothing; elect owners among the dry-run announcers, and show the result in the log, on /debug/plan and in explain")
-	fs.BoolVar(&o.Datapath, "datapath", false, "maintain nftables rules for connection draining, source ranges at node ports, ping, gateways and egress; needs the capability NET_ADMIN")
+	fs.BoolVar(&o.Datapath, "datapath", false, "maintain nftables rules for connection draining, ping, gateways, egress and source ranges; without them, node ports are open to all clients; needs the capability NET_ADMIN")
 	fs.StringVar(&o.FRRDir, "frr-dir", "/run/ccm-baremetal/frr", "`directory` shared with FRR; only for bgp.backend: frr")
 	fs.StringVar(&o.bindAddress, "bind-address", "", "`address` for health and metrics; /healthz is also served on 127.0.0.1, for the liveness probe; default: all")
 	fs.Uint16Var(&o.metricsPort, "metrics-port", 7957, "port for /healthz, /readyz and /metrics")
