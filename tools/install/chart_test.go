@@ -278,10 +278,9 @@ func TestMonitoringFitsThePodsAndTheAlerts(t *testing.T) {
 	}
 }
 
-// tools/monitoring checks which targets the scrape configuration in docs/monitoring.md finds.
+// tools/monitoring checks which targets the manual's scrape configuration finds.
 func TestPodMonitorsSelectAsTheManualDoes(t *testing.T) {
-	_, rest, _ := strings.Cut(string(must[[]byte](t)(os.ReadFile(filepath.Join(manifests, "..", "docs", "monitoring.md")))), "```yaml\n")
-	example, _, _ := strings.Cut(rest, "```")
+	example := string(must[[]byte](t)(os.ReadFile(filepath.Join(manifests, "monitoring", "prometheus.yaml"))))
 	example = strings.NewReplacer("7959", "7000", "source_labels", "sourceLabels", "target_label", "targetLabel").Replace(example)
 	jobs := valuesOf(t, example)["scrape_configs"].([]any)
 	all := charted(t, "lb", "podMonitor: {enabled: true}\nccm: {port: 7000}")

@@ -107,11 +107,10 @@ func scrapedBy(t *testing.T, configuration, ip string, withInit bool) (kept []st
 	return kept
 }
 
-// The example in docs/monitoring.md finds the port with metrics of each program,
-// and nothing else, and names announcers after their node.
+// The manual's scrape configuration finds the port with metrics of each program, and nothing else,
+// and names announcers after their node.
 func TestScrapeConfigurationFindsBothPrograms(t *testing.T) {
-	_, rest, _ := strings.Cut(read(t, "../../docs/monitoring.md"), "```yaml\n")
-	example, _, _ := strings.Cut(rest, "```")
+	example := read(t, "../../manifests/monitoring/prometheus.yaml")
 	for _, ip := range []string{"192.0.2.11", "2001:db8::11"} {
 		want := []string{"announcer " + net.JoinHostPort(ip, "7957") + " n1", "ccm-baremetal " + net.JoinHostPort(ip, "7959")}
 		for _, withInit := range []bool{true, false} {

@@ -55,7 +55,7 @@ const scrapeOften = "global:\n  scrape_interval: 2s\n  evaluation_interval: 10s\
 
 func manualScrapeConfiguration(t *testing.T) string {
 	t.Helper()
-	return scrapeOften + manual.YAMLBlocks(t, "monitoring.md", "Scrape both programs")[0]
+	return scrapeOften + readFile(t, manifests(t, "monitoring/prometheus.yaml"))
 }
 
 // prepareScrapers creates the manual's accounts, and returns a directory with their files and the
@@ -68,7 +68,7 @@ func (c *cluster) prepareScrapers(t *testing.T) string {
 	dir := t.TempDir()
 	c.kubectl(t, "create", "namespace", "monitoring")
 	c.kubectl(t, "-n", "monitoring", "create", "serviceaccount", "prometheus")
-	c.newTerminal(t).Enter(t, dir, manual.Blocks(t, "monitoring.md", "Scrape both programs")[0])
+	c.newTerminal(t).Enter(t, checkout(t), manual.Blocks(t, "monitoring.md", "Scrape both programs")[0])
 
 	for name, text := range map[string]string{
 		"metrics-token": c.tokenIn(t, "monitoring", "ccm-baremetal-scraper"),

@@ -42,7 +42,7 @@ const frrNamespace = "frr-k8s-system"
 var elsewhere = map[string]string{
 	"capi":        "templates with variables, and the kinds of Cluster API and Metal3, HelmChartProxy among them: tools/templates decodes them strictly",
 	"kubeadm":     "read by kubeadm, whose own validation test/lab/kubeadm asks",
-	"monitoring":  "read by Prometheus and Grafana, not by an API server: tools/monitoring",
+	"monitoring":  "for Prometheus and Grafana: tools/monitoring, and test/lab/installed applies the roles",
 	"chart":       "the templates of what is applied below",
 	"no-datapath": "a component, which has no objects: test/lab/e2e installs with it",
 	"trial":       "the registry that make deploy applies: test/lab/installed pulls the images from it",
