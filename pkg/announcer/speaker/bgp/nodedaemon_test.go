@@ -36,13 +36,13 @@ router bgp 64501
 func TestRecipeFRROrBIRDOnTheNode(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
-		heading, neighbours string
-		start               func(node *host, recipe string)
+		file, neighbours string
+		start            func(node *host, recipe string)
 	}{
-		{"With FRR", "neighbor n1 interface peer-group nodes\n neighbor n2 interface peer-group nodes", startFRRWith},
-		{"With BIRD", "bgp listen range 192.0.0.0/16 peer-group nodes\n bgp listen range 2001:db8::/32 peer-group nodes", func(h *host, recipe string) { runBIRD(h, recipe) }},
+		{"frr.conf", "neighbor n1 interface peer-group nodes\n neighbor n2 interface peer-group nodes", startFRRWith},
+		{"bird.conf", "bgp listen range 192.0.0.0/16 peer-group nodes\n bgp listen range 2001:db8::/32 peer-group nodes", func(h *host, recipe string) { runBIRD(h, recipe) }},
 	} {
-		t.Run(tt.heading, func(t *testing.T) {
+		t.Run(tt.file, func(t *testing.T) {
 			t.Parallel()
 			leaf := newHost(t, "leaf")
 			leaf.Sysctl("net/ipv4/ip_forward", "1")
@@ -56,7 +56,9 @@ func TestRecipeFRROrBIRDOnTheNode(t *testing.T) {
 			n2.Address("lo", "2001:db8:ff::12/128")
 			newFRR(leaf, fmt.Sprintf(leafRouter, tt.neighbours))
 
-			recipe := example(t, "routers.md", "### "+tt.heading, "text")
+			text, err := os.ReadFile("../../../../manifests/example/node-daemon/" + tt.file)
+			leaf.Must(err)
+			recipe := string(text)
 			tt.start(n1, recipe)
 			tt.start(n2, strings.NewReplacer("65011", "65012", "10.0.0.11", "10.0.0.12", "192.0.2.", "192.0.3.", "2001:db8::", "2001:db8:2::").Replace(recipe))
 			announce := func(node *host) *bgp.Speaker {
