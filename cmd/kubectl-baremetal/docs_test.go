@@ -19,11 +19,13 @@ func TestEveryCommandIsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, table, _ := strings.Cut(string(page), "\n## Commands\n\n")
+	table, _, _ = strings.Cut(table, "\n\n")
 	for _, cmd := range newCommand(t.Output()).Commands() {
 		if cmd.Example == "" || len(cmd.Long) < 80 {
 			t.Errorf("the help of %s teaches nothing", cmd.Name())
 		}
-		if !strings.Contains(string(page), "| `kubectl baremetal "+cmd.Name()) {
+		if !strings.Contains(table, "`"+cmd.Name()+"`") {
 			t.Errorf("the table of commands lacks %s", cmd.Name())
 		}
 	}

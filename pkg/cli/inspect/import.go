@@ -32,9 +32,10 @@ It reads, in any combination:
 The load balancer resources of OpenELB, Calico and loxilb are reported, but not converted.
 
 Each FILE contains YAML documents or Lists. For a directory, all YAML and JSON files
-below it are read; - is the standard input. Helm values in a HelmRelease or an
-Application, and manifests in a ConfigMap, are found too. --cluster reads from the
-cluster, instead of or in addition to files. It changes nothing, and reads no Secrets.
+below it are read; - is the standard input. Helm values in a HelmRelease, an
+Application or a HelmChart, and manifests in a ConfigMap, are found too. --cluster
+reads from the cluster, instead of or in addition to files. It changes nothing, and
+reads no Secrets.
 
 The configuration goes to the standard output. A report goes to the standard error
 output, or to the file that --report names:

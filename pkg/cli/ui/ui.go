@@ -27,11 +27,17 @@ import (
 
 const uiHelp = `Serve a read-only status page on this machine. It shows whether everything is served,
 the nodes with their IPs, a filterable list of Services, the pools, BGP sessions and the
-last day's moves. Once a minute it probes a sample of the IPs: the most recently changed,
-and those that have waited longest. A healthy Service is shown as "served" if it is in
-the sample, and otherwise as "announced". A Service that fails its probe keeps that state,
-also on a new IP, until it passes or can no longer be probed. Each refresh probes up to 16
-such IPs again.
+last day's moves.
+
+Once a minute it probes a sample of 16 IPs, and one IP of each further owner. Edited and
+never probed Services come first, so an open page has probed 400 IPs after 25 minutes.
+From then on, a sample has the 8 most recently changed IPs, and the 8 that have waited
+longest. --try-all probes all IPs each minute.
+
+A healthy Service is shown as "served" if it is in the sample, and otherwise as
+"announced". A Service that fails its probe keeps that state, also on a new IP of the
+same family, until it passes or can no longer be probed. Each refresh probes up to 16
+such IPs again, the longest waiting first. A restart discards these results.
 
 The page refreshes every 10 seconds, from the API server and up to 64 announcers
 (by port-forward), with your permissions. After 30 seconds without an answer, it shows
