@@ -221,12 +221,11 @@ func TestDeployContinues(t *testing.T) {
 		c.waitPrinted(t, "Active", "get", "namespace", "lb")
 	})
 	step(t, "AfterTheSingleSteps", func(t *testing.T) {
-		const page, steps = "install.md", "Step by step with Helm"
 		r.home = t.TempDir()
-		output := r.Enter(t, r.home, r.block(t, page, steps, 0))
+		output := r.Enter(t, r.home, r.block(t, "install.md", "Step by step with Helm", 0))
 		wantInOrder(t, output, "will build for "+runtime.GOARCH+", which", "will push the image "+r.registry+"/announcer:", "pushed "+r.registry+"/announcer:")
 		expect.Must(t, os.WriteFile(filepath.Join(r.clone(), "config.yaml"), []byte(quickConfiguration), 0o600))
-		r.follow(t, page, steps, 1)
+		r.follow(t, "install.md", "Step by step with Helm", 1)
 		wantInOrder(t, r.follow(t, "getting-started.md", "2. Create a Service", 0), `pod web-\S+`, "announced by +n1")
 
 		// Stored Helm values that name the old images must not prevent the upgrade.

@@ -156,7 +156,8 @@ func (term terminal) refuses(t *testing.T, command, document, why string) {
 	}
 	before := applied()
 	term.Enter(t, t.TempDir(), "if helm -n kube-system "+command+" -f "+configValues(t, document)+"; then exit 1; fi")
-	wantInOrder(t, term.Enter(t, t.TempDir(), manual.Blocks(t, "install.md", "Step by step with Helm")[2]), why)
+	showErrors := manual.Blocks(t, "../manifests/chart/README.md", "The configuration in the values")[0]
+	wantInOrder(t, term.Enter(t, t.TempDir(), showErrors), why)
 	if after := applied(); after != before {
 		t.Errorf("the configuration was %q and is %q", before, after)
 	}
