@@ -104,7 +104,7 @@ func TestFamilyWithoutASourceRange(t *testing.T) {
 				}
 				return
 			}
-			if got.Verdict != finding.Warn || !strings.HasPrefix(got.Seen, c.want) || !strings.Contains(got.Do, "(with IPVS, 0.0.0.0/1 and 128.0.0.0/1)") {
+			if got.Verdict != finding.Warn || !strings.HasPrefix(got.Seen, c.want) || !strings.Contains(got.Do, "or 0.0.0.0/1 and 128.0.0.0/1") {
 				t.Errorf("got %+v, want a warning with %q", got, c.want)
 			}
 			if repeated := find(checks, servicesCheck); strings.Contains(repeated.Seen, "serves nobody") {

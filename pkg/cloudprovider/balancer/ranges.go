@@ -36,12 +36,13 @@ func ClosedIPs(svc *v1.Service, addresses []netip.Addr) (closed []netip.Addr) {
 
 // WhyClosed returns the cause and the remedy for closed, an IP in the result of ClosedIPs.
 func WhyClosed(closed netip.Addr) (cause, remedy string) {
-	// kube-proxy in IPVS mode before Kubernetes 1.34 drops all clients of a /0, which ipset refuses.
-	family, everybody, halves := config.FamilyOf(closed), "::/0", "::/1 and 8000::/1"
+	// A /0 would drop all clients with kube-proxy in IPVS mode before Kubernetes 1.34, and with Calico's
+	// eBPF mode before 3.32.
+	family, halves := config.FamilyOf(closed), "::/1 and 8000::/1"
 	if closed.Is4() {
-		everybody, halves = "0.0.0.0/0", "0.0.0.0/1 and 128.0.0.0/1"
+		halves = "0.0.0.0/1 and 128.0.0.0/1"
 	}
-	remedy = fmt.Sprintf("add the %s ranges of its clients, or %s to admit every %s client (with IPVS, %s)", family, everybody, family, halves)
+	remedy = fmt.Sprintf("add the %s ranges of its clients, or %s to admit every %s client", family, halves, family)
 	return condition.NoRangeFor(closed), remedy
 }
 

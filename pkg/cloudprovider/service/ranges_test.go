@@ -68,7 +68,7 @@ func (api *apiserver) wantModes(t *testing.T, want, text string) {
 
 func TestSourceRangesOfANewOrRestoredService(t *testing.T) {
 	const (
-		addIPv6      = "it serves nobody over IPv6, because spec.loadBalancerSourceRanges has no IPv6 range: add the IPv6 ranges of its clients, or ::/0"
+		addIPv6      = "it serves nobody over IPv6, because spec.loadBalancerSourceRanges has no IPv6 range: add the IPv6 ranges of its clients, or ::/1 and 8000::/1"
 		moveRanges   = "move the ranges to spec.loadBalancerSourceRanges"
 		removeIP     = "remove the address from spec.externalIPs"
 		anyClient    = "so only the nftables rules enforce the ranges, and without the rules any client can connect"
@@ -88,7 +88,7 @@ func TestSourceRangesOfANewOrRestoredService(t *testing.T) {
 		"IPv4 ranges, restored":    {serviceEdits{withRanges(office4), hasBoth}, ipv6Closed, addIPv6},
 		"IPv4 ranges, adopted":     {serviceEdits{withRanges(office4), showing("192.0.2.10", "2001:db8::10")}, ipv6Closed, addIPv6},
 		"IPv4 ranges, foreign":     {serviceEdits{withRanges(office4), showing("2001:db8:9::1")}, "2001:db8:9::1/VIP", "ForeignAddress"},
-		"IPv6 ranges":              {serviceEdits{withRanges(office6)}, "192.0.2.10/Proxy 2001:db8::10/VIP", "or 0.0.0.0/0"},
+		"IPv6 ranges":              {serviceEdits{withRanges(office6)}, "192.0.2.10/Proxy 2001:db8::10/VIP", "or 0.0.0.0/1 and 128.0.0.0/1"},
 		"IPv6 ranges, only IPv4":   {serviceEdits{withRanges(office6), singleStack}, "192.0.2.10/Proxy", "nobody over IPv4"},
 		"spaces and leading zeros": {serviceEdits{withRanges(" 203.000.113.0/24 ")}, ipv6Closed, addIPv6},
 		"an IPv4-mapped range":     {serviceEdits{withRanges("::ffff:203.0.113.0/120")}, ipv6Closed, addIPv6},

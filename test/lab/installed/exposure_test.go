@@ -156,17 +156,19 @@ func (c *tableCluster) familyWithoutARange(t *testing.T) {
 	c.waitRequest(t, lab.Router, urlOf(ips[1]), syscall.ECONNREFUSED)
 	c.waitRequest(t, lab.Client, fmt.Sprintf("http://[%s]:81/", ips[1]), nil)
 	c.wantOnlyRouter(t, ips[0])
-	const remedy = `(?s)serves nobody over IPv6.*or ::/0`
+	const remedy = `(?s)serves nobody over IPv6.*or ::/1 and 8000::/1`
 	c.baremetal(t, remedy, "explain", "shop/dual")
 	c.baremetal(t, remedy, "check", "shop/dual")
 	c.baremetal(t, remedy, "status", "--exit-code")
 	c.baremetal(t, `warn +source-ranges +shop/dual`, "doctor")
 
-	c.patchSpec(t, dual, `{"loadBalancerSourceRanges": ["`+routerIPv4+`", "`+routerIPv6+`"]}`)
-	c.wantOnlyRouter(t, ips[1])
-	c.patchSpec(t, dual, `{"loadBalancerSourceRanges": ["`+routerIPv4+`", "::/0"]}`)
-	c.waitRequest(t, lab.Client, urlOf(ips[1]), nil)
-	c.wantOnlyRouter(t, ips[0])
+	for _, everybody := range []string{`"::/1", "8000::/1"`, `"::/0"`} {
+		c.patchSpec(t, dual, `{"loadBalancerSourceRanges": ["`+routerIPv4+`", "`+routerIPv6+`"]}`)
+		c.wantOnlyRouter(t, ips[1])
+		c.patchSpec(t, dual, `{"loadBalancerSourceRanges": ["`+routerIPv4+`", `+everybody+`]}`)
+		c.waitRequest(t, lab.Client, urlOf(ips[1]), nil)
+		c.wantOnlyRouter(t, ips[0])
+	}
 }
 
 func (c *tableCluster) ignoredRanges(t *testing.T) {
