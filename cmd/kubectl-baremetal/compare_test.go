@@ -33,6 +33,9 @@ type network struct {
 	forwards func(node string) bool
 	nodes    []string // the nodes with a pod
 	target   uint16   // the port of the pods
+
+	nodePort uint16 // of a Service with source ranges
+	closedOn string // the node whose firewall closes only that port
 }
 
 var podNodes = []string{"n1", "n2", "n3"}
@@ -53,7 +56,7 @@ func (s *stage) compares() *network {
 		pods.Items = append(pods.Items, pod)
 	}
 	s.objects[path] = pods
-	s.network = &network{func(string, string) reply { return accepted }, func(string) bool { return true }, podNodes, 8080}
+	s.network = &network{pod: func(string, string) reply { return accepted }, forwards: func(string) bool { return true }, nodes: podNodes, target: 8080}
 	return s.network
 }
 
@@ -67,7 +70,10 @@ func (n *network) through(node, service string) []debugapi.CheckedPort {
 		}
 	}
 	p := debugapi.CheckedPort{Service: service, Port: 80, State: debugapi.PortSilent, Sent: 9 - 9%len(n.nodes), Opened: replies[accepted], Refused: replies[reset]}
+	p.NodePort = n.nodePort
 	switch {
+	case node == n.closedOn:
+		p = p.NotTried("only its cluster IP answers, and not its node port at 192.0.2.11:30080")
 	case p.Opened > 0:
 		p.State = debugapi.PortOpen
 	case p.Refused > 0:

@@ -84,6 +84,7 @@ type announcer struct {
 func newCluster(t *testing.T, l layout, services int) *cluster {
 	c := &cluster{network: newNetwork(l.seed), layout: l, t: t, dir: t.TempDir(), homes: placement.New(), timeline: &timeline{began: time.Now()}}
 	c.wiring.forwards, c.loss = c.forwards, l.losing
+	c.wiring.restricted = l.sourceRange == office
 	if l.inspection {
 		c.wiring.drops = failsInspection
 	}

@@ -120,7 +120,7 @@ func TestUnansweredSYNsAloneMoveNothing(t *testing.T) {
 		"all are shut out":      {layout{workers: 3}, each(shutOut)},
 		"all have the firewall": {layout{workers: 3}, each(dropForwarded)},
 		"all have the sysctl":   {layout{workers: 3, controlPlanes: 1}, each(forwardingOff)},
-		"source ranges":         {layout{workers: 3, sourceRange: "203.0.113.0/24"}, first(dropForwarded)},
+		"no node ports":         {layout{workers: 3, sourceRange: office}, first(dropForwarded)},
 		"two nodes":             {layout{workers: 2}, first(dropForwarded)},
 		"synCheck is off":       {layout{workers: 3, settings: "synCheck: off\n"}, first(dropForwarded)},
 		"dataPathCheck is off":  {layout{workers: 2, settings: "dataPathCheck: off\n"}, first(forwardingOff)},

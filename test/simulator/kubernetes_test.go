@@ -146,6 +146,10 @@ func (c *cluster) putService(s *service) {
 	o.Spec.Type, o.Spec.ClusterIP = corev1.ServiceTypeLoadBalancer, s.clusterIP().String()
 	if !c.onlyUDP && !s.udp {
 		o.Spec.Ports = []corev1.ServicePort{{Port: servicePort}}
+		if c.nodePorts {
+			o.Spec.Ports[0].NodePort = firstNodePort + int32(s.address.As16()[15])
+			o.Spec.ClusterIPs = []string{o.Spec.ClusterIP}
+		}
 	}
 	if c.sourceRange != "" {
 		o.Spec.LoadBalancerSourceRanges = []string{c.sourceRange}

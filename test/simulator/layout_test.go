@@ -37,6 +37,7 @@ type layout struct {
 	bonded       int    // the interfaces of the first n machines are bonds with copper ports
 	withoutProxy int    // the first n machines have never run kube-proxy
 	sourceRange  string // in the loadBalancerSourceRanges of all Services
+	nodePorts    bool   // the Services have node ports, which work only with IPv4
 	settings     string // more lines of the configuration
 
 	drainOnCordon bool

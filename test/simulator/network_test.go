@@ -57,6 +57,7 @@ type machine struct {
 	hardened       bool         // all forwarding sysctls are off
 	dropsForwarded bool         // by its firewall
 	resets         bool         // that firewall answers with a TCP reset
+	noNodePorts    bool         // that firewall drops packets to node ports
 	podsRefuse     bool         // the pods that it forwards to do not listen
 	shutOut        bool         // its own SYNs to other nodes get no answer
 

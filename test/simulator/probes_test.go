@@ -27,6 +27,8 @@ const (
 	proxyPort   = 10256
 	servicePort = 80
 	podPort     = 8080
+
+	firstNodePort = 30000 // a Service's node port adds the last byte of its address
 )
 
 var (
@@ -46,6 +48,8 @@ type wiring struct {
 
 	frames   map[*machine]int // frames sent by each machine; nil: not counted
 	hardened bool             // forwarding is off on all machines
+
+	restricted bool // source ranges exclude the machines at the Services' addresses
 }
 
 func (n *network) carries(lan int, from, to *machine, frame []byte) bool {
@@ -95,15 +99,25 @@ func (n *network) answerSYN(from *machine, lan int, frame []byte) {
 	if n.wiring.podsDrop != nil && n.wiring.podsDrop(to) {
 		return
 	}
+	resets := to.resets
+	switch port := binary.BigEndian.Uint16(tcp[2:]); {
+	case port >= firstNodePort && (to.noNodePorts || address != to.address):
+		return
+	case port >= firstNodePort:
+		address = netip.AddrFrom4([4]byte{192, 0, 2, byte(port - firstNodePort)})
+		resets = resets || to.noRules // nothing listens there
+	case n.wiring.restricted && !address.IsPrivate(): // only cluster IPs are private
+		return
+	}
 	reply := slices.Concat(frame[6:12], frame[:6], frame[12:sourceAt], target, source, tcp[2:4], tcp[:2], tcp[4:])
 	binary.BigEndian.PutUint32(reply[tcpAt+8:], binary.BigEndian.Uint32(tcp[4:])+1)
 	reply[tcpAt+13] = synAck
-	if to.podsRefuse || to.resets {
+	if to.podsRefuse || resets {
 		reply[tcpAt+13] = rstAck
 	}
 	if n.wiring.forwards(to, address) {
 		reply[hopsAt]--
-	} else if !to.resets {
+	} else if !resets {
 		return
 	}
 	if !n.carries(lan, from, to, frame) || !n.carries(lan, to, from, reply) {

@@ -52,8 +52,9 @@ A Service without an IP is listed with the cause.
 
 Each connection is reset before a pod accepts it, so the application is not tested.
 Only small packets are sent, so MTU problems go undetected. UDP ports and the path
-through a router are not tested either. With loadBalancerSourceRanges, or with Calico
-in eBPF mode, only the pods are probed. synCheck: off disables all TCP probes.
+through a router are not tested either. A Service with loadBalancerSourceRanges is
+probed at its node port, which does not test the ranges. With Calico in eBPF mode,
+only the pods are probed. synCheck: off disables all TCP probes.
 
 These results are only warnings: a single lost probe, a fault on a node that currently
 gets no traffic, and a timeout where a network policy may admit clients but not nodes.

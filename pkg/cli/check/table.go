@@ -21,6 +21,9 @@ func table(address netip.Addr, c locate.Comparison) string {
 	}
 
 	row := []string{netip.AddrPortFrom(address, c.Port).String() + " through"}
+	if c.NodePort != 0 {
+		row[0] = fmt.Sprintf("node port %d through", c.NodePort)
+	}
 	for _, node := range nodes {
 		row = append(row, cell(c.Through.To(node)))
 	}

@@ -27,8 +27,9 @@ func needsPodProbes(p *model.Probe, services []*plan.Service) bool {
 		}
 	}
 	return slices.ContainsFunc(services, func(svc *plan.Service) bool {
-		// With affinity, all SYNs of a node reach the same pod. With source ranges, none is sent.
-		sampled := opened[svc.Namespace+"/"+svc.Name] && !svc.Affinity
+		// With affinity, all SYNs of a node reach the same pod. With source ranges, some nodes may
+		// not have been probed.
+		sampled := opened[svc.Namespace+"/"+svc.Name] && !svc.Affinity && !svc.Restricted
 		return len(svc.TCPPorts()) > 0 && !sampled
 	})
 }

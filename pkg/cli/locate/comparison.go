@@ -15,6 +15,9 @@ type Comparison struct {
 	Serving []string `json:"serving"` // the probed nodes that receive the clients' requests
 	Standby []string `json:"standby"` // the probed nodes that would receive them after a failover
 
+	// NodePort is set if the probes in Through went there, because the Service has source ranges.
+	NodePort uint16 `json:"nodePort,omitempty"`
+
 	// A path that was not probed has no probe.
 	Through   Probes `json:"through"`   // to the IP, through a node
 	Pods      Probes `json:"pods"`      // directly to a pod, sorted by the pod's node

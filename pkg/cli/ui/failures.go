@@ -140,7 +140,7 @@ func probeFinding(s servicecheck.Service, t target) (finding.Finding, bool) {
 }
 
 // isEndedBy reports whether probe, which has led to no finding about s, ends the failure. It does
-// if it has passed, or if it shows that s can no longer be probed, as with source ranges.
+// if it has passed, or if it shows that s can no longer be probed, as with only UDP ports.
 func (f failure) isEndedBy(probe *model.Probe, s servicecheck.Service) bool {
 	// The probes of a Service that is not served for another reason are not evaluated.
 	if !s.Healthy() || !probe.Time.After(f.probedAt) {

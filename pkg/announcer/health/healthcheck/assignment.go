@@ -21,6 +21,7 @@ const maxTargets = 16
 type Target struct {
 	plan.Path
 	To netip.AddrPort
+	Detour
 }
 
 // An Owner is another node that owns Service IPs, and that this node checks.
@@ -33,6 +34,9 @@ type Owner struct {
 	// Evidence is a target for which a probing peer could compare the owner with other nodes. It is
 	// zero if there is none.
 	Evidence Target
+
+	// Controls repeats the targets that have a Detour, through other nodes. It is set only if Away.
+	Controls []Control
 
 	MACs []OwnerMAC // the targets for MACCheck
 }
@@ -47,9 +51,9 @@ func Owners(s plan.Snapshot, verdicts []plan.Verdict) []Owner {
 	services := synServices(s, verdicts)
 
 	// An owner's lead IP is its first IP with the highest score. The score favours IPs that a SYN
-	// can test, and then IPs that another node could serve.
+	// can test directly, and then IPs that another node could serve.
 	score := func(i int) (n int) {
-		if services[i] != nil {
+		if isOpen(services[i]) {
 			n += 2
 		}
 		if verdicts[i].Eligible > 1 {
@@ -74,53 +78,89 @@ func Owners(s plan.Snapshot, verdicts []plan.Verdict) []Owner {
 		lead := &verdicts[leads[name]]
 		takesBaseline := lead.StandIn == "" && slices.Contains(lead.Candidates[1:min(len(lead.Candidates), 3)], s.Node)
 		if takesBaseline || lead.StandIn == s.Node {
-			owners = append(owners, Owner{
-				Name:     name,
-				Away:     !takesBaseline,
-				Stopped:  member(s, name).Stopped,
-				Targets:  synTargets(name, verdicts, services),
-				Evidence: firstEvidence(name, verdicts, services),
-				MACs:     ownerMACs(s, name, verdicts),
-			})
+			o := Owner{Name: name, Away: !takesBaseline, Stopped: member(s, name).Stopped, MACs: ownerMACs(s, name, verdicts)}
+			for i, svc := range preferOpen(services, func() bool { return o.Evidence.To.IsValid() }) {
+				if verdicts[i].Owner == name {
+					o.addTargets(s, &verdicts[i], svc)
+				}
+			}
+			owners = append(owners, o)
 		}
 	}
 	return owners
 }
 
-// synTargets returns a SYN target for each path to each of owner's testable IPs, and stops once it
-// has maxTargets. services is the result of synServices for verdicts.
-func synTargets(owner string, verdicts []plan.Verdict, services []*plan.Service) []Target {
-	var out []Target
-	for i := 0; i < len(verdicts) && len(out) < maxTargets; i++ {
-		if v := &verdicts[i]; v.Owner == owner && services[i] != nil {
-			for _, path := range v.Paths() {
-				out = append(out, Target{path, synAddress(v, services[i])})
+// preferOpen iterates over the non-nil entries of services that have no source ranges. Unless
+// hasEvidence then returns true, it goes on with the other entries. A probe of the Service's own IP
+// tests more of the clients' path than a probe of its node port.
+func preferOpen(services []*plan.Service, hasEvidence func() bool) iter.Seq2[int, *plan.Service] {
+	return func(yield func(int, *plan.Service) bool) {
+		for _, restricted := range []bool{false, true} {
+			if hasEvidence() {
+				return
+			}
+			for i, svc := range services {
+				if svc != nil && svc.Restricted == restricted && !yield(i, svc) {
+					return
+				}
 			}
 		}
 	}
-	return out
 }
 
-// firstEvidence returns the first of owner's SYN targets at which a comparison with other nodes
-// could prove that owner is at fault, or the zero Target. services is the result of synServices for
-// verdicts.
-func firstEvidence(owner string, verdicts []plan.Verdict, services []*plan.Service) Target {
-	for i, svc := range services {
-		v := &verdicts[i]
-		if v.Owner != owner || svc == nil || !givesEvidence(svc, owner) {
-			continue
-		}
-		if paths := v.Paths(); len(paths) > 0 {
-			return Target{paths[0], synAddress(v, svc)}
-		}
+// addTargets adds a SYN target for each path to v's IP, unless o has maxTargets already. The first
+// target at which a comparison with other nodes could prove a fault of o becomes o.Evidence.
+func (o *Owner) addTargets(s plan.Snapshot, v *plan.Verdict, svc *plan.Service) {
+	hasRoom := len(o.Targets) < maxTargets
+	isEvidence := !o.Evidence.To.IsValid() && givesEvidence(svc, o.Name)
+	if !hasRoom && !isEvidence {
+		return
 	}
-	return Target{}
+	targets := targetsThrough(s, v, svc, o.Name)
+	if len(targets) == 0 {
+		return
+	}
+	if isEvidence {
+		o.Evidence = targets[0]
+	}
+	if hasRoom {
+		o.Targets = append(o.Targets, targets...)
+	}
+	if hasRoom && o.Away && svc.Restricted {
+		o.Controls = append(o.Controls, controls(s, v, svc, o.Name)...)
+	}
 }
 
-// synAddress returns the destination of a SYN probe: v's IP and the first TCP port of svc, which
-// must have one.
+// targetsThrough returns a SYN target for each path by which s.Node can test svc at v's IP through
+// node.
+func targetsThrough(s plan.Snapshot, v *plan.Verdict, svc *plan.Service, node string) (targets []Target) {
+	to := synAddress(v, svc)
+	detour, whyNot := DetourThrough(s, svc, to, node)
+	if whyNot != "" {
+		return nil
+	}
+	paths := v.Paths() // an owner that is awaited is not a member
+	if node != v.Owner {
+		paths = v.PathsTo(member(s, node))
+	}
+	for _, path := range paths {
+		targets = append(targets, Target{path, to, detour})
+	}
+	return targets
+}
+
+// canProbe reports whether a SYN through node can test svc at v's IP.
+func canProbe(s plan.Snapshot, v *plan.Verdict, svc *plan.Service, node string) bool {
+	_, whyNot := DetourThrough(s, svc, synAddress(v, svc), node)
+	return whyNot == ""
+}
+
+// synAddress returns the IP and port that a SYN probe tests: v's IP and the first TCP port of svc,
+// which must have one. With source ranges, a port that has a node port comes first.
 func synAddress(v *plan.Verdict, svc *plan.Service) netip.AddrPort {
-	return netip.AddrPortFrom(v.Address, svc.TCPPorts()[0])
+	ports := svc.TCPPorts()
+	hasNodePort := func(port uint16) bool { return svc.Bypass != nil && svc.Bypass.NodePorts[port] != 0 }
+	return netip.AddrPortFrom(v.Address, ports[max(0, slices.IndexFunc(ports, hasNodePort))])
 }
 
 // SYNPorts returns, for each verdict, a TCP port on which the IP should accept a SYN probe through
@@ -128,16 +168,19 @@ func synAddress(v *plan.Verdict, svc *plan.Service) netip.AddrPort {
 func SYNPorts(s plan.Snapshot, verdicts []plan.Verdict) []uint16 {
 	ports := make([]uint16, len(verdicts))
 	for i, svc := range synServices(s, verdicts) {
-		if svc != nil {
+		if isOpen(svc) {
 			ports[i] = synAddress(&verdicts[i], svc).Port()
 		}
 	}
 	return ports
 }
 
-// synServices returns, for each verdict, a Service that a SYN probe can test through the IP's
-// owner, or nil. The Service needs a TCP port and no source ranges. All entries are nil if synCheck
-// is off.
+// isOpen reports whether svc, which may be nil, can be probed at its own IPs.
+func isOpen(svc *plan.Service) bool { return svc != nil && !svc.Restricted }
+
+// synServices returns, for each verdict, a Service that a SYN probe may test through the IP's
+// owner, or nil. The Service needs a TCP port. A Service with source ranges also needs a node port,
+// and is chosen only if no open Service shares its IP. All entries are nil if synCheck is off.
 func synServices(s plan.Snapshot, verdicts []plan.Verdict) []*plan.Service {
 	services := make([]*plan.Service, len(verdicts))
 	if s.Config.SYNCheck == config.DataPathOff {
@@ -145,13 +188,17 @@ func synServices(s plan.Snapshot, verdicts []plan.Verdict) []*plan.Service {
 	}
 	for i := range s.Services {
 		svc := &s.Services[i]
-		if svc.Restricted || len(svc.TCPPorts()) == 0 {
+		lacksNodePort := svc.Restricted && svc.Bypass == nil
+		if lacksNodePort || len(svc.TCPPorts()) == 0 {
 			continue
 		}
 		for _, address := range svc.Addresses {
 			at, found := plan.FindVerdict(verdicts, address)
-			needsService := found && services[at] == nil
-			if needsService && canServe(&verdicts[at], svc) {
+			if !found || slices.Contains(svc.Closed, address) {
+				continue
+			}
+			isBetter := services[at] == nil || (services[at].Restricted && !svc.Restricted)
+			if isBetter && canServe(&verdicts[at], svc) {
 				services[at] = svc
 			}
 		}

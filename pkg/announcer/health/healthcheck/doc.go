@@ -14,6 +14,8 @@
 //	MACCheck         Does a held node still have the MAC that its stand-in gives to clients?
 //	StandInCheck     Do a stand-in's ARP and NDP replies arrive?
 //
+// A Service with source ranges is probed at its node port: see nodeport.go.
+//
 // # Terms
 //
 //   - A node is held while it keeps its IPs although its announcer is down. Another node, the

@@ -66,5 +66,5 @@ func Evidence(s plan.Snapshot, verdicts []plan.Verdict, target netip.AddrPort) (
 		return nil, false
 	}
 	svc := synServices(s, verdicts)[at]
-	return svc, svc != nil && givesEvidence(svc, s.Node)
+	return svc, svc != nil && givesEvidence(svc, s.Node) && canProbe(s, &verdicts[at], svc, s.Node)
 }

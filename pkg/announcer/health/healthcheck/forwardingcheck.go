@@ -87,7 +87,17 @@ func (c *ForwardingCheck) Next(now time.Time, o Owner) (syns []Target, due bool)
 	for ; len(syns) < count && len(o.Targets) > 0; c.cursor++ {
 		syns = append(syns, o.Targets[c.cursor%len(o.Targets)])
 	}
+	// A single failed baseline has no effect, so the cluster IP is not needed yet.
+	if !o.Away && c.syn.failures == 0 {
+		syns[0].ClusterIP = netip.AddrPort{}
+	}
 	return syns, true
+}
+
+// Controls returns the controls to send together with the targets from Next. Only a held owner that
+// has last responded at a node port needs them.
+func (c *ForwardingCheck) Controls(o Owner) []Control {
+	return slices.DeleteFunc(slices.Clone(o.Controls), func(control Control) bool { return control.To != c.lastTarget })
 }
 
 // lastTargetIndex returns the index of lastTarget among the owner's targets, or -1.
@@ -123,6 +133,30 @@ func (c *ForwardingCheck) update(o Owner) {
 type ForwardingResult struct {
 	Forwarded  netip.AddrPort // a target that answered its SYN; invalid: none did
 	Kubernetes PortResult     // see NodeCheck.LastResult
+
+	ClusterIPAnswered bool // a target has reached a pod, but only at its cluster IP
+	ControlAnswered   bool
+}
+
+// ForwardingResult summarizes the round's outcomes, which are in the order of t.SYNs. It leaves
+// Kubernetes unset.
+func (t PeerRound) ForwardingResult(outcomes []PortResult) ForwardingResult {
+	targets, controls := outcomes[:len(t.Targets)], outcomes[len(t.Targets):]
+	s := ForwardingResult{ClusterIPAnswered: slices.Contains(targets, OnlyClusterIP), ControlAnswered: slices.Contains(controls, Open)}
+	if i := slices.Index(targets, Open); i >= 0 {
+		s.Forwarded = t.Targets[i].To
+	}
+	return s
+}
+
+// synsCount reports whether a probe round without an accepted SYN counts against the held owner o.
+// That needs a baseline. If the baseline is a node port, it also needs the conditions in nodeport.go.
+func (c *ForwardingCheck) synsCount(o Owner, s ForwardingResult) bool {
+	hasBaseline := c.syn.state == heldProven || c.syn.state == failed
+	i := c.lastTargetIndex(o)
+	atNodePort := i >= 0 && o.Targets[i].NodePort.IsValid()
+	onlyOthersAnswer := s.ControlAnswered && !s.ClusterIPAnswered
+	return hasBaseline && (!atNodePort || onlyOthersAnswer)
 }
 
 // Record applies the result of the last probe round, and schedules the next round. ends is true if
@@ -136,12 +170,16 @@ func (c *ForwardingCheck) Record(now time.Time, o Owner, s ForwardingResult) (wh
 		c.suspicion = ""
 	}
 	state := c.syn.state
-	kubernetesIsSign := state == heldUnproven && s.Kubernetes == Open
+	kubernetesIsSign := !c.synsCount(o, s) && s.Kubernetes == Open
 	switch {
 	case state == proven && forwards:
 		c.syn.due = now.Add(baselineInterval)
 	case state == proven:
 		c.syn.due = now.Add(c.syn.retryDelay())
+	case state == unproven && s.ClusterIPAnswered: // the owner forwards, and its node port may be closed
+		c.suspicion = ""
+		c.lastTarget = netip.AddrPort{}
+		c.syn.due = now.Add(baselineInterval)
 	case state == unproven:
 		c.suspect()
 		c.lastTarget = netip.AddrPort{}
@@ -199,7 +237,7 @@ func (c *ForwardingCheck) Report(o Owner) (plan.ForwardingReport, bool) {
 // stopped cleanly and no probe has worked.
 func (c *ForwardingCheck) verdict(o Owner, s ForwardingResult) (why detector.ReleaseReason, ends bool) {
 	switch {
-	case c.syn.state != heldUnproven:
+	case c.synsCount(o, s):
 		return detector.NotForwarding, c.noSigns >= noSignThreshold
 	case o.Stopped && s.Kubernetes == Silent:
 		return detector.NoSign, c.noSigns >= restartThreshold

@@ -63,7 +63,7 @@ func TestOwnerIsProbedForAnAddressThatItHasThere(t *testing.T) {
 func TestAnsweredSYNVouchesOnlyForItsOwnPath(t *testing.T) {
 	path := func(link int, mac string) plan.Path { return plan.Path{Link: plan.Link{Index: link}, MAC: mac} }
 	to, now := netip.AddrPortFrom(address(100), 80), time.Unix(0, 0)
-	o := Owner{Away: true, Targets: []Target{{path(1, "a"), to}}}
+	o := Owner{Away: true, Targets: []Target{{Path: path(1, "a"), To: to}}}
 	var h ForwardingCheck
 	vouches := func(p plan.Path) bool { return h.ForwardsVia(o, OwnerMAC{Path: p}) }
 	h.Next(now, o)

@@ -40,8 +40,8 @@ type PeerCheck struct {
 	report    plan.ForwardingReport // the report to gossip; zero: none
 }
 
-// A PeerRound lists the SYNs of one probe round. They are sent all at once, together with hellos
-// to the suspect.
+// A PeerRound lists the SYNs of one probe round, which are sent all at once. A PeerCheck also sends
+// hellos to the suspect.
 type PeerRound struct {
 	Targets  []Target
 	Controls []Control
@@ -139,7 +139,7 @@ func (w *PeerCheck) anyAnswer(targets []Target, outcomes []PortResult) bool {
 	for i, target := range targets {
 		// A pod that refuses, as in a rollout, has been reached.
 		podRefused := outcomes[i] == Closed || (outcomes[i] == Rejected && w.suspect.OnHost[target.To.Addr()])
-		if outcomes[i] == Open || podRefused {
+		if outcomes[i] == Open || outcomes[i] == OnlyClusterIP || podRefused {
 			return true
 		}
 	}

@@ -10,6 +10,10 @@ const (
 	Closed                     // the connection was refused
 	Unsent                     // the attempt was cancelled before it started, and proves nothing
 	Rejected                   // a SYN through another node was refused by that host itself, and not by a pod behind it
+
+	// OnlyClusterIP means that a SYN through another node reached a pod at the Service's cluster IP,
+	// but was not accepted at its node port.
+	OnlyClusterIP
 )
 
 // silenceThreshold is how many attempts in a row must go unanswered before a port that was open
@@ -30,7 +34,7 @@ func (h *PortHistory) Record(p PortResult) {
 		*h = PortHistory{lastReply: p}
 	case Silent:
 		h.silences++
-	case Unsent:
+	case Unsent, OnlyClusterIP:
 	}
 }
 

@@ -86,7 +86,7 @@ func Suspects(s plan.Snapshot, verdicts []plan.Verdict) []Suspect {
 		if services == nil {
 			services = synServices(s, verdicts)
 		}
-		testable := suspect.testable(verdicts, services)
+		testable := suspect.testable(s, verdicts, services)
 		if !slices.Contains(suspect.probingPeers(s, verdicts, testable), s.Node) {
 			continue
 		}
@@ -114,21 +114,24 @@ func reporters(members []plan.Member, kind plan.ReportKind) map[string][]string 
 // recovered. That needs a peer in its LAN and a Service to probe.
 func CanClear(s plan.Snapshot, verdicts []plan.Verdict) bool {
 	self := Suspect{Name: s.Node, RankedDown: true}
-	return len(self.probingPeers(s, verdicts, self.testable(verdicts, synServices(s, verdicts)))) > 0
+	return len(self.probingPeers(s, verdicts, self.testable(s, verdicts, synServices(s, verdicts)))) > 0
 }
 
 // testable returns the indexes of up to maxTargets verdicts whose IPs should respond through the
 // suspect. IPs that can prove a fault come first, followed by IPs that can only clear the suspect.
 // It returns nil if no IP can prove a fault.
-func (sus *Suspect) testable(verdicts []plan.Verdict, services []*plan.Service) []int {
+func (sus *Suspect) testable(s plan.Snapshot, verdicts []plan.Verdict, services []*plan.Service) []int {
 	var evidence, others []int
-	for i := 0; i < len(verdicts) && len(evidence) < maxTargets; i++ {
+	for i, svc := range preferOpen(services, func() bool { return len(evidence) > 0 }) {
+		if len(evidence) == maxTargets {
+			break
+		}
 		v := &verdicts[i]
 		serves := v.Owner == sus.Name || (sus.RankedDown && v.CouldOwn(sus.Name))
 		onlyCandidate := v.Owner == sus.Name && v.Eligible == 1
 		switch {
-		case !serves || services[i] == nil:
-		case onlyCandidate || !givesEvidence(services[i], sus.Name):
+		case !serves || !canProbe(s, v, svc, sus.Name):
+		case onlyCandidate || !givesEvidence(svc, sus.Name):
 			others = append(others, i)
 		default:
 			evidence = append(evidence, i)
@@ -161,22 +164,34 @@ func (sus *Suspect) probingPeers(s plan.Snapshot, verdicts []plan.Verdict, testa
 // addTargets adds the SYN targets for v's IP: through the suspect to Targets, and through other
 // candidates to Controls.
 func (sus *Suspect) addTargets(s plan.Snapshot, v *plan.Verdict, svc *plan.Service) {
-	to := synAddress(v, svc)
-	paths := v.PathsTo(member(s, sus.Name))
-	if len(paths) == 0 {
+	targets := targetsThrough(s, v, svc, sus.Name)
+	if len(targets) == 0 {
 		return
 	}
-	for _, path := range paths {
-		sus.Targets = append(sus.Targets, Target{path, to})
-	}
-	others := slices.DeleteFunc(ComparableNodes(svc, sus.Name, v.Candidates), func(name string) bool { return name == s.Node })
-	for _, name := range others[:min(len(others), maxControls)] {
-		for _, path := range v.PathsTo(member(s, name)) {
-			sus.Controls = append(sus.Controls, Control{Target{path, to}, name})
-		}
-	}
+	sus.Targets = append(sus.Targets, targets...)
+	sus.Controls = append(sus.Controls, controls(s, v, svc, sus.Name)...)
 	if sus.OnHost == nil {
 		sus.OnHost = map[netip.Addr]bool{}
 	}
 	sus.OnHost[v.Address] = !svc.NeedsForwarding(sus.Name)
+}
+
+// controls returns the targets for svc at v's IP through up to maxControls other candidates, with
+// which s.Node can compare suspect.
+func controls(s plan.Snapshot, v *plan.Verdict, svc *plan.Service, suspect string) (out []Control) {
+	nodes := 0
+	for _, name := range ComparableNodes(svc, suspect, v.Candidates) {
+		if name == s.Node || !canProbe(s, v, svc, name) {
+			continue
+		}
+		for _, target := range targetsThrough(s, v, svc, name) {
+			target.ClusterIP = netip.AddrPort{}
+			out = append(out, Control{target, name})
+		}
+		nodes++
+		if nodes == maxControls {
+			break
+		}
+	}
+	return out
 }

@@ -90,11 +90,11 @@ func (p *Prober) runChecks(ctx context.Context, d *decision, questions []debugap
 		c.Address = q.Address
 		v := plan.Outcome{Verdicts: d.verdicts}.Verdict(q.Address)
 		if q.AsClient {
-			r.startAsClient(ctx, c, v)
+			r.startAsClient(ctx, c, v, q)
 		}
 		// A Service's status may name any address, but only confirmed ones are announced.
 		if announced := v.Owner != "" || len(v.Routed) > 0; announced {
-			r.startThrough(ctx, c, v, q.Through)
+			r.startThrough(ctx, c, v, q)
 			r.choosePods(c, q.PodsOn)
 		}
 	}
@@ -111,7 +111,7 @@ func (p *Prober) runChecks(ctx context.Context, d *decision, questions []debugap
 // startAsClient starts probing v's IP as a client would, on each interface that leads to its owner.
 // The probes record in c which hosts respond to ARP or NDP, and which ports accept a SYN. The
 // results are complete once r.running is done.
-func (r *request) startAsClient(ctx context.Context, c *debugapi.Check, v *plan.Verdict) {
+func (r *request) startAsClient(ctx context.Context, c *debugapi.Check, v *plan.Verdict, q debugapi.Question) {
 	d := r.decision
 	if v.Owner == "" {
 		c.Skipped = "it knows of no node that announces the address by layer 2"
@@ -130,51 +130,53 @@ func (r *request) startAsClient(ctx context.Context, c *debugapi.Check, v *plan.
 	c.Links = make([]debugapi.CheckedLink, len(paths))
 	for i, path := range paths {
 		l := &c.Links[i]
-		*l = debugapi.CheckedLink{Name: path.Link.Name, OwnerMAC: path.MAC, Ports: portsOf(d, v)}
+		ports, targets := portsOf(d, q, v.Owner)
+		*l = debugapi.CheckedLink{Name: path.Link.Name, OwnerMAC: path.MAC, Ports: ports}
 		w := r.connOf(path.Link)
 		if w == nil {
 			continue
 		}
 		r.running.Go(func() { l.Answers, l.Hello = w.resolve(ctx, d, v, path.MAC) })
 		r.startReachabilityProbe(ctx, &l.Heard, w, v.Owner, path.MAC)
-		r.startPorts(ctx, l.Ports, w, v.Address, path.MAC)
+		r.startPorts(ctx, l.Ports, targets, w, path)
 	}
 }
 
-// startPorts starts SYN probes to each port of address, through the node with the given MAC. The
-// probes write their results to ports.
-func (r *request) startPorts(ctx context.Context, ports []debugapi.CheckedPort, w *linkConn, address netip.Addr, mac string) {
-	for i := range ports {
-		to := netip.AddrPortFrom(address, ports[i].Port)
-		r.running.Go(func() { w.probePort(ctx, &ports[i], to, mac, r.decision.ownAddresses()) })
+// startPorts starts SYN probes along path for the result of portsOf. The probes write their results
+// to ports.
+func (r *request) startPorts(ctx context.Context, ports []debugapi.CheckedPort, targets []healthcheck.Target, w *linkConn, path plan.Path) {
+	for i, target := range targets {
+		target.Path = path
+		r.running.Go(func() { w.probePort(ctx, &ports[i], target, r.decision.ownAddresses()) })
 	}
 }
 
-// portsOf lists the TCP ports of the Services that use v's IP. Entries that must not be probed have
-// the reason in Why.
-func portsOf(d *decision, v *plan.Verdict) []debugapi.CheckedPort {
-	var out []debugapi.CheckedPort
+// portsOf lists the TCP ports of the Services that use q.Address, and for each the target, without a
+// path, of its probes through node. Ports that must not be probed have the reason in Why.
+func portsOf(d *decision, q debugapi.Question, node string) (out []debugapi.CheckedPort, targets []healthcheck.Target) {
 	for i := range d.Services {
 		svc := &d.Services[i]
-		if !slices.Contains(svc.Addresses, v.Address) {
+		if !slices.Contains(svc.Addresses, q.Address) {
 			continue
 		}
-		p := debugapi.CheckedPort{Service: svc.Namespace + "/" + svc.Name, State: debugapi.PortNotTried}
+		skipped := debugapi.CheckedPort{Service: svc.Namespace + "/" + svc.Name, State: debugapi.PortNotTried}
 		switch {
 		case d.Config.SYNCheck == config.DataPathOff:
-			p.Why = "synCheck is off"
+			skipped.Why = "synCheck is off"
 		case len(svc.TCPPorts()) == 0:
-			p.Why = "it has no TCP port"
-		case svc.Restricted:
-			p.Why = "it has loadBalancerSourceRanges"
+			skipped.Why = "it has no TCP port"
+		case svc.Restricted && q.NoNodePorts:
+			skipped.Why = "it has loadBalancerSourceRanges"
 		default:
 			for _, port := range svc.TCPPorts() {
-				p.Port = port
-				out = append(out, p)
+				p, target := skipped, healthcheck.Target{To: netip.AddrPortFrom(q.Address, port)}
+				target.Detour, p.Why = healthcheck.DetourThrough(d.Snapshot, svc, target.To, node)
+				p.Port, p.NodePort = port, target.NodePort.Port()
+				out, targets = append(out, p), append(targets, target)
 			}
 			continue
 		}
-		out = append(out, p)
+		out, targets = append(out, skipped), append(targets, healthcheck.Target{})
 	}
 	probed := 0
 	for i := range out {
@@ -185,7 +187,7 @@ func portsOf(d *decision, v *plan.Verdict) []debugapi.CheckedPort {
 			}
 		}
 	}
-	return out
+	return out, targets
 }
 
 // resolve broadcasts ARP or NDP requests for v's IP, and sends hellos to the node that should
@@ -237,21 +239,29 @@ func (lc *linkConn) resolve(ctx context.Context, d *decision, v *plan.Verdict, o
 	return hosts, helloAnswered
 }
 
-// probePort sends several SYNs to a Service port through the node with the given MAC, and stores
-// the counts and the port's state in p. It does nothing if p.Why is set. own contains this node's
-// fallback source addresses.
-func (lc *linkConn) probePort(ctx context.Context, p *debugapi.CheckedPort, to netip.AddrPort, mac string, own []netip.Addr) {
+// probePort sends several SYNs to t, and stores the counts and the port's state in p. It does
+// nothing if p.Why is set. own contains this node's fallback source addresses.
+func (lc *linkConn) probePort(ctx context.Context, p *debugapi.CheckedPort, t healthcheck.Target, own []netip.Addr) {
 	if p.Why != "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
-	var outcomes [synsPerPort]healthcheck.PortResult
-	if err := lc.probeSYNs(ctx, mac, to, own, outcomes[:]); err != nil {
+	outcomes, atClusterIP, err := lc.probeTarget(ctx, t, own, synsPerPort)
+	if err != nil {
 		p.Why = err.Error()
 		return
 	}
-	p.Sent, p.Opened, p.Refused = countOutcomes(outcomes[:])
+	if t.NodePort.IsValid() {
+		if !slices.Contains(outcomes, healthcheck.Open) && slices.Contains(atClusterIP, healthcheck.Open) {
+			p.Why = "only its cluster IP answers, and not its node port at " + t.NodePort.String()
+			return
+		}
+		for i := range outcomes {
+			outcomes[i] = healthcheck.DetourResult(outcomes[i], healthcheck.Silent)
+		}
+	}
+	p.Sent, p.Opened, p.Refused = countOutcomes(outcomes)
 	switch {
 	case p.Opened > 0:
 		p.State = debugapi.PortOpen

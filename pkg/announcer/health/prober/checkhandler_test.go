@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"net/url"
 	"os/exec"
 	"slices"
 	"testing"
@@ -81,8 +82,62 @@ func TestCheckCountsTheAnswersToItsSYNs(t *testing.T) {
 		{Port: 83, State: debugapi.PortClosed, Sent: 9, Refused: 9}, // one SYN is lost, and sent again
 	} {
 		got := debugapi.CheckedPort{Port: want.Port}
-		if a.probePort(t.Context(), &got, netip.AddrPortFrom(address, want.Port), b.link.MAC, nil); got != want {
+		if a.probePort(t.Context(), &got, targetAt(b.link.MAC, address, want.Port), nil); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+}
+
+func TestCheckOfANodePortComparesTheClusterIP(t *testing.T) {
+	hosts.Need(t, "nft")
+	a, b := pair(t)
+	// Port 80 is open, 81 has no listener, and 82 is filtered. A SYN to port 83 is answered from
+	// port 80, as by a pod whose reply bypasses the node that has translated the SYN.
+	const firewall = `table inet t { chain c { type filter hook input priority 0; tcp dport 82 drop; tcp dport 83 tcp dport set 80; }; }`
+	var listener net.Listener
+	var err error
+	b.Do(func() {
+		listener, err = net.Listen("tcp", ":80")
+		err = errors.Join(err, exec.Command("nft", firewall).Run())
+	})
+	b.Must(err)
+	defer listener.Close()
+	address := b.link.Addresses[0]
+	await(t, a.linkConn, answer{address: address, mac: b.link.MAC}, func() { a.sendQuery("", address) })
+	onlyClusterIP := debugapi.CheckedPort{Why: "only its cluster IP answers, and not its node port at 192.0.2.2:81"}
+	for ports, want := range map[[2]uint16]debugapi.CheckedPort{
+		{80, 81}: {State: debugapi.PortOpen, Sent: 9, Opened: 9},
+		{81, 80}: onlyClusterIP,
+		{81, 83}: onlyClusterIP,
+		{81, 82}: {State: debugapi.PortSilent, Sent: 9},
+		{83, 81}: {State: debugapi.PortSilent, Sent: 9},
+	} {
+		target := targetAt(b.link.MAC, webAddress, 443)
+		target.NodePort, target.ClusterIP = netip.AddrPortFrom(address, ports[0]), netip.AddrPortFrom(address, ports[1])
+		var got debugapi.CheckedPort
+		if a.probePort(t.Context(), &got, target, nil); got != want {
+			t.Errorf("node port and cluster IP at %v: got %+v, want %+v", ports, got, want)
+		}
+	}
+}
+
+func TestCheckProbesNodePortsOnlyOnRequest(t *testing.T) {
+	d := webDecision(2)
+	d.Services[0].Restricted = true
+	d.Services[0].Bypass = &plan.Bypass{NodePorts: map[uint16]uint16{80: 30080}, ClusterIPs: []netip.Addr{netip.MustParseAddr("10.96.0.7")}}
+	d.Members = []plan.Member{{Name: "n2", Standing: plan.Standing{Proxy: plan.ProxyAnswers}}}
+	d.Nodes = []plan.Node{{Name: "n2", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.2")}}}
+	for text, want := range map[string][]debugapi.CheckedPort{
+		"address=192.0.2.100&nodeports=true": {{Port: 80, NodePort: 30080}, {Port: 81, Why: "it has source ranges, and no node port"}},
+		"address=192.0.2.100":                {{Why: "it has loadBalancerSourceRanges"}},
+	} {
+		for i := range want {
+			want[i].Service, want[i].State = "shop/web", debugapi.PortNotTried
+		}
+		query, _ := url.ParseQuery(text)
+		questions, _ := debugapi.ParseCheckQuery(query)
+		if got, _ := portsOf(d, questions[0], "n2"); !slices.Equal(got, want) {
+			t.Errorf("%s: got %+v, want %+v", text, got, want)
 		}
 	}
 }

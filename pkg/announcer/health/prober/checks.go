@@ -189,15 +189,13 @@ func (r *runState) startForwardingRound(ctx context.Context, now time.Time, h *f
 	if !due {
 		return false
 	}
+	round := healthcheck.PeerRound{Targets: syns, Controls: h.Controls(h.owner)}
 	name := h.owner.Name
 	own := r.decision.ownAddresses()
 	r.checks.start(ctx, &h.busy, func(ctx context.Context) func() {
-		outcomes := r.probeTargets(ctx, syns, own)
+		signs := round.ForwardingResult(r.probeTargets(ctx, round.SYNs(), own))
 		return func() {
-			signs := healthcheck.ForwardingResult{Kubernetes: r.checks.nodeCheckOf(name).LastResult()}
-			if i := slices.Index(outcomes, healthcheck.Open); i >= 0 {
-				signs.Forwarded = syns[i].To
-			}
+			signs.Kubernetes = r.checks.nodeCheckOf(name).LastResult()
 			why, ends := h.Record(time.Now(), h.owner, signs)
 			// The check may have been reassigned to another node during the round.
 			if ends && slices.Contains(r.checks.forwardingChecks, h) {
@@ -215,7 +213,7 @@ func (p *Prober) probeTargets(ctx context.Context, syns []healthcheck.Target, ow
 	outcomes := make([]healthcheck.PortResult, len(syns))
 	for i, target := range syns {
 		if w := p.connOf(target.Link); w != nil {
-			probing.Go(func() { outcomes[i], _ = w.probeSYN(ctx, target.MAC, target.To, own) }) // a send error counts as a timeout
+			probing.Go(func() { outcomes[i], _ = w.probeSYN(ctx, target, own) }) // a send error counts as a timeout
 		}
 	}
 	probing.Wait()

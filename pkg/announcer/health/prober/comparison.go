@@ -18,7 +18,7 @@ import (
 
 const (
 	// maxThroughPorts limits how many ports one request probes through other nodes. Each port needs
-	// two packet sockets.
+	// two packet sockets, or four at a node port.
 	maxThroughPorts = debugapi.MaxChecks * maxPorts
 
 	maxPodsPerNode    = 8   // for one port of a Service
@@ -30,12 +30,12 @@ const (
 	maxPodAttempts = 5
 )
 
-// startThrough starts SYN probes to the ports of v's IP through each of nodes, skipping nodes to
-// which there is no path. The results go to c.Through.
-func (r *request) startThrough(ctx context.Context, c *debugapi.Check, v *plan.Verdict, nodes []string) {
+// startThrough starts SYN probes to the ports of v's IP through each of q.Through, skipping nodes
+// to which there is no path. The results go to c.Through.
+func (r *request) startThrough(ctx context.Context, c *debugapi.Check, v *plan.Verdict, q debugapi.Question) {
 	d := r.decision
-	c.Through = make([]debugapi.CheckedNode, 0, len(nodes)) // the probes point into it, so it must not move
-	for _, node := range nodes {
+	c.Through = make([]debugapi.CheckedNode, 0, len(q.Through)) // the probes point into it, so it must not move
+	for _, node := range q.Through {
 		path, found := healthcheck.PathThrough(d.Snapshot, v, d.Node, node)
 		if !found {
 			continue
@@ -44,10 +44,11 @@ func (r *request) startThrough(ctx context.Context, c *debugapi.Check, v *plan.V
 		if w == nil {
 			continue
 		}
-		c.Through = append(c.Through, debugapi.CheckedNode{Node: node, Ports: r.withinLimit(portsOf(d, v))})
+		ports, targets := portsOf(d, q, node)
+		c.Through = append(c.Through, debugapi.CheckedNode{Node: node, Ports: r.withinLimit(ports)})
 		n := &c.Through[len(c.Through)-1]
 		r.startReachabilityProbe(ctx, &n.Heard, w, node, path.MAC)
-		r.startPorts(ctx, n.Ports, w, v.Address, path.MAC)
+		r.startPorts(ctx, n.Ports, targets, w, path)
 	}
 }
 
@@ -139,8 +140,7 @@ func (lc *linkConn) reaches(ctx context.Context, mac string, addresses []netip.A
 }
 
 // choosePods adds to c.Pods the pods to probe: ready pods on the given nodes that back the Services
-// of c.Address. Source ranges do not apply to direct connections to a pod, so it includes such
-// Services although portsOf skips them.
+// of c.Address. Source ranges do not apply to direct connections to a pod.
 func (r *request) choosePods(c *debugapi.Check, nodes []string) {
 	if len(nodes) == 0 || r.decision.Config.SYNCheck == config.DataPathOff {
 		return

@@ -1,6 +1,7 @@
 package prober
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"golang.org/x/net/bpf"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/links"
@@ -238,26 +240,51 @@ func (lc *linkConn) source(to netip.Addr, others []netip.Addr) netip.Addr {
 
 var errNoSource = errors.New("this node has no address of that family")
 
-// probeSYN sends one TCP SYN through the host with the given MAC, and waits for the result until
-// ctx is done. See probeSYNs.
-func (lc *linkConn) probeSYN(ctx context.Context, mac string, to netip.AddrPort, node []netip.Addr) (healthcheck.PortResult, error) {
-	var outcome [1]healthcheck.PortResult
-	err := lc.probeSYNs(ctx, mac, to, node, outcome[:])
-	return outcome[0], err
+// probeSYN probes t once, and waits for the result until ctx is done. See probeTarget.
+func (lc *linkConn) probeSYN(ctx context.Context, t healthcheck.Target, node []netip.Addr) (healthcheck.PortResult, error) {
+	outcomes, atClusterIP, err := lc.probeTarget(ctx, t, node, 1)
+	if t.NodePort.IsValid() {
+		return healthcheck.DetourResult(outcomes[0], atClusterIP[0]), err
+	}
+	return outcomes[0], err
 }
 
-// probeSYNs sends len(outcomes) raw TCP SYNs through the host with the given MAC, bypassing the
-// local kube-proxy. It stores the results in outcomes, and returns when all have arrived or ctx is
-// done. It resets each half-open connection, so no pod accepts it. The source is an address of the
-// interface, or else one of this node's addresses in node.
-func (lc *linkConn) probeSYNs(ctx context.Context, mac string, to netip.AddrPort, node []netip.Addr, outcomes []healthcheck.PortResult) error {
-	ownerMAC := parseMAC(mac)
+// probeTarget sends count SYNs to t's IP, or else to the node port of its Detour, and as many to the
+// Detour's cluster IP. Both results have count entries. See probeSYNs.
+func (lc *linkConn) probeTarget(ctx context.Context, t healthcheck.Target, node []netip.Addr, count int) (outcomes, atClusterIP []healthcheck.PortResult, err error) {
+	outcomes, atClusterIP = make([]healthcheck.PortResult, count), make([]healthcheck.PortResult, count)
+	var second errgroup.Group
+	if t.ClusterIP.IsValid() {
+		second.Go(func() error {
+			return lc.probeSYNs(ctx, destination{mac: t.MAC, to: t.ClusterIP, anyReplier: true}, node, atClusterIP)
+		})
+	}
+	err = lc.probeSYNs(ctx, destination{mac: t.MAC, to: cmp.Or(t.NodePort, t.To)}, node, outcomes)
+	return outcomes, atClusterIP, cmp.Or(err, second.Wait())
+}
+
+// destination is an IP and port, and the MAC of the host through which SYNs go there.
+type destination struct {
+	mac string
+	to  netip.AddrPort
+
+	// anyReplier accepts a reply from any IP and port. Unless kube-proxy masquerades a SYN to a
+	// cluster IP, a pod on another node replies directly, from its own IP.
+	anyReplier bool
+}
+
+// probeSYNs sends len(outcomes) raw TCP SYNs to d, bypassing the local kube-proxy. It stores the
+// results in outcomes, and returns when all have arrived or ctx is done. It resets each half-open
+// connection, so no pod accepts it. The source is an address of the interface, or else one of this
+// node's addresses in node.
+func (lc *linkConn) probeSYNs(ctx context.Context, d destination, node []netip.Addr, outcomes []healthcheck.PortResult) error {
+	to, ownerMAC := d.to, parseMAC(d.mac)
 	source := lc.source(to.Addr(), node)
 	if !source.IsValid() {
 		return errNoSource
 	}
 	if ownerMAC == nil {
-		return fmt.Errorf("%q is not an Ethernet address", mac)
+		return fmt.Errorf("%q is not an Ethernet address", d.mac)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -288,6 +315,9 @@ func (lc *linkConn) probeSYNs(ctx context.Context, mac string, to netip.AddrPort
 			break // ctx is done
 		}
 		reply, ok := parseSegment(frame[:n])
+		if d.anyReplier {
+			reply.from = to
+		}
 		i := slices.IndexFunc(sent, reply.answers)
 		switch {
 		case !ok || i < 0: // not a reply to these SYNs

@@ -128,7 +128,7 @@ func TestSYNDistinguishesPortsAndLeavesNothing(t *testing.T) {
 			{"02:00:00:00:00:99", 80, 200 * time.Millisecond, healthcheck.Silent},
 		} {
 			ctx, cancel := context.WithTimeout(t.Context(), test.within)
-			if got, err := a.probeSYN(ctx, test.mac, netip.AddrPortFrom(address, test.port), nil); got != test.want || err != nil {
+			if got, err := a.probeSYN(ctx, targetAt(test.mac, address, test.port), nil); got != test.want || err != nil {
 				t.Errorf("%s, %+v: got %d, %v", address, test, got, err)
 			}
 			cancel()
@@ -183,4 +183,9 @@ func TestSourceOfAProbeIsNoLapsedAddress(t *testing.T) {
 			t.Errorf("%s: the source is %s, want %s", name, got, c.want)
 		}
 	}
+}
+
+// targetAt returns the target at a port of address, through the host with the given MAC.
+func targetAt(mac string, address netip.Addr, port uint16) healthcheck.Target {
+	return healthcheck.Target{Path: plan.Path{MAC: mac}, To: netip.AddrPortFrom(address, port)}
 }

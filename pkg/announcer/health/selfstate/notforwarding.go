@@ -123,7 +123,10 @@ func (s *step) acceptFailureReport() {
 			continue
 		}
 		seen := fmt.Sprintf("%s got no answer from %s through %s, but got one through %s", peer, r.Target, node, r.Control)
-		if svc.Local {
+		switch {
+		case svc.Restricted:
+			seen += fmt.Sprintf(" (%s/%s has source ranges, so the probes went to its node port and cluster IP)", svc.Namespace, svc.Name)
+		case svc.Local:
 			seen += fmt.Sprintf(" (with the policy Local, the fault may be in the pods of %s/%s on %s)", svc.Namespace, svc.Name, node)
 		}
 		s.failureReport = failureReport{s.now, seen}

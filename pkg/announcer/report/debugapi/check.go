@@ -26,12 +26,16 @@ type Question struct {
 	AsClient bool     // resolve the address by ARP or NDP, and connect through the owner
 	Through  []string // connect through these nodes
 	PodsOn   []string // connect directly to the ready pods on these nodes
+
+	// NoNodePorts is set for the plugin of v0.16.0, which would report a closed node port as a fault
+	// of the Service. Only ParseCheckQuery sets it.
+	NoNodePorts bool
 }
 
 // CheckQuery encodes probe requests as the URL parameters address=A, through=A,NODE and
-// pods=A,NODE.
+// pods=A,NODE. The parameter nodeports allows probes of node ports.
 func CheckQuery(questions []Question) url.Values {
-	query := url.Values{}
+	query := url.Values{"nodeports": {"true"}}
 	for _, q := range questions {
 		if q.AsClient {
 			query.Add("address", q.Address.String())
@@ -61,7 +65,7 @@ func ParseCheckQuery(query url.Values) ([]Question, error) {
 			i := slices.IndexFunc(questions, func(q Question) bool { return q.Address == address })
 			if i < 0 || key == "address" {
 				i = len(questions)
-				questions = append(questions, Question{Address: address, AsClient: key == "address"})
+				questions = append(questions, Question{Address: address, AsClient: key == "address", NoNodePorts: !query.Has("nodeports")})
 			}
 			q := &questions[i]
 			switch {
@@ -148,6 +152,10 @@ type CheckedPort struct {
 	Port    uint16 // zero if the Service was not probed
 	State   PortState
 	Why     string `json:",omitempty"` // why the port was not probed
+
+	// NodePort is set if the SYNs went there, because the Service has source ranges. If none was
+	// accepted, the Service's cluster IP has accepted none through the same node either.
+	NodePort uint16 `json:",omitempty"`
 
 	// Sent, Opened and Refused count the SYNs that were sent, accepted and reset. State is the best
 	// outcome.

@@ -19,7 +19,7 @@ func (p CheckedPort) TimedOut() bool {
 
 // NotTried returns a copy of p without its probe results, marked as not probed for the given reason.
 func (p CheckedPort) NotTried(why string) CheckedPort {
-	return CheckedPort{Service: p.Service, Port: p.Port, State: PortNotTried, Why: why}
+	return CheckedPort{Service: p.Service, Port: p.Port, NodePort: p.NodePort, State: PortNotTried, Why: why}
 }
 
 // TimedOut reports whether a connection got no reply in time.

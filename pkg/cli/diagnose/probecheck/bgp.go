@@ -108,8 +108,9 @@ func routedPortSteps(r Result) (steps []finding.Finding) {
 		return steps // routeStep reports why no node advertises the IP
 	}
 	for _, service := range r.Verdict.Services {
-		if !slices.ContainsFunc(r.comparisons, func(c locate.Comparison) bool { return c.Service == service && c.Served().Sum().Sent > 0 }) {
-			port := r.skippedPort(service)
+		port := r.skippedPort(service)
+		probed := slices.ContainsFunc(r.ports(service), func(c locate.Comparison) bool { return c.Served().Sum().Sent > 0 })
+		if !probed || port.NodePort != 0 { // the node port may be closed on only some nodes
 			port.Why = cmp.Or(port.Why, r.whyNoSource())
 			steps = append(steps, untestedStep(r, port))
 		}

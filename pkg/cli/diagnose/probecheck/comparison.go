@@ -69,6 +69,7 @@ func (r Result) comparisonsOf(service string) map[uint16]*locate.Comparison {
 			arrived := heard || t.Opened+t.Refused > 0 // otherwise the two nodes may be on different LANs
 			if p.Service == service && r.tested(p) && arrived && isEntry(node) {
 				at(p.Port).Through = append(at(p.Port).Through, t)
+				at(p.Port).NodePort = p.NodePort
 			}
 		}
 	}

@@ -54,6 +54,9 @@ func untestedStep(r Result, p debugapi.CheckedPort) finding.Finding {
 // and the advice are left to compareSteps, or to the finding that has the cause.
 func tallyStep(r Result, c locate.Comparison, via string, t locate.Tally) finding.Finding {
 	step := finding.Failure(portName(c.Port), c.Service+" "+describeTally(t, via), "")
+	if c.NodePort != 0 {
+		step.Seen += fmt.Sprintf(" at node port %d; the source ranges themselves are untested", c.NodePort)
+	}
 	switch {
 	case t.Clean():
 		step.Verdict = finding.OK

@@ -46,7 +46,7 @@ func Results(obs observed.State, services []servicecheck.Service) (out []Result)
 				findings[name] = s.FindingsAbout(p.Verdict.Address)
 			}
 		}
-		r := Result{Probe: discardUnanswerable(p, obs.Reports.Plan.World.Members), obs: obs, findings: findings}
+		r := Result{Probe: discardClosedNodePorts(discardUnanswerable(p, obs.Reports.Plan.World.Members)), obs: obs, findings: findings}
 		r.comparisons = r.compare()
 		out = append(out, r)
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
+// This file discards the failed probes that prove nothing about the Service.
+
 // discardUnanswerable returns a copy of p in which the SYNs that no reply could reach count as not
 // sent.
 //
@@ -20,14 +22,40 @@ import (
 // timeouts are discarded, and only if the probed node does report a subnet of that family.
 func discardUnanswerable(p model.Probe, members []plan.Member) model.Probe {
 	family := config.FamilyOf(p.Verdict.Address)
-	portsOf := func(from, through string, ports []debugapi.CheckedPort) []debugapi.CheckedPort {
-		if !slices.ContainsFunc(ports, isSilent) || hasSubnet(members, from, family) || !hasSubnet(members, through, family) {
-			return ports
+	return discard(p, func(from, through string, port debugapi.CheckedPort) string {
+		if !isSilent(port) || hasSubnet(members, from, family) || !hasSubnet(members, through, family) {
+			return ""
 		}
+		return fmt.Sprintf("the probing node %s has no %s address", from, family)
+	})
+}
+
+// discardClosedNodePorts returns a copy of p in which the SYNs to a node port count as not sent if
+// it has accepted none through any node. A firewall may close node ports, and still admit the
+// clients at the Service's IP.
+func discardClosedNodePorts(p model.Probe) model.Probe {
+	opens := map[uint16]bool{}
+	for _, c := range p.Compared {
+		for _, port := range c.AddressPorts() {
+			opens[port.NodePort] = opens[port.NodePort] || port.Opened > 0
+		}
+	}
+	return discard(p, func(_, _ string, port debugapi.CheckedPort) string {
+		if port.NodePort == 0 || port.Sent == 0 || opens[port.NodePort] {
+			return ""
+		}
+		return fmt.Sprintf("it has source ranges, and its node port %d accepts no probe through any node", port.NodePort)
+	})
+}
+
+// discard returns a copy of p in which a port counts as not probed if why returns a reason for the
+// SYNs that one node has sent through another.
+func discard(p model.Probe, why func(from, through string, port debugapi.CheckedPort) string) model.Probe {
+	portsOf := func(from, through string, ports []debugapi.CheckedPort) []debugapi.CheckedPort {
 		ports = slices.Clone(ports)
 		for i, port := range ports {
-			if isSilent(port) {
-				ports[i] = port.NotTried(fmt.Sprintf("the probing node %s has no %s address", from, family))
+			if reason := why(from, through, port); reason != "" {
+				ports[i] = port.NotTried(reason)
 			}
 		}
 		return ports
