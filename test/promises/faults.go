@@ -23,7 +23,8 @@ var known = []Fault{
 		When: "A firewall blocks forwarding on a node, and the other nodes' probes cannot confirm it. That is so with only two " +
 			"announcers, if another node recently became `NotForwarding`, or if the probing nodes fail too. It is also so if " +
 			"the node has no Service that can be probed. Probes need a TCP Service with a pod on another node. With the " +
-			"policy Cluster, that Service must use neither session affinity nor topology hints.",
+			"policy Cluster, that Service must use neither session affinity nor topology hints. With source ranges, " +
+			"its node port must respond through another node.",
 		What: "The node's Service IPs are unreachable until it is repaired or drained, and `Announced` stays True. `kubectl " +
 			"baremetal check` detects this for TCP Services.",
 	},

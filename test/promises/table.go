@@ -88,7 +88,8 @@ var (
 
 const forwardingEvidence = "One Service responds through another candidate, and has a pod on another node. " +
 	"With the policy Cluster, it has neither session affinity nor topology hints. " +
-	"Its source ranges limit none of its IP families. No other node has become NotForwarding in the last ten minutes."
+	"With source ranges, the node runs kube-proxy, the cluster IP fails through it too, and the node port responds through the other candidate. " +
+	"No other node has become NotForwarding in the last ten minutes."
 
 // A node that is up but does not forward.
 var (
@@ -97,7 +98,10 @@ var (
 			Says: "The addresses of an owner that stops forwarding move within 20 s.",
 			Page: "docs/promises.md", Words: "within 20 s",
 			Conditions: "Layer 2, and three announcers in its network. A TCP Service responded through the owner before, and none does now. " + forwardingEvidence,
-			Tests:      []string{"test/simulator TestOwnerThatDropsPacketsLosesItsAddresses", "test/lab/e2e TestOwnerThatDoesNotForward"},
+			Tests: []string{
+				"test/simulator TestOwnerThatDropsPacketsLosesItsAddresses", "test/lab/e2e TestOwnerThatDoesNotForward",
+				"test/simulator TestOwnerOfRestrictedServicesLosesItsAddresses", "test/lab/installed TestRestrictedServicesInLayer2Mode",
+			},
 		},
 		Figure: 20 * time.Second, Multiple: 1,
 	}
