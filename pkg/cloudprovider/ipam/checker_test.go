@@ -112,7 +112,7 @@ func (l *randomWalk) checkLosses(key Key, before []netip.Addr) {
 		requested := false
 		for _, got := range of(familyOf(addr), o.answer.Addresses) {
 			p := l.pool(got)
-			requested = requested || p != nil && isRequested(o.spec, p, got)
+			requested = requested || p != nil && isRequested(o.spec, p, got) || slices.Contains(l.followsInto(key, addr, before), p)
 		}
 		if !replace && !requested && !l.parted(key) && !l.displaced(o.spec, addr) {
 			l.t.Errorf("%s lost %s and has %v: %s", key, addr, o.answer.Addresses, o.answer.Message)
@@ -186,6 +186,7 @@ func (l *randomWalk) mayHaveGained(key Key, addr netip.Addr, before []netip.Addr
 		s := l.standingOf(o.spec, addr)
 		s.sourcePools = sourcePools
 		s.follows = slices.Contains(l.poolsBeside(o.spec, familyOf(addr), slices.Concat(before, o.answer.Addresses), leads), l.pool(addr))
+		s.followsRequest = l.hasFollowed(key, addr, before)
 		s.first = !slices.ContainsFunc(l.others(key, addr), func(other Request) bool { return slices.Contains(had[other.Key], addr) })
 		// After a cluster-wide change, the Service that it joined may have left already.
 		if l.reconfigured && o.spec.SharingKey != "" {

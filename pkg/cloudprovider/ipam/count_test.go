@@ -77,6 +77,9 @@ func (l *randomWalk) checkNumber(key Key, before []netip.Addr) {
 				slices.ContainsFunc(l.others(key, addr), func(o Request) bool { return !compatible(r, o) })
 		})
 		kept := slices.DeleteFunc(slices.Clone(had), func(addr netip.Addr) bool { return !slices.Contains(has, addr) })
+		followed := len(slices.DeleteFunc(slices.Clone(has), func(addr netip.Addr) bool {
+			return slices.Contains(before, addr) || !l.hasFollowed(key, addr, before)
+		}))
 		least, most := l.wants(r, f, has)
 		switch {
 		case len(distinct(has)) < len(has):
@@ -85,7 +88,7 @@ func (l *randomWalk) checkNumber(key Key, before []netip.Addr) {
 			l.t.Errorf("%s asks for %d of %s and is told that all is well: %+v", key, least, f, d)
 		case len(has) < min(len(had), most):
 			l.t.Errorf("%s has shrunk from %v to %v", key, had, has)
-		case l.met(r, f, least, kept) < l.met(r, f, least, had):
+		case l.met(r, f, least, kept)+followed < l.met(r, f, least, had):
 			l.t.Errorf("%s has %v, though more of %v could have stayed", key, has, had)
 		}
 	}

@@ -64,18 +64,30 @@ func (a *Allocator) decide(s *service) Decision {
 		}
 	}
 	a.updateSharingGrace(s)
+	isAdoption := !s.ours
+	slots, full, left := a.fillSlots(s)
+	if !isAdoption && a.followRequests(s, left) {
+		slots, full, _ = a.fillSlots(s)
+	}
+	a.displaceJoiners(s)
+	a.updateSharingGrace(s)
+	d := a.buildDecision(s, slots)
+	a.setWaiting(s, d, full)
+	return d
+}
+
+// fillSlots assigns s as many of the addresses that it wants as are available. It returns the slots
+// and the full pools of the last round, and the addresses that s has left for requested ones.
+func (a *Allocator) fillSlots(s *service) (slots []slot, full [2][]string, left []departure) {
 	// Each round fills at most one slot per family, so the next round sees the updated pools and
 	// quotas.
 	for {
-		slots := a.slots(s)
-		full := a.findAddresses(s, slots)
+		slots = a.slots(s)
+		full = a.findAddresses(s, slots)
+		left = append(left, a.departures(s, slots)...)
 		a.assign(s, slots)
 		if !slices.ContainsFunc(slots, slot.gains) || !slices.ContainsFunc(slots, slot.unmet) {
-			a.displaceJoiners(s)
-			a.updateSharingGrace(s)
-			d := a.buildDecision(s, slots)
-			a.setWaiting(s, d, full)
-			return d
+			return slots, full, left
 		}
 	}
 }

@@ -37,6 +37,9 @@
 // Service that requires both families gets both or none, but keeps an address that it already has
 // until the other family is available.
 //
+// When a changed request takes one family out of a pool, the other family follows if it can do so at
+// once (follow.go).
+//
 // A Service loses an address without replacement only if it drops the family, requests fewer
 // addresses or no longer matches the Services that it shares with, or if another Service turns out
 // to have had the address for longer. Services that share an address get 30 s to match again,

@@ -188,6 +188,8 @@ type standing struct {
 	sourcePools []source // the pools from which its current addresses came
 	follows     bool     // it has or requests the other family in the address's pool
 	first       bool     // the others may have joined after it
+
+	followsRequest bool // a changed request has just moved the other family into the address's pool
 }
 
 // standingOf returns the present standing of r for addr.
@@ -226,7 +228,7 @@ func (m *model) grantable(r Request, addr netip.Addr, s standing) bool {
 	keySuffices := s.joining && (s.inNamespace || inPool || m.getsBack(r.Key, addr))
 	isNewAndLocal := r.Local && r.Selector != "" && len(s.sourcePools) == 0
 	automatic := p.AutoAssign && (!isNewAndLocal || !s.joining || s.first)
-	return (automatic || keySuffices || s.follows && leads(p)) && m.forNamespace(p, r.Namespace) && p.ServiceSelector.Matches(r.Labels)
+	return (automatic || keySuffices || s.followsRequest || s.follows && leads(p)) && m.forNamespace(p, r.Namespace) && p.ServiceSelector.Matches(r.Labels)
 }
 
 // wrong reports whether r's current address addr violates a rule, and whether it should be

@@ -65,6 +65,7 @@ type randomWalk struct {
 	target       Key  // the Service that the step changes, if any
 	foreignWrite bool // another writer changed the target's status
 	reconfigured bool // the step changed pools, Nodes or namespaces
+	restarted    bool // the step restarted the controller
 	writesFailed bool // writes were failing before or after the step
 
 	parting  map[Key]time.Time            // the sharing deadlines before the step
@@ -75,6 +76,8 @@ type randomWalk struct {
 	late    []latePatch
 	arrived int // how many late patches were applied without a conflict
 	born    int
+
+	followed int // how often requestOneFamily has moved the other family
 }
 
 // latePatch is a decision by a leader that was frozen before it could write it.
@@ -89,7 +92,10 @@ func (l *randomWalk) logf(format string, args ...any) {
 	l.trace = append(l.trace, fmt.Sprintf(format, args...))
 }
 
-func (l *randomWalk) step() {
+func (l *randomWalk) step() { l.checked(l.anyChange) }
+
+// checked makes a change, and checks its result against the model.
+func (l *randomWalk) checked(change func()) {
 	had, shown := l.answers(), l.statuses()
 	counts := l.counts()
 	rough := l.broken
@@ -100,15 +106,28 @@ func (l *randomWalk) step() {
 		l.formerPools[key] = l.sourcePools(key)
 	}
 	l.target, l.foreignWrite, l.reconfigured, l.labelled = "", false, false, maps.Clone(l.namespaces)
+	l.restarted = false
+	change()
+	if l.restarted {
+		had = nil // unwritten decisions are lost, and made again
+	}
+	// An address from an unwritten decision is not freed until writes work again.
+	l.writesFailed = rough || l.broken
+	l.check(had, shown)
+	if !l.reconfigured && !l.writesFailed {
+		l.checkQuotas(counts)
+	}
+	l.note()
+}
+
+func (l *randomWalk) anyChange() {
 	switch n := l.rand.IntN(100); {
 	case n < 25 && len(l.order) < 24:
 		l.create(l.newRequest())
 	case n < 32:
 		l.create(l.newRequest(), l.anyAddresses()...)
 	case n < 45 && len(l.order) > 0:
-		l.pick()
-		l.logf("delete %s", l.target)
-		l.remove(l.target)
+		l.removeAny()
 	case n < 62 && len(l.order) > 0:
 		l.pick()
 		l.change(l.target, l.edit)
@@ -123,7 +142,7 @@ func (l *randomWalk) step() {
 	case n < 84:
 		l.breakWrites()
 	case n < 90:
-		had = nil // unwritten decisions are lost, and made again
+		l.restarted = true
 		l.restartAnyhow()
 	case n < 94 && len(l.late) > 0 && !l.broken:
 		if l.arrive(); l.target != "" {
@@ -134,13 +153,6 @@ func (l *randomWalk) step() {
 		l.reconfigured = true
 		l.changeCluster()
 	}
-	// An address from an unwritten decision is not freed until writes work again.
-	l.writesFailed = rough || l.broken
-	l.check(had, shown)
-	if !l.reconfigured && !l.writesFailed {
-		l.checkQuotas(counts)
-	}
-	l.note()
 }
 
 // answers returns the addresses that we have allocated to each Service, written or not.
@@ -155,6 +167,12 @@ func (l *randomWalk) answers() map[Key][]netip.Addr {
 }
 
 func (l *randomWalk) pick() { l.target = l.order[l.rand.IntN(len(l.order))] }
+
+func (l *randomWalk) removeAny() {
+	l.pick()
+	l.logf("delete %s", l.target)
+	l.remove(l.target)
+}
 
 func (l *randomWalk) chance(percent int) bool { return l.rand.IntN(100) < percent }
 

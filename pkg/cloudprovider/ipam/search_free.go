@@ -78,9 +78,12 @@ func (s *search) takeFree(r result, families []Family) result {
 func (s *search) skips(addr netip.Addr) bool { return s.rulesOut(addr) || s.isLastResort(addr) }
 
 // rulesOut reports whether the Service rather keeps its current address than takes the free addr.
-// An address that the certificate has collected may be the control plane's IP.
 func (s *search) rulesOut(addr netip.Addr) bool {
 	t := s.slots[familyOf(addr).index()]
+	if t.follows {
+		mustWait := s.holds.byAddress[addr] != nil && !s.isReservedOrPrevious(addr)
+		return mustWait || s.isLastResort(addr)
+	}
 	return t.keeps() && s.mayBeVirtualIP(addr) || t.replacesInUse && s.declined[addr]
 }
 
@@ -89,6 +92,7 @@ func (s *search) isLastResort(addr netip.Addr) bool {
 	return !s.checkOnly && (s.declined[addr] || s.mayBeVirtualIP(addr) || s.neededByOther(addr))
 }
 
+// mayBeVirtualIP reports whether addr, which the certificate lists, may be the control plane's IP.
 func (s *search) mayBeVirtualIP(addr netip.Addr) bool { return s.isCollected(addr) && !s.justHad(addr) }
 
 // fromPools takes the next free address for each family, from a single pool if possible.

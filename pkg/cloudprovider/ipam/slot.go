@@ -24,6 +24,7 @@ type slot struct {
 	requestsOther bool         // kept does not satisfy the request
 	needsSearch   bool         // the slot needs a new address, for any reason
 	replacesInUse bool         // the only reason is that another host uses kept
+	follows       bool         // kept follows the other family, but only to an ordinary address; see follow.go
 	sourcePool    string       // if replacesInUse: the pool of kept, which must supply the replacement
 	got           netip.Addr   // if valid, the new address, which replaces kept
 	refused       *refusal     // why no address was found
