@@ -26,6 +26,7 @@ var changedRules = []struct {
 	explains func(difference) bool
 }{
 	{"the other family follows a changed request", difference.followsChangedRequest},
+	{"a reinstalled Service prefers its former IP", difference.regainsFormerIP},
 }
 
 // Both releases run the same scripts on random clusters, whose Services either release has placed.
@@ -217,16 +218,19 @@ func (d difference) differsIn(pools map[string]bool) bool {
 
 func (d difference) breaksPrinciple() string {
 	added, dropped := except(d.svc.IPs, d.had), except(d.had, d.svc.IPs)
-	created := slices.ContainsFunc(d.steps, func(s replayStep) bool { return s.Create != nil && s.Create.key() == d.svc.key() })
 	switch {
 	case d.script.name == "upgrade" && len(added) > 0:
 		return "gains an IP by the upgrade"
-	case d.script.name != "renumber" && !created && !d.isEdited() && len(dropped) > 0:
+	case d.script.name != "renumber" && !d.isCreated() && !d.isEdited() && len(dropped) > 0:
 		return "loses an IP although it was left alone"
 	case d.isRecreatedAtOnce() && len(except(dropped, d.lost)) < len(dropped):
 		return "does not get back an IP that the previous release gives back"
 	}
 	return ""
+}
+
+func (d difference) isCreated() bool {
+	return slices.ContainsFunc(d.steps, func(s replayStep) bool { return s.Create != nil && s.Create.key() == d.svc.key() })
 }
 
 func (d difference) isEdited() bool {
@@ -268,4 +272,14 @@ func (d difference) followsChangedRequest() bool {
 		return a.Is4() != requested[0].Is4() && slices.Contains(d.had, a) && !d.isReserved(a) && hasLeft
 	}
 	return d.selects(to) && slices.ContainsFunc(d.gained, follows) && slices.ContainsFunc(d.lost, wasLeftBehind)
+}
+
+// regainsFormerIP reports whether the Service was created again after a pause, and got an IP back
+// instead of another IP of the same pool and family.
+func (d difference) regainsFormerIP() bool {
+	paused := slices.ContainsFunc(d.steps, func(s replayStep) bool { return s.Pause > 0 })
+	return paused && d.isCreated() && slices.ContainsFunc(d.gained, func(a netip.Addr) bool {
+		isInstead := func(b netip.Addr) bool { return a.Is4() == b.Is4() && d.pool(a).Name == d.pool(b).Name }
+		return slices.Contains(d.svc.FormerIPs, a) && slices.ContainsFunc(d.lost, isInstead)
+	})
 }

@@ -39,6 +39,7 @@ type replayService struct {
 
 	IPs             []netip.Addr
 	Reason, Message string
+	FormerIPs       []netip.Addr // the IPs at its deletion by the script, if any
 }
 
 func (s replayService) key() ipam.Key { return ipam.Key(s.Namespace + "/" + s.Name) }
@@ -85,7 +86,7 @@ func (j replayJob) run(t *testing.T) [][]replayService {
 	c := loaded(t, j.Cluster.Config)
 	var out [][]replayService
 	for _, script := range j.Scripts {
-		r := &replay{t: t, config: c, certificate: j.Cluster.Certificate, now: time.Unix(1e9, 0)}
+		r := &replay{t: t, config: c, certificate: j.Cluster.Certificate, now: time.Unix(1e9, 0), deleted: map[ipam.Key][]netip.Addr{}}
 		for _, s := range j.Cluster.Services {
 			r.add(s)
 		}
@@ -107,12 +108,14 @@ type replay struct {
 	now         time.Time
 	balancer    *Balancer
 	specs       []replayService
-	services    []*v1.Service // in the order of specs
+	services    []*v1.Service             // in the order of specs
+	deleted     map[ipam.Key][]netip.Addr // the last IPs of each deleted Service
 }
 
 func (r *replay) apply(step replayStep) {
 	switch {
 	case step.Delete != "":
+		r.deleted[step.Delete] = IngressIPs(r.services[r.index(step.Delete)])
 		r.remove(step.Delete)
 		r.balancer.Forget(step.Delete, r.now)
 	case step.Create != nil:
@@ -227,6 +230,7 @@ func (r *replay) wake() {
 func (r *replay) result() []replayService {
 	for i, svc := range r.services {
 		r.specs[i].IPs, r.specs[i].Reason, r.specs[i].Message = IngressIPs(svc), Allocated(svc).Reason, Allocated(svc).Message
+		r.specs[i].FormerIPs = r.deleted[KeyOf(svc)]
 	}
 	return r.specs
 }

@@ -198,6 +198,7 @@ func (a *Allocator) assignable(seg *segment, addr netip.Addr) bool {
 func (a *Allocator) expireCooldowns(now time.Time) {
 	a.now = now
 	a.expireHolds()
+	a.expireFormerAddresses()
 	for len(a.cooldownQueue) > 0 {
 		next := a.cooldownQueue[0]
 		if age := now.Sub(next.at); 0 <= age && age < cooldownPeriod {

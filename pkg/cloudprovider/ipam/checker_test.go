@@ -28,7 +28,7 @@ func (l *randomWalk) check(had, shown map[Key][]netip.Addr) {
 		l.checkMessage(key)
 		l.checkLosses(key, had[key])
 		l.checkNumber(key, had[key])
-		l.checkGains(key, slices.Concat(had[key], shown[key]), had)
+		l.checkGains(key, slices.Concat(had[key], shown[key]), had, shown)
 	}
 }
 
@@ -134,7 +134,7 @@ func (l *randomWalk) displaced(r Request, addr netip.Addr) bool {
 }
 
 // checkGains fails the test if a Service got a new address against the rules, or out of order.
-func (l *randomWalk) checkGains(key Key, before []netip.Addr, had map[Key][]netip.Addr) {
+func (l *randomWalk) checkGains(key Key, before []netip.Addr, had, shown map[Key][]netip.Addr) {
 	o := l.objects[key]
 	if o.answer.Foreign {
 		return
@@ -164,7 +164,8 @@ func (l *randomWalk) checkGains(key Key, before []netip.Addr, had map[Key][]neti
 			continue
 		}
 		for other, object := range l.objects { // it may have joined a Service that has moved since
-			shared = shared || l.reconfigured && slices.Contains(had[other], addr) && compatible(o.spec, object.spec)
+			hadIt := l.reconfigured && slices.Contains(had[other], addr) || l.restarted && slices.Contains(shown[other], addr)
+			shared = shared || hadIt && compatible(o.spec, object.spec)
 		}
 		if !l.writesFailed {
 			l.checkWithheld(key, addr, before, shared)
@@ -173,7 +174,7 @@ func (l *randomWalk) checkGains(key Key, before []netip.Addr, had map[Key][]neti
 		if shared || l.writesFailed || slices.Contains(o.spec.Addresses, addr) || owner(p, addr) != "" {
 			continue
 		}
-		l.checkOrder(key, p, addr)
+		l.checkOrder(key, p, addr, before)
 	}
 }
 
@@ -219,9 +220,12 @@ func (l *randomWalk) wasGrantable(r Request, addr netip.Addr, s standing) bool {
 // checkOrder fails the test if another free address of p should have been allocated before got. It
 // skips pools in which an address was allocated and freed within one step, because the model has
 // not seen that cool-down.
-func (l *randomWalk) checkOrder(key Key, p *config.Pool, got netip.Addr) {
+func (l *randomWalk) checkOrder(key Key, p *config.Pool, got netip.Addr, before []netip.Addr) {
 	if l.getsBack(key, got) {
 		return
+	}
+	if l.hadInLastDay(key, got) {
+		l.regained++
 	}
 	for _, u := range l.a.Usage(l.now) {
 		if u.Pool == p.Name && u.Family == familyOf(got) && u.Cooling != l.cooling(p, u.Family) {
@@ -235,12 +239,10 @@ func (l *randomWalk) checkOrder(key Key, p *config.Pool, got netip.Addr) {
 			if !free || addr.Is4() != got.Is4() || l.cools(addr) || l.skippedAsOwn(p, addr) || l.isCollected(p, addr) || l.isAwaited(key, addr) {
 				continue
 			}
-			switch {
-			case tired:
+			if tired {
 				l.t.Errorf("%s got %s, which is a last resort, though %s is free", key, got, addr)
-			case p.Order == config.Lowest && addr.Less(got), p.Order == config.Highest && got.Less(addr):
-				l.t.Errorf("%s got %s, though %s is free and the order is %s", key, got, addr, p.Order)
 			}
+			l.checkPrecedence(key, p, got, addr, before)
 		}
 	}
 }

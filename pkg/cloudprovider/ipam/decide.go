@@ -79,11 +79,12 @@ func (a *Allocator) decide(s *service) Decision {
 // fillSlots assigns s as many of the addresses that it wants as are available. It returns the slots
 // and the full pools of the last round, and the addresses that s has left for requested ones.
 func (a *Allocator) fillSlots(s *service) (slots []slot, full [2][]string, left []departure) {
+	former := a.formerAddresses(s)
 	// Each round fills at most one slot per family, so the next round sees the updated pools and
 	// quotas.
 	for {
 		slots = a.slots(s)
-		full = a.findAddresses(s, slots)
+		full = a.findAddresses(s, slots, former)
 		left = append(left, a.departures(s, slots)...)
 		a.assign(s, slots)
 		if !slices.ContainsFunc(slots, slot.gains) || !slices.ContainsFunc(slots, slot.unmet) {
@@ -215,11 +216,12 @@ func (a *Allocator) violatedRule(s *service, addr netip.Addr, seg *segment) stri
 // findAddresses searches for addresses for the slots that need one, and stores the results in
 // slots. It tries one slot per family at a time, and stops at the first success. It returns the
 // names of the pools that had no room, by family.
-func (a *Allocator) findAddresses(s *service, slots []slot) (full [2][]string) {
+func (a *Allocator) findAddresses(s *service, slots []slot, former []netip.Addr) (full [2][]string) {
 	v4, v6 := openSlots(make([]*slot, 0, 1), slots, IPv4), openSlots(make([]*slot, 0, 1), slots, IPv6)
 	var wait *refusal // also applies to the later pairs, whose addresses depend on the earlier ones
 	for _, pair := range pairs(v4, v6, s.needsBothFamilies(slots)) {
 		q := a.newSearch(s, slots, pair)
+		q.former = former
 		var r result
 		r, wait = q.run(wait)
 		for i, t := range pair {

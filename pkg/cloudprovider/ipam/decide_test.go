@@ -11,7 +11,7 @@ func TestForeignNeedsAnUnknownAddressOutsideThePools(t *testing.T) {
 	w := newHarness(t)
 	w.configure(document(t, "- {name: public, addresses: [192.0.2.10-192.0.2.11]}"))
 	w.create(newRequest(t, "web/served"))
-	inside, outside := list("192.0.2.11"), list("203.0.113.1")
+	inside, outside := addressList("192.0.2.11"), addressList("203.0.113.1")
 	for name, c := range map[string]struct {
 		request Request
 		want    bool

@@ -36,10 +36,12 @@ type awaitedHold struct {
 }
 
 // Delete is like Release, for a Service that was deleted. For three seconds, the addresses that it
-// frees go only to a Service that just had them or has them reserved.
+// frees go only to a Service that just had them or has them reserved. For a day, a new Service
+// of the same name prefers them.
 func (a *Allocator) Delete(key Key, now time.Time) {
 	addresses := a.Assigned(key)
 	a.Release(key, now)
+	a.deletions.remember(key, addresses, now)
 	for _, addr := range addresses {
 		if a.allocations[addr] == nil {
 			h := &hold{addr: addr, deleted: key, ends: now.Add(holdPeriod)}

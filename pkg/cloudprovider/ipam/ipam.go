@@ -13,6 +13,8 @@
 // is free. An address of another load balancer's Service is never chosen (unmanaged.go), and neither
 // is one of the cluster's own addresses (own.go).
 //
+// Within its pool, a new Service prefers an address that it had in the last day (reinstalled.go).
+//
 // Requesting a pool or an address overrides autoAssign and selection by label, but by default not
 // selection by namespace. A sharing key overrides only autoAssign, and normally only within a
 // namespace (admission.go). A reservation needs no other permission and no quota. A quota counts
@@ -67,6 +69,7 @@
 package ipam
 
 import (
+	"container/list"
 	"net/netip"
 	"time"
 
@@ -271,6 +274,7 @@ type Allocator struct {
 	released      map[Key]releasedService
 	cooldownQueue []cooldownEntry // oldest first; an entry is stale if cooling or released has another time
 	holds         holds
+	deletions     deletions
 
 	declined map[netip.Addr]bool // these addresses are allocated last
 
@@ -297,6 +301,7 @@ func New() *Allocator {
 		cooling:       map[netip.Addr]time.Time{},
 		released:      map[Key]releasedService{},
 		holds:         holds{byAddress: map[netip.Addr]*hold{}, awaited: map[sharingGroup]awaitedHold{}},
+		deletions:     deletions{byKey: map[Key]*list.Element{}, order: list.New()},
 		declined:      map[netip.Addr]bool{},
 		requesters:    newRequesters(),
 		waiting:       map[*service]Waiter{},

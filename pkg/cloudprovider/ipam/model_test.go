@@ -21,13 +21,14 @@ type model struct {
 	inUse   map[netip.Addr]bool
 	lastIn  map[netip.Addr]string // the last pool of each address in use
 	deleted map[holding]time.Time // when a Service that had an address was deleted
+	former  map[holding]time.Time // the same, including the earlier Services of each name
 
 	heldSince map[netip.Addr]time.Time // when a deletion freed each address that nobody has had since
 }
 
 func newModel(w *harness) *model {
 	return &model{harness: w, freedAt: map[netip.Addr]time.Time{}, inUse: map[netip.Addr]bool{}, lastIn: map[netip.Addr]string{},
-		deleted: map[holding]time.Time{}, heldSince: map[netip.Addr]time.Time{}}
+		deleted: map[holding]time.Time{}, former: map[holding]time.Time{}, heldSince: map[netip.Addr]time.Time{}}
 }
 
 // remove deletes a Service and records its addresses.
@@ -37,6 +38,7 @@ func (m *model) remove(key Key) {
 	}
 	for _, addr := range m.a.Assigned(key) {
 		m.deleted[holding{key, addr}] = m.now
+		m.former[holding{key, addr}] = m.now
 		if len(m.others(key, addr)) == 0 {
 			m.heldSince[addr] = m.now
 		}
@@ -79,6 +81,7 @@ func (m *model) forget() {
 	clear(m.inUse)
 	clear(m.lastIn)
 	clear(m.deleted)
+	clear(m.former)
 	clear(m.heldSince)
 	for _, o := range m.objects {
 		for _, addr := range o.status {

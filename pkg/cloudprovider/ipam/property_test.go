@@ -32,7 +32,7 @@ var walks = flag.Int("walks", 60, "number of random walks")
 //     family from a public pool beside an internal one,
 //   - a Service that grows or shrinks keeps the addresses that can stay,
 //   - addresses are allocated in order, and recently freed addresses last,
-//   - a recreated Service gets its previous address back,
+//   - a recreated Service gets its previous address back, and a later one prefers its former address,
 //   - a new controller that reads the Services in any order writes nothing,
 //   - a late patch from a former leader costs no Service its address.
 func TestRandomWalks(t *testing.T) {
@@ -78,6 +78,7 @@ type randomWalk struct {
 	born    int
 
 	followed int // how often requestOneFamily has moved the other family
+	regained int // how often a Service has got a former address
 }
 
 // latePatch is a decision by a leader that was frozen before it could write it.

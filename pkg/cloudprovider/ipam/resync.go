@@ -196,18 +196,3 @@ func (a *Allocator) freePlanned(s *service) {
 		}
 	}
 }
-
-// plannedAddress returns a free address of family f in p that a cancelled decision had chosen for
-// the Service. Users may have prepared DNS records and firewalls for it.
-func (s *search) plannedAddress(p *pool, f Family, skip func(netip.Addr) bool) (netip.Addr, bool) {
-	for _, addr := range s.planned[s.s] {
-		seg := s.unreservedSegment(addr)
-		if seg == nil || seg.pool != p || familyOf(addr) != f {
-			continue
-		}
-		if s.allocations[addr] == nil && s.choosable(seg, addr) && !skip(addr) {
-			return addr, true
-		}
-	}
-	return netip.Addr{}, false
-}

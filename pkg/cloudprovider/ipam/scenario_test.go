@@ -134,19 +134,19 @@ func (s *stage) step(words []string) string {
 	case "create":
 		s.create(newRequest(s.t, args[0], args[1:]...))
 	case "found":
-		s.create(newRequest(s.t, args[0], args[2:]...), list(args[1])...)
+		s.create(newRequest(s.t, args[0], args[2:]...), addressList(args[1])...)
 	case "change":
 		s.edit(args)
 	case "delete":
 		s.remove(Key(args[0]))
 		delete(s.shown, Key(args[0]))
 	case "status":
-		s.objects[Key(args[0])].status = list(args[1])
+		s.objects[Key(args[0])].status = addressList(args[1])
 		s.pass(Key(args[0]))
 		s.settle()
 	case "nexthop":
 		s.objects[Key(args[0])].report("down", s.now)
-		s.objects[Key(args[0])].nextHops = list(args[1])
+		s.objects[Key(args[0])].nextHops = addressList(args[1])
 		s.pass(Key(args[0]))
 		s.settle()
 	case "announced":
@@ -195,15 +195,15 @@ func (s *stage) clusterStep(name string, args []string) {
 				delete(s.cluster.NodeAddresses, addr)
 			}
 		}
-		for _, addr := range list(args[1]) {
+		for _, addr := range addressList(args[1]) {
 			s.cluster.NodeAddresses[addr] = args[0]
 		}
 		s.reconfigure()
 	case "apiserver":
-		s.cluster.Reserved = list(args[0])
+		s.cluster.Reserved = addressList(args[0])
 		s.reconfigure()
 	case "own":
-		s.setOwn(list(args[0]))
+		s.setOwn(addressList(args[0]))
 		s.reconfigure()
 	case "exclude":
 		s.cluster.Excluded = nil
@@ -310,7 +310,7 @@ func (s *stage) losses(pools []config.Pool) string {
 	return out.String()
 }
 
-func list(text string) []netip.Addr {
+func addressList(text string) []netip.Addr {
 	if text == "-" {
 		return nil
 	}

@@ -15,6 +15,7 @@ type search struct {
 	s          *service
 	slots      [2]*slot     // by family; may be nil
 	gone       []netip.Addr // addresses that the Service gives up in any case
+	former     []netip.Addr // see formerAddresses
 	ownPool    *pool        // the pool of the Service's first other address, if any
 	bothOrNone bool         // see needsBothFamilies
 	checkOnly  bool         // only checks whether the Service could be served; see couldGet

@@ -159,7 +159,7 @@ func (s *search) free(r result, p *pool, f Family, skip func(netip.Addr) bool) (
 	if no := s.checkQuota(r, p, f, netip.Addr{}); no != nil {
 		return netip.Addr{}, no
 	}
-	if addr, ok := s.plannedAddress(p, f, skip); ok {
+	if addr, ok := s.familiarAddress(p, f, skip); ok {
 		return addr, nil
 	}
 	addr, ok := p.pick(p.unreserved[f.index()], f, s.s.key, skip)
@@ -167,6 +167,21 @@ func (s *search) free(r result, p *pool, f Family, skip func(netip.Addr) bool) (
 		return addr, s.exhausted(p, f)
 	}
 	return addr, nil
+}
+
+// familiarAddress returns a free address of family f in p that a cancelled decision had chosen for
+// the Service, or else a former address. Users may have DNS records and firewall rules for it.
+func (s *search) familiarAddress(p *pool, f Family, skip func(netip.Addr) bool) (netip.Addr, bool) {
+	for _, addr := range slices.Concat(s.planned[s.s], s.former) {
+		seg := s.unreservedSegment(addr)
+		if seg == nil || seg.pool != p || familyOf(addr) != f {
+			continue
+		}
+		if s.allocations[addr] == nil && s.choosable(seg, addr) && !skip(addr) {
+			return addr, true
+		}
+	}
+	return netip.Addr{}, false
 }
 
 // lacksFamily returns the refusal for a pool without allocatable addresses of family f, and names
