@@ -16,6 +16,12 @@ func (a Advertisement) CoversPool(pool string) bool {
 	return pool == "" || len(a.Pools) == 0 || slices.Contains(a.Pools, pool)
 }
 
+// SelectsNode reports whether a Node with these labels is eligible for the advertisement: it matches
+// the node selector, does not run Windows, and is not excluded by rule.
+func (a Advertisement) SelectsNode(nodeLabels map[string]string, rule ExcludeLabel) bool {
+	return nodeLabels["kubernetes.io/os"] != "windows" && !rule.Excludes(nodeLabels) && a.NodeSelector.Matches(nodeLabels)
+}
+
 // SendsTo reports whether the advertisement sends its routes to the BGP peer p.
 func (a Advertisement) SendsTo(p Peer) bool {
 	return a.BGP != nil && (len(a.BGP.Peers) == 0 || slices.Contains(a.BGP.Peers, p.Name))

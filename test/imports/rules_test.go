@@ -13,6 +13,7 @@ var pure = []string{
 	"internal/lbrequest",
 	"internal/output",
 	"internal/placement",
+	"internal/routegain",
 	"internal/sanitize",
 	"internal/shell",
 	"internal/subnet",
@@ -79,6 +80,7 @@ var ours = map[string][]string{
 	"internal/rawapi":      {},
 	"internal/sanitize":    {},
 	"internal/shell":       {"internal/sanitize"},
+	"internal/routegain":   {"pkg/config"},
 	"internal/subnet":      {"pkg/config"},
 	"internal/unannounced": {"internal/condition", "internal/shell", "pkg/config"},
 	"internal/version":     {},
@@ -209,8 +211,8 @@ var ours = map[string][]string{
 	},
 	"pkg/cloudprovider/antiaffinity": {"pkg/config"},
 	"pkg/cloudprovider/balancer": {
-		"internal/condition", "internal/kubenode", "internal/lbrequest", "internal/sanitize", "internal/sourceranges", "internal/subnet",
-		"internal/unannounced", "pkg/announcer/plan", "pkg/cloudprovider/ipam", "pkg/config",
+		"internal/condition", "internal/kubenode", "internal/lbrequest", "internal/routegain", "internal/sanitize", "internal/sourceranges",
+		"internal/subnet", "internal/unannounced", "pkg/announcer/plan", "pkg/cloudprovider/ipam", "pkg/config",
 	},
 	"pkg/cloudprovider/configsync": {
 		"internal/dryrun", "internal/sanitize", "internal/subnet", "pkg/cloudprovider/balancer", "pkg/cloudprovider/informer",
@@ -329,7 +331,7 @@ var ours = map[string][]string{
 		"pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"pkg/cli/preview": {
-		"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/speaker/bgp/peerset",
+		"internal/output", "internal/routegain", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/speaker/bgp/peerset",
 		"pkg/announcer/speaker/datapath/decide", "pkg/config",
 	},
 	"pkg/cli/query": {

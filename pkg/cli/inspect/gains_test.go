@@ -41,6 +41,7 @@ func TestPreviewNamesTheRouterThatGainsAnAddress(t *testing.T) {
 	for want, cases := range map[string][]editCase{
 		gainsAPI + objects: {
 			{"an edge router for a new pool", nil, edge, nil},
+			{"a peer that selects no node yet", routeLAN("tor"), addPeer("{name: other, address: 192.0.2.2, asn: 64502, nodeSelector: a=b}"), nil},
 			{"an edge router, without pods", nil, edge, apiWithoutPods},
 			{"the only list is removed", slices.Concat(addPeer(otherPeer), onlyTor), withoutList, nil},
 			{"the list is removed while the other session is down", slices.Concat(addPeer(otherPeer), onlyTor), withoutList, otherIsDown},
@@ -64,7 +65,7 @@ func TestPreviewNamesTheRouterThatGainsAnAddress(t *testing.T) {
 			{"a renamed peer whose session is down", edge, replace("other", "edge"), otherIsDown},
 			{"a peer that is down", slices.Concat(addPeer(downPeer), routeLAN("tor")), replace("/30]}\n- {name: public", "/29]}\n- {name: public", "192.0.2.100", "192.0.2.96"), nil},
 			{"a router for the other family", routeLAN("tor"), addPeer("{name: other, address: '2001:db8::2', asn: 64502}"), nil},
-			{"a peer that selects no node", routeLAN("tor"), addPeer("{name: other, address: 192.0.2.2, asn: 64502, nodeSelector: a=b}"), nil},
+			{"a renamed peer that selects no node", addPeer("{name: other, address: 192.0.2.2, asn: 64502, nodeSelector: a=b}"), replace("other", "edge"), nil},
 		},
 	} {
 		wantCode := 0

@@ -54,6 +54,7 @@ func TestPreviewRefusesToSendALeftOverIPToANewRouter(t *testing.T) {
 			{"a deleted pool", nil, deleteLAN, nil},
 			{"a deleted pool with reassign", reassign, replace("{name: lan, onM", "{name: office, onM", "[lan]", "[office]", "192.0.2.100/30", "192.0.2.200/30"), nil},
 			{"reassign without a free IP", reassign, replace("192.0.2.100/30", "192.0.2.101", "{name: public, addr", "{name: public, autoAssign: false, addr"), addServices(1)},
+			{"a peer that selects no Node", peerKey("nodeSelector: name=none"), shrinkLAN, nil},
 			{"a second router", slices.Concat(addPeer(otherPeer), routeLAN("other")), shrinkLAN, nil},
 			{"the router of another node", routerPerNode, shrinkLAN, nil},
 			{"another router under the same name", routeLAN("tor"), slices.Concat(shrinkLAN, replace("192.0.2.1,", "192.0.2.9,")), nil},
@@ -110,7 +111,7 @@ func TestPreviewAcceptsEditsThatSendNoLeftOverIPToANewRouter(t *testing.T) {
 		{"the active configuration with an IP outside", nil, topLevel("# a comment"), alreadyOutside},
 		{"an advertisement for other Services", replace("pools: [public]", "pools: [public], serviceSelector: name=api"), shrinkLAN, nil},
 		{"a router for the other IP family", peerKey("families: [IPv6]"), shrinkLAN, nil},
-		{"a peer that selects no Node", peerKey("nodeSelector: name=none"), shrinkLAN, nil},
+		{"a corrected AS number", routeLAN("tor"), slices.Concat(shrinkLAN, replace("64501", "64502")), nil},
 		{"a Service that is no longer managed", nil, slices.Concat(shrinkLAN, topLevel("services: {handleUnclassed: false}")), nil},
 	} {
 		e.run(t)

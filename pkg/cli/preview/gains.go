@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/routegain"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -21,7 +22,7 @@ type Gain struct {
 
 // A gainingPeer is a peer whose router gains an IP.
 type gainingPeer struct {
-	config.Peer
+	*config.Peer
 	unlisted bool // only advertisements that list no peers send the IP there
 }
 
@@ -35,22 +36,21 @@ func (e Edit) Gains() (gains []Gain, unchecked []string) {
 		return nil, nil
 	}
 	edited := e.applyTo(e.Cluster)
-	before, after := newRouterView(withEveryRoute(e.Cluster)), newRouterView(withEveryRoute(edited))
+	edit := routegain.New(e.Cluster.Config, edited.Config, nodeLabels(e.Cluster), nodeLabels(edited))
+	had, has := serviceLabels(e.Cluster), serviceLabels(edited)
 	elected := plan.Outcome{Snapshot: edited, Verdicts: plan.Decide(edited)} // for the IPs and their Services
 	routersDiffer := slices.ContainsFunc(slices.Concat(e.Cluster.Config.Advertisements, e.Config.Advertisements), listsPeers)
 
-	byClass := map[string][]gainingPeer{} // planning one IP visits every node
 	byPeer := map[string]Gain{}
 	unlisted := map[string][]netip.Addr{} // by peer
 	for _, v := range elected.Verdicts {
-		if len(before.holders[v.Address]) == 0 {
+		if len(had[v.Address]) == 0 {
 			continue // it replaces another IP, which the preview reports as a change
 		}
-		class := before.class(v.Address) + " becomes " + after.class(v.Address)
-		if _, known := byClass[class]; !known {
-			byClass[class] = gainingPeers(before, after, v.Address)
+		if slices.Contains([]plan.Reason{plan.SpecialPurpose, plan.NodeAddress, plan.NextHop}, v.Reason) {
+			continue // it is never announced
 		}
-		for _, p := range byClass[class] {
+		for _, p := range gainingPeers(edit.Gains(v.Address, had[v.Address], has[v.Address])) {
 			byPeer[p.Name] = Gain{Router: p.Router(), Peer: p.Name, Addresses: append(byPeer[p.Name].Addresses, v.Address)}
 			if p.unlisted && routersDiffer {
 				unlisted[p.Name] = append(unlisted[p.Name], v.Address)
@@ -73,48 +73,40 @@ func (e Edit) Gains() (gains []Gain, unchecked []string) {
 
 func listsPeers(ad config.Advertisement) bool { return ad.BGP != nil && len(ad.BGP.Peers) > 0 }
 
-// withEveryRoute returns s with a healthy announcer and a pod of each Service on every Node. A router
-// gets an IP whenever its session comes up, a drain ends or a pod moves, and no preview runs then.
-func withEveryRoute(s plan.Snapshot) plan.Snapshot {
-	best := plan.Snapshot{Node: s.Node, Config: s.Config, Services: slices.Clone(s.Services)}
-	var everywhere plan.Endpoints
+func nodeLabels(s plan.Snapshot) (labels []routegain.Labels) {
 	for _, n := range s.Nodes {
-		best.Nodes = append(best.Nodes, plan.Node{Name: n.Name, Labels: n.Labels, Addresses: n.Addresses, Ready: true})
-		best.Members = append(best.Members, plan.Member{Name: n.Name})
-		everywhere.Ready = append(everywhere.Ready, n.Name)
+		labels = append(labels, n.Labels)
 	}
-	for i := range best.Services {
-		best.Services[i].Local, best.Services[i].Endpoints = false, everywhere
-	}
-	return best
+	return labels
 }
 
-// gainingPeers returns one peer for each router that gets address only after the edit.
-func gainingPeers(before, after routerView, address netip.Addr) (gaining []gainingPeer) {
-	anySession := func(string, string) bool { return true }
-	had := before.routers(address, anySession)
-	gained := slices.DeleteFunc(after.routers(address, anySession), func(p config.Peer) bool {
-		return slices.ContainsFunc(had, func(old config.Peer) bool {
-			if old.Name == p.Name {
-				old.ASN = p.ASN // a corrected AS number does not make it another router
+// serviceLabels returns the labels of the Services that each IP is announced for.
+func serviceLabels(s plan.Snapshot) map[netip.Addr][]routegain.Labels {
+	labels := map[netip.Addr][]routegain.Labels{}
+	for _, svc := range s.Services {
+		for _, address := range svc.Addresses {
+			if svc.Allocated && !svc.Deleting {
+				labels[address] = append(labels[address], svc.Labels)
 			}
-			return old.SameRouter(p)
-		})
-	})
-	if len(gained) == 0 {
-		return nil
+		}
 	}
-	listing := after
-	listing.snapshot = withListedPeersOnly(after.snapshot)
-	listed := listing.routers(address, anySession)
-	for _, p := range gained {
-		gaining = append(gaining, gainingPeer{p, !slices.ContainsFunc(listed, p.SameRouter)})
+	return labels
+}
+
+// gainingPeers returns one peer for each router of routes.
+func gainingPeers(routes []routegain.Route) (gaining []*gainingPeer) {
+	byRouter := map[string][]*gainingPeer{} // each node may have its own peers
+	for _, r := range routes {
+		router := r.Peer.Router()
+		i := slices.IndexFunc(byRouter[router], func(p *gainingPeer) bool { return p.SameRouter(*r.Peer) })
+		if i < 0 {
+			i = len(byRouter[router])
+			byRouter[router] = append(byRouter[router], &gainingPeer{Peer: r.Peer, unlisted: true})
+			gaining = append(gaining, byRouter[router][i])
+		}
+		if listsPeers(*r.Advertisement) {
+			byRouter[router][i].unlisted = false
+		}
 	}
 	return gaining
-}
-
-// withListedPeersOnly returns s with only the advertisements that list their peers.
-func withListedPeersOnly(s plan.Snapshot) plan.Snapshot {
-	s.Config.Advertisements = slices.DeleteFunc(slices.Clone(s.Config.Advertisements), func(ad config.Advertisement) bool { return !listsPeers(ad) })
-	return s
 }

@@ -163,18 +163,13 @@ func (v routerView) class(address netip.Addr) string {
 }
 
 // workingRouters returns one peer for each router that gets a route to address by a working session.
-func (v routerView) workingRouters(address netip.Addr) []config.Peer {
-	return v.routers(address, func(node, peer string) bool { return v.working[node][sessionKey{peer, config.FamilyOf(address)}] })
-}
-
-// routers returns one peer for each router that gets a route to address by a session that counts.
-func (v routerView) routers(address netip.Addr, counts func(node, peer string) bool) (peers []config.Peer) {
+func (v routerView) workingRouters(address netip.Addr) (peers []config.Peer) {
 	s := v.snapshot
 	s.Services = v.holders[address]
 	reached := map[string]bool{}
 	for _, a := range plan.Advertisers(s, address) {
 		for _, peer := range a.Peers {
-			reached[peer] = reached[peer] || counts(a.Node, peer)
+			reached[peer] = reached[peer] || v.working[a.Node][sessionKey{peer, config.FamilyOf(address)}]
 		}
 	}
 	for _, p := range s.Config.BGP.Peers {

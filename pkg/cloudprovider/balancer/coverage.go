@@ -52,7 +52,7 @@ func newCoverage(c config.Config, nodes []*v1.Node) coverage {
 	a := coverage{config: c}
 	for _, ad := range c.Advertisements {
 		if slices.ContainsFunc(nodes, func(n *v1.Node) bool {
-			return announces(n, ad, c.ExcludeLabel) && (ad.Layer2 != nil || advertises(n, ad, c.BGP.Peers))
+			return ad.SelectsNode(n.Labels, c.ExcludeLabel) && (ad.Layer2 != nil || advertises(n, ad, c.BGP.Peers))
 		}) {
 			a.advertisements = append(a.advertisements, ad)
 		}
@@ -75,12 +75,6 @@ func (c coverage) hasPool() bool {
 	})
 }
 
-// announces reports whether n is eligible for ad: it matches the node selector, does not run
-// Windows, and is not excluded by rule.
-func announces(n *v1.Node, ad config.Advertisement, rule config.ExcludeLabel) bool {
-	return n.Labels[v1.LabelOSStable] != "windows" && !rule.Excludes(n.Labels) && ad.NodeSelector.Matches(n.Labels)
-}
-
 // advertises reports whether ad is a BGP advertisement and one of its peers selects n.
 func advertises(n *v1.Node, ad config.Advertisement, peers []config.Peer) bool {
 	return slices.ContainsFunc(peers, func(p config.Peer) bool { return ad.SendsTo(p) && p.NodeSelector.Matches(n.Labels) })
@@ -91,10 +85,7 @@ func advertises(n *v1.Node, ad config.Advertisement, peers []config.Peer) bool {
 // all. An IP outside all pools matches every advertisement's pool list.
 func (c coverage) has(address netip.Addr, holders []*v1.Service) bool {
 	pool, _ := c.config.PoolOf(address)
-	return slices.ContainsFunc(c.advertisements, func(ad config.Advertisement) bool { return selectsAny(ad, pool.Name, holders) })
-}
-
-// selectsAny reports whether ad applies to an IP of the named pool for any of the given Services.
-func selectsAny(ad config.Advertisement, pool string, holders []*v1.Service) bool {
-	return slices.ContainsFunc(holders, func(svc *v1.Service) bool { return ad.Selects(pool, svc.Labels) })
+	return slices.ContainsFunc(c.advertisements, func(ad config.Advertisement) bool {
+		return slices.ContainsFunc(holders, func(svc *v1.Service) bool { return ad.Selects(pool.Name, svc.Labels) })
+	})
 }

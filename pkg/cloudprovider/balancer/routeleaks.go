@@ -7,8 +7,10 @@ import (
 	"slices"
 
 	v1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/routegain"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -46,27 +48,49 @@ func (s Snapshot) routeLeaks(before, after config.Config, inUse serviceIPs, rele
 	if len(leftOver) == 0 {
 		return nil
 	}
-	routingBefore, routingAfter := newRouting(before, s.Nodes), newRouting(after, s.Nodes)
+	nodes := labelsOf(s.Nodes)
+	edit := routegain.New(before, after, nodes, nodes)
 	var leaks []RouteLeak
 	for address, holders := range leftOver {
-		family := config.FamilyOf(address)
-		pool, wasInPool := before.PoolOf(address)
-		allowed := routingBefore.peersOf(family, func(ad config.Advertisement) bool { return selectsAny(ad, pool.Name, holders) })
+		had := labelsOf(holders)
 		keepers := slices.DeleteFunc(holders, func(svc *v1.Service) bool { return released[holding{KeyOf(svc), address}] != "" })
-		if !wasInPool {
-			allowed = append(allowed, routingAfter.peersOf(family, func(ad config.Advertisement) bool { return isMeantFor(ad, address, keepers) })...)
+		gains := edit.Gains(address, had, labelsOf(keepers))
+		if _, wasInPool := before.PoolOf(address); !wasInPool {
+			gains = withoutIntended(gains, address, keepers)
 		}
-		routers := routersOf(allowed)
 		for _, svc := range keepers {
-			peers := routingAfter.peersOf(family, func(ad config.Advertisement) bool { return ad.Selects("", svc.Labels) })
-			if i := slices.IndexFunc(peers, func(p *config.Peer) bool { return !routers.include(p) }); i >= 0 {
-				leaks = append(leaks, RouteLeak{Address: address, Service: KeyOf(svc), Peer: peers[i].Name})
+			if i := slices.IndexFunc(gains, func(r routegain.Route) bool { return r.Advertisement.Selects("", svc.Labels) }); i >= 0 {
+				leaks = append(leaks, RouteLeak{Address: address, Service: KeyOf(svc), Peer: gains[i].Peer.Name})
 				break
 			}
 		}
 	}
 	slices.SortFunc(leaks, func(a, b RouteLeak) int { return a.Address.Compare(b.Address) })
 	return leaks
+}
+
+func labelsOf[T metav1.Object](objects []T) (labels []routegain.Labels) {
+	for _, o := range objects {
+		labels = append(labels, o.GetLabels())
+	}
+	return labels
+}
+
+// withoutIntended removes the routes whose advertisement is meant for address, and all other routes to
+// the routers that then get it from a Node.
+func withoutIntended(gains []routegain.Route, address netip.Addr, holders []*v1.Service) []routegain.Route {
+	var served []*config.Peer
+	var others []routegain.Route
+	for _, r := range gains {
+		if !isMeantFor(*r.Advertisement, address, holders) {
+			others = append(others, r)
+		} else if r.HasNode {
+			served = append(served, r.Peer)
+		}
+	}
+	return slices.DeleteFunc(others, func(r routegain.Route) bool {
+		return slices.ContainsFunc(served, func(p *config.Peer) bool { return p.SameRouter(*r.Peer) })
+	})
 }
 
 // isMeantFor reports whether ad would select address, which is in no pool, even if the IP were still
@@ -92,57 +116,4 @@ func lastPool(svc *v1.Service, address netip.Addr) string {
 		}
 	}
 	return ""
-}
-
-// A routerSet contains the far ends of BGP sessions, indexed by config.Peer.Router.
-type routerSet map[string][]*config.Peer
-
-func routersOf(peers []*config.Peer) routerSet {
-	set := routerSet{}
-	for _, p := range peers {
-		set[p.Router()] = append(set[p.Router()], p)
-	}
-	return set
-}
-
-func (set routerSet) include(p *config.Peer) bool {
-	return slices.ContainsFunc(set[p.Router()], func(other *config.Peer) bool { return p.SameRouter(*other) })
-}
-
-// A routing determines which BGP peers get an IP's route. Like a coverage, it uses only the
-// configuration and labels.
-type routing struct {
-	config config.Config
-	peers  [][]*config.Peer // for each advertisement, its peers that have a session with one of its Nodes
-}
-
-func newRouting(c config.Config, nodes []*v1.Node) routing {
-	r := routing{config: c, peers: make([][]*config.Peer, len(c.Advertisements))}
-	for i := range c.BGP.Peers {
-		p := &c.BGP.Peers[i]
-		withSession := slices.DeleteFunc(slices.Clone(nodes), func(n *v1.Node) bool { return !p.NodeSelector.Matches(n.Labels) })
-		for j, ad := range c.Advertisements {
-			if ad.SendsTo(*p) && slices.ContainsFunc(withSession, func(n *v1.Node) bool { return announces(n, ad, c.ExcludeLabel) }) {
-				r.peers[j] = append(r.peers[j], p)
-			}
-		}
-	}
-	return r
-}
-
-// peersOf returns the peers that get routes of family from the advertisements that satisfy selects.
-// A peer is listed once for each such advertisement.
-func (r routing) peersOf(family config.Family, selects func(config.Advertisement) bool) []*config.Peer {
-	var out []*config.Peer
-	for i, ad := range r.config.Advertisements {
-		if !selects(ad) {
-			continue
-		}
-		for _, p := range r.peers[i] {
-			if slices.Contains(p.Families, family) {
-				out = append(out, p)
-			}
-		}
-	}
-	return out
 }
