@@ -55,13 +55,13 @@ func (c Conflict) String() string {
 	return fmt.Sprintf("%s of %s: %s, %s%s%s", c.Address, c.Owner, whose, c.MAC, claimsItOn, sanitize.Interface(c.Link))
 }
 
-// ForDisplay rewords the conflicts in an Announced message for display. The stored wording cannot
-// change, because other releases parse it.
+// ForDisplay rewords the conflicts and boundaries in an Announced message for display. The stored
+// wording cannot change, because other releases parse it.
 func ForDisplay(message string) string {
 	return strings.NewReplacer(
 		foreignHost, "another machine",
 		ipvsGuess, "(the address is on one of its interfaces)",
-	).Replace(message)
+	).Replace(displayBoundaries(message))
 }
 
 // A ConflictReport contains the fields of a Conflict that ConflictsIn parses from a message.
@@ -81,7 +81,7 @@ func conflicts(message string) iter.Seq2[netip.Addr, ConflictReport] {
 	return func(yield func(netip.Addr, ConflictReport) bool) {
 		for part := range strings.SplitSeq(message, separator) {
 			match := conflictPart.FindStringSubmatch(part)
-			if match == nil {
+			if match == nil || strings.Contains(part, subnetWithThis) {
 				continue
 			}
 			address, err := netip.ParseAddr(match[1])

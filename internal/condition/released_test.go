@@ -51,6 +51,7 @@ func today() map[string]string {
 		"Announced/other-kernel":    conflict(Conflict{Node: "n2"}),
 		"Announced/other-program":   conflict(Conflict{Node: "n2", ByProgram: true}),
 		"Announced/withheld":        conflict(Conflict{Withheld: true}),
+		"Announced/boundary":        broadcast.Report("n1"),
 		"Announced/next-hop":        NextHopReport(v4),
 		"Announced/others":          LeftToOthers(v4),
 		"Announced/routed-via":      RoutedVia(v4, []string{"n1", "n2", "n3", "n4"}),
@@ -100,6 +101,7 @@ func read(conditionType, message string) string {
 		found("kept", evidence.Kept)
 		found("taken", TakenIn(message))
 		found("withheld", WithheldIn(message))
+		found("boundaries", BoundariesIn(message))
 		found("next hops", NextHopsIn(message))
 		found("overruled", OverruledIn(message))
 	}

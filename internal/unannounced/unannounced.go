@@ -4,7 +4,8 @@
 // marks the IP as unannounced in the Allocated condition. While another host responds to ARP or NDP
 // for a marked IP, announcers withhold it (do not announce it) and report that in the Announced
 // condition. The controller removes the mark once Announced shows that a node announces the IP. It
-// replaces a withheld IP if no client can depend on it.
+// replaces a withheld IP if no client can depend on it, and likewise an IP that announcers report as
+// the network or broadcast address of its subnet.
 package unannounced
 
 import (

@@ -30,8 +30,8 @@ type Answer struct {
 	// these Services. It is empty if there is no such IP.
 	Duplicate string
 
-	// Declined has a sentence for each IP in the status that is replaced because another host uses
-	// it.
+	// Declined has a sentence for each IP in the status that is replaced because another host or
+	// the subnet itself uses it.
 	Declined []string
 }
 

@@ -105,6 +105,7 @@ func RequestOf(svc *v1.Service, namespace map[string]string, dialects []config.D
 			r.Evidence.Since = config.ServedSince(r.HeldSince, c.LastTransitionTime.Time)
 		}
 		r.Declined = declined(svc, c.Message)
+		r.Boundaries = boundaries(c.Message)
 		r.Overruled = condition.OverruledIn(c.Message)
 	}
 	return r

@@ -59,21 +59,29 @@ func declined(svc *v1.Service, announced string) netip.Addr {
 	return address
 }
 
-// inUse returns the IPs of svc that may be replaced automatically: another host uses them, and no
-// client can have reached the Service through them.
+// inUse returns the IPs of svc that may be replaced automatically: another host or the subnet itself
+// uses them, and no client can have reached the Service through them.
 func inUse(svc *v1.Service, c config.Config) []netip.Addr {
 	allocated, announced := Allocated(svc), Announced(svc)
 	if allocated == nil || announced == nil {
 		return nil
 	}
 	return slices.DeleteFunc(condition.UnannouncedIn(allocated.Message), func(a netip.Addr) bool {
-		withheld := condition.ConflictsIn(announced.Message)[a].Withheld
-		return !withheld || !unannounced.Replaceable(c, a, svc.Labels)
+		unusable := slices.Concat(condition.WithheldIn(announced.Message), boundaries(announced.Message))
+		return !slices.Contains(unusable, a) || !unannounced.Replaceable(c, a, svc.Labels)
 	})
 }
 
-// describeDeclined returns an event message for each ingress IP of svc that another host uses and
-// that is replaced in addresses, the Service's new IPs.
+// boundaries returns the IPs that an Announced message reports as the first or last of their subnet.
+func boundaries(announced string) (out []netip.Addr) {
+	for _, b := range condition.BoundariesIn(announced) {
+		out = append(out, b.Address)
+	}
+	return out
+}
+
+// describeDeclined returns an event message for each ingress IP of svc that another host or the
+// subnet itself uses, and that is replaced in addresses, the Service's new IPs.
 func describeDeclined(svc *v1.Service, addresses []netip.Addr) []string {
 	announced := Announced(svc)
 	if announced == nil {
@@ -84,6 +92,11 @@ func describeDeclined(svc *v1.Service, addresses []netip.Addr) []string {
 		if next := ipam.Replacement(a, IngressIPs(svc), addresses); next.IsValid() {
 			mac := condition.ConflictsIn(announced.Message)[a].MAC
 			out = append(out, fmt.Sprintf("%s replaces %s, which the machine with the MAC %s uses; remove that address from its pool", next, a, mac))
+		}
+	}
+	for _, b := range condition.BoundariesIn(announced.Message) {
+		if next := ipam.Replacement(b.Address, IngressIPs(svc), addresses); next.IsValid() {
+			out = append(out, fmt.Sprintf("%s replaces %s, because %s; remove that address from its pool", next, b.Address, b))
 		}
 	}
 	return out

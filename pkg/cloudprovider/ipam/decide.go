@@ -144,10 +144,13 @@ func (a *Allocator) lost(s *service, addr netip.Addr) bool {
 // mismatch returns the reason why addr is no longer suitable for s, which has it, or "" if it is
 // suitable. move reports whether the address should be replaced.
 func (a *Allocator) mismatch(s *service, addr netip.Addr) (text string, move bool) {
-	if a.movesOnlyForConflict(s, addr) {
-		return "another machine uses it", true
+	switch {
+	case !a.movesOnlyForConflict(s, addr):
+		return a.ruleMismatch(s, addr)
+	case s.history(addr).boundary:
+		return "it is the first or last address of its subnet", true
 	}
-	return a.ruleMismatch(s, addr)
+	return "another machine uses it", true
 }
 
 // movesOnlyForConflict reports whether addr is to be replaced for the sole reason that another host

@@ -12,7 +12,7 @@ import (
 // The allocator also replaces such an address automatically if the Service never worked on it. In
 // that case it never picks a previously declined address, because nothing indicates that the other
 // host is gone. The replacement comes from the same pool, because a single-IP pool is a way to
-// choose that IP.
+// choose that IP. The same goes for the network and broadcast addresses of a subnet.
 
 // maxInUseReplaced limits the consecutive automatic replacements for one Service. A pool may lie
 // entirely in a DHCP range, or one host may respond for every address.
@@ -44,7 +44,8 @@ func (a *Allocator) learnDeclined(s *service, r Request) {
 	}
 	for _, addr := range r.InUse {
 		if a.Chose(s.key, addr) {
-			s.editHistory(addr).inUse = true
+			h := s.editHistory(addr)
+			h.inUse, h.boundary = true, slices.Contains(r.Boundaries, addr)
 			a.declined[addr] = true
 		}
 	}

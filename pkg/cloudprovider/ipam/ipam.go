@@ -163,8 +163,9 @@ type Request struct {
 
 	// InUse lists the IPs in Held that another host uses, and through which no client can have
 	// reached the Service. The allocator replaces each from its own pool automatically, a limited
-	// number of times.
-	InUse []netip.Addr
+	// number of times. If an IP is also in Boundaries, no host uses it, but it is the network or
+	// broadcast address of its subnet.
+	InUse, Boundaries []netip.Addr
 
 	// Evidence is the announcers' report on how the IPs in Held are served. KeptNextHops lists the
 	// IPs that the Allocated condition marks as kept although nodes route via them.

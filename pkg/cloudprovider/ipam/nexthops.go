@@ -32,6 +32,7 @@ type addressHistory struct {
 	reported    bool   // a node reports it as a next hop now, and it is not established
 	declined    bool   // see Request.Declined
 	inUse       bool   // see Request.InUse
+	boundary    bool   // if inUse: see Request.Boundaries
 }
 
 // isEstablished reports whether the address has been served without conflict for

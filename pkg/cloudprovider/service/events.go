@@ -23,7 +23,7 @@ const (
 	reasonSharingEnded  = "SharingEnded"         // it has left a shared address, because it no longer matches the other Services
 	reasonJoined        = "OtherNamespaceJoined" // a Service of another namespace has the same sharing key, and now shares its address
 	reasonRenumbered    = "Renumbered"           // its pool has a new subnet, and the message names the old and the new address
-	reasonDeclined      = "AddressDeclined"      // another host uses its new address, so it gets the next free one; the message names the MAC
+	reasonDeclined      = "AddressDeclined"      // another host uses its new address, or it is a subnet's first or last, so it gets the next free one
 	reasonRangesIgnored = "SourceRangesIgnored"  // its source ranges may not be enforced
 	reasonFamilyClosed  = "FamilyClosed"         // it serves nobody in a family for which it has no source range
 	reasonUnknown       = "UnknownAnnotation"    // an annotation with our prefix is unknown or has an invalid value

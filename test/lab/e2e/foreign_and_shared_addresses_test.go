@@ -25,7 +25,7 @@ func TestRouterInAPoolKeepsItsAddress(t *testing.T) {
 	serve(t, "router", "web")
 	neighbour, mark := watch(t, router.IPv4), time.Now()
 
-	first := create(t, asking("router", "first", "pool", "subnet"))
+	first := create(t, asking("router", "first", "addresses", "198.51.100.0"))
 	has(t, first, "198.51.100.0")
 	second := create(t, asking("router", "second", "pool", "subnet"))
 	waitEvent(t, "router", "second", "Warning NextHop", "198.51.100.1")

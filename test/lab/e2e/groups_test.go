@@ -110,6 +110,7 @@ var groups = map[string]group{
 		},
 		soak: []string{
 			"TestAddressOfAnotherControllerIsLeftAlone",
+			"TestBroadcastAddressOfTheLANIsReplaced",
 			"TestBrokenWatchesMissNoDeletion",
 			"TestClassDecidesWhoseAServiceIs",
 			"TestEditedServicePartsUnderANewLeader",

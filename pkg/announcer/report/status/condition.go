@@ -124,7 +124,7 @@ func (in conditionInputs) condition(svc *plan.Service, observed Condition) (prop
 		if !known {
 			return proposal{}, false
 		}
-		states = append(states, state)
+		states = append(states, in.rejectBoundary(state, svc, address, observed))
 	}
 	c := summary(states)
 	if !reporter {

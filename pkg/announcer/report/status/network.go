@@ -1,7 +1,6 @@
 package status
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -10,10 +9,12 @@ import (
 	"go4.org/netipx"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/unannounced"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// reasonSubnetBoundary is the reason of a Warning. Changing it is an API change.
+// reasonSubnetBoundary is the reason of a Warning, and of the Announced condition while the address
+// awaits its replacement. Changing it is an API change.
 const reasonSubnetBoundary = "SubnetBoundary" // a layer 2 address is the first or last of its IPv4 subnet
 
 // nextHopDelay is how long a node waits before it reports that an address is its next hop. The
@@ -47,33 +48,50 @@ func (in conditionInputs) leftToOthers(svc *plan.Service) bool {
 	return !slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return !in.pass.Snapshot.Config.OthersAnnounce(a) })
 }
 
-// boundaryWarning returns a warning text if a layer 2 address of svc is the network or broadcast
-// address of one of this node's IPv4 subnets, and "" otherwise.
+// boundaryWarning returns a warning text if an address of svc is a boundary, and "" otherwise.
 func (in conditionInputs) boundaryWarning(svc *plan.Service) string {
 	for _, address := range svc.Addresses {
-		if !address.Is4() || in.verdict(address).Owner == "" {
-			continue
-		}
-		for _, subnet := range in.pass.Snapshot.OwnSubnets {
-			if role := boundary(subnet, address); role != "" {
-				return fmt.Sprintf("%s is the %s address of %s, so some or all clients there cannot reach it: "+
-					"exclude it from its pool, and recreate the Service or request another address", address, role, subnet)
-			}
+		if b, is := in.boundary(address); is {
+			return b.String() + ", so some or all clients there cannot reach it: " +
+				"exclude it from its pool, and recreate the Service or request another address"
 		}
 	}
 	return ""
 }
 
-// boundary returns "network" if address is the first address of the IPv4 subnet, "broadcast" if it
-// is the last, and "" otherwise. A /31 has neither (RFC 3021).
-func boundary(subnet netip.Prefix, address netip.Addr) string {
-	switch {
-	case subnet.Bits() > 30 || !subnet.Contains(address):
-		return ""
-	case address == subnet.Addr():
-		return "network"
-	case address == netipx.PrefixLastIP(subnet):
-		return "broadcast"
+// rejectBoundary returns the state to report for an address of svc instead of state. A boundary that
+// the controller may replace never counts as announced, because that would end the controller's right
+// to replace it. The owner responds to ARP for it all the same.
+func (in conditionInputs) rejectBoundary(state addressState, svc *plan.Service, address netip.Addr, observed Condition) addressState {
+	if !state.announced || !slices.Contains(svc.Unannounced, address) {
+		return state
 	}
-	return ""
+	b, is := in.boundary(address)
+	v := in.verdict(address)
+	if !is || len(v.Services) > 1 || !unannounced.Replaceable(in.pass.Snapshot.Config, address, svc.Labels) {
+		return state
+	}
+	if slices.Contains(condition.TakenIn(observed.Message), address) {
+		return state // it was announced, and the controller has not removed the mark yet
+	}
+	const remedy = "some or all clients there cannot reach it, so it is replaced once its pool has another free address: add one, or request another address"
+	return notAnnounced(reasonSubnetBoundary, condition.Join(b.Report(v.Owner), remedy))
+}
+
+// boundary reports whether address is announced by layer 2, and is the network or broadcast address of
+// one of this node's IPv4 subnets. A /31 has neither (RFC 3021).
+func (in conditionInputs) boundary(address netip.Addr) (condition.Boundary, bool) {
+	if !address.Is4() || in.verdict(address).Owner == "" {
+		return condition.Boundary{}, false
+	}
+	for _, subnet := range in.pass.Snapshot.OwnSubnets {
+		switch {
+		case subnet.Bits() > 30:
+		case address == subnet.Addr():
+			return condition.Boundary{Address: address, Role: "network", Subnet: subnet}, true
+		case address == netipx.PrefixLastIP(subnet):
+			return condition.Boundary{Address: address, Role: "broadcast", Subnet: subnet}, true
+		}
+	}
+	return condition.Boundary{}, false
 }

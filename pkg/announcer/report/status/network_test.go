@@ -3,9 +3,12 @@ package status
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -91,5 +94,53 @@ func TestSubnetBoundaryIsWarnedOfByLayer2Only(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestSubnetBoundaryIsReportedOnlyIfItCanBeReplaced(t *testing.T) {
+	const report = "192.0.2.103 of n1: withheld: the subnet with this broadcast address, 192.0.2.96/29, claims it on n1"
+	address := netip.MustParseAddr("192.0.2.103")
+	advertise := func(advertisement string) func(*plan.Snapshot) {
+		return func(s *plan.Snapshot) { s.Config = routed(t, advertisement) }
+	}
+	for name, c := range map[string]struct {
+		change   func(*plan.Snapshot)
+		observed string
+		reason   string
+	}{
+		"new":              {reason: "SubnetBoundary"},
+		"reported already": {observed: report, reason: "SubnetBoundary"},
+		"the second address": {reason: PartlyAnnounced, change: func(s *plan.Snapshot) {
+			s.Services[0].Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.101"), address}
+		}},
+		"not marked":                  {change: func(s *plan.Snapshot) { s.Services[0].Unannounced = nil }},
+		"announced, but still marked": {observed: "announcing 192.0.2.103 from n1, eth0"},
+		"inside the subnet":           {change: func(s *plan.Snapshot) { s.OwnSubnets[0] = netip.MustParsePrefix("192.0.2.0/24") }},
+		"conflictDetection: refuse":   {change: advertise("{layer2: {conflictDetection: refuse}}")},
+		"also by BGP":                 {change: advertise("{layer2: {}, bgp: {}}")},
+		"shared": {change: func(s *plan.Snapshot) {
+			s.Services = append(s.Services, s.Services[0])
+			s.Services[1].Name, s.Services[1].Unannounced = "second", nil
+		}},
+	} {
+		s := oneService(t)
+		s.Config, s.Members = routed(t, "{layer2: {}}"), s.Members[:1]
+		s.OwnSubnets = []netip.Prefix{netip.MustParsePrefix("192.0.2.96/29")}
+		s.Services[0].Addresses, s.Services[0].Unannounced = []netip.Addr{address}, []netip.Addr{address}
+		if c.change != nil {
+			c.change(&s)
+		}
+		var answering []plan.Announcement
+		for _, a := range s.Services[0].Addresses {
+			answering = append(answering, plan.Announcement{Address: a})
+		}
+		in := newConditionInputs(Pass{Snapshot: s, Verdicts: plan.Decide(s)}, answering, nil)
+		got, writes := in.condition(&s.Services[0], Condition{Message: c.observed})
+		switch {
+		case !writes, c.reason == "" && got.Status != metav1.ConditionTrue:
+			t.Errorf("%s: got %+v, want True", name, got)
+		case c.reason != "" && (got.Reason != c.reason || !strings.Contains(got.Message, report) || strings.Contains(got.Message, "machine")):
+			t.Errorf("%s: got %+v, want %s", name, got, c.reason)
+		}
 	}
 }
