@@ -164,7 +164,8 @@ func (l *randomWalk) checkGains(key Key, before []netip.Addr, had, shown map[Key
 			continue
 		}
 		for other, object := range l.objects { // it may have joined a Service that has moved since
-			hadIt := l.reconfigured && slices.Contains(had[other], addr) || l.restarted && slices.Contains(shown[other], addr)
+			requests := len(object.spec.Addresses)+len(object.spec.Pools) > 0
+			hadIt := l.reconfigured && slices.Contains(had[other], addr) || requests && other != key && slices.Contains(shown[other], addr)
 			shared = shared || hadIt && compatible(o.spec, object.spec)
 		}
 		if !l.writesFailed {
