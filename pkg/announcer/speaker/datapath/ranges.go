@@ -36,8 +36,8 @@ func (r rules) filter() *decide.Filter {
 
 // addSourceRanges adds the rules that drop the first packet of a connection from a client outside
 // the Service's source ranges. If the Service has no range of this family, they reject the packet.
-// Packets of known connections cause no set lookup. Without conntrack, as with Antrea's proxyAll, they
-// check every packet.
+// Packets of known connections cause no set lookup. If a Service IP bypasses conntrack, as with Antrea's
+// proxyAll, the rules check each of its packets.
 //
 // The list's ID passes through "meta priority", because nft cannot load a rule that uses the result
 // of a map as part of a key. So these rules must precede the tag that addDeadNodes stores there. They
