@@ -59,12 +59,10 @@ func TestCheckWaitsForTheAnswerOfABusyOwner(t *testing.T) {
 	}
 }
 
-func TestCheckCountsTheAnswersToItsSYNs(t *testing.T) {
+// listeningPair is like pair, but b has the given nftables rules, and listens on port 80 of address.
+func listeningPair(t *testing.T, firewall string) (a, b testHost, address netip.Addr) {
 	hosts.Need(t, "nft")
-	a, b := pair(t)
-	const firewall = `table inet t { chain c { type filter hook input priority 0;
-		tcp dport 80 tcp flags == syn numgen inc mod 3 != 0 drop; tcp dport 82 drop;
-		tcp dport 83 tcp flags == syn numgen inc mod 100 == 4 drop; }; }`
+	a, b = pair(t)
 	var listener net.Listener
 	var err error
 	b.Do(func() {
@@ -72,9 +70,17 @@ func TestCheckCountsTheAnswersToItsSYNs(t *testing.T) {
 		err = errors.Join(err, exec.Command("nft", firewall).Run())
 	})
 	b.Must(err)
-	defer listener.Close()
-	address := b.link.Addresses[0]
+	t.Cleanup(func() { b.Must(listener.Close()) })
+	address = b.link.Addresses[0]
 	await(t, a.linkConn, answer{address: address, mac: b.link.MAC}, func() { a.sendQuery("", address) })
+	return a, b, address
+}
+
+func TestCheckCountsTheAnswersToItsSYNs(t *testing.T) {
+	const firewall = `table inet t { chain c { type filter hook input priority 0;
+		tcp dport 80 tcp flags == syn numgen inc mod 3 != 0 drop; tcp dport 82 drop;
+		tcp dport 83 tcp flags == syn numgen inc mod 100 == 4 drop; }; }`
+	a, b, address := listeningPair(t, firewall)
 	for _, want := range []debugapi.CheckedPort{
 		{Port: 80, State: debugapi.PortOpen, Sent: 9, Opened: 3},
 		{Port: 81, State: debugapi.PortClosed, Sent: 9, Refused: 9},
@@ -89,21 +95,10 @@ func TestCheckCountsTheAnswersToItsSYNs(t *testing.T) {
 }
 
 func TestCheckOfANodePortComparesTheClusterIP(t *testing.T) {
-	hosts.Need(t, "nft")
-	a, b := pair(t)
 	// Port 80 is open, 81 has no listener, and 82 is filtered. A SYN to port 83 is answered from
 	// port 80, as by a pod whose reply bypasses the node that has translated the SYN.
 	const firewall = `table inet t { chain c { type filter hook input priority 0; tcp dport 82 drop; tcp dport 83 tcp dport set 80; }; }`
-	var listener net.Listener
-	var err error
-	b.Do(func() {
-		listener, err = net.Listen("tcp", ":80")
-		err = errors.Join(err, exec.Command("nft", firewall).Run())
-	})
-	b.Must(err)
-	defer listener.Close()
-	address := b.link.Addresses[0]
-	await(t, a.linkConn, answer{address: address, mac: b.link.MAC}, func() { a.sendQuery("", address) })
+	a, b, address := listeningPair(t, firewall)
 	onlyClusterIP := debugapi.CheckedPort{Why: "only its cluster IP answers, and not its node port at 192.0.2.2:81"}
 	for ports, want := range map[[2]uint16]debugapi.CheckedPort{
 		{80, 81}: {State: debugapi.PortOpen, Sent: 9, Opened: 9},
