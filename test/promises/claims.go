@@ -35,10 +35,11 @@ var exact = []Claim{
 		Says: "A client outside a Service's source ranges opens no connection to its IPs, external IPs or node ports.",
 		Page: "docs/promises.md", Words: "outside the ranges opens no connection",
 		Conditions: "kube-proxy in iptables or nftables mode, and the nftables rules of a running announcer. " +
-			"The client is no node, and arrives on an Ethernet interface.",
+			"The client is no node, and arrives on no virtual Ethernet interface.",
 		Tests: []string{
 			"test/lab/installed TestDatapath", "test/lab/installed TestSourceRangesHoldThroughFaults",
 			"pkg/announcer/speaker/datapath TestSourceRangesHoldAtEveryPortOfEveryNode",
+			"test/lab/installed TestSourceRangesHoldThroughUpgradeAndRollback", "pkg/announcer/speaker/datapath TestSourceRangesHoldThroughATunnel",
 		},
 	},
 	{
