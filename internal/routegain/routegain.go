@@ -27,6 +27,11 @@ type Route struct {
 	predecessors []*Route // the routes before the edit whose IPs are not new on this route
 }
 
+// carriesSameIPs reports whether two routes of one configuration carry the same IPs.
+func (r *Route) carriesSameIPs(other *Route) bool {
+	return r.Advertisement == other.Advertisement && slices.Equal(r.Peer.Families, other.Peer.Families)
+}
+
 // An Edit compares the routes of two configurations.
 type Edit struct {
 	before, after config.Config
@@ -43,6 +48,9 @@ func New(before, after config.Config, nodesBefore, nodesAfter []Labels) Edit {
 	e := Edit{before: before, after: after, routes: routesOf(after, nodesAfter)}
 	for _, r := range e.routes {
 		for _, old := range byRouter[r.Peer.Router()] {
+			if slices.ContainsFunc(r.predecessors, old.carriesSameIPs) {
+				continue // each node may have its own peer for the router
+			}
 			isUnchangedAndIdle := old.nodes == r.nodes && !r.HasNode
 			if isSameRouter(*old.Peer, *r.Peer) && (old.HasNode || isUnchangedAndIdle) {
 				r.predecessors = append(r.predecessors, old)
