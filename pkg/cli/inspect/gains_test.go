@@ -33,6 +33,7 @@ func TestPreviewNamesTheRouterThatGainsAnAddress(t *testing.T) {
 	onlyTor := routeKey("peers: [tor]")
 	withoutList := replace(onlyTor[1], onlyTor[0])
 	edgeAtN3 := replace(edge[0], strings.Replace(edge[1], "64502", "64502, nodeSelector: name=n3", 1), edge[2], edge[3])
+	leftToOthers := slices.Concat(poolKey("announcedByOthers: true"), replace("pools: [lan], ", "pools: [lan], nodeSelector: '"+config.NoNode+"', "))
 	otherIsDown := func(c *runningCluster) {
 		for i := range c.world.Members {
 			c.world.Members[i].LostSessions = plan.NewPeerFamilies(plan.PeerFamily{Peer: "other", Family: config.IPv4})
@@ -65,6 +66,7 @@ func TestPreviewNamesTheRouterThatGainsAnAddress(t *testing.T) {
 			{"a renamed peer whose session is down", edge, replace("other", "edge"), otherIsDown},
 			{"a peer that is down", slices.Concat(addPeer(downPeer), routeLAN("tor")), replace("/30]}\n- {name: public", "/29]}\n- {name: public", "192.0.2.100", "192.0.2.96"), nil},
 			{"a router for the other family", routeLAN("tor"), addPeer("{name: other, address: '2001:db8::2', asn: 64502}"), nil},
+			{"a pool that others announce", leftToOthers, routeLAN("tor"), nil},
 			{"a renamed peer that selects no node", addPeer("{name: other, address: 192.0.2.2, asn: 64502, nodeSelector: a=b}"), replace("other", "edge"), nil},
 		},
 	} {

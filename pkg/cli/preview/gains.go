@@ -47,8 +47,8 @@ func (e Edit) Gains() (gains []Gain, unchecked []string) {
 		if len(had[v.Address]) == 0 {
 			continue // it replaces another IP, which the preview reports as a change
 		}
-		if slices.Contains([]plan.Reason{plan.SpecialPurpose, plan.NodeAddress, plan.NextHop}, v.Reason) {
-			continue // it is never announced
+		if slices.Contains([]plan.Reason{plan.SpecialPurpose, plan.NodeAddress, plan.NextHop, plan.AnnouncedByOthers}, v.Reason) {
+			continue // we never announce it
 		}
 		for _, p := range gainingPeers(edit.Gains(v.Address, had[v.Address], has[v.Address])) {
 			byPeer[p.Name] = Gain{Router: p.Router(), Peer: p.Name, Addresses: append(byPeer[p.Name].Addresses, v.Address)}
