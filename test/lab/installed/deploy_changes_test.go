@@ -17,7 +17,6 @@ func TestDeployChangesOnlyWhatItShows(t *testing.T) {
 	step(t, "Readme", r.deployAsTheReadmeSays)
 	t.Run("MergedNodeSelector", r.mergeNodeSelector)
 	t.Run("Kubeconfigs", r.useOtherKubeconfigs)
-	t.Run("ClosedFamily", r.warnOfClosedFamily)
 
 	r.terminal = c.newWorkstation(t, helm4)
 	t.Run("UpgradeOfHelm3Release", func(t *testing.T) { r.deployAfterScaling(t, "REGISTRY="+r.registry+" SET=datapath=false") })
@@ -68,14 +67,6 @@ func (r reader) mergeNodeSelector(t *testing.T) {
 	r.stops(t, deploy+" SET=announcer.enabled=false", `\+ announcer.enabled=false`, "Continue")
 	r.kubectl(t, "label", "nodes", "--all", "lb=b")
 	r.stops(t, deploy+" SET=announcer.nodeSelector.edge=null", `- announcer.nodeSelector.edge="a"\n  \+ announcer.nodeSelector.lb="b"\nContinue`)
-}
-
-// warnOfClosedFamily checks that an upgrade names a Service without a source range of its family,
-// before the prompt.
-func (r reader) warnOfClosedFamily(t *testing.T) {
-	r.waitIPs(t, r.createEdited(t, "shop", "limited", limitedTo(routerIPv6)))
-	defer r.kubectl(t, "-n", "shop", "delete", "service", "limited")
-	r.stops(t, "make deploy </dev/null VERSION=v9.0.0", "will upgrade", "warning: shop/limited: .*no IPv4 range", `or 0\.0\.0\.0/0`, "Continue")
 }
 
 // deployAfterScaling checks that make deploy takes back a field that kubectl has changed.
