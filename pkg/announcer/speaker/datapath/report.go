@@ -70,8 +70,8 @@ func (rec *Reconciler) count(ctx context.Context) {
 				continue // the last count has included the drain, or the drain has ended
 			}
 			emptyCounts = 0
-			if !awaited {
-				again = time.After(time.Until(pauseEnd))
+			if wait := time.Until(pauseEnd); !awaited && wait > 0 {
+				again = time.After(wait)
 				continue
 			}
 		}
