@@ -31,7 +31,7 @@ const (
 	// is tested within a minute, even while the first probes of a large cluster take an hour.
 	untestedChange urgency = iota
 	neverProbed
-	latestChange // one of the sampleNewest latest changes, which has been probed
+	latestChange // has been probed, and takes one of the sampleNewest places that untestedChange leaves
 	routine
 )
 
@@ -54,25 +54,25 @@ func (r rotation) update(all []plan.Verdict, versions *serviceVersions, now time
 func (r rotation) reorder(set reports.Set, versions *serviceVersions, verdicts []plan.Verdict) {
 	canProbe := probeFilter(set)
 	urgencies := make(map[netip.Addr]urgency, len(verdicts))
-	newer, newerUntested := 0, 0
+	places := sampleNewest
+	var tested []netip.Addr
 	for _, v := range verdicts {
 		t := r[v.Address]
 		isUntested := !t.probed || !t.services.changed.Equal(versions.of(v).changed)
+		urgencies[v.Address] = routine
 		switch {
 		case !canProbe(v):
-			urgencies[v.Address] = routine
-			continue
-		case isUntested && newerUntested < sampleNewest:
+		case isUntested && places > 0:
 			urgencies[v.Address] = untestedChange
-			newerUntested++
+			places--
 		case !t.probed:
 			urgencies[v.Address] = neverProbed
-		case newer < sampleNewest:
-			urgencies[v.Address] = latestChange
 		default:
-			urgencies[v.Address] = routine
+			tested = append(tested, v.Address)
 		}
-		newer++
+	}
+	for _, address := range tested[:min(places, len(tested))] {
+		urgencies[address] = latestChange
 	}
 	slices.SortStableFunc(verdicts, func(a, b plan.Verdict) int {
 		return cmp.Or(cmp.Compare(urgencies[a.Address], urgencies[b.Address]), r[a.Address].since.Compare(r[b.Address].since))

@@ -139,6 +139,16 @@ func TestRepeatedSampleTakesAnEditWhileOthersWaitForTheirFirstProbe(t *testing.T
 	s.expect(span(49, 63), []int{70})
 }
 
+// A failover changes the conditions of many Services at once.
+func TestRepeatedSampleKeepsRotatingAfterManyEdits(t *testing.T) {
+	s := newSampler(t, 80)
+	s.skip(5)
+	s.edit(span(0, 31)...)
+	s.expect(span(24, 31), span(72, 79))
+	s.expect(span(16, 23), span(64, 71))
+	s.expect(span(8, 15), span(56, 63))
+}
+
 func TestSingleSampleHasOnlyTheLatestChanges(t *testing.T) {
 	s := newSampler(t, 40)
 	s.scope.Repeated = false
