@@ -33,6 +33,13 @@ func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Pro
 	case set.Snapshot.Node == "":
 		return nil, errors.New("the configuration in the announcer's plan cannot be read")
 	}
+	if rd.scope.Repeated {
+		// Without their UIDs all Services would count as new, and the rotation would start over.
+		rd.versions.wait()
+		if why := rd.m.Services.Why; why != "" {
+			return nil, errors.New(why)
+		}
+	}
 
 	sampleIsDue := !rd.scope.Repeated || time.Since(rd.sampledAt) >= probeInterval
 	chosen := rd.chooseAddresses(sampleIsDue)

@@ -28,7 +28,8 @@ type sampler struct {
 	announcers *cluster.Announcers
 	services   []plan.Service
 	objects    []v1.Service
-	changes    int64 // the clock of the API server
+	changes    int64  // the clock of the API server
+	listError  string // why the Services cannot be listed
 }
 
 func newSampler(t *testing.T, services int) *sampler {
@@ -75,12 +76,16 @@ func (s *sampler) next() (numbers []int) {
 	p.World.Services = s.services
 	samples.Redecide(s.t, &p)
 	versions := newServiceVersions()
-	versions.set(s.objects)
+	m := &model.Cluster{Now: time.Now(), Reports: reports.FromPlan(p)}
+	if m.Services.Why = s.listError; s.listError == "" {
+		m.Services.Value = s.objects
+	}
+	versions.set(m.Services.Value)
 
 	s.reader.sampledAt = s.reader.sampledAt.Add(-probeInterval)
-	rd := reading{Reader: &s.reader, scope: s.scope, m: &model.Cluster{Now: time.Now(), Reports: reports.FromPlan(p)}, versions: versions}
+	rd := reading{Reader: &s.reader, scope: s.scope, m: m, versions: versions}
 	probes, err := rd.probe(s.t.Context(), s.announcers)
-	if err != nil {
+	if err != nil && err.Error() != s.listError {
 		s.t.Fatal(err)
 	}
 	for _, probe := range probes {
@@ -147,6 +152,18 @@ func TestRepeatedSampleKeepsRotatingAfterManyEdits(t *testing.T) {
 	s.expect(span(24, 31), span(72, 79))
 	s.expect(span(16, 23), span(64, 71))
 	s.expect(span(8, 15), span(56, 63))
+}
+
+func TestRepeatedSampleContinuesAfterAFailedListOfServices(t *testing.T) {
+	s := newSampler(t, 48)
+	for number := range s.objects {
+		s.objects[number].UID = "known"
+	}
+	s.expect(span(32, 47))
+	s.listError = "list Services: timeout"
+	s.skip(1)
+	s.listError = ""
+	s.expect(span(16, 31))
 }
 
 func TestSingleSampleHasOnlyTheLatestChanges(t *testing.T) {

@@ -33,9 +33,12 @@ func (s *serviceVersions) set(services []v1.Service) {
 	close(s.read)
 }
 
+// wait returns once set has been called.
+func (s *serviceVersions) wait() { <-s.read }
+
 // of waits for set, and returns the version of the Services that use the IP of v.
 func (s *serviceVersions) of(v plan.Verdict) (all versionOfServices) {
-	<-s.read
+	s.wait()
 	for _, name := range v.Services {
 		all.identity += name + "=" + s.byName[name].identity + " "
 	}
@@ -55,7 +58,7 @@ func (s *serviceVersions) lastChange(v plan.Verdict) (last time.Time) {
 // sortNewestFirst waits for set, and sorts verdicts by the last change of their Services. The
 // addresses of one Service stay together.
 func (s *serviceVersions) sortNewestFirst(verdicts []plan.Verdict) {
-	<-s.read
+	s.wait()
 	slices.SortStableFunc(verdicts, func(a, b plan.Verdict) int {
 		if order := s.lastChange(b).Compare(s.lastChange(a)); order != 0 {
 			return order
