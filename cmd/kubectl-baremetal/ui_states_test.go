@@ -227,6 +227,15 @@ func TestPageShowsAServiceThatHasJustBecomeALoadBalancerAsPending(t *testing.T) 
 	}
 }
 
+// The controller's clock may be behind, and a restored Service has the conditions of its backup.
+func TestPageShowsANewServiceWithAnOlderConditionAsPending(t *testing.T) {
+	s := newStage(t)
+	s.service.CreationTimestamp = metav1.Now()
+	s.service.Status.Conditions = s.service.Status.Conditions[:1]
+	s.service.Status.Conditions[0].LastTransitionTime.Time = time.Now().Add(-time.Hour)
+	newLiveCluster(s).shows("\nshop/web | pending |")
+}
+
 func TestPageTakesTheAgeOfAServiceFromTheAPIServersClock(t *testing.T) {
 	for ahead, want := range map[time.Duration]string{-time.Hour: "| pending |", time.Hour: "| not served |"} {
 		s := newStage(t)

@@ -29,7 +29,7 @@ type state int
 const (
 	notServed state = iota
 	inDoubt
-	pending // new, and waiting for a condition
+	pending // waiting for a condition, for less than pendingTimeout
 	servedWithWarning
 	announcedWithWarning
 	announced // not probed
@@ -73,19 +73,19 @@ type uiService struct {
 
 // servicesOf returns the rows of the status page's table of Services, worst state first.
 func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.Outcome, failed failures) (rows []uiService) {
-	ports, isNew := map[string]string{}, map[string]bool{}
+	ports, mayWait := map[string]string{}, map[string]bool{}
 	serverTime := m.Now.Add(m.APIClock.Value.Ahead)
 	for i := range m.Services.Value {
 		svc := &m.Services.Value[i]
 		ports[model.Key(svc)] = portsOf(svc)
-		isNew[model.Key(svc)] = serverTime.Sub(waitsSince(svc)) < pendingTimeout
+		mayWait[model.Key(svc)] = serverTime.Sub(waitsSince(svc)) < pendingTimeout
 	}
 	endpoints, probes := m.Endpoints(), indexProbes(m)
 	for _, s := range services {
 		s = failed.addTo(s)
 		owners := ownersOf(s, elected)
 		row := uiService{service: s, State: stateOf(s, owners), Owners: owners, Ports: ports[s.Service], Pods: "unknown"}
-		if row.State == notServed && isNew[s.Service] && onlyLacksCondition(s) {
+		if row.State == notServed && mayWait[s.Service] && onlyLacksCondition(s) {
 			row.State = pending
 		}
 		if row.restsOnProbes() {
@@ -103,10 +103,14 @@ func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.
 // waitsSince returns since when svc has waited for a condition that it lacks. That can be long after
 // its creation, for example if it had the type ClusterIP.
 func waitsSince(svc *v1.Service) time.Time {
-	if allocated := meta.FindStatusCondition(svc.Status.Conditions, config.ConditionAllocated); allocated != nil {
+	switch allocated := meta.FindStatusCondition(svc.Status.Conditions, config.ConditionAllocated); {
+	case allocated == nil:
+		return model.LastChange(svc)
+	case allocated.LastTransitionTime.Before(&svc.CreationTimestamp): // a restored status, or a clock that is behind
+		return svc.CreationTimestamp.Time
+	default:
 		return allocated.LastTransitionTime.Time
 	}
-	return model.LastChange(svc)
 }
 
 // portsOf formats the ports of svc, as in "80, 53/UDP". It abbreviates a list of more than four.
