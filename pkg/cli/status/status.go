@@ -35,16 +35,18 @@ one for each remaining owner node. It skips IPs whose traffic still goes to a no
 is down, and sends no probes with --watch. --try-all probes every IP; with --watch it
 does so once a minute. A Service that was not probed is only known to be announced.
 
-A Service is "not served" if probes of its nodes and pods prove that some requests
-fail, or if a NetworkPolicy admits no client and the probes time out. After other
-timeouts it is "in doubt" and gets a warning, because a firewall or a network policy may
-block only the nodes. A Service is also in doubt if the network does not deliver its
-IP's traffic to the nodes, or if another controller writes its status.
+A Service is "not served" if all its ports refuse connections, if the probes prove that
+a node or a pod fails its requests, or if a NetworkPolicy admits no client and the probes
+time out. After other timeouts it is "in doubt" and gets a warning, because a firewall
+or a network policy may block only the nodes. A Service is also in doubt if every pod
+refuses one of its several ports, if the network does not deliver its IP's traffic to
+the nodes, or if another controller writes its status.
 
-You need permission to list Services, Nodes, Namespaces, and to get ConfigMaps, the
-Lease and the DaemonSet in the namespace of the installation. To show versions, the
-state of nodes and the address of the control plane, it lists Pods and port-forwards
-to them. To find causes, it lists EndpointSlices, workloads, Pods and NetworkPolicies.
+You need permission to list Services, Nodes, Namespaces and the EndpointSlices in the
+namespace default, and to get ConfigMaps, the Lease and the DaemonSet in the namespace
+of the installation. To show versions, the state of nodes and the address of the control
+plane, it lists Pods and port-forwards to them. To find causes, it lists workloads, Pods,
+NetworkPolicies and the EndpointSlices of all namespaces.
 
 Exit code: 0, even if Services are not served; 1 if the cluster cannot be read or,
 with --exit-code, if a check fails.`
