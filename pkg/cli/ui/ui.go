@@ -29,10 +29,10 @@ const uiHelp = `Serve a read-only status page on this machine. It shows whether 
 the nodes with their IPs, a filterable list of Services, the pools, BGP sessions and the
 last day's moves.
 
-Once a minute it probes a sample of 16 IPs, and one IP of each further owner. Edited and
-never probed Services come first, so an open page has probed 400 IPs after 25 minutes.
-From then on, a sample has the 8 most recently changed IPs, and the 8 that have waited
-longest. --try-all probes all IPs each minute.
+Once a minute it probes a sample of 16 IPs, and one IP of each further owner. Up to 8
+recently changed IPs come first, and then the IPs that were never probed. So while nothing
+changes, an open page probes 400 IPs in 25 minutes. From then on, a sample has 8 recently
+changed IPs, and the 8 that have waited longest. --try-all probes all IPs each minute.
 
 A healthy Service is shown as "served" if it is in the sample, and otherwise as
 "announced". A Service that fails its probe keeps that state, also on a new IP of the
