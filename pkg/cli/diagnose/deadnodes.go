@@ -158,7 +158,7 @@ func withoutAvoidance(obs observed.State, summaries []debugapi.Summary) (why, do
 	case len(lacking) > 0:
 		return "that part of the nftables table does not work on " + output.ShortList(lacking), "see the check datapath"
 	case turnedOff:
-		return "datapath.avoidDeadNodes is false, or an announcer is older than that key", ""
+		return "datapath.avoidDeadNodes is false", ""
 	}
 	return "", ""
 }

@@ -24,7 +24,7 @@ func TestPluginsAndAnnouncersOfTwoReleases(t *testing.T) {
 	verdictsAreRight := func(t *testing.T) {
 		current.t, previous.t = t, t
 		for _, p := range []*plugin{current, previous} {
-			p.shows([]string{"status", "--exit-code"}, 0, `1 of ours, 0 not served; (probed|tried) 1 of 1`)
+			p.shows([]string{"status", "--exit-code"}, 0, `1 of ours, 0 not served; probed 1 of 1`)
 			p.shows([]string{"check", healthy.String()}, 0, `ok +tcp/80 +releases/web opens`, `ok +compare `)
 			p.shows([]string{"history"}, 0, `announcer started`)
 		}

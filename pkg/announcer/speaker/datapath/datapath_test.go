@@ -286,7 +286,7 @@ func TestReconcilerReportsAnErrorUntilItIsOver(t *testing.T) {
 	})
 }
 
-func TestReportHasResetCausesAlsoAsText(t *testing.T) {
+func TestReportHasResetCauses(t *testing.T) {
 	withReconciler(t, func(t *testing.T, r *rig) {
 		causes := []debugapi.ResetCause{{Cause: "rp_filter is 1", Remedy: "set it to 2"}}
 		r.host.with(func() { r.host.limits.Resets = causes })
