@@ -36,6 +36,8 @@ type network struct {
 
 	nodePort uint16 // of a Service with source ranges
 	closedOn string // the node whose firewall closes only that port
+
+	missesClusterIP string // the node whose SYNs to the cluster IP get no reply
 }
 
 var podNodes = []string{"n1", "n2", "n3"}
@@ -60,9 +62,9 @@ func (s *stage) compares() *network {
 	return s.network
 }
 
-// through returns the result of up to nine TCP probes of service through node, which spreads them
-// evenly over the pods.
-func (n *network) through(node, service string) []debugapi.CheckedPort {
+// through returns the result of up to nine TCP probes of service that from sends through node, which
+// spreads them evenly over the pods.
+func (n *network) through(from, node, service string) []debugapi.CheckedPort {
 	replies := map[reply]int{}
 	for _, on := range n.nodes {
 		if n.forwards(node) {
@@ -72,8 +74,10 @@ func (n *network) through(node, service string) []debugapi.CheckedPort {
 	p := debugapi.CheckedPort{Service: service, Port: 80, State: debugapi.PortSilent, Sent: 9 - 9%len(n.nodes), Opened: replies[accepted], Refused: replies[reset]}
 	p.NodePort = n.nodePort
 	switch {
+	case node == n.closedOn && from == n.missesClusterIP:
+		p.Opened, p.Refused = 0, 0
 	case node == n.closedOn:
-		p = p.NotTried("only its cluster IP answers, and not its node port at 192.0.2.11:30080")
+		p = p.NotTried(debugapi.OnlyClusterIP + "192.0.2.11:30080")
 	case p.Opened > 0:
 		p.State = debugapi.PortOpen
 	case p.Refused > 0:
@@ -97,12 +101,12 @@ func (n *network) announcer(p debugapi.Plan, found func(*debugapi.CheckedLink)) 
 			service := v.Services[0]
 			c := debugapi.Check{Address: q.Address, ReadyPods: map[string]int{service: len(n.nodes)}}
 			if q.AsClient {
-				l := debugapi.CheckedLink{Name: "eth0", OwnerMAC: "own", Answers: []debugapi.Responder{{MAC: "own", Node: v.Owner}}, Heard: true, Ports: n.through(v.Owner, service)}
+				l := debugapi.CheckedLink{Name: "eth0", OwnerMAC: "own", Answers: []debugapi.Responder{{MAC: "own", Node: v.Owner}}, Heard: true, Ports: n.through(p.World.Node, v.Owner, service)}
 				found(&l)
 				c.Owner, c.Links = v.Owner, []debugapi.CheckedLink{l}
 			}
 			for _, node := range q.Through {
-				c.Through = append(c.Through, debugapi.CheckedNode{Node: node, Heard: true, Ports: n.through(node, service)})
+				c.Through = append(c.Through, debugapi.CheckedNode{Node: node, Heard: true, Ports: n.through(p.World.Node, node, service)})
 			}
 			for _, on := range q.PodsOn {
 				if !slices.Contains(n.nodes, on) {

@@ -23,6 +23,10 @@ func TestScreensOfNodePortProbes(t *testing.T) {
 			s.probesNodePorts().forwards = func(node string) bool { return node != "n1" }
 		}, commands},
 		"node-port-closed-on-the-owner": {func(s *stage) { s.probesNodePorts().closedOn = "n1" }, commands},
+		"node-port-closed-and-one-source-unanswered": {func(s *stage) {
+			n := s.probesNodePorts()
+			n.closedOn, n.missesClusterIP = "n1", "n3"
+		}, commands},
 		"node-port-closed-everywhere": {func(s *stage) {
 			s.probesNodePorts().forwards = func(string) bool { return false }
 		}, commands},

@@ -254,7 +254,7 @@ func (lc *linkConn) probePort(ctx context.Context, p *debugapi.CheckedPort, t he
 	}
 	if t.NodePort.IsValid() {
 		if !slices.Contains(outcomes, healthcheck.Open) && slices.Contains(atClusterIP, healthcheck.Open) {
-			p.Why = "only its cluster IP answers, and not its node port at " + t.NodePort.String()
+			p.Why = debugapi.OnlyClusterIP + t.NodePort.String()
 			return
 		}
 		for i := range outcomes {

@@ -153,14 +153,18 @@ type CheckedPort struct {
 	State   PortState
 	Why     string `json:",omitempty"` // why the port was not probed
 
-	// NodePort is set if the SYNs went there, because the Service has source ranges. If none was
-	// accepted, the Service's cluster IP has accepted none through the same node either.
+	// NodePort is set if the port is probed there, because the Service has source ranges. If only the
+	// Service's cluster IP accepts SYNs through the same node, Why begins with OnlyClusterIP.
 	NodePort uint16 `json:",omitempty"`
 
 	// Sent, Opened and Refused count the SYNs that were sent, accepted and reset. State is the best
 	// outcome.
 	Sent, Opened, Refused int `json:",omitempty"`
 }
+
+// OnlyClusterIP begins the Why of a port whose node port is closed on a node that forwards. The node's
+// IP and the node port follow. The plugin searches for the text, so changing it is an API change.
+const OnlyClusterIP = "only its cluster IP answers, and not its node port at "
 
 // PortState is the outcome of a TCP SYN probe.
 type PortState string

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -45,6 +46,39 @@ func discardClosedNodePorts(p model.Probe) model.Probe {
 			return ""
 		}
 		return fmt.Sprintf("it has source ranges, and its node port %d accepts no probe through any node", port.NodePort)
+	})
+}
+
+// discardClearedNodePorts returns a copy of p in which a source's unanswered SYNs to a node port count
+// as not sent if another source has reached the cluster IP through the same node. The first source may
+// have the only pod: unless kube-proxy masquerades its SYNs to the cluster IP, they return to it with
+// its own source IP, and are dropped.
+func discardClearedNodePorts(p model.Probe) model.Probe {
+	type nodePort struct {
+		node string
+		port uint16
+	}
+	cleared := map[nodePort]string{} // the other source's Why
+	add := func(through string, ports []debugapi.CheckedPort) {
+		for _, port := range ports {
+			if strings.HasPrefix(port.Why, debugapi.OnlyClusterIP) {
+				cleared[nodePort{through, port.NodePort}] = port.Why
+			}
+		}
+	}
+	for _, c := range p.Compared {
+		for _, l := range c.Links {
+			add(c.Owner, l.Ports)
+		}
+		for _, n := range c.Through {
+			add(n.Node, n.Ports)
+		}
+	}
+	return discard(p, func(_, through string, port debugapi.CheckedPort) string {
+		if !isSilent(port) {
+			return ""
+		}
+		return cleared[nodePort{through, port.NodePort}]
 	})
 }
 

@@ -46,7 +46,10 @@ func Results(obs observed.State, services []servicecheck.Service) (out []Result)
 				findings[name] = s.FindingsAbout(p.Verdict.Address)
 			}
 		}
-		r := Result{Probe: discardClosedNodePorts(discardUnanswerable(p, obs.Reports.Plan.World.Members)), obs: obs, findings: findings}
+		p = discardUnanswerable(p, obs.Reports.Plan.World.Members)
+		p = discardClearedNodePorts(p)
+		p = discardClosedNodePorts(p)
+		r := Result{Probe: p, obs: obs, findings: findings}
 		r.comparisons = r.compare()
 		out = append(out, r)
 	}
