@@ -60,6 +60,13 @@ var alertStates = []alertState{
 	{"an announcer is in a minority", "Layer2", "", steps(localOn("n1"), viewOf("n3", func(s *plan.Snapshot) { s.Members = s.Members[2:] }))},
 	{"a foreign host also responds", "AddressConflict", "AnnouncerAddressConflict", steps(foreignHost)},
 
+	// The owner responds for the address while it awaits its replacement, but some clients cannot reach it.
+	{"a new address is the last of its subnet", "SubnetBoundary", "", steps(func(c *alertCluster) {
+		c.OwnSubnets = []netip.Prefix{netip.MustParsePrefix("192.0.2.96/29")}
+		c.service.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.103")}
+		c.service.Unannounced = c.service.Addresses
+	})},
+
 	// We should not announce the address.
 	{"no pod", "NoEndpoints", "", steps(switchOff, func(c *alertCluster) { c.service.Endpoints.Ready = nil })},
 	{"only a terminating pod", "NoEligibleNode", "", steps(noNodeMatches, func(c *alertCluster) {
