@@ -135,7 +135,7 @@ type ForwardingResult struct {
 	Kubernetes PortResult     // see NodeCheck.LastResult
 
 	ClusterIPAnswered bool // a target has reached a pod, but only at its cluster IP
-	ControlAnswered   bool
+	ControlAnswered   bool // a node port has accepted a SYN through another node
 }
 
 // ForwardingResult summarizes the round's outcomes, which are in the order of t.SYNs. It leaves
