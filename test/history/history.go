@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// PreviousRelease is the commit of v0.16.0, the only release that must work beside this one.
-const PreviousRelease = "f75a507c80c269156997b64eceb778ffe744d45e"
+// PreviousRelease is the commit of v0.17.0, the only release that must work beside this one.
+const PreviousRelease = "7b882904491120915bfbae3f98a335cefc738402"
 
 // Extract returns a temporary directory with the source of a commit. It skips the test if the
 // commit is missing, as in a shallow clone or a tarball. With CCM_REQUIRE_HISTORY=1, which

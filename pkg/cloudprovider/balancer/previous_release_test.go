@@ -11,7 +11,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/history"
@@ -24,10 +23,7 @@ var clusters = flag.Int("clusters", 2000, "number of random clusters to compare 
 var changedRules = []struct {
 	name     string
 	explains func(difference) bool
-}{
-	{"the other family follows a changed request", difference.followsChangedRequest},
-	{"a reinstalled Service prefers its former IP", difference.regainsFormerIP},
-}
+}{}
 
 // Both releases run the same scripts on random clusters, whose Services either release has placed.
 func TestAllocationDiffersFromThePreviousReleaseOnlyByItsRules(t *testing.T) {
@@ -244,42 +240,4 @@ func (d difference) isRecreatedAtOnce() bool {
 func (d difference) pool(a netip.Addr) config.Pool {
 	p, _ := d.config.PoolOf(a)
 	return p
-}
-
-func (d difference) selects(p config.Pool) bool {
-	return (len(p.Namespaces) == 0 || slices.Contains(p.Namespaces, d.svc.Namespace)) && p.ServiceSelector.Matches(d.svc.Labels)
-}
-
-func (d difference) isReserved(a netip.Addr) bool {
-	return slices.ContainsFunc(d.pool(a).Reservations, func(r config.Reservation) bool {
-		return r.Namespace == d.svc.Namespace && r.Name == d.svc.Name && r.Ranges[0].Contains(a)
-	})
-}
-
-// followsChangedRequest reports whether the Service got a newly requested IP, and an IP of the other
-// family in that pool. The previous release keeps an unreserved IP instead, in the pool that the
-// requested family has left.
-func (d difference) followsChangedRequest() bool {
-	requested := lbrequest.Addresses(d.svc.Annotations, "", nil).Value
-	if !d.isEdited() || len(requested) != 1 || !slices.Contains(except(d.svc.IPs, d.had), requested[0]) {
-		return false
-	}
-	to := d.pool(requested[0])
-	follows := func(a netip.Addr) bool { return a.Is4() != requested[0].Is4() && d.pool(a).Name == to.Name }
-	wasLeftBehind := func(a netip.Addr) bool {
-		isBeside := func(b netip.Addr) bool { return a.Is4() != b.Is4() && d.pool(a).Name == d.pool(b).Name }
-		hasLeft := slices.ContainsFunc(d.had, isBeside) && !slices.ContainsFunc(d.svc.IPs, isBeside)
-		return a.Is4() != requested[0].Is4() && slices.Contains(d.had, a) && !d.isReserved(a) && hasLeft
-	}
-	return d.selects(to) && slices.ContainsFunc(d.gained, follows) && slices.ContainsFunc(d.lost, wasLeftBehind)
-}
-
-// regainsFormerIP reports whether the Service was created again after a pause, and got an IP back
-// instead of another IP of the same pool and family.
-func (d difference) regainsFormerIP() bool {
-	paused := slices.ContainsFunc(d.steps, func(s replayStep) bool { return s.Pause > 0 })
-	return paused && d.isCreated() && slices.ContainsFunc(d.gained, func(a netip.Addr) bool {
-		isInstead := func(b netip.Addr) bool { return a.Is4() == b.Is4() && d.pool(a).Name == d.pool(b).Name }
-		return slices.Contains(d.svc.FormerIPs, a) && slices.ContainsFunc(d.lost, isInstead)
-	})
 }
