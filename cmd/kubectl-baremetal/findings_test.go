@@ -164,7 +164,7 @@ var faultScreens = map[string]screen{
 	}, "status"},
 	"source-ranges": {func(s *stage) {
 		s.answer = func(l *debugapi.CheckedLink) {
-			l.Ports[0] = debugapi.CheckedPort{Service: "shop/web", State: debugapi.PortNotTried, Why: "it has loadBalancerSourceRanges"}
+			l.Ports[0] = debugapi.CheckedPort{Service: "shop/web", State: debugapi.PortNotTried, Why: "it has source ranges, and no node port"}
 		}
 	}, "status; doctor"},
 	"pool-is-a-nodes-address": {func(s *stage) {

@@ -16,9 +16,7 @@ func (s *stage) restrict(ranges ...string) {
 	s.service.Spec.Ports[0].NodePort = 30080
 	s.service.Spec.LoadBalancerSourceRanges = ranges
 	s.plan.Datapath = &debugapi.Datapath{AvoidsDeadNodes: true, RetriesSYNs: true}
-	s.answer = func(l *debugapi.CheckedLink) {
-		l.Ports[0] = debugapi.CheckedPort{Service: "shop/web", State: debugapi.PortNotTried, Why: "it has loadBalancerSourceRanges"}
-	}
+	s.answer = func(l *debugapi.CheckedLink) { l.Ports[0].NodePort = 30080 }
 }
 
 func TestScreensOfSourceRanges(t *testing.T) {

@@ -38,7 +38,7 @@ func fakeResult(service string, o outcome) debugapi.CheckedPort {
 	case refused:
 		p.State, p.Refused = debugapi.PortClosed, p.Sent
 	case notProbed:
-		return p.NotTried("it has loadBalancerSourceRanges")
+		return p.NotTried("it has source ranges, and no node port")
 	case tooSlow:
 		return p.NotTried(debugapi.TooSlow)
 	case timesOut, httpErr:

@@ -165,8 +165,6 @@ func portsOf(d *decision, q debugapi.Question, node string) (out []debugapi.Chec
 			skipped.Why = "synCheck is off"
 		case len(svc.TCPPorts()) == 0:
 			skipped.Why = "it has no TCP port"
-		case svc.Restricted && q.NoNodePorts:
-			skipped.Why = "it has loadBalancerSourceRanges"
 		default:
 			for _, port := range svc.TCPPorts() {
 				p, target := skipped, healthcheck.Target{To: netip.AddrPortFrom(q.Address, port)}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"net/url"
 	"os/exec"
 	"slices"
 	"testing"
@@ -116,23 +115,17 @@ func TestCheckOfANodePortComparesTheClusterIP(t *testing.T) {
 	}
 }
 
-func TestCheckProbesNodePortsOnlyOnRequest(t *testing.T) {
+func TestCheckProbesARestrictedServiceAtItsNodePorts(t *testing.T) {
 	d := webDecision(2)
 	d.Services[0].Restricted = true
 	d.Services[0].Bypass = &plan.Bypass{NodePorts: map[uint16]uint16{80: 30080}, ClusterIPs: []netip.Addr{netip.MustParseAddr("10.96.0.7")}}
 	d.Members = []plan.Member{{Name: "n2", Standing: plan.Standing{Proxy: plan.ProxyAnswers}}}
 	d.Nodes = []plan.Node{{Name: "n2", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.2")}}}
-	for text, want := range map[string][]debugapi.CheckedPort{
-		"address=192.0.2.100&nodeports=true": {{Port: 80, NodePort: 30080}, {Port: 81, Why: "it has source ranges, and no node port"}},
-		"address=192.0.2.100":                {{Why: "it has loadBalancerSourceRanges"}},
-	} {
-		for i := range want {
-			want[i].Service, want[i].State = "shop/web", debugapi.PortNotTried
-		}
-		query, _ := url.ParseQuery(text)
-		questions, _ := debugapi.ParseCheckQuery(query)
-		if got, _ := portsOf(d, questions[0], "n2"); !slices.Equal(got, want) {
-			t.Errorf("%s: got %+v, want %+v", text, got, want)
-		}
+	want := []debugapi.CheckedPort{
+		{Service: "shop/web", State: debugapi.PortNotTried, Port: 80, NodePort: 30080},
+		{Service: "shop/web", State: debugapi.PortNotTried, Port: 81, Why: "it has source ranges, and no node port"},
+	}
+	if got, _ := portsOf(d, debugapi.Question{Address: webAddress, AsClient: true}, "n2"); !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -26,14 +26,10 @@ type Question struct {
 	AsClient bool     // resolve the address by ARP or NDP, and connect through the owner
 	Through  []string // connect through these nodes
 	PodsOn   []string // connect directly to the ready pods on these nodes
-
-	// NoNodePorts is set for the plugin of v0.16.0, which would report a closed node port as a fault
-	// of the Service. Only ParseCheckQuery sets it.
-	NoNodePorts bool
 }
 
 // CheckQuery encodes probe requests as the URL parameters address=A, through=A,NODE and
-// pods=A,NODE. The parameter nodeports allows probes of node ports.
+// pods=A,NODE. Without the parameter nodeports, an announcer of v0.17.0 probes no node ports.
 func CheckQuery(questions []Question) url.Values {
 	query := url.Values{"nodeports": {"true"}}
 	for _, q := range questions {
@@ -65,7 +61,7 @@ func ParseCheckQuery(query url.Values) ([]Question, error) {
 			i := slices.IndexFunc(questions, func(q Question) bool { return q.Address == address })
 			if i < 0 || key == "address" {
 				i = len(questions)
-				questions = append(questions, Question{Address: address, AsClient: key == "address", NoNodePorts: !query.Has("nodeports")})
+				questions = append(questions, Question{Address: address, AsClient: key == "address"})
 			}
 			q := &questions[i]
 			switch {

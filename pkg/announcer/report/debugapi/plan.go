@@ -43,10 +43,6 @@ type Plan struct {
 
 	Datapath *Datapath // nil if the nftables rules are disabled
 
-	// HasRangeFilter is always true. It is only for the plugin of v0.16.0, which otherwise reports
-	// that the announcer cannot enforce source ranges.
-	HasRangeFilter bool `json:",omitempty"`
-
 	Version string   // the announcer's version
 	Outages []Outage // the nodes whose announcer has gone down, sorted by name
 

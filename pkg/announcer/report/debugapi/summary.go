@@ -28,8 +28,6 @@ type Summary struct {
 	Node    string
 	Waiting string `json:",omitempty"` // why the announcer has not synced; if set, the rest is empty
 
-	HasRangeFilter bool `json:",omitempty"` // see Plan.HasRangeFilter; also set while Waiting
-
 	Version        string
 	Member         plan.Member // the announcer's own gossip state, with its complete Links
 	Host           []HostLink
@@ -93,7 +91,7 @@ func (p Plan) Waiting() string {
 
 // Summary extracts the state of the announcer's own node from the full page.
 func (p Plan) Summary() Summary {
-	s := Summary{Node: p.World.Node, Waiting: p.Waiting(), HasRangeFilter: p.HasRangeFilter}
+	s := Summary{Node: p.World.Node, Waiting: p.Waiting()}
 	if s.Waiting != "" {
 		return s
 	}

@@ -48,7 +48,6 @@ func (s *Status) Plan() Plan {
 		Outages:      s.o.Outages(),
 
 		VirtualMachine: s.o.VirtualMachine,
-		HasRangeFilter: true,
 	}
 	p.Orders = delayedOrders(last)
 	p.World.Node = s.o.Node // also before the first snapshot
