@@ -257,7 +257,9 @@ func TestPageKeepsAFailureWhileProbesAreInconclusive(t *testing.T) {
 func TestPageDropsAFailureThatCanNoLongerBeProbed(t *testing.T) {
 	for want, change := range map[string]func(*stage){
 		"\nshop/api | announced |": func(s *stage) {
-			s.answer = func(l *debugapi.CheckedLink) { l.Ports[0] = l.Ports[0].NotTried("it has source ranges, and no node port") }
+			s.answer = func(l *debugapi.CheckedLink) {
+				l.Ports[0] = l.Ports[0].NotTried("it has source ranges, and no node port")
+			}
 		},
 		"!shop/api": func(s *stage) {
 			s.plan.World.Services = s.plan.World.Services[1:]
