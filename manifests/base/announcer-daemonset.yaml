@@ -25,7 +25,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: announcer
-        image: announcer:v0.17.0
+        image: announcer:v0.18.0
         imagePullPolicy: IfNotPresent
         args:
         - --record=/var/lib/ccm-baremetal/record

@@ -78,7 +78,7 @@ func (c *cluster) wantRemoved(t *testing.T) {
 }
 
 // earlier is the version of lab.PreviousRelease, to which the manual's example goes back.
-const earlier = "v0.16.0"
+const earlier = "v0.17.0"
 
 // newerConfiguration has a key that the earlier version does not know.
 const newerConfiguration = quickConfiguration + "datapath: {keyOfALaterRelease: true}\n"
