@@ -12,7 +12,6 @@ spec:
   template:
     metadata:
       labels: {"app.kubernetes.io/name":"announcer"}
-      annotations: {"ccm-baremetal.io/metrics-scheme":"https"}
     spec:
       serviceAccountName: announcer
       nodeSelector: {"kubernetes.io/os":"linux"}

@@ -317,14 +317,6 @@ func TestPodMonitorScrapesEachAnnouncerOnceWithTheToken(t *testing.T) {
 	}
 }
 
-// After a rollback, the PodMonitor of v0.16.0 would scrape a pod without the annotation by plain HTTP.
-func TestAnnouncerPodsDeclareTheirMetricsScheme(t *testing.T) {
-	all := charted(t, "lb", "announcer: {podAnnotations: {mine: kept}}")
-	if got, want := field(t, all["DaemonSet lb/announcer"], "spec.template.metadata.annotations"), `{"ccm-baremetal.io/metrics-scheme":"https","mine":"kept"}`; got != want {
-		t.Errorf("the pods have the annotations %s, want %s", got, want)
-	}
-}
-
 func TestEachAlertCanBeSwitchedOff(t *testing.T) {
 	alerts := func(values string) (names []string) {
 		rules := field(t, charted(t, "lb", values)["PrometheusRule lb/ccm-baremetal"], "spec.groups")

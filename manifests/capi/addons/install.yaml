@@ -686,8 +686,6 @@ data:
           app.kubernetes.io/name: announcer
       template:
         metadata:
-          annotations:
-            ccm-baremetal.io/metrics-scheme: https
           labels:
             app.kubernetes.io/name: announcer
         spec:

@@ -69,7 +69,7 @@ imagePullSecrets:
 {{- /* Labels and annotations of a pod. Selectors rely on our own labels, so these win. */ -}}
 {{- define "ccm-baremetal.podMetadata" -}}
 labels: {{ merge .own (.values.podLabels | default dict) | toJson }}
-{{- with merge (get . "annotations" | default dict) (.values.podAnnotations | default dict) }}
+{{- with .values.podAnnotations }}
 annotations: {{ toJson . }}
 {{- end }}
 {{- end -}}

@@ -15,8 +15,7 @@ spec:
     rollingUpdate: {maxUnavailable: {{ if .Values.observeOnly }}100%{{ else }}{{ .Values.announcer.maxUnavailable }}{{ end }}} # rounded up; a new announcer is Ready after its hold-down (settling)
   template:
     metadata:
-      {{- $annotations := dict "ccm-baremetal.io/metrics-scheme" "https" }}{{/* v0.16.0's PodMonitor scrapes only such pods by HTTPS */}}
-      {{- include "ccm-baremetal.podMetadata" (dict "own" (dict "app.kubernetes.io/name" "announcer") "annotations" $annotations "values" .Values.announcer) | nindent 6 }}
+      {{- include "ccm-baremetal.podMetadata" (dict "own" (dict "app.kubernetes.io/name" "announcer") "values" .Values.announcer) | nindent 6 }}
     spec:
       serviceAccountName: announcer
       {{- include "ccm-baremetal.scheduling" .Values.announcer | nindent 6 }}
