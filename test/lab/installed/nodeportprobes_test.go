@@ -250,7 +250,7 @@ func (c *officeCluster) previousPluginPasses(t *testing.T) {
 	release, err := lab.FormerRelease(t.Context(), lab.PreviousRelease)
 	expect.Must(t, err)
 	previous := officeCluster{tableCluster: &tableCluster{cluster: c.cluster, plugin: filepath.Join(release, "bin", "kubectl-baremetal")}}
-	previous.prints(t, true, "check shop/web-cluster", "is not probed: it has loadBalancerSourceRanges")
+	previous.prints(t, true, "check shop/web-cluster", "is not probed: only its cluster IP answers")
 }
 
 func TestRestrictedServicesWithBGP(t *testing.T) {

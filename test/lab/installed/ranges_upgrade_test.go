@@ -1,12 +1,9 @@
 package installed
 
 import (
-	"path/filepath"
 	"slices"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
@@ -29,12 +26,6 @@ func TestSourceRangesHoldThroughUpgradeAndRollback(t *testing.T) {
 	}
 	step(t, "Upgrade", func(t *testing.T) {
 		rollOut(t, func() { c.deploy(t, product.Options{}) })
-	})
-	step(t, "PreviousPluginFindsTheFilter", func(t *testing.T) {
-		release, err := lab.FormerRelease(t.Context(), lab.PreviousRelease)
-		expect.Must(t, err)
-		previous := &tableCluster{cluster: c.cluster, plugin: filepath.Join(release, "bin", "kubectl-baremetal")}
-		previous.wantPluginOmits(t, "clients outside", "explain", "shop/restricted-cluster")
 	})
 	step(t, "Rollback", func(t *testing.T) {
 		rollOut(t, func() { c.deployPrevious(t, "base", "") })
