@@ -59,7 +59,7 @@ func serveWithLogin(t *testing.T, account authn.Basic) string {
 }
 
 func TestPublish(t *testing.T) {
-	const tag = "v0.16.0" // its section of the changelog no longer changes
+	const tag = "v0.17.0" // its section of the changelog no longer changes
 	job, robot := authn.Basic{Username: "job", Password: "token"}, authn.Basic{Username: "robot", Password: "secret"}
 	site, other := serveWithLogin(t, job), serveWithLogin(t, robot)
 	t.Setenv("SITE_REGISTRY", site)
@@ -79,7 +79,7 @@ func TestPublish(t *testing.T) {
 			"gh release create " + tag:       true,
 			"--draft":                        false,
 			"--prerelease":                   false,
-			"This is commit `f75a507c`":      true,
+			"This is commit `7b882904`":      true,
 			"The newest release comes first": false,
 			"](docs/":                        false,
 			"](https://site.example/Team/LB/blob/" + tag + "/docs/": true,
