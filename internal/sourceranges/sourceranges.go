@@ -10,6 +10,10 @@
 //	... one of which is a /0                    everybody, because charts write a /0 for "no limit"
 //
 // Cilium's deny list closes no family, and only Cilium enforces it.
+//
+// Source ranges never take an IP away. The controller closes a family that admits nobody with
+// ipMode: Proxy, which both kube-proxy and the announcers read from the status. Removing the IP
+// instead would renumber the Service when it gets a range, and at a rollback.
 package sourceranges
 
 import (

@@ -196,7 +196,8 @@ func newReporters(node string, api *kube.API, cluster *kube.Watcher, table datap
 
 // serveStatus serves page on h's listeners until ctx is cancelled or one of them fails. The public
 // port closes sooner, when stopping is cancelled. Controllers mark no pods while that port accepts
-// connections, and in a reboot the pods are dead up to 22 s before the BGP sessions are closed.
+// connections, and in a reboot the pods are dead up to 22 s before the BGP sessions are closed. So an
+// exiting announcer is no evidence that its node works, and other nodes probe the kubelet instead.
 func serveStatus(ctx, stopping context.Context, page *status.Status, h Host) error {
 	servePublic := endingWith(stopping, func(ctx context.Context) error { return page.ServePublic(ctx, h.Public) })
 	g, ctx := errgroup.WithContext(ctx)

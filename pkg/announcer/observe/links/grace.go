@@ -24,7 +24,8 @@ const Grace = 2 * time.Second
 const graceAfterCarrier = 10 * time.Second
 
 // gracePeriods retains the removed addresses, routes and next hops of enabled interfaces. So an
-// unplugged interface looks the same, whether or not the host has removed them.
+// unplugged interface looks the same, whether or not the host has removed them, and the election
+// cannot tell the two kinds of host apart. Only the carrier decides whether an interface is up.
 type gracePeriods struct {
 	addresses recent[netlink.Addr]
 	routes    recent[netlink.Route]

@@ -198,7 +198,8 @@ func (s *Speaker) retire(p *peer, how stopReason) {
 // restart closes without a NOTIFICATION, so the router retains the routes. All other sessions mark
 // their routes with GRACEFUL_SHUTDOWN, and withdraw them after a pause. The implied (default)
 // graceful restart is used only if Options.NodeStays returns true, because no other node could
-// withdraw this node's routes.
+// withdraw this node's routes. Layer 2 needs no such caution, because other nodes take the IPs over
+// if the host goes down.
 func (s *Speaker) Leave(ctx context.Context) {
 	s.mu.Lock()
 	s.left = true

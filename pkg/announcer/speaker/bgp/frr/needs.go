@@ -6,9 +6,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Comments by which a file declares what none of its peers needs. reload.py reads them, so changing
-// one is an API change. They are not settings, because the port is a command-line option, and only
-// some releases of FRR can turn the advertisements off.
+// Comments by which a file declares what none of its peers needs. The FRR sidecar shares the node's
+// network with the CNI, which may need port 179 itself, so it takes only what a peer needs.
+//
+// reload.py reads the comments, so changing one is an API change. They are not settings, because the
+// port is a command-line option, and only some releases of FRR can turn the advertisements off.
 const (
 	noPort           = "! no peer needs port 179"
 	noAdvertisements = "! no peer needs router advertisements"
