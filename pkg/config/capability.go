@@ -255,7 +255,7 @@ var capabilities = []capability{
 	{keys: "localPref", what: "local preference for iBGP peers"},
 	{
 		keys: "asPathPrepend", what: "AS-path prepending for eBGP peers",
-		lacks:        map[Backend]string{FRRK8s: "cannot prepend to the AS path: remove the key and let routers choose by a community, or use another backend"},
+		lacks:        map[Backend]string{FRRK8s: "does not pass this key on to frr-k8s: remove the key and let routers choose by a community, or use another backend"},
 		usedByRoutes: func(a bgpAdvertisementDoc) (place, bool) { return a.prepend.place, a.prepend.value > 0 },
 	},
 	{keys: "aggregationLength, aggregationLengthV6", what: "aggregation of both families"},
