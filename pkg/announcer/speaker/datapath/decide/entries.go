@@ -22,8 +22,8 @@ type Table struct {
 	Links   []string     // the interfaces on which clients' packets arrive
 	HasIPv4 bool         // a Service has an IPv4 address, or may get one from a pool
 
-	// RelayLink is the interface that receives IPv4 packets relayed by other nodes. ClientLink is a
-	// different interface that leads to IPv4 clients. Either is empty if there is none.
+	// RelayLink is the interface that receives IPv4 packets relayed by other nodes. ClientLink is an
+	// interface in another network that leads to IPv4 clients. Either is empty if there is none.
 	RelayLink, ClientLink string
 
 	// Unrelayable lists the address families in which no node that takes over an IP can relay

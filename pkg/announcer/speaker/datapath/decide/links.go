@@ -24,27 +24,54 @@ func inSubnet(l plan.Link, a netip.Addr) bool {
 	return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// relayLinks returns the interface that receives packets relayed by other nodes, which is the one
-// in the subnet of own, this node's IPv4 address. It also returns another interface that leads to
-// IPv4 clients of an IP with connection draining. Either name is empty if there is none. An unplugged
-// interface keeps its subnets and routes, so it is the last choice as relay, and leads to no clients.
+// relayLinks returns the interface that receives packets relayed by other nodes to own, this node's
+// IPv4 address. It also returns an interface in another network that leads to IPv4 clients of an IP
+// with connection draining. Either name is empty if there is none.
 func relayLinks(p Plan, own netip.Addr) (relay, client string) {
 	s := p.snapshot
-	working := slices.DeleteFunc(slices.Clone(s.Links), func(l plan.Link) bool { return !l.HasCarrier() })
-	unplugged := slices.DeleteFunc(slices.Clone(s.Links), plan.Link.HasCarrier)
-	links := slices.Concat(working, unplugged)
-	at := slices.IndexFunc(links, func(l plan.Link) bool { return inSubnet(l, own) })
-	if at < 0 {
+	in, ok := receivingLink(s.Links, own)
+	if !ok {
 		return "", ""
 	}
-	for i, l := range working {
+	for _, l := range s.Links {
+		// An unplugged interface keeps its subnets and routes, but leads to no clients.
+		if !l.HasCarrier() || !inOtherIPv4Network(l, in, own) {
+			continue
+		}
 		hasClients := func(a address) bool { return a.Linger > 0 && a.Address.Is4() && leadsToClients(l, a.Verdict, s.Config) }
-		hasIPv4 := slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Addr().Is4() })
-		if i != at && hasIPv4 && slices.ContainsFunc(p.addresses, hasClients) {
-			return links[at].Name, l.Name
+		if slices.ContainsFunc(p.addresses, hasClients) {
+			return in.Name, l.Name
 		}
 	}
-	return links[at].Name, ""
+	return in.Name, ""
+}
+
+// receivingLink returns the interface on which packets for own arrive. Among the interfaces in the
+// subnet of own, it prefers those with a carrier, and then the interface that has the address.
+func receivingLink(links []plan.Link, own netip.Addr) (plan.Link, bool) {
+	candidates := slices.DeleteFunc(slices.Clone(links), func(l plan.Link) bool { return !inSubnet(l, own) })
+	if len(candidates) == 0 {
+		return plan.Link{}, false
+	}
+	if slices.ContainsFunc(candidates, plan.Link.HasCarrier) {
+		candidates = slices.DeleteFunc(candidates, func(l plan.Link) bool { return !l.HasCarrier() })
+	}
+	// If the Node's first IP is IPv6, Address is that IP, and own is usually on the same interface.
+	at := slices.IndexFunc(candidates, func(l plan.Link) bool { return l.Address == own || l.NodeIP })
+	return candidates[max(at, 0)], true
+}
+
+// inOtherIPv4Network reports whether l has IPv4, and is neither relay nor a second port in the LAN of
+// relay. own is this node's address in that LAN.
+func inOtherIPv4Network(l, relay plan.Link, own netip.Addr) bool {
+	if !inSubnet(l, own) {
+		return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Addr().Is4() })
+	}
+	return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool {
+		// DHCP clients add host routes and link-local routes, which lead to no other network.
+		isSubnet := !p.IsSingleIP() && !p.Addr().IsLinkLocalUnicast()
+		return p.Addr().Is4() && isSubnet && !slices.Contains(relay.Prefixes, p)
+	})
 }
 
 // nodeMACs returns the source MACs of the nodes' interfaces, also if a node's announcer is down.
