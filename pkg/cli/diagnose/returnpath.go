@@ -129,7 +129,7 @@ func bgpSideLinks(s debugapi.Summary, counts func(plan.Link, config.Family) bool
 	for _, l := range s.Member.Links {
 		attractsTraffic := func(b debugapi.BGPSession) bool {
 			hasFamily := slices.ContainsFunc(b.Families, func(f config.Family) bool { return counts(l, f) })
-			return b.Wanted > 0 && hasFamily && sessionLink(s.Member.Links, b) == l.Name
+			return b.Wanted > 0 && hasFamily && sessionLink(s, b) == l.Name
 		}
 		if !l.Default && slices.ContainsFunc(s.BGP, attractsTraffic) {
 			links = append(links, l)
@@ -141,12 +141,19 @@ func bgpSideLinks(s debugapi.Summary, counts func(plan.Link, config.Family) bool
 // sessionLink returns the name of the interface on which traffic from the peer of session b
 // arrives. It returns "" if that is unknown, for example if the peer is a daemon on the node
 // itself.
-func sessionLink(links []plan.Link, b debugapi.BGPSession) string {
-	// The local address is the routes' next hop. If it is on a loopback interface, fall back to the
-	// peer's address. An unnumbered session has the interface name as its address.
+func sessionLink(s debugapi.Summary, b debugapi.BGPSession) string {
+	// The local address is the routes' next hop. Several interfaces may be in its subnet.
+	local, _ := netip.ParseAddr(b.Local) // no interface has an invalid address
+	for _, l := range s.Host {
+		if slices.Contains(l.Addresses, local) {
+			return l.Name
+		}
+	}
+	// If the local address is on a loopback interface, fall back to the peer's address. An unnumbered
+	// session has the interface name as its address.
 	for _, end := range []string{b.Local, b.Address} {
 		address, _ := netip.ParseAddr(end) // an invalid address is in no subnet
-		for _, l := range links {
+		for _, l := range s.Member.Links {
 			inSubnet := slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(address) })
 			if inSubnet || l.Name == address.Zone() || l.Name == end {
 				return l.Name
@@ -170,7 +177,10 @@ func bgpReplies(obs observed.State) []finding.Finding {
 			return s.Datapath == nil || !observed.HasFamily(gateways[l.Name], family)
 		}
 		for _, l := range bgpSideLinks(s, lacksGateway) {
-			affected = append(affected, finding.OnLink(s.Node, l.Name))
+			// Replies that leave by another port in the same LAN reach the same router.
+			if !slices.ContainsFunc(l.Facing(s.Member.Links), func(other plan.Link) bool { return other.Default }) {
+				affected = append(affected, finding.OnLink(s.Node, l.Name))
+			}
 		}
 	}
 	if len(affected) == 0 {

@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -64,5 +65,33 @@ func TestStrictReversePathFilterOnTheInterfaceOfAPeer(t *testing.T) {
 	s.pages[0].BGP[0].Families = []config.Family{config.IPv6}
 	if c := reversePath(observed.New(s.read())); c.Verdict != finding.OK {
 		t.Errorf("with IPv6: %+v", c)
+	}
+}
+
+// eth0 and eth1 are in one subnet. Only the interface that has the session's address receives the
+// router's packets, whichever is listed first. Replies reach that router by either interface.
+func TestSessionOfANodeWithTwoPortsInOneLAN(t *testing.T) {
+	const ofEth0, ofEth1 = "192.0.2.11", "192.0.2.21"
+	for local, warns := range map[string]bool{ofEth0: false, ofEth1: true} {
+		for _, reversed := range []bool{false, true} {
+			s := peerOnSecondInterface(t)
+			p := &s.pages[0]
+			p.BGP[0].Local, p.BGP[0].Address = local, "192.0.2.1"
+			p.World.Links[1].Prefixes = p.World.Links[0].Prefixes
+			p.Host = []debugapi.HostLink{
+				{Name: "eth0", ReversePath: 1, Addresses: []netip.Addr{netip.MustParseAddr(ofEth0)}},
+				{Name: "eth1", ReversePath: 1, Addresses: []netip.Addr{netip.MustParseAddr(ofEth1)}},
+			}
+			if reversed {
+				slices.Reverse(p.World.Links)
+			}
+			obs := observed.New(s.read())
+			if c := reversePath(obs); (c.Verdict == finding.Warn) != warns {
+				t.Errorf("from %s, reversed %t: %+v", local, reversed, c)
+			}
+			if found := replies(obs); len(found) > 0 {
+				t.Errorf("from %s, reversed %t: %+v", local, reversed, found)
+			}
+		}
 	}
 }
