@@ -163,6 +163,7 @@ func TestCommandsNameWhatIsWrongWithBGP(t *testing.T) {
 		{routedCase{sessions: "ss", peer: ", bfdProfile: fast"}, "doctor", "every peer has BFD", "single-hop"},
 		{routedCase{sessions: "ss"}, "doctor", "unknown bgp-paths large replies may hang", "ok bgp-paths"},
 		{routedCase{sessions: "s."}, "doctor", "unknown bgp-paths not checked: a router that keeps state", "large replies"},
+		{routedCase{sessions: "s."}, "doctor", "a router's ICMP redirects tie such clients to one node", "large replies"},
 	} {
 		if printed, _, _ := tt.run(t, tt.line); !strings.Contains(printed, tt.want) || strings.Contains(printed, tt.not) {
 			t.Errorf("%+v says: %s", tt, printed)

@@ -207,8 +207,8 @@ func describeOutage(nodes, withoutAny []string) string {
 const pathsCheck = "bgp-paths"
 
 // routedPaths returns an Unknown finding about the problems with BGP that nodes cannot detect:
-// stateful routers, and ICMP errors that reach the wrong node. It returns nil if no node advertises
-// routes.
+// stateful routers, ICMP redirects, and ICMP errors that reach the wrong node. It returns nil if no
+// node advertises routes.
 func routedPaths(obs observed.State) []finding.Finding {
 	var nodes, withoutRules int
 	for _, s := range obs.Summaries {
@@ -221,16 +221,17 @@ func routedPaths(obs observed.State) []finding.Finding {
 		}
 	}
 	const name = pathsCheck
-	const stateful = "a router that keeps state, such as pfSense, drops clients in the nodes' LAN, because replies bypass it"
+	const lanClients = "a router that keeps state, such as pfSense, drops clients in the nodes' LAN, because replies bypass it\n" +
+		"a router's ICMP redirects tie such clients to one node, so they fail for minutes after a pod moves or that node is turned off"
 	switch {
 	case nodes == 0:
 		return nil
 	case nodes == 1 || withoutRules == 0 && nodes <= decide.MaxChain:
-		return []finding.Finding{finding.Inconclusive(name, "not checked: "+stateful, "try it from such a client; "+advice.BGPTroubleshooting+" has the remedy")}
+		return []finding.Finding{finding.Inconclusive(name, "not checked: "+lanClients, "try it from such a client; "+advice.BGPTroubleshooting+" has the remedy")}
 	}
 	return []finding.Finding{finding.Inconclusive(name,
-		"large replies may hang for clients behind a smaller MTU, because a router can send the ICMP error to the wrong node\n"+stateful,
-		fmt.Sprintf("for the first, clamp the TCP MSS at the router, or with up to %d nodes turn on the nftables table (docs/datapath.md); for the second, see %s", decide.MaxChain, advice.BGPTroubleshooting))}
+		"large replies may hang for clients behind a smaller MTU, because a router can send the ICMP error to the wrong node\n"+lanClients,
+		fmt.Sprintf("for the first, clamp the TCP MSS at the router, or with up to %d nodes turn on the nftables table (docs/datapath.md); for the others, see %s", decide.MaxChain, advice.BGPTroubleshooting))}
 }
 
 // affinity warns of sessionAffinity: ClientIP on Services that BGP announces. kube-proxy
