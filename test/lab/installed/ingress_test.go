@@ -39,6 +39,7 @@ const (
 type ingressCluster struct {
 	terminal
 	ingress service
+	dir     string // has the chart and the files of values
 }
 
 // The manual's recipes for an ingress controller and for a reboot run as they are printed.
@@ -47,13 +48,14 @@ func TestIngressRecipeWithTraefik(t *testing.T) {
 	t.Run("Rollout", c.rollOutTraefik)
 	t.Run("PowerCut", c.cutPowerOfOwner)
 	t.Run("Reboot", c.rebootOwner)
+	t.Run("Retries", c.withRetries)
 }
 
 func newIngressCluster(t *testing.T) ingressCluster {
 	base := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
 	base.loadIngressImages(t)
 	base.deploy(t, product.Options{Config: quickConfiguration})
-	c := ingressCluster{base.newWorkstation(t, helm4), service{base, "traefik", netip.MustParseAddr(labIngressIP)}}
+	c := ingressCluster{base.newWorkstation(t, helm4), service{base, "traefik", netip.MustParseAddr(labIngressIP)}, t.TempDir()}
 	c.waitReady(t)
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -65,11 +67,10 @@ func newIngressCluster(t *testing.T) ingressCluster {
 	c.kubectl(t, "apply", "-f", filepath.Join(checkout(t), "test", "lab", "installed", "testdata", "backends.yaml"))
 
 	// Helm takes the manual's traefik/traefik for a directory, if there is one.
-	dir := t.TempDir()
-	expect.Must(t, os.CopyFS(filepath.Join(dir, "traefik", "traefik"), os.DirFS("testdata/traefik")))
+	expect.Must(t, os.CopyFS(filepath.Join(c.dir, "traefik", "traefik"), os.DirFS("testdata/traefik")))
 	values := strings.ReplaceAll(manual.YAMLBlocks(t, "recipes.md", ingressRecipe)[0], recipeIngressIP, labIngressIP)
-	expect.Must(t, os.WriteFile(filepath.Join(dir, "traefik-values.yaml"), []byte(values), 0o600))
-	c.Enter(t, dir, manual.Blocks(t, "recipes.md", ingressRecipe)[0])
+	expect.Must(t, os.WriteFile(filepath.Join(c.dir, "traefik-values.yaml"), []byte(values), 0o600))
+	c.Enter(t, c.dir, manual.Blocks(t, "recipes.md", ingressRecipe)[0])
 	return c
 }
 

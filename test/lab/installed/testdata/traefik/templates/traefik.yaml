@@ -13,7 +13,11 @@ spec:
       dnsPolicy: Default # the lab has no DNS
       terminationGracePeriodSeconds: 60
       topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}
-      volumes: [{name: tmp, emptyDir: {}}]
+      volumes:
+      - {name: tmp, emptyDir: {}}
+      {{- if .Values.providers.file.enabled }}
+      - {name: dynamic, configMap: {name: traefik-file-provider}}
+      {{- end }}
       containers:
       - name: traefik
         image: traefik:lab
@@ -26,6 +30,9 @@ spec:
         - --entryPoints.websecure.http.tls=true
         - --ping=true
         - --providers.kubernetesIngress.ingressEndpoint.publishedService={{ .Release.Namespace }}/traefik
+        {{- if .Values.providers.file.enabled }}
+        - --providers.file.directory=/etc/traefik/dynamic
+        {{- end }}
         ports:
         - {name: web, containerPort: 8000}
         - {name: websecure, containerPort: 8443}
@@ -37,7 +44,11 @@ spec:
           failureThreshold: {{ .Values.readinessProbe.failureThreshold }}
         lifecycle: {{ toJson .Values.deployment.lifecycle }}
         resources: {{ toJson .Values.resources }}
-        volumeMounts: [{name: tmp, mountPath: /tmp}]
+        volumeMounts:
+        - {name: tmp, mountPath: /tmp}
+        {{- if .Values.providers.file.enabled }}
+        - {name: dynamic, mountPath: /etc/traefik/dynamic}
+        {{- end }}
 ---
 apiVersion: v1
 kind: Service
@@ -59,4 +70,12 @@ metadata: {name: traefik}
 spec:
   selector: {matchLabels: {app.kubernetes.io/name: traefik}}
   maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
+{{- end }}
+{{- if .Values.providers.file.enabled }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: traefik-file-provider}
+data:
+  config.yml: {{ toYaml .Values.providers.file.content | quote }}
 {{- end }}
