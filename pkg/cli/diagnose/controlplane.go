@@ -8,8 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
 )
 
@@ -50,7 +52,7 @@ func controlPlane(obs observed.State) []finding.Finding {
 		problems = append(problems, "the control-plane nodes do not all see each other")
 		c.Verdict, c.Do = finding.Fail, "open the gossip port (7960, TCP and UDP) between them, and compare their --key-file"
 	case len(owners) == 0 || len(problems) > 0:
-		c.Verdict, c.Do = finding.Warn, "kubectl -n kube-system logs control-plane-address-NODE"
+		c.Verdict, c.Do = finding.Warn, shell.Command("kubectl -n %s logs %s", report.Namespace, report.Name+"-"+nodeToInspect(p.Reports))
 	}
 	if groups := addressGroups(p.ByNode); len(groups) > 1 {
 		problems = slices.Insert(problems, 0, "the hosts have different addresses: "+strings.Join(groups.Sentences("%[2]s on %[1]s"), "; "))
@@ -64,6 +66,26 @@ func controlPlane(obs observed.State) []finding.Finding {
 	}
 	c.Seen = strings.Join(append([]string{finding.AddressList(p.Addresses) + ": " + where}, problems...), "\n")
 	return []finding.Finding{c}
+}
+
+// nodeToInspect returns the node whose static pod most likely logs the cause of a warning. It prefers
+// an owner that reports a problem, because the other nodes often report only the consequences. reports
+// must not be empty.
+func nodeToInspect(reports map[string]model.Known[report.Report]) string {
+	var owner, withProblem, unreachable string
+	nodes := slices.Sorted(maps.Keys(reports))
+	for _, node := range nodes {
+		switch r := reports[node]; {
+		case r.Why != "":
+			unreachable = cmp.Or(unreachable, node)
+		case len(r.Value.Problems) == 0:
+		case r.Value.Owner == node:
+			owner = node
+		default:
+			withProblem = cmp.Or(withProblem, node)
+		}
+	}
+	return cmp.Or(owner, withProblem, unreachable, nodes[0])
 }
 
 // addressGroups groups the nodes in byNode by their addresses.
