@@ -52,7 +52,7 @@ func TestPageKeepsAFailureWhenTheIPChanges(t *testing.T) {
 				c.shows("!h1: good(")
 			}
 			c.become(webWith(t, true, "192.0.2.102"))
-			c.shows(notServed, "at its previous IP 192.0.2.101, port 80 is refused", "Probed 0 of 1")
+			c.shows(notServed, "at its previous IP 192.0.2.101, port 80 is refused", "Probed 1 of 1")
 			c.shows(notServed, "!previous IP", "Probed 1 of 1")
 			c.become(webWith(t, false, "192.0.2.102"))
 			c.shows("h1: good(All Services are served (1))")

@@ -82,7 +82,7 @@ func newPage(m *model.Cluster, report diagnose.Report, failed failures) uiPage {
 	out.Services = servicesOf(m, report.Services, plan.Outcome{Verdicts: p.Verdicts}, failed)
 	report, sessionProblems := diagnose.WithSessions(m, report)
 	out.Headline, out.Tone = headline(m, report, out.Services, sessionProblems)
-	out.Probed, out.NotProbed = countProbed(out.Services), report.NotProbed
+	out.Probed, out.NotProbed = countProbed(out.Services), describeNotProbed(out.Services)
 	out.Sampled = m.Sampled && out.Probed < len(out.Services)
 	out.ControlPlane, _, _ = strings.Cut(report.Check(diagnose.ControlPlaneCheck).Seen, "\n")
 	for _, c := range report.Rows() {
@@ -112,16 +112,25 @@ func newPage(m *model.Cluster, report diagnose.Report, failed failures) uiPage {
 	return out
 }
 
-// countProbed returns the number of Services whose row shows the age of a probe. It omits those that
-// the page also lists as not probed, whose row only has an earlier failure.
+// countProbed returns the number of Services whose row shows the age of a probe.
 func countProbed(services []uiService) (n int) {
 	for _, s := range services {
-		listed := slices.ContainsFunc(s.Addresses, func(address string) bool { return s.NotProbed[address] != "" })
-		if !s.ProbedAt.IsZero() && !listed {
+		if !s.ProbedAt.IsZero() {
 			n++
 		}
 	}
 	return n
+}
+
+// describeNotProbed returns one sentence for each reason that the rows give for not being probed.
+func describeNotProbed(services []uiService) []string {
+	reasons := servicecheck.NotProbed{}
+	for _, s := range services {
+		if s.WhyNotProbed != "" {
+			reasons[s.Service] = s.WhyNotProbed
+		}
+	}
+	return reasons.Sentences()
 }
 
 // headline returns the status page's headline and its colour. The headline states whether all

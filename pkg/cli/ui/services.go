@@ -68,7 +68,8 @@ type uiService struct {
 	Ports string // empty if the Service has no ports
 	Pods  string // the ready pods, as "2 of 3"
 
-	ProbedAt time.Time // zero unless State rests on a probe
+	ProbedAt     time.Time // zero unless State rests on a probe
+	WhyNotProbed string    // empty if ProbedAt is set, or if the Service is only outside the sample
 }
 
 // servicesOf returns the rows of the status page's table of Services, worst state first.
@@ -81,6 +82,7 @@ func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.
 		mayWait[model.Key(svc)] = serverTime.Sub(waitsSince(svc)) < pendingTimeout
 	}
 	endpoints, probes := m.Endpoints(), indexProbes(m)
+	notProbed := servicecheck.FindNotProbed(services)
 	for _, s := range services {
 		s = failed.addTo(s)
 		owners := ownersOf(s, elected)
@@ -90,6 +92,9 @@ func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.
 		}
 		if row.restsOnProbes() {
 			row.ProbedAt = failed.probedAt(s, probes)
+		}
+		if row.ProbedAt.IsZero() {
+			row.WhyNotProbed = notProbed[s.Service]
 		}
 		if m.EndpointSlices.Why == "" {
 			row.Pods = readyPods(endpoints[s.Service])

@@ -1,0 +1,45 @@
+package servicecheck
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
+)
+
+// NotProbed maps each Service that is reported as not probed to the reason.
+type NotProbed map[string]string
+
+// FindNotProbed returns the Services that were not probed, except those that are only outside the
+// sample. Unless nothing was probed, it also omits the Services that are idle, not served or
+// announced by others.
+func FindNotProbed(services []Service) NotProbed {
+	someProbed := slices.ContainsFunc(services, func(s Service) bool { return s.Probed })
+	reasons := NotProbed{}
+	for _, s := range services {
+		if someProbed && (!s.Healthy() || s.LeftToOthers()) {
+			continue
+		}
+		var why string
+		if len(s.Addresses) == 0 {
+			why = "it has no IP"
+		}
+		for _, address := range s.Addresses {
+			why = cmp.Or(why, s.NotProbed[address])
+		}
+		if why != "" {
+			reasons[s.Service] = why
+		}
+	}
+	return reasons
+}
+
+// Sentences returns one sentence for each reason.
+func (n NotProbed) Sentences() []string {
+	byReason := finding.NodesByText{}
+	for _, service := range slices.Sorted(maps.Keys(n)) {
+		byReason.Add(n[service], service)
+	}
+	return byReason.Sentences("%s not probed: %s")
+}
