@@ -14,10 +14,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/owner"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
-	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
 // These tests keep the status page open while the cluster changes.
@@ -312,23 +308,6 @@ func TestChromiumShowsALostRedundantSessionAndAPendingService(t *testing.T) {
 			t.Errorf("at %d pixels:\n%s", width, problems)
 		}
 		p.screenshot(fmt.Sprint(width))
-	}
-}
-
-// controlPlaneOn returns a change that adds static pods for the control plane's IP to n1 and n2.
-// Both report node as its owner.
-func controlPlaneOn(node string) func(*stage) {
-	return func(s *stage) {
-		const path = "/api/v1/namespaces/kube-system/pods"
-		pods := s.objects[path].(v1.PodList)
-		for _, host := range []string{"n1", "n2"} {
-			pod := v1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: report.Namespace, Name: report.Name + "-" + host}, Spec: runs("--address=192.0.2.10").Spec}
-			pod.Labels, pod.Spec.NodeName, pod.Status.Phase = map[string]string{config.LabelName: report.Name}, host, v1.PodRunning
-			pods.Items = append(pods.Items, pod)
-			page := urlOf(s.t, samples.Serving(report.Report{Machine: host, Owner: node, Machines: make([]owner.Machine, 2)}))
-			s.objects[path+"/"+pod.Name+"/portforward"] = kubeletFor(s.t, report.Port, strings.TrimPrefix(page, "http://"))
-		}
-		s.objects[path] = pods
 	}
 }
 

@@ -133,9 +133,29 @@ func describeNotProbed(services []uiService) []string {
 	return reasons.Sentences()
 }
 
-// headline returns the status page's headline and its colour. The headline states whether all
-// Services are served, or else the worst problem, without its cause.
+// headline returns the status page's headline and its colour. It has a sentence about the Services,
+// and another if the control plane's IP has a problem.
 func headline(m *model.Cluster, r diagnose.Report, services []uiService, sessionProblems map[string][]string) (string, tone) {
+	const controlPlane = "The control plane's IP needs attention"
+	verdict := r.Check(diagnose.ControlPlaneCheck).Verdict
+	r.Checks = slices.DeleteFunc(slices.Clone(r.Checks), func(c finding.Finding) bool { return c.Name == diagnose.ControlPlaneCheck })
+	text, colour := servicesHeadline(m, r, services, sessionProblems)
+
+	// The worse problem comes first, because a browser's tab shows only the start of the title.
+	switch {
+	case verdict != finding.Warn && verdict != finding.Fail:
+		return text, colour
+	case colour == bad:
+		return text + ". " + controlPlane, bad
+	case verdict == finding.Fail:
+		return controlPlane + ". " + text, bad
+	}
+	return controlPlane + ". " + text, doubt
+}
+
+// servicesHeadline returns a sentence and its colour. The sentence states whether all Services are
+// served, or else the worst problem, without its cause.
+func servicesHeadline(m *model.Cluster, r diagnose.Report, services []uiService, sessionProblems map[string][]string) (string, tone) {
 	names := map[state][]string{}
 	for _, s := range services {
 		names[s.State] = append(names[s.State], s.Service)

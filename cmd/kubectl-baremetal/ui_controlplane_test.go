@@ -1,0 +1,65 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	v1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/owner"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
+)
+
+// controlPlaneOn returns a change that adds static pods for the control plane's IP to n1 and n2.
+// Both report node as its owner, and the pod on n2 also reports problems.
+func controlPlaneOn(node string, problems ...string) func(*stage) {
+	return controlPlaneReports(report.Report{Machine: "n1", Owner: node}, report.Report{Machine: "n2", Owner: node, Problems: problems})
+}
+
+// controlPlaneReports returns a change that adds a static pod for each report. The pods all see each
+// other.
+func controlPlaneReports(reports ...report.Report) func(*stage) {
+	return func(s *stage) {
+		const path = "/api/v1/namespaces/kube-system/pods"
+		pods := s.objects[path].(v1.PodList)
+		for _, r := range reports {
+			pod := v1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: report.Namespace, Name: report.Name + "-" + r.Machine}, Spec: runs("--address=192.0.2.10").Spec}
+			pod.Labels, pod.Spec.NodeName, pod.Status.Phase = map[string]string{config.LabelName: report.Name}, r.Machine, v1.PodRunning
+			pods.Items = append(pods.Items, pod)
+			r.Machines = make([]owner.Machine, len(reports))
+			page := urlOf(s.t, samples.Serving(r))
+			s.objects[path+"/"+pod.Name+"/portforward"] = kubeletFor(s.t, report.Port, strings.TrimPrefix(page, "http://"))
+		}
+		s.objects[path] = pods
+	}
+}
+
+func TestPageHeadlineNamesAProblemOfTheControlPlane(t *testing.T) {
+	const attention, allServed = "The control plane's IP needs attention", "All Services are served (1)"
+	cannotServe := controlPlaneOn("n1", "the owner n1 cannot serve 192.0.2.10")
+	twoOwners := controlPlaneReports(report.Report{Machine: "n1", Owner: "n1"}, report.Report{Machine: "n2", Owner: "n2"})
+	for name, test := range map[string]struct {
+		change         func(*stage)
+		tone, headline string
+		statusFails    bool
+	}{
+		"healthy":                   {controlPlaneOn("n1"), "good", allServed, false},
+		"no owner":                  {controlPlaneOn(""), "doubt", attention + ". " + allServed, false},
+		"the owner cannot serve it": {cannotServe, "doubt", attention + ". " + allServed, false},
+		"two owners":                {twoOwners, "bad", attention + ". " + allServed, true},
+		"a Service fails too": {
+			func(s *stage) { s.with(cannotServe).with(apiRefusesItsPort) }, "bad", "1 of 1 Services is not served: shop/api. " + attention, true,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := shopWith(t, 0).with(test.change)
+			newLiveCluster(s).shows("title: "+test.headline+" - ", "h1: "+test.tone+"("+test.headline+")")
+			if out, err := command(t, append(s.serve(), "status", "--exit-code")...); (err != nil) != test.statusFails {
+				t.Errorf("status --exit-code returns %v:\n%s", err, out)
+			}
+		})
+	}
+}
