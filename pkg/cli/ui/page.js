@@ -12,19 +12,24 @@ function withAdvertised(name) {
 // The states without their additions after a comma, such as "served" and "not served".
 const states = filter.dataset.states.split(";").filter((label) => label && !label.includes(","));
 
-// A term is a whole state, which may have two words, or else one word.
-const term = new RegExp(`(${states.join("|")})(?=,? |,?$)|[^ ,]+`, "g");
+const notProbed = "not probed";
+
+// A term is "not probed", a whole state, which may have two words, or else one word.
+const term = new RegExp(`(${[notProbed, ...states].join("|")})(?=,? |,?$)|[^ ,]+`, "g");
 
 // applyFilter shows the Services that match every term. A term that is the whole name of a node, or
-// a whole address, matches only that: n1 does not find n10. A state matches only itself and the
-// names of Services: "served" does not find "not served".
+// a whole address, matches only that: n1 does not find n10. A state matches only itself: "served"
+// finds neither "not served" nor a Service named reserved.
 function applyFilter() {
   const namesIn = (element) => Array.from(element.querySelectorAll(".name"), (name) => name.textContent);
   const names = new Set(namesIn(document));
   const words = filter.value.toLowerCase().replace(/\s+/g, " ").match(term) ?? [];
   const tests = words.map((word) => {
+    if (word === notProbed) {
+      return (row) => row.querySelector(".not-probed") !== null;
+    }
     if (states.includes(word) && !names.has(word)) {
-      return ({ dataset }) => dataset.state.startsWith(word) || dataset.key.includes(word);
+      return ({ dataset }) => dataset.state.startsWith(word);
     }
     if (!names.has(word)) {
       return (row) => row.textContent.toLowerCase().includes(word);
