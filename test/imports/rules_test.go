@@ -242,7 +242,7 @@ var ours = map[string][]string{
 	"pkg/cli/check": {
 		"pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/diagnose/finding", "pkg/cli/diagnose/observed",
 		"pkg/cli/diagnose/probecheck", "pkg/cli/diagnose/servicecheck", "pkg/cli/explain", "pkg/cli/gather",
-		"pkg/cli/locate", "pkg/cli/query", "pkg/cli/reports", "internal/output", "internal/sanitize",
+		"pkg/cli/locate", "pkg/cli/model", "pkg/cli/query", "pkg/cli/reports", "internal/output", "internal/sanitize",
 		"pkg/announcer/plan",
 	},
 	"pkg/cli/cleanup": {

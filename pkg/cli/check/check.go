@@ -1,7 +1,7 @@
 // Package check implements the check command, which tests Service IPs the way a client reaches
 // them. Package gather makes other nodes send ARP, NDP and TCP probes, probecheck.Traces evaluates
 // the results, and this package prints them step by step. table.go prints the results by node and
-// pod.
+// pod, and progress.go shows the progress of a slow check.
 package check
 
 import (
@@ -27,6 +27,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/explain"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/locate"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/query"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/reports"
 )
@@ -60,6 +61,9 @@ These results are only warnings: a single lost probe, a fault on a node that cur
 gets no traffic, and a timeout where a network policy may admit clients but not nodes.
 A timeout is a failure if a NetworkPolicy admits no client at all to the pods' port.
 
+After two seconds, it shows how many IPs it has probed, if the standard error is a
+terminal.
+
 Exit code: 0; 1 if a step fails or the announcers are unreachable.`
 
 const checkExamples = `  kubectl baremetal check web -n shop
@@ -89,18 +93,14 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, format output.Fo
 	if len(args) > 0 {
 		wanted = byName(c.Names(args[0]))
 	}
-	if _, err := c.Connect(ctx); err != nil {
-		return err
-	}
-	r, err := gather.New(c)
-	if err != nil {
-		return err
-	}
 	scope := gather.Scope{Namespace: c.SelectedNamespace(), Causes: true, NamedPorts: true, Routes: true, ProbedPods: len(args) > 0}
 	scope.Try = func(_ reports.Set, all []plan.Verdict) []plan.Verdict {
 		return slices.DeleteFunc(all, func(v plan.Verdict) bool { return !wanted(v) })
 	}
-	m := r.Read(ctx, scope)
+	m, err := read(cmd, c, scope)
+	if err != nil {
+		return err
+	}
 	services, _ := servicecheck.Services(m) // used only to explain failures
 	result := checkResult{Addresses: probecheck.Traces(m, services), Pending: []pending{}, allTables: len(args) > 0}
 	switch {
@@ -131,6 +131,22 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, format output.Fo
 		return errors.New("a step failed")
 	}
 	return nil
+}
+
+// read reads and probes the cluster, and shows the progress meanwhile.
+func read(cmd *cobra.Command, c *cluster.Cluster, scope gather.Scope) (*model.Cluster, error) {
+	ctx := cmd.Context()
+	scope.Progress = &gather.Progress{}
+	stop := showProgress(ctx, cmd.ErrOrStderr(), scope.Progress)
+	defer stop()
+	if _, err := c.Connect(ctx); err != nil {
+		return nil, err
+	}
+	r, err := gather.New(c)
+	if err != nil {
+		return nil, err
+	}
+	return r.Read(ctx, scope), nil
 }
 
 // inNamespace returns a filter for the IPs of Services in namespace. An empty namespace matches all

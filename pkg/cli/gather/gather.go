@@ -42,6 +42,9 @@ type Scope struct {
 	Routes     bool
 	ProbedPods bool
 
+	// Progress, if not nil, counts the IPs while they are probed.
+	Progress *Progress
+
 	// PodsAfterFailure skips the direct probes of pods whose Service IP works.
 	PodsAfterFailure bool
 

@@ -30,11 +30,15 @@ const repeatBatchSize = 4
 //  3. The probes that have timed out, a few at a time.
 //  4. If an announcer was too slow even for those, the discarded probes of one IP.
 func (rd reading) runProbes(ctx context.Context, a *cluster.Announcers, byNode map[string][]*probeSet) {
-	rd.firstRound().run(ctx, a, byNode)
+	first, repeat := rd.firstRound(), rd.repeatRound()
+	if p := rd.scope.Progress; p != nil {
+		first.count, repeat.count = &p.First, &p.Repeated
+	}
+	first.run(ctx, a, byNode)
 	if rd.scope.PodsAfterFailure {
 		rd.podRound(byNode).run(ctx, a, byNode)
 	}
-	rd.repeatRound().run(ctx, a, byNode)
+	repeat.run(ctx, a, byNode)
 	rd.singleAddressRound(lowestDiscardedAddress(byNode)).run(ctx, a, byNode)
 }
 
@@ -111,7 +115,8 @@ func (rd reading) singleAddressRound(address netip.Addr) round {
 
 // round is one round of probes. It sends a part of the probes that are assigned to each node.
 type round struct {
-	batchSize int // addresses per HTTP request
+	batchSize int    // addresses per HTTP request
+	count     *Count // nil if the round's progress is not shown
 
 	// choose returns the part to send. A part without probes is not sent.
 	choose func(node string, q *probeSet) debugapi.Question
@@ -138,6 +143,7 @@ func (r round) run(ctx context.Context, a *cluster.Announcers, byNode map[string
 			}
 		}
 	}
+	r.count.start(requests)
 	var g errgroup.Group
 	g.SetLimit(cluster.MaxConcurrentRequests)
 	for node := range requests {
@@ -178,10 +184,7 @@ func (q *probeSet) store(node string) {
 // send sends requests to the announcer on node in batches, and stores each result in its request.
 // After an error, the remaining requests get that error without being sent.
 func (r round) send(ctx context.Context, a *cluster.Announcers, node string, requests []*request) {
-	// A batch takes longer if it includes ARP or NDP, so those requests go together.
-	asClient := slices.DeleteFunc(slices.Clone(requests), func(q *request) bool { return !q.AsClient })
-	others := slices.DeleteFunc(slices.Clone(requests), func(q *request) bool { return q.AsClient })
-	unsent := append(asClient, others...)
+	unsent := sendOrder(requests)
 	size := r.batchSize
 	var err error
 	for len(unsent) > 0 {
@@ -194,6 +197,7 @@ func (r round) send(ctx context.Context, a *cluster.Announcers, node string, req
 		for _, q := range batch {
 			q.result = resultFor(q.Address, checks, err)
 		}
+		r.count.finish(batch)
 		// If every address of a small batch has timed out, the load was not the cause. Small
 		// batches would then only make the user wait.
 		size = r.batchSize
@@ -201,6 +205,20 @@ func (r round) send(ctx context.Context, a *cluster.Announcers, node string, req
 			size = debugapi.MaxChecks
 		}
 	}
+}
+
+// sendOrder returns one node's requests, which are sorted by IP and not empty, in the order in which
+// to send them.
+func sendOrder(requests []*request) []*request {
+	// A batch takes longer if it includes ARP or NDP, so those requests go together.
+	asClient := slices.DeleteFunc(slices.Clone(requests), func(q *request) bool { return !q.AsClient })
+	others := slices.DeleteFunc(slices.Clone(requests), func(q *request) bool { return q.AsClient })
+	batches := slices.Collect(slices.Chunk(append(asClient, others...), debugapi.MaxChecks))
+
+	// The two kinds of batches take turns. Otherwise no IP would be done before the nodes had sent all
+	// their ARP and NDP probes, and the progress would stay at 0. The last batch may be short.
+	slices.SortStableFunc(batches[:len(batches)-1], func(a, b []*request) int { return a[0].Address.Compare(b[0].Address) })
+	return slices.Concat(batches...)
 }
 
 // resultFor returns the element of checks for address. The result is unknown if err, the error of
