@@ -24,7 +24,8 @@ var known = []Fault{
 			"announcers, if another node recently became `NotForwarding`, or if the probing nodes fail too. It is also so if " +
 			"the node has no Service that can be probed. Probes need a TCP Service with a pod on another node. With the " +
 			"policy Cluster, that Service must use neither session affinity nor topology hints. With source ranges, " +
-			"its node port must respond through another node.",
+			"its node port must respond through another node. A node also keeps its IPs if it stays broken after probes have " +
+			"failed through every node for 15 minutes.",
 		What: "The node's Service IPs are unreachable until it is repaired or drained, and `Announced` stays True. `kubectl " +
 			"baremetal check` detects this for TCP Services.",
 	},

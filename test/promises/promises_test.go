@@ -62,7 +62,7 @@ func TestFiguresAreQuotedAndTheirBoundsCanFail(t *testing.T) {
 	for _, p := range figures {
 		switch p := p.(type) {
 		case Promise[time.Duration]:
-			checkFigure(t, p, fmt.Sprint(p.Figure.Seconds(), " s"), fmt.Sprint(p.Figure.Milliseconds(), " ms"))
+			checkFigure(t, p, fmt.Sprint(p.Figure.Seconds(), " s"), fmt.Sprint(p.Figure.Milliseconds(), " ms"), fmt.Sprint(p.Figure.Minutes(), " minutes"))
 		case Promise[int]:
 			checkFigure(t, p, fmt.Sprint(p.Figure))
 		case Promise[float64]:

@@ -6,7 +6,7 @@ import "time"
 var figures = []row{
 	Failover, SlowestFailover, FailoverByGossip, SwitchReboot, BFD, HoldTime, HoldAndRestartTime, KilledAnnouncer, RoutesReturn,
 	KilledAnnouncerAfterRefusal,
-	OwnerStopsForwarding, NewOwnerDoesNotForward, SysctlStopsForwarding, KubeProxyEnds,
+	OwnerStopsForwarding, NewOwnerDoesNotForward, ProbesAreBlocked, SysctlStopsForwarding, KubeProxyEnds,
 	DeadNodeOutage, DeadNodeRequests, DeadNodeStragglers, PodsMarked, CleanReboot, DeadManagementLink, MarksOfTwo,
 	DeadNodeBehindIngress, RepeatedSYNs,
 	DeadNodeWithTable, DeadNodeOfTwoWithTable, DeadNodeReset, DeadPodDelays, ClusterBeyondLocal, ClusterBeyondLocalWithoutAPI,
@@ -89,7 +89,7 @@ var (
 const forwardingEvidence = "One Service responds through another candidate, and has a pod on another node. " +
 	"With the policy Cluster, it has neither session affinity nor topology hints. " +
 	"With source ranges, the node runs kube-proxy, the cluster IP fails through it too, and the node port responds through the other candidate. " +
-	"No other node has become NotForwarding in the last ten minutes."
+	"No other node has become NotForwarding in the last ten minutes, and probes have not failed through every node for 15 minutes."
 
 // A node that is up but does not forward.
 var (
@@ -113,6 +113,15 @@ var (
 			Tests:      []string{"test/simulator TestNodeThatNeverForwardedLosesItsFirstAddress", "test/lab/e2e TestNewOwnerThatDoesNotForward"},
 		},
 		Figure: 30 * time.Second, Multiple: 1,
+	}
+	ProbesAreBlocked = Promise[time.Duration]{
+		Claim: Claim{
+			Says: "Once probes have failed through every node for 15 minutes, a node that begins to answer them gets no address.",
+			Page: "docs/promises.md", Words: "for 15 minutes",
+			Conditions: "Layer 2. Meanwhile the owner has answered no probe and has got no new IP, and no announcer has restarted.",
+			Tests:      []string{"test/simulator TestNodeThatLosesItsPolicyGetsNoAddress"},
+		},
+		Figure: 15 * time.Minute, Multiple: 1,
 	}
 	SysctlStopsForwarding = Promise[time.Duration]{
 		Claim: Claim{

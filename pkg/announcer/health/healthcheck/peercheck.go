@@ -27,7 +27,8 @@ const (
 //     up to 13.5 s, or 3 s with a new owner.
 //  2. Another node, the probing peer, sends SYNs through the owner and through other candidates at
 //     the same time. If only the others work, for 3 s or for slowThreshold rounds, it reports the
-//     owner as failing. evidence.go defines which Services and candidates count.
+//     owner as failing. evidence.go defines which Services and candidates count, and blocked.go
+//     the exception for probes that a policy blocks.
 //  3. The owner lowers its own rank: see package selfstate. The peers keep probing through it, and
 //     clear it once any Service responds.
 type PeerCheck struct {
@@ -36,6 +37,7 @@ type PeerCheck struct {
 
 	failures  int                   // consecutive rounds in which only the suspect failed
 	allFailed bool                  // in some round, probes failed through every node
+	block     blockCheck            // whether a policy or a firewall blocks the probes
 	backoff   time.Duration         // the delay after the last round that did not count against the suspect
 	report    plan.ForwardingReport // the report to gossip; zero: none
 }
@@ -56,8 +58,10 @@ func (t PeerRound) SYNs() []Target {
 	return syns
 }
 
-// Update replaces the description of the suspect. A change of RankedDown restarts the check, and a
-// new reporter or target makes the next probe round due at once.
+// Update replaces the description of the suspect. A change of RankedDown restarts the check. The
+// next probe round is due at once if there is a new target or reporter, or if a reporter has withdrawn,
+// because the suspect may have answered it. A new target also ends the assumption that probes are
+// blocked.
 func (w *PeerCheck) Update(u Suspect) {
 	isNew := func(t Target) bool {
 		return !slices.ContainsFunc(w.suspect.Targets, func(known Target) bool { return known.To == t.To })
@@ -65,7 +69,10 @@ func (w *PeerCheck) Update(u Suspect) {
 	switch {
 	case u.RankedDown != w.suspect.RankedDown:
 		*w = PeerCheck{}
-	case len(u.SuspectedBy) > len(w.suspect.SuspectedBy), slices.ContainsFunc(u.Targets, isNew):
+	case slices.ContainsFunc(u.Targets, isNew):
+		w.block = blockCheck{}
+		fallthrough
+	case len(u.SuspectedBy) != len(w.suspect.SuspectedBy):
 		w.due = time.Time{}
 		w.backoff = 0
 	}
@@ -100,9 +107,11 @@ func repeated[T any](list []T, n int) []T {
 // does not count against it.
 func (w *PeerCheck) Record(now time.Time, t PeerRound, outcomes []PortResult, replied bool) {
 	answers := w.anyAnswer(t.Targets, outcomes)
-	control := slices.Index(outcomes[len(t.Targets):], Open)
+	controls := outcomes[len(t.Targets):]
+	control := slices.Index(controls, Open)
 	onlyOthersAnswer := !answers && control >= 0
 	w.allFailed = w.allFailed || (!answers && control < 0)
+	w.block.record(now, answers, controls)
 	w.report = plan.ForwardingReport{}
 	switch {
 	case w.suspect.RankedDown:
@@ -110,7 +119,7 @@ func (w *PeerCheck) Record(now time.Time, t PeerRound, outcomes []PortResult, re
 			w.report = plan.ForwardingReport{Kind: plan.ReportCleared, Node: w.suspect.Name}
 		}
 		w.due = now.Add(baselineInterval)
-	case onlyOthersAnswer && replied:
+	case onlyOthersAnswer && replied && w.block.state != blocked:
 		w.failures++
 		if w.failures >= w.threshold() {
 			c := t.Controls[control]
@@ -120,7 +129,7 @@ func (w *PeerCheck) Record(now time.Time, t PeerRound, outcomes []PortResult, re
 	default:
 		w.failures = 0
 		w.backoff = min(max(2*w.backoff, minBaselineRetry), maxBaselineInterval)
-		w.due = now.Add(w.backoff)
+		w.due = w.block.limit(now.Add(w.backoff))
 	}
 }
 
@@ -137,9 +146,8 @@ func (w *PeerCheck) threshold() int {
 // for targets[i].
 func (w *PeerCheck) anyAnswer(targets []Target, outcomes []PortResult) bool {
 	for i, target := range targets {
-		// A pod that refuses, as in a rollout, has been reached.
-		podRefused := outcomes[i] == Closed || (outcomes[i] == Rejected && w.suspect.OnHost[target.To.Addr()])
-		if outcomes[i] == Open || outcomes[i] == OnlyClusterIP || podRefused {
+		hostPodRefused := outcomes[i] == Rejected && w.suspect.OnHost[target.To.Addr()]
+		if outcomes[i].reachedPod() || hostPodRefused {
 			return true
 		}
 	}

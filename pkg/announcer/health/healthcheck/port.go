@@ -16,6 +16,10 @@ const (
 	OnlyClusterIP
 )
 
+// reachedPod reports whether a SYN through another node has reached a pod. That includes a pod that
+// refuses it, as in a rollout.
+func (p PortResult) reachedPod() bool { return p == Open || p == Closed || p == OnlyClusterIP }
+
 // silenceThreshold is how many attempts in a row must go unanswered before a port that was open
 // no longer counts as open.
 const silenceThreshold = 3
