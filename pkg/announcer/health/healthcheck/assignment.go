@@ -79,10 +79,9 @@ func Owners(s plan.Snapshot, verdicts []plan.Verdict) []Owner {
 		takesBaseline := lead.StandIn == "" && slices.Contains(lead.Candidates[1:min(len(lead.Candidates), 3)], s.Node)
 		if takesBaseline || lead.StandIn == s.Node {
 			o := Owner{Name: name, Away: !takesBaseline, Stopped: member(s, name).Stopped, MACs: ownerMACs(s, name, verdicts)}
-			for i, svc := range preferOpen(services, func() bool { return o.Evidence.To.IsValid() }) {
-				if verdicts[i].Owner == name {
-					o.addTargets(s, &verdicts[i], svc)
-				}
+			o.addServices(s, verdicts, services, false)
+			if !o.Evidence.To.IsValid() {
+				o.addServices(s, verdicts, services, true)
 			}
 			owners = append(owners, o)
 		}
@@ -90,20 +89,11 @@ func Owners(s plan.Snapshot, verdicts []plan.Verdict) []Owner {
 	return owners
 }
 
-// preferOpen iterates over the non-nil entries of services that have no source ranges. Unless
-// hasEvidence then returns true, it goes on with the other entries. A probe of the Service's own IP
-// tests more of the clients' path than a probe of its node port.
-func preferOpen(services []*plan.Service, hasEvidence func() bool) iter.Seq2[int, *plan.Service] {
-	return func(yield func(int, *plan.Service) bool) {
-		for _, restricted := range []bool{false, true} {
-			if hasEvidence() {
-				return
-			}
-			for i, svc := range services {
-				if svc != nil && svc.Restricted == restricted && !yield(i, svc) {
-					return
-				}
-			}
+// addServices adds the targets for o's Services that have source ranges, or for those that have none.
+func (o *Owner) addServices(s plan.Snapshot, verdicts []plan.Verdict, services []*plan.Service, restricted bool) {
+	for i, svc := range services {
+		if svc != nil && svc.Restricted == restricted && verdicts[i].Owner == o.Name {
+			o.addTargets(s, &verdicts[i], svc)
 		}
 	}
 }

@@ -121,10 +121,28 @@ func CanClear(s plan.Snapshot, verdicts []plan.Verdict) bool {
 // suspect. IPs that can prove a fault come first, followed by IPs that can only clear the suspect.
 // It returns nil if no IP can prove a fault.
 func (sus *Suspect) testable(s plan.Snapshot, verdicts []plan.Verdict, services []*plan.Service) []int {
-	var evidence, others []int
-	for i, svc := range preferOpen(services, func() bool { return len(evidence) > 0 }) {
+	evidence, others := sus.classify(s, verdicts, services, false)
+	if len(evidence) == 0 {
+		var restrictedOthers []int
+		evidence, restrictedOthers = sus.classify(s, verdicts, services, true)
+		others = append(others, restrictedOthers...)
+	}
+	if len(evidence) == 0 {
+		return nil
+	}
+	all := append(evidence, others...)
+	return all[:min(len(all), maxTargets)]
+}
+
+// classify returns the indexes of the verdicts whose IPs can prove a fault of the suspect, and of those
+// that can only clear it. It considers the Services that have source ranges, or those that have none.
+func (sus *Suspect) classify(s plan.Snapshot, verdicts []plan.Verdict, services []*plan.Service, restricted bool) (evidence, others []int) {
+	for i, svc := range services {
 		if len(evidence) == maxTargets {
 			break
+		}
+		if svc == nil || svc.Restricted != restricted {
+			continue
 		}
 		v := &verdicts[i]
 		serves := v.Owner == sus.Name || (sus.RankedDown && v.CouldOwn(sus.Name))
@@ -137,11 +155,7 @@ func (sus *Suspect) testable(s plan.Snapshot, verdicts []plan.Verdict, services 
 			evidence = append(evidence, i)
 		}
 	}
-	if len(evidence) == 0 {
-		return nil
-	}
-	all := append(evidence, others...)
-	return all[:min(len(all), maxTargets)]
+	return evidence, others
 }
 
 // probingPeers returns up to maxProbingPeers nodes that should probe the suspect. They are in the
