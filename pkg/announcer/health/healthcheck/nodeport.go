@@ -13,6 +13,11 @@ import (
 // Service's node port instead. A firewall may close that port on a healthy node. So a failure counts
 // against a node only if the cluster IP fails through it too, while the node port responds through
 // another node.
+//
+// A probe of the Service's own IP tests more of the clients' path. So Services with source ranges are
+// probed only if no other Service can prove a fault of the node.
+//
+// DetourResult alone decides that the cluster IP clears a node, and returns OnlyClusterIP for it.
 
 // A Detour replaces the destination of a SYN probe for a Service with source ranges. It is zero for
 // other Services.
@@ -78,4 +83,18 @@ func DetourResult(nodePort, clusterIP PortResult) PortResult {
 		return Closed
 	}
 	return clusterIP
+}
+
+// DetourResults is DetourResult for the repeated SYNs whose results users see. It returns one result for
+// each SYN to the node port. The cluster IP counts only if it has accepted a SYN and the node port none,
+// so that it hides neither a partial failure nor a pod that refuses.
+func DetourResults(nodePort, clusterIP []PortResult) (results []PortResult) {
+	atClusterIP := Silent
+	if slices.Contains(clusterIP, Open) && !slices.Contains(nodePort, Open) {
+		atClusterIP = Open
+	}
+	for _, atNodePort := range nodePort {
+		results = append(results, DetourResult(atNodePort, atClusterIP))
+	}
+	return results
 }

@@ -251,13 +251,11 @@ func (lc *linkConn) probePort(ctx context.Context, p *debugapi.CheckedPort, t he
 		return
 	}
 	if t.NodePort.IsValid() {
-		if !slices.Contains(outcomes, healthcheck.Open) && slices.Contains(atClusterIP, healthcheck.Open) {
-			p.Why = debugapi.OnlyClusterIP + t.NodePort.String()
-			return
-		}
-		for i := range outcomes {
-			outcomes[i] = healthcheck.DetourResult(outcomes[i], healthcheck.Silent)
-		}
+		outcomes = healthcheck.DetourResults(outcomes, atClusterIP)
+	}
+	if slices.Contains(outcomes, healthcheck.OnlyClusterIP) {
+		*p = p.WithOnlyClusterIP(t.NodePort)
+		return
 	}
 	p.Sent, p.Opened, p.Refused = countOutcomes(outcomes)
 	switch {

@@ -98,7 +98,7 @@ func TestCheckOfANodePortComparesTheClusterIP(t *testing.T) {
 	// port 80, as by a pod whose reply bypasses the node that has translated the SYN.
 	const firewall = `table inet t { chain c { type filter hook input priority 0; tcp dport 82 drop; tcp dport 83 tcp dport set 80; }; }`
 	a, b, address := listeningPair(t, firewall)
-	onlyClusterIP := debugapi.CheckedPort{Why: "only its cluster IP answers, and not its node port at 192.0.2.2:81"}
+	onlyClusterIP := debugapi.CheckedPort{State: debugapi.PortNotTried, Why: "only its cluster IP answers, and not its node port at 192.0.2.2:81"}
 	for ports, want := range map[[2]uint16]debugapi.CheckedPort{
 		{80, 81}: {State: debugapi.PortOpen, Sent: 9, Opened: 9},
 		{81, 80}: onlyClusterIP,

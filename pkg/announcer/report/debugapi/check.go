@@ -149,8 +149,8 @@ type CheckedPort struct {
 	State   PortState
 	Why     string `json:",omitempty"` // why the port was not probed
 
-	// NodePort is set if the port is probed there, because the Service has source ranges. If only the
-	// Service's cluster IP accepts SYNs through the same node, Why begins with OnlyClusterIP.
+	// NodePort is set if the port is probed there, because the Service has source ranges. See also
+	// OnlyClusterIP.
 	NodePort uint16 `json:",omitempty"`
 
 	// Sent, Opened and Refused count the SYNs that were sent, accepted and reset. State is the best
@@ -158,9 +158,18 @@ type CheckedPort struct {
 	Sent, Opened, Refused int `json:",omitempty"`
 }
 
-// OnlyClusterIP begins the Why of a port whose node port is closed on a node that forwards. The node's
-// IP and the node port follow. The plugin searches for the text, so changing it is an API change.
-const OnlyClusterIP = "only its cluster IP answers, and not its node port at "
+// onlyClusterIP is how healthcheck.OnlyClusterIP is encoded: at the start of Why. Announcers and plugins
+// of v0.17.0 use the same text, so changing it is an API change.
+const onlyClusterIP = "only its cluster IP answers, and not its node port at "
+
+// WithOnlyClusterIP returns a copy of p without its probe results, for which OnlyClusterIP is true.
+func (p CheckedPort) WithOnlyClusterIP(nodePort netip.AddrPort) CheckedPort {
+	return p.NotTried(onlyClusterIP + nodePort.String())
+}
+
+// OnlyClusterIP reports whether the node port is closed on a node that forwards, because the Service's
+// cluster IP has accepted a SYN through that node.
+func (p CheckedPort) OnlyClusterIP() bool { return strings.HasPrefix(p.Why, onlyClusterIP) }
 
 // PortState is the outcome of a TCP SYN probe.
 type PortState string

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -61,7 +60,7 @@ func discardClearedNodePorts(p model.Probe) model.Probe {
 	cleared := map[nodePort]string{} // the other source's Why
 	add := func(through string, ports []debugapi.CheckedPort) {
 		for _, port := range ports {
-			if strings.HasPrefix(port.Why, debugapi.OnlyClusterIP) {
+			if port.OnlyClusterIP() {
 				cleared[nodePort{through, port.NodePort}] = port.Why
 			}
 		}
