@@ -30,9 +30,13 @@ const (
 	replyTimeout = 1200 * time.Millisecond
 
 	maxPorts = 8 // per IP
+
+	// maxRequests is how many requests are served at a time. During an outage each takes replyTimeout,
+	// and the plugin waits only 3 s, so simultaneous commands must not queue. The limit bounds the sockets.
+	maxRequests = 4
 )
 
-// ServeHTTP serves debugapi.CheckPath, one request at a time: it runs the requested probes and
+// ServeHTTP serves debugapi.CheckPath, up to maxRequests at a time: it runs the requested probes and
 // returns the results as JSON. It probes only announced IPs, and only the ports and pods of their
 // Services.
 func (p *Prober) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -46,9 +50,13 @@ func (p *Prober) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this announcer has not synced yet", http.StatusServiceUnavailable)
 		return
 	}
-	p.checking.Lock()
+	select {
+	case p.checking <- struct{}{}:
+	case <-r.Context().Done():
+		return
+	}
 	checks := p.runChecks(r.Context(), d, questions)
-	p.checking.Unlock()
+	<-p.checking
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(checks); err != nil {
 		p.o.Log.Debug("debug page not written", "err", err)

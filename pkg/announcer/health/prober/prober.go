@@ -78,7 +78,7 @@ type Prober struct {
 	o        Options
 	last     atomic.Pointer[decision] // the newest decision; nil before the first
 	unread   atomic.Bool              // Run has not applied last yet
-	checking sync.Mutex               // lets ServeHTTP serve one request at a time
+	checking chan struct{}            // has one element for each request that ServeHTTP is serving
 
 	mu       sync.Mutex
 	conns    map[int]*linkConn                  // by interface index
@@ -97,7 +97,7 @@ type standInKey struct {
 
 // New returns a Prober. It sends nothing until both Run and Observe have been called.
 func New(o Options) *Prober {
-	return &Prober{o: o, conns: map[int]*linkConn{}, findings: map[int]plan.Findings{}}
+	return &Prober{o: o, checking: make(chan struct{}, maxRequests), conns: map[int]*linkConn{}, findings: map[int]plan.Findings{}}
 }
 
 // Observe stores the snapshot and election results of a reconcile pass, from which Run chooses its
