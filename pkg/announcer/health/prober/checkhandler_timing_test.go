@@ -64,3 +64,17 @@ func TestCheckThatIsCancelledStopsWaitingForItsTurn(t *testing.T) {
 		}
 	})
 }
+
+func TestCheckOfAnOpenNodePortDoesNotWaitForASilentClusterIP(t *testing.T) {
+	a, b, address := listeningPair(t, `table inet t { chain c { type filter hook input priority 0; tcp dport 82 drop; }; }`)
+	target := targetAt(b.link.MAC, webAddress, 443)
+	target.NodePort, target.ClusterIP = netip.AddrPortFrom(address, 80), netip.AddrPortFrom(address, 82)
+	var got debugapi.CheckedPort
+	began := time.Now()
+	a.probePort(t.Context(), &got, target, nil)
+	took := time.Since(began)
+	t.Logf("it took %s", took)
+	if got.Opened != synsPerPort || took >= replyTimeout {
+		t.Errorf("got %+v after %s", got, took)
+	}
+}

@@ -34,6 +34,10 @@ const (
 
 	// synRetransmitDelay leaves most of a check's time for the reply.
 	synRetransmitDelay = replyTimeout / 4
+
+	// Once a node port has accepted a SYN, the result at the cluster IP does not matter, and may never
+	// arrive. Its replies are read for clusterIPGrace longer, to reset the half-open connections.
+	clusterIPGrace = 100 * time.Millisecond
 )
 
 // note is the payload of a hello, an ARP packet between announcers. In a request it identifies an
@@ -253,13 +257,18 @@ func (lc *linkConn) probeSYN(ctx context.Context, t healthcheck.Target, node []n
 // Detour's cluster IP. Both results have count entries. See probeSYNs.
 func (lc *linkConn) probeTarget(ctx context.Context, t healthcheck.Target, node []netip.Addr, count int) (outcomes, atClusterIP []healthcheck.PortResult, err error) {
 	outcomes, atClusterIP = make([]healthcheck.PortResult, count), make([]healthcheck.PortResult, count)
+	secondCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var second errgroup.Group
 	if t.ClusterIP.IsValid() {
 		second.Go(func() error {
-			return lc.probeSYNs(ctx, destination{mac: t.MAC, to: t.ClusterIP, anyReplier: true}, node, atClusterIP)
+			return lc.probeSYNs(secondCtx, destination{mac: t.MAC, to: t.ClusterIP, anyReplier: true}, node, atClusterIP)
 		})
 	}
 	err = lc.probeSYNs(ctx, destination{mac: t.MAC, to: cmp.Or(t.NodePort, t.To)}, node, outcomes)
+	if slices.Contains(outcomes, healthcheck.Open) {
+		defer time.AfterFunc(clusterIPGrace, cancel).Stop()
+	}
 	return outcomes, atClusterIP, cmp.Or(err, second.Wait())
 }
 
