@@ -40,6 +40,7 @@ var properties = []struct {
 	{"a wrong target port is a failure", verdicts.failsForAWrongPort},
 	{"one of two nodes that does not forward is a failure", verdicts.failsByTheOppositeProbe},
 	{"the summary claims no more than was probed", verdicts.summaryIsHonest},
+	{"advice that admits every client says so", verdicts.widensNothingInSilence},
 }
 
 // rareCases are the seeds of combinations that the first cases lack.

@@ -43,6 +43,11 @@ const addressInUse = "request another address\n" +
 	"if a Service has this one, you can instead share it, or move that Service, which breaks its connections and DNS records; " +
 	"see docs/troubleshooting.md#another-service-has-the-requested-ip"
 
+// ClusterAdmitsAll must follow any advice to change to externalTrafficPolicy Cluster, or to admit nodes
+// to the pods of such a Service. kube-proxy masquerades the clients, so a NetworkPolicy or a firewall
+// cannot distinguish them from the nodes.
+const ClusterAdmitsAll = "with Cluster, a rule that admits the nodes admits every client, so first list your clients in loadBalancerSourceRanges"
+
 // ForReason returns the advice for a condition's reason, such as PoolExhausted, or "" if there is
 // none.
 func ForReason(obs observed.State, reason string) string {
@@ -59,7 +64,7 @@ func ForLeftOut(obs observed.State, l observed.LeftOut, explain string) string {
 	if len(l.ServedAsCluster) > 0 {
 		// Services that share an IP must have the same policy.
 		do += "\nif neither is possible, as on Windows, set externalTrafficPolicy: Cluster on " + output.ShortList(l.ServedAsCluster) +
-			"; the pods then no longer see the clients' IPs"
+			"; the pods then no longer see the clients' IPs\n" + ClusterAdmitsAll
 	}
 	return do
 }

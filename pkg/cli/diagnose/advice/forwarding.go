@@ -27,7 +27,8 @@ const Recovered = "no repair is needed now: the node can get addresses again 10 
 // Local get no reply. A kube-proxy that uses a different node name finds no local pod. A pod with
 // an interface in the client's LAN replies directly, so the node cannot undo its DNAT.
 const LocalWithoutReply = "possible: kube-proxy's --hostname-override is not the name of the Node\n" +
-	"possible: the pod replies through a second interface, as with Multus; use externalTrafficPolicy: Cluster, or source-based routing in the pod"
+	"possible: the pod replies through a second interface, as with Multus; use source-based routing in the pod, or externalTrafficPolicy: Cluster\n" +
+	ClusterAdmitsAll
 
 // FirewallReload is the advice for nodes that may have lost kube-proxy's rules. kube-proxy reports
 // itself healthy without them, and may not write them again for a long time.

@@ -30,7 +30,7 @@ const OutsideSubnets = "if that is a mistake, give the pool unused addresses of 
 // on another node then replies straight to the client, from its own address.
 
 const PodRange = "set detectLocalMode: NodeCIDR or InterfaceNamePrefix, as fits your CNI, in the ConfigMap kube-system/kube-proxy and restart its pods; " +
-	"or use externalTrafficPolicy: Cluster; a new cluster needs a pod range outside the LAN"
+	"or use externalTrafficPolicy: Cluster; a new cluster needs a pod range outside the LAN\n" + ClusterAdmitsAll
 
 // RPFilter returns the advice for an interface on which rp_filter drops all IPv4 traffic
 // because it has no IPv4 address. Findings name only the current owner, but the other nodes are

@@ -94,14 +94,18 @@ func (r Result) placeRemedy(c locate.Comparison) string {
 	return "check the service proxy (kube-proxy) and the firewall on " + where + ", then the cable and the switch port" + twoNodeCaveat(c)
 }
 
-// twoNodeCaveat returns a further line of advice if only one other node could probe through the
+// twoNodeCaveat returns further lines of advice if only one other node could probe through the
 // failing node, and "" otherwise.
 func twoNodeCaveat(c locate.Comparison) string {
 	if c.Fault.Place != locate.AtNode {
 		return ""
 	}
 	peer := c.OnlyPeer(c.Fault.Nodes[0])
-	return output.If(peer != "", "\na firewall that blocks only "+peer+" looks the same: if a client gets through, allow "+peer+" too")
+	if peer == "" {
+		return ""
+	}
+	return "\na firewall that blocks only " + peer + " looks the same: if a client gets through, allow " + peer + " too" +
+		output.If(!c.Plan.Local, "\n"+advice.ClusterAdmitsAll)
 }
 
 func podNetworkRemedy(nodes string) string {

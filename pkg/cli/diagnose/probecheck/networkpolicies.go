@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/advice"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/locate"
 )
@@ -90,6 +91,10 @@ func coversPort(rule networking.NetworkPolicyIngressRule, pod *v1.Pod, port int3
 	})
 }
 
+// localOrAdmitNodes is the advice for a policy that blocks the requests that kube-proxy masquerades.
+const localOrAdmitNodes = "set externalTrafficPolicy: Local and admit your clients, or else admit all addresses of the nodes, also those in the pod network\n" +
+	advice.ClusterAdmitsAll
+
 // policyRemedy returns the advice for a fault that a network policy causes, or may cause.
 func policyRemedy(c locate.Comparison) string {
 	f := c.Fault
@@ -103,18 +108,21 @@ func policyRemedy(c locate.Comparison) string {
 	case f.Restriction.Closed:
 		return ingressRuleRemedy(c) + "\nif a policy of another API admits them already, try it from a client; if that fails, " + otherCause
 	case f.Kind == locate.PolicyMayBlockNodes && f.Policy == "":
-		return otherCause + "\nor a network policy has to admit all addresses of the nodes: with externalTrafficPolicy Cluster the pods see those, not the client's"
+		return otherCause + "\nor a network policy blocks the nodes, whose addresses the pods see with externalTrafficPolicy Cluster:\n" + localOrAdmitNodes
 	case f.Kind == locate.PolicyMayBlockNodes:
 		return "NetworkPolicy " + f.Policy + " selects these pods. With externalTrafficPolicy Cluster they see a node's address, not the client's:\n" +
-			"admit all addresses of the nodes, also those in the pod network, or set externalTrafficPolicy: Local and admit your clients\n" +
-			"if the policy admits the nodes already, " + otherCause
+			localOrAdmitNodes + "\nif the policy admits the nodes already, " + otherCause
 	}
 	policy := "a network policy"
 	if f.Policy != "" {
 		policy = "NetworkPolicy " + f.Policy
 	}
+	admit := "admit the nodes' addresses too, so that they can test the Service"
+	if !c.Plan.Local {
+		admit = "set externalTrafficPolicy: Local and " + admit + "\n" + advice.ClusterAdmitsAll
+	}
 	return policy + " may admit your clients, and keep the nodes out: try it from a client\n" +
-		"if that works, admit the nodes' addresses too, so that they can test the Service; if it fails, " + otherCause
+		"if that works, " + admit + "\nif it fails, " + otherCause
 }
 
 // ingressRuleRemedy describes the ingress rule to add to a NetworkPolicy that admits no external
@@ -126,7 +134,7 @@ func ingressRuleRemedy(c locate.Comparison) string {
 		text += fmt.Sprintf("; a rule must name the pod's port, not the Service's port %d", c.Port)
 	}
 	if c.Masquerades {
-		text += "\nwith externalTrafficPolicy Cluster, also admit all addresses of the nodes, including those in the pod network"
+		text += "\nalso set externalTrafficPolicy: Local, or else admit all addresses of the nodes, including those in the pod network\n" + advice.ClusterAdmitsAll
 	}
 	return text
 }
