@@ -7,6 +7,8 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/locate"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -32,8 +34,8 @@ func discardUnanswerable(p model.Probe, members []plan.Member) model.Probe {
 
 // discardClosedNodePorts returns a copy of p in which the SYNs to a node port count as not sent if
 // it has accepted none through any node. A firewall may close node ports, and still admit the
-// clients at the Service's IP.
-func discardClosedNodePorts(p model.Probe) model.Probe {
+// clients at the Service's IP. The SYNs do count if NetworkPolicies admit no client to any pod.
+func discardClosedNodePorts(p model.Probe, obs observed.State) model.Probe {
 	opens := map[uint16]bool{}
 	for _, c := range p.Compared {
 		for _, port := range c.AddressPorts() {
@@ -44,8 +46,30 @@ func discardClosedNodePorts(p model.Probe) model.Probe {
 		if port.NodePort == 0 || port.Sent == 0 || opens[port.NodePort] {
 			return ""
 		}
+		if closedByPolicies(obs, port.Service, port.Port) && !podsContradictPolicies(p, port) {
+			return ""
+		}
 		return fmt.Sprintf("it has source ranges, and its node port %d accepts no probe through any node", port.NodePort)
 	})
+}
+
+// podsContradictPolicies reports whether the direct probes of a port's pods show that NetworkPolicies are
+// not the problem: a pod accepts connections from another node, or all pods refuse their own node.
+func podsContradictPolicies(p model.Probe, port debugapi.CheckedPort) bool {
+	var own locate.Tally
+	for from, c := range p.Compared {
+		for _, pod := range c.Pods {
+			switch {
+			case pod.Service != port.Service || pod.Port != port.Port:
+			case pod.Node == from:
+				own.Sent += pod.Sent
+				own.Refused += pod.Refused
+			case pod.Opened > 0:
+				return true
+			}
+		}
+	}
+	return own.AllRefused()
 }
 
 // discardClearedNodePorts returns a copy of p in which a source's unanswered SYNs to a node port count

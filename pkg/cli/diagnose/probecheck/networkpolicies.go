@@ -44,6 +44,13 @@ func backends(obs observed.State, service string, port uint16) (backends []locat
 	return backends
 }
 
+// closedByPolicies reports whether a Service has ready pods, and NetworkPolicies keep all clients from
+// the given Service port of each.
+func closedByPolicies(obs observed.State, service string, port uint16) bool {
+	pods := backends(obs, service, port)
+	return len(pods) > 0 && !slices.ContainsFunc(pods, func(b locate.Backend) bool { return !b.Restriction.Closed })
+}
+
 // restriction returns how NetworkPolicies limit who may connect to a TCP port of a pod. It is zero
 // if anyone may. It names a policy that admits a block of addresses, if there is one.
 func restriction(policies []networking.NetworkPolicy, pod *v1.Pod, port int32) locate.Restriction {

@@ -48,7 +48,7 @@ func Results(obs observed.State, services []servicecheck.Service) (out []Result)
 		}
 		p = discardUnanswerable(p, obs.Reports.Plan.World.Members)
 		p = discardClearedNodePorts(p)
-		p = discardClosedNodePorts(p)
+		p = discardClosedNodePorts(p, obs)
 		r := Result{Probe: p, obs: obs, findings: findings}
 		r.comparisons = r.compare()
 		out = append(out, r)
