@@ -38,6 +38,7 @@ type network struct {
 	closedOn string // the node whose firewall closes only that port
 
 	missesClusterIP string // the node whose SYNs to the cluster IP get no reply
+	guardsOwnPods   bool   // each node drops the probes through it that go to its own pod
 }
 
 var podNodes = []string{"n1", "n2", "n3"}
@@ -67,7 +68,7 @@ func (s *stage) compares() *network {
 func (n *network) through(from, node, service string) []debugapi.CheckedPort {
 	replies := map[reply]int{}
 	for _, on := range n.nodes {
-		if n.forwards(node) {
+		if n.forwards(node) && (!n.guardsOwnPods || on != node) {
 			replies[n.pod(node, on)] += 9 / len(n.nodes)
 		}
 	}

@@ -33,6 +33,7 @@ func TestScreensOfNodePortProbes(t *testing.T) {
 		"node-port-of-pods-that-refuse": {func(s *stage) {
 			s.probesNodePorts().podReplies(reset, func(string, string) bool { return true })
 		}, commands},
+		"node-port-behind-a-firewall-for-the-ranges": {func(s *stage) { s.probesNodePorts().guardsOwnPods = true }, commands},
 		"node-port-with-bgp": {func(s *stage) {
 			s.onlyBGP()
 			s.probesNodePorts().closedOn = "n1"

@@ -1,6 +1,6 @@
 // Package netmodel is a small model of what happens to a TCP connection to a Service: kube-proxy's
-// choice of a pod, masquerading, NetworkPolicy, and at most one fault. It predicts what clients see
-// and what the announcers' probes see.
+// choice of a pod, masquerading, NetworkPolicy, a firewall, and at most one fault. It predicts what
+// clients see and what the announcers' probes see.
 //
 // It imports nothing of the product, so that it can check the plugin's verdicts:
 // TestVerdictsAgreeWithTheModel in pkg/cli/diagnose does that for generated clusters.
@@ -25,6 +25,9 @@ type Cluster struct {
 	Local    bool // externalTrafficPolicy: Local
 	Affinity bool // sessionAffinity: ClientIP
 	Overlay  bool // a node connects to remote pods from an address in the pod range, not from its LAN address
+
+	Restricted bool     // the Service has source ranges
+	Firewall   Firewall // only with source ranges
 
 	Policy Policy
 	Fault  Fault
@@ -138,7 +141,7 @@ func (c Cluster) Direct(from string, pod int) Result {
 
 // forward follows a connection to the IP from the node at which it enters the cluster.
 func (c Cluster) forward(source Source, node string, pod int) Result {
-	if c.Fault.Kind == IPFiltered || c.Fault.StopsForwarding(node) {
+	if c.Fault.Kind == IPFiltered || c.Fault.StopsForwarding(node) || !c.Firewall.forwards(source) {
 		return TimesOut
 	}
 	if c.Pods[pod] == node {
@@ -190,7 +193,7 @@ func (f Fault) lacksRoute(node, peer string) bool {
 }
 
 func (c Cluster) filter(source Source, pod int) Result {
-	if !c.Policy.admits(source, pod) {
+	if !c.Policy.admits(source, pod) || !c.Firewall.admitsToPod(source) {
 		return TimesOut
 	}
 	return c.accept(pod)

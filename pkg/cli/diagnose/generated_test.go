@@ -131,6 +131,9 @@ func (g *generated) probeThrough(from, node string) debugapi.CheckedPort {
 		return p
 	}
 	p.Sent = attemptsThroughNode
+	if g.Restricted {
+		return g.probeNodePort(p, from, node)
+	}
 	p.Opened, p.Refused = g.Sample(g.random, p.Sent, g.Through(from, node)...)
 	p.State = portStateOf(p.Opened, p.Refused)
 	return p
@@ -165,6 +168,7 @@ func (g *generated) read(healthy *model.Cluster) *model.Cluster {
 
 	planned := m.Reports.Plan.World.Services[0]
 	planned.Local, planned.Affinity, planned.Endpoints.Ready = g.Local, g.Affinity, finding.Distinct(g.Pods)
+	planned.Restricted = g.Restricted
 	planned.Ports = []plan.Port{{Protocol: plan.TCP, Number: netmodel.ServicePort}}
 	m.Reports.Plan.World.Services = []plan.Service{planned}
 

@@ -39,6 +39,8 @@ var properties = []struct {
 	{"a fault that stops clients is located", verdicts.locatesTheFault},
 	{"a wrong target port is a failure", verdicts.failsForAWrongPort},
 	{"one of two nodes that does not forward is a failure", verdicts.failsByTheOppositeProbe},
+	{"a policy that closes a restricted Service is a failure", verdicts.failsForAClosedPolicyAtANodePort},
+	{"a node without rules for a restricted Service is a failure", verdicts.failsForADeadProxyAtANodePort},
 	{"the summary claims no more than was probed", verdicts.summaryIsHonest},
 	{"advice that admits every client says so", verdicts.widensNothingInSilence},
 }
@@ -52,6 +54,7 @@ var rareCases = []uint64{
 // of a case is its number.
 func TestVerdictsAgreeWithTheModel(t *testing.T) {
 	t.Run("TwoToFourNodes", func(t *testing.T) { checkVerdicts(t, netmodel.Generate, 10_000, rareCases) })
+	t.Run("SourceRanges", func(t *testing.T) { checkVerdicts(t, netmodel.GenerateRestricted, 4000, nil) })
 	t.Run("Small", func(t *testing.T) { checkVerdicts(t, netmodel.GenerateSmall, 2000, nil) })
 }
 
@@ -111,7 +114,7 @@ func (v verdicts) rows() []finding.Finding {
 
 func (v verdicts) noFalseAlarm() error {
 	switch {
-	case !netmodel.AllOpen(v.Clients()):
+	case !netmodel.AllOpen(v.Clients()), v.firewallImitatesAFault():
 		return nil
 	case finding.Worst(v.rows()) == finding.Fail:
 		return errors.New("a command fails")
@@ -215,7 +218,7 @@ func (v verdicts) namesAClosedPolicy() error {
 // locatesTheFault keeps the locator from satisfying the other properties by blaming nothing. It
 // covers the cases in which the probes leave no doubt: a dead pod or proxy, and no policy.
 func (v verdicts) locatesTheFault() error {
-	if v.Policy != (netmodel.Policy{}) || v.coverage != allProbes || netmodel.AllOpen(v.Clients()) {
+	if v.Policy != (netmodel.Policy{}) || v.coverage != allProbes || netmodel.AllOpen(v.Clients()) || v.nodePortsProveLittle() {
 		return nil
 	}
 	if v.comparison.Through.To(v.Serving()...).Sum().Clean() {
@@ -245,14 +248,14 @@ func (v verdicts) wantFailure() error {
 
 func (v verdicts) failsForAWrongPort() error {
 	policyMayDropProbes := len(v.Nodes) > 1 && v.Policy != netmodel.Policy{}
-	if v.Fault.Kind != netmodel.WrongPort || v.coverage != allProbes || policyMayDropProbes {
+	if v.Fault.Kind != netmodel.WrongPort || v.coverage != allProbes || policyMayDropProbes && !v.Restricted {
 		return nil
 	}
 	return v.wantFailure()
 }
 
 func (v verdicts) failsByTheOppositeProbe() error {
-	if len(v.Nodes) != 2 || v.Policy != (netmodel.Policy{}) || v.coverage != allProbes {
+	if len(v.Nodes) != 2 || v.Policy != (netmodel.Policy{}) || v.nodePortsProveLittle() || v.coverage != allProbes {
 		return nil
 	}
 	oppositeOpens := v.comparison.Through.From(v.Fault.Node).Sum().Opened > 0

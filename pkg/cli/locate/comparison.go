@@ -36,6 +36,10 @@ type Setup struct {
 	// node's source address. The request then looks like a direct probe from that node.
 	Masquerades bool
 
+	// ResetsNodePort lists the nodes that have themselves reset probes of the node port, as a kernel
+	// does without kube-proxy's rules. Such probes count as timeouts.
+	ResetsNodePort []string
+
 	// Backends are the Service's ready pods. The list is empty if they could not be read.
 	Backends []Backend
 

@@ -24,6 +24,8 @@ func (c Comparison) Describe() string {
 		text = fmt.Sprintf("NetworkPolicy %s admits no client from outside the cluster to port %d of the pods", f.Policy, f.Restriction.Port)
 	case PolicyMayBlockNodes, PolicyMayBlockProbes:
 		text = c.describePossiblePolicy()
+	case FirewallMayBlockProbes:
+		text = "probes of the node port time out through " + output.ShortList(f.Probes.Nodes()) + "; a firewall that admits only the source ranges may block them"
 	}
 	if f.Certainty == Latent {
 		text += "; no client uses that path until the address moves"

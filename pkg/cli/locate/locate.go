@@ -2,9 +2,9 @@
 // of the announcers' probes, and a Fault comes out. It is pure.
 //
 // It compares probes that differ in one thing: the pod, the source node, or the node that they go
-// through. A probe is not a client: a network policy may block a node and admit clients. So a fault
-// is proven only by failures that clients must see too, and a node or pod is blamed only if a
-// comparable probe elsewhere succeeded.
+// through. A probe is not a client: a network policy or a firewall may block a node and admit
+// clients. So a fault is proven only by failures that clients must see too, and a node or pod is blamed
+// only if a comparable probe elsewhere succeeded.
 //
 // Read Locate first. After a change, run TestVerdictsAgreeWithTheModel in package diagnose, which
 // checks the verdicts for thousands of generated clusters.
@@ -43,13 +43,14 @@ type Kind int
 
 // The kinds.
 const (
-	PodFails             Kind = iota + 1
-	PodNetworkFails           // between a node and a remote pod
-	ForwardingFails           // in a node's firewall or service proxy
-	LANFails                  // between the probing node and the node that it sends through
-	PolicyBlocksClients       // a NetworkPolicy admits no outside client
-	PolicyMayBlockNodes       // a policy may block the nodes' addresses, which masqueraded requests have too
-	PolicyMayBlockProbes      // a policy may block the probes, whose source address no client has
+	PodFails               Kind = iota + 1
+	PodNetworkFails             // between a node and a remote pod
+	ForwardingFails             // in a node's firewall or service proxy
+	LANFails                    // between the probing node and the node that it sends through
+	PolicyBlocksClients         // a NetworkPolicy admits no outside client
+	PolicyMayBlockNodes         // a policy may block the nodes' addresses, which masqueraded requests have too
+	PolicyMayBlockProbes        // a policy may block the probes, whose source address no client has
+	FirewallMayBlockProbes      // a firewall that repeats the source ranges may block the probes of a node port
 )
 
 // Fault is the cause of the failed probes in a Comparison, or zero if none was found. Its field
@@ -91,7 +92,9 @@ func Locate(c Comparison) Fault {
 	if !pods.affectsClients() && !network.affectsClients() {
 		// A node that does not reach a pod also fails to forward to it.
 		explained := c.Through.To(slices.Concat(pods.Probes, network.Probes).sources()...)
-		faults = append(faults, c.entryFault(c.Through.without(explained).without(policy.Probes)))
+		through := c.Through.without(explained).without(policy.Probes)
+		firewall := c.firewallFault(through)
+		faults = append(faults, c.entryFault(through.without(firewall.Probes)), firewall)
 	}
 
 	order := []Certainty{Proven, Suspected, Intended, Latent, ""}
@@ -106,7 +109,7 @@ func (c Comparison) Inconclusive() bool {
 	switch {
 	case f.Certainty == Proven:
 		return false
-	case f.Certainty == Latent, f.Kind == PolicyMayBlockProbes, f.Kind == LANFails:
+	case f.Certainty == Latent, f.Kind == PolicyMayBlockProbes, f.Kind == FirewallMayBlockProbes, f.Kind == LANFails:
 		return true
 	}
 	// If only one node sees some timeouts, they may be that node's own losses. Without pods to

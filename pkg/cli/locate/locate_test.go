@@ -59,6 +59,10 @@ func twoNodes(c *Comparison) { c.Through = c.Through.From("n1", "n2").To("n1", "
 
 func affinity(c *Comparison) { c.Plan.Affinity = true }
 
+func atNodePort(c *Comparison) { c.NodePort = 30080 }
+
+func resetsNodePort(c *Comparison) { c.ResetsNodePort = []string{"n1"} }
+
 func cilium(c *Comparison) { c.OtherPolicyAPI, c.OnlyNetworkPolicies = "cilium.io", false }
 
 func restricted(c *Comparison) { restrict(c, Restriction{Policy: "web", Port: 8080}) }
@@ -153,6 +157,16 @@ func TestLocate(t *testing.T) {
 		{"two nodes, and a policy may admit only the owner", "n2>n1=0", all(twoNodes, onlyLocalPods, restricted), "node suspected"},
 		{"a pod that was not probed may be at fault", "*>n1=6", func(c *Comparison) { c.ReadyPods = 40 }, "unknown suspected the fault could not be located: 4 of 40"},
 		{"a pod of a candidate with policy Local", "*>p2=refused *>n2=refused", onlyLocalPods, "pod latent pod p2"},
+
+		{"a firewall for the source ranges", "*>n?=7", atNodePort, "everywhere suspected probes of the node port time out through n1, n2 and n3; a firewall"},
+		{"that firewall, and all pods are on the owner", "*>n1=0", all(atNodePort, podsOnlyOn("n1")), "everywhere suspected probes of the node port time out through n1;"},
+		{"that firewall, and two nodes", "n2>n1=0", all(atNodePort, twoNodes, podsOnlyOn("n1")), "everywhere suspected probes of the node port"},
+		{"that firewall, and all pods are on a standby", "*>n2=0", all(atNodePort, podsOnlyOn("n2")), "everywhere latent probes of the node port"},
+		{"that firewall, and the pods were not read", "*>n?=7", all(atNodePort, func(c *Comparison) { c.Backends = nil }), "everywhere suspected probes of the node port"},
+		{"but the owner resets its node port", "n2>n1=0", all(atNodePort, twoNodes, podsOnlyOn("n1"), resetsNodePort), "node proven requests fail through node n1"},
+		{"but no attempt meets a remote pod", "*>n1=0", atNodePort, "node proven requests fail through node n1"},
+		{"but the owner has no pod", "*>n1=0", all(atNodePort, podsOnlyOn("n2")), "node proven requests fail through node n1"},
+		{"but other nodes admit the probes", "*>n1=0", all(atNodePort, onlyLocalPods), "node proven requests fail through node n1"},
 
 		{"all pods are on the owner", "*>n1=0", podsOnlyOn("n1"), "node suspected requests fail through node n1, and work through n2 and n3"},
 		{"and a policy restricts them", "*>n1=0", all(podsOnlyOn("n1"), restricted), "everywhere intended probes time out through n1; NetworkPolicy web restricts port 8080"},

@@ -15,6 +15,9 @@ import (
 //	to the IP, masqueraded to a remote pod       the forwarding node's         the same
 //	to the IP, otherwise                         the probing node's LAN IP     the client's IP
 
+// negligibleChance is the probability below which a policy or a firewall does not explain a result.
+const negligibleChance = 1e-5
+
 // filter contains the evidence from the probes about the network policies of a Service's pods.
 type filter struct {
 	c Comparison
@@ -65,7 +68,6 @@ func (f filter) mayBlockDirect(p Probe) bool {
 
 // blockedBehind returns the pods whose policy may explain why probes to the IP fail through a node.
 func (f filter) blockedBehind(node string) []Backend {
-	const unlikely = 1e-5
 	sum, pods := f.c.Through.To(node).Sum(), f.c.behind(node)
 	if !sum.Failed() || sum.Refused > 0 {
 		return nil
@@ -81,7 +83,7 @@ func (f filter) blockedBehind(node string) []Backend {
 	answering := f.c.Pods.From(node).Where(Probe.Clean).pods()
 	working := where(pods, func(b Backend) bool { return slices.Contains(answering, b.Pod) && !slices.Contains(blocked, b) })
 	chance := math.Pow(1-float64(len(working))/float64(len(pods)), float64(sum.Sent))
-	if sum.Opened == 0 && !f.c.pinsPods() && chance < unlikely {
+	if sum.Opened == 0 && !f.c.pinsPods() && chance < negligibleChance {
 		return nil
 	}
 	return blocked

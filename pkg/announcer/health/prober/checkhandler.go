@@ -259,6 +259,7 @@ func (lc *linkConn) probePort(ctx context.Context, p *debugapi.CheckedPort, t he
 		return
 	}
 	if t.NodePort.IsValid() {
+		p.ResetByNode = slices.Contains(outcomes, healthcheck.Rejected)
 		outcomes = healthcheck.DetourResults(outcomes, atClusterIP)
 	}
 	if slices.Contains(outcomes, healthcheck.OnlyClusterIP) {

@@ -103,7 +103,7 @@ func TestCheckOfANodePortComparesTheClusterIP(t *testing.T) {
 		{80, 81}: {State: debugapi.PortOpen, Sent: 9, Opened: 9},
 		{81, 80}: onlyClusterIP,
 		{81, 83}: onlyClusterIP,
-		{81, 82}: {State: debugapi.PortSilent, Sent: 9},
+		{81, 82}: {State: debugapi.PortSilent, Sent: 9, ResetByNode: true},
 		{83, 81}: {State: debugapi.PortSilent, Sent: 9},
 	} {
 		target := targetAt(b.link.MAC, webAddress, 443)

@@ -153,6 +153,10 @@ type CheckedPort struct {
 	// OnlyClusterIP.
 	NodePort uint16 `json:",omitempty"`
 
+	// ResetByNode reports whether the node itself has reset a SYN to NodePort, as its kernel does without
+	// kube-proxy's rules. Such a SYN counts as unanswered, because no pod has refused it.
+	ResetByNode bool `json:",omitempty"`
+
 	// Sent, Opened and Refused count the SYNs that were sent, accepted and reset. State is the best
 	// outcome.
 	Sent, Opened, Refused int `json:",omitempty"`

@@ -68,8 +68,12 @@ func (r Result) comparisonsOf(service string) map[uint16]*locate.Comparison {
 			t := locate.Probe{From: from, Node: node, Tally: tallyOf(p)}
 			arrived := heard || t.Opened+t.Refused > 0 // otherwise the two nodes may be on different LANs
 			if p.Service == service && r.tested(p) && arrived && isEntry(node) {
-				at(p.Port).Through = append(at(p.Port).Through, t)
-				at(p.Port).NodePort = p.NodePort
+				c := at(p.Port)
+				c.Through = append(c.Through, t)
+				c.NodePort = p.NodePort
+				if p.ResetByNode {
+					c.ResetsNodePort = append(c.ResetsNodePort, node)
+				}
 			}
 		}
 	}

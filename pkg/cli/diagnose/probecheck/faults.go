@@ -80,6 +80,8 @@ func (r Result) placeRemedy(c locate.Comparison) string {
 	switch {
 	case f.Kind == locate.PodFails:
 		return r.podRemedy(c)
+	case f.Kind == locate.FirewallMayBlockProbes:
+		return "try it from a client in the source ranges; if that fails, check the service proxy (kube-proxy) and the firewall on " + output.ShortList(f.Probes.Nodes())
 	case f.Kind == locate.LANFails || f.Kind == locate.PodNetworkFails && f.IsLossy():
 		return "check the cable, the switch port and the load of " + where + ": ip -s link shows errors and drops"
 	case f.Kind == locate.PodNetworkFails:

@@ -1,0 +1,67 @@
+package diagnose
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/locate"
+	"github.com/ccm-baremetal/ccm-baremetal/test/netmodel"
+)
+
+// The probes and properties of generated Services with source ranges.
+
+var generatedNodePort = netip.MustParseAddrPort("192.0.2.11:30080")
+
+// probeNodePort completes p as an announcer does for a Service with source ranges.
+func (g *generated) probeNodePort(p debugapi.CheckedPort, from, node string) debugapi.CheckedPort {
+	p.NodePort = generatedNodePort.Port()
+	p.Opened, p.Refused = g.Sample(g.random, p.Sent, g.NodePort(from, node)...)
+	if atClusterIP, _ := g.Sample(g.random, p.Sent, g.ClusterIP(from, node)...); p.Opened == 0 && atClusterIP > 0 {
+		return p.WithOnlyClusterIP(generatedNodePort)
+	}
+	p.State, p.ResetByNode = portStateOf(p.Opened, p.Refused), g.ResetsNodePort(node)
+	return p
+}
+
+// nodePortsProveLittle reports whether a firewall blocks probes of the node port, or their results were
+// discarded because none has succeeded.
+func (v verdicts) nodePortsProveLittle() bool {
+	return v.Restricted && (v.Firewall != netmodel.NoFirewall || len(v.comparison.Served()) == 0)
+}
+
+// firewallImitatesAFault reports whether the probes cannot distinguish the firewall from an outage: a
+// node has probed no pod, or nothing shows that a NetworkPolicy is not enforced.
+func (v verdicts) firewallImitatesAFault() bool {
+	c := v.comparison
+	lacksPodProbes := slices.ContainsFunc(c.Serving, func(node string) bool { return len(c.Pods.From(node)) == 0 })
+	policyLooksEnforced := v.Policy.Unenforced && c.Fault.Kind == locate.PolicyBlocksClients
+	return v.Firewall != netmodel.NoFirewall && (lacksPodProbes || policyLooksEnforced)
+}
+
+func (v verdicts) failsForAClosedPolicyAtANodePort() error {
+	closed := v.Policy.Enforced(len(v.Pods)-1) == 0 && v.Policy.Enforced(0) == 0 && !v.Policy.OtherAPI
+	if !v.Restricted || !closed || v.Fault.Kind != netmodel.NoFault || v.coverage != allProbes {
+		return nil
+	}
+	if !strings.Contains(v.status.Seen, netmodel.PolicyName) {
+		return errors.New("status does not name the policy")
+	}
+	return v.wantFailure()
+}
+
+// failsForADeadProxyAtANodePort keeps a possible firewall from excusing a real outage, even if all pods
+// run on the broken node.
+func (v verdicts) failsForADeadProxyAtANodePort() error {
+	broken := v.Fault.Node
+	if !v.Restricted || !v.ResetsNodePort(broken) || !slices.Contains(v.Serving(), broken) || v.Policy != (netmodel.Policy{}) {
+		return nil
+	}
+	if len(v.comparison.Through.To(broken)) > 0 && v.check.Verdict != finding.Fail {
+		return errors.New("check does not fail")
+	}
+	return nil
+}
