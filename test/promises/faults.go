@@ -25,9 +25,10 @@ var known = []Fault{
 			"the node has no Service that can be probed. Probes need a TCP Service with a pod on another node. With the " +
 			"policy Cluster, that Service must use neither session affinity nor topology hints. With source ranges, " +
 			"its node port must respond through another node. A node also keeps its IPs if it stays broken after probes have " +
-			"failed through every node for 15 minutes.",
+			"failed through every node for 15 minutes. In kube-proxy's iptables mode, it keeps the IPs of Local Services with source " +
+			"ranges after `iptables -P FORWARD DROP`, because their cluster IPs still respond.",
 		What: "The node's Service IPs are unreachable until it is repaired or drained, and `Announced` stays True. `kubectl " +
-			"baremetal check` detects this for TCP Services.",
+			"baremetal check` detects this for TCP Services, but reports one whose cluster IP responds as \"not probed\".",
 	},
 	{
 		Name: "nobody-has-read-it", Test: ScenarioTest, Mode: Layer2, Lasting: true,
