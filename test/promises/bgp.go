@@ -10,7 +10,8 @@ var (
 		Claim: Claim{
 			Says: "A router drops the routes of a dead node within 10 s, without BFD.",
 			Page: "docs/promises.md", Words: "within 10 s",
-			Conditions: "The embedded backend with default settings. The router accepts a hold time of 9 s, and BIRD 2.0 has the manual's scan time.",
+			Conditions: "The embedded backend with default settings. The router accepts a hold time of 9 s, and BIRD 2.0 has the manual's scan time. " +
+				"Clients in the nodes' LAN get no ICMP redirects.",
 			Tests: []string{
 				"pkg/announcer/speaker/bgp TestSilentNodeLeavesTheRouterAndReturns", eventTable,
 				"test/lab/installed TestBGPWithDefaults", "test/lab/compare TestBGPBesideMetalLB",

@@ -78,7 +78,7 @@ var (
 		Claim: Claim{
 			Says: "A router drops the routes of a dead node within 1.2 s.",
 			Page: "docs/promises.md", Words: "within 1.2 s",
-			Conditions: "BGP with BFD at 3 × 300 ms.",
+			Conditions: "BGP with BFD at 3 × 300 ms. Clients in the nodes' LAN get no ICMP redirects.",
 			Tests:      []string{"pkg/announcer/speaker/bgp TestBFDWithdrawsTheRoutesOfADeadNode", "pkg/announcer/speaker/bgp/frrhost TestRouterLeavesADeadNodeByBFD"},
 		},
 		Figure: 1200 * time.Millisecond, Multiple: 3,
