@@ -87,14 +87,9 @@ func (a *Allocator) moveInto(s *service, addr netip.Addr, p *pool) bool {
 	var pair [2]*slot
 	pair[f.index()] = t
 	q := a.newSearch(s, slots, pair)
-	// If a request is undone before its move was written, the status still lists an address of p. So
-	// the slot requests each dropped address first, and then no particular address.
-	for _, t.address = range append(inFamily(f, s.dropped), netip.Addr{}) {
-		t.got = q.try(q.choosePools(result{}, f), []Family{f}, true).found[f.index()]
-		if t.gains() {
-			a.assign(s, slots)
-			return true
-		}
+	t.got = q.findFollower(f)
+	if t.gains() {
+		a.assign(s, slots)
 	}
-	return false
+	return t.gains()
 }

@@ -78,6 +78,14 @@ func (a *Allocator) expireHolds() {
 	}
 }
 
+// holdOn returns the hold that keeps addr from the Service, or nil.
+func (s *search) holdOn(addr netip.Addr) *hold {
+	if h := s.holds.byAddress[addr]; h != nil && !s.isReservedOrPrevious(addr) {
+		return h
+	}
+	return nil
+}
+
 // awaitHold returns a refusal if the Service must wait for a hold before it gets the addresses that
 // the search has found, and otherwise nil.
 func (s *search) awaitHold(r result) (no *refusal) {
@@ -86,7 +94,7 @@ func (s *search) awaitHold(r result) (no *refusal) {
 			continue
 		}
 		f := familyOf(addr)
-		h, ahead := s.holds.byAddress[addr], s.sharerAhead(f)
+		h, ahead := s.holdOn(addr), s.sharerAhead(f)
 		switch {
 		case h != nil && ahead == nil && s.s.sharing != nil:
 			s.holds.awaited[s.s.sharingGroup(f)] = awaitedHold{h, s.s}

@@ -81,19 +81,26 @@ func (d *deletions) addressesOf(key Key) []formerAddress {
 }
 
 // formerAddresses returns the addresses that deleted Services with the name of s had within
-// formerPeriod, the most recent first. It returns nil unless s is new, and omits the addresses that
-// cool down.
-func (a *Allocator) formerAddresses(s *service) (out []netip.Addr) {
+// formerPeriod, the most recent first, and when the first of them expires. It returns none unless s is
+// new, and omits the addresses that cool down.
+func (a *Allocator) formerAddresses(s *service) (out []netip.Addr, expires time.Time) {
+	if !s.hasNoAddress() {
+		return nil, expires
+	}
 	for _, former := range a.deletions.addressesOf(s.key) {
-		_, cools := a.cooling[former.addr]
-		if s.hasNoAddress() && !cools && a.now.Before(former.expires) {
-			out = append(out, former.addr)
-			if at := a.deletions.recheckAt; at.IsZero() || former.expires.Before(at) {
-				a.deletions.recheckAt = former.expires
-			}
+		if _, cools := a.cooling[former.addr]; !cools && a.now.Before(former.expires) {
+			out, expires = append(out, former.addr), earlier(expires, former.expires)
 		}
 	}
-	return out
+	return out, expires
+}
+
+// earlier returns the earlier of two times, of which zero means never.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
 }
 
 // expireFormerAddresses schedules a retry of the waiting Services if a former address has expired.

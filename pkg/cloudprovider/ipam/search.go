@@ -82,6 +82,19 @@ func (s *search) find() result {
 	return s.keepFamiliesTogether(s.tryEachOrder(r, families))
 }
 
+// findFollower returns the address to which family f can follow a request at once, or the zero Addr.
+// The request has chosen the pool, and a follower never waits, so no rule revises or delays the result.
+func (s *search) findFollower(f Family) netip.Addr {
+	r := s.choosePools(result{}, f)
+	// If a request is undone before its move was written, the status still lists an address of the pool.
+	for _, addr := range inFamily(f, s.s.dropped) {
+		if s.checkRequested(r, f, addr) == nil {
+			return addr
+		}
+	}
+	return s.try(r, []Family{f}, true).found[f.index()]
+}
+
 // tryEachOrder looks for one address of each family. If a dual-stack search fails, it retries with
 // the families in reverse order and without reusing addresses.
 func (s *search) tryEachOrder(r result, families []Family) result {

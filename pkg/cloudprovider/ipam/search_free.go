@@ -81,8 +81,7 @@ func (s *search) skips(addr netip.Addr) bool { return s.rulesOut(addr) || s.isLa
 func (s *search) rulesOut(addr netip.Addr) bool {
 	t := s.slots[familyOf(addr).index()]
 	if t.follows {
-		mustWait := s.holds.byAddress[addr] != nil && !s.isReservedOrPrevious(addr)
-		return mustWait || s.isLastResort(addr)
+		return s.holdOn(addr) != nil || s.isLastResort(addr)
 	}
 	return t.keeps() && s.mayBeVirtualIP(addr) || t.replacesInUse && s.declined[addr]
 }
