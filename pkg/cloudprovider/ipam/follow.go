@@ -13,6 +13,9 @@ import (
 //
 // That happens only in the decision that meets the request. Afterwards nothing distinguishes the
 // Service from a Service that has always had two pools, and whose working addresses must stay.
+//
+// The request may be undone, as by helm rollback. So the address that is left becomes a former address
+// (reinstalled.go), which the family prefers when it follows back into that pool.
 
 // A departure is a Service's move out of a pool, to an address that it requests.
 type departure struct {
@@ -61,7 +64,8 @@ func (a *Allocator) unboundAddresses(s *service, pool string) []netip.Addr {
 
 // followRequests moves the followers of each departure whose family has left its pool altogether, if
 // the new pool selects s. It reports whether an address has moved.
-func (a *Allocator) followRequests(s *service, left []departure) (moved bool) {
+func (a *Allocator) followRequests(s *service, left []departure) bool {
+	var moved []netip.Addr
 	for _, d := range left {
 		to := a.poolOf(d.to)
 		hasArrived := to != nil && slices.Contains(s.assigned, d.to)
@@ -70,10 +74,13 @@ func (a *Allocator) followRequests(s *service, left []departure) (moved bool) {
 			continue
 		}
 		for _, addr := range d.followers {
-			moved = a.moveInto(s, addr, to) || moved
+			if a.moveInto(s, addr, to) {
+				moved = append(moved, addr)
+			}
 		}
 	}
-	return moved
+	a.memory.remember(s.key, moved, a.now)
+	return len(moved) > 0
 }
 
 // moveInto replaces addr with an address of p, and reports whether p had one for s at once.
@@ -87,6 +94,7 @@ func (a *Allocator) moveInto(s *service, addr netip.Addr, p *pool) bool {
 	var pair [2]*slot
 	pair[f.index()] = t
 	q := a.newSearch(s, slots, pair)
+	q.former, _ = a.formerAddresses(s, true) // a follower never waits, so their expiry needs no retry
 	t.got = q.findFollower(f)
 	if t.gains() {
 		a.assign(s, slots)

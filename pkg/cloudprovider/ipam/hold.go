@@ -41,7 +41,7 @@ type awaitedHold struct {
 func (a *Allocator) Delete(key Key, now time.Time) {
 	addresses := a.Assigned(key)
 	a.Release(key, now)
-	a.deletions.remember(key, addresses, now)
+	a.memory.remember(key, addresses, now)
 	for _, addr := range addresses {
 		if a.allocations[addr] == nil {
 			h := &hold{addr: addr, deleted: key, ends: now.Add(holdPeriod)}

@@ -40,7 +40,7 @@
 // until the other family is available.
 //
 // When a changed request takes one family out of a pool, the other family follows if it can do so at
-// once (follow.go).
+// once, and prefers an address that it has left there in the last day (follow.go).
 //
 // A Service loses an address without replacement only if it drops the family, requests fewer
 // addresses or no longer matches the Services that it shares with, or if another Service turns out
@@ -275,7 +275,7 @@ type Allocator struct {
 	released      map[Key]releasedService
 	cooldownQueue []cooldownEntry // oldest first; an entry is stale if cooling or released has another time
 	holds         holds
-	deletions     deletions
+	memory        addressMemory
 
 	declined map[netip.Addr]bool // these addresses are allocated last
 
@@ -302,7 +302,7 @@ func New() *Allocator {
 		cooling:       map[netip.Addr]time.Time{},
 		released:      map[Key]releasedService{},
 		holds:         holds{byAddress: map[netip.Addr]*hold{}, awaited: map[sharingGroup]awaitedHold{}},
-		deletions:     deletions{byKey: map[Key]*list.Element{}, order: list.New()},
+		memory:        addressMemory{byKey: map[Key]*list.Element{}, order: list.New()},
 		declined:      map[netip.Addr]bool{},
 		requesters:    newRequesters(),
 		waiting:       map[*service]Waiter{},

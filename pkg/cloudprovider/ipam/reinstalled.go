@@ -12,6 +12,8 @@ import (
 // DNS records outlive a Service that is deleted and installed again later. So among the free addresses
 // of a pool, a new Service prefers its former addresses. Unlike the previous address in recreated.go,
 // a former address affects neither the choice of the pool nor any other rule.
+//
+// An address that a Service has left to follow a request is a former address too (follow.go).
 
 const (
 	formerPeriod       = 24 * time.Hour
@@ -19,18 +21,18 @@ const (
 	maxFormerAddresses = 2 * config.MaxAddressCount // of one name
 )
 
-// deletions remembers the addresses of deleted Services.
-type deletions struct {
+// addressMemory contains the former addresses of each namespace and name.
+type addressMemory struct {
 	byKey map[Key]*list.Element
-	order *list.List // of deletedName, the least recently deleted first
+	order *list.List // of rememberedName, the least recently updated first
 
 	// recheckAt is when the first address expires that a search has considered, or zero. A Service
 	// may be waiting for that address, for example because of its source ranges.
 	recheckAt time.Time
 }
 
-// deletedName contains the addresses that the deleted Services of one namespace and name had.
-type deletedName struct {
+// rememberedName contains the former addresses of one namespace and name.
+type rememberedName struct {
 	key       Key
 	addresses []formerAddress // the most recent first; never empty
 }
@@ -40,8 +42,8 @@ type formerAddress struct {
 	expires time.Time
 }
 
-// remember records the addresses of a Service that is deleted now.
-func (d *deletions) remember(key Key, addresses []netip.Addr, now time.Time) {
+// remember records addresses that a Service gives up now.
+func (m *addressMemory) remember(key Key, addresses []netip.Addr, now time.Time) {
 	if len(addresses) == 0 {
 		return
 	}
@@ -49,46 +51,45 @@ func (d *deletions) remember(key Key, addresses []netip.Addr, now time.Time) {
 	for _, addr := range addresses {
 		all = append(all, formerAddress{addr, now.Add(formerPeriod)})
 	}
-	for _, old := range d.addressesOf(key) {
+	for _, old := range m.addressesOf(key) {
 		if !slices.Contains(addresses, old.addr) && len(all) < maxFormerAddresses {
 			all = append(all, old)
 		}
 	}
-	if e := d.byKey[key]; e != nil {
-		d.order.Remove(e)
+	if e := m.byKey[key]; e != nil {
+		m.order.Remove(e)
 	}
-	d.byKey[key] = d.order.PushBack(deletedName{key, all})
-	d.prune(now)
+	m.byKey[key] = m.order.PushBack(rememberedName{key, all})
+	m.prune(now)
 }
 
 // prune forgets the names whose addresses have all expired, and the oldest beyond maxFormerNames.
-func (d *deletions) prune(now time.Time) {
-	for d.order.Len() > 0 {
-		oldest := d.order.Front().Value.(deletedName)
-		if d.order.Len() <= maxFormerNames && now.Before(oldest.addresses[0].expires) {
+func (m *addressMemory) prune(now time.Time) {
+	for m.order.Len() > 0 {
+		oldest := m.order.Front().Value.(rememberedName)
+		if m.order.Len() <= maxFormerNames && now.Before(oldest.addresses[0].expires) {
 			return
 		}
-		d.order.Remove(d.order.Front())
-		delete(d.byKey, oldest.key)
+		m.order.Remove(m.order.Front())
+		delete(m.byKey, oldest.key)
 	}
 }
 
-func (d *deletions) addressesOf(key Key) []formerAddress {
-	if e := d.byKey[key]; e != nil {
-		return e.Value.(deletedName).addresses
+func (m *addressMemory) addressesOf(key Key) []formerAddress {
+	if e := m.byKey[key]; e != nil {
+		return e.Value.(rememberedName).addresses
 	}
 	return nil
 }
 
-// formerAddresses returns the addresses that deleted Services with the name of s had within
-// formerPeriod, the most recent first, and when the first of them expires. It returns none unless s is
-// new, and omits the addresses that cool down.
-func (a *Allocator) formerAddresses(s *service) (out []netip.Addr, expires time.Time) {
-	if !s.hasNoAddress() {
-		return nil, expires
-	}
-	for _, former := range a.deletions.addressesOf(s.key) {
-		if _, cools := a.cooling[former.addr]; !cools && a.now.Before(former.expires) {
+// formerAddresses returns the former addresses that s prefers, the most recent first, and when the
+// first of them expires. A family that follows a request prefers them all. Otherwise only a new Service
+// does, and not while they cool down.
+func (a *Allocator) formerAddresses(s *service, follows bool) (out []netip.Addr, expires time.Time) {
+	for _, former := range a.memory.addressesOf(s.key) {
+		_, cools := a.cooling[former.addr]
+		isPreferred := follows || s.hasNoAddress() && !cools
+		if isPreferred && a.now.Before(former.expires) {
 			out, expires = append(out, former.addr), earlier(expires, former.expires)
 		}
 	}
@@ -105,7 +106,7 @@ func earlier(a, b time.Time) time.Time {
 
 // expireFormerAddresses schedules a retry of the waiting Services if a former address has expired.
 func (a *Allocator) expireFormerAddresses() {
-	if at := a.deletions.recheckAt; !at.IsZero() && !a.now.Before(at) {
-		a.deletions.recheckAt, a.changed = time.Time{}, true
+	if at := a.memory.recheckAt; !at.IsZero() && !a.now.Before(at) {
+		a.memory.recheckAt, a.changed = time.Time{}, true
 	}
 }

@@ -21,7 +21,7 @@ func TestMemoryOfDeletedServicesIsBounded(t *testing.T) {
 	for _, r := range requests {
 		a.Delete(r.Key, epoch)
 	}
-	if n := len(a.deletions.byKey); n != 10000 || a.deletions.addressesOf(requests[0].Key) != nil {
+	if n := len(a.memory.byKey); n != 10000 || a.memory.addressesOf(requests[0].Key) != nil {
 		t.Errorf("%d names are remembered, want all but the oldest", n)
 	}
 	if got := a.Decide(requests[10000], epoch.Add(time.Hour)).Addresses; !slices.Equal(got, had[10000]) {
@@ -34,7 +34,7 @@ func TestMemoryOfDeletedServicesIsBounded(t *testing.T) {
 		a.Decide(r, epoch.Add(48*time.Hour))
 		a.Delete(r.Key, epoch.Add(48*time.Hour))
 	}
-	if names, n := a.deletions.order.Len(), len(a.deletions.addressesOf(r.Key)); names != 1 || n != 32 {
+	if names, n := a.memory.order.Len(), len(a.memory.addressesOf(r.Key)); names != 1 || n != 32 {
 		t.Errorf("two days later, %d names are remembered, and %d addresses of one name; want 1 and 32", names, n)
 	}
 }
