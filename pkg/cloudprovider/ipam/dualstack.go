@@ -1,11 +1,8 @@
 package ipam
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
-
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // Pools differ in who can reach them, so a Service of an internal or a tenant's pool must not get
@@ -42,7 +39,7 @@ func (s *search) mayRevise(r result, f Family) bool {
 		return false
 	}
 	addr := r.found[f.index()]
-	return !addr.IsValid() || s.allocations[addr] == nil && !s.isReservedOrPrevious(addr)
+	return !addr.IsValid() || s.isOrdinaryFree(addr)
 }
 
 // preferRestrictedPool takes the first family from a pool with namespaces or selectors, if a
@@ -114,7 +111,7 @@ func (s *search) avoidOpenPools(r result, second, first Family) result {
 	for _, p := range r.pools[i] {
 		if avoids(p) {
 			no := refuse(NoPool, "pool %q is open to all, and gives one only on request, because the %s address is from pool %q", p.Name, first, restricted.Name)
-			r.others[i] = append([]*refusal{no}, r.others[i]...) // in front, because a message names few pools
+			r = r.withheld(second, no)
 		} else {
 			allowed = append(allowed, p)
 		}
@@ -139,11 +136,7 @@ func (s *search) searchAgain(r result, f Family) result {
 func (s *search) poolOfFamily(r result, f Family, suits func(*pool) bool) *pool {
 	addresses := slices.Concat([]netip.Addr{r.found[f.index()]}, inFamily(f, s.s.request().addresses), s.staying(r, f))
 	for _, addr := range addresses {
-		p := s.poolOf(addr)
-		if addr.IsValid() && config.IsHostPart(addr) {
-			p = cmp.Or(p, s.poolOfHostPart(s.s, addr)) // the pool waits for its subnet
-		}
-		if p != nil && suits(p) && s.checkSelectors(s.s, p, false) == nil {
+		if p := s.poolOfRequest(addr); p != nil && suits(p) && s.checkSelectors(s.s, p, false) == nil {
 			return p
 		}
 	}
@@ -166,8 +159,7 @@ func (p *pool) isRestricted() bool {
 // isOpen reports whether p, which may be nil, serves every Service without a request.
 func (p *pool) isOpen() bool { return p != nil && p.AutoAssign && !p.isRestricted() }
 
-// hasBothFamilies reports whether p has addresses or host parts of each family.
-func (p *pool) hasBothFamilies() bool {
-	has := func(f Family) bool { return len(p.rangesOf(f))+len(p.hostParts(f).Ranges) > 0 }
-	return has(IPv4) && has(IPv6)
-}
+// hasFamily reports whether p has addresses or host parts of family f.
+func (p *pool) hasFamily(f Family) bool { return len(p.rangesOf(f))+len(p.hostParts(f).Ranges) > 0 }
+
+func (p *pool) hasBothFamilies() bool { return p.hasFamily(IPv4) && p.hasFamily(IPv6) }

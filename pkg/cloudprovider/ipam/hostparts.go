@@ -147,7 +147,7 @@ func (a *Allocator) poolOfHostPart(s *service, hostPart netip.Addr) *pool {
 	}
 	for _, suits := range []func(*pool) bool{
 		func(p *pool) bool { return slices.Contains(s.assigned, p.hostParts(f).Address(hostPart)) },
-		func(p *pool) bool { return p.AutoAssign && p.closed() == nil && a.checkSelectors(s, p, false) == nil },
+		func(p *pool) bool { return a.servesAutomatically(p, s) },
 		func(*pool) bool { return true },
 	} {
 		if i := slices.IndexFunc(pools, suits); i >= 0 {
@@ -155,6 +155,15 @@ func (a *Allocator) poolOfHostPart(s *service, hostPart netip.Addr) *pool {
 		}
 	}
 	return nil
+}
+
+// poolOfRequest is like poolOf, but also finds the pool of a requested host part while that pool waits
+// for its subnet.
+func (s *search) poolOfRequest(addr netip.Addr) *pool {
+	if addr.IsValid() && config.IsHostPart(addr) {
+		return cmp.Or(s.poolOf(addr), s.poolOfHostPart(s.s, addr))
+	}
+	return s.poolOf(addr)
 }
 
 // unresolved returns the refusal for a requested host part that could not be turned into a full

@@ -8,8 +8,8 @@
 // reserved for it, an address that it can share through its sharing key, the address that a
 // just-deleted Service of the same name had, or the next free address in the pools that select it.
 // Pools are tried by priority, then in configuration order. Both families come from one pool if
-// possible, and a Service of an internal or a tenant's pool stays out of the public ones
-// (dualstack.go). An address that a waiting Service requests and could get is chosen only if no other
+// possible (dualstack.go), and a Service of a private pool stays out of the open public pools
+// (private.go). An address that a waiting Service requests and could get is chosen only if no other
 // is free. An address of another load balancer's Service is never chosen (unmanaged.go), and neither
 // is one of the cluster's own addresses (own.go).
 //

@@ -24,6 +24,8 @@ type pool struct {
 	unmanaged    [2]int         // by family: unreserved addresses that unmanaged Services list
 	perNamespace map[string]int
 
+	hasPublicRange bool // see private.go
+
 	own       [2][]netip.Addr // by family, ascending: the cluster's own addresses that are never chosen
 	certified [2]int          // by family: addresses in the API server's certificate, without those of hosts
 }
@@ -59,7 +61,7 @@ type layout struct {
 func newLayout(pools []config.Pool, excluded exclusions) layout {
 	l := layout{byName: map[string]*pool{}, reserved: map[Key][]segment{}}
 	for _, c := range pools {
-		p := &pool{Pool: c, perNamespace: map[string]int{}}
+		p := &pool{Pool: c, perNamespace: map[string]int{}, hasPublicRange: slices.ContainsFunc(c.Ranges, isPublicRange)}
 		l.pools = append(l.pools, p)
 		l.byName[c.Name] = p
 		l.hasHostParts = l.hasHostParts || len(c.HostParts) > 0
@@ -247,6 +249,11 @@ func (a *Allocator) checkSelectors(s *service, p *pool, requested bool) *refusal
 		return refuse(NoPool, "pool %q does not select this Service (serviceSelector: %s)", p.Name, selectorText(p.ServiceSelector))
 	}
 	return nil
+}
+
+// servesAutomatically reports whether p is active, has autoAssign and selects s.
+func (a *Allocator) servesAutomatically(p *pool, s *service) bool {
+	return p.AutoAssign && p.closed() == nil && a.checkSelectors(s, p, false) == nil
 }
 
 // notFor returns a message that explains that the pool excludes namespace, and lists the pool's

@@ -36,6 +36,11 @@ func (s *search) isReservedOrPrevious(addr netip.Addr) bool {
 	return s.isReservedFor(s.s, addr) || s.justHad(addr)
 }
 
+// isOrdinaryFree reports whether addr is free, and neither reserved for the Service nor its previous one.
+func (s *search) isOrdinaryFree(addr netip.Addr) bool {
+	return s.allocations[addr] == nil && !s.isReservedOrPrevious(addr)
+}
+
 // takePrevious takes the address of family f that a recently deleted Service of the same name had,
 // unless r has an address of f.
 func (s *search) takePrevious(r result, f Family) result {

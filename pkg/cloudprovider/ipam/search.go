@@ -17,6 +17,7 @@ type search struct {
 	gone       []netip.Addr // addresses that the Service gives up in any case
 	former     []netip.Addr // see formerAddresses
 	ownPool    *pool        // the pool of the Service's first other address, if any
+	confinedBy *pool        // if set, this private pool keeps the Service out of the open public pools
 	bothOrNone bool         // see needsBothFamilies
 	checkOnly  bool         // only checks whether the Service could be served; see couldGet
 }
@@ -68,6 +69,17 @@ func (s *search) run(wait *refusal) (result, *refusal) {
 // find returns the addresses that the pools have for the slots, before any refusal for source ranges
 // and any wait.
 func (s *search) find() result {
+	r := s.searchPools()
+	if p := s.confiningPool(r); p != nil {
+		confined := *s
+		confined.confinedBy = p
+		return confined.searchPools()
+	}
+	return r
+}
+
+// searchPools searches the eligible pools for each slot, and applies the rules for two families.
+func (s *search) searchPools() result {
 	r := result{preferredPool: s.ownPool}
 	families := s.undecided(r, s.s.families)
 	if no := s.s.contradiction(); no != nil {
@@ -152,6 +164,13 @@ func (s *search) take(r result, addr netip.Addr) result {
 func (r result) refuse(f Family, no *refusal) result {
 	r.found[f.index()], r.refused[f.index()] = netip.Addr{}, no
 	return r.withFullPools(f, no)
+}
+
+// withheld records why a pool that selects the Service gives it no address of family f. That reason
+// comes first, because a message names few pools.
+func (r result) withheld(f Family, no *refusal) result {
+	r.others[f.index()] = append([]*refusal{no}, r.others[f.index()]...)
+	return r
 }
 
 // withFullPools adds the pools that had no room for family f according to no, which may be nil.

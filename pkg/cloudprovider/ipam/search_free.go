@@ -47,6 +47,9 @@ func (s *search) consider(r result, p *pool, f Family, requested bool) result {
 		r.others[f.index()] = append(r.others[f.index()], no)
 		return r
 	}
+	if no := s.checkConfinement(p, f); no != nil {
+		return r.withheld(f, no)
+	}
 	r.pools[f.index()] = append(r.pools[f.index()], p)
 	return r
 }

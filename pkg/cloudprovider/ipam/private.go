@@ -1,0 +1,96 @@
+package ipam
+
+import (
+	"net/netip"
+	"slices"
+
+	"go4.org/netipx"
+)
+
+// A full pool, a quota or a missing family must not put an internal Service on the internet. So a
+// Service of a private pool gets a free address of an open public pool only on request, unless it is
+// public already. A Service that is public must be able to grow, and to follow a renumbering.
+//
+// The rule revises a finished search. The rules in dualstack.go depend on what the open pools would
+// give, so leaving these pools out from the start would change other Services' addresses too.
+
+// isPublicRange reports whether r has IPv4 addresses outside RFC 1918 and RFC 6598. IPv6 shows nothing,
+// because internal networks use global addresses too.
+func isPublicRange(r netipx.IPRange) bool {
+	for _, text := range []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10"} {
+		if private := netip.MustParsePrefix(text); private.Contains(r.From()) && private.Contains(r.To()) {
+			return false
+		}
+	}
+	return r.From().Is4()
+}
+
+// isPublic reports whether p, which may be nil, has a public IPv4 address.
+func (p *pool) isPublic() bool { return p != nil && p.hasPublicRange }
+
+// isOpenAndPublic reports whether p, which may be nil, gives public addresses to every Service.
+func (p *pool) isOpenAndPublic() bool { return p.isPublic() && p.isOpen() }
+
+// isPrivate reports whether p, which may be nil, has IPv4, and is neither public nor open. That includes
+// host parts that wait for their subnet, because a Service would keep a public address for good.
+func (p *pool) isPrivate() bool { return p != nil && p.hasFamily(IPv4) && !p.isPublic() && !p.isOpen() }
+
+// confiningPool returns a private pool of the Service, if r gives it a free address of an open public
+// pool that it must not get. Otherwise it returns nil.
+func (s *search) confiningPool(r result) *pool {
+	isFreeAndPublic := func(addr netip.Addr) bool { return s.poolOf(addr).isOpenAndPublic() && s.isOrdinaryFree(addr) }
+	if len(s.s.request().pools) > 0 || !slices.ContainsFunc(r.found[:], isFreeAndPublic) {
+		return nil
+	}
+	own := s.poolsOfOwnAddresses(r)
+	isFromPublicPool := func(addr netip.Addr) bool { return s.byName[s.sourcePool(addr)].isPublic() }
+	hasPublicAddress := slices.ContainsFunc(s.s.assigned, isFromPublicPool) || slices.ContainsFunc(s.s.dropped, isFromPublicPool)
+	if hasPublicAddress || slices.ContainsFunc(own, (*pool).isPublic) {
+		return nil
+	}
+	own = append(own, s.firstAutomaticPool())
+	if i := slices.IndexFunc(own, (*pool).isPrivate); i >= 0 {
+		return own[i]
+	}
+	return nil
+}
+
+// poolsOfOwnAddresses returns the pool of each address that the Service requests, keeps or has reserved,
+// and that it shares or gets back in r. An address in no pool yields nil.
+func (s *search) poolsOfOwnAddresses(r result) (out []*pool) {
+	for _, addr := range s.s.request().addresses {
+		out = append(out, s.poolOfRequest(addr))
+	}
+	for _, f := range s.s.families {
+		for _, addr := range s.staying(r, f) {
+			out = append(out, s.byName[s.sourcePool(addr)])
+		}
+	}
+	for _, seg := range s.reserved[s.s.key] {
+		out = append(out, seg.pool)
+	}
+	for _, addr := range r.found {
+		if addr.IsValid() && !s.isOrdinaryFree(addr) {
+			out = append(out, s.poolOf(addr))
+		}
+	}
+	return out
+}
+
+// firstAutomaticPool returns the first active autoAssign pool that selects the Service, or nil.
+func (s *search) firstAutomaticPool() *pool {
+	for _, p := range s.byPriority {
+		if s.servesAutomatically(p, s.s) {
+			return p
+		}
+	}
+	return nil
+}
+
+// checkConfinement returns a refusal if p has addresses of family f that a confined Service must not get.
+func (s *search) checkConfinement(p *pool, f Family) *refusal {
+	if s.confinedBy == nil || !p.isOpenAndPublic() || !p.hasFamily(f) {
+		return nil
+	}
+	return refuse(NoPool, "pool %q is public, and gives one only on request, because the Service belongs to the private pool %q", p.Name, s.confinedBy.Name)
+}
