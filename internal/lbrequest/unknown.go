@@ -17,9 +17,9 @@ func knownNames() []string {
 	return slices.Concat(AnnotationNames(nil), BooleanNames(), []string{config.AnnotationIgnore, config.AnnotationDecline})
 }
 
-// UnknownNames returns the sorted names in a Service's annotations that have our prefix, but mean
-// nothing on a Service.
-func UnknownNames(annotations map[string]string) []string {
+// UnknownNames returns the sorted names in a Service's annotations that have our prefix but mean
+// nothing on a Service, or that are near misses of a request in our dialect or one of dialects.
+func UnknownNames(annotations map[string]string, dialects []config.Dialect) []string {
 	var out, known []string
 	for name := range annotations {
 		if !strings.HasPrefix(name, prefix) {
@@ -32,13 +32,29 @@ func UnknownNames(annotations map[string]string) []string {
 			out = append(out, name)
 		}
 	}
+	out = append(out, nearMisses(annotations, dialects)...)
 	slices.Sort(out)
 	return out
 }
 
-// NameHint returns a message suffix that suggests the annotation which the unknown name most likely
-// means, as a misspelling or as another product's name. It returns "" if none is close.
-func NameHint(unknown string) string {
+// NameHint returns a message suffix that suggests the annotation which a result of UnknownNames most
+// likely means, as a misspelling or as another product's name. It returns "" if none is close.
+func NameHint(unknown string, dialects []config.Dialect) string {
+	var meant string
+	if strings.HasPrefix(unknown, prefix) {
+		meant = meaningOf(strings.TrimPrefix(unknown, prefix))
+	} else {
+		meant = nearest(unknown, requestNames(dialects))
+	}
+	if meant == "" {
+		return ""
+	}
+	return " (did you mean " + meant + "?)"
+}
+
+// meaningOf returns our annotation that the part of an unknown name after our prefix most likely
+// means, or "".
+func meaningOf(suffix string) string {
 	var names []string
 	meaning := map[string]string{}
 	add := func(annotations []string, meant string) {
@@ -57,8 +73,5 @@ func NameHint(unknown string) string {
 		add(other.pools, AnnotationPool)
 		add(other.sharing, AnnotationSharingKey)
 	}
-	if name := config.Suggest(strings.TrimPrefix(unknown, prefix), names); name != "" {
-		return " (did you mean " + meaning[name] + "?)"
-	}
-	return ""
+	return meaning[config.Suggest(suffix, names)]
 }

@@ -61,7 +61,7 @@ func Suggest(name string, known []string) string {
 	}
 	best, least := "", 3
 	for _, candidate := range known {
-		d := distance(squashed, normalizeKey(candidate))
+		d := EditDistance(squashed, normalizeKey(candidate), least)
 		if d < least && 2*d < len(candidate) {
 			best, least = candidate, d
 		}
@@ -69,8 +69,11 @@ func Suggest(name string, known []string) string {
 	return best
 }
 
-// distance returns the Levenshtein edit distance between a and b.
-func distance(a, b string) int {
+// EditDistance returns the Levenshtein distance between a and b, or limit if that is lower.
+func EditDistance(a, b string, limit int) int {
+	if max(len(a)-len(b), len(b)-len(a)) >= limit {
+		return limit
+	}
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
@@ -86,6 +89,9 @@ func distance(a, b string) int {
 			diagonal = row[j+1]
 			row[j+1] = min(replaced, row[j]+1, row[j+1]+1)
 		}
+		if slices.Min(row) >= limit {
+			return limit // no later row has a lower entry
+		}
 	}
-	return row[len(b)]
+	return min(row[len(b)], limit)
 }

@@ -33,6 +33,9 @@ type Answer struct {
 	// Declined has a sentence for each IP in the status that is replaced because another host or
 	// the subnet itself uses it.
 	Declined []string
+
+	// Dialects names the other products whose annotations were read.
+	Dialects []config.Dialect
 }
 
 // A Balancer allocates IPs to Services. It works in memory and never calls the API server. Its
@@ -232,10 +235,10 @@ func (b *Balancer) decide(svc *v1.Service, now time.Time) Answer {
 	r := b.track(svc, now)
 	if host := foreignHostname(svc); host != "" {
 		b.alloc.Release(r.Key, now)
-		return Answer{Decision: foreignHostnameDecision(r.Key, host)}
+		return b.answer(foreignHostnameDecision(r.Key, host))
 	}
 	duplicate := b.duplicate(r)
-	answer := Answer{Decision: b.alloc.Decide(r, now)}
+	answer := b.answer(b.alloc.Decide(r, now))
 	b.observe(svc, now) // not earlier, or a waiting Service could take the IPs that svc brings along
 	answer.Declined = describeDeclined(svc, answer.Addresses)
 	if duplicate.remainsAfter(answer.Decision) && answer.Parted == "" {
@@ -244,15 +247,21 @@ func (b *Balancer) decide(svc *v1.Service, now time.Time) Answer {
 	return answer
 }
 
+// answer returns the Answer for d. b.mu must be held.
+func (b *Balancer) answer(d ipam.Decision) Answer {
+	return Answer{Decision: d, Dialects: b.config.Services.Compatibility}
+}
+
 // Foreign returns the decision for a Service whose status another controller has written, and
 // that we leave alone. It returns false for any other Service. Unlike Decide, it allocates nothing.
-func (b *Balancer) Foreign(svc *v1.Service) (ipam.Decision, bool) {
-	if host := foreignHostname(svc); host != "" {
-		return foreignHostnameDecision(KeyOf(svc), host), true
-	}
+func (b *Balancer) Foreign(svc *v1.Service) (Answer, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.alloc.Foreign(b.request(svc))
+	if host := foreignHostname(svc); host != "" {
+		return b.answer(foreignHostnameDecision(KeyOf(svc), host)), true
+	}
+	d, foreign := b.alloc.Foreign(b.request(svc))
+	return b.answer(d), foreign
 }
 
 func foreignHostnameDecision(key ipam.Key, host string) ipam.Decision {

@@ -90,8 +90,8 @@ func RequestOf(svc *v1.Service, namespace map[string]string, dialects []config.D
 
 		SharingKeyInvalid: key.Err() != nil,
 	}
-	if unknown := lbrequest.UnknownNames(svc.Annotations); len(unknown) > 0 {
-		r.UnknownAnnotation = unknown[0] + lbrequest.NameHint(unknown[0])
+	if unknown := lbrequest.UnknownNames(svc.Annotations, dialects); len(unknown) > 0 {
+		r.UnknownAnnotation = unknown[0] + lbrequest.NameHint(unknown[0], dialects)
 	}
 	if c := Allocated(svc); recordsAllocation(c) {
 		r.Given, r.HeldSince = condition.Confirmed(c.Message), c.LastTransitionTime.Time

@@ -78,7 +78,7 @@ func TestLongestMessageConfirmsEveryAddress(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		message := allocatedCondition(svc, answer.Decision, now).Message
+		message := allocatedCondition(svc, answer, now).Message
 		if got := condition.Confirmed(message); len(got) != 2*config.MaxAddressCount || got[len(got)-1].Pool != long {
 			t.Errorf("%d addresses are confirmed: %s", len(got), message)
 		}

@@ -26,7 +26,7 @@ const (
 	reasonDeclined      = "AddressDeclined"      // another host uses its new address, or it is a subnet's first or last, so it gets the next free one
 	reasonRangesIgnored = "SourceRangesIgnored"  // its source ranges may not be enforced
 	reasonFamilyClosed  = "FamilyClosed"         // it serves nobody in a family for which it has no source range
-	reasonUnknown       = "UnknownAnnotation"    // an annotation with our prefix is unknown or has an invalid value
+	reasonUnknown       = "UnknownAnnotation"    // an annotation with our prefix is unknown or has an invalid value, or a request's name is misspelt
 	reasonExternalIP    = "ExternalIPConflict"   // an external IP of one Service is, or may become, the address of another
 )
 
@@ -65,7 +65,7 @@ func eventsFor(svc *v1.Service, want status, answer balancer.Answer) []event {
 	if old == nil || old.Reason != string(answer.Reason) || moved {
 		out = append(out, eventOf(answer))
 	}
-	for _, notice := range notices(svc, answer.Decision) {
+	for _, notice := range notices(svc, answer) {
 		if !hasMessageParts(old, notice.message) {
 			out = append(out, event{notice.kind, notice.reason, sanitize.Event(notice.message)})
 		}

@@ -216,7 +216,7 @@ func (c *Controller) decide(svc *v1.Service, now time.Time) (w write, stays bool
 		panic(fmt.Sprintf("decide about %s before restore: %v", key, err))
 	}
 	c.counts.decided(answer.Reason)
-	want := grantedStatus(svc, answer.Decision, now)
+	want := grantedStatus(svc, answer, now)
 	want.condition.Message = condition.MarkUnannounced(want.condition.Message, c.unannounced(svc, now))
 	want.placed = c.place(svc, answer.Decision, now)
 	c.setAnnouncedByOthers(svc, answer, &want, now)

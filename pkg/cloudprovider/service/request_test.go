@@ -145,7 +145,7 @@ func TestWhoseServicesAreOurs(t *testing.T) {
 	}
 }
 
-func TestUnknownAnnotationsAreThoseUnderOurPrefixOnly(t *testing.T) {
+func TestUnknownAnnotationsOmitKnownAndForeignNames(t *testing.T) {
 	svc := lb("s", func(svc *v1.Service) {
 		svc.Annotations = map[string]string{
 			lbrequest.AnnotationPool: "a", config.AnnotationIgnore: "false", lbrequest.AnnotationAddresses: "", lbrequest.AnnotationSharingKey: "k",
@@ -153,7 +153,7 @@ func TestUnknownAnnotationsAreThoseUnderOurPrefixOnly(t *testing.T) {
 		}
 	})
 	want := []string{"ccm-baremetal.io/address", "ccm-baremetal.io/pools"}
-	if got := unknownAnnotations(svc); !slices.Equal(got, want) {
+	if got := unknownAnnotations(svc, config.Dialects()); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
@@ -162,7 +162,7 @@ func TestUnknownAnnotationGetsASuggestion(t *testing.T) {
 	for name, want := range map[string]string{
 		"adresses": " (did you mean ccm-baremetal.io/addresses?)", "egress": ` (its value must be "true" or "false")`, "colour": "",
 	} {
-		if got := annotationHint(balancer.Prefix + name); got != want {
+		if got := annotationHint(balancer.Prefix+name, nil); got != want {
 			t.Errorf("%s: %q, want %q", name, got, want)
 		}
 	}

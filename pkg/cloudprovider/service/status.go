@@ -34,11 +34,11 @@ type status struct {
 	dropFinalizer bool
 }
 
-// grantedStatus returns the desired status of a managed Service for the allocation decision d.
-func grantedStatus(svc *v1.Service, d ipam.Decision, now time.Time) status {
-	allocated := allocatedCondition(svc, d, now)
+// grantedStatus returns the desired status of a managed Service for the allocator's answer.
+func grantedStatus(svc *v1.Service, answer balancer.Answer, now time.Time) status {
+	allocated := allocatedCondition(svc, answer, now)
 	return status{
-		ingress:       ingress(svc, d),
+		ingress:       ingress(svc, answer.Decision),
 		condition:     allocated,
 		dropFinalizer: balancer.HasFinalizer(svc) && !balancer.IsForeign(allocated),
 	}
@@ -98,28 +98,28 @@ func ingress(svc *v1.Service, d ipam.Decision) []v1.LoadBalancerIngress {
 	return out
 }
 
-// allocatedCondition returns the Allocated condition for d. Its transition time changes only when
+// allocatedCondition returns the Allocated condition for answer. Its transition time changes only when
 // its status changes or all IPs are replaced. That time shows how long a Service has had its IPs,
 // which decides between two Services that list the same IP. observedGeneration is omitted, because
 // it would cost a write for every spec change.
-func allocatedCondition(svc *v1.Service, d ipam.Decision, now time.Time) *metav1.Condition {
+func allocatedCondition(svc *v1.Service, answer balancer.Answer, now time.Time) *metav1.Condition {
 	c := metav1.Condition{
 		Type:               ConditionAllocated,
 		Status:             metav1.ConditionFalse,
-		Reason:             string(d.Reason),
-		Message:            d.Message,
+		Reason:             string(answer.Reason),
+		Message:            answer.Message,
 		LastTransitionTime: metav1.NewTime(now.Truncate(time.Second)),
 	}
-	if d.Reason.OK() {
+	if answer.Reason.OK() {
 		c.Status = metav1.ConditionTrue
 	}
-	for _, notice := range notices(svc, d) {
+	for _, notice := range notices(svc, answer) {
 		c.Message = condition.WithNote(c.Message, notice.message)
 	}
 	c.Message = sanitize.Cut(c.Message, maxMessageBytes) // the confirmed IPs come first, and are never cut
 	old := balancer.Allocated(svc)
 	kept := c.Status == metav1.ConditionFalse || slices.ContainsFunc(balancer.IngressIPs(svc), func(a netip.Addr) bool {
-		return slices.Contains(d.Addresses, a)
+		return slices.Contains(answer.Addresses, a)
 	})
 	if old != nil && old.Status == c.Status && kept {
 		c.LastTransitionTime = old.LastTransitionTime

@@ -116,7 +116,7 @@ func TestPatch(t *testing.T) {
 }
 
 func grant(d ipam.Decision) func(*v1.Service) status {
-	return func(svc *v1.Service) status { return grantedStatus(svc, d, noon) }
+	return func(svc *v1.Service) status { return grantedStatus(svc, balancer.Answer{Decision: d}, noon) }
 }
 
 func abandon(given ...string) func(*v1.Service) status {
@@ -182,13 +182,13 @@ func TestTransitionTimeIsTheAllocationTime(t *testing.T) {
 		if c.old {
 			want = since
 		}
-		if got := allocatedCondition(c.svc, c.d, noon).LastTransitionTime; !got.Equal(&want) {
+		if got := allocatedCondition(c.svc, balancer.Answer{Decision: c.d}, noon).LastTransitionTime; !got.Equal(&want) {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}
 	waiting := lb("s")
-	waiting.Status.Conditions = []metav1.Condition{*allocatedCondition(waiting, refusedAs(ipam.PoolExhausted), noon)}
-	if got := allocatedCondition(waiting, refusedAs(ipam.QuotaExceeded), noon.Add(time.Hour)).LastTransitionTime; !got.Time.Equal(noon) {
+	waiting.Status.Conditions = []metav1.Condition{*allocatedCondition(waiting, balancer.Answer{Decision: refusedAs(ipam.PoolExhausted)}, noon)}
+	if got := allocatedCondition(waiting, balancer.Answer{Decision: refusedAs(ipam.QuotaExceeded)}, noon.Add(time.Hour)).LastTransitionTime; !got.Time.Equal(noon) {
 		t.Errorf("waiting for another reason: %s", got)
 	}
 }
@@ -200,7 +200,7 @@ func TestEventsReportOnlyChanges(t *testing.T) {
 	withDecision := func(d ipam.Decision) func(*v1.Service) {
 		return func(svc *v1.Service) {
 			svc.Status.LoadBalancer.Ingress = ingress(svc, d)
-			svc.Status.Conditions = []metav1.Condition{*allocatedCondition(svc, d, noon)}
+			svc.Status.Conditions = []metav1.Condition{*allocatedCondition(svc, balancer.Answer{Decision: d}, noon)}
 		}
 	}
 	mistyped := func(svc *v1.Service) { svc.Annotations = map[string]string{"ccm-baremetal.io/x": ""} }
@@ -224,7 +224,7 @@ func TestEventsReportOnlyChanges(t *testing.T) {
 		"a mistyped annotation still":   {lb("s", mistyped, withDecision(allocatedFrom("192.0.2.10"))), balancer.Answer{Decision: allocatedFrom("192.0.2.10")}, ""},
 	} {
 		var got []string
-		for _, e := range eventsFor(c.svc, grantedStatus(c.svc, c.answer.Decision, noon), c.answer) {
+		for _, e := range eventsFor(c.svc, grantedStatus(c.svc, c.answer, noon), c.answer) {
 			got = append(got, e.kind+" "+e.reason)
 		}
 		if text := strings.Join(got, ", "); text != c.want {
@@ -251,7 +251,7 @@ func TestMessageFitsIntoTheStatusWithAnyAnnotation(t *testing.T) {
 		unknown[fmt.Sprintf("%sunknown-%d", balancer.Prefix, i)] = ""
 	}
 	svc := lb("gw", func(svc *v1.Service) { svc.Annotations = unknown })
-	c := allocatedCondition(svc, allocatedFrom("192.0.2.10"), noon)
+	c := allocatedCondition(svc, balancer.Answer{Decision: allocatedFrom("192.0.2.10")}, noon)
 	if confirmed := condition.Confirmed(c.Message); len(c.Message) > maxMessageBytes || len(confirmed) != 1 {
 		t.Errorf("%d bytes, which confirm %v", len(c.Message), confirmed)
 	}
@@ -265,5 +265,5 @@ func messageFor(t *testing.T, annotation, value string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return allocatedCondition(svc, answer.Decision, noon).Message
+	return allocatedCondition(svc, answer, noon).Message
 }

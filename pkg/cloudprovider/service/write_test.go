@@ -326,7 +326,7 @@ func TestRetryAfterEachOutcomeOfAWrite(t *testing.T) {
 			for range 20 {
 				c.retry.When("web/s")
 			}
-			w := write{svc: svc, want: grantedStatus(svc, refusedAs("PoolExhausted"), noon)}
+			w := write{svc: svc, want: grantedStatus(svc, balancer.Answer{Decision: refusedAs("PoolExhausted")}, noon)}
 			w.patch, _ = patch(svc, w.want)
 
 			began := time.Now()
