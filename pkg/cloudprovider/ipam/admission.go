@@ -2,8 +2,10 @@ package ipam
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // By default, neither a request nor a sharing key leads a Service into a pool that is meant for
@@ -79,6 +81,7 @@ func (s *search) namespaceHas(addr netip.Addr) bool {
 
 // awaitCorrection returns a refusal if the Service's unknown annotation may be a misspelt request,
 // so that the search may have found its first address in the wrong pool. Otherwise it returns nil.
+// The refusal names that pool, because removing the annotation may make the Service public.
 func (s *search) awaitCorrection(r result) *refusal {
 	if s.s.misspelt == nil || !s.s.hasNoAddress() || slices.ContainsFunc(r.found[:], s.isReservedOrPrevious) {
 		return nil
@@ -89,7 +92,17 @@ func (s *search) awaitCorrection(r result) *refusal {
 			return nil
 		}
 	}
-	return s.s.misspelt
+	var pools []string
+	for _, addr := range r.found {
+		if addr.IsValid() {
+			pools = append(pools, fmt.Sprintf("pool %q", s.poolOf(addr).Name))
+		}
+	}
+	if len(pools) == 0 {
+		return nil
+	}
+	return refuse(InvalidRequest, "no address is given out until you correct the unknown annotation %s, or remove it to get an address of %s",
+		*s.s.misspelt, strings.Join(slices.Compact(pools), " and "))
 }
 
 // postpone refuses the addresses in r, except reserved and previous ones. It changes nothing if no is

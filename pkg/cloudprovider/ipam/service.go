@@ -53,7 +53,7 @@ type spec struct {
 	explicit        *explicitRequest // nil if any address will do
 	sharing         *sharing         // nil without a sharing key
 	ignoredRanges   *IgnoredRanges   // nil if it lists no address
-	misspelt        *refusal         // nil unless it has an unknown annotation, and requests no address or pool
+	misspelt        *string          // its unknown annotation; nil if it has none, or requests an address or pool
 	ports           []Port
 
 	// confirmed lists the addresses in the Allocated condition, with their pools. It is set only with
@@ -103,7 +103,7 @@ func specOf(r Request) spec {
 		t.confirmed = slices.Clone(r.Given)
 	}
 	if r.UnknownAnnotation != "" && len(r.Addresses)+len(r.Pools) == 0 {
-		t.misspelt = refuse(InvalidRequest, "no address is given out until you correct or remove the unknown annotation %s", r.UnknownAnnotation)
+		t.misspelt = new(r.UnknownAnnotation)
 	}
 	return t
 }
