@@ -184,14 +184,19 @@ func (l *randomWalk) checkGains(key Key, before []netip.Addr, had, shown map[Key
 func (l *randomWalk) mayHaveGained(key Key, addr netip.Addr, before []netip.Addr, had map[Key][]netip.Addr) bool {
 	o := l.objects[key]
 	sourcePools := slices.Concat(l.formerPools[key], l.poolsOf(key, before))
+	beside := slices.Concat(before, o.answer.Addresses)
+	for _, f := range o.spec.IgnoredRanges.Families { // an address can choose the pool before it is refused
+		beside = append(beside, l.available(o.spec, f, nil)...)
+	}
 	allowed := func(addr netip.Addr) bool {
 		s := l.standingOf(o.spec, addr)
 		s.sourcePools = sourcePools
-		s.follows = slices.Contains(l.poolsBeside(o.spec, familyOf(addr), slices.Concat(before, o.answer.Addresses), leads), l.pool(addr))
+		s.follows = slices.Contains(l.poolsBeside(o.spec, familyOf(addr), beside, leads), l.pool(addr))
 		s.followsRequest = l.hasFollowed(key, addr, before)
 		s.first = !slices.ContainsFunc(l.others(key, addr), func(other Request) bool { return slices.Contains(had[other.Key], addr) })
-		// After a cluster-wide change, the Service that it joined may have left already.
-		if l.reconfigured && o.spec.SharingKey != "" {
+		// After a cluster-wide change, or a restart that ends a hold, the Service that it joined may have left
+		// already.
+		if (l.reconfigured || l.restarted) && o.spec.SharingKey != "" {
 			s.joining = true
 			for other, object := range l.objects {
 				s.inNamespace = s.inNamespace || object.spec.Namespace == o.spec.Namespace && slices.Contains(had[other], addr)
@@ -222,7 +227,7 @@ func (l *randomWalk) wasGrantable(r Request, addr netip.Addr, s standing) bool {
 // skips pools in which an address was allocated and freed within one step, because the model has
 // not seen that cool-down.
 func (l *randomWalk) checkOrder(key Key, p *config.Pool, got netip.Addr, before []netip.Addr) {
-	if l.getsBack(key, got) {
+	if l.getsBack(key, got) || l.mayBeFormer(key, got) && l.hasFollowed(key, got, before) {
 		return
 	}
 	if l.hadInLastDay(key, got) {

@@ -142,7 +142,7 @@ func TestNewcomerComesAfterTheWaiting(t *testing.T) {
 // activating them.
 func TestSettlePredictsTheActualMoves(t *testing.T) {
 	for seed := range 300 {
-		l := &randomWalk{model: newModel(newHarness(t)), rand: rand.New(rand.NewPCG(uint64(seed), 99))}
+		l := newRandomWalk(t, seed, 99)
 		for range 3 {
 			l.pools = l.somePools()
 			l.reconfigure()

@@ -1,11 +1,11 @@
 package ipam
 
 import (
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go4.org/netipx"
 
@@ -16,9 +16,9 @@ import (
 
 // TestRandomWalksWithChangedRequests moves a few dual-stack Services between pools with room for them.
 func TestRandomWalksWithChangedRequests(t *testing.T) {
-	followed := 0
+	followed, returned := 0, 0
 	for seed := range *walks {
-		l := &randomWalk{model: newModel(newHarness(t)), rand: rand.New(rand.NewPCG(uint64(seed), 3))}
+		l := newRandomWalk(t, seed, 3)
 		l.configure(l.dualStackPools())
 		for range 60 {
 			switch {
@@ -27,16 +27,17 @@ func TestRandomWalksWithChangedRequests(t *testing.T) {
 			case len(l.order) > 3 && l.chance(70):
 				l.checked(l.removeAny)
 			default:
-				l.checked(l.requestOneFamily)
+				l.requestAndMaybeUndo()
 			}
 			if t.Failed() {
 				t.Fatalf("seed %d, the last steps:\n%s", seed, strings.Join(l.trace[max(0, len(l.trace)-20):], "\n"))
 			}
 		}
 		followed += l.followed
+		returned += l.returned
 	}
-	t.Logf("%d families followed a changed request", followed)
-	if followed < *walks/10 {
+	t.Logf("%d families followed a changed request, and %d returned to an address", followed, returned)
+	if followed < *walks/10 || returned < *walks/20 {
 		t.Error("too few families followed a changed request")
 	}
 }
@@ -77,26 +78,41 @@ func (m *model) hasFollowed(key Key, got netip.Addr, before []netip.Addr) bool {
 	})
 }
 
-// requestOneFamily makes a Service with one address of each family request another address. It checks
-// that the other family follows if it can, and otherwise stays.
-func (l *randomWalk) requestOneFamily() {
-	candidates := slices.DeleteFunc(slices.Clone(l.order), func(key Key) bool {
-		o := l.objects[key]
-		isPlain := o.spec.Count == 0 && len(o.spec.Pools) == 0 && o.answer.Reason == Allocated && o.answer.Unmet == ""
-		return !isPlain || len(of(IPv4, o.status)) != 1 || len(of(IPv6, o.status)) != 1
-	})
+// requestAndMaybeUndo makes a Service with one address of each family request another address, and
+// often its old one again.
+func (l *randomWalk) requestAndMaybeUndo() {
+	candidates := slices.DeleteFunc(slices.Clone(l.order), func(key Key) bool { return !l.isPlainDualStack(key) })
 	if len(candidates) == 0 || l.chance(10) {
 		r := l.newRequest()
 		r.Families, r.Policy = []Family{IPv4, IPv6}, PreferDualStack
 		r.SharingKey = []string{r.SharingKey, "k"}[l.rand.IntN(2)]
-		l.create(r)
+		l.checked(func() { l.create(r) })
 		return
 	}
-	l.target = candidates[l.rand.IntN(len(candidates))]
-	o := l.objects[l.target]
+	key := candidates[l.rand.IntN(len(candidates))]
 	ranges := l.pools[l.rand.IntN(len(l.pools))].Ranges
 	span := ranges[l.rand.IntN(len(ranges))]
-	requested, before := offset(span.From(), l.rand.Uint64N(size(span))), o.status
+	requested := offset(span.From(), l.rand.Uint64N(size(span)))
+	old := of(familyOf(requested), l.objects[key].status)[0]
+	l.checked(func() { l.requestOneFamily(key, requested) })
+	if l.isPlainDualStack(key) && l.chance(60) {
+		l.checked(func() { l.requestOneFamily(key, old) })
+	}
+}
+
+// isPlainDualStack reports whether a Service has all that it requests: one address of each family.
+func (m *model) isPlainDualStack(key Key) bool {
+	o := m.objects[key]
+	isPlain := o.spec.Count == 0 && len(o.spec.Pools) == 0 && o.answer.Reason == Allocated && o.answer.Unmet == ""
+	return isPlain && len(of(IPv4, o.status)) == 1 && len(of(IPv6, o.status)) == 1
+}
+
+// requestOneFamily makes a plain dual-stack Service request an address. It checks that the other family
+// follows if it can, and otherwise stays.
+func (l *randomWalk) requestOneFamily(key Key, requested netip.Addr) {
+	l.target = key
+	o := l.objects[key]
+	before := o.status
 	l.logf("%s has %v, and requests %s", l.target, before, requested)
 	l.change(l.target, func(r *Request) { r.Addresses = []netip.Addr{requested} })
 
@@ -110,26 +126,63 @@ func (l *randomWalk) requestOneFamily() {
 		if !l.hasFollowed(l.target, now, before) {
 			l.t.Errorf("%s has %s instead of %s", l.target, now, other)
 		}
+		l.checkReturn(key, now)
+		l.former[holding{key, other}] = l.now
 		return
 	}
 	for _, p := range l.followsInto(l.target, other, before) {
-		if free := l.readyFor(o.spec, p, familyOf(other)); free.IsValid() {
-			l.t.Errorf("%s keeps %s, though it could follow to %s", l.target, other, free)
+		if free := l.readyFor(o.spec, p, familyOf(other)); len(free) > 0 {
+			l.t.Errorf("%s keeps %s, though it could follow to %v", l.target, other, free)
 		}
 	}
 }
 
-// readyFor returns an address of family f in p that was free throughout the step, and to which r can
-// follow at once. It returns the zero Addr if there is none.
-func (m *model) readyFor(r Request, p *config.Pool, f Family) netip.Addr {
+// checkReturn fails the test if a family has followed to the free address got, and not to a former one.
+func (l *randomWalk) checkReturn(key Key, got netip.Addr) {
+	if l.mayBeFormer(key, got) {
+		l.returned++
+		return
+	}
+	if l.isOwn(key, got) || l.inUse[got] || len(l.others(key, got)) > 0 {
+		return
+	}
+	for _, addr := range l.readyFor(l.objects[key].spec, l.pool(got), familyOf(got)) {
+		if l.hadInLastDay(key, addr) {
+			l.t.Errorf("%s follows to %s, though its former address %s is free", key, got, addr)
+		}
+	}
+}
+
+// noteFollowers records the addresses that may have followed a request in a step. They may also have been
+// replaced for another reason. had and shown are the allocations and statuses before the step.
+func (l *randomWalk) noteFollowers(had, shown map[Key][]netip.Addr) {
+	for key, o := range l.objects {
+		before := slices.Concat(had[key], shown[key])
+		for _, addr := range before {
+			if !slices.Contains(o.answer.Addresses, addr) && len(l.followsInto(key, addr, before)) > 0 {
+				l.left[holding{key, addr}] = l.now
+			}
+		}
+	}
+}
+
+// mayBeFormer reports whether the Allocator may remember addr for the Service.
+func (m *model) mayBeFormer(key Key, addr netip.Addr) bool {
+	at, ok := m.left[holding{key, addr}]
+	return ok && m.now.Sub(at) < 24*time.Hour || m.hadInLastDay(key, addr)
+}
+
+// readyFor returns the addresses of family f in p that were free throughout the step, and to which r can
+// follow at once.
+func (m *model) readyFor(r Request, p *config.Pool, f Family) (out []netip.Addr) {
 	for _, span := range p.Ranges {
 		for addr := span.From(); span.Contains(addr) && familyOf(addr) == f; addr = addr.Next() {
 			isFree := !m.inUse[addr] && len(m.others("", addr)) == 0 && !m.isHeld(addr)
 			isLastResort := m.isAwaited(r.Key, addr) || m.isCollected(p, addr)
 			if isFree && !isLastResort && m.grantable(r, addr, standing{followsRequest: true}) && m.room(r, []netip.Addr{addr}, nil) {
-				return addr
+				out = append(out, addr)
 			}
 		}
 	}
-	return netip.Addr{}
+	return out
 }

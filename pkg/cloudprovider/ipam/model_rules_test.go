@@ -146,6 +146,7 @@ func (l *randomWalk) checkWithheld(key Key, addr netip.Addr, before []netip.Addr
 	if l.isHeld(addr) {
 		l.t.Errorf("%s got %s, which is held", key, addr)
 	}
+	l.checkConfinement(key, addr, before)
 	// A change of the cluster reaches the Services one at a time.
 	isOnlyOne := len(of(familyOf(addr), slices.Concat(before, has))) == 1 && len(has) == 2
 	if isOnlyOne && !l.reconfigured && l.leavesItsPool(r, addr, has) {

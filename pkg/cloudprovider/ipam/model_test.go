@@ -21,14 +21,17 @@ type model struct {
 	inUse   map[netip.Addr]bool
 	lastIn  map[netip.Addr]string // the last pool of each address in use
 	deleted map[holding]time.Time // when a Service that had an address was deleted
-	former  map[holding]time.Time // the same, including the earlier Services of each name
+	former  map[holding]time.Time // the same, including the earlier Services of each name, and the addresses left to follow a request
+	left    map[holding]time.Time // when a Service may have left an address to follow a request
 
 	heldSince map[netip.Addr]time.Time // when a deletion freed each address that nobody has had since
+
+	confined int // how often starves has excused a Service for its private pool
 }
 
 func newModel(w *harness) *model {
 	return &model{harness: w, freedAt: map[netip.Addr]time.Time{}, inUse: map[netip.Addr]bool{}, lastIn: map[netip.Addr]string{},
-		deleted: map[holding]time.Time{}, former: map[holding]time.Time{}, heldSince: map[netip.Addr]time.Time{}}
+		deleted: map[holding]time.Time{}, former: map[holding]time.Time{}, left: map[holding]time.Time{}, heldSince: map[netip.Addr]time.Time{}}
 }
 
 // remove deletes a Service and records its addresses.
@@ -82,6 +85,7 @@ func (m *model) forget() {
 	clear(m.lastIn)
 	clear(m.deleted)
 	clear(m.former)
+	clear(m.left)
 	clear(m.heldSince)
 	for _, o := range m.objects {
 		for _, addr := range o.status {
@@ -398,6 +402,17 @@ func (m *model) isAwaited(key Key, addr netip.Addr) bool {
 	return false
 }
 
+// reservedOrAll returns the first of the available addresses that is reserved for the Service, by the
+// pools' priority. The Service tries no other, even if this one uses up its quota. Without a reservation,
+// it returns them all.
+func (m *model) reservedOrAll(key Key, available []netip.Addr) []netip.Addr {
+	reserved := slices.DeleteFunc(slices.Clone(available), func(addr netip.Addr) bool { return owner(m.pool(addr), addr) != key })
+	if len(reserved) == 0 {
+		return available
+	}
+	return []netip.Addr{slices.MaxFunc(reserved, func(a, b netip.Addr) int { return m.pool(a).Priority - m.pool(b).Priority })}
+}
+
 // starves describes an available address that a Service wants but has not got, or returns "".
 func (m *model) starves(key Key) string {
 	o := m.objects[key]
@@ -409,8 +424,11 @@ func (m *model) starves(key Key) string {
 		if m.mayBeExposed(r, r.Families[0], nil) || m.mayBeExposed(r, r.Families[1], nil) {
 			return ""
 		}
-		for _, a := range m.available(r, r.Families[0], nil) {
-			for _, b := range m.available(r, r.Families[1], nil) {
+		first, second := m.available(r, r.Families[0], nil), m.available(r, r.Families[1], nil)
+		reused := m.sharedOrPrevious(key, slices.Concat(first, second))
+		first, second = m.unconfined(r, m.reservedOrAll(key, first), reused), m.unconfined(r, m.reservedOrAll(key, second), reused)
+		for _, a := range first {
+			for _, b := range second {
 				if m.room(r, []netip.Addr{a, b}, nil) {
 					return fmt.Sprintf("%s could have %s and %s", key, a, b)
 				}
@@ -419,7 +437,13 @@ func (m *model) starves(key Key) string {
 		return ""
 	}
 	for _, f := range families(r) {
-		if free := m.better(r, f, of(f, has)); len(free) > 0 && !m.mayBeExposed(r, f, of(f, has)) {
+		free := m.unconfined(r, m.better(r, f, of(f, has)), m.mayKeep(r, f, has))
+		if len(free) > 0 && m.isConfinedInOtherFamily(r, f, has) {
+			// The search is repeated for both families, and a pool without autoAssign only stands in for
+			// another pool.
+			free = slices.DeleteFunc(free, func(addr netip.Addr) bool { return !m.gets(r, addr, of(f, has)) })
+		}
+		if len(free) > 0 && !m.mayBeExposed(r, f, of(f, has)) {
 			return fmt.Sprintf("%s could have %v", key, free)
 		}
 	}

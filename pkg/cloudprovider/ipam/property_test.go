@@ -30,6 +30,7 @@ var walks = flag.Int("walks", 60, "number of random walks")
 //   - no Service gets a first address on which its source ranges are ignored,
 //   - no Service gets a held address, a first address despite an unknown annotation, or a second
 //     family from a public pool beside an internal one,
+//   - no Service of a private pool gets a free address of an open public pool, unless it is public,
 //   - a Service that grows or shrinks keeps the addresses that can stay,
 //   - addresses are allocated in order, and recently freed addresses last,
 //   - a recreated Service gets its previous address back, and a later one prefers its former address,
@@ -37,10 +38,10 @@ var walks = flag.Int("walks", 60, "number of random walks")
 //   - a late patch from a former leader costs no Service its address.
 func TestRandomWalks(t *testing.T) {
 	n, steps := *walks, 150
-	arrived := 0
+	arrived, confined := 0, 0
 	for seed := range n {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			l := &randomWalk{model: newModel(newHarness(t)), rand: rand.New(rand.NewPCG(uint64(seed), 1))}
+			l := newRandomWalk(t, seed, 1)
 			for range steps {
 				l.step()
 				if t.Failed() {
@@ -49,11 +50,16 @@ func TestRandomWalks(t *testing.T) {
 				}
 			}
 			arrived += l.arrived
+			confined += l.confined
 		})
 	}
 	t.Logf("%d late patches arrived that were not in conflict", arrived)
 	if n == *walks && arrived == 0 {
 		t.Error("no late patch was put to the test")
+	}
+	t.Logf("a private pool kept a Service from a free address %d times", confined)
+	if confined < n/2 {
+		t.Error("too few Services were kept out of a public pool")
 	}
 }
 
@@ -61,6 +67,7 @@ func TestRandomWalks(t *testing.T) {
 type randomWalk struct {
 	*model
 	rand         *rand.Rand
+	base         netip.Addr // the IPv4 addresses are this and the next 23
 	trace        []string
 	target       Key  // the Service that the step changes, if any
 	foreignWrite bool // another writer changed the target's status
@@ -78,7 +85,15 @@ type randomWalk struct {
 	born    int
 
 	followed int // how often requestOneFamily has moved the other family
+	returned int // how often that family has got an address back that it had left
 	regained int // how often a Service has got a former address
+}
+
+// newRandomWalk returns a walk on an empty cluster. In two of three walks, the pools lie on both sides of
+// a bound of RFC 1918, so that the first pool or the other two can be private.
+func newRandomWalk(t *testing.T, seed int, stream uint64) *randomWalk {
+	base := []string{"192.0.2.250", "192.168.255.250", "172.15.255.250"}[seed%3]
+	return &randomWalk{model: newModel(newHarness(t)), rand: rand.New(rand.NewPCG(uint64(seed), stream)), base: netip.MustParseAddr(base)}
 }
 
 // latePatch is a decision by a leader that was frozen before it could write it.
@@ -115,6 +130,7 @@ func (l *randomWalk) checked(change func()) {
 	// An address from an unwritten decision is not freed until writes work again.
 	l.writesFailed = rough || l.broken
 	l.check(had, shown)
+	l.noteFollowers(had, shown)
 	if !l.reconfigured && !l.writesFailed {
 		l.checkQuotas(counts)
 	}
@@ -241,7 +257,7 @@ func (l *randomWalk) edit(r *Request) {
 func (l *randomWalk) anyAddresses() []netip.Addr {
 	var out []netip.Addr
 	if l.chance(70) {
-		out = append(out, offset(netip.MustParseAddr("192.0.2.250"), uint64(l.rand.IntN(24))))
+		out = append(out, offset(l.base, uint64(l.rand.IntN(24))))
 	}
 	if l.chance(30) {
 		out = append(out, offset(netip.MustParseAddr("2001:db8::"), uint64(l.rand.IntN(12))))
@@ -359,7 +375,7 @@ func (l *randomWalk) arrive() {
 func (l *randomWalk) changeCluster() {
 	switch l.rand.IntN(5) {
 	case 0:
-		addr := offset(netip.MustParseAddr("192.0.2.250"), uint64(l.rand.IntN(24)))
+		addr := offset(l.base, uint64(l.rand.IntN(24)))
 		if l.cluster.NodeAddresses[addr] != "" || l.chance(30) {
 			clear(l.cluster.NodeAddresses)
 		} else {
@@ -384,10 +400,9 @@ func (l *randomWalk) changeCluster() {
 }
 
 func (l *randomWalk) somePools() []config.Pool {
-	starts := []string{"192.0.2.252", "192.0.3.4", "192.0.3.9"}
 	var out []config.Pool
-	for i, start := range starts {
-		first := netip.MustParseAddr(start)
+	for i, start := range []uint64{2, 10, 15} {
+		first := offset(l.base, start)
 		v4 := netipx.IPRangeFrom(offset(first, uint64(l.rand.IntN(3))), offset(first, uint64(2+l.rand.IntN(3))))
 		first = offset(netip.MustParseAddr("2001:db8::"), uint64(4*i))
 		v6 := netipx.IPRangeFrom(first, offset(first, uint64(l.rand.IntN(3))))
@@ -398,6 +413,9 @@ func (l *randomWalk) somePools() []config.Pool {
 			p.Ranges = append(p.Ranges, v6)
 		}
 		l.restrict(&p, v4)
+		if !isPublic(&p) && l.chance(50) { // a tenant's pool, which comes first
+			p.Namespaces, p.Priority = []string{"shop"}, 2
+		}
 		if l.chance(85) {
 			out = append(out, p)
 		}

@@ -1,7 +1,6 @@
 package ipam
 
 import (
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -43,7 +42,7 @@ func TestMemoryOfDeletedServicesIsBounded(t *testing.T) {
 func TestRandomWalksWithReinstallations(t *testing.T) {
 	regained := 0
 	for seed := range *walks {
-		l := &randomWalk{model: newModel(newHarness(t)), rand: rand.New(rand.NewPCG(uint64(seed), 4))}
+		l := newRandomWalk(t, seed, 4)
 		l.configure(l.somePools())
 		for range 12 {
 			l.step()
@@ -83,7 +82,8 @@ func (l *randomWalk) reinstall() {
 	}
 }
 
-// hadInLastDay reports whether a Service of the same name had addr and was deleted in the last day.
+// hadInLastDay reports whether a Service of the same name was deleted with addr in the last day, or left
+// it to follow a request.
 func (m *model) hadInLastDay(key Key, addr netip.Addr) bool {
 	at, ok := m.former[holding{key, addr}]
 	return ok && m.now.Sub(at) < 24*time.Hour
@@ -94,7 +94,7 @@ func (m *model) hadInLastDay(key Key, addr netip.Addr) bool {
 func (l *randomWalk) checkPrecedence(key Key, p *config.Pool, got, addr netip.Addr, before []netip.Addr) {
 	has := l.objects[key].answer.Addresses
 	switch {
-	case len(before) == 0 && l.hadInLastDay(key, got):
+	case len(before) == 0 && l.mayBeFormer(key, got):
 	case len(before) == 0 && len(has) == 1 && l.hadInLastDay(key, addr):
 		l.t.Errorf("%s got %s, though its former address %s is free", key, got, addr)
 	case p.Order == config.Lowest && addr.Less(got), p.Order == config.Highest && got.Less(addr):

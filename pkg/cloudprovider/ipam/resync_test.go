@@ -2,7 +2,6 @@ package ipam
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -57,7 +56,7 @@ func TestUndoWhileSharersWaitLeavesEachAddressFreeOnce(t *testing.T) {
 func TestRandomWalksWithDelayedMoves(t *testing.T) {
 	interrupted := 0 // edits that found sharers waiting
 	for seed := range *walks {
-		l := &randomWalk{model: newModel(newHarness(t)), rand: rand.New(rand.NewPCG(uint64(seed), 2))}
+		l := newRandomWalk(t, seed, 2)
 		l.delayMoves = true
 		l.configure(l.somePools())
 		previous := l.pools
