@@ -11,6 +11,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/history"
@@ -23,7 +24,11 @@ var clusters = flag.Int("clusters", 2000, "number of random clusters to compare 
 var changedRules = []struct {
 	name     string
 	explains func(difference) bool
-}{}
+}{
+	{"a near miss of a request's name makes a new Service wait", difference.waitsForNearMiss},
+	{"a Service of a private pool gets no free IP of an open public pool", difference.staysPrivate},
+	{"the other family returns to its IP when a request is undone", difference.returnsToItsIP},
+}
 
 // Both releases run the same scripts on random clusters, whose Services either release has placed.
 func TestAllocationDiffersFromThePreviousReleaseOnlyByItsRules(t *testing.T) {
@@ -43,7 +48,7 @@ func TestAllocationDiffersFromThePreviousReleaseOnlyByItsRules(t *testing.T) {
 		place := []func(replayJob) [][]replayService{previous, current}[seed%2]
 		cluster.Services = place(replayJob{cluster, [][]replayStep{creation}})[0]
 
-		job, scripts := replayJob{Cluster: cluster}, random.scripts()
+		job, scripts := replayJob{Cluster: cluster}, append(random.scripts(), random.undoneRequests(cluster.Services)...)
 		configs := map[string]config.Config{}
 		for _, s := range scripts {
 			job.Scripts = append(job.Scripts, s.steps)
@@ -161,8 +166,7 @@ func (c comparison) check(counts map[string]int) string {
 	var unexplained []difference
 	affected := map[string]bool{} // by pool
 	for _, s := range c.is {
-		had, was := ipsOf(c.cluster.Services, s.key()), ipsOf(c.was, s.key())
-		d := difference{c, s, had, except(s.IPs, was), except(was, s.IPs)}
+		d := c.differenceOf(s)
 		if problem := d.breaksPrinciple(); problem != "" {
 			return fmt.Sprintf("%s %s", s.key(), problem)
 		}
@@ -183,7 +187,7 @@ func (c comparison) check(counts map[string]int) string {
 		}
 	}
 	for len(unexplained) > 0 {
-		i := slices.IndexFunc(unexplained, func(d difference) bool { return d.differsIn(affected) })
+		i := slices.IndexFunc(unexplained, func(d difference) bool { return d.differsIn(affected) || d.followsManualPoolFor(affected) })
 		if i < 0 {
 			return fmt.Sprintf("no rule explains the difference of %s", unexplained[0].svc.key())
 		}
@@ -201,6 +205,11 @@ type difference struct {
 	gained, lost []netip.Addr // only with this release, and only with the previous one
 }
 
+func (c comparison) differenceOf(s replayService) difference {
+	had, was := ipsOf(c.cluster.Services, s.key()), ipsOf(c.was, s.key())
+	return difference{c, s, had, except(s.IPs, was), except(was, s.IPs)}
+}
+
 // markPools adds the pools of the IPs that differ to pools.
 func (d difference) markPools(pools map[string]bool) {
 	for _, a := range slices.Concat(d.gained, d.lost) {
@@ -212,6 +221,15 @@ func (d difference) differsIn(pools map[string]bool) bool {
 	return slices.ContainsFunc(slices.Concat(d.gained, d.lost), func(a netip.Addr) bool { return pools[d.pool(a).Name] })
 }
 
+// followsManualPoolFor reports whether a dual-stack Service differs only in pools without autoAssign, and
+// one of pools has autoAssign. Such a pool gives the other family only if an automatic pool has room.
+func (d difference) followsManualPoolFor(pools map[string]bool) bool {
+	isAutomatic := func(a netip.Addr) bool { return d.pool(a).AutoAssign }
+	mayFollow := len(d.svc.Families) == 2 && d.svc.Annotations[lbrequest.AnnotationPool] == ""
+	return mayFollow && !slices.ContainsFunc(slices.Concat(d.gained, d.lost), isAutomatic) &&
+		slices.ContainsFunc(d.config.Pools, func(p config.Pool) bool { return p.AutoAssign && pools[p.Name] })
+}
+
 func (d difference) breaksPrinciple() string {
 	added, dropped := except(d.svc.IPs, d.had), except(d.had, d.svc.IPs)
 	switch {
@@ -219,7 +237,7 @@ func (d difference) breaksPrinciple() string {
 		return "gains an IP by the upgrade"
 	case d.script.name != "renumber" && !d.isCreated() && !d.isEdited() && len(dropped) > 0:
 		return "loses an IP although it was left alone"
-	case d.isRecreatedAtOnce() && len(except(dropped, d.lost)) < len(dropped):
+	case d.isRecreatedAtOnce() && len(except(dropped, d.lost)) < len(dropped) && !d.mayMissItsIP():
 		return "does not get back an IP that the previous release gives back"
 	}
 	return ""

@@ -14,13 +14,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 )
 
-// misspeltPool is the only unknown annotation in the random clusters.
-const misspeltPool = Prefix + "pools"
+// The unknown annotations in the random clusters.
+const (
+	misspeltPool = Prefix + "pools"
+	nearMiss     = "metallb.universe.io/address-pool"
+)
 
-// A randomPool has the addresses 10.0.N.1 and 2001:db8:N::1 and up, where N is its number.
+// A randomPool has the addresses 10.0.N.1 and 2001:db8:N::1 and up, where N is its number. A public pool
+// has 198.18.N.1 instead.
 type randomPool struct {
 	number, size int
 	v4, v6       bool
+	public       bool
 	keys         string // the other keys, in YAML's flow style
 	reservedFor  string // the Service that gets its first address
 }
@@ -29,7 +34,9 @@ func (p randomPool) name() string { return fmt.Sprint("p", p.number) }
 
 // addresses returns the nth address of each of the pool's families.
 func (p randomPool) addresses(n int) (out []string) {
-	if p.v4 {
+	if p.v4 && p.public {
+		out = append(out, fmt.Sprintf("198.18.%d.%d", p.number, n))
+	} else if p.v4 {
 		out = append(out, fmt.Sprintf("10.0.%d.%d", p.number, n))
 	}
 	if p.v6 {
@@ -93,7 +100,9 @@ func oneOf[T any](c *randomCluster, choices ...T) T { return choices[c.IntN(len(
 func (c *randomCluster) pool(number int) randomPool {
 	p := randomPool{number: number, size: 2 + c.IntN(5), v4: c.chance(90)}
 	p.v6 = !p.v4 || c.chance(70)
+	p.public = c.chance(70)
 	if number > 1 {
+		p.public = c.chance(30)
 		p.keys = oneOf(c, "", ", autoAssign: false", ", autoAssign: false", ", namespaces: [shop]", ", namespaces: [shop], priority: 10",
 			", namespaces: [blog], autoAssign: false", ", serviceSelector: tier=edge, priority: 5")
 	}
@@ -129,6 +138,9 @@ func (c *randomCluster) service(number int) replayService {
 	}
 	if c.chance(8) {
 		s.Annotations[misspeltPool] = "p2"
+	}
+	if c.chance(4) {
+		s.Annotations[nearMiss] = "p2"
 	}
 	return s
 }
@@ -196,6 +208,26 @@ func (c *randomCluster) changeOfRequest(services ...replayService) script {
 		s.Annotations[lbrequest.AnnotationAddresses] = address
 		out.name += " " + s.Name
 		out.steps = append(out.steps, replayStep{Edit: &s})
+	}
+	return out
+}
+
+// undoneRequests returns a script for each placed Service that has one IP of each family. It requests a
+// random IP, and then the IP that it had in that family.
+func (c *randomCluster) undoneRequests(placed []replayService) (out []script) {
+	for _, s := range placed {
+		if len(s.IPs) != 2 || s.IPs[0].Is4() == s.IPs[1].Is4() {
+			continue
+		}
+		change := c.changeOfRequest(s)
+		undo := *change.steps[0].Edit
+		requested := netip.MustParseAddr(undo.Annotations[lbrequest.AnnotationAddresses])
+		old := s.IPs[slices.IndexFunc(s.IPs, func(a netip.Addr) bool { return a.Is4() == requested.Is4() })]
+		undo.Annotations = maps.Clone(undo.Annotations)
+		undo.Annotations[lbrequest.AnnotationAddresses] = old.String()
+		pause := oneOf(c, time.Second, time.Minute)
+		out = append(out, script{name: fmt.Sprintf("%s, and %s after %s", change.name, old, pause),
+			steps: append(change.steps, replayStep{Pause: pause}, replayStep{Edit: &undo})})
 	}
 	return out
 }
