@@ -8,14 +8,17 @@
 // input. A new leader checks the user's ConfigMap before it allocates, because a Service would keep
 // an IP allocated under outdated rules.
 //
-// A valid configuration is refused as a mass change if it would disrupt too many IPs. That refusal
-// is recorded on the accepted ConfigMap. It persists across restarts and leaders until the user
-// edits the configuration, because the same change might look harmless at another moment.
+// A valid configuration is refused as a mass change if it would disrupt too many IPs. Only that
+// refusal is recorded: the accepted ConfigMap gets the hash of the refused text. It persists across
+// restarts and leaders until the user edits the configuration, because the same change might look
+// harmless at another moment.
 //
 // A valid configuration is also refused if it would send an IP that is in no pool to a new BGP
-// router. That refusal is temporary: the remedy is to edit or delete a Service, so the configuration
-// is checked again until it passes. v0.15.0 recorded such a refusal as a mass change. The record
-// does not show the difference, so it still lasts until the next edit.
+// router. That refusal is stored nowhere: the remedy is to edit or delete a Service, so the
+// configuration is checked again until the IP is free. No Node's absence ends the refusal, because a
+// new route counts without a Node, and an existing route only with one (see package routegain).
+// v0.15.0 recorded such a refusal as a mass change. The record does not show the difference, so it
+// still lasts until the next edit.
 //
 // Host parts (address suffixes that follow the nodes' subnet) are stored as resolved addresses.
 // subnets.go keeps these addresses up to date.

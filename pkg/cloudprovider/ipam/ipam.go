@@ -22,7 +22,9 @@
 //
 // Three rules make a Service wait for the address that the search has found: its source ranges would
 // be ignored there (ranges.go), it has an unknown annotation (admission.go), or a deleted Service just
-// had the address (hold.go).
+// had the address (hold.go). A rule that delays a Service runs after the search, so that the Service
+// waits for the address that it would get, and never gets another. The rules for two families and for
+// private pools also revise a finished search, so that an upgrade adds no family to a Service.
 //
 // A Service that requests several addresses of a family gets as many as are available, each by
 // these rules.
@@ -40,7 +42,8 @@
 // until the other family is available.
 //
 // When a changed request takes one family out of a pool, the other family follows if it can do so at
-// once, and prefers an address that it has left there in the last day (follow.go).
+// once, and prefers an address that it has left there in the last day (follow.go). It follows only
+// in the decision that meets the request, so that an upgrade moves no address.
 //
 // A Service loses an address without replacement only if it drops the family, requests fewer
 // addresses or no longer matches the Services that it shares with, or if another Service turns out
@@ -66,6 +69,9 @@
 // All waiting Services are retried after each batch of changes (wait.go). That is cheap, and a new
 // rule need not work out which Services it affects. After a change of the configuration, all
 // Services are decided together (resync.go).
+//
+// The soak compares the allocator with the previous release's, and accepts only the differences that
+// changedRules names, in balancer/previous_release_test.go.
 package ipam
 
 import (
