@@ -122,11 +122,13 @@ var groups = map[string]group{
 			"TestNodePortsAreNotNeeded",
 			"TestNodeWithoutTheTaintIsBroughtUnderManagement",
 			"TestOtherKindsOfServicesAreLeftAlone",
+			"TestPrivateServiceGetsNoPublicIPByAccident",
 			"TestProtocolsCountForSharing",
 			"TestSlowListAtStartGivesNoAddressInUse",
 			"TestStormOfNodes",
 			"TestTwoHundredServicesAtOnce",
 			"TestTypeChangedAwayAndBack",
+			"TestUndoneRequestRestoresBothFamilies",
 		},
 	},
 	"routes": { // BGP, and the product's status reports
