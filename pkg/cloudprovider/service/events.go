@@ -26,7 +26,7 @@ const (
 	reasonDeclined      = "AddressDeclined"      // another host uses its new address, or it is a subnet's first or last, so it gets the next free one
 	reasonRangesIgnored = "SourceRangesIgnored"  // its source ranges may not be enforced
 	reasonFamilyClosed  = "FamilyClosed"         // it serves nobody in a family for which it has no source range
-	reasonUnknown       = "UnknownAnnotation"    // an annotation with our prefix is unknown or has an invalid value, or a request's name is misspelt
+	reasonUnknown       = "UnknownAnnotation"    // an annotation with our prefix is unknown or has an invalid value, or a name is a near miss of a request
 	reasonExternalIP    = "ExternalIPConflict"   // an external IP of one Service is, or may become, the address of another
 )
 
@@ -110,7 +110,7 @@ func releasedEvents(svc *v1.Service) []event {
 func joinedMessage(holder *v1.Service, joiner ipam.Key, ip netip.Addr) string {
 	text := fmt.Sprintf("%s now shares %s, because it has the same sharing key: if that is not intended, give it another key", joiner, ip)
 	if holder.Spec.ExternalTrafficPolicy == v1.ServiceExternalTrafficPolicyLocal {
-		text += "; with externalTrafficPolicy Local, its pods can keep the IP on a node where this Service has no pod, which makes this Service unreachable"
+		text += "; with externalTrafficPolicy Local, one of the two Services is unreachable unless a node has pods of both"
 	}
 	return text
 }
