@@ -142,6 +142,18 @@ func InputType(want uint16) Expr {
 	return All(Meta(expr.MetaKeyIIFTYPE), Equals(binary.NativeEndian.AppendUint16(nil, want)...))
 }
 
+// OtherInputType matches the packets that InputType(other) does not match.
+func OtherInputType(other uint16) Expr {
+	return All(Meta(expr.MetaKeyIIFTYPE), Differs(binary.NativeEndian.AppendUint16(nil, other)...))
+}
+
+// InputKind matches packets whose input interface has the given kind, such as "tun". It has no negation:
+// a physical interface has no kind, and matches no rule that loads the kind.
+func InputKind(want string) Expr {
+	const metaIIFKind = 26 // NFT_META_IIFKIND
+	return All(Meta(metaIIFKind), Equals(LinkName(want)...))
+}
+
 // SourceMAC loads the frame's source MAC into Register. The rule does not match if the input
 // interface is not Ethernet.
 func SourceMAC() Expr {

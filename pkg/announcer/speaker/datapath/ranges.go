@@ -78,28 +78,32 @@ func (r rules) addSourceRanges(l *nft.Layout) {
 // addFindList adds the chain that stores the list of a packet's socket in "meta priority", and continues
 // in the chain check.
 //
-// Clients arrive on setLinks, and on interfaces that are not Ethernet, such as VPNs and PPPoE. The other
-// Ethernet interfaces lead to pods.
+// Clients arrive on setLinks and on tunnels. A tunnel is a TAP device, whose kind is "tun", or any
+// interface that is not Ethernet, such as WireGuard, PPPoE and InfiniBand. The other Ethernet interfaces
+// lead to pods.
 func (r rules) addFindList(l *nft.Layout, check string) {
-	find := nft.Chain{Name: "source-ranges"}
+	find, tunnel := nft.Chain{Name: "source-ranges"}, nft.Chain{Name: "source-ranges-tunnel"}
 	l.Add(beforeNAT(), state(expr.CtStateBitNEW|expr.CtStateBitUNTRACKED), nft.Jump(find.Name))
 	l.Add(find, connection(expr.CtKeySTATUS), masked(statusConfirmed), nft.Differs(nft.Native(0)...), nft.Return())
 	l.Add(find, nft.InputType(unix.ARPHRD_LOOPBACK), nft.Return())
-	l.Add(find, nft.InputType(unix.ARPHRD_ETHER), nft.Meta(expr.MetaKeyIIFNAME), notIn(setLinks), nft.Return())
+	l.Add(find, nft.OtherInputType(unix.ARPHRD_ETHER), nft.Goto(tunnel.Name))
+	l.Add(find, nft.InputKind("tun"), nft.Goto(tunnel.Name))
+	l.Add(find, nft.Meta(expr.MetaKeyIIFNAME), notIn(setLinks), nft.Return())
 
 	checkList := nft.All(nft.SetMeta(expr.MetaKeyPRIORITY), nft.Goto(check))
-	l.Add(find, r.destinationPort(), mapped(mapRestrictedPorts), checkList)
-
-	// An untracked packet to a node port may be the reply to a connection from that port.
-	l.Add(find, state(expr.CtStateBitUNTRACKED), nft.Return())
 	protocolAndPort := nft.All(nft.Meta(expr.MetaKeyL4PROTO), nft.Expr{&expr.Payload{DestRegister: secondRegister, Base: nft.Transport, Offset: 2, Len: 2}})
 	checkNodePort := nft.All(protocolAndPort, mapped(mapRestrictedNodePorts), checkList)
-	l.Add(find, nft.ToLocal(), checkNodePort)
+	for _, c := range []nft.Chain{find, tunnel} {
+		l.Add(c, r.destinationPort(), mapped(mapRestrictedPorts), checkList)
+
+		// An untracked packet to a node port may be the reply to a connection from that port.
+		l.Add(c, state(expr.CtStateBitUNTRACKED), nft.Return())
+		l.Add(c, nft.ToLocal(), checkNodePort)
+	}
 
 	// Another node exempts the packets that this node forwards from a tunnel, because they have this
 	// node's MAC.
-	l.Add(find, nft.InputType(unix.ARPHRD_ETHER), nft.Return())
-	l.Add(find, r.destination(), in(setCluster), checkNodePort)
+	l.Add(tunnel, r.destination(), in(setCluster), checkNodePort)
 }
 
 // secondRegister receives the second field of a concatenated key whose first field has four bytes.

@@ -13,19 +13,14 @@ import (
 // tunnelled are the client's IPs inside the tunnel.
 var tunnelled = addresses("172.16.0.2", "2001:db8:7::2")
 
-// addTunnel makes the client reach the Service and the nodes' LAN through a WireGuard tunnel to the
-// first node.
-func (l *lan) addTunnel() {
+// routeThroughTunnel makes the client reach the Service and the nodes' LAN through a tunnel to the first
+// node. onNode and onClient are the tunnel's interfaces.
+func (l *lan) routeThroughTunnel(onNode, onClient string) {
 	n1 := l.nodes[0]
-	endpoint := netip.MustParseAddrPort("192.0.2.51:51820")
-	ip(n1.Host, fmt.Sprintf("addr add %s/24 dev eth0", endpoint.Addr()))
-	onNode, onClient := wire.WireGuard(n1.Host, l.client, endpoint)
 	ip(n1.Host, "addr add 172.16.0.1/24 dev "+onNode, "addr add 2001:db8:7::1/64 dev "+onNode)
-	ip(l.client, fmt.Sprintf("route add %s via 203.0.113.1", endpoint.Addr()),
-		fmt.Sprintf("addr add %s/24 dev %s", tunnelled[0], onClient), fmt.Sprintf("addr add %s/64 dev %s", tunnelled[1], onClient))
-	for _, network := range []string{"192.0.2.0/24", "2001:db8:1::/64", "198.51.100.0/24", "2001:db8:2::/64"} {
-		ip(l.client, fmt.Sprintf("route add %s dev %s", network, onClient))
-	}
+	ip(l.client, fmt.Sprintf("addr add %s/24 dev %s", tunnelled[0], onClient), fmt.Sprintf("addr add %s/64 dev %s", tunnelled[1], onClient),
+		"route add 192.0.2.0/24 via 172.16.0.1", "route add 2001:db8:1::/64 via 2001:db8:7::1",
+		"route add 198.51.100.0/24 via 172.16.0.1", "route add 2001:db8:2::/64 via 2001:db8:7::1")
 	for family, address := range tunnelled {
 		for _, h := range []*wire.Host{l.router, l.nodes[1].Host} {
 			ip(h, fmt.Sprintf("route add %s via %s", address, n1.own[family]))
@@ -36,7 +31,23 @@ func (l *lan) addTunnel() {
 func TestSourceRangesHoldThroughATunnel(t *testing.T) {
 	l := newExposedLAN(t, 2, "")
 	n1 := l.nodes[0]
-	l.addTunnel()
+	endpoint := netip.MustParseAddrPort("192.0.2.51:51820")
+	ip(n1.Host, fmt.Sprintf("addr add %s/24 dev eth0", endpoint.Addr()))
+	ip(l.client, fmt.Sprintf("route add %s via 203.0.113.1", endpoint.Addr()))
+	l.routeThroughTunnel(wire.WireGuard(n1.Host, l.client, endpoint))
+	l.checkRangesInTunnel()
+}
+
+func TestSourceRangesHoldThroughATAPDevice(t *testing.T) {
+	l := newExposedLAN(t, 2, "")
+	wire.TAP(l.nodes[0].Host, l.client, "tap0")
+	l.routeThroughTunnel("tap0", "tap0")
+	l.checkRangesInTunnel()
+}
+
+// checkRangesInTunnel checks that the source ranges apply to the client's IPs inside the tunnel.
+func (l *lan) checkRangesInTunnel() {
+	t, n1 := l.t, l.nodes[0]
 	all := l.sockets(0, 1)
 	gets(l.client, served, all...)
 	for family, address := range service {
