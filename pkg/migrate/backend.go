@@ -199,7 +199,7 @@ func (im *importer) fitPrepending() {
 		switch {
 		case a.BGP == nil || a.BGP.ASPathPrepend == 0:
 		case im.backend == config.FRRK8s:
-			a.from.lose("asPathPrepend", "the backend frr-k8s cannot prepend to the AS path: let routers choose by a community")
+			a.from.lose("asPathPrepend", "the backend frr-k8s does not pass this key on to frr-k8s: let routers choose by a community")
 			a.BGP.ASPathPrepend = 0
 		case a.BGP.ASPathPrepend > most:
 			a.from.lose("asPathPrepend", "is lowered to the limit of %d: check that routers still prefer the other routes", most)
