@@ -1,5 +1,8 @@
 package migrate
 
+// unreadConfigFile is the loss for kube-vip's configuration file.
+const unreadConfigFile = "the file is not read: give its settings as environment variables instead, and import again"
+
 // kubevipTables are the keys of kube-vip: the ConfigMap of its cloud provider,
 // the environment of its pods, and annotations of Services.
 var kubevipTables = []table{
@@ -27,6 +30,9 @@ var kubevipTables = []table{
 		{"bgp_sourceif", lost, "use bgp.peers[].sourceAddress", "eth0", ""},
 		{"bgp_hold_time", kept, "bgp.peers[].holdTime; 30s if unset", "", ""},
 		{"bgp_keepalive_interval", kept, "bgp.peers[].keepaliveTime", "", ""},
+		{"bgp_attach_ip_to_interface", needless, "the service proxy handles a Service IP that is on no interface", `"true"`, ""},
+		{"bgp_*", lost, "look for an equivalent key in bgp.peers[] or advertisements[].bgp, such as communities", "no-export", ""},
+		{"config_file, --config-file", lost, unreadConfigFile, "/etc/kube-vip/config.yaml", ""},
 		{"mpbgp_nexthop, mpbgp_ipv4, mpbgp_ipv6", lost, "write bgp.peers[].families: [IPv4, IPv6]; the next hop is the node's address on the interface of the session", "fixed", ""},
 		{"lb_class_name", kept, "services.loadBalancerClass; with `lb_class_only`", "", ""},
 		{"lb_class_only", kept, "services.handleUnclassed; without pools, this kube-vip [stays](../migrate.md#the-import) and is not imported", "", ""},

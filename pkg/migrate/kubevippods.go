@@ -31,6 +31,8 @@ func (im *importer) kubeVIPPods(hasPools bool) kubeVIPMode {
 	for _, w := range im.kubeVIPWorkloads() {
 		im.kubeVIPControlPlane(w)
 		switch {
+		case !w.servesServices() && w.fileMayServeServices():
+			w.env.lose(w.configFileKey(), unreadConfigFile)
 		case !w.servesServices():
 			w.env.note("svc_enable", "is not true, so this kube-vip serves no Services and its settings are not imported")
 		case w.on("lb_class_only") && !hasPools && !im.serves(w.class()):

@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -19,6 +20,9 @@ type kubeVIPWorkload struct {
 // kubeVIPVariables are the prefixes by which kube-vip's environment is recognized.
 var kubeVIPVariables = []string{"vip_", "bgp_", "svc_enable", "svc_election", "cp_enable"}
 
+// kubeVIPConfigFileKeys name a file with further settings. Other programs have these keys too.
+var kubeVIPConfigFileKeys = []string{"config_file", "--config-file"}
+
 // kubeVIPChartDefaults are the variables that kube-vip's chart turns on.
 var kubeVIPChartDefaults = []string{"vip_arp", "svc_enable"}
 
@@ -26,6 +30,9 @@ func (im *importer) kubeVIPWorkloads() []kubeVIPWorkload {
 	var out []kubeVIPWorkload
 	for _, o := range im.objects {
 		env := o.settings("env", kubeVIPVariables...)
+		if env == nil && o.hasKubeVIPImage() {
+			env = o.settings("env", kubeVIPConfigFileKeys...)
+		}
 		if env == nil {
 			continue
 		}
@@ -42,6 +49,29 @@ func (im *importer) kubeVIPWorkloads() []kubeVIPWorkload {
 		}
 	}
 	return out
+}
+
+// hasKubeVIPImage reports whether a container of workload o runs an image named like kube-vip's.
+func (o *object) hasKubeVIPImage() bool {
+	return slices.ContainsFunc(itemsUnder(o.podSpec(), "containers"), func(container *yaml.Node) bool {
+		return strings.HasPrefix(path.Base(scalarUnder(container, "image")), "kube-vip")
+	})
+}
+
+// configFileKey returns the variable or flag that names w's configuration file, or "".
+func (w kubeVIPWorkload) configFileKey() string {
+	for _, name := range kubeVIPConfigFileKeys {
+		if _, value := w.env.pair(name); value != nil && !isEmptyOrFalse(value) {
+			return name
+		}
+	}
+	return ""
+}
+
+// fileMayServeServices reports whether w has a configuration file, and no svc_enable that overrides it.
+func (w kubeVIPWorkload) fileMayServeServices() bool {
+	key, _ := w.env.pair("svc_enable")
+	return key == nil && w.configFileKey() != ""
 }
 
 // on reports whether the boolean variable or flag name is enabled, taking the chart's defaults into
@@ -88,8 +118,8 @@ func (w kubeVIPWorkload) sameSettings(other kubeVIPWorkload) bool {
 		for name, value := range out {
 			if k, _ := lookupKey(env.schema, name); k.fate == needless {
 				delete(out, name)
-			} else if path := under(under(value, "fieldRef"), "fieldPath"); path != nil {
-				out[name] = path // the API server adds an apiVersion that the pod's file lacks
+			} else if field := under(under(value, "fieldRef"), "fieldPath"); field != nil {
+				out[name] = field // the API server adds an apiVersion that the pod's file lacks
 			}
 		}
 		return out
