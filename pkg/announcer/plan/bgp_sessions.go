@@ -9,9 +9,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// This file determines whether a node's route reaches a router. The result is only for reports.
+// This file determines whether a node's route reaches a router, from the peers and families that the
+// node gossips as lost. The result is only for reports, and every count of advertising nodes uses it.
 // Whatever decides a route, or predicts that decision, reads Standing.NoSession instead, because the
-// previous release does.
+// previous release does. That field means that the node has no session at all.
 
 // PeerFamily is one IP family of a node's session with a BGP peer.
 type PeerFamily struct {

@@ -14,9 +14,10 @@ import (
 // its service proxy's rules routes a probe on to the IP's owner, whose reply would count for that node.
 // The reply's MAC cannot reveal this, because with DSR a healthy node's reply comes from the pod's node.
 //
-// A probe arrives with its full TTL at the node that it is meant for. After DNAT, its destination is no
-// longer a Service IP. Retried SYNs and DSR's tunnels arrive on interfaces that are not in setLinks.
-// Other packets cause no set lookup.
+// The rule recognizes a probe by its TCP window, and a stray one by its lowered TTL: a probe arrives with
+// its full TTL at the node that it is meant for. After DNAT, its destination is no longer a Service IP.
+// Retried SYNs and DSR's tunnels arrive on interfaces that are not in setLinks. Other packets cause no
+// set lookup.
 func (r rules) addStrayProbes(l *nft.Layout) {
 	const dataOffset, window = 12, 14 // offsets in the TCP header
 	const wordsWithoutOptions = 5

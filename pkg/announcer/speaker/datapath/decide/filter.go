@@ -110,7 +110,8 @@ type claim struct {
 	keepsIP bool // the IP is in the Service's status, and the Service is not parting from it
 }
 
-// precedes reports whether a Socket with both claims obeys c.
+// precedes reports whether a Socket with both claims obeys c. It obeys the Service that has the IP in
+// its status, or else the oldest.
 func (c claim) precedes(other claim) bool {
 	if c.keepsIP != other.keepsIP {
 		return c.keepsIP
