@@ -16,7 +16,6 @@ const (
 	kept     fate = "kept"     // converted to an equivalent setting
 	lost     fate = "lost"     // cannot be converted, and is reported
 	needless fate = "needless" // needs no equivalent
-	noted    fate = "noted"    // needs no equivalent in most clusters; a note names the exception
 )
 
 // key describes one key of another product. A key that is in none of the key tables is reported as
@@ -50,8 +49,8 @@ var products = []struct {
 	{"", "OpenELB and Calico", otherTables},
 }
 
-// closedPorts is the note for a key that filters the ports of a Service IP which no Service uses.
-const closedPorts = "only needed with kube-proxy in IPVS mode, where packets to other ports of a Service IP reach the node: filter them there"
+// closedPorts is why a key is needless that filters the unused ports of a Service IP.
+const closedPorts = "other ports of a Service IP [do not reach the node](../datapath.md#ping-and-closed-ports), also with IPVS"
 
 // commonKeys are the standard top-level keys of Kubernetes objects.
 var commonKeys = []string{"apiVersion", "kind", "metadata", "spec", "status"}

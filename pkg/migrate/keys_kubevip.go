@@ -39,7 +39,7 @@ var kubevipTables = []table{
 		{"svc_enable", kept, "advertisements[]; on by default only in the chart, as is `vip_arp`", "", ""},
 		{"cp_enable, address, vip_address", kept, "nodes.excludeAddresses; if a pool has the address. If [a Service has it too](../migrate.md#a-service-on-the-control-planes-ip), also `pools[].exclude`", "", ""},
 		{"svc_namespace", lost, "all namespaces are served: pools[].namespaces limits who gets addresses", "web", ""},
-		{"enable_service_security", noted, closedPorts, `"true"`, ""},
+		{"enable_service_security", needless, closedPorts, `"true"`, ""},
 		{"enableUPNP, enable_upnp", lost, "configure port forwarding on the router manually", `"true"`, ""},
 		{"vip_routingtable, vip_wireguard, zebra_enable", lost, "only layer 2 and BGP are supported", `"true"`, ""},
 		{"mirror_dest_interface", lost, "traffic mirroring is not supported", "eth2", ""},

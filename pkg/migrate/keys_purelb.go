@@ -26,7 +26,7 @@ var purelbTables = []table{
 		{"spec.local.dummyInterface, spec.local.extlbint", needless, "no address is configured on an interface", "kube-lb0", ""},
 		{"spec.local.garpConfig, spec.local.sendgarp", needless, "gratuitous ARP is always sent, see `gratuitousRefresh`", "true", ""},
 		{"spec.local.addressConfig", needless, "no address is configured on an interface", "{localInterface: {noPrefixRoute: true}}", ""},
-		{"spec.local.addressGuard", noted, closedPorts, "{mode: enforce}", ""},
+		{"spec.local.addressGuard", needless, closedPorts, "{mode: enforce}", ""},
 	}},
 	{"BGPConfiguration", "BGPConfiguration of the bundled GoBGP", []key{
 		{"spec.global.asn", kept, "bgp.localASN", "64999", "localASN: 64999"},

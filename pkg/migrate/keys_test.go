@@ -197,14 +197,12 @@ func (k key) mismatch(without, with Result) string {
 	unknown := slices.ContainsFunc(with.Losses, func(r Remark) bool {
 		return strings.Contains(r.Message, "unknown") || strings.Contains(r.Message, "no effect here, and is not carried over")
 	})
-	hasNoEffect := k.fate == needless || k.fate == noted
+	hasNoEffect := k.fate == needless
 	switch {
 	case unknown:
 		return "unknown"
 	case k.fate == lost && !reported:
 		return "no loss"
-	case k.fate == noted && !slices.ContainsFunc(with.Notes, func(r Remark) bool { return r.Message == k.detail }):
-		return "no note"
 	case hasNoEffect && string(without.Document) != string(with.Document):
 		return "the configuration changes"
 	case hasNoEffect && len(with.Losses) > len(without.Losses):
@@ -290,7 +288,6 @@ equivalent.
 - **Lost** keys cannot be converted. Like unknown keys, they are reported with their location and
   advice, and the exit code is 3.
 - **Needless** keys need no equivalent, and are skipped.
-- **Noted** keys need none in most clusters. A note names the exception, and the exit code stays 0.
 - **Understood** annotations [keep working](services.md#annotations).
 
 Values that had no effect are ignored: empty strings, empty lists and ` + "`false`" + `. Input is read as

@@ -96,7 +96,7 @@ func (im *importer) kubeVIPEnv(w kubeVIPWorkload, nodes []string) kubeVIPMode {
 	env := w.env
 	for _, name := range env.keys() {
 		k, _ := lookupKey(env.schema, name)
-		needsValue := k.fate != needless && k.fate != noted && !slices.Contains(valueFromSupported, name)
+		needsValue := k.fate != needless && !slices.Contains(valueFromSupported, name)
 		if _, value := env.pair(name); value.Kind == yaml.MappingNode && needsValue {
 			advice := "specify the value directly, and import again"
 			if name == "bgp_as" {

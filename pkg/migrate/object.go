@@ -210,8 +210,8 @@ func (o *object) skip(keys ...string) {
 }
 
 // done reports o's unconverted keys as losses, and must be called after o has been read. These are
-// unknown keys, and unread keys that have a value and are not listed as needless or noted. In a
-// mapping that the key tables do not break down, such as a selector, every unread key is unknown.
+// unknown keys, and unread keys that have a value and are not listed as needless. In a mapping
+// that the key tables do not break down, such as a selector, every unread key is unknown.
 func (o *object) done() {
 	if o == nil {
 		return
@@ -225,8 +225,6 @@ func (o *object) done() {
 		case !is:
 			o.lose(name, "unknown key, not carried over%s", all.suggestion(name))
 		case o.visited[name], k.fate == needless, isEmptyOrFalse(value):
-		case k.fate == noted:
-			o.note(name, "%s", k.detail)
 		case k.fate == lost:
 			o.lose(name, "%s", k.detail)
 		default:
