@@ -35,6 +35,7 @@ func TestKubeadmThroughTheAddress(t *testing.T) {
 		return
 	}
 	t.Run("static pod replaced", c.replacePod)
+	t.Run("status page opened", c.openPage)
 	t.Run("owner cordoned", c.cordon)
 	t.Run("API server killed", c.killAPIServer)
 	t.Run("plug pulled", c.pullPlug)
@@ -75,7 +76,9 @@ func (c *cluster) cordon(t *testing.T) {
 		_, err := c.Exec(ctx, owner, "! ip address | grep "+address4)
 		return err
 	})
-	handedOver(t, owner, c.owner(t, machines...), requests.Stop())
+	next := c.owner(t, machines...)
+	handedOver(t, owner, next, requests.Stop())
+	c.pageShowsOwner(t, next)
 	_, err = c.Kubectl(t.Context(), "uncordon", owner)
 	expect.Must(t, err)
 }
@@ -101,9 +104,11 @@ func (c *cluster) killAPIServer(t *testing.T) {
 	for range soak(1, 4) {
 		owner := c.owner(t, machines...)
 		c.outage(t, promises.ControlPlaneFailover.Bound(), func() error { return c.KillProgram(owner, "kube-apiserver") })
-		if c.owner(t, machines...) == owner {
+		next := c.owner(t, machines...)
+		if next == owner {
 			t.Errorf("the address is still on %s", owner)
 		}
+		c.pageShowsOwner(t, next)
 	}
 }
 
@@ -115,7 +120,7 @@ func (c *cluster) pullPlug(t *testing.T) {
 		c.leadEtcd(t, leader(owner))
 		defer func() { expect.Must(t, c.Heal(t.Context(), owner)) }()
 		c.outage(t, limit, func() error { return c.Cut(t.Context(), owner) })
-		c.owner(t, without(owner)...)
+		c.pageShowsOwner(t, c.owner(t, without(owner)...), "The control plane's IP needs attention", "logs control-plane-address-n")
 	}
 	t.Run("of a follower in etcd", func(t *testing.T) {
 		for range soak(1, 20) {
