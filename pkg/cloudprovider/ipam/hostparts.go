@@ -147,7 +147,7 @@ func (a *Allocator) poolOfHostPart(s *service, hostPart netip.Addr) *pool {
 	}
 	for _, suits := range []func(*pool) bool{
 		func(p *pool) bool { return slices.Contains(s.assigned, p.hostParts(f).Address(hostPart)) },
-		func(p *pool) bool { return a.servesAutomatically(p, s) },
+		func(p *pool) bool { return p.servesAutomatically(s) },
 		func(*pool) bool { return true },
 	} {
 		if i := slices.IndexFunc(pools, suits); i >= 0 {

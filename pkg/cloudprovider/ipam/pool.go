@@ -252,8 +252,8 @@ func (a *Allocator) checkSelectors(s *service, p *pool, requested bool) *refusal
 }
 
 // servesAutomatically reports whether p is active, has autoAssign and selects s.
-func (a *Allocator) servesAutomatically(p *pool, s *service) bool {
-	return p.AutoAssign && p.closed() == nil && a.checkSelectors(s, p, false) == nil
+func (p *pool) servesAutomatically(s *service) bool {
+	return p.AutoAssign && p.closed() == nil && p.forNamespace(s) && p.ServiceSelector.Matches(s.labels)
 }
 
 // notFor returns a message that explains that the pool excludes namespace, and lists the pool's

@@ -80,7 +80,7 @@ func (s *search) poolsOfOwnAddresses(r result) (out []*pool) {
 // firstAutomaticPool returns the first active autoAssign pool that selects the Service, or nil.
 func (s *search) firstAutomaticPool() *pool {
 	for _, p := range s.byPriority {
-		if s.servesAutomatically(p, s.s) {
+		if p.servesAutomatically(s.s) {
 			return p
 		}
 	}
