@@ -88,6 +88,25 @@ func Confirmed(message string) []Confirmation {
 	return out
 }
 
+// JoinedIn returns the positive values of Confirmation.Joined in an Allocated message, by IP. It
+// returns nil if there is none.
+func JoinedIn(message string) map[netip.Addr]int {
+	if !strings.Contains(message, joinedAs) { // fast path: called for every Service
+		return nil
+	}
+	var out map[netip.Addr]int
+	for _, c := range Confirmed(message) {
+		if c.Joined == 0 {
+			continue
+		}
+		if out == nil {
+			out = map[netip.Addr]int{}
+		}
+		out[c.Address] = c.Joined
+	}
+	return out
+}
+
 // KeptNextHopsIn returns the IPs that, according to an Allocated message, the Service keeps even
 // though nodes use them as next hops.
 func KeptNextHopsIn(message string) []netip.Addr {

@@ -289,7 +289,7 @@ var ours = map[string][]string{
 	},
 	"pkg/cli/drain": {
 		"pkg/cli/cluster", "pkg/cli/gather", "pkg/cli/kubeclient", "pkg/cli/model", "pkg/cli/query",
-		"pkg/cli/reports", "internal/output", "internal/sanitize", "internal/shell", "pkg/announcer/plan",
+		"pkg/cli/reports", "internal/output", "internal/sanitize", "internal/shell", "pkg/announcer/election", "pkg/announcer/plan",
 		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"pkg/cli/dump": {

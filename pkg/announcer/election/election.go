@@ -20,12 +20,12 @@ import (
 
 // Rules is the version of the election rules in this package and in package plan. The rules
 // determine which nodes are candidates, which candidate is the owner, and which nodes advertise by
-// BGP. Announcers gossip their version, and the previous release applies the lowest version among
-// the members. So the number must never decrease.
+// BGP. Announcers gossip their version, and apply the lowest version among the members. So the number
+// must never decrease.
 //
 // A change to the rules needs a new version, and must apply only while all members gossip that
 // version. Otherwise two releases would elect different owners during an upgrade.
-const Rules = 7
+const Rules = 8
 
 // Owner returns the candidate node that wins the election for address, or false if there are no
 // candidates. The candidates may be in any order but must be unique, and address must not be

@@ -14,7 +14,7 @@ type demand struct {
 	local          bool          // the Service has policy Local
 	eligible       []int         // policy Local: the nodes with a qualifying endpoint
 	serving        []int         // policy Local: the nodes with a ready or terminating endpoint
-	mismatched     bool          // see view.mismatched
+	mismatched     bool          // see Service.Parting
 }
 
 // fits reports whether the node at the given index is selected by the Service's advertisements and,

@@ -235,9 +235,14 @@ func naiveGroups(s Snapshot, a netip.Addr, honoured []Service) [2][][]Service {
 			ordered = append(ordered, svc)
 		}
 	}
+	ordered = append(atHome, ordered...)
+	allUpgraded := !slices.ContainsFunc(s.Members, func(m Member) bool { return m.Rules < 8 })
+	if allUpgraded && naiveLocalInSeveralNamespaces(s, a) {
+		slices.SortStableFunc(ordered, func(x, y Service) int { return x.Joined[a] - y.Joined[a] })
+	}
 	var matching []Service
 	var alone, parting [][]Service
-	for _, svc := range append(atHome, ordered...) {
+	for _, svc := range ordered {
 		if svc.Parting {
 			parting = append(parting, []Service{svc})
 		} else {
@@ -248,6 +253,15 @@ func naiveGroups(s Snapshot, a netip.Addr, honoured []Service) [2][][]Service {
 		return [2][][]Service{append([][]Service{honoured}, parting...)}
 	}
 	return [2][][]Service{append([][]Service{honoured, matching}, alone...), parting}
+}
+
+func naiveLocalInSeveralNamespaces(s Snapshot, a netip.Addr) bool {
+	namespaces, allLocal := map[string]bool{}, true
+	for _, svc := range naiveHolders(s, a) {
+		namespaces[svc.Namespace] = true
+		allLocal = allLocal && svc.Local
+	}
+	return allLocal && len(namespaces) > 1
 }
 
 // naiveSuits reports whether the named Node is selected for svc and has the endpoint that svc
@@ -520,7 +534,7 @@ func randomSnapshot(t testing.TB, seed uint64) Snapshot {
 		}
 		if !one(8) {
 			m := Member{
-				Name: name, Passive: one(12), Draining: one(8), Links: randomLinks(r),
+				Name: name, Rules: election.Rules, Passive: one(12), Draining: one(8), Links: randomLinks(r),
 				Standing: Standing{Settling: one(5), Stale: one(8), Keeping: i%3 == 0},
 			}
 			if one(10) {
@@ -535,7 +549,33 @@ func randomSnapshot(t testing.TB, seed uint64) Snapshot {
 	for i := range 1 + r.IntN(12) {
 		s.Services = append(s.Services, randomService(r, fmt.Sprint("s", i)))
 	}
+	s.Services = append(s.Services, randomSharers(r)...)
 	return s
+}
+
+// randomSharers returns Services of up to two namespaces that share one address. Most of them have
+// policy Local, and no node in common.
+func randomSharers(r *rand.Rand) []Service {
+	a := netip.MustParseAddr("192.0.2.14")
+	homes := config.Homes{{Address: a, Node: fmt.Sprint("n", r.IntN(9))}}
+	labels := map[string]string{"app": []string{"x", "y"}[r.IntN(2)]}
+	sharers := make([]Service, 2+r.IntN(2))
+	for i := range sharers {
+		svc := Service{
+			Namespace: []string{"shop", "blog"}[min(i, r.IntN(6), 1)], Name: fmt.Sprint("sharer", i), Created: time.Unix(int64(r.IntN(4)), 0),
+			Labels: labels, Addresses: []netip.Addr{a}, Homes: homes, Joined: map[netip.Addr]int{a: r.IntN(4)},
+			Allocated: r.IntN(20) > 0, Local: r.IntN(10) > 0, Parting: r.IntN(10) == 0,
+		}
+		if r.IntN(4) == 0 {
+			svc.Endpoints.Ready = randomNames(r)
+		}
+		for node := i; node < 8; node += len(sharers) {
+			svc.Endpoints.Ready = append(svc.Endpoints.Ready, fmt.Sprint("n", node))
+		}
+		svc.Endpoints.Ready = sortedUnique(svc.Endpoints.Ready)
+		sharers[i] = svc
+	}
+	return sharers
 }
 
 func randomNode(r *rand.Rand, name string) Node {

@@ -4,46 +4,76 @@ import (
 	"crypto/sha256"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // digestFile has a line for each seed: the digests of the previous release's decisions, without and
 // with BGP. "make update" leaves it alone. After a change to the random clusters, copy this file
-// and randomSnapshot into a checkout of the previous release, and run there:
+// and naive_test.go into a checkout of the previous release, add the fields that it lacks, and run there:
 //
 //	go test ./pkg/announcer/plan -run TestDecisionsEqualThePreviousRelease -record
 const digestFile = "testdata/previous-release.txt"
 
 var record = flag.Bool("record", false, "write "+digestFile)
 
+// previousRules is election.Rules of the previous release.
+const previousRules = 7
+
 // During a rolling update, both releases must compute the same owners, stand-ins and routes.
 func TestDecisionsEqualThePreviousRelease(t *testing.T) {
-	var got []string
-	for seed := range uint64(300) {
-		layer2, routed := variedCluster(t, seed, false), variedCluster(t, seed, true)
-		got = append(got, fmt.Sprintf("seed %d: layer2 %s, bgp %s\n", seed, decisionDigest(layer2), decisionDigest(routed)))
-	}
+	got := digests(t, func(s *Snapshot) { s.Members[len(s.Members)/2].Rules = previousRules })
 	if *record {
 		if err := os.WriteFile(digestFile, []byte(strings.Join(got, "")), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
+	for _, line := range unlikePreviousRelease(t, got) {
+		t.Errorf("the previous release has another digest than %s", line)
+	}
+}
+
+// After the update, decisions differ only by the order in which Local Services of several namespaces
+// have joined an address.
+func TestUpgradeChangesOnlyTheOrderOfLocalNamespaces(t *testing.T) {
+	if changed := unlikePreviousRelease(t, digests(t, func(*Snapshot) {})); len(changed) < 10 {
+		t.Errorf("the order of joining matters in only %d random clusters", len(changed))
+	}
+	forgetOrder := func(s *Snapshot) {
+		for _, svc := range s.Services {
+			maps.DeleteFunc(svc.Joined, func(a netip.Addr, _ int) bool { return naiveLocalInSeveralNamespaces(*s, a) })
+		}
+	}
+	for _, line := range unlikePreviousRelease(t, digests(t, forgetOrder)) {
+		t.Errorf("the previous release has another digest than %s", line)
+	}
+}
+
+// digests returns the lines of digestFile for the random clusters, after edit has changed each.
+func digests(t *testing.T, edit func(*Snapshot)) (lines []string) {
+	for seed := range uint64(300) {
+		layer2, routed := variedCluster(t, seed, false), variedCluster(t, seed, true)
+		edit(&layer2)
+		edit(&routed)
+		lines = append(lines, fmt.Sprintf("seed %d: layer2 %s, bgp %s\n", seed, decisionDigest(layer2), decisionDigest(routed)))
+	}
+	return lines
+}
+
+// unlikePreviousRelease returns the lines that digestFile lacks.
+func unlikePreviousRelease(t *testing.T, lines []string) []string {
 	want, err := os.ReadFile(digestFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range got {
-		if !strings.Contains(string(want), line) {
-			t.Errorf("the previous release has another digest than %s", line)
-		}
-	}
+	return slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(string(want), line) })
 }
 
 // decisionDigest returns a hash of the decisions of every member of s.
@@ -106,7 +136,6 @@ func variedCluster(t *testing.T, seed uint64, withBGP bool) Snapshot {
 }
 
 func varyMember(r *rand.Rand, m *Member) {
-	m.Rules = election.Rules
 	m.Away = r.IntN(5) == 0
 	m.Ending = m.Draining && r.IntN(2) == 0
 	m.NoSession = r.IntN(5) == 0

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/tools/txtar"
 	"sigs.k8s.io/yaml"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
@@ -154,6 +155,7 @@ type (
 		Drain, Cordoned    bool
 		Announcer          string // none, away, awaited, passive, draining, stopping, departed (counts as missing only if Ready)
 		Standing           string // settling, keeping, stale, noSession, or the reason why it is unfit
+		Rules              int    // default election.Rules
 		LostSessions       []PeerFamily
 		Ready              bool
 		Links              map[string]linkDoc
@@ -172,7 +174,8 @@ type (
 		Addresses   []netip.Addr
 		Labels      map[string]string
 		Homes       []string // parallel to Addresses
-		Age         int      // minutes
+		Joined      map[netip.Addr]int
+		Age         int // minutes
 		Local       bool
 		StayWithPod bool
 		Parting     bool
@@ -245,7 +248,7 @@ func (doc scenarioDoc) snapshot() Snapshot {
 
 func (n nodeDoc) member(name string) Member {
 	m := Member{
-		Name: name, Links: n.links(),
+		Name: name, Rules: cmp.Or(n.Rules, election.Rules), Links: n.links(),
 		Passive: n.Announcer == "passive", Draining: n.Announcer == "draining", Away: n.Announcer == "away",
 	}
 	if n.Announcer == "stopping" {
@@ -298,7 +301,7 @@ func (d serviceDoc) service(key string) Service {
 		homes = append(homes, config.Home{Address: d.Addresses[i], Node: node})
 	}
 	return Service{
-		Namespace: namespace, Name: name, Labels: d.Labels, Addresses: d.Addresses, Homes: homes,
+		Namespace: namespace, Name: name, Labels: d.Labels, Addresses: d.Addresses, Homes: homes, Joined: d.Joined,
 		Created:   time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC).Add(-time.Duration(d.Age) * time.Minute),
 		Allocated: !d.Unallocated, Deleting: d.Deleting, Local: d.Local, StayWithPod: d.StayWithPod, Parting: d.Parting,
 		Endpoints: Endpoints{Ready: d.Ready, Terminating: d.Terminating, Nodeless: d.Nodeless},

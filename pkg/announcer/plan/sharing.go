@@ -10,20 +10,55 @@ import (
 // Services determines the candidates. Editing one Service must not take the address away from the
 // others.
 
-// sortDemands sorts the demands of the Services that share address by precedence. Services that an
-// edit has made incompatible come last. Otherwise, Services that the address's home (assigned node)
-// can serve come first, so the address stays in place even before the controller has seen an edit.
+// joinOrderRules is the first version of election.Rules in which Service.Joined counts.
+const joinOrderRules = 8
+
+// allSupport reports whether all members support the given version of election.Rules.
+func allSupport(members []Member, rules int) bool {
+	return !slices.ContainsFunc(members, func(m Member) bool { return m.Rules < rules })
+}
+
+// sortDemands sorts the demands of the Services that share address by precedence:
+//
+//  1. Services that an edit has made incompatible come last.
+//  2. Among Local Services of several namespaces, the Service that had the address earlier comes
+//     first. Their age cannot show that, because an old Service can join a working address.
+//  3. Services that the address's home (assigned node) can serve come first, so the address stays in
+//     place even before the controller has seen an edit.
+//
 // Ties keep their order, which is oldest first.
 func (v *view) sortDemands(address netip.Addr, demands []demand) {
 	if len(demands) < 2 {
 		return
 	}
-	home := v.index(v.byAddress[address].home)
+	entry := v.byAddress[address]
+	byJoin := v.ordersByJoin && localInSeveralNamespaces(entry.holders)
+	joined := func(d demand) int {
+		if !byJoin {
+			return 0
+		}
+		return entry.holders[d.holder].Joined[address]
+	}
+	home := v.index(entry.home)
 	hasHome := v.spreads() && home >= 0 && v.nodes[home].object != nil
 	atHome := func(d demand) bool { return hasHome && d.fits(home) }
 	slices.SortStableFunc(demands, func(a, b demand) int {
-		return cmp.Or(trueFirst(!a.mismatched, !b.mismatched), trueFirst(atHome(a), atHome(b)))
+		return cmp.Or(trueFirst(!a.mismatched, !b.mismatched), cmp.Compare(joined(a), joined(b)), trueFirst(atHome(a), atHome(b)))
 	})
+}
+
+// localInSeveralNamespaces reports whether all holders have policy Local, and are in more than one
+// namespace. The controller lets them share if their selectors are equal, but these select different
+// pods. So they can lack a common node although nobody has edited them.
+func localInSeveralNamespaces(holders []holder) bool {
+	several := false
+	for _, h := range holders {
+		if !h.Local {
+			return false
+		}
+		several = several || h.Namespace != holders[0].Namespace
+	}
+	return several
 }
 
 // group is a half-open index range of the Services on an address that together determine the

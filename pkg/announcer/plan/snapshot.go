@@ -116,6 +116,10 @@ type Service struct {
 	Parting      bool         `json:",omitempty"`
 	KeptNextHops []netip.Addr `json:",omitempty"`
 
+	// Joined has the Service's position among the namespaces that share an address, if it was not the
+	// first; see condition.Confirmation.Joined.
+	Joined map[netip.Addr]int `json:",omitempty"`
+
 	// Unannounced lists the addresses that the controller has marked as never announced; see
 	// condition.MarkUnannounced.
 	Unannounced []netip.Addr `json:",omitempty"`
@@ -182,7 +186,7 @@ type Node struct {
 // compute that state, so all nodes elect from the same inputs and no clocks are compared.
 type Member struct {
 	Name     string
-	Rules    int  // the newest version of election.Rules that the member supports; affects no owner
+	Rules    int  // the newest version of election.Rules that the member supports
 	Passive  bool // the member is still starting, and is not a candidate
 	Draining bool // the member is giving up its addresses, and is only a last resort
 	Standing

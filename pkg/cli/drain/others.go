@@ -8,6 +8,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -88,7 +89,7 @@ func (d drainedNodes) startedIn(s plan.Snapshot) plan.Snapshot {
 	})
 	for name := range d {
 		if !slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == name }) {
-			s.Members = append(s.Members, plan.Member{Name: name})
+			s.Members = append(s.Members, plan.Member{Name: name, Rules: election.Rules})
 		}
 	}
 	slices.SortFunc(s.Members, func(a, b plan.Member) int { return strings.Compare(a.Name, b.Name) })

@@ -14,6 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/kubenode"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/kubeclient"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/preview"
@@ -133,7 +134,7 @@ func electionInput(survey balancer.Snapshot, pods map[string][]string, active co
 	anyReady := slices.ContainsFunc(s.Nodes, func(n plan.Node) bool { return n.Ready })
 	for _, n := range s.Nodes {
 		if n.Ready || !anyReady {
-			s.Members = append(s.Members, plan.Member{Name: n.Name, Draining: n.Drains(active)})
+			s.Members = append(s.Members, plan.Member{Name: n.Name, Rules: election.Rules, Draining: n.Drains(active)})
 		}
 	}
 	for _, svc := range survey.Services {
@@ -156,6 +157,9 @@ func electionService(svc *v1.Service, pods []string) plan.Service {
 		Namespace: svc.Namespace, Name: svc.Name, Created: svc.CreationTimestamp.Time, Labels: svc.Labels,
 		Allocated: true, Addresses: balancer.ConfirmedBy(balancer.Allocated(svc)),
 		Local: svc.Spec.ExternalTrafficPolicy == v1.ServiceExternalTrafficPolicyLocal,
+	}
+	if allocated := balancer.Allocated(svc); allocated != nil {
+		out.Joined = condition.JoinedIn(allocated.Message)
 	}
 	announced := balancer.Announced(svc)
 	if announced == nil {

@@ -36,6 +36,7 @@ var groups = map[string]group{
 		soak: []string{
 			"TestDrainAnnotationLosesNoAnswer",
 			"TestHardFailureOfTheOwner",
+			"TestLocalServiceRegainsItsAddressFromACopy",
 			"TestOldOwnerStops",
 			"TestOwnerAnnouncesAgainAfterAPartition",
 			"TestQuorumOnKubeadmNodes",

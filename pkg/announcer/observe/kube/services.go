@@ -88,6 +88,7 @@ func convertService(o *corev1.Service) (service, bool) {
 			allocatedAt = c.LastTransitionTime.UTC()
 			s.Parting = !condition.SharingEndsIn(c.Message).IsZero()
 			s.Unannounced = condition.UnannouncedIn(c.Message)
+			s.Joined = condition.JoinedIn(c.Message)
 			s.KeptNextHops = condition.KeptNextHopsIn(c.Message)
 		case config.ConditionPlaced:
 			s.Homes = config.ParseHomes(c.Message)

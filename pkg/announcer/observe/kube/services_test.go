@@ -95,6 +95,9 @@ func TestConvertService(t *testing.T) {
 		{"kept outside the pools", func(o *corev1.Service) {
 			o.Status.Conditions[0].Message = "192.0.2.10, kept though it is in no pool any more"
 		}, func(*service) {}},
+		{"joined another namespace", func(o *corev1.Service) {
+			o.Status.Conditions[0].Message = condition.Confirmation{Address: addrs("192.0.2.10")[0], Pool: "public", Joined: 2}.String()
+		}, func(s *service) { s.Joined = map[netip.Addr]int{s.Addresses[0]: 2} }},
 		{"somebody else's condition of that name", func(o *corev1.Service) { o.Status.Conditions[0].Type = "example.org/Allocated" },
 			func(s *service) { s.Allocated, s.hasAllocatedCondition = false, false }},
 		{"an address with ipMode Proxy is closed, and not probed", func(o *corev1.Service) {
