@@ -775,8 +775,8 @@ data:
       - expression: oldObject.?status.?conditions.orValue([]).exists(c, c.type == 'ccm-baremetal.io/Allocated'
           && c.status == 'True')
         name: has-our-ip
-      - expression: size(object.metadata.?ownerReferences.orValue([])) == 0 || size(oldObject.spec.?loadBalancerSourceRanges.orValue([]))
-          > 0
+      - expression: (size(object.metadata.?ownerReferences.orValue([])) == 0 && !object.metadata.?labels[?'gateway.networking.k8s.io/gateway-name'].hasValue())
+          || size(oldObject.spec.?loadBalancerSourceRanges.orValue([])) > 0
         name: not-owned-or-had-the-field
       matchConstraints:
         resourceRules:

@@ -16,9 +16,11 @@ spec:
     expression: oldObject.?status.?conditions.orValue([]).exists(c, c.type == 'ccm-baremetal.io/Allocated' && c.status == 'True')
   # A Gateway's controller copies the annotation to the Service that it owns, and only the controller
   # would see a refusal. The edit passes unless it removes the field, so that our rules enforce it.
+  # Contour sets no owner reference, only the label.
   - name: not-owned-or-had-the-field
     expression: >-
-      size(object.metadata.?ownerReferences.orValue([])) == 0 ||
+      (size(object.metadata.?ownerReferences.orValue([])) == 0 &&
+      !object.metadata.?labels[?'gateway.networking.k8s.io/gateway-name'].hasValue()) ||
       size(oldObject.spec.?loadBalancerSourceRanges.orValue([])) > 0
   variables: # the ranges that are only in the annotation, which the field overrides
   {{- range $name, $service := dict "before" "oldObject" "after" "object" }}

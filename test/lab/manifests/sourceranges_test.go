@@ -86,6 +86,8 @@ config: |
 		{"another order", "annotated", annotateRanges("203.0.113.7/32,192.0.2.0/24", "{}"), true},
 		{"one more among many ranges", "long", annotateRanges(manyRanges(mostRanges+1), "{}"), true},
 		{"an owned Service's move to the annotation", "owned-field", annotateRanges(twoRanges, removeField), true},
+		{"a Gateway's move to the annotation", "gateway-field", annotateRanges(twoRanges, removeField), true},
+		{"a first range beside another label", "labelled", annotateRanges(twoRanges, "{}"), true},
 
 		{"only /0s", "open", annotateRanges(" 0.0.0.0/0 , ::/0 ", "{}"), false},
 		{"a /0 instead of ranges", "annotated", annotateRanges("0.0.0.0/0", "{}"), false},
@@ -107,6 +109,8 @@ config: |
 		{"other keys beside many ranges", "long", setAnotherKey, false},
 		{"a first range of an owned Service", "owned", annotateRanges(twoRanges, "{}"), false},
 		{"changed ranges of an owned Service", "owned-annotated", annotateRanges("10.0.0.0/8", "{}"), false},
+		{"a first range of a Gateway", "gateway", annotateRanges(twoRanges, "{}"), false},
+		{"changed ranges of a Gateway", "gateway-annotated", annotateRanges("10.0.0.0/8", "{}"), false},
 	} {
 		err := patchService(expect.Bounded(t), c.service, c.patch, metav1.DryRunAll)
 		if c.refused && !isRefusal(err) || !c.refused && err != nil {
@@ -160,6 +164,10 @@ func createServicesWithRanges(t *testing.T) {
 	owned := func(s *corev1.Service) {
 		s.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "Namespace", Name: owner.Name, UID: owner.UID}}
 	}
+	labelled := func(key string) func(*corev1.Service) {
+		return func(s *corev1.Service) { s.Labels = map[string]string{key: "web"} }
+	}
+	gateway := labelled("gateway.networking.k8s.io/gateway-name")
 	inField := func(s *corev1.Service) { s.Spec.LoadBalancerSourceRanges = strings.Split(twoRanges, ",") }
 	create("waiting", func(s *corev1.Service) { s.Annotations = map[string]string{rangesAnnotation: twoRanges} })
 	other := create("other-class", func(s *corev1.Service) { s.Spec.LoadBalancerClass = new("example.com/other") })
@@ -167,6 +175,8 @@ func createServicesWithRanges(t *testing.T) {
 	for _, s := range []*corev1.Service{
 		create("open"), create("long"), create("field", inField), create("both", inField),
 		create("owned", owned), create("owned-annotated", owned), create("owned-field", owned, inField),
+		create("gateway", gateway), create("gateway-annotated", gateway), create("gateway-field", gateway, inField),
+		create("labelled", labelled("app")),
 		create("annotated", func(s *corev1.Service) { s.Finalizers = []string{"example.com/keep"} }),
 	} {
 		_, err := cluster.WaitIngress(expect.Bounded(t), s)
@@ -178,7 +188,9 @@ func createServicesWithRanges(t *testing.T) {
 
 	_, err = cluster.Kubectl(expect.Bounded(t), "delete", "validatingadmissionpolicybinding", "ccm-baremetal-source-ranges")
 	expect.Must(t, err)
-	for name, ranges := range map[string]string{"annotated": twoRanges, "both": twoRanges, "owned-annotated": twoRanges, "long": manyRanges(mostRanges)} {
+	for name, ranges := range map[string]string{
+		"annotated": twoRanges, "both": twoRanges, "owned-annotated": twoRanges, "gateway-annotated": twoRanges, "long": manyRanges(mostRanges),
+	} {
 		expect.Eventually(t, "an edit without the policy", func(ctx context.Context) error {
 			return patchService(ctx, name, annotateRanges(ranges, "{}"))
 		})
