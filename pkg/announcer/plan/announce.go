@@ -150,7 +150,7 @@ func (b *Briefing) Announcement(v *Verdict, action Action) Announcement {
 	a.Links = v.Links
 	a.Layer2 = v.Layer2
 	a.Home = v.Home
-	a.Unannounced = v.unannounced
+	a.Unannounced = v.unannounced && len(v.Services) == 1
 	a.Successor = b.Successor(v)
 	if action.StandsIn() {
 		a.OwnerMACs = v.ownerMACs

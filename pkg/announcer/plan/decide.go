@@ -53,7 +53,7 @@ func (v *view) fillCandidates(d *Verdict, address netip.Addr) {
 	entry := v.byAddress[address]
 	d.Address = address
 	d.Services = entry.services
-	d.unannounced = len(entry.holders) == 1 && slices.Contains(entry.holders[0].Unannounced, address)
+	d.unannounced = slices.ContainsFunc(entry.holders, func(h holder) bool { return slices.Contains(h.Unannounced, address) })
 	d.Holders = make([]Holder, len(entry.holders))
 	demands := v.demands(address, d.Holders, nil)
 	v.fillAdvertisers(d, address, entry.holders)

@@ -28,7 +28,7 @@ type Verdict struct {
 	// there.
 	NoSubnet bool
 
-	unannounced bool // the address has a single Service, which lists it in Service.Unannounced
+	unannounced bool // see NeverAnnounced
 
 	// LostSubnet is the address's subnet, if NoSubnet is set and a former member was in that
 	// subnet. Clients most likely still look for the address there.
@@ -91,6 +91,10 @@ type Verdict struct {
 
 	selection *selection // has the reason for every node; nil if there was no election
 }
+
+// NeverAnnounced reports whether one of the address's Services lists it in Service.Unannounced. A
+// Service that joins a shared address does not list it.
+func (v *Verdict) NeverAnnounced() bool { return v.unannounced }
 
 // Ranked is the maximum length of Candidates and of Excluded in a Verdict from Decide.
 const Ranked = 16

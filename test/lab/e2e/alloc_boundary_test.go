@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -21,4 +22,21 @@ func TestBroadcastAddressOfTheLANIsReplaced(t *testing.T) {
 	waitEvent(t, "boundary", "second", "Warning AddressDeclined", "198.51.100.254 replaces 198.51.100.255")
 	saysAnnounced(t, second, metav1.ConditionTrue, "Layer2", "announcing 198.51.100.254")
 	answeredBy(t, netip.MustParseAddr("198.51.100.254"), pods)
+}
+
+func TestSharedBroadcastAddressIsNotReportedAsAnnounced(t *testing.T) {
+	atRest(t)
+	temporarily(t, document+"- {name: end, autoAssign: false, addresses: [198.51.100.255/32]}\n")
+	serve(t, "shared-boundary", "web")
+	var sharers []*corev1.Service
+	for i, name := range []string{"first", "second"} {
+		s := asking("shared-boundary", name, "pool", "end")
+		s.Annotations["ccm-baremetal.io/sharing-key"] = "boundary"
+		s.Spec.Ports = []corev1.ServicePort{{Port: int32(80 + i)}}
+		sharers = append(sharers, create(t, s))
+	}
+	for _, s := range sharers {
+		saysAnnounced(t, s, metav1.ConditionFalse, "SubnetBoundary", "exclude it from its pool, and recreate the Service")
+		has(t, s, "198.51.100.255")
+	}
 }

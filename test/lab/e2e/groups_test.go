@@ -125,6 +125,7 @@ var groups = map[string]group{
 			"TestOtherKindsOfServicesAreLeftAlone",
 			"TestPrivateServiceGetsNoPublicIPByAccident",
 			"TestProtocolsCountForSharing",
+			"TestSharedBroadcastAddressIsNotReportedAsAnnounced",
 			"TestSlowListAtStartGivesNoAddressInUse",
 			"TestStormOfNodes",
 			"TestTwoHundredServicesAtOnce",

@@ -13,9 +13,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// reasonSubnetBoundary is the reason of a Warning, and of the Announced condition while the address
-// awaits its replacement. Changing it is an API change.
+// reasonSubnetBoundary is the reason of a Warning, and of the Announced condition; see
+// rejectBoundary. Changing it is an API change.
 const reasonSubnetBoundary = "SubnetBoundary" // a layer 2 address is the first or last of its IPv4 subnet
+
+// The consequence and the remedy of a boundary that the controller does or does not replace.
+const (
+	boundaryIsReplaced = "some or all clients there cannot reach it, so it is replaced once its pool has another free address: add one, or request another address"
+	boundaryStays      = "some or all clients there cannot reach it: exclude it from its pool, and recreate the Service or request another address"
+)
 
 // nextHopDelay is how long a node waits before it reports that an address is its next hop. The
 // Service's regular writer goes first, but may have different routes.
@@ -52,30 +58,39 @@ func (in conditionInputs) leftToOthers(svc *plan.Service) bool {
 func (in conditionInputs) boundaryWarning(svc *plan.Service) string {
 	for _, address := range svc.Addresses {
 		if b, is := in.boundary(address); is {
-			return b.String() + ", so some or all clients there cannot reach it: " +
-				"exclude it from its pool, and recreate the Service or request another address"
+			return b.String() + ", so " + boundaryStays
 		}
 	}
 	return ""
 }
 
-// rejectBoundary returns the state to report for an address of svc instead of state. A boundary that
-// the controller may replace never counts as announced, because that would end the controller's right
-// to replace it. The owner responds to ARP for it all the same.
+// rejectBoundary returns the state to report for an address of svc instead of state. It concerns a
+// boundary that the controller has chosen, and that was never announced:
+//
+//   - If the controller may replace it, it never counts as announced, because that would end the
+//     controller's right to replace it.
+//   - Otherwise only a broadcast address fails. Many hosts can reach a network address.
+//
+// The owner responds to ARP for it all the same. With a BGP route, clients need no ARP.
 func (in conditionInputs) rejectBoundary(state addressState, svc *plan.Service, address netip.Addr, observed Condition) addressState {
-	if !state.announced || !slices.Contains(svc.Unannounced, address) {
+	v := in.verdict(address)
+	if !state.announced || state.routers || !v.NeverAnnounced() {
 		return state
 	}
 	b, is := in.boundary(address)
-	v := in.verdict(address)
-	if !is || len(v.Services) > 1 || !unannounced.Replaceable(in.pass.Snapshot.Config, address, svc.Labels) {
+	if !is {
 		return state
 	}
 	if slices.Contains(condition.TakenIn(observed.Message), address) {
 		return state // it was announced, and the controller has not removed the mark yet
 	}
-	const remedy = "some or all clients there cannot reach it, so it is replaced once its pool has another free address: add one, or request another address"
-	return notAnnounced(reasonSubnetBoundary, condition.Join(b.Report(v.Owner), remedy))
+	switch {
+	case len(v.Services) == 1 && unannounced.Replaceable(in.pass.Snapshot.Config, address, svc.Labels):
+		return notAnnounced(reasonSubnetBoundary, condition.Join(b.Report(v.Owner), boundaryIsReplaced))
+	case address != b.Subnet.Addr():
+		return notAnnounced(reasonSubnetBoundary, condition.Join(b.Report(v.Owner), boundaryStays))
+	}
+	return state
 }
 
 // boundary reports whether address is announced by layer 2, and is the network or broadcast address of

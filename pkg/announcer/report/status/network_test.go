@@ -97,30 +97,46 @@ func TestSubnetBoundaryIsWarnedOfByLayer2Only(t *testing.T) {
 	}
 }
 
-func TestSubnetBoundaryIsReportedOnlyIfItCanBeReplaced(t *testing.T) {
+func TestSubnetBoundaryFailsOnlyIfItWasNeverAnnounced(t *testing.T) {
 	const report = "192.0.2.103 of n1: withheld: the subnet with this broadcast address, 192.0.2.96/29, claims it on n1"
 	address := netip.MustParseAddr("192.0.2.103")
 	advertise := func(advertisement string) func(*plan.Snapshot) {
 		return func(s *plan.Snapshot) { s.Config = routed(t, advertisement) }
 	}
+	share := func(s *plan.Snapshot) {
+		s.Services = append(s.Services, s.Services[0])
+		s.Services[1].Name, s.Services[1].Unannounced = "second", nil
+	}
+	const replaced, stays = "it is replaced", "recreate the Service"
 	for name, c := range map[string]struct {
-		change   func(*plan.Snapshot)
-		observed string
-		reason   string
+		change         func(*plan.Snapshot)
+		observed       string
+		reason, remedy string
 	}{
-		"new":              {reason: "SubnetBoundary"},
-		"reported already": {observed: report, reason: "SubnetBoundary"},
-		"the second address": {reason: PartlyAnnounced, change: func(s *plan.Snapshot) {
+		"new":              {reason: "SubnetBoundary", remedy: replaced},
+		"reported already": {observed: report, reason: "SubnetBoundary", remedy: replaced},
+		"the second address": {reason: PartlyAnnounced, remedy: replaced, change: func(s *plan.Snapshot) {
 			s.Services[0].Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.101"), address}
 		}},
 		"not marked":                  {change: func(s *plan.Snapshot) { s.Services[0].Unannounced = nil }},
 		"announced, but still marked": {observed: "announcing 192.0.2.103 from n1, eth0"},
 		"inside the subnet":           {change: func(s *plan.Snapshot) { s.OwnSubnets[0] = netip.MustParsePrefix("192.0.2.0/24") }},
-		"conflictDetection: refuse":   {change: advertise("{layer2: {conflictDetection: refuse}}")},
+		"conflictDetection: refuse":   {reason: "SubnetBoundary", remedy: stays, change: advertise("{layer2: {conflictDetection: refuse}}")},
+		"several interfaces":          {reason: "SubnetBoundary", remedy: stays, change: advertise("{layer2: {interfaces: [eth0, eth1]}}")},
 		"also by BGP":                 {change: advertise("{layer2: {}, bgp: {}}")},
-		"shared": {change: func(s *plan.Snapshot) {
-			s.Services = append(s.Services, s.Services[0])
-			s.Services[1].Name, s.Services[1].Unannounced = "second", nil
+		"BGP without a session": {reason: "SubnetBoundary", remedy: stays, change: func(s *plan.Snapshot) {
+			advertise("{layer2: {}, bgp: {}}")(s)
+			s.Members[0].NoSession = true
+		}},
+		"shared": {reason: "SubnetBoundary", remedy: stays, change: share},
+		"shared after it was announced": {change: func(s *plan.Snapshot) {
+			share(s)
+			s.Services[0].Unannounced = nil
+		}},
+		"a shared network address": {change: func(s *plan.Snapshot) {
+			first := []netip.Addr{s.OwnSubnets[0].Addr()}
+			s.Services[0].Addresses, s.Services[0].Unannounced = first, first
+			share(s)
 		}},
 	} {
 		s := oneService(t)
@@ -135,12 +151,15 @@ func TestSubnetBoundaryIsReportedOnlyIfItCanBeReplaced(t *testing.T) {
 			answering = append(answering, plan.Announcement{Address: a})
 		}
 		in := newConditionInputs(Pass{Snapshot: s, Verdicts: plan.Decide(s)}, answering, nil)
-		got, writes := in.condition(&s.Services[0], Condition{Message: c.observed})
-		switch {
-		case !writes, c.reason == "" && got.Status != metav1.ConditionTrue:
-			t.Errorf("%s: got %+v, want True", name, got)
-		case c.reason != "" && (got.Reason != c.reason || !strings.Contains(got.Message, report) || strings.Contains(got.Message, "machine")):
-			t.Errorf("%s: got %+v, want %s", name, got, c.reason)
+		for i := range s.Services {
+			got, writes := in.condition(&s.Services[i], Condition{Message: c.observed})
+			explains := strings.Contains(got.Message, report) && strings.Contains(got.Message, c.remedy) && !strings.Contains(got.Message, "machine")
+			switch {
+			case !writes, c.reason == "" && got.Status != metav1.ConditionTrue:
+				t.Errorf("%s: %s has %+v, want True", name, s.Services[i].Name, got)
+			case c.reason != "" && (got.Reason != c.reason || !explains):
+				t.Errorf("%s: %s has %+v, want %s", name, s.Services[i].Name, got, c.reason)
+			}
 		}
 	}
 }
