@@ -15,11 +15,13 @@ import (
 	"time"
 
 	"github.com/gorilla/websocket"
+	"github.com/vishvananda/netlink"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
@@ -142,9 +144,26 @@ func (c ingressCluster) waitServing(t *testing.T) {
 
 // startClients returns when the clients have had time to open their connections.
 func (c ingressCluster) startClients(t *testing.T) []ingressClient {
+	c.forgetEarlierConnections(t)
 	clients := c.startIngressClients(t, c.ingress.address)
 	time.Sleep(3 * time.Second)
 	return clients
+}
+
+// forgetEarlierConnections deletes the nodes' conntrack entries for the ingress IP, so that every
+// step starts alike. One or two of 1,000 closed TLS connections leave an established entry for five
+// minutes. If the client reuses such a port, the entry leads to the former pod, even after
+// kube-proxy has removed that pod from its rules.
+func (c ingressCluster) forgetEarlierConnections(t *testing.T) {
+	t.Helper()
+	filter := &netlink.ConntrackFilter{}
+	expect.Must(t, filter.AddIP(netlink.ConntrackOrigDstIP, c.ingress.address.AsSlice()))
+	for _, n := range c.Nodes() {
+		expect.Must(t, netns.Do(n.Namespace, func() error {
+			_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, netlink.FAMILY_V4, filter)
+			return err
+		}))
+	}
 }
 
 func (c ingressCluster) rollOutTraefik(t *testing.T) {
