@@ -212,9 +212,13 @@ func (lc *linkConn) resolve(ctx context.Context, d *decision, v *plan.Verdict, o
 			}
 		}
 	}
+	// The replies to the hellos for other IPs arrive here too. Only the first is queued, because they
+	// would fill the queue before the ARP or NDP reply.
+	helloQueued := false
 	answers, stop := lc.listen(func(a answer) bool {
-		isHelloReply := !a.address.IsValid() && slices.Contains(answerers, a.mac)
-		return a.address == v.Address || isHelloReply
+		isFirstHelloReply := !helloQueued && !a.address.IsValid() && slices.Contains(answerers, a.mac)
+		helloQueued = helloQueued || isFirstHelloReply
+		return a.address == v.Address || isFirstHelloReply
 	})
 	defer stop()
 	waiting, cancel := context.WithTimeout(ctx, replyTimeout)

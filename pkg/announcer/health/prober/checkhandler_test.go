@@ -58,6 +58,32 @@ func TestCheckWaitsForTheAnswerOfABusyOwner(t *testing.T) {
 	}
 }
 
+// Each IP of each request sends hellos to the owner, and all of them receive all replies.
+func TestCheckFindsTheOwnerAmongTheHellosOfOtherRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const owner = "02:00:00:00:00:02"
+		lan := plan.Link{Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}
+		lc := &linkConn{
+			mac: parseMAC("02:00:00:00:00:01"), byEtherType: map[int]l2.Conn{0x0806: sink{}},
+			listeners: map[chan answer]func(answer) bool{},
+		}
+		lc.link.Link = lan
+		lan.MAC = owner
+		d := &decision{}
+		d.Members = []plan.Member{{Name: "n2", Links: []plan.Link{lan}}}
+		time.AfterFunc(time.Millisecond, func() {
+			for range maxRequests * debugapi.MaxChecks * queryAttempts {
+				lc.deliver(answer{mac: owner})
+			}
+			lc.deliver(answer{address: webAddress, mac: owner})
+		})
+		got, helloAnswered := lc.resolve(t.Context(), d, &plan.Verdict{Address: webAddress, Owner: "n2"}, owner)
+		if want := []debugapi.Responder{{MAC: owner, Node: "n2"}}; !slices.Equal(got, want) || !helloAnswered {
+			t.Errorf("got %v, want %v; a hello was answered: %t", got, want, helloAnswered)
+		}
+	})
+}
+
 // listeningPair is like pair, but b has the given nftables rules, and listens on port 80 of address.
 func listeningPair(t *testing.T, firewall string) (a, b testHost, address netip.Addr) {
 	hosts.Need(t, "nft")

@@ -191,6 +191,7 @@ func (lc *linkConn) deliver(a answer) {
 }
 
 // listen subscribes to the incoming replies for which wants returns true, until stop is called.
+// Calls of wants do not overlap.
 func (lc *linkConn) listen(wants func(answer) bool) (answers chan answer, stop func()) {
 	answers = make(chan answer, answerBuffer)
 	lc.mu.Lock()
