@@ -34,12 +34,15 @@ func (v verdicts) nodePortsProveLittle() bool {
 }
 
 // firewallImitatesAFault reports whether the probes cannot distinguish the firewall from an outage: a
-// node has probed no pod, or nothing shows that a NetworkPolicy is not enforced.
+// node has probed no pod, nothing shows that a NetworkPolicy is not enforced, or session affinity has
+// pinned every source to a pod of the only failing node.
 func (v verdicts) firewallImitatesAFault() bool {
 	c := v.comparison
 	lacksPodProbes := slices.ContainsFunc(c.Serving, func(node string) bool { return len(c.Pods.From(node)) == 0 })
 	policyLooksEnforced := v.Policy.Unenforced && c.Fault.Kind == locate.PolicyBlocksClients
-	return v.Firewall != netmodel.NoFirewall && (lacksPodProbes || policyLooksEnforced)
+	failing := c.Through.Where(locate.Probe.Failed).Nodes()
+	pinnedToOneNode := v.Affinity && len(failing) == 1 && c.Through.To(failing[0]).Sum().AllTimedOut()
+	return v.Firewall != netmodel.NoFirewall && (lacksPodProbes || policyLooksEnforced || pinnedToOneNode)
 }
 
 func (v verdicts) failsForAClosedPolicyAtANodePort() error {

@@ -2,6 +2,7 @@ package locate
 
 import (
 	"math"
+	"math/big"
 	"slices"
 )
 
@@ -60,13 +61,25 @@ func (c Comparison) firewallExplains(node string, chance float64) bool {
 		return false
 	case len(c.Pods.From(node)) == 0: // a pod or the pod network may be broken
 		return false
-	case sum.Opened > 0:
-	case lacksRules, dropsPodNetwork: // the node forwards nothing
+	case sum.Opened == 0 && (lacksRules || dropsPodNetwork): // the node forwards nothing
 		return false
-	case !c.pinsPods(): // the service proxy must never have chosen a remote pod
-		chance *= math.Pow(own, float64(sum.Sent))
+	case !c.pinsPods(): // each failed probe must have met one of the node's own pods
+		chance *= chanceOfAtLeast(sum.Sent-sum.Opened, sum.Sent, own)
+	case sum.Opened == 0 && own < 1:
+		// Either every source is pinned to one of the node's own pods, or the node is broken. Only
+		// failures through another node point to the firewall.
+		if len(c.Through.Where(Probe.Failed).Nodes()) == 1 {
+			return false
+		}
 	}
 	return chance >= negligibleChance
+}
+
+// chanceOfAtLeast returns an upper bound for the probability of k or more hits in n attempts, each of
+// which hits with the probability p.
+func chanceOfAtLeast(k, n int, p float64) float64 {
+	ways, _ := new(big.Int).Binomial(int64(n), int64(k)).Float64()
+	return min(1, ways*math.Pow(p, float64(k)))
 }
 
 // shareOfPodsOn returns the fraction of the Service's ready pods that run on node. If the pods were not

@@ -165,6 +165,9 @@ func TestLocate(t *testing.T) {
 		{"that firewall, and the pods were not read", "*>n?=7", all(atNodePort, func(c *Comparison) { c.Backends = nil }), "everywhere suspected probes of the node port"},
 		{"but the owner resets its node port", "n2>n1=0", all(atNodePort, twoNodes, podsOnlyOn("n1"), resetsNodePort), "node proven requests fail through node n1"},
 		{"but no attempt meets a remote pod", "*>n1=0", atNodePort, "node proven requests fail through node n1"},
+		{"but far more attempts fail than meet its pod", "*>n1=1", atNodePort, "node proven "},
+		{"that firewall, and session affinity", "*>n1=0 n1>n2=0", all(atNodePort, affinity), "everywhere suspected probes of the node port"},
+		{"but with affinity, only the owner fails", "*>n1=0", all(atNodePort, affinity), "node suspected requests fail through node n1"},
 		{"but the owner has no pod", "*>n1=0", all(atNodePort, podsOnlyOn("n2")), "node proven requests fail through node n1"},
 		{"but other nodes admit the probes", "*>n1=0", all(atNodePort, onlyLocalPods), "node proven requests fail through node n1"},
 
