@@ -84,6 +84,7 @@ func (n *network) through(from, node, service string) []debugapi.CheckedPort {
 	case p.Refused > 0:
 		p.State = debugapi.PortClosed
 	}
+	p.NodePortSilent = p.NodePort != 0 && p.State == debugapi.PortSilent
 	return []debugapi.CheckedPort{p}
 }
 

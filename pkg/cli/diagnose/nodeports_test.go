@@ -23,7 +23,8 @@ func (g *generated) probeNodePort(p debugapi.CheckedPort, from, node string) deb
 	if atClusterIP, _ := g.Sample(g.random, p.Sent, g.ClusterIP(from, node)...); p.Opened == 0 && atClusterIP > 0 {
 		return p.WithOnlyClusterIP(generatedNodePort)
 	}
-	p.State, p.ResetByNode = portStateOf(p.Opened, p.Refused), g.ResetsNodePort(node)
+	p.State = portStateOf(p.Opened, p.Refused)
+	p.NodePortSilent = p.State == debugapi.PortSilent && !g.ResetsNodePort(node)
 	return p
 }
 
@@ -34,15 +35,20 @@ func (v verdicts) nodePortsProveLittle() bool {
 }
 
 // firewallImitatesAFault reports whether the probes cannot distinguish the firewall from an outage: a
-// node has probed no pod, nothing shows that a NetworkPolicy is not enforced, or session affinity has
-// pinned every source to a pod of the only failing node.
+// node has probed no pod, nothing shows that a NetworkPolicy is not enforced, or only one node fails.
 func (v verdicts) firewallImitatesAFault() bool {
 	c := v.comparison
 	lacksPodProbes := slices.ContainsFunc(c.Serving, func(node string) bool { return len(c.Pods.From(node)) == 0 })
 	policyLooksEnforced := v.Policy.Unenforced && c.Fault.Kind == locate.PolicyBlocksClients
-	failing := c.Through.Where(locate.Probe.Failed).Nodes()
-	pinnedToOneNode := v.Affinity && len(failing) == 1 && c.Through.To(failing[0]).Sum().AllTimedOut()
-	return v.Firewall != netmodel.NoFirewall && (lacksPodProbes || policyLooksEnforced || pinnedToOneNode)
+	return v.Firewall != netmodel.NoFirewall && (lacksPodProbes || policyLooksEnforced) || v.firewallImitatesABrokenNode()
+}
+
+// firewallImitatesABrokenNode reports whether session affinity has pinned every source to a guarded pod
+// of the only failing node.
+func (v verdicts) firewallImitatesABrokenNode() bool {
+	through := v.comparison.Through
+	failing := through.Where(locate.Probe.Failed).Nodes()
+	return v.Firewall == netmodel.GuardsOwnPods && v.Affinity && len(failing) == 1 && through.To(failing[0]).Sum().AllTimedOut()
 }
 
 func (v verdicts) failsForAClosedPolicyAtANodePort() error {

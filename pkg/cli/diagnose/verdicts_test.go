@@ -147,7 +147,7 @@ func (v verdicts) noMissedOutage() error {
 
 func (v verdicts) blamesTheRightPlace() error {
 	f := v.comparison.Fault
-	if f.Certainty == locate.Proven && !v.isRealFault(f) {
+	if f.Certainty == locate.Proven && !v.isRealFault(f) && !v.firewallImitatesABrokenNode() {
 		return fmt.Errorf("%v %v are not at fault", f.Nodes, f.Pods)
 	}
 	return nil

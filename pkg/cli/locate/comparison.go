@@ -36,7 +36,7 @@ type Setup struct {
 	// node's source address. The request then looks like a direct probe from that node.
 	Masquerades bool
 
-	// ResetsNodePort lists the nodes that have themselves reset probes of the node port, as a kernel
+	// ResetsNodePort lists the nodes that may themselves have reset probes of the node port, as a kernel
 	// does without kube-proxy's rules. Such probes count as timeouts.
 	ResetsNodePort []string
 

@@ -263,7 +263,8 @@ func (lc *linkConn) probePort(ctx context.Context, p *debugapi.CheckedPort, t he
 		return
 	}
 	if t.NodePort.IsValid() {
-		p.ResetByNode = slices.Contains(outcomes, healthcheck.Rejected)
+		responded := func(r healthcheck.PortResult) bool { return r != healthcheck.Silent && r != healthcheck.Unsent }
+		p.NodePortSilent = !slices.ContainsFunc(outcomes, responded)
 		outcomes = healthcheck.DetourResults(outcomes, atClusterIP)
 	}
 	if slices.Contains(outcomes, healthcheck.OnlyClusterIP) {

@@ -129,8 +129,9 @@ func TestCheckOfANodePortComparesTheClusterIP(t *testing.T) {
 		{80, 81}: {State: debugapi.PortOpen, Sent: 9, Opened: 9},
 		{81, 80}: onlyClusterIP,
 		{81, 83}: onlyClusterIP,
-		{81, 82}: {State: debugapi.PortSilent, Sent: 9, ResetByNode: true},
-		{83, 81}: {State: debugapi.PortSilent, Sent: 9},
+		{81, 82}: {State: debugapi.PortSilent, Sent: 9},
+		{82, 82}: {State: debugapi.PortSilent, Sent: 9, NodePortSilent: true},
+		{83, 81}: {State: debugapi.PortSilent, Sent: 9, NodePortSilent: true},
 	} {
 		target := targetAt(b.link.MAC, webAddress, 443)
 		target.NodePort, target.ClusterIP = netip.AddrPortFrom(address, ports[0]), netip.AddrPortFrom(address, ports[1])

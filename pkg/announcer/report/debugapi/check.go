@@ -153,9 +153,10 @@ type CheckedPort struct {
 	// OnlyClusterIP.
 	NodePort uint16 `json:",omitempty"`
 
-	// ResetByNode reports whether the node itself has reset a SYN to NodePort, as its kernel does without
-	// kube-proxy's rules. Such a SYN counts as unanswered, because no pod has refused it.
-	ResetByNode bool `json:",omitempty"`
+	// NodePortSilent is true if no SYN to NodePort got any response. Otherwise, the State PortSilent may
+	// mean that the node itself has reset them, as its kernel does without kube-proxy's rules. Announcers
+	// of v0.17.0 never set it.
+	NodePortSilent bool `json:",omitempty"`
 
 	// Sent, Opened and Refused count the SYNs that were sent, accepted and reset. State is the best
 	// outcome.

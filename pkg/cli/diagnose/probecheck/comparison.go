@@ -71,7 +71,7 @@ func (r Result) comparisonsOf(service string) map[uint16]*locate.Comparison {
 				c := at(p.Port)
 				c.Through = append(c.Through, t)
 				c.NodePort = p.NodePort
-				if p.ResetByNode {
+				if p.NodePort != 0 && p.State == debugapi.PortSilent && !p.NodePortSilent {
 					c.ResetsNodePort = append(c.ResetsNodePort, node)
 				}
 			}
