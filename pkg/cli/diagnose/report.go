@@ -60,7 +60,7 @@ func newReport(obs observed.State, checks []finding.Finding) Report {
 		}
 	}
 	r.Probed = probecheck.CountProbed(r.Services)
-	r.NotProbed = probecheck.DescribeNotProbed(r.Services)
+	r.NotProbed = servicecheck.FindNotProbed(r.Services).Sentences()
 	r.Served = r.served(obs)
 	return r
 }

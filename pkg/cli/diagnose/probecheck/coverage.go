@@ -129,26 +129,3 @@ func DescribeProbed(obs observed.State, services []servicecheck.Service) string 
 	}
 	return text
 }
-
-// DescribeNotProbed returns one sentence for each reason why Services were not probed. Unless nothing
-// was probed, it omits the Services that are idle, not served or announced by others.
-func DescribeNotProbed(services []servicecheck.Service) []string {
-	someProbed := CountProbed(services) > 0
-	byReason := finding.NodesByText{}
-	for _, s := range services {
-		if someProbed && (!s.Healthy() || s.LeftToOthers()) {
-			continue
-		}
-		var why string
-		if len(s.Addresses) == 0 {
-			why = "it has no IP"
-		}
-		for _, address := range s.Addresses {
-			why = cmp.Or(why, s.NotProbed[address])
-		}
-		if why != "" {
-			byReason.Add(why, s.Service)
-		}
-	}
-	return byReason.Sentences("%s not probed: %s")
-}

@@ -56,7 +56,7 @@ func Clients(obs observed.State) finding.Finding {
 	}
 	seen := "no connection from another node has failed; " + DescribeProbed(obs, services)
 	if CountProbed(services) == 0 && len(services) > 0 {
-		seen += "\n" + finding.Lines(DescribeNotProbed(services))
+		seen += "\n" + finding.Lines(servicecheck.FindNotProbed(services).Sentences())
 	}
 	return finding.Pass(name, seen)
 }
