@@ -87,8 +87,12 @@ func requestsUsedAddress(obs observed.State, svc *v1.Service) []finding.Finding 
 // misspelt warns about annotations that the controller has reported as unrecognized.
 func misspelt(_ observed.State, svc *v1.Service) (found []finding.Finding) {
 	if names := condition.NotUnderstoodIn(conditionOf(balancer.Allocated(svc)).Message); names != "" {
+		effect := "if it was meant to request a pool or an IP, removing it gives an IP of the default pool, which may be public"
+		if len(balancer.IngressIPs(svc)) > 0 {
+			effect = "if it was meant to request a pool or an IP, correcting it can change the Service's IP"
+		}
 		found = append(found, finding.Warning(AnnotationsFinding, "this annotation is unknown or invalid: "+names,
-			"correct it, or remove it: "+advice.EditService(svc)))
+			"correct it, or remove it: "+advice.EditService(svc)+"\n"+effect))
 	}
 	return found
 }
