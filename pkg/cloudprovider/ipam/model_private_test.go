@@ -58,7 +58,7 @@ func (m *model) isConfined(r Request, own, had []netip.Addr) bool {
 	return len(r.Pools) == 0 && isOfPrivatePool && !slices.ContainsFunc(m.poolsWith(r, had), isPublic)
 }
 
-// sharedOrPrevious returns those of addresses that another Service has, or that the Service gets back.
+// sharedOrPrevious returns the addresses that another Service has, or that the Service gets back.
 func (m *model) sharedOrPrevious(key Key, addresses []netip.Addr) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(addresses), func(addr netip.Addr) bool {
 		return len(m.others(key, addr)) == 0 && !m.getsBack(key, addr)
@@ -73,7 +73,7 @@ func (m *model) mayKeep(r Request, f Family, has []netip.Addr) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(has), func(addr netip.Addr) bool { return familyOf(addr) == f })
 }
 
-// unconfined returns those of the available addresses that r may get beside the addresses in own.
+// unconfined returns the available addresses that r may get beside the addresses in own.
 func (m *model) unconfined(r Request, available, own []netip.Addr) []netip.Addr {
 	if !m.isConfined(r, own, m.a.Assigned(r.Key)) {
 		return available

@@ -16,7 +16,7 @@ import (
 // to block them. A shorter time makes more outages permanent.
 const blockedAfter = 15 * time.Minute
 
-// blockState is what the probe rounds of a PeerCheck have shown about a policy or a firewall.
+// blockState records whether the probe rounds of a PeerCheck point to a policy or a firewall.
 type blockState uint8
 
 const (
