@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 )
 
 // A Download is one long-lived TCP connection through which a pod sends without end.
@@ -24,7 +26,8 @@ func (l *Lab) Download(ctx context.Context, host string, a netip.Addr) (*Downloa
 	if err != nil {
 		return nil, err
 	}
-	response, err := l.HTTPClient(host).Transport.RoundTrip(request) // without the client's time-out
+	transport := &http.Transport{DialContext: netns.ReservingDialer(l.namespace(host)), DisableKeepAlives: true}
+	response, err := transport.RoundTrip(request)
 	if err != nil {
 		return nil, fmt.Errorf("download from %s: %w", a, err)
 	}

@@ -29,7 +29,7 @@ func (c *cluster) host(t *testing.T, name string) lab.Host {
 }
 
 func (c *cluster) dial(t *testing.T, address netip.Addr, port uint16) (net.Conn, error) {
-	return netns.Dialer(c.host(t, lab.Client).Namespace)(expect.Bounded(t), "tcp", netip.AddrPortFrom(address, port).String())
+	return netns.ReservingDialer(c.host(t, lab.Client).Namespace)(expect.Bounded(t), "tcp", netip.AddrPortFrom(address, port).String())
 }
 
 func echo(conn net.Conn) error {

@@ -66,12 +66,23 @@ func Do(name string, f func() error) error {
 // begin in the namespace called name. Hosts in addresses must be IP addresses:
 // a name would be looked up outside, by the resolver's own goroutines.
 func Dialer(name string) func(ctx context.Context, network, address string) (net.Conn, error) {
+	return dialer(name, &net.Dialer{})
+}
+
+// ReservingDialer is like Dialer for TCP, but no other connection gets the same source port.
+//
+// Linux otherwise reuses a port for different destinations. If two such connections lead to the same
+// pod, Cilium confuses them, and the older one hangs. Cilium's manual lists that as a limitation.
+func ReservingDialer(name string) func(ctx context.Context, network, address string) (net.Conn, error) {
+	return dialer(name, &net.Dialer{LocalAddr: &net.TCPAddr{}}) // binds the socket before it connects
+}
+
+func dialer(name string, d *net.Dialer) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (conn net.Conn, err error) {
 		if err := wantIP(address); err != nil {
 			return nil, err
 		}
 		err = Do(name, func() error {
-			var d net.Dialer
 			conn, err = d.DialContext(ctx, network, address)
 			return err
 		})

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"syscall"
 	"testing"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
@@ -44,6 +45,29 @@ func TestDo(t *testing.T) {
 	}
 	if _, err := netns.Dialer(name)(t.Context(), "tcp", "localhost:80"); err == nil {
 		t.Error("a name was dialled")
+	}
+}
+
+func TestReservedPortIsNotReusedForAnotherDestination(t *testing.T) {
+	lab.Require(t)
+	name := fmt.Sprintf("netns-test-port-%d", os.Getpid())
+	ip(t, "netns", "add", name)
+	t.Cleanup(func() { ip(t, "netns", "delete", name) })
+	ip(t, "-n", name, "link", "set", "lo", "up")
+	ip(t, "netns", "exec", name, "sh", "-c", "echo 40000 40000 >/proc/sys/net/ipv4/ip_local_port_range")
+	listener, err := netns.Listen(name, "tcp", "0.0.0.0:80")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+
+	first, err := netns.ReservingDialer(name)(t.Context(), "tcp", "127.0.0.1:80")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer first.Close()
+	if _, err := netns.Dialer(name)(t.Context(), "tcp", "127.0.0.2:80"); !errors.Is(err, syscall.EADDRNOTAVAIL) {
+		t.Errorf("a second connection from the only port: %v", err)
 	}
 }
 
