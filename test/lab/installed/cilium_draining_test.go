@@ -34,24 +34,24 @@ func (c ciliumCluster) drainOwner(t *testing.T, owner, want string) {
 	c.baremetal(t, want, "drain", owner)
 }
 
-// serveOn returns an IP of each family that node announces, for Services with the policy. The IPs of
-// one Service may have different owners.
+// serveOn returns the IPs of a new Service with the policy. The other nodes are drained while it is
+// created, so that node gets both IPs.
 func (c ciliumCluster) serveOn(t *testing.T, node string, policy corev1.ServiceExternalTrafficPolicy, edits ...edit) []netip.Addr {
 	t.Helper()
-	found := make([]netip.Addr, 2)
-	for i := range 4 * len(c.Nodes()) { // the nodes get new IPs in turn
-		_, ips := c.serve(t, fmt.Sprint(strings.ToLower(string(policy)), "-", i), append(edits, withPolicy(policy))...)
-		for family, ip := range ips {
-			if !found[family].IsValid() && c.owner(t, ip) == node {
-				found[family] = ip
-			}
-		}
-		if !slices.Contains(found, netip.Addr{}) {
-			return found
+	others := slices.DeleteFunc(slices.Clone(c.Nodes()), func(n lab.Host) bool { return n.Name == node })
+	for _, n := range others {
+		c.waitPluginPasses(t, "drain", n.Name)
+	}
+	_, ips := c.serve(t, strings.ToLower(string(policy)), append(edits, withPolicy(policy))...)
+	for _, n := range others {
+		c.waitPluginPasses(t, "undrain", n.Name)
+	}
+	for _, ip := range ips {
+		if owner := c.owner(t, ip); owner != node {
+			t.Fatalf("%s announces %s, want %s", owner, ip, node)
 		}
 	}
-	t.Fatalf("%s has got only %v", node, found)
-	return nil
+	return ips
 }
 
 // wantOwnerOtherThan checks that the IPs have left a node.
