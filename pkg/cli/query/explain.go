@@ -150,10 +150,15 @@ func newExplainCommand(o Options) *cobra.Command {
 	}
 	return o.command(cmd, func(ctx context.Context, s subject, args []string) (output.Printer, error) {
 		answer, err := Explain(s.Plan, o.resolveName(s.Plan, args[0]))
-		if err == nil && s.live {
-			o.Cluster.Amend(ctx, s.Set, answer.Addresses)
+		if err != nil {
+			return nil, err
 		}
-		return answer, err
+		if s.live {
+			o.Cluster.Amend(ctx, s.Set, answer.Addresses)
+		} else {
+			dropUnreliableCounts(s.Plan, answer.Addresses)
+		}
+		return answer, nil
 	})
 }
 

@@ -66,3 +66,19 @@ func (e *Explanation) LimitTo(proxy serviceproxy.Proxy, drains bool) {
 		}
 	}
 }
+
+// dropUnreliableCounts marks connections as not counted if the report p shows a service proxy that may
+// bypass conntrack. A count above zero stays, because those connections did not bypass it.
+func dropUnreliableCounts(p debugapi.Plan, answer []Explanation) {
+	why := p.WhyCountsMayMiss()
+	if why == "" {
+		return
+	}
+	for _, e := range answer {
+		for i, l := range e.Lingering {
+			if l.Connections == nil || *l.Connections == 0 {
+				e.Lingering[i] = Lingering{Node: l.Node, Until: l.Until, NotCounted: why}
+			}
+		}
+	}
+}

@@ -20,7 +20,7 @@ func (s *Status) datapath() *debugapi.Datapath {
 	return s.o.Datapath()
 }
 
-func (col collector) collectDatapath(ch chan<- prometheus.Metric) {
+func (col collector) collectDatapath(ch chan<- prometheus.Metric, p *Pass) {
 	d := col.datapath()
 	if d == nil {
 		return
@@ -29,8 +29,9 @@ func (col collector) collectDatapath(ch chan<- prometheus.Metric) {
 	for _, l := range d.LeftOut {
 		leftOut = append(leftOut, value(1, string(l.Part)))
 	}
+	countsAll := col.interfacesPage(p).WhyCountsMayMiss() == ""
 	for _, l := range d.Lingering {
-		if l.Connections != nil {
+		if l.Connections != nil && (*l.Connections > 0 || countsAll) {
 			lingering = append(lingering, value(*l.Connections, l.Address.String()))
 		}
 	}

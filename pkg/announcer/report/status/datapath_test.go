@@ -20,13 +20,14 @@ import (
 
 func TestDatapathMetrics(t *testing.T) {
 	address := netip.MustParseAddr("192.0.2.100")
-	s := collector{&Status{o: Options{Datapath: func() *debugapi.Datapath {
+	r := newRig()
+	r.o.Datapath = func() *debugapi.Datapath {
 		return &debugapi.Datapath{
 			DeadNodes: []debugapi.DeadNode{{Name: "n3", Services: map[string]decide.Outcome{"a/a": decide.Protected, "a/b": decide.Protected, "a/c": decide.LastEndpoint}}},
 			Lingering: []debugapi.Lingering{{Address: address, Node: "n1", Connections: new(3)}, {Address: address, Node: "n2"}},
 			LeftOut:   []debugapi.LeftOut{{Part: debugapi.PartPing}},
 		}
-	}}}}
+	}
 	const want = `
 # HELP announcer_datapath_left_out 1 for each part of the nftables table that the kernel refuses.
 # TYPE announcer_datapath_left_out gauge
@@ -42,8 +43,35 @@ announcer_dead_node_services{node="n3",outcome="Protected"} 2
 # TYPE announcer_lingering_connections gauge
 announcer_lingering_connections{address="192.0.2.100"} 3
 `
-	if err := testutil.CollectAndCompare(prometheus.CollectorFunc(s.collectDatapath), strings.NewReader(want)); err != nil {
+	collect := func(ch chan<- prometheus.Metric) { collector{r.Status}.collectDatapath(ch, &Pass{}) }
+	if err := testutil.CollectAndCompare(prometheus.CollectorFunc(collect), strings.NewReader(want)); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestNoConnectionsAreReportedOnlyIfConntrackHasThemAll(t *testing.T) {
+	for _, x := range []struct {
+		link           string
+		kubeProxy      plan.ProxyState
+		count, samples int
+	}{
+		{"flannel.1", "", 0, 1},
+		{"cilium_host", plan.ProxyAnswers, 0, 1},
+		{"cilium_host", "", 0, 0},
+		{"cilium_host", "", 3, 1},
+		{"ovn-k8s-mp0", plan.ProxyAnswers, 0, 0},
+	} {
+		r := newRig()
+		r.o.LeftOut = func() map[string]string { return map[string]string{x.link: "Virtual"} }
+		r.o.Datapath = func() *debugapi.Datapath {
+			return &debugapi.Datapath{Lingering: []debugapi.Lingering{{Address: netip.MustParseAddr("192.0.2.101"), Node: "n1", Connections: &x.count}}}
+		}
+		s := testSnapshot(t)
+		s.Self.Proxy = x.kubeProxy
+		r.Observe(pass(s, nil))
+		if got, err := testutil.GatherAndCount(r.registry, "announcer_lingering_connections"); err != nil || got != x.samples {
+			t.Errorf("%+v: %d samples: %v", x, got, err)
+		}
 	}
 }
 

@@ -100,7 +100,7 @@ func (col collector) Collect(ch chan<- prometheus.Metric) {
 	col.collectForwarding(ch, p)
 	col.collectLayer2(ch)
 	col.collectBGP(ch, p)
-	col.collectDatapath(ch)
+	col.collectDatapath(ch, p)
 	col.collectTraffic(ch, p)
 }
 

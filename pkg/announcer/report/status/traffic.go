@@ -33,17 +33,17 @@ func (s *Status) serveTraffic(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// proxy detects the service proxy, such as Cilium, from the names of this node's interfaces.
-func (s *Status) proxy(p *Pass) serviceproxy.Proxy {
-	page := debugapi.Plan{World: p.Snapshot, LeftOut: s.o.LeftOut()}
-	return serviceproxy.Detect(serviceproxy.Evidence{Interfaces: page.Interfaces()})
+// interfacesPage returns the part of the debug page from which the service proxy is detected.
+func (s *Status) interfacesPage(p *Pass) debugapi.Plan {
+	return debugapi.Plan{World: p.Snapshot, LeftOut: s.o.LeftOut()}
 }
 
 // collectTraffic sends the packet and byte counters of the addresses that have received traffic on
 // this node. It omits idle addresses, because with BGP every node would otherwise export every
 // address.
 func (col collector) collectTraffic(ch chan<- prometheus.Metric, p *Pass) {
-	t := debugapi.Traffic{NotCounted: col.proxy(p).WhyNot(serviceproxy.CountTraffic)}
+	proxy := serviceproxy.Detect(serviceproxy.Evidence{Interfaces: col.interfacesPage(p).Interfaces()})
+	t := debugapi.Traffic{NotCounted: proxy.WhyNot(serviceproxy.CountTraffic)}
 	if t.NotCounted == "" {
 		t = col.traffic()
 	}
