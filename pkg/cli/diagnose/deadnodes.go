@@ -104,7 +104,11 @@ func deadNodeCost(obs observed.State) []finding.Finding {
 			c.Seen += ". Some take a second or more " + untilMarked(obs, nodes)
 		}
 	} else {
-		c.Seen, c.Do = "requests to a dead node's pods fail "+untilMarked(obs, nodes)+", and longer if the control plane dies with it. Nothing avoids those pods sooner, because "+why, do
+		effect := "requests to a dead node's pods fail "
+		if obs.ServiceProxy == serviceproxy.Cilium { // it picks another pod for the client's next SYN
+			effect = "new connections that are sent to a dead node's pods wait "
+		}
+		c.Seen, c.Do = effect+untilMarked(obs, nodes)+", and longer if the control plane dies with it. Nothing avoids those pods sooner, because "+why, do
 	}
 	watched := 0
 	if set := obs.DaemonSet.Value; set != nil {

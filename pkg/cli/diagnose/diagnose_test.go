@@ -387,6 +387,7 @@ func TestChecks(t *testing.T) {
 			s.KubeProxy.Value.Mode = "ipvs"
 		}, finding.OK, "because kube-proxy runs in IPVS mode"},
 		{"dead-node-cost", "Cilium", func(s *scenario) { withCilium(s, "true") }, finding.OK, "because Cilium replaces kube-proxy"},
+		{"dead-node-cost", "Cilium retries", func(s *scenario) { withCilium(s, "true") }, finding.OK, "pods wait for about 3 s"},
 		{"dead-node-cost", "turned off", func(s *scenario) {
 			s.enableNFTables()
 			s.pages[0].Datapath.AvoidsDeadNodes = false
