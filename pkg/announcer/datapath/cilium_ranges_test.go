@@ -20,6 +20,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/nft"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/test/kernel"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -375,6 +376,15 @@ func TestProgramNeedsOnlyThePodsCapabilities(t *testing.T) {
 			gets(l.client, served, l.sockets(0, 1)...)
 		})
 	}
+}
+
+// Each kernel has its own verifier, so the program also runs on that of Debian 13.
+func TestRealKernelRunsTheProgram(t *testing.T) {
+	if kernel.EmulateAlways(t) {
+		return
+	}
+	t.Run("Capabilities", TestProgramNeedsOnlyThePodsCapabilities)
+	t.Run("Draining", TestConnectionsSurviveAMoveWithCilium)
 }
 
 // BenchmarkProgram reports the program's time for one packet, and the time to load it.
