@@ -105,6 +105,12 @@ var known = []Fault{
 			" the default timeout.",
 	},
 	{
+		Name: "syn-before-kube-proxy", Mode: Layer2,
+		When: "A Service is recreated with the same IP. A client that still has the node's MAC connects before kube-proxy has the new rules.",
+		What: "That connection fails, because conntrack keeps it untranslated. So does any other from the same source port, for up to " +
+			"two minutes. Edit a Service instead of recreating it.",
+	},
+	{
 		Name: "owner-before-cilium", Mode: Layer2,
 		When: "Cilium replaces kube-proxy, and the IP of a Service with the policy Local follows its only pod to another node, as in a rollout.",
 		What: "That node refuses new connections for up to half a second, until its Cilium has the new pod. Open connections are " +
