@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -172,12 +173,18 @@ func selecting(app string) edit {
 }
 
 // serve creates a dual-stack Service until the test ends, and waits until all its IPs serve the client.
+//
+// The steps reuse IPs, so the first requests can leave untranslated conntrack entries. That is the known
+// fault syn-before-kube-proxy. serve deletes them, or a later request from such a port would fail.
 func (c ciliumCluster) serve(t *testing.T, name string, edits ...edit) (*corev1.Service, []netip.Addr) {
 	t.Helper()
 	s := c.createEdited(t, "shop", name, append(edits, dualStack)...)
 	c.deleteLater(t, "service", name)
 	ips := c.waitIPs(t, s)
 	c.waitSteady(t, ips)
+	for _, ip := range ips {
+		c.deleteConntrackEntries(t, ip, netlink.ConntrackReplySrcIP)
+	}
 	return s, ips
 }
 

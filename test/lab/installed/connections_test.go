@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
@@ -123,6 +126,20 @@ func (c *cluster) requesting(t *testing.T, addresses ...netip.Addr) (end func())
 		for _, end := range ends {
 			end()
 		}
+	}
+}
+
+// deleteConntrackEntries deletes, on every node, the entries whose field has the address.
+func (c *cluster) deleteConntrackEntries(t *testing.T, address netip.Addr, field netlink.ConntrackFilterType) {
+	t.Helper()
+	filter := &netlink.ConntrackFilter{}
+	expect.Must(t, filter.AddIP(field, address.AsSlice()))
+	family := netlink.InetFamily(nl.GetIPFamily(address.AsSlice()))
+	for _, n := range c.Nodes() {
+		expect.Must(t, netns.Do(n.Namespace, func() error {
+			_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, family, filter)
+			return err
+		}))
 	}
 }
 

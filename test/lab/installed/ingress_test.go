@@ -21,7 +21,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
@@ -156,14 +155,7 @@ func (c ingressCluster) startClients(t *testing.T) []ingressClient {
 // kube-proxy has removed that pod from its rules.
 func (c ingressCluster) forgetEarlierConnections(t *testing.T) {
 	t.Helper()
-	filter := &netlink.ConntrackFilter{}
-	expect.Must(t, filter.AddIP(netlink.ConntrackOrigDstIP, c.ingress.address.AsSlice()))
-	for _, n := range c.Nodes() {
-		expect.Must(t, netns.Do(n.Namespace, func() error {
-			_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, netlink.FAMILY_V4, filter)
-			return err
-		}))
-	}
+	c.deleteConntrackEntries(t, c.ingress.address, netlink.ConntrackOrigDstIP)
 }
 
 func (c ingressCluster) rollOutTraefik(t *testing.T) {
