@@ -16,6 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
 // keepAliveTime is how long a pod leaves a connection idle before it sends a keepalive.
@@ -65,9 +66,13 @@ func (c ciliumCluster) wantOwnerOtherThan(t *testing.T, former string, ips []net
 }
 
 // drainKeepsConnections has connections from before and after a drain. Some stay idle across the
-// move without a keepalive, and others last beyond one.
-func (c ciliumCluster) drainKeepsConnections(t *testing.T, policy corev1.ServiceExternalTrafficPolicy, want string) {
+// move without a keepalive, and others last beyond one. They are counted only with kube-proxy.
+func (c ciliumCluster) drainKeepsConnections(t *testing.T, policy corev1.ServiceExternalTrafficPolicy, counted bool) {
 	const owner = "n2"
+	want := "its connections are not counted"
+	if counted {
+		want = `[1-9]\d* connections are left`
+	}
 	ips := c.serveOn(t, owner, policy)
 	endRequests := c.requesting(t, ips...)
 	long, short := c.connectMany(t, ips), c.connectMany(t, ips)
@@ -76,6 +81,11 @@ func (c ciliumCluster) drainKeepsConnections(t *testing.T, policy corev1.Service
 	long = append(long, c.connectMany(t, ips)...)
 	c.wantOwnerOtherThan(t, owner, ips)
 	time.Sleep(keepAliveTime)
+	metrics, err := c.Get(t.Context(), owner, fmt.Sprintf("http://127.0.0.1:%d/metrics", product.HTTPPort))
+	expect.Must(t, err)
+	if has := strings.Contains(metrics, "announcer_lingering_connections{"); has != counted {
+		t.Errorf("the metrics of %s count the draining connections: %t, want %t", owner, has, counted)
+	}
 	endAll(t, long)
 	endRequests()
 }

@@ -60,7 +60,7 @@ func TestCiliumWithoutKubeProxy(t *testing.T) {
 			t.Run("NodePorts", c.nodePorts)
 			t.Run("TargetPortIsARestrictedNodePort", c.targetPortIsARestrictedNodePort)
 			for _, policy := range bothPolicies {
-				t.Run("Drain"+string(policy), func(t *testing.T) { c.drainKeepsConnections(t, policy, "drained") })
+				t.Run("Drain"+string(policy), func(t *testing.T) { c.drainKeepsConnections(t, policy, false) })
 			}
 			t.Run("LocalRollout", func(t *testing.T) { c.localRollout(t, ciliumLag) })
 			t.Run("DrainedNodeReboots", c.drainedNodeReboots)
@@ -103,7 +103,7 @@ func TestCiliumBesideKubeProxy(t *testing.T) {
 			})
 			t.Run("NodePorts", c.nodePorts)
 			for _, policy := range bothPolicies {
-				t.Run("Drain"+string(policy), func(t *testing.T) { c.drainKeepsConnections(t, policy, `[1-9]\d* connections are left`) })
+				t.Run("Drain"+string(policy), func(t *testing.T) { c.drainKeepsConnections(t, policy, true) })
 			}
 			t.Run("LocalRollout", func(t *testing.T) { c.localRollout(t, 0) })
 		})
