@@ -353,14 +353,16 @@ func (c *tableCluster) formerOwnerDies(t *testing.T) {
 	c.baremetal(t, "is gone", "undrain", former)
 }
 
-// lapse removes the product. Gateways keep their entries for longer, and so do the counters.
+// lapse removes the product. Gateways and the counters keep their entries for longer, and so do the sets
+// that the filter of node ports needs.
 func (c *tableCluster) lapse(t *testing.T) {
+	lastsLonger := regexp.MustCompile(`set (via-\d+|former|traffic|links|node-macs|cluster) `)
 	expect.Must(t, c.installed.Remove(t.Context()))
 	for _, n := range c.Nodes() {
 		expect.Within(t, 4*time.Minute, "the entries of "+n.Name+" to lapse", func(context.Context) error {
 			time.Sleep(time.Second)
 			for set := range strings.SplitSeq(c.run(t, n.Name, "nft list table ip ccm-baremetal || true"), "\n\n") {
-				if strings.Contains(set, "elements") && !regexp.MustCompile("set (via-|former|traffic)").MatchString(set) {
+				if strings.Contains(set, "elements") && !lastsLonger.MatchString(set) {
 					return errors.New(set)
 				}
 			}
