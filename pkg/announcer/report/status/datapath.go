@@ -29,7 +29,7 @@ func (col collector) collectDatapath(ch chan<- prometheus.Metric, p *Pass) {
 	for _, l := range d.LeftOut {
 		leftOut = append(leftOut, value(1, string(l.Part)))
 	}
-	countsAll := col.interfacesPage(p).WhyCountsMayMiss() == ""
+	countsAll := len(d.Lingering) > 0 && col.interfacesPage(p).WhyCountsMayMiss() == ""
 	for _, l := range d.Lingering {
 		if l.Connections != nil && (*l.Connections > 0 || countsAll) {
 			lingering = append(lingering, value(*l.Connections, l.Address.String()))
