@@ -353,10 +353,10 @@ func (c *tableCluster) formerOwnerDies(t *testing.T) {
 	c.baremetal(t, "is gone", "undrain", former)
 }
 
-// lapse removes the product. Gateways and the counters keep their entries for longer, and so do the sets
-// that the filter of node ports needs.
+// lapse removes the product. Gateways and the counters keep their entries for longer. The sets that
+// the filter of node ports needs keep theirs for 30 minutes.
 func (c *tableCluster) lapse(t *testing.T) {
-	lastsLonger := regexp.MustCompile(`set (via-\d+|former|traffic|links|node-macs|cluster) `)
+	lastsLonger := regexp.MustCompile(`(?s)set (via-\d+|former|traffic) |set (links|node-macs|cluster) .* timeout 30m expires `)
 	expect.Must(t, c.installed.Remove(t.Context()))
 	for _, n := range c.Nodes() {
 		expect.Within(t, 4*time.Minute, "the entries of "+n.Name+" to lapse", func(context.Context) error {
