@@ -69,7 +69,7 @@ func (c ciliumCluster) wantOwnerOtherThan(t *testing.T, former string, ips []net
 // move without a keepalive, and others last beyond one. They are counted only with kube-proxy.
 func (c ciliumCluster) drainKeepsConnections(t *testing.T, policy corev1.ServiceExternalTrafficPolicy, counted bool) {
 	const owner = "n2"
-	want := "its connections are not counted"
+	want := "(?s)drained.*its connections are not counted, because Cilium"
 	if counted {
 		want = `[1-9]\d* connections are left`
 	}
