@@ -140,3 +140,10 @@ var limits = map[Proxy]map[Feature]string{
 // WhyNot explains why feature f does not work with the proxy, or returns "" if there is no known
 // limitation.
 func (p Proxy) WhyNot(f Feature) string { return limits[p][f] }
+
+// WhyCountsMayMiss explains why a node's conntrack may lack the connections that it drains, so that a
+// count of zero proves nothing, or returns "". It is for callers that cannot read Cilium's
+// configuration, and have only the node's interface names and the state of its kube-proxy.
+func WhyCountsMayMiss(interfaces []string, kubeProxy plan.ProxyState) string {
+	return Detect(Evidence{Interfaces: interfaces, CiliumKeepsKubeProxy: kubeProxy != ""}).WhyNot(CountConnections)
+}

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -78,11 +77,4 @@ func (p Plan) Interfaces() []string {
 		names = append(names, l.Name)
 	}
 	return names
-}
-
-// WhyCountsMayMiss returns why the node's conntrack may lack the connections that it drains, so that a
-// count of zero proves nothing, or "". It is for callers that cannot read Cilium's configuration.
-func (p Plan) WhyCountsMayMiss() string {
-	evidence := serviceproxy.Evidence{Interfaces: p.Interfaces(), CiliumKeepsKubeProxy: p.World.Self.Proxy != ""}
-	return serviceproxy.Detect(evidence).WhyNot(serviceproxy.CountConnections)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 )
 
 // reasonEgressIncomplete is the reason of a Warning. Changing it is an API change.
@@ -29,7 +30,7 @@ func (col collector) collectDatapath(ch chan<- prometheus.Metric, p *Pass) {
 	for _, l := range d.LeftOut {
 		leftOut = append(leftOut, value(1, string(l.Part)))
 	}
-	countsAll := len(d.Lingering) > 0 && col.interfacesPage(p).WhyCountsMayMiss() == ""
+	countsAll := len(d.Lingering) > 0 && serviceproxy.WhyCountsMayMiss(col.interfaces(p), p.Snapshot.Self.Proxy) == ""
 	for _, l := range d.Lingering {
 		if l.Connections != nil && (*l.Connections > 0 || countsAll) {
 			lingering = append(lingering, value(*l.Connections, l.Address.String()))
