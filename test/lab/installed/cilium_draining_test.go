@@ -39,20 +39,29 @@ func (c ciliumCluster) drainOwner(t *testing.T, owner, want string) {
 // created, so that node gets both IPs.
 func (c ciliumCluster) serveOn(t *testing.T, node string, policy corev1.ServiceExternalTrafficPolicy, edits ...edit) []netip.Addr {
 	t.Helper()
-	others := slices.DeleteFunc(slices.Clone(c.Nodes()), func(n lab.Host) bool { return n.Name == node })
-	for _, n := range others {
-		c.waitPluginPasses(t, "drain", n.Name)
-	}
-	_, ips := c.serve(t, strings.ToLower(string(policy)), append(edits, withPolicy(policy))...)
-	for _, n := range others {
-		c.waitPluginPasses(t, "undrain", n.Name)
-	}
+	var ips []netip.Addr
+	c.withOthersDrained(t, node, func() {
+		_, ips = c.serve(t, strings.ToLower(string(policy)), append(edits, withPolicy(policy))...)
+	})
 	for _, ip := range ips {
 		if owner := c.owner(t, ip); owner != node {
 			t.Fatalf("%s announces %s, want %s", owner, ip, node)
 		}
 	}
 	return ips
+}
+
+// withOthersDrained calls do while all nodes but one are drained. It undrains them even if the test
+// fails, because later steps use the same cluster.
+func (c ciliumCluster) withOthersDrained(t *testing.T, node string, do func()) {
+	t.Helper()
+	for _, n := range c.Nodes() {
+		if n.Name != node {
+			defer c.waitPluginPasses(t, "undrain", n.Name)
+			c.waitPluginPasses(t, "drain", n.Name)
+		}
+	}
+	do()
 }
 
 // wantOwnerOtherThan checks that the IPs have left a node.
