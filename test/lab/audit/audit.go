@@ -58,8 +58,12 @@ type record struct {
 	Annotations map[string]string `json:"annotations"`
 }
 
+// recordStart begins every record that an API server writes.
+const recordStart = `{"kind":"Event","apiVersion":"audit.k8s.io/`
+
 // Read parses a log of JSON lines, and returns the requests that arrived at or after since. It
-// ignores an incomplete last line, which is still being written.
+// ignores an incomplete last line, which is still being written, and the part of a record that a
+// killed API server has left.
 func Read(r io.Reader, since time.Time) (Log, error) {
 	var log Log
 	lines := bufio.NewReader(r)
@@ -70,6 +74,9 @@ func Read(r io.Reader, since time.Time) (Log, error) {
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the audit log: %w", err)
+		}
+		if start := bytes.LastIndex(line, []byte(recordStart)); start > 0 {
+			line = line[start:] // the restarted API server has continued the unfinished line
 		}
 		if len(bytes.TrimSpace(line)) == 0 || older(line, since) {
 			continue

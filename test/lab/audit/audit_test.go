@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -76,6 +77,19 @@ func TestLineThatIsBeingWrittenIsLeftOut(t *testing.T) {
 	whole := strings.TrimSpace(sample)
 	if log := read(t, whole[:len(whole)-20], time.Time{}); len(log) != 4 {
 		t.Errorf("%d events, want 4", len(log))
+	}
+}
+
+func TestRecordThatAKillCutShortIsLeftOut(t *testing.T) {
+	const record = `{"kind":"Event","apiVersion":"audit.k8s.io/v1","stage":"ResponseComplete","verb":"get",` +
+		`"user":{"groups":["system:masters"]},"responseStatus":{"details":{"kind":"Event"}},"requestReceivedTimestamp":"%s"}`
+	since := time.Date(2026, 1, 1, 10, 0, 0, 0, time.UTC)
+	before := fmt.Sprintf(record, since.Add(-time.Second).Format(time.RFC3339))
+	after := fmt.Sprintf(record, since.Format(time.RFC3339))
+	for written := range len(before) + 1 {
+		if log := read(t, before[:written]+after+"\n", since); len(log) != 1 || !log[0].Time.Equal(since) {
+			t.Errorf("after %q, want only the record of the restarted API server:\n%s", before[:written], log)
+		}
 	}
 }
 
