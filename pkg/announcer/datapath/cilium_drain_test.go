@@ -38,6 +38,27 @@ func TestConnectionsSurviveAMoveWithCilium(t *testing.T) {
 	l.alive("after the draining", third)
 }
 
+// Cilium marks all packets in the output hook as the host's, and may then change their source port.
+// It does that only in a race, which this test replaces by dropping those packets.
+func TestRelayedPacketsLoseCiliumsHostMark(t *testing.T) {
+	l := newCiliumLAN(t, 2, "")
+	talks := l.open(2)
+	load(l.nodes[1].Host, `table inet cilium {
+		chain output { type filter hook output priority filter; meta mark set 0x10000c01; }
+		chain egress { type filter hook postrouting priority 2000
+			tcp dport 80 meta mark != 0x10000001 drop
+			tcp dport != 80 meta mark != 0x10000c01 drop; }; }`)
+	l.moveTo(l.nodes[1])
+	l.alive("after the move", talks)
+
+	for _, address := range l.nodes[0].own {
+		_, err := connect(l.nodes[1].Host, "tcp", address, 8080)
+		if err != nil {
+			t.Errorf("the host's own packets to %s must keep the mark: %v", address, err)
+		}
+	}
+}
+
 func TestBusyConnectionsSurviveAMoveBackWithCilium(t *testing.T) {
 	l := newCiliumLAN(t, 2, "")
 	talks := l.open(1)

@@ -62,6 +62,25 @@ func (r rules) addLingering(l *nft.Layout) {
 	if r.host.strictPath && r.Size == 4 {
 		r.addReversePathReset(l)
 	}
+	if r.host.cilium {
+		r.addCiliumMarkRemoval(l)
+	}
+}
+
+// relayedCopy returns an expression that matches the copy of a packet that this node is relaying.
+func (r rules) relayedCopy() nft.Expr {
+	relayed := nft.All(nft.Load(nft.Network, r.TTL, 1), nft.AtMost(relayedTTL)) // excludes retried SYNs
+	return nft.All(state(expr.CtStateBitUNTRACKED), relayed, r.ours())
+}
+
+// addCiliumMarkRemoval adds a rule that keeps Cilium from taking relayed packets for the host's own.
+//
+// A copy passes through the output hook, where Cilium marks it as the host's. Cilium 1.20 reserves a NAT
+// port for each connection with that mark. If two CPUs send the first packets at once, the second finds
+// the client's port taken and chooses another, which then applies to all later packets.
+func (r rules) addCiliumMarkRemoval(l *nft.Layout) {
+	fromHost := mark{value: 0xc00, mask: 0xf00} // MARK_MAGIC_HOST in Cilium's source
+	l.Add(beforeSending(), r.relayedCopy(), fromHost.clearFromPacket())
 }
 
 // addRelay adds the chain that relays a packet to the next node that may have its connection, and
@@ -102,8 +121,7 @@ func (r rules) addFlowLimit(l *nft.Layout) nft.Expr {
 // it there, the original continues, so its connection is reset instead of hanging.
 func (r rules) addSentCheck(l *nft.Layout) nft.Expr {
 	l.Declare(nft.Set{Name: setSent, Key: r.Address, Dynamic: sentTimeout}, nft.Set{Name: setBlocked, Key: r.Address, Dynamic: evidenceTimeout})
-	relayed := nft.All(nft.Load(nft.Network, r.TTL, 1), nft.AtMost(relayedTTL)) // excludes retried SYNs
-	l.Add(beforeSending(), state(expr.CtStateBitUNTRACKED), relayed, r.ours(), r.destination(), remember(setSent))
+	l.Add(beforeSending(), r.relayedCopy(), r.destination(), remember(setSent))
 	c := nft.Chain{Name: "drop-if-sent"}
 	l.Add(c, r.destination(), in(setSent), nft.Drop())
 	l.Add(c, r.destination(), remember(setBlocked))

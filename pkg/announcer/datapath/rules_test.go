@@ -13,7 +13,8 @@ const rulesHeader = `# Generated from a real kernel by make update, as root. doc
 # The node has 192.0.2.11 and 2001:db8:1::11 on eth0, where rp_filter is 1. Its gateways
 # 198.51.100.1 and 2001:db8:2::1 are on eth1, which has no address. datapath.egressExcept lists
 # 10.0.0.0/8 and fd00::/8. Source ranges have the lengths /24 and /32, and /32 for IPv6. The ranges
-# and the addresses of Services and pods are elements of the sets, and not shown.
+# and the addresses of Services and pods are elements of the sets, and not shown. The rule with the
+# mark 0xc00 exists only on a node that runs Cilium, as this one does.
 
 `
 
@@ -26,6 +27,7 @@ func TestRulesAsNftPrintsThem(t *testing.T) {
 	for _, links := range []string{"all", "default"} { // a namespace inherits this from the host
 		n.Sysctl("net/ipv4/conf/"+links+"/src_valid_mark", "0")
 	}
+	ip(n.Host, "link add "+ciliumInterface+" type veth peer name cilium_net")
 	l.enableEgress()
 	l.restrict("192.0.2.0/24", "203.0.113.2/32", "2001:db8::/32")
 	l.announceOnSecondLink(n)

@@ -13,6 +13,7 @@ type sysctls struct {
 	sourceMarks bool // src_valid_mark is 1: rp_filter looks a source up with the packet's mark
 
 	strictLoopback bool // rp_filter is 1 on lo
+	cilium         bool // the sysctls of ciliumInterface exist
 }
 
 func readSysctls(relayLink string) sysctls {
@@ -23,6 +24,7 @@ func readSysctls(relayLink string) sysctls {
 		strictPath:     relayLink != "" && strict(relayLink),
 		sourceMarks:    max(sysctl(conf+"all/src_valid_mark"), sysctl(conf+"default/src_valid_mark")) > 0,
 		strictLoopback: strict("lo"),
+		cilium:         sysctl(conf+ciliumInterface+"/rp_filter") >= 0,
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -74,6 +75,22 @@ func (c ciliumCluster) wantOwnerOtherThan(t *testing.T, former string, ips []net
 	}
 }
 
+// wantRelayedPacketsUntranslated checks that no node has applied source NAT to the client's packets to
+// the IPs. That NAT only rarely changes a port, so the connections alone would not show it.
+func (c ciliumCluster) wantRelayedPacketsUntranslated(t *testing.T, ips []netip.Addr) {
+	t.Helper()
+	client := c.host(t, lab.Client)
+	for _, n := range c.Nodes() {
+		entries := c.kubectl(t, "-n", "kube-system", "exec", c.agent(t, n.Name), "--", "cilium-dbg", "bpf", "nat", "list")
+		for _, ip := range ips {
+			relayed := regexp.MustCompile(fmt.Sprintf(`TCP OUT \[?(%s|%s)\]?:\d+ -> \[?%s\]?:.*`, client.IPv4, client.IPv6, ip))
+			if found := relayed.FindAllString(entries, -1); len(found) > 0 {
+				t.Errorf("%s has %d NAT entries for relayed connections, such as %s", n.Name, len(found), found[0])
+			}
+		}
+	}
+}
+
 // drainKeepsConnections has connections from before and after a drain. Some stay idle across the
 // move without a keepalive, and others last beyond one. They are counted only with kube-proxy.
 func (c ciliumCluster) drainKeepsConnections(t *testing.T, policy corev1.ServiceExternalTrafficPolicy, counted bool) {
@@ -94,6 +111,9 @@ func (c ciliumCluster) drainKeepsConnections(t *testing.T, policy corev1.Service
 	expect.Must(t, err)
 	if has := strings.Contains(metrics, "announcer_lingering_connections{"); has != counted {
 		t.Errorf("the metrics of %s count the draining connections: %t, want %t", owner, has, counted)
+	}
+	if !counted {
+		c.wantRelayedPacketsUntranslated(t, ips)
 	}
 	endAll(t, long)
 	endRequests()

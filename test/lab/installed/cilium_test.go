@@ -149,11 +149,17 @@ func (c ciliumCluster) confinement(t *testing.T, sysctls map[string]string) {
 	}
 }
 
+// agent returns the name of the pod of Cilium's agent on a node.
+func (c ciliumCluster) agent(t *testing.T, node string) string {
+	t.Helper()
+	return strings.TrimSpace(c.kubectl(t, "-n", "kube-system", "get", "pods", "-l", "k8s-app=cilium", "--field-selector", "spec.nodeName="+node, "-o", "name"))
+}
+
 // waitServedOnNode waits until the sockets serve a process of the node, which has the node's socket
 // programs. It runs in the agent's pod, because that has a shell.
 func (c ciliumCluster) waitServedOnNode(t *testing.T, node string, sockets ...socket) {
 	t.Helper()
-	agent := strings.TrimSpace(c.kubectl(t, "-n", "kube-system", "get", "pods", "-l", "k8s-app=cilium", "--field-selector", "spec.nodeName="+node, "-o", "name"))
+	agent := c.agent(t, node)
 	var script strings.Builder
 	for _, s := range sockets {
 		fmt.Fprintf(&script, "exec 3<>/dev/%s/%s/%d; printf x >&3; read -n 1 -t 5 <&3\n", s.network, s.to.Addr(), s.to.Port())
