@@ -26,9 +26,9 @@ linters:
       - path: (^|/)test/lab/
         linters: [errcheck]
         text: (Close|RemoveAll|Release)`
-      # One template is for clusters that still have Cluster API's v1beta1.
+      # One template is for clusters that still have Cluster API's v1beta1. Version 2.12 quotes the path.
       - linters: [staticcheck]
-        text: "SA1019: sigs.k8s.io/cluster-api/api/.*/v1beta1 is deprecated"
+        text: 'SA1019: "?sigs.k8s.io/cluster-api/api/.*/v1beta1"? is deprecated'
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0
