@@ -49,7 +49,7 @@ func TestScriptReportsOnItsParts(t *testing.T) {
 		want, wantNot           []string
 	}{
 		{
-			name: "one lab fails beside the others", argument: "lab", failing: "Test_routes", passed: 14,
+			name: "one lab fails beside the others", argument: "lab", failing: "Test_routes", passed: 13,
 			want: []string{
 				`(?m)^lab-routes: --- FAIL: Test_routes`,                   // as it runs
 				`(?s)==> failed:\n    Test_routes of x/e2e\n\nThe slowest`, // and at the end
