@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // dump runs the command, with log as the log of each announcer. The announcer on node 1 fails every
@@ -79,9 +81,7 @@ func TestDumpOfLargePlansKeepsTheDissenterAndReportsTheOmission(t *testing.T) {
 }
 
 func TestDumpOfFiveHundredNodes(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("slow: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "is slow")
 	l, a := newLargeCluster(t, 500, 10)
 	t.Run("EmptyLogs", func(t *testing.T) {
 		files, _, took := l.dump(t, a, "")

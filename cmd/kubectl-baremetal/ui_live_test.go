@@ -22,7 +22,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // serveUI runs the ui command with the given flags until the test ends, and returns the page's URL.
@@ -197,9 +197,7 @@ func TestPageKeepsAFailureThatLeavesTheSample(t *testing.T) {
 }
 
 func TestPageKeepsAFailureWhenTheNextSampleIsTaken(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("slow: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "is slow")
 	c := newLiveCluster(shopWith(t, 0).with(apiRefusesItsPort))
 	c.shows(apiIsNotServed)
 	c.become(shopWith(t, 40).with(apiRefusesItsPort))

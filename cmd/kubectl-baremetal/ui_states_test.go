@@ -15,8 +15,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // These tests check that the status page is green only if the cluster works, and red only if it
@@ -141,9 +141,7 @@ func TestPageShowsNoFailureOfADeletedService(t *testing.T) {
 }
 
 func TestPageFindsEveryBrokenService(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("slow: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "is slow")
 	c := newLiveCluster(shopWith(t, 39).with(portIsRefused))
 	c.shows("16 of 40 Services are not served")
 	for _, found := range []int{32, 40} {

@@ -18,6 +18,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/owner"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -98,7 +99,7 @@ func (l *lan) losesNoRequest(m *machine, hosts []*wire.Host, change func()) {
 				took := time.Since(begin)
 				reset := errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.ECONNABORTED)
 				overdue := reset && took > owner.PausePeriod // the documented time for a request to finish
-				if err != nil && !overdue || promises.Soak() && took > promises.ControlPlaneHandOver.Figure {
+				if err != nil && !overdue || suite.Exact() && took > promises.ControlPlaneHandOver.Figure {
 					l.t.Errorf("from %s to %s after %v: %v", from.Name, address, took, err)
 				}
 			})

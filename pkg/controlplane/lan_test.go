@@ -24,7 +24,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -65,12 +65,8 @@ func runMachine() error {
 	return Run(ctx, os.Args[1], s, slog.New(slog.NewTextHandler(os.Stderr, nil)))
 }
 
-// slow skips the test unless it runs under "make soak".
-func slow(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("slow: set CCM_SOAK=1")
-	}
-}
+// slow leaves a test to the release check.
+func slow(t *testing.T) { suite.Slow(t, "is slow") }
 
 // lan is a switch with a client and three control-plane hosts, on which nothing runs initially.
 type lan struct {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/kernel"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -25,9 +26,7 @@ const announcerEnv, proxyEnv = "CCM_TEST_ANNOUNCER", "CCM_TEST_KUBE_PROXY"
 const patience = 30 * time.Second // by the machine's clock
 
 func TestRealKernelBondedNodesWithIPVS(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("takes minutes of a core: make soak runs it")
-	}
+	suite.Slow(t, "takes minutes of a core")
 	wire.Need(t, "ip", "ipset", "iptables")
 	if os.Getenv(announcerEnv) == "" {
 		buildAnnouncer(t)

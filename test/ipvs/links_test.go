@@ -14,6 +14,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/kernel"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -24,9 +25,7 @@ const maxOutage = 5 * time.Second
 // interface. To reduce the VM's load, the nodes run no kube-proxy: each has the address configured,
 // as with IPVS, and serves the requests itself.
 func TestRealKernelRequestsByEachKindOfLink(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("takes minutes of a core: make soak runs it")
-	}
+	suite.Slow(t, "takes minutes of a core")
 	wire.Need(t, "ip", "bridge")
 	if os.Getenv(announcerEnv) == "" {
 		buildAnnouncer(t)

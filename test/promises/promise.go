@@ -1,14 +1,15 @@
 // Package promises lists what the manual promises, and the known faults by
 // which the product still breaks a promise. Tests take their bounds from here.
 //
-// It imports only the standard library, so that the tests of every module can use it.
+// It needs no other module, so that the tests of every module can use it.
 // test/docs checks that each promise is on the page that it cites, and that its tests exist.
 package promises
 
 import (
 	"fmt"
-	"os"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // A Claim is a statement in the manual, with the tests that verify it.
@@ -48,17 +49,9 @@ func Claims() (all []Claim) {
 	return append(all, exact...)
 }
 
-// Soak reports whether the tests have the machine to themselves, as in make soak.
-func Soak() bool { return os.Getenv("CCM_SOAK") != "" }
-
-// Bound returns the largest value that a real-time test accepts: Figure in a soak, and Figure times
-// Multiple otherwise. A test in simulated time always uses Figure.
-func (p Promise[T]) Bound() T {
-	if Soak() {
-		return p.Figure
-	}
-	return p.Shared()
-}
+// Bound returns the largest value that a real-time test accepts: Figure on an idle machine, and
+// Figure times Multiple otherwise. A test in simulated time always uses Figure.
+func (p Promise[T]) Bound() T { return suite.Bound(p.Shared(), p.Figure) }
 
 // Shared returns the bound on a shared machine.
 func (p Promise[T]) Shared() T { return T(float64(p.Figure) * p.Multiple) }

@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-func TestBoundIsExactOnlyInASoak(t *testing.T) {
+func TestBoundIsExactOnlyOnAnIdleMachine(t *testing.T) {
 	p := Promise[time.Duration]{Figure: time.Second, Multiple: 2.5}
-	for soak, bound := range map[string]time.Duration{"": 2500 * time.Millisecond, "1": time.Second} {
+	for soak, bound := range map[string]time.Duration{"": 2500 * time.Millisecond, "once": 2500 * time.Millisecond, "exact": time.Second, "1": time.Second} {
 		t.Setenv("CCM_SOAK", soak)
 		if p.Bound() != bound || p.Check(bound) != nil || p.Check(bound+1) == nil {
 			t.Errorf("CCM_SOAK=%q: the bound is %s, want %s. Just above it: %v", soak, p.Bound(), bound, p.Check(bound+1))

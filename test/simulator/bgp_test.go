@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // keepsRoutePromises runs an episode on a cluster from newRoutedCluster, while the nodes at the given
@@ -32,9 +32,7 @@ func TestEachFaultWithBGP(t *testing.T) {
 }
 
 func TestEachFaultWithBGPAndDrainOnCordon(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("repeats TestEachFaultWithBGP: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "repeats TestEachFaultWithBGP")
 	eachFaultWithBGP(t, layout{protocols: onlyBGP, workers: 3, secondLink: true, gateway: true, drainOnCordon: true})
 }
 

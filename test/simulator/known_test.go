@@ -9,6 +9,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // faultScenario repeats a known fault of test/promises.
@@ -26,9 +27,7 @@ type faultScenario struct {
 // TestKnownFaults requires each scenario to reproduce its fault at least once in twenty runs, so
 // that a fixed fault cannot stay on the list. Any other finding fails the test as usual.
 func TestKnownFaults(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("depends on chance: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "depends on chance")
 	const runs = 20
 	for _, name := range slices.Sorted(maps.Keys(faultScenarios)) {
 		t.Run(name, func(t *testing.T) {

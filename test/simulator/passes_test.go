@@ -3,7 +3,6 @@ package simulator
 import (
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -11,15 +10,16 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/daemon"
 	"github.com/ccm-baremetal/ccm-baremetal/test/cputime"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // TestPassesPerUpdate counts the passes that the updates of other members cause in three whole
 // daemons. It also logs their CPU time:
 //
-//	CCM_SOAK=1 go test -v ./test/simulator -run PassesPerUpdate
+//	CCM_SOAK=once go test -v ./test/simulator -run PassesPerUpdate
 func TestPassesPerUpdate(t *testing.T) {
 	sizes := []int{50}
-	if os.Getenv("CCM_SOAK") != "" {
+	if suite.All() {
 		sizes = append(sizes, 200, 1000, 5000)
 	}
 	for _, size := range sizes {

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const (
@@ -50,7 +50,7 @@ func (g generator) run(t *testing.T) {
 		g.explore(t, seed, long)
 	case first != "":
 		g.mustPass(t, seed)
-	case promises.Soak():
+	case suite.Soak():
 		g.mustPass(t, g.fixedSeeds...)
 		g.explore(t, seed, long)
 	default:

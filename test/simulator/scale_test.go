@@ -20,6 +20,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/gossip"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // Tests of large clusters check counts, which do not depend on the test machine's load.
@@ -274,9 +275,7 @@ func TestLargeCluster(t *testing.T) {
 
 // CCM_MEMBERS sets another size, and CCM_ANNOUNCERS how many of the members are whole announcers.
 func TestFiveHundredMembers(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("takes a quarter of an hour and 7 GB: make soak runs it")
-	}
+	suite.SoakOnly(t, "takes a quarter of an hour and 7 GB")
 	members, membersErr := strconv.Atoi(cmp.Or(os.Getenv("CCM_MEMBERS"), "500"))
 	whole, wholeErr := strconv.Atoi(cmp.Or(os.Getenv("CCM_ANNOUNCERS"), "20"))
 	if err := errors.Join(membersErr, wholeErr); err != nil {

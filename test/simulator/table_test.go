@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/ratchet"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // outageTable is a table of outages in testdata, with the results of this run.
@@ -53,7 +53,7 @@ func (table *outageTable) check(t *testing.T, row, column string, run func(*test
 			return
 		}
 		check := table.noise.QuickCheck
-		if promises.Soak() {
+		if suite.Soak() {
 			check = table.noise.Check
 		}
 		got, change := check(stored, measure)

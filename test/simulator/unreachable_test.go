@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // maxOutage is how long an address may be unreachable while its owner's kernel is running.
@@ -299,10 +299,7 @@ func TestRestartBehindAnIsolatedPortMovesNothing(t *testing.T) {
 
 // Each announcer in turn is away for half a minute, again and again.
 func TestLossEndsNoHold(t *testing.T) {
-	long := 4 * time.Minute
-	if os.Getenv("CCM_SOAK") != "" {
-		long = time.Hour
-	}
+	long := suite.Length(4*time.Minute, time.Hour)
 	atRest(t, "", layout{workers: 4, gateway: true}, func(t *testing.T, s *scene) {
 		s.change(func() { s.loss = 0.05 })
 		for i, began := 0, time.Now(); time.Since(began) < long; i++ {

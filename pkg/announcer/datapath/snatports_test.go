@@ -12,6 +12,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/kernel"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -166,9 +167,7 @@ func TestReservedSNATPortsAreLimitedPerEndpointAcrossFlushes(t *testing.T) {
 // A proxy cycles through its ports. Without a flush, each connection replaces an earlier one in
 // conntrack, so the proxy never occupies more SNAT ports than it has ports of its own.
 func TestFlushesLeaveSNATPortsForABusyClient(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("opens more than 100,000 connections: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "opens more than 100,000 connections")
 	const firstPort, lastPort = 32768, 60999 // Linux's ephemeral ports
 	l := newLAN(t, 1, "")
 	n := l.nodes[0]

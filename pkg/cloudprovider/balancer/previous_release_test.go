@@ -15,6 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/history"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 var clusters = flag.Int("clusters", 2000, "number of random clusters to compare with the previous release")
@@ -30,9 +31,7 @@ var changedRules = []struct {
 
 // Both releases run the same scripts on random clusters, whose Services either release has placed.
 func TestAllocationDiffersFromThePreviousReleaseOnlyByItsRules(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("builds the previous release: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "builds the previous release")
 	previous := startPreviousRelease(t)
 	current := func(job replayJob) [][]replayService { return job.run(t) }
 	counts, total := map[string]int{}, 0

@@ -18,15 +18,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
-
-// soak returns soaking in a soak run, and usual otherwise.
-func soak[T any](usual, soaking T) T {
-	if promises.Soak() {
-		return soaking
-	}
-	return usual
-}
 
 // Slow, because kubeadm makes three control planes, which all restart after the power cut.
 func TestKubeadmThroughTheAddress(t *testing.T) {
@@ -89,19 +82,19 @@ func handedOver(t *testing.T, from, to string, attempts observe.Attempts) {
 	t.Logf("from %s to %s: %s", from, to, attempts)
 	lost := slices.DeleteFunc(attempts.Failed(), func(a observe.Attempt) bool {
 		// On a busy machine a request can outlast the owner's pause. kubectl repeats it.
-		return soak(a.Took > 500*time.Millisecond && errors.Is(a.Err, syscall.ECONNRESET), false)
+		return !suite.Exact() && a.Took > 500*time.Millisecond && errors.Is(a.Err, syscall.ECONNRESET)
 	})
 	if len(lost) > 0 || from == to {
 		t.Error("want another owner and no lost request")
 	}
 	delay := promises.ControlPlaneHandOver.Figure
-	if slices.ContainsFunc(attempts, func(a observe.Attempt) bool { return promises.Soak() && a.Took > delay }) {
+	if slices.ContainsFunc(attempts, func(a observe.Attempt) bool { return suite.Exact() && a.Took > delay }) {
 		t.Errorf("want no request to wait for more than %s", delay)
 	}
 }
 
 func (c *cluster) killAPIServer(t *testing.T) {
-	for range soak(1, 4) {
+	for range suite.Length(1, 4) {
 		owner := c.owner(t, machines...)
 		c.outage(t, promises.ControlPlaneFailover.Bound(), func() error { return c.KillProgram(owner, "kube-apiserver") })
 		next := c.owner(t, machines...)
@@ -123,12 +116,12 @@ func (c *cluster) pullPlug(t *testing.T) {
 		c.pageShowsOwner(t, c.owner(t, without(owner)...), "The control plane's IP needs attention", "logs control-plane-address-n")
 	}
 	t.Run("of a follower in etcd", func(t *testing.T) {
-		for range soak(1, 20) {
+		for range suite.Length(1, 20) {
 			pull(t, promises.ControlPlaneFailover.Bound(), func(owner string) string { return without(owner)[0] })
 		}
 	})
 	t.Run("of the leader of etcd", func(t *testing.T) {
-		for range soak(1, 4) {
+		for range suite.Length(1, 4) {
 			pull(t, 15*time.Second, func(owner string) string { return owner })
 		}
 	})
@@ -150,7 +143,7 @@ func (c *cluster) cutPower(t *testing.T) {
 	first := successes(t, observe.StopAll(direct...))[0]
 	delay := successes(t, shared.Stop())[0].Sub(first)
 	t.Logf("the address answered %v after the first API server", delay.Round(time.Millisecond))
-	if limit := soak(10*time.Second, 2*time.Second); delay > limit {
+	if limit := suite.Bound(10*time.Second, 2*time.Second); delay > limit {
 		t.Errorf("want %v at most", limit)
 	}
 }
@@ -234,7 +227,7 @@ func repeat(t *testing.T, interval time.Duration, try func(context.Context) erro
 func (c *cluster) load(t *testing.T) *observe.Series {
 	expect.Eventually(t, "an answer", c.readyz(t, endpoint))
 	defer time.Sleep(2 * time.Second)
-	return repeat(t, time.Second/soak[time.Duration](10, 50), c.readyz(t, endpoint))
+	return repeat(t, time.Second/suite.Length[time.Duration](10, 50), c.readyz(t, endpoint))
 }
 
 // outage injects a fault, and checks that the longest gap between successful requests is within

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const beside = `apiVersion: ccm-baremetal.io/v1alpha1
@@ -31,9 +31,7 @@ pools: [{addresses: [198.51.100.110-198.51.100.119]}]
 // ready helps only after etcd, kube-controller-manager and kube-proxy have failed over. Until then
 // the nftables rules must save the requests of a client that keeps retrying.
 func TestDeadMachineOfTheControlPlane(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("makes three control planes and takes ten minutes: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "makes three control planes and takes ten minutes")
 	c := newCluster(t)
 	c.init(t)
 	c.join(t)

@@ -1,15 +1,14 @@
 // Package clusterapi tests manifests/capi with the Cluster API controllers, from clusterctl
 // generate to a rollout. A fake infrastructure provider boots the lab's machines from their user
-// data. The tests need two idle cores, and run only in a soak:
+// data. The tests need two idle cores, and are too slow for CI:
 //
-//	cd test/lab && CCM_SOAK=1 CGO_ENABLED=0 GOFLAGS=-trimpath go test -vet=off -v -timeout 1h ./clusterapi
+//	cd test/lab && CCM_SOAK=once CGO_ENABLED=0 GOFLAGS=-trimpath go test -vet=off -v -timeout 1h ./clusterapi
 package clusterapi
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,6 +21,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const (
@@ -47,9 +47,7 @@ type cluster struct {
 }
 
 func TestClusterAPI(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("compiles Cluster API and replaces machines for ten minutes: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "compiles Cluster API and replaces machines for ten minutes")
 	c := newCluster(t)
 	if t.Run("create", c.create) && t.Run("Service", c.serve) && t.Run("missing image", c.missImage) {
 		t.Run("control plane rollout", c.rollControlPlane)

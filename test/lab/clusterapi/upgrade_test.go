@@ -13,6 +13,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/history"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const (
@@ -25,9 +26,7 @@ const (
 // Runs the README's upgrade on Metal3 clusters of the previous release. Their Machines never boot:
 // TestClusterAPI covers the rollout that follows.
 func TestUpgradeFromThePreviousRelease(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("compiles Cluster API: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "compiles Cluster API")
 	previous := history.Extract(t, lab.PreviousRelease)
 	m := startManagement(t, lab.New(t, lab.Options{Kubeadm: true, Nodes: 1}))
 	startProvider(t, m)

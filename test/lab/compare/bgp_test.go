@@ -24,6 +24,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const metalLBRoutedPool = `apiVersion: metallb.io/v1beta1
@@ -67,9 +68,7 @@ type bgpSetup struct {
 
 // Both products advertise to one FRR. We always run with our default timers.
 func TestBGPBesideMetalLB(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("builds MetalLB and frr-k8s, and waits for their hold times: set CCM_SOAK=1")
-	}
+	suite.SoakOnly(t, "builds MetalLB and frr-k8s, and waits for their hold times")
 	for _, setup := range []bgpSetup{
 		{name: "FRRK8sDefaults", frrK8s: true},
 		{name: "FRRK8sEqualHoldTimes", frrK8s: true, equalHoldTime: true},

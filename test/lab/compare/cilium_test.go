@@ -14,6 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const (
@@ -42,9 +43,7 @@ spec:
 // Cilium gains nothing from the pods that we mark not ready. The tuned timers are the example in
 // Cilium's manual.
 func TestCiliumAnnouncementsInAPowerCut(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("waits for Kubernetes' own timers: set CCM_SOAK=1")
-	}
+	suite.SoakOnly(t, "waits for Kubernetes' own timers")
 	t.Run("DefaultTimers", func(t *testing.T) { compareWithCilium(t) })
 	t.Run("TunedTimers", func(t *testing.T) {
 		compareWithCilium(t, "l2announcements.leaseDuration=3s", "l2announcements.leaseRenewDeadline=1s", "l2announcements.leaseRetryPeriod=200ms")

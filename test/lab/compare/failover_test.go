@@ -19,6 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const (
@@ -39,9 +40,7 @@ pools: [{addresses: [198.51.100.100-198.51.100.119]}]
 // Each node's cable is pulled in turn. Slow, because both products must have
 // recovered before the next pull.
 func TestFailoverBesideMetalLB(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("builds MetalLB and takes ten minutes: set CCM_SOAK=1")
-	}
+	suite.SoakOnly(t, "builds MetalLB and takes ten minutes")
 	l := lab.New(t, lab.Options{Nodes: nodes})
 	for _, n := range l.Nodes() {
 		_, err := l.RunPods(expect.Bounded(t), "shop", "web", n.Name)

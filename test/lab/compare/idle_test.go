@@ -1,19 +1,17 @@
 package compare
 
 import (
-	"os"
 	"testing"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // Both products are measured in the same minute.
 func TestIdleBesideMetalLB(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("builds MetalLB, and needs a quiet machine: set CCM_SOAK=1")
-	}
+	suite.SoakOnly(t, "builds MetalLB, and needs a quiet machine")
 	withEachTimers(t, compareIdle)
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,14 +14,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // TestMigrationCommands runs the guide's commands for kube-vip, PureLB and frr-k8s, and checks their
 // effect on the API objects. None of these programs runs.
 func TestMigrationCommands(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("starts a cluster: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "starts a cluster")
 	l := lab.New(t, lab.Options{Nodes: 1})
 	m := &migration{Lab: l, dir: t.TempDir(), term: manual.NewWorkstation(t, l, manual.Helm4)}
 	t.Run("StopKubeVIP", m.stopKubeVIP)

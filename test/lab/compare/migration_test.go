@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const (
@@ -47,9 +47,7 @@ type migration struct {
 
 // The commands come from the manual, and both products run in pods.
 func TestMigrationFromMetalLB(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("builds MetalLB and takes eight minutes: set CCM_SOAK=1")
-	}
+	suite.SoakOnly(t, "builds MetalLB and takes eight minutes")
 	m := newMigration(t)
 	step(t, "Rehearsal", m.unnoticed(m.rehearse))
 	step(t, "Move", m.unnoticed(m.move))

@@ -3,7 +3,6 @@ package compare
 import (
 	"math/rand/v2"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const (
@@ -36,9 +36,7 @@ type figures struct {
 // The announcers of the previous release and today's take turns in one lab. The order of the
 // turns cancels a drift of the machine's load. Slow, because each turn waits at rest.
 func TestAnnouncersBesideThePreviousRelease(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("takes ten minutes, and needs a quiet machine: set CCM_SOAK=1")
-	}
+	suite.SoakOnly(t, "takes ten minutes, and needs a quiet machine")
 	source, err := lab.FormerRelease(t.Context(), lab.PreviousRelease)
 	expect.Must(t, err)
 	l := lab.New(t, lab.Options{Nodes: nodes})

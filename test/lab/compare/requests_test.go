@@ -15,6 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // halfLocal returns Services for the pods of app. The second half has the policy Local.
@@ -30,9 +31,7 @@ func halfLocal(app string) []*corev1.Service {
 // MetalLB's addresses alone, and each product has its own pods, so MetalLB gains nothing from the
 // pods that we mark not ready.
 func TestFailedRequestsBesideMetalLB(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("builds MetalLB and waits for Kubernetes' own timers: set CCM_SOAK=1")
-	}
+	suite.SoakOnly(t, "builds MetalLB and waits for Kubernetes' own timers")
 	t.Run("Worker", func(t *testing.T) {
 		withEachTimers(t, func(t *testing.T, timers metalLBTimers) {
 			compareFailedRequests(t, timers, promises.ClusterBeyondLocal, func(l *lab.Lab, node string) { cutPower(t, l, node) })

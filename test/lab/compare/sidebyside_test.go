@@ -14,15 +14,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const sideBySide = "Side by side"
 
 // The commands and the pools come from the manual, and both products run in pods.
 func TestSideBySideMigrationFromMetalLB(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("builds MetalLB and takes five minutes: set CCM_SOAK=1")
-	}
+	suite.SoakOnly(t, "builds MetalLB and takes five minutes")
 	m := newMigration(t)
 	m.term.Env = append(m.term.Env, "REPLACE_CONFIG=true")
 	step(t, "Install", m.unnoticed(m.installBeside))

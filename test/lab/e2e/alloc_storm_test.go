@@ -16,6 +16,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // stormPool is a configuration with a pool that is large enough for every storm. The Services have
@@ -176,7 +177,7 @@ func TestStormOfServices(t *testing.T) {
 	lags := s.lags()
 	t.Logf("%d Services created in %.1f s; the last had its address %.1f s after the first was asked for; lag: median %.0f ms, p99 %.0f ms, worst %.0f ms", n,
 		created.Seconds(), last.Sub(mark).Seconds(), lags[n/2].Seconds()*1000, lags[n*99/100].Seconds()*1000, lags[n-1].Seconds()*1000)
-	if err := promises.Allocation.Check(lags[n/2]); soak() && err != nil {
+	if err := promises.Allocation.Check(lags[n/2]); suite.Soak() && err != nil {
 		t.Error(err)
 	}
 	log, err := cluster.Audit(mark)

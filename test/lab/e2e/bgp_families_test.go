@@ -21,6 +21,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/ecmp"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/frrk8s"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // In these tests n1 and n2 peer with FRR on the lab's router, and with a spare FRR on the client.
@@ -225,9 +226,7 @@ func familyIsNotActivated(t *testing.T, backend string) {
 }
 
 func TestLostSessionsOfOnePeer(t *testing.T) {
-	if !soak() {
-		t.Skip("it waits for many sessions to count as lost: make soak runs it")
-	}
+	suite.Slow(t, "waits for many sessions to count as lost")
 	atRest(t)
 	t.Run("Embedded", func(t *testing.T) { sessionsAreLost(t, "embedded", "") })
 	t.Run("GracefulRestart", func(t *testing.T) { sessionsAreLost(t, "embedded", ", gracefulRestart: 20s") })
@@ -310,9 +309,7 @@ func (l familyLab) outlastsARestart() {
 
 // n1 and n3 run the previous release. Each release must read the other's lost sessions.
 func TestLostSessionsBesideThePreviousRelease(t *testing.T) {
-	if !soak() {
-		t.Skip("it waits for many sessions to count as lost: make soak runs it")
-	}
+	suite.Slow(t, "waits for many sessions to count as lost")
 	atRest(t)
 	program, old := previousAnnouncer(t), []string{"n1", "n3"}
 	t.Cleanup(func() {
@@ -350,9 +347,7 @@ func TestLostSessionsBesideThePreviousRelease(t *testing.T) {
 
 // frr-k8s may report a session's state 2 minutes late, so all IPv4 sessions are lost at once.
 func TestLostSessionsOfOnePeerWithFRRK8s(t *testing.T) {
-	if !soak() {
-		t.Skip("it waits minutes for sessions to count as lost: make soak runs it")
-	}
+	suite.Slow(t, "waits minutes for sessions to count as lost")
 	atRest(t)
 	release := frrk8s.Build(t, cluster)
 	makeFRRK8sNamespace(t)

@@ -23,6 +23,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/ecmp"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 var frrBackendDocument = document + `advertisements:
@@ -37,7 +38,7 @@ bgp:
 `
 
 // An FRR sidecar runs each announcer's BGP sessions, as in manifests/bgp-frr. The test checks the
-// router's routing tables. Only the soak tests changes, because each one makes three FRRs reload
+// router's routing tables. CI tests no changes, because each one makes three FRRs reload
 // their configuration.
 func TestServiceByFRR(t *testing.T) {
 	atRest(t)
@@ -58,7 +59,7 @@ func TestServiceByFRR(t *testing.T) {
 	if strings.Count(paths, "  64500 64500 64500\n") != len(routed) || strings.Count(paths, "64500:7") != len(routed) {
 		t.Errorf("want a path from each node, with the longer AS path and the community:\n%s", paths)
 	}
-	if !soak() {
+	if !suite.All() {
 		return
 	}
 

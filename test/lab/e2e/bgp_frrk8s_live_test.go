@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/frrk8s"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const frrK8sLivePause = 3 * time.Second
@@ -33,9 +34,7 @@ bgp:
 // status exporter, with the permissions from its manifests. The test checks the router's routing
 // tables.
 func TestServiceByARunningFRRK8s(t *testing.T) {
-	if !soak() {
-		t.Skip("it takes three minutes, most of which frr-k8s waits: make soak runs it")
-	}
+	suite.Slow(t, "takes three minutes, most of which frr-k8s waits")
 	atRest(t)
 	release := frrk8s.Build(t, cluster)
 	router := newFRR(t)

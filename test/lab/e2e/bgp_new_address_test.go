@@ -8,15 +8,14 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // newRouteWaitsForKubeProxy connects to a new address. Only a router without a route may refuse a
 // connection. One that reached a node before kube-proxy's rule would circle between the two, and
 // fail in another way.
 func newRouteWaitsForKubeProxy(t *testing.T, router *frr) {
-	if !soak() {
-		t.Skip("needs kube-proxy to write its rules within 1.5 s: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "needs kube-proxy to write its rules within 1.5 s")
 	for i := range 3 {
 		s := create(t, routedService(fmt.Sprint("new", i)))
 		a := address(t, s)

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/frrk8s"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // oneFRRPeer returns a configuration in which n1 peers with the router through backend. settings
@@ -48,9 +49,7 @@ spec:
 const sharedRouterTimers = ", holdTime: 180s, keepaliveTime: 60s, connectTime: 60s"
 
 func TestStatusWarnsWhileFRRK8sRefusesRoutes(t *testing.T) {
-	if !soak() {
-		t.Skip("it waits minutes for warnings to come and go: make soak runs it")
-	}
+	suite.Slow(t, "waits minutes for warnings to come and go")
 	atRest(t)
 	release := frrk8s.Build(t, cluster)
 	router, p := newFRR(t), newPlugin(t)
@@ -102,9 +101,7 @@ func TestStatusWarnsWhileFRRK8sRefusesRoutes(t *testing.T) {
 }
 
 func TestStatusWarnsWhileTheSidecarCannotReload(t *testing.T) {
-	if !soak() {
-		t.Skip("it waits a minute for a warning: make soak runs it")
-	}
+	suite.Slow(t, "waits a minute for a warning")
 	atRest(t)
 	router, p := newFRR(t), newPlugin(t)
 	startSidecars(t)

@@ -17,6 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // A fault affects a node from begin until repair.
@@ -48,7 +49,7 @@ func bounds(pair []fault) (unreachable, twice time.Duration) {
 	if silences.in(pair) || ends.in(pair) && deafens.in(pair) {
 		return 2 * promises.FailoverByGossip.Bound(), time.Second // one takeover for each fault
 	}
-	return time.Duration(times(3, 1)) * time.Second, time.Second
+	return suite.Bound(3*time.Second, time.Second), time.Second
 }
 
 // passOverTimeout is how long an address may be unreachable or have two owners because a node has
@@ -98,7 +99,7 @@ const fixedSeed = "8"
 // seeded returns the source of a test's faults. A soak draws a fresh seed, and CCM_SEED sets one.
 func seeded(t *testing.T) *rand.Rand {
 	text := fixedSeed
-	if soak() {
+	if suite.Soak() {
 		text = fmt.Sprint(rand.Uint32())
 	}
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("CCM_SEED"), text), 10, 64)
@@ -120,7 +121,7 @@ func TestRandomFaults(t *testing.T) {
 	f := launch(t, "chaos")
 
 	until := time.Now().Add(time.Hour - settleTimeout)
-	goesOn := func(round int) bool { return round < 2 || soak() && time.Now().Before(until) }
+	goesOn := func(round int) bool { return round < 2 || suite.Soak() && time.Now().Before(until) }
 	for round := 0; goesOn(round) && !t.Failed(); round++ {
 		keepCCMs(t)
 		passing := create(t, lab.LoadBalancer("chaos", fmt.Sprint("churn-", round), "web"))
@@ -280,7 +281,7 @@ func TestBusyMachineMovesNoAddress(t *testing.T) {
 	stalls := sparing[slices.IndexFunc(sparing, func(f fault) bool { return f.name == "stall" })]
 	for i := 0; time.Since(mark) < duration; i++ {
 		fault, node, long := sparing[r.IntN(len(sparing))], names()[r.IntN(nodes)], 10*time.Second>>(i%5)
-		if !soak() { // a few rounds of the hardest kind
+		if !suite.Soak() { // a few rounds of the hardest kind
 			fault = stalls
 		}
 		t.Logf("%s %s %s for %s", time.Now().Format("15:04:05.000"), fault.name, node, long)

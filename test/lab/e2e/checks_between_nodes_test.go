@@ -16,6 +16,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // maxOutage is how long an address may be unreachable after Kubernetes dies on its owner.
@@ -68,7 +69,7 @@ func outage(requests *observe.Series) time.Duration {
 }
 
 // movesOn calls disturb while a client sends requests to a. The address must move, and the outage
-// must not exceed maxOutage, or twice that outside a soak.
+// must not exceed maxOutage, or twice that on a shared machine.
 func movesOn(t *testing.T, o *observe.Observation, a netip.Addr, disturb func()) {
 	t.Helper()
 	before, err := o.WaitReply(bounded(t), time.Now())
@@ -80,7 +81,7 @@ func movesOn(t *testing.T, o *observe.Observation, a netip.Addr, disturb func())
 	time.Sleep(time.Second)
 	unreachable := outage(requests)
 	must(t, err)
-	if t.Logf("requests failed for %s", unreachable.Round(100*time.Millisecond)); unreachable > maxOutage*time.Duration(times(2, 1)) {
+	if t.Logf("requests failed for %s", unreachable.Round(100*time.Millisecond)); unreachable > suite.Bound(2*maxOutage, maxOutage) {
 		t.Errorf("want at most %s", maxOutage)
 	}
 	_, err = cluster.Get(bounded(t), lab.Client, pageOf(a))

@@ -18,6 +18,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/audit"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // markable runs a pod on each node, behind a Service that lets the controller mark them.
@@ -46,8 +47,8 @@ func (c cutLog) begin(node string) {
 func (c cutLog) end(node string) { c[node][len(c[node])-1].to = time.Now() }
 
 // markLag is how long after a node's return its pods may still be marked: 1 s until the next ARP
-// request, 1 s while a missed probe counts and, outside a soak, 3 s for the write.
-var markLag = time.Duration(times(5, 2)) * time.Second
+// request, 1 s while a missed probe counts and, on a shared machine, 3 s for the write.
+var markLag = suite.Bound(5*time.Second, 2*time.Second)
 
 // checkMarks fails the test for each mark of a pod whose machine was reachable. A mark
 // may come up to markLag after its return.

@@ -13,6 +13,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // healBound is how long an address may need to have one MAC again after a fault has ended.
@@ -85,15 +86,15 @@ func single(t testing.TB, o *observe.Observation, from time.Time, bound time.Dur
 }
 
 // The owner is unplugged five times, to get a median. A restored carrier counts only after five
-// seconds. A soak does this fifty times with an API server, and fifty times without.
+// seconds. That is repeated without an API server. A soak unplugs it fifty times for each.
 func TestOwnerCutFromTheSwitchIsReplaced(t *testing.T) {
 	atRest(t)
 	_, _, o := serving(t, "cut")
 	checkFailoverTimes(t, "from the cut to the next answer", pullPlugs(t, o, times(5, 50)))
-	if soak() {
+	if suite.All() {
 		must(t, cluster.StopAPI())
 		defer func() { must(t, cluster.StartAPI(bounded(t))); keepCCMs(t) }()
-		checkFailoverTimes(t, "the same without an API server", pullPlugs(t, o, 50))
+		checkFailoverTimes(t, "the same without an API server", pullPlugs(t, o, times(5, 50)))
 	}
 }
 

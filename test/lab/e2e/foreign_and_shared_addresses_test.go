@@ -14,6 +14,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // A beginner's pool begins at the router, which the configuration does not name.
@@ -91,9 +92,7 @@ func TestServicesThatShareAreServedWhileTheyAreEdited(t *testing.T) {
 }
 
 func TestEditedServicePartsUnderANewLeader(t *testing.T) {
-	if !soak() {
-		t.Skip("takes a minute: make soak runs it")
-	}
+	suite.Slow(t, "takes a minute")
 	atRest(t)
 	pair, a := sharingPair(t, "parted")
 	edited := time.Now()

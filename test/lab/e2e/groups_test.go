@@ -10,12 +10,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // A group is a set of tests that share one lab.
 type group struct {
 	ci   []string // make check runs these
-	soak []string // make soak adds these, which are slow or repeat a quicker test
+	slow []string // the release check and the soak add these, which are slow or repeat a quicker test
 }
 
 // groups run side by side. CCM_E2E_GROUP names the one to run; without it all tests run in one lab.
@@ -33,7 +35,7 @@ var groups = map[string]group{
 			"TestSharedAddressIsAnnouncedWhilePodsComeAndGo",
 			"TestTakeOverFromMetalLB",
 		},
-		soak: []string{
+		slow: []string{
 			"TestDrainAnnotationLosesNoAnswer",
 			"TestHardFailureOfTheOwner",
 			"TestLocalServiceRegainsItsAddressFromACopy",
@@ -56,7 +58,7 @@ var groups = map[string]group{
 			"TestRandomFaults",
 			"TestReconfiguredLinkKeepsItsConnections",
 		},
-		soak: []string{
+		slow: []string{
 			"TestAddressesMoveOnlyForACause",
 			"TestBusyMachineMovesNoAddress",
 			"TestDetectionForVirtualMachines",
@@ -109,7 +111,7 @@ var groups = map[string]group{
 			"TestTwoNamespacesNeverGetTheSameAddress",
 			"TestWriteThatConflictsIsRepeatedOnTheEditedService",
 		},
-		soak: []string{
+		slow: []string{
 			"TestAddressOfAnotherControllerIsLeftAlone",
 			"TestBroadcastAddressOfTheLANIsReplaced",
 			"TestBrokenWatchesMissNoDeletion",
@@ -158,7 +160,7 @@ var groups = map[string]group{
 			"TestSimulatedDrainIsWhatThenHappens",
 			"TestTwoSubnetsWithARouterBetween",
 		},
-		soak: []string{
+		slow: []string{
 			"TestAnotherProgramOnANodeAnnouncesTheIP",
 			"TestLostSessionsBesideThePreviousRelease",
 			"TestLostSessionsOfOnePeer",
@@ -201,8 +203,8 @@ func choose() error {
 		return err
 	}
 	tests := slices.Concat(g.ci, []string{inEachGroup})
-	if soak() {
-		tests = append(tests, g.soak...)
+	if suite.All() {
+		tests = append(tests, g.slow...)
 	}
 	return flag.Set("test.run", "^("+strings.Join(tests, "|")+")$")
 }
@@ -212,7 +214,7 @@ func choose() error {
 func checkGroups() error {
 	listed := map[string]int{"TestMain": 1, inEachGroup: 1}
 	for _, g := range groups {
-		for _, test := range slices.Concat(g.ci, g.soak) {
+		for _, test := range slices.Concat(g.ci, g.slow) {
 			listed[test]++
 		}
 	}

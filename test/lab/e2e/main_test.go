@@ -3,8 +3,8 @@
 //
 // The tests share one lab and one installation, and run sequentially. Each begins with atRest, and
 // must delete the objects that it creates and repair the faults that it injects. CCM_E2E_GROUP=NAME
-// runs one group of tests, so that groups can run in parallel. CCM_SOAK=1 adds the group's slow
-// tests, and increases durations and repetitions.
+// runs one group of tests, so that groups can run in parallel. CCM_SOAK=once adds the group's
+// slow tests: see test/suite.
 package e2e
 
 import (
@@ -18,6 +18,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // nodes is the size of the shared lab.
@@ -90,13 +91,5 @@ func printLastLogs(w io.Writer) {
 	}
 }
 
-// soak reports whether CCM_SOAK is set, which enables slow tests and more repetitions.
-func soak() bool { return os.Getenv("CCM_SOAK") != "" }
-
 // times is how often to repeat something: few in a normal run, many in a soak.
-func times(few, many int) int {
-	if soak() {
-		return many
-	}
-	return few
-}
+func times(few, many int) int { return suite.Length(few, many) }

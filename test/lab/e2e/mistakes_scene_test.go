@@ -39,7 +39,7 @@ const (
 // are matched.
 type mistake struct {
 	name  string
-	quick bool // also runs without CCM_SOAK
+	quick bool // also runs in CI
 	make  func(*scene)
 
 	requests  outcome

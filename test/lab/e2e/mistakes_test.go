@@ -11,6 +11,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // plainDocument has nothing that status would warn of.
@@ -367,7 +368,7 @@ func TestReportsAgreeWithTheClient(t *testing.T) {
 	p := newPlugin(t)
 	serve(t, store, "web")
 	for i, m := range mistakes {
-		if m.quick || soak() {
+		if m.quick || suite.All() {
 			t.Run(m.name, func(t *testing.T) {
 				s := newScene(t, p, fmt.Sprint("web", i))
 				m.make(s)

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // secondPool is in the LAN of addSecondLAN.
@@ -26,9 +27,7 @@ func namedLinks(link string) string {
 // TestRequestsOnUnusualNetworks gives the nodes interfaces that could mislead the choice of an
 // interface or an owner, and checks that a client is still served.
 func TestRequestsOnUnusualNetworks(t *testing.T) {
-	if !soak() {
-		t.Skip("takes minutes: make soak runs it")
-	}
+	suite.Slow(t, "takes minutes")
 	atRest(t)
 	t.Cleanup(func() { printLogsOnFailure(t); startMissing(t) })
 	restore(t)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // TestOwnership watches the owners and outages of 50 addresses from a client, while four nodes die,
@@ -30,7 +31,7 @@ func TestOwnership(t *testing.T) {
 	t.Run("RollingUpdate", f.testRollingUpdate)
 	t.Run("ReleasesStandInForEachOther", f.testReleasesStandInForEachOther)
 	t.Run("Drains", f.testDrains)
-	if !soak() {
+	if !suite.All() {
 		return // the simulator has the faults below
 	}
 	t.Run("HalfOfTheNodes", f.testHalfOfTheNodes)

@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // The prefixes that the router advertises, without their length of 64.
@@ -47,9 +48,7 @@ func TestPoolFollowsARouterThatDeprecatesItsPrefix(t *testing.T) {
 // Each node had a second interface in the LAN. It was unplugged, and lost its addresses as it does
 // under systemd-networkd.
 func TestPoolFollowsThePrefixBesideUnpluggedInterfaces(t *testing.T) {
-	if !soak() {
-		t.Skip("repeats a quicker test: make soak runs it")
-	}
+	suite.Slow(t, "repeats a quicker test")
 	atRest(t)
 	for i, node := range names() {
 		ipOn(t, node, "link add eth7 up type veth peer name far7", "link set far7 up",
@@ -68,9 +67,7 @@ func TestPoolFollowsThePrefixBesideUnpluggedInterfaces(t *testing.T) {
 }
 
 func TestPoolFollowsARouterThatOnlyAdvertisesANewPrefix(t *testing.T) {
-	if !soak() {
-		t.Skip("waits for a preferred lifetime: make soak runs it")
-	}
+	suite.Slow(t, "waits for a preferred lifetime")
 	const lifetime = time.Minute
 	s := newSite(t, "cheap", func(s *site) { s.advertise(firstPrefix, fmt.Sprintf("AdvPreferredLifetime %.0f;", lifetime.Seconds())) })
 	must(t, s.router.Kill())
@@ -91,9 +88,7 @@ func TestPoolFollowsARouterThatOnlyAdvertisesANewPrefix(t *testing.T) {
 }
 
 func TestPoolFollowsARouterWithSLAACAndDHCPv6(t *testing.T) {
-	if !soak() {
-		t.Skip("needs dnsmasq and dhclient: make soak runs it")
-	}
+	suite.Slow(t, "needs dnsmasq and dhclient")
 	for _, prefix := range []string{firstPrefix, secondPrefix, ulaPrefix} { // dnsmasq serves only its own subnets
 		ipOn(t, lab.Router, "address add "+prefix+"1/64 dev eth0 nodad")
 		t.Cleanup(func() { ipOn(t, lab.Router, "address del "+prefix+"1/64 dev eth0") })

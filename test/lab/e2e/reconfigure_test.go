@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // `netplan apply` removes the addresses and routes of a link and adds them again, even if
@@ -22,9 +23,7 @@ func TestReconfiguredLinkKeepsItsConnections(t *testing.T) {
 }
 
 func TestNetworkdReconfiguresALinkAndItsConnectionsLive(t *testing.T) {
-	if !soak() {
-		t.Skip("runs systemd-networkd: make soak runs it")
-	}
+	suite.Slow(t, "runs systemd-networkd")
 	keepsConnections(t, "networkd", func(node lab.Host) func() {
 		t.Cleanup(func() { reconfigure(t, node, 0) }) // as the lab had made them
 		return startNetworkd(t, node)

@@ -14,10 +14,11 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // TestAddressesStayWithTheirMachines stops announcers in every possible way while their nodes keep
-// running. Only in a soak does the downtime outlast the clients' neighbour caches.
+// running. Only outside CI does the downtime outlast the clients' neighbour caches.
 func TestAddressesStayWithTheirMachines(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { startMissing(t); enforce(t, document) })
@@ -30,7 +31,7 @@ func TestAddressesStayWithTheirMachines(t *testing.T) {
 		f.unnoticed(t, restartInEveryWay)
 		f.answeredSoon(t, mark)
 	})
-	if soak() {
+	if suite.All() {
 		t.Run("LongAbsence", func(t *testing.T) { f.unnoticed(t, stayAway) })
 	}
 	t.Run("Stall", func(t *testing.T) {
@@ -46,7 +47,7 @@ func TestAddressesStayWithTheirMachines(t *testing.T) {
 	})
 	t.Run("Ends", f.testStandInEnds)
 	t.Run("Firewall", f.testFirewall)
-	if soak() {
+	if suite.All() {
 		t.Run("SettlingEndsUnheard", f.testSettlingEndsUnheard)
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/ecmp"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // speakers are the nodes that MetalLB's BGPPeer selects.
@@ -38,8 +39,8 @@ type advertised struct {
 	routes  *lab.Process            // logs route changes in the router's kernel
 }
 
-// TestTakeOverRoutesFromMetalLB follows the steps in docs/migrate.md for BGP pools, node by node. A
-// soak also rolls back. The router must always have a route, and no datagram may be lost.
+// TestTakeOverRoutesFromMetalLB follows the steps in docs/migrate.md for BGP pools, node by node, and
+// rolls back. The router must always have a route, and no datagram may be lost.
 func TestTakeOverRoutesFromMetalLB(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { reinstall(t) })
@@ -69,7 +70,7 @@ func TestTakeOverRoutesFromMetalLB(t *testing.T) {
 		do   func()
 	}
 	steps := []step{{"Import", a.importIt}, {"Controller", a.startController}, {"NodeByNode", a.switchOver}}
-	if soak() {
+	if suite.All() {
 		steps = append(steps, step{"WayBack", a.goBack})
 	}
 	for _, step := range steps {

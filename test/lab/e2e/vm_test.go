@@ -10,13 +10,12 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // TestDetectionForVirtualMachines measures the preset vm by the requests of a client.
 func TestDetectionForVirtualMachines(t *testing.T) {
-	if !soak() {
-		t.Skip("takes minutes, and checks timing: make soak runs it")
-	}
+	suite.Slow(t, "takes minutes, and checks timing")
 	atRest(t)
 	t.Cleanup(func() { printLogsOnFailure(t); plug(t)(names()...); restarted(t, document) })
 	restarted(t, withMembership("settle: 0s, detection: vm"))

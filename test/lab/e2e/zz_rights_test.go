@@ -13,11 +13,12 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/audit"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // The file's name makes this test run last. It checks the API requests that both programs made
-// during all other tests. A missing permission appears as a denied request. Only a soak runs all
-// tests, so only a soak can find an unused permission.
+// during all other tests. A missing permission appears as a denied request. CI does not run all
+// tests, so it cannot find an unused permission.
 func TestRightsAreExactlyThoseThatAreUsed(t *testing.T) {
 	log, err := cluster.Audit(time.Time{})
 	must(t, err)
@@ -34,7 +35,7 @@ func TestRightsAreExactlyThoseThatAreUsed(t *testing.T) {
 		}
 	}
 	selectedByRun := chosenGroup == "" && flag.Lookup("test.run").Value.String() != ""
-	if soak() && !selectedByRun {
+	if suite.All() && !selectedByRun {
 		allWereUsed(t, grants)
 	}
 }
@@ -52,7 +53,7 @@ func allWereUsed(t *testing.T, grants []audit.Grant) {
 		grants, err = audit.Gather(dir, chosenGroup, slices.Collect(maps.Keys(groups)), grants)
 		must(t, err)
 		if grants == nil {
-			t.Skip("other groups are still running: the last to finish checks for unused permissions")
+			t.Skip("only the last of all groups in one call of scripts/test checks for unused permissions")
 		}
 	}
 	for _, g := range audit.Unused(grants) {

@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // cniOnN2 imitates Calico. It advertises a pod, and the pool once the protocol services is enabled.
@@ -30,9 +30,7 @@ protocol bgp tor {
 
 // The plugin must name a CNI that peers with our router, and the set-up in docs/bgp.md must work.
 func TestCNIPeersWithTheSameRouter(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "needs a cluster of its own")
 	const noHoldDown = "membership: {settle: 0s}\n"
 	c := newCluster(t, lab.Options{Nodes: 2})
 	router := ecmp.Start(t, c.Lab, ecmp.RouterConfig(t))

@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/ecmp"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const routerOnSecondLAN = `
@@ -31,9 +31,7 @@ router bgp 64501
 // The plugin must name a problem, and the remedy in docs/bgp.md must cure it. The peer is on eth1,
 // the default route is on eth0, and the router checks source addresses there.
 func TestBGPProblemsAndTheirRemedies(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "needs a cluster of its own")
 	configuration := strings.ReplaceAll(ecmp.ProductConfig, "198.51.100.", "192.0.2.") + "membership: {settle: 0s}\n"
 	c := newCluster(t, lab.Options{Nodes: 3, SecondLink: true})
 	router := ecmp.Start(t, c.Lab, routerOnSecondLAN)

@@ -2,8 +2,8 @@
 // manifests applied by kubectl. It contains the tests that need this: rollouts, evictions, kubelet
 // probes and dead nodes. Package e2e runs the programs as plain processes instead.
 //
-// Each test has its own cluster. CI runs the tests named in scripts/test, and make soak runs all of
-// them. To run one:
+// Each test has its own cluster. CI runs the tests named in scripts/test, and make release-check
+// runs the others. To run one:
 //
 //	cd test/lab && CGO_ENABLED=0 GOFLAGS=-trimpath go test -vet=off -v -run TestTwoNodes ./installed
 //

@@ -22,6 +22,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // datapathConfiguration makes stand-ins last longer. On a busy machine a rollout may replace an
@@ -99,11 +100,11 @@ func TestDatapath(t *testing.T) {
 	if t.Failed() {
 		return // after the last step, nobody could read the product's logs
 	}
-	if promises.Soak() {
+	if suite.All() {
 		t.Run("Lapse", c.lapse)
 		return
 	}
-	// Each of these two leaves no cluster behind. A soak has TestTableAvoidsADeadNode for this one.
+	// Each of these two leaves no cluster behind. Outside CI, TestTableAvoidsADeadNode replaces this one.
 	t.Run("NodeAndAPIServerDie", func(t *testing.T) {
 		c.waitReady(t)
 		c.loseNodeAndAPI(t, promises.DeadNodeWithTable)

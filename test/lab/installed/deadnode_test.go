@@ -15,6 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // This test measures failed requests when each kind of node among four dies, with Kubernetes'
@@ -36,7 +37,7 @@ func TestDeadNodeCostsFewRequests(t *testing.T) {
 	step(t, "Pause", func(t *testing.T) { c.pause(t, "n4") })
 	step(t, "ReplicasSpread", c.waitSpread)
 	step(t, "Leader", func(t *testing.T) { c.cutPower(t, c.leader, web, local) })
-	if !promises.Soak() { // only a soak turns a node on again
+	if !suite.All() { // CI turns no node on again
 		return
 	}
 	step(t, "Owner", func(t *testing.T) { c.cutPower(t, web.owner, web, local) })
@@ -94,17 +95,14 @@ func (c *cluster) pause(t *testing.T, node string) {
 	resumed := time.Now()
 	_, err = c.WaitPodReady(expect.Bounded(t), "shop", "web", node, true)
 	expect.Must(t, err)
-	limit := time.Minute
-	if promises.Soak() {
-		limit = 15 * time.Second
-	}
+	limit := suite.Bound(time.Minute, 15*time.Second)
 	if t.Logf("ready again %.1f s after the pause", time.Since(resumed).Seconds()); time.Since(resumed) > limit {
 		t.Errorf("want %s at most", limit)
 	}
 }
 
 // cutPower powers a node off and checks the outage against the promises. The node is powered on
-// again before a retry, and in a soak.
+// again before a retry, and outside CI.
 func (c *cluster) cutPower(t *testing.T, victim func(*testing.T) string, web, local service) {
 	var dead string
 	err := canary.RetryOnStall(t, canary.Detection, func() error {
@@ -118,7 +116,7 @@ func (c *cluster) cutPower(t *testing.T, victim func(*testing.T) string, web, lo
 		t.Error(err)
 	}
 	expect.Must(t, c.WaitSteady(expect.Bounded(t), web.url()))
-	if promises.Soak() {
+	if suite.All() {
 		c.powerOn(t, dead)
 	}
 }
@@ -143,7 +141,7 @@ func (c *cluster) countFailedRequests(t *testing.T, node string, web, local serv
 	}
 
 	time.Sleep(time.Until(fault.Add(promises.DeadNodeOutage.Bound() + 10*time.Second))) // so long that without marks both counts would be too high
-	if promises.Soak() {
+	if suite.All() {
 		expect.Must(t, c.WaitNode(expect.Bounded(t), node, false))
 	}
 	for policy, requests := range map[string]*observe.Series{"Cluster": toWeb, "Local": toLocal} {

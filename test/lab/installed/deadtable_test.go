@@ -19,6 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const dualStackConfiguration = `apiVersion: ccm-baremetal.io/v1alpha1
@@ -34,13 +35,13 @@ func TestTableAvoidsADeadNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		options lab.Options
 		promise promises.Promise[int]
-		soak    bool
+		slow    bool
 	}{
 		"OneOfThree": {lab.Options{Nodes: 3}, promises.DeadNodeWithTable, false},
 		"OneOfTwo":   {lab.Options{Nodes: 2}, promises.DeadNodeOfTwoWithTable, true},
 		"IPTables":   {lab.Options{Nodes: 3, ProxyMode: lab.IPTables}, promises.DeadNodeWithTable, true},
 	} {
-		if c.soak && !promises.Soak() {
+		if c.slow && !suite.All() {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
@@ -56,9 +57,7 @@ func TestTableAvoidsADeadNode(t *testing.T) {
 // With two Nodes, marking pods has to wait for the Leases. Meanwhile the plugin reports that the
 // nftables rules skip the pods.
 func TestOneOfTwoNodesIsAvoidedAndMarked(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "needs a cluster of its own")
 	c := newCluster(t, lab.Options{Nodes: 2, DefaultTimers: true})
 	c.deploy(t, product.Options{Config: configuration})
 	term := c.newTerminal(t)

@@ -21,6 +21,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // This test measures how a switch reboot and a node reboot affect clients, with default settings.
@@ -36,9 +37,7 @@ func TestEverydayEvents(t *testing.T) {
 
 // The addresses are on the second link, and a node loses the one that Kubernetes uses.
 func TestDeadManagementLink(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "needs a cluster of its own")
 	s := newShop(t, lab.Options{SecondLink: true}, product.Options{Config: secondLinkConfiguration})
 	expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.managementLinkDies(t) }))
 }
@@ -46,9 +45,7 @@ func TestDeadManagementLink(t *testing.T) {
 // Neither node is a majority, and n1 goes on answering. Its pod is marked later than with three
 // nodes, so only the Services with the policy Local show when its addresses have moved.
 func TestOneOfTwoNodesLosesItsManagementLink(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "needs a cluster of its own")
 	s := newShop(t, lab.Options{Nodes: 2, SecondLink: true}, product.Options{Config: secondLinkConfiguration})
 	s.waitWhole(t)
 	throughN1 := func(address netip.Addr) bool {
@@ -76,9 +73,7 @@ func TestOneOfTwoNodesLosesItsManagementLink(t *testing.T) {
 // Each node is drained as soon as the one before is back. While it is off, both others must
 // have addresses.
 func TestRebootsInTurn(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("reboots six nodes: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "reboots six nodes")
 	for _, drainOnCordon := range []bool{false, true} {
 		t.Run(fmt.Sprint("drainOnCordon=", drainOnCordon), func(t *testing.T) {
 			s := newShop(t, lab.Options{}, product.Options{Config: fmt.Sprintf("%sdrainOnCordon: %t\n", configuration, drainOnCordon)})

@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // hostPartConfiguration has the addresses of configuration, in the subnet that the nodes have on link.
@@ -34,17 +34,13 @@ func TestNetworkdWithTwoLinks(t *testing.T) {
 		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.switchReboots(t, lab.SecondLink, s.addresses()) }))
 	})
 	t.Run("ManagementSwitchIsOff", func(t *testing.T) {
-		if !promises.Soak() {
-			t.Skip("takes over a minute: set CCM_SOAK=1")
-		}
+		suite.Slow(t, "takes over a minute")
 		s.wantRemovals(t, lab.FirstLink)
 		expect.Must(t, canary.RetryOnStall(t, canary.Detection, func() error { return s.managementSwitchIsOff(t) }))
 	})
 	// networkd leaves an address that it did not add, and the pool must not move to that subnet.
 	t.Run("SwitchRebootsWithASecondSubnet", func(t *testing.T) {
-		if !promises.Soak() {
-			t.Skip("takes half a minute: set CCM_SOAK=1")
-		}
+		suite.Slow(t, "takes half a minute")
 		for i, node := range s.Nodes() {
 			_, err := s.Run(expect.Bounded(t), node.Name, "ip", "address", "add", fmt.Sprintf("192.168.88.%d/24", i+1), "dev", lab.SecondLink)
 			expect.Must(t, err)
@@ -56,9 +52,7 @@ func TestNetworkdWithTwoLinks(t *testing.T) {
 // With a node's address, the kernel drops the connections that kube-proxy has masqueraded to it.
 // So by default, only connections with the policy Local are certain to survive.
 func TestNetworkdWithOneLink(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("needs two clusters of its own: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "needs two clusters of its own")
 	t.Run("Default", func(t *testing.T) {
 		s := newShop(t, lab.Options{}, product.Options{Config: hostPartConfiguration(lab.FirstLink)})
 		s.startNetworkd(t)

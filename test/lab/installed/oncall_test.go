@@ -20,13 +20,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // onCallConfiguration lets a node that returns settle, but not for long.
 const onCallConfiguration = configuration + "membership: {settle: 2s}\n"
 
 // This test injects faults and runs the manual's maintenance commands, and then checks the history.
-// A soak adds a frozen node, a partition, an upgrade and a rollback.
+// CCM_SOAK=once adds a frozen node, a partition, an upgrade and a rollback.
 func TestOnCall(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
 	c.deploy(t, product.Options{Config: onCallConfiguration})
@@ -73,7 +74,7 @@ func TestOnCall(t *testing.T) {
 		term.checkMovesChain(t)
 		wantInOrder(t, term.Enter(t, root, "kubectl baremetal explain solo -n shop"), "last move")
 	})
-	if os.Getenv("CCM_SOAK") != "" {
+	if suite.All() {
 		step(t, "Freeze", func(t *testing.T) {
 			resume, err := c.PauseNode(t.Context(), "n3")
 			expect.Must(t, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // fakeRunnerPrograms replace the two programs with which the workflow contacts GitHub. gh copies
@@ -24,9 +25,7 @@ var fakeRunnerPrograms = map[string]string{
 // The release workflow's command publishes the changelog's newest version to a local registry and
 // web server. A user without the source then follows the release notes.
 func TestReleaseWorkflowPublishesAnInstallableRelease(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("builds a release for every platform: set CCM_SOAK=1")
-	}
+	suite.SoakOnly(t, "builds a release for every platform")
 	c := newCluster(t, lab.Options{Nodes: 1})
 	c.runApplication(t)
 	registry := c.startDebianRegistry(t, false).address

@@ -23,7 +23,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // In these tests, the source ranges admit the lab's client and exclude its router.
@@ -178,9 +178,7 @@ func (c *cluster) startDualStackRouter(t *testing.T) {
 }
 
 func TestSourceRangesHoldThroughFaults(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("needs four clusters of its own: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "needs four clusters of its own")
 	for _, mode := range []string{lab.NFTables, lab.IPTables} {
 		for name, configuration := range map[string]string{"Layer2": dualStackConfiguration, "BGP": dualStackBGP} {
 			t.Run(mode+"-"+name, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const multipathConfiguration = `apiVersion: ccm-baremetal.io/v1alpha1
@@ -24,9 +24,7 @@ bgp: {localASN: 64500, peers: [{name: tor, address: 198.51.100.1, asn: 64501}]}
 
 // Each step changes the next hops of a router with plain ECMP, under open connections.
 func TestTableKeepsConnectionsWhenARouterRehashes(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "needs a cluster of its own")
 	s := newShop(t, lab.Options{}, product.Options{Config: multipathConfiguration})
 	s.waitSpread(t) // so that a controller outlives n1
 	s.startMultipathRouter(t)

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
@@ -19,6 +18,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const releaseVersion = "v7.8.9"
@@ -30,9 +30,7 @@ const registryAccount = "alice:$2b$04$7qg5ChW1hZZ2A8SbDuBtFeBgocAs/bEeRn3LhjXNR.
 // from there and from the published files, and its node pulls the images. With ARCHITECTURES
 // and PLUGINS in the environment, it builds only those.
 func TestInstallFromARelease(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("builds a release for every platform: set CCM_SOAK=1")
-	}
+	suite.SoakOnly(t, "builds a release for every platform")
 	c := newCluster(t, lab.Options{Nodes: 1})
 	c.runApplication(t)
 	for i := range 6 { // enough for a mass change

@@ -10,15 +10,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // These faults make living nodes look dead. The nftables table must reset no connection
 // for that, and must stop avoiding a pod as soon as it is reachable again.
 func TestTableSparesLivingNodes(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("takes minutes: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "takes minutes")
 	s := newShop(t, lab.Options{}, product.Options{Config: configuration})
 	all := []string{"n1", "n2", "n3"}
 	for _, c := range []struct {

@@ -11,7 +11,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const (
@@ -59,9 +59,7 @@ func replacePod(w workload, service int) []*discoveryv1.EndpointSlice {
 // One real announcer with the nftables rules runs among imitated members. The releases take turns, so that
 // they do not compete for the CPU.
 func TestPodChurn(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("needs two cores for itself: make soak runs it")
-	}
+	suite.Slow(t, "needs two cores for itself")
 	var (
 		rest       = churn{name: "at rest"}
 		rareMoves  = churn{name: "one move a second", perSecond: 1, change: movePod(1)}
@@ -146,9 +144,7 @@ func (w workload) churn(t *testing.T, r release, churns []churn) (percents []flo
 
 // With BGP, a moved pod's former node drains its connections, and every node relays packets to it.
 func TestBystanderWritesItsRulesWithoutAPass(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("is slow: make soak runs it")
-	}
+	suite.Slow(t, "is slow")
 	w := workload{services: 200, members: 50, policy: "Local", bgp: true}
 	a, api, _ := w.start(t, current)
 	withoutPass := 0

@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 )
 
-// CPU time depends on the machine, so the soak compares it with the previous release in the same run.
+// CPU time depends on the machine, so these tests compare it with the previous release in the same run.
 
 // tolerance is the factor by which CPU time may exceed the previous release's, to allow for noise.
 const tolerance = 1.25

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -26,6 +25,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const (
@@ -45,9 +45,7 @@ advertisements: [{serviceSelector: announced, layer2: {}}]
 // A real API server has 5,000 Services in one namespace, and a machine with 100 of their
 // endpoints dies. The pods are only objects: the kubelets are stopped.
 func TestDeadNodeAmongManyServices(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("writes 5,000 Services to a real API server: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "writes 5,000 Services to a real API server")
 	l := lab.New(t, lab.Options{Nodes: 3})
 	client := unlimitedClient(t, l)
 	createServices(t, client)

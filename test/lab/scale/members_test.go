@@ -13,6 +13,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // members is the largest number of real announcers that two cores can run.
@@ -62,9 +63,7 @@ func compareReleases(t *testing.T, what string, used []time.Duration) {
 // fifty starts the announcers, and returns them with the namespace of their switch. They alternate
 // between the current release and the given releases.
 func fifty(t *testing.T, others ...func(*testing.T) release) (lan string, all []announcer) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("needs two cores for itself: make soak runs it")
-	}
+	suite.Slow(t, "needs two cores for itself")
 	releases := []release{current}
 	for _, build := range others {
 		releases = append(releases, build(t))

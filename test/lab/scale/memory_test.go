@@ -17,13 +17,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // One real announcer with the nftables rules joins 499 imitated members, and sees two of them die.
 func TestMemoryAmongFiveHundredMembers(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("needs several big clusters: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "needs several big clusters")
 	for _, policy := range []corev1.ServiceExternalTrafficPolicy{"Cluster", "Local"} {
 		for _, c := range []struct {
 			name string

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // These tests measure what the nftables rules cost. The announcers that a test compares run at the same
@@ -75,9 +75,7 @@ func checkFactor(t *testing.T, what string, with, without time.Duration, factor 
 }
 
 func TestRulesCostLittleWhileTheyDoNotChange(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("is slow: make soak runs it")
-	}
+	suite.Slow(t, "is slow")
 	with := workload{services: 20, members: 10, policy: "Local"}
 	without := with
 	without.noRules = true
@@ -119,9 +117,7 @@ func (a announcer) trackFlows(t *testing.T, flows int) {
 }
 
 func TestSourceRangesOfManyServices(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("is slow: make soak runs it")
-	}
+	suite.Slow(t, "is slow")
 	open := workload{services: 2000, members: 10, policy: "Local"}
 	restricted := open
 	restricted.ranges = 10

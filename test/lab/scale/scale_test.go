@@ -27,7 +27,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // These bounds on a sole announcer's memory, in MiB, are not promised. They are about a quarter above
@@ -79,7 +79,7 @@ func TestAnnouncerOfABigCluster(t *testing.T) {
 	heard := listen(t, namespace)
 	a := current.start(t, namespace, api, 0)
 	t.Run("IsSmall", func(t *testing.T) { a.fits(t, share, shareBound) })
-	if !promises.Soak() { // the soak has TestIdleInABigCluster
+	if !suite.All() { // otherwise TestIdleInABigCluster runs
 		t.Run("IsIdle", func(t *testing.T) { a.idles(t, api) })
 	}
 	t.Run("LetsItsSleepsEndLate", a.hasTimerSlack)
@@ -314,9 +314,7 @@ func (a announcer) idles(t *testing.T, api *fakeapi.Server) {
 
 // An announcer of each release runs in a big cluster of its own, at the same time.
 func TestIdleInABigCluster(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("needs two big clusters: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "needs two big clusters")
 	apis := []*fakeapi.Server{bigCluster(), bigCluster()}
 	var both []announcer
 	for i, r := range []release{current, previousRelease(t)} {

@@ -11,13 +11,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // An announcer with the nftables table is scraped while each of its addresses has traffic.
 func TestCountingTrafficInABigCluster(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("needs a big cluster of its own: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "needs a big cluster of its own")
 	node, client := network(t), namespace(t, "client")
 	ip(t, node, "link set wire netns "+client)
 	ip(t, client, "link set wire up", "address add 192.0.2.254/24 dev wire", "route add default via 192.0.2.1")

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"os"
 	"runtime"
 	"slices"
 	"sync"
@@ -232,9 +231,6 @@ func noLeak(t *testing.T) {
 		})
 	})
 }
-
-// soak reports whether to run the longer tests, which need an otherwise idle host.
-func soak() bool { return os.Getenv("CCM_SOAK") != "" }
 
 // numbered returns n names.
 func numbered(n int) []string {

@@ -19,6 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/detector"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -196,10 +197,7 @@ func TestSimultaneousUpdatesArriveEverywhere(t *testing.T) {
 		c.run(m)
 	}
 	c.converge()
-	rounds := 5
-	if soak() {
-		rounds = 100
-	}
+	rounds := suite.Length(5, 100)
 	for round := range rounds {
 		passive := round%2 == 1
 		for _, r := range c.live {

@@ -22,7 +22,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/selfstate"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 const (
@@ -313,7 +313,7 @@ func (w *twins) checkCaughtUp() {
 // CCM_SEED runs a single seed.
 func TestWaitingPodChangesHaveTheEffectsOfWholePasses(t *testing.T) {
 	first, seeds := uint64(0), uint64(12)
-	if promises.Soak() {
+	if suite.Soak() {
 		first, seeds = uint64(rand.Uint32()), 200
 	}
 	if seed, err := strconv.ParseUint(os.Getenv("CCM_SEED"), 10, 64); err == nil {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -15,10 +14,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
-
-func soak() bool { return os.Getenv("CCM_SOAK") != "" }
 
 // bfdRouter is a real router with an IPv4 and an IPv6 session with n1, both with BFD.
 type bfdRouter interface {
@@ -113,21 +111,16 @@ func (b *bird) bfdUp(interval time.Duration, multiplier int) error {
 
 const bfdInterval = 300 * time.Millisecond
 
-// bfdMultiplier returns the detect multiplier for tests that do not check timing. Outside the soak
-// it is high, to tolerate stalls caused by other tests.
-func bfdMultiplier() int {
-	if soak() {
-		return 3
-	}
-	return 10
-}
+// bfdMultiplier returns the detect multiplier for tests that do not check timing. On a shared
+// machine it is high, to tolerate stalls caused by other tests.
+func bfdMultiplier() int { return suite.Bound(10, 3) }
 
 // bfdPeerings returns both sessions of n1. Only BFD can end them before a test times out.
 func bfdPeerings(edit func(*config.Peer)) []plan.Peering {
 	withBFD := func(p *config.Peer) {
 		p.HoldTime, p.KeepaliveTime = 180*time.Second, 60*time.Second
 		p.BFD = &config.BFDProfile{ReceiveInterval: time.Second, TransmitInterval: bfdInterval, DetectMultiplier: bfdMultiplier()}
-		if soak() {
+		if suite.Exact() {
 			p.BFD.ReceiveInterval = bfdInterval
 		}
 		if edit != nil {

@@ -7,14 +7,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // A BFD Down on either side resets BGP, so a session that came up only once had no Down. CCM_LOAD
 // is the number of busy processes to run during the test.
 func TestBFDHasNoFalseDownInAnHour(t *testing.T) {
-	if !soak() {
-		t.Skip("takes an hour: set CCM_SOAK=1")
-	}
+	suite.SoakOnly(t, "takes an hour")
 	var lans []*bfdLAN
 	for _, start := range bfdRouters {
 		lans = append(lans, newBFDLAN(t, start, nil))

@@ -12,6 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // This test has the manual's profile, so scripts/test runs it when nothing else runs.
@@ -157,7 +158,7 @@ func TestBFDPortInUseIsReportedAndCostsNoRoute(t *testing.T) {
 			waitBFD(t, l.speaker, "down", free)
 			release = holdPorts() // the daemon only restarted, and gets its port back
 			waitBFD(t, l.speaker, "down", inUse)
-			if soak() { // it takes a minute
+			if suite.All() { // it takes a minute
 				release()
 				l.waitUp(bfdInterval)
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -126,9 +127,7 @@ func whileDead(event func(*routedNode)) measurement {
 // This measures the first table in README.md. Each event begins just after the node has sent its route,
 // so the router's whole hold time is still to run.
 func TestWhatEachEventCostsBehindEachRouter(t *testing.T) {
-	if !soak() {
-		t.Skip("waits for the routers' timers: make soak-routers runs it")
-	}
+	suite.SoakOnly(t, "waits for the routers' timers")
 	var table strings.Builder
 	for _, router := range tableRouters {
 		measured := make([]time.Duration, len(tableEvents))

@@ -16,6 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // frrWith returns a function that starts FRR with the manual's configuration, and extra lines in
@@ -233,7 +234,7 @@ func TestSilentNodeLeavesTheRouterAndReturns(t *testing.T) {
 		if took := time.Since(began); took > time.Minute {
 			t.Errorf("the node gave its connection up after %s", took)
 		}
-		if soak() {
+		if suite.Soak() {
 			time.Sleep(time.Minute) // a pause that doubles would be at its limit
 		}
 		n.heal()

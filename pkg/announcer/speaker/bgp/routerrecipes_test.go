@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // Headings of docs/routers.md.
@@ -69,11 +69,11 @@ var (
 	recipeBIRD = recipeRouter{originalBIRD, func(h *host, configuration string) { runBIRD(h, configuration) }}
 )
 
-// withRecipeRouters runs test with BIRD, and in the soak also with FRR, which takes longer to start.
+// withRecipeRouters runs test with BIRD, and outside CI also with FRR, which takes longer to start.
 func withRecipeRouters(t *testing.T, test func(*testing.T, recipeRouter)) {
 	t.Parallel()
 	routers := []recipeRouter{recipeBIRD}
-	if promises.Soak() {
+	if suite.All() {
 		routers = append(routers, recipeFRR)
 	}
 	for _, r := range routers {
@@ -165,9 +165,7 @@ func TestRecipeRouterBehindAGateway(t *testing.T) {
 
 // FRR accepts the connection, but sends its OPEN with a TTL of 1, so the node never receives it.
 func TestRecipeWithoutTheRoutersMultihopGetsAHint(t *testing.T) {
-	if !promises.Soak() {
-		t.Skip("waits 10 s for the router's OPEN; runs in the soak")
-	}
+	suite.Slow(t, "waits 10 s for the router's OPEN")
 	t.Parallel()
 	router, node := newRouterBehindGateway(t)
 	recipeFRR.start(router, recipeFRR.text(t))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -111,7 +112,7 @@ const concurrentCells = 5
 func TestRouteReturnsAfterEachRouterEvent(t *testing.T) {
 	t.Parallel()
 	cells := tableCells()
-	if !soak() {
+	if !suite.Soak() {
 		i := slices.IndexFunc(cells, func(c tableCell) bool { return c.name() == cellOfCI })
 		cells[i].measure(t)
 		return

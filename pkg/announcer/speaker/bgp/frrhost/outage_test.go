@@ -2,22 +2,18 @@ package frrhost_test
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
-func soak() bool { return os.Getenv("CCM_SOAK") != "" }
-
-// checkTime fails the test if took exceeds limit. Only the soak has an idle machine, so other runs
-// allow twice as long.
+// checkTime fails the test if took exceeds limit. On a shared machine it allows twice as long.
 func checkTime(t *testing.T, what string, took, limit time.Duration) {
 	t.Helper()
 	t.Logf("%s: %s", what, took.Round(100*time.Millisecond))
-	if !soak() {
-		limit *= 2
-	}
+	limit = suite.Bound(2*limit, limit)
 	if took > limit {
 		t.Errorf("%s: %s, want at most %s", what, took, limit)
 	}
@@ -34,10 +30,7 @@ func TestRouteReturnsSoonAfterTheRouter(t *testing.T) {
 	router.countAttempts(179)
 	router.kill("bgpd")
 	router.waitRoute(false)
-	attempts := 1
-	if soak() {
-		attempts = 8 // a backoff would show by now
-	}
+	attempts := suite.Length(1, 8) // a backoff would show after eight
 	router.eventually(func() error {
 		if got := router.attempts(); got < attempts {
 			return fmt.Errorf("%d attempts to connect", got)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp/frr"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -24,10 +25,7 @@ func TestSidecarReconnectsToARouterInGracefulRestart(t *testing.T) {
 	withEachFRR(t, func(t *testing.T, library string) {
 		const connectTime = 5 * time.Second
 		const ipv6Peer = `name: tor6, address: "2001:db8::1", asn: 64501`
-		outage := 10 * time.Second
-		if soak() {
-			outage = time.Minute
-		}
+		outage := suite.Length(10*time.Second, time.Minute)
 		node, router := nodeAndRouter(t, library)
 		second := newHost(t, "s")
 		cable(node, second, "eth1", "198.18.0.", "2001:db8:2::")

@@ -3,7 +3,6 @@ package frrhost_test
 import (
 	"fmt"
 	"net/netip"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // many returns n distinct host routes.
@@ -28,10 +28,7 @@ func many(n int) []plan.Route {
 // and how much memory FRR uses.
 func TestThousandsOfPrefixesReachARouter(t *testing.T) {
 	t.Parallel()
-	n := 1000
-	if os.Getenv("CCM_SOAK") == "1" {
-		n = 10000
-	}
+	n := suite.Length(1000, 10000)
 	node, tor := newHost(t, "m"), newHost(t, "q")
 	cable(node, tor, "eth0", "192.0.2.", "2001:db8::")
 	tor.frr(torConfiguration)
