@@ -12,7 +12,7 @@ KUBERNETES = $(patsubst v0.%,v1.%,$(shell go list -m -f '{{.Version}}' k8s.io/co
 LDFLAGS = -s -w -X github.com/ccm-baremetal/ccm-baremetal/internal/version.release=$(VERSION) -X github.com/ccm-baremetal/ccm-baremetal/internal/version.commit=$(COMMIT) -X k8s.io/component-base/version.gitVersion=$(KUBERNETES)
 
 # sudo and su leave these out of PATH.
-demo test check: export PATH := $(PATH):/usr/local/go/bin:/usr/sbin:/sbin
+demo test check release-check: export PATH := $(PATH):/usr/local/go/bin:/usr/sbin:/sbin
 
 # Catch unquoted values with spaces. Otherwise make would run the first goal with a truncated value
 # before it rejects the other words.
@@ -93,6 +93,11 @@ check: ## Run the rest of CI, in stages (root, under an hour once compiled)
 	@scripts/need check
 	@scripts/test check
 
+.PHONY: release-check
+release-check: ## Run once each test that CI leaves out, or only PARTS="lab-routes kernel" (root, some hours)
+	@scripts/need soak
+	@scripts/test release $(PARTS)
+
 .PHONY: unit
 unit: ## Run only the tests that need neither root nor other programs
 	@scripts/test quick unit
@@ -122,12 +127,8 @@ conformance: ## Run Kubernetes' own tests for load balancers in a lab (root; ARG
 		go build -ldflags='-s -w' -o ../../bin/conformance/ ./conformance/... && exec ../../bin/conformance/conformance $(ARGS)
 
 SOAK = CCM_SOAK=1 CCM_REQUIRE_NETNS=1 CCM_REQUIRE_HISTORY=1
-# The parts of scripts/test that soak-lab runs.
-PARTS ?= lab
 ROUTER_TABLE = TestWhatEachEventCostsBehindEachRouter
 RETURN_TABLE = TestRouteReturnsAfterEachRouterEvent
-# The tests that configure routers as docs/bgp.md and docs/routers.md do.
-MANUAL_ROUTERS = TestRecipe|TestRoutesOutliveARestart|TestSilentNodeLeaves
 
 .PHONY: soak
 soak: soak-short soak-faults soak-busy soak-bfd ## Run the tests longer and more often, and check the exact figures (root, over 15 hours)
@@ -142,12 +143,9 @@ soak-short: soak-packages soak-routers soak-simulator soak-lab ## Run the soak w
 soak-packages:
 	@scripts/need soak
 	@$(SOAK) go test -count=1 -p 1 -timeout 1h -skip 'InAnHour|$(ROUTER_TABLE)|$(RETURN_TABLE)' ./pkg/... ./internal/...
-	@CCM_FRR=/opt/frr-trixie $(SOAK) go test -count=1 -timeout 1h -skip $(RETURN_TABLE) ./pkg/announcer/speaker/bgp/frrhost
-	@CCM_FRR=/opt/frr-trixie $(SOAK) go test -count=1 -run 'TestBFD|$(MANUAL_ROUTERS)' -skip InAnHour ./pkg/announcer/speaker/bgp
-	@CCM_FRR=/opt/frr-sid CCM_BIRD=/opt/bird-trixie $(SOAK) go test -count=1 -run '$(MANUAL_ROUTERS)' ./pkg/announcer/speaker/bgp
 	@$(SOAK) go test -count=1 -timeout 1h ./test/ipvs
 	@$(SOAK) go test -v -count=1 -timeout 1h ./cmd/kubectl-baremetal
-	@$(SOAK) scripts/test images
+	@$(SOAK) scripts/test routers images
 
 .PHONY: soak-routers
 soak-routers: ## Measure the tables of routers and events in pkg/announcer/speaker/bgp/README.md (root, about 15 minutes)
@@ -164,7 +162,7 @@ soak-simulator:
 .PHONY: soak-lab
 soak-lab:
 	@scripts/need soak
-	@GOFLAGS="$$GOFLAGS -skip=TestRandomFaults|TestBusyMachineMovesNoAddress" CCM_SOAK=1 scripts/test $(PARTS)
+	@GOFLAGS="$$GOFLAGS -skip=TestRandomFaults|TestBusyMachineMovesNoAddress" CCM_SOAK=1 scripts/test $(or $(PARTS),lab)
 
 # e2e_alone runs one test of test/lab/e2e, and then checks that it lacked no permission.
 e2e_alone = cd test/lab && $(SOAK) CGO_ENABLED=0 go test -trimpath -vet=off -v -count=1 -timeout 2h -run '^($(1)|TestRightsAreExactlyThoseThatAreUsed)$$' ./e2e

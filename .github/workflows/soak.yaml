@@ -12,7 +12,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # This is make soak-short and make soak-faults, spread over machines.
+        # This is make soak-short and make soak-faults, spread over machines. It lacks lab-cilium,
+        # because no runner has a build of Cilium.
         include:
           - { target: soak-packages, parts: "" }
           - { target: soak-routers, parts: "" }
@@ -26,7 +27,7 @@ jobs:
           - { target: soak-lab, parts: lab-oldest }
           - { target: soak-lab, parts: lab-newest }
           - { target: soak-lab, parts: lab-stock }
-          - { target: soak-lab, parts: lab-bootstrap lab-clusterapi lab-cilium }
+          - { target: soak-lab, parts: lab-bootstrap lab-clusterapi }
     steps:
       - uses: actions/checkout@v5
         with:

@@ -39,7 +39,7 @@ jobs:
       # The tests need Debian's packages, and root to create namespaces. /var/lib and /tmp are
       # volumes because container runtimes cannot run on overlayfs. The lab's nodes need cgroups
       # outside the container's own. With CI set, a missing tool fails a test instead of skipping
-      # it.
+      # it. A runner also has time for the four parts that .ci/run leaves to the release check.
       - run: >-
           docker run --rm --privileged --cgroupns=host --init --env CI=true
           --volume /var/lib --volume /tmp --volume /lib/modules:/lib/modules:ro
@@ -47,6 +47,7 @@ jobs:
           --volume /home/runner/go-cache:/go-cache --env GOMODCACHE=/go-cache/modules --env GOCACHE=/go-cache/builds
           --volume "$PWD:/source" --workdir /source
           --env GIT_CONFIG_COUNT=1 --env GIT_CONFIG_KEY_0=safe.directory --env GIT_CONFIG_VALUE_0='*'
-          golang:1.26-bookworm .ci/run
+          golang:1.26-bookworm
+          bash -c '.ci/run && scripts/test race-client-go kernel images-reproducible lab-cgroup2'
       # The cache is saved without root.
       - run: sudo chown -R runner /home/runner/go-cache

@@ -17,7 +17,7 @@ import (
 )
 
 const labExamplesHeader = `The sections of the manual whose examples the lab's tests run. Those tests select an example by its
-position, and most run only in the soak. So if a line here changes, check the tests that are named.
+position, and most are not in CI. So if a line here changes, check the tests that are named.
 `
 
 // A sectionName identifies a second-level section. The page is relative to docs. An empty heading

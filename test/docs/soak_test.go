@@ -13,14 +13,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// A test checks a promise's exact figure only if CCM_SOAK is set.
+// Most tests check a promise's exact figure only in the soak.
 func TestSoakRunsEveryTestOfAPromise(t *testing.T) {
-	runs := soakRuns(t)
+	runs := goTestsOf(t, "soak")
 	for _, p := range promises.Claims() {
 		for _, test := range p.Tests {
 			dir, name, _ := strings.Cut(test, " ")
 			group := e2eGroup(t, dir, name)
-			selects := func(r goTest) bool { return r.soak && r.hasGroup(group) && r.selects(dir, name) }
+			selects := func(r goTest) bool { return r.level == "1" && r.hasGroup(group) && r.selects(dir, name) }
 			if !slices.ContainsFunc(runs, selects) {
 				t.Errorf("make soak does not run %s with CCM_SOAK=1. Add it to the Makefile or scripts/test, because it checks: %s", test, p.Says)
 			}
@@ -49,7 +49,7 @@ func e2eGroup(t *testing.T, dir, name string) string {
 
 // goTest is one call of go test.
 type goTest struct {
-	soak      bool     // CCM_SOAK is set, and -short is not
+	level     string   // CCM_SOAK, or empty with -short
 	group     string   // CCM_E2E_GROUP
 	packages  []string // from the root of the repository; may end in /...
 	run, skip string
@@ -74,13 +74,13 @@ func (r goTest) selects(dir, name string) bool {
 const recordingGo = `#!/usr/bin/env bash
 case $1 in
 test) (IFS=$'\t' && echo "${PWD#"$TREE"}$IFS$CCM_SOAK$IFS$CCM_E2E_GROUP$IFS${GOFLAGS// /$IFS}$IFS$*" >>"$TREE/calls") ;;
--C) find "$SOURCE/test/lab" -name '*_test.go' -exec dirname {} \; | sort -u ;;
+-C) [ "$3" != list ] || find "$SOURCE/test/lab" -name '*_test.go' -exec dirname {} \; | sort -u ;;
 esac
 `
 
-// soakRuns runs make soak in a tree that has only the real Makefile and test scripts, and returns
-// its calls of go test.
-func soakRuns(t *testing.T) []goTest {
+// goTestsOf runs a make target in a tree that has only the real Makefile, test scripts and product,
+// and returns its calls of go test.
+func goTestsOf(t *testing.T, target string) []goTest {
 	t.Helper()
 	if _, err := exec.LookPath("make"); err != nil {
 		t.Skip("needs make")
@@ -115,14 +115,20 @@ func soakRuns(t *testing.T) []goTest {
 		}
 	}
 
-	cmd := exec.Command("make", "soak")
+	for _, dir := range []string{"cmd", "pkg", "internal"} {
+		if err := os.Symlink(filepath.Join(source, dir), filepath.Join(tree, dir)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	cmd := exec.Command("make", target)
 	cmd.Dir = tree
 	cmd.Env = []string{ // with CI, scripts/test runs the labs without root too
 		"PATH=" + filepath.Join(tree, "path") + ":" + os.Getenv("PATH"), "TMPDIR=" + tree, "TREE=" + tree, "SOURCE=" + source, "CI=true",
 		"CCM_CILIUM=" + tree,
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("make soak with a fake go command: %v\n%s", err, out)
+		t.Fatalf("make %s with a fake go command: %v\n%s", target, err, out)
 	}
 	calls, err := os.ReadFile(filepath.Join(tree, "calls"))
 	if err != nil {
@@ -139,13 +145,15 @@ func soakRuns(t *testing.T) []goTest {
 func parseGoTest(line string) goTest {
 	fields := strings.Split(line, "\t")
 	dir, args := strings.TrimPrefix(fields[0], "/"), fields[3:]
-	r := goTest{soak: fields[1] != "" && !slices.Contains(args, "-short"), group: fields[2]}
+	r := goTest{level: fields[1], group: fields[2]}
 	for i, arg := range args {
 		flag, value, joined := strings.Cut(arg, "=")
 		if !joined && i+1 < len(args) {
 			value = args[i+1]
 		}
 		switch {
+		case flag == "-short":
+			r.level = ""
 		case flag == "-run":
 			r.run = value
 		case flag == "-skip":

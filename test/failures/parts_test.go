@@ -5,17 +5,18 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
 // fakeGo stands in for the go command. Each call of go test has one test, which is named
 // after the group or the last package. The one that FAILING names fails, as does a call that may
-// use the test cache.
+// use the test cache. The one that SKIPPING names is skipped.
 const fakeGo = `#!/bin/sh
 case "$*" in
 *"list ./...") printf 'x/own\nx/controlplane\nx/e2e\nx/scale\n'; exit ;;
-build* | run*) exit ;;
+build* | run* | -C*) exit ;;
 esac
 case "$1 $GOFLAGS $*" in
 test*-count=1*) ;;
@@ -27,12 +28,16 @@ if [ "$name" = "$FAILING" ]; then
 	printf -- '--- FAIL: %s (3.25s)\nFAIL\nFAIL\tx/e2e\t4s\nFAIL\n' "$name"
 	exit 1
 fi
+if [ "$name" = "$SKIPPING" ]; then
+	printf -- '--- SKIP: %s (0.00s)\nPASS\nok  \tx/e2e\t1s\n' "$name"
+	exit
+fi
 if [ "$name" = Test_of_simulator ]; then
 	printf '    c_test.go:4: 1 of 9 seeds from 5 on failed by a rare combination: [7]\n'
 fi
 if [ "$name" = Test_of_bootstrap ]; then
 	printf '=== RUN   TestJoin\n    b_test.go:2: no kubeadm\n--- SKIP: TestJoin (0.00s)\n'
-	printf '=== RUN   TestSlow\n    b_test.go:3: make soak runs it\n--- SKIP: TestSlow (0.00s)\n'
+	printf '=== RUN   TestSlow\n    b_test.go:3: only make soak runs it\n--- SKIP: TestSlow (0.00s)\n'
 fi
 if [ "$name" = Test_of_installed ] && [ -n "$BUSY" ]; then
 	(ulimit -t 2; while :; do :; done) 2>/dev/null
@@ -40,12 +45,26 @@ fi
 printf -- '--- PASS: %s (1.00s)\nPASS\nok  \tx/e2e\t1s\n' "$name"
 `
 
+// runScript runs scripts/test with fakeGo, as a workflow does, and returns its output.
+func runScript(t *testing.T, arguments string, env ...string) (string, error) {
+	t.Helper()
+	bin := t.TempDir()
+	if err := os.WriteFile(filepath.Join(bin, "go"), []byte(fakeGo), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command("../../scripts/test", strings.Fields(arguments)...)
+	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+t.TempDir(), "CI=true", "CCM_SOAK=", "CCM_CILIUM=", "GOFLAGS=")
+	cmd.Env = append(cmd.Env, env...)
+	text, err := cmd.CombinedOutput()
+	return string(text), err
+}
+
 func TestScriptReportsOnItsParts(t *testing.T) {
 	for _, c := range []struct {
 		name, argument, failing string
+		skipping                string
 		busy                    string // not empty: the part lab-main uses 2 s of CPU time
 		passed                  int    // tests
-		leftOut                 bool   // the run passes without a test
 		want, wantNot           []string
 	}{
 		{
@@ -72,8 +91,29 @@ func TestScriptReportsOnItsParts(t *testing.T) {
 			},
 		},
 		{
-			name: "Cilium is not provided", argument: "lab-cilium", leftOut: true,
-			want: []string{`(?m)^lab-cilium +LEFT OUT .*: needs CCM_CILIUM$`},
+			name: "a named part lacks Cilium", argument: "lab-cilium",
+			want: []string{`(?m)^lab-cilium +FAILED .*: needs CCM_CILIUM$`},
+		},
+		{
+			name: "a named part skips every test", argument: "lab-scale", skipping: "Test_of_scale",
+			want: []string{`lab-scale: every test was skipped`, `(?m)^lab-scale +FAILED `},
+		},
+		{
+			name: "the release check names what it has not run", argument: "release lab", passed: 20,
+			want: []string{
+				`(?m)^lab-cilium +LEFT OUT .*: needs CCM_CILIUM$`, `(?m)^lab-stock +SOAK +TestStockSystem$`,
+				`(?m)^ +LEFT OUT +TestJoin: no kubeadm$`, `(?m)^ +SOAK +TestSlow: `,
+			},
+			wantNot: []string{`To continue`},
+		},
+		{
+			name: "the release check goes on after a failure", argument: "release lab-routes lab-installed lab-bgp", failing: "Test_routes", passed: 7,
+			want:    []string{`(?m)^lab-installed-u-z +ok `, `(?m)^lab-bgp +ok `, `To continue: make release-check PARTS="lab-routes"\n`},
+			wantNot: []string{`lab-machines`},
+		},
+		{
+			name: "a part of the soak is not in the release check", argument: "release lab-newest",
+			want: []string{`there is no part "lab-newest"`},
 		},
 		{name: "a tool's tests do not use the cache", argument: "install", passed: 1},
 		{
@@ -82,15 +122,8 @@ func TestScriptReportsOnItsParts(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			bin := t.TempDir()
-			if err := os.WriteFile(filepath.Join(bin, "go"), []byte(fakeGo), 0o700); err != nil {
-				t.Fatal(err)
-			}
-			cmd := exec.Command("../../scripts/test", c.argument)
-			cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+t.TempDir(), "CI=true", "CCM_SOAK=", "CCM_CILIUM=", "GOFLAGS=", "FAILING="+c.failing, "BUSY="+c.busy)
-			text, err := cmd.CombinedOutput()
-			said := string(text)
-			if green := c.failing == "" && c.passed > 0 || c.leftOut; green != (err == nil) {
+			said, err := runScript(t, c.argument, "FAILING="+c.failing, "SKIPPING="+c.skipping, "BUSY="+c.busy)
+			if green := c.failing == "" && c.passed > 0; green != (err == nil) {
 				t.Errorf("it ends with %v", err)
 			}
 			for _, pattern := range c.want {
@@ -113,22 +146,48 @@ func TestScriptReportsOnItsParts(t *testing.T) {
 	}
 }
 
-func TestWeeklySoakRunsEveryLab(t *testing.T) {
-	list, err := exec.Command("../../scripts/test", "list").Output()
+func TestWeeklySoakListsExactlyTheLabsThatItCanRun(t *testing.T) {
+	list, err := runScript(t, "list")
 	if err != nil {
 		t.Fatal(err)
 	}
-	workflow, err := os.ReadFile("../../.github/workflows/soak.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	labs := regexp.MustCompile(`(?m)^lab-\S+`).FindAllString(string(list), -1)
+	labs := regexp.MustCompile(`(?m)^lab-\S+`).FindAllString(list, -1)
 	if len(labs) == 0 {
 		t.Fatalf("scripts/test lists no lab:\n%s", list)
 	}
-	for _, part := range labs {
-		if !strings.Contains(string(workflow), " "+part+" ") {
-			t.Errorf("add %s to the matrix of .github/workflows/soak.yaml", part)
+	var listed []string
+	for _, match := range regexp.MustCompile(`parts: (lab-.*) }`).FindAllStringSubmatch(readWorkflow(t, "soak"), -1) {
+		listed = append(listed, strings.Fields(match[1])...)
+	}
+	want := slices.DeleteFunc(labs, func(part string) bool { return part == "lab-cilium" }) // no runner has CCM_CILIUM
+	slices.Sort(want)
+	slices.Sort(listed)
+	if !slices.Equal(listed, want) {
+		t.Errorf("the matrix of .github/workflows/soak.yaml has\n%v, want\n%v", listed, want)
+	}
+}
+
+func TestWorkflowOfEachChangeNamesPartsThatRun(t *testing.T) {
+	match := regexp.MustCompile(`\.ci/run && scripts/test (.*)'`).FindStringSubmatch(readWorkflow(t, "test"))
+	if match == nil {
+		t.Fatal(".github/workflows/test.yaml runs no parts after .ci/run")
+	}
+	said, err := runScript(t, match[1])
+	if err != nil {
+		t.Fatalf("%v:\n%s", err, said)
+	}
+	for _, part := range []string{"race-client-go", "kernel", "images-reproducible", "lab-cgroup2"} {
+		if !regexp.MustCompile(`(?m)^` + part + ` +ok `).MatchString(said) {
+			t.Errorf("it does not run %s:\n%s", part, said)
 		}
 	}
+}
+
+func readWorkflow(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile("../../.github/workflows/" + name + ".yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }

@@ -217,11 +217,9 @@ func TestImageContainsOneStaticProgramAndItsMaterials(t *testing.T) {
 	}
 }
 
-// Cross-compiling takes minutes with a cold cache, so only the smaller program is built.
+// Cross-compiling takes minutes with a cold cache, so only the smaller program is built, and CI
+// leaves this test out.
 func TestImageForAnotherArchitecture(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("it compiles Kubernetes' libraries for arm64: make soak runs it")
-	}
 	dir := t.TempDir()
 	if err := run(t.Context(), []string{"-version", tested, "-program", "announcer", "-arch", "arm64", "-out", dir}, io.Discard); err != nil {
 		t.Fatal(err)
