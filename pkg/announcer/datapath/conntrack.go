@@ -83,8 +83,6 @@ func (f flow) number(path ...uint16) (n uint32) {
 	return n
 }
 
-func (f flow) mark() uint32 { return f.number(nl.CTA_MARK) }
-
 func (f flow) protocol() uint8 {
 	return uint8(f.number(nl.CTA_TUPLE_ORIG, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM))
 }
@@ -203,12 +201,6 @@ func (c conntrack) reserveSNATPort(f flow, seconds int) error {
 	request.AddData(f.translatedTuple())
 	request.AddData(info)
 	request.AddData(nl.NewRtAttr(nl.CTA_TIMEOUT, binary.BigEndian.AppendUint32(nil, uint32(seconds))))
-	return c.execute(request, func(flow) {})
-}
-
-func (c conntrack) setMark(f flow, mark uint32) error {
-	request := f.request(nl.IPCTNL_MSG_CT_NEW)
-	request.AddData(nl.NewRtAttr(nl.CTA_MARK, binary.BigEndian.AppendUint32(nil, mark)))
 	return c.execute(request, func(flow) {})
 }
 

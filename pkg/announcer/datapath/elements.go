@@ -93,9 +93,6 @@ func (k *Kernel) Inherit(now time.Time) ([]decide.Entry, error) {
 			errs = append(errs, err)
 			continue
 		}
-		if _, err := table.Read(setOfFirstLayout); err == nil {
-			k.oldMarks = true
-		}
 		for _, set := range []string{setAddresses, setServed, mapFirst, mapNext, setFormer, mapEgress} {
 			contents, err := table.Read(set)
 			errs = append(errs, err)

@@ -53,8 +53,6 @@ type Kernel struct {
 	installed map[nft.Family]*decide.Table // see noteInstalled
 	cilium    ciliumProgram
 
-	oldMarks bool // an earlier release may have marked connections without ownBit
-
 	maxReservedPorts int // per portSpace
 
 	counting atomic.Pointer[map[nft.Family]time.Time] // see noteCounters; nil before the first Set
@@ -88,7 +86,6 @@ func (k *Kernel) Set(now time.Time, want decide.Table) error {
 	routing := policyOf(k.want, k.host)
 	_ = routing.add() // retried below, once conflicting old routes are deleted
 	renew := now.Sub(k.renewed) >= renewInterval
-	_ = k.upgradeMarks() // repeated below, for connections that begin meanwhile
 	var errs []error
 	for _, f := range families() {
 		r := rules{f, k.want, k.host}
@@ -102,9 +99,7 @@ func (k *Kernel) Set(now time.Time, want decide.Table) error {
 	errs = append(errs, explain(k.arp.set(parts, elements, renew)))
 	k.written = errors.Join(errs...) == nil
 	if k.written {
-		upgradeErr := k.upgradeMarks()
-		k.oldMarks = upgradeErr != nil
-		errs = append(errs, upgradeErr, k.router.sweep(routing), k.flushEgressFlows())
+		errs = append(errs, k.router.sweep(routing), k.flushEgressFlows())
 		if renew {
 			k.renewed = now
 		}
@@ -122,7 +117,7 @@ func (k *Kernel) Maintain(now time.Time) error {
 	if k.renewDead() != nil {
 		k.written = false // Set tries again below, and returns the error
 	}
-	intact := k.written && !k.oldMarks && !slices.ContainsFunc(k.tables(), func(t *table) bool { return !t.Intact() })
+	intact := k.written && !slices.ContainsFunc(k.tables(), func(t *table) bool { return !t.Intact() })
 	if !intact || now.Sub(k.renewed) >= renewInterval || !maps.Equal(k.egress, k.want.Egress) || k.host != readSysctls(k.want.RelayLink) {
 		return k.Set(now, *k.want)
 	}
