@@ -47,7 +47,7 @@ func withLostSessions(s Snapshot, seed uint64) Snapshot {
 	return s
 }
 
-// The previous release does not read them, and must compute the same owners and routes.
+// The previous release only reports them, and must compute the same owners and routes.
 func TestLostSessionsChangeNoDecision(t *testing.T) {
 	for seed := range uint64(60) {
 		s := variedCluster(t, seed, true)

@@ -34,8 +34,7 @@ func sharedPlacement() string {
 	return ""
 }
 
-// withHomes returns a configuration with the default placement. The former
-// release can read no other.
+// withHomes returns a configuration with the default placement.
 func withHomes(text string) string { return strings.Replace(text, plainHash, "", 1) }
 
 // withPlainHash returns a configuration under which addresses return by themselves.

@@ -101,7 +101,7 @@ func TestNoSessionIsOneSpareBit(t *testing.T) {
 	}
 }
 
-// The previous release reads up to the third byte of flags, and ignores its unknown bit and the rest.
+// An older static pod reads up to the third byte of flags, and ignores its unknown bit and the rest.
 func TestLostSessionsAreTheLastField(t *testing.T) {
 	without := []byte{1, 0, 4, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0b1001_0001, 0}
 	d, err := decodeMetadata(append(without, 0b001))

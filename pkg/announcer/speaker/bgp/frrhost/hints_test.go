@@ -48,7 +48,7 @@ func TestAdviceFitsTheStateOfASession(t *testing.T) {
 		"PassiveWithOpenPort":         {passive, "8.4.4", open, neverUp, ""},
 		"PassiveWithHeldPort":         {passive, "8.4.4", ipv4IsHeld, neverUp, portInUse},
 		"PassiveWithOtherFamilyHeld":  {passive, "8.4.4", ipv6IsHeld, neverUp, ""},
-		"PassiveWithScriptOfV0.11":    {passive, "", `{"listens": true}`, neverUp, ""},
+		"PassiveWithUnknownListeners": {passive, "8.4.4", `{"listens": true, "listeners": []}`, neverUp, ""},
 		"UnnumberedWithHeldPort":      {unnumbered, "8.4.4", ipv6IsHeld, neverUp, portInUse},
 		"ActiveWithHeldPort":          {activePeer, "8.4.4", ipv4IsHeld, neverUp, ""},
 		"BFDDownWith10.3":             {withBFD, "10.3", closed, idleBFDDown, upgrade},
