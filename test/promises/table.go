@@ -282,7 +282,7 @@ var (
 	DeadNodeReset = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "With the nftables rules, connections to a dead node's pods are reset after 10 to 15 s.",
-			Page: "docs/reference/timings.md", Words: "After 10 to 15 s",
+			Page: "docs/reference/failover.md", Words: "reset after 10 to 15 s",
 			Conditions: "The address's owner is up, and can reach a third announcer or its gateway. nf_conntrack_tcp_loose is 1.",
 			Tests:      []string{"test/lab/installed TestDatapath", "test/lab/installed TestTableAvoidsADeadNode"},
 		},

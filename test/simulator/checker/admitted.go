@@ -271,12 +271,12 @@ var admitted = []exemption{
 		covers: func(o outage, f Fault) bool { return f.disturbs() && f.affects.Meets(o.holders) && o.rivalAnnounced() },
 	},
 	{ // A new owner is written after 10 s, and an announcer writes nothing in its first 5 s.
-		name: "condition-lags", page: "docs/reference/services.md#announced", slower: (*Cluster).slowerPing,
+		name: "condition-lags", page: "docs/reference/timings.md#the-announced-condition", slower: (*Cluster).slowerPing,
 		allows: allowances{WrongCondition: 15 * time.Second}, after: time.Hour, eachOutage: true,
 		covers: outage.outdatesCondition,
 	},
 	{ // An announcer corrects another announcer's wrong condition within a minute.
-		name: "condition-is-repaired", page: "docs/reference/services.md#announced",
+		name: "condition-is-repaired", page: "docs/reference/timings.md#the-announced-condition",
 		allows: allowances{WrongCondition: time.Minute}, after: time.Hour, eachOutage: true,
 		covers: func(o outage, f Fault) bool {
 			first := o.first()

@@ -149,26 +149,26 @@ var admittedRoutes = []exemption{
 		covers: func(o outage, f Fault) bool { return o.outrankedBy(f) && o.coveredForOthers() },
 	},
 	{ // The condition follows the next hops once they have lasted.
-		name: "route-condition-delay", page: "docs/bgp.md#service-status",
+		name: "route-condition-delay", page: "docs/reference/timings.md#the-announced-condition",
 		allows: allowances{WrongRouteStatus: failureDelay + regroupTimeout, WrongRouteCount: countDelay + regroupTimeout},
 		after:  proxyClears + countDelay, eachOutage: true,
 		covers: func(o outage, _ Fault) bool { return o.followsChange() },
 	},
 	{ // A node needs time to notice that its session has ended. The others detect a dead node sooner.
-		name: "session-loss", page: "docs/bgp.md#service-status",
+		name: "session-loss", page: "docs/reference/timings.md#the-announced-condition",
 		allows: allowances{WrongRouteStatus: sessionLossReported + failureDelay + reactionTime, WrongRouteCount: sessionLossReported + countDelay + reactionTime},
 		after:  promises.RoutesReturn.Figure + countDelay,
 		covers: func(o outage, f Fault) bool { return f.cutsOnlyRouter() && o.state().Announced },
 	},
 	{ // A drained node tries to connect only after the others have reported their loss.
-		name: "session-loss-twice", page: "docs/bgp.md#service-status",
+		name: "session-loss-twice", page: "docs/reference/timings.md#the-announced-condition",
 		allows: allowances{WrongRouteStatus: sessionLossReported + noSessionAfter + failureDelay + 2*time.Second},
 		covers: func(o outage, f Fault) bool {
 			return f.cutsOnlyRouter() && o.state().Announced && o.route().ReadyPods.Meets(o.now().Drained)
 		},
 	},
 	{ // The router may be retaining the route of a missing announcer.
-		name: "awaiting-restart", page: "docs/bgp.md#service-status",
+		name: "awaiting-restart", page: "docs/reference/timings.md#the-announced-condition",
 		allows: allowances{WrongRouteStatus: restartTime + failureDelay + regroupTimeout}, after: promises.RoutesReturn.Figure,
 		covers: func(o outage, f Fault) bool { return f.endsAnnouncer() && o.state().Announced },
 	},
