@@ -20,13 +20,10 @@ var known = []Fault{
 	},
 	{
 		Name: "not-forwarding-without-witnesses", Test: ScenarioTest, Mode: Layer2, Lasting: true,
-		When: "A firewall blocks forwarding on a node, and the other nodes' probes cannot confirm it. That is so with only two " +
-			"announcers, if another node recently became `NotForwarding`, or if the probing nodes fail too. It is also so if " +
-			"the node has no Service that can be probed. Probes need a TCP Service with a pod on another node. With the " +
-			"policy Cluster, that Service must use neither session affinity nor topology hints. With source ranges, " +
-			"its node port must respond through another node. A node also keeps its IPs if it stays broken after probes have " +
-			"failed through every node for 15 minutes. In kube-proxy's iptables mode, it keeps the IPs of Local Services with source " +
-			"ranges after `iptables -P FORWARD DROP`, because their cluster IPs still respond.",
+		When: "A firewall blocks forwarding on a node, and the other nodes' probes cannot confirm it. Either the probing nodes " +
+			"fail too, or [a condition](../promises.md#when-a-node-is-up-but-does-not-forward) is not met, as with only two " +
+			"announcers or only UDP Services. In kube-proxy's iptables mode, a node also keeps the IPs of Local Services with " +
+			"source ranges after `iptables -P FORWARD DROP`, because their cluster IPs still respond.",
 		What: "The node's Service IPs are unreachable until it is repaired or drained, and `Announced` stays True. `kubectl " +
 			"baremetal check` detects this for TCP Services, but reports one whose cluster IP responds as \"not probed\".",
 	},
