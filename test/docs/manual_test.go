@@ -74,20 +74,20 @@ func TestIndexLinksToEveryPage(t *testing.T) {
 	}
 }
 
-// Each of MetalLB's figures in the README's table must follow our figure on a line of
-// performance.md. Our cell is a range if the runs beside the default and the tuned MetalLB differ.
+// Each figure of another product in the README's tables must follow our figure in a cell of
+// performance.md. Our cell is a range if the runs beside the default and the tuned product differ.
 func TestReadmeQuotesMeasuredFigures(t *testing.T) {
 	all := pages(t)
 	rows := regexp.MustCompile(`(?m)^\|[^|]+\| (\d[^|]*) \| ([^|]+) \| ([^|]+) \|$`).FindAllStringSubmatch(all[root+"/README.md"], -1)
-	if len(rows) != 8 {
+	if len(rows) != 10 {
 		t.Fatalf("the README has %d rows of figures", len(rows))
 	}
 	for _, row := range rows {
 		ours := strings.ReplaceAll(regexp.QuoteMeta(row[1]), " to ", "|")
 		for _, theirs := range row[2:] {
-			sideBySide := regexp.MustCompile(` (` + ours + `) .*` + `\b` + regexp.QuoteMeta(theirs) + `[ )]`)
+			sideBySide := regexp.MustCompile(` (` + ours + `) [^|\n]*\b` + regexp.QuoteMeta(theirs) + `[ )]`)
 			if theirs != "not measured" && !sideBySide.MatchString(all[root+"/docs/performance.md"]) {
-				t.Errorf("no line of docs/performance.md has %s beside our figure in %s", theirs, row[0])
+				t.Errorf("no cell of docs/performance.md has %s beside our figure in %s", theirs, row[0])
 			}
 		}
 	}
