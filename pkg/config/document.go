@@ -165,7 +165,7 @@ var poolShape = object(
 	field("exclude", excludeList("[192.0.2.20]"), func(p *poolDoc) *itemList { return &p.exclude },
 		"Addresses or host parts that this pool does not allocate. Another pool may list them."),
 	field("priority", integer(math.MinInt32, math.MaxInt32, "10"), func(p *poolDoc) *int { return &p.Priority },
-		"Pools are tried by descending priority, then in list order. But an open public pool gives way to a private pool of the same priority that selects the Service."),
+		"Pools are tried by descending priority, then in list order. But a Service of a [private pool](allocation.md#private-pools) skips the open public pools."),
 	field("autoAssign", boolean(), func(p *poolDoc) *bool { return &p.AutoAssign },
 		"Allocate from this pool automatically. If `false`, a Service must request the pool or one of its addresses."),
 	field("state", oneOf(Active, Draining, Disabled), func(p *poolDoc) *PoolState { return &p.State },

@@ -23,29 +23,26 @@ func isPublic(p *config.Pool) bool {
 
 func isOpen(p *config.Pool) bool { return p != nil && p.AutoAssign && !isRestricted(p) }
 
-func isPrivate(p *config.Pool) bool { return hasIPv4(p) && !isPublic(p) && !isOpen(p) }
+func isPrivate(p *config.Pool) bool { return hasIPv4(p) && !isPublic(p) }
 
-// firstPools returns the active autoAssign pools with IPv4 that select r and have the highest priority
-// among these, in list order.
-func (m *model) firstPools(r Request) (first []*config.Pool) {
-	for i := range m.pools {
-		p := &m.pools[i]
-		selects := m.forNamespace(p, r.Namespace) && p.ServiceSelector.Matches(r.Labels)
-		switch {
-		case !selects || !p.AutoAssign || p.State != config.Active || !hasIPv4(p):
-		case first == nil || p.Priority > first[0].Priority:
-			first = []*config.Pool{p}
-		case p.Priority == first[0].Priority:
-			first = append(first, p)
+// isSelectedAsPrivate reports whether a private pool precedes all public pools, among the active
+// autoAssign pools that select r.
+func (m *model) isSelectedAsPrivate(r Request) bool {
+	pools := slices.DeleteFunc(slices.Clone(m.pools), func(p config.Pool) bool {
+		return !p.AutoAssign || p.State != config.Active || !m.forNamespace(&p, r.Namespace) || !p.ServiceSelector.Matches(r.Labels)
+	})
+	for i, p := range pools {
+		precedesAll := isPrivate(&p)
+		for j, other := range pools {
+			winsTie := i < j || isRestricted(&p)
+			precedes := p.Priority > other.Priority || p.Priority == other.Priority && winsTie
+			precedesAll = precedesAll && (precedes || !isPublic(&other))
+		}
+		if precedesAll {
+			return true
 		}
 	}
-	return first
-}
-
-// isSelectedAsPrivate reports whether the selectors and priorities make r a Service of a private pool.
-func (m *model) isSelectedAsPrivate(r Request) bool {
-	first := m.firstPools(r)
-	return slices.ContainsFunc(first, isPrivate) && (isPrivate(first[0]) || isOpen(first[0]) && isPublic(first[0]))
+	return false
 }
 
 // poolsWith returns the pools of addresses, and of the addresses that r requests or has reserved.

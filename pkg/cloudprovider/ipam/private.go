@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -31,9 +32,9 @@ func (p *pool) isPublic() bool { return p != nil && p.hasPublicRange }
 // isOpenAndPublic reports whether p, which may be nil, gives public addresses to every Service.
 func (p *pool) isOpenAndPublic() bool { return p.isPublic() && p.isOpen() }
 
-// isPrivate reports whether p, which may be nil, has IPv4, and is neither public nor open. That includes
-// host parts that wait for their subnet, because a Service would keep a public address for good.
-func (p *pool) isPrivate() bool { return p != nil && p.hasFamily(IPv4) && !p.isPublic() && !p.isOpen() }
+// isPrivate reports whether p, which may be nil, has IPv4, and is not public. That includes host parts
+// that wait for their subnet, because a Service would keep a public address for good.
+func (p *pool) isPrivate() bool { return p != nil && p.hasFamily(IPv4) && !p.isPublic() }
 
 // confiningPool returns a private pool of the Service, if r gives it a free address of an open public
 // pool that it must not get. Otherwise it returns nil.
@@ -48,7 +49,7 @@ func (s *search) confiningPool(r result) *pool {
 	if hasPublicAddress || slices.ContainsFunc(own, (*pool).isPublic) {
 		return nil
 	}
-	own = append(own, s.firstAutomaticPool())
+	own = append(own, s.leadingPrivatePool())
 	if i := slices.IndexFunc(own, (*pool).isPrivate); i >= 0 {
 		return own[i]
 	}
@@ -77,24 +78,24 @@ func (s *search) poolsOfOwnAddresses(r result) (out []*pool) {
 	return out
 }
 
-// firstAutomaticPool returns the first active autoAssign pool with IPv4 that selects the Service, or nil.
-// An open public pool gives way to a private pool of the same priority, because users append pools to
-// the list. A pool without IPv4 is neither public nor private, and must not hide the next pool.
-func (s *search) firstAutomaticPool() *pool {
-	serves := func(p *pool) bool { return p.servesAutomatically(s.s) && p.hasFamily(IPv4) }
-	i := slices.IndexFunc(s.byPriority, serves)
-	if i < 0 {
-		return nil
-	}
-	first := s.byPriority[i]
-	if first.isOpenAndPublic() {
-		for _, p := range s.byPriority[i+1:] {
-			if p.Priority == first.Priority && serves(p) && p.isPrivate() {
-				return p
-			}
+// leadingPrivatePool returns a private pool that precedes all public pools, or nil. It considers only
+// the active autoAssign pools that select the Service. At equal priority, a private pool with
+// namespaces or selectors counts as earlier, because users append such pools to the list.
+func (s *search) leadingPrivatePool() *pool {
+	var firstPublic *pool
+	for _, p := range s.byPriority {
+		if firstPublic != nil && p.Priority < firstPublic.Priority {
+			break
+		}
+		switch {
+		case !p.servesAutomatically(s.s):
+		case p.isPublic():
+			firstPublic = cmp.Or(firstPublic, p)
+		case p.isPrivate() && (firstPublic == nil || p.isRestricted()):
+			return p
 		}
 	}
-	return first
+	return nil
 }
 
 // checkConfinement returns a refusal if p has addresses of family f that a confined Service must not get.
