@@ -30,17 +30,24 @@ func ClusterOf(nodes []*v1.Node, slice *discovery.EndpointSlice, reserved []neti
 	return c
 }
 
-// OwnIPs returns the value of ipam.Cluster.Own: the cluster IPs of services, and certificate, which
-// lists the IPs in the API server's certificate.
-func OwnIPs(services []*v1.Service, certificate []netip.Addr) map[netip.Addr]string {
-	own := make(map[netip.Addr]string, len(services)+len(certificate))
+// OwnIPs returns the value of ipam.Cluster.Own: the cluster IPs and the ListedIPs of services, and
+// certificate, which lists the IPs in the API server's certificate. If two Services list the same IP,
+// it is attributed to the key that sorts first.
+func OwnIPs(services []*v1.Service, certificate []netip.Addr) map[netip.Addr]ipam.Own {
+	own := make(map[netip.Addr]ipam.Own, len(services)+len(certificate))
 	for _, a := range certificate {
-		own[a] = ipam.InCertificate
+		own[a] = ipam.Own{Use: ipam.InCertificate}
 	}
 	for _, svc := range services {
+		key := KeyOf(svc)
 		for _, text := range append([]string{svc.Spec.ClusterIP}, svc.Spec.ClusterIPs...) {
 			if a, err := netip.ParseAddr(text); err == nil { // a headless Service has "None"
-				own[a.Unmap()] = "the cluster IP of " + string(KeyOf(svc))
+				own[a.Unmap()] = ipam.Own{Use: "the cluster IP of " + string(key), ListedBy: own[a.Unmap()].ListedBy}
+			}
+		}
+		for _, a := range ListedIPs(svc) {
+			if other := own[a].ListedBy; other == "" || key < other {
+				own[a] = ipam.Own{Use: own[a].Use, ListedBy: key}
 			}
 		}
 	}

@@ -23,6 +23,19 @@ func ExternalIPs(svc *v1.Service) []netip.Addr {
 	return slices.Compact(out)
 }
 
+// ListedIPs returns the ExternalIPs of a ClusterIP or NodePort Service, which automatic allocation
+// skips. It returns nil for any other Service, and for nil.
+func ListedIPs(svc *v1.Service) []netip.Addr {
+	if !withholdsExternalIPs(svc) {
+		return nil
+	}
+	return ExternalIPs(svc)
+}
+
+func withholdsExternalIPs(svc *v1.Service) bool {
+	return svc != nil && (svc.Spec.Type == v1.ServiceTypeClusterIP || svc.Spec.Type == v1.ServiceTypeNodePort)
+}
+
 // requestedExternalIPs returns the entries of spec.externalIPs that count as requests because they
 // lie in a pool. Gateway API controllers request IPs this way. The field has other uses too, so it
 // is ignored for a family in which the Service has only other IPs, unless the Service sets an
@@ -64,7 +77,10 @@ func (b *Balancer) ExternalIPConflicts(svc *v1.Service, addresses []netip.Addr) 
 		switch pool, inPool := b.config.PoolOf(a); {
 		case len(others) > 0:
 			inUse = append(inUse, fmt.Sprintf("external IP %s is the address of %s", a, joinKeys(others)))
-		case inPool && len(holders) == 0 && !slices.Contains(requested, a):
+		case !inPool, len(holders) > 0, slices.Contains(requested, a):
+		case withholdsExternalIPs(svc) && b.alloc.CanWithhold(a):
+			free = append(free, fmt.Sprintf("external IP %s lies in pool %q, which skips it, unless another Service requests it or had it before", a, pool.Name))
+		default:
 			free = append(free, fmt.Sprintf("external IP %s lies in pool %q and may be given to another Service", a, pool.Name))
 		}
 	}

@@ -190,7 +190,7 @@ func (l *randomWalk) mayHaveGained(key Key, addr netip.Addr, before []netip.Addr
 	}
 	allowed := func(addr netip.Addr) bool {
 		s := l.standingOf(o.spec, addr)
-		s.sourcePools = sourcePools
+		s.sourcePools, s.mayReturn = sourcePools, true
 		s.follows = slices.Contains(l.poolsBeside(o.spec, familyOf(addr), beside, leads), l.pool(addr))
 		s.followsRequest = l.hasFollowed(key, addr, before)
 		s.first = !slices.ContainsFunc(l.others(key, addr), func(other Request) bool { return slices.Contains(had[other.Key], addr) })
@@ -232,6 +232,9 @@ func (l *randomWalk) checkOrder(key Key, p *config.Pool, got netip.Addr, before 
 	}
 	if l.hadInLastDay(key, got) {
 		l.regained++
+		if l.skippedAsOwn(p, got) {
+			l.regainedListed++
+		}
 	}
 	for _, u := range l.a.Usage(l.now) {
 		if u.Pool == p.Name && u.Family == familyOf(got) && u.Cooling != l.cooling(p, u.Family) {

@@ -79,8 +79,8 @@ func (a *Allocator) decide(s *service) Decision {
 // fillSlots assigns s as many of the addresses that it wants as are available. It returns the slots
 // and the full pools of the last round, and the addresses that s has left for requested ones.
 func (a *Allocator) fillSlots(s *service) (slots []slot, full [2][]string, left []departure) {
-	former, expires := a.formerAddresses(s, false)
-	a.memory.recheckAt = earlier(a.memory.recheckAt, expires)
+	former, retryAt := a.formerAddresses(s, false)
+	a.memory.recheckAt = earlier(a.memory.recheckAt, retryAt)
 	// Each round fills at most one slot per family, so the next round sees the updated pools and
 	// quotas.
 	for {

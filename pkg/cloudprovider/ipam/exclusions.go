@@ -19,7 +19,7 @@ type exclusions struct {
 	// such an address by request or reservation.
 	nextHops map[netip.Addr]bool
 
-	own map[netip.Addr]string // see own.go
+	own map[netip.Addr]Own // see own.go
 }
 
 // exclusionsOf collects the addresses in c that must not be allocated.

@@ -52,7 +52,7 @@ func (w *harness) excludedFrom(seg segment) *netipx.IPSet {
 		addKeys(&out, e.nextHops)
 		addKeys(&out, w.a.unmanaged.services)
 		for addr := range e.own {
-			if !isOnlyAddress(&seg.pool.Pool, addr) && !w.isCollected(&seg.pool.Pool, addr) {
+			if !isOnlyAddress(&seg.pool.Pool, addr) && (slices.Contains(w.listed, addr) || !w.isCollected(&seg.pool.Pool, addr)) {
 				out.Add(addr)
 			}
 		}

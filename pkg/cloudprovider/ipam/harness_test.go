@@ -31,6 +31,10 @@ type harness struct {
 	delayMoves bool  // reassigned Services wait for their turn, as with services.reassignInterval
 	writes     int
 	version    int // the latest resourceVersion
+
+	certified []netip.Addr // the IPs in the API server's certificate
+	listed    []netip.Addr // the external IPs of a ClusterIP Service
+	listedBy  Key
 }
 
 // object is a Service in the API server.
@@ -94,11 +98,25 @@ func (w *harness) configure(pools []config.Pool) {
 	w.reconfigure()
 }
 
-// setOwn replaces the cluster's own addresses, from the next resync on.
-func (w *harness) setOwn(own []netip.Addr) {
-	w.cluster.Own = map[netip.Addr]string{}
-	for _, addr := range own {
-		w.cluster.Own[addr] = InCertificate
+// setOwn replaces the IPs in the certificate, from the next resync on.
+func (w *harness) setOwn(certified []netip.Addr) {
+	w.certified = certified
+	w.collectOwn()
+}
+
+// setListed replaces the external IPs of the ClusterIP Service key, from the next resync on.
+func (w *harness) setListed(key Key, listed []netip.Addr) {
+	w.listedBy, w.listed = key, listed
+	w.collectOwn()
+}
+
+func (w *harness) collectOwn() {
+	w.cluster.Own = map[netip.Addr]Own{}
+	for _, addr := range w.certified {
+		w.cluster.Own[addr] = Own{Use: InCertificate}
+	}
+	for _, addr := range w.listed {
+		w.cluster.Own[addr] = Own{Use: w.cluster.Own[addr].Use, ListedBy: w.listedBy}
 	}
 }
 

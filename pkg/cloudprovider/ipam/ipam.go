@@ -258,9 +258,7 @@ type Cluster struct {
 	Excluded      []netipx.IPRange      // from nodes.excludeAddresses, disjoint; no new allocations
 	Routers       map[netip.Addr]string // see config.Config.RouterAddresses; no new allocations
 
-	// Own maps each cluster IP and each IP in the API server's certificate to a phrase that follows
-	// "ADDRESS is". They can be requested, but are normally not chosen automatically.
-	Own map[netip.Addr]string
+	Own map[netip.Addr]Own // can be requested, but are normally not chosen automatically
 }
 
 // An Allocator tracks which addresses are allocated to which Services. It is not safe for
@@ -269,6 +267,8 @@ type Allocator struct {
 	layout
 	exclusions exclusions
 	unmanaged  unmanaged
+
+	earlierOwn map[netip.Addr]Own // Cluster.Own before the last Configure
 
 	services      map[Key]*service
 	allocations   map[netip.Addr]*allocation
@@ -321,6 +321,7 @@ func New() *Allocator {
 func (a *Allocator) Configure(pools []config.Pool, cluster Cluster) {
 	excluded := exclusionsOf(cluster)
 	excluded.nextHops = a.exclusions.nextHops
+	a.earlierOwn = a.exclusions.own
 	a.configure(pools, excluded)
 }
 

@@ -50,7 +50,7 @@ func (m *model) mayAwaitHold(r Request) bool {
 func (m *model) mayReach(r Request, addr netip.Addr) bool {
 	s := m.standingOf(r, addr)
 	// The other family may come from any pool in the same search.
-	s.follows = len(families(r)) == 2
+	s.follows, s.mayReturn = len(families(r)) == 2, true
 	return m.grantable(r, addr, s)
 }
 
@@ -60,16 +60,28 @@ func awaitsCorrection(r Request, has []netip.Addr) bool {
 	return r.UnknownAnnotation != "" && len(r.Addresses)+len(r.Pools)+len(has) == 0
 }
 
+// returnsTo reports whether r may get addr, which lies in p, as a former address although it is skipped
+// as the cluster's own. That holds only for an external IP. If surely is set, r must get it.
+func (m *model) returnsTo(r Request, p *config.Pool, addr netip.Addr, surely bool) bool {
+	if slices.Contains(m.certified, addr) && !m.isCollected(p, addr) {
+		return false
+	}
+	if surely {
+		return m.hadInLastDay(r.Key, addr) && !m.cools(addr) && len(m.a.Assigned(r.Key))+len(m.objects[r.Key].status) == 0
+	}
+	return m.mayBeFormer(r.Key, addr)
+}
+
 // isCollected reports whether the certificate lists addr and at least two more addresses of its
 // family in p, apart from those of hosts.
 func (w *harness) isCollected(p *config.Pool, addr netip.Addr) bool {
 	c, n := w.cluster, 0
-	for other := range c.Own {
+	for _, other := range distinct(w.certified) {
 		if other.Is4() == addr.Is4() && contains(p.Ranges, other) && c.NodeAddresses[other] == "" && !slices.Contains(c.Reserved, other) {
 			n++
 		}
 	}
-	return n > 2 && c.Own[addr] != "" && owner(p, addr) == ""
+	return n > 2 && slices.Contains(w.certified, addr) && owner(p, addr) == ""
 }
 
 func isDualStack(p *config.Pool) bool {

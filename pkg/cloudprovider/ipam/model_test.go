@@ -157,7 +157,8 @@ func isOnlyAddress(p *config.Pool, addr netip.Addr) bool {
 // skippedAsOwn reports whether addr, which lies in p, is never chosen because it is one of the
 // cluster's own.
 func (m *model) skippedAsOwn(p *config.Pool, addr netip.Addr) bool {
-	return m.cluster.Own[addr] != "" && owner(p, addr) == "" && !isOnlyAddress(p, addr) && !m.isCollected(p, addr)
+	isOwn := slices.Contains(m.listed, addr) || slices.Contains(m.certified, addr) && !m.isCollected(p, addr)
+	return isOwn && owner(p, addr) == "" && !isOnlyAddress(p, addr)
 }
 
 // source is the pool from which a Service has an address.
@@ -197,6 +198,7 @@ type standing struct {
 	first       bool     // the others may have joined after it
 
 	followsRequest bool // a changed request has just moved the other family into the address's pool
+	mayReturn      bool // any address counts that may be a former one
 }
 
 // standingOf returns the present standing of r for addr.
@@ -221,7 +223,7 @@ func (m *model) grantable(r Request, addr netip.Addr, s standing) bool {
 		return false
 	case owner(p, addr) != "":
 		return owner(p, addr) == r.Key
-	case m.skippedAsOwn(p, addr) && !s.joining && !slices.Contains(r.Addresses, addr) && !m.getsBack(r.Key, addr):
+	case m.skippedAsOwn(p, addr) && !s.joining && !slices.Contains(r.Addresses, addr) && !m.getsBack(r.Key, addr) && !m.returnsTo(r, p, addr, !s.mayReturn):
 		return false
 	}
 	inPool := slices.ContainsFunc(s.sourcePools, func(from source) bool { return from.pool == p.Name })

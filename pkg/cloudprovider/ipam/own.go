@@ -14,8 +14,26 @@ import (
 // Talos and k0s put every local address into the certificate, and with IPVS that includes the
 // Services' IPs. So if a certificate has collected many addresses of a pool, they stay in the free
 // ranges, and are chosen last.
+//
+// kube-proxy serves the externalIPs of a ClusterIP or NodePort Service, so a Service that got such an
+// address could take the other's clients. But the address may also be borrowed from a LoadBalancer
+// Service, for a further port. So that Service also gets it back as a former address.
 
-// InCertificate is the value in Cluster.Own for an IP in the API server's certificate.
+// Own says why an address is one of the cluster's own. Both fields can be set.
+type Own struct {
+	Use      string // a cluster IP or InCertificate, as a phrase that follows "ADDRESS is"
+	ListedBy Key    // a ClusterIP or NodePort Service that has it in externalIPs
+}
+
+// String returns a phrase that follows "ADDRESS is".
+func (o Own) String() string {
+	if o.ListedBy != "" {
+		return "an external IP of " + string(o.ListedBy)
+	}
+	return o.Use
+}
+
+// InCertificate is the Own.Use of an IP in the API server's certificate.
 const InCertificate = "in the API server's certificate"
 
 // maxVirtualIPs is the most addresses of one pool and family that a certificate lists on purpose.
@@ -24,7 +42,7 @@ const maxVirtualIPs = 2
 // collected reports whether addr, which lies in seg, is one of too many addresses that the
 // certificate lists in its pool.
 func (e exclusions) collected(seg *segment, addr netip.Addr) bool {
-	return seg.pool.certified[familyOf(addr).index()] > maxVirtualIPs && e.own[addr] == InCertificate
+	return seg.pool.certified[familyOf(addr).index()] > maxVirtualIPs && e.own[addr].Use == InCertificate
 }
 
 // isCollected reports whether addr, which lies in a pool, is chosen last because the certificate has
@@ -35,17 +53,40 @@ func (a *Allocator) isCollected(addr netip.Addr) bool {
 }
 
 // withholdsOwn reports whether addr, which lies in seg, is skipped because it is one of the
-// cluster's own. A reservation and a pool of one address are ways to choose it deliberately.
+// cluster's own.
 func (e exclusions) withholdsOwn(seg *segment, addr netip.Addr) bool {
-	return e.own[addr] != "" && seg.owner == "" && sizes(seg.pool.rangesOf(familyOf(addr))) > 1 && !e.collected(seg, addr)
+	return e.withholdsUsed(seg, addr) || e.own[addr].ListedBy != "" && seg.canWithhold()
+}
+
+// withholdsUsed is like withholdsOwn, but ignores externalIPs.
+func (e exclusions) withholdsUsed(seg *segment, addr netip.Addr) bool {
+	return e.own[addr].Use != "" && seg.canWithhold() && !e.collected(seg, addr)
+}
+
+// canWithhold reports whether the cluster's own addresses are skipped in seg. A reservation and a pool
+// of one address are ways to choose such an address deliberately.
+func (seg *segment) canWithhold() bool {
+	return seg.owner == "" && sizes(seg.pool.rangesOf(familyOf(seg.From()))) > 1
+}
+
+// CanWithhold reports whether a pool skips addr while it is one of the cluster's own.
+func (a *Allocator) CanWithhold(addr netip.Addr) bool {
+	seg := a.segmentOf(addr)
+	return seg != nil && seg.canWithhold()
+}
+
+// requestsListed reports whether r requests an address that was withheld for its externalIPs until the
+// last Configure. The Service has just become a LoadBalancer, and must keep its clients.
+func (a *Allocator) requestsListed(r *Request) bool {
+	return slices.ContainsFunc(r.Addresses, func(addr netip.Addr) bool { return a.earlierOwn[addr].ListedBy == r.Key })
 }
 
 // withholdOwn removes the cluster's own addresses from the free ranges, and lists them in their
 // pools.
 func (l *layout) withholdOwn(e exclusions) {
-	for addr, what := range e.own {
+	for addr, own := range e.own {
 		_, isHost := e.hosts[addr]
-		if p := l.poolOf(addr); p != nil && what == InCertificate && !isHost {
+		if p := l.poolOf(addr); p != nil && own.Use == InCertificate && !isHost {
 			p.certified[familyOf(addr).index()]++
 		}
 	}

@@ -31,6 +31,7 @@ var walks = flag.Int("walks", 60, "number of random walks")
 //   - no Service gets a held address, a first address despite an unknown annotation, or a second
 //     family from a public pool beside an internal one,
 //   - no Service of a private pool gets a free address of an open public pool, unless it is public,
+//   - no Service gets the external IP of a ClusterIP Service by chance,
 //   - a Service that grows or shrinks keeps the addresses that can stay,
 //   - addresses are allocated in order, and recently freed addresses last,
 //   - a recreated Service gets its previous address back, and a later one prefers its former address,
@@ -87,6 +88,8 @@ type randomWalk struct {
 	followed int // how often requestOneFamily has moved the other family
 	returned int // how often that family has got an address back that it had left
 	regained int // how often a Service has got a former address
+
+	regainedListed int // how often that address was an external IP
 }
 
 // newRandomWalk returns a walk on an empty cluster. In two of three walks, the pools lie on both sides of
@@ -390,7 +393,11 @@ func (l *randomWalk) changeCluster() {
 		for range []int{4, 4, 30}[l.rand.IntN(3)] {
 			own = append(own, l.anyAddresses()...)
 		}
-		l.setOwn(own)
+		if l.chance(50) {
+			l.setOwn(own)
+		} else {
+			l.setListed("web/lists", own)
+		}
 		l.logf("the cluster's own: %v", l.cluster.Own)
 	default:
 		l.pools = l.somePools()

@@ -26,8 +26,8 @@ type addressMemory struct {
 	byKey map[Key]*list.Element
 	order *list.List // of rememberedName, the least recently updated first
 
-	// recheckAt is when the first address expires that a search has considered, or zero. A Service
-	// may be waiting for that address, for example because of its source ranges.
+	// recheckAt is when the first address that a search has considered expires or becomes available, or
+	// zero. A Service may be waiting for that address, for example because of its source ranges.
 	recheckAt time.Time
 }
 
@@ -82,18 +82,21 @@ func (m *addressMemory) addressesOf(key Key) []formerAddress {
 	return nil
 }
 
-// formerAddresses returns the former addresses that s prefers, the most recent first, and when the
-// first of them expires. A family that follows a request prefers them all. Otherwise only a new Service
-// does, and not while they cool down.
-func (a *Allocator) formerAddresses(s *service, follows bool) (out []netip.Addr, expires time.Time) {
+// formerAddresses returns the former addresses that s prefers, the most recent first, and when a waiting
+// Service must be retried for them. A family that follows a request prefers them all. Otherwise only a
+// new Service does, and not while they cool down.
+func (a *Allocator) formerAddresses(s *service, follows bool) (out []netip.Addr, retryAt time.Time) {
 	for _, former := range a.memory.addressesOf(s.key) {
-		_, cools := a.cooling[former.addr]
-		isPreferred := follows || s.hasNoAddress() && !cools
-		if isPreferred && a.now.Before(former.expires) {
-			out, expires = append(out, former.addr), earlier(expires, former.expires)
+		freed, cools := a.cooling[former.addr]
+		switch {
+		case !a.now.Before(former.expires):
+		case follows, s.hasNoAddress() && !cools:
+			out, retryAt = append(out, former.addr), earlier(retryAt, former.expires)
+		case cools && a.exclusions.own[former.addr].ListedBy != "":
+			retryAt = earlier(retryAt, freed.Add(cooldownPeriod)) // it is not even a last resort until then
 		}
 	}
-	return out, expires
+	return out, retryAt
 }
 
 // earlier returns the earlier of two times, of which zero means never.
@@ -104,7 +107,7 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// expireFormerAddresses schedules a retry of the waiting Services if a former address has expired.
+// expireFormerAddresses schedules a retry of the waiting Services once recheckAt has passed.
 func (a *Allocator) expireFormerAddresses() {
 	if at := a.memory.recheckAt; !at.IsZero() && !a.now.Before(at) {
 		a.memory.recheckAt, a.changed = time.Time{}, true

@@ -40,7 +40,7 @@ func TestMemoryOfDeletedServicesIsBounded(t *testing.T) {
 
 // TestRandomWalksWithReinstallations deletes Services, and creates them again after a while.
 func TestRandomWalksWithReinstallations(t *testing.T) {
-	regained := 0
+	regained, listed := 0, 0
 	for seed := range *walks {
 		l := newRandomWalk(t, seed, 4)
 		l.configure(l.somePools())
@@ -52,15 +52,29 @@ func TestRandomWalksWithReinstallations(t *testing.T) {
 			}
 		}
 		regained += l.regained
+		listed += l.regainedListed
 	}
-	t.Logf("%d former addresses were regained", regained)
-	if regained < *walks {
+	t.Logf("%d former addresses were regained, and %d of them were external IPs", regained, listed)
+	if regained < *walks || listed < *walks/4 {
 		t.Error("too few former addresses were regained")
 	}
 }
 
-// reinstall deletes up to three Services, waits, and creates them in the reverse order.
+// reinstall deletes up to three Services, waits, and creates them in the reverse order. Sometimes a
+// ClusterIP Service first borrows addresses that are in use.
 func (l *randomWalk) reinstall() {
+	if l.chance(20) {
+		l.checked(func() {
+			var borrowed []netip.Addr
+			for _, key := range l.order[:len(l.order)/2] {
+				borrowed = append(borrowed, l.objects[key].status...)
+			}
+			l.logf("external IPs: %v", borrowed)
+			l.reconfigured = true
+			l.setListed("web/lists", borrowed)
+			l.reconfigure()
+		})
+	}
 	var deleted []Request
 	for range min(3, len(l.order)) {
 		l.checked(func() {

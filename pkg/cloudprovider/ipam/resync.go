@@ -61,7 +61,8 @@ type resyncEntry struct {
 type resyncGroup int
 
 const (
-	groupCancelled resyncGroup = iota // first, so that others can have the planned addresses it leaves
+	groupListing   resyncGroup = iota // its external IP is free now, and an older Service may be waiting
+	groupCancelled                    // early, so that others can have the planned addresses it leaves
 	groupWaiting                      // its request is not met yet
 	groupServed                       // at most, it exchanges one working address for another
 )
@@ -70,6 +71,8 @@ func (a *Allocator) groupOf(e *resyncEntry) resyncGroup {
 	_, waits := a.waiting[e.service]
 	open := func(t slot) bool { return !t.keeps() || t.requestsOther }
 	switch {
+	case a.requestsListed(e.latest):
+		return groupListing
 	case e.cancelled:
 		return groupCancelled
 	case waits, !e.allocated, slices.ContainsFunc(a.slots(e.service), open):

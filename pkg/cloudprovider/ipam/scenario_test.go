@@ -43,6 +43,7 @@ import (
 //	> node NAME ADDRS                 adds a Node ("-" removes it)
 //	> apiserver ADDRS                 sets the API server's addresses
 //	> own ADDRS                       sets the IPs in the API server's certificate ("-" none)
+//	> listed NAMESPACE/NAME ADDRS     sets the external IPs of the only ClusterIP Service ("-" none)
 //	> exclude FROM-TO                 excludes a range ("-" clears)
 //	> later DURATION                  advances the clock
 //	> writes fail|work                makes status writes fail or succeed
@@ -204,6 +205,9 @@ func (s *stage) clusterStep(name string, args []string) {
 		s.reconfigure()
 	case "own":
 		s.setOwn(addressList(args[0]))
+		s.reconfigure()
+	case "listed":
+		s.setListed(Key(args[0]), addressList(args[1]))
 		s.reconfigure()
 	case "exclude":
 		s.cluster.Excluded = nil

@@ -184,7 +184,8 @@ func (s *search) familiarAddress(p *pool, f Family, skip func(netip.Addr) bool) 
 		if seg == nil || seg.pool != p || familyOf(addr) != f {
 			continue
 		}
-		if s.allocations[addr] == nil && s.choosable(seg, addr) && !skip(addr) {
+		returns := slices.Contains(s.former, addr) && s.usable(seg, addr) && !s.exclusions.withholdsUsed(seg, addr)
+		if s.allocations[addr] == nil && (returns || s.choosable(seg, addr)) && !skip(addr) {
 			return addr, true
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	v1 "k8s.io/api/core/v1"
@@ -101,6 +102,7 @@ type Controller struct {
 	restored   chan struct{} // closed when the existing allocations are loaded
 	applied    chan struct{} // closed by the first Apply, after which allocation may begin
 	edited     chan struct{} // has a value from an Apply until its resync begins
+	relisted   atomic.Bool   // is set from a change of balancer.ListedIPs until its resync begins
 
 	markApplied func() // closes applied, once
 
@@ -263,7 +265,8 @@ func (c *Controller) snapshot() balancer.Snapshot {
 	// Listers read from memory.
 	nodes, _ := c.nodes.List(labels.Everything())
 	namespaces, _ := c.namespaces.List(labels.Everything())
-	s := balancer.Snapshot{Services: c.listLatest(), Nodes: nodes, Namespaces: map[string]map[string]string{}, Cluster: c.cluster()}
+	all := c.listAll()
+	s := balancer.Snapshot{Services: c.latestOf(all), Nodes: nodes, Namespaces: map[string]map[string]string{}, Cluster: c.cluster(all)}
 	for _, ns := range namespaces {
 		s.Namespaces[ns.Name] = ns.Labels
 	}
@@ -308,7 +311,7 @@ func (c *Controller) Run(ctx context.Context) {
 // Informer events are dropped until then, so it lists a second time to catch changes since the
 // first list.
 func (c *Controller) restore() {
-	c.configure()
+	c.configure(c.listAll())
 	before := c.list()
 	holders := c.balancer.Restore(before)
 	for _, svc := range before {
@@ -324,20 +327,20 @@ func (c *Controller) restore() {
 }
 
 // configure passes the current configuration and Nodes to the balancer and the placement table.
-func (c *Controller) configure() {
+// all is the result of listAll.
+func (c *Controller) configure(all []*v1.Service) {
 	c.mu.Lock()
 	cfg := *c.config
 	c.mu.Unlock()
-	c.balancer.Configure(cfg, c.cluster())
+	c.balancer.Configure(cfg, c.cluster(all))
 	c.homes.Configure(cfg, c.homesNodes(cfg))
 }
 
 // cluster returns the IPs that the Nodes, the API server and the cluster itself use.
-func (c *Controller) cluster() ipam.Cluster {
+func (c *Controller) cluster(services []*v1.Service) ipam.Cluster {
 	// Listers read from memory; without the slice there is nothing to reserve.
 	nodes, _ := c.nodes.List(labels.Everything())
 	slice, _ := c.slices.EndpointSlices(metav1.NamespaceDefault).Get(balancer.APIServerSlice)
-	services, _ := c.services.List(labels.Everything())
 	var certificate []netip.Addr
 	if c.certificateIPs != nil {
 		certificate = c.certificateIPs()
@@ -347,12 +350,20 @@ func (c *Controller) cluster() ipam.Cluster {
 	return cluster
 }
 
-// list returns the cached Services that may need reconciling, oldest first.
-func (c *Controller) list() []*v1.Service {
+// listAll returns the cached Services of every type.
+func (c *Controller) listAll() []*v1.Service {
 	all, _ := c.services.List(labels.Everything()) // reads from memory
-	all = slices.DeleteFunc(all, func(svc *v1.Service) bool { return !c.concerns(svc) })
-	slices.SortFunc(all, balancer.ByAge)
 	return all
+}
+
+// list returns the cached Services that may need reconciling, oldest first.
+func (c *Controller) list() []*v1.Service { return c.concerning(c.listAll()) }
+
+// concerning returns the Services in all that may need reconciling, oldest first.
+func (c *Controller) concerning(all []*v1.Service) []*v1.Service {
+	out := slices.DeleteFunc(slices.Clone(all), func(svc *v1.Service) bool { return !c.concerns(svc) })
+	slices.SortFunc(out, balancer.ByAge)
+	return out
 }
 
 // Confirmed returns the managed Services that have an allocated IP which our announcers should

@@ -28,6 +28,21 @@ func externalIPIndex() cache.Indexers {
 	}}
 }
 
+// noteListing schedules a resync if an edit changes which IPs of the pools a ClusterIP or NodePort
+// Service lists. was and is are the old and new Service, and either may be nil.
+func (c *Controller) noteListing(was, is *v1.Service) {
+	before, after := balancer.ListedIPs(was), balancer.ListedIPs(is)
+	if slices.Equal(before, after) {
+		return
+	}
+	cfg := c.Config()
+	inPool := func(a netip.Addr) bool { _, ok := cfg.PoolOf(a); return ok }
+	if slices.ContainsFunc(slices.Concat(before, after), inPool) {
+		c.relisted.Store(true)
+		c.queue.Add(resyncKey)
+	}
+}
+
 // externalIPEvents returns warnings for newly added spec.externalIPs that are, or may be, allocated
 // to another Service. was and is are the old and new Service, and was is nil on creation.
 // kube-proxy sends traffic for an external IP to its Service, regardless of our allocation.
@@ -57,7 +72,7 @@ func externalConflicts(svc *v1.Service, given []netip.Addr, index cache.Indexer)
 		if len(users) > 0 {
 			slices.Sort(users)
 			out = append(out, event{v1.EventTypeWarning, reasonExternalIP,
-				sanitize.Event(fmt.Sprintf("%s is an external IP of %s, which receives the traffic to its own ports", a, strings.Join(users, ", ")))})
+				sanitize.Event(fmt.Sprintf("%s is an external IP of %s, which may get all traffic to a port that both Services have", a, strings.Join(users, ", ")))})
 		}
 	}
 	return out

@@ -31,6 +31,8 @@ type write struct {
 // decideAll queues the waiting Services whose decision has changed.
 //
 // A new configuration overtakes the queued keys, because it may undo the edit that queued them.
+// Edited external IPs overtake only the next batch. That is early enough for every Service that was
+// created after the edit, and a tenant who keeps editing cannot cause a resync for each key.
 func (c *Controller) decideAll(ctx context.Context) {
 	defer close(c.writes)
 	left := 0 // keys left in this batch
@@ -46,6 +48,9 @@ func (c *Controller) decideAll(ctx context.Context) {
 		}
 		if left == 0 {
 			left = 1 + c.queue.Len()
+			if c.relisted.Load() && key != resyncKey {
+				c.resync(time.Now())
+			}
 		}
 		w := c.processKey(key, time.Now())
 		left--

@@ -16,8 +16,11 @@ import (
 // result. The queue cannot guarantee an order: a Service may be queued already, or be delayed until
 // its last write finishes.
 func (c *Controller) resync(now time.Time) {
-	c.configure()
-	services := c.listLatest()
+	c.relisted.Store(false)
+	// With two lists, a Service that becomes a LoadBalancer in between could lose its external IP.
+	all := c.listAll()
+	c.configure(all)
+	services := c.latestOf(all)
 	for _, key := range c.balancer.Resync(services, c.sent.unsettled(services), now) {
 		c.reassignLimiter.forget(key)
 	}
@@ -26,10 +29,10 @@ func (c *Controller) resync(now time.Time) {
 	}
 }
 
-// listLatest is like list, but includes the writes that the informer has not seen yet.
-func (c *Controller) listLatest() []*v1.Service {
+// latestOf is like concerning, but includes the writes that the informer has not seen yet.
+func (c *Controller) latestOf(all []*v1.Service) []*v1.Service {
 	var out []*v1.Service
-	for _, listed := range c.list() {
+	for _, listed := range c.concerning(all) {
 		if svc := c.latest.get(balancer.KeyOf(listed)); svc != nil {
 			out = append(out, svc)
 		}

@@ -36,6 +36,7 @@ func (c *Controller) onService() cache.ResourceEventHandler {
 			if svc, ok := obj.(*v1.Service); ok && c.isRestored() {
 				c.waitingSince.start(svc, createdAt(svc, time.Now()))
 				c.balancer.Expect(svc)
+				c.noteListing(nil, svc)
 				c.emit(svc, externalIPEvents(c.balancer, nil, svc))
 			}
 			enqueue(obj.(*v1.Service))
@@ -44,6 +45,7 @@ func (c *Controller) onService() cache.ResourceEventHandler {
 			before, after := was.(*v1.Service), is.(*v1.Service)
 			if c.isRestored() {
 				c.waitingSince.start(after, time.Now()) // it may have become a LoadBalancer, or lost its IP
+				c.noteListing(before, after)
 				c.emit(after, externalIPEvents(c.balancer, before, after))
 			}
 			enqueue(before, after) // an unmanaged Service frees its IPs by changing its type
@@ -52,9 +54,19 @@ func (c *Controller) onService() cache.ResourceEventHandler {
 			// obj may be a tombstone.
 			if key, err := cache.DeletionHandlingMetaNamespaceKeyFunc(obj); err == nil && c.isRestored() {
 				c.queue.Add(ipam.Key(key))
+				c.noteListing(lastState(obj), nil)
 			}
 		},
 	}
+}
+
+// lastState returns the deleted Service in obj, or nil if a tombstone has none.
+func lastState(obj any) *v1.Service {
+	if tombstone, ok := obj.(cache.DeletedFinalStateUnknown); ok {
+		obj = tombstone.Obj
+	}
+	svc, _ := obj.(*v1.Service)
+	return svc
 }
 
 func (c *Controller) emit(svc *v1.Service, events []event) {
