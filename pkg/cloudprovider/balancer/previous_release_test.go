@@ -11,6 +11,8 @@ import (
 	"slices"
 	"testing"
 
+	v1 "k8s.io/api/core/v1"
+
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -26,7 +28,8 @@ var changedRules = []struct {
 	name     string
 	explains func(difference) bool
 }{
-	{"neither a tie with an open public pool nor a pool without IPv4 hides a private pool", difference.turnsPrivate},
+	{"a Service is of each private pool that precedes all public pools, and an open pool can be private", difference.turnsPrivate},
+	{"a pool skips the external IPs of a ClusterIP Service", difference.skipsListedIP},
 }
 
 // Both releases run the same scripts on random clusters, whose Services either release has placed.
@@ -37,7 +40,7 @@ func TestAllocationDiffersFromThePreviousReleaseOnlyByItsRules(t *testing.T) {
 	counts, total := map[string]int{}, 0
 	for seed := range uint64(*clusters) {
 		random := newRandomCluster(seed)
-		cluster := replayCluster{Config: poolsDocument(random.pools), Certificate: random.certificate}
+		cluster := replayCluster{Config: poolsDocument(random.pools), Certificate: random.certificate, Listed: random.listed}
 		var creation []replayStep
 		for _, s := range random.services {
 			creation = append(creation, replayStep{Create: &s})
@@ -149,10 +152,10 @@ type comparison struct {
 }
 
 func (c comparison) String() string {
-	text := fmt.Sprintf("%scertificate: %v\n", lastConfig(c.cluster, c.script), c.cluster.Certificate)
+	text := fmt.Sprintf("%scertificate: %v, listed: %v\n", lastConfig(c.cluster, c.script), c.cluster.Certificate, c.cluster.Listed)
 	for _, s := range c.is {
-		text += fmt.Sprintf("%s %s %v port %d local=%t %v %v: had %v, previous release %v, now %v: %s\n", s.key(), s.Policy, s.Families, s.Port, s.Local,
-			s.Labels, s.Annotations, ipsOf(c.cluster.Services, s.key()), ipsOf(c.was, s.key()), s.IPs, s.Message)
+		text += fmt.Sprintf("%s %s %v port %d local=%t %v %v %v: had %v, previous release %v, now %v: %s\n", s.key(), s.Policy, s.Families, s.Port, s.Local,
+			s.Labels, s.Annotations, s.ExternalIPs, ipsOf(c.cluster.Services, s.key()), ipsOf(c.was, s.key()), s.IPs, s.Message)
 	}
 	return text
 }
@@ -234,10 +237,16 @@ func (d difference) breaksPrinciple() string {
 		return "gains an IP by the upgrade"
 	case d.script.name != "renumber" && !d.isCreated() && !d.isEdited() && len(dropped) > 0:
 		return "loses an IP although it was left alone"
-	case d.isRecreatedAtOnce() && len(except(dropped, d.lost)) < len(dropped):
+	case d.isRecreatedAtOnce() && len(except(dropped, d.lost)) < len(dropped) && !d.waitsForOtherFamily():
 		return "does not get back an IP that the previous release gives back"
 	}
 	return ""
+}
+
+// waitsForOtherFamily reports whether a Service that requires both families gets none, and the previous
+// release gives it back only one. A rule must still explain why it gets no new IP of the other family.
+func (d difference) waitsForOtherFamily() bool {
+	return d.svc.Policy == v1.IPFamilyPolicyRequireDualStack && len(d.svc.IPs) == 0 && len(except(d.had, d.lost)) > 0
 }
 
 func (d difference) isCreated() bool {

@@ -66,6 +66,7 @@ type randomCluster struct {
 	pools       []randomPool
 	services    []replayService
 	certificate []netip.Addr
+	listed      []string // the external IPs of a ClusterIP Service
 }
 
 func newRandomCluster(seed uint64) *randomCluster {
@@ -88,6 +89,12 @@ func newRandomCluster(seed uint64) *randomCluster {
 	if p := oneOf(c, c.pools...); c.chance(20) {
 		for n := range 1 + c.IntN(p.size) {
 			c.certificate = append(c.certificate, netip.MustParseAddr(p.addresses(n + 1)[0]))
+		}
+	}
+	if c.chance(30) {
+		for range 1 + c.IntN(3) {
+			p := oneOf(c, c.pools...)
+			c.listed = append(c.listed, oneOf(c, p.addresses(1+c.IntN(p.size))...))
 		}
 	}
 	return c
@@ -141,6 +148,9 @@ func (c *randomCluster) service(number int) replayService {
 	}
 	if c.chance(4) {
 		s.Annotations[nearMiss] = "p2"
+	}
+	if p := oneOf(c, c.pools...); c.chance(5) {
+		s.ExternalIPs = p.addresses(1 + c.IntN(2))[:1]
 	}
 	return s
 }

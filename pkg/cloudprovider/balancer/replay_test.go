@@ -25,6 +25,7 @@ import (
 type replayCluster struct {
 	Config      string
 	Certificate []netip.Addr
+	Listed      []string        // the external IPs of a ClusterIP Service
 	Services    []replayService // oldest first
 }
 
@@ -36,6 +37,7 @@ type replayService struct {
 	Policy              v1.IPFamilyPolicy
 	Port                int32
 	Local               bool
+	ExternalIPs         []string
 
 	IPs             []netip.Addr
 	Reason, Message string
@@ -86,7 +88,7 @@ func (j replayJob) run(t *testing.T) [][]replayService {
 	c := loaded(t, j.Cluster.Config)
 	var out [][]replayService
 	for _, script := range j.Scripts {
-		r := &replay{t: t, config: c, certificate: j.Cluster.Certificate, now: time.Unix(1e9, 0), deleted: map[ipam.Key][]netip.Addr{}}
+		r := &replay{t: t, config: c, certificate: j.Cluster.Certificate, listed: j.Cluster.Listed, now: time.Unix(1e9, 0), deleted: map[ipam.Key][]netip.Addr{}}
 		for _, s := range j.Cluster.Services {
 			r.add(s)
 		}
@@ -105,6 +107,7 @@ type replay struct {
 	t           *testing.T
 	config      config.Config
 	certificate []netip.Addr
+	listed      []string
 	now         time.Time
 	balancer    *Balancer
 	specs       []replayService
@@ -157,7 +160,7 @@ func (r *replay) add(s replayService) *v1.Service {
 		ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: s.Name, Annotations: s.Annotations, Labels: s.Labels,
 			UID: types.UID(fmt.Sprint(r.now.UnixMilli())), CreationTimestamp: metav1.NewTime(r.now)},
 		Spec: v1.ServiceSpec{Type: v1.ServiceTypeLoadBalancer, IPFamilies: s.Families, IPFamilyPolicy: &s.Policy,
-			Ports: []v1.ServicePort{{Port: s.Port}}, Selector: map[string]string{"app": "web"}},
+			Ports: []v1.ServicePort{{Port: s.Port}}, Selector: map[string]string{"app": "web"}, ExternalIPs: s.ExternalIPs},
 	}
 	if s.Local {
 		svc.Spec.ExternalTrafficPolicy = v1.ServiceExternalTrafficPolicyLocal
@@ -188,7 +191,9 @@ func (r *replay) restart() {
 }
 
 func (r *replay) configure() {
-	r.balancer.Configure(r.config, ipam.Cluster{Own: OwnIPs(nil, r.certificate)})
+	lists := &v1.Service{Spec: v1.ServiceSpec{Type: v1.ServiceTypeClusterIP, ExternalIPs: r.listed}}
+	lists.Namespace, lists.Name = "shop", "lists"
+	r.balancer.Configure(r.config, ipam.Cluster{Own: OwnIPs(append([]*v1.Service{lists}, r.services...), r.certificate)})
 }
 
 func (r *replay) resync() {
