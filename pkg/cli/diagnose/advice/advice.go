@@ -90,8 +90,10 @@ func LinkDown(obs observed.State, v *plan.Verdict) string {
 		"only if that network is retired for good, and a router sends the IP to another interface, follow docs/layer2.md#retire-an-interface"
 }
 
-// CiliumIPAM is the advice for keeping Cilium's LB-IPAM away from our Services.
-const CiliumIPAM = "set defaultLBServiceIPAM: none in Cilium's Helm values, or give the Services our loadBalancerClass"
+// CiliumIPAM is the advice for keeping Cilium's LB-IPAM away from our Services. Helm changes only
+// Cilium's ConfigMap, which the operator reads when it starts.
+const CiliumIPAM = "set defaultLBServiceIPAM: none in Cilium's Helm values and then restart the Deployment cilium-operator, " +
+	"or give the Services our loadBalancerClass"
 
 // KubeVIP is the advice for keeping kube-vip away from our Services. It has no command, because a
 // file or a ConfigMap may decide whether kube-vip serves the control plane. If it does, stopping it
