@@ -122,7 +122,7 @@ func addressesByNode(verdicts []plan.Verdict, advertisers map[netip.Addr][]strin
 		}
 	}
 	for _, addresses := range byNode {
-		slices.SortStableFunc(addresses, func(a, b *uiAddress) int { return cmp.Compare(a.State, b.State) })
+		slices.SortStableFunc(addresses, func(a, b *uiAddress) int { return cmp.Compare(a.State.rank(), b.State.rank()) })
 	}
 	return byNode
 }

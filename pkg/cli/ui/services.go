@@ -22,8 +22,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// state describes whether clients can reach a Service. The page sorts by state, so the worst comes
-// first.
+// state describes whether clients can reach a Service. The worst state comes first.
 type state int
 
 const (
@@ -43,6 +42,18 @@ func (s state) String() string { return stateLabels()[s] }
 
 func stateLabels() []string {
 	return []string{"not served", "in doubt", "pending", "served, with a warning", "announced, with a warning", "announced", "served", "not checked", "no pods"}
+}
+
+// rank returns the position of the state in the page's lists. It does not depend on whether a healthy
+// Service was probed, so that the Service keeps its place when the sample rotates.
+func (s state) rank() state {
+	switch s {
+	case announced:
+		return served
+	case announcedWithWarning:
+		return servedWithWarning
+	}
+	return s
 }
 
 // Tone returns the colour of the state's badge on the status page.
@@ -101,7 +112,7 @@ func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.
 		}
 		rows = append(rows, row)
 	}
-	slices.SortStableFunc(rows, func(a, b uiService) int { return cmp.Compare(a.State, b.State) })
+	slices.SortStableFunc(rows, func(a, b uiService) int { return cmp.Compare(a.State.rank(), b.State.rank()) })
 	return rows
 }
 

@@ -1,13 +1,18 @@
 package ui
 
 import (
+	"fmt"
+	"net/netip"
+	"slices"
 	"testing"
 
 	v1 "k8s.io/api/core/v1"
 	discovery "k8s.io/api/discovery/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/servicecheck"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
 )
 
 func TestReadyPodsCountsEachPodOnce(t *testing.T) {
@@ -49,6 +54,36 @@ func TestOnlyAServedServiceIsGreen(t *testing.T) {
 	for s := notServed; s <= noPods; s++ {
 		if isGreen := s.Tone() == good; isGreen != (s == served) {
 			t.Errorf("%q has the tone %s", s, s.Tone())
+		}
+	}
+}
+
+func TestHealthyServiceKeepsItsPlaceInAnySample(t *testing.T) {
+	isTrue := servicecheck.Condition{Status: "True"}
+	warning := []finding.Finding{{Name: servicecheck.AnnotationsFinding, Verdict: finding.Warn}}
+	const count = 5
+	for sample := range 1 << count {
+		var services []servicecheck.Service
+		var verdicts []plan.Verdict
+		m := &model.Cluster{}
+		for i := range count {
+			name, address := fmt.Sprint("s", i), netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
+			services = append(services, servicecheck.Service{
+				Service: name, Addresses: []string{address.String()}, Allocated: isTrue, Announced: isTrue, Probed: sample&(1<<i) != 0,
+			})
+			verdicts = append(verdicts, plan.Verdict{Address: address, Services: []string{name}, Owner: "n1"})
+			m.Probes.Value = append(m.Probes.Value, model.Probe{Verdict: verdicts[i]})
+		}
+		services[2].Findings, services[3].Findings = warning, warning
+		services[4].Announced.Status = "False"
+
+		rows := servicesOf(m, services, plan.Outcome{Verdicts: verdicts}, failures{})
+		var inTable, onCard []string
+		for i, a := range addressesByNode(verdicts, nil, rows)["n1"] {
+			inTable, onCard = append(inTable, rows[i].Service), append(onCard, a.Services)
+		}
+		if want := []string{"s4", "s2", "s3", "s0", "s1"}; !slices.Equal(inTable, want) || !slices.Equal(onCard, want) {
+			t.Errorf("sample %05b: the table has %v and the node's card %v, want %v", sample, inTable, onCard, want)
 		}
 	}
 }
