@@ -44,6 +44,23 @@ func (im *importer) kubevip() {
 	}
 }
 
+// adviceWithoutPools returns how to go on if the sources have no pool. kube-vip needs none if it runs
+// without its cloud provider, and each Service requests its own IP.
+func (im *importer) adviceWithoutPools() string {
+	usesKubeVIP := im.kubeVIPMode.env != nil || im.kubeVIPMode.stays || slices.ContainsFunc(im.objectsOf("v1", "Service"), (*object).hasKubeVIPAnnotation)
+	hasProvider := slices.ContainsFunc(im.objectsOf("v1", "ConfigMap"), func(o *object) bool { return isKubeVIP(o.node) })
+	if !usesKubeVIP || hasProvider {
+		return "there is nothing to convert"
+	}
+	return "if kube-vip runs without its cloud provider, also import a file with a range that contains the Services' IPs: " +
+		"{apiVersion: v1, kind: ConfigMap, metadata: {name: kubevip}, data: {range-global: FIRST-LAST}} (see docs/migrate.md#from-kube-vip)"
+}
+
+// hasKubeVIPAnnotation reports whether o has one of kube-vip's annotations.
+func (o *object) hasKubeVIPAnnotation() bool {
+	return hasPrefixed(under(under(o.node, "metadata"), "annotations"), "kube-vip.io/")
+}
+
 // kubeVIPDHCP is the address with which a kube-vip pool selects DHCP.
 const kubeVIPDHCP = "0.0.0.0/32"
 

@@ -194,7 +194,7 @@ func (im *importer) loseKubeVIPAnnouncements(othersAdvertise bool) bool {
 // of kube-vip's annotations was read from a cluster.
 func (im *importer) clusterUsesKubeVIP(pools *object) bool {
 	return pools.source == Cluster || slices.ContainsFunc(im.objectsOf("v1", "Service"), func(o *object) bool {
-		return o.source == Cluster && hasPrefixed(under(under(o.node, "metadata"), "annotations"), "kube-vip.io/")
+		return o.source == Cluster && o.hasKubeVIPAnnotation()
 	})
 }
 

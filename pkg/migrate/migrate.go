@@ -107,7 +107,7 @@ func Import(sources []Source) (Result, error) {
 	im.disableUnsupportedEcho()
 	im.chooseBackend()
 	if len(im.errs) == 0 && len(im.pools) == 0 {
-		im.addError(Remark{Message: "no pool of addresses was found: there is nothing to convert"})
+		im.addError(Remark{Message: "no pool of addresses was found: " + im.adviceWithoutPools()})
 		im.errs = append(im.errs, limitSkipped(im.empty)...)
 	} else {
 		im.notes = append(im.notes, limitSkipped(im.empty)...)
