@@ -36,6 +36,7 @@ func TestControlPlaneHostsWithDifferentAddressesAreNamed(t *testing.T) {
 					node := fmt.Sprint("n", i+1)
 					pod := v1.Pod{ObjectMeta: meta("kube-system", "control-plane-address-"+node), Spec: runs(strings.Fields(args)...).Spec}
 					pod.Labels, pod.Spec.NodeName = map[string]string{"app.kubernetes.io/name": "control-plane-address"}, node
+					pod.Status.Conditions = []v1.PodCondition{{Type: v1.PodReady, Status: v1.ConditionTrue}}
 					pods.Items = append(pods.Items, pod)
 				}
 				a.objects["/api/v1/namespaces/kube-system/pods"] = pods

@@ -67,8 +67,8 @@ func TestPageIsNotGreenIfNoStaticPodIsReadyOrAnswers(t *testing.T) {
 		verdict string
 		page    []string
 	}{
-		"none is ready, and none answers": {[]v1.ConditionStatus{no, no}, []string{"n1", "n2"}, "unknown", []string{
-			"title: " + attention + " - ", "h1: doubt(" + attention + ")", "control-plane: 192.0.2.10: its static pods are not ready, and none answers",
+		"none is ready, and none answers": {[]v1.ConditionStatus{no, no}, []string{"n1", "n2"}, "fail", []string{
+			"title: " + attention + " - ", "h1: bad(" + attention + ")", "control-plane: 192.0.2.10: its static pods are not ready, and none answers",
 			"What to do: kubectl -n kube-system describe pod " + report.Name + "-n1", "!curl", "!cannot be queried",
 		}},
 		"all are ready, and none answers": {[]v1.ConditionStatus{yes, yes}, []string{"n1", "n2"}, "unknown", unknown},
@@ -79,11 +79,52 @@ func TestPageIsNotGreenIfNoStaticPodIsReadyOrAnswers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := shopWith(t, 0).with(controlPlaneOn("n2")).with(staticPodsAre(test.ready...)).with(staticPodsDoNotAnswer(test.silent...))
 			newLiveCluster(s).shows(test.page...)
-			if out, err := command(t, append(s.serve(), "status", "--exit-code")...); err != nil || !strings.Contains(out, "control-plane  "+test.verdict) {
-				t.Errorf("want the verdict %s and no error, got %v:\n%s", test.verdict, err, out)
+			if out, err := command(t, append(s.serve(), "status", "--exit-code")...); (err != nil) != (test.verdict == "fail") || !strings.Contains(out, "control-plane  "+test.verdict) {
+				t.Errorf("want the verdict %s, got %v:\n%s", test.verdict, err, out)
 			}
 		})
 	}
+}
+
+// n1 and n2 have static pods that are not Ready and do not answer.
+func TestControlPlaneFailsUnlessAnotherProgramMayAnnounceItsIP(t *testing.T) {
+	node := func(i int, role string, ready v1.ConditionStatus) func(*stage) {
+		return func(s *stage) {
+			n := &s.objects["/api/v1/nodes"].(v1.NodeList).Items[i]
+			n.Labels["node-role.kubernetes.io/"+role] = ""
+			n.Status.Conditions[0].Status = ready
+		}
+	}
+	for name, test := range map[string]struct {
+		change func(*stage)
+		excuse string // empty if the check fails
+	}{
+		"a Ready host has a pod":         {node(0, "control-plane", v1.ConditionTrue), ""},
+		"a host without a pod is off":    {node(2, "control-plane", v1.ConditionUnknown), ""},
+		"a host without a pod runs etcd": {node(2, "etcd", v1.ConditionTrue), ""},
+		"a Ready host may run kube-vip":  {node(2, "control-plane", v1.ConditionTrue), "there is no such pod on n3"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := shopWith(t, 0).with(controlPlaneOn("n2")).with(staticPodsAre(v1.ConditionFalse, v1.ConditionFalse))
+			flags := s.with(staticPodsDoNotAnswer("n1", "n2")).with(test.change).serve()
+			if test.excuse == "" {
+				says(t, flags, "status --exit-code", "control-plane fail", "!error: <nil>")
+				says(t, flags, "doctor", "fail control-plane", "!error: <nil>")
+				return
+			}
+			excuse := "another program may announce it: " + test.excuse
+			says(t, flags, "status --exit-code", "control-plane unknown", excuse, "error: <nil>")
+			says(t, flags, "doctor", "unknown control-plane", excuse, "error: <nil>")
+			newLiveCluster(s).shows("h1: doubt(The control plane's IP needs attention")
+		})
+	}
+}
+
+// status cannot run without the Nodes.
+func TestDoctorDoesNotFailTheControlPlaneWithoutTheNodes(t *testing.T) {
+	s := shopWith(t, 0).with(controlPlaneOn("n2")).with(staticPodsAre(v1.ConditionFalse, v1.ConditionFalse))
+	s.with(staticPodsDoNotAnswer("n1", "n2")).forbid("/v1/nodes")
+	says(t, s.serve(), "doctor", "unknown control-plane", "another program may announce it: list Nodes", "error: <nil>")
 }
 
 func TestPageHeadlineNamesAProblemOfTheControlPlane(t *testing.T) {

@@ -8,6 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	v1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/kubenode"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
@@ -48,8 +52,11 @@ func controlPlane(obs observed.State) []finding.Finding {
 	switch {
 	case ControlPlaneIsDown(p):
 		problems = nil // the failed queries are only a consequence
-		c.Verdict, where = finding.Unknown, "its static pods are not ready, and none answers"
+		c.Verdict, where = finding.Fail, "its static pods are not ready, and none answers"
 		c.Do = shell.Command("kubectl -n %s describe pod %s", report.Namespace, p.Pods[0].Name)
+		if why := whyOthersMayAnnounce(obs); why != "" {
+			c.Verdict, problems = finding.Unknown, []string{"another program may announce it: " + why}
+		}
 	case len(answering) == 0:
 		c.Verdict, c.Do, where = finding.Unknown, "on a control-plane node: curl 127.0.0.1:7961/status", "owner not known"
 	case len(owners) > 1 || slices.ContainsFunc(answering, func(r report.Report) bool { return len(r.Machines) < len(answering) }):
@@ -84,6 +91,26 @@ func ControlPlaneIsDown(p model.ControlPlane) bool {
 		}
 	}
 	return len(p.Pods) > 0
+}
+
+// whyOthersMayAnnounce returns why a program other than the static pods may announce the control
+// plane's IP, or "" if every Ready control-plane Node has a static pod. A cluster that is moving to or
+// from kube-vip has Nodes without one, and may keep the mirror pods of hosts that are off.
+func whyOthersMayAnnounce(obs observed.State) string {
+	var lacking []string
+	for i := range obs.Nodes.Value {
+		n := &obs.Nodes.Value[i]
+		_, isControlPlane := n.Labels["node-role.kubernetes.io/control-plane"]
+		isReady := kubenode.Condition(n, v1.NodeReady) == v1.ConditionTrue
+		hasPod := slices.ContainsFunc(obs.ControlPlane.Pods, func(p v1.Pod) bool { return p.Spec.NodeName == n.Name })
+		if isControlPlane && isReady && !hasPod {
+			lacking = append(lacking, n.Name)
+		}
+	}
+	if len(lacking) > 0 {
+		return "there is no such pod on " + output.ShortList(lacking)
+	}
+	return obs.Nodes.Why
 }
 
 // nodeToInspect returns the node whose static pod most likely logs the cause of a warning. It prefers
