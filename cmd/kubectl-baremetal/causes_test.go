@@ -36,6 +36,8 @@ func healthyCluster(t *testing.T) (*api, *v1.Service) {
 		a.objects["/apis/apps/v1/namespaces/shop/"+kind] = metav1.List{}
 	}
 	a.objects["/api/v1/namespaces/shop/pods"] = v1.PodList{Items: []v1.Pod{{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"app": "web"}}}}}
+	a.objects["/apis"] = metav1.APIGroupList{Groups: []metav1.APIGroup{{Name: "apps"}}}
+	a.objects[networkPoliciesPath] = networking.NetworkPolicyList{}
 	return a, s
 }
 

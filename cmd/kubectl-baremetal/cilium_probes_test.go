@@ -22,7 +22,6 @@ func (s *stage) onCilium() *network {
 	s.installCilium("none")
 	s.plan.LeftOut = map[string]string{"cilium_host": "NoARP"}
 	s.objects["/apis"] = metav1.APIGroupList{Groups: []metav1.APIGroup{{Name: "apps"}, {Name: "cilium.io"}}}
-	s.objects[networkPoliciesPath] = networking.NetworkPolicyList{}
 	s.objects[ciliumPoliciesPath] = metav1.PartialObjectMetadataList{}
 	s.objects[ciliumClusterPoliciesPath] = metav1.PartialObjectMetadataList{}
 	return n

@@ -3,7 +3,6 @@ package gather
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -19,7 +18,7 @@ func (rd reading) apiGroups(ctx context.Context) (names []string, err error) {
 		err = json.Unmarshal(body, &list)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list API groups: %w", err)
+		return nil, listError(ctx, "API groups", err)
 	}
 	for _, group := range list.Groups {
 		names = append(names, group.Name)

@@ -1,11 +1,11 @@
 package gather
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	v1 "k8s.io/api/core/v1"
@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
 )
 
@@ -101,92 +102,134 @@ func failedServices(probes []model.Probe) map[string]bool {
 	return failed
 }
 
-// backends reads the objects that backendNamespaces selects, and records why pods or workloads
-// could not be read. It has its own timeout.
+// backends reads the objects that backendNamespaces selects, and records why a list failed.
+//
+// It has its own timeout, which restarts whenever a namespace with a failed probe has been read. The
+// verdicts depend on these namespaces, and the client's rate limit allows only about 25 a second.
 func (rd reading) backends(ctx context.Context) {
-	ctx, cancel := rd.optional(ctx)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	b := &backendReader{reading: rd, timeout: rd.cluster.RequestTimeout(cluster.OptionalRequestTimeout)}
+	b.timer = time.AfterFunc(b.timeout, func() { cancel(context.DeadlineExceeded) })
+	defer b.timer.Stop()
+
 	wanted := rd.backendNamespaces()
 	rd.m.Pods = map[string][]v1.Pod{}
 	rd.m.NetworkPolicies = map[string][]networking.NetworkPolicy{}
-	rd.m.UnreadBackends = map[string]string{}
+	rd.m.NoCiliumPolicy = map[string]bool{}
+	rd.m.UnreadBackends = map[string]model.UnreadLists{}
 
-	var mu sync.Mutex
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentReads)
 	withPolicies := slices.DeleteFunc(inReadingOrder(wanted), func(namespace string) bool { return !wanted[namespace].policies })
 	if len(withPolicies) > 0 {
 		g.Go(func() error {
 			rd.m.APIGroups = model.KnownIf(rd.apiGroups(ctx))
-			rd.m.NoCiliumPolicy = rd.withoutCiliumPolicy(ctx, withPolicies)
+			b.ciliumPolicies(ctx, withPolicies)
 			return nil
 		})
 	}
 	for _, namespace := range inReadingOrder(wanted) {
 		g.Go(func() error {
-			rd.namespaceBackends(ctx, &mu, namespace, wanted[namespace])
+			began := time.Now()
+			b.read(ctx, namespace, wanted[namespace])
+			if wanted[namespace].policies {
+				b.restartTimeout(began)
+			}
 			return nil
 		})
 	}
 	_ = g.Wait() // no task returns an error
 }
 
-// inReadingOrder returns the namespaces of wanted. The time may not suffice for all, so the
-// namespaces that may only be scaled to zero come last.
+// inReadingOrder returns the namespaces of wanted. The time may not suffice for all, so the namespaces
+// with a failed probe come first, and the namespaces that may only be scaled to zero come last.
 func inReadingOrder(wanted map[string]wants) []string {
-	var first, last []string
+	var first, middle, last []string
 	for _, namespace := range slices.Sorted(maps.Keys(wanted)) {
-		if w := wanted[namespace]; w.workloads && !w.pods {
-			last = append(last, namespace)
-		} else {
+		switch w := wanted[namespace]; {
+		case w.policies:
 			first = append(first, namespace)
+		case w.workloads && !w.pods:
+			last = append(last, namespace)
+		default:
+			middle = append(middle, namespace)
 		}
 	}
-	return append(first, last...)
+	return slices.Concat(first, middle, last)
 }
 
-// namespaceBackends reads the objects that w selects into the model, whose maps mu guards.
-func (rd reading) namespaceBackends(ctx context.Context, mu *sync.Mutex, namespace string, w wants) {
-	locked := func(do func()) {
-		mu.Lock()
-		defer mu.Unlock()
-		do()
-	}
-	failed := func(err error) {
-		locked(func() { rd.m.UnreadBackends[namespace] = cmp.Or(rd.m.UnreadBackends[namespace], err.Error()) })
-	}
+// backendReader reads several namespaces into the model concurrently.
+type backendReader struct {
+	reading
+	timeout time.Duration
+	timer   *time.Timer // cancels the reads
 
+	mu sync.Mutex // guards the model's maps
+}
+
+// restartTimeout is called after a read that started at began. A read that has itself timed out is no
+// progress, or an API server that hangs would cost one timeout for every few namespaces.
+func (b *backendReader) restartTimeout(began time.Time) {
+	if time.Since(began) < b.timeout {
+		b.timer.Reset(b.timeout)
+	}
+}
+
+// store calls update, which may change the model's maps and the errors of a namespace.
+func (b *backendReader) store(namespace string, update func(*model.UnreadLists)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	unread := b.m.UnreadBackends[namespace]
+	update(&unread)
+	b.m.UnreadBackends[namespace] = unread
+}
+
+// read reads the objects that w selects into the model.
+func (b *backendReader) read(ctx context.Context, namespace string, w wants) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	if w.policies {
-		tasks.Go(func() {
-			if policies, err := rd.client.NetworkingV1().NetworkPolicies(namespace).List(ctx, metav1.ListOptions{}); err == nil {
-				locked(func() { rd.m.NetworkPolicies[namespace] = policies.Items })
-			}
-		})
-	}
-	readPods := func() {
-		pods, err := rd.client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{})
-		if err != nil {
-			failed(listError("pods", err))
-			return
-		}
-		locked(func() { rd.m.Pods[namespace] = pods.Items })
+		tasks.Go(func() { b.networkPolicies(ctx, namespace) })
 	}
 	podsFirst := w.pods || !w.workloads
 	if podsFirst {
-		tasks.Go(readPods)
+		tasks.Go(func() { b.pods(ctx, namespace) })
 	}
 	if !w.workloads {
 		return
 	}
-	workloads, err := rd.workloads(ctx, namespace)
-	if err != nil {
-		failed(err)
-	} else {
-		locked(func() { rd.m.Workloads[namespace] = workloads[namespace] })
-	}
+	workloads, err := b.workloads(ctx, namespace)
+	b.store(namespace, func(unread *model.UnreadLists) {
+		if err != nil {
+			unread.Workloads = err.Error()
+			return
+		}
+		b.m.Workloads[namespace] = workloads[namespace]
+	})
 	if !podsFirst && w.needsPods(workloads[namespace]) {
-		readPods()
+		b.pods(ctx, namespace)
 	}
+}
+
+func (b *backendReader) pods(ctx context.Context, namespace string) {
+	list, err := b.client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{})
+	b.store(namespace, func(unread *model.UnreadLists) {
+		if err != nil {
+			unread.Pods = listError(ctx, "pods", err).Error()
+			return
+		}
+		b.m.Pods[namespace] = list.Items
+	})
+}
+
+func (b *backendReader) networkPolicies(ctx context.Context, namespace string) {
+	list, err := b.client.NetworkingV1().NetworkPolicies(namespace).List(ctx, metav1.ListOptions{})
+	b.store(namespace, func(unread *model.UnreadLists) {
+		if err != nil {
+			unread.NetworkPolicies = listError(ctx, "NetworkPolicies", err).Error()
+			return
+		}
+		b.m.NetworkPolicies[namespace] = list.Items
+	})
 }

@@ -134,7 +134,7 @@ func (rd reading) endpointSlices(ctx context.Context) ([]discovery.EndpointSlice
 		list, err = rd.client.DiscoveryV1().EndpointSlices(namespace).List(ctx, metav1.ListOptions{})
 	}
 	if err != nil {
-		return nil, listError("EndpointSlices", err)
+		return nil, listError(ctx, "EndpointSlices", err)
 	}
 	return list.Items, nil
 }

@@ -4,42 +4,54 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"sync"
+	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/rawapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
 )
 
-// withoutCiliumPolicy reports for each of namespaces whether it is known that no policy of Cilium's
-// own API applies there. The API groups must have been read.
-func (rd reading) withoutCiliumPolicy(ctx context.Context, namespaces []string) map[string]bool {
-	const api = "/apis/cilium.io/v2"
-	if !slices.Contains(rd.m.APIGroups.Value, "cilium.io") || !rd.isEmptyList(ctx, api, "ciliumclusterwidenetworkpolicies") {
-		return nil
+// ciliumPolicies records for each of namespaces whether it is known that no policy of Cilium's own API
+// applies there. The API groups must have been read.
+func (b *backendReader) ciliumPolicies(ctx context.Context, namespaces []string) {
+	if !slices.Contains(b.m.APIGroups.Value, "cilium.io") {
+		return
 	}
-	without := map[string]bool{}
-	var mu sync.Mutex
+	clusterWide := model.KnownIf(b.hasNoCiliumObject(ctx, "", "CiliumClusterwideNetworkPolicies"))
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentReads)
 	for _, namespace := range namespaces {
 		g.Go(func() error {
-			empty := rd.isEmptyList(ctx, api, "namespaces", namespace, "ciliumnetworkpolicies")
-			mu.Lock()
-			defer mu.Unlock()
-			without[namespace] = empty
+			none := clusterWide
+			if none.Value {
+				began := time.Now()
+				none = model.KnownIf(b.hasNoCiliumObject(ctx, namespace, "CiliumNetworkPolicies"))
+				b.restartTimeout(began)
+			}
+			b.store(namespace, func(unread *model.UnreadLists) {
+				b.m.NoCiliumPolicy[namespace], unread.CiliumPolicies = none.Value, none.Why
+			})
 			return nil
 		})
 	}
 	_ = g.Wait() // no task returns an error
-	return without
 }
 
-// isEmptyList reports whether the objects at an API path could be listed, and there are none.
-func (rd reading) isEmptyList(ctx context.Context, path ...string) bool {
-	request := rd.client.Discovery().RESTClient().Get().AbsPath(path...).Param("limit", "1")
+// hasNoCiliumObject reports whether Cilium's API has no objects of a kind, which is given in the plural.
+// namespace is empty for a cluster-wide kind.
+func (rd reading) hasNoCiliumObject(ctx context.Context, namespace, kind string) (bool, error) {
+	request := rd.client.Discovery().RESTClient().Get().AbsPath("/apis/cilium.io/v2").
+		NamespaceIfScoped(namespace, namespace != "").Resource(strings.ToLower(kind)).Param("limit", "1")
 	body, err := rawapi.Do(ctx, request.SetHeader("Accept", "application/json"))
 	var list metav1.PartialObjectMetadataList
-	return err == nil && json.Unmarshal(body, &list) == nil && len(list.Items) == 0
+	if err == nil {
+		err = json.Unmarshal(body, &list)
+	}
+	if err != nil {
+		return false, listError(ctx, kind, err)
+	}
+	return len(list.Items) == 0, nil
 }

@@ -63,7 +63,7 @@ func (rd reading) workloads(ctx context.Context, namespace string) (map[string][
 	)
 	for i, kind := range []string{"Deployments", "StatefulSets", "DaemonSets", "ReplicaSets"} {
 		if errs[i] != nil {
-			return nil, listError(kind, errs[i])
+			return nil, listError(ctx, kind, errs[i])
 		}
 	}
 
@@ -89,8 +89,11 @@ func (rd reading) workloads(ctx context.Context, namespace string) (map[string][
 	return out, nil
 }
 
-// listError describes a failed list of kind for the user.
-func listError(kind string, err error) error {
+// listError describes for the user a list of kind that has failed under ctx.
+func listError(ctx context.Context, kind string, err error) error {
+	if errors.Is(err, context.Canceled) { // as by the timeout of backends
+		err = cmp.Or(context.Cause(ctx), err)
+	}
 	// The client's rate limiter fails early, with an untyped error, if a request would miss its deadline.
 	if errors.Is(err, context.DeadlineExceeded) || strings.Contains(err.Error(), "would exceed context deadline") {
 		return fmt.Errorf("list %s: timed out", kind)

@@ -53,6 +53,10 @@ type Setup struct {
 
 	// PoliciesRead reports whether the NetworkPolicies and the list of API groups could be read.
 	PoliciesRead bool
+
+	// Unread is the error of a list that would show whether a network policy applies to the pods. It is
+	// empty if none has failed, and does not affect the Fault.
+	Unread string
 }
 
 // Backend is a ready pod of the Service.

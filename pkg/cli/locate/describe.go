@@ -30,7 +30,19 @@ func (c Comparison) Describe() string {
 	if f.Certainty == Latent {
 		text += "; no client uses that path until the address moves"
 	}
+	if c.MayMissPolicy() {
+		text += "; " + PoliciesUnchecked + c.Unread
+	}
 	return text
+}
+
+// PoliciesUnchecked introduces Setup.Unread in a message.
+const PoliciesUnchecked = "not all network policies could be checked: "
+
+// MayMissPolicy reports whether a failed list may hide a network policy that causes c.Fault. No policy
+// blocks the probes from a pod's own node.
+func (c Comparison) MayMissPolicy() bool {
+	return c.Unread != "" && !slices.ContainsFunc(c.Fault.Probes, func(p Probe) bool { return p.Pod != "" && p.OnOwnNode() && p.Failed() })
 }
 
 func describePods(f Fault) string {

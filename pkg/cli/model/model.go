@@ -83,7 +83,7 @@ type Cluster struct {
 	EndpointSlices  Known[[]discovery.EndpointSlice]
 	Pods            map[string][]v1.Pod
 	Workloads       map[string][]Workload
-	UnreadBackends  map[string]string // why a namespace's Pods or Workloads could not be read
+	UnreadBackends  map[string]UnreadLists
 	NetworkPolicies map[string][]networking.NetworkPolicy
 	APIGroups       Known[[]string] // the served API groups; read only if a probe has failed
 
@@ -107,6 +107,14 @@ type Cluster struct {
 	Denied        Known[[]Permission] // the missing subset of Permissions
 	DeniedMarking Known[[]Permission] // the missing subset of MarkingPermissions
 	Policies      Known[[]Policy]     // for the permissions that are granted
+}
+
+// UnreadLists contains the errors of a namespace's lists. A field is empty if its list succeeded, or was
+// not needed.
+type UnreadLists struct {
+	Pods, Workloads, NetworkPolicies string
+
+	CiliumPolicies string // of the namespace, or cluster-wide
 }
 
 // Configuration is the user's or the accepted ConfigMap, with its parsed configuration.

@@ -117,6 +117,7 @@ func (r Result) emptyComparison(service string) locate.Comparison {
 	}
 	namespace, _, _ := strings.Cut(service, "/")
 	c.OtherPolicyAPI, c.OnlyNetworkPolicies = otherPolicyAPI(r.obs, namespace)
+	c.Unread = unreadList(r.obs, service)
 	for _, answer := range r.Compared {
 		c.ReadyPods = max(c.ReadyPods, answer.ReadyPods[service])
 	}

@@ -48,7 +48,11 @@ func discardClosedNodePorts(p model.Probe, cache backendCache) model.Probe {
 		if cache.closedByPolicies(port.Service, port.Port) && !podsContradictPolicies(p, port) {
 			return ""
 		}
-		return fmt.Sprintf("it has source ranges, and its node port %d accepts no probe through any node", port.NodePort)
+		why := fmt.Sprintf("it has source ranges, and its node port %d accepts no probe through any node", port.NodePort)
+		if unread := unreadList(cache.obs, port.Service); unread != "" {
+			why += "; " + locate.PoliciesUnchecked + unread
+		}
+		return why
 	})
 }
 

@@ -49,6 +49,11 @@ func compareSteps(r Result, c locate.Comparison) []finding.Finding {
 
 // remedy returns the advice for the fault that was located in c.
 func (r Result) remedy(c locate.Comparison) string {
+	const completeLists = "\nto check the network policies, get the permission for that list or, after a timeout, raise --request-timeout"
+	return r.faultRemedy(c) + output.If(c.MayMissPolicy(), completeLists)
+}
+
+func (r Result) faultRemedy(c locate.Comparison) string {
 	f := c.Fault
 	if r.Verdict.Owner != "" && r.obs.SameMAC(r.Verdict.Owner, observed.OwnerLink(&r.Verdict)) != "" {
 		return advice.SameMAC

@@ -1,6 +1,7 @@
 package probecheck
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,6 +35,17 @@ func otherPolicyAPI(obs observed.State, namespace string) (group string, none bo
 		}
 	}
 	return "", len(obs.APIGroups.Value) > 0
+}
+
+// unreadList returns the error of the first failed list among those that show whether a network policy
+// applies to the pods of a Service, or "" if none has failed.
+func unreadList(obs observed.State, service string) string {
+	if obs.Service(service) == nil {
+		return obs.Services.Why
+	}
+	namespace, _, _ := strings.Cut(service, "/")
+	unread := obs.UnreadBackends[namespace]
+	return cmp.Or(unread.Pods, unread.NetworkPolicies, obs.APIGroups.Why, unread.CiliumPolicies)
 }
 
 // ingressPolicy is a NetworkPolicy that applies to incoming connections, with its parsed podSelector.

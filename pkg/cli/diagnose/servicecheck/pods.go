@@ -35,7 +35,8 @@ func withoutPods(obs observed.State, svc *v1.Service) []finding.Finding {
 			return found
 		}
 		if !isExplained(obs, svc) {
-			unread = obs.UnreadBackends[svc.Namespace]
+			lists := obs.UnreadBackends[svc.Namespace]
+			unread = cmp.Or(lists.Workloads, lists.Pods)
 		}
 	}
 	unread = cmp.Or(unread, obs.EndpointSlices.Why)
