@@ -63,6 +63,9 @@ A timeout is a failure if a NetworkPolicy admits no client at all to the pods' p
 With Cilium, you need permission to list CiliumNetworkPolicies and
 CiliumClusterwideNetworkPolicies, or check assumes that such a policy exists.
 
+If you may not query the announcers, it sends no probe. For a Service that you name, the
+error then has what the Service's namespace shows.
+
 After two seconds, it shows how many IPs it has probed, if the standard error is a
 terminal.
 
@@ -117,7 +120,8 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, format output.Fo
 	case c.APINeverResponded(err):
 		return err
 	case len(args) > 0 && len(result.Addresses) == 0:
-		return cmp.Or(explain.WhyNoElection(ctx, c, args[0]), err, fmt.Errorf("the announcers have no address or Service %q; see %s services", args[0], cluster.Program))
+		unknown := fmt.Errorf("the announcers have no address or Service %q; see %s services", args[0], cluster.Program)
+		return explain.WhyNoElection(ctx, c, args[0], cmp.Or(err, unknown))
 	case err != nil:
 		return err
 	}

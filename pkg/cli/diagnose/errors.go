@@ -46,7 +46,8 @@ func podsError(pods finding.Finding) error {
 
 // WhyNoElection returns an error that explains why the announcers have no information about the
 // Service NAMESPACE/NAME: it does not exist, is not ours or has no IP, or our pods do not run. It
-// returns nil if none of these applies, or the Service could not be read.
+// returns nil if none of these applies, or the Service could not be read. If the caller may not query
+// the announcers, it then returns that refusal instead, with what the Service's namespace shows.
 func WhyNoElection(c *model.Cluster, key string) error {
 	obs := observed.New(c)
 	svc := obs.Service(key)
@@ -54,6 +55,8 @@ func WhyNoElection(c *model.Cluster, key string) error {
 	case slices.Contains(obs.NoSuchService, key):
 		namespace, name, _ := strings.Cut(key, "/")
 		return fmt.Errorf("there is no Service %s in namespace %s; kubectl baremetal services lists the Services of all namespaces", name, namespace)
+	case svc == nil && obs.Reports.Forbidden:
+		return fmt.Errorf("%w\n%s", obs.Reports.Err, sanitize.Line(obs.Services.Why))
 	case svc == nil:
 		return nil
 	case svc.Spec.Type != v1.ServiceTypeLoadBalancer:
@@ -73,6 +76,8 @@ func WhyNoElection(c *model.Cluster, key string) error {
 		return finding.AsError(finding.Finding{Seen: noAddress + s.Allocated.Reason + ": " + sanitize.Line(s.Why()), Do: s.Remedy()})
 	case finding.Worst(pods) == finding.Fail:
 		return podsError(pods[0])
+	case obs.Reports.Forbidden:
+		return fmt.Errorf("%w\n\n%s", obs.Reports.Err, describeNamespace(obs, svc, s))
 	case len(s.Addresses) == 0:
 		return errors.New(noAddress + s.Why() + "; see kubectl baremetal status")
 	}

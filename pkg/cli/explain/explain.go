@@ -60,30 +60,31 @@ func extendExplain(c *cluster.Cluster, cmd *cobra.Command) {
 		if err == nil || cmd.Flags().Changed("file") || errors.Is(err, context.DeadlineExceeded) || c.APINeverResponded(err) {
 			return err // another API request would only time out again
 		}
-		return cmp.Or(WhyNoElection(cmd.Context(), c, args[0]), err)
+		return WhyNoElection(cmd.Context(), c, args[0], err)
 	}
 }
 
 // WhyNoElection returns an error that explains, from the API server's data, why the announcers have
-// no information about a Service. arg is the command-line argument that names the Service. The
-// result is nil if no reason is found.
-func WhyNoElection(ctx context.Context, c *cluster.Cluster, arg string) error {
+// no information about a Service. arg is the command-line argument that names the Service. failure
+// is the command's own error, and must not be nil. It is the result if no reason is found.
+func WhyNoElection(ctx context.Context, c *cluster.Cluster, arg string, failure error) error {
 	keys := slices.DeleteFunc(c.Names(arg), func(name string) bool { return !strings.Contains(name, "/") })
 	if len(keys) == 0 {
-		return nil
+		return failure
 	}
 	r, err := reader(ctx, c)
 	if err != nil {
-		return nil
+		return failure
 	}
-	m := r.Read(ctx, gather.Scope{Services: keys, Causes: true, Reports: &reports.Set{Err: errors.New("not asked again")}})
+	refused := cluster.Failed(failure).Forbidden
+	m := r.Read(ctx, gather.Scope{Services: keys, Causes: true, Backends: refused, Reports: &reports.Set{Err: failure, Forbidden: refused}})
 	meant := keys[len(keys)-1]
 	if len(m.Services.Value) > 0 {
 		meant = model.Key(&m.Services.Value[0])
 	}
 	why := diagnose.WhyNoElection(m, meant)
-	if why == nil || !reliesOnRules(m) {
-		return why
+	if why == nil || refused || !reliesOnRules(m) {
+		return cmp.Or(why, failure)
 	}
 	// A Service without an IP still has its node ports and external IPs.
 	m = r.Read(ctx, gather.Scope{Services: []string{meant}, Causes: true})

@@ -34,7 +34,7 @@ func (w wants) needsPods(workloads []model.Workload) bool {
 
 // backendNamespaces returns the namespaces that must be read: where a Service was requested by
 // name, lacks pods without being scaled to zero, has a pod on an unreachable node, or failed a
-// probe. Scope.NamedPorts and Scope.ProbedPods add more.
+// probe. Scope.NamedPorts, Scope.ProbedPods and Scope.Backends add more.
 func (rd reading) backendNamespaces() map[string]wants {
 	failed := failedServices(rd.m.Probes.Value)
 	podProbes := servicesWithPodProbes(rd.m.Probes.Value)
@@ -62,6 +62,9 @@ func (rd reading) backendNamespaces() map[string]wants {
 			if !scale.Zero {
 				w.unexplained = append(w.unexplained, svc)
 			}
+		}
+		if rd.scope.Backends {
+			w.pods, w.workloads, w.policies = true, true, true
 		}
 		if w.pods || len(w.unexplained) > 0 {
 			out[svc.Namespace] = w

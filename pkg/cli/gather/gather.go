@@ -29,6 +29,7 @@ type Scope struct {
 	Causes       bool // pods, endpoints and events, for the Services that need an explanation
 	NamedPorts   bool // with Causes, also the pods of each Service that has a named targetPort
 	Endpoints    bool // with Causes, the endpoints of every Service
+	Backends     bool // with Causes, the pods, workloads and network policies in each Service's namespace
 	Installation bool // Nodes, the summary of each announcer, the addresses of the API server
 	Environment  bool // other programs, and our service accounts' permissions
 	History      bool // the journals of a few announcers

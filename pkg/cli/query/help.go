@@ -24,7 +24,10 @@ line is the latest move and its cause.
 Announcers with the same view of the cluster give the same result, except for the
 details about their own node.
 
-Exit code: 0, or 1 if the Service or address is not known.`
+If you may not query the announcers, the plugin's error has what the Service's namespace
+shows: its conditions, the nodes of its ready pods, and any problems found there.
+
+Exit code: 0, or 1 if the Service or address is not known, or no announcer can be queried.`
 
 const explainExamples = `  PROGRAM explain 192.0.2.10
   PROGRAM explain shop/web -o json

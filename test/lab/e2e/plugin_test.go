@@ -71,7 +71,13 @@ func newPlugin(t *testing.T) *plugin {
 // timeout, because the machine may be busy.
 func (p *plugin) run(args ...string) (string, int) {
 	p.t.Helper()
-	out, err := cluster.Run(bounded(p.t), lab.ControlPlane, append([]string{p.path, "--announcer-url", p.url, "--request-timeout", patience.String()}, args...)...)
+	return p.runWith("--announcer-url="+p.url, args...)
+}
+
+// runWith is like run, with another flag in place of --announcer-url.
+func (p *plugin) runWith(flag string, args ...string) (string, int) {
+	p.t.Helper()
+	out, err := cluster.Run(bounded(p.t), lab.ControlPlane, append([]string{p.path, flag, "--request-timeout", patience.String()}, args...)...)
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
@@ -161,6 +167,8 @@ func TestPlugin(t *testing.T) {
 	t.Run("Colour", func(t *testing.T) { p.t = t; p.testColour() })
 	t.Run("AuthProvider", func(t *testing.T) { p.t = t; p.testAuthProvider() })
 	t.Run("Pending", func(t *testing.T) { p.t = t; p.testPending() })
+	t.Run("NamespaceOwner", func(t *testing.T) { p.t = t; p.testNamespaceOwner() })
+	t.Run("PipelineAccount", func(t *testing.T) { p.t = t; p.testPipelineAccount(s.Namespace) })
 	t.Run("BeforeTheInstallation", func(t *testing.T) { p.t = t; p.testBeforeTheInstallation() })
 	t.Run("ExcludeLabel", func(t *testing.T) { p.t = t; p.testExcludeLabel(s) })
 	t.Run("Conflict", func(t *testing.T) { p.t = t; p.testConflict() })

@@ -36,6 +36,15 @@ func (obs State) SelectedPods(svc *v1.Service) (pods []*v1.Pod) {
 	return pods
 }
 
+// ReadyPods returns the selected pods that get a Service's requests. With publishNotReadyAddresses, a pod
+// need not be Ready.
+func (obs State) ReadyPods(svc *v1.Service) []*v1.Pod {
+	return slices.DeleteFunc(obs.SelectedPods(svc), func(p *v1.Pod) bool {
+		isPublished := svc.Spec.PublishNotReadyAddresses && p.Spec.NodeName != ""
+		return !IsReady(p) && !isPublished
+	})
+}
+
 // IsAlive reports whether a pod is neither terminating nor finished.
 func IsAlive(p *v1.Pod) bool {
 	return p.DeletionTimestamp == nil && p.Status.Phase != v1.PodSucceeded && p.Status.Phase != v1.PodFailed

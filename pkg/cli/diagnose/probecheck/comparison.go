@@ -182,11 +182,15 @@ func backendOf(obs observed.State, service string, port uint16) (b backend) {
 	if svc == nil {
 		return b
 	}
+	return backend{tcpPort(svc, port), obs.SelectedPods(svc)}
+}
+
+// tcpPort returns the TCP port of svc with the given number, or the zero value if there is none.
+func tcpPort(svc *v1.Service, port uint16) v1.ServicePort {
 	for _, p := range svc.Spec.Ports {
 		if p.Protocol == v1.ProtocolTCP && p.Port == int32(port) {
-			b.port = p
+			return p
 		}
 	}
-	b.pods = obs.SelectedPods(svc)
-	return b
+	return v1.ServicePort{}
 }

@@ -14,8 +14,11 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/advice"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/locate"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
 )
 
 // otherPolicyAPI returns an API group whose policies may admit or block connections to the pods of a
@@ -96,10 +99,10 @@ func (c backendCache) backends(service string, port uint16) []locate.Backend {
 		return backends
 	}
 	namespace, _, _ := strings.Cut(service, "/")
-	svc, b := c.obs.Service(service), backendOf(c.obs, service, port)
-	for _, pod := range b.pods {
-		if observed.IsReady(pod) || svc.Spec.PublishNotReadyAddresses {
-			r := restriction(c.policies[namespace], pod, observed.TargetPort(b.port, []*v1.Pod{pod}))
+	if svc := c.obs.Service(service); svc != nil {
+		spec := tcpPort(svc, port)
+		for _, pod := range c.obs.ReadyPods(svc) {
+			r := restriction(c.policies[namespace], pod, observed.TargetPort(spec, []*v1.Pod{pod}))
 			backends = append(backends, locate.Backend{Pod: pod.Name, Node: pod.Spec.NodeName, Restriction: r})
 		}
 	}
@@ -112,6 +115,30 @@ func (c backendCache) backends(service string, port uint16) []locate.Backend {
 func (c backendCache) closedByPolicies(service string, port uint16) bool {
 	pods := c.backends(service, port)
 	return len(pods) > 0 && !slices.ContainsFunc(pods, func(b locate.Backend) bool { return !b.Restriction.Closed })
+}
+
+// BlockingPolicies returns a warning for each TCP port of svc at which NetworkPolicies admit no client
+// to a ready pod. Without probes, that is only a possible cause of failing requests.
+func BlockingPolicies(obs observed.State, svc *v1.Service) (found []finding.Finding) {
+	cache := newBackendCache(obs)
+	masquerades := svc.Spec.ExternalTrafficPolicy != v1.ServiceExternalTrafficPolicyLocal
+	for _, port := range svc.Spec.Ports {
+		if port.Protocol != v1.ProtocolTCP {
+			continue
+		}
+		pods := cache.backends(model.Key(svc), uint16(port.Port))
+		// A pod that lacks the named targetPort has the port 0, and gets no requests.
+		closed := slices.DeleteFunc(slices.Clone(pods), func(b locate.Backend) bool { return !b.Restriction.Closed || b.Restriction.Port == 0 })
+		if len(closed) == 0 {
+			continue
+		}
+		r := closed[0].Restriction
+		found = append(found, finding.Warning(servicecheck.RequestsFinding,
+			fmt.Sprintf("NetworkPolicy %s admits no client from outside the cluster to TCP port %d of %s", r.Policy, r.Port, output.Count(len(closed), "pod", "pods")),
+			"try it from a client, because some network plugins ignore that policy, or admit clients by their own policies\n"+
+				"if that fails, "+ingressRuleRemedy(r.Port, uint16(port.Port), masquerades)))
+	}
+	return found
 }
 
 // restriction returns how NetworkPolicies limit who may connect to a TCP port of a pod. It is zero
@@ -175,11 +202,12 @@ func policyRemedy(c locate.Comparison) string {
 	if f.FailsBetweenNodes() {
 		otherCause = podNetworkRemedy("the nodes")
 	}
+	addRule := ingressRuleRemedy(f.Restriction.Port, c.Port, c.Masquerades)
 	switch {
 	case f.Kind == locate.PolicyBlocksClients:
-		return ingressRuleRemedy(c)
+		return addRule
 	case f.Restriction.Closed:
-		return ingressRuleRemedy(c) + "\nif a policy of another API admits them already, try it from a client; if that fails, " + otherCause
+		return addRule + "\nif a policy of another API admits them already, try it from a client; if that fails, " + otherCause
 	case f.Kind == locate.PolicyMayBlockNodes && f.Policy == "":
 		return otherCause + "\nor a network policy blocks the nodes, whose addresses the pods see with externalTrafficPolicy Cluster:\n" + localOrAdmitNodes
 	case f.Kind == locate.PolicyMayBlockNodes:
@@ -202,14 +230,13 @@ func policyRemedy(c locate.Comparison) string {
 }
 
 // ingressRuleRemedy describes the ingress rule to add to a NetworkPolicy that admits no external
-// client.
-func ingressRuleRemedy(c locate.Comparison) string {
-	port := c.Fault.Restriction.Port
-	text := fmt.Sprintf("add an ingress rule that admits your clients to port %d", port)
-	if port != int32(c.Port) {
-		text += fmt.Sprintf("; a rule must name the pod's port, not the Service's port %d", c.Port)
+// client. masquerades is as in locate.Setup.
+func ingressRuleRemedy(podPort int32, servicePort uint16, masquerades bool) string {
+	text := fmt.Sprintf("add an ingress rule that admits your clients to port %d", podPort)
+	if podPort != int32(servicePort) {
+		text += fmt.Sprintf("; a rule must name the pod's port, not the Service's port %d", servicePort)
 	}
-	if c.Masquerades {
+	if masquerades {
 		text += "\nalso set externalTrafficPolicy: Local, or else admit all addresses of the nodes, including those in the pod network\n" + advice.ClusterAdmitsAll
 	}
 	return text

@@ -193,6 +193,26 @@ func Evaluate(obs observed.State, svc *v1.Service, owners plan.Outcome) Service 
 	return s
 }
 
+// WithoutAnnouncers returns the problems of svc that are known without any announcer's report. s is
+// the result of Evaluate. The Announced condition may be out of date, so only the pods show whether one
+// is ready.
+func WithoutAnnouncers(obs observed.State, svc *v1.Service, s Service) (found []finding.Finding) {
+	if s.Allocated.Status == string(metav1.ConditionFalse) && s.remedy != "" {
+		found = append(found, finding.Failure(AddressFinding, "ccm-baremetal has not allocated its IP: "+s.Allocated.Reason, s.remedy))
+	}
+	_, podsRead := obs.Pods[svc.Namespace]
+	if podsRead && len(svc.Spec.Selector) > 0 && len(obs.ReadyPods(svc)) == 0 {
+		found = append(found, missingPods(obs, svc)...)
+	}
+	for _, f := range s.Findings {
+		// Only the announcers' plan shows whether an external IP belongs to another Service.
+		if f.Name != PodsFinding && f.Name != ExternalIPsFinding {
+			found = append(found, f)
+		}
+	}
+	return found
+}
+
 // describeAnnouncement returns the message of the Announced condition for display, and the matching
 // advice. It appends why nodes are ineligible, recent moves in owners that the condition does not
 // show yet, and the notes of the Allocated condition.

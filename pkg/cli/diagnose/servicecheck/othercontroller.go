@@ -1,6 +1,7 @@
 package servicecheck
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -37,8 +38,9 @@ func blockedByFinalizer(obs observed.State, svc *v1.Service) []finding.Finding {
 // that serves svc. The Service's condition already explains how to take it over.
 func runBothControllers(obs observed.State, svc *v1.Service) string {
 	ignore := shell.Command("kubectl -n %s annotate service %s --overwrite %s", svc.Namespace, svc.Name, config.AnnotationIgnore+"=true")
+	class := cmp.Or(obs.EffectiveConfig.Services.LoadBalancerClass, "OUR_CLASS") // the caller may not read the configuration
 	return "to leave this Service to the other controller, run: " + ignore + "\n" +
-		"to run both controllers, recreate the Services for ccm-baremetal with loadBalancerClass: " + obs.EffectiveConfig.Services.LoadBalancerClass +
+		"to run both controllers, recreate the Services for ccm-baremetal with loadBalancerClass: " + class +
 		", then set services.handleUnclassed: false in " + advice.ConfigSource(obs)
 }
 
