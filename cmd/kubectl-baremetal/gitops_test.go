@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-// Runs each preview command of docs/gitops.md on its example. The chart's hook cannot query the
+// Runs the preview command of docs/gitops.md on each example. The chart's hook cannot query the
 // announcers, so only this preview finds a wrong interface.
 func TestGitOpsPreviewsWarnOfAWrongInterface(t *testing.T) {
 	needYQ(t)
@@ -21,7 +21,7 @@ func TestGitOpsPreviewsWarnOfAWrongInterface(t *testing.T) {
 	for _, tool := range []string{"Argo CD", "Flux"} {
 		t.Run(tool, func(t *testing.T) {
 			example := regexp.MustCompile("(?s)## " + tool + "\n\n```yaml\n(.*?)```").FindStringSubmatch(page)
-			preview := regexp.MustCompile("With " + tool + ", run:\n\n```sh\n(yq .* (\\S+) \\|\n.*\n)```").FindStringSubmatch(page)
+			preview := regexp.MustCompile("```sh\n(yq .*\n +(\\S+) .*\n)```").FindStringSubmatch(page)
 			if example == nil || preview == nil {
 				t.Fatalf("the page has the example %q and the preview %q", example, preview)
 			}
