@@ -38,7 +38,8 @@ const (
 // reset a new connection. When it is full, it mistakes 2 % of the draining connections for noted ones.
 const maxNotes = 1 << 20
 
-// The program builds the following keys from its variables, so program.go depends on their layout.
+// The following keys are also the fields of workspace, in which the program builds them. They must have
+// no implicit padding, which the library would not encode.
 
 // address is an IP or a MAC, followed by zeros. The family keeps an IPv4-mapped IPv6 address from
 // matching an IPv4 range.
@@ -62,7 +63,7 @@ type sourceRange struct {
 }
 
 // bitsBeforeNetwork is the length of List and Family in a sourceRange.
-const bitsBeforeNetwork = 64
+const bitsBeforeNetwork = 8 * int(source+addressBytes-list)
 
 func familyNumber(f config.Family) uint32 {
 	if f == config.IPv4 {

@@ -3,6 +3,7 @@ package tcx
 import (
 	"fmt"
 	"slices"
+	"unsafe"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
@@ -42,29 +43,42 @@ const (
 	skbIfindex  = 40
 )
 
-// The variables, as offsets in the value of mapVariables. They are not on the stack, because without
-// CAP_PERFMON many kernels from 6.6 to 6.12 reject narrow stores there. Adjacent variables form the
-// keys of maps.go:
+// workspace is the value of mapVariables. The variables are not on the stack, because without
+// CAP_PERFMON many kernels from 6.6 to 6.12 reject narrow stores there.
 //
-//	rangeLength list source sourcePort destination protocol destinationPort
-//	\---- sourceRange ----/            \------------- socket -------------/
-//	                 \-------------------- a connection ------------------/
-const (
-	rangeLength     = 0
-	list            = rangeLength + 4
-	source          = list + 4
-	sourcePort      = source + addressSize
-	destination     = sourcePort + 4
-	protocol        = destination + addressSize
-	destinationPort = protocol + 2
-	scratch         = destinationPort + 2 // a key that is needed only briefly
-	ttl             = scratch + 24        // or the hop limit
-	header          = ttl + 8             // the header that is being read; up to 40 bytes
-	variablesSize   = header + 40
+// The program looks the fields up as keys. The bytes from Range.Network to the end of Socket identify a
+// connection in mapNotes.
+type workspace struct {
+	Range      sourceRange // Network is the packet's source
+	SourcePort [2]byte
+	_          [2]byte
+	Socket     socket  // the packet's destination
+	Scratch    socket  // a key that is needed only briefly: a socket, an address or an index
+	TTL        byte    // or the hop limit
+	_          [7]byte // start zeroes the fields above, eight bytes at a time
+	Header     [40]byte
+}
 
-	addressSize    = 20
-	addressBytes   = 4 // the offset of address.Bytes
-	connectionSize = scratch - source
+// The offsets of the variables in workspace.
+const (
+	rangeLength     = int16(unsafe.Offsetof(workspace{}.Range))
+	list            = rangeLength + int16(unsafe.Offsetof(sourceRange{}.List))
+	source          = rangeLength + int16(unsafe.Offsetof(sourceRange{}.Network))
+	sourcePort      = int16(unsafe.Offsetof(workspace{}.SourcePort))
+	destination     = int16(unsafe.Offsetof(workspace{}.Socket))
+	protocol        = destination + socketProtocol
+	destinationPort = destination + int16(unsafe.Offsetof(socket{}.Port))
+	scratch         = int16(unsafe.Offsetof(workspace{}.Scratch))
+	ttl             = int16(unsafe.Offsetof(workspace{}.TTL))
+	header          = int16(unsafe.Offsetof(workspace{}.Header)) // the header that is being read
+)
+
+// The offsets within keys, and the sizes that follow from workspace.
+const (
+	addressBytes   = int16(unsafe.Offsetof(address{}.Bytes))
+	socketProtocol = int16(unsafe.Offsetof(socket{}.Protocol))
+	connectionSize = uint32(destination-source) + uint32(unsafe.Sizeof(socket{}))
+	variablesSize  = uint32(unsafe.Sizeof(workspace{}))
 )
 
 // maxExtensionHeaders is the number of IPv6 extension headers that the program skips. Cilium drops
@@ -244,8 +258,8 @@ func (m assembler) findList() code {
 		code{asm.JNE.Imm(asm.R0, 0, "found")},
 		m.lookUp(mapOwn, destination),
 		code{asm.JEq.Imm(asm.R0, 0, admitted)},
-		copyVariable(scratch, destination, asm.Word),          // the family; the IP stays zero
-		copyVariable(scratch+addressSize, protocol, asm.Word), // the protocol and the port
+		copyVariable(scratch, destination, asm.Word),             // the family; the IP stays zero
+		copyVariable(scratch+socketProtocol, protocol, asm.Word), // the protocol and the port
 		m.lookUp(mapSockets, scratch),
 		code{asm.JEq.Imm(asm.R0, 0, admitted)},
 		label("found"),
@@ -262,7 +276,7 @@ func (m assembler) findList() code {
 func (m assembler) passExcludedClient() code {
 	const sourceMAC, macSize = 6, 6
 	return slices.Concat(
-		code{asm.StoreImm(variables, rangeLength, bitsBeforeNetwork+128, asm.Word)},
+		code{asm.StoreImm(variables, rangeLength, int64(bitsBeforeNetwork+128), asm.Word)},
 		m.lookUp(mapRanges, rangeLength),
 		code{asm.JNE.Imm(asm.R0, 0, admitted)},
 		m.lookUp(mapExempt, source),
