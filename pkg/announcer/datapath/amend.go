@@ -72,10 +72,10 @@ func (k *Kernel) Amend(now time.Time, want decide.Table, changed []decide.Entry)
 	k.want = &want
 	affectsProgram := slices.ContainsFunc(changed, func(e decide.Entry) bool {
 		i, found := was.FindEntry(e.Address)
-		return found && (e.Task == decide.Pass || e.Task != was.Entries[i].Task || e.NeedsNotes != was.Entries[i].NeedsNotes)
+		return found && (e.Task == decide.Punt || e.Task != was.Entries[i].Task || e.NeedsNotes != was.Entries[i].NeedsNotes)
 	})
 	if affectsProgram {
-		k.stopPassing()
+		k.stopPunting()
 	}
 	for _, f := range families() {
 		r := rules{f, &want, k.host}

@@ -60,16 +60,16 @@ func (k *Kernel) noteInstalled(f nft.Family, now time.Time, err error) {
 	}
 }
 
-// stopPassing must be called before k.want is written. It stops the program from passing packets that
+// stopPunting must be called before k.want is written. It stops the program from punting packets that
 // the new rules would reset instead of relaying them. Cilium may be able to serve those packets.
-func (k *Kernel) stopPassing() {
+func (k *Kernel) stopPunting() {
 	if k.cilium.runs {
 		k.cilium.set(k.programConfig)
 	}
 }
 
 // programConfig returns the program's configuration. It includes only what the installed rules handle,
-// because without them a passed packet would reach the host's own sockets.
+// because without them a punted packet would reach the host's own sockets.
 func (k *Kernel) programConfig(host *hostInterfaces) tcx.Config {
 	c := tcx.Config{Own: host.own, Filters: map[config.Family]*decide.Filter{}, Noted: map[netip.Addr]bool{}}
 	shared := k.want // for the fields that both families share
@@ -82,7 +82,7 @@ func (k *Kernel) programConfig(host *hostInterfaces) tcx.Config {
 	c.Interfaces, c.Cluster, c.NodeMACs = host.filtered(shared.Links), shared.Cluster, shared.NodeMACs
 	for _, e := range k.want.Entries {
 		if e.Task != decide.Ignore {
-			c.Noted[e.Address] = e.Task == decide.Pass && e.First.IsValid() && k.relays(e.Address)
+			c.Noted[e.Address] = e.Task == decide.Punt && e.First.IsValid() && k.relays(e.Address)
 			c.NeedsNotes = c.NeedsNotes || e.NeedsNotes
 		}
 	}
@@ -104,11 +104,11 @@ func (k *Kernel) relays(address netip.Addr) bool {
 const awaitTimeout = 500 * time.Millisecond
 
 // AwaitProgram must be called before this node announces the IPs that it has won in a reconcile pass. If
-// the tcx program is about to pass packets for one of them, AwaitProgram calls Observe and waits for the
+// the tcx program is about to punt packets for one of them, AwaitProgram calls Observe and waits for the
 // update. Cilium would reset each connection whose packet arrived earlier.
 func (rec *Reconciler) AwaitProgram(s plan.Snapshot, verdicts []plan.Verdict, changes []plan.Change) {
 	rec.mu.Lock()
-	waits := rec.limits.ProgramRuns && rec.table.BeginsToPass(s, verdicts, changes)
+	waits := rec.limits.ProgramRuns && rec.table.BeginsToPunt(s, verdicts, changes)
 	rec.mu.Unlock()
 	if !waits {
 		return

@@ -87,7 +87,7 @@ func TestIdleConnectionsSurviveAReversedElectionWithCilium(t *testing.T) {
 	l.moveTo(n2)
 	talks = append(talks, l.open(1)...)
 	electBriefly(n2)
-	l.alive("on an owner that passes packets", talks)
+	l.alive("on an owner that punts packets", talks)
 }
 
 func TestOwnerKeepsItsConnectionsAfterAGapInItsNotes(t *testing.T) {
@@ -126,7 +126,7 @@ func segmentFrom(family int, port uint16) testPacket {
 	return testPacket{from: netip.AddrPortFrom(outside[family], port), to: netip.AddrPortFrom(service[family], 80), protocol: plan.TCP, tcpFlags: nft.ACK}
 }
 
-func TestProgramPassesOnlyUnknownConnectionsOfADrainingIP(t *testing.T) {
+func TestProgramPuntsOnlyUnknownConnectionsOfADrainingIP(t *testing.T) {
 	for family := range service {
 		l := newCiliumLAN(t, 2, "")
 		n2 := l.nodes[1]
@@ -138,8 +138,8 @@ func TestProgramPassesOnlyUnknownConnectionsOfADrainingIP(t *testing.T) {
 			for _, change := range changes {
 				change(&p)
 			}
-			if got := n2.passes("eth0", p.frame(n2.links[0].MAC)); got != want {
-				t.Errorf("%s is passed: %v, want %v (%s)", what, got, want, p)
+			if got := n2.punts("eth0", p.frame(n2.links[0].MAC)); got != want {
+				t.Errorf("%s is punted: %v, want %v (%s)", what, got, want, p)
 			}
 		}
 		syn := func(p *testPacket) { p.tcpFlags = nft.SYN }
@@ -161,8 +161,8 @@ func TestProgramPassesOnlyUnknownConnectionsOfADrainingIP(t *testing.T) {
 		check("its next segment", false, 3)
 		check("a relayed segment", false, 4, func(p *testPacket) { p.ttl = relayedTTL })
 		check("its next segment", false, 4)
-		if n2.passes("tap0", segmentFrom(family, 1).frame(n2.links[0].MAC)) {
-			t.Error("a segment is passed on a tunnel, where the rules do not relay it")
+		if n2.punts("tap0", segmentFrom(family, 1).frame(n2.links[0].MAC)) {
+			t.Error("a segment is punted on a tunnel, where the rules do not relay it")
 		}
 
 		n2.keepOnly(debugapi.PartPing)
@@ -184,8 +184,8 @@ func TestProgramPassesOnlyUnknownConnectionsOfADrainingIP(t *testing.T) {
 	}
 }
 
-// Without a node to relay it to, the rules reset a passed packet's connection. With Maglev, Cilium would not.
-func TestProgramStopsPassingBeforeTheRulesStopRelaying(t *testing.T) {
+// Without a node to relay it to, the rules reset a punted packet's connection. With Maglev, Cilium would not.
+func TestProgramStopsPuntingBeforeTheRulesStopRelaying(t *testing.T) {
 	for name, write := range map[string]func(*Kernel, decide.Table) error{
 		"Set":   func(k *Kernel, want decide.Table) error { return k.Set(time.Now(), want) },
 		"Amend": func(k *Kernel, want decide.Table) error { return k.Amend(time.Now(), want, want.Entries) },
@@ -208,7 +208,7 @@ func TestProgramStopsPassingBeforeTheRulesStopRelaying(t *testing.T) {
 		}
 		n2.Must(<-written)
 		if got := n2.Sh("nft list table inet watch"); !strings.Contains(got, "packets 0 ") {
-			t.Errorf("during %s, packets are passed and not relayed:\n%s", name, got)
+			t.Errorf("during %s, packets are punted and not relayed:\n%s", name, got)
 		}
 	}
 }
@@ -296,7 +296,7 @@ func TestReconcilerRecordsAGapInTheNotes(t *testing.T) {
 		setProgram(true)
 		check("once it runs", decide.Note)
 		r.pass("n1")
-		check("after the move", decide.Pass)
+		check("after the move", decide.Punt)
 		setProgram(false)
 		setProgram(true)
 		check("after a gap", decide.Ignore)
@@ -323,8 +323,8 @@ func TestNewOwnerWaitsForTheProgram(t *testing.T) {
 			if waited := time.Since(began); waited != c.want {
 				t.Errorf("%s: the announcement waits for %s, want %s", name, waited, c.want)
 			}
-			if passes := r.task() == decide.Pass; passes != (c.want == c.writeTime) {
-				t.Errorf("%s: the program passes by then: %v", name, passes)
+			if punts := r.task() == decide.Punt; punts != (c.want == c.writeTime) {
+				t.Errorf("%s: the program punts by then: %v", name, punts)
 			}
 		})
 	}

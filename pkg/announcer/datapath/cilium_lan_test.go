@@ -55,7 +55,7 @@ func (l *lan) addCilium(i int, n *node) {
 	}
 }
 
-// divertAll takes every packet that the program does not pass away from an interface.
+// divertAll takes every packet that the program does not punt away from an interface.
 func (n *node) divertAll(name string) {
 	n.Sh(fmt.Sprintf("tc qdisc replace dev %s clsact; tc filter add dev %[1]s ingress u32 match u32 0 0 action mirred egress redirect dev %s", name, ciliumInterface))
 }
@@ -77,9 +77,9 @@ func (n *node) programs(name string) (out []*ebpf.Program) {
 	return out
 }
 
-// passes runs the node's program on a frame that arrives on an interface, and reports whether it sends
+// punts runs the node's program on a frame that arrives on an interface, and reports whether it sends
 // the frame up the stack. It fails the test if the program changes or drops the frame.
-func (n *node) passes(name string, frame []byte) bool {
+func (n *node) punts(name string, frame []byte) bool {
 	n.T.Helper()
 	o := ebpf.RunOptions{Data: frame, DataOut: make([]byte, len(frame)+256)}
 	result := n.run(n.programs(name)[0], name, &o)

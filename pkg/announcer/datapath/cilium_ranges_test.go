@@ -65,7 +65,7 @@ func TestSourceRangesHoldWithCilium(t *testing.T) {
 	gets(l.router, served, all...)
 }
 
-func TestProgramPassesExactlyThePacketsThatTheRulesRefuse(t *testing.T) {
+func TestProgramPuntsExactlyThePacketsThatTheRulesRefuse(t *testing.T) {
 	l := newExposedLAN(t, 2, "")
 	n1 := l.nodes[0]
 	l.restrict(clientsRanges...)
@@ -103,21 +103,21 @@ func TestProgramPassesExactlyThePacketsThatTheRulesRefuse(t *testing.T) {
 		t.Fatalf("%d of %d packets reach the rules", len(arrived), len(packets))
 	}
 
-	// Now Cilium takes every packet that the program does not pass.
+	// Now Cilium takes every packet that the program does not punt.
 	ip(n1.Host, "link add cilium_host type veth peer cilium_net", "link set cilium_host up")
 	n1.divertAll("eth0")
 	n1.maintain()
-	passed, _ := l.feed(packets)
+	punted, _ := l.feed(packets)
 	for _, p := range packets {
-		if port := p.from.Port(); passed[port] == accepted[port] {
-			t.Errorf("%s: the program passes it: %v, and the rules accept it: %v", p, passed[port], accepted[port])
+		if port := p.from.Port(); punted[port] == accepted[port] {
+			t.Errorf("%s: the program punts it: %v, and the rules accept it: %v", p, punted[port], accepted[port])
 		}
 	}
 
 	// Excluded are 4 clients at the 12 sockets of web, and 5 clients at the 3 sockets of ipv4-only. Each
 	// sends 3 packets without a node's MAC.
-	if want := (4*12 + 5*3) * 3; len(passed) != want {
-		t.Errorf("%d packets are passed, want %d", len(passed), want)
+	if want := (4*12 + 5*3) * 3; len(punted) != want {
+		t.Errorf("%d packets are punted, want %d", len(punted), want)
 	}
 }
 
@@ -191,20 +191,20 @@ func TestProgramLeavesOtherPacketsWithCilium(t *testing.T) {
 		p := testPacket{from: netip.AddrPortFrom(routers[family], 40000), to: netip.AddrPortFrom(n.own[family], nodePort), protocol: plan.TCP}
 		p.extensions = []byte{unix.IPPROTO_FRAGMENT}
 		whole := p.frame(n.links[0].MAC)
-		if !n.passes("eth0", whole) {
+		if !n.punts("eth0", whole) {
 			t.Errorf("%s stays with Cilium", p)
 		}
-		if withoutPorts := whole[:len(whole)-17]; n.passes("eth0", withoutPorts) {
-			t.Errorf("%s is passed without its ports", p)
+		if withoutPorts := whole[:len(whole)-17]; n.punts("eth0", withoutPorts) {
+			t.Errorf("%s is punted without its ports", p)
 		}
 		p.laterFragment = true
-		if n.passes("eth0", p.frame(n.links[0].MAC)) {
-			t.Errorf("%s is passed as a later fragment", p)
+		if n.punts("eth0", p.frame(n.links[0].MAC)) {
+			t.Errorf("%s is punted as a later fragment", p)
 		}
 	}
 	for _, from := range slices.Concat(addresses("::ffff:203.0.113.2", "cb00:7102::"), addresses("::ffff:192.0.2.11", "c000:20b::")) {
 		p := testPacket{from: netip.AddrPortFrom(from, 40000), to: netip.AddrPortFrom(n.own[1], nodePort), protocol: plan.TCP}
-		if !n.passes("eth0", p.frame(n.links[0].MAC)) {
+		if !n.punts("eth0", p.frame(n.links[0].MAC)) {
 			t.Errorf("%s counts as an admitted IPv4 address", from)
 		}
 	}
@@ -252,18 +252,18 @@ func TestProgramFollowsInterfacesAndTheirIPs(t *testing.T) {
 	n.Must(err)
 	ip(n.Host, "link add cilium_host type veth peer cilium_net")
 	check("with Cilium", true, "eth0", "eth1")
-	if !n.passes("eth0", n.excludedSYN(0)) {
+	if !n.punts("eth0", n.excludedSYN(0)) {
 		t.Error("the first program on eth0 is not ours")
 	}
 	n.Must(ciliums.Close())
 
 	added := testPacket{from: netip.AddrPortFrom(routers[0], 40000), to: netip.MustParseAddrPort("192.0.2.99:30080"), protocol: plan.TCP}.frame(n.links[0].MAC)
-	if n.passes("eth0", added) {
+	if n.punts("eth0", added) {
 		t.Error("the node port is filtered at another host's IP")
 	}
 	ip(n.Host, "addr add 192.0.2.99/32 dev eth0", "tuntap add tap0 mode tap", "tuntap add tun0 mode tun", "tuntap add cilium_wg0 mode tun")
 	check("with tunnels", true, "eth0", "eth1", "tap0", "tun0")
-	if !n.passes("eth0", added) || !n.passes("tap0", added) {
+	if !n.punts("eth0", added) || !n.punts("tap0", added) {
 		t.Error("the node port is open at a new IP")
 	}
 
@@ -296,15 +296,15 @@ func TestProgramFiltersInWireGuard(t *testing.T) {
 	gets(l.client, dropped, ports[1])
 }
 
-func TestProgramPassesClientsOnlyWhileTheRulesAreInstalled(t *testing.T) {
+func TestProgramPuntsClientsOnlyWhileTheRulesAreInstalled(t *testing.T) {
 	l := newCiliumLAN(t, 1, "")
 	n := l.nodes[0]
 	l.restrict(clientsRanges...)
 	l.apply(time.Now(), n)
 	check := func(when string, want bool) {
 		t.Helper()
-		if got := n.passes("eth0", n.excludedSYN(0)); got != want {
-			t.Errorf("%s, an excluded client is passed: %v, want %v", when, got, want)
+		if got := n.punts("eth0", n.excludedSYN(0)); got != want {
+			t.Errorf("%s, an excluded client is punted: %v, want %v", when, got, want)
 		}
 	}
 	failToWrite := func(now time.Time) {

@@ -80,7 +80,7 @@ func NewKernel() *Kernel {
 func (k *Kernel) Set(now time.Time, want decide.Table) error {
 	k.want = &want
 	k.host = readSysctls(want.RelayLink)
-	k.stopPassing()
+	k.stopPunting()
 	// A mark's routing rule is added before any packet gets the mark, and deleted only when no
 	// packet does.
 	routing := policyOf(k.want, k.host)

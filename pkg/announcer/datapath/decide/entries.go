@@ -168,7 +168,7 @@ func (s segment) entry(a address, h Holders) Entry {
 	for _, node := range former {
 		e.Former = append(e.Former, Former{node, s.address(node, a.Address), h.Former[node]})
 	}
-	if e.Task == Pass && s.lacksKubeProxy && len(e.Former) > 0 {
+	if e.Task == Punt && s.lacksKubeProxy && len(e.Former) > 0 {
 		e.First = latest(e.Former).Address
 		return e
 	}

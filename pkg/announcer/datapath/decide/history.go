@@ -29,9 +29,9 @@ type Holders struct {
 
 	Task Task // of this node's tcx program
 
-	// PassesFrom is set while this node drains connections that it has not noted. If the IP returns
-	// before that time, the node does not pass packets.
-	PassesFrom time.Time
+	// PuntsFrom is set while this node drains connections that it has not noted. If the IP returns
+	// before that time, the node does not punt packets.
+	PuntsFrom time.Time
 }
 
 func (h Holders) includes(node string) bool {
@@ -90,7 +90,7 @@ func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
 		for node, until := range before.Suspended {
 			keep(node, until, !active[node])
 		}
-		holders.PassesFrom = nextPassesFrom(now, p.snapshot.Node, before, holders)
+		holders.PuntsFrom = nextPuntsFrom(now, p.snapshot.Node, before, holders)
 		holders.Task = p.nextTask(now, a, before, holders)
 		if len(holders.Serving)+len(holders.Former)+len(holders.Suspended) > 0 {
 			next[a.Address] = holders

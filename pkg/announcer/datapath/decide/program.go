@@ -11,15 +11,15 @@ import (
 // Task determines how a node's tcx program handles the TCP packets of one Service IP.
 //
 // Cilium resets a connection that it does not know, and cannot be asked which connections it has. So
-// the program notes the connections that it leaves to Cilium, and passes the others to the relay rules.
+// the program notes the connections that it leaves to Cilium, and punts the others to the relay rules.
 type Task uint8
 
-// The tasks. With a gap in its notes, an owner would pass its own connections and so reset them. An
-// owner therefore never gets from Ignore to Pass.
+// The tasks. With a gap in its notes, an owner would punt its own connections and so reset them. An
+// owner therefore never gets from Ignore to Punt.
 const (
 	Ignore Task = iota
 	Note        // note every connection that arrives
-	Pass        // note SYNs and relayed packets, and pass the packets of all other connections
+	Punt        // note SYNs and relayed packets, and punt the packets of all other connections
 )
 
 // WithProgram returns p for a node on which the tcx program runs, or does not.
@@ -35,12 +35,12 @@ func (p Plan) ProgramRuns() bool { return p.programRuns }
 func (p Plan) nextTask(now time.Time, a address, before, after Holders) Task {
 	self, noting := p.snapshot.Node, before.Task != Ignore
 	drainsInLayer2 := a.Linger > 0 && a.Routed == nil
-	mayPass := noting && !now.Before(before.PassesFrom)
+	mayPunt := noting && !now.Before(before.PuntsFrom)
 	switch {
 	case !p.programRuns, !drainsInLayer2:
 		return Ignore
-	case a.Owner == self && mayPass && len(after.Former) > 0:
-		return Pass
+	case a.Owner == self && mayPunt && len(after.Former) > 0:
+		return Punt
 	case a.Owner == self:
 		return Ignore
 
@@ -57,24 +57,24 @@ func (p Plan) nextTask(now time.Time, a address, before, after Holders) Task {
 // winner announces the IP, as while the controller changes the IP's home.
 const minAbsence = 5 * time.Second
 
-// nextPassesFrom returns the next value of Holders.PassesFrom.
-func nextPassesFrom(now time.Time, self string, before, after Holders) time.Time {
+// nextPuntsFrom returns the next value of Holders.PuntsFrom.
+func nextPuntsFrom(now time.Time, self string, before, after Holders) time.Time {
 	drainEnd, drains := after.Former[self]
 	switch {
 	case !drains:
 		return time.Time{}
 	case before.Moved.IsZero(): // the connections are older than this process
 		return drainEnd
-	case before.Task == Ignore && before.PassesFrom.Before(now.Add(minAbsence)):
+	case before.Task == Ignore && before.PuntsFrom.Before(now.Add(minAbsence)):
 		return now.Add(minAbsence)
 	}
-	return before.PassesFrom
+	return before.PuntsFrom
 }
 
-// needsNotes reports whether self passes packets, or would need its notes if the IP returned.
+// needsNotes reports whether self punts packets, or would need its notes if the IP returned.
 func (h Holders) needsNotes(self string) bool {
 	_, drains := h.Former[self]
-	return h.Task == Pass || h.Task == Note && drains
+	return h.Task == Punt || h.Task == Note && drains
 }
 
 // lacksKubeProxy reports whether this node checks kube-proxy's health, and has never had an answer.
@@ -87,9 +87,9 @@ func latest(former []Former) Former {
 	return slices.MaxFunc(former, func(a, b Former) int { return a.Until.Compare(b.Until) })
 }
 
-// BeginsToPass reports whether the program, which runs with t, may begin to pass packets because of a
+// BeginsToPunt reports whether the program, which runs with t, may begin to punt packets because of a
 // change: this node has won an IP that it notes, and the last owner is not known to be unreachable.
-func (t *Table) BeginsToPass(s plan.Snapshot, verdicts []plan.Verdict, changes []plan.Change) bool {
+func (t *Table) BeginsToPunt(s plan.Snapshot, verdicts []plan.Verdict, changes []plan.Change) bool {
 	return slices.ContainsFunc(changes, func(c plan.Change) bool {
 		entry, hasEntry := t.FindEntry(c.Address)
 		if c.To != s.Node || !hasEntry || t.Entries[entry].Task != Note {

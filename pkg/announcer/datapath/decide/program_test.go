@@ -65,36 +65,36 @@ func (n *programNode) step(t *testing.T, events string) string {
 	if n.entry.Task == Note && n.entry.NeedsNotes {
 		return "keep"
 	}
-	if n.entry.NeedsNotes != (n.entry.Task == Pass) {
+	if n.entry.NeedsNotes != (n.entry.Task == Punt) {
 		t.Errorf("after %s, the entry is %+v", events, n.entry)
 	}
-	return map[Task]string{Ignore: "-", Note: "note", Pass: "pass"}[n.entry.Task]
+	return map[Task]string{Ignore: "-", Note: "note", Punt: "punt"}[n.entry.Task]
 }
 
 func TestTaskOfTheProgram(t *testing.T) {
 	for name, c := range map[string]struct{ configYAML, steps, want string }{
-		"a planned move":                    {"", "n2 n1 5m", "note pass -"},
-		"a move through no owner":           {"", "n2 nobody n1", "note note pass"},
+		"a planned move":                    {"", "n2 n1 5m", "note punt -"},
+		"a move through no owner":           {"", "n2 nobody n1", "note note punt"},
 		"the first owner":                   {"", "n1 n2 5m", "- keep note"},
-		"a move back":                       {"", "n1 n2 5s+n1", "- keep pass"},
+		"a move back":                       {"", "n1 n2 5s+n1", "- keep punt"},
 		"an election that is reversed":      {"", "n1 n2 n2 n1", "- keep keep -"},
-		"a move on, and back":               {"", "n2 n1 n3 n1", "note pass keep pass"},
-		"the owner loses its pod briefly":   {"", "n2 n1 nobody n1", "note pass keep pass"},
+		"a move on, and back":               {"", "n2 n1 n3 n1", "note punt keep punt"},
+		"the owner loses its pod briefly":   {"", "n2 n1 nobody n1", "note punt keep punt"},
 		"a failover":                        {"", "n2 n2-off+n1 n2-on", "note - -"},
-		"the former owner reboots":          {"", "n2 n1 n2-off n2-on", "note pass - -"},
-		"then the owner loses its pod":      {"", "n2 n1 n2-off n2-on nobody n1", "note pass - - - -"},
-		"the owner restarts":                {"", "n2 n1 restart n1", "note pass - -"},
+		"the former owner reboots":          {"", "n2 n1 n2-off n2-on", "note punt - -"},
+		"then the owner loses its pod":      {"", "n2 n1 n2-off n2-on nobody n1", "note punt - - - -"},
+		"the owner restarts":                {"", "n2 n1 restart n1", "note punt - -"},
 		"it first elects another node":      {"", "n1 restart+n2 n2 5s+n1", "- keep keep -"},
-		"it gets the IP back much later":    {"", "n1 restart+n2 5m n1", "- keep note pass"},
-		"a standby restarts":                {"", "n2 restart n1", "note note pass"},
+		"it gets the IP back much later":    {"", "n1 restart+n2 5m n1", "- keep note punt"},
+		"a standby restarts":                {"", "n2 restart n1", "note note punt"},
 		"the program is loaded too late":    {"", "stop+n2 load+n1", "- -"},
-		"the program stops for a moment":    {"", "n2 n1 stop load", "note pass - -"},
+		"the program stops for a moment":    {"", "n2 n1 stop load", "note punt - -"},
 		"it elects another while unplugged": {"", "n1 unplug plug+n1", "- - -"},
-		"that node really has taken over":   {"", "n1 unplug plug+n2 n1", "- - note pass"},
+		"that node really has taken over":   {"", "n1 unplug plug+n2 n1", "- - note punt"},
 		"draining is off":                   {"advertisements: [{layer2: {}, linger: 0s}]", "n2 n1", "- -"},
 		"BGP":                               {byBGP, "n2 n1", "- -"},
 		"layer 2 and BGP for the same IP":   {strings.Replace(byBGP, "bgp: {}", "bgp: {}, layer2: {}", 1), "n2 n1", "- -"},
-		"one of two former owners dies":     {"", "n2 n3 n1 n2-off", "note note pass pass"},
+		"one of two former owners dies":     {"", "n2 n3 n1 n2-off", "note note punt punt"},
 	} {
 		n := &programNode{snapshot: cluster(t, 4, c.configYAML), now: start}
 		var got []string
@@ -131,7 +131,7 @@ func TestOwnerRelaysToTheLatestFormerOwnerOnlyWithoutKubeProxy(t *testing.T) {
 }
 
 func TestOnlyAMoveFromALiveNodeWaitsForTheProgram(t *testing.T) {
-	beginsToPass := func(configYAML, steps string) bool {
+	beginsToPunt := func(configYAML, steps string) bool {
 		n := &programNode{snapshot: cluster(t, 4, configYAML), now: start}
 		var before, after []plan.Verdict
 		var table Table
@@ -140,15 +140,15 @@ func TestOnlyAMoveFromALiveNodeWaitsForTheProgram(t *testing.T) {
 			n.step(t, events)
 			before, after = after, plan.Decide(n.snapshot)
 		}
-		return table.BeginsToPass(n.snapshot, after, plan.Diff(before, after))
+		return table.BeginsToPunt(n.snapshot, after, plan.Diff(before, after))
 	}
-	if beginsToPass("advertisements: [{layer2: {}, linger: 0s}]", "n2 n1") {
+	if beginsToPunt("advertisements: [{layer2: {}, linger: 0s}]", "n2 n1") {
 		t.Error("a move waits although draining is off")
 	}
 	for steps, want := range map[string]bool{
 		"n2 n1": true, "n2 nobody n1": true, "nobody n1": false, "stop+n2 n1": false, "n1": false, "n1 n1": false, "n1 n2": false, "n2 n3": false, "n2 n2-off+n1": false,
 	} {
-		if got := beginsToPass("", steps); got != want {
+		if got := beginsToPunt("", steps); got != want {
 			t.Errorf("after %q: %v, want %v", steps, got, want)
 		}
 	}
@@ -160,7 +160,7 @@ func TestOnlyAMoveFromALiveNodeWaitsForTheProgram(t *testing.T) {
 	s.Members[1].Links = []plan.Link{{Name: "eth0", Default: true, Prefixes: s.Links[0].Prefixes}}
 	after := plan.Decide(s)
 	noting := Table{Entries: []Entry{{Address: web, Task: Note}}}
-	if after[0].Owner != "n1" || noting.BeginsToPass(s, after, plan.Diff(before, after)) {
+	if after[0].Owner != "n1" || noting.BeginsToPunt(s, after, plan.Diff(before, after)) {
 		t.Errorf("after n2 has lost its carrier, the owner is %s, and must not wait", after[0].Owner)
 	}
 }

@@ -23,7 +23,7 @@ const (
 	mapSockets    mapName = "ccm_sockets"    // socket : decide.ListID
 	mapRanges     mapName = "ccm_ranges"     // sourceRange
 	mapExempt     mapName = "ccm_exempt"     // the address or MAC of a node
-	mapNoted      mapName = "ccm_noted"      // address : passes
+	mapNoted      mapName = "ccm_noted"      // address : punts
 	mapNotes      mapName = "ccm_notes"      // the noted connections; only the program adds to it
 	mapVariables  mapName = "ccm_variables"  // the program's variables, for each CPU
 )
@@ -163,9 +163,9 @@ func (c Config) buildExempt(name mapName) (*ebpf.Map, error) {
 
 func (c Config) buildNoted(name mapName) (*ebpf.Map, error) {
 	var e entries[address]
-	for ip, passes := range c.Noted {
+	for ip, punts := range c.Noted {
 		var value uint32
-		if passes {
+		if punts {
 			value = 1
 		}
 		e.add(addressOf(ip), value)

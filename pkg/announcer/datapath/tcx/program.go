@@ -99,9 +99,9 @@ func assemble(maps assembler) code {
 		readIP(),
 		readPorts(),
 		maps.findList(),
-		maps.passExcludedClient(),
+		maps.puntExcludedClient(),
 		label(admitted),
-		maps.passUnknownConnection(),
+		maps.puntUnknownConnection(),
 		maps.noteConnection(),
 		result(toCilium, tcxNext),
 		result(toRules, tcxPass),
@@ -271,9 +271,9 @@ func (m assembler) findList() code {
 	)
 }
 
-// passExcludedClient jumps to admitted if the source is in the list, or is a node by its IP or MAC.
-// Otherwise it passes the packet to the rules, which refuse it.
-func (m assembler) passExcludedClient() code {
+// puntExcludedClient jumps to admitted if the source is in the list, or is a node by its IP or MAC.
+// Otherwise it punts the packet to the rules, which refuse it.
+func (m assembler) puntExcludedClient() code {
 	const sourceMAC, macSize = 6, 6
 	return slices.Concat(
 		code{asm.StoreImm(variables, rangeLength, int64(bitsBeforeNetwork+128), asm.Word)},
@@ -293,10 +293,10 @@ func (m assembler) passExcludedClient() code {
 	)
 }
 
-// passUnknownConnection handles the TCP packets to the IPs in mapNoted. A packet jumps to note if its
-// connection is on this node: its IP does not pass, it has been relayed, or it is a SYN. Any other packet
-// is passed to the rules, which relay it, unless its connection is noted.
-func (m assembler) passUnknownConnection() code {
+// puntUnknownConnection handles the TCP packets to the IPs in mapNoted. A packet jumps to note if its
+// connection is on this node: its IP does not punt, it has been relayed, or it is a SYN. Any other packet
+// is punted to the rules, which relay it, unless its connection is noted.
+func (m assembler) puntUnknownConnection() code {
 	const tcpFlags, syn = 13, 0x02
 	return slices.Concat(
 		code{asm.LoadMem(asm.R1, variables, protocol, asm.Half), asm.JNE.Imm(asm.R1, unix.IPPROTO_TCP, toCilium)},

@@ -1,8 +1,8 @@
 // Package tcx runs an eBPF program ahead of Cilium's, so that the nftables rules work with Cilium.
 //
 // Cilium takes a Service's packets at the tcx ingress hook, before netfilter. Our program is first
-// at that hook, and passes a few packets up the stack instead, where the rules refuse or relay them.
-// It changes and drops no packet. A passed packet finds no service proxy, so the program must pass
+// at that hook, and punts a few packets: it sends them up the stack, where the rules refuse or relay them.
+// It changes and drops no packet. A punted packet finds no service proxy, so the program must punt
 // only what the rules will handle. program.go has its steps, and maps.go its data.
 //
 // The process never modifies a map that a program uses. For each change, Set builds the maps that
@@ -31,7 +31,7 @@ var ErrUnavailable = errors.New("the program needs Linux 6.6, the capability BPF
 // RelayedTTL is the highest TTL of a packet that another node has relayed.
 const RelayedTTL = 24
 
-// Config determines where the program runs, and which packets it passes. It must not be modified
+// Config determines where the program runs, and which packets it punts. It must not be modified
 // after Set.
 type Config struct {
 	Interfaces map[int]Interface // by index
@@ -43,7 +43,7 @@ type Config struct {
 	NodeMACs [][6]byte
 
 	// Noted lists the Service IPs whose TCP connections are noted. If the value is true, the packets of
-	// all other connections are passed, so the nftables rules must relay them.
+	// all other connections are punted, so the nftables rules must relay them.
 	Noted map[netip.Addr]bool
 
 	// NeedsNotes is true while any decide.Entry needs its notes. When it turns false, the notes are dropped.
@@ -67,7 +67,7 @@ type Program struct {
 
 // Set makes the program run with c on each of c.Interfaces, ahead of all other programs. If it cannot
 // be attached to an interface, it still runs on the others. After any other error it runs nowhere,
-// because the old program could pass packets that the nftables rules no longer handle.
+// because the old program could punt packets that the nftables rules no longer handle.
 func (p *Program) Set(c Config) error {
 	if p.links == nil {
 		p.links = map[int]link.Link{}
