@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cilium/ebpf"
+	"golang.org/x/sys/unix"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/nft"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
@@ -213,22 +214,31 @@ func TestProgramStopsPuntingBeforeTheRulesStopRelaying(t *testing.T) {
 	}
 }
 
-// mapIDs returns the ID of each map of the node's program, by name.
-func (n *node) mapIDs() map[string]ebpf.MapID {
+// programMaps describes each map of the node's program, by name.
+func (n *node) programMaps() map[string]*ebpf.MapInfo {
 	n.T.Helper()
 	info, err := n.programs("eth0")[0].Info()
 	n.Must(err)
 	ids, _ := info.MapIDs()
-	out := map[string]ebpf.MapID{}
+	out := map[string]*ebpf.MapInfo{}
 	for _, id := range ids {
 		m, err := ebpf.NewMapFromID(id)
 		n.Must(err)
 		info, err := m.Info()
 		n.Must(err)
-		out[info.Name] = id
+		out[info.Name] = info
 		n.Must(m.Close())
 	}
 	return out
+}
+
+// Filling any other map fails at random under a memory limit that the page cache has filled.
+func TestHashMapsArePreallocated(t *testing.T) {
+	for name, info := range newCiliumLAN(t, 1, "").nodes[0].programMaps() {
+		if info.Type != ebpf.LPMTrie && info.Flags&unix.BPF_F_NO_PREALLOC != 0 {
+			t.Errorf("%s is not preallocated", name)
+		}
+	}
 }
 
 func TestProgramRebuildsOnlyTheMapsThatChange(t *testing.T) {
@@ -238,11 +248,12 @@ func TestProgramRebuildsOnlyTheMapsThatChange(t *testing.T) {
 	l.apply(time.Now(), n2)
 	check := func(what, want string, change func()) {
 		t.Helper()
-		before := n2.mapIDs()
+		before := n2.programMaps()
 		change()
 		var rebuilt []string
-		for name, id := range n2.mapIDs() {
-			if id != before[name] {
+		for name, info := range n2.programMaps() {
+			id, _ := info.ID()
+			if was, _ := before[name].ID(); id != was {
 				rebuilt = append(rebuilt, strings.TrimPrefix(name, "ccm_"))
 			}
 		}

@@ -193,12 +193,16 @@ func (e *entries[Key]) add(key Key, value uint32) {
 }
 
 // build creates a map that is just large enough for the entries.
+//
+// Only a trie cannot be preallocated. The kernel fills such a map without reclaiming memory, which can
+// fail under a memory limit that the page cache has filled.
 func (e *entries[Key]) build(name mapName, kind ebpf.MapType) (*ebpf.Map, error) {
 	var key Key
-	m, err := ebpf.NewMap(&ebpf.MapSpec{
-		Name: string(name), Type: kind, KeySize: uint32(binary.Size(key)), ValueSize: 4,
-		MaxEntries: uint32(len(e.keys) + 1), Flags: unix.BPF_F_NO_PREALLOC,
-	})
+	spec := ebpf.MapSpec{Name: string(name), Type: kind, KeySize: uint32(binary.Size(key)), ValueSize: 4, MaxEntries: uint32(len(e.keys) + 1)}
+	if kind == ebpf.LPMTrie {
+		spec.Flags = unix.BPF_F_NO_PREALLOC
+	}
+	m, err := ebpf.NewMap(&spec)
 	if err != nil || len(e.keys) == 0 {
 		return m, err
 	}
