@@ -128,7 +128,8 @@ func machine(ctx context.Context, job string) *exec.Cmd {
 		"-icount", "shift=0,sleep=on", // one instruction takes a nanosecond, however busy the host is
 		"-nodefaults", "-display", "none", "-serial", "stdio", "-no-reboot",
 		"-kernel", directory+"/vmlinuz", "-initrd", directory+"/initramfs",
-		"-append", "console=ttyS0 quiet panic=-1 mitigations=off nokaslr tsc=reliable cryptomgr.notests init_on_alloc=0",
+		// mitigations=off would also skip the eBPF verifier's speculation checks.
+		"-append", "console=ttyS0 quiet panic=-1 pti=off spectre_v2=off nokaslr tsc=reliable cryptomgr.notests init_on_alloc=0",
 		"-virtfs", "local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap",
 		"-virtfs", "local,path="+strings.ReplaceAll(job, ",", ",,")+",mount_tag=job,security_model=none",
 	)

@@ -383,8 +383,32 @@ func TestRealKernelRunsTheProgram(t *testing.T) {
 	if kernel.EmulateAlways(t) {
 		return
 	}
+	t.Run("SpeculationChecks", verifierChecksSpeculation)
 	t.Run("Capabilities", TestProgramNeedsOnlyThePodsCapabilities)
 	t.Run("Draining", TestConnectionsSurviveAMoveWithCilium)
+}
+
+// verifierChecksSpeculation fails if the kernel would accept a program that users' kernels reject. It
+// loads a program that only the speculation checks object to, for its variable offset into the stack.
+func verifierChecksSpeculation(t *testing.T) {
+	spec := &ebpf.ProgramSpec{Type: ebpf.SchedCLS, Instructions: asm.Instructions{
+		asm.LoadMem(asm.R2, asm.R1, 0, asm.Word),
+		asm.And.Imm(asm.R2, 8),
+		asm.Sub.Imm(asm.R2, 16),
+		asm.Mov.Reg(asm.R3, asm.RFP),
+		asm.Add.Reg(asm.R3, asm.R2),
+		asm.Mov.Imm(asm.R0, 0),
+		asm.Return(),
+	}}
+	n := &node{Host: wire.NewHost(t, "node")}
+	n.keepCapabilities(podCapabilities)
+	var program *ebpf.Program
+	var err error
+	n.Do(func() { program, err = ebpf.NewProgram(spec) })
+	defer program.Close()
+	if err == nil || !strings.Contains(err.Error(), "variable stack access prohibited") {
+		t.Errorf("the verifier returns %v, so it skips its speculation checks", err)
+	}
 }
 
 // BenchmarkProgram reports the program's time for one packet, and the time to load it.
