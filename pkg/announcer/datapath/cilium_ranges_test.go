@@ -365,7 +365,7 @@ func TestProgramNeedsOnlyThePodsCapabilities(t *testing.T) {
 			limits, want := n.maintain(), dropped
 			if capabilities == without {
 				want = served
-				if !strings.Contains(limits.ProgramError, "the capability BPF") {
+				if !strings.Contains(limits.ProgramError, "the capability BPF") || !strings.Contains(limits.ProgramError, "SELinux") {
 					t.Errorf("the error is %q", limits.ProgramError)
 				}
 			}

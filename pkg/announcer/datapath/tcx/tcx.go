@@ -26,7 +26,7 @@ import (
 )
 
 // ErrUnavailable means that this process cannot run the program at all, so a retry is useless.
-var ErrUnavailable = errors.New("the program needs Linux 6.6, the capability BPF, and a seccomp profile that allows bpf()")
+var ErrUnavailable = errors.New("the program needs Linux 6.6, the capability BPF, and a seccomp profile and an SELinux policy that allow bpf()")
 
 // RelayedTTL is the highest TTL of a packet that another node has relayed.
 const RelayedTTL = 24
