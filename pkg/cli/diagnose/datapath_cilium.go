@@ -2,7 +2,6 @@ package diagnose
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -48,9 +47,13 @@ func featuresWithCilium(name string, obs observed.State) (checks []finding.Findi
 			checks = append(checks, finding.Failure(name, "pods use their node's IP instead of their egress IP, because Cilium masquerades and routes in eBPF",
 				"set bpf.hostLegacyRouting=true in Cilium's Helm values and restart its agents, or "+useGateway))
 		}
+		if len(checks) == 0 {
+			checks = append(checks, finding.Warning(name, "egress may have no effect with Cilium", "docs/platforms.md#cilium lists the limits"))
+		}
 	}
-	if len(needed) > 0 && len(checks) == 0 {
-		checks = append(checks, finding.Warning(name, strings.Join(needed, " and ")+" may have no effect with Cilium", "docs/platforms.md#cilium lists the limits"))
+	if slices.Contains(needed, string(debugapi.PartGateways)) {
+		checks = append(checks, finding.Warning(name, "gateways have no effect with Cilium, so a router that checks sources may drop the replies",
+			"replace them by the routing rules in docs/vlans.md#with-cilium"))
 	}
 	return checks
 }
