@@ -90,6 +90,10 @@ func waitReasonOf(p *v1.Pod) waitReason {
 		}
 	}
 	for _, c := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
+		if message := capabilityError(p, c); message != "" {
+			return waitReason{Seen: "cannot start, because the container runtime lacks the capability BPF", Detail: message,
+				Do: "set the Helm value bpf=false, since only Cilium needs that capability; see docs/platforms.md#docker"}
+		}
 		waiting := c.State.Waiting
 		if waiting == nil || waiting.Reason == "PodInitializing" { // an init container has the reason
 			continue
@@ -109,4 +113,27 @@ func waitReasonOf(p *v1.Pod) waitReason {
 		return r
 	}
 	return waitReason{}
+}
+
+// capabilityError returns the container runtime's error if the capability BPF keeps the container c of p
+// from starting, or "". The second text is from a runtime that lacks a capability itself, as in kind.
+func capabilityError(p *v1.Pod, c v1.ContainerStatus) string {
+	addsBPF := slices.ContainsFunc(p.Spec.Containers, func(spec v1.Container) bool {
+		s := spec.SecurityContext
+		return spec.Name == c.Name && s != nil && s.Capabilities != nil && slices.Contains(s.Capabilities.Add, "BPF")
+	})
+	var message string
+	switch waiting, last := c.State.Waiting, c.LastTerminationState.Terminated; {
+	case c.State.Terminated != nil:
+		message = c.State.Terminated.Message
+	case waiting != nil && waiting.Reason == "CrashLoopBackOff" && last != nil:
+		message = last.Message
+	case waiting != nil:
+		message = waiting.Message
+	}
+	refused := strings.Contains(message, "CAP_BPF") || strings.Contains(message, "unable to apply caps")
+	if !addsBPF || !refused {
+		return ""
+	}
+	return message
 }
