@@ -98,7 +98,7 @@ func (c *Cluster) WhyNotDrained(newOwners []string, byBGP bool) string {
 	if why := c.WhyBypassed(serviceproxy.DrainConnections, newOwners); why != "" || !withCilium {
 		return why
 	}
-	// The program only passes packets to the nftables rules, which relay them.
+	// The program only punts packets to the nftables rules, which relay them.
 	for _, node := range newOwners {
 		d := c.Reports.Summaries[node].Datapath
 		if cause := cmp.Or(d.Error, d.Lacks(debugapi.PartLingering)); cause != "" {
