@@ -2,7 +2,7 @@ package promises
 
 const (
 	memoryConditions = "500 members, layer 2 mode, the nftables rules, either traffic policy, and an API server that streams lists. " +
-		"Only make soak measures it, and imitates all members but one."
+		"CI does not measure it. The test imitates all members but one."
 	memoryTest = "test/lab/scale TestMemoryAmongFiveHundredMembers"
 )
 

@@ -191,7 +191,7 @@ var (
 			Says: "Behind Traefik, requests that begin more than 6 s after a node's death succeed.",
 			Page: "docs/recipes.md", Words: "for up to 6 s",
 			Conditions: DeadNodeOutage.Conditions + " The manual's recipe. The figure is 3 s for the marks, " +
-				"1 s for the EndpointSlice, and the 2 s for which Traefik delays a reload. Only make soak measures it.",
+				"1 s for the EndpointSlice, and the 2 s for which Traefik delays a reload. CI does not measure it.",
 			Tests: []string{"test/lab/installed TestIngressRecipeWithTraefik"},
 		},
 		Figure: 6 * time.Second, Multiple: 1,
@@ -213,7 +213,7 @@ var (
 		Claim: Claim{
 			Says: "A node that loses only its management interface costs its clients 5 s at most.",
 			Page: "docs/reference/timings.md", Words: "5 s after the interface",
-			Conditions: CleanReboot.Conditions + " Up to 32 Nodes. Only make soak measures requests.",
+			Conditions: CleanReboot.Conditions + " Up to 32 Nodes. CI does not measure requests.",
 			Tests:      []string{"test/lab/installed TestDeadManagementLink", "test/simulator TestManagementLinkDies"},
 		},
 		Figure: 5 * time.Second, Multiple: 1,
@@ -222,7 +222,7 @@ var (
 		Claim: Claim{
 			Says: "With two Nodes, the pods of the dead one are marked as not ready within 15 s.",
 			Page: "docs/reference/timings.md", Words: "half of the Nodes are down | About 15 s",
-			Conditions: "The API server and a controller survive. Only make soak measures it.",
+			Conditions: "The API server and a controller survive. CI does not measure it.",
 			Tests:      []string{"test/lab/installed TestOneOfTwoNodesIsAvoidedAndMarked"},
 		},
 		Figure: 15 * time.Second, Multiple: 1,
@@ -245,7 +245,7 @@ var (
 		Claim: Claim{
 			Says: "With the nftables rules, a dead node with one pod of two costs few new connections.",
 			Page: "docs/promises.md", Words: "at most 21 if one of two",
-			Conditions: "The same, but with two Nodes. Only make soak measures it.",
+			Conditions: "The same, but with two Nodes. CI does not measure it.",
 			Tests:      DeadNodeWithTable.Tests[:1],
 		},
 		Figure: mostFailures(1.0 / 2), Multiple: 1,
@@ -297,7 +297,7 @@ var ColdStart = Promise[time.Duration]{
 	Claim: Claim{
 		Says: "After a power failure of the whole cluster, a Service keeps its IP, which responds at most 15 s after its node port does.",
 		Page: "docs/promises.md", Words: "at most 15 s after its node port does",
-		Conditions: "Layer 2 or the default BGP backend. The nodes do not need a Service's IP to reach the API server. Only make soak measures it.",
+		Conditions: "Layer 2 or the default BGP backend. The nodes do not need a Service's IP to reach the API server. CI does not measure it.",
 		Tests:      []string{"test/lab/installed TestColdStart"},
 	},
 	Figure: 15 * time.Second, Multiple: 1,

@@ -3,7 +3,6 @@ package balancer
 import (
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,14 +11,13 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/suite"
 )
 
 // This file has the entries of changedRules. Remove it with the next release.
 
 func TestRollbackGivesPublicIPsToWaitingServices(t *testing.T) {
-	if os.Getenv("CCM_SOAK") == "" {
-		t.Skip("builds the previous release: set CCM_SOAK=1")
-	}
+	suite.Slow(t, "builds the previous release")
 	single := []v1.IPFamily{v1.IPv4Protocol}
 	shared := map[string]string{lbrequest.AnnotationSharingKey: "k"}
 	var creation []replayStep

@@ -70,7 +70,7 @@
 // rule need not work out which Services it affects. After a change of the configuration, all
 // Services are decided together (resync.go).
 //
-// The soak compares the allocator with the previous release's, and accepts only the differences that
+// A slow test compares the allocator with the previous release's, and accepts only the differences that
 // changedRules names, in balancer/previous_release_test.go.
 package ipam
 
