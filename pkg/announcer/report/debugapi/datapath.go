@@ -30,8 +30,7 @@ type Datapath struct {
 	// ranges and connection draining then work with Cilium, unless their part is left out.
 	ProgramRuns bool `json:",omitempty"`
 
-	// ProgramError is why that program does not run on a node with Cilium. The previous
-	// release has no program, and sets neither field.
+	// ProgramError is why that program does not run on a node with Cilium.
 	ProgramError string `json:",omitempty"`
 }
 
