@@ -23,3 +23,14 @@ func TestChangelogEndsWithThePreviousRelease(t *testing.T) {
 		t.Errorf("the oldest section is not about %s, %s", PreviousVersion, commit)
 	}
 }
+
+// With one version, both releases would have the same image tags, and an upgrade would replace no pod.
+func TestChartIsNotThePreviousVersion(t *testing.T) {
+	chart, err := os.ReadFile("../../manifests/chart/Chart.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if strings.Contains(string(chart), "appVersion: "+PreviousVersion+"\n") {
+		t.Errorf("the chart still has the version %s", PreviousVersion)
+	}
+}
