@@ -7,12 +7,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 )
 
 // fakeGo stands in for the go command. Each call of go test has one test, which is named
 // after the group or the last package. The one that FAILING names fails, as does a call that may
-// use the test cache. The one that SKIPPING names is skipped.
+// use the test cache. The one that SKIPPING names is skipped, and the one that INTERRUPTING names
+// stops its process group.
 const fakeGo = `#!/bin/sh
 case "$*" in
 *"list ./...") printf 'x/own\nx/controlplane\nx/e2e\nx/scale\n'; exit ;;
@@ -27,6 +29,9 @@ printf '=== RUN   %s\n    a_test.go:1: got 1\n' "$name"
 if [ "$name" = "$FAILING" ]; then
 	printf -- '--- FAIL: %s (3.25s)\nFAIL\nFAIL\tx/e2e\t4s\nFAIL\n' "$name"
 	exit 1
+fi
+if [ "$name" = "$INTERRUPTING" ]; then
+	kill -TERM 0
 fi
 if [ "$name" = "$SKIPPING" ]; then
 	printf -- '--- SKIP: %s (0.00s)\nPASS\nok  \tx/e2e\t1s\n' "$name"
@@ -55,6 +60,7 @@ func runScript(t *testing.T, arguments string, env ...string) (string, error) {
 	cmd := exec.Command("../../scripts/test", strings.Fields(arguments)...)
 	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+t.TempDir(), "CI=true", "CCM_SOAK=", "CCM_CILIUM=", "GOFLAGS=")
 	cmd.Env = append(cmd.Env, env...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // an interrupted script signals its whole group
 	text, err := cmd.CombinedOutput()
 	return string(text), err
 }
@@ -143,6 +149,14 @@ func TestScriptReportsOnItsParts(t *testing.T) {
 				t.Logf("%s", said)
 			}
 		})
+	}
+}
+
+func TestInterruptedReleaseCheckNamesTheRemainingParts(t *testing.T) {
+	said, err := runScript(t, "release lab", "INTERRUPTING=Test_of_scale")
+	const want = `To continue: make release-check PARTS="lab-scale lab-main lab-marking lab-bgp lab-datapath"`
+	if err == nil || !strings.Contains(said, want) {
+		t.Errorf("it ends with %v, and should print %s:\n%s", err, want, said)
 	}
 }
 
