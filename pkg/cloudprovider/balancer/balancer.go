@@ -323,7 +323,7 @@ func (b *Balancer) Forget(key ipam.Key, now time.Time) {
 }
 
 // EndHolds lets the next Wake give out the IPs of Services that were deleted and have not returned.
-// It returns the time until it is due again, or 0 if no IP is held.
+// It returns the time until it is due again, or 0 if no timer is needed.
 func (b *Balancer) EndHolds(now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -52,13 +52,18 @@ func (a *Allocator) Delete(key Key, now time.Time) {
 }
 
 // EndHolds ends the holds that are over, so that the next Wake serves the Services that waited for
-// them. It returns the time until the next hold ends, or 0 if there is none.
+// them. It returns the time until the next hold ends or a former address must be reconsidered, or 0
+// if neither will happen.
 func (a *Allocator) EndHolds(now time.Time) time.Duration {
 	a.expireCooldowns(now)
-	if len(a.holds.queue) == 0 {
+	next := a.memory.recheckAt
+	if len(a.holds.queue) > 0 {
+		next = earlier(next, a.holds.queue[0].ends)
+	}
+	if next.IsZero() {
 		return 0
 	}
-	return a.holds.queue[0].ends.Sub(now)
+	return next.Sub(now)
 }
 
 // expireHolds ends the holds that are over, or that start in the future because the clock was set

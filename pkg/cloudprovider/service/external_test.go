@@ -221,3 +221,31 @@ func TestRecreatedServiceGetsABorrowedIPBack(t *testing.T) {
 		}
 	})
 }
+
+// No event follows the cool-down, so only a timer can serve the Service.
+func TestWaitingServiceGetsItsListedFormerIPAfterTheCoolDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := newAPIServer()
+		api.create(lb("lends", given(time.Hour, "192.0.2.10")))
+		api.create(lb("fills", given(time.Hour, "192.0.2.11")))
+		api.create(lb("borrows", external("192.0.2.10")))
+		lead(t, api, pool(2))
+		time.Sleep(time.Second)
+		api.remove(t, "web/lends")
+		time.Sleep(time.Hour)
+		api.create(lb("requests", requesting("192.0.2.10")))
+		api.wantAddress(t, "web/requests", "192.0.2.10")
+		api.remove(t, "web/requests")
+		time.Sleep(time.Second)
+
+		api.create(lb("lends"))
+		time.Sleep(20 * time.Second)
+		if got := api.reason(t, "web/lends"); got != "PoolExhausted" {
+			t.Fatalf("during the cool-down, the reason is %s", got)
+		}
+		time.Sleep(10 * time.Second)
+		if got := api.address(t, "web/lends"); got != "192.0.2.10" {
+			t.Errorf("after the cool-down, the Service has %q", got)
+		}
+	})
+}

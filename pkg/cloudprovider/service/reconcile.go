@@ -75,7 +75,7 @@ func (c *Controller) decideAll(ctx context.Context) {
 }
 
 // wake queues the waiting Services whose decision has changed, and schedules another batch for the
-// end of the next hold on a deleted Service's IP.
+// time when a deleted Service's IP becomes available.
 func (c *Controller) wake(now time.Time) {
 	if next := c.balancer.EndHolds(now); next > 0 {
 		c.queue.AddAfter(wakeKey, next)
