@@ -126,7 +126,10 @@ func (a *Allocator) countSkippedAsOwn(p *pool, f Family) (n uint64) {
 // explainSkippedAsOwn returns a suffix for the refusal of the exhausted pool p, which names the
 // first address of family f that only seems free. It returns "" if there is none.
 func (a *Allocator) explainSkippedAsOwn(p *pool, f Family) string {
+	// This runs for each waiting Service, and a tenant can list every address of the pool.
+	const maxChecked = 256
 	own := p.own[f.index()]
+	own = own[:min(len(own), maxChecked)]
 	i := slices.IndexFunc(own, a.isSkippedAsOwn)
 	if i < 0 {
 		return ""
