@@ -36,7 +36,8 @@ func TestRightsAreExactlyThoseThatAreUsed(t *testing.T) {
 	}
 	selectedByRun := chosenGroup == "" && flag.Lookup("test.run").Value.String() != ""
 	if suite.All() && !selectedByRun {
-		allWereUsed(t, grants)
+		// As a subtest, its skip is reported even if this test passes in another part.
+		t.Run("NoneIsUnused", func(t *testing.T) { allWereUsed(t, grants) })
 	}
 }
 
