@@ -208,7 +208,7 @@ func (p *process) dialProxy() (net.Conn, error) {
 	go func() {
 		defer theirs.Close()
 		if _, err := http.ReadRequest(bufio.NewReader(theirs)); err == nil {
-			_, _ = fmt.Fprintf(theirs, "HTTP/1.1 %d %s\r\nContent-Length: 0\r\n\r\n", status, http.StatusText(status))
+			_, _ = fmt.Fprintf(theirs, "HTTP/1.1 %d %s\r\n\r\n%s", status, http.StatusText(status), `{"nodeEligible": true}`)
 		}
 	}()
 	return ours, nil

@@ -2,8 +2,9 @@ package plan
 
 import "slices"
 
-// ProxyState is the observed state of kube-proxy's health port on a node. It is empty if the port
-// has never responded, or if dataPathCheck is off. Changing a value is an API change.
+// ProxyState is the observed state of kube-proxy's health port on a node. It is empty if
+// kube-proxy has never responded, if another program has responded since, or if dataPathCheck is off.
+// Changing a value is an API change.
 type ProxyState string
 
 // The values of ProxyState.

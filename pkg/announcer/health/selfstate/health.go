@@ -39,6 +39,7 @@ const (
 	Unchecked ProxyPort = iota
 	Answered
 	Refused
+	OtherAnswered // a replacement of kube-proxy has the port
 )
 
 // ProxyHealth is the result of the last check of kube-proxy.

@@ -23,7 +23,7 @@ type proxyWatch struct {
 }
 
 // updateProxyWatch records whether kube-proxy is running or has exited, based on the last check of
-// its health port. A refused connection counts as an exit only if the port has responded before.
+// its health port. A refused connection counts as an exit only if kube-proxy was the last to respond.
 func (s *step) updateProxyWatch() {
 	w := &s.proxyWatch
 	held, _ := s.heldSelf()
@@ -31,7 +31,7 @@ func (s *step) updateProxyWatch() {
 		w.state = held.Proxy // inherit the previous process's observation
 	}
 	switch {
-	case s.Cluster.Config.DataPathCheck == config.DataPathOff:
+	case s.Cluster.Config.DataPathCheck == config.DataPathOff, s.Proxy.Port == OtherAnswered:
 		w.state = ""
 	case s.Proxy.Port == Answered:
 		w.state = plan.ProxyAnswers

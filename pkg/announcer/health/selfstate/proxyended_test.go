@@ -76,3 +76,20 @@ func TestEndedProxyIsRememberedOverARestart(t *testing.T) {
 		n.publishes(wait, proxyDown)
 	}
 }
+
+func TestAnswerOfAnotherProgramOverridesAnInheritedState(t *testing.T) {
+	n := newCandidate(t)
+	self := &n.Cluster.Members[0]
+	self.Away, self.Standing = true, plan.Standing{Proxy: plan.ProxyAnswers}
+	n.proxies(Unchecked, plan.ProxyAnswers)
+	if got := n.after(0).Proxy; got != plan.ProxyAnswers {
+		t.Errorf("before the first probe, the state is %q", got)
+	}
+	n.proxies(OtherAnswered, plan.ProxyAnswers)
+	if got := n.after(0).Proxy; got != "" {
+		t.Errorf("after the answer, the state is %q", got)
+	}
+	self.Away, self.Standing = false, plan.Standing{}
+	n.Proxy.Health, n.Proxy.For = Failing, proxyDownGrace
+	n.publishes(0, proxyDown)
+}

@@ -15,10 +15,12 @@ const apiCheckInterval = time.Second
 type probeResult int
 
 const (
-	probeUnknown probeResult = iota // no response in time, or not a response from kube-proxy
+	probeUnknown probeResult = iota // no response in time, or not the response of a health check
 	probeRefused                    // connection refused
 	probeHealthy
 	probeUnhealthy
+	probeOtherHealthy // from a replacement of kube-proxy, such as Cilium
+	probeOtherUnhealthy
 )
 
 // proxyChecks summarises the kube-proxy health probes, for package selfstate to evaluate.
@@ -37,12 +39,14 @@ func (p *proxyChecks) note(seen probeResult, now time.Time) bool {
 	switch seen {
 	case probeHealthy, probeUnhealthy:
 		p.summary.Port = selfstate.Answered
+	case probeOtherHealthy, probeOtherUnhealthy:
+		p.summary.Port = selfstate.OtherAnswered
 	case probeRefused:
 		p.summary.Port = selfstate.Refused
 	case probeUnknown:
 	}
 	switch {
-	case seen == probeUnhealthy:
+	case seen == probeUnhealthy, seen == probeOtherUnhealthy:
 		p.noteHealth(selfstate.Failing, now)
 	case before.Health != selfstate.NeverFailed:
 		p.noteHealth(selfstate.Recovered, now)

@@ -41,6 +41,8 @@ func TestChecksOfKubeProxyAreSummedUp(t *testing.T) {
 		{probeUnknown, 100, 11, selfstate.Proxy{Health: selfstate.Recovered, For: time.Minute, Port: selfstate.Answered}}, // an inconclusive probe is not a failure
 		{probeRefused, 100, 1, selfstate.Proxy{Health: selfstate.Recovered, For: time.Minute, Port: selfstate.Refused}},
 		{probeUnhealthy, 1, 1, selfstate.Proxy{Health: selfstate.Failing, Port: selfstate.Answered}},
+		{probeOtherUnhealthy, 1, 1, selfstate.Proxy{Health: selfstate.Failing, For: 5 * time.Second, Port: selfstate.OtherAnswered}},
+		{probeOtherHealthy, 1, 1, selfstate.Proxy{Health: selfstate.Recovered, Port: selfstate.OtherAnswered}},
 	} {
 		news := 0
 		for range step.checks {
@@ -76,7 +78,9 @@ func TestAnswersOfKubeProxy(t *testing.T) {
 		{200, `{"lastUpdated": "now","currentTime": "now", "nodeEligible": true}`, probeHealthy},
 		{503, `{"lastUpdated": "long ago","currentTime": "now", "nodeEligible": true}`, probeUnhealthy},
 		{503, `{"lastUpdated": "now","currentTime": "now", "nodeEligible": false}`, probeHealthy},
-		{503, `it is raining`, probeUnhealthy},
+		{200, `{"lastUpdated": "now","currentTime": "now"}`, probeOtherHealthy}, // Cilium's
+		{503, `{"lastUpdated": "long ago","currentTime": "now"}`, probeOtherUnhealthy},
+		{503, `it is raining`, probeOtherUnhealthy},
 		{404, ``, probeUnknown},
 		{500, ``, probeUnknown},
 	} {
@@ -104,6 +108,23 @@ func TestHealthPortIsRefusedOnlyOnAllAddresses(t *testing.T) {
 		if got := r.probeProxy(t.Context()); got != want {
 			t.Errorf("%v on the Node's address: got %d, want %d", onNodeIP, got, want)
 		}
+	}
+}
+
+// A refusal on loopback proves nothing while the Node's IPs are unknown.
+func TestFirstProbeNeedsNoAPIServer(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"nodeEligible": true}`) }))
+	address := server.Listener.Addr().String()
+	for _, want := range []selfstate.ProxyPort{selfstate.Answered, selfstate.Unchecked} {
+		w := New(Options{Node: "n1", API: clientOf(t, populated(t)), Notify: func() {}, Log: (&logBuffer{}).logger(),
+			Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+				return (&net.Dialer{}).DialContext(ctx, network, address)
+			}})
+		w.checkProxy(t.Context())
+		if got := w.proxy.read().Port; got != want {
+			t.Errorf("the port is %d, want %d", got, want)
+		}
+		server.Close()
 	}
 }
 

@@ -42,24 +42,29 @@ func (w *Watcher) watchProxy(ctx context.Context) {
 
 // checkProxy probes kube-proxy's health once and updates the summary of results, or clears the
 // summary if the check is disabled. It reports whether the summary changed.
+//
+// It does not wait for the configuration, because the first nftables rules depend on the answer.
 func (w *Watcher) checkProxy(ctx context.Context) bool {
-	if c, err := w.Config(); err != nil || c.DataPathCheck != config.DataPathAuto {
+	if c, err := w.Config(); err == nil && c.DataPathCheck == config.DataPathOff {
 		return w.proxy.reset()
 	}
 	return w.proxy.note(w.probe(ctx), time.Now())
 }
 
 // probeProxy probes this node's kube-proxy on loopback, and then on the Node's InternalIPs, in case
-// it listens only there. The port counts as refused only if all of them refuse.
+// it listens only there. The port counts as refused only if all of them are known, and refuse.
 func (w *Watcher) probeProxy(ctx context.Context) probeResult {
 	client := &http.Client{Transport: &http.Transport{DialContext: w.o.Dial, DisableKeepAlives: true}, Timeout: proxyProbeTimeout}
 	w.mu.Lock()
 	hosts := append([]netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}, w.nodes.rows[w.o.Node].internal...)
+	result := probeUnknown
+	if w.nodes.synced {
+		result = probeRefused
+	}
 	w.mu.Unlock()
-	result := probeRefused
 	for _, host := range hosts {
 		switch v := probeHealthz(ctx, client, net.JoinHostPort(host.String(), proxyHealthPort)); v {
-		case probeHealthy, probeUnhealthy:
+		case probeHealthy, probeUnhealthy, probeOtherHealthy, probeOtherUnhealthy:
 			return v
 		case probeUnknown:
 			result = probeUnknown
@@ -71,7 +76,8 @@ func (w *Watcher) probeProxy(ctx context.Context) probeResult {
 
 // probeHealthz requests kube-proxy's /healthz at address and classifies the response. kube-proxy
 // returns 503 when its rules are stale, but also when the Node is about to be removed. The latter
-// is not a forwarding fault and is handled elsewhere, so it counts as healthy.
+// is not a forwarding fault and is handled elsewhere, so it counts as healthy. Only kube-proxy's
+// response has the field nodeEligible.
 func probeHealthz(ctx context.Context, client *http.Client, address string) probeResult {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/healthz", nil)
 	if err != nil {
@@ -86,18 +92,20 @@ func probeHealthz(ctx context.Context, client *http.Client, address string) prob
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxHealthResponse))
-	switch {
-	case err != nil:
-		return probeUnknown
-	case response.StatusCode == http.StatusOK:
-		return probeHealthy
-	case response.StatusCode != http.StatusServiceUnavailable:
+	isOK := response.StatusCode == http.StatusOK
+	if err != nil || !isOK && response.StatusCode != http.StatusServiceUnavailable {
 		return probeUnknown
 	}
 	var answer struct {
 		NodeEligible *bool `json:"nodeEligible"`
 	}
-	if json.Unmarshal(body, &answer) == nil && answer.NodeEligible != nil && !*answer.NodeEligible {
+	isOther := json.Unmarshal(body, &answer) != nil || answer.NodeEligible == nil
+	switch {
+	case isOther && isOK:
+		return probeOtherHealthy
+	case isOther:
+		return probeOtherUnhealthy
+	case isOK, !*answer.NodeEligible:
 		return probeHealthy
 	}
 	return probeUnhealthy
