@@ -71,6 +71,16 @@ func OfLinks(links []plan.Link) Proxy {
 	return Detect(e)
 }
 
+// CiliumReplacesKubeProxy reports whether a node that runs Cilium is taken to have no kube-proxy. An
+// announcer cannot read Cilium's configuration, so only an answer from kube-proxy shows that it has one.
+func CiliumReplacesKubeProxy(kubeProxy plan.ProxyState) bool { return kubeProxy == "" }
+
+// OnNode identifies the service proxy from what an announcer knows: its node's interface names, and
+// the state of its kube-proxy.
+func OnNode(interfaces []string, kubeProxy plan.ProxyState) Proxy {
+	return Detect(Evidence{Interfaces: interfaces, CiliumKeepsKubeProxy: !CiliumReplacesKubeProxy(kubeProxy)})
+}
+
 // ReplacesKubeProxy reports whether p is known to implement Services instead of kube-proxy.
 func (p Proxy) ReplacesKubeProxy() bool { return p == CalicoEBPF || p == OVN || p == Cilium }
 
@@ -140,10 +150,3 @@ var limits = map[Proxy]map[Feature]string{
 // WhyNot explains why feature f does not work with the proxy, or returns "" if there is no known
 // limitation.
 func (p Proxy) WhyNot(f Feature) string { return limits[p][f] }
-
-// WhyCountsMayMiss explains why a node's conntrack may lack the connections that it drains, so that a
-// count of zero proves nothing, or returns "". It is for callers that cannot read Cilium's
-// configuration, and have only the node's interface names and the state of its kube-proxy.
-func WhyCountsMayMiss(interfaces []string, kubeProxy plan.ProxyState) string {
-	return Detect(Evidence{Interfaces: interfaces, CiliumKeepsKubeProxy: kubeProxy != ""}).WhyNot(CountConnections)
-}

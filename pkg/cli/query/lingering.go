@@ -70,7 +70,7 @@ func (e *Explanation) LimitTo(proxy serviceproxy.Proxy, drains bool) {
 // dropUnreliableCounts marks connections as not counted if the report p shows a service proxy that may
 // bypass conntrack. A count above zero stays, because those connections did not bypass it.
 func dropUnreliableCounts(p debugapi.Plan, answer []Explanation) {
-	why := serviceproxy.WhyCountsMayMiss(p.Interfaces(), p.World.Self.Proxy)
+	why := serviceproxy.OnNode(p.Interfaces(), p.World.Self.Proxy).WhyNot(serviceproxy.CountConnections)
 	if why == "" {
 		return
 	}

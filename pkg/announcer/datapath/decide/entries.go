@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -111,7 +112,7 @@ type segment struct {
 	self string
 	of   map[string][]netip.Addr // by node, at most one IP per family
 
-	lacksKubeProxy bool
+	ciliumReplacesKubeProxy bool
 
 	// cachedReachable calls reachable for one family. Its results must not be modified.
 	cachedReachable map[config.Family]func(nodes []string) []string
@@ -121,7 +122,7 @@ func newSegment(s plan.Snapshot) segment {
 	onLink := func(a netip.Addr) bool {
 		return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.Up && inSubnet(l, a) })
 	}
-	near := segment{s.Node, map[string][]netip.Addr{}, lacksKubeProxy(s), map[config.Family]func([]string) []string{}}
+	near := segment{s.Node, map[string][]netip.Addr{}, serviceproxy.CiliumReplacesKubeProxy(s.Self.Proxy), map[config.Family]func([]string) []string{}}
 	for _, n := range s.Nodes {
 		usable := slices.DeleteFunc(slices.Clone(n.Addresses), func(a netip.Addr) bool { return !onLink(a) })
 		if n.Name == s.Node { // this node's IP may be on a loopback
@@ -168,7 +169,7 @@ func (s segment) entry(a address, h Holders) Entry {
 	for _, node := range former {
 		e.Former = append(e.Former, Former{node, s.address(node, a.Address), h.Former[node]})
 	}
-	if e.Task == Punt && s.lacksKubeProxy && len(e.Former) > 0 {
+	if e.Task == Punt && s.ciliumReplacesKubeProxy && len(e.Former) > 0 {
 		e.First = latest(e.Former).Address
 		return e
 	}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // Task determines how a node's tcx program handles the TCP packets of one Service IP.
@@ -75,11 +74,6 @@ func nextPuntsFrom(now time.Time, self string, before, after Holders) time.Time 
 func (h Holders) needsNotes(self string) bool {
 	_, drains := h.Former[self]
 	return h.Task == Punt || h.Task == Note && drains
-}
-
-// lacksKubeProxy reports whether this node checks kube-proxy's health, and has never had an answer.
-func lacksKubeProxy(s plan.Snapshot) bool {
-	return s.Config.DataPathCheck != config.DataPathOff && s.Self.Proxy == ""
 }
 
 // latest returns the node that was the last to stop serving. former must not be empty.

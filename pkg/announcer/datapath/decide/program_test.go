@@ -113,10 +113,10 @@ func TestOwnerRelaysToTheLatestFormerOwnerOnlyWithoutKubeProxy(t *testing.T) {
 		want   netip.Addr
 	}{
 		"Cilium alone":              {func(*programNode) {}, nodeAddress(3)},
+		"kube-proxy is not checked": {func(n *programNode) { n.snapshot.Config.DataPathCheck = config.DataPathOff }, nodeAddress(3)},
 		"no program":                {func(n *programNode) { n.stopped = true }, nodeAddress(2)},
 		"kube-proxy answers":        {func(n *programNode) { n.snapshot.Self.Proxy = plan.ProxyAnswers }, nodeAddress(2)},
 		"kube-proxy has exited":     {func(n *programNode) { n.snapshot.Self.Proxy = plan.ProxyEnded }, nodeAddress(2)},
-		"kube-proxy is not checked": {func(n *programNode) { n.snapshot.Config.DataPathCheck = config.DataPathOff }, nodeAddress(2)},
 		"n3 is in another subnet":   {func(n *programNode) { n.snapshot.Nodes[2].Addresses = nil }, nodeAddress(2)},
 	} {
 		n := &programNode{snapshot: cluster(t, 4, ""), now: start}

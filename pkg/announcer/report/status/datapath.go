@@ -30,7 +30,7 @@ func (col collector) collectDatapath(ch chan<- prometheus.Metric, p *Pass) {
 	for _, l := range d.LeftOut {
 		leftOut = append(leftOut, value(1, string(l.Part)))
 	}
-	countsAll := len(d.Lingering) > 0 && serviceproxy.WhyCountsMayMiss(col.interfaces(p), p.Snapshot.Self.Proxy) == ""
+	countsAll := len(d.Lingering) > 0 && col.proxy(p).WhyNot(serviceproxy.CountConnections) == ""
 	for _, l := range d.Lingering {
 		if l.Connections != nil && (*l.Connections > 0 || countsAll) {
 			lingering = append(lingering, value(*l.Connections, l.Address.String()))

@@ -33,17 +33,16 @@ func (s *Status) serveTraffic(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// interfaces returns the names of this node's interfaces, from which the service proxy is detected.
-func (s *Status) interfaces(p *Pass) []string {
-	return debugapi.Plan{World: p.Snapshot, LeftOut: s.o.LeftOut()}.Interfaces()
+// proxy returns this node's service proxy.
+func (s *Status) proxy(p *Pass) serviceproxy.Proxy {
+	return serviceproxy.OnNode(debugapi.Plan{World: p.Snapshot, LeftOut: s.o.LeftOut()}.Interfaces(), p.Snapshot.Self.Proxy)
 }
 
 // collectTraffic sends the packet and byte counters of the addresses that have received traffic on
 // this node. It omits idle addresses, because with BGP every node would otherwise export every
 // address.
 func (col collector) collectTraffic(ch chan<- prometheus.Metric, p *Pass) {
-	proxy := serviceproxy.Detect(serviceproxy.Evidence{Interfaces: col.interfaces(p)})
-	t := debugapi.Traffic{NotCounted: proxy.WhyNot(serviceproxy.CountTraffic)}
+	t := debugapi.Traffic{NotCounted: col.proxy(p).WhyNot(serviceproxy.CountTraffic)}
 	if t.NotCounted == "" {
 		t = col.traffic()
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
@@ -41,13 +42,26 @@ announcer_traffic_bytes_total{address="192.0.2.101",services="web/s101"} 180
 announcer_traffic_packets_total{address="192.0.2.101",services="web/s101"} 3
 `
 	)
-	for link, want := range map[string]string{"kube-ipvs0": counted, "bpfin.cali": notCounted, "cilium_host": notCounted, "ovn-k8s-mp0": notCounted} {
-		r := countingRig(t)
-		r.o.LeftOut = func() map[string]string { return map[string]string{link: "Virtual"} }
-		err := testutil.GatherAndCompare(r.registry, strings.NewReader(want),
+	for _, c := range []struct {
+		link      string
+		kubeProxy plan.ProxyState
+		want      string
+	}{
+		{"kube-ipvs0", "", counted},
+		{"bpfin.cali", plan.ProxyAnswers, notCounted},
+		{"cilium_host", "", notCounted},
+		{"cilium_host", plan.ProxyAnswers, counted},
+		{"cilium_host", plan.ProxyEnded, counted},
+		{"ovn-k8s-mp0", "", notCounted},
+	} {
+		r, s := countingRig(t), testSnapshot(t)
+		r.o.LeftOut = func() map[string]string { return map[string]string{c.link: "Virtual"} }
+		s.Self.Proxy = c.kubeProxy
+		r.Observe(pass(s, nil))
+		err := testutil.GatherAndCompare(r.registry, strings.NewReader(c.want),
 			"announcer_traffic_counted", "announcer_traffic_bytes_total", "announcer_traffic_packets_total")
 		if err != nil {
-			t.Errorf("with %s: %v", link, err)
+			t.Errorf("with %s, and kube-proxy in the state %q: %v", c.link, c.kubeProxy, err)
 		}
 	}
 }
