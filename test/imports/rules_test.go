@@ -169,6 +169,7 @@ var ours = map[string][]string{
 	"pkg/announcer/datapath": {
 		"internal/nft", "pkg/announcer/health/healthcheck", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
 		"pkg/announcer/serviceproxy", "pkg/announcer/datapath/decide", "pkg/announcer/datapath/tcx", "pkg/config",
+		"pkg/announcer/observe/links",
 	},
 	"pkg/announcer/datapath/tcx": {"pkg/announcer/datapath/decide", "pkg/config"},
 	"pkg/announcer/datapath/decide": {

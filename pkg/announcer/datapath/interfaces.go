@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/tcx"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/links"
 )
 
 // ciliumInterface exists on every node that runs Cilium, whether or not Cilium replaces kube-proxy.
@@ -22,6 +23,8 @@ const ciliumInterface = "cilium_host"
 type hostInterfaces struct {
 	links []netlink.Link // nil without Cilium
 	own   []netip.Addr
+
+	uplinkPorts map[int]netlink.Link // see links.UplinkPorts
 
 	// events receives a message when an interface or an IP changes. It is nil if the lists are outdated.
 	events *nl.NetlinkSocket
@@ -63,7 +66,7 @@ func (h *hostInterfaces) read() error {
 	if err != nil {
 		return err
 	}
-	links, err := netlink.LinkList()
+	all, err := netlink.LinkList()
 	if err != nil {
 		return err
 	}
@@ -71,7 +74,7 @@ func (h *hostInterfaces) read() error {
 	if err != nil {
 		return err
 	}
-	h.links, h.own = links, nil
+	h.links, h.own, h.uplinkPorts = all, nil, links.UplinkPorts(all)
 	for _, a := range addresses {
 		ip, _ := netip.AddrFromSlice(a.IP)
 		h.own = append(h.own, ip.Unmap())
@@ -81,14 +84,22 @@ func (h *hostInterfaces) read() error {
 
 // filtered returns the interfaces on which addFindList checks packets: the named links, and the tunnels.
 // It omits Cilium's own tunnels. Only nodes send on them, and they carry no MAC that would exempt a pod.
-func (h *hostInterfaces) filtered(links []string) map[int]tcx.Interface {
+//
+// It adds the uplink ports beneath the named links, where Cilium and br_netfilter can take a packet before
+// it reaches the link.
+func (h *hostInterfaces) filtered(names []string) map[int]tcx.Interface {
 	out := map[int]tcx.Interface{}
 	for _, l := range h.links {
 		a := l.Attrs()
 		ethernet := a.EncapType == "ether"
 		isTunnel := (!ethernet || l.Type() == "tuntap") && !strings.HasPrefix(a.Name, "cilium_")
-		isLink := slices.Contains(links, a.Name)
-		if a.EncapType != "loopback" && (isTunnel || isLink) {
+		isLink := slices.Contains(names, a.Name)
+		switch top := h.uplinkPorts[a.Index]; {
+		case top != nil && slices.Contains(names, top.Attrs().Name):
+			port := tcx.Interface{Ethernet: ethernet, Relays: true, Port: true}
+			copy(port.MAC[:], top.Attrs().HardwareAddr)
+			out[a.Index] = port
+		case a.EncapType != "loopback" && (isTunnel || isLink):
 			out[a.Index] = tcx.Interface{Ethernet: ethernet, Relays: isLink}
 		}
 	}

@@ -18,7 +18,7 @@ import (
 type mapName string
 
 const (
-	mapInterfaces mapName = "ccm_interfaces" // index : flags
+	mapInterfaces mapName = "ccm_interfaces" // index : attachment
 	mapOwn        mapName = "ccm_own"        // address
 	mapSockets    mapName = "ccm_sockets"    // socket : decide.ListID
 	mapRanges     mapName = "ccm_ranges"     // sourceRange
@@ -28,10 +28,17 @@ const (
 	mapVariables  mapName = "ccm_variables"  // the program's variables, for each CPU
 )
 
-// The flags in mapInterfaces, for the fields of Interface.
+// attachment is an Interface, as a value of mapInterfaces.
+type attachment struct {
+	MAC   [6]byte
+	Flags uint16
+}
+
+// The values of attachment.Flags.
 const (
 	flagEthernet = 1 << iota
 	flagRelays
+	flagPort
 )
 
 // maxNotes sizes the Bloom filter of mapNotes, to 1 MiB. The filter never evicts a note, which would
@@ -101,22 +108,25 @@ func mapsOf(c, was Config) []recipe {
 }
 
 func (c Config) buildInterfaces(name mapName) (*ebpf.Map, error) {
-	var e entries[uint32]
+	var e entries[uint32, attachment]
 	for index, i := range c.Interfaces {
-		var flags uint32
+		var flags uint16
 		if i.Ethernet {
 			flags |= flagEthernet
 		}
 		if i.Relays {
 			flags |= flagRelays
 		}
-		e.add(uint32(index), flags)
+		if i.Port {
+			flags |= flagPort
+		}
+		e.add(uint32(index), attachment{i.MAC, flags})
 	}
 	return e.build(name, ebpf.Hash)
 }
 
 func (c Config) buildOwn(name mapName) (*ebpf.Map, error) {
-	var e entries[address]
+	var e entries[address, uint32]
 	for _, ip := range c.Own {
 		e.add(addressOf(ip), 0)
 	}
@@ -124,7 +134,7 @@ func (c Config) buildOwn(name mapName) (*ebpf.Map, error) {
 }
 
 func (c Config) buildSockets(name mapName) (*ebpf.Map, error) {
-	var e entries[socket]
+	var e entries[socket, uint32]
 	for family, filter := range c.Filters {
 		for s, list := range filter.Sockets {
 			key := socket{Address: address{Family: familyNumber(family)}, Protocol: uint16(s.Protocol)}
@@ -137,7 +147,7 @@ func (c Config) buildSockets(name mapName) (*ebpf.Map, error) {
 }
 
 func (c Config) buildRanges(name mapName) (*ebpf.Map, error) {
-	var e entries[sourceRange]
+	var e entries[sourceRange, uint32]
 	for _, filter := range c.Filters {
 		for list, ranges := range filter.Lists {
 			for _, p := range ranges {
@@ -149,7 +159,7 @@ func (c Config) buildRanges(name mapName) (*ebpf.Map, error) {
 }
 
 func (c Config) buildExempt(name mapName) (*ebpf.Map, error) {
-	var e entries[address]
+	var e entries[address, uint32]
 	for _, ip := range c.Cluster {
 		e.add(addressOf(ip), 0)
 	}
@@ -162,7 +172,7 @@ func (c Config) buildExempt(name mapName) (*ebpf.Map, error) {
 }
 
 func (c Config) buildNoted(name mapName) (*ebpf.Map, error) {
-	var e entries[address]
+	var e entries[address, uint32]
 	for ip, punts := range c.Noted {
 		var value uint32
 		if punts {
@@ -182,12 +192,12 @@ func buildVariables(name mapName) (*ebpf.Map, error) {
 }
 
 // entries collects the contents of a map.
-type entries[Key any] struct {
+type entries[Key, Value any] struct {
 	keys   []Key
-	values []uint32
+	values []Value
 }
 
-func (e *entries[Key]) add(key Key, value uint32) {
+func (e *entries[Key, Value]) add(key Key, value Value) {
 	e.keys = append(e.keys, key)
 	e.values = append(e.values, value)
 }
@@ -196,9 +206,12 @@ func (e *entries[Key]) add(key Key, value uint32) {
 //
 // Only a trie cannot be preallocated. The kernel fills such a map without reclaiming memory, which can
 // fail under a memory limit that the page cache has filled.
-func (e *entries[Key]) build(name mapName, kind ebpf.MapType) (*ebpf.Map, error) {
+func (e *entries[Key, Value]) build(name mapName, kind ebpf.MapType) (*ebpf.Map, error) {
 	var key Key
-	spec := ebpf.MapSpec{Name: string(name), Type: kind, KeySize: uint32(binary.Size(key)), ValueSize: 4, MaxEntries: uint32(len(e.keys) + 1)}
+	var value Value
+	spec := ebpf.MapSpec{
+		Name: string(name), Type: kind, KeySize: uint32(binary.Size(key)), ValueSize: uint32(binary.Size(value)), MaxEntries: uint32(len(e.keys) + 1),
+	}
 	if kind == ebpf.LPMTrie {
 		spec.Flags = unix.BPF_F_NO_PREALLOC
 	}

@@ -32,7 +32,7 @@ const (
 const (
 	packet    = asm.R6 // the struct __sk_buff
 	offset    = asm.R7 // where the next header begins in the packet
-	flags     = asm.R8 // the interface's value in mapInterfaces
+	arrival   = asm.R8 // the interface's value in mapInterfaces
 	variables = asm.R9 // the value of mapVariables
 )
 
@@ -73,10 +73,12 @@ const (
 	header          = int16(unsafe.Offsetof(workspace{}.Header)) // the header that is being read
 )
 
-// The offsets within keys, and the sizes that follow from workspace.
+// The offsets within keys and values, and the sizes that follow from workspace.
 const (
 	addressBytes   = int16(unsafe.Offsetof(address{}.Bytes))
 	socketProtocol = int16(unsafe.Offsetof(socket{}.Protocol))
+	arrivalMAC     = int16(unsafe.Offsetof(attachment{}.MAC))
+	arrivalFlags   = int16(unsafe.Offsetof(attachment{}.Flags))
 	connectionSize = uint32(destination-source) + uint32(unsafe.Sizeof(socket{}))
 	variablesSize  = uint32(unsafe.Sizeof(workspace{}))
 )
@@ -101,6 +103,7 @@ func assemble(maps assembler) code {
 		maps.findList(),
 		maps.puntExcludedClient(),
 		label(admitted),
+		skipOtherHostsFrame(),
 		maps.puntUnknownConnection(),
 		maps.noteConnection(),
 		result(toCilium, tcxNext),
@@ -129,7 +132,7 @@ func (m assembler) start() code {
 	return c
 }
 
-// readInterface sets flags, and sets offset to the IP header. A packet with a VLAN ID is skipped,
+// readInterface sets arrival, and sets offset to the IP header. A packet with a VLAN ID is skipped,
 // because it belongs to the VLAN's interface, which has its own attachment.
 func (m assembler) readInterface() code {
 	const vlanID, ethernetHeaderSize = 0xfff, 14
@@ -143,11 +146,11 @@ func (m assembler) readInterface() code {
 		m.lookUp(mapInterfaces, scratch),
 		code{
 			asm.JEq.Imm(asm.R0, 0, toCilium),
-			asm.LoadMem(flags, asm.R0, 0, asm.Word),
-			asm.Mov.Imm(offset, ethernetHeaderSize),
-			asm.JSet.Imm(flags, flagEthernet, "IP"),
+			asm.Mov.Reg(arrival, asm.R0),
 			asm.Mov.Imm(offset, 0),
 		},
+		jumpWithout(flagEthernet, "IP"),
+		code{asm.Mov.Imm(offset, ethernetHeaderSize)},
 		label("IP"),
 	)
 }
@@ -280,17 +283,26 @@ func (m assembler) puntExcludedClient() code {
 		m.lookUp(mapRanges, rangeLength),
 		code{asm.JNE.Imm(asm.R0, 0, admitted)},
 		m.lookUp(mapExempt, source),
-		code{
-			asm.JNE.Imm(asm.R0, 0, admitted),
-			asm.JSet.Imm(flags, flagEthernet, "has a MAC"),
-			asm.Ja.Label(toRules),
-		},
-		label("has a MAC"),
+		code{asm.JNE.Imm(asm.R0, 0, admitted)},
+		jumpWithout(flagEthernet, toRules),
 		code{asm.StoreImm(variables, scratch, 0, asm.Word), asm.Mov.Imm(asm.R2, sourceMAC)}, // a MAC has no family
 		readBytes(scratch+addressBytes, macSize),
 		m.lookUp(mapExempt, scratch),
 		code{asm.JEq.Imm(asm.R0, 0, toRules)},
 	)
+}
+
+// skipOtherHostsFrame leaves a frame with Cilium if it arrives at a port, and is not for this node's MAC.
+func skipOtherHostsFrame() code {
+	const macSize, ours = 6, "for this node"
+	c := slices.Concat(jumpWithout(flagPort, ours), code{asm.Mov.Imm(asm.R2, 0)}, readBytes(header, macSize))
+	for at := int16(0); at < macSize; at += 2 {
+		c = append(c,
+			asm.LoadMem(asm.R1, variables, header+at, asm.Half),
+			asm.LoadMem(asm.R2, arrival, arrivalMAC+at, asm.Half),
+			asm.JNE.Reg(asm.R1, asm.R2, toCilium))
+	}
+	return append(c, label(ours)...)
 }
 
 // puntUnknownConnection handles the TCP packets to the IPs in mapNoted. A packet jumps to note if its
@@ -309,12 +321,8 @@ func (m assembler) puntUnknownConnection() code {
 			asm.JLE.Imm(asm.R1, RelayedTTL, note),
 		},
 		readHeader(tcpFlags+1),
-		code{
-			asm.LoadMem(asm.R1, variables, header+tcpFlags, asm.Byte),
-			asm.JSet.Imm(asm.R1, syn, note),
-			asm.And.Imm(flags, flagRelays),
-			asm.JEq.Imm(flags, 0, toCilium),
-		},
+		code{asm.LoadMem(asm.R1, variables, header+tcpFlags, asm.Byte), asm.JSet.Imm(asm.R1, syn, note)},
+		jumpWithout(flagRelays, toCilium),
 		m.call(asm.FnMapPeekElem, mapNotes, source),
 		code{asm.JEq.Imm(asm.R0, 0, toCilium), asm.Ja.Label(toRules)}, // zero means that the filter has the connection
 	)
@@ -333,6 +341,11 @@ func label(name string) code { return code{asm.Mov.Reg(packet, packet).WithSymbo
 // result is a jump target that ends the program.
 func result(name string, value int32) code {
 	return code{asm.Mov.Imm(asm.R0, value).WithSymbol(name), asm.Return()}
+}
+
+// jumpWithout jumps to a label unless the packet's interface has a flag.
+func jumpWithout(flag int32, to string) code {
+	return code{asm.LoadMem(asm.R1, arrival, arrivalFlags, asm.Half), asm.And.Imm(asm.R1, flag), asm.JEq.Imm(asm.R1, 0, to)}
 }
 
 // call calls a helper function with a map, and the address of a variable.

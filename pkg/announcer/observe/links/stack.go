@@ -62,9 +62,10 @@ func (s stack) kind(index int) string {
 // parent of a VLAN, macvlan or ipvlan.
 func (s stack) below(l netlink.Link) []netlink.Link {
 	a := l.Attrs()
-	switch l.Type() {
-	case "bond", "team", "bridge":
+	if hasPorts(l.Type()) {
 		return s.ports[a.Index]
+	}
+	switch l.Type() {
 	case "openvswitch":
 		return s.ovsPorts
 	case "vlan", "macvlan", "ipvlan":
@@ -126,6 +127,23 @@ func (s stack) mayBeUplink(port netlink.Link) bool {
 	}
 	return true
 }
+
+// UplinkPorts returns the ports at any depth beneath a bond, team or bridge that may be uplinks. It maps
+// each port's index to the topmost of those interfaces.
+func UplinkPorts(all []netlink.Link) map[int]netlink.Link {
+	s, tops := newStack(all, nil), map[int]netlink.Link{}
+	for _, port := range all {
+		if !s.mayBeUplink(port) {
+			continue
+		}
+		for master := port.Attrs().MasterIndex; hasPorts(s.kind(master)); master = s.links[master].Attrs().MasterIndex {
+			tops[port.Attrs().Index] = s.links[master]
+		}
+	}
+	return tops
+}
+
+func hasPorts(kind string) bool { return kind == "bond" || kind == "team" || kind == "bridge" }
 
 // addBond records in l the index and port MACs of a bond or team, which is either l itself or
 // beneath l.
