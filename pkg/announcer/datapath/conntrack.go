@@ -22,9 +22,10 @@ type flow struct {
 	attributes []byte
 }
 
-// at returns the value of the nested netlink attribute identified by path, or nil if it is missing.
-func (f flow) at(path ...uint16) []byte {
-	b := f.attributes
+func (f flow) at(path ...uint16) []byte { return attribute(f.attributes, path...) }
+
+// attribute returns the value of the nested netlink attribute in b that path identifies, or nil if it is missing.
+func attribute(b []byte, path ...uint16) []byte {
 	for len(path) > 0 {
 		if len(b) < unix.NLA_HDRLEN {
 			return nil

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"os"
+	"reflect"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -79,7 +80,7 @@ func NewKernel() *Kernel {
 // reports that. The caller must not modify want afterwards.
 func (k *Kernel) Set(now time.Time, want decide.Table) error {
 	k.want = &want
-	k.host = readSysctls(want.RelayLink)
+	k.host = k.readHost()
 	k.stopPunting()
 	// A mark's routing rule is added before any packet gets the mark, and deleted only when no
 	// packet does.
@@ -118,7 +119,7 @@ func (k *Kernel) Maintain(now time.Time) error {
 		k.written = false // Set tries again below, and returns the error
 	}
 	intact := k.written && !slices.ContainsFunc(k.tables(), func(t *table) bool { return !t.Intact() })
-	if !intact || now.Sub(k.renewed) >= renewInterval || !maps.Equal(k.egress, k.want.Egress) || k.host != readSysctls(k.want.RelayLink) {
+	if !intact || now.Sub(k.renewed) >= renewInterval || !maps.Equal(k.egress, k.want.Egress) || !reflect.DeepEqual(k.host, k.readHost()) {
 		return k.Set(now, *k.want)
 	}
 	if k.cilium.outdated() {

@@ -51,6 +51,12 @@ const (
 func (r rules) addLingering(l *nft.Layout) {
 	l.Declare(nft.Set{Name: setRelayed, Key: r.Address})
 	relay := nft.All(r.ours(), nft.Meta(expr.MetaKeyIIFNAME), in(setLinks), r.addRelay(l))
+	if r.host.cilium {
+		r.addTaggedRelay(l, relay)
+	}
+	for _, bridge := range r.host.blindBridges[familyOf(r.Family)] {
+		relay = nft.All(nft.Meta(expr.MetaKeyIIFNAME), nft.Differs(nft.LinkName(bridge)...), relay)
+	}
 	tcp, invalid := nft.Protocol(unix.IPPROTO_TCP), state(expr.CtStateBitINVALID)
 	l.Add(beforeNAT(), state(expr.CtStateBitNEW), midStream(), lacksStatus(statusConfirmed), relay)
 	if r.host.strictTCP {
@@ -65,6 +71,19 @@ func (r rules) addLingering(l *nft.Layout) {
 	if r.host.cilium {
 		r.addCiliumMarkRemoval(l)
 	}
+}
+
+// addTaggedRelay adds the rule that relays the packets that the tcx program has tagged, also if they are
+// untracked or arrive on a filtering bridge.
+//
+// Beside kube-proxy, an idle connection of this node may lack a note. Its packets are established, or
+// rarely invalid, and another node would reset them.
+func (r rules) addTaggedRelay(l *nft.Layout, relay nft.Expr) {
+	unknown := expr.CtStateBitNEW | expr.CtStateBitUNTRACKED
+	if r.want.CiliumReplacesKubeProxy {
+		unknown |= expr.CtStateBitINVALID
+	}
+	l.Add(beforeNAT(), hasPriority(tcx.RelayTag), clearPriority(), state(unknown), relay)
 }
 
 // relayedCopy returns an expression that matches the copy of a packet that this node is relaying.

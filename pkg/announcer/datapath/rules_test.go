@@ -13,8 +13,8 @@ const rulesHeader = `# Generated from a real kernel by make update, as root. doc
 # The node has 192.0.2.11 and 2001:db8:1::11 on eth0, where rp_filter is 1. Its gateways
 # 198.51.100.1 and 2001:db8:2::1 are on eth1, which has no address. datapath.egressExcept lists
 # 10.0.0.0/8 and fd00::/8. Source ranges have the lengths /24 and /32, and /32 for IPv6. The ranges
-# and the addresses of Services and pods are elements of the sets, and not shown. The rule with the
-# mark 0xc00 exists only on a node that runs Cilium, as this one does.
+# and the addresses of Services and pods are elements of the sets, and not shown. The rules with the
+# mark 0xc00 and the priority 7956:3 exist only on a node that runs Cilium, as this one does.
 
 `
 

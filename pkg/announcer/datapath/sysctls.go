@@ -4,6 +4,8 @@ import (
 	"os"
 	"strconv"
 	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // sysctls are the host's settings on which rules depend. The zero value has Linux's defaults.
@@ -14,6 +16,22 @@ type sysctls struct {
 
 	strictLoopback bool // rp_filter is 1 on lo
 	cilium         bool // the sysctls of ciliumInterface exist
+
+	// blindBridges are the filtering bridges, on a node whose service proxy keeps its connections outside
+	// conntrack. The rules cannot tell this node's connections from others there.
+	blindBridges map[config.Family][]string
+}
+
+// readHost returns the host's settings for k.want. If the bridges cannot be read, the known ones stay.
+func (k *Kernel) readHost() sysctls {
+	host := readSysctls(k.want.RelayLink)
+	if host.cilium && k.want.CiliumReplacesKubeProxy {
+		var err error
+		if host.blindBridges, err = filteringBridges(k.want.Links); err != nil {
+			host.blindBridges = k.host.blindBridges
+		}
+	}
+	return host
 }
 
 func readSysctls(relayLink string) sysctls {

@@ -23,6 +23,8 @@ type Table struct {
 	Links   []string     // the interfaces on which clients' packets arrive
 	HasIPv4 bool         // a Service has an IPv4 address, or may get one from a pool
 
+	CiliumReplacesKubeProxy bool // if the node runs Cilium at all; see serviceproxy.CiliumReplacesKubeProxy
+
 	// RelayLink is the interface that receives IPv4 packets relayed by other nodes. ClientLink is an
 	// interface in another network that leads to IPv4 clients. Either is empty if there is none.
 	RelayLink, ClientLink string
@@ -90,7 +92,7 @@ func Want(p Plan, h History) Table {
 		}
 	}
 	near := newSegment(s)
-	t.Own = near.of[s.Node]
+	t.Own, t.CiliumReplacesKubeProxy = near.of[s.Node], near.ciliumReplacesKubeProxy
 	t.Entries = slices.Grow(t.Entries, len(h))
 	for _, a := range p.addresses {
 		if holders, ok := h[a.Address]; ok && !holders.allSuspended() {

@@ -40,6 +40,7 @@ const (
 const (
 	skbProtocol = 16
 	skbVLANTag  = 24
+	skbPriority = 32
 	skbIfindex  = 40
 )
 
@@ -307,7 +308,7 @@ func skipOtherHostsFrame() code {
 
 // puntUnknownConnection handles the TCP packets to the IPs in mapNoted. A packet jumps to note if its
 // connection is on this node: its IP does not punt, it has been relayed, or it is a SYN. Any other packet
-// is punted to the rules, which relay it, unless its connection is noted.
+// is tagged and punted to the rules, which relay it, unless its connection is noted.
 func (m assembler) puntUnknownConnection() code {
 	const tcpFlags, syn = 13, 0x02
 	return slices.Concat(
@@ -324,7 +325,12 @@ func (m assembler) puntUnknownConnection() code {
 		code{asm.LoadMem(asm.R1, variables, header+tcpFlags, asm.Byte), asm.JSet.Imm(asm.R1, syn, note)},
 		jumpWithout(flagRelays, toCilium),
 		m.call(asm.FnMapPeekElem, mapNotes, source),
-		code{asm.JEq.Imm(asm.R0, 0, toCilium), asm.Ja.Label(toRules)}, // zero means that the filter has the connection
+		code{
+			asm.JEq.Imm(asm.R0, 0, toCilium), // zero means that the filter has the connection
+			asm.Mov.Imm(asm.R1, RelayTag),
+			asm.StoreMem(packet, skbPriority, asm.R1, asm.Word),
+			asm.Ja.Label(toRules),
+		},
 	)
 }
 

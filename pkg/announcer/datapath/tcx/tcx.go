@@ -2,8 +2,8 @@
 //
 // Cilium takes a Service's packets at the tcx ingress hook, before netfilter. Our program is first
 // at that hook, and punts a few packets: it sends them up the stack, where the rules refuse or relay them.
-// It changes and drops no packet. A punted packet finds no service proxy, so the program must punt
-// only what the rules will handle. program.go has its steps, and maps.go its data.
+// It drops no packet, and changes no byte of one. A punted packet finds no service proxy, so the program
+// must punt only what the rules will handle. program.go has its steps, and maps.go its data.
 //
 // The process never modifies a map that a program uses. For each change, Set builds the maps that
 // differ, loads a new program, and replaces the old program atomically. Nothing is pinned, so the
@@ -30,6 +30,10 @@ var ErrUnavailable = errors.New("the program needs Linux 6.6, the capability BPF
 
 // RelayedTTL is the highest TTL of a packet that another node has relayed.
 const RelayedTTL = 24
+
+// RelayTag is the priority that the program gives to a packet that it punts to be relayed. The rules
+// cannot tell such a packet by conntrack, which lacks Cilium's connections.
+const RelayTag = 0x7956_0003
 
 // Config determines where the program runs, and which packets it punts. It must not be modified
 // after Set.

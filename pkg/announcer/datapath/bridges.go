@@ -1,0 +1,66 @@
+package datapath
+
+import (
+	"slices"
+
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// A filtering bridge passes its frames through the prerouting hook before they arrive on the bridge's own
+// interface. The rules then run ahead of the eBPF programs there, and see connections that conntrack
+// does not know although this node has them.
+
+// bridgeFilters are the settings with which br_netfilter filters a family: a sysctl for all bridges, and
+// an option of each bridge.
+var bridgeFilters = map[config.Family]struct {
+	sysctl string
+	option uint16
+}{
+	config.IPv4: {"bridge/bridge-nf-call-iptables", unix.IFLA_BR_NF_CALL_IPTABLES},
+	config.IPv6: {"bridge/bridge-nf-call-ip6tables", unix.IFLA_BR_NF_CALL_IP6TABLES},
+}
+
+// filteringBridges returns the filtering bridges among the named interfaces, for each family that has any.
+func filteringBridges(names []string) (map[config.Family][]string, error) {
+	bridges, err := readBridges()
+	if err != nil {
+		return nil, err
+	}
+	out := map[config.Family][]string{}
+	for family, settings := range bridgeFilters {
+		forAll := sysctl(settings.sysctl) // negative without br_netfilter
+		for _, name := range names {
+			options, isBridge := bridges[name]
+			if isBridge && (forAll > 0 || forAll == 0 && slices.Equal(attribute(options, settings.option), []byte{1})) {
+				out[family] = append(out[family], name)
+			}
+		}
+	}
+	return out, nil
+}
+
+// readBridges returns the encoded options of each bridge, by name. The library does not decode the
+// options of br_netfilter.
+func readBridges() (map[string][]byte, error) {
+	onlyBridges := nl.NewRtAttr(unix.IFLA_LINKINFO, nil)
+	onlyBridges.AddRtAttr(unix.IFLA_INFO_KIND, nl.ZeroTerminated("bridge"))
+	request := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_DUMP)
+	request.AddData(nl.NewIfInfomsg(unix.AF_UNSPEC))
+	request.AddData(onlyBridges)
+	messages, err := request.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWLINK)
+	if err != nil {
+		return nil, err
+	}
+	bridges := map[string][]byte{}
+	for _, m := range messages {
+		link := m[unix.SizeofIfInfomsg:]
+		info := attribute(link, unix.IFLA_LINKINFO)
+		if unix.ByteSliceToString(attribute(info, unix.IFLA_INFO_KIND)) == "bridge" { // without that module, the kernel lists all interfaces
+			bridges[unix.ByteSliceToString(attribute(link, unix.IFLA_IFNAME))] = attribute(info, unix.IFLA_INFO_DATA)
+		}
+	}
+	return bridges, nil
+}
