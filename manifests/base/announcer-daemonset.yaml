@@ -51,7 +51,7 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
-            add: [NET_RAW, NET_ADMIN, BPF] # raw sockets for ARP and NDP, and nftables; BPF is used only with Cilium
+            add: [NET_RAW, NET_ADMIN, BPF] # raw sockets for ARP and NDP, and nftables; BPF is used only with Cilium and Calico
         resources:
           requests:
             cpu: 50m

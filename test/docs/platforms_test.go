@@ -51,7 +51,7 @@ func TestWhatWorksWhereAgreesWithTheCode(t *testing.T) {
 		for proxy, column := range columns {
 			cell := cells[[2]string{row, column}]
 			answer, _, _ := strings.Cut(cell, ",")
-			needsProgram := proxy == serviceproxy.Cilium && (feature == serviceproxy.DrainConnections || feature == serviceproxy.FilterRanges)
+			needsProgram := proxy.HasProgram() && (feature == serviceproxy.DrainConnections || feature == serviceproxy.FilterRanges)
 			var agrees bool
 			switch why := proxy.WhyNot(feature); {
 			case why != "" && needsProgram:

@@ -96,7 +96,7 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
-            add: [NET_RAW{{ if $datapath }}, NET_ADMIN{{ end }}{{ if $bpf }}, BPF{{ end }}] # raw sockets for ARP and NDP{{ if $datapath }}, and nftables{{ end }}{{ if $bpf }}; BPF is used only with Cilium{{ end }}
+            add: [NET_RAW{{ if $datapath }}, NET_ADMIN{{ end }}{{ if $bpf }}, BPF{{ end }}] # raw sockets for ARP and NDP{{ if $datapath }}, and nftables{{ end }}{{ if $bpf }}; BPF is used only with Cilium and Calico{{ end }}
         resources:
           {{- toYaml .Values.announcer.resources | nindent 10 }}
         volumeMounts:

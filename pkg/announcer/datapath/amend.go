@@ -92,7 +92,7 @@ func (k *Kernel) Amend(now time.Time, want decide.Table, changed []decide.Entry)
 		k.noteInstalled(f, now, nil)
 	}
 	if affectsProgram {
-		k.cilium.set(k.programConfig)
+		k.program.set(k.programConfig)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -40,6 +41,19 @@ func filteringBridges(names []string) (map[config.Family][]string, error) {
 		}
 	}
 	return out, nil
+}
+
+// bridgeResets returns why this node relays nothing on a filtering bridge, if that is so.
+func (k *Kernel) bridgeResets() []debugapi.ResetCause {
+	bridges := slices.Concat(k.host.blindBridges[config.IPv4], k.host.blindBridges[config.IPv6])
+	if len(bridges) == 0 || k.host.cilium && k.program.runs {
+		return nil
+	}
+	remedy := "if nothing needs br_netfilter, set net.bridge.bridge-nf-call-iptables and bridge-nf-call-ip6tables to 0"
+	if k.host.cilium {
+		remedy = "let the eBPF program run; see docs/datapath.md#with-cilium"
+	}
+	return []debugapi.ResetCause{{Cause: "br_netfilter filters the bridge " + bridges[0] + ", so no draining connection is relayed there", Remedy: remedy}}
 }
 
 // readBridges returns the encoded options of each bridge, by name. The library does not decode the

@@ -19,38 +19,43 @@ import (
 // newCiliumLAN is like newExposedLAN, but a stand-in for Cilium replaces kube-proxy on each node. It
 // answers with the name cilium-NODE.
 func newCiliumLAN(t testing.TB, nodes int, configYAML string) *lan {
-	wire.Need(t, "tc")
-	l := newExposedLAN(t, nodes, configYAML)
+	return newExposedLAN(t, nodes, configYAML).withStandIn(ciliumInterface, "eth0")
+}
+
+// withStandIn replaces kube-proxy by the stand-in, which takes the packets that arrive on device. Its
+// own interface has the given name, by which the announcer recognizes a network plugin.
+func (l *lan) withStandIn(name, device string) *lan {
+	wire.Need(l.t, "tc")
 	for i, n := range l.nodes {
-		l.addCilium(i+1, n)
+		l.addStandIn(i+1, n, name, device)
 		n.maintain()
 	}
 	l.moveTo(l.nodes[0])
 	return l
 }
 
-// addCilium starts the stand-in on node number i. Like Cilium, it takes packets after our program and
+// addStandIn starts the stand-in on node number i. Like Cilium, it takes packets after our program and
 // before netfilter, tracks connections outside the node's conntrack, and resets unknown connections.
 // A tc filter redirects the packets to another host, which replies directly to the router.
-func (l *lan) addCilium(i int, n *node) {
+func (l *lan) addStandIn(i int, n *node, own, device string) {
 	cilium := wire.NewHost(l.t, "cilium-"+n.Name)
-	own := addresses(fmt.Sprint("192.0.2.20", i), fmt.Sprint("2001:db8:1::20", i))
-	join(n.Host, ciliumInterface, cilium, "in")
+	ips := addresses(fmt.Sprint("192.0.2.20", i), fmt.Sprint("2001:db8:1::20", i))
+	join(n.Host, own, cilium, "in")
 	join(l.router, cilium.Name, cilium, "out")
 	ip(l.router, "link set "+cilium.Name+" master lan")
 	ip(cilium, "link set in address "+n.links[0].MAC, "addr add 10.0.0.1/32 dev in",
-		fmt.Sprintf("addr add %s/24 dev out", own[0]), fmt.Sprintf("addr add %s/64 dev out", own[1]),
+		fmt.Sprintf("addr add %s/24 dev out", ips[0]), fmt.Sprintf("addr add %s/64 dev out", ips[1]),
 		"route add default via 192.0.2.1", "route add default via 2001:db8:1::1")
 	load(cilium, fmt.Sprintf(`table inet cilium { chain services { type nat hook prerouting priority dstnat
 		iifname in meta l4proto { tcp, udp } dnat ip to %s:8080
-		iifname in meta l4proto { tcp, udp } dnat ip6 to [%s]:8080; }; }`, own[0], own[1]))
+		iifname in meta l4proto { tcp, udp } dnat ip6 to [%s]:8080; }; }`, ips[0], ips[1]))
 	serve(cilium)
 
-	n.Sh("nft delete table inet proxy; tc qdisc add dev eth0 clsact")
+	n.Sh("nft delete table inet proxy; tc qdisc add dev " + device + " clsact")
 	for family, name := range []string{"ip", "ip6"} {
 		for address, port := range map[netip.Addr]int{service[family]: 80, external[family]: 80, n.own[family]: nodePort} {
-			n.Sh(fmt.Sprintf("tc filter add dev eth0 ingress protocol %s u32 match %s dst %s match %[2]s dport %[4]d 0xffff action mirred egress redirect dev %s",
-				[]string{"ip", "ipv6"}[family], name, address, port, ciliumInterface))
+			n.Sh(fmt.Sprintf("tc filter add dev %s ingress protocol %s u32 match %s dst %s match %[3]s dport %[5]d 0xffff action mirred egress redirect dev %s",
+				device, []string{"ip", "ipv6"}[family], name, address, port, own))
 		}
 	}
 }

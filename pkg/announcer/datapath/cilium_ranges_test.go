@@ -221,6 +221,19 @@ func TestProgramLeavesOtherPacketsWithCilium(t *testing.T) {
 	}
 }
 
+// hasProgramOn checks that exactly the named interfaces have a program.
+func (n *node) hasProgramOn(when string, attached ...string) {
+	n.T.Helper()
+	links, err := n.Net.LinkList()
+	n.Must(err)
+	for _, link := range links {
+		name := link.Attrs().Name
+		if has := len(n.programs(name)) > 0; has != slices.Contains(attached, name) {
+			n.T.Errorf("%s, %s has a program: %v", when, name, has)
+		}
+	}
+}
+
 func TestProgramFollowsInterfacesAndTheirIPs(t *testing.T) {
 	l := newExposedLAN(t, 1, "")
 	n := l.nodes[0]
@@ -231,14 +244,7 @@ func TestProgramFollowsInterfacesAndTheirIPs(t *testing.T) {
 		if limits := n.maintain(); limits.ProgramRuns != runs || limits.ProgramError != "" {
 			t.Errorf("%s, the limits are %+v", when, limits)
 		}
-		links, err := n.Net.LinkList()
-		n.Must(err)
-		for _, link := range links {
-			name := link.Attrs().Name
-			if has := len(n.programs(name)) > 0; has != slices.Contains(attached, name) {
-				t.Errorf("%s, %s has a program: %v", when, name, has)
-			}
-		}
+		n.hasProgramOn(when, attached...)
 	}
 	check("without Cilium", false)
 
@@ -333,12 +339,15 @@ func TestProgramPuntsClientsOnlyWhileTheRulesAreInstalled(t *testing.T) {
 
 	l.apply(time.Now(), n)
 	n.keepOnly(debugapi.PartPing)
-	n.Do(func() { n.kernel.cilium.set(n.kernel.programConfig) })
+	n.Do(func() { n.kernel.program.set(n.kernel.programConfig) })
 	check("without that part", false)
 }
 
-// podCapabilities are the capabilities of the announcer's container.
-const podCapabilities = 1<<unix.CAP_NET_ADMIN | 1<<unix.CAP_NET_RAW | 1<<unix.CAP_BPF
+// The capabilities of the announcer's container, with the Helm value bpf=false and by default.
+const (
+	capabilitiesWithoutBPF = 1<<unix.CAP_NET_ADMIN | 1<<unix.CAP_NET_RAW
+	podCapabilities        = capabilitiesWithoutBPF | 1<<unix.CAP_BPF
+)
 
 // keepCapabilities drops the other capabilities of the thread on which the node's Kernel runs.
 func (n *node) keepCapabilities(capabilities uint64) {
@@ -353,8 +362,7 @@ func (n *node) keepCapabilities(capabilities uint64) {
 }
 
 func TestProgramNeedsOnlyThePodsCapabilities(t *testing.T) {
-	const without = podCapabilities &^ (1 << unix.CAP_BPF)
-	for name, capabilities := range map[string]uint64{"with BPF": podCapabilities, "without BPF": without} {
+	for name, capabilities := range map[string]uint64{"with BPF": podCapabilities, "without BPF": capabilitiesWithoutBPF} {
 		t.Run(name, func(t *testing.T) {
 			l := newCiliumLAN(t, 1, "")
 			n := l.nodes[0]
@@ -363,7 +371,7 @@ func TestProgramNeedsOnlyThePodsCapabilities(t *testing.T) {
 			l.restart()
 
 			limits, want := n.maintain(), dropped
-			if capabilities == without {
+			if capabilities == capabilitiesWithoutBPF {
 				want = served
 				if !strings.Contains(limits.ProgramError, "the capability BPF") || !strings.Contains(limits.ProgramError, "SELinux") {
 					t.Errorf("the error is %q", limits.ProgramError)
@@ -439,9 +447,9 @@ func BenchmarkProgram(b *testing.B) {
 		b.Run(fmt.Sprintf("restricted=%d/load", restricted), func(b *testing.B) {
 			for b.Loop() {
 				b.StopTimer()
-				n.kernel.cilium.program.Close()
+				n.kernel.program.loaded.Close()
 				b.StartTimer()
-				n.Do(func() { n.kernel.cilium.set(n.kernel.programConfig) })
+				n.Do(func() { n.kernel.program.set(n.kernel.programConfig) })
 			}
 		})
 	}

@@ -9,7 +9,8 @@
 //   - A pod's outgoing traffic is SNATed to its Service's IP (egress).
 //   - The traffic to each Service IP is counted.
 //
-// With Cilium, package tcx brings packets to the rules for the first two features.
+// With Cilium, package tcx brings packets to the rules for the first two features. With Calico in
+// eBPF mode, it does so for source ranges.
 //
 // A Reconciler takes the snapshot and the verdicts of each reconcile pass, computes the desired
 // table with package decide, and has a Kernel write the table and its routes. Read datapath.go
@@ -203,7 +204,7 @@ func (rec *Reconciler) Run(ctx context.Context) error {
 		case <-maintain.C:
 			rec.recordWrite(rec.o.Host.Maintain(time.Now()))
 		}
-		if runs := rec.programRuns(); runs != rec.plan.ProgramRuns() { // starts the notes, or records their gap
+		if runs := rec.programDrains(); runs != rec.plan.ProgramRuns() { // starts the notes, or records their gap
 			rec.plan = rec.plan.WithProgram(runs)
 			rec.step()
 		}
@@ -393,9 +394,9 @@ func (rec *Reconciler) logLimits(known, limits Limits) {
 	}
 	switch {
 	case limits.ProgramRuns && !known.ProgramRuns:
-		rec.o.Log.Info("the eBPF program runs ahead of Cilium's")
+		rec.o.Log.Info("the eBPF program runs ahead of the network plugin's")
 	case limits.ProgramError != "" && limits.ProgramError != known.ProgramError: // no warning, since kube-proxy may be in use
-		rec.o.Log.Info("the eBPF program does not run; if Cilium replaces kube-proxy, node ports ignore source ranges, and moves reset connections",
+		rec.o.Log.Info("the eBPF program does not run; without kube-proxy, node ports ignore source ranges, and with Cilium, moves reset connections",
 			"cause", limits.ProgramError)
 	}
 }

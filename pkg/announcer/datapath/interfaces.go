@@ -15,13 +15,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/links"
 )
 
-// ciliumInterface exists on every node that runs Cilium, whether or not Cilium replaces kube-proxy.
-const ciliumInterface = "cilium_host"
+// A node with one of these interfaces needs the tcx program.
+const (
+	ciliumInterface = "cilium_host" // exists whether or not Cilium replaces kube-proxy
+	calicoInterface = "bpfin.cali"  // exists only in eBPF mode
+)
 
-// hostInterfaces lists all interfaces and IPs of a node that runs Cilium. A snapshot has only those
-// that can carry announcements.
+// hostInterfaces lists all interfaces and IPs of a node that needs the tcx program. A snapshot has only
+// those that can carry announcements.
 type hostInterfaces struct {
-	links []netlink.Link // nil without Cilium
+	links []netlink.Link // nil if the node does not need the program
 	own   []netip.Addr
 
 	uplinkPorts map[int]netlink.Link // see links.UplinkPorts
@@ -58,14 +61,20 @@ func (h *hostInterfaces) update() error {
 }
 
 func (h *hostInterfaces) read() error {
-	_, err := netlink.LinkByName(ciliumInterface)
-	if _, missing := errors.AsType[netlink.LinkNotFoundError](err); missing {
-		h.links, h.own = nil, nil
-		return nil
+	for _, name := range []string{ciliumInterface, calicoInterface} {
+		_, err := netlink.LinkByName(name)
+		if err == nil {
+			return h.readAll()
+		}
+		if _, missing := errors.AsType[netlink.LinkNotFoundError](err); !missing {
+			return err
+		}
 	}
-	if err != nil {
-		return err
-	}
+	*h = hostInterfaces{}
+	return nil
+}
+
+func (h *hostInterfaces) readAll() error {
 	all, err := netlink.LinkList()
 	if err != nil {
 		return err
@@ -83,7 +92,8 @@ func (h *hostInterfaces) read() error {
 }
 
 // filtered returns the interfaces on which addFindList checks packets: the named links, and the tunnels.
-// It omits Cilium's own tunnels. Only nodes send on them, and they carry no MAC that would exempt a pod.
+// It omits the network plugin's own interfaces. Only nodes and pods send on them, without a MAC that would
+// exempt them.
 //
 // It adds the uplink ports beneath the named links, where Cilium and br_netfilter can take a packet before
 // it reaches the link.
@@ -92,14 +102,15 @@ func (h *hostInterfaces) filtered(names []string) map[int]tcx.Interface {
 	for _, l := range h.links {
 		a := l.Attrs()
 		ethernet := a.EncapType == "ether"
-		isTunnel := (!ethernet || l.Type() == "tuntap") && !strings.HasPrefix(a.Name, "cilium_")
+		isTunnel := !ethernet || l.Type() == "tuntap"
 		isLink := slices.Contains(names, a.Name)
 		switch top := h.uplinkPorts[a.Index]; {
+		case a.EncapType == "loopback", strings.HasPrefix(a.Name, "cilium_"), strings.HasSuffix(a.Name, ".cali"):
 		case top != nil && slices.Contains(names, top.Attrs().Name):
 			port := tcx.Interface{Ethernet: ethernet, Relays: true, Port: true}
 			copy(port.MAC[:], top.Attrs().HardwareAddr)
 			out[a.Index] = port
-		case a.EncapType != "loopback" && (isTunnel || isLink):
+		case isTunnel || isLink:
 			out[a.Index] = tcx.Interface{Ethernet: ethernet, Relays: isLink}
 		}
 	}

@@ -52,7 +52,7 @@ type Kernel struct {
 	filters map[nft.Family]filterElements // from the last Set
 
 	installed map[nft.Family]*decide.Table // see noteInstalled
-	cilium    ciliumProgram
+	program   tcxProgram
 
 	maxReservedPorts int // per portSpace
 
@@ -94,7 +94,7 @@ func (k *Kernel) Set(now time.Time, want decide.Table) error {
 		k.noteInstalled(f, now, err)
 		errs = append(errs, explain(err))
 	}
-	k.cilium.set(k.programConfig)
+	k.program.set(k.programConfig)
 	k.noteCounters()
 	parts, elements := arpTable(k.want)
 	errs = append(errs, explain(k.arp.set(parts, elements, renew)))
@@ -122,8 +122,8 @@ func (k *Kernel) Maintain(now time.Time) error {
 	if !intact || now.Sub(k.renewed) >= renewInterval || !maps.Equal(k.egress, k.want.Egress) || !reflect.DeepEqual(k.host, k.readHost()) {
 		return k.Set(now, *k.want)
 	}
-	if k.cilium.outdated() {
-		k.cilium.set(k.programConfig)
+	if k.program.outdated() {
+		k.program.set(k.programConfig)
 	}
 	routing := policyOf(k.want, k.host)
 	return errors.Join(k.router.sweep(routing), routing.add())
@@ -139,7 +139,11 @@ type Limits struct {
 
 	ProgramRuns  bool // see debugapi.Datapath
 	ProgramError string
+	OnlyRanges   bool // the program runs beside Calico, which itself passes unknown connections to the rules
 }
+
+// programDrains reports whether the tcx program can note and punt draining connections.
+func (l Limits) programDrains() bool { return l.ProgramRuns && !l.OnlyRanges }
 
 // Limits returns the features that do not work on this host, as of the last Set.
 func (k *Kernel) Limits() Limits {
@@ -148,9 +152,9 @@ func (k *Kernel) Limits() Limits {
 	}
 	strict := k.host.strictLoopback && k.want.HasIPv4
 	l := Limits{LeftOut: leftOut(k.tables()), Resets: k.resets(), NoRetries: strict || k.lacksRetries(), StrictLoopback: strict}
-	l.ProgramRuns = k.cilium.runs
-	if k.cilium.err != nil {
-		l.ProgramError = k.cilium.err.Error()
+	l.ProgramRuns, l.OnlyRanges = k.program.runs, k.host.calico && !k.host.cilium
+	if k.program.err != nil {
+		l.ProgramError = k.program.err.Error()
 	}
 	return l
 }
@@ -173,7 +177,7 @@ func (k *Kernel) tables() (all []*table) {
 
 // Close closes the netlink sockets, and removes the tcx program. The rules and routes stay in the kernel.
 func (k *Kernel) Close() {
-	k.cilium.close()
+	k.program.close()
 	for _, t := range k.tables() {
 		t.Close()
 	}

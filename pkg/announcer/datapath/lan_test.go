@@ -235,7 +235,7 @@ func (l *lan) apply(now time.Time, nodes ...*node) {
 				}
 				n.history = decide.Restore(s, left)
 			}
-			p := decide.NewPlan(s, plan.Decide(s)).WithProgram(n.kernel.Limits().ProgramRuns)
+			p := decide.NewPlan(s, plan.Decide(s)).WithProgram(n.kernel.Limits().programDrains())
 			before := n.history
 			n.history = before.Step(now, p, n.silent)
 			want := decide.Want(p, n.history)

@@ -166,6 +166,9 @@ func (k *Kernel) resets() (causes []debugapi.ResetCause) {
 			Remedy: fmt.Sprintf("set net/ipv4/conf/%s/rp_filter to 2", k.want.RelayLink),
 		})
 	}
+	if lingers {
+		causes = append(causes, k.bridgeResets()...)
+	}
 	for _, family := range k.want.Unrelayable {
 		causes = append(causes, debugapi.ResetCause{
 			Cause:  fmt.Sprintf("the nodes that take over cannot relay %[1]s packets to this Node, which has no %[1]s address in their Ethernet subnets", family),

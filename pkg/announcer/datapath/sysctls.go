@@ -16,6 +16,7 @@ type sysctls struct {
 
 	strictLoopback bool // rp_filter is 1 on lo
 	cilium         bool // the sysctls of ciliumInterface exist
+	calico         bool // the sysctls of calicoInterface exist
 
 	// blindBridges are the filtering bridges, on a node whose service proxy keeps its connections outside
 	// conntrack. The rules cannot tell this node's connections from others there.
@@ -25,7 +26,7 @@ type sysctls struct {
 // readHost returns the host's settings for k.want. If the bridges cannot be read, the known ones stay.
 func (k *Kernel) readHost() sysctls {
 	host := readSysctls(k.want.RelayLink)
-	if host.cilium && k.want.CiliumReplacesKubeProxy {
+	if host.calico || host.cilium && k.want.CiliumReplacesKubeProxy {
 		var err error
 		if host.blindBridges, err = filteringBridges(k.want.Links); err != nil {
 			host.blindBridges = k.host.blindBridges
@@ -43,6 +44,7 @@ func readSysctls(relayLink string) sysctls {
 		sourceMarks:    max(sysctl(conf+"all/src_valid_mark"), sysctl(conf+"default/src_valid_mark")) > 0,
 		strictLoopback: strict("lo"),
 		cilium:         sysctl(conf+ciliumInterface+"/rp_filter") >= 0,
+		calico:         sysctl(conf+calicoInterface+"/rp_filter") >= 0,
 	}
 }
 

@@ -84,6 +84,9 @@ func OnNode(interfaces []string, kubeProxy plan.ProxyState) Proxy {
 // ReplacesKubeProxy reports whether p is known to implement Services instead of kube-proxy.
 func (p Proxy) ReplacesKubeProxy() bool { return p == CalicoEBPF || p == OVN || p == Cilium }
 
+// HasProgram reports whether the announcer runs its eBPF program ahead of p.
+func (p Proxy) HasProgram() bool { return p == CalicoEBPF || p == Cilium }
+
 // AppliesRangesAtExternalIPs reports whether p is known to apply spec.loadBalancerSourceRanges at a
 // Service's external IPs too.
 func (p Proxy) AppliesRangesAtExternalIPs() bool { return p == CalicoEBPF }
@@ -117,8 +120,8 @@ const (
 	ovnBypasses    = "OVN-Kubernetes serves Services in Open vSwitch, which bypasses the nftables table"
 )
 
-// limits lists the features that do not work with each proxy, and why. With Cilium, DrainConnections
-// and FilterRanges do work on a node whose announcer reports its eBPF program.
+// limits lists the features that do not work with each proxy, and why. If the proxy HasProgram,
+// DrainConnections and FilterRanges do work on a node whose announcer reports its eBPF program.
 var limits = map[Proxy]map[Feature]string{
 	IPVS: {AvoidDeadNodes: "kube-proxy runs in IPVS mode"},
 	CalicoEBPF: {

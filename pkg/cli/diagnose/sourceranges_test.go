@@ -127,6 +127,13 @@ func (s *scenario) restricted() *v1.Service {
 	return svc
 }
 
+func (s *scenario) withProgramBesideCalico() {
+	s.withProxyInterface("bpfin.cali")
+	for i := range s.pages {
+		s.pages[i].Datapath.ProgramRuns = true
+	}
+}
+
 func denyList() map[string]string {
 	return map[string]string{"service.cilium.io/src-ranges-policy": "deny"}
 }
@@ -166,13 +173,18 @@ func TestOpenPortsOfARestrictedService(t *testing.T) {
 			s.withProxyInterface("bpfin.cali")
 			svc.Spec.ExternalIPs = []string{"198.51.100.7"}
 		}, nodePort + "Calico", patch},
+		"Calico without the program on one node": {func(s *scenario, _ *v1.Service) {
+			s.withProgramBesideCalico()
+			s.pages[1].Datapath.ProgramRuns = false
+		}, nodePort + "Calico in eBPF mode translates packets before the nftables table sees them, and the announcer's eBPF program does not run on n2", patch},
 		"Calico and the annotation": {func(s *scenario, svc *v1.Service) {
 			s.withProxyInterface("bpfin.cali")
 			svc.Spec.ExternalIPs = []string{"198.51.100.7"}
 			moveRangesToAnnotation(svc)
 		}, "node port 30053/UDP, external IP 198.51.100.7 and IP 192.0.2.101, because Calico", patch},
 
-		"the rules are in place": {change: func(*scenario, *v1.Service) {}},
+		"the rules are in place":  {change: func(*scenario, *v1.Service) {}},
+		"Calico with the program": {change: func(s *scenario, _ *v1.Service) { s.withProgramBesideCalico() }},
 		"no node port": {change: func(s *scenario, svc *v1.Service) {
 			rulesOff(s, svc)
 			svc.Spec.Ports[1].NodePort = 0

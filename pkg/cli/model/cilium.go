@@ -49,12 +49,12 @@ func (c Cilium) usesXDP() bool {
 }
 
 // WhyBypassed explains why the service proxy keeps f from working on some of nodes, or returns "" if
-// it does not. f is DrainConnections or FilterRanges, which work with Cilium on the nodes that
-// report the announcer's eBPF program.
+// it does not. f is DrainConnections or FilterRanges, which work with Cilium and Calico on the
+// nodes that report the announcer's eBPF program.
 func (c *Cluster) WhyBypassed(f serviceproxy.Feature, nodes []string) string {
 	proxy := c.Proxy()
 	why := proxy.WhyNot(f)
-	if proxy != serviceproxy.Cilium || len(nodes) == 0 {
+	if why == "" || !proxy.HasProgram() || len(nodes) == 0 {
 		return why
 	}
 	if c.Cilium.Value.usesXDP() {

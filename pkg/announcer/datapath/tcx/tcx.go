@@ -1,4 +1,5 @@
-// Package tcx runs an eBPF program ahead of Cilium's, so that the nftables rules work with Cilium.
+// Package tcx runs an eBPF program ahead of Cilium's, so that the nftables rules work with Cilium. It
+// does the same for Calico in eBPF mode, to which "Cilium" in this package also refers.
 //
 // Cilium takes a Service's packets at the tcx ingress hook, before netfilter. Our program is first
 // at that hook, and punts a few packets: it sends them up the stack, where the rules refuse or relay them.

@@ -26,11 +26,11 @@ type Datapath struct {
 	DeadNodes       []DeadNode `json:",omitempty"` // sorted by name
 	ForwardingOff   []DeadNode `json:",omitempty"` // members with forwarding disabled, whose pods are avoided too; sorted by name
 
-	// ProgramRuns is true if the tcx program precedes Cilium's on every filtered interface. Source
-	// ranges and connection draining then work with Cilium, unless their part is left out.
+	// ProgramRuns is true if the tcx program precedes Cilium's or Calico's on every filtered interface.
+	// Source ranges and connection draining then work without kube-proxy, unless their part is left out.
 	ProgramRuns bool `json:",omitempty"`
 
-	// ProgramError is why that program does not run on a node with Cilium.
+	// ProgramError is why that program does not run on a node with Cilium, or with Calico in eBPF mode.
 	ProgramError string `json:",omitempty"`
 }
 

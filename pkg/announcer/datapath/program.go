@@ -12,35 +12,36 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// ciliumProgram keeps the tcx program in step with the nftables rules, on a node that runs Cilium.
-type ciliumProgram struct {
-	program    tcx.Program
+// tcxProgram keeps the tcx program in step with the nftables rules, on a node that runs Cilium, or
+// Calico in eBPF mode.
+type tcxProgram struct {
+	loaded     tcx.Program
 	interfaces hostInterfaces
 
 	runs bool  // the program is attached to every interface that needs it
-	err  error // why it does not run; nil without Cilium
+	err  error // why it does not run; nil if the node does not need it
 }
 
-// set updates the program. configure is called only if the node runs Cilium.
-func (c *ciliumProgram) set(configure func(*hostInterfaces) tcx.Config) {
+// set updates the program. configure is called only if the node needs it.
+func (c *tcxProgram) set(configure func(*hostInterfaces) tcx.Config) {
 	if errors.Is(c.err, tcx.ErrUnavailable) {
 		return
 	}
 	listErr := c.interfaces.update() // Maintain repeats a failed update
 	if c.interfaces.links == nil {
-		c.program.Close()
+		c.loaded.Close()
 		c.runs, c.err = false, listErr
 		return
 	}
-	c.err = c.program.Set(configure(&c.interfaces))
+	c.err = c.loaded.Set(configure(&c.interfaces))
 	c.runs = c.err == nil
 }
 
 // outdated reports whether set is needed although the nftables rules have not changed.
-func (c *ciliumProgram) outdated() bool { return c.err != nil || c.interfaces.changed() }
+func (c *tcxProgram) outdated() bool { return c.err != nil || c.interfaces.changed() }
 
-func (c *ciliumProgram) close() {
-	c.program.Close()
+func (c *tcxProgram) close() {
+	c.loaded.Close()
 	c.interfaces.close()
 }
 
@@ -63,8 +64,8 @@ func (k *Kernel) noteInstalled(f nft.Family, now time.Time, err error) {
 // stopPunting must be called before k.want is written. It stops the program from punting packets that
 // the new rules would reset instead of relaying them. Cilium may be able to serve those packets.
 func (k *Kernel) stopPunting() {
-	if k.cilium.runs {
-		k.cilium.set(k.programConfig)
+	if k.program.runs {
+		k.program.set(k.programConfig)
 	}
 }
 
@@ -108,7 +109,7 @@ const awaitTimeout = 500 * time.Millisecond
 // update. Cilium would reset each connection whose packet arrived earlier.
 func (rec *Reconciler) AwaitProgram(s plan.Snapshot, verdicts []plan.Verdict, changes []plan.Change) {
 	rec.mu.Lock()
-	waits := rec.limits.ProgramRuns && rec.table.BeginsToPunt(s, verdicts, changes)
+	waits := rec.limits.programDrains() && rec.table.BeginsToPunt(s, verdicts, changes)
 	rec.mu.Unlock()
 	if !waits {
 		return
@@ -131,8 +132,8 @@ func (rec *Reconciler) isBehind() bool {
 	return rec.behind()
 }
 
-func (rec *Reconciler) programRuns() bool {
+func (rec *Reconciler) programDrains() bool {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
-	return rec.limits.ProgramRuns
+	return rec.limits.programDrains()
 }
