@@ -60,6 +60,44 @@ func TestRelayedPacketsLoseCiliumsHostMark(t *testing.T) {
 	}
 }
 
+// Cilium's installNoConntrackIptablesRules also covers the clients in its native routing CIDR.
+func TestUntrackedConnectionsSurviveAMoveWithCilium(t *testing.T) {
+	l := newCiliumLAN(t, 2, "")
+	for _, n := range l.nodes {
+		load(n.Host, "table inet cilium { chain raw { type filter hook prerouting priority raw; tcp dport 80 notrack; }; }")
+	}
+	talks := l.open(2)
+	l.moveTo(l.nodes[1])
+	l.alive("after the move", append(talks, l.open(2)...))
+}
+
+// The program has no note of these connections, and tags their packets.
+func TestIdleConnectionsSurviveAMoveBackBesideKubeProxy(t *testing.T) {
+	l := newLAN(t, 2, "")
+	n1 := l.nodes[0]
+	l.snapshot.Self.Proxy = plan.ProxyAnswers
+	for _, n := range l.nodes {
+		n.addLink(ciliumInterface)
+	}
+	l.moveTo(n1)
+	talks := l.open(2)
+	l.moveTo(l.nodes[1])
+	l.later += time.Minute
+	l.moveTo(n1)
+	for family := range service {
+		if !n1.punts("eth0", segmentFrom(family, 1).frame(n1.links[0].MAC)) {
+			t.Fatal("the program punts nothing")
+		}
+	}
+	load(n1.Host, "table inet watch { chain in { type filter hook prerouting priority -149; tcp dport 80 meta priority != none drop; }; }")
+	l.alive("after the move back", talks)
+
+	const relaysInvalid = "ct state invalid,new,untracked"
+	if rules := n1.Sh("nft list ruleset"); strings.Contains(rules, relaysInvalid) {
+		t.Errorf("one invalid segment would reset a connection of this node:\n%s", rules)
+	}
+}
+
 func TestBusyConnectionsSurviveAMoveBackWithCilium(t *testing.T) {
 	l := newCiliumLAN(t, 2, "")
 	talks := l.open(1)
@@ -167,7 +205,7 @@ func TestProgramPuntsOnlyUnknownConnectionsOfADrainingIP(t *testing.T) {
 		}
 
 		n2.keepOnly(debugapi.PartPing)
-		n2.Do(func() { n2.kernel.cilium.set(n2.kernel.programConfig) })
+		n2.Do(func() { n2.kernel.program.set(n2.kernel.programConfig) })
 		check("without the relay rules, a segment", false, 1)
 		check("without the relay rules, a SYN", false, 5, syn)
 		l.apply(time.Now(), n2)
