@@ -16,8 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// testTimeout bounds waits that take milliseconds on an idle host. Passing tests never reach it:
-// fifty members in one process, with the race detector and a load average of 20, converge in 40 s.
+// testTimeout bounds waits that take milliseconds on an idle host. Passing tests never reach it.
 const testTimeout = 5 * time.Minute
 
 // cluster is a set of members with real sockets, each on its own loopback address.

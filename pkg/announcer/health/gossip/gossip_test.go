@@ -217,6 +217,7 @@ func TestSimultaneousUpdatesArriveEverywhere(t *testing.T) {
 }
 
 // The members start simultaneously, as after a power failure, and compete for CPU in one process.
+// scripts/test runs this without the race detector, under which their timers need a quarter of a core.
 func TestFiftyMembersFindEachOther(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.WAN
