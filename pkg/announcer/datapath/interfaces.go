@@ -26,8 +26,7 @@ const (
 type hostInterfaces struct {
 	links []netlink.Link // nil if the node does not need the program
 	own   []netip.Addr
-
-	uplinkPorts map[int]netlink.Link // see links.UplinkPorts
+	ports map[int]links.Port
 
 	// events receives a message when an interface or an IP changes. It is nil if the lists are outdated.
 	events *nl.NetlinkSocket
@@ -83,7 +82,7 @@ func (h *hostInterfaces) readAll() error {
 	if err != nil {
 		return err
 	}
-	h.links, h.own, h.uplinkPorts = all, nil, links.UplinkPorts(all)
+	h.links, h.own, h.ports = all, nil, links.Ports(all)
 	for _, a := range addresses {
 		ip, _ := netip.AddrFromSlice(a.IP)
 		h.own = append(h.own, ip.Unmap())
@@ -92,7 +91,7 @@ func (h *hostInterfaces) readAll() error {
 }
 
 // filtered returns the interfaces on which addFindList checks packets: the named links, and the tunnels.
-// It omits the network plugin's own interfaces. Only nodes and pods send on them, without a MAC that would
+// It omits Cilium's and Calico's own devices. Only nodes and pods send on them, without a MAC that would
 // exempt them.
 //
 // It adds the uplink ports beneath the named links, where Cilium and br_netfilter can take a packet before
@@ -104,12 +103,12 @@ func (h *hostInterfaces) filtered(names []string) map[int]tcx.Interface {
 		ethernet := a.EncapType == "ether"
 		isTunnel := !ethernet || l.Type() == "tuntap"
 		isLink := slices.Contains(names, a.Name)
-		switch top := h.uplinkPorts[a.Index]; {
+		switch port, isPort := h.ports[a.Index]; {
 		case a.EncapType == "loopback", strings.HasPrefix(a.Name, "cilium_"), strings.HasSuffix(a.Name, ".cali"):
-		case top != nil && slices.Contains(names, top.Attrs().Name):
-			port := tcx.Interface{Ethernet: ethernet, Relays: true, Port: true}
-			copy(port.MAC[:], top.Attrs().HardwareAddr)
-			out[a.Index] = port
+		case isPort && (port.MayBeUplink || isTunnel) && slices.Contains(names, port.Top.Attrs().Name):
+			i := tcx.Interface{Ethernet: ethernet, Relays: true, Bridged: port.Top.Type() == "bridge"}
+			copy(i.MAC[:], port.Top.Attrs().HardwareAddr)
+			out[a.Index] = i
 		case isTunnel || isLink:
 			out[a.Index] = tcx.Interface{Ethernet: ethernet, Relays: isLink}
 		}

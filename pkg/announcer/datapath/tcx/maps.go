@@ -38,7 +38,7 @@ type attachment struct {
 const (
 	flagEthernet = 1 << iota
 	flagRelays
-	flagPort
+	flagBridged
 )
 
 // maxNotes sizes the Bloom filter of mapNotes, to 1 MiB. The filter never evicts a note, which would
@@ -117,8 +117,8 @@ func (c Config) buildInterfaces(name mapName) (*ebpf.Map, error) {
 		if i.Relays {
 			flags |= flagRelays
 		}
-		if i.Port {
-			flags |= flagPort
+		if i.Bridged {
+			flags |= flagBridged
 		}
 		e.add(uint32(index), attachment{i.MAC, flags})
 	}

@@ -293,10 +293,10 @@ func (m assembler) puntExcludedClient() code {
 	)
 }
 
-// skipOtherHostsFrame leaves a frame with Cilium if it arrives at a port, and is not for this node's MAC.
+// skipOtherHostsFrame leaves a frame with Cilium if it arrives beneath a bridge, and is not for this node's MAC.
 func skipOtherHostsFrame() code {
 	const macSize, ours = 6, "for this node"
-	c := slices.Concat(jumpWithout(flagPort, ours), code{asm.Mov.Imm(asm.R2, 0)}, readBytes(header, macSize))
+	c := slices.Concat(jumpWithout(flagBridged, ours), code{asm.Mov.Imm(asm.R2, 0)}, readBytes(header, macSize))
 	for at := int16(0); at < macSize; at += 2 {
 		c = append(c,
 			asm.LoadMem(asm.R1, variables, header+at, asm.Half),

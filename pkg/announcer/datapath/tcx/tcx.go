@@ -60,10 +60,10 @@ type Interface struct {
 	Ethernet bool // other interfaces have no link-layer header
 	Relays   bool // the nftables rules relay the packets that arrive there
 
-	// Port is true beneath a bond or a bridge. A bridge also switches other nodes' connections, so only
-	// the frames to MAC are noted or relayed there.
-	Port bool
-	MAC  [6]byte
+	// Bridged is true beneath a bridge, which also switches other nodes' connections. Only the frames
+	// to MAC are noted or relayed there. A bond in balance-alb mode also receives at its ports' MACs.
+	Bridged bool
+	MAC     [6]byte
 }
 
 // Program is the eBPF program with its maps and attachments. The zero value is not loaded. Its methods

@@ -128,19 +128,21 @@ func (s stack) mayBeUplink(port netlink.Link) bool {
 	return true
 }
 
-// UplinkPorts returns the ports at any depth beneath a bond, team or bridge that may be uplinks. It maps
-// each port's index to the topmost of those interfaces.
-func UplinkPorts(all []netlink.Link) map[int]netlink.Link {
-	s, tops := newStack(all, nil), map[int]netlink.Link{}
+// Port describes an interface at any depth beneath a bond, team or bridge.
+type Port struct {
+	Top         netlink.Link // the topmost of those
+	MayBeUplink bool         // it is not a pod's or a guest's
+}
+
+// Ports returns the ports among all, by index.
+func Ports(all []netlink.Link) map[int]Port {
+	s, ports := newStack(all, nil), map[int]Port{}
 	for _, port := range all {
-		if !s.mayBeUplink(port) {
-			continue
-		}
 		for master := port.Attrs().MasterIndex; hasPorts(s.kind(master)); master = s.links[master].Attrs().MasterIndex {
-			tops[port.Attrs().Index] = s.links[master]
+			ports[port.Attrs().Index] = Port{s.links[master], s.mayBeUplink(port)}
 		}
 	}
-	return tops
+	return ports
 }
 
 func hasPorts(kind string) bool { return kind == "bond" || kind == "team" || kind == "bridge" }
