@@ -32,13 +32,18 @@ func Need(t testing.TB, programs ...string) {
 			missing = p + " (scripts/need installs it)"
 		}
 	}
-	switch {
-	case missing == "":
-	case os.Getenv("CCM_REQUIRE_NETNS") == "1":
-		t.Fatalf("CCM_REQUIRE_NETNS is 1, and this is missing: %s", missing)
-	default:
-		t.Skipf("needs %s; CCM_REQUIRE_NETNS=1 makes this a failure", missing)
+	if missing != "" {
+		Lacks(t, missing)
 	}
+}
+
+// Lacks skips the test because something is missing, or fails it with CCM_REQUIRE_NETNS=1.
+func Lacks(t testing.TB, missing string) {
+	t.Helper()
+	if os.Getenv("CCM_REQUIRE_NETNS") == "1" {
+		t.Fatalf("CCM_REQUIRE_NETNS is 1, and this is missing: %s", missing)
+	}
+	t.Skipf("needs %s; CCM_REQUIRE_NETNS=1 makes this a failure", missing)
 }
 
 // Host is an anonymous network namespace and a thread inside it. Both are removed when the test

@@ -43,10 +43,12 @@ func filteringBridges(names []string) (map[config.Family][]string, error) {
 	return out, nil
 }
 
-// bridgeResets returns why this node relays nothing on a filtering bridge, if that is so.
+// bridgeResets returns why this node relays nothing on a filtering bridge, if that is so. It ignores a bridge
+// that has neither the Node's address nor a default route, which usually leads to no clients.
 func (k *Kernel) bridgeResets() []debugapi.ResetCause {
 	bridges := slices.Concat(k.host.blindBridges[config.IPv4], k.host.blindBridges[config.IPv6])
-	if len(bridges) == 0 || k.host.cilium && k.program.runs {
+	bridges = slices.DeleteFunc(bridges, func(name string) bool { return name != k.want.RelayLink && !slices.Contains(k.want.DefaultLinks, name) })
+	if len(bridges) == 0 || !k.want.Lingers || k.host.cilium && k.program.runs {
 		return nil
 	}
 	remedy := "if nothing needs br_netfilter, set net.bridge.bridge-nf-call-iptables and bridge-nf-call-ip6tables to 0"

@@ -11,6 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/test/kernel"
+	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
 // uplink is the former eth0 of a node whose eth0 is a bridge or a VLAN.
@@ -51,7 +52,7 @@ func (l *lan) filterBridges(value string) {
 func newBridgedLAN(t *testing.T, nodes int, configYAML string) *lan {
 	l := newExposedLAN(t, nodes, configYAML).stackEth0("link add eth0 type bridge", "link set "+uplink+" master eth0")
 	if sysctl("bridge/bridge-nf-call-iptables") < 0 {
-		t.Skip("needs the module br_netfilter")
+		wire.Lacks(t, "the module br_netfilter")
 	}
 	l.filterBridges("1")
 	return l
@@ -106,6 +107,11 @@ func TestFilteringBridgeKeepsOwnConnectionsWithoutTags(t *testing.T) {
 			l.alive("on "+n.Name, l.open(2))
 		}
 	})
+	t.Run("Calico", func(t *testing.T) {
+		l := newBridgedLAN(t, 2, "").withStandIn(calicoInterface, "eth0")
+		l.moveTo(l.nodes[1])
+		l.alive("after the move", l.open(2))
+	})
 	for name, remedy := range map[string]string{ciliumInterface: "let the eBPF program run", calicoInterface: "bridge-nf-call-iptables"} {
 		t.Run(name+" without the program", func(t *testing.T) {
 			l := newBridgedLAN(t, 2, "").withStandIn(name, "eth0")
@@ -154,6 +160,24 @@ func TestBridgeDrainsAgainOnceCalicoHasLeftEBPFMode(t *testing.T) {
 	n2.hasResetCause("")
 	n2.hasProgramOn("without eBPF mode")
 	l.alive("without eBPF mode", idle)
+}
+
+func TestBridgeIsNoCauseOfResetsIfNothingDrainsThere(t *testing.T) {
+	for name, change := range map[string]func(*lan, *node){
+		"draining is off": func(l *lan, _ *node) { l.configure("advertisements: [{layer2: {}, linger: 0s}]") },
+		"the bridge is for guests": func(_ *lan, n *node) {
+			n.links[0].Name, n.links[1].Name = n.links[1].Name, n.links[0].Name
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newBridgedLAN(t, 1, "")
+			l.nodes[0].addLink(calicoInterface)
+			l.nodes[0].hasResetCause("bridge-nf-call-iptables")
+			change(l, l.nodes[0])
+			l.apply(time.Now(), l.nodes...)
+			l.nodes[0].hasResetCause("")
+		})
+	}
 }
 
 // holdsRanges checks that only the admitted client is served, at every socket.
@@ -209,8 +233,15 @@ func TestProgramRunsOnlyOnUplinkPorts(t *testing.T) {
 }
 
 func TestPortLeavesSwitchedConnectionsAlone(t *testing.T) {
+	for _, port := range []string{uplink, "tap0"} {
+		t.Run(port, func(t *testing.T) { leavesSwitchedConnectionsAlone(t, port) })
+	}
+}
+
+func leavesSwitchedConnectionsAlone(t *testing.T, port string) {
 	l := newBridgedLAN(t, 2, "").withStandIn(ciliumInterface, "eth0")
 	n2 := l.nodes[1]
+	ip(n2.Host, "tuntap add tap0 mode tap", "link set tap0 master eth0")
 	l.restrict(clientsRanges...)
 	l.moveTo(n2)
 	own := n2.links[0].MAC
@@ -223,16 +254,16 @@ func TestPortLeavesSwitchedConnectionsAlone(t *testing.T) {
 				frame[position] ^= 0x10
 				return frame
 			}
-			if n2.punts(uplink, switched(segment.frame(own))) || n2.punts(uplink, switched(syn.frame(own))) {
+			if n2.punts(port, switched(segment.frame(own))) || n2.punts(port, switched(syn.frame(own))) {
 				t.Errorf("%s is punted for another MAC", segment)
 			}
-			if !n2.punts(uplink, segment.frame(own)) {
+			if !n2.punts(port, segment.frame(own)) {
 				t.Errorf("%s was noted for another MAC", segment)
 			}
-			if n2.punts(uplink, syn.frame(own)) || n2.punts("eth0", segment.frame(own)) {
+			if n2.punts(port, syn.frame(own)) || n2.punts("eth0", segment.frame(own)) {
 				t.Errorf("%s is not noted at the port", segment)
 			}
-			if !n2.punts(uplink, switched(n2.excludedSYN(family))) {
+			if !n2.punts(port, switched(n2.excludedSYN(family))) {
 				t.Error("an excluded client stays with Cilium for another MAC")
 			}
 		}

@@ -22,6 +22,7 @@ type Table struct {
 	Own     []netip.Addr // at most one node IP per family; pings to Service IPs are redirected to it
 	Links   []string     // the interfaces on which clients' packets arrive
 	HasIPv4 bool         // a Service has an IPv4 address, or may get one from a pool
+	Lingers bool         // connection draining is on for a Service IP
 
 	CiliumReplacesKubeProxy bool // if the node runs Cilium at all; see serviceproxy.CiliumReplacesKubeProxy
 
@@ -101,6 +102,7 @@ func Want(p Plan, h History) Table {
 	}
 	t.HasIPv4 = slices.ContainsFunc(t.Entries, func(e Entry) bool { return e.Address.Is4() }) ||
 		slices.ContainsFunc(s.Config.Pools, func(pool config.Pool) bool { return pool.Size(config.IPv4) > 0 })
+	t.Lingers = slices.ContainsFunc(p.addresses, func(a address) bool { return a.Linger > 0 })
 	t.Gateways, t.Numbers = gateways(s)
 	t.Cluster, t.NodeMACs = clusterAddresses(s), nodeMACs(s)
 	t.addEgress(s, p.verdicts)
