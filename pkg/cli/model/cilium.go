@@ -57,7 +57,7 @@ func (c *Cluster) WhyBypassed(f serviceproxy.Feature, nodes []string) string {
 	if why == "" || !proxy.HasProgram() || len(nodes) == 0 {
 		return why
 	}
-	if c.Cilium.Value.usesXDP() {
+	if proxy == serviceproxy.Cilium && c.Cilium.Value.usesXDP() {
 		return "Cilium serves Services in XDP, which bypasses the nftables table and the announcer's eBPF program"
 	}
 	var without, unread []string
