@@ -12,8 +12,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # This is make soak-short and make soak-faults, spread over machines. It lacks lab-cilium,
-        # because no runner has a build of Cilium.
+        # This is make soak-short and make soak-faults, spread over machines. It lacks lab-cilium
+        # and lab-calico, because no runner has a build of Cilium or Calico.
         include:
           - { target: soak-packages, parts: "" }
           - { target: soak-routers, parts: "" }
