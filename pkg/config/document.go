@@ -98,7 +98,7 @@ var documentShape = object(
 	field("excludeLabel", excludeLabel(), func(d *documentDoc) *ExcludeLabel { return &d.excludeLabel },
 		"Whether the label `node.kubernetes.io/exclude-from-external-load-balancers` stops a Node from announcing. `honor` is the same as `honour`."),
 	field("dataPathCheck", oneOf(DataPathAuto, DataPathOff), func(d *documentDoc) *DataPathCheck { return &d.dataPathCheck },
-		"Whether other nodes are preferred while a node's kube-proxy is unhealthy (port 10256) or has exited, or a sysctl disables IP forwarding. A kube-proxy that has never responded is ignored."),
+		"Whether other nodes are preferred while a node's kube-proxy is unhealthy (port 10256) or has exited, or a sysctl disables IP forwarding. A kube-proxy that has never responded is ignored. With `off`, Cilium is taken to replace kube-proxy."),
 	field("synCheck", oneOf(DataPathAuto, DataPathOff), func(d *documentDoc) *DataPathCheck { return &d.synCheck },
 		"Whether announcers send TCP SYN probes to Services, to check [that a node forwards traffic](../layer2.md#checks-between-nodes)."),
 	field("datapath", rejectBoolean(datapathShape), func(d *documentDoc) *datapathDoc { return &d.datapath },

@@ -76,8 +76,8 @@ func (w *Watcher) probeProxy(ctx context.Context) probeResult {
 
 // probeHealthz requests kube-proxy's /healthz at address and classifies the response. kube-proxy
 // returns 503 when its rules are stale, but also when the Node is about to be removed. The latter
-// is not a forwarding fault and is handled elsewhere, so it counts as healthy. Only kube-proxy's
-// response has the field nodeEligible.
+// is not a forwarding fault and is handled elsewhere, so it counts as healthy. A response without
+// the field nodeEligible is not kube-proxy's.
 func probeHealthz(ctx context.Context, client *http.Client, address string) probeResult {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/healthz", nil)
 	if err != nil {
