@@ -224,7 +224,7 @@ func TestReferenceOfKeysIsUpToDate(t *testing.T) {
 		fmt.Fprintf(&b, "\n## %s\n", p.name)
 		for _, table := range p.tables {
 			fmt.Fprintf(&b, "\n### %s\n\n", strings.ToUpper(table.what[:1])+table.what[1:])
-			if rows := table.rows(); rows != "" {
+			if rows := table.rows(p.of != ""); rows != "" {
 				b.WriteString("| Key | Becomes |\n|---|---|\n" + rows)
 			} else {
 				b.WriteString("All keys are converted.\n")
@@ -257,12 +257,21 @@ func (k key) hasCaveat() bool {
 
 // rows renders the keys of t that have a caveat as Markdown table rows. Keys with the same outcome share a
 // row. Beside a row for all remaining keys, it omits none, because they would seem to match that row.
-func (t table) rows() string {
+//
+// If the product is imported, its users read the advice for lost keys in the report, so these keys
+// share the last row. TestKeysAreConvertedAsDocumented checks that advice for every key with an
+// example, except for flags.
+func (t table) rows(imported bool) string {
 	hasRemainder := slices.ContainsFunc(t.keys, func(k key) bool { return k.fate != kept && strings.Contains("."+k.name, ".*") })
-	var outcomes []string
+	var outcomes, reported []string
 	names := map[string][]string{}
 	for _, k := range t.keys {
 		if !k.hasCaveat() && !hasRemainder {
+			continue
+		}
+		hasTestedAdvice := k.value != "" && !strings.HasPrefix(k.name, "--")
+		if imported && k.fate == lost && hasTestedAdvice {
+			reported = append(reported, strings.Split(k.name, ", ")...)
 			continue
 		}
 		outcome := k.becomes()
@@ -275,6 +284,9 @@ func (t table) rows() string {
 	for _, outcome := range outcomes {
 		fmt.Fprintf(&b, "| `%s` | %s |\n", strings.Join(names[outcome], "`, `"), outcome)
 	}
+	if len(reported) > 0 {
+		fmt.Fprintf(&b, "| `%s` | %s |\n", strings.Join(reported, "`, `"), lost)
+	}
 	return b.String()
 }
 
@@ -286,7 +298,8 @@ const keysHead = `<!-- Generated from the source by: make update -->
 equivalent.
 
 - **Lost** keys cannot be converted. Like unknown keys, they are reported with their location and
-  advice, and the exit code is 3.
+  advice, and the exit code is 3. The advice names a replacement if there is one. DHCP, dynamic
+  DNS, UPnP, traffic mirroring, external allocators such as NetBox, and routes to pods have none.
 - **Needless** keys need no equivalent, and are skipped.
 - **Understood** annotations [keep working](services.md#annotations).
 
