@@ -39,8 +39,9 @@ var unconvertedKinds = []unconvertedKind{
 	{groups: openELBGroups, kind: "BgpPeer", advice: fromOpenELB + "add its spec.conf.neighborAddress and spec.conf.peerAs to bgp.peers, as address and asn"},
 
 	{groups: calicoGroups, kind: "IPPool", only: isCalicoServicePool,
-		advice: "Calico's pools for Services are not converted: add its spec.cidr to a pool with announcedByOthers, " +
-			"and stop Calico from allocating (docs/bgp.md#a-cni-that-peers-with-the-router)"},
+		advice: "Calico's pools for Services are not converted: add its spec.cidr to a pool, " +
+			"and stop Calico from allocating and from responding to ARP and NDP (docs/migrate.md#from-calico). " +
+			"If Calico advertises the range by BGP, give that pool announcedByOthers"},
 	{groups: calicoGroups, kind: "BGPConfiguration",
 		only:     func(o *object) bool { return len(calicoPrefixes(o)) > 0 },
 		harmless: func(*importer) bool { return true },
