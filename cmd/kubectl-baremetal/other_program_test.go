@@ -20,6 +20,7 @@ func TestConflictWithAnotherProgramNamesIt(t *testing.T) {
 		{"kube-vip:v1", "n2", "step 5 of docs/migrate.md#from-kube-vip"},
 		{"metallb/speaker:v1", "n1", "MetalLB runs on n1 (Pod kube-system/other): stop it"},
 		{"kube-vip:v1", "n2", "stop the program on n1 that announces 192.0.2.101"},
+		{"calico/node:v3", "n1", "For Calico, which responds for the IPs of its own pools, follow docs/migrate.md#from-calico"},
 	} {
 		a, p := newAPI(t), samples.Plan(t)
 		s := contested(a.objects["/api/v1/services"].(v1.ServiceList).Items[0])
@@ -39,6 +40,14 @@ func TestConflictWithAnotherProgramNamesIt(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestCheckNamesCalicoIfASecondNodeResponds(t *testing.T) {
+	s := newStage(t)
+	s.answer = func(l *debugapi.CheckedLink) {
+		l.Answers = append(l.Answers, debugapi.Responder{MAC: "02:00:00:00:00:03", Node: "n3"})
+	}
+	says(t, s.serve(), "check shop/web", "besides the owner", "Calico's IPPools, follow docs/migrate.md#from-calico", "error: a step failed")
 }
 
 // runsKubeVIP adds a kube-vip pod whose container has the given fields, in YAML.

@@ -91,7 +91,8 @@ func otherProgramRemedy(obs observed.State, address netip.Addr, node string) str
 	}
 	if len(hints) == 0 {
 		return fmt.Sprintf("stop the program on %s that announces %s, such as keepalived, unless it also holds the control plane's IP: "+
-			"then remove only %[2]s from its configuration. For kube-vip, follow step 5 of docs/migrate.md#from-kube-vip", node, address)
+			"then remove only %[2]s from its configuration. For kube-vip, follow step 5 of docs/migrate.md#from-kube-vip. "+
+			"For Calico, which responds for the IPs of its own pools, follow docs/migrate.md#from-calico", node, address)
 	}
 	return strings.Join(hints, "; ")
 }

@@ -186,5 +186,6 @@ func conflictRemedy(answers []debugapi.Responder) string {
 		return advice.ForeignHost
 	}
 	return "if it is the control plane's IP, give the Service another address; " +
-		"otherwise remove the address from that node's interfaces; kube-proxy in IPVS mode puts it there, and needs strictARP"
+		"otherwise remove the address from that node's interfaces; kube-proxy in IPVS mode puts it there, and needs strictARP\n" +
+		"if the address is in one of Calico's IPPools, follow docs/migrate.md#from-calico"
 }
