@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	networking "k8s.io/api/networking/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // The paths that answer in this file were recorded with Cilium 1.20.6 and its chart's defaults, on three
@@ -21,9 +20,7 @@ func (s *stage) onCilium() *network {
 	n := s.compares()
 	s.installCilium("none")
 	s.plan.LeftOut = map[string]string{"cilium_host": "NoARP"}
-	s.objects["/apis"] = metav1.APIGroupList{Groups: []metav1.APIGroup{{Name: "apps"}, {Name: "cilium.io"}}}
-	s.objects[ciliumPoliciesPath] = metav1.PartialObjectMetadataList{}
-	s.objects[ciliumClusterPoliciesPath] = metav1.PartialObjectMetadataList{}
+	servesCiliumAPI(s)
 	return n
 }
 
@@ -61,14 +58,13 @@ func TestScreensOfProbesOnCilium(t *testing.T) {
 }
 
 func TestCiliumsPoliciesExcuseProbesOnlyIfOneMayExist(t *testing.T) {
-	onePolicy := metav1.PartialObjectMetadataList{Items: []metav1.PartialObjectMetadata{{ObjectMeta: meta("", "rules")}}}
 	for name, c := range map[string]struct {
 		change  func(*stage)
 		excused bool
 	}{
-		"in another namespace":        {func(s *stage) { s.objects["/apis/cilium.io/v2/namespaces/web/ciliumnetworkpolicies"] = onePolicy }, false},
-		"in the namespace":            {func(s *stage) { s.objects[ciliumPoliciesPath] = onePolicy }, true},
-		"cluster-wide":                {func(s *stage) { s.objects[ciliumClusterPoliciesPath] = onePolicy }, true},
+		"in another namespace":        {func(s *stage) { s.addPolicy(ciliumAPI, "ciliumnetworkpolicies", "web", "rules") }, false},
+		"in the namespace":            {func(s *stage) { s.addPolicy(ciliumAPI, "ciliumnetworkpolicies", "shop", "rules") }, true},
+		"cluster-wide":                {func(s *stage) { s.addPolicy(ciliumAPI, "ciliumclusterwidenetworkpolicies", "", "rules") }, true},
 		"namespace is not listed":     {func(s *stage) { delete(s.objects, ciliumPoliciesPath) }, true},
 		"cluster is not listed":       {func(s *stage) { delete(s.objects, ciliumClusterPoliciesPath) }, true},
 		"NetworkPolicy is not listed": {func(s *stage) { delete(s.objects, networkPoliciesPath) }, true},

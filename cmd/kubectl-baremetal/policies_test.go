@@ -68,15 +68,9 @@ func readyPod(name, node string) v1.Pod {
 }
 
 // servesCiliumAPI adds Cilium's API, without any policy.
-func servesCiliumAPI(s *stage) {
-	s.objects["/apis"] = metav1.APIGroupList{Groups: []metav1.APIGroup{{Name: "cilium.io"}}}
-	s.objects[ciliumClusterPoliciesPath] = metav1.PartialObjectMetadataList{}
-	for _, svc := range s.services() {
-		s.objects["/apis/cilium.io/v2/namespaces/"+svc.Namespace+"/ciliumnetworkpolicies"] = metav1.PartialObjectMetadataList{}
-	}
-}
+func servesCiliumAPI(s *stage) { s.servesAPIs(ciliumAPI) }
 
-// At the client's rate limit, these lists take 10 to 16 s, which is several times the timeout.
+// At the client's rate limit, these lists take about 10 s, which is twice the timeout.
 func TestPoliciesAreReadInManyNamespaces(t *testing.T) {
 	const unchecked = "!could be checked"
 	flags := func(s *stage) []string { return append(s.serve(), "--request-timeout", "5s") }
@@ -99,16 +93,16 @@ func TestFindingNamesARefusedListAndKeepsItsVerdict(t *testing.T) {
 		path  string
 		fails bool
 	}{
-		"pods":                             {"/team-000/pods", true},
-		"NetworkPolicies":                  {"/networkpolicies", true},
-		"Services":                         {"/services", true},
-		"API groups":                       {"/apis", false},
-		"CiliumNetworkPolicies":            {"/ciliumnetworkpolicies", false},
-		"CiliumClusterwideNetworkPolicies": {"/ciliumclusterwidenetworkpolicies", false},
+		"pods":                            {"/team-000/pods", true},
+		"NetworkPolicies":                 {"/networkpolicies", true},
+		"Services":                        {"/services", true},
+		"API groups":                      {"/apis", false},
+		"ciliumnetworkpolicies.cilium.io": {"/ciliumnetworkpolicies", false},
+		"ciliumclusterwidenetworkpolicies.cilium.io": {"/ciliumclusterwidenetworkpolicies", false},
 	} {
 		t.Run(list, func(t *testing.T) {
 			s := behindPolicies(t, 1)
-			if strings.HasPrefix(list, "Cilium") {
+			if strings.HasPrefix(list, "cilium") {
 				servesCiliumAPI(s)
 			}
 			s.forbid(test.path)

@@ -24,7 +24,7 @@ type Policy struct {
 	Unenforced   bool // the network plugin ignores NetworkPolicies
 	Rejects      bool // the network plugin rejects by ICMP, as kube-router does, instead of dropping
 
-	// OtherAPI: the cluster also serves Calico's policy API or, with Cilium, has a policy of Cilium's.
+	// OtherAPI: the namespace also has a policy of Calico's or, with Cilium, of Cilium's.
 	// A policy there admits OtherAdmits in addition, and isolates the pods unless OtherAdmits is zero.
 	OtherAPI    bool
 	OtherAdmits Source

@@ -60,8 +60,8 @@ only the pods are probed. synCheck: off disables all TCP probes.
 These results are only warnings: a single lost probe, a fault on a node that currently
 gets no traffic, and a timeout where a network policy may admit clients but not nodes.
 A timeout is a failure if a NetworkPolicy admits no client at all to the pods' port.
-With Cilium, you need permission to list CiliumNetworkPolicies and
-CiliumClusterwideNetworkPolicies, or check assumes that such a policy exists.
+You need permission to list the policies of Cilium, Calico and policy.networking.k8s.io,
+if the cluster has these APIs, or check assumes that such a policy exists.
 
 If you may not query the announcers, it sends no probe. For a Service that you name, the
 error then has what the Service's namespace shows.

@@ -15,8 +15,7 @@ import (
 
 func (g *generated) addCilium(m *model.Cluster) {
 	m.Cilium.Value = model.Cilium{Installed: true, Settings: map[string]string{"kube-proxy-replacement": "true"}}
-	m.APIGroups.Value = append(m.APIGroups.Value, "cilium.io")
-	m.NoCiliumPolicy = map[string]bool{"shop": !g.Policy.OtherAPI}
+	m.OtherPolicies.Value = []model.PolicyList{{Group: "cilium.io", Namespaces: map[string]bool{"shop": g.Policy.OtherAPI}}}
 }
 
 // keepsNodesOut reports whether Cilium blocks the nodes at the first pod.

@@ -202,12 +202,11 @@ func (g *generated) read(healthy *model.Cluster) *model.Cluster {
 		netmodel.NodeLAN:  {netip.MustParsePrefix("192.0.2.0/24")},
 		netmodel.PodRange: {netip.MustParsePrefix("10.244.0.0/16")},
 	})}
-	m.APIGroups.Value = []string{"apps", "networking.k8s.io"}
 	switch {
 	case g.Cilium != "":
 		g.addCilium(&m)
 	case g.Policy.OtherAPI:
-		m.APIGroups.Value = append(m.APIGroups.Value, "crd.projectcalico.org")
+		m.OtherPolicies.Value = []model.PolicyList{{Group: "crd.projectcalico.org", Namespaces: map[string]bool{"shop": true}}}
 	}
 	return &m
 }

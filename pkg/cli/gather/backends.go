@@ -119,7 +119,6 @@ func (rd reading) backends(ctx context.Context) {
 	wanted := rd.backendNamespaces()
 	rd.m.Pods = map[string][]v1.Pod{}
 	rd.m.NetworkPolicies = map[string][]networking.NetworkPolicy{}
-	rd.m.NoCiliumPolicy = map[string]bool{}
 	rd.m.UnreadBackends = map[string]model.UnreadLists{}
 
 	var g errgroup.Group
@@ -127,8 +126,7 @@ func (rd reading) backends(ctx context.Context) {
 	withPolicies := slices.DeleteFunc(inReadingOrder(wanted), func(namespace string) bool { return !wanted[namespace].policies })
 	if len(withPolicies) > 0 {
 		g.Go(func() error {
-			rd.m.APIGroups = model.KnownIf(rd.apiGroups(ctx))
-			b.ciliumPolicies(ctx, withPolicies)
+			rd.m.OtherPolicies = model.KnownIf(rd.otherPolicies(ctx, withPolicies))
 			return nil
 		})
 	}

@@ -2,7 +2,6 @@ package gather
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	v1 "k8s.io/api/core/v1"
@@ -10,7 +9,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/rawapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/kubeclient"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -112,13 +110,10 @@ func (rd reading) cilium(ctx context.Context) {
 func (rd reading) ciliumPools(ctx context.Context) (names []string, err error) {
 	for _, version := range []string{"v2", "v2alpha1"} {
 		request := rd.client.Discovery().RESTClient().Get().AbsPath("/apis/cilium.io", version, "ciliumloadbalancerippools")
-		body, err := rawapi.Do(ctx, request.SetHeader("Accept", "application/json"))
+		var list metav1.PartialObjectMetadataList
+		err := decode(ctx, request.SetHeader("Accept", "application/json"), &list)
 		if apierrors.IsNotFound(err) {
 			continue
-		}
-		var list metav1.PartialObjectMetadataList
-		if err == nil {
-			err = json.Unmarshal(body, &list)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("list CiliumLoadBalancerIPPools: %w", err)

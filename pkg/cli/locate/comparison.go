@@ -46,7 +46,7 @@ type Setup struct {
 	// Backends are the Service's ready pods. The list is empty if they could not be read.
 	Backends []Backend
 
-	// OtherPolicyAPI is an API group with network policies that were not read, such as cilium.io.
+	// OtherPolicyAPI is an API group, such as cilium.io, that has or may have a network policy for the pods.
 	// OnlyNetworkPolicies reports whether it is known that there is no such group.
 	OtherPolicyAPI      string
 	OnlyNetworkPolicies bool

@@ -85,11 +85,7 @@ type Cluster struct {
 	Workloads       map[string][]Workload
 	UnreadBackends  map[string]UnreadLists
 	NetworkPolicies map[string][]networking.NetworkPolicy
-	APIGroups       Known[[]string] // the served API groups; read only if a probe has failed
-
-	// NoCiliumPolicy is true for a namespace if Cilium's policies were listed, and there is none in that
-	// namespace or cluster-wide.
-	NoCiliumPolicy map[string]bool
+	OtherPolicies   Known[[]PolicyList] // of the namespaces for which NetworkPolicies are listed
 
 	// Nodes.
 	Nodes          Known[[]v1.Node]     // sorted by name
@@ -113,8 +109,14 @@ type Cluster struct {
 // not needed.
 type UnreadLists struct {
 	Pods, Workloads, NetworkPolicies string
+}
 
-	CiliumPolicies string // of the namespace, or cluster-wide
+// PolicyList shows where network policies of one kind exist, such as Calico's GlobalNetworkPolicy. Their
+// rules are not read. An API group whose kinds are unknown is assumed to have a cluster-wide policy.
+type PolicyList struct {
+	Group      string
+	Namespaces map[string]bool // the namespaces that have a policy, with "" for a cluster-wide policy
+	Why        string          // the error; empty if the list succeeded
 }
 
 // Configuration is the user's or the accepted ConfigMap, with its parsed configuration.

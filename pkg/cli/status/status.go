@@ -46,8 +46,8 @@ You need permission to list Services, Nodes, Namespaces and the EndpointSlices i
 namespace default, and to get ConfigMaps, the Lease and the DaemonSet in the namespace
 of the installation. To show versions, the state of nodes and the address of the control
 plane, it lists Pods and port-forwards to them. To find causes, it lists workloads, Pods,
-NetworkPolicies and the EndpointSlices of all namespaces. With Cilium, it also lists
-CiliumNetworkPolicies and CiliumClusterwideNetworkPolicies.
+NetworkPolicies and the EndpointSlices of all namespaces. It also lists the network
+policies of Cilium, Calico and policy.networking.k8s.io, if the cluster has these APIs.
 
 Exit code: 0, even if Services are not served; 1 if the cluster cannot be read or,
 with --exit-code, if a check fails.`

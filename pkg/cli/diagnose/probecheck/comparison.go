@@ -111,12 +111,11 @@ func (r Result) emptyComparison(service string) locate.Comparison {
 	}
 	c.Cilium = r.obs.ServiceProxy == serviceproxy.Cilium || r.obs.ServiceProxy == serviceproxy.MaybeCilium
 	c.Masquerades = !c.Plan.Local && !r.obs.ServiceProxy.ReplacesKubeProxy() && !c.Cilium
-	if svc := r.obs.Service(service); svc != nil {
-		_, listed := r.obs.NetworkPolicies[svc.Namespace]
-		c.PoliciesRead = listed && len(r.obs.APIGroups.Value) > 0
-	}
 	namespace, _, _ := strings.Cut(service, "/")
-	c.OtherPolicyAPI, c.OnlyNetworkPolicies = otherPolicyAPI(r.obs, namespace)
+	_, listed := r.obs.NetworkPolicies[namespace]
+	c.PoliciesRead = listed && r.obs.OtherPolicies.Why == "" && r.obs.Service(service) != nil
+	c.OtherPolicyAPI, _ = otherPolicyAPI(r.obs, namespace)
+	c.OnlyNetworkPolicies = c.PoliciesRead && c.OtherPolicyAPI == ""
 	c.Unread = unreadList(r.obs, service)
 	for _, answer := range r.Compared {
 		c.ReadyPods = max(c.ReadyPods, answer.ReadyPods[service])

@@ -28,7 +28,6 @@ type blockedCluster struct{ policies, services, podsEach int }
 func (c blockedCluster) observe() observed.State {
 	nodes := []string{"n1", "n2", "n3"}
 	m := &model.Cluster{Pods: map[string][]v1.Pod{}, NetworkPolicies: map[string][]networking.NetworkPolicy{}}
-	m.APIGroups.Value = []string{"apps"}
 	app := func(i int) map[string]string { return map[string]string{"app": fmt.Sprint("app", i)} }
 	for i := range c.policies {
 		m.NetworkPolicies["shop"] = append(m.NetworkPolicies["shop"], networking.NetworkPolicy{

@@ -22,22 +22,22 @@ import (
 )
 
 // otherPolicyAPI returns an API group whose policies may admit or block connections to the pods of a
-// namespace besides the NetworkPolicies. none reports whether it is known that there is no such group.
-func otherPolicyAPI(obs observed.State, namespace string) (group string, none bool) {
-	// Cilium also enforces the NetworkPolicies, so they must have been listed too.
-	_, listed := obs.NetworkPolicies[namespace]
-	ciliumIsRuledOut := listed && obs.NoCiliumPolicy[namespace]
-	for _, group := range []string{
-		"cilium.io", "projectcalico.org", "crd.projectcalico.org", "crd.antrea.io", "kubeovn.io", "policy.networking.k8s.io",
-	} {
-		if group == "cilium.io" && ciliumIsRuledOut {
-			continue
-		}
-		if slices.Contains(obs.APIGroups.Value, group) {
-			return group, false
+// namespace besides the NetworkPolicies, or "". unread is the error of a list, if the group is returned only
+// because that list has failed.
+func otherPolicyAPI(obs observed.State, namespace string) (group, unread string) {
+	for _, list := range obs.OtherPolicies.Value {
+		if list.Namespaces[namespace] || list.Namespaces[metav1.NamespaceAll] {
+			return list.Group, ""
 		}
 	}
-	return "", len(obs.APIGroups.Value) > 0
+	// A network plugin with its own policies also enforces the NetworkPolicies, so they must have been listed too.
+	_, listed := obs.NetworkPolicies[namespace]
+	for _, list := range obs.OtherPolicies.Value {
+		if list.Why != "" || !listed {
+			return list.Group, list.Why
+		}
+	}
+	return "", ""
 }
 
 // unreadList returns the error of the first failed list among those that show whether a network policy
@@ -48,7 +48,8 @@ func unreadList(obs observed.State, service string) string {
 	}
 	namespace, _, _ := strings.Cut(service, "/")
 	unread := obs.UnreadBackends[namespace]
-	return cmp.Or(unread.Pods, unread.NetworkPolicies, obs.APIGroups.Why, unread.CiliumPolicies)
+	_, otherList := otherPolicyAPI(obs, namespace)
+	return cmp.Or(unread.Pods, unread.NetworkPolicies, obs.OtherPolicies.Why, otherList)
 }
 
 // ingressPolicy is a NetworkPolicy that applies to incoming connections, with its parsed podSelector.
