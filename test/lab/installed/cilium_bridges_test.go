@@ -1,6 +1,7 @@
 package installed
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -39,7 +40,7 @@ func TestCiliumWithBridgesAndUntrackedClients(t *testing.T) {
 	t.Run("FilteringBridge", func(t *testing.T) {
 		c.moveOntoBridges(t)
 		c.filterBridges(t, true)
-		c.reconfigureCilium(t, "devices", nodeBridge)
+		c.attachCilium(t, nodeBridge)
 		drains(t)
 	})
 	t.Run("CiliumOnTheHealthPort", func(t *testing.T) {
@@ -56,7 +57,7 @@ func TestCiliumWithBridgesAndUntrackedClients(t *testing.T) {
 	})
 	t.Run("CiliumOnThePort", func(t *testing.T) {
 		c.filterBridges(t, false)
-		c.reconfigureCilium(t, "devices", nodeBridge+" "+lab.FirstLink)
+		c.attachCilium(t, nodeBridge, lab.FirstLink)
 		t.Run("NodePorts", c.nodePorts)
 		drains(t)
 	})
@@ -79,10 +80,15 @@ func (c ciliumCluster) upgradeDuringDraining(t *testing.T) {
 
 // moveClientIntoPodNetwork makes the client send to the pool from Cilium's native routing CIDR, until the
 // test ends. Cilium exempts only IPv4 from conntrack.
+//
+// A node with a stale neighbour entry would forward an unrelayed packet to the former owner by chance, so
+// the nodes drop such packets.
 func (c ciliumCluster) moveClientIntoPodNetwork(t *testing.T) {
 	const source, pool = "10.0.200.2", "198.51.100.96/27"
 	for _, n := range c.Nodes() {
-		c.run(t, n.Name, fmt.Sprintf("ip route add %s via %s", source, c.host(t, lab.Client).IPv4))
+		c.run(t, n.Name, fmt.Sprintf(`ip route add %s via %s; iptables -t raw -S | grep -e --notrack
+			nft 'table ip stale { chain forward { type filter hook forward priority 0; ip saddr %[1]s ip daddr %[3]s drop; }; }'`,
+			source, c.host(t, lab.Client).IPv4, pool))
 	}
 	c.run(t, lab.Client, fmt.Sprintf("ip address add %s dev %s; ip route add %s dev %[2]s src %[1]s", source, lab.FirstLink, pool))
 	t.Cleanup(func() {
@@ -113,6 +119,23 @@ func (c *cluster) filterBridges(t *testing.T, on bool) {
 	}
 	for _, n := range c.Nodes() {
 		c.run(t, n.Name, fmt.Sprintf("cd /proc/sys/net/bridge; echo %d | tee bridge-nf-call-iptables bridge-nf-call-ip6tables", value))
+	}
+}
+
+// attachCilium moves Cilium's programs to the devices, which must be sorted. An agent is ready before it
+// has done that.
+func (c ciliumCluster) attachCilium(t *testing.T, devices ...string) {
+	c.reconfigureCilium(t, "devices", strings.Join(devices, " "))
+	const list = "cd /sys/fs/bpf/cilium/devices; ls */links/cil_from_netdev | cut -d/ -f1"
+	for _, n := range c.Nodes() {
+		agent := c.agent(t, n.Name)
+		expect.Eventually(t, fmt.Sprintf("Cilium on %v of %s", devices, n.Name), func(ctx context.Context) error {
+			attached, err := c.Kubectl(ctx, "-n", "kube-system", "exec", agent, "-c", "cilium-agent", "--", "sh", "-c", list)
+			if err == nil && !slices.Equal(strings.Fields(attached), devices) {
+				return fmt.Errorf("it is on %q", attached)
+			}
+			return err
+		})
 	}
 }
 
