@@ -233,10 +233,5 @@ func (l *Lab) ciliumMounts() []hostMount {
 		{from: ciliumSourcesDir, to: "/var/lib/cilium/bpf", writable: true},
 		{from: ciliumGroupRoot, to: ciliumGroupRoot, writable: true},
 	}
-	for _, dir := range []string{"/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc/alternatives"} {
-		if _, err := os.Stat(dir); err == nil { // only some architectures have /lib64
-			mounts = append(mounts, hostMount{from: dir, to: dir})
-		}
-	}
-	return mounts
+	return append(mounts, systemMounts("/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc/alternatives")...)
 }
