@@ -3,7 +3,6 @@ package installed
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -21,11 +20,8 @@ const nodeBridge = "br0"
 // In these set-ups, conntrack or an interface's name would mislead the rules or the program.
 func TestCiliumWithBridgesAndUntrackedClients(t *testing.T) {
 	options := lab.Options{Nodes: 2, Cilium: lab.CiliumDSR, CiliumValues: []string{"installNoConntrackIptablesRules=true"}}
-	c := ciliumCluster{&tableCluster{cluster: newCluster(t, options), plugin: filepath.Join(t.TempDir(), "kubectl-baremetal")}}
-	expect.Must(t, product.BuildPlugin(t.Context(), c.plugin))
-	c.deploy(t, product.Options{Config: ciliumConfiguration})
-	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
-	c.waitReady(t)
+	c := ciliumCluster{newCNICluster(t, options, ciliumCNI)}
+	c.install(t, ciliumConfiguration)
 	drains := func(t *testing.T) {
 		for _, policy := range bothPolicies {
 			t.Run("Drain"+string(policy), func(t *testing.T) { c.drainKeepsConnections(t, policy, false) })

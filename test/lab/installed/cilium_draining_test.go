@@ -17,63 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
-
-// keepAliveTime is how long a pod leaves a connection idle before it sends a keepalive.
-const keepAliveTime = 15 * time.Second
-
-// connectMany opens enough connections to reach the pods of all nodes.
-func (c ciliumCluster) connectMany(t *testing.T, ips []netip.Addr) []connection {
-	t.Helper()
-	return c.connect(t, slices.Repeat(ips, 4)...)
-}
-
-// drainOwner drains a node until the test ends. The plugin's output must match the pattern want.
-func (c ciliumCluster) drainOwner(t *testing.T, owner, want string) {
-	t.Helper()
-	t.Cleanup(func() { c.waitPluginPasses(t, "undrain", owner) })
-	c.baremetal(t, want, "drain", owner)
-}
-
-// serveOn returns the IPs of a new Service with the policy. The other nodes are drained while it is
-// created, so that node gets both IPs.
-func (c ciliumCluster) serveOn(t *testing.T, node string, policy corev1.ServiceExternalTrafficPolicy, edits ...edit) []netip.Addr {
-	t.Helper()
-	var ips []netip.Addr
-	c.withOthersDrained(t, node, func() {
-		_, ips = c.serve(t, strings.ToLower(string(policy)), append(edits, withPolicy(policy))...)
-	})
-	for _, ip := range ips {
-		if owner := c.owner(t, ip); owner != node {
-			t.Fatalf("%s announces %s, want %s", owner, ip, node)
-		}
-	}
-	return ips
-}
-
-// withOthersDrained calls do while all nodes but one are drained. It undrains them even if the test
-// fails, because later steps use the same cluster.
-func (c ciliumCluster) withOthersDrained(t *testing.T, node string, do func()) {
-	t.Helper()
-	for _, n := range c.Nodes() {
-		if n.Name != node {
-			defer c.waitPluginPasses(t, "undrain", n.Name)
-			c.waitPluginPasses(t, "drain", n.Name)
-		}
-	}
-	do()
-}
-
-// wantOwnerOtherThan checks that the IPs have left a node.
-func (c ciliumCluster) wantOwnerOtherThan(t *testing.T, former string, ips []netip.Addr) {
-	t.Helper()
-	for _, ip := range ips {
-		if c.owner(t, ip) == former {
-			t.Errorf("%s still announces %s", former, ip)
-		}
-	}
-}
 
 // wantRelayedPacketsUntranslated checks that no node has applied source NAT to the client's packets to
 // the IPs. That NAT only rarely changes a port, so the connections alone would not show it.
@@ -91,32 +35,13 @@ func (c ciliumCluster) wantRelayedPacketsUntranslated(t *testing.T, ips []netip.
 	}
 }
 
-// drainKeepsConnections has connections from before and after a drain. Some stay idle across the
-// move without a keepalive, and others last beyond one. They are counted only with kube-proxy.
+// drainKeepsConnections drains a node with connections. They are counted only with kube-proxy.
 func (c ciliumCluster) drainKeepsConnections(t *testing.T, policy corev1.ServiceExternalTrafficPolicy, counted bool) {
-	const owner = "n2"
-	want := "(?s)drained.*its connections are not counted, because Cilium"
 	if counted {
-		want = `[1-9]\d* connections are left`
+		c.drainWithConnections(t, policy, "", nil)
+		return
 	}
-	ips := c.serveOn(t, owner, policy)
-	endRequests := c.requesting(t, ips...)
-	long, short := c.connectMany(t, ips), c.connectMany(t, ips)
-	c.drainOwner(t, owner, want)
-	endAll(t, short)
-	long = append(long, c.connectMany(t, ips)...)
-	c.wantOwnerOtherThan(t, owner, ips)
-	time.Sleep(keepAliveTime)
-	metrics, err := c.Get(t.Context(), owner, fmt.Sprintf("http://127.0.0.1:%d/metrics", product.HTTPPort))
-	expect.Must(t, err)
-	if has := strings.Contains(metrics, "announcer_lingering_connections{"); has != counted {
-		t.Errorf("the metrics of %s count the draining connections: %t, want %t", owner, has, counted)
-	}
-	if !counted {
-		c.wantRelayedPacketsUntranslated(t, ips)
-	}
-	endAll(t, long)
-	endRequests()
+	c.drainWithConnections(t, policy, "Cilium", c.wantRelayedPacketsUntranslated)
 }
 
 // ciliumLag bounds how long Cilium refuses connections for a new pod after the announcers have moved
@@ -127,11 +52,7 @@ const ciliumLag = time.Second
 // localRollout moves the only pod of a Local Service to another node, while the old pod keeps
 // running. No open connection may break. The service proxy may refuse new ones for less than lag.
 func (c ciliumCluster) localRollout(t *testing.T, lag time.Duration) {
-	c.kubectl(t, "apply", "-f", writeFile(t, fmt.Sprintf(mailer, "n1")))
-	t.Cleanup(func() {
-		c.kubectl(t, "-n", "shop", "delete", "deployment", "mail")
-		c.kubectl(t, "-n", "shop", "delete", "pods", "-l", "app=mail", "--force") // their hook would take ten minutes
-	})
+	c.runMailer(t, "n1")
 	_, ips := c.serve(t, "mail", selecting("mail"), withPolicy(corev1.ServiceExternalTrafficPolicyLocal))
 	old := c.mailPod(t, "n1")
 	var clients []*observe.Series

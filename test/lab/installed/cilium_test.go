@@ -2,22 +2,14 @@ package installed
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/vishvananda/netlink"
-	corev1 "k8s.io/api/core/v1"
-
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
@@ -34,18 +26,15 @@ pools: [{addresses: [198.51.100.100-198.51.100.159, "2001:db8:51::1000/120"]}]
 advertisements: [{linger: 1h, layer2: {}}]
 `
 
-var bothPolicies = []corev1.ServiceExternalTrafficPolicy{corev1.ServiceExternalTrafficPolicyCluster, corev1.ServiceExternalTrafficPolicyLocal}
+var ciliumCNI = cni{agents: "k8s-app=cilium", tunnelPort: 8472}
 
-// A ciliumCluster has Cilium, the product, and a pod of the application on each of three nodes.
-type ciliumCluster struct{ *tableCluster }
+// A ciliumCluster has the steps that only Cilium needs.
+type ciliumCluster struct{ cniCluster }
 
 func newCiliumCluster(t *testing.T, setup string) ciliumCluster {
-	c := ciliumCluster{&tableCluster{cluster: newCluster(t, lab.Options{Nodes: 3, Cilium: setup}), plugin: filepath.Join(t.TempDir(), "kubectl-baremetal")}}
-	expect.Must(t, product.BuildPlugin(t.Context(), c.plugin))
-	c.deploy(t, product.Options{Config: ciliumConfiguration})
-	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
-	c.waitReady(t)
-	return c
+	c := newCNICluster(t, lab.Options{Nodes: 3, Cilium: setup}, ciliumCNI)
+	c.install(t, ciliumConfiguration)
+	return ciliumCluster{c}
 }
 
 func TestCiliumWithoutKubeProxy(t *testing.T) {
@@ -81,10 +70,7 @@ func TestCiliumBesideKubeProxy(t *testing.T) {
 	step(t, "PreviousRelease", func(t *testing.T) {
 		c.deployPrevious(t, "base", ciliumConfiguration)
 		c.waitReady(t)
-		release, err := lab.FormerRelease(t.Context(), lab.PreviousRelease)
-		expect.Must(t, err)
-		previous := ciliumCluster{&tableCluster{cluster: c.cluster, plugin: filepath.Join(release, "bin", "kubectl-baremetal")}}
-		before = previous.verdicts(t)
+		before = ciliumCluster{c.withPreviousPlugin(t)}.verdicts(t)
 	})
 	for _, bpf := range []bool{true, false} {
 		t.Run(fmt.Sprint("BPF=", bpf), func(t *testing.T) {
@@ -111,32 +97,10 @@ func TestCiliumBesideKubeProxy(t *testing.T) {
 	t.Run("UpgradeAndRollback", c.upgradeAndRollback)
 }
 
-// machineSysctls returns the machine's values of the sysctls that an agent sets, and that no
-// namespace separates.
-func machineSysctls(t *testing.T) map[string]string {
-	values := map[string]string{}
-	for _, name := range []string{"kernel/unprivileged_bpf_disabled", "kernel/timer_migration", "net/core/bpf_jit_enable", "net/core/fb_tunnels_only_for_init_net"} {
-		value, err := os.ReadFile("/proc/sys/" + name)
-		if !errors.Is(err, os.ErrNotExist) { // a container lacks some
-			expect.Must(t, err)
-		}
-		values[name] = string(value)
-	}
-	return values
-}
-
 // confinement checks that the agents have left the machine alone. Only a socket program translates a
 // cluster IP for a process in the node's network, so that shows which processes have the programs.
 func (c ciliumCluster) confinement(t *testing.T, sysctls map[string]string) {
-	for name, now := range machineSysctls(t) {
-		if now != sysctls[name] {
-			t.Errorf("the machine's %s has changed from %q to %q", name, sysctls[name], now)
-		}
-	}
-	pinned, err := filepath.Glob("/sys/fs/bpf/*/*/cilium*")
-	if err != nil || len(pinned) > 0 {
-		t.Errorf("the machine has the pinned objects %q: %v", pinned, err)
-	}
+	wantMachineUnchanged(t, sysctls)
 	s, _ := c.serve(t, "confined")
 	clusterIP := socket{"tcp", netip.AddrPortFrom(netip.MustParseAddr(s.Spec.ClusterIP), lab.PodTCPPort)}
 	for _, n := range c.Nodes() {
@@ -146,94 +110,6 @@ func (c ciliumCluster) confinement(t *testing.T, sysctls map[string]string) {
 			t.Errorf("the socket programs of %s apply to a process outside the node", n.Name)
 		}
 		cancel()
-	}
-}
-
-// agent returns the name of the pod of Cilium's agent on a node.
-func (c ciliumCluster) agent(t *testing.T, node string) string {
-	t.Helper()
-	return strings.TrimSpace(c.kubectl(t, "-n", "kube-system", "get", "pods", "-l", "k8s-app=cilium", "--field-selector", "spec.nodeName="+node, "-o", "name"))
-}
-
-// waitServedOnNode waits until the sockets serve a process of the node, which has the node's socket
-// programs. It runs in the agent's pod, because that has a shell.
-func (c ciliumCluster) waitServedOnNode(t *testing.T, node string, sockets ...socket) {
-	t.Helper()
-	agent := c.agent(t, node)
-	var script strings.Builder
-	for _, s := range sockets {
-		fmt.Fprintf(&script, "exec 3<>/dev/%s/%s/%d; printf x >&3; read -n 1 -t 5 <&3\n", s.network, s.to.Addr(), s.to.Port())
-	}
-	expect.Eventually(t, fmt.Sprintf("%s to be served at %d sockets", node, len(sockets)), func(ctx context.Context) error {
-		_, err := c.Kubectl(ctx, "-n", "kube-system", "exec", agent, "--", "timeout", "20", "bash", "-exc", script.String())
-		return err
-	})
-}
-
-func withPolicy(policy corev1.ServiceExternalTrafficPolicy) edit {
-	return func(s *corev1.Service) { s.Spec.ExternalTrafficPolicy = policy }
-}
-
-func selecting(app string) edit {
-	return func(s *corev1.Service) { s.Spec.Selector[lab.AppLabel] = app }
-}
-
-// serve creates a dual-stack Service until the test ends, and waits until all its IPs serve the client.
-//
-// The steps reuse IPs, so the first requests can leave untranslated conntrack entries. That is the known
-// fault syn-before-kube-proxy. serve deletes them, or a later request from such a port would fail.
-func (c ciliumCluster) serve(t *testing.T, name string, edits ...edit) (*corev1.Service, []netip.Addr) {
-	t.Helper()
-	s := c.createEdited(t, "shop", name, append(edits, dualStack)...)
-	c.deleteLater(t, "service", name)
-	ips := c.waitIPs(t, s)
-	c.waitSteady(t, ips)
-	for _, ip := range ips {
-		c.deleteConntrackEntries(t, ip, netlink.ConntrackReplySrcIP)
-	}
-	return s, ips
-}
-
-func (c ciliumCluster) waitSteady(t *testing.T, ips []netip.Addr) {
-	t.Helper()
-	for _, ip := range ips {
-		expect.Must(t, c.WaitSteady(expect.Bounded(t), urlOf(ip)))
-	}
-}
-
-// serveBothPolicies returns the IPs of a Service for each policy, named after the policy.
-func (c ciliumCluster) serveBothPolicies(t *testing.T) (all []netip.Addr) {
-	t.Helper()
-	for _, policy := range bothPolicies {
-		_, ips := c.serve(t, strings.ToLower(string(policy)), withPolicy(policy))
-		all = append(all, ips...)
-	}
-	return all
-}
-
-// deleteLater deletes objects of the application's namespace when the test ends.
-func (c ciliumCluster) deleteLater(t *testing.T, kind string, names ...string) {
-	t.Cleanup(func() { c.kubectl(t, append([]string{"-n", "shop", "delete", kind}, names...)...) })
-}
-
-// waitProgram waits until every announcer reports that its tcx program runs, or why it does not.
-func (c ciliumCluster) waitProgram(t *testing.T, runs bool) {
-	t.Helper()
-	for _, n := range c.Nodes() {
-		expect.Eventually(t, fmt.Sprintf("the program to run (%t) on %s", runs, n.Name), func(ctx context.Context) error {
-			page, err := c.Get(ctx, n.Name, fmt.Sprintf("http://127.0.0.1:%d%s", product.DebugPort, debugapi.PlanPath))
-			if err != nil {
-				return err
-			}
-			var plan struct{ Datapath debugapi.Datapath }
-			if err := json.Unmarshal([]byte(page), &plan); err != nil {
-				return err
-			}
-			if d := plan.Datapath; d.ProgramRuns != runs || (d.ProgramError == "") != runs {
-				return fmt.Errorf("it runs: %t, with the error %q", d.ProgramRuns, d.ProgramError)
-			}
-			return nil
-		})
 	}
 }
 
