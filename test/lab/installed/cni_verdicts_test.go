@@ -71,8 +71,16 @@ func (c cniCluster) podNetworkCut(t *testing.T) {
 	_, ips := c.serve(t, "cluster")
 	c.waitPluginPasses(t, "status", "--exit-code")
 	c.cutTunnels(t, ips[0], "n1", "n2", "n3")
-	c.wantOutageReported(t, "check", "shop/cluster")
+	wantNoPolicyBlamed(t, c.wantFailure(t, "pod network", "check", "shop/cluster"))
 	c.wantOutageReported(t, "status", "--exit-code")
+}
+
+// wantNoPolicyBlamed checks the plugin's output in a cluster without any network policy.
+func wantNoPolicyBlamed(t *testing.T, said string) {
+	t.Helper()
+	if blame := regexp.MustCompile(`(?i).*(network ?polic|polic\w+ of ).*`).FindString(said); blame != "" {
+		t.Errorf("no policy exists, but the plugin prints: %s", blame)
+	}
 }
 
 // cutTunnels drops the VXLAN packets of nodes until the test ends. It checks that the client then
