@@ -80,17 +80,9 @@ func findCilium(o Options) (*cilium, error) {
 	if o.Cilium == "" {
 		return nil, nil
 	}
-	if os.Getenv(CiliumEnv) == "" {
-		return nil, errNoCilium
-	}
-	dir, err := filepath.Abs(os.Getenv(CiliumEnv))
+	dir, err := providedDir(CiliumEnv, errNoCilium, ciliumSources, ciliumChart, ciliumNodeType, ciliumPlugin, "bin/cilium-agent", "bin/cilium-operator-generic", "bin/cilium-dbg")
 	if err != nil {
 		return nil, err
-	}
-	for _, path := range []string{ciliumSources, ciliumChart, ciliumNodeType, ciliumPlugin, "bin/cilium-agent", "bin/cilium-operator-generic", "bin/cilium-dbg"} {
-		if _, err := os.Stat(filepath.Join(dir, path)); err != nil {
-			return nil, fmt.Errorf("%s is incomplete: %w", CiliumEnv, err)
-		}
 	}
 	clang, err := exec.LookPath("clang-19")
 	if err != nil {
@@ -114,11 +106,6 @@ func (o Options) checkCilium() error {
 		return errors.New("a lab for kubeadm cannot run Cilium")
 	}
 	return nil
-}
-
-// hasKubeProxy reports whether the nodes run kube-proxy.
-func (l *Lab) hasKubeProxy() bool {
-	return l.state.Cilium == nil || l.state.Cilium.Setup == CiliumKubeProxy
 }
 
 // podNetworks returns the networks that contain all pods, separated by a comma.
@@ -181,13 +168,7 @@ spec:
 
 // WaitCilium waits until all of Cilium's agents are up to date and ready.
 func (l *Lab) WaitCilium(ctx context.Context) error {
-	// Without cached objects, each agent compiles for a minute of CPU time.
-	_, err := l.Kubectl(ctx, "--namespace", "kube-system", "rollout", "status", "daemonset/cilium", "--timeout=15m")
-	if err == nil {
-		return nil
-	}
-	logs, logsErr := l.Kubectl(ctx, "--namespace", "kube-system", "logs", "--selector", "app.kubernetes.io/part-of=cilium", "--prefix", "--tail=15")
-	return errors.Join(fmt.Errorf("%w\nthe end of Cilium's logs:\n%s", err, logs), logsErr)
+	return l.waitCNI(ctx, "daemonset/cilium", "app.kubernetes.io/part-of=cilium")
 }
 
 // Paths on a node's own disk, as the node sees them.

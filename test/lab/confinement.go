@@ -68,7 +68,8 @@ func (c confinement) apply(rendered string) (string, error) {
 
 func (c confinement) applyToObject(object map[string]any) error {
 	switch object["kind"] {
-	case "Namespace", "ServiceAccount", "ConfigMap", "Secret", "Service", "Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding":
+	case "Namespace", "ServiceAccount", "ConfigMap", "Secret", "Service", "Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding",
+		"CustomResourceDefinition", "PodDisruptionBudget":
 		return nil
 	case "DaemonSet", "Deployment":
 	default:
@@ -143,11 +144,15 @@ func replaceImages(pod *corev1.PodSpec, mounts []hostMount, programs string) {
 	}
 	for i, m := range mounts {
 		name := fmt.Sprint("lab-", i)
-		pod.Volumes = append(pod.Volumes, corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: m.from}}})
+		pod.Volumes = append(pod.Volumes, hostVolume(name, m.from))
 		for _, c := range containersOf(pod) {
 			c.VolumeMounts = append(c.VolumeMounts, corev1.VolumeMount{Name: name, MountPath: m.to, ReadOnly: !m.writable})
 		}
 	}
+}
+
+func hostVolume(name, path string) corev1.Volume {
+	return corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: path}}}
 }
 
 // systemMounts returns read-only mounts for the machine's paths, at the same place in a container. It

@@ -179,8 +179,9 @@ func (l *Lab) startControllers(ctx context.Context) error {
 // gate.
 var nftablesByDefault = version.MustParseGeneric("1.31")
 
-// startProxies starts kube-proxy on all nodes, and then waits until each is healthy.
-func (l *Lab) startProxies(ctx context.Context) error {
+// StartKubeProxies starts kube-proxy on all nodes, and then waits until each is healthy.
+// Up calls it, unless the CNI replaces kube-proxy.
+func (l *Lab) StartKubeProxies(ctx context.Context) error {
 	gates := ""
 	if !atLeast(l.state.Kubernetes, nftablesByDefault) {
 		gates = "NFTablesProxyMode=true"

@@ -18,6 +18,7 @@
 // eth1 in a second LAN on the same switch, 192.0.2.0/24 and 2001:db8:2::/64.
 //
 // With Options.Cilium, the real Cilium connects the pods, in 10.0.1.0/24, fd00::100/120 and so on.
+// With Options.Calico, the real Calico does, in blocks of its own choice within the usual networks.
 //
 // Outside its namespaces, a lab has only a directory under StateDir and a cgroup per node. Down
 // removes them and kills all processes, even if the program that called Up has died. Up first

@@ -31,7 +31,7 @@ const machineProcess = "kubelet"
 func (l *Lab) machineDir(node string) string { return filepath.Join(l.dir, "nodes", node) }
 
 // startKubelets starts a machine with containerd and a kubelet on every node, and
-// returns when all Nodes have the image of pods. They are then Ready, unless they wait for Cilium.
+// returns when all Nodes have the image of pods. They are then Ready, unless they wait for a real CNI.
 func (l *Lab) startKubelets(ctx context.Context) error {
 	for _, h := range l.Nodes() {
 		if err := l.startKubelet(h); err != nil {
@@ -46,7 +46,7 @@ func (l *Lab) startKubelets(ctx context.Context) error {
 	if err := l.LoadImages(ctx, l.state.PodImage); err != nil {
 		return err
 	}
-	if l.state.Cilium != nil {
+	if l.hasRealCNI() {
 		return nil
 	}
 	return l.waitNodesReady(ctx)
@@ -88,6 +88,9 @@ func (l *Lab) writeMachine(h Host) error {
 	}
 	if l.state.Cilium != nil {
 		return l.writeCiliumFiles(h)
+	}
+	if l.state.Calico != nil {
+		return l.writeCalicoFiles(h)
 	}
 	return nil
 }
@@ -170,6 +173,11 @@ func (l *Lab) machineFiles(h Host) (map[string][]byte, error) {
 		plugins, networks = ciliumPluginsDir, ciliumNetworkDir
 		m.BPFGroup = ciliumGroupRoot
 		m.Programs = append(m.Programs, c.Dir, c.Objects)
+	}
+	if c := l.state.Calico; c != nil {
+		plugins, networks = calicoPluginsDir, calicoNetworkDir
+		m.BPFGroup = calicoGroupRoot
+		m.Programs = append(m.Programs, c.Dir)
 	}
 	description, err := json.Marshal(m)
 	return map[string][]byte{

@@ -66,6 +66,10 @@ type Options struct {
 	// lab's CNI. CiliumValues are further values for its chart, in the syntax of Helm's --set.
 	Cilium       string
 	CiliumValues []string
+
+	// Calico is a set-up, such as CalicoVXLAN, in which the real Calico from CalicoEnv replaces the
+	// lab's CNI.
+	Calico string
 }
 
 // ClusterDomain is the DNS suffix of Services in a lab with ClusterDNS.
@@ -144,7 +148,7 @@ func (o Options) check() error {
 	if o.ProxyMode != NFTables && o.ProxyMode != IPTables {
 		return fmt.Errorf("proxy mode %q: want %s or %s", o.ProxyMode, NFTables, IPTables)
 	}
-	if err := o.checkCilium(); err != nil {
+	if err := errors.Join(o.checkCilium(), o.checkCalico()); err != nil {
 		return err
 	}
 	if os.Geteuid() != 0 {
@@ -242,10 +246,14 @@ func create(o Options, programs Programs) (*Lab, error) {
 	if err != nil {
 		return nil, err
 	}
+	calico, err := findCalico(o)
+	if err != nil {
+		return nil, err
+	}
 	l := newLab(state{
 		Name: o.Name, Nodes: o.Nodes, Detached: o.Detach, Owner: owner, Programs: programs, ProxyMode: o.ProxyMode,
 		Kubeadm: o.Kubeadm, NodeLifecycle: o.NodeLifecycle, DefaultTimers: o.DefaultTimers, Uninitialized: o.Uninitialized,
-		IPv4Nodes: o.IPv4Nodes, ClusterDNS: o.ClusterDNS, SecondLink: o.SecondLink, Cilium: cilium,
+		IPv4Nodes: o.IPv4Nodes, ClusterDNS: o.ClusterDNS, SecondLink: o.SecondLink, Cilium: cilium, Calico: calico,
 	}, o.Out)
 	if err := l.checkNamespaces(); err != nil {
 		return nil, err
@@ -296,10 +304,13 @@ func (l *Lab) clusterSteps() []step {
 		{"nodes", l.startKubelets},
 	}
 	if l.hasKubeProxy() {
-		steps = append(steps, step{"kube-proxy in " + l.state.ProxyMode + " mode on every node", l.startProxies})
+		steps = append(steps, step{"kube-proxy in " + l.state.ProxyMode + " mode on every node", l.StartKubeProxies})
 	}
 	if l.state.Cilium != nil {
 		steps = append(steps, step{"Cilium in the set-up " + l.state.Cilium.Setup, l.startCilium})
+	}
+	if l.state.Calico != nil {
+		steps = append(steps, step{"Calico in the set-up " + l.state.Calico.Setup, l.startCalico})
 	}
 	return steps
 }

@@ -152,7 +152,7 @@ func (l *Lab) StaticRoutes(h Host) []Route {
 	if !h.IsNode() && h.Name != ControlPlane { // the API server needs routes to pods
 		return routes
 	}
-	if l.state.Cilium != nil { // its agents connect the pods
+	if l.hasRealCNI() { // its agents connect the pods
 		return routes
 	}
 	for _, peer := range l.Nodes() {

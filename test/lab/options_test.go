@@ -33,6 +33,9 @@ func TestOptions(t *testing.T) {
 		`"geneve" of Cilium`: {Cilium: "geneve"},
 		"need a set-up":      {CiliumValues: []string{"debug.enabled=true"}},
 		"kubeadm":            {Cilium: CiliumVXLAN, Kubeadm: true},
+		`"ipip" of Calico`:   {Calico: "ipip"},
+		"not both":           {Calico: CalicoVXLAN, Cilium: CiliumVXLAN},
+		"cannot run Calico":  {Calico: CalicoVXLAN, Kubeadm: true},
 	} {
 		if err := o.withDefaults().check(); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%+v: %v, want %q", o, err, want)

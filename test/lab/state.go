@@ -30,7 +30,8 @@ type state struct {
 	Programs
 
 	ProxyMode string  `json:"proxyMode,omitempty"`
-	Cilium    *cilium `json:"cilium,omitempty"` // nil: the lab's own CNI
+	Cilium    *cilium `json:"cilium,omitempty"` // without Cilium and Calico, the lab has its own CNI
+	Calico    *calico `json:"calico,omitempty"`
 
 	Kubeadm       bool `json:"kubeadm,omitempty"`
 	NodeLifecycle bool `json:"nodeLifecycle,omitempty"`

@@ -64,6 +64,9 @@ func New(t testing.TB, o Options) *Lab {
 	if o.Cilium != "" && os.Getenv(CiliumEnv) == "" {
 		t.Skip(errNoCilium)
 	}
+	if o.Calico != "" && os.Getenv(CalicoEnv) == "" {
+		t.Skip(errNoCalico)
+	}
 	if o.Name == "" {
 		o.Name = testName(t, o.Kubernetes)
 	}

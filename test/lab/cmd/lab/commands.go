@@ -77,6 +77,7 @@ crashed has left behind is removed first. Each step is told on standard error.`,
 	flags.StringVar(&o.ProxyMode, "proxy-mode", lab.NFTables, "the mode of kube-proxy: nftables or iptables")
 	flags.StringVar(&o.Cilium, "cilium", "", "run the Cilium in $"+lab.CiliumEnv+" as the CNI: vxlan or dsr replace kube-proxy, and kube-proxy keeps it")
 	flags.StringArrayVar(&o.CiliumValues, "cilium-set", nil, "with --cilium: a further value for its chart, as for Helm's --set")
+	flags.StringVar(&o.Calico, "calico", "", "run the Calico in $"+lab.CalicoEnv+" as the CNI: vxlan or routed keep kube-proxy, and ebpf replaces it")
 	flags.IntVar(&o.Nodes, "nodes", 3, fmt.Sprintf("how many nodes, 1 to %d", lab.MaxNodes))
 	kubernetesFlag(cmd, &o.Kubernetes)
 	flags.BoolVar(&o.NodeLifecycle, "node-lifecycle", false, "let a node that is cut off become NotReady")
